@@ -29,6 +29,7 @@ const (
 	CmdSessionRevoke    = "identity.session_revoke"
 	CmdProviderPut      = "identity.provider_put"
 	CmdBindingPut       = "identity.binding_put"
+	CmdAddressPut       = "identity.address_put"
 	CmdOperatorPut      = "identity.operator_put"
 	CmdOperatorRevoke   = "identity.operator_revoke"
 	CmdNodeCertified    = "identity.node_certified"
@@ -76,6 +77,7 @@ func Register(reg *barn.Registry, o Options) {
 	reg.Handle(CmdSessionRevoke, 1, handler(sessionRevoke), barn.Since(2))
 	reg.Handle(CmdProviderPut, 1, handler(providerPut), barn.Since(2))
 	reg.Handle(CmdBindingPut, 1, handler(bindingPut), barn.Since(2))
+	reg.Handle(CmdAddressPut, 1, handler(addressPut), barn.Since(2))
 	reg.Handle(CmdOperatorPut, 1, handler(operatorPut), barn.Since(2))
 	reg.Handle(CmdOperatorRevoke, 1, handler(operatorRevoke), barn.Since(2))
 	reg.Handle(CmdNodeCertified, 1, handler(nodeCertified), barn.Since(2))
