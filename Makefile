@@ -201,7 +201,7 @@ generated: generate ## generate again and compare with what is committed
 
 .PHONY: generate
 generate: build/bin/buf build/bin/protoc-gen-go build/bin/protoc-gen-go-grpc build/bin/protoc-gen-grpc-gateway build/bin/protoc-gen-openapiv2 ## write generated code again
-	go run ./tools/protodeps build/protodeps
+	go run ./tools/protodeps build
 	buf lint
 	buf generate
 	go run ./tools/openapi build/openapi/runink.swagger.json api/runink/v1/openapi.json

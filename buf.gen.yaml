@@ -10,7 +10,7 @@ plugins:
     out: api
     opt:
       - paths=source_relative
-      - grpc_api_configuration=api/runink/v1/rest.yaml
+      - grpc_api_configuration=build/proto/rest.yaml
       - strict_deep_wildcard=true
       - omit_package_doc=true
   # tools/openapi makes api/runink/v1/openapi.json from it.
@@ -18,7 +18,7 @@ plugins:
     out: build/openapi
     strategy: all
     opt:
-      - grpc_api_configuration=api/runink/v1/rest.yaml
+      - grpc_api_configuration=build/proto/rest.yaml
       - allow_merge=true
       - merge_file_name=runink
       - json_names_for_fields=false
@@ -27,4 +27,4 @@ plugins:
       - openapi_naming_strategy=simple
       - simple_operation_ids=false
 inputs:
-  - directory: api
+  - directory: build/proto

@@ -1,6 +1,6 @@
 version: v2
 modules:
-  - path: api
+  - path: build/proto
   - path: build/protodeps
 lint:
   use:

@@ -40,7 +40,9 @@ func TestAuditBackwards(t *testing.T) {
 	}
 	reg.Handle("silent", 1, nothing, barn.Unaudited())
 	b := openBarn(t, reg)
-	service := &auditService{h: &Host{Barn: b}, away: &turnedAway{}}
+	h := &Host{}
+	h.Barn = b
+	service := &auditService{h: h, away: &turnedAway{}}
 	propose := func(kind string, n int) {
 		t.Helper()
 		var wg sync.WaitGroup

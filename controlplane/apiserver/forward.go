@@ -22,6 +22,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
@@ -78,7 +79,7 @@ func (r *router) askLeader(ctx context.Context, md metadata.MD, p Principal) (Pr
 		return Principal{}, errs.E(errs.Internal, "authenticate", "the leader answered with a %T", resp)
 	}
 	kind, name, _ := strings.Cut(who.GetPrincipal(), ":")
-	for role := Anonymous; role < roleCount; role++ {
+	for _, role := range service.Everybody() {
 		if role.String() == who.GetRole() {
 			out := Principal{Role: role, Name: name, Herd: who.GetHerd(), Key: p.Key, Expired: p.Expired}
 			if kind == "user" {

@@ -25,7 +25,7 @@ func (s *server) newHTTPSide(ctx context.Context) (*httpSide, error) {
 	if err != nil {
 		return nil, err
 	}
-	g, err := rest.New(ctx, cc, l, s.log)
+	g, err := rest.New(ctx, cc, l, s.log, serviceRoutes()...)
 	if err != nil {
 		cc.Close()
 		return nil, err

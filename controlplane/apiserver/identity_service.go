@@ -44,7 +44,7 @@ func (*identityService) CanI(ctx context.Context, req *v1.CanIRequest) (*v1.CanI
 	if err != nil {
 		return &v1.CanIResponse{Reason: err.Error()}, nil
 	}
-	if req.GetHerd() != "" && r.herd != noHerd && !p.InHerd(req.GetHerd()) {
+	if req.GetHerd() != "" && r.Herd != noHerd && !p.InHerd(req.GetHerd()) {
 		return &v1.CanIResponse{Reason: p.String() + " may not act in herd " + req.GetHerd()}, nil
 	}
 	return &v1.CanIResponse{Allowed: true}, nil
@@ -91,7 +91,7 @@ func (i *identityService) ListKeys(ctx context.Context, req *v1.ListKeysRequest)
 		return nil, err
 	}
 	var all []identity.Key
-	for _, herd := range PrincipalFrom(ctx).listed(req.GetHerd()) {
+	for _, herd := range PrincipalFrom(ctx).Listed(req.GetHerd()) {
 		var some []identity.Key
 		if herd != "" {
 			some, err = identity.KeysOf(v, herd)

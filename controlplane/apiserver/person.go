@@ -112,9 +112,8 @@ func (p Principal) herds() []string {
 	return slices.Sorted(maps.Keys(p.person.roles))
 }
 
-// listed are the herds of which a list shows something: that of the request, else all in which the caller may see
-// it. An empty name stands for every herd.
-func (p Principal) listed(herd string) []string {
+// Listed implements service.Caller.
+func (p Principal) Listed(herd string) []string {
 	if p.Herd == severalHerds {
 		return p.herds()
 	}

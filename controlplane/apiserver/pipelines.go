@@ -15,12 +15,12 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/governance"
 	"github.com/runink/runink/controlplane/identity"
-	"github.com/runink/runink/controlplane/notices"
 	"github.com/runink/runink/controlplane/retention"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/schedules"
 	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/controlplane/services"
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/errs"
 )
@@ -37,11 +37,11 @@ type PipelineOptions struct {
 // Pipelines returns the extension that runs pipelines: runs, agents, artifacts, lineage and
 // the state of nodes. One value serves one server.
 func Pipelines(o PipelineOptions) Extension {
-	p := &pipelines{o: o}
+	p := &pipelines{o: o, added: serviceSet{defs: services.All()}}
 	return Extension{
 		Commands: p.commands,
 		HerdInUse: func(tx *barn.Tx, herd string) string {
-			return cmp.Or(runs.HerdInUse(tx, herd), schedules.HerdInUse(tx, herd), notices.HerdInUse(tx, herd))
+			return cmp.Or(runs.HerdInUse(tx, herd), schedules.HerdInUse(tx, herd), p.added.herdInUse(tx, herd))
 		},
 		NodeRemoved: runs.NodeRemoved,
 		NodeGone:    p.hooks().NodeGone,
@@ -59,7 +59,7 @@ func Pipelines(o PipelineOptions) Extension {
 			g, ctx := errgroup.WithContext(ctx)
 			g.Go(func() error { return p.runs.Lead(ctx) })
 			g.Go(func() error { return p.schedules.Lead(ctx) })
-			g.Go(func() error { return p.notices.Lead(ctx) })
+			g.Go(func() error { p.added.lead(ctx, h); return nil })
 			g.Go(func() error { return p.runs.Retain(ctx, oldestLineage) })
 			g.Go(func() error { return p.blobs.Collect(ctx) })
 			return g.Wait()
@@ -83,7 +83,7 @@ type pipelines struct {
 	mu        sync.Mutex
 	runs      *runs.Manager
 	schedules *schedules.Manager
-	notices   *notices.Manager
+	added     serviceSet
 	blobs     *artifacts.Store
 }
 
@@ -109,7 +109,7 @@ func (p *pipelines) start(h *Host) error {
 		Authorities: h.issuer.generation,
 	})
 	p.schedules = schedules.New(schedules.Config{Barn: h.Barn, Runs: p.runs, May: mayStillRun, Log: h.Log})
-	p.notices = notices.New(noticesOf(h, p.runs))
+	p.added.start(h, p.runs)
 	return nil
 }
 
@@ -121,8 +121,8 @@ func (p *pipelines) commands(reg *barn.Registry) {
 	artifacts.Register(reg)
 	retention.Register(reg)
 	runs.Register(reg, p.hooks())
-	schedules.Register(reg, schedules.Hooks{HerdExists: herdExists})
-	notices.Register(reg, noticeHooks())
+	schedules.Register(reg, schedules.Hooks{HerdExists: identity.HerdExists})
+	p.added.commands(reg)
 }
 
 func (p *pipelines) hooks() runs.Hooks {
@@ -135,7 +135,7 @@ func (p *pipelines) hooks() runs.Hooks {
 			}
 			return governance.Store(tx, r)
 		},
-		Failed: noticeOfFailure,
+		Failed: p.added.runFailed,
 		Forget: governance.Forget,
 	}
 }
@@ -146,7 +146,7 @@ func (p *pipelines) services(h *Host, r grpc.ServiceRegistrar) error {
 	}
 	v1.RegisterRunServiceServer(r, &runService{h: h, p: p})
 	v1.RegisterScheduleServiceServer(r, &scheduleService{m: p.schedules})
-	v1.RegisterNoticeServiceServer(r, &noticeService{m: p.notices})
+	p.added.register(r)
 	v1.RegisterAgentServiceServer(r, &agentService{h: h, p: p})
 	v1.RegisterArtifactServiceServer(r, &artifactService{h: h, p: p})
 	v1.RegisterGovernanceServiceServer(r, &governanceService{h: h, p: p})

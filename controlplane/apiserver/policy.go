@@ -4,47 +4,49 @@ import (
 	"slices"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services"
 )
 
-// route says which replica answers an RPC.
-type route uint8
-
+// Short names for the table below.
 const (
-	local         route = iota // the one that was called
-	leader                     // the leader; followers forward, or redirect a stream
-	leaderOrStale              // the leader, unless the request asks for a stale read
-)
+	local         = service.ToAny
+	leader        = service.ToLeader
+	leaderOrStale = service.ToLeaderOrStale
 
-// herdCheck says where an RPC's herd is known.
-type herdCheck uint8
-
-const (
-	noHerd    herdCheck = iota // it belongs to no herd
-	inRequest                  // the request's field herd (or herd.name); empty means all, and handlers filter
-	inHandler                  // the handler looks the object up and calls RequireHerd
+	noHerd    = service.NoHerd
+	inRequest = service.InRequest
+	inHandler = service.InHandler
 )
 
 // rule is one row of the policy.
-type rule struct {
-	allow []Role
-	route route
-	herd  herdCheck
-}
+type rule service.Rule
 
-func (r rule) allows(role Role) bool { return slices.Contains(r.allow, role) }
+func (r rule) allows(role Role) bool { return slices.Contains(r.Allow, role) }
 
-// policy is who may call what: the one table. A method that is not in it is refused to
+// policy is the table of roles: who may call what. A method that is not in it is refused to
 // everybody, and a test fails if a service of the protocol has such a method.
 func policy() map[string]rule {
+	all := ownRules()
+	for _, d := range services.All() {
+		for method, r := range d.Rules {
+			all[method] = rule(r)
+		}
+	}
+	return all
+}
+
+// ownRules are the rows of the services in this package.
+func ownRules() map[string]rule {
 	var (
-		everybody = []Role{Anonymous, Viewer, Runner, Admin, NodeRole, ControlRole, OperatorRole, NetbootRole}
+		everybody = service.Everybody()
 		known     = []Role{Viewer, Runner, Admin, NodeRole, ControlRole, OperatorRole}
-		people    = []Role{Viewer, Runner, Admin, OperatorRole} // and only their own sessions
-		view      = []Role{Viewer, Runner, Admin, OperatorRole}
-		run       = []Role{Runner, Admin, OperatorRole}
-		admin     = []Role{Admin, OperatorRole}
+		people    = service.AtLeast(Viewer) // and only their own sessions
+		view      = service.AtLeast(Viewer)
+		run       = service.AtLeast(Runner)
+		admin     = service.AtLeast(Admin)
 		operator  = []Role{OperatorRole}
-		nodes     = []Role{NodeRole, ControlRole}
+		nodes     = service.Nodes()
 		machines  = []Role{NodeRole, ControlRole, OperatorRole}
 		control   = []Role{ControlRole}
 		newcomer  = []Role{Anonymous}
@@ -148,14 +150,6 @@ func policy() map[string]rule {
 		v1.ScheduleService_Pause_FullMethodName:  {run, leader, inRequest},
 		v1.ScheduleService_Resume_FullMethodName: {run, leader, inRequest},
 		v1.ScheduleService_Delete_FullMethodName: {run, leader, inRequest},
-
-		v1.NoticeService_Put_FullMethodName:    {admin, leader, inRequest},
-		v1.NoticeService_List_FullMethodName:   {admin, leader, inRequest},
-		v1.NoticeService_Delete_FullMethodName: {admin, leader, inRequest},
-		v1.NoticeService_Test_FullMethodName:   {admin, leader, inRequest},
-
-		v1.NoticeService_SetMail_FullMethodName: {operator, leader, noHerd},
-		v1.NoticeService_GetMail_FullMethodName: {operator, leader, noHerd},
 
 		v1.AgentService_Session_FullMethodName:    {nodes, leader, noHerd},
 		v1.AgentService_SliceGrant_FullMethodName: {nodes, leader, noHerd},

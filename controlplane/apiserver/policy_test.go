@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sort"
 	"strings"
 	"testing"
@@ -20,6 +21,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pki"
 	"github.com/runink/runink/internal/seal"
+	"github.com/runink/runink/tools/protocol"
 )
 
 // may is the expectation, written down a second time and in another form than policy():
@@ -100,12 +102,6 @@ var may = map[string]string{
 	"ScheduleService/Pause":             "rmo",
 	"ScheduleService/Resume":            "rmo",
 	"ScheduleService/Delete":            "rmo",
-	"NoticeService/Put":                 "mo",
-	"NoticeService/List":                "mo",
-	"NoticeService/Delete":              "mo",
-	"NoticeService/Test":                "mo",
-	"NoticeService/SetMail":             "o",
-	"NoticeService/GetMail":             "o",
 	"RunService/Submit":                 "rmo",
 	"RunService/Get":                    "vrmo",
 	"RunService/List":                   "vrmo",
@@ -130,11 +126,26 @@ var may = map[string]string{
 
 var letters = map[byte]Role{'a': Anonymous, 'v': Viewer, 'r': Runner, 'm': Admin, 'n': NodeRole, 'c': ControlRole, 'o': OperatorRole, 'b': NetbootRole}
 
+// expectedCallers joins may with the expectations in the services' folders: the names of roles by Service/Method.
+func expectedCallers(t *testing.T) map[string][]string {
+	t.Helper()
+	all, err := protocol.Callers("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for method, roles := range may {
+		for _, l := range []byte(roles) {
+			all[method] = append(all[method], letters[l].String())
+		}
+	}
+	return all
+}
+
 func short(method string) string { return strings.TrimPrefix(method, "/runink.v1.") }
 
 // TestPolicyNamesEveryRPC fails when the protocol grows an RPC that nobody decided about.
 func TestPolicyNamesEveryRPC(t *testing.T) {
-	rules := policy()
+	rules, expected := policy(), expectedCallers(t)
 	methods := methodsOf()
 	if len(methods) < 40 {
 		t.Fatalf("the protocol has %d methods: the registry is not read", len(methods))
@@ -143,15 +154,15 @@ func TestPolicyNamesEveryRPC(t *testing.T) {
 		if _, ok := rules[m]; !ok {
 			t.Errorf("policy() has no row for %s", m)
 		}
-		if _, ok := may[short(m)]; !ok {
-			t.Errorf("the test's table has no row for %s", m)
+		if _, ok := expected[short(m)]; !ok {
+			t.Errorf("neither the test's table nor a testdata/callers.yaml has a row for %s", m)
 		}
 	}
 	for m, r := range rules {
 		if _, ok := methods[m]; !ok {
 			t.Errorf("policy() has a row for %s, which the protocol has not", m)
 		}
-		if r.herd == inRequest && methods[m] != nil && methods[m].Input().Fields().ByName("herd") == nil {
+		if r.Herd == inRequest && methods[m] != nil && methods[m].Input().Fields().ByName("herd") == nil {
 			t.Errorf("%s: the herd is said to be in the request, which has no such field", m)
 		}
 	}
@@ -263,7 +274,7 @@ func TestEveryRPCEveryRole(t *testing.T) {
 	c.ext = []Extension{Pipelines(PipelineOptions{})}
 	c.bootstrap()
 	callers := c.callers()
-	mapped := restRules(t)
+	mapped, expected := restRules(t), expectedCallers(t)
 	var names []string
 	methods := methodsOf()
 	for m := range methods {
@@ -271,13 +282,13 @@ func TestEveryRPCEveryRole(t *testing.T) {
 	}
 	sort.Strings(names)
 	for _, m := range names {
-		for l, role := range letters {
+		for _, role := range letters {
 			for transport, call := range callers {
 				if transport == "REST" && mapped[m] == (restRule{}) {
 					continue // TestEveryRPCIsMappedOrInternal names them
 				}
 				t.Run(short(m)+"/"+role.String()+"/"+transport, func(t *testing.T) {
-					want := strings.IndexByte(may[short(m)], l) >= 0
+					want := slices.Contains(expected[short(m)], role.String())
 					err := call[role](methods[m], m)
 					if got := !refusedByPolicy(err); got != want {
 						t.Fatalf("allowed: %v, want %v (%v)", got, want, err)

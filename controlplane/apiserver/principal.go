@@ -2,38 +2,25 @@ package apiserver
 
 import (
 	"context"
-	"fmt"
 
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
 )
 
-// Role is what a principal may do; policy.go says what that is.
-type Role uint8
+// Role is the kind of a principal; policy.go says what each may call.
+type Role = service.Role
 
-// The roles. Viewer, runner and admin are of API keys and hold in the key's herd only.
-// Control is the role of a node that is a control node. Netboot is of an API key without a
-// herd: a service that has machines booted from the network.
+// The roles.
 const (
-	Anonymous Role = iota
-	Viewer
-	Runner
-	Admin
-	NodeRole
-	ControlRole
-	OperatorRole
-	NetbootRole
-	roleCount
+	Anonymous    = service.Anonymous
+	Viewer       = service.Viewer
+	Runner       = service.Runner
+	Admin        = service.Admin
+	NodeRole     = service.Node
+	ControlRole  = service.Control
+	OperatorRole = service.Operator
+	NetbootRole  = service.Netboot
 )
-
-var roleNames = [...]string{"anonymous", "viewer", "runner", "admin", "node", "control", "operator", "netboot"}
-
-// String is the role as WhoAmI shows it.
-func (r Role) String() string {
-	if int(r) < len(roleNames) {
-		return roleNames[r]
-	}
-	return fmt.Sprintf("role(%d)", uint8(r))
-}
 
 // Principal is who calls, as authenticated.
 type Principal struct {
@@ -78,18 +65,24 @@ func (p Principal) InHerd(herd string) bool {
 	return p.Herd == "" || p.Herd == herd
 }
 
-type principalKey struct{}
+// Node implements service.Caller.
+func (p Principal) Node() string {
+	if !p.IsNode() {
+		return ""
+	}
+	return p.Name
+}
 
 // PrincipalFrom returns who called the RPC that ctx belongs to; anonymous without one.
 func PrincipalFrom(ctx context.Context) Principal {
-	p, _ := ctx.Value(principalKey{}).(Principal)
+	p, _ := service.CallerOf(ctx).(Principal)
 	return p
 }
 
 // WithPrincipal returns a context of an RPC by p. The server's interceptors call it; tests
 // of a single service may.
 func WithPrincipal(ctx context.Context, p Principal) context.Context {
-	return context.WithValue(ctx, principalKey{}, p)
+	return service.WithCaller(ctx, p)
 }
 
 // RequireHerd checks in a handler what the router could not: that the caller may act in

@@ -3,18 +3,16 @@ package apiserver
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"net/http"
 	"time"
-
-	"golang.org/x/crypto/x509roots/fallback/bundle"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/login"
 	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -23,7 +21,7 @@ const clientSecretPath = "login/client-secret"
 
 // newProvider returns the client of a provider. A public client has no secret.
 func newProvider(p identity.Provider, secret string) (*login.Provider, error) {
-	roots, err := rootsFor(p.CA)
+	roots, err := service.Roots(p.CA)
 	if err != nil {
 		return nil, err
 	}
@@ -34,30 +32,6 @@ func newProvider(p identity.Provider, secret string) (*login.Provider, error) {
 	return login.New(login.Settings{
 		Issuer: p.Issuer, ClientID: p.ClientID, ClientSecret: secret, Scopes: p.Scopes, NameClaim: p.NameClaim, GroupsClaim: p.GroupsClaim,
 	}, &http.Client{Transport: t}), nil
-}
-
-// rootsFor returns the authorities in a PEM text, else those that browsers trust: the image of a node has no files
-// with them.
-func rootsFor(text string) (*x509.CertPool, error) {
-	pool := x509.NewCertPool()
-	if text != "" {
-		if !pool.AppendCertsFromPEM([]byte(text)) {
-			return nil, errs.E(errs.Invalid, "name the provider", "there is no certificate in it").WithField("provider.ca").WithHint("give the PEM file of the authority that signed the provider's certificate")
-		}
-		return pool, nil
-	}
-	for root := range bundle.Roots() {
-		c, err := x509.ParseCertificate(root.Certificate)
-		if err != nil {
-			return nil, errs.E(errs.Internal, "read the authorities that browsers trust", "%w", err)
-		}
-		if root.Constraint == nil {
-			pool.AddCert(c)
-		} else {
-			pool.AddCertWithConstraint(c, root.Constraint)
-		}
-	}
-	return pool, nil
 }
 
 // GetProvider implements LoginService.

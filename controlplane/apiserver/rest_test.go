@@ -7,20 +7,20 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/getkin/kin-openapi/routers"
-	"go.yaml.in/yaml/v3"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/apiserver/rest"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pki"
+	"github.com/runink/runink/tools/protocol"
 )
 
 // restRule is how an RPC is reached over HTTP.
@@ -29,40 +29,26 @@ type restRule struct{ method, path string }
 // restRules reads the mapping that the generated code was made from, by gRPC method.
 func restRules(t *testing.T) map[string]restRule {
 	t.Helper()
-	data, err := os.ReadFile("../../api/runink/v1/rest.yaml")
+	routes, err := protocol.Routes("../..")
 	if err != nil {
-		t.Fatal(err)
-	}
-	var doc struct {
-		HTTP struct{ Rules []map[string]string }
-	}
-	if err := yaml.Unmarshal(data, &doc); err != nil {
 		t.Fatal(err)
 	}
 	out := map[string]restRule{
 		v1.ArtifactService_Upload_FullMethodName: {http.MethodPut, rest.UploadPath},
 		v1.ClusterService_Restore_FullMethodName: {http.MethodPut, rest.RestorePath},
 	}
-	for _, r := range doc.HTTP.Rules {
-		i := strings.LastIndexByte(r["selector"], '.')
-		method := "/" + r["selector"][:i] + "/" + r["selector"][i+1:]
-		for _, verb := range []string{"get", "put", "post", "patch", "delete"} {
-			if p := r[verb]; p != "" {
-				out[method] = restRule{strings.ToUpper(verb), p}
-			}
-		}
+	for _, r := range routes {
+		method, path := r.HTTP()
+		out[r.Method()] = restRule{method, path}
 	}
 	return out
 }
 
-// internalRPCs are those that only nodes and netboot services call: they are not of the API over HTTP.
+// internalRPCs have no route although others than nodes may call them.
 var internalRPCs = map[string]bool{
-	"BootstrapService/Offer": true, "BootstrapService/Bootstrap": true, "ClusterService/RecordRefusal": true,
+	"BootstrapService/Offer": true, "BootstrapService/Bootstrap": true,
 	"LoginService/Begin": true, "LoginService/Finish": true, "LoginService/Renew": true, "LoginService/Open": true, // a stranger's request over REST has no body
-	"ClusterService/HoldKeys": true,
-	"JoinService/Clock":       true, "JoinService/Join": true, "JoinService/Renew": true, "JoinService/Certify": true,
-	"AgentService/Session": true, "AgentService/SliceGrant": true, "AgentService/PushLog": true, "AgentService/StoreLog": true,
-	"ArtifactService/Replicate": true, "MachineService/Boot": true,
+	"JoinService/Clock": true, "JoinService/Join": true, "MachineService/Boot": true,
 }
 
 // TestEveryRPCIsMappedOrInternal fails when the protocol grows an RPC that nobody decided
@@ -71,8 +57,9 @@ func TestEveryRPCIsMappedOrInternal(t *testing.T) {
 	rules := restRules(t)
 	for m := range methodsOf() {
 		r, mapped := rules[m]
-		if mapped == internalRPCs[short(m)] {
-			t.Errorf("%s: mapped: %v, internal: %v", m, mapped, internalRPCs[short(m)])
+		forOthers := slices.ContainsFunc(policy()[m].Allow, func(r Role) bool { return r != NodeRole && r != ControlRole })
+		if internal := internalRPCs[short(m)] || !forOthers; mapped == internal {
+			t.Errorf("%s: mapped: %v, internal: %v", m, mapped, internal)
 		}
 		if mapped && r.method != http.MethodGet && policy()[m].allows(Anonymous) {
 			t.Errorf("%s changes something, and anybody may call it: the gateway refuses it to those without credentials", m)

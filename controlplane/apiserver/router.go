@@ -56,7 +56,7 @@ func (r *router) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo,
 	}
 	if !r.leader() {
 		switch {
-		case rule.route == leader, rule.route == leaderOrStale && !wantsStale(msg):
+		case rule.Route == leader, rule.Route == leaderOrStale && !wantsStale(msg):
 			return r.forward(ctx, md, p, info.FullMethod, msg)
 		case !known:
 			if p, err = r.askLeader(ctx, md, p); err != nil {
@@ -121,7 +121,7 @@ func (r *router) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	}
 	if !r.leader() {
 		switch {
-		case rule.route != local:
+		case rule.Route != local:
 			return errs.E(errs.Unavailable, info.FullMethod, "this control node does not lead")
 		case !known:
 			if p, err = r.askLeader(ctx, md, p); err != nil {
@@ -233,7 +233,7 @@ func authorize(r rule, method string, p Principal) (Principal, error) {
 // inHerd keeps a herd's key in its herd where the request names one. An empty herd stands
 // for all the caller may see; the handler filters.
 func inHerd(r rule, p Principal, msg proto.Message) (Principal, error) {
-	if r.herd != inRequest || p.Herd == "" {
+	if r.Herd != inRequest || p.Herd == "" {
 		return p, nil
 	}
 	m := msg.ProtoReflect()

@@ -49,7 +49,7 @@ func (s *runService) List(ctx context.Context, req *v1.ListRunsRequest) (*v1.Lis
 		return nil, err
 	}
 	out := &v1.ListRunsResponse{}
-	herds := PrincipalFrom(ctx).listed(req.GetHerd())
+	herds := PrincipalFrom(ctx).Listed(req.GetHerd())
 	for _, herd := range herds {
 		some, err := s.p.runs.List(ctx, v, req, herd)
 		if err != nil {

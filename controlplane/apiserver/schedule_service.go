@@ -36,7 +36,7 @@ func (s *scheduleService) Get(ctx context.Context, req *v1.GetScheduleRequest) (
 // List implements ScheduleService.
 func (s *scheduleService) List(ctx context.Context, req *v1.ListSchedulesRequest) (*v1.ListSchedulesResponse, error) {
 	out := &v1.ListSchedulesResponse{}
-	for _, herd := range PrincipalFrom(ctx).listed(req.GetHerd()) {
+	for _, herd := range PrincipalFrom(ctx).Listed(req.GetHerd()) {
 		some, err := s.m.List(ctx, herd)
 		if err != nil {
 			return nil, err

@@ -21,6 +21,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/accept"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
@@ -226,8 +227,8 @@ func (s *server) member(ctx context.Context, m pki.Member, f *founding) error {
 	defer ps.close()
 	s.member0 = m
 	s.host = &Host{
-		Barn: b, Secrets: secrets.New(b, s.keys), Node: m.Node, TimeScale: s.o.Config.TimeScale,
-		Log: s.log, BlobDir: s.o.BlobDir, ClockConfirmed: s.o.ClockConfirmed, ClusterTime: s.o.ClusterTime, issuer: iss, peers: ps,
+		Host:    service.Host{Barn: b, Secrets: secrets.New(b, s.keys), Node: m.Node, TimeScale: s.o.Config.TimeScale, Log: s.log},
+		BlobDir: s.o.BlobDir, ClockConfirmed: s.o.ClockConfirmed, ClusterTime: s.o.ClusterTime, issuer: iss, peers: ps,
 	}
 	if m.Founding {
 		if err := s.found(ctx, m); err != nil {
@@ -257,7 +258,7 @@ func (s *server) openBarn(ctx context.Context, m pki.Member, iss *issuer, cancel
 	}
 	identity.Register(reg, opts)
 	secrets.Register(reg, secrets.Options{
-		HerdExists: func(tx *barn.Tx, herd string) bool { return herd == secrets.Cluster || herdExists(tx, herd) },
+		HerdExists: func(tx *barn.Tx, herd string) bool { return herd == secrets.Cluster || identity.HerdExists(tx, herd) },
 		MaySeal:    func(tx *barn.Tx, box seal.Box) error { return identity.MaySeal(tx, box) },
 	})
 
@@ -308,11 +309,6 @@ func (s *server) openBarn(ctx context.Context, m pki.Member, iss *issuer, cancel
 	}
 	opened.Store(b)
 	return b, nil
-}
-
-func herdExists(tx *barn.Tx, herd string) bool {
-	_, ok, err := identity.ReadHerd(tx, herd)
-	return ok && err == nil
 }
 
 // raftAddress resolves a Raft id by the node's record.
@@ -461,6 +457,10 @@ func newGRPC(creds finishedTLS, u grpc.UnaryServerInterceptor, st grpc.StreamSer
 
 // again calls fn until ctx ends, with growing pauses while it fails.
 func (s *server) again(ctx context.Context, what string, fn func() error) {
+	again(ctx, s.log, what, fn)
+}
+
+func again(ctx context.Context, log *slog.Logger, what string, fn func() error) {
 	pause := 100 * time.Millisecond
 	for ctx.Err() == nil {
 		begun := time.Now()
@@ -471,7 +471,7 @@ func (s *server) again(ctx context.Context, what string, fn func() error) {
 		if time.Since(begun) > time.Minute {
 			pause = 100 * time.Millisecond
 		}
-		s.log.Warn("trying again", "what", what, "err", err, "pause", pause)
+		log.Warn("trying again", "what", what, "err", err, "pause", pause)
 		wait(ctx, pause)
 		pause = min(2*pause, 5*time.Second)
 	}

@@ -7,6 +7,12 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
+// HerdExists reports whether there is such a herd. Command handlers of other packages call it.
+func HerdExists(tx *barn.Tx, herd string) bool {
+	_, ok, err := ReadHerd(tx, herd)
+	return ok && err == nil
+}
+
 func herdPut(tx *barn.Tx, _ barn.Meta, p Herd) (Herd, error) {
 	const op = "put herd"
 	tx.Audit(map[string]string{"herd": p.Name})

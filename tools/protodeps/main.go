@@ -1,8 +1,8 @@
-// Command protodeps writes the .proto files that ours import from other projects, so that
-// buf can read them without a registry: it prints the descriptors that the Go modules in
-// go.mod already carry.
+// Command protodeps collects what buf reads: the project's .proto files and routes in DIR/proto, and the files that
+// they import from other projects in DIR/protodeps. It prints the imported files from the descriptors in the Go
+// modules, so buf needs no registry.
 //
-// Usage: go run ./tools/protodeps build/protodeps
+// Usage, at the root of the checkout: go run ./tools/protodeps build
 package main
 
 import (
@@ -32,7 +32,7 @@ func run(args []string) error {
 		if err != nil {
 			return fmt.Errorf("print %s: %w", fd.Path(), err)
 		}
-		out := filepath.Join(args[0], fd.Path())
+		out := filepath.Join(args[0], "protodeps", fd.Path())
 		if err := os.MkdirAll(filepath.Dir(out), 0o755); err != nil {
 			return err
 		}
@@ -40,5 +40,5 @@ func run(args []string) error {
 			return err
 		}
 	}
-	return nil
+	return gather(filepath.Join(args[0], "proto"))
 }

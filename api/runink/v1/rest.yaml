@@ -4,8 +4,6 @@
 #
 # Upload and Restore carry bytes in, which the generator cannot map: they are written by hand
 # in controlplane/apiserver/rest and described in tools/openapi.
-type: google.api.Service
-config_version: 3
 http:
   rules:
     - selector: runink.v1.ClusterService.Status
@@ -175,22 +173,6 @@ http:
       body: "*"
     - selector: runink.v1.ScheduleService.Delete
       delete: /v1/herds/{herd}/schedules/{name}
-
-    - selector: runink.v1.NoticeService.Put
-      put: /v1/herds/{herd}/notices
-      body: "*"
-    - selector: runink.v1.NoticeService.List
-      get: /v1/notices
-    - selector: runink.v1.NoticeService.Delete
-      delete: /v1/herds/{herd}/notices
-    - selector: runink.v1.NoticeService.Test
-      post: /v1/herds/{herd}/notices/test
-      body: "*"
-    - selector: runink.v1.NoticeService.SetMail
-      put: /v1/notices/mail
-      body: server
-    - selector: runink.v1.NoticeService.GetMail
-      get: /v1/notices/mail
 
     - selector: runink.v1.ArtifactService.Stat
       get: /v1/blobs/{digest}/stat

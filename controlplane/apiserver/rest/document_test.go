@@ -4,17 +4,16 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/getkin/kin-openapi/openapi3"
-	"go.yaml.in/yaml/v3"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/tools/protocol"
 )
 
 func openAPI(t *testing.T) *openapi3.T {
@@ -37,24 +36,14 @@ func TestDocumentIsOpenAPI(t *testing.T) {
 // TestDocumentDescribesEveryPath: what is mapped is described, and what is described is
 // mapped.
 func TestDocumentDescribesEveryPath(t *testing.T) {
-	data, err := os.ReadFile("../../../api/runink/v1/rest.yaml")
+	routes, err := protocol.Routes("../../..")
 	if err != nil {
 		t.Fatal(err)
 	}
-	var rules struct {
-		HTTP struct{ Rules []map[string]string }
-	}
-	if err := yaml.Unmarshal(data, &rules); err != nil {
-		t.Fatal(err)
-	}
 	mapped := map[string]bool{"PUT " + UploadPath: true, "PUT " + RestorePath: true}
-	for _, r := range rules.HTTP.Rules {
-		for _, verb := range []string{"get", "put", "post", "patch", "delete"} {
-			if p := r[verb]; p != "" {
-				p = strings.ReplaceAll(strings.ReplaceAll(p, "=**", ""), "{herd.name}", "{name}")
-				mapped[strings.ToUpper(verb)+" "+p] = true
-			}
-		}
+	for _, r := range routes {
+		method, path := r.HTTP()
+		mapped[method+" "+strings.NewReplacer("=**", "", "{herd.name}", "{name}").Replace(path)] = true
 	}
 	doc := openAPI(t)
 	for path, item := range doc.Paths.Map() {

@@ -38,9 +38,12 @@ type Gateway struct {
 	wg     sync.WaitGroup // requests in progress
 }
 
+// Routes is the generated function that registers the routes of one service.
+type Routes func(context.Context, *runtime.ServeMux, *grpc.ClientConn) error
+
 // New makes the gateway of a gRPC server. cc reaches it in memory, is made with DialOptions
 // of the same limits, and is the gateway's from here on.
-func New(ctx context.Context, cc *grpc.ClientConn, l Limits, log *slog.Logger) (*Gateway, error) {
+func New(ctx context.Context, cc *grpc.ClientConn, l Limits, log *slog.Logger, more ...Routes) (*Gateway, error) {
 	g := &Gateway{cc: cc, limits: l, cross: http.NewCrossOriginProtection(), slots: make(chan struct{}, l.Requests), log: log}
 	opts := []runtime.ServeMuxOption{
 		// No header becomes metadata. (Authorization does; the generated code sees to that.)
@@ -57,13 +60,13 @@ func New(ctx context.Context, cc *grpc.ClientConn, l Limits, log *slog.Logger) (
 		opts = append(opts, runtime.WithMarshalerOption(m.name, newCodec(m.form)))
 	}
 	g.mux = runtime.NewServeMux(opts...)
-	for _, register := range []func(context.Context, *runtime.ServeMux, *grpc.ClientConn) error{
+	for _, register := range append([]Routes{
 		v1.RegisterClusterServiceHandler, v1.RegisterNodeServiceHandler, v1.RegisterMachineServiceHandler, v1.RegisterHerdServiceHandler,
 		v1.RegisterIdentityServiceHandler, v1.RegisterSecretServiceHandler, v1.RegisterAuditServiceHandler,
 		v1.RegisterRunServiceHandler, v1.RegisterArtifactServiceHandler, v1.RegisterGovernanceServiceHandler,
-		v1.RegisterEventServiceHandler, v1.RegisterSchedulerServiceHandler, v1.RegisterScheduleServiceHandler, v1.RegisterNoticeServiceHandler,
+		v1.RegisterEventServiceHandler, v1.RegisterSchedulerServiceHandler, v1.RegisterScheduleServiceHandler,
 		v1.RegisterLoginServiceHandler,
-	} {
+	}, more...) {
 		if err := register(ctx, g.mux, cc); err != nil {
 			return nil, errs.E(errs.Internal, "make gateway", "%w", err)
 		}

@@ -1,0 +1,86 @@
+package apiserver
+
+import (
+	"context"
+	"sync"
+
+	"google.golang.org/grpc"
+
+	"github.com/runink/runink/controlplane/apiserver/rest"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services"
+)
+
+// serviceSet runs the services of package services on one replica.
+type serviceSet struct {
+	defs    []service.Definition
+	servers []any // by index of defs, after start
+}
+
+func (s *serviceSet) start(h *Host, r *runs.Manager) {
+	for _, d := range s.defs {
+		s.servers = append(s.servers, d.New(&h.Host, r))
+	}
+}
+
+func (s *serviceSet) register(r grpc.ServiceRegistrar) {
+	for i, d := range s.defs {
+		r.RegisterService(d.Desc, s.servers[i])
+	}
+}
+
+// lead runs the leader's loops until ctx ends. A loop that fails starts again alone, so runs are not disturbed.
+func (s *serviceSet) lead(ctx context.Context, h *Host) {
+	var wg sync.WaitGroup
+	for i, server := range s.servers {
+		if l, ok := server.(service.Leader); ok {
+			wg.Go(func() { again(ctx, h.Log, s.defs[i].Desc.ServiceName, func() error { return l.Lead(ctx) }) })
+		}
+	}
+	wg.Wait()
+}
+
+func (s *serviceSet) commands(reg *barn.Registry) {
+	for _, d := range s.defs {
+		if d.Commands != nil {
+			d.Commands(reg)
+		}
+	}
+}
+
+func (s *serviceSet) herdInUse(tx *barn.Tx, herd string) string {
+	for _, d := range s.defs {
+		if d.HerdInUse == nil {
+			continue
+		}
+		if why := d.HerdInUse(tx, herd); why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
+func (s *serviceSet) runFailed(tx *barn.Tx, spec *runs.Spec, state *runs.State) error {
+	for _, d := range s.defs {
+		if d.RunFailed == nil {
+			continue
+		}
+		if err := d.RunFailed(tx, spec, state); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// serviceRoutes returns the REST routes of the services.
+func serviceRoutes() []rest.Routes {
+	var out []rest.Routes
+	for _, d := range services.All() {
+		if d.REST != nil {
+			out = append(out, d.REST)
+		}
+	}
+	return out
+}

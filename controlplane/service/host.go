@@ -1,0 +1,60 @@
+package service
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/internal/errs"
+)
+
+// Host is what a service uses of its replica. All methods are safe for concurrent use.
+type Host struct {
+	Barn      *barn.Barn
+	Secrets   *secrets.Store
+	Node      string  // this replica's node
+	TimeScale float64 // multiplies every timeout
+	Log       *slog.Logger
+}
+
+// View reads the state. Linearizable fails on a replica that does not lead; the router
+// sends RPCs to the leader first, so a handler sees that only when leadership moves.
+func (h *Host) View(ctx context.Context, c v1.Consistency) (barn.View, error) {
+	mode := barn.Linearizable
+	if c == v1.Consistency_CONSISTENCY_STALE {
+		mode = barn.Stale
+	}
+	return h.Barn.View(ctx, mode)
+}
+
+// Propose has a command of version 1 applied in the name of ctx's principal, at this
+// replica's time, and decodes its JSON result into out (nil: ignored). payload is encoded
+// as JSON. An empty requestID makes the command not idempotent.
+func (h *Host) Propose(ctx context.Context, kind string, payload any, requestID string, out any) error {
+	return h.ProposeAs(ctx, CallerOf(ctx).String(), kind, payload, requestID, out)
+}
+
+// ProposeAs is Propose in the name of a principal that is not the caller of an RPC.
+func (h *Host) ProposeAs(ctx context.Context, principal, kind string, payload any, requestID string, out any) error {
+	data, err := json.Marshal(payload)
+	if err != nil {
+		return errs.E(errs.Internal, "encode "+kind, "%w", err)
+	}
+	res, err := h.Barn.Propose(ctx, barn.Command{
+		Kind: kind, Version: 1, Payload: data, Principal: principal, RequestID: requestID, Time: time.Now(),
+	})
+	if err != nil {
+		return err
+	}
+	if out == nil {
+		return nil
+	}
+	if err := json.Unmarshal(res.Data, out); err != nil {
+		return errs.E(errs.Internal, "decode result of "+kind, "%w", err)
+	}
+	return nil
+}

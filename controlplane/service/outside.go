@@ -1,0 +1,70 @@
+package service
+
+import (
+	"crypto/x509"
+	"net"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/crypto/x509roots/fallback/bundle"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/internal/errs"
+)
+
+// Roots returns the authorities in a PEM text, else those that browsers trust: the image of a node has no files
+// with them.
+func Roots(text string) (*x509.CertPool, error) {
+	pool := x509.NewCertPool()
+	if text != "" {
+		if !pool.AppendCertsFromPEM([]byte(text)) {
+			return nil, errs.E(errs.Invalid, "read the certificate authority", "the PEM text holds no certificate").WithField("ca").WithHint("give the PEM file of the authority that signed the server's certificate")
+		}
+		return pool, nil
+	}
+	for root := range bundle.Roots() {
+		c, err := x509.ParseCertificate(root.Certificate)
+		if err != nil {
+			return nil, errs.E(errs.Internal, "read the authorities that browsers trust", "%w", err)
+		}
+		if root.Constraint == nil {
+			pool.AddCert(c)
+		} else {
+			pool.AddCertWithConstraint(c, root.Constraint)
+		}
+	}
+	return pool, nil
+}
+
+// InsideCluster tells the addresses of all nodes and slices, and of this machine, as agents do for slices that connect
+// to the outside.
+func InsideCluster(v barn.View) (func(netip.Addr) bool, error) {
+	const op = "tell what is outside the cluster"
+	c, _, err := identity.ReadCluster(v)
+	if err != nil {
+		return nil, err
+	}
+	nodes, err := identity.Nodes(v)
+	if err != nil {
+		return nil, err
+	}
+	own, err := net.InterfaceAddrs()
+	if err != nil {
+		return nil, errs.E(errs.Unavailable, op, "%w", err)
+	}
+	var addrs []netip.Addr
+	for _, n := range nodes {
+		for _, text := range n.Addresses {
+			if a, err := netip.ParseAddr(text); err == nil { // some are names, which have no place here
+				addrs = append(addrs, a.Unmap().WithZone(""))
+			}
+		}
+	}
+	for _, a := range own {
+		if p, err := netip.ParsePrefix(a.String()); err == nil {
+			addrs = append(addrs, p.Addr())
+		}
+	}
+	return func(a netip.Addr) bool { return c.Prefix.Contains(a) || slices.Contains(addrs, a) }, nil
+}

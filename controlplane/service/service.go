@@ -1,0 +1,42 @@
+// Package service is the contract between the API server and the services in controlplane/services: how a service
+// declares itself, who may call it, and what it may use of its replica.
+//
+// The API server authenticates, routes, authorizes and validates each call before a handler sees it.
+// docs/adding-services.md shows how to add a service.
+package service
+
+import (
+	"context"
+
+	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	"google.golang.org/grpc"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs"
+)
+
+// Definition is everything that the API server needs to know of a service.
+type Definition struct {
+	// Desc and REST are generated from the service's .proto and rest.yaml. REST is nil without a rest.yaml.
+	Desc *grpc.ServiceDesc
+	REST func(context.Context, *runtime.ServeMux, *grpc.ClientConn) error
+	// Rules are the service's rows in the table of roles, by full method name. A method without a row is refused.
+	Rules map[string]Rule
+	// New returns the implementation of Desc for one replica. It may also implement Leader.
+	New func(*Host, *runs.Manager) any
+
+	// The remaining fields are optional. They run inside Barn's state machine and must be deterministic.
+
+	// Commands registers the handlers of the service's commands.
+	Commands func(*barn.Registry)
+	// HerdInUse says why a herd may not be deleted, or "" if it may.
+	HerdInUse func(tx *barn.Tx, herd string) string
+	// RunFailed is called in the entry in which a run fails.
+	RunFailed func(*barn.Tx, *runs.Spec, *runs.State) error
+}
+
+// Leader is a service that has work to do on the leader.
+type Leader interface {
+	// Lead runs until ctx ends with the leadership. If it returns earlier, the server logs the error and calls it again.
+	Lead(ctx context.Context) error
+}

@@ -1,0 +1,6 @@
+NoticeService/Put: [admin, operator]
+NoticeService/List: [admin, operator]
+NoticeService/Delete: [admin, operator]
+NoticeService/Test: [admin, operator]
+NoticeService/SetMail: [operator]
+NoticeService/GetMail: [operator]

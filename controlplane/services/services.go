@@ -1,0 +1,15 @@
+// Package services lists the API services that have a folder of their own below it. docs/adding-services.md shows how
+// to add one.
+package services
+
+import (
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/notices"
+)
+
+// All returns the definitions of the services. This list is their only registration.
+func All() []service.Definition {
+	return []service.Definition{
+		notices.Service(),
+	}
+}
