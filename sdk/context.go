@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"sync"
-	"sync/atomic"
 )
 
 // Context is what a step may use beside its rows. All methods may be called from several
@@ -22,8 +20,7 @@ type Context struct {
 	egress  []string          // what dial may connect to
 	dial    DialFunc
 
-	mu       sync.Mutex
-	counters map[string]*Counter
+	metrics metrics
 }
 
 // NewContext makes a context. The engine calls it; tests of steps may.
@@ -31,7 +28,10 @@ func NewContext(ctx context.Context, log *slog.Logger, params, secrets map[strin
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	return &Context{Context: ctx, log: log, params: params, secrets: secrets, counters: map[string]*Counter{}}
+	return &Context{
+		Context: ctx, log: log, params: params, secrets: secrets,
+		metrics: metrics{counters: map[string]*Counter{}, histograms: map[string]*Histogram{}},
+	}
 }
 
 // Log returns the logger of the slice.
@@ -82,35 +82,3 @@ func (c *Context) WithSecretFiles(files map[string]string) *Context {
 	c.files = files
 	return c
 }
-
-// Counter returns the counter of that name, made at its first use.
-func (c *Context) Counter(name string) *Counter {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	n, ok := c.counters[name]
-	if !ok {
-		n = &Counter{}
-		c.counters[name] = n
-	}
-	return n
-}
-
-// Counters returns the value of every counter by name.
-func (c *Context) Counters() map[string]int64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	m := make(map[string]int64, len(c.counters))
-	for k, n := range c.counters {
-		m[k] = n.Value()
-	}
-	return m
-}
-
-// Counter is a metric that grows.
-type Counter struct{ n atomic.Int64 }
-
-// Add adds d.
-func (n *Counter) Add(d int64) { n.n.Add(d) }
-
-// Value returns the sum so far.
-func (n *Counter) Value() int64 { return n.n.Load() }

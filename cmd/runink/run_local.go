@@ -22,6 +22,7 @@ import (
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/pipeline/gomod"
+	"github.com/runink/runink/sdk"
 )
 
 // runLocal runs a pipeline here. Built-in steps run in this process; Go steps in a program
@@ -200,8 +201,9 @@ var errLocalFailed = errs.E(errs.Internal, "", "%s", "")
 
 // localResult is what a local run prints, in the words of the API's Run.
 type localResult struct {
-	Counts  map[string]localCount `json:"counts"` // by block
-	Outputs []localOutput         `json:"outputs"`
+	Counts  map[string]localCount   `json:"counts"` // by block
+	Outputs []localOutput           `json:"outputs"`
+	Metrics map[string][]sdk.Metric `json:"metrics,omitempty"` // by slice
 }
 
 type localCount struct {
@@ -221,7 +223,7 @@ type localOutput struct {
 }
 
 func printLocal(c *cobra.Command, res *engine.LocalResult) error {
-	out := localResult{Counts: map[string]localCount{}}
+	out := localResult{Counts: map[string]localCount{}, Metrics: res.Metrics}
 	shown := map[string]*v1.BlockCount{} // what reads files, and what rejected rows
 	for name, n := range res.Counts {
 		out.Counts[name] = localCount{In: n.In, Out: n.Out, Rejected: n.Rejected, Bytes: n.Bytes, Why: n.Why, WhyRows: n.WhyRows}
@@ -243,5 +245,23 @@ func printLocal(c *cobra.Command, res *engine.LocalResult) error {
 		}
 		fmt.Fprintln(w)
 		printCounts(w, shown)
+		printMetrics(w, res.Metrics)
 	})
+}
+
+func printMetrics(w io.Writer, bySlice map[string][]sdk.Metric) {
+	if len(bySlice) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
+	row(w, "METRIC", "SLICE", "COUNT", "MEAN")
+	for _, slice := range slices.Sorted(maps.Keys(bySlice)) {
+		for _, m := range bySlice[slice] {
+			mean := "-"
+			if len(m.Bounds) > 0 && m.Count > 0 {
+				mean = fmt.Sprintf("%.6g", m.Sum/float64(m.Count))
+			}
+			row(w, m.Name, slice, m.Count, mean)
+		}
+	}
 }

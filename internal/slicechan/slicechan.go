@@ -39,10 +39,11 @@ type Down struct {
 	Stop  *Stop  `json:"stop,omitempty"`
 }
 
-// Up is a message from the slice to the agent. Exactly one of the pointers is set.
+// Up is a message from the slice to the agent. Exactly one field beside Seq is set.
 type Up struct {
 	Seq      uint64    `json:"seq"`
 	Progress *Progress `json:"progress,omitempty"`
+	Metrics  Metrics   `json:"metrics,omitempty"`
 	Done     *Done     `json:"done,omitempty"`
 	Fail     *Fail     `json:"fail,omitempty"`
 }

@@ -58,7 +58,8 @@ type LocalOutput struct {
 // LocalResult is what a local run has done.
 type LocalResult struct {
 	Counts  map[string]Count
-	Outputs []LocalOutput // sinks and dlqs in plan order
+	Outputs []LocalOutput           // sinks and dlqs in plan order
+	Metrics map[string][]sdk.Metric // of Go steps, by slice
 }
 
 // RunLocal runs a whole plan in this process. Every slice runs as it does in a cluster,
@@ -211,9 +212,12 @@ func (l *local) run(ctx context.Context) (*LocalResult, error) {
 	if err != nil {
 		return nil, err
 	}
-	res := &LocalResult{Counts: map[string]Count{}}
+	res := &LocalResult{Counts: map[string]Count{}, Metrics: map[string][]sdk.Metric{}}
 	parts := map[string]Part{}
 	for i, o := range outs {
+		if m := runs[i].job.Env.Ctx.Metrics(); m != nil {
+			res.Metrics[runs[i].job.Slice] = m
+		}
 		for name, c := range o.Counts {
 			res.Counts[name] = res.Counts[name].Merge(c)
 		}

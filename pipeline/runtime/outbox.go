@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/runink/runink/internal/errs"
@@ -11,7 +12,7 @@ import (
 )
 
 // outbox numbers what the slice tells its node and keeps it until it is acknowledged.
-// Of progress only the newest is kept: its counts are totals.
+// Of progress and metrics only the newest are kept: they are totals.
 type outbox struct {
 	conn *slicechan.Conn
 
@@ -20,6 +21,7 @@ type outbox struct {
 	seq     uint64
 	acked   uint64
 	pending []slicechan.Up
+	metrics slicechan.Up // the newest, for the next agent
 	closed  error
 }
 
@@ -36,8 +38,11 @@ func (o *outbox) send(u slicechan.Up) (seq uint64, err error) {
 	defer o.mu.Unlock()
 	o.seq++
 	u.Seq = o.seq
-	if n := len(o.pending); u.Progress != nil && n > 0 && o.pending[n-1].Progress != nil {
-		o.pending = o.pending[:n-1]
+	o.pending = slices.DeleteFunc(o.pending, func(old slicechan.Up) bool {
+		return u.Progress != nil && old.Progress != nil || u.Metrics != nil && old.Metrics != nil
+	})
+	if u.Metrics != nil {
+		o.metrics = u
 	}
 	o.pending = append(o.pending, u)
 	return u.Seq, o.conn.Send(u)
@@ -84,7 +89,11 @@ func (o *outbox) ack(seq uint64) {
 func (o *outbox) resend() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, u := range o.pending {
+	again := o.pending
+	if o.metrics.Metrics != nil && o.metrics.Seq <= o.acked {
+		again = append([]slicechan.Up{o.metrics}, again...)
+	}
+	for _, u := range again {
 		if err := o.conn.Send(u); err != nil {
 			return
 		}

@@ -242,7 +242,7 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 	if err != nil {
 		return nil, err
 	}
-	stop := s.reportProgress(r)
+	stop := s.reportProgress(r, env.Ctx)
 	outcome, err := r.Run(ctx)
 	stop()
 	if cause := context.Cause(ctx); err != nil && errors.Is(cause, errs.Denied) {
@@ -281,8 +281,9 @@ func (s *slice) noKey() error {
 		WithHint("upgrade the cluster's nodes to one version")
 }
 
-// reportProgress sends counts while they change, until the returned function is called.
-func (s *slice) reportProgress(r *engine.Run) (stop func()) {
+// reportProgress sends counts and metrics while they change, until the returned function is called.
+func (s *slice) reportProgress(r *engine.Run, steps *sdk.Context) (stop func()) {
+	reportMetrics := s.metricsReporter(steps)
 	end := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -295,6 +296,7 @@ func (s *slice) reportProgress(r *engine.Run) (stop func()) {
 				return
 			case <-tick.C:
 			}
+			reportMetrics()
 			counts := r.Counts()
 			var sum int64
 			for _, c := range counts {
@@ -313,6 +315,7 @@ func (s *slice) reportProgress(r *engine.Run) (stop func()) {
 	return func() {
 		close(end)
 		wg.Wait()
+		reportMetrics()
 	}
 }
 

@@ -1,0 +1,23 @@
+package runtime
+
+import (
+	"slices"
+
+	"github.com/runink/runink/internal/slicechan"
+	"github.com/runink/runink/sdk"
+)
+
+// metricsReporter returns a function that sends the metrics of the steps if they have changed since its last call.
+func (s *slice) metricsReporter(steps *sdk.Context) func() {
+	var last []sdk.Metric
+	return func() {
+		now := steps.Metrics()
+		if slices.EqualFunc(now, last, func(a, b sdk.Metric) bool { return a.Count == b.Count }) {
+			return
+		}
+		last = now
+		if _, err := s.out.send(slicechan.Up{Metrics: now}); err != nil {
+			s.log.Warn("metrics were not sent", "error", err)
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package runtime_test
+
+import (
+	"errors"
+	"sync/atomic"
+	"testing"
+
+	"github.com/runink/runink/internal/slicechan"
+	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/engine/dynamic"
+	"github.com/runink/runink/pipeline/engine/enginetest"
+	"github.com/runink/runink/sdk"
+)
+
+// The totals arrive before Done or Fail, and a new agent gets them although the former one acknowledged them.
+func TestMetricsReachEveryAgent(t *testing.T) {
+	for name, stepErr := range map[string]error{"done": nil, "failed": errors.New("the step fails")} {
+		t.Run(name, func(t *testing.T) {
+			p := enginetest.Pipeline(false, "jsonl")
+			n := &node{t: t, plan: p, dir: withData(t, 100), run: "r1", epoch: 1}
+			var calls atomic.Int64
+			n.build = func(env *engine.Env) (*engine.Table, error) {
+				return replaceStep(p, "open", func(*sdk.Batch[dynamic.Row]) error {
+					calls.Add(1)
+					env.Ctx.Counter("calls").Add(1)
+					return stepErr
+				})(env)
+			}
+			heard := []int64{0} // by agent
+			n.ups = func(_ string, c *slicechan.Conn, u slicechan.Up) bool {
+				if u.Metrics != nil {
+					heard[len(heard)-1] = u.Metrics[0].Count
+				}
+				if u.Done == nil && u.Fail == nil || len(heard) == 2 {
+					return true
+				}
+				heard = append(heard, 0)
+				if err := c.Send(slicechan.Down{Hello: &slicechan.Hello{Agent: "next"}}); err != nil {
+					t.Error(err)
+				}
+				return false
+			}
+			r := n.start(t.Context())()["all"]
+			if want := calls.Load(); (r.err == nil) != (stepErr == nil) || want == 0 || len(heard) != 2 || heard[0] != want || heard[1] != want {
+				t.Errorf("the agents heard %v of %d calls; error: %v", heard, want, r.err)
+			}
+		})
+	}
+}
