@@ -97,6 +97,7 @@ type Agent struct {
 	upgrade   upgrade
 	unstored  unstored
 	forwarder forwarder
+	series    seriesStore
 
 	// life is Run's context. Attempts live in it, not in the session that brought them:
 	// sessions come and go while slices run.
@@ -315,7 +316,7 @@ func (a *Agent) start(t *attempt, as *apiv1.SliceAssignment, phase string) error
 	for _, l := range logs {
 		l.herd = as.Herd
 	}
-	t.logs = logs
+	t.logs, t.herd = logs, as.Herd
 	t.bundle, t.leaves, t.address = as.BundleDigest, leavesNode(as, a.cfg.Node), as.Address
 	ctx, cancel := context.WithCancel(a.life)
 	t.cancel = cancel

@@ -29,6 +29,7 @@ type attempt struct {
 	dir string // <agent>/attempts/<escaped id>: record and staging files
 	log *slog.Logger
 
+	herd    string
 	bundle  string // digest
 	fresh   bool   // its folder was made by this agent, so the keeper cannot know it before this agent launches it
 	leaves  bool   // it has an edge that leaves the node, from
@@ -232,8 +233,10 @@ func (t *attempt) follow(ctx context.Context, att *keeper.Attachment) (*keeper.E
 	for name, pipe := range map[string]*os.File{"stdout": att.Stdout, "stderr": att.Stderr} {
 		wg.Go(func() { logErr <- t.broken(ctx, t.logs[name].capture(ctx, pipe)) })
 	}
+	metrics := t.collectMetrics(ctx, att.PidFD)
+	defer metrics.end()
 	chanErr := make(chan error, 1)
-	wg.Go(func() { chanErr <- t.broken(ctx, t.serveChannel(ctx, att.Channel)) })
+	wg.Go(func() { chanErr <- t.broken(ctx, t.serveChannel(ctx, att.Channel, metrics)) })
 
 	exit, err := t.waitExit(ctx, att.PidFD)
 	if err == nil {
@@ -294,7 +297,7 @@ func (t *attempt) waitExit(ctx context.Context, pidfd *os.File) (*keeper.Exit, e
 }
 
 // serveChannel receives the slice's messages until it hangs up.
-func (t *attempt) serveChannel(ctx context.Context, f *os.File) error {
+func (t *attempt) serveChannel(ctx context.Context, f *os.File, metrics *sliceMetrics) error {
 	conn := slicechan.NewConn(f)
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer func() {
@@ -322,6 +325,7 @@ func (t *attempt) serveChannel(ctx context.Context, f *os.File) error {
 		if err := t.handle(&up); err != nil {
 			return err
 		}
+		metrics.hear(&up)
 		if err := conn.Send(slicechan.Down{Ack: up.Seq}); err != nil && !hungUp(err) {
 			return err
 		}

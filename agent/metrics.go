@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
 
 	"github.com/runink/runink/slice/keeper"
 )
@@ -114,8 +115,13 @@ func (a *Agent) ServeMetrics(ctx context.Context, l net.Listener, cfg *tls.Confi
 			return err
 		}
 	}
+	// The series of slices were checked when they were stored. They bypass the registry, where one bad series fails all.
+	all := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+		own, err := reg.Gather()
+		return append(own, a.series.gather()...), err
+	})
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(reg, promhttp.HandlerOpts{ErrorHandling: promhttp.HTTPErrorOnError}))
+	mux.Handle("GET /metrics", promhttp.HandlerFor(all, promhttp.HandlerOpts{ErrorHandling: promhttp.HTTPErrorOnError}))
 	srv := &http.Server{
 		Handler: mux, ReadHeaderTimeout: a.scaled(5 * time.Second), IdleTimeout: a.scaled(time.Minute),
 		BaseContext: func(net.Listener) context.Context { return ctx },

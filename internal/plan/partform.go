@@ -247,6 +247,12 @@ func (f *form) block(b *Block) {
 	f.affinity(&b.Affinity)
 	formList(f, &b.Secrets, (*form).secret)
 	f.strs(&b.Egress)
+	formOpt(f, &b.Metrics, (*form).metrics)
+}
+
+func (f *form) metrics(m *Metrics) {
+	f.int(&m.Port)
+	f.str(&m.Path)
 }
 
 func (f *form) outside(o *Outside) {

@@ -192,6 +192,8 @@ type Block struct {
 	// Egress are the addresses outside the cluster that a Go step may connect to, host:port, sorted. They may hold
 	// ${param}.
 	Egress []string `json:"egress,omitempty"`
+	// Metrics is where the node scrapes the step's program; nil: nowhere.
+	Metrics *Metrics `json:"metrics,omitempty"`
 }
 
 // Reading says how a source's file is written. What is empty is found out from the file.

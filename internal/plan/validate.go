@@ -129,6 +129,11 @@ func (p *Plan) validateBlock(b *Block, dlqs map[string]bool) error {
 	if err := validateSecrets(b.Secrets); err != nil {
 		return err
 	}
+	if b.Metrics != nil {
+		if err := b.Metrics.Validate(); err != nil {
+			return err
+		}
+	}
 	if len(b.Egress) > 0 && (b.Step == nil || b.Step.Func == "") {
 		return fmt.Errorf("only a Go step connects to %s", b.Egress[0])
 	}

@@ -152,6 +152,7 @@ func (b *block) shared() bool { return b.Kind.Shared() && !b.own }
 // same reports whether two blocks may share a slice.
 func (s *scenario) same(a, b *block) bool {
 	return withDefaults(a.Requires).equal(withDefaults(b.Requires)) && reflect.DeepEqual(a.Affinity, b.Affinity) && slices.Equal(a.Egress, b.Egress) &&
+		reflect.DeepEqual(a.Metrics, b.Metrics) &&
 		slices.EqualFunc(s.apart(a), s.apart(b), func(x, y plan.Secret) bool { return compareSecrets(x, y) == 0 })
 }
 

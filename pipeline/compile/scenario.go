@@ -436,6 +436,7 @@ func (s *scenario) modifiers(b *block) {
 	s.parallel(b)
 	s.secretsOf(b)
 	s.egressOf(b)
+	s.metricsOf(b)
 	b.own = len(b.ast.Mod("requires"))+len(b.ast.Mod("affinity")) > 0
 }
 

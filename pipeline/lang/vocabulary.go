@@ -128,6 +128,11 @@ var vocabulary = map[string]*spec{
 	"egress": {doc: "Lets a Go step connect to a host outside the cluster, by `ctx.Dial` ([dsl.md](dsl.md#connections-of-steps))", block: true, built: true, pos: []Key{{"address", "`HOST:PORT`, such as `api.example.org:443`"}}},
 	"owner":  {doc: "Who answers for the pipeline", section: true, built: true, pos: []Key{{"mail", "An address of mail"}}},
 	"module": {doc: "The layer that the pipeline belongs to", section: true, built: true, pos: []Key{{"layer", "Its name"}}},
+	"metrics": {
+		doc:   "Has the node collect the Prometheus metrics that a Go step serves in its slice ([metrics.md](metrics.md#metrics-that-a-program-serves))",
+		block: true, built: true,
+		keys: []Key{{"port", "The port on 127.0.0.1, from 1024 to 65535"}, {"path", "The path of the metrics. Without it, `/metrics`"}},
+	},
 	"param": {
 		doc:     "Declares a parameter, which URIs and expressions use as `${name}`",
 		section: true, built: true, pos: []Key{{"name", "The name of the parameter"}},

@@ -1,0 +1,142 @@
+package agent
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicechan"
+)
+
+const (
+	answerOK = "HTTP/1.0 200 OK\r\n\r\n"
+	hangs    = "(hangs)" // at the end of an answer
+)
+
+// scraped has m scrape a program that gives one answer after the other. The empty answer refuses the connection.
+func scraped(t *testing.T, m *sliceMetrics, answers ...string) {
+	m.startScraping(t.Context(), plan.Metrics{Port: 9100, Path: "/m"}, func(context.Context, string, string) (net.Conn, error) {
+		answer, hang := strings.CutSuffix(answers[0], hangs)
+		if answers = answers[1:]; answer == "" {
+			return nil, syscall.ECONNREFUSED
+		}
+		ours, theirs := net.Pipe()
+		go func() {
+			defer theirs.Close()
+			if r, err := http.ReadRequest(bufio.NewReader(theirs)); err != nil || r.Host+r.URL.Path != "127.0.0.1:9100/m" {
+				t.Errorf("the request is %v: %v", r, err)
+			}
+			if _, err := io.WriteString(theirs, answer); err == nil && hang {
+				_, _ = io.Copy(io.Discard, theirs) // until the agent gives up
+			}
+		}()
+		return ours, nil
+	})
+	t.Cleanup(m.end)
+}
+
+func TestProgramsKeepToTheirOwnSeries(t *testing.T) {
+	a := metricsAgent()
+	synctest.Test(t, func(t *testing.T) {
+		one, other := metricsOf(a, "h", "r"), metricsOf(a, "other", "r2")
+		scraped(t, one, answerOK+`# TYPE wait histogram
+wait_bucket{le="+Inf"} 2
+wait_count 2
+runink_keeper_up{node="n2",herd="other",job="j"} 0 1234
+`)
+		scraped(t, other, answerOK+"# TYPE wait_count gauge\nwait_count 5\n")
+		one.hear(&slicechan.Up{Done: &slicechan.Done{}})
+		other.hear(&slicechan.Up{Fail: &slicechan.Fail{}})
+		served(t, a,
+			`runink_program_wait_bucket{`+ownLabels+`,le="+Inf"} 2`, `runink_program_wait_count{`+ownLabels+`} 2`, `run="r2",slice="s"} 5`,
+			`runink_program_runink_keeper_up{`+ownLabels+`,exported_herd="other",exported_job="j",exported_node="n2"} 0`+"\n",
+			`runink_slice_scrape_failed{`+ownLabels+`} 0`)
+	})
+}
+
+func TestFailedScrapesKeepTheLastValues(t *testing.T) {
+	numbered := func(format string, n int) string {
+		var b strings.Builder
+		for i := range n {
+			fmt.Fprintf(&b, format, i)
+		}
+		return b.String()
+	}
+	for name, c := range map[string]struct{ answer, reason string }{
+		"nothing listens": {"", "unreachable"},
+		"a redirect":      {"HTTP/1.0 302 Found\r\nLocation: /other\r\n\r\n", "status"},
+		"half a header":   {"HTTP/1.0 200 OK\r\n" + hangs, "timeout"},
+		"half a body":     {answerOK + "n 2\n" + hangs, "timeout"},
+		"many bytes":      {answerOK + strings.Repeat("#", 2*maxScrapeBytes), "limit"},
+		"many series":     {answerOK + numbered("n%d 1\n", maxScrapeSeries+1), "limit"},
+		"many labels":     {answerOK + "n{" + numbered(`l%d="x",`, maxSeriesLabels+1) + "} 1\n", "limit"},
+		"a long name":     {answerOK + strings.Repeat("n", maxSeriesBytes) + " 1\n", "limit"},
+		"a web page":      {answerOK + "<html>\n", "malformed"},
+		"a series twice":  {answerOK + "n 1\nn{a=\"\"} 2\n", "malformed"},
+		"a label twice":   {answerOK + `n{run="a",exported_run="b"} 1`, "malformed"},
+		"invalid UTF-8":   {answerOK + "n{a=\"\xff\"} 1\n", "malformed"},
+		"no name":         {answerOK + "{} 1\n", "malformed"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				a := metricsAgent()
+				scraped(t, metricsOf(a, "h", "r"), answerOK+"n 1\n", c.answer, answerOK+"n 3\n")
+				time.Sleep(firstScrape + scrapeEvery + scrapeTimeout + time.Second)
+				served(t, a, `runink_program_n{`+ownLabels+`} 1`, `reason="`+c.reason+`"} 1`)
+				time.Sleep(scrapeEvery)
+				served(t, a, `runink_program_n{`+ownLabels+`} 3`, `runink_slice_scrape_failed{`+ownLabels+`} 0`)
+			})
+		})
+	}
+}
+
+func FuzzProgramSamples(f *testing.F) {
+	for _, seed := range []string{"up 1\n", `a{herd="x",b="\n\""} NaN 5`, `{"a.b","c.d"="e"} 1`, `a{__name__="up"} 1`, "a 1\n{b=\"c\"} 2"} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, text []byte) {
+		a := metricsAgent()
+		m := metricsOf(a, "h", "r")
+		samples, err := m.programSamples(text)
+		if err != nil {
+			return
+		}
+		m.put(fromProgram, samples)
+		for line := range strings.Lines(served(t, a)) {
+			name, labels, _ := strings.Cut(line, "{")
+			if line[0] != '#' && (!strings.HasPrefix(name, programPrefix) || !strings.HasPrefix(labels, ownLabels)) {
+				t.Errorf("the series is not the slice's own: %s", line)
+			}
+		}
+	})
+}
+
+// A process that shares the node's network is not scraped: the port would be one of the node's.
+func TestScrapesStayOutOfTheNodesNetwork(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	fd, err := unix.PidfdOpen(os.Getpid(), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pidfd := os.NewFile(uintptr(fd), "pidfd")
+	defer pidfd.Close()
+	if _, err := dialInSlice(t.Context(), pidfd, "tcp", l.Addr().String()); err == nil || !strings.Contains(err.Error(), "network namespace") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}

@@ -1,0 +1,99 @@
+package agent
+
+import (
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
+
+	"github.com/runink/runink/internal/slicechan"
+)
+
+func metricsAgent() *Agent {
+	return &Agent{cfg: Config{Node: "n1", TimeScale: 1, Log: slog.New(slog.DiscardHandler)}}
+}
+
+func metricsOf(a *Agent, herd, run string) *sliceMetrics {
+	t := a.newAttempt(run+"/s@1", "")
+	t.herd = herd
+	return t.newMetrics("p")
+}
+
+// ownLabels are those of metricsOf(a, "h", "r").
+const ownLabels = `epoch="1",herd="h",node="n1",pipeline="p",run="r",slice="s"`
+
+// served returns the series of slices as a scraper gets them. They must be valid and contain each of want.
+func served(t *testing.T, a *Agent, want ...string) string {
+	t.Helper()
+	var text strings.Builder
+	for _, f := range a.series.gather() {
+		if _, err := expfmt.MetricFamilyToText(&text, f); err != nil {
+			t.Fatal(err)
+		}
+	}
+	parser := expfmt.NewTextParser(model.LegacyValidation)
+	if _, err := parser.TextToMetricFamilies(strings.NewReader(text.String())); err != nil {
+		t.Fatalf("%v\n%s", err, &text)
+	}
+	for _, w := range want {
+		if !strings.Contains(text.String(), w) {
+			t.Errorf("the scrape lacks %s\n%.2000s", w, &text)
+		}
+	}
+	return text.String()
+}
+
+func TestStepMetricsOutliveTheirSlice(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := metricsAgent()
+		m := metricsOf(a, "h", "r")
+		for _, report := range []slicechan.Metrics{
+			{{Name: "calls", Count: 1}},
+			{{Name: "calls", Count: 7}, {Name: `a "size"`, Count: 3, Sum: 9, Bounds: []float64{2}, Buckets: []uint64{1}}},
+			// These are invalid, and change nothing.
+			{{Name: "calls"}, {Name: "calls"}},
+			{{Name: "size", Bounds: []float64{1, 2}}},
+		} {
+			m.hear(&slicechan.Up{Metrics: report})
+		}
+		time.Sleep(time.Hour)
+		m.end()
+		time.Sleep(keepSeries)
+		served(t, a,
+			`runink_step_events_total{`+ownLabels+`,name="calls"} 7`,
+			`runink_step_values_bucket{`+ownLabels+`,name="a \"size\"",le="2"} 1`, `le="+Inf"} 3`,
+			`runink_step_values_sum{`+ownLabels+`,name="a \"size\""} 9`)
+		time.Sleep(time.Second)
+		if text := served(t, a); text != "" {
+			t.Errorf("series are served for too long:\n%s", text)
+		}
+	})
+}
+
+func TestSeriesOfAHerdAreBounded(t *testing.T) {
+	var s seriesStore
+	put := func(herd, id string) {
+		s.put(herd, id, fromProgram, slices.Repeat([]sample{{family{name: id}, &dto.Metric{}}}, maxHerdSeries/2))
+	}
+	put("quiet", "other")
+	s.end("quiet", "other")
+	put("busy", "ended")
+	s.end("busy", "ended")
+	for _, id := range []string{"first", "second", "third", "first"} {
+		put("busy", id)
+	}
+	var kept []string
+	for _, f := range s.gather() {
+		kept = append(kept, f.GetName())
+	}
+	slices.Sort(kept)
+	if drops := s.drops(); !slices.Equal(kept, []string{"first", "other", "second"}) || drops["busy"] != 2 || drops["quiet"] != 0 {
+		t.Errorf("%v are kept; drops: %v", kept, drops)
+	}
+}

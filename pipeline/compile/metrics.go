@@ -1,0 +1,41 @@
+package compile
+
+import (
+	"strconv"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/lang"
+)
+
+// metricsOf reads the @metrics annotation of a block.
+func (s *scenario) metricsOf(b *block) {
+	const example = `write @metrics(port=9100, path="/metrics")`
+	for i, a := range b.ast.Mod("metrics") {
+		port := a.Arg("port")
+		switch {
+		case a.Broken(): // reported
+		case b.Kind != plan.KindStep || b.builtin():
+			s.diags.Add(lang.CodeMisplaced, a.Pos, a.Width(), "@metrics on %s, which is not a Go step", b.Name).
+				WithHint("put it on the Go step that serves metrics")
+		case i > 0:
+			s.diags.Add(lang.CodeDuplicate, a.Pos, a.Width(), "@metrics twice in a block").WithHint("remove one of them")
+		case port == nil:
+			s.diags.Add(lang.CodeValue, a.Pos, a.Width(), "@metrics needs a port").WithHint(example)
+		default:
+			n, err := strconv.Atoi(port.Value.Text)
+			if err != nil {
+				s.diags.Add(lang.CodeValue, port.Value.Pos, port.Value.Width(), "%q is not a port number", port.Value.Text).WithHint(example)
+				continue
+			}
+			m := plan.Metrics{Port: n, Path: "/metrics"}
+			if path := a.Arg("path"); path != nil {
+				m.Path = path.Value.Text
+			}
+			if err := m.Validate(); err != nil {
+				s.diags.Add(lang.CodeValue, a.Pos, a.Width(), "%v", err).WithHint(example)
+				continue
+			}
+			b.Metrics = &m
+		}
+	}
+}
