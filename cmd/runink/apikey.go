@@ -33,6 +33,9 @@ func newAPIKeyCreateCmd() *cobra.Command {
 			if err := within("--ttl", ttl, 366*24*time.Hour); err != nil {
 				return err
 			}
+			if req.Account != "" && !c.Flags().Changed("role") {
+				req.Role = ""
+			}
 			req.TtlSeconds = int64(ttl / time.Second)
 			resp, err := v1.NewIdentityServiceClient(api).CreateKey(c.Context(), req)
 			if err != nil {
@@ -51,6 +54,7 @@ func newAPIKeyCreateCmd() *cobra.Command {
 	}
 	c.Flags().StringVar(&req.Herd, "herd", "", "the herd it is for; a netboot service's has none")
 	c.Flags().StringVar(&req.Role, "role", "viewer", "viewer, runner or admin; netboot, without --herd: of a netboot service")
+	c.Flags().StringVar(&req.Account, "account", "", "the service account that owns the key and gives it its role")
 	c.Flags().StringVar(&req.Name, "name", "", "what it is for")
 	c.Flags().DurationVar(&ttl, "ttl", 30*24*time.Hour, "how long it is valid, up to 366 days")
 	addOutputFlag(c)
@@ -67,7 +71,7 @@ func newAPIKeyListCmd() *cobra.Command {
 				return err
 			}
 			return emit(c, resp, func(w io.Writer) {
-				row(w, "ID", "HERD", "ROLE", "NAME", "EXPIRES", "STATE")
+				row(w, "ID", "HERD", "ROLE", "NAME", "EXPIRES", "STATE", "ACCOUNT")
 				for _, k := range resp.GetKeys() {
 					state := "valid"
 					switch {
@@ -76,7 +80,7 @@ func newAPIKeyListCmd() *cobra.Command {
 					case time.Now().After(k.GetExpires().AsTime()):
 						state = "expired"
 					}
-					row(w, k.GetId(), k.GetHerd(), k.GetRole(), k.GetName(), when(k.GetExpires()), state)
+					row(w, k.GetId(), k.GetHerd(), k.GetRole(), k.GetName(), when(k.GetExpires()), state, k.GetAccount())
 				}
 			})
 		}),

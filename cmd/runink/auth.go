@@ -23,7 +23,7 @@ groups takes effect within half an hour, when the session is renewed.`,
   runink auth bind --group data-eng --role runner --herd analytics`,
 	}
 	addClientFlags(c)
-	c.AddCommand(newAuthProviderCmd(), newAuthBindCmd(), newAuthUnbindCmd(), newAuthBindingsCmd(), newAuthSessionsCmd(), newAuthRevokeCmd(), newAuthCanICmd())
+	c.AddCommand(newAuthProviderCmd(), newAuthBindCmd(), newAuthUnbindCmd(), newAuthBindingsCmd(), newAuthSessionsCmd(), newAuthRevokeCmd(), newAuthCanICmd(), newAuthWhoCanCmd())
 	return c
 }
 
@@ -185,29 +185,4 @@ func newAuthRevokeCmd() *cobra.Command {
 			return err
 		}),
 	}
-}
-
-func newAuthCanICmd() *cobra.Command {
-	req := &v1.CanIRequest{}
-	c := &cobra.Command{
-		Use: "can-i SERVICE/METHOD", Short: "Say whether you may call a method of the API", Args: exactArgs(1, "SERVICE/METHOD"),
-		Example: "  runink auth can-i RunService/Submit --herd analytics",
-		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req.Method = args[0]
-			resp, err := v1.NewIdentityServiceClient(api).CanI(c.Context(), req)
-			if err != nil {
-				return err
-			}
-			return emit(c, resp, func(w io.Writer) {
-				if resp.GetAllowed() {
-					row(w, "yes")
-					return
-				}
-				row(w, "no: "+resp.GetReason())
-			})
-		}),
-	}
-	c.Flags().StringVar(&req.Herd, "herd", "", "in this herd")
-	addOutputFlag(c)
-	return c
 }

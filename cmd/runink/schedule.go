@@ -104,6 +104,7 @@ func findSchedule(c *cobra.Command, cl v1.ScheduleServiceClient, herd, name stri
 
 func newScheduleAddCmd() *cobra.Command {
 	var f runFlags
+	var account string
 	c := &cobra.Command{
 		Use:   "add FILE.dsl|FILE.bundle",
 		Short: "Run a pipeline by calendar, as its @schedule says",
@@ -121,7 +122,7 @@ from another system, such as S3 or PostgreSQL.`,
 			}
 			delete(req.Params, plan.Scheduled)
 			s, err := v1.NewScheduleServiceClient(api).Put(c.Context(), &v1.PutScheduleRequest{
-				RequestId: req.RequestId, Herd: req.Herd, BundleDigest: req.BundleDigest, Params: req.Params, Inputs: req.Inputs,
+				RequestId: req.RequestId, Herd: req.Herd, BundleDigest: req.BundleDigest, Params: req.Params, Inputs: req.Inputs, Account: account,
 			})
 			if err != nil {
 				return err
@@ -134,6 +135,7 @@ from another system, such as S3 or PostgreSQL.`,
 	addOutputFlag(c)
 	fl := c.Flags()
 	fl.StringVar(&f.herd, "herd", "", "herd to run in (default: the pipeline's @herd)")
+	fl.StringVar(&account, "account", "", "service account that the runs act as (default: you)")
 	fl.StringArrayVarP(&f.params, "param", "p", nil, "NAME=VALUE of a parameter; may be repeated")
 	fl.StringArrayVarP(&f.inputs, "input", "i", nil, "SOURCE=FILE, the file a source reads; may be repeated")
 	fl.StringVar(&f.scenario, "scenario", "", "which scenario of the file to add, where it has several")

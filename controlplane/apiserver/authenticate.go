@@ -204,7 +204,10 @@ func (a *authenticator) still(p Principal) error {
 		if err != nil || !ok {
 			return err
 		}
-		return s.Still(r, time.Now())
+		if err := s.Still(r, time.Now()); err != nil {
+			return err
+		}
+		return p.keepsRoles(r, s)
 	}
 	if p.Role != Viewer && p.Role != Runner && p.Role != Admin && p.Role != NetbootRole {
 		return nil
@@ -212,6 +215,9 @@ func (a *authenticator) still(p Principal) error {
 	k, ok, err := identity.ReadKey(r, p.Name)
 	if err != nil || !ok {
 		return err
+	}
+	if roleNamed(k.Role) < p.Role {
+		return p.lostRole()
 	}
 	return k.Ended(time.Now())
 }
@@ -275,7 +281,7 @@ func keyHolder(k identity.Key) (Principal, error) {
 	if role == Anonymous {
 		return Principal{}, errs.E(errs.Internal, "authenticate", "API key %s has the role %q", k.ID, k.Role)
 	}
-	return Principal{Role: role, Name: k.ID, Herd: k.Herd}, nil
+	return Principal{Role: role, Name: k.ID, Herd: k.Herd, Account: k.Account}, nil
 }
 
 func bearer(md metadata.MD) string {

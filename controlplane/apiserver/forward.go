@@ -22,7 +22,6 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
-	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
@@ -79,16 +78,16 @@ func (r *router) askLeader(ctx context.Context, md metadata.MD, p Principal) (Pr
 		return Principal{}, errs.E(errs.Internal, "authenticate", "the leader answered with a %T", resp)
 	}
 	kind, name, _ := strings.Cut(who.GetPrincipal(), ":")
-	for _, role := range service.Everybody() {
-		if role.String() == who.GetRole() {
-			out := Principal{Role: role, Name: name, Herd: who.GetHerd(), Key: p.Key, Expired: p.Expired}
-			if kind == "user" {
-				return out.withRoles(who.GetRoles()), nil
-			}
-			return out, nil
-		}
+	out := Principal{Role: roleNamed(who.GetRole()), Name: name, Herd: who.GetHerd(), Key: p.Key, Expired: p.Expired}
+	switch {
+	case out.Role.String() != who.GetRole():
+		return Principal{}, errs.E(errs.Internal, "authenticate", "the leader named the role %q", who.GetRole())
+	case kind == "user":
+		out = out.withRoles(who.GetRoles())
+	case kind == "account":
+		out.Name, out.Account = who.GetKey(), strings.TrimPrefix(name, out.Herd+"/")
 	}
-	return Principal{}, errs.E(errs.Internal, "authenticate", "the leader named the role %q", who.GetRole())
+	return out, nil
 }
 
 // methodsOf lists the RPCs of the services of package runink.v1.

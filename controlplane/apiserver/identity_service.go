@@ -1,8 +1,8 @@
 package apiserver
 
 import (
+	"cmp"
 	"context"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -26,28 +26,13 @@ func (*identityService) WhoAmI(ctx context.Context, _ *v1.WhoAmIRequest) (*v1.Wh
 	if p.person != nil {
 		out.Roles = roleNamesOf(p.person.roles)
 	}
+	if p.Account != "" {
+		out.Key = p.Name
+	}
 	if p.Herd == severalHerds {
 		out.Herd = ""
 	}
 	return out, nil
-}
-
-// CanI implements IdentityService.
-func (*identityService) CanI(ctx context.Context, req *v1.CanIRequest) (*v1.CanIResponse, error) {
-	method := "/runink.v1." + strings.TrimPrefix(strings.TrimPrefix(req.GetMethod(), "/"), "runink.v1.")
-	r, ok := policy()[method]
-	if !ok {
-		return nil, errs.E(errs.NotFound, "can I", "there is no method %q", req.GetMethod()).WithField("method").WithHint("write Service/Method, such as RunService/Submit")
-	}
-	p := PrincipalFrom(ctx)
-	p, err := authorize(r, method, p)
-	if err != nil {
-		return &v1.CanIResponse{Reason: err.Error()}, nil
-	}
-	if req.GetHerd() != "" && r.Herd != noHerd && !p.InHerd(req.GetHerd()) {
-		return &v1.CanIResponse{Reason: p.String() + " may not act in herd " + req.GetHerd()}, nil
-	}
-	return &v1.CanIResponse{Allowed: true}, nil
 }
 
 // CreateKey implements IdentityService. Like a join token's, the text is derived from the
@@ -60,13 +45,18 @@ func (i *identityService) CreateKey(ctx context.Context, req *v1.CreateKeyReques
 	if p := PrincipalFrom(ctx); req.GetRole() == identity.KeyNetboot && p.Role != OperatorRole {
 		return nil, errs.E(errs.Denied, "create API key", "%s may not make keys of netboot services", p).WithField("role").WithHint("an operator may")
 	}
+	role, err := i.roleOfKey(ctx, req)
+	if err != nil {
+		return nil, err
+	}
 	made, err := i.s.credentials(ctx, identity.KeyText, "API key", req.GetRequestId())
 	if err != nil {
 		return nil, err
 	}
 	var k identity.Key
 	if err := i.s.host.Propose(ctx, identity.CmdKeyCreate, identity.Key{
-		ID: made.id[0], Hash: made.hash, Herd: req.GetHerd(), Role: req.GetRole(), Name: req.GetName(), Expires: time.Now().Add(ttl).Truncate(time.Millisecond),
+		ID: made.id[0], Hash: made.hash, Herd: req.GetHerd(), Role: role, Account: req.GetAccount(), Name: req.GetName(),
+		Expires: time.Now().Add(ttl).Truncate(time.Millisecond),
 	}, req.GetRequestId(), &k); err != nil {
 		return nil, err
 	}
@@ -77,9 +67,26 @@ func (i *identityService) CreateKey(ctx context.Context, req *v1.CreateKeyReques
 	return &v1.CreateKeyResponse{Key: keyMessage(k), Secret: text}, nil
 }
 
+// roleOfKey returns the role of a new key. It refuses an unknown account before anything is proposed, because a replica
+// of state version 1 would ignore the account and create the key.
+func (i *identityService) roleOfKey(ctx context.Context, req *v1.CreateKeyRequest) (string, error) {
+	if req.GetAccount() == "" {
+		if req.GetRole() == "" {
+			return "", errs.E(errs.Invalid, "create API key", "the key needs a role or an account").WithField("role").WithHint("use viewer, runner, admin or netboot")
+		}
+		return req.GetRole(), nil
+	}
+	v, err := i.s.host.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return "", err
+	}
+	a, err := identity.ReadAccount(v, req.GetHerd(), req.GetAccount())
+	return cmp.Or(req.GetRole(), a.Role), err
+}
+
 func keyMessage(k identity.Key) *v1.Key {
 	return &v1.Key{
-		Id: k.ID, Herd: k.Herd, Role: k.Role, Name: k.Name, Revoked: k.Revoked,
+		Id: k.ID, Herd: k.Herd, Role: k.Role, Account: k.Account, Name: k.Name, Revoked: k.Revoked,
 		Expires: timestamppb.New(k.Expires), Created: timestamppb.New(k.Created),
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/internal/errs"
 )
 
 // person is who logged in by an account of the provider, and what the account's groups may do.
@@ -66,6 +67,27 @@ func personOf(r identity.Reader, s identity.Session) (Principal, error) {
 		return p, nil
 	}
 	return p.among(p.person.roles), nil
+}
+
+// keepsRoles returns an error if a person has lost a role that p had when its stream began.
+func (p Principal) keepsRoles(r identity.Reader, s identity.Session) error {
+	now, err := personOf(r, s)
+	if err != nil || now.Role == OperatorRole {
+		return err
+	}
+	if p.Role == OperatorRole {
+		return p.lostRole()
+	}
+	for herd, role := range p.person.roles {
+		if now.person.roles[herd] < role {
+			return p.lostRole()
+		}
+	}
+	return nil
+}
+
+func (p Principal) lostRole() error {
+	return errs.E(errs.Denied, "authorize", "%s has lost a role since this call began", p).WithHint("repeat the call to continue with the remaining roles")
 }
 
 // among is the person with these roles only.

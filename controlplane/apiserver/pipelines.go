@@ -145,7 +145,7 @@ func (p *pipelines) services(h *Host, r grpc.ServiceRegistrar) error {
 		return err
 	}
 	v1.RegisterRunServiceServer(r, &runService{h: h, p: p})
-	v1.RegisterScheduleServiceServer(r, &scheduleService{m: p.schedules})
+	v1.RegisterScheduleServiceServer(r, &scheduleService{h: h, m: p.schedules})
 	p.added.register(r)
 	v1.RegisterAgentServiceServer(r, &agentService{h: h, p: p})
 	v1.RegisterArtifactServiceServer(r, &artifactService{h: h, p: p})

@@ -107,6 +107,7 @@ func ownRules() map[string]rule {
 
 		v1.IdentityService_WhoAmI_FullMethodName:         {everybody, leader, noHerd},
 		v1.IdentityService_CanI_FullMethodName:           {everybody, leader, noHerd},
+		v1.IdentityService_WhoCan_FullMethodName:         {admin, leader, inRequest},
 		v1.IdentityService_CreateKey_FullMethodName:      {admin, leader, inRequest},
 		v1.IdentityService_ListKeys_FullMethodName:       {admin, leader, inRequest},
 		v1.IdentityService_RevokeKey_FullMethodName:      {admin, leader, inHandler},

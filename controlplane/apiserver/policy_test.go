@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
-	"sort"
 	"strings"
 	"testing"
 	"time"
@@ -74,6 +74,7 @@ var may = map[string]string{
 	"HerdService/Egress":                "mo",
 	"IdentityService/WhoAmI":            "avrmncob",
 	"IdentityService/CanI":              "avrmncob",
+	"IdentityService/WhoCan":            "mo",
 	"IdentityService/CreateKey":         "mo",
 	"IdentityService/ListKeys":          "mo",
 	"IdentityService/RevokeKey":         "mo",
@@ -200,19 +201,6 @@ func (c *testCluster) credentials() map[Role]credential {
 	return out
 }
 
-// callers are one client per role, each a way to make a call over one transport.
-func (c *testCluster) callers() map[string]map[Role]func(protoreflect.MethodDescriptor, string) error {
-	c.t.Helper()
-	grpc, rest := map[Role]func(protoreflect.MethodDescriptor, string) error{}, map[Role]func(protoreflect.MethodDescriptor, string) error{}
-	for role, id := range c.credentials() {
-		cl := c.dial(apiclient.Config{APIKey: id.key}, pki.ClientOptions{Certificate: id.cert})
-		grpc[role] = func(m protoreflect.MethodDescriptor, method string) error { return c.call(cl, m, method) }
-		hc := c.rest(id, c.nodes["n1"].addr)
-		rest[role] = func(_ protoreflect.MethodDescriptor, method string) error { return hc.callMethod(method) }
-	}
-	return map[string]map[Role]func(protoreflect.MethodDescriptor, string) error{"gRPC": grpc, "REST": rest}
-}
-
 // worker joins a node that is no control node.
 func (c *testCluster) joinWorker(name string) apiclient.JoinOptions {
 	c.t.Helper()
@@ -269,35 +257,60 @@ func refusedByPolicy(err error) bool {
 	return err != nil && (errors.Is(err, errs.Denied) || errors.Is(err, errs.Unauthenticated)) && strings.Contains(err.Error(), "authorize")
 }
 
+// TestEveryRPCEveryRole calls each method over gRPC and REST with each role, in each way that a caller can have the role.
+// CanI and WhoCan must agree with what the server does.
 func TestEveryRPCEveryRole(t *testing.T) {
 	c := newTestCluster(t)
 	c.ext = []Extension{Pipelines(PipelineOptions{})}
+	hs := c.hosts()
 	c.bootstrap()
-	callers := c.callers()
-	mapped, expected := restRules(t), expectedCallers(t)
-	var names []string
-	methods := methodsOf()
-	for m := range methods {
-		names = append(names, m)
+	h := hs.leading(c)
+	person := func(role Role) credential {
+		if role == OperatorRole {
+			return c.member(h, "platform", role, "")
+		}
+		return c.member(h, role.String(), role, "analytics")
 	}
-	sort.Strings(names)
-	for _, m := range names {
-		for _, role := range letters {
-			for transport, call := range callers {
-				if transport == "REST" && mapped[m] == (restRule{}) {
-					continue // TestEveryRPCIsMappedOrInternal names them
-				}
-				t.Run(short(m)+"/"+role.String()+"/"+transport, func(t *testing.T) {
+	kinds := map[string]map[Role]credential{
+		"key or certificate": c.credentials(),
+		"person":             {Anonymous: person(Anonymous), OperatorRole: person(OperatorRole)},
+		"account":            {},
+	}
+	for _, role := range []Role{Viewer, Runner, Admin} {
+		kinds["person"][role] = person(role)
+		kinds["account"][role] = c.account(role.String(), role)
+	}
+	mapped, expected, methods := restRules(t), expectedCallers(t), methodsOf()
+	for kind, ids := range kinds {
+		for role, id := range ids {
+			cl, hc := c.dialAs(id), c.rest(id, c.nodes["n1"].addr)
+			for _, m := range slices.Sorted(maps.Keys(methods)) {
+				t.Run(short(m)+"/"+role.String()+"/"+kind, func(t *testing.T) {
 					want := slices.Contains(expected[short(m)], role.String())
-					err := call[role](methods[m], m)
-					if got := !refusedByPolicy(err); got != want {
-						t.Fatalf("allowed: %v, want %v (%v)", got, want, err)
+					caller := cl
+					if kind == "person" && m == v1.LoginService_RevokeSession_FullMethodName {
+						caller = c.dialAs(person(role)) // an empty request ends the caller's own session
 					}
-					if err != nil && errors.Is(err, errs.Internal) {
-						t.Fatalf("an empty request is not an internal error: %v", err)
+					answers := map[string]error{"gRPC": c.call(caller, methods[m], m)}
+					if route, ok := mapped[m]; ok { // TestEveryRPCIsMappedOrInternal names the others
+						answers["REST"] = hc.callRoute(route)
+					}
+					for transport, err := range answers {
+						if got := !refusedByPolicy(err); got != want || errors.Is(err, errs.Internal) {
+							t.Errorf("%s: allowed: %v, want %v and no internal error: %v", transport, got, want, err)
+						}
+					}
+					if can, err := v1.NewIdentityServiceClient(cl).CanI(c.ctx(), &v1.CanIRequest{Method: m}); err != nil || can.Allowed != want {
+						t.Errorf("CanI says %v, %v; want %v", can, err, want)
 					}
 				})
 			}
+		}
+	}
+	operator := v1.NewIdentityServiceClient(c.operator())
+	for m, want := range expected {
+		if who, err := operator.WhoCan(c.ctx(), &v1.WhoCanRequest{Method: m}); err != nil || !slices.Equal(slices.Sorted(slices.Values(who.Roles)), slices.Sorted(slices.Values(want))) {
+			t.Errorf("WhoCan says of %s: %v, %v; want %v", m, who.GetRoles(), err, want)
 		}
 	}
 }

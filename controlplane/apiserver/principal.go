@@ -22,12 +22,24 @@ const (
 	NetbootRole  = service.Netboot
 )
 
+// roleNamed returns the role of that name, or Anonymous if there is none.
+func roleNamed(name string) Role {
+	for _, role := range service.Everybody() {
+		if role.String() == name {
+			return role
+		}
+	}
+	return Anonymous
+}
+
 // Principal is who calls, as authenticated.
 type Principal struct {
 	Role Role
 	Name string // of an operator, node or person; id of an API key
 	Herd string // of an API key, or the only one in which a person may do what was asked for
 	Key  string // fingerprint of an operator's or node's key
+	// Account is the service account that owns the API key, if any.
+	Account string
 	// Expired: a node whose certificate is known but out of date, or from a revoked authority. It may renew it.
 	Expired bool
 
@@ -37,10 +49,13 @@ type Principal struct {
 }
 
 // String is the principal as it stands in the audit log: operator:alice, node:n1, key:id,
-// user:alice@example.org, anonymous.
+// account:herd/name, user:alice@example.org, anonymous.
 func (p Principal) String() string {
 	if p.person != nil && p.Key == "" { // else it is an operator's page
 		return "user:" + p.Name
+	}
+	if p.Account != "" {
+		return "account:" + p.Herd + "/" + p.Account
 	}
 	switch p.Role {
 	case OperatorRole:

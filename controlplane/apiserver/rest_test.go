@@ -179,10 +179,9 @@ func (r *restClient) get(path string, into any, header ...string) error {
 
 var pathParameter = regexp.MustCompile(`\{([a-z.]+)(=\*\*)?\}`)
 
-// callMethod calls an RPC with as empty a request as its path allows. Its request id is too
+// callRoute calls an RPC with as empty a request as its path allows. Its request id is too
 // short: what changes something is authorized, and then refused.
-func (r *restClient) callMethod(method string) error {
-	rule := restRules(r.c.t)[method]
+func (r *restClient) callRoute(rule restRule) error {
 	path := pathParameter.ReplaceAllStringFunc(rule.path, func(p string) string {
 		switch pathParameter.FindStringSubmatch(p)[1] {
 		case "herd", "herd.name":

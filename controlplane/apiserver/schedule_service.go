@@ -2,6 +2,7 @@ package apiserver
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -15,17 +16,45 @@ import (
 // scheduleService answers ScheduleService.
 type scheduleService struct {
 	v1.UnimplementedScheduleServiceServer
+	h *Host
 	m *schedules.Manager
 }
 
 // Put implements ScheduleService.
 func (s *scheduleService) Put(ctx context.Context, req *v1.PutScheduleRequest) (*v1.Schedule, error) {
-	p := PrincipalFrom(ctx)
-	if p.person != nil && p.Key == "" {
-		return nil, errs.E(errs.Denied, "schedule a pipeline", "its runs would end with the session of %s", p).
-			WithHint("use an API key of the herd, whose runs they are then: runink apikey create --herd %s --role runner", req.GetHerd())
+	owner, err := s.owner(ctx, req.GetHerd(), req.GetAccount())
+	if err != nil {
+		return nil, err
 	}
-	return s.m.Put(ctx, schedules.Owner{Principal: p.String(), Key: p.Key}, req)
+	return s.m.Put(ctx, owner, req)
+}
+
+// owner returns whom the runs of a new schedule act as: the named service account, else the caller.
+func (s *scheduleService) owner(ctx context.Context, herd, account string) (schedules.Owner, error) {
+	const op = "schedule a pipeline"
+	p := PrincipalFrom(ctx)
+	if account == "" || account == p.Account {
+		if p.person != nil && p.Key == "" {
+			return schedules.Owner{}, errs.E(errs.Denied, op, "its runs would end with the session of %s", p).
+				WithHint("an admin of the herd gives the schedule to a service account: add --account NAME; or use an API key")
+		}
+		return schedules.Owner{Principal: p.String(), Key: p.Key}, nil
+	}
+	// Whoever may create a key of the account can act as the account anyway.
+	const method = v1.IdentityService_CreateKey_FullMethodName
+	if permits(policy()[method], method, p, herd) != nil {
+		return schedules.Owner{}, errs.E(errs.Denied, op, "%s may not act as account %s", p, account).WithField("account").
+			WithHint("ask an admin of the herd, or use an API key of the account")
+	}
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return schedules.Owner{}, err
+	}
+	if _, err := identity.ReadAccount(v, herd, account); err != nil {
+		return schedules.Owner{}, err
+	}
+	owner := schedules.Owner{Principal: Principal{Herd: herd, Account: account}.String(), By: p.String()}
+	return owner, mayStillRun(v, owner, herd)
 }
 
 // Get implements ScheduleService.
@@ -68,13 +97,7 @@ func mayStillRun(v barn.View, o schedules.Owner, herd string) error {
 		return err
 	}
 	const method = v1.RunService_Submit_FullMethodName
-	if p, err = authorize(policy()[method], method, p); err != nil {
-		return err
-	}
-	if !p.InHerd(herd) {
-		return errs.E(errs.Denied, "authorize", "%s is of herd %s", p, p.Herd)
-	}
-	return nil
+	return permits(policy()[method], method, p, herd)
 }
 
 // absent is the principal of somebody who does not call now, if they still could.
@@ -98,6 +121,13 @@ func absent(v barn.View, o schedules.Owner) (Principal, error) {
 			}
 		}
 		return Principal{Role: OperatorRole, Name: name, Key: o.Key}, nil
+	case "account":
+		herd, name, _ := strings.Cut(name, "/")
+		a, err := identity.ReadAccount(v, herd, name)
+		if errors.Is(err, errs.NotFound) {
+			return Principal{}, errs.E(errs.Unauthenticated, op, "service account %s was deleted", name)
+		}
+		return Principal{Role: herdRole(a.Role), Herd: a.Herd, Account: a.Name}, err
 	case "key":
 		k, ok, err := identity.ReadKey(v, name)
 		if err != nil {

@@ -29,6 +29,17 @@ func keyCreate(tx *barn.Tx, m barn.Meta, p Key) (Key, error) {
 	if _, ok := tx.Get(herdPrefix + p.Herd); !ok && p.Herd != "" {
 		return p, noHerd(op, p.Herd)
 	}
+	if p.Account != "" {
+		tx.Audit(map[string]string{"account": p.Account})
+		a, err := ReadAccount(tx, p.Herd, p.Account)
+		if err != nil {
+			return p, err
+		}
+		if p.Role != a.Role {
+			return p, errs.E(errs.Invalid, op, "a key has the role of its account, and account %s is a %s", a.Name, a.Role).WithField("role").
+				WithHint("leave the role out")
+		}
+	}
 	if _, ok := tx.Get(keyPrefix + p.ID); ok {
 		return p, errs.E(errs.Exists, op, "key %s exists", p.ID)
 	}

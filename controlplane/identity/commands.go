@@ -25,6 +25,8 @@ const (
 	CmdHerdDelete       = "identity.herd_delete"
 	CmdKeyCreate        = "identity.key_create"
 	CmdKeyRevoke        = "identity.key_revoke"
+	CmdAccountPut       = "identity.account_put"
+	CmdAccountDelete    = "identity.account_delete"
 	CmdSessionPut       = "identity.session_put"
 	CmdSessionRevoke    = "identity.session_revoke"
 	CmdProviderPut      = "identity.provider_put"
@@ -73,6 +75,8 @@ func Register(reg *barn.Registry, o Options) {
 	reg.Handle(CmdHerdEgress, 1, handler(herdEgress), barn.Since(2))
 	reg.Handle(CmdKeyCreate, 1, handler(keyCreate))
 	reg.Handle(CmdKeyRevoke, 1, handler(keyRevoke))
+	reg.Handle(CmdAccountPut, 1, handler(accountPut), barn.Since(2))
+	reg.Handle(CmdAccountDelete, 1, handler(accountDelete), barn.Since(2))
 	reg.Handle(CmdSessionPut, 1, handler(sessionPut), barn.Since(2))
 	reg.Handle(CmdSessionRevoke, 1, handler(sessionRevoke), barn.Since(2))
 	reg.Handle(CmdProviderPut, 1, handler(providerPut), barn.Since(2))

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/runink/runink/controlplane/barn"
@@ -61,7 +62,15 @@ func (o Options) herdDelete(tx *barn.Tx, m barn.Meta, p HerdDelete) (struct{}, e
 	}
 	tx.Delete(herdPrefix + p.Name)
 	tx.Delete(egressPrefix + p.Name)
-	return struct{}{}, unbind(tx, p.Name)
+	return struct{}{}, errors.Join(unbind(tx, p.Name), dropOrphanedAccounts(tx))
+}
+
+// RequireHerd returns an error of kind NotFound for the operation op if there is no such herd.
+func RequireHerd(r Reader, op, name string) error {
+	if _, ok := r.Get(herdPrefix + name); !ok {
+		return noHerd(op, name)
+	}
+	return nil
 }
 
 func noHerd(op, name string) error {

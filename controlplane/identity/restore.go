@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
@@ -10,7 +11,7 @@ import (
 
 // rights are the tables that say who may do what. A restore into a living cluster leaves them as they
 // are: what was revoked since the backup stays revoked.
-var rights = []string{clusterKey, nodePrefix, revPrefix, tokenPrefix, keyPrefix, operatorPrefix, machinePrefix, pendingPrefix, egressPrefix, sessionPrefix, loginPrefix}
+var rights = []string{clusterKey, nodePrefix, revPrefix, tokenPrefix, keyPrefix, accountPrefix, operatorPrefix, machinePrefix, pendingPrefix, egressPrefix, sessionPrefix, loginPrefix}
 
 // A NodeGone ends what is placed on a node, and deletes what its owner keeps about it.
 type NodeGone func(tx *barn.Tx, m barn.Meta, node, why string) error
@@ -55,7 +56,7 @@ func KeepRights(backup *barn.Tx, now Reader, m barn.Meta, gone NodeGone) error {
 		}
 		return true
 	})
-	if err := unbindAbsent(backup); err != nil {
+	if err := errors.Join(unbindAbsent(backup), dropOrphanedAccounts(backup)); err != nil {
 		return err
 	}
 	keys, err := Keys(backup)

@@ -142,7 +142,8 @@ type Key struct {
 	ID      string    `json:"id"`
 	Hash    []byte    `json:"hash"` // SHA-256 of the secret
 	Herd    string    `json:"herd"`
-	Role    string    `json:"role"` // viewer, runner, admin, netboot
+	Role    string    `json:"role"`              // viewer, runner, admin, netboot
+	Account string    `json:"account,omitempty"` // the service account that owns it, if any
 	Name    string    `json:"name,omitempty"`
 	By      string    `json:"by"`
 	Created time.Time `json:"created"`

@@ -1,6 +1,7 @@
 package schedules
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -21,7 +22,7 @@ func (m *Manager) Put(ctx context.Context, o Owner, req *apiv1.PutScheduleReques
 	if err != nil {
 		return nil, err
 	}
-	if data, same, ok := v.Answer(ctx, CmdPut, o.Principal, req.RequestId); ok && same {
+	if data, same, ok := v.Answer(ctx, CmdPut, cmp.Or(o.By, o.Principal), req.RequestId); ok && same {
 		var s Schedule
 		if err := json.Unmarshal(data, &s); err != nil {
 			return nil, errs.E(errs.Internal, "decode result of "+CmdPut, "%w", err)
@@ -50,7 +51,7 @@ func (m *Manager) Put(ctx context.Context, o Owner, req *apiv1.PutScheduleReques
 	} else if !errors.Is(err, errs.NotFound) {
 		return nil, err
 	}
-	return m.change(ctx, o.Principal, CmdPut, req.RequestId, putting{*d, o})
+	return m.change(ctx, cmp.Or(o.By, o.Principal), CmdPut, req.RequestId, putting{*d, o})
 }
 
 // define reads a schedule from the plan of its bundle.

@@ -59,6 +59,9 @@ type Input struct {
 
 // Owner is in whose name a schedule submits runs.
 type Owner struct {
+	// By is the admin who gave the schedule to a service account. It is empty if the owner added the schedule.
+	By string `json:"by,omitempty"`
+
 	Principal string `json:"principal"`
 	Key       string `json:"key,omitempty"` // fingerprint of an operator's key
 }

@@ -4,12 +4,14 @@ package services
 
 import (
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/accounts"
 	"github.com/runink/runink/controlplane/services/notices"
 )
 
 // All returns the definitions of the services. This list is their only registration.
 func All() []service.Definition {
 	return []service.Definition{
+		accounts.Service(),
 		notices.Service(),
 	}
 }

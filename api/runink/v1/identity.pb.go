@@ -760,10 +760,11 @@ func (*WhoAmIRequest) Descriptor() ([]byte, []int) {
 
 type WhoAmIResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Principal     string                 `protobuf:"bytes,1,opt,name=principal,proto3" json:"principal,omitempty"`                                                                   // operator:<name>, node:<name>, key:<id>, user:<name>
+	Principal     string                 `protobuf:"bytes,1,opt,name=principal,proto3" json:"principal,omitempty"`                                                                   // operator:<name>, node:<name>, key:<id>, account:<herd>/<name>, user:<name>
 	Role          string                 `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`                                                                             // operator node admin runner viewer netboot
 	Herd          string                 `protobuf:"bytes,3,opt,name=herd,proto3" json:"herd,omitempty"`                                                                             // the only one in which the caller may act; empty: any, or those of roles
 	Roles         map[string]string      `protobuf:"bytes,4,rep,name=roles,proto3" json:"roles,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by herd, of a person who logged in
+	Key           string                 `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`                                                                               // id of the API key with which a service account calls
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -826,9 +827,16 @@ func (x *WhoAmIResponse) GetRoles() map[string]string {
 	return nil
 }
 
+func (x *WhoAmIResponse) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
 type CanIRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Method        string                 `protobuf:"bytes,1,opt,name=method,proto3" json:"method,omitempty"` // "RunService/Submit"
+	Method        string                 `protobuf:"bytes,1,opt,name=method,proto3" json:"method,omitempty"` // "RunService/Submit" or "submit run"
 	Herd          string                 `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"`     // empty: of no herd in particular
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -930,6 +938,186 @@ func (x *CanIResponse) GetReason() string {
 	return ""
 }
 
+type WhoCanRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Method        string                 `protobuf:"bytes,1,opt,name=method,proto3" json:"method,omitempty"` // "RunService/Submit" or "submit run"
+	Herd          string                 `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"`     // empty: in any herd
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WhoCanRequest) Reset() {
+	*x = WhoCanRequest{}
+	mi := &file_runink_v1_identity_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WhoCanRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WhoCanRequest) ProtoMessage() {}
+
+func (x *WhoCanRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_identity_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WhoCanRequest.ProtoReflect.Descriptor instead.
+func (*WhoCanRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *WhoCanRequest) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *WhoCanRequest) GetHerd() string {
+	if x != nil {
+		return x.Herd
+	}
+	return ""
+}
+
+type WhoCanResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Method        string                 `protobuf:"bytes,1,opt,name=method,proto3" json:"method,omitempty"`   // as Service/Method
+	Roles         []string               `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`     // that may call it
+	Holders       []*RoleHolder          `protobuf:"bytes,3,rep,name=holders,proto3" json:"holders,omitempty"` // of these roles; nodes are not listed
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WhoCanResponse) Reset() {
+	*x = WhoCanResponse{}
+	mi := &file_runink_v1_identity_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WhoCanResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WhoCanResponse) ProtoMessage() {}
+
+func (x *WhoCanResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_identity_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WhoCanResponse.ProtoReflect.Descriptor instead.
+func (*WhoCanResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *WhoCanResponse) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *WhoCanResponse) GetRoles() []string {
+	if x != nil {
+		return x.Roles
+	}
+	return nil
+}
+
+func (x *WhoCanResponse) GetHolders() []*RoleHolder {
+	if x != nil {
+		return x.Holders
+	}
+	return nil
+}
+
+type RoleHolder struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"` // operator, group, account, or key for an API key without an account
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // of a key, its id
+	Role          string                 `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"` // viewer runner admin operator netboot
+	Herd          string                 `protobuf:"bytes,4,opt,name=herd,proto3" json:"herd,omitempty"` // where the role holds; empty: everywhere
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RoleHolder) Reset() {
+	*x = RoleHolder{}
+	mi := &file_runink_v1_identity_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RoleHolder) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RoleHolder) ProtoMessage() {}
+
+func (x *RoleHolder) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_identity_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RoleHolder.ProtoReflect.Descriptor instead.
+func (*RoleHolder) Descriptor() ([]byte, []int) {
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *RoleHolder) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *RoleHolder) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RoleHolder) GetRole() string {
+	if x != nil {
+		return x.Role
+	}
+	return ""
+}
+
+func (x *RoleHolder) GetHerd() string {
+	if x != nil {
+		return x.Herd
+	}
+	return ""
+}
+
 type Key struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`            // its public part
@@ -939,13 +1127,14 @@ type Key struct {
 	Expires       *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=expires,proto3" json:"expires,omitempty"`  // from then on it is refused
 	Created       *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=created,proto3" json:"created,omitempty"`  // when it was minted
 	Revoked       bool                   `protobuf:"varint,7,opt,name=revoked,proto3" json:"revoked,omitempty"` // it is refused for good
+	Account       string                 `protobuf:"bytes,8,opt,name=account,proto3" json:"account,omitempty"`  // the service account that owns it, if any
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_runink_v1_identity_proto_msgTypes[17]
+	mi := &file_runink_v1_identity_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -957,7 +1146,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[17]
+	mi := &file_runink_v1_identity_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -970,7 +1159,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Key) GetId() string {
@@ -1022,21 +1211,30 @@ func (x *Key) GetRevoked() bool {
 	return false
 }
 
+func (x *Key) GetAccount() string {
+	if x != nil {
+		return x.Account
+	}
+	return ""
+}
+
 type CreateKeyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The same id has the same answer, and no second effect.
-	RequestId     string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	Herd          string `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"`                                // all that the key will reach; of a netboot service's key, and only of that, none
-	Role          string `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`                                // what the key may do
+	RequestId string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Herd      string `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"` // all that the key will reach; of a netboot service's key, and only of that, none
+	// What the key may do. The key of an account needs none: it has the account's role.
+	Role          string `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`
 	Name          string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`                                // for people
 	TtlSeconds    int64  `protobuf:"varint,5,opt,name=ttl_seconds,json=ttlSeconds,proto3" json:"ttl_seconds,omitempty"` // 0: 30 days
+	Account       string `protobuf:"bytes,6,opt,name=account,proto3" json:"account,omitempty"`                          // the service account that will own it; empty: the key acts in its own name
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateKeyRequest) Reset() {
 	*x = CreateKeyRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[18]
+	mi := &file_runink_v1_identity_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1048,7 +1246,7 @@ func (x *CreateKeyRequest) String() string {
 func (*CreateKeyRequest) ProtoMessage() {}
 
 func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[18]
+	mi := &file_runink_v1_identity_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1061,7 +1259,7 @@ func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CreateKeyRequest) GetRequestId() string {
@@ -1099,6 +1297,13 @@ func (x *CreateKeyRequest) GetTtlSeconds() int64 {
 	return 0
 }
 
+func (x *CreateKeyRequest) GetAccount() string {
+	if x != nil {
+		return x.Account
+	}
+	return ""
+}
+
 type CreateKeyResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           *Key                   `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`       // what is known of it from now on
@@ -1109,7 +1314,7 @@ type CreateKeyResponse struct {
 
 func (x *CreateKeyResponse) Reset() {
 	*x = CreateKeyResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[19]
+	mi := &file_runink_v1_identity_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1121,7 +1326,7 @@ func (x *CreateKeyResponse) String() string {
 func (*CreateKeyResponse) ProtoMessage() {}
 
 func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[19]
+	mi := &file_runink_v1_identity_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1134,7 +1339,7 @@ func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CreateKeyResponse) GetKey() *Key {
@@ -1160,7 +1365,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[20]
+	mi := &file_runink_v1_identity_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1172,7 +1377,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[20]
+	mi := &file_runink_v1_identity_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1185,7 +1390,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListKeysRequest) GetHerd() string {
@@ -1204,7 +1409,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[21]
+	mi := &file_runink_v1_identity_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1216,7 +1421,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[21]
+	mi := &file_runink_v1_identity_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1229,7 +1434,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -1250,7 +1455,7 @@ type RevokeKeyRequest struct {
 
 func (x *RevokeKeyRequest) Reset() {
 	*x = RevokeKeyRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[22]
+	mi := &file_runink_v1_identity_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1262,7 +1467,7 @@ func (x *RevokeKeyRequest) String() string {
 func (*RevokeKeyRequest) ProtoMessage() {}
 
 func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[22]
+	mi := &file_runink_v1_identity_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1275,7 +1480,7 @@ func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyRequest.ProtoReflect.Descriptor instead.
 func (*RevokeKeyRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RevokeKeyRequest) GetRequestId() string {
@@ -1300,7 +1505,7 @@ type RevokeKeyResponse struct {
 
 func (x *RevokeKeyResponse) Reset() {
 	*x = RevokeKeyResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[23]
+	mi := &file_runink_v1_identity_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1312,7 +1517,7 @@ func (x *RevokeKeyResponse) String() string {
 func (*RevokeKeyResponse) ProtoMessage() {}
 
 func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[23]
+	mi := &file_runink_v1_identity_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1325,7 +1530,7 @@ func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyResponse.ProtoReflect.Descriptor instead.
 func (*RevokeKeyResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{26}
 }
 
 type Secret struct {
@@ -1340,7 +1545,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_runink_v1_identity_proto_msgTypes[24]
+	mi := &file_runink_v1_identity_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1352,7 +1557,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[24]
+	mi := &file_runink_v1_identity_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1365,7 +1570,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Secret) GetHerd() string {
@@ -1410,7 +1615,7 @@ type PutSecretRequest struct {
 
 func (x *PutSecretRequest) Reset() {
 	*x = PutSecretRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[25]
+	mi := &file_runink_v1_identity_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1422,7 +1627,7 @@ func (x *PutSecretRequest) String() string {
 func (*PutSecretRequest) ProtoMessage() {}
 
 func (x *PutSecretRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[25]
+	mi := &file_runink_v1_identity_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1435,7 +1640,7 @@ func (x *PutSecretRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSecretRequest.ProtoReflect.Descriptor instead.
 func (*PutSecretRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PutSecretRequest) GetRequestId() string {
@@ -1475,7 +1680,7 @@ type ListSecretsRequest struct {
 
 func (x *ListSecretsRequest) Reset() {
 	*x = ListSecretsRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[26]
+	mi := &file_runink_v1_identity_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1487,7 +1692,7 @@ func (x *ListSecretsRequest) String() string {
 func (*ListSecretsRequest) ProtoMessage() {}
 
 func (x *ListSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[26]
+	mi := &file_runink_v1_identity_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1500,7 +1705,7 @@ func (x *ListSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ListSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListSecretsRequest) GetHerd() string {
@@ -1519,7 +1724,7 @@ type ListSecretsResponse struct {
 
 func (x *ListSecretsResponse) Reset() {
 	*x = ListSecretsResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[27]
+	mi := &file_runink_v1_identity_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1531,7 +1736,7 @@ func (x *ListSecretsResponse) String() string {
 func (*ListSecretsResponse) ProtoMessage() {}
 
 func (x *ListSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[27]
+	mi := &file_runink_v1_identity_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1544,7 +1749,7 @@ func (x *ListSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ListSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListSecretsResponse) GetSecrets() []*Secret {
@@ -1566,7 +1771,7 @@ type DeleteSecretRequest struct {
 
 func (x *DeleteSecretRequest) Reset() {
 	*x = DeleteSecretRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[28]
+	mi := &file_runink_v1_identity_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1578,7 +1783,7 @@ func (x *DeleteSecretRequest) String() string {
 func (*DeleteSecretRequest) ProtoMessage() {}
 
 func (x *DeleteSecretRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[28]
+	mi := &file_runink_v1_identity_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1591,7 +1796,7 @@ func (x *DeleteSecretRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSecretRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSecretRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DeleteSecretRequest) GetRequestId() string {
@@ -1623,7 +1828,7 @@ type DeleteSecretResponse struct {
 
 func (x *DeleteSecretResponse) Reset() {
 	*x = DeleteSecretResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[29]
+	mi := &file_runink_v1_identity_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1635,7 +1840,7 @@ func (x *DeleteSecretResponse) String() string {
 func (*DeleteSecretResponse) ProtoMessage() {}
 
 func (x *DeleteSecretResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[29]
+	mi := &file_runink_v1_identity_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1648,7 +1853,7 @@ func (x *DeleteSecretResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSecretResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSecretResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{32}
 }
 
 type AuditEntry struct {
@@ -1666,7 +1871,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_runink_v1_identity_proto_msgTypes[30]
+	mi := &file_runink_v1_identity_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1678,7 +1883,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[30]
+	mi := &file_runink_v1_identity_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1691,7 +1896,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AuditEntry) GetIndex() uint64 {
@@ -1758,7 +1963,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[31]
+	mi := &file_runink_v1_identity_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1770,7 +1975,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[31]
+	mi := &file_runink_v1_identity_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1783,7 +1988,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListAuditRequest) GetAfter() uint64 {
@@ -1830,7 +2035,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[32]
+	mi := &file_runink_v1_identity_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1842,7 +2047,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[32]
+	mi := &file_runink_v1_identity_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1855,7 +2060,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -1916,12 +2121,13 @@ const file_runink_v1_identity_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
 	"\x04name\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\"\x0f\n" +
-	"\rWhoAmIRequest\"\xcc\x01\n" +
+	"\rWhoAmIRequest\"\xde\x01\n" +
 	"\x0eWhoAmIResponse\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
 	"\x04herd\x18\x03 \x01(\tR\x04herd\x12:\n" +
-	"\x05roles\x18\x04 \x03(\v2$.runink.v1.WhoAmIResponse.RolesEntryR\x05roles\x1a8\n" +
+	"\x05roles\x18\x04 \x03(\v2$.runink.v1.WhoAmIResponse.RolesEntryR\x05roles\x12\x10\n" +
+	"\x03key\x18\x05 \x01(\tR\x03key\x1a8\n" +
 	"\n" +
 	"RolesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -1931,7 +2137,20 @@ const file_runink_v1_identity_proto_rawDesc = "" +
 	"\x04herd\x18\x02 \x01(\tR\x04herd\"@\n" +
 	"\fCanIResponse\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xd7\x01\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"D\n" +
+	"\rWhoCanRequest\x12\x1f\n" +
+	"\x06method\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x06method\x12\x12\n" +
+	"\x04herd\x18\x02 \x01(\tR\x04herd\"o\n" +
+	"\x0eWhoCanResponse\x12\x16\n" +
+	"\x06method\x18\x01 \x01(\tR\x06method\x12\x14\n" +
+	"\x05roles\x18\x02 \x03(\tR\x05roles\x12/\n" +
+	"\aholders\x18\x03 \x03(\v2\x15.runink.v1.RoleHolderR\aholders\"\\\n" +
+	"\n" +
+	"RoleHolder\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
+	"\x04role\x18\x03 \x01(\tR\x04role\x12\x12\n" +
+	"\x04herd\x18\x04 \x01(\tR\x04herd\"\xf1\x01\n" +
 	"\x03Key\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04herd\x18\x02 \x01(\tR\x04herd\x12\x12\n" +
@@ -1939,15 +2158,17 @@ const file_runink_v1_identity_proto_rawDesc = "" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x124\n" +
 	"\aexpires\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\aexpires\x124\n" +
 	"\acreated\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x12\x18\n" +
-	"\arevoked\x18\a \x01(\bR\arevoked\"\xcc\x01\n" +
+	"\arevoked\x18\a \x01(\bR\arevoked\x12\x18\n" +
+	"\aaccount\x18\b \x01(\tR\aaccount\"\xe9\x01\n" +
 	"\x10CreateKeyRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x12\n" +
-	"\x04herd\x18\x02 \x01(\tR\x04herd\x129\n" +
-	"\x04role\x18\x03 \x01(\tB%\xbaH\"r R\x06viewerR\x06runnerR\x05adminR\anetbootR\x04role\x12\x12\n" +
+	"\x04herd\x18\x02 \x01(\tR\x04herd\x12<\n" +
+	"\x04role\x18\x03 \x01(\tB(\xbaH%\xd8\x01\x01r R\x06viewerR\x06runnerR\x05adminR\anetbootR\x04role\x12\x12\n" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12-\n" +
 	"\vttl_seconds\x18\x05 \x01(\x03B\f\xbaH\t\"\a\x18\x80\x8a\x8a\x0f(\x00R\n" +
-	"ttlSeconds\"M\n" +
+	"ttlSeconds\x12\x18\n" +
+	"\aaccount\x18\x06 \x01(\tR\aaccount\"M\n" +
 	"\x11CreateKeyResponse\x12 \n" +
 	"\x03key\x18\x01 \x01(\v2\x0e.runink.v1.KeyR\x03key\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\"%\n" +
@@ -2008,10 +2229,11 @@ const file_runink_v1_identity_proto_rawDesc = "" +
 	"\x03Get\x12\x19.runink.v1.GetHerdRequest\x1a\x0f.runink.v1.Herd\x12A\n" +
 	"\x04List\x12\x1b.runink.v1.ListHerdsRequest\x1a\x1c.runink.v1.ListHerdsResponse\x12E\n" +
 	"\x06Delete\x12\x1c.runink.v1.DeleteHerdRequest\x1a\x1d.runink.v1.DeleteHerdResponse\x127\n" +
-	"\x06Egress\x12\x1c.runink.v1.HerdEgressRequest\x1a\x0f.runink.v1.Herd2\xbe\x04\n" +
+	"\x06Egress\x12\x1c.runink.v1.HerdEgressRequest\x1a\x0f.runink.v1.Herd2\xfd\x04\n" +
 	"\x0fIdentityService\x12=\n" +
 	"\x06WhoAmI\x12\x18.runink.v1.WhoAmIRequest\x1a\x19.runink.v1.WhoAmIResponse\x127\n" +
-	"\x04CanI\x12\x16.runink.v1.CanIRequest\x1a\x17.runink.v1.CanIResponse\x12F\n" +
+	"\x04CanI\x12\x16.runink.v1.CanIRequest\x1a\x17.runink.v1.CanIResponse\x12=\n" +
+	"\x06WhoCan\x12\x18.runink.v1.WhoCanRequest\x1a\x19.runink.v1.WhoCanResponse\x12F\n" +
 	"\tCreateKey\x12\x1b.runink.v1.CreateKeyRequest\x1a\x1c.runink.v1.CreateKeyResponse\x12C\n" +
 	"\bListKeys\x12\x1a.runink.v1.ListKeysRequest\x1a\x1b.runink.v1.ListKeysResponse\x12F\n" +
 	"\tRevokeKey\x12\x1b.runink.v1.RevokeKeyRequest\x1a\x1c.runink.v1.RevokeKeyResponse\x12R\n" +
@@ -2037,7 +2259,7 @@ func file_runink_v1_identity_proto_rawDescGZIP() []byte {
 	return file_runink_v1_identity_proto_rawDescData
 }
 
-var file_runink_v1_identity_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_runink_v1_identity_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_runink_v1_identity_proto_goTypes = []any{
 	(*HerdEgressRequest)(nil),     // 0: runink.v1.HerdEgressRequest
 	(*Herd)(nil),                  // 1: runink.v1.Herd
@@ -2056,85 +2278,91 @@ var file_runink_v1_identity_proto_goTypes = []any{
 	(*WhoAmIResponse)(nil),        // 14: runink.v1.WhoAmIResponse
 	(*CanIRequest)(nil),           // 15: runink.v1.CanIRequest
 	(*CanIResponse)(nil),          // 16: runink.v1.CanIResponse
-	(*Key)(nil),                   // 17: runink.v1.Key
-	(*CreateKeyRequest)(nil),      // 18: runink.v1.CreateKeyRequest
-	(*CreateKeyResponse)(nil),     // 19: runink.v1.CreateKeyResponse
-	(*ListKeysRequest)(nil),       // 20: runink.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),      // 21: runink.v1.ListKeysResponse
-	(*RevokeKeyRequest)(nil),      // 22: runink.v1.RevokeKeyRequest
-	(*RevokeKeyResponse)(nil),     // 23: runink.v1.RevokeKeyResponse
-	(*Secret)(nil),                // 24: runink.v1.Secret
-	(*PutSecretRequest)(nil),      // 25: runink.v1.PutSecretRequest
-	(*ListSecretsRequest)(nil),    // 26: runink.v1.ListSecretsRequest
-	(*ListSecretsResponse)(nil),   // 27: runink.v1.ListSecretsResponse
-	(*DeleteSecretRequest)(nil),   // 28: runink.v1.DeleteSecretRequest
-	(*DeleteSecretResponse)(nil),  // 29: runink.v1.DeleteSecretResponse
-	(*AuditEntry)(nil),            // 30: runink.v1.AuditEntry
-	(*ListAuditRequest)(nil),      // 31: runink.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),     // 32: runink.v1.ListAuditResponse
-	nil,                           // 33: runink.v1.WhoAmIResponse.RolesEntry
-	nil,                           // 34: runink.v1.AuditEntry.DetailEntry
-	(*Resources)(nil),             // 35: runink.v1.Resources
-	(*timestamppb.Timestamp)(nil), // 36: google.protobuf.Timestamp
+	(*WhoCanRequest)(nil),         // 17: runink.v1.WhoCanRequest
+	(*WhoCanResponse)(nil),        // 18: runink.v1.WhoCanResponse
+	(*RoleHolder)(nil),            // 19: runink.v1.RoleHolder
+	(*Key)(nil),                   // 20: runink.v1.Key
+	(*CreateKeyRequest)(nil),      // 21: runink.v1.CreateKeyRequest
+	(*CreateKeyResponse)(nil),     // 22: runink.v1.CreateKeyResponse
+	(*ListKeysRequest)(nil),       // 23: runink.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),      // 24: runink.v1.ListKeysResponse
+	(*RevokeKeyRequest)(nil),      // 25: runink.v1.RevokeKeyRequest
+	(*RevokeKeyResponse)(nil),     // 26: runink.v1.RevokeKeyResponse
+	(*Secret)(nil),                // 27: runink.v1.Secret
+	(*PutSecretRequest)(nil),      // 28: runink.v1.PutSecretRequest
+	(*ListSecretsRequest)(nil),    // 29: runink.v1.ListSecretsRequest
+	(*ListSecretsResponse)(nil),   // 30: runink.v1.ListSecretsResponse
+	(*DeleteSecretRequest)(nil),   // 31: runink.v1.DeleteSecretRequest
+	(*DeleteSecretResponse)(nil),  // 32: runink.v1.DeleteSecretResponse
+	(*AuditEntry)(nil),            // 33: runink.v1.AuditEntry
+	(*ListAuditRequest)(nil),      // 34: runink.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),     // 35: runink.v1.ListAuditResponse
+	nil,                           // 36: runink.v1.WhoAmIResponse.RolesEntry
+	nil,                           // 37: runink.v1.AuditEntry.DetailEntry
+	(*Resources)(nil),             // 38: runink.v1.Resources
+	(*timestamppb.Timestamp)(nil), // 39: google.protobuf.Timestamp
 }
 var file_runink_v1_identity_proto_depIdxs = []int32{
-	35, // 0: runink.v1.Herd.quota:type_name -> runink.v1.Resources
-	35, // 1: runink.v1.Herd.used:type_name -> runink.v1.Resources
+	38, // 0: runink.v1.Herd.quota:type_name -> runink.v1.Resources
+	38, // 1: runink.v1.Herd.used:type_name -> runink.v1.Resources
 	1,  // 2: runink.v1.PutHerdRequest.herd:type_name -> runink.v1.Herd
 	1,  // 3: runink.v1.ListHerdsResponse.herds:type_name -> runink.v1.Herd
-	36, // 4: runink.v1.Operator.expires:type_name -> google.protobuf.Timestamp
-	36, // 5: runink.v1.Operator.added:type_name -> google.protobuf.Timestamp
+	39, // 4: runink.v1.Operator.expires:type_name -> google.protobuf.Timestamp
+	39, // 5: runink.v1.Operator.added:type_name -> google.protobuf.Timestamp
 	8,  // 6: runink.v1.ListOperatorsResponse.operators:type_name -> runink.v1.Operator
-	36, // 7: runink.v1.PutOperatorRequest.expires:type_name -> google.protobuf.Timestamp
-	33, // 8: runink.v1.WhoAmIResponse.roles:type_name -> runink.v1.WhoAmIResponse.RolesEntry
-	36, // 9: runink.v1.Key.expires:type_name -> google.protobuf.Timestamp
-	36, // 10: runink.v1.Key.created:type_name -> google.protobuf.Timestamp
-	17, // 11: runink.v1.CreateKeyResponse.key:type_name -> runink.v1.Key
-	17, // 12: runink.v1.ListKeysResponse.keys:type_name -> runink.v1.Key
-	36, // 13: runink.v1.Secret.updated:type_name -> google.protobuf.Timestamp
-	24, // 14: runink.v1.ListSecretsResponse.secrets:type_name -> runink.v1.Secret
-	36, // 15: runink.v1.AuditEntry.time:type_name -> google.protobuf.Timestamp
-	34, // 16: runink.v1.AuditEntry.detail:type_name -> runink.v1.AuditEntry.DetailEntry
-	30, // 17: runink.v1.ListAuditResponse.entries:type_name -> runink.v1.AuditEntry
-	2,  // 18: runink.v1.HerdService.Put:input_type -> runink.v1.PutHerdRequest
-	3,  // 19: runink.v1.HerdService.Get:input_type -> runink.v1.GetHerdRequest
-	4,  // 20: runink.v1.HerdService.List:input_type -> runink.v1.ListHerdsRequest
-	6,  // 21: runink.v1.HerdService.Delete:input_type -> runink.v1.DeleteHerdRequest
-	0,  // 22: runink.v1.HerdService.Egress:input_type -> runink.v1.HerdEgressRequest
-	13, // 23: runink.v1.IdentityService.WhoAmI:input_type -> runink.v1.WhoAmIRequest
-	15, // 24: runink.v1.IdentityService.CanI:input_type -> runink.v1.CanIRequest
-	18, // 25: runink.v1.IdentityService.CreateKey:input_type -> runink.v1.CreateKeyRequest
-	20, // 26: runink.v1.IdentityService.ListKeys:input_type -> runink.v1.ListKeysRequest
-	22, // 27: runink.v1.IdentityService.RevokeKey:input_type -> runink.v1.RevokeKeyRequest
-	9,  // 28: runink.v1.IdentityService.ListOperators:input_type -> runink.v1.ListOperatorsRequest
-	11, // 29: runink.v1.IdentityService.PutOperator:input_type -> runink.v1.PutOperatorRequest
-	12, // 30: runink.v1.IdentityService.RevokeOperator:input_type -> runink.v1.RevokeOperatorRequest
-	25, // 31: runink.v1.SecretService.Put:input_type -> runink.v1.PutSecretRequest
-	26, // 32: runink.v1.SecretService.List:input_type -> runink.v1.ListSecretsRequest
-	28, // 33: runink.v1.SecretService.Delete:input_type -> runink.v1.DeleteSecretRequest
-	31, // 34: runink.v1.AuditService.List:input_type -> runink.v1.ListAuditRequest
-	1,  // 35: runink.v1.HerdService.Put:output_type -> runink.v1.Herd
-	1,  // 36: runink.v1.HerdService.Get:output_type -> runink.v1.Herd
-	5,  // 37: runink.v1.HerdService.List:output_type -> runink.v1.ListHerdsResponse
-	7,  // 38: runink.v1.HerdService.Delete:output_type -> runink.v1.DeleteHerdResponse
-	1,  // 39: runink.v1.HerdService.Egress:output_type -> runink.v1.Herd
-	14, // 40: runink.v1.IdentityService.WhoAmI:output_type -> runink.v1.WhoAmIResponse
-	16, // 41: runink.v1.IdentityService.CanI:output_type -> runink.v1.CanIResponse
-	19, // 42: runink.v1.IdentityService.CreateKey:output_type -> runink.v1.CreateKeyResponse
-	21, // 43: runink.v1.IdentityService.ListKeys:output_type -> runink.v1.ListKeysResponse
-	23, // 44: runink.v1.IdentityService.RevokeKey:output_type -> runink.v1.RevokeKeyResponse
-	10, // 45: runink.v1.IdentityService.ListOperators:output_type -> runink.v1.ListOperatorsResponse
-	8,  // 46: runink.v1.IdentityService.PutOperator:output_type -> runink.v1.Operator
-	8,  // 47: runink.v1.IdentityService.RevokeOperator:output_type -> runink.v1.Operator
-	24, // 48: runink.v1.SecretService.Put:output_type -> runink.v1.Secret
-	27, // 49: runink.v1.SecretService.List:output_type -> runink.v1.ListSecretsResponse
-	29, // 50: runink.v1.SecretService.Delete:output_type -> runink.v1.DeleteSecretResponse
-	32, // 51: runink.v1.AuditService.List:output_type -> runink.v1.ListAuditResponse
-	35, // [35:52] is the sub-list for method output_type
-	18, // [18:35] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	39, // 7: runink.v1.PutOperatorRequest.expires:type_name -> google.protobuf.Timestamp
+	36, // 8: runink.v1.WhoAmIResponse.roles:type_name -> runink.v1.WhoAmIResponse.RolesEntry
+	19, // 9: runink.v1.WhoCanResponse.holders:type_name -> runink.v1.RoleHolder
+	39, // 10: runink.v1.Key.expires:type_name -> google.protobuf.Timestamp
+	39, // 11: runink.v1.Key.created:type_name -> google.protobuf.Timestamp
+	20, // 12: runink.v1.CreateKeyResponse.key:type_name -> runink.v1.Key
+	20, // 13: runink.v1.ListKeysResponse.keys:type_name -> runink.v1.Key
+	39, // 14: runink.v1.Secret.updated:type_name -> google.protobuf.Timestamp
+	27, // 15: runink.v1.ListSecretsResponse.secrets:type_name -> runink.v1.Secret
+	39, // 16: runink.v1.AuditEntry.time:type_name -> google.protobuf.Timestamp
+	37, // 17: runink.v1.AuditEntry.detail:type_name -> runink.v1.AuditEntry.DetailEntry
+	33, // 18: runink.v1.ListAuditResponse.entries:type_name -> runink.v1.AuditEntry
+	2,  // 19: runink.v1.HerdService.Put:input_type -> runink.v1.PutHerdRequest
+	3,  // 20: runink.v1.HerdService.Get:input_type -> runink.v1.GetHerdRequest
+	4,  // 21: runink.v1.HerdService.List:input_type -> runink.v1.ListHerdsRequest
+	6,  // 22: runink.v1.HerdService.Delete:input_type -> runink.v1.DeleteHerdRequest
+	0,  // 23: runink.v1.HerdService.Egress:input_type -> runink.v1.HerdEgressRequest
+	13, // 24: runink.v1.IdentityService.WhoAmI:input_type -> runink.v1.WhoAmIRequest
+	15, // 25: runink.v1.IdentityService.CanI:input_type -> runink.v1.CanIRequest
+	17, // 26: runink.v1.IdentityService.WhoCan:input_type -> runink.v1.WhoCanRequest
+	21, // 27: runink.v1.IdentityService.CreateKey:input_type -> runink.v1.CreateKeyRequest
+	23, // 28: runink.v1.IdentityService.ListKeys:input_type -> runink.v1.ListKeysRequest
+	25, // 29: runink.v1.IdentityService.RevokeKey:input_type -> runink.v1.RevokeKeyRequest
+	9,  // 30: runink.v1.IdentityService.ListOperators:input_type -> runink.v1.ListOperatorsRequest
+	11, // 31: runink.v1.IdentityService.PutOperator:input_type -> runink.v1.PutOperatorRequest
+	12, // 32: runink.v1.IdentityService.RevokeOperator:input_type -> runink.v1.RevokeOperatorRequest
+	28, // 33: runink.v1.SecretService.Put:input_type -> runink.v1.PutSecretRequest
+	29, // 34: runink.v1.SecretService.List:input_type -> runink.v1.ListSecretsRequest
+	31, // 35: runink.v1.SecretService.Delete:input_type -> runink.v1.DeleteSecretRequest
+	34, // 36: runink.v1.AuditService.List:input_type -> runink.v1.ListAuditRequest
+	1,  // 37: runink.v1.HerdService.Put:output_type -> runink.v1.Herd
+	1,  // 38: runink.v1.HerdService.Get:output_type -> runink.v1.Herd
+	5,  // 39: runink.v1.HerdService.List:output_type -> runink.v1.ListHerdsResponse
+	7,  // 40: runink.v1.HerdService.Delete:output_type -> runink.v1.DeleteHerdResponse
+	1,  // 41: runink.v1.HerdService.Egress:output_type -> runink.v1.Herd
+	14, // 42: runink.v1.IdentityService.WhoAmI:output_type -> runink.v1.WhoAmIResponse
+	16, // 43: runink.v1.IdentityService.CanI:output_type -> runink.v1.CanIResponse
+	18, // 44: runink.v1.IdentityService.WhoCan:output_type -> runink.v1.WhoCanResponse
+	22, // 45: runink.v1.IdentityService.CreateKey:output_type -> runink.v1.CreateKeyResponse
+	24, // 46: runink.v1.IdentityService.ListKeys:output_type -> runink.v1.ListKeysResponse
+	26, // 47: runink.v1.IdentityService.RevokeKey:output_type -> runink.v1.RevokeKeyResponse
+	10, // 48: runink.v1.IdentityService.ListOperators:output_type -> runink.v1.ListOperatorsResponse
+	8,  // 49: runink.v1.IdentityService.PutOperator:output_type -> runink.v1.Operator
+	8,  // 50: runink.v1.IdentityService.RevokeOperator:output_type -> runink.v1.Operator
+	27, // 51: runink.v1.SecretService.Put:output_type -> runink.v1.Secret
+	30, // 52: runink.v1.SecretService.List:output_type -> runink.v1.ListSecretsResponse
+	32, // 53: runink.v1.SecretService.Delete:output_type -> runink.v1.DeleteSecretResponse
+	35, // 54: runink.v1.AuditService.List:output_type -> runink.v1.ListAuditResponse
+	37, // [37:55] is the sub-list for method output_type
+	19, // [19:37] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_identity_proto_init() }
@@ -2149,7 +2377,7 @@ func file_runink_v1_identity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_identity_proto_rawDesc), len(file_runink_v1_identity_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -289,6 +289,7 @@ var HerdService_ServiceDesc = grpc.ServiceDesc{
 const (
 	IdentityService_WhoAmI_FullMethodName         = "/runink.v1.IdentityService/WhoAmI"
 	IdentityService_CanI_FullMethodName           = "/runink.v1.IdentityService/CanI"
+	IdentityService_WhoCan_FullMethodName         = "/runink.v1.IdentityService/WhoCan"
 	IdentityService_CreateKey_FullMethodName      = "/runink.v1.IdentityService/CreateKey"
 	IdentityService_ListKeys_FullMethodName       = "/runink.v1.IdentityService/ListKeys"
 	IdentityService_RevokeKey_FullMethodName      = "/runink.v1.IdentityService/RevokeKey"
@@ -307,6 +308,8 @@ type IdentityServiceClient interface {
 	WhoAmI(ctx context.Context, in *WhoAmIRequest, opts ...grpc.CallOption) (*WhoAmIResponse, error)
 	// CanI says whether the caller may call a method.
 	CanI(ctx context.Context, in *CanIRequest, opts ...grpc.CallOption) (*CanIResponse, error)
+	// WhoCan lists who may call a method. An admin sees the operators and the members of the admin's own herds.
+	WhoCan(ctx context.Context, in *WhoCanRequest, opts ...grpc.CallOption) (*WhoCanResponse, error)
 	// CreateKey mints an API key of one herd, or of a netboot service. Its text is returned once.
 	CreateKey(ctx context.Context, in *CreateKeyRequest, opts ...grpc.CallOption) (*CreateKeyResponse, error)
 	// ListKeys lists API keys, without their text.
@@ -343,6 +346,16 @@ func (c *identityServiceClient) CanI(ctx context.Context, in *CanIRequest, opts 
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CanIResponse)
 	err := c.cc.Invoke(ctx, IdentityService_CanI_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *identityServiceClient) WhoCan(ctx context.Context, in *WhoCanRequest, opts ...grpc.CallOption) (*WhoCanResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(WhoCanResponse)
+	err := c.cc.Invoke(ctx, IdentityService_WhoCan_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -419,6 +432,8 @@ type IdentityServiceServer interface {
 	WhoAmI(context.Context, *WhoAmIRequest) (*WhoAmIResponse, error)
 	// CanI says whether the caller may call a method.
 	CanI(context.Context, *CanIRequest) (*CanIResponse, error)
+	// WhoCan lists who may call a method. An admin sees the operators and the members of the admin's own herds.
+	WhoCan(context.Context, *WhoCanRequest) (*WhoCanResponse, error)
 	// CreateKey mints an API key of one herd, or of a netboot service. Its text is returned once.
 	CreateKey(context.Context, *CreateKeyRequest) (*CreateKeyResponse, error)
 	// ListKeys lists API keys, without their text.
@@ -446,6 +461,9 @@ func (UnimplementedIdentityServiceServer) WhoAmI(context.Context, *WhoAmIRequest
 }
 func (UnimplementedIdentityServiceServer) CanI(context.Context, *CanIRequest) (*CanIResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CanI not implemented")
+}
+func (UnimplementedIdentityServiceServer) WhoCan(context.Context, *WhoCanRequest) (*WhoCanResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method WhoCan not implemented")
 }
 func (UnimplementedIdentityServiceServer) CreateKey(context.Context, *CreateKeyRequest) (*CreateKeyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateKey not implemented")
@@ -518,6 +536,24 @@ func _IdentityService_CanI_Handler(srv interface{}, ctx context.Context, dec fun
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(IdentityServiceServer).CanI(ctx, req.(*CanIRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _IdentityService_WhoCan_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(WhoCanRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(IdentityServiceServer).WhoCan(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: IdentityService_WhoCan_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(IdentityServiceServer).WhoCan(ctx, req.(*WhoCanRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -644,6 +680,10 @@ var IdentityService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CanI",
 			Handler:    _IdentityService_CanI_Handler,
+		},
+		{
+			MethodName: "WhoCan",
+			Handler:    _IdentityService_WhoCan_Handler,
 		},
 		{
 			MethodName: "CreateKey",

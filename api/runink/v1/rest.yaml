@@ -98,6 +98,8 @@ http:
       get: /v1/whoami
     - selector: runink.v1.IdentityService.CanI
       get: /v1/can-i
+    - selector: runink.v1.IdentityService.WhoCan
+      get: /v1/who-can
     - selector: runink.v1.IdentityService.CreateKey
       post: /v1/herds/{herd}/keys
       body: "*"

@@ -212,6 +212,7 @@ type PutScheduleRequest struct {
 	BundleDigest  string            `protobuf:"bytes,3,opt,name=bundle_digest,json=bundleDigest,proto3" json:"bundle_digest,omitempty"`
 	Params        map[string]string `protobuf:"bytes,4,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of the pipeline; those left out have their defaults
 	Inputs        []*RunInput       `protobuf:"bytes,5,rep,name=inputs,proto3" json:"inputs,omitempty"`                                                                           // of every source that reads a file; they are uploaded before
+	Account       string            `protobuf:"bytes,6,opt,name=account,proto3" json:"account,omitempty"`                                                                         // the service account that its runs act as, named by an admin; empty: they act as the caller
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -279,6 +280,13 @@ func (x *PutScheduleRequest) GetInputs() []*RunInput {
 		return x.Inputs
 	}
 	return nil
+}
+
+func (x *PutScheduleRequest) GetAccount() string {
+	if x != nil {
+		return x.Account
+	}
+	return ""
 }
 
 type GetScheduleRequest struct {
@@ -668,14 +676,15 @@ const file_runink_v1_schedule_proto_rawDesc = "" +
 	"last_state\x18\x12 \x01(\tR\tlastState\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc7\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe1\x02\n" +
 	"\x12PutScheduleRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
 	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12A\n" +
 	"\rbundle_digest\x18\x03 \x01(\tB\x1c\xbaH\x19r\x172\x15^sha256:[0-9a-f]{64}$R\fbundleDigest\x12A\n" +
 	"\x06params\x18\x04 \x03(\v2).runink.v1.PutScheduleRequest.ParamsEntryR\x06params\x12+\n" +
-	"\x06inputs\x18\x05 \x03(\v2\x13.runink.v1.RunInputR\x06inputs\x1a9\n" +
+	"\x06inputs\x18\x05 \x03(\v2\x13.runink.v1.RunInputR\x06inputs\x12\x18\n" +
+	"\aaccount\x18\x06 \x01(\tR\aaccount\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"N\n" +

@@ -1,0 +1,87 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
+)
+
+func newAccountCmd() *cobra.Command {
+	c := &cobra.Command{
+		Use: "account", Short: "Create and delete service accounts, which own API keys and schedules",
+		Long: `A service account is the identity of a program in one herd. Its API keys act in its name and with its role,
+so you can replace a key without changing who owns runs and schedules.`,
+		Example: "  runink account put ci --herd analytics --role runner\n  runink apikey create --herd analytics --account ci",
+	}
+	addClientFlags(c)
+	c.AddCommand(newAccountPutCmd(), newAccountListCmd(), newAccountDeleteCmd())
+	return c
+}
+
+func printAccounts(w io.Writer, accounts ...*v1.Account) {
+	row(w, "HERD", "NAME", "ROLE", "KEYS", "DESCRIPTION")
+	for _, a := range accounts {
+		row(w, a.GetHerd(), a.GetName(), a.GetRole(), strings.Join(a.GetKeys(), ","), a.GetDescription())
+	}
+}
+
+func newAccountPutCmd() *cobra.Command {
+	req := &v1.PutAccountRequest{}
+	c := &cobra.Command{
+		Use: "put ACCOUNT --herd HERD", Short: "Create a service account, or change its role", Args: exactArgs(1, "ACCOUNT"),
+		Example: "  runink account put ci --herd analytics --role runner",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			req.Name = args[0]
+			a, err := v1.NewAccountServiceClient(api).Put(c.Context(), req)
+			if err != nil {
+				return err
+			}
+			return emit(c, a, func(w io.Writer) { printAccounts(w, a) })
+		}),
+	}
+	c.Flags().StringVar(&req.Herd, "herd", "", "the herd in which the account acts")
+	c.Flags().StringVar(&req.Role, "role", "", "viewer, runner or admin; a new account is a viewer by default")
+	c.Flags().StringVar(&req.Description, "description", "", "what the account is for")
+	addOutputFlag(c)
+	return c
+}
+
+func newAccountListCmd() *cobra.Command {
+	req := &v1.ListAccountsRequest{}
+	c := &cobra.Command{
+		Use: "list", Short: "List service accounts with their valid API keys", Args: cobra.NoArgs, Example: "  runink account list --herd analytics",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
+			resp, err := v1.NewAccountServiceClient(api).List(c.Context(), req)
+			if err != nil {
+				return err
+			}
+			return emit(c, resp, func(w io.Writer) { printAccounts(w, resp.GetAccounts()...) })
+		}),
+	}
+	c.Flags().StringVar(&req.Herd, "herd", "", "only of this herd")
+	addOutputFlag(c)
+	return c
+}
+
+func newAccountDeleteCmd() *cobra.Command {
+	req := &v1.DeleteAccountRequest{}
+	c := &cobra.Command{
+		Use: "delete ACCOUNT --herd HERD", Short: "Delete a service account and revoke its API keys", Args: exactArgs(1, "ACCOUNT"),
+		Example: "  runink account delete ci --herd analytics",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			req.Name = args[0]
+			if _, err := v1.NewAccountServiceClient(api).Delete(c.Context(), req); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(c.OutOrStdout(), "account %s is deleted, and its API keys are revoked\n", req.Name)
+			return err
+		}),
+	}
+	c.Flags().StringVar(&req.Herd, "herd", "", "the account's herd")
+	return c
+}

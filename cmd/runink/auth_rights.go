@@ -1,0 +1,73 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
+)
+
+// methodArgs accepts VERB KIND, or SERVICE/METHOD.
+func methodArgs(c *cobra.Command, args []string) error {
+	if len(args) == 1 {
+		return nil
+	}
+	return exactArgs(2, "VERB KIND, or SERVICE/METHOD")(c, args)
+}
+
+func newAuthCanICmd() *cobra.Command {
+	req := &v1.CanIRequest{}
+	c := &cobra.Command{
+		Use: "can-i VERB KIND", Short: "Say whether you may call a method of the API", Args: methodArgs,
+		Example: "  runink auth can-i submit run --herd analytics\n  runink auth can-i NodeService/Drain",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			req.Method = strings.Join(args, " ")
+			resp, err := v1.NewIdentityServiceClient(api).CanI(c.Context(), req)
+			if err != nil {
+				return err
+			}
+			return emit(c, resp, func(w io.Writer) {
+				if resp.GetAllowed() {
+					row(w, "yes")
+					return
+				}
+				row(w, "no: "+resp.GetReason())
+			})
+		}),
+	}
+	c.Flags().StringVar(&req.Herd, "herd", "", "in this herd")
+	addOutputFlag(c)
+	return c
+}
+
+func newAuthWhoCanCmd() *cobra.Command {
+	req := &v1.WhoCanRequest{}
+	c := &cobra.Command{
+		Use: "who-can VERB KIND", Short: "List who may call a method of the API", Args: methodArgs,
+		Long: `Who-can lists the operators, groups, service accounts and API keys whose role allows a method.
+An admin sees the operators and the members of the admin's own herds.`,
+		Example: "  runink auth who-can submit run --herd analytics\n  runink auth who-can NodeService/Drain",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			req.Method = strings.Join(args, " ")
+			resp, err := v1.NewIdentityServiceClient(api).WhoCan(c.Context(), req)
+			if err != nil {
+				return err
+			}
+			return emit(c, resp, func(w io.Writer) {
+				fmt.Fprintf(w, "These roles may call %s: %s\n\n", resp.GetMethod(), strings.Join(resp.GetRoles(), ", "))
+				row(w, "KIND", "NAME", "ROLE", "HERD")
+				for _, h := range resp.GetHolders() {
+					row(w, h.GetKind(), h.GetName(), h.GetRole(), cmp.Or(h.GetHerd(), "*"))
+				}
+			})
+		}),
+	}
+	c.Flags().StringVar(&req.Herd, "herd", "", "in this herd")
+	addOutputFlag(c)
+	return c
+}

@@ -1,0 +1,139 @@
+package apiserver
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/internal/errs"
+)
+
+const methodPrefix = "/runink.v1."
+
+// CanI implements IdentityService.
+func (*identityService) CanI(ctx context.Context, req *v1.CanIRequest) (*v1.CanIResponse, error) {
+	method, err := findMethod(req.GetMethod())
+	if err != nil {
+		return nil, err
+	}
+	if refusal := permits(policy()[method], method, PrincipalFrom(ctx), req.GetHerd()); refusal != nil {
+		return &v1.CanIResponse{Reason: refusal.Error()}, nil
+	}
+	return &v1.CanIResponse{Allowed: true}, nil
+}
+
+// permits returns nil if the router would let p call a method in a herd. An empty herd stands for any herd.
+func permits(r rule, method string, p Principal, herd string) error {
+	p, err := authorize(r, method, p)
+	if err == nil && herd != "" && r.Herd != noHerd && !p.InHerd(herd) {
+		return errs.E(errs.Denied, "", "%s may not act in herd %s", p, herd)
+	}
+	return err
+}
+
+// WhoCan implements IdentityService.
+func (i *identityService) WhoCan(ctx context.Context, req *v1.WhoCanRequest) (*v1.WhoCanResponse, error) {
+	method, err := findMethod(req.GetMethod())
+	if err != nil {
+		return nil, err
+	}
+	v, err := i.s.host.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	if herd := req.GetHerd(); herd != "" {
+		if err := identity.RequireHerd(v, "who can", herd); err != nil {
+			return nil, err
+		}
+	}
+	all, err := roleHolders(v, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	r, caller := policy()[method], PrincipalFrom(ctx)
+	out := &v1.WhoCanResponse{Method: strings.TrimPrefix(method, methodPrefix)}
+	for _, role := range r.Allow {
+		out.Roles = append(out.Roles, role.String())
+	}
+	for _, h := range all {
+		p := Principal{Role: roleNamed(h.Role), Herd: h.Herd}
+		visible := p.Role == OperatorRole || caller.InHerd(h.Herd)
+		if visible && permits(r, method, p, req.GetHerd()) == nil {
+			out.Holders = append(out.Holders, h)
+		}
+	}
+	return out, nil
+}
+
+// roleHolders lists the operators, groups, service accounts and API keys without an account that have a role.
+func roleHolders(v barn.View, now time.Time) ([]*v1.RoleHolder, error) {
+	var out []*v1.RoleHolder
+	operators, err := identity.Operators(v)
+	if err != nil {
+		return nil, err
+	}
+	for _, o := range operators {
+		if _, revoked, err := identity.Revoked(v, o.Key); err != nil {
+			return nil, err
+		} else if !revoked && (o.Expires.IsZero() || now.Before(o.Expires)) {
+			out = append(out, &v1.RoleHolder{Kind: "operator", Name: o.Name, Role: OperatorRole.String()})
+		}
+	}
+	bindings, err := identity.Bindings(v)
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range bindings {
+		out = append(out, &v1.RoleHolder{Kind: "group", Name: b.Group, Role: b.Role, Herd: b.Herd})
+	}
+	accounts, err := identity.Accounts(v, "")
+	if err != nil {
+		return nil, err
+	}
+	for _, a := range accounts {
+		out = append(out, &v1.RoleHolder{Kind: "account", Name: a.Name, Role: a.Role, Herd: a.Herd})
+	}
+	keys, err := identity.Keys(v)
+	for _, k := range keys {
+		if k.Account == "" && k.Ended(now) == nil {
+			out = append(out, &v1.RoleHolder{Kind: "key", Name: k.ID, Role: k.Role, Herd: k.Herd})
+		}
+	}
+	return out, err
+}
+
+// findMethod returns the full name of a method that is written as Service/Method or as "VERB KIND". The kind is a
+// service ("submit run" is RunService/Submit) or the end of a method ("create token" is NodeService/CreateToken).
+func findMethod(text string) (string, error) {
+	rules := policy()
+	full := methodPrefix + strings.TrimPrefix(strings.TrimPrefix(text, "/"), methodPrefix[1:])
+	if _, ok := rules[full]; ok {
+		return full, nil
+	}
+	verb, kind, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(text, "-", "")), " ")
+	kind = strings.TrimSuffix(kind, "s")
+	var verbs []string
+	for _, method := range slices.Sorted(maps.Keys(rules)) {
+		service, name, _ := strings.Cut(strings.ToLower(strings.TrimPrefix(method, methodPrefix)), "service/")
+		if service != kind {
+			var ok bool
+			if name, ok = strings.CutSuffix(strings.TrimSuffix(name, "s"), kind); !ok || name == "" || kind == "" {
+				continue
+			}
+		}
+		if name == verb {
+			return method, nil
+		}
+		verbs = append(verbs, name)
+	}
+	err := errs.E(errs.NotFound, "find method", "there is no method %q", text).WithField("method")
+	if len(verbs) > 0 {
+		return "", err.WithHint("the verbs for %s are: %s", kind, strings.Join(verbs, ", "))
+	}
+	return "", err.WithHint("write a verb and a kind, such as submit run, or Service/Method, such as RunService/Submit")
+}

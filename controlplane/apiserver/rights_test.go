@@ -1,0 +1,228 @@
+package apiserver
+
+import (
+	"crypto/rand"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/schedules"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+)
+
+// leading waits for the leader's Host.
+func (hs *hosts) leading(c *testCluster) (h *Host) {
+	c.t.Helper()
+	name := c.leader().name
+	c.eventually("the leader's loops", func() error {
+		hs.mu.Lock()
+		defer hs.mu.Unlock()
+		if h = hs.all[name]; h == nil {
+			return errors.New("they have not begun")
+		}
+		return nil
+	})
+	return h
+}
+
+// member gives a group a role and returns a session of one of its members, as a login records it.
+func (c *testCluster) member(h *Host, group string, role Role, herd string) credential {
+	c.t.Helper()
+	if role != Anonymous {
+		if _, err := v1.NewLoginServiceClient(c.operator()).Bind(c.ctx(), &v1.BindRequest{Group: group, Role: role.String(), Herd: herd}); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	text, s := newSession("test")
+	s.Subject, s.Name, s.Groups = rand.Text(), group+"@example.com", []string{group}
+	if err := h.Propose(c.ctx(), identity.CmdSessionPut, s, "", nil); err != nil {
+		c.t.Fatal(err)
+	}
+	return credential{key: text}
+}
+
+// account gives a service account of herd analytics a role, and returns a new key of the account.
+func (c *testCluster) account(name string, role Role) credential {
+	c.t.Helper()
+	op := c.operator()
+	if _, err := v1.NewAccountServiceClient(op).Put(c.ctx(), &v1.PutAccountRequest{Herd: "analytics", Name: name, Role: role.String()}); err != nil {
+		c.t.Fatal(err)
+	}
+	k, err := v1.NewIdentityServiceClient(op).CreateKey(c.ctx(), &v1.CreateKeyRequest{Herd: "analytics", Account: name})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return credential{key: k.GetSecret()}
+}
+
+func TestRights(t *testing.T) {
+	c := newTestCluster(t)
+	c.ext = pipelinesFor(quick)
+	hs := c.hosts()
+	c.bootstrap()
+	c.herd("analytics", &v1.Resources{})
+	c.herd("other", &v1.Resources{})
+	h := hs.leading(c)
+	t.Run("keys of an account", func(t *testing.T) { keysOfAccount(t, c) })
+	t.Run("schedules of an account", func(t *testing.T) { schedulesOfAccount(t, c, h) })
+	t.Run("who can", func(t *testing.T) { whoCan(t, c, h) })
+	t.Run("a stream ends with the role", func(t *testing.T) { streamEndsWithRole(t, c, h) })
+}
+
+func keysOfAccount(t *testing.T, c *testCluster) {
+	first := v1.NewIdentityServiceClient(c.dialAs(c.account("ci", Admin)))
+	c.account("ci", Viewer)
+	if who, err := first.WhoAmI(c.ctx(), &v1.WhoAmIRequest{}); err != nil || who.Principal != "account:analytics/ci" || who.Role != "viewer" {
+		t.Errorf("the first key of an account that became a viewer is %v, %v", who, err)
+	}
+	keys, accounts := v1.NewIdentityServiceClient(c.operator()), v1.NewAccountServiceClient(c.operator())
+	for name, tc := range map[string]struct {
+		req  *v1.CreateKeyRequest
+		want errs.Kind
+	}{
+		"the account of another herd": {&v1.CreateKeyRequest{Herd: "other", Account: "ci"}, errs.NotFound},
+		"another role":                {&v1.CreateKeyRequest{Herd: "analytics", Account: "ci", Role: "admin"}, errs.Invalid},
+		"neither role nor account":    {&v1.CreateKeyRequest{Herd: "analytics"}, errs.Invalid},
+	} {
+		if _, err := keys.CreateKey(c.ctx(), tc.req); !errors.Is(err, tc.want) {
+			t.Errorf("a key with %s: %v, want %v", name, err, tc.want)
+		}
+	}
+	if l, err := accounts.List(c.ctx(), &v1.ListAccountsRequest{}); err != nil || len(l.Accounts) != 1 || len(l.Accounts[0].Keys) != 2 {
+		t.Errorf("the accounts are %v, %v", l, err)
+	}
+	if _, err := accounts.Delete(c.ctx(), &v1.DeleteAccountRequest{Herd: "analytics", Name: "ci"}); err != nil {
+		t.Fatal(err)
+	}
+	c.account("ci", Viewer)
+	if _, err := first.WhoAmI(c.ctx(), &v1.WhoAmIRequest{}); !errors.Is(err, errs.Unauthenticated) {
+		t.Errorf("a key of a deleted account whose name is used again: %v", err)
+	}
+
+	c.herd("brief", &v1.Resources{})
+	if err := errors.Join(
+		second(accounts.Put(c.ctx(), &v1.PutAccountRequest{Herd: "brief", Name: "ci"})),
+		second(v1.NewHerdServiceClient(c.operator()).Delete(c.ctx(), &v1.DeleteHerdRequest{Name: "brief"})),
+	); err != nil {
+		t.Fatal(err)
+	}
+	if l, err := accounts.List(c.ctx(), &v1.ListAccountsRequest{Herd: "brief"}); err != nil || len(l.Accounts) > 0 {
+		t.Errorf("a deleted herd has the accounts %v, %v", l, err)
+	}
+}
+
+func schedulesOfAccount(t *testing.T, c *testCluster, h *Host) {
+	p := slicesPlan(1, plan.Requires{}, plan.Affinity{})
+	p.Schedule = &plan.Schedule{Times: "0 6 1 1 *", Missed: plan.MissedRun, Overlap: plan.OverlapWait}
+	sub := c.request(p)
+	put := func(id credential, account string) (*v1.Schedule, error) {
+		return v1.NewScheduleServiceClient(c.dialAs(id)).Put(c.ctx(), &v1.PutScheduleRequest{
+			Herd: "analytics", BundleDigest: sub.BundleDigest, Inputs: sub.Inputs, Account: account,
+		})
+	}
+	const owner = "account:analytics/nightly"
+	mayRun := func() error {
+		v, err := h.Barn.View(c.ctx(), barn.Linearizable)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return mayStillRun(v, schedules.Owner{Principal: owner}, "analytics")
+	}
+	key, admin := c.account("nightly", Runner), c.member(h, "leads", Admin, "analytics")
+	if s, err := put(key, ""); err != nil || s.Owner != owner {
+		t.Errorf("a schedule by the account's key: %v, %v", s, err)
+	}
+	if s, err := put(admin, "nightly"); err != nil || s.Owner != owner {
+		t.Errorf("a schedule by an admin for the account: %v, %v", s, err)
+	}
+	if _, err := put(c.member(h, "staff", Runner, "analytics"), "nightly"); !errors.Is(err, errs.Denied) {
+		t.Errorf("a runner acts as the account: %v", err)
+	}
+	id, _, _ := identity.SplitKey(key.key)
+	if _, err := v1.NewIdentityServiceClient(c.operator()).RevokeKey(c.ctx(), &v1.RevokeKeyRequest{Id: id}); err != nil {
+		t.Fatal(err)
+	}
+	if err := mayRun(); err != nil {
+		t.Errorf("the schedule ends with a key of its account: %v", err)
+	}
+	c.account("nightly", Viewer)
+	if _, err := put(admin, "nightly"); !errors.Is(err, errs.Denied) || !errors.Is(mayRun(), errs.Denied) {
+		t.Errorf("the schedule of a viewer is added (%v) or runs (%v)", err, mayRun())
+	}
+	if _, err := v1.NewAccountServiceClient(c.operator()).Delete(c.ctx(), &v1.DeleteAccountRequest{Herd: "analytics", Name: "nightly"}); err != nil {
+		t.Fatal(err)
+	}
+	if err := mayRun(); !errors.Is(err, errs.Unauthenticated) {
+		t.Errorf("the schedule of a deleted account: %v", err)
+	}
+}
+
+func whoCan(t *testing.T, c *testCluster, h *Host) {
+	admin := c.dialAs(c.account("deploy", Admin))
+	c.member(h, "readers", Viewer, "analytics")
+	c.member(h, "neighbours", Runner, "other")
+	c.member(h, "platform", OperatorRole, "")
+	for name, tc := range map[string]struct {
+		as           *apiclient.Client
+		method, herd string
+		want         string
+	}{
+		"in one herd":              {c.operator(), "submit run", "analytics", "deploy platform"},
+		"in any herd":              {c.operator(), "submit run", "", "deploy neighbours platform"},
+		"an admin sees its herd":   {admin, "list runs", "", "deploy platform readers"},
+		"a method of the operator": {admin, "drain node", "", "platform"},
+	} {
+		resp, err := v1.NewIdentityServiceClient(tc.as).WhoCan(c.ctx(), &v1.WhoCanRequest{Method: tc.method, Herd: tc.herd})
+		got := slices.DeleteFunc([]string{"deploy", "neighbours", "platform", "readers"}, func(name string) bool {
+			return !slices.ContainsFunc(resp.GetHolders(), func(h *v1.RoleHolder) bool { return h.Name == name })
+		})
+		if err != nil || strings.Join(got, " ") != tc.want || resp.Holders[0].Kind != "operator" {
+			t.Errorf("%s: %v, %v; want the operator and %s", name, resp, err, tc.want)
+		}
+	}
+	if _, err := v1.NewIdentityServiceClient(c.operator()).WhoCan(c.ctx(), &v1.WhoCanRequest{Method: "submit run", Herd: "typo"}); !errors.Is(err, errs.NotFound) {
+		t.Errorf("a herd that does not exist: %v", err)
+	}
+}
+
+func streamEndsWithRole(t *testing.T, c *testCluster, h *Host) {
+	reader := c.dialAs(c.member(h, "leavers", Viewer, "analytics"))
+	stream, err := v1.NewEventServiceClient(reader).Watch(c.ctx(), &v1.WatchEventsRequest{Since: "oldest", Follow: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := stream.Recv(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := v1.NewLoginServiceClient(c.operator()).Bind(c.ctx(), &v1.BindRequest{Group: "leavers", Herd: "analytics"}); err != nil {
+		t.Fatal(err)
+	}
+	c.herd("analytics", &v1.Resources{MilliCpu: 9000})
+	for err == nil {
+		_, err = stream.Recv()
+	}
+	if !errors.Is(err, errs.Denied) {
+		t.Errorf("the stream ended with %v", err)
+	}
+}
+
+func TestFindMethod(t *testing.T) {
+	for text, want := range map[string]string{
+		"RunService/Submit": "RunService/Submit", "/runink.v1.RunService/Get": "RunService/Get", "submit run": "RunService/Submit",
+		"list runs": "RunService/List", "create token": "NodeService/CreateToken", "list keys": "IdentityService/ListKeys",
+		"set log-receiver": "ClusterService/SetLogReceiver", "submit": "", "start run": "", " ": "",
+	} {
+		if got, err := findMethod(text); short(got) != want || (want == "") != errors.Is(err, errs.NotFound) {
+			t.Errorf("%q is %q, %v; want %q", text, got, err, want)
+		}
+	}
+	if _, err := findMethod("start run"); !strings.Contains(errs.HintOf(err), "submit") {
+		t.Errorf("the hint %q does not list the verbs", errs.HintOf(err))
+	}
+}

@@ -1,0 +1,105 @@
+package identity
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/errs"
+)
+
+const accountPrefix = "/accounts/"
+
+// Account is a service account: the identity of a program in one herd. Its API keys act in its name. Each key holds a
+// copy of the account's role, so authentication reads one record.
+type Account struct {
+	Herd        string    `json:"herd"`
+	Name        string    `json:"name"`
+	Role        string    `json:"role"` // viewer, runner, admin
+	Description string    `json:"description,omitempty"`
+	Created     time.Time `json:"created"`
+	By          string    `json:"by"`
+}
+
+func accountKey(herd, name string) string { return accountPrefix + herd + "/" + name }
+
+// ReadAccount returns an account.
+//
+// Errors: NotFound.
+func ReadAccount(r Reader, herd, name string) (Account, error) {
+	a, ok, err := get[Account](r, accountKey(herd, name))
+	if err == nil && !ok {
+		err = errs.E(errs.NotFound, "read account", "herd %q has no service account %q", herd, name).WithField("account").
+			WithHint("`runink account list` shows the accounts, and `runink account put` creates one")
+	}
+	return a, err
+}
+
+// Accounts returns the accounts of a herd by name, or those of all herds if herd is empty.
+func Accounts(r Reader, herd string) ([]Account, error) {
+	if herd == "" {
+		return list[Account](r, accountPrefix, nil)
+	}
+	return list[Account](r, accountKey(herd, ""), nil)
+}
+
+// Keys returns the account's API keys that are not revoked.
+func (a Account) Keys(r Reader) ([]Key, error) {
+	keys, err := KeysOf(r, a.Herd)
+	return slices.DeleteFunc(keys, func(k Key) bool { return k.Account != a.Name || k.Revoked }), err
+}
+
+func (a Account) changeKeys(tx *barn.Tx, change func(*Key)) error {
+	keys, err := a.Keys(tx)
+	if err != nil {
+		return err
+	}
+	for _, k := range keys {
+		change(&k)
+		if err := put(tx, keyPrefix+k.ID, k); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func accountPut(tx *barn.Tx, m barn.Meta, p Account) (Account, error) {
+	a, ok, err := get[Account](tx, accountKey(p.Herd, p.Name))
+	if err != nil {
+		return a, err
+	}
+	if !ok {
+		a = Account{Herd: p.Herd, Name: p.Name, Role: "viewer", Created: m.Time, By: m.Principal}
+	}
+	a.Role, a.Description = cmp.Or(p.Role, a.Role), cmp.Or(p.Description, a.Description)
+	tx.Audit(map[string]string{"herd": a.Herd, "account": a.Name, "role": a.Role})
+	if !HerdExists(tx, a.Herd) {
+		return a, noHerd("put account", a.Herd)
+	}
+	if err := a.changeKeys(tx, func(k *Key) { k.Role = a.Role }); err != nil {
+		return a, err
+	}
+	return a, put(tx, accountKey(a.Herd, a.Name), a)
+}
+
+func accountDelete(tx *barn.Tx, _ barn.Meta, p Account) (struct{}, error) {
+	tx.Audit(map[string]string{"herd": p.Herd, "account": p.Name})
+	a, err := ReadAccount(tx, p.Herd, p.Name)
+	if err != nil {
+		return struct{}{}, err
+	}
+	tx.Delete(accountKey(a.Herd, a.Name))
+	return struct{}{}, a.changeKeys(tx, func(k *Key) { k.Revoked = true })
+}
+
+// dropOrphanedAccounts removes the accounts of herds that do not exist, so that a later herd of that name has none.
+func dropOrphanedAccounts(tx *barn.Tx) error {
+	all, err := Accounts(tx, "")
+	for _, a := range all {
+		if !HerdExists(tx, a.Herd) {
+			tx.Delete(accountKey(a.Herd, a.Name))
+		}
+	}
+	return err
+}

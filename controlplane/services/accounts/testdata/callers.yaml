@@ -1,0 +1,3 @@
+AccountService/Put: [admin, operator]
+AccountService/List: [admin, operator]
+AccountService/Delete: [admin, operator]
