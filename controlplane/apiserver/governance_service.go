@@ -36,6 +36,11 @@ func (s *governanceService) Lineage(ctx context.Context, req *v1.LineageRequest)
 	return governance.Walk(v, governance.Query{
 		Run: req.GetRun(), Dataset: req.GetDataset(), Up: req.Direction != "down", Down: req.Direction != "up",
 		Depth: int(req.Depth), Visible: PrincipalFrom(ctx).InHerd,
+		Column: req.GetColumn(), ListColumns: req.GetListColumns(),
+		Plan: func(run string) (*plan.Plan, error) {
+			a, err := s.p.runs.Account(ctx, v, run)
+			return a.Plan, err
+		},
 	})
 }
 
@@ -45,8 +50,9 @@ func (s *governanceService) ListDatasets(ctx context.Context, req *v1.ListDatase
 		return nil, err
 	}
 	p := PrincipalFrom(ctx)
-	all, err := governance.Datasets(v, func(herd string) bool {
-		return p.InHerd(herd) && (req.Herd == "" || req.Herd == herd)
+	all, err := governance.Datasets(v, governance.DatasetQuery{
+		Visible: func(herd string) bool { return p.InHerd(herd) && (req.Herd == "" || req.Herd == herd) },
+		Search:  req.GetSearch(), After: req.GetAfter(), Limit: int(req.GetLimit()),
 	})
 	if err != nil {
 		return nil, err

@@ -566,6 +566,9 @@ func TestLogsOfEveryAttempt(t *testing.T) {
 	c.succeeded(id)
 	<-done
 	all := map[uint64]string{1: "attempt 1\n", 2: "attempt 2\n", 3: "attempt 3\n"}
+	if got, err := read(&v1.RunLogsRequest{AllAttempts: true}); err != nil || !maps.Equal(got, all) {
+		t.Errorf("all attempts: %v, %v", got, err)
+	}
 	// The follower may have come after earlier attempts had ended, never after the last.
 	for epoch := uint64(1); epoch < 3 && followed[epoch] == ""; epoch++ {
 		followed[epoch] = all[epoch]

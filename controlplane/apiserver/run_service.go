@@ -3,8 +3,6 @@ package apiserver
 import (
 	"cmp"
 	"context"
-	"slices"
-	"strings"
 
 	"google.golang.org/grpc"
 
@@ -58,9 +56,7 @@ func (s *runService) List(ctx context.Context, req *v1.ListRunsRequest) (*v1.Lis
 		out.Runs = append(out.Runs, some.GetRuns()...)
 	}
 	if len(herds) > 1 { // each has been sorted and cut by itself
-		slices.SortFunc(out.Runs, func(a, b *v1.Run) int {
-			return cmp.Or(b.GetSubmitted().AsTime().Compare(a.GetSubmitted().AsTime()), strings.Compare(a.GetId(), b.GetId()))
-		})
+		runs.Sort(out.Runs, req.GetOrder())
 		out.Runs = out.Runs[:min(len(out.Runs), cmp.Or(int(req.GetLimit()), 100))]
 	}
 	return out, nil

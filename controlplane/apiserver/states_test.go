@@ -136,7 +136,7 @@ func isWhole(t *testing.T, v barn.View) {
 	if all, live := runs.Stored(v); all != 2 || live != 0 {
 		t.Errorf("%d runs, %d not over", all, live)
 	}
-	data, err := governance.Datasets(v, func(string) bool { return true })
+	data, err := governance.Datasets(v, governance.DatasetQuery{Visible: func(string) bool { return true }})
 	if err != nil || len(data) == 0 {
 		t.Errorf("datasets %+v, %v", data, err)
 	}

@@ -2,6 +2,7 @@ package governance
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -9,6 +10,7 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 )
 
 // Query asks for a part of the graph.
@@ -20,6 +22,11 @@ type Query struct {
 	Depth   int // how many runs away from the root; 0: 5
 	// Visible says whether the caller may see a herd. What it may not see is left out.
 	Visible func(herd string) bool
+
+	Column      string // with Dataset: follow this column
+	ListColumns bool   // with Dataset: name its columns
+	// Plan returns the plan of a run. It is needed for columns, which a Record does not store.
+	Plan func(run string) (*plan.Plan, error)
 }
 
 // Bounds of an answer.
@@ -33,6 +40,11 @@ const (
 //
 // Errors: NotFound if the root is not there, or not visible.
 func Walk(r Reader, q Query) (*apiv1.LineageResponse, error) {
+	columns := q.Column != "" || q.ListColumns
+	if columns && q.Dataset == "" {
+		return nil, errs.E(errs.Invalid, "read lineage", "a column belongs to a dataset, and no dataset is named").WithField("column").
+			WithHint("name the dataset as <herd>/<uri>; `runink lineage` lists the datasets")
+	}
 	if q.Depth == 0 {
 		q.Depth = defaultDepth
 	}
@@ -42,6 +54,9 @@ func Walk(r Reader, q Query) (*apiv1.LineageResponse, error) {
 		err = w.fromRun()
 	} else {
 		err = w.fromDataset()
+	}
+	if err == nil && columns {
+		err = w.columns()
 	}
 	return w.out, err
 }
@@ -53,6 +68,7 @@ type walk struct {
 	nodes map[string]bool
 	edges map[[2]string]bool
 	seen  map[string]bool // run + node + direction
+	runs  []*Record       // that have a node in the answer
 }
 
 func (w *walk) fromRun() error {
@@ -235,6 +251,9 @@ func (w *walk) id(r *Record, n *Node) string {
 }
 
 func (w *walk) add(r *Record, keep []bool) {
+	if !slices.ContainsFunc(w.runs, func(o *Record) bool { return o.Run == r.Run }) {
+		w.runs = append(w.runs, r)
+	}
 	for i := range r.Nodes {
 		n := &r.Nodes[i]
 		id := w.id(r, n)

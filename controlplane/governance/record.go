@@ -221,20 +221,37 @@ func Find(r Reader, run string) (Record, bool, error) {
 	return rec, true, nil
 }
 
-// Datasets lists the newest version of each dataset whose herd is visible, by name.
-func Datasets(r Reader, visible func(herd string) bool) ([]Dataset, error) {
+// DatasetQuery selects datasets.
+type DatasetQuery struct {
+	Visible func(herd string) bool
+	Search  string // a part of "<herd>/<uri>", in any case
+	After   string // the last dataset of the page before
+	Limit   int    // 0: all
+}
+
+// Datasets lists the newest version of each selected dataset, by name.
+func Datasets(r Reader, q DatasetQuery) ([]Dataset, error) {
 	var out []Dataset
 	var err error
+	after, search := datasetPrefix+escaped(q.After), strings.ToLower(q.Search)
 	r.Range(datasetPrefix, func(key string, v barn.Value) bool {
+		if key <= after {
+			return true
+		}
+		var name string
 		var d Dataset
-		if err = json.Unmarshal(v.Data, &d); err != nil {
+		if name, err = url.QueryUnescape(key[len(datasetPrefix):]); err == nil {
+			if herd, _, _ := strings.Cut(name, "/"); !q.Visible(herd) || !strings.Contains(strings.ToLower(name), search) {
+				return true
+			}
+			err = json.Unmarshal(v.Data, &d)
+		}
+		if err != nil {
 			err = errs.E(errs.Corrupt, "read lineage", "%w", err).WithField(key)
 			return false
 		}
-		if visible(d.Herd) {
-			out = append(out, d)
-		}
-		return true
+		out = append(out, d)
+		return len(out) != q.Limit
 	})
 	return out, err
 }

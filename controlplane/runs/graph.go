@@ -30,6 +30,11 @@ func graphOf(p *plan.Plan) []*apiv1.RunBlock {
 	byName := make(map[string]*apiv1.RunBlock, len(p.Blocks))
 	for i, b := range p.Blocks {
 		out[i] = &apiv1.RunBlock{Name: b.Name, Kind: string(b.Kind), Resumes: b.Kind == plan.KindSource && b.Outside != nil && b.Outside.Resume}
+		out[i].Connector = b.Outside != nil
+		if b.Kind == plan.KindSink {
+			out[i].Format, out[i].Delimiter, out[i].Compression = b.Format, b.How().Delimiter, b.How().Compression
+			out[i].Partitioned = len(b.Files) > 0
+		}
 		byName[b.Name] = out[i]
 	}
 	for _, e := range p.Edges {

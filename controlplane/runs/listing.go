@@ -17,7 +17,7 @@ import (
 // listLive stands for all phases that are not final, in a listKey.
 const listLive = "live"
 
-// List returns runs, newest first. herd is the only one whose runs the caller may see, "" for an
+// List returns runs in the requested order. herd is the only one whose runs the caller may see, "" for an
 // operator.
 func (m *Manager) List(ctx context.Context, v barn.View, req *apiv1.ListRunsRequest, herd string) (*apiv1.ListRunsResponse, error) {
 	const op = "list runs"
@@ -38,15 +38,15 @@ func (m *Manager) List(ctx context.Context, v barn.View, req *apiv1.ListRunsRequ
 	if req.Live && final(req.State) {
 		return &apiv1.ListRunsResponse{}, nil
 	}
-	after := ""
+	q := listQuery{listKey: key, search: strings.ToLower(req.Search), owner: req.Owner, order: req.Order, limit: limit}
 	if req.Before != "" {
-		spec, _, err := m.tables.run(v, op, req.Before)
+		spec, st, err := m.tables.run(v, op, req.Before)
 		if err != nil {
 			return nil, err
 		}
-		after = newestKey(spec)
+		q.after = listed{key: newestKey(spec), herd: spec.Herd, phase: st.Phase, name: spec.Name, took: took(st.Started, st.Ended)}
 	}
-	ids, v, err := m.listing.page(ctx, m.cfg.Barn, v, key, after, limit)
+	ids, v, err := m.listing.page(ctx, m.cfg.Barn, v, q)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +83,11 @@ type listing struct {
 type listKey struct{ herd, phase string }
 
 // listed is what the sets need to know of a run. A run is in them when all of it is known.
-type listed struct{ key, herd, phase string }
+type listed struct {
+	key, herd, phase string
+	name, owner      string
+	took             time.Duration
+}
 
 func (l *listed) sets() []listKey {
 	keys := []listKey{{}, {l.herd, ""}, {"", l.phase}, {l.herd, l.phase}}
@@ -93,9 +97,9 @@ func (l *listed) sets() []listKey {
 	return keys
 }
 
-// page returns the ids of up to limit runs behind the key after, and the state in which they are
+// page returns the ids of the runs that q asks for, and the state in which they are
 // what was asked for: v, or a newer one.
-func (l *listing) page(ctx context.Context, b *barn.Barn, v barn.View, of listKey, after string, limit int) ([]string, barn.View, error) {
+func (l *listing) page(ctx context.Context, b *barn.Barn, v barn.View, q listQuery) ([]string, barn.View, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	v, err := l.advance(ctx, b, v)
@@ -103,13 +107,8 @@ func (l *listing) page(ctx context.Context, b *barn.Barn, v barn.View, of listKe
 		return nil, v, err
 	}
 	var ids []string
-	if set := l.sets[of]; set != nil {
-		set.Ascend(after, func(key string) bool {
-			if key != after {
-				ids = append(ids, runOfNewest(key))
-			}
-			return len(ids) < limit
-		})
+	for _, run := range l.find(q) {
+		ids = append(ids, runOfNewest(run.key))
 	}
 	return ids, v, nil
 }
@@ -214,7 +213,11 @@ func (l *listing) read(ctx context.Context, b *barn.Barn) (barn.View, error) {
 	v.Range(newestPrefix, func(key string, herd barn.Value) bool {
 		id := runOfNewest(key)
 		state, _ := v.Get(statePrefix + id)
-		l.put(id, listed{key, herdOfNewest(herd), phaseOf(state.Data)})
+		spec, _ := v.Get(specPrefix + id)
+		run := listed{key: key, herd: herdOfNewest(herd)}
+		run.readSpec(spec.Data)
+		run.readState(state.Data)
+		l.put(id, run)
 		return true
 	})
 	return v, nil
@@ -237,7 +240,11 @@ func (l *listing) apply(upto uint64) {
 			l.put(id, run)
 		} else if id, ok := strings.CutPrefix(e.Key, statePrefix); ok {
 			run := l.runs[id]
-			run.phase = phaseOf(e.Value.Data)
+			run.readState(e.Value.Data)
+			l.put(id, run)
+		} else if id, ok := strings.CutPrefix(e.Key, specPrefix); ok {
+			run := l.runs[id]
+			run.readSpec(e.Value.Data)
 			l.put(id, run)
 		}
 	}
@@ -259,7 +266,7 @@ func (l *listing) put(id string, run listed) {
 			}
 		}
 	}
-	if run.key == "" && run.phase == "" {
+	if run.key == "" && run.phase == "" && run.name == "" && run.owner == "" {
 		delete(l.runs, id)
 		return
 	}

@@ -168,7 +168,7 @@ func TestListingEqualsTables(t *testing.T) {
 				v.Range(newestPrefix, func(key string, herd barn.Value) bool {
 					id := runOfNewest(key)
 					state, _ := v.Get(statePrefix + id)
-					run := listed{key, herdOfNewest(herd), phaseOf(state.Data)}
+					run := listed{key: key, herd: herdOfNewest(herd), phase: phaseOf(state.Data)}
 					for _, k := range run.sets() {
 						want[k] = append(want[k], id)
 					}
@@ -181,7 +181,7 @@ func TestListingEqualsTables(t *testing.T) {
 				for _, herd := range append(herds, "") {
 					for _, phase := range append(phases, "", listLive) {
 						k := listKey{herd, phase}
-						got, at, err := mgr.listing.page(t.Context(), b, from, k, "", 1000)
+						got, at, err := mgr.listing.page(t.Context(), b, from, listQuery{listKey: k, limit: 1000})
 						if err != nil {
 							rt.Fatal(err)
 						}

@@ -57,7 +57,7 @@ func (m *Manager) Logs(ctx context.Context, req *apiv1.RunLogsRequest, send func
 	g, ctx := errgroup.WithContext(ctx)
 	for _, name := range names {
 		for _, stream := range []string{"stdout", "stderr"} {
-			l := &runLog{t: t, run: req.Id, slice: name, stream: stream, epoch: req.Epoch, from: req.From[name], follow: req.Follow, send: func(c *apiv1.RunLogChunk) error {
+			l := &runLog{t: t, run: req.Id, slice: name, stream: stream, epoch: req.Epoch, from: req.From[name], follow: req.Follow, all: req.AllAttempts, send: func(c *apiv1.RunLogChunk) error {
 				mu.Lock()
 				defer mu.Unlock()
 				return send(c)
@@ -77,6 +77,7 @@ type runLog struct {
 	epoch  uint64 // 0: the newest, and with follow those after it
 	from   uint64 // with follow and without epoch: this one in the newest's place; 0: no
 	follow bool
+	all    bool // begin with the oldest attempt, unless epoch or from names one
 	send   func(*apiv1.RunLogChunk) error
 }
 
@@ -101,7 +102,9 @@ func (l *runLog) copy(ctx context.Context) error {
 			return err
 		}
 		if reading == 0 {
-			reading = s.Epoch
+			if reading = s.Epoch; l.all {
+				reading = s.following(0)
+			}
 		}
 		node, former, ok := s.attempt(reading)
 		if !ok && l.epoch == 0 { // so long ago by now that its place is forgotten (keepFormer)

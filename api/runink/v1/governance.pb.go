@@ -118,8 +118,10 @@ type LineageRequest struct {
 	//	*LineageRequest_Run
 	//	*LineageRequest_Dataset
 	Root          isLineageRequest_Root `protobuf_oneof:"root"`
-	Direction     string                `protobuf:"bytes,3,opt,name=direction,proto3" json:"direction,omitempty"` // "": both
-	Depth         int32                 `protobuf:"varint,4,opt,name=depth,proto3" json:"depth,omitempty"`        // 0: 5
+	Direction     string                `protobuf:"bytes,3,opt,name=direction,proto3" json:"direction,omitempty"`                         // "": both
+	Depth         int32                 `protobuf:"varint,4,opt,name=depth,proto3" json:"depth,omitempty"`                                // 0: 5
+	Column        string                `protobuf:"bytes,5,opt,name=column,proto3" json:"column,omitempty"`                               // with dataset: follow this column; each node of the answer is a column
+	ListColumns   bool                  `protobuf:"varint,6,opt,name=list_columns,json=listColumns,proto3" json:"list_columns,omitempty"` // with dataset: name its columns in the answer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -193,6 +195,20 @@ func (x *LineageRequest) GetDepth() int32 {
 	return 0
 }
 
+func (x *LineageRequest) GetColumn() string {
+	if x != nil {
+		return x.Column
+	}
+	return ""
+}
+
+func (x *LineageRequest) GetListColumns() bool {
+	if x != nil {
+		return x.ListColumns
+	}
+	return false
+}
+
 type isLineageRequest_Root interface {
 	isLineageRequest_Root()
 }
@@ -223,8 +239,12 @@ type LineageNode struct {
 	DataDigest     string                 `protobuf:"bytes,9,opt,name=data_digest,json=dataDigest,proto3" json:"data_digest,omitempty"`                                                       // of a dataset's content
 	Rejected       map[string]int64       `protobuf:"bytes,10,rep,name=rejected,proto3" json:"rejected,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // rows by why: decode contract step unmatched encode refused
 	Time           *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=time,proto3" json:"time,omitempty"`                                                                                    // of the commit
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	Column         string                 `protobuf:"bytes,12,opt,name=column,proto3" json:"column,omitempty"`                                                                                // if the request names a column: the column of this dataset or step
+	// The compiler could not read from the step's code which columns this one is made of. The way up ends here. The
+	// way down includes the column, because it may depend on any column that the step reads.
+	OriginUnknown bool `protobuf:"varint,13,opt,name=origin_unknown,json=originUnknown,proto3" json:"origin_unknown,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LineageNode) Reset() {
@@ -334,6 +354,20 @@ func (x *LineageNode) GetTime() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *LineageNode) GetColumn() string {
+	if x != nil {
+		return x.Column
+	}
+	return ""
+}
+
+func (x *LineageNode) GetOriginUnknown() bool {
+	if x != nil {
+		return x.OriginUnknown
+	}
+	return false
+}
+
 type LineageEdge struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	From          string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`  // id of a node
@@ -395,12 +429,14 @@ func (x *LineageEdge) GetRows() int64 {
 }
 
 type LineageResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Nodes         []*LineageNode         `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`          // each once
-	Edges         []*LineageEdge         `protobuf:"bytes,2,rep,name=edges,proto3" json:"edges,omitempty"`          // from what was read to what was made of it
-	Truncated     bool                   `protobuf:"varint,3,opt,name=truncated,proto3" json:"truncated,omitempty"` // there is more than an answer holds: ask for less depth
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Nodes              []*LineageNode         `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`                                                       // each once
+	Edges              []*LineageEdge         `protobuf:"bytes,2,rep,name=edges,proto3" json:"edges,omitempty"`                                                       // from what was read to what was made of it
+	Truncated          bool                   `protobuf:"varint,3,opt,name=truncated,proto3" json:"truncated,omitempty"`                                              // there is more than an answer holds: ask for less depth
+	Columns            []string               `protobuf:"bytes,4,rep,name=columns,proto3" json:"columns,omitempty"`                                                   // with column or list_columns: the dataset's columns
+	RunsWithoutColumns []string               `protobuf:"bytes,5,rep,name=runs_without_columns,json=runsWithoutColumns,proto3" json:"runs_without_columns,omitempty"` // runs whose columns are left out, because their bundle is deleted or unavailable
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *LineageResponse) Reset() {
@@ -454,9 +490,27 @@ func (x *LineageResponse) GetTruncated() bool {
 	return false
 }
 
+func (x *LineageResponse) GetColumns() []string {
+	if x != nil {
+		return x.Columns
+	}
+	return nil
+}
+
+func (x *LineageResponse) GetRunsWithoutColumns() []string {
+	if x != nil {
+		return x.RunsWithoutColumns
+	}
+	return nil
+}
+
 type ListDatasetsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"` // empty: every herd the caller may view
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Herd  string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"` // empty: every herd the caller may view
+	// Only datasets whose name contains this text, in any case.
+	Search        string `protobuf:"bytes,2,opt,name=search,proto3" json:"search,omitempty"`
+	Limit         int32  `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"` // 0: all
+	After         string `protobuf:"bytes,4,opt,name=after,proto3" json:"after,omitempty"`  // name of the last dataset of the page before
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -494,6 +548,27 @@ func (*ListDatasetsRequest) Descriptor() ([]byte, []int) {
 func (x *ListDatasetsRequest) GetHerd() string {
 	if x != nil {
 		return x.Herd
+	}
+	return ""
+}
+
+func (x *ListDatasetsRequest) GetSearch() string {
+	if x != nil {
+		return x.Search
+	}
+	return ""
+}
+
+func (x *ListDatasetsRequest) GetLimit() int32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *ListDatasetsRequest) GetAfter() string {
+	if x != nil {
+		return x.After
 	}
 	return ""
 }
@@ -550,13 +625,15 @@ const file_runink_v1_governance_proto_rawDesc = "" +
 	"\x12OpenLineageRequest\x12\x19\n" +
 	"\x03run\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x03run\"-\n" +
 	"\x13OpenLineageResponse\x12\x16\n" +
-	"\x06events\x18\x01 \x03(\tR\x06events\"\xa0\x01\n" +
+	"\x06events\x18\x01 \x03(\tR\x06events\"\xdb\x01\n" +
 	"\x0eLineageRequest\x12\x12\n" +
 	"\x03run\x18\x01 \x01(\tH\x00R\x03run\x12\x1a\n" +
 	"\adataset\x18\x02 \x01(\tH\x00R\adataset\x125\n" +
 	"\tdirection\x18\x03 \x01(\tB\x17\xbaH\x14r\x12R\x00R\x02upR\x04downR\x04bothR\tdirection\x12\x1f\n" +
-	"\x05depth\x18\x04 \x01(\x05B\t\xbaH\x06\x1a\x04\x18\x14(\x00R\x05depthB\x06\n" +
-	"\x04root\"\xa1\x03\n" +
+	"\x05depth\x18\x04 \x01(\x05B\t\xbaH\x06\x1a\x04\x18\x14(\x00R\x05depth\x12\x16\n" +
+	"\x06column\x18\x05 \x01(\tR\x06column\x12!\n" +
+	"\flist_columns\x18\x06 \x01(\bR\vlistColumnsB\x06\n" +
+	"\x04root\"\xe0\x03\n" +
 	"\vLineageNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
@@ -571,20 +648,27 @@ const file_runink_v1_governance_proto_rawDesc = "" +
 	"dataDigest\x12@\n" +
 	"\brejected\x18\n" +
 	" \x03(\v2$.runink.v1.LineageNode.RejectedEntryR\brejected\x12.\n" +
-	"\x04time\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x1a;\n" +
+	"\x04time\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x16\n" +
+	"\x06column\x18\f \x01(\tR\x06column\x12%\n" +
+	"\x0eorigin_unknown\x18\r \x01(\bR\roriginUnknown\x1a;\n" +
 	"\rRejectedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"E\n" +
 	"\vLineageEdge\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x12\n" +
-	"\x04rows\x18\x03 \x01(\x03R\x04rows\"\x8b\x01\n" +
+	"\x04rows\x18\x03 \x01(\x03R\x04rows\"\xd7\x01\n" +
 	"\x0fLineageResponse\x12,\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x16.runink.v1.LineageNodeR\x05nodes\x12,\n" +
 	"\x05edges\x18\x02 \x03(\v2\x16.runink.v1.LineageEdgeR\x05edges\x12\x1c\n" +
-	"\ttruncated\x18\x03 \x01(\bR\ttruncated\")\n" +
+	"\ttruncated\x18\x03 \x01(\bR\ttruncated\x12\x18\n" +
+	"\acolumns\x18\x04 \x03(\tR\acolumns\x120\n" +
+	"\x14runs_without_columns\x18\x05 \x03(\tR\x12runsWithoutColumns\"\x80\x01\n" +
 	"\x13ListDatasetsRequest\x12\x12\n" +
-	"\x04herd\x18\x01 \x01(\tR\x04herd\"J\n" +
+	"\x04herd\x18\x01 \x01(\tR\x04herd\x12 \n" +
+	"\x06search\x18\x02 \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x06search\x12\x1d\n" +
+	"\x05limit\x18\x03 \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\x05limit\x12\x14\n" +
+	"\x05after\x18\x04 \x01(\tR\x05after\"J\n" +
 	"\x14ListDatasetsResponse\x122\n" +
 	"\bdatasets\x18\x01 \x03(\v2\x16.runink.v1.LineageNodeR\bdatasets2\xf4\x01\n" +
 	"\x11GovernanceService\x12@\n" +

@@ -216,10 +216,15 @@ func (x *Run) GetBlocks() []*RunBlock {
 // RunBlock is a source, a step or a sink of the pipeline.
 type RunBlock struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`        // as in Run.counts
-	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`        // source step sink dlq discard
-	Reads         []string               `protobuf:"bytes,3,rep,name=reads,proto3" json:"reads,omitempty"`      // names of the blocks whose rows it gets, also of those that they rejected
-	Resumes       bool                   `protobuf:"varint,4,opt,name=resumes,proto3" json:"resumes,omitempty"` // a source of which a run reads only what no earlier run of the pipeline has read
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                // as in Run.counts
+	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`                // source step sink dlq discard
+	Reads         []string               `protobuf:"bytes,3,rep,name=reads,proto3" json:"reads,omitempty"`              // names of the blocks whose rows it gets, also of those that they rejected
+	Resumes       bool                   `protobuf:"varint,4,opt,name=resumes,proto3" json:"resumes,omitempty"`         // a source of which a run reads only what no earlier run of the pipeline has read
+	Format        string                 `protobuf:"bytes,5,opt,name=format,proto3" json:"format,omitempty"`            // of a sink's file, such as csv or parquet
+	Delimiter     string                 `protobuf:"bytes,6,opt,name=delimiter,proto3" json:"delimiter,omitempty"`      // of a sink's CSV file; empty: a comma
+	Compression   string                 `protobuf:"bytes,7,opt,name=compression,proto3" json:"compression,omitempty"`  // of a sink's file: gzip, zstd or empty
+	Connector     bool                   `protobuf:"varint,8,opt,name=connector,proto3" json:"connector,omitempty"`     // a connector reads or writes the rows, so the cluster does not store them
+	Partitioned   bool                   `protobuf:"varint,9,opt,name=partitioned,proto3" json:"partitioned,omitempty"` // a sink that writes one file for each value of some columns
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -278,6 +283,41 @@ func (x *RunBlock) GetReads() []string {
 func (x *RunBlock) GetResumes() bool {
 	if x != nil {
 		return x.Resumes
+	}
+	return false
+}
+
+func (x *RunBlock) GetFormat() string {
+	if x != nil {
+		return x.Format
+	}
+	return ""
+}
+
+func (x *RunBlock) GetDelimiter() string {
+	if x != nil {
+		return x.Delimiter
+	}
+	return ""
+}
+
+func (x *RunBlock) GetCompression() string {
+	if x != nil {
+		return x.Compression
+	}
+	return ""
+}
+
+func (x *RunBlock) GetConnector() bool {
+	if x != nil {
+		return x.Connector
+	}
+	return false
+}
+
+func (x *RunBlock) GetPartitioned() bool {
+	if x != nil {
+		return x.Partitioned
 	}
 	return false
 }
@@ -816,13 +856,19 @@ func (x *GetRunRequest) GetConsistency() Consistency {
 }
 
 type ListRunsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`                                           // empty: every herd the caller may view
-	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`                                         // only runs in this state
-	Limit         int32                  `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`                                        // 0: 100, newest first
-	Before        string                 `protobuf:"bytes,4,opt,name=before,proto3" json:"before,omitempty"`                                       // id of the last row of the page before
-	Consistency   Consistency            `protobuf:"varint,5,opt,name=consistency,proto3,enum=runink.v1.Consistency" json:"consistency,omitempty"` // a stale read is answered by any control node
-	Live          bool                   `protobuf:"varint,6,opt,name=live,proto3" json:"live,omitempty"`                                          // only runs that are not over, whatever ended since they began
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Herd        string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`                                           // empty: every herd the caller may view
+	State       string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`                                         // only runs in this state
+	Limit       int32                  `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`                                        // 0: 100, newest first
+	Before      string                 `protobuf:"bytes,4,opt,name=before,proto3" json:"before,omitempty"`                                       // id of the last row of the page before
+	Consistency Consistency            `protobuf:"varint,5,opt,name=consistency,proto3,enum=runink.v1.Consistency" json:"consistency,omitempty"` // a stale read is answered by any control node
+	Live        bool                   `protobuf:"varint,6,opt,name=live,proto3" json:"live,omitempty"`                                          // only runs that are not over, whatever ended since they began
+	// Only runs whose id, name or herd contains this text, in any case.
+	Search string `protobuf:"bytes,7,opt,name=search,proto3" json:"search,omitempty"`
+	Owner  string `protobuf:"bytes,8,opt,name=owner,proto3" json:"owner,omitempty"` // only runs that this principal submitted
+	// The field to sort by; a leading minus sorts in descending order. Empty: -submitted. Runs with equal values are
+	// listed newest first. A run that has not ended has the duration 0.
+	Order         string `protobuf:"bytes,9,opt,name=order,proto3" json:"order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -899,9 +945,30 @@ func (x *ListRunsRequest) GetLive() bool {
 	return false
 }
 
+func (x *ListRunsRequest) GetSearch() string {
+	if x != nil {
+		return x.Search
+	}
+	return ""
+}
+
+func (x *ListRunsRequest) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *ListRunsRequest) GetOrder() string {
+	if x != nil {
+		return x.Order
+	}
+	return ""
+}
+
 type ListRunsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Runs          []*Run                 `protobuf:"bytes,1,rep,name=runs,proto3" json:"runs,omitempty"` // newest first
+	Runs          []*Run                 `protobuf:"bytes,1,rep,name=runs,proto3" json:"runs,omitempty"` // in the requested order
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1305,7 +1372,10 @@ type RunLogsRequest struct {
 	Follow bool                   `protobuf:"varint,4,opt,name=follow,proto3" json:"follow,omitempty"` // go on with what is written from now on
 	// By slice: with follow and without epoch, the attempt to begin with, for who followed
 	// before and was cut off. Slices that are left out begin with their newest.
-	From          map[string]uint64 `protobuf:"bytes,5,rep,name=from,proto3" json:"from,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	From map[string]uint64 `protobuf:"bytes,5,rep,name=from,proto3" json:"from,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Without epoch: begin with the oldest attempt of each slice instead of the newest. Earlier attempts whose logs
+	// are lost are skipped.
+	AllAttempts   bool `protobuf:"varint,6,opt,name=all_attempts,json=allAttempts,proto3" json:"all_attempts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1373,6 +1443,13 @@ func (x *RunLogsRequest) GetFrom() map[string]uint64 {
 		return x.From
 	}
 	return nil
+}
+
+func (x *RunLogsRequest) GetAllAttempts() bool {
+	if x != nil {
+		return x.AllAttempts
+	}
+	return false
 }
 
 type RunLogChunk struct {
@@ -1482,12 +1559,17 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aP\n" +
 	"\vCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
-	"\x05value\x18\x02 \x01(\v2\x15.runink.v1.BlockCountR\x05value:\x028\x01\"b\n" +
+	"\x05value\x18\x02 \x01(\v2\x15.runink.v1.BlockCountR\x05value:\x028\x01\"\xfa\x01\n" +
 	"\bRunBlock\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05reads\x18\x03 \x03(\tR\x05reads\x12\x18\n" +
-	"\aresumes\x18\x04 \x01(\bR\aresumes\"\x8f\x01\n" +
+	"\aresumes\x18\x04 \x01(\bR\aresumes\x12\x16\n" +
+	"\x06format\x18\x05 \x01(\tR\x06format\x12\x1c\n" +
+	"\tdelimiter\x18\x06 \x01(\tR\tdelimiter\x12 \n" +
+	"\vcompression\x18\a \x01(\tR\vcompression\x12\x1c\n" +
+	"\tconnector\x18\b \x01(\bR\tconnector\x12 \n" +
+	"\vpartitioned\x18\t \x01(\bR\vpartitioned\"\x8f\x01\n" +
 	"\bRunInput\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x12\n" +
@@ -1530,16 +1612,20 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\x11DeleteRunResponse\"b\n" +
 	"\rGetRunRequest\x12\x17\n" +
 	"\x02id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x02id\x128\n" +
-	"\vconsistency\x18\x02 \x01(\x0e2\x16.runink.v1.ConsistencyR\vconsistency\"\x89\x02\n" +
+	"\vconsistency\x18\x02 \x01(\x0e2\x16.runink.v1.ConsistencyR\vconsistency\"\x97\x03\n" +
 	"\x0fListRunsRequest\x12\x12\n" +
-	"\x04herd\x18\x01 \x01(\tR\x04herd\x12Z\n" +
-	"\x05state\x18\x02 \x01(\tBD\xbaHA\xd8\x01\x01r<R\apendingR\arunningR\n" +
-	"committingR\tsucceededR\x06failedR\tcancelledR\x05state\x12 \n" +
+	"\x04herd\x18\x01 \x01(\tR\x04herd\x12f\n" +
+	"\x05state\x18\x02 \x01(\tBP\xbaHM\xd8\x01\x01rHR\apendingR\arunningR\n" +
+	"committingR\n" +
+	"publishingR\tsucceededR\x06failedR\tcancelledR\x05state\x12 \n" +
 	"\x05limit\x18\x03 \x01(\x05B\n" +
 	"\xbaH\a\x1a\x05\x18\xe8\a(\x00R\x05limit\x12\x16\n" +
 	"\x06before\x18\x04 \x01(\tR\x06before\x128\n" +
 	"\vconsistency\x18\x05 \x01(\x0e2\x16.runink.v1.ConsistencyR\vconsistency\x12\x12\n" +
-	"\x04live\x18\x06 \x01(\bR\x04live\"6\n" +
+	"\x04live\x18\x06 \x01(\bR\x04live\x12 \n" +
+	"\x06search\x18\a \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x06search\x12\x14\n" +
+	"\x05owner\x18\b \x01(\tR\x05owner\x12H\n" +
+	"\x05order\x18\t \x01(\tB2\xbaH/r-2+^(-?(submitted|name|herd|state|duration))?$R\x05order\"6\n" +
 	"\x10ListRunsResponse\x12\"\n" +
 	"\x04runs\x18\x01 \x03(\v2\x0e.runink.v1.RunR\x04runs\"*\n" +
 	"\x0fWatchRunRequest\x12\x17\n" +
@@ -1565,13 +1651,14 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1c\n" +
 	"\tdimension\x18\x03 \x01(\tR\tdimension\x12\x16\n" +
 	"\x06wanted\x18\x04 \x01(\tR\x06wanted\x12\x1c\n" +
-	"\tavailable\x18\x05 \x01(\tR\tavailable\"\xdf\x01\n" +
+	"\tavailable\x18\x05 \x01(\tR\tavailable\"\x82\x02\n" +
 	"\x0eRunLogsRequest\x12\x17\n" +
 	"\x02id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x02id\x12\x14\n" +
 	"\x05slice\x18\x02 \x01(\tR\x05slice\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06follow\x18\x04 \x01(\bR\x06follow\x127\n" +
-	"\x04from\x18\x05 \x03(\v2#.runink.v1.RunLogsRequest.FromEntryR\x04from\x1a7\n" +
+	"\x04from\x18\x05 \x03(\v2#.runink.v1.RunLogsRequest.FromEntryR\x04from\x12!\n" +
+	"\fall_attempts\x18\x06 \x01(\bR\vallAttempts\x1a7\n" +
 	"\tFromEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"}\n" +

@@ -125,15 +125,7 @@ func (r *Run) schemaOf(block string) (plan.Schema, bool) {
 	if b == nil {
 		return plan.Schema{}, false
 	}
-	name := b.Out
-	if b.Contract != "" {
-		name = b.Contract
-	}
-	if name == "" && b.Kind == plan.KindSink && len(b.In) > 0 {
-		name = b.In[0]
-	}
-	s, ok := r.Plan.Schemas[name]
-	return s, ok
+	return r.Plan.SchemaOf(b)
 }
 
 func (r *Run) block(name string) *plan.Block {

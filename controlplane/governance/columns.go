@@ -1,0 +1,202 @@
+package governance
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+)
+
+// column is a column of a node of the dataset graph.
+type column struct{ node, name string }
+
+func (c column) id() string { return c.node + "#" + c.name }
+
+// columnGraph is the dataset graph of a walk, refined to columns.
+type columnGraph struct {
+	nodes    map[string]*apiv1.LineageNode
+	rows     map[[2]string]int64 // of the dataset graph's edges
+	names    map[string][]string // of each node's columns
+	up, down map[column][]column
+	unknown  map[column]bool
+}
+
+// columns names the columns of the root dataset. If the query names a column, the graph of that column replaces the
+// graph of datasets.
+func (w *walk) columns() error {
+	g, err := w.columnGraph()
+	if err != nil {
+		return err
+	}
+	var roots []column // one for each version of the dataset
+	for _, n := range w.out.Nodes {
+		if n.Kind != KindDataset || n.Name != w.q.Dataset {
+			continue
+		}
+		w.out.Columns = appendNew(w.out.Columns, g.names[n.Id]...)
+		if slices.Contains(g.names[n.Id], w.q.Column) {
+			roots = append(roots, column{n.Id, w.q.Column})
+		}
+	}
+	if w.q.Column == "" {
+		return nil
+	}
+	if len(roots) == 0 {
+		hint := "its columns are " + strings.Join(w.out.Columns, ", ")
+		if len(w.out.Columns) == 0 {
+			hint = "leave the column out: dead letters and the datasets of deleted runs have no known columns"
+		}
+		return errs.E(errs.NotFound, "read lineage", "dataset %q has no column %q", w.q.Dataset, w.q.Column).WithField("column").WithHint("%s", hint)
+	}
+	w.out.Nodes, w.out.Edges = nil, nil
+	if w.q.Up {
+		w.followColumns(g, roots, true)
+	}
+	if w.q.Down {
+		w.followColumns(g, roots, false)
+	}
+	return nil
+}
+
+func (w *walk) columnGraph() (*columnGraph, error) {
+	g := &columnGraph{
+		nodes: map[string]*apiv1.LineageNode{}, rows: map[[2]string]int64{}, names: map[string][]string{},
+		up: map[column][]column{}, down: map[column][]column{}, unknown: map[column]bool{},
+	}
+	for _, n := range w.out.Nodes {
+		g.nodes[n.Id] = n
+	}
+	for _, e := range w.out.Edges {
+		g.rows[[2]string{e.From, e.To}] = e.Rows
+	}
+	for _, rec := range w.runs {
+		p, err := w.q.Plan(rec.Run)
+		switch {
+		case errors.Is(err, errs.NotFound), errors.Is(err, errs.Unavailable):
+			w.out.RunsWithoutColumns = append(w.out.RunsWithoutColumns, rec.Run)
+			continue
+		case err != nil:
+			return nil, err
+		case len(p.Blocks) != len(rec.Nodes):
+			return nil, errs.E(errs.Corrupt, "read lineage", "run %s has %d blocks, and its lineage has %d", rec.Run, len(p.Blocks), len(rec.Nodes))
+		}
+		ids := map[string]string{}
+		for i := range p.Blocks {
+			ids[p.Blocks[i].Name] = w.id(rec, &rec.Nodes[i])
+		}
+		g.addPlan(p, ids)
+	}
+	for _, e := range w.out.Edges { // the same content under another name
+		if from, to := g.nodes[e.From], g.nodes[e.To]; from.DataDigest != "" && from.DataDigest == to.DataDigest {
+			g.linkByName(e.From, e.To)
+		}
+	}
+	return g, nil
+}
+
+// addPlan adds the columns of one run. ids maps its blocks to nodes.
+func (g *columnGraph) addPlan(p *plan.Plan, ids map[string]string) {
+	inputs := map[string][]string{}
+	for _, e := range p.Edges {
+		if e.Port == "" {
+			inputs[e.To] = appendNew(inputs[e.To], ids[e.From])
+		}
+	}
+	for i := range p.Blocks {
+		b, id := &p.Blocks[i], ids[p.Blocks[i].Name]
+		schema, _ := p.SchemaOf(b)
+		for _, f := range schema.Fields {
+			g.names[id] = appendNew(g.names[id], f.Name)
+		}
+		if b.Kind == plan.KindSink {
+			for _, from := range inputs[b.Name] {
+				g.linkByName(from, id)
+			}
+		}
+	}
+	for _, c := range p.Columns {
+		to := column{ids[c.Block], c.Field}
+		for _, from := range c.From {
+			g.link(column{ids[from.Block], from.Field}, to)
+		}
+		if !c.Unknown {
+			continue
+		}
+		g.unknown[to] = true
+		for _, from := range inputs[c.Block] {
+			for _, name := range g.names[from] {
+				g.link(column{from, name}, to)
+			}
+		}
+	}
+}
+
+func (g *columnGraph) linkByName(from, to string) {
+	for _, name := range g.names[to] {
+		if slices.Contains(g.names[from], name) {
+			g.link(column{from, name}, column{to, name})
+		}
+	}
+}
+
+// link joins two columns if the dataset graph joins their nodes.
+func (g *columnGraph) link(from, to column) {
+	if _, ok := g.rows[[2]string{from.node, to.node}]; !ok {
+		return
+	}
+	g.down[from] = append(g.down[from], to)
+	if !g.unknown[to] {
+		g.up[to] = append(g.up[to], from)
+	}
+}
+
+// followColumns adds the columns that the roots reach in one direction, nearest first.
+func (w *walk) followColumns(g *columnGraph, roots []column, up bool) {
+	var queue []column
+	queued := map[column]bool{}
+	add := func(c column) {
+		if !w.nodes[c.id()] {
+			n := proto.CloneOf(g.nodes[c.node])
+			n.Id, n.Column, n.OriginUnknown = c.id(), c.name, g.unknown[c]
+			w.nodes[n.Id], w.out.Nodes = true, append(w.out.Nodes, n)
+		}
+		if !queued[c] {
+			queued[c], queue = true, append(queue, c)
+		}
+	}
+	for _, c := range roots {
+		add(c)
+	}
+	next := g.down
+	if up {
+		next = g.up
+	}
+	for ; len(queue) > 0; queue = queue[1:] {
+		for _, c := range next[queue[0]] {
+			if len(w.out.Nodes) >= maxNodes {
+				w.out.Truncated = true
+				return
+			}
+			add(c)
+			from, to := queue[0], c
+			if up {
+				from, to = to, from
+			}
+			w.edge(from.id(), to.id(), g.rows[[2]string{from.node, to.node}])
+		}
+	}
+}
+
+func appendNew(list []string, more ...string) []string {
+	for _, s := range more {
+		if !slices.Contains(list, s) {
+			list = append(list, s)
+		}
+	}
+	return list
+}
