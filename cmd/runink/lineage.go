@@ -17,12 +17,14 @@ import (
 func newLineageCmd() *cobra.Command {
 	var up, down bool
 	var depth int32
+	var column string
 	c := &cobra.Command{
 		Use:   "lineage [RUN|HERD/URI]",
 		Short: "Show what was made of what",
 		Long: `Lineage shows the datasets and steps that a run or a dataset came from (--up), what became
 of it (--down), or both. Without an argument it lists the datasets. Runs are joined by
-the digest of the data: what one read is linked to whoever wrote exactly that.
+the digest of the data: what one read is linked to whoever wrote exactly that. With a
+dataset, --column follows one of its columns through steps and runs.
 
 With -o openlineage it prints the events of a run as OpenLineage 2-0-2 has them, one JSON
 object a line: START, and COMPLETE, FAIL or ABORT once it has ended.`,
@@ -42,9 +44,12 @@ object a line: START, and COMPLETE, FAIL or ABORT once it has ended.`,
 				return err
 			}
 			if form == formOpenLineage {
-				return printOpenLineage(c, cl, args, up || down || depth != 0)
+				return printOpenLineage(c, cl, args, up || down || depth != 0 || column != "")
 			}
 			if len(args) == 0 {
+				if column != "" {
+					return errs.E(errs.Invalid, c.CommandPath(), "it needs a dataset").WithField("--column").WithHint("runink lineage HERD/URI --column %s", column)
+				}
 				l, err := cl.ListDatasets(c.Context(), &v1.ListDatasetsRequest{})
 				if err != nil {
 					return err
@@ -56,7 +61,7 @@ object a line: START, and COMPLETE, FAIL or ABORT once it has ended.`,
 					}
 				})
 			}
-			req := &v1.LineageRequest{Depth: depth}
+			req := &v1.LineageRequest{Depth: depth, Column: column}
 			if strings.Contains(args[0], "/") {
 				req.Root = &v1.LineageRequest_Dataset{Dataset: args[0]}
 			} else {
@@ -79,6 +84,7 @@ object a line: START, and COMPLETE, FAIL or ABORT once it has ended.`,
 	addOutputFlag(c, formOpenLineage)
 	c.Flags().BoolVar(&up, "up", false, "only what it came from")
 	c.Flags().BoolVar(&down, "down", false, "only what became of it")
+	c.Flags().StringVar(&column, "column", "", "follow the dataset's column `NAME`")
 	c.Flags().Int32Var(&depth, "depth", 0, "how many runs away (default 5)")
 	return c
 }
@@ -94,7 +100,7 @@ func printOpenLineage(c *cobra.Command, cl v1.GovernanceServiceClient, args []st
 			WithHint("runink lineage RUN -o openlineage; `runink lineage` names the run of each dataset")
 	}
 	if narrowed {
-		return errs.E(errs.Invalid, op, "the events of a run are always whole").WithField("-o").WithHint("leave --up, --down and --depth out")
+		return errs.E(errs.Invalid, op, "the events of a run are always whole").WithField("-o").WithHint("leave --up, --down, --depth and --column out")
 	}
 	resp, err := cl.OpenLineage(c.Context(), &v1.OpenLineageRequest{Run: args[0]})
 	if err != nil {
@@ -118,10 +124,11 @@ type lineageTree struct {
 	down  bool
 	seen  map[string]bool
 	cut   bool
+	gone  []string // runs whose columns are not known
 }
 
 func newLineageTree(l *v1.LineageResponse, down bool) *lineageTree {
-	t := &lineageTree{nodes: map[string]*v1.LineageNode{}, runs: map[string][]string{}, next: map[string][]*v1.LineageEdge{}, down: down, seen: map[string]bool{}, cut: l.Truncated}
+	t := &lineageTree{nodes: map[string]*v1.LineageNode{}, runs: map[string][]string{}, next: map[string][]*v1.LineageEdge{}, down: down, seen: map[string]bool{}, cut: l.Truncated, gone: l.RunsWithoutColumns}
 	entered := map[string]bool{}
 	for _, n := range l.Nodes {
 		t.nodes[n.Id] = n
@@ -154,6 +161,9 @@ func (t *lineageTree) print(w io.Writer) {
 	for _, id := range t.roots {
 		t.node(w, id, "", "", -1, t.runs[id])
 	}
+	if len(t.gone) > 0 {
+		fmt.Fprintln(w, "these runs are left out, because their bundles are deleted or unavailable: "+strings.Join(t.gone, ", "))
+	}
 	if t.cut {
 		fmt.Fprintln(w, "… there is more: raise --depth")
 	}
@@ -169,6 +179,12 @@ func (t *lineageTree) node(w io.Writer, id, first, rest string, rows int64, runs
 	line := first + n.Name
 	if n.Kind == "step" {
 		line += " (step)"
+	}
+	if n.Column != "" {
+		line += ", column " + n.Column
+	}
+	if n.OriginUnknown {
+		line += " (origin unknown)"
 	}
 	if rows < 0 {
 		rows = n.Rows

@@ -12,17 +12,23 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/logsearch"
 )
 
 func newLogsCmd() *cobra.Command {
 	req := &v1.RunLogsRequest{}
+	var search string
+	var isRegexp bool
 	c := &cobra.Command{
 		Use:   "logs RUN [SLICE]",
 		Short: "Print what the slices of a run wrote",
 		Long: `Logs prints standard output and standard error of a run's slices. Lines of several slices
 are marked with the slice's name. With -f it goes on until the run ends, over restarts of
 its regions. The last 8 MiB of each stream are kept, for as long as the run; if more was
-written, a message on standard error says how much is gone.`,
+written, a message on standard error says how much is gone.
+
+With --search it prints only the lines that contain a text, in any case, from all attempts
+of all slices. The search also works with -f.`,
 		Example: `  runink logs -f 1hkz3v0c8q2m4x7a
   runink logs 1hkz3v0c8q2m4x7a join-airport`,
 		Args: func(c *cobra.Command, args []string) error {
@@ -36,12 +42,20 @@ written, a message on standard error says how much is gone.`,
 			if len(args) == 2 {
 				req.Slice = args[1]
 			}
-			return copyLogs(c, v1.NewRunServiceClient(api), req, isTerminal(c.OutOrStdout()) && isTerminal(c.ErrOrStderr()))
+			find, err := logsearch.Compile(search, isRegexp)
+			if err != nil {
+				return err
+			}
+			req.AllAttempts = req.AllAttempts || find != nil
+			return copyLogs(c, v1.NewRunServiceClient(api), req, find, isTerminal(c.OutOrStdout()) && isTerminal(c.ErrOrStderr()))
 		}),
 	}
 	addClientFlags(c)
 	c.Flags().BoolVarP(&req.Follow, "follow", "f", false, "go on until the run ends")
 	c.Flags().Uint64Var(&req.Epoch, "epoch", 0, "of this attempt (default: the newest)")
+	c.Flags().BoolVarP(&req.AllAttempts, "all", "a", false, "of all attempts")
+	c.Flags().StringVarP(&search, "search", "s", "", "only lines that contain `TEXT`")
+	c.Flags().BoolVar(&isRegexp, "regexp", false, "the text of --search is a regular expression (RE2)")
 	return c
 }
 
@@ -50,14 +64,17 @@ written, a message on standard error says how much is gone.`,
 type logStream struct {
 	offset int64
 	part   []byte
+	prefix string
+	find   *logsearch.Pattern
+	found  *bool // set when a line is printed
 }
 
 // copyLogs prints until the server ends the stream. When the leader changes it asks again, from
 // the attempts it was at, and leaves out what it has printed. A person who would see nothing
 // else is told that there is nothing.
-func copyLogs(c *cobra.Command, api v1.RunServiceClient, req *v1.RunLogsRequest, person bool) error {
+func copyLogs(c *cobra.Command, api v1.RunServiceClient, req *v1.RunLogsRequest, find *logsearch.Pattern, person bool) error {
 	streams := map[logKey]*logStream{}
-	out := c.OutOrStdout()
+	out, found := c.OutOrStdout(), false
 	for broken := 0; ; broken++ {
 		req.From = reached(streams)
 		s, err := api.Logs(c.Context(), req)
@@ -70,12 +87,8 @@ func copyLogs(c *cobra.Command, api v1.RunServiceClient, req *v1.RunLogsRequest,
 			key := logKey{chunk.Slice, chunk.Stream, chunk.Epoch}
 			st := streams[key]
 			if st == nil {
-				st = &logStream{}
+				st = &logStream{prefix: logPrefix(req, chunk), find: find, found: &found}
 				streams[key] = st
-			}
-			prefix := ""
-			if req.Slice == "" {
-				prefix = chunk.Slice + " | "
 			}
 			if gone := chunk.Offset - st.offset; gone > 0 {
 				if err := st.end(out); err != nil {
@@ -83,7 +96,7 @@ func copyLogs(c *cobra.Command, api v1.RunServiceClient, req *v1.RunLogsRequest,
 				}
 				fmt.Fprintln(c.ErrOrStderr(), lost(chunk, st.offset, gone))
 			}
-			if err := st.print(out, prefix, chunk); err != nil {
+			if err := st.print(out, chunk); err != nil {
 				return err
 			}
 		}
@@ -95,6 +108,8 @@ func copyLogs(c *cobra.Command, api v1.RunServiceClient, req *v1.RunLogsRequest,
 			}
 			if person && len(streams) == 0 && c.Context().Err() == nil {
 				fmt.Fprintln(c.ErrOrStderr(), silence(req))
+			} else if person && !found && find != nil && c.Context().Err() == nil {
+				fmt.Fprintln(c.ErrOrStderr(), "no line matches")
 			}
 			return nil
 		}
@@ -109,6 +124,17 @@ func copyLogs(c *cobra.Command, api v1.RunServiceClient, req *v1.RunLogsRequest,
 			return nil
 		}
 	}
+}
+
+// logPrefix names the writer of a line, unless the request allows only one.
+func logPrefix(req *v1.RunLogsRequest, c *v1.RunLogChunk) string {
+	switch {
+	case req.AllAttempts:
+		return logsearch.Label(c.Slice, c.Epoch) + " | "
+	case req.Slice == "":
+		return c.Slice + " | "
+	}
+	return ""
 }
 
 // logKey names a stream of an attempt of a slice.
@@ -176,13 +202,22 @@ func (l *logStream) end(w io.Writer) error {
 	if len(l.part) == 0 {
 		return nil
 	}
-	line := append(l.part, '\n')
-	l.part = nil
-	return writeLog(w, line)
+	return l.flush(w)
+}
+
+// flush prints the current line if it matches.
+func (l *logStream) flush(w io.Writer) error {
+	line := l.part
+	l.part = l.part[:0]
+	if !l.find.Match(line) {
+		return nil
+	}
+	*l.found = true
+	return writeLog(w, append(append([]byte(l.prefix), line...), '\n'))
 }
 
 // print writes what a chunk has beyond what was printed.
-func (l *logStream) print(w io.Writer, prefix string, c *v1.RunLogChunk) error {
+func (l *logStream) print(w io.Writer, c *v1.RunLogChunk) error {
 	data, at := c.Data, c.Offset
 	if skip := l.offset - at; skip > 0 {
 		if skip >= int64(len(data)) {
@@ -191,26 +226,13 @@ func (l *logStream) print(w io.Writer, prefix string, c *v1.RunLogChunk) error {
 		data, at = data[skip:], l.offset
 	}
 	l.offset = at + int64(len(data))
-	for {
-		line, rest, ok := bytes.Cut(data, []byte("\n"))
-		if !ok {
-			if len(l.part) == 0 {
-				l.part = []byte(prefix)
+	for line := range bytes.Lines(data) {
+		text, whole := bytes.CutSuffix(line, []byte("\n"))
+		if l.part = append(l.part, text...); whole {
+			if err := l.flush(w); err != nil {
+				return err
 			}
-			l.part = append(l.part, line...)
-			return nil
-		}
-		if len(l.part) > 0 {
-			line = append(l.part, line...)
-			l.part = nil
-		} else {
-			line = append([]byte(prefix), line...)
-		}
-		if err := writeLog(w, append(line, '\n')); err != nil {
-			return err
-		}
-		if data = rest; len(data) == 0 {
-			return nil
 		}
 	}
+	return nil
 }

@@ -12,6 +12,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/logsearch"
 )
 
 // leaders are one leader after the other: each answers a call for logs, and all but the last
@@ -20,6 +21,7 @@ type leaders struct {
 	v1.RunServiceClient
 	answers [][]*v1.RunLogChunk
 	asked   []map[string]uint64
+	find    *logsearch.Pattern
 }
 
 func (l *leaders) Logs(_ context.Context, req *v1.RunLogsRequest, _ ...grpc.CallOption) (grpc.ServerStreamingClient[v1.RunLogChunk], error) {
@@ -52,7 +54,7 @@ func logsOf(t *testing.T, l *leaders, req *v1.RunLogsRequest, person bool) (stdo
 	c.SetContext(t.Context())
 	c.SetOut(&out)
 	c.SetErr(&said)
-	if err := copyLogs(c, l, req, person); err != nil {
+	if err := copyLogs(c, l, req, l.find, person); err != nil {
 		t.Fatal(err)
 	}
 	return out.String(), said.String()
@@ -144,6 +146,23 @@ func TestReached(t *testing.T) {
 		}
 		if got := reached(streams); !maps.Equal(got, tt.want) {
 			t.Errorf("%s: %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
+// A search finds lines that span chunks and leaders, prints each once, and does not match the slice's name.
+func TestLogSearch(t *testing.T) {
+	for text, want := range map[string]string{"TIMEOUT": "load | a timeout\nload#2 | last timeout\n", "load": "no line matches\n"} {
+		find, err := logsearch.Compile(text, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l := &leaders{find: find, answers: [][]*v1.RunLogChunk{
+			{{Slice: "load", Epoch: 1, Data: []byte("fine\na time")}},
+			{{Slice: "load", Epoch: 1, Data: []byte("fine\na timeout\n")}, {Slice: "load", Epoch: 2, Data: []byte("\nlast timeout")}},
+		}}
+		if out, said := logsOf(t, l, &v1.RunLogsRequest{Id: "r", Follow: true, AllAttempts: true}, true); out+said != want {
+			t.Errorf("%s: printed %q and %q, want %q", text, out, said, want)
 		}
 	}
 }
