@@ -5,6 +5,7 @@ package services
 import (
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/accounts"
+	"github.com/runink/runink/controlplane/services/gauges"
 	"github.com/runink/runink/controlplane/services/notices"
 )
 
@@ -12,6 +13,7 @@ import (
 func All() []service.Definition {
 	return []service.Definition{
 		accounts.Service(),
+		gauges.Service(),
 		notices.Service(),
 	}
 }

@@ -1,0 +1,1 @@
+GaugeService/Read: [control]
