@@ -56,6 +56,10 @@ type Config struct {
 	Network Network
 	// API reaches the leader: an apiclient.Client with the node's certificate.
 	API grpc.ClientConnInterface
+	// DialServer connects to the server on this node, for its metrics; nil on a worker.
+	DialServer func() (*grpc.ClientConn, error)
+	// Certificates says when the certificates that the node depends on expire, by a name for metrics; optional.
+	Certificates func() (map[string]time.Time, error)
 	// NotEnforced adds to what keeper and network say of themselves, one sentence each, what
 	// this machine does not keep; optional. What it says may change.
 	NotEnforced func() []string
@@ -149,7 +153,7 @@ func New(cfg Config) (*Agent, error) {
 	a := &Agent{
 		cfg: cfg, processID: slicechan.NewAgentID(), reporter: newReporter(),
 		attempts: map[string]*attempt{}, unstored: unstored{wake: make(chan struct{}, 1)},
-		forwarder: forwarder{logs: map[string]*unsent{}},
+		forwarder: forwarder{logs: map[string]*unsent{}, wake: make(chan struct{}, 1)},
 	}
 	if err := forgetFormerBoot(cfg.Dir); err != nil {
 		return nil, err
@@ -201,7 +205,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	a.wg.Go(func() { a.cache.sweep(ctx) }) // not before: the leases of what was recovered run
 	a.wg.Go(func() { a.storeLogs(ctx) })
-	a.wg.Go(func() { a.forward(ctx) })
+	a.wg.Go(func() { a.forward(ctx, a.dialReceiver) })
 	a.wg.Go(func() { a.watchDisk(ctx, spaceOf) })
 	return a.sessions(ctx)
 }
@@ -309,14 +313,9 @@ func (a *Agent) newAttempt(id, dir string) *attempt {
 // start opens the attempt's logs and runs its goroutine. It is known to the next Hello when
 // this returns: what a Hello leaves out, the leader takes for dead, and replaces.
 func (a *Agent) start(t *attempt, as *apiv1.SliceAssignment, phase string) error {
-	logs, err := openLogs(a.logDir(t.id))
-	if err != nil {
+	if err := t.openLogs(as.Herd); err != nil {
 		return err
 	}
-	for _, l := range logs {
-		l.herd = as.Herd
-	}
-	t.logs, t.herd = logs, as.Herd
 	t.bundle, t.leaves, t.address = as.BundleDigest, leavesNode(as, a.cfg.Node), as.Address
 	ctx, cancel := context.WithCancel(a.life)
 	t.cancel = cancel

@@ -5,6 +5,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"log/slog"
+	"maps"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -13,10 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fluent/fluent-logger-golang/fluent"
-
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/plan"
 )
 
 const (
@@ -32,15 +31,22 @@ const (
 type unsent struct {
 	Herd string           `json:"herd"`
 	Step string           `json:"step"` // several that run as one are separated by commas
-	Sent map[string]int64 `json:"sent"`
+	Sent map[string]int64 `json:"sent"` // guarded by forwarder.mu
+
+	id      string // of the attempt
+	streams map[string]*logStream
+	log     *slog.Logger
 }
 
 // forwarder sends logs to the receiver that the control plane names. Slices write to files, which it reads, so it
 // never holds one up.
 type forwarder struct {
-	mu   sync.Mutex
-	to   string             // "": nowhere
-	logs map[string]*unsent // by slice; what is in them is the loop's
+	mu     sync.Mutex
+	to     string             // "": nowhere
+	logs   map[string]*unsent // by folder
+	totals forwardStats
+
+	wake chan struct{} // a log grows fast, and its oldest segment may be removed soon
 }
 
 func (f *forwarder) send(to string) {
@@ -54,39 +60,22 @@ func (a *Agent) forwards(t *attempt) error {
 	f := &a.forwarder
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.to == "" || f.logs[t.id] != nil || t.silent() {
+	if f.to == "" || f.logs[a.logDir(t.id)] != nil || t.silent() {
 		return nil
 	}
-	as, err := t.assignment()
-	if err != nil {
+	if t.herd == "" {
 		return nil // the record is damaged: whose log it is, nobody knows
 	}
-	_, slice, _ := t.key()
-	u := &unsent{Herd: as.Herd, Step: a.stepsOf(as.BundleDigest, slice), Sent: map[string]int64{}}
+	_, steps, _ := t.key() // the slice's name has to do if the bundle cannot be read any more
+	if p, err := t.readPlan(); err == nil {
+		steps = strings.Join(p.steps, ",")
+	}
+	u := &unsent{Herd: t.herd, Step: steps, Sent: map[string]int64{}, id: t.id, streams: t.logs, log: t.log}
 	if err := a.saveUnsent(t.id, u); err != nil {
 		return err
 	}
-	f.logs[t.id] = u
+	f.logs[a.logDir(t.id)] = u
 	return nil
-}
-
-// stepsOf names the steps of a slice; where the bundle cannot be read any more, the slice.
-func (a *Agent) stepsOf(bundle, slice string) string {
-	name, err := hexOf(bundle)
-	if err != nil {
-		return slice
-	}
-	raw, err := os.ReadFile(filepath.Join(a.cfg.Dir, "cache", "bundles", name, "plan.json"))
-	var p plan.Plan
-	if err != nil || json.Unmarshal(raw, &p) != nil {
-		return slice
-	}
-	for _, s := range p.Slices {
-		if s.Name == slice {
-			return strings.Join(s.Blocks, ",")
-		}
-	}
-	return slice
 }
 
 func (a *Agent) saveUnsent(id string, u *unsent) error {
@@ -107,53 +96,69 @@ func (a *Agent) findUnsent() error {
 	if err != nil {
 		return err
 	}
+	for _, file := range files {
+		if lerr := there(a.loadUnsent(file)); !errors.Is(lerr, errs.NotFound) { // else the log made room for newer ones
+			err = errors.Join(err, lerr)
+		}
+	}
+	return err
+}
+
+func (a *Agent) loadUnsent(file string) error {
+	id, err := url.PathUnescape(filepath.Base(filepath.Dir(file)))
+	if err != nil {
+		return err
+	}
+	u := &unsent{id: id, streams: map[string]*logStream{}, log: a.cfg.Log.With("slice", id)}
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(data, u); err != nil { // the node lost its power; then all is sent again
+		a.cfg.Log.Warn("how much of a log was sent is not known", "slice", id, "err", err)
+	}
+	if u.Sent == nil {
+		u.Sent = map[string]int64{}
+	}
+	for _, stream := range []string{"stdout", "stderr"} {
+		if u.streams[stream], err = a.logOf(id, stream); err != nil {
+			return err
+		}
+	}
 	a.forwarder.mu.Lock()
 	defer a.forwarder.mu.Unlock()
-	for _, file := range files {
-		id, err := url.PathUnescape(filepath.Base(filepath.Dir(file)))
-		if err != nil {
-			return err
-		}
-		u := &unsent{}
-		data, err := os.ReadFile(file)
-		if err != nil {
-			return err
-		}
-		if err := json.Unmarshal(data, u); err != nil { // the node lost its power; then all is sent again
-			a.cfg.Log.Warn("how much of a log was sent is not known", "slice", id, "err", err)
-		}
-		if u.Sent == nil {
-			u.Sent = map[string]int64{}
-		}
-		a.forwarder.logs[id] = u
-	}
+	a.forwarder.logs[a.logDir(id)] = u
 	return nil
 }
 
 // forward sends logs until ctx ends. While the receiver is away, they wait on the disk.
-func (a *Agent) forward(ctx context.Context) {
+func (a *Agent) forward(ctx context.Context, dial dialFunc) {
 	if err := a.findUnsent(); err != nil {
 		a.cfg.Log.Error("logs that an earlier agent left may not be sent", "err", err)
 	}
-	r := &fluentReceiver{within: a.scaled(fluentPatience)}
+	r := &fluentReceiver{within: a.scaled(fluentPatience), dial: dial}
 	defer func() { _ = r.close() }() // nothing is under way
 	b := newBackoff(a.scaled(time.Second), a.scaled(30*time.Second))
 	for {
 		more, err := a.forwardAll(ctx, r)
-		pause := a.scaled(forwardEvery)
+		pause, wake := a.scaled(forwardEvery), a.forwarder.wake
 		switch {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
 			a.cfg.Log.Warn("logs are not sent; will try again", "err", err)
-			pause = b.delay()
+			a.forwarder.failed()
+			pause, wake = b.delay(), nil
 		case more:
 			b.reset()
 			continue
 		default:
 			b.reset()
 		}
-		if sleep(ctx, pause) != nil {
+		select {
+		case <-time.After(pause):
+		case <-wake:
+		case <-ctx.Done():
 			return
 		}
 	}
@@ -176,10 +181,7 @@ func (a *Agent) forwardAll(ctx context.Context, r *fluentReceiver) (more bool, e
 	f := &a.forwarder
 	f.mu.Lock()
 	to := f.to
-	var ids []string
-	for id := range f.logs {
-		ids = append(ids, id)
-	}
+	logs := maps.Clone(f.logs)
 	f.mu.Unlock()
 	if to != r.address {
 		if err := r.close(); err != nil {
@@ -190,15 +192,12 @@ func (a *Agent) forwardAll(ctx context.Context, r *fluentReceiver) (more bool, e
 	if to == "" {
 		return false, nil
 	}
-	slices.Sort(ids)
-	for _, id := range ids {
-		f.mu.Lock()
-		u := f.logs[id]
-		f.mu.Unlock()
+	for _, dir := range slices.Sorted(maps.Keys(logs)) {
+		u := logs[dir]
 		left := false
 		for _, stream := range []string{"stdout", "stderr"} {
-			sent, err := a.forwardSome(ctx, r, id, stream, u, live[id] == nil)
-			if errors.Is(err, os.ErrNotExist) || errors.Is(err, errs.NotFound) { // it made room for newer logs
+			sent, err := a.forwardSome(ctx, r, u, stream, live[u.id] == nil)
+			if errors.Is(err, os.ErrNotExist) { // it made room for newer logs
 				continue
 			}
 			if err != nil {
@@ -207,13 +206,11 @@ func (a *Agent) forwardAll(ctx context.Context, r *fluentReceiver) (more bool, e
 			left = left || sent
 		}
 		more = more || left
-		if left || live[id] != nil {
+		if left || live[u.id] != nil {
 			continue
 		}
-		f.mu.Lock()
-		delete(f.logs, id)
-		f.mu.Unlock()
-		if err := there(os.Remove(filepath.Join(a.logDir(id), unsentFile))); err != nil {
+		f.forget(dir)
+		if err := there(os.Remove(filepath.Join(dir, unsentFile))); err != nil {
 			return false, err
 		}
 	}
@@ -221,20 +218,14 @@ func (a *Agent) forwardAll(ctx context.Context, r *fluentReceiver) (more bool, e
 }
 
 // forwardSome sends the next lines of a stream, if there are any. ended: nothing is written to it any more.
-func (a *Agent) forwardSome(ctx context.Context, r *fluentReceiver, id, stream string, u *unsent, ended bool) (sent bool, err error) {
-	if _, err := os.Stat(a.logDir(id)); err != nil {
-		return false, err
-	}
-	l, err := a.logOf(id, stream)
-	if err != nil {
-		return false, err
-	}
-	text, at, err := l.some(ctx, u.Sent[stream], forwardBatch)
+func (a *Agent) forwardSome(ctx context.Context, r *fluentReceiver, u *unsent, stream string, ended bool) (sent bool, err error) {
+	f, l := &a.forwarder, u.streams[stream]
+	f.mu.Lock()
+	offset := u.Sent[stream]
+	f.mu.Unlock()
+	text, at, err := l.some(ctx, offset, forwardBatch)
 	if err != nil || len(text) == 0 {
 		return false, err
-	}
-	if gone := at - u.Sent[stream]; gone > 0 {
-		a.cfg.Log.Warn("a part of a log was removed before it was sent", "slice", id, "stream", stream, "bytes", gone)
 	}
 	if end := bytes.LastIndexByte(text, '\n') + 1; end > 0 {
 		text = text[:end]
@@ -245,18 +236,14 @@ func (a *Agent) forwardSome(ctx context.Context, r *fluentReceiver, id, stream s
 	if err != nil {
 		return false, err
 	}
-	run, slice, _, err := parseKey(id)
+	run, slice, _, err := parseKey(u.id)
 	if err != nil {
 		return false, err
 	}
-	about := map[string]any{"herd": u.Herd, "run": run, "step": u.Step, "slice": slice, "node": a.cfg.Node, "stream": stream}
-	var entries []fluent.Entry
-	for line := range bytes.Lines(text) {
-		entries = append(entries, fluent.Entry{Time: when.Unix(), Record: lineFields(bytes.TrimRight(line, "\r\n"), about)})
-	}
-	if err := r.send(ctx, "runink."+u.Herd, entries); err != nil {
+	e := newLineEncoder([]logField{{"herd", u.Herd}, {"run", run}, {"step", u.Step}, {"slice", slice}, {"node", a.cfg.Node}, {"stream", stream}})
+	n, err := r.send(ctx, "runink."+u.Herd, when, e, text)
+	if err != nil {
 		return false, err
 	}
-	u.Sent[stream] = at + int64(len(text))
-	return true, there(a.saveUnsent(id, u))
+	return true, there(a.saveUnsent(u.id, f.acknowledged(u, stream, at, at+int64(n))))
 }

@@ -9,36 +9,14 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/fluent/fluent-logger-golang/fluent"
-
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/tools/servers"
 )
-
-func TestFieldsOfALine(t *testing.T) {
-	about := map[string]any{"run": "r", "node": "n1"}
-	for line, want := range map[string]map[string]any{
-		"plain":                          {"run": "r", "node": "n1", "message": "plain"},
-		"":                               {"run": "r", "node": "n1", "message": ""},
-		"{not json}":                     {"run": "r", "node": "n1", "message": "{not json}"},
-		`{"a":1} and more`:               {"run": "r", "node": "n1", "message": `{"a":1} and more`},
-		"bad \xff":                       {"run": "r", "node": "n1", "message": "bad \uFFFD"},
-		`{"n":9007199254740993,"f":1.5}`: {"run": "r", "node": "n1", "n": int64(9007199254740993), "f": 1.5},
-		`{"node":"mine","l":[1,{"x":2}]}`: {
-			"run": "r", "node": "n1", "line_node": "mine", "l": []any{int64(1), map[string]any{"x": int64(2)}},
-		},
-	} {
-		if got := lineFields([]byte(line), about); !reflect.DeepEqual(got, want) {
-			t.Errorf("%q is %v, not %v", line, got, want)
-		}
-	}
-}
 
 // Every line arrives, though the receiver is away at first and in the middle, and the agent is another one then.
 func TestLogsArriveAtAReceiver(t *testing.T) {
@@ -92,7 +70,7 @@ func TestLogsArriveAtAReceiver(t *testing.T) {
 		a.forwarder = forwarder{logs: map[string]*unsent{}, to: "fluent://" + c.Fluent}
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
-		wg.Go(func() { a.forward(ctx) })
+		wg.Go(func() { a.forward(ctx, a.dialReceiver) })
 		return func() { cancel(); wg.Wait() }
 	}
 	c.Stop(t)
@@ -137,8 +115,8 @@ func TestReceiverThatDoesNotAcknowledge(t *testing.T) {
 				_, _ = c.Write(answer)
 				_, _ = io.Copy(io.Discard, c) // until the sender hangs up
 			}()
-			r := &fluentReceiver{address: "fluent://" + l.Addr().String(), within: 200 * time.Millisecond}
-			if err := r.send(t.Context(), "runink.h", []fluent.Entry{{Time: 1, Record: map[string]any{"message": "a"}}}); !errors.Is(err, errs.Unavailable) {
+			r := &fluentReceiver{address: "fluent://" + l.Addr().String(), within: 200 * time.Millisecond, dial: (&net.Dialer{}).DialContext}
+			if _, err := r.send(t.Context(), "runink.h", time.Now(), newLineEncoder(nil), []byte("a\n")); !errors.Is(err, errs.Unavailable) {
 				t.Errorf("it is taken for sent: %v", err)
 			}
 			if r.conn != nil {

@@ -2,68 +2,110 @@ package agent
 
 import (
 	"bytes"
-	"encoding/json"
-	"errors"
-	"io"
-	"maps"
+	"slices"
+	"strconv"
+	"unicode/utf8"
+
+	"github.com/tinylib/msgp/msgp"
+	"github.com/valyala/fastjson"
 )
 
-// lineFields makes a record of a line: its own fields if it is a JSON object, else the line as "message". about says
-// whose line it is. A field of the line that has the same name gets "line_" before it.
-func lineFields(line []byte, about map[string]any) map[string]any {
-	out := maps.Clone(about)
-	own, ok := jsonObject(line)
-	if !ok {
-		out["message"] = string(bytes.ToValidUTF8(line, []byte("\uFFFD")))
-		return out
-	}
-	for k, v := range own {
-		if _, taken := about[k]; taken {
-			k = "line_" + k
-		}
-		out[k] = v
-	}
-	return out
+// maxLineDepth bounds the nesting of a record. Receivers have limits of their own, and a batch that one refuses would
+// hold up all later lines.
+const maxLineDepth = 16
+
+type logField struct{ name, value string }
+
+// lineEncoder turns log lines into records in MessagePack. It builds no maps, which would cost more than all the rest
+// of forwarding (BenchmarkLineEncoder).
+type lineEncoder struct {
+	about   []logField // whose lines they are
+	encoded []byte     // about, in MessagePack
+	parser  fastjson.Parser
+	number  []byte
 }
 
-func jsonObject(line []byte) (map[string]any, bool) {
-	if !bytes.HasPrefix(bytes.TrimLeft(line, " \t"), []byte("{")) {
-		return nil, false
+func newLineEncoder(about []logField) *lineEncoder {
+	e := &lineEncoder{about: about}
+	for _, f := range about {
+		e.encoded = msgp.AppendString(msgp.AppendString(e.encoded, f.name), f.value)
 	}
-	d := json.NewDecoder(bytes.NewReader(line))
-	d.UseNumber()
-	var out map[string]any
-	if d.Decode(&out) != nil {
-		return nil, false
-	}
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return nil, false
-	}
-	for k, v := range out {
-		out[k] = number(v)
-	}
-	return out, true
+	return e
 }
 
-// number makes of each number in a JSON value what MessagePack has: an integer where it is one.
-func number(v any) any {
-	switch v := v.(type) {
-	case json.Number:
-		if n, err := v.Int64(); err == nil {
-			return n
-		}
-		if f, err := v.Float64(); err == nil {
-			return f
-		}
-		return v.String() // larger than either
-	case []any:
-		for i := range v {
-			v[i] = number(v[i])
-		}
-	case map[string]any:
-		for k := range v {
-			v[k] = number(v[k])
+// appendRecord appends the record of a line: its own fields if it is a JSON object, else the line as "message".
+func (e *lineEncoder) appendRecord(b, line []byte) []byte {
+	if !utf8.Valid(line) {
+		line = bytes.ToValidUTF8(line, []byte("\uFFFD"))
+	}
+	if bytes.HasPrefix(bytes.TrimLeft(line, " \t"), []byte("{")) {
+		// The parser bounds the depth but accepts some invalid JSON. The validator does the opposite, so it comes second.
+		if v, err := e.parser.ParseBytes(line); err == nil && fastjson.ValidateBytes(line) == nil {
+			if out, ok := e.appendObject(e.begin(b, v.GetObject().Len()), v.GetObject(), 1); ok {
+				return out
+			}
 		}
 	}
-	return v
+	return msgp.AppendStringFromBytes(msgp.AppendString(e.begin(b, 1), "message"), line)
+}
+
+func (e *lineEncoder) begin(b []byte, ownFields int) []byte {
+	return append(msgp.AppendMapHeader(b, uint32(len(e.about)+ownFields)), e.encoded...)
+}
+
+// appendObject appends the fields of an object, and returns false if they are nested too deeply. A field of the line
+// that has a name of about gets "line_" before it.
+func (e *lineEncoder) appendObject(b []byte, o *fastjson.Object, depth int) ([]byte, bool) {
+	ok := true
+	o.Visit(func(key []byte, v *fastjson.Value) {
+		if depth == 1 && slices.ContainsFunc(e.about, func(f logField) bool { return f.name == string(key) }) {
+			b = msgp.AppendString(b, "line_"+string(key))
+		} else {
+			b = msgp.AppendStringFromBytes(b, key)
+		}
+		if ok {
+			b, ok = e.appendValue(b, v, depth)
+		}
+	})
+	return b, ok
+}
+
+func (e *lineEncoder) appendValue(b []byte, v *fastjson.Value, depth int) (_ []byte, ok bool) {
+	if depth > maxLineDepth {
+		return b, false
+	}
+	switch kind := v.Type(); kind {
+	case fastjson.TypeObject:
+		return e.appendObject(msgp.AppendMapHeader(b, uint32(v.GetObject().Len())), v.GetObject(), depth+1)
+	case fastjson.TypeArray:
+		b = msgp.AppendArrayHeader(b, uint32(len(v.GetArray())))
+		for _, element := range v.GetArray() {
+			if b, ok = e.appendValue(b, element, depth+1); !ok {
+				return b, false
+			}
+		}
+		return b, true
+	case fastjson.TypeString:
+		return msgp.AppendStringFromBytes(b, v.GetStringBytes()), true
+	case fastjson.TypeNumber:
+		e.number = v.MarshalTo(e.number[:0])
+		return appendNumber(b, e.number), true
+	case fastjson.TypeNull:
+		return msgp.AppendNil(b), true
+	default:
+		return msgp.AppendBool(b, kind == fastjson.TypeTrue), true
+	}
+}
+
+// appendNumber appends an integer if the number is one, else a float, or its text if it is too large for both.
+func appendNumber(b, text []byte) []byte {
+	if bytes.IndexByte(text, '.') < 0 {
+		if n, err := strconv.ParseInt(string(text), 10, 64); err == nil {
+			return msgp.AppendInt64(b, n)
+		}
+	}
+	if f, err := strconv.ParseFloat(string(text), 64); err == nil {
+		return msgp.AppendFloat64(b, f)
+	}
+	return msgp.AppendStringFromBytes(b, text)
 }

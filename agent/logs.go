@@ -33,9 +33,10 @@ const (
 
 // logStream captures one pipe.
 type logStream struct {
-	dir    string
-	stream string
-	herd   string // for fault points; "" where nothing is captured
+	dir     string
+	stream  string
+	herd    string          // for fault points; "" where nothing is captured
+	rotated chan<- struct{} // hears of each full segment if it has room; optional
 
 	mu      sync.Mutex
 	size    int64         // offset after the last byte stored
@@ -43,6 +44,17 @@ type logStream struct {
 	ended   bool
 	current *os.File
 	base    int64 // offset of current's first byte
+	first   int64 // offset of the oldest byte stored
+}
+
+// openLogs prepares the attempt's logs for capture.
+func (t *attempt) openLogs(herd string) (err error) {
+	t.herd = herd
+	t.logs, err = openLogs(t.a.logDir(t.id))
+	for _, l := range t.logs {
+		l.herd, l.rotated = herd, t.a.forwarder.wake
+	}
+	return err
 }
 
 // openLogs makes the directory of a slice's logs, or finds what is stored in it.
@@ -86,7 +98,7 @@ func openLogStream(dir, stream string) (*logStream, error) {
 		if err != nil {
 			return nil, err
 		}
-		l.base, l.size = last, last+fi.Size()
+		l.first, l.base, l.size = segs[0], last, last+fi.Size()
 		// Not O_APPEND: splice(2) refuses such a file. The position is set instead.
 		f, err := os.OpenFile(l.path(last), os.O_WRONLY, 0)
 		if err != nil {
@@ -201,6 +213,13 @@ func (l *logStream) written() int64 {
 	return l.size
 }
 
+// oldest is the offset of the first byte that is still stored.
+func (l *logStream) oldest() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.first
+}
+
 // finish marks the stream as complete, so that followers end.
 func (l *logStream) finish() {
 	l.mu.Lock()
@@ -245,6 +264,11 @@ func (l *logStream) rotate() error {
 			return err
 		}
 		segs = segs[1:]
+		l.first = segs[0]
+	}
+	select {
+	case l.rotated <- struct{}{}:
+	default:
 	}
 	return nil
 }
@@ -286,6 +310,11 @@ func (l *logStream) read(ctx context.Context, offset int64, follow bool, fn func
 func (l *logStream) some(ctx context.Context, offset int64, most int) (text []byte, at int64, err error) {
 	enough := errors.New("enough")
 	at = offset
+	left := l.written() - offset
+	if left <= 0 {
+		return nil, at, nil
+	}
+	text = make([]byte, 0, min(left, int64(most)))
 	err = l.read(ctx, offset, false, func(data []byte, from int64) error {
 		if len(text) == 0 {
 			at = from

@@ -110,7 +110,7 @@ func (c *collector) rows(id string, of []string, send func(string, prometheus.Va
 // ServeMetrics serves /metrics over mTLS on l until ctx ends.
 func (a *Agent) ServeMetrics(ctx context.Context, l net.Listener, cfg *tls.Config) error {
 	reg := prometheus.NewRegistry()
-	for _, c := range []prometheus.Collector{newCollector(a), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})} {
+	for _, c := range []prometheus.Collector{newCollector(a), nodeCollector{a}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})} {
 		if err := reg.Register(c); err != nil {
 			return err
 		}

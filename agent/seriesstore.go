@@ -69,7 +69,7 @@ type seriesStore struct {
 }
 
 // put replaces an attempt's samples of one origin. If the herd has too many series, its ended slices make room. If
-// that cannot be enough, the samples are dropped.
+// that is not enough, the samples are dropped.
 func (s *seriesStore) put(herd, id string, from origin, samples []sample) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

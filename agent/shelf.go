@@ -63,6 +63,7 @@ func (s *shelf) put(a *Agent, path string) error {
 			s.dirs = append(s.dirs, old)
 			continue
 		}
+		a.forwarder.forget(old.path)
 		s.bytes -= old.bytes
 		delete(s.known, old.path)
 	}

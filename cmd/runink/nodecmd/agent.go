@@ -15,6 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
 
 	"github.com/runink/runink/agent"
 	"github.com/runink/runink/init/host"
@@ -101,15 +103,22 @@ func runAgent(ctx context.Context, f agentFlags) error {
 		hearTime, confirmed = recordTime(clock, log), host.ClockKept
 	}
 	sessions := &sessionTime{hear: hearTime}
-	api, err := apiclient.New(apiclient.Config{
+	client := apiclient.Config{
 		Addresses: controlAddresses(cfg, member),
 		TLS:       pki.ClientTLS(pki.ClientOptions{Roots: dir.Roots, Trusts: dir.Trusts, Now: certificateTime, Certificate: dir.TLSCertificate}),
 		TimeScale: cfg.TimeScale, Log: log,
-	})
+	}
+	api, err := apiclient.New(client)
 	if err != nil {
 		return err
 	}
 	defer api.Close()
+	var dialServer func() (*grpc.ClientConn, error)
+	if cfg.Role.Control() { // its first address is its own
+		dialServer = func() (*grpc.ClientConn, error) {
+			return apiclient.Dial(client.Addresses[0], credentials.NewTLS(client.TLS), "", cfg.TimeScale)
+		}
+	}
 	wgKey, err := dir.WireGuardKey()
 	if err != nil {
 		return err
@@ -145,8 +154,8 @@ func runAgent(ctx context.Context, f agentFlags) error {
 		return errs.E(errs.Invalid, "start agent", "%s: %w", connector.EgressEnv, err)
 	}
 	a, err := agent.New(agent.Config{
-		Relay: relay,
-		Node:  cfg.Node, Dir: f.dir, Engine: f.engine, Prefix: prefix, TimeScale: cfg.TimeScale,
+		Relay: relay, DialServer: dialServer, Certificates: func() (map[string]time.Time, error) { return certificateEnds(dir) },
+		Node: cfg.Node, Dir: f.dir, Engine: f.engine, Prefix: prefix, TimeScale: cfg.TimeScale,
 		Version: buildinfo.Read().Version, Image: info.Version, Addresses: addresses,
 		NotEnforced: notEnforced, Failing: func() []string { return netbootFailing(cfg, nodecfg.StatusDir) },
 		Keeper: keeper.NewClient(f.keeper), Network: network, API: api,
@@ -181,6 +190,21 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	g.Go(func() error { return a.Run(ctx) })
 	g.Go(func() error { return a.ServeMetrics(ctx, l, mtls) })
 	return g.Wait()
+}
+
+// certificateEnds returns when the node's certificate expires, and when the first of the authorities above it does.
+func certificateEnds(dir pki.NodeDir) (map[string]time.Time, error) {
+	chain, err := dir.Chain()
+	if err != nil {
+		return nil, err
+	}
+	ends := map[string]time.Time{"node": chain[0].NotAfter}
+	for _, c := range chain[1:] {
+		if first, ok := ends["authority"]; !ok || c.NotAfter.Before(first) {
+			ends["authority"] = c.NotAfter
+		}
+	}
+	return ends, nil
 }
 
 // relayOf is what makes connections to the outside for this node, nil where fd names nothing: its network does.

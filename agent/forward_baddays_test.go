@@ -1,0 +1,211 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fluent/fluent-logger-golang/fluent"
+	"github.com/tinylib/msgp/msgp"
+)
+
+// memoryReceiver speaks Fluent Forward over pipes in memory, which lets tests run in fake time.
+type memoryReceiver struct {
+	awayUntil time.Time
+	silent    bool // while it is away, it accepts connections and reads nothing
+	perLine   time.Duration
+
+	mu    sync.Mutex
+	lines []string // acknowledged
+}
+
+func (m *memoryReceiver) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+	away := time.Now().Before(m.awayUntil)
+	if away && !m.silent {
+		return nil, syscall.ECONNREFUSED
+	}
+	ours, theirs := net.Pipe()
+	if !away {
+		go m.serve(theirs)
+	}
+	return ours, ctx.Err()
+}
+
+// serve ends when the agent hangs up.
+func (m *memoryReceiver) serve(c net.Conn) {
+	defer c.Close()
+	for in := msgp.NewReader(c); ; {
+		var batch fluent.Forward
+		if batch.DecodeMsg(in) != nil {
+			return
+		}
+		time.Sleep(m.perLine * time.Duration(len(batch.Entries)))
+		if msgp.Encode(c, &fluent.AckResp{Ack: batch.Option["chunk"]}) != nil {
+			return
+		}
+		m.mu.Lock()
+		for _, e := range batch.Entries {
+			m.lines = append(m.lines, e.Record.(map[string]any)["message"].(string))
+		}
+		m.mu.Unlock()
+	}
+}
+
+const testLineBytes = 128
+
+func testLine(i int) string { return fmt.Sprintf("%0*d", testLineBytes-1, i) }
+
+// has checks that exactly the lines from first up to end have arrived, in order.
+func (m *memoryReceiver) has(t *testing.T, first, end int) {
+	t.Helper()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.lines) != end-first {
+		t.Fatalf("%d lines arrived, want %d", len(m.lines), end-first)
+	}
+	for i, line := range m.lines {
+		if line != testLine(first+i) {
+			t.Fatalf("line %d is %s", first+i, line)
+		}
+	}
+}
+
+// talkingSlice is a slice whose standard output an agent captures and forwards.
+type talkingSlice struct {
+	*attempt
+	r, w  *os.File
+	lines int
+}
+
+func newTalkingSlice(t *testing.T, to *memoryReceiver) *talkingSlice {
+	a := testAgent(t, nil, quietNet{})
+	a.cfg.TimeScale = 1
+	s := &talkingSlice{attempt: a.newAttempt("r/s@1", t.TempDir())}
+	if err := s.openLogs("h"); err != nil {
+		t.Fatal(err)
+	}
+	var err error
+	if s.r, s.w, err = os.Pipe(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		s.logs["stdout"].finish()
+		if err := errors.Join(s.r.Close(), s.w.Close()); err != nil {
+			t.Error(err)
+		}
+	})
+	a.attempts[s.id] = s.attempt
+	a.forwarder.send("fluent://receiver.invalid:24224")
+	a.wg.Go(func() { a.forward(a.life, to.dial) })
+	return s
+}
+
+// write sends pages of lines through the pipe into the log. It takes the steps of capture itself, because a goroutine
+// that waits for a pipe stops fake time. Fake time passes only if the slice has to wait.
+func (s *talkingSlice) write(t *testing.T, bytes int) {
+	t.Helper()
+	const page = 4096
+	begin, l := time.Now(), s.logs["stdout"]
+	for range bytes / page {
+		var text []byte
+		for ; len(text) < page; s.lines++ {
+			text = append(text, testLine(s.lines)+"\n"...)
+		}
+		if _, err := s.w.Write(text); err != nil {
+			t.Fatal(err)
+		}
+		if n, err := l.move(int(s.r.Fd())); n != page || err != nil {
+			t.Fatalf("%d bytes were captured: %v", n, err)
+		}
+		l.advance(page)
+	}
+	if waited := time.Since(begin); waited > 0 {
+		t.Fatalf("the slice waited for %s", waited)
+	}
+}
+
+func (s *talkingSlice) exit(t *testing.T) {
+	t.Helper()
+	if err := errors.Join(s.a.forwards(s.attempt), s.a.shelf.put(s.a, s.a.logDir(s.id))); err != nil {
+		t.Fatal(err)
+	}
+	s.a.mu.Lock()
+	defer s.a.mu.Unlock()
+	delete(s.a.attempts, s.id)
+}
+
+func TestReceiverAwayForAnHour(t *testing.T) {
+	for name, silent := range map[string]bool{"refuses": false, "silent": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				to := &memoryReceiver{awayUntil: time.Now().Add(time.Hour), silent: silent, perLine: time.Microsecond}
+				s := newTalkingSlice(t, to)
+				for range 59 {
+					s.write(t, 40<<10)
+					time.Sleep(time.Minute)
+				}
+				s.exit(t)
+				all := int64(s.lines * testLineBytes)
+				if n := s.a.forwarder.stats(); n.backlog != all || n.errors < 30 || n.errors > 200 {
+					t.Errorf("while the receiver is away: %+v of %d bytes", n, all)
+				}
+				time.Sleep(3 * time.Minute)
+				to.has(t, 0, s.lines)
+				if n := s.a.forwarder.stats(); n.backlog != 0 || n.sent != all || n.lost != 0 {
+					t.Errorf("afterwards: %+v of %d bytes", n, all)
+				}
+			})
+		})
+	}
+}
+
+// The receiver needs longer for a full batch than the agent waits for an acknowledgement.
+func TestSlowReceiver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		to := &memoryReceiver{perLine: 100 * time.Millisecond}
+		s := newTalkingSlice(t, to)
+		for range 4 {
+			s.write(t, forwardBatch)
+			time.Sleep(10 * time.Second)
+		}
+		time.Sleep(to.perLine * time.Duration(s.lines) * 5 / 4)
+		to.has(t, 0, s.lines)
+	})
+}
+
+// A slice writes more than a node keeps before the forwarder's pause is over.
+func TestBurstOfLogsIsForwarded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		to := &memoryReceiver{}
+		s := newTalkingSlice(t, to)
+		for range logSegments + 1 {
+			time.Sleep(forwardEvery / 100)
+			s.write(t, logSegmentBytes)
+		}
+		time.Sleep(2 * forwardEvery)
+		to.has(t, 0, s.lines)
+	})
+}
+
+func TestLostLogsAreCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newTalkingSlice(t, &memoryReceiver{awayUntil: time.Now().Add(time.Hour)})
+		s.write(t, (logSegments+1)*logSegmentBytes)
+		time.Sleep(time.Minute)
+		if n := s.a.forwarder.stats(); n.lost != logSegmentBytes || n.backlog != logSegments*logSegmentBytes {
+			t.Errorf("with the oldest segment removed: %+v", n)
+		}
+		s.a.shelf.keep(1)
+		s.exit(t)
+		if n := s.a.forwarder.stats(); n.lost != (logSegments+1)*logSegmentBytes || n.backlog != 0 {
+			t.Errorf("with the whole log removed: %+v", n)
+		}
+	})
+}

@@ -1,0 +1,111 @@
+package agent
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	apiv1 "github.com/runink/runink/api/runink/v1"
+)
+
+// nodeCollector reads the state disk, the certificates, log forwarding and the node's server at each scrape. What
+// cannot be read is logged and left out, because the other metrics are needed most on such a day.
+type nodeCollector struct{ a *Agent }
+
+// Describe implements prometheus.Collector. It describes nothing, because the server names its own metrics.
+func (nodeCollector) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (c nodeCollector) Collect(ch chan<- prometheus.Metric) {
+	s := nodeScrape{c.a, ch}
+	s.disk()
+	s.certificates()
+	s.logs()
+	s.server()
+	for herd, n := range c.a.series.drops() {
+		s.send(prometheus.CounterValue, "slice_metrics_dropped_total", "Times that metrics of a slice were dropped at the herd's limit of series.",
+			float64(n), prometheus.Labels{"herd": herd})
+	}
+}
+
+type nodeScrape struct {
+	a  *Agent
+	ch chan<- prometheus.Metric
+}
+
+func (s nodeScrape) send(kind prometheus.ValueType, name, help string, value float64, labels prometheus.Labels) {
+	all := prometheus.Labels{"node": s.a.cfg.Node}
+	maps.Copy(all, labels)
+	m, err := prometheus.NewConstMetric(prometheus.NewDesc("runink_"+name, help, nil, all), kind, value)
+	if err != nil {
+		s.missing(name, err)
+		return
+	}
+	s.ch <- m
+}
+
+func (s nodeScrape) missing(what string, err error) {
+	s.a.cfg.Log.Warn("a scrape lacks metrics", "of", what, "err", err)
+}
+
+func (s nodeScrape) disk() {
+	disk, err := spaceOf(s.a.cfg.Dir)
+	if err != nil {
+		s.missing("the state disk", err)
+		return
+	}
+	s.send(prometheus.GaugeValue, "disk_size_bytes", "Size of the state disk's file system.", float64(disk.size), nil)
+	s.send(prometheus.GaugeValue, "disk_free_bytes", "Free space on the state disk.", float64(disk.free), nil)
+}
+
+func (s nodeScrape) certificates() {
+	if s.a.cfg.Certificates == nil {
+		return
+	}
+	all, err := s.a.cfg.Certificates()
+	if err != nil {
+		s.missing("certificates", err)
+	}
+	for name, ends := range all {
+		s.send(prometheus.GaugeValue, "certificate_expiry_timestamp_seconds", "When a certificate that the node depends on expires.",
+			float64(ends.Unix()), prometheus.Labels{"certificate": name})
+	}
+}
+
+func (s nodeScrape) logs() {
+	n := s.a.forwarder.stats()
+	s.send(prometheus.GaugeValue, "log_forward_backlog_bytes", "Bytes of logs that the receiver has not acknowledged yet.", float64(n.backlog), nil)
+	s.send(prometheus.CounterValue, "log_forward_sent_bytes_total", "Bytes of logs that the receiver has acknowledged.", float64(n.sent), nil)
+	s.send(prometheus.CounterValue, "log_forward_lost_bytes_total", "Bytes of logs that were removed before the receiver acknowledged them.", float64(n.lost), nil)
+	s.send(prometheus.CounterValue, "log_forward_errors_total", "Failed attempts to send logs.", float64(n.errors), nil)
+}
+
+func (s nodeScrape) server() {
+	if s.a.cfg.DialServer == nil {
+		return
+	}
+	up := 1.0
+	answer, err := s.askServer()
+	if err != nil {
+		s.missing("the server", err)
+		up = 0
+	}
+	s.send(prometheus.GaugeValue, "server_up", "1 while the server of a control node answers.", up, nil)
+	for _, g := range answer.GetGauges() {
+		s.send(prometheus.GaugeValue, g.Name, g.Help, g.Value, g.Labels)
+	}
+}
+
+// askServer connects for each scrape, because a connection that is kept would outlive the node's certificate.
+func (s nodeScrape) askServer() (*apiv1.ReadGaugesResponse, error) {
+	conn, err := s.a.cfg.DialServer()
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), s.a.scaled(2*time.Second))
+	defer cancel()
+	return apiv1.NewGaugeServiceClient(conn).Read(ctx, &apiv1.ReadGaugesRequest{})
+}
