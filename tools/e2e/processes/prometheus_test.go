@@ -13,28 +13,69 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
-	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/runink/runink/tools/netcluster"
 )
 
-// Debian's Prometheus finds every node with the configuration that packages have, and takes the rules.
-func TestPrometheus(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS(filepath.Join("..", "..", "..", "examples", "prometheus"))); err != nil {
-		t.Fatal(err)
-	}
+const prometheusExamples = "../../../examples/prometheus"
+
+func TestAlertRules(t *testing.T) {
 	for _, args := range [][]string{{"check", "rules", "runink.rules.yml"}, {"test", "rules", "runink.rules.test.yml"}} {
-		cmd := exec.CommandContext(ctx, "promtool", args...)
-		cmd.Dir = dir
+		cmd := exec.CommandContext(t.Context(), "promtool", args...)
+		cmd.Dir = prometheusExamples
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("promtool %s: %v; run `make setup` to install it\n%s", strings.Join(args, " "), err, out)
 		}
 	}
+}
 
-	c := threeNodes(ctx, t, 1)
+// shippedQueries returns the queries of the dashboard, and those of the alerts without their thresholds.
+func shippedQueries(t *testing.T) (out []string) {
+	t.Helper()
+	var all struct {
+		Groups []struct{ Rules []struct{ Expr string } }
+		Panels []struct{ Targets []struct{ Expr string } }
+	}
+	for name, decode := range map[string]func([]byte, any) error{"runink.rules.yml": yaml.Unmarshal, "grafana-dashboard.json": json.Unmarshal} {
+		text, err := os.ReadFile(filepath.Join(prometheusExamples, name))
+		if err := errors.Join(err, decode(text, &all)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(all.Groups) == 0 || len(all.Panels) == 0 {
+		t.Fatalf("rules or panels are missing: %v", all)
+	}
+	threshold := regexp.MustCompile(` [<=>]+ [0-9.*\s]+$`)
+	for _, g := range all.Groups {
+		for _, r := range g.Rules {
+			out = append(out, threshold.ReplaceAllString(r.Expr, ""))
+		}
+	}
+	for _, p := range all.Panels {
+		for _, target := range p.Targets {
+			out = append(out, target.Expr)
+		}
+	}
+	return out
+}
+
+// prometheusServer is a Prometheus that scrapes a cluster.
+type prometheusServer struct {
+	cluster      *netcluster.Cluster
+	address, log string
+}
+
+func startPrometheus(t *testing.T, c *netcluster.Cluster) *prometheusServer {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(prometheusExamples)); err != nil {
+		t.Fatal(err)
+	}
 	found, err := filepath.Glob(filepath.Join(filepath.Dir(c.CLI.Config), "*", "root.crt"))
 	if err != nil || len(found) != 1 {
 		t.Fatalf("the operator has %q, %v", found, err)
@@ -49,7 +90,7 @@ func TestPrometheus(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	here := "global: {scrape_interval: 1s}\n" + strings.ReplaceAll(string(text), "10.0.0.11", c.Nodes[0].Address.String())
+	here := "global: {scrape_interval: 1s, evaluation_interval: 1s}\n" + strings.ReplaceAll(string(text), "10.0.0.11", c.Nodes[0].Address.String())
 	if err := os.WriteFile(file, []byte(here), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -66,50 +107,37 @@ func TestPrometheus(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	server := exec.CommandContext(ctx, "prometheus", "--config.file="+file, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+address)
+	server := exec.CommandContext(t.Context(), "prometheus", "--config.file="+file, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+address)
 	server.Stdout, server.Stderr = log, log
 	if err := server.Start(); err != nil {
 		t.Fatal(err)
 	}
-	defer func() {
-		cancel()
-		_ = server.Wait() // it was killed
-	}()
+	t.Cleanup(func() { _ = server.Wait() }) // it was killed
+	return &prometheusServer{cluster: c, address: address, log: log.Name()}
+}
 
-	// up are the nodes that answer, with their roles.
-	up := func() (map[string]string, error) {
-		resp, err := http.Get("http://" + address + "/api/v1/query?query=" + url.QueryEscape(`up{job="runink"} == 1`))
+// finds waits until each of the queries has found a series.
+func (p *prometheusServer) finds(ctx context.Context, t *testing.T, queries ...string) {
+	t.Helper()
+	for _, query := range queries {
+		err := p.cluster.Until(ctx, "Prometheus finds "+query, func() error {
+			resp, err := http.Get("http://" + p.address + "/api/v1/query?query=" + url.QueryEscape(query))
+			if err != nil {
+				return err
+			}
+			defer resp.Body.Close()
+			var answer struct {
+				Error string
+				Data  struct{ Result []json.RawMessage }
+			}
+			if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil || len(answer.Data.Result) > 0 {
+				return err
+			}
+			return fmt.Errorf("no series: %s %s", resp.Status, answer.Error)
+		})
 		if err != nil {
-			return nil, err
+			text, rerr := os.ReadFile(p.log)
+			t.Fatalf("%v\n%s", errors.Join(err, rerr), text)
 		}
-		defer resp.Body.Close()
-		var answer struct {
-			Data struct {
-				Result []struct{ Metric struct{ Node, Role string } }
-			}
-		}
-		err = json.NewDecoder(resp.Body).Decode(&answer)
-		out := map[string]string{}
-		for _, r := range answer.Data.Result {
-			out[r.Metric.Node] = r.Metric.Role
-		}
-		return out, err
-	}
-	err = c.Until(ctx, "Prometheus sees every node", func() error {
-		all, err := up()
-		workers := 0
-		for _, role := range all {
-			if role == "worker" {
-				workers++
-			}
-		}
-		if err == nil && (len(all) != len(c.Nodes) || workers != 1) {
-			err = errors.New(fmt.Sprint(all))
-		}
-		return err
-	})
-	if err != nil {
-		text, _ := os.ReadFile(log.Name())
-		t.Fatalf("%v\n%s", err, text)
 	}
 }
