@@ -46,7 +46,7 @@ setup: ## install what is missing (Debian packages, Go modules, servers for test
 	tools/setup.sh $(PACKAGES) $(NPM)
 	go mod download
 	cd examples/flights && go mod download
-	@$(MAKE) --no-print-directory build/bin/versitygw build/bin/kfake build/bin/nats-server build/bin/collector tools/servers/oidcprovider/node_modules
+	@$(MAKE) --no-print-directory build/bin/versitygw build/bin/kfake build/bin/nats-server build/bin/collector build/bin/pebble tools/servers/oidcprovider/node_modules
 
 # The S3 server of the tests, from a module of its own.
 build/bin/versitygw: tools/servers/versitygw/go.mod
@@ -61,6 +61,11 @@ build/bin/kfake: tools/servers/kfake/go.mod $(wildcard tools/servers/kfake/*.go)
 build/bin/nats-server: tools/servers/natsserver/go.mod
 	@mkdir -p build/bin
 	cd tools/servers/natsserver && go build -o $(CURDIR)/$@ github.com/nats-io/nats-server/v2
+
+# The ACME certificate authority, and its DNS server pebble-challtestsrv.
+build/bin/pebble: tools/servers/pebble/go.mod
+	@mkdir -p build/bin
+	cd tools/servers/pebble && go build -o $(CURDIR)/build/bin/ tool
 
 # The OpenTelemetry collector, which receives Fluent Forward as well.
 build/bin/collector: tools/servers/collector/go.mod $(wildcard tools/servers/collector/*.go)

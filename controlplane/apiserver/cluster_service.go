@@ -11,8 +11,10 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/address"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/internal/buildinfo"
 	"github.com/runink/runink/internal/errs"
 )
@@ -238,6 +240,7 @@ func (c *clusterService) Restore(stream grpc.ClientStreamingServer[v1.RestoreChu
 			if err := c.s.resealBackup(backup, now, then, first.GetRecoveryKey()); err != nil {
 				return err
 			}
+			secrets.KeepOwn(backup, now, address.SecretPrefix, clientSecretPath)
 			return c.s.keepNodes(backup, now)
 		}
 		return identity.FoundFrom(backup, now, m, without, c.s.nodeGone)

@@ -289,17 +289,7 @@ func TestEventsAreCompactedByARestore(t *testing.T) {
 		}
 		return nil
 	})
-	snap := c.snapshot()
-	r, err := v1.NewClusterServiceClient(op).Restore(c.ctx())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := r.Send(&v1.RestoreChunk{RequestId: "restore-1", Data: snap}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := r.CloseAndRecv(); err != nil {
-		t.Fatal(err)
-	}
+	c.restore(c.snapshot())
 	_, asked := op.Events(c.ctx(), &v1.WatchEventsRequest{Since: before}, func(*v1.Event) error { return nil })
 	for name, err := range map[string]error{"asked": asked, "followed": <-following.ended} {
 		if !errors.Is(err, errs.Conflict) || fieldOf(err) != "since" || !strings.Contains(errs.HintOf(err), "--since now") {
@@ -309,6 +299,21 @@ func TestEventsAreCompactedByARestore(t *testing.T) {
 	following.done.Do(following.cancel)
 	if _, err := op.Events(c.ctx(), &v1.WatchEventsRequest{Since: "oldest"}, func(*v1.Event) error { return nil }); err != nil {
 		t.Errorf("what is still kept: %v", err)
+	}
+}
+
+// restore restores a backup into the running cluster.
+func (c *testCluster) restore(backup []byte) {
+	c.t.Helper()
+	r, err := v1.NewClusterServiceClient(c.operator()).Restore(c.ctx())
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	if err := r.Send(&v1.RestoreChunk{RequestId: apiclient.NewRequestID(), Data: backup}); err != nil {
+		c.t.Fatal(err)
+	}
+	if _, err := r.CloseAndRecv(); err != nil {
+		c.t.Fatal(err)
 	}
 }
 

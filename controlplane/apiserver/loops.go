@@ -43,6 +43,9 @@ func (s *server) lead(ctx context.Context) {
 		wg.Go(func() {
 			s.again(lctx, "rotation of secrets", func() error { return s.finishRotations(lctx) })
 		})
+		wg.Go(func() {
+			s.again(lctx, "certificate of the outside address", func() error { return s.address.Lead(lctx) })
+		})
 		for _, e := range s.o.Extensions {
 			if e.Lead != nil {
 				wg.Go(func() {

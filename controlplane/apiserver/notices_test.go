@@ -43,6 +43,7 @@ func TestNoticesOfWhatLasts(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
+	c.setAddress(&v1.SetAddressRequest{Url: "https://runink.test"})
 	p := slicesPlan(1, plan.Requires{MilliCPU: 600}, plan.Affinity{})
 	first := c.running(c.submit(p).Id)
 	second := c.submit(p)
@@ -50,7 +51,7 @@ func TestNoticesOfWhatLasts(t *testing.T) {
 	for len(want) > 0 {
 		n := <-got
 		k := fmt.Sprint(n["run"], " ", n["kind"])
-		if want[k] == "" || !strings.Contains(n["reason"], want[k]) || n["next_step"] == "" {
+		if want[k] == "" || !strings.Contains(n["reason"], want[k]) || n["next_step"] == "" || n["link"] != "https://runink.test/ui/runs/"+n["run"] {
 			t.Errorf("it was told %v", n)
 		}
 		delete(want, k)

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/address"
 	"github.com/runink/runink/controlplane/apiserver/rest"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
@@ -176,7 +177,7 @@ type server struct {
 	uncertified atomic.Pointer[[]string]
 	nodes       NodeState // nil: nobody knows how nodes are
 	keys        *keyring
-	page        *pageCertificate
+	address     *address.Manager
 	member0     pki.Member
 }
 
@@ -354,11 +355,8 @@ func (s *server) serve(ctx context.Context, f *founding) error {
 		VerifyConnection: s.auth.verifyConnection,
 		GetCertificate:   func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return s.host.issuer.certificate() },
 	}, s.ln.inner.Addr(), s.httpLimits().Connections)
-	s.page = &pageCertificate{host: func() (barn.View, *secrets.Store, error) {
-		v, err := s.host.Barn.View(context.Background(), barn.Stale)
-		return v, s.host.Secrets, err
-	}}
-	st.outside(s.page.config, s.log)
+	s.address = address.New(&s.host.Host, s.host.issuer.certificate)
+	st.outside(s.address.TLSConfig, s.log)
 	hs, err := s.newHTTPSide(ctx)
 	if err != nil {
 		return err

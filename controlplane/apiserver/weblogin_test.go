@@ -49,6 +49,20 @@ func TestWebLogin(t *testing.T) {
 		t.Errorf("the login with a secret led to %s", at)
 	}
 
+	// With an outside address, the login begins and ends there, whichever name the browser used.
+	c.setAddress(&v1.SetAddressRequest{Url: "https://runink.test"})
+	if _, text := b.do(http.MethodGet, "/ui/login", nil); !strings.Contains(text, `href="https://runink.test/ui/login/company?`) {
+		t.Errorf("the login does not begin at the outside address:\n%s", text)
+	}
+	// The provider does not know this redirect URI, so the browser stays at its error page.
+	if resp, _ := b.do(http.MethodGet, "/ui/login/company", nil); resp.Request.URL.Query().Get("redirect_uri") != "https://runink.test/ui/login/back" {
+		t.Errorf("the browser was sent to %s", resp.Request.URL)
+	}
+	c.setAddress(&v1.SetAddressRequest{Url: page})
+	if at := p.LogIn(t, page+"/ui/login/company", "carol"); at.String() != page+"/ui/" {
+		t.Errorf("the login at the outside address led to %s", at)
+	}
+
 	// An answer that this browser did not ask for, as another site could send it here.
 	resp, text := b.do(http.MethodGet, "/ui/login/back?"+url.Values{"code": {"stolen"}, "state": {""}}.Encode(), nil, "Sec-Fetch-Site", "cross-site")
 	if resp.StatusCode != http.StatusBadRequest || !strings.Contains(text, "did not begin that login") {

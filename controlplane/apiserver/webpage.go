@@ -19,7 +19,7 @@ func (s *server) webPage(ctx context.Context, memory memoryListener) http.Handle
 		context.AfterFunc(ctx, func() { cc.Close() })
 		l := s.httpLimits()
 		var pages *ui.Pages
-		if pages, err = ui.New(ui.Options{API: pageConn{cc, s}, Call: l.Call, Write: l.Write, Log: s.log, Known: trust}); err == nil {
+		if pages, err = ui.New(ui.Options{API: pageConn{cc, s}, Call: l.Call, Write: l.Write, Log: s.log, Known: trust, Address: s.outsideAddress}); err == nil {
 			return pages
 		}
 	}

@@ -369,7 +369,7 @@ func TestPagesOfOperators(t *testing.T) {
 		t.Errorf("a certificate of a new cluster ends soon:\n%s", body)
 	}
 	cert, key := pair(t, "runink.test", time.Now().Add(30*time.Minute))
-	if _, err := v1.NewClusterServiceClient(c.operator()).SetPageCertificate(c.ctx(), &v1.SetPageCertificateRequest{Certificate: cert, Key: key}); err != nil {
+	if _, err := v1.NewClusterServiceClient(c.operator()).SetAddress(c.ctx(), &v1.SetAddressRequest{Url: "https://runink.test", Certificate: cert, Key: key}); err != nil {
 		t.Fatal(err)
 	}
 	if _, body := b.do(http.MethodGet, "/ui/nodes", nil); !strings.Contains(body, "The certificate of this web page") {

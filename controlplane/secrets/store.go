@@ -98,8 +98,12 @@ func (s *Store) Put(ctx context.Context, principal, requestID, herd, path string
 	if p.Box, err = kek.Seal(value, bound(herd, path, p.Version)...); err != nil {
 		return Secret{}, err
 	}
+	version := sealingVersion(v)
+	if herd == Cluster {
+		version = sealedVersion // a replica of state version 1 would refuse the value that the others store
+	}
 	var out putResult
-	if err := s.propose(ctx, principal, requestID, CmdPut, sealingVersion(v), p, &out); err != nil {
+	if err := s.propose(ctx, principal, requestID, CmdPut, version, p, &out); err != nil {
 		return Secret{}, err
 	}
 	return Secret{Herd: herd, Path: path, Version: out.Version, Updated: out.Updated}, nil

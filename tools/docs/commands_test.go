@@ -20,6 +20,12 @@ var root = filepath.Join("..", "..")
 // those that stand in a sentence, the ones that a reader has to complete. Each names its
 // tests, which TestElsewhereExists looks for.
 var elsewhere = map[string]string{
+	"runink cluster address https://runink.example.com:7460 --cert chain.pem --key key.pem":                    "TestClusterAddress and TestAddressWithFiles, with their own files",
+	"runink cluster address https://runink.example.com --acme https://ca.example.com/directory --accept-terms": "TestClusterAddress, with its own authority",
+	"runink cluster address":      "TestClusterAddress",
+	"runink cluster address URL":  "TestClusterAddress",
+	"runink cluster address none": "TestClusterAddress",
+
 	"make qemu-cluster":         "TestCtrlCLeavesNothingBehind, and every test of tools/e2e, which brings clusters up the same way",
 	"make qemu-down":            "TestUpAndDown",
 	"make test":                 "is what runs this",
@@ -124,8 +130,7 @@ var elsewhere = map[string]string{
 	"runink login":          "TestLogin",
 	"runink login --device": "TestLogin",
 	"runink ui":             "TestPageInTheBrowser, which opens the same page by runink dev",
-	"runink cluster page --cert runink.example.com.pem --key runink.example.com.key": "TestPageCertificate, with its own",
-	"runink logout": "TestLogin",
+	"runink logout":         "TestLogin",
 	"runink auth can-i submit run --herd analytics":        "TestExamplesOfHelpWork",
 	"runink auth who-can submit run --herd analytics":      "TestExamplesOfHelpWork",
 	"runink account put ci --herd analytics --role runner": "TestExamplesOfHelpWork",

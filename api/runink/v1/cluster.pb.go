@@ -270,26 +270,26 @@ func (x *BootstrapResponse) GetRecoveryKey() string {
 	return ""
 }
 
-type GetPageCertificateRequest struct {
+type GetAddressRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *GetPageCertificateRequest) Reset() {
-	*x = GetPageCertificateRequest{}
+func (x *GetAddressRequest) Reset() {
+	*x = GetAddressRequest{}
 	mi := &file_runink_v1_cluster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *GetPageCertificateRequest) String() string {
+func (x *GetAddressRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*GetPageCertificateRequest) ProtoMessage() {}
+func (*GetAddressRequest) ProtoMessage() {}
 
-func (x *GetPageCertificateRequest) ProtoReflect() protoreflect.Message {
+func (x *GetAddressRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_runink_v1_cluster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -301,34 +301,39 @@ func (x *GetPageCertificateRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use GetPageCertificateRequest.ProtoReflect.Descriptor instead.
-func (*GetPageCertificateRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use GetAddressRequest.ProtoReflect.Descriptor instead.
+func (*GetAddressRequest) Descriptor() ([]byte, []int) {
 	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{4}
 }
 
-type PageCertificate struct {
+// OutsideAddress is where browsers and other systems reach the cluster.
+type OutsideAddress struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`     // by which browsers open the page; empty: there is no certificate
-	Expires       *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=expires,proto3" json:"expires,omitempty"` // from then on browsers refuse it
-	Issuer        string                 `protobuf:"bytes,3,opt,name=issuer,proto3" json:"issuer,omitempty"`   // who signed it
+	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`                                          // https://host[:port]; empty: none is set
+	Expires       *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=expires,proto3" json:"expires,omitempty"`                                  // of its certificate; absent: it has no certificate
+	Issuer        string                 `protobuf:"bytes,3,opt,name=issuer,proto3" json:"issuer,omitempty"`                                    // of its certificate
+	AcmeDirectory string                 `protobuf:"bytes,4,opt,name=acme_directory,json=acmeDirectory,proto3" json:"acme_directory,omitempty"` // empty: the cluster does not order certificates
+	Ordering      bool                   `protobuf:"varint,5,opt,name=ordering,proto3" json:"ordering,omitempty"`                               // an order is in progress
+	NextOrder     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=next_order,json=nextOrder,proto3" json:"next_order,omitempty"`             // when the next order begins, if none is in progress
+	Failure       *OrderFailure          `protobuf:"bytes,7,opt,name=failure,proto3" json:"failure,omitempty"`                                  // present if the last order failed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *PageCertificate) Reset() {
-	*x = PageCertificate{}
+func (x *OutsideAddress) Reset() {
+	*x = OutsideAddress{}
 	mi := &file_runink_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *PageCertificate) String() string {
+func (x *OutsideAddress) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*PageCertificate) ProtoMessage() {}
+func (*OutsideAddress) ProtoMessage() {}
 
-func (x *PageCertificate) ProtoReflect() protoreflect.Message {
+func (x *OutsideAddress) ProtoReflect() protoreflect.Message {
 	mi := &file_runink_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -340,56 +345,84 @@ func (x *PageCertificate) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use PageCertificate.ProtoReflect.Descriptor instead.
-func (*PageCertificate) Descriptor() ([]byte, []int) {
+// Deprecated: Use OutsideAddress.ProtoReflect.Descriptor instead.
+func (*OutsideAddress) Descriptor() ([]byte, []int) {
 	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
-func (x *PageCertificate) GetNames() []string {
+func (x *OutsideAddress) GetUrl() string {
 	if x != nil {
-		return x.Names
+		return x.Url
 	}
-	return nil
+	return ""
 }
 
-func (x *PageCertificate) GetExpires() *timestamppb.Timestamp {
+func (x *OutsideAddress) GetExpires() *timestamppb.Timestamp {
 	if x != nil {
 		return x.Expires
 	}
 	return nil
 }
 
-func (x *PageCertificate) GetIssuer() string {
+func (x *OutsideAddress) GetIssuer() string {
 	if x != nil {
 		return x.Issuer
 	}
 	return ""
 }
 
-type SetPageCertificateRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The same id has the same answer, and no second effect.
-	RequestId     string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	Certificate   []byte `protobuf:"bytes,2,opt,name=certificate,proto3" json:"certificate,omitempty"` // PEM, with its chain; empty, and no key: none any more
-	Key           []byte `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`                 // PEM
+func (x *OutsideAddress) GetAcmeDirectory() string {
+	if x != nil {
+		return x.AcmeDirectory
+	}
+	return ""
+}
+
+func (x *OutsideAddress) GetOrdering() bool {
+	if x != nil {
+		return x.Ordering
+	}
+	return false
+}
+
+func (x *OutsideAddress) GetNextOrder() *timestamppb.Timestamp {
+	if x != nil {
+		return x.NextOrder
+	}
+	return nil
+}
+
+func (x *OutsideAddress) GetFailure() *OrderFailure {
+	if x != nil {
+		return x.Failure
+	}
+	return nil
+}
+
+// OrderFailure says why an ACME authority issued no certificate.
+type OrderFailure struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Time          *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`     // when the order failed
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"` // the error, with the authority's answer
+	Hint          string                 `protobuf:"bytes,3,opt,name=hint,proto3" json:"hint,omitempty"`     // the operator's next step
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *SetPageCertificateRequest) Reset() {
-	*x = SetPageCertificateRequest{}
+func (x *OrderFailure) Reset() {
+	*x = OrderFailure{}
 	mi := &file_runink_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *SetPageCertificateRequest) String() string {
+func (x *OrderFailure) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*SetPageCertificateRequest) ProtoMessage() {}
+func (*OrderFailure) ProtoMessage() {}
 
-func (x *SetPageCertificateRequest) ProtoReflect() protoreflect.Message {
+func (x *OrderFailure) ProtoReflect() protoreflect.Message {
 	mi := &file_runink_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -401,30 +434,194 @@ func (x *SetPageCertificateRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use SetPageCertificateRequest.ProtoReflect.Descriptor instead.
-func (*SetPageCertificateRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use OrderFailure.ProtoReflect.Descriptor instead.
+func (*OrderFailure) Descriptor() ([]byte, []int) {
 	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
-func (x *SetPageCertificateRequest) GetRequestId() string {
+func (x *OrderFailure) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *OrderFailure) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *OrderFailure) GetHint() string {
+	if x != nil {
+		return x.Hint
+	}
+	return ""
+}
+
+// SetAddressRequest has either a certificate with its key or ACME settings. With neither, the present ones are kept
+// if the host name stays the same.
+type SetAddressRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The same id has the same answer, and no second effect.
+	RequestId     string        `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Url           string        `protobuf:"bytes,2,opt,name=url,proto3" json:"url,omitempty"`                 // https://host[:port]; empty: remove the address
+	Certificate   []byte        `protobuf:"bytes,3,opt,name=certificate,proto3" json:"certificate,omitempty"` // PEM, with its chain
+	Key           []byte        `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`                 // PEM
+	Acme          *AcmeSettings `protobuf:"bytes,5,opt,name=acme,proto3" json:"acme,omitempty"`               // where to order the certificate
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetAddressRequest) Reset() {
+	*x = SetAddressRequest{}
+	mi := &file_runink_v1_cluster_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetAddressRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetAddressRequest) ProtoMessage() {}
+
+func (x *SetAddressRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_cluster_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetAddressRequest.ProtoReflect.Descriptor instead.
+func (*SetAddressRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *SetAddressRequest) GetRequestId() string {
 	if x != nil {
 		return x.RequestId
 	}
 	return ""
 }
 
-func (x *SetPageCertificateRequest) GetCertificate() []byte {
+func (x *SetAddressRequest) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *SetAddressRequest) GetCertificate() []byte {
 	if x != nil {
 		return x.Certificate
 	}
 	return nil
 }
 
-func (x *SetPageCertificateRequest) GetKey() []byte {
+func (x *SetAddressRequest) GetKey() []byte {
 	if x != nil {
 		return x.Key
 	}
 	return nil
+}
+
+func (x *SetAddressRequest) GetAcme() *AcmeSettings {
+	if x != nil {
+		return x.Acme
+	}
+	return nil
+}
+
+// AcmeSettings name an ACME certificate authority (RFC 8555).
+type AcmeSettings struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Directory     string                 `protobuf:"bytes,1,opt,name=directory,proto3" json:"directory,omitempty"`                         // https URL
+	Ca            string                 `protobuf:"bytes,2,opt,name=ca,proto3" json:"ca,omitempty"`                                       // PEM, to verify the directory's server; empty: the public roots
+	Email         string                 `protobuf:"bytes,3,opt,name=email,proto3" json:"email,omitempty"`                                 // contact of the account; optional
+	AcceptTerms   bool                   `protobuf:"varint,4,opt,name=accept_terms,json=acceptTerms,proto3" json:"accept_terms,omitempty"` // required if the authority has terms of service
+	EabKeyId      string                 `protobuf:"bytes,5,opt,name=eab_key_id,json=eabKeyId,proto3" json:"eab_key_id,omitempty"`         // of the external account binding; optional
+	EabKey        string                 `protobuf:"bytes,6,opt,name=eab_key,json=eabKey,proto3" json:"eab_key,omitempty"`                 // its HMAC key, in base64url
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AcmeSettings) Reset() {
+	*x = AcmeSettings{}
+	mi := &file_runink_v1_cluster_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AcmeSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AcmeSettings) ProtoMessage() {}
+
+func (x *AcmeSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_cluster_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AcmeSettings.ProtoReflect.Descriptor instead.
+func (*AcmeSettings) Descriptor() ([]byte, []int) {
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *AcmeSettings) GetDirectory() string {
+	if x != nil {
+		return x.Directory
+	}
+	return ""
+}
+
+func (x *AcmeSettings) GetCa() string {
+	if x != nil {
+		return x.Ca
+	}
+	return ""
+}
+
+func (x *AcmeSettings) GetEmail() string {
+	if x != nil {
+		return x.Email
+	}
+	return ""
+}
+
+func (x *AcmeSettings) GetAcceptTerms() bool {
+	if x != nil {
+		return x.AcceptTerms
+	}
+	return false
+}
+
+func (x *AcmeSettings) GetEabKeyId() string {
+	if x != nil {
+		return x.EabKeyId
+	}
+	return ""
+}
+
+func (x *AcmeSettings) GetEabKey() string {
+	if x != nil {
+		return x.EabKey
+	}
+	return ""
 }
 
 type ClusterStatusRequest struct {
@@ -436,7 +633,7 @@ type ClusterStatusRequest struct {
 
 func (x *ClusterStatusRequest) Reset() {
 	*x = ClusterStatusRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[7]
+	mi := &file_runink_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -448,7 +645,7 @@ func (x *ClusterStatusRequest) String() string {
 func (*ClusterStatusRequest) ProtoMessage() {}
 
 func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[7]
+	mi := &file_runink_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -461,7 +658,7 @@ func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*ClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ClusterStatusRequest) GetConsistency() Consistency {
@@ -508,7 +705,7 @@ type ClusterStatusResponse struct {
 
 func (x *ClusterStatusResponse) Reset() {
 	*x = ClusterStatusResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[8]
+	mi := &file_runink_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -520,7 +717,7 @@ func (x *ClusterStatusResponse) String() string {
 func (*ClusterStatusResponse) ProtoMessage() {}
 
 func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[8]
+	mi := &file_runink_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -533,7 +730,7 @@ func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*ClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ClusterStatusResponse) GetName() string {
@@ -704,7 +901,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[9]
+	mi := &file_runink_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -716,7 +913,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[9]
+	mi := &file_runink_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -729,7 +926,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Member) GetNode() string {
@@ -786,7 +983,7 @@ type MemberHealth struct {
 
 func (x *MemberHealth) Reset() {
 	*x = MemberHealth{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[10]
+	mi := &file_runink_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -798,7 +995,7 @@ func (x *MemberHealth) String() string {
 func (*MemberHealth) ProtoMessage() {}
 
 func (x *MemberHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[10]
+	mi := &file_runink_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -811,7 +1008,7 @@ func (x *MemberHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberHealth.ProtoReflect.Descriptor instead.
 func (*MemberHealth) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *MemberHealth) GetBehind() int64 {
@@ -844,7 +1041,7 @@ type ListMembersRequest struct {
 
 func (x *ListMembersRequest) Reset() {
 	*x = ListMembersRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[11]
+	mi := &file_runink_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -856,7 +1053,7 @@ func (x *ListMembersRequest) String() string {
 func (*ListMembersRequest) ProtoMessage() {}
 
 func (x *ListMembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[11]
+	mi := &file_runink_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -869,7 +1066,7 @@ func (x *ListMembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersRequest.ProtoReflect.Descriptor instead.
 func (*ListMembersRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListMembersRequest) GetHealth() bool {
@@ -888,7 +1085,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[12]
+	mi := &file_runink_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -900,7 +1097,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[12]
+	mi := &file_runink_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -913,7 +1110,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListMembersResponse) GetMembers() []*Member {
@@ -934,7 +1131,7 @@ type RemoveMemberRequest struct {
 
 func (x *RemoveMemberRequest) Reset() {
 	*x = RemoveMemberRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[13]
+	mi := &file_runink_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -946,7 +1143,7 @@ func (x *RemoveMemberRequest) String() string {
 func (*RemoveMemberRequest) ProtoMessage() {}
 
 func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[13]
+	mi := &file_runink_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -959,7 +1156,7 @@ func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMemberRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RemoveMemberRequest) GetRequestId() string {
@@ -984,7 +1181,7 @@ type RemoveMemberResponse struct {
 
 func (x *RemoveMemberResponse) Reset() {
 	*x = RemoveMemberResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[14]
+	mi := &file_runink_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -996,7 +1193,7 @@ func (x *RemoveMemberResponse) String() string {
 func (*RemoveMemberResponse) ProtoMessage() {}
 
 func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[14]
+	mi := &file_runink_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1009,7 +1206,7 @@ func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberResponse.ProtoReflect.Descriptor instead.
 func (*RemoveMemberResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 type TransferLeadershipRequest struct {
@@ -1023,7 +1220,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[15]
+	mi := &file_runink_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1035,7 +1232,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[15]
+	mi := &file_runink_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1048,7 +1245,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TransferLeadershipRequest) GetNode() string {
@@ -1073,7 +1270,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[16]
+	mi := &file_runink_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1085,7 +1282,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[16]
+	mi := &file_runink_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1098,7 +1295,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 type SnapshotRequest struct {
@@ -1109,7 +1306,7 @@ type SnapshotRequest struct {
 
 func (x *SnapshotRequest) Reset() {
 	*x = SnapshotRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[17]
+	mi := &file_runink_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1121,7 +1318,7 @@ func (x *SnapshotRequest) String() string {
 func (*SnapshotRequest) ProtoMessage() {}
 
 func (x *SnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[17]
+	mi := &file_runink_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1134,7 +1331,7 @@ func (x *SnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 type SnapshotChunk struct {
@@ -1146,7 +1343,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[18]
+	mi := &file_runink_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1158,7 +1355,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[18]
+	mi := &file_runink_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1171,7 +1368,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SnapshotChunk) GetData() []byte {
@@ -1198,7 +1395,7 @@ type RestoreChunk struct {
 
 func (x *RestoreChunk) Reset() {
 	*x = RestoreChunk{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[19]
+	mi := &file_runink_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1210,7 +1407,7 @@ func (x *RestoreChunk) String() string {
 func (*RestoreChunk) ProtoMessage() {}
 
 func (x *RestoreChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[19]
+	mi := &file_runink_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1223,7 +1420,7 @@ func (x *RestoreChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreChunk.ProtoReflect.Descriptor instead.
 func (*RestoreChunk) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RestoreChunk) GetRequestId() string {
@@ -1284,7 +1481,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[20]
+	mi := &file_runink_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1296,7 +1493,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[20]
+	mi := &file_runink_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1309,7 +1506,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RestoreResponse) GetIndex() uint64 {
@@ -1329,7 +1526,7 @@ type RotateSecretsRequest struct {
 
 func (x *RotateSecretsRequest) Reset() {
 	*x = RotateSecretsRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[21]
+	mi := &file_runink_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1341,7 +1538,7 @@ func (x *RotateSecretsRequest) String() string {
 func (*RotateSecretsRequest) ProtoMessage() {}
 
 func (x *RotateSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[21]
+	mi := &file_runink_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1354,7 +1551,7 @@ func (x *RotateSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateSecretsRequest.ProtoReflect.Descriptor instead.
 func (*RotateSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RotateSecretsRequest) GetRequestId() string {
@@ -1377,7 +1574,7 @@ type RotateSecretsResponse struct {
 
 func (x *RotateSecretsResponse) Reset() {
 	*x = RotateSecretsResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[22]
+	mi := &file_runink_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1389,7 +1586,7 @@ func (x *RotateSecretsResponse) String() string {
 func (*RotateSecretsResponse) ProtoMessage() {}
 
 func (x *RotateSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[22]
+	mi := &file_runink_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1402,7 +1599,7 @@ func (x *RotateSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateSecretsResponse.ProtoReflect.Descriptor instead.
 func (*RotateSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RotateSecretsResponse) GetRecoveryKey() string {
@@ -1442,7 +1639,7 @@ type HoldKeysRequest struct {
 
 func (x *HoldKeysRequest) Reset() {
 	*x = HoldKeysRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[23]
+	mi := &file_runink_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1454,7 +1651,7 @@ func (x *HoldKeysRequest) String() string {
 func (*HoldKeysRequest) ProtoMessage() {}
 
 func (x *HoldKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[23]
+	mi := &file_runink_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1467,7 +1664,7 @@ func (x *HoldKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldKeysRequest.ProtoReflect.Descriptor instead.
 func (*HoldKeysRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *HoldKeysRequest) GetKeys() [][]byte {
@@ -1486,7 +1683,7 @@ type HoldKeysResponse struct {
 
 func (x *HoldKeysResponse) Reset() {
 	*x = HoldKeysResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[24]
+	mi := &file_runink_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1498,7 +1695,7 @@ func (x *HoldKeysResponse) String() string {
 func (*HoldKeysResponse) ProtoMessage() {}
 
 func (x *HoldKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[24]
+	mi := &file_runink_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1511,7 +1708,7 @@ func (x *HoldKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldKeysResponse.ProtoReflect.Descriptor instead.
 func (*HoldKeysResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *HoldKeysResponse) GetHeld() []string {
@@ -1529,7 +1726,7 @@ type GetRetentionRequest struct {
 
 func (x *GetRetentionRequest) Reset() {
 	*x = GetRetentionRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[25]
+	mi := &file_runink_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1541,7 +1738,7 @@ func (x *GetRetentionRequest) String() string {
 func (*GetRetentionRequest) ProtoMessage() {}
 
 func (x *GetRetentionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[25]
+	mi := &file_runink_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1554,7 +1751,7 @@ func (x *GetRetentionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRetentionRequest.ProtoReflect.Descriptor instead.
 func (*GetRetentionRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 // Retention is how much is kept of what is over. Of a request, what is absent stays as it is, and 0 is the
@@ -1572,7 +1769,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[26]
+	mi := &file_runink_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1584,7 +1781,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[26]
+	mi := &file_runink_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1597,7 +1794,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Retention) GetRunSeconds() int64 {
@@ -1646,7 +1843,7 @@ type SetRetentionRequest struct {
 
 func (x *SetRetentionRequest) Reset() {
 	*x = SetRetentionRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[27]
+	mi := &file_runink_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1658,7 +1855,7 @@ func (x *SetRetentionRequest) String() string {
 func (*SetRetentionRequest) ProtoMessage() {}
 
 func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[27]
+	mi := &file_runink_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1671,7 +1868,7 @@ func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetentionRequest.ProtoReflect.Descriptor instead.
 func (*SetRetentionRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetRetentionRequest) GetRequestId() string {
@@ -1696,7 +1893,7 @@ type GetLogReceiverRequest struct {
 
 func (x *GetLogReceiverRequest) Reset() {
 	*x = GetLogReceiverRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[28]
+	mi := &file_runink_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1708,7 +1905,7 @@ func (x *GetLogReceiverRequest) String() string {
 func (*GetLogReceiverRequest) ProtoMessage() {}
 
 func (x *GetLogReceiverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[28]
+	mi := &file_runink_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1721,7 +1918,7 @@ func (x *GetLogReceiverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLogReceiverRequest.ProtoReflect.Descriptor instead.
 func (*GetLogReceiverRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 type LogReceiver struct {
@@ -1733,7 +1930,7 @@ type LogReceiver struct {
 
 func (x *LogReceiver) Reset() {
 	*x = LogReceiver{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[29]
+	mi := &file_runink_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1745,7 +1942,7 @@ func (x *LogReceiver) String() string {
 func (*LogReceiver) ProtoMessage() {}
 
 func (x *LogReceiver) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[29]
+	mi := &file_runink_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1758,7 +1955,7 @@ func (x *LogReceiver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogReceiver.ProtoReflect.Descriptor instead.
 func (*LogReceiver) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LogReceiver) GetAddress() string {
@@ -1779,7 +1976,7 @@ type SetLogReceiverRequest struct {
 
 func (x *SetLogReceiverRequest) Reset() {
 	*x = SetLogReceiverRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[30]
+	mi := &file_runink_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1791,7 +1988,7 @@ func (x *SetLogReceiverRequest) String() string {
 func (*SetLogReceiverRequest) ProtoMessage() {}
 
 func (x *SetLogReceiverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[30]
+	mi := &file_runink_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1804,7 +2001,7 @@ func (x *SetLogReceiverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogReceiverRequest.ProtoReflect.Descriptor instead.
 func (*SetLogReceiverRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetLogReceiverRequest) GetRequestId() string {
@@ -1829,7 +2026,7 @@ type GetAuthorityRequest struct {
 
 func (x *GetAuthorityRequest) Reset() {
 	*x = GetAuthorityRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[31]
+	mi := &file_runink_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1841,7 +2038,7 @@ func (x *GetAuthorityRequest) String() string {
 func (*GetAuthorityRequest) ProtoMessage() {}
 
 func (x *GetAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[31]
+	mi := &file_runink_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1854,7 +2051,7 @@ func (x *GetAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*GetAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 type Authority struct {
@@ -1870,7 +2067,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[32]
+	mi := &file_runink_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1882,7 +2079,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[32]
+	mi := &file_runink_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1895,7 +2092,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Authority) GetKey() string {
@@ -1941,7 +2138,7 @@ type OfferAuthorityRequest struct {
 
 func (x *OfferAuthorityRequest) Reset() {
 	*x = OfferAuthorityRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[33]
+	mi := &file_runink_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1953,7 +2150,7 @@ func (x *OfferAuthorityRequest) String() string {
 func (*OfferAuthorityRequest) ProtoMessage() {}
 
 func (x *OfferAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[33]
+	mi := &file_runink_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1966,7 +2163,7 @@ func (x *OfferAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*OfferAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 type OfferAuthorityResponse struct {
@@ -1980,7 +2177,7 @@ type OfferAuthorityResponse struct {
 
 func (x *OfferAuthorityResponse) Reset() {
 	*x = OfferAuthorityResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[34]
+	mi := &file_runink_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1992,7 +2189,7 @@ func (x *OfferAuthorityResponse) String() string {
 func (*OfferAuthorityResponse) ProtoMessage() {}
 
 func (x *OfferAuthorityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[34]
+	mi := &file_runink_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2005,7 +2202,7 @@ func (x *OfferAuthorityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAuthorityResponse.ProtoReflect.Descriptor instead.
 func (*OfferAuthorityResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *OfferAuthorityResponse) GetCsr() []byte {
@@ -2044,7 +2241,7 @@ type RotateAuthorityRequest struct {
 
 func (x *RotateAuthorityRequest) Reset() {
 	*x = RotateAuthorityRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[35]
+	mi := &file_runink_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2056,7 +2253,7 @@ func (x *RotateAuthorityRequest) String() string {
 func (*RotateAuthorityRequest) ProtoMessage() {}
 
 func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[35]
+	mi := &file_runink_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2069,7 +2266,7 @@ func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*RotateAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RotateAuthorityRequest) GetRequestId() string {
@@ -2111,7 +2308,7 @@ type RecordRefusalRequest struct {
 
 func (x *RecordRefusalRequest) Reset() {
 	*x = RecordRefusalRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[36]
+	mi := &file_runink_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2123,7 +2320,7 @@ func (x *RecordRefusalRequest) String() string {
 func (*RecordRefusalRequest) ProtoMessage() {}
 
 func (x *RecordRefusalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[36]
+	mi := &file_runink_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2136,7 +2333,7 @@ func (x *RecordRefusalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRefusalRequest.ProtoReflect.Descriptor instead.
 func (*RecordRefusalRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RecordRefusalRequest) GetWhat() string {
@@ -2168,7 +2365,7 @@ type RecordRefusalResponse struct {
 
 func (x *RecordRefusalResponse) Reset() {
 	*x = RecordRefusalResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[37]
+	mi := &file_runink_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2180,7 +2377,7 @@ func (x *RecordRefusalResponse) String() string {
 func (*RecordRefusalResponse) ProtoMessage() {}
 
 func (x *RecordRefusalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[37]
+	mi := &file_runink_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2193,7 +2390,7 @@ func (x *RecordRefusalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRefusalResponse.ProtoReflect.Descriptor instead.
 func (*RecordRefusalResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 // RevokedAuthorities are what nodes trust no more.
@@ -2207,7 +2404,7 @@ type RevokedAuthorities struct {
 
 func (x *RevokedAuthorities) Reset() {
 	*x = RevokedAuthorities{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[38]
+	mi := &file_runink_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2219,7 +2416,7 @@ func (x *RevokedAuthorities) String() string {
 func (*RevokedAuthorities) ProtoMessage() {}
 
 func (x *RevokedAuthorities) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[38]
+	mi := &file_runink_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2232,7 +2429,7 @@ func (x *RevokedAuthorities) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedAuthorities.ProtoReflect.Descriptor instead.
 func (*RevokedAuthorities) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RevokedAuthorities) GetGeneration() uint64 {
@@ -2258,7 +2455,7 @@ type ClockRequest struct {
 
 func (x *ClockRequest) Reset() {
 	*x = ClockRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[39]
+	mi := &file_runink_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2270,7 +2467,7 @@ func (x *ClockRequest) String() string {
 func (*ClockRequest) ProtoMessage() {}
 
 func (x *ClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[39]
+	mi := &file_runink_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2283,7 +2480,7 @@ func (x *ClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockRequest.ProtoReflect.Descriptor instead.
 func (*ClockRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ClockRequest) GetNow() *timestamppb.Timestamp {
@@ -2304,7 +2501,7 @@ type ClockResponse struct {
 
 func (x *ClockResponse) Reset() {
 	*x = ClockResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[40]
+	mi := &file_runink_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2316,7 +2513,7 @@ func (x *ClockResponse) String() string {
 func (*ClockResponse) ProtoMessage() {}
 
 func (x *ClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[40]
+	mi := &file_runink_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2329,7 +2526,7 @@ func (x *ClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockResponse.ProtoReflect.Descriptor instead.
 func (*ClockResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ClockResponse) GetNow() *timestamppb.Timestamp {
@@ -2375,7 +2572,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[41]
+	mi := &file_runink_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2387,7 +2584,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[41]
+	mi := &file_runink_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2400,7 +2597,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *JoinRequest) GetRequestId() string {
@@ -2503,7 +2700,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[42]
+	mi := &file_runink_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2515,7 +2712,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[42]
+	mi := &file_runink_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2528,7 +2725,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -2601,7 +2798,7 @@ type ControlGrant struct {
 
 func (x *ControlGrant) Reset() {
 	*x = ControlGrant{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[43]
+	mi := &file_runink_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2613,7 +2810,7 @@ func (x *ControlGrant) String() string {
 func (*ControlGrant) ProtoMessage() {}
 
 func (x *ControlGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[43]
+	mi := &file_runink_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2626,7 +2823,7 @@ func (x *ControlGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlGrant.ProtoReflect.Descriptor instead.
 func (*ControlGrant) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ControlGrant) GetKek() []byte {
@@ -2673,7 +2870,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[44]
+	mi := &file_runink_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2685,7 +2882,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[44]
+	mi := &file_runink_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2698,7 +2895,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RenewRequest) GetCsr() []byte {
@@ -2760,7 +2957,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[45]
+	mi := &file_runink_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2772,7 +2969,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[45]
+	mi := &file_runink_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2785,7 +2982,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RenewResponse) GetChain() [][]byte {
@@ -2811,7 +3008,7 @@ type CertifyRequest struct {
 
 func (x *CertifyRequest) Reset() {
 	*x = CertifyRequest{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[46]
+	mi := &file_runink_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2823,7 +3020,7 @@ func (x *CertifyRequest) String() string {
 func (*CertifyRequest) ProtoMessage() {}
 
 func (x *CertifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[46]
+	mi := &file_runink_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2836,7 +3033,7 @@ func (x *CertifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertifyRequest.ProtoReflect.Descriptor instead.
 func (*CertifyRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CertifyRequest) GetCsr() []byte {
@@ -2856,7 +3053,7 @@ type CertifyResponse struct {
 
 func (x *CertifyResponse) Reset() {
 	*x = CertifyResponse{}
-	mi := &file_runink_v1_cluster_proto_msgTypes[47]
+	mi := &file_runink_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2868,7 +3065,7 @@ func (x *CertifyResponse) String() string {
 func (*CertifyResponse) ProtoMessage() {}
 
 func (x *CertifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_cluster_proto_msgTypes[47]
+	mi := &file_runink_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2881,7 +3078,7 @@ func (x *CertifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertifyResponse.ProtoReflect.Descriptor instead.
 func (*CertifyResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CertifyResponse) GetChain() [][]byte {
@@ -2920,17 +3117,36 @@ const file_runink_v1_cluster_proto_rawDesc = "" +
 	"\x11BootstrapResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12!\n" +
-	"\frecovery_key\x18\x02 \x01(\tR\vrecoveryKey\"\x1b\n" +
-	"\x19GetPageCertificateRequest\"u\n" +
-	"\x0fPageCertificate\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\x124\n" +
+	"\frecovery_key\x18\x02 \x01(\tR\vrecoveryKey\"\x13\n" +
+	"\x11GetAddressRequest\"\xa1\x02\n" +
+	"\x0eOutsideAddress\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\x124\n" +
 	"\aexpires\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\aexpires\x12\x16\n" +
-	"\x06issuer\x18\x03 \x01(\tR\x06issuer\"\x8c\x01\n" +
-	"\x19SetPageCertificateRequest\x12&\n" +
+	"\x06issuer\x18\x03 \x01(\tR\x06issuer\x12%\n" +
+	"\x0eacme_directory\x18\x04 \x01(\tR\racmeDirectory\x12\x1a\n" +
+	"\bordering\x18\x05 \x01(\bR\bordering\x129\n" +
 	"\n" +
-	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12+\n" +
-	"\vcertificate\x18\x02 \x01(\fB\t\xbaH\x06z\x04\x18\x80\x80\x03R\vcertificate\x12\x1a\n" +
-	"\x03key\x18\x03 \x01(\fB\b\xbaH\x05z\x03\x18\x80@R\x03key\"P\n" +
+	"next_order\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tnextOrder\x121\n" +
+	"\afailure\x18\a \x01(\v2\x17.runink.v1.OrderFailureR\afailure\"j\n" +
+	"\fOrderFailure\x12.\n" +
+	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x12\n" +
+	"\x04hint\x18\x03 \x01(\tR\x04hint\"\xcd\x01\n" +
+	"\x11SetAddressRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1a\n" +
+	"\x03url\x18\x02 \x01(\tB\b\xbaH\x05r\x03\x18\x8e\x02R\x03url\x12+\n" +
+	"\vcertificate\x18\x03 \x01(\fB\t\xbaH\x06z\x04\x18\x80\x80\x03R\vcertificate\x12\x1a\n" +
+	"\x03key\x18\x04 \x01(\fB\b\xbaH\x05z\x03\x18\x80@R\x03key\x12+\n" +
+	"\x04acme\x18\x05 \x01(\v2\x17.runink.v1.AcmeSettingsR\x04acme\"\xdf\x01\n" +
+	"\fAcmeSettings\x12&\n" +
+	"\tdirectory\x18\x01 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x10R\tdirectory\x12\x19\n" +
+	"\x02ca\x18\x02 \x01(\tB\t\xbaH\x06r\x04\x18\x80\x80\x04R\x02ca\x12\x1e\n" +
+	"\x05email\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\xfe\x01R\x05email\x12!\n" +
+	"\faccept_terms\x18\x04 \x01(\bR\vacceptTerms\x12&\n" +
+	"\n" +
+	"eab_key_id\x18\x05 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x04R\beabKeyId\x12!\n" +
+	"\aeab_key\x18\x06 \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x06eabKey\"P\n" +
 	"\x14ClusterStatusRequest\x128\n" +
 	"\vconsistency\x18\x01 \x01(\x0e2\x16.runink.v1.ConsistencyR\vconsistency\"\x98\x06\n" +
 	"\x15ClusterStatusResponse\x12\x12\n" +
@@ -3138,7 +3354,8 @@ const file_runink_v1_cluster_proto_rawDesc = "" +
 	"\arevoked\x18\x02 \x01(\v2\x1d.runink.v1.RevokedAuthoritiesR\arevoked2\x96\x01\n" +
 	"\x10BootstrapService\x12:\n" +
 	"\x05Offer\x12\x17.runink.v1.OfferRequest\x1a\x18.runink.v1.OfferResponse\x12F\n" +
-	"\tBootstrap\x12\x1b.runink.v1.BootstrapRequest\x1a\x1c.runink.v1.BootstrapResponse2\x8f\v\n" +
+	"\tBootstrap\x12\x1b.runink.v1.BootstrapRequest\x1a\x1c.runink.v1.BootstrapResponse2\xed\n" +
+	"\n" +
 	"\x0eClusterService\x12K\n" +
 	"\x06Status\x12\x1f.runink.v1.ClusterStatusRequest\x1a .runink.v1.ClusterStatusResponse\x12L\n" +
 	"\vListMembers\x12\x1d.runink.v1.ListMembersRequest\x1a\x1e.runink.v1.ListMembersResponse\x12O\n" +
@@ -3147,9 +3364,11 @@ const file_runink_v1_cluster_proto_rawDesc = "" +
 	"\bSnapshot\x12\x1a.runink.v1.SnapshotRequest\x1a\x18.runink.v1.SnapshotChunk0\x01\x12@\n" +
 	"\aRestore\x12\x17.runink.v1.RestoreChunk\x1a\x1a.runink.v1.RestoreResponse(\x01\x12D\n" +
 	"\fGetRetention\x12\x1e.runink.v1.GetRetentionRequest\x1a\x14.runink.v1.Retention\x12D\n" +
-	"\fSetRetention\x12\x1e.runink.v1.SetRetentionRequest\x1a\x14.runink.v1.Retention\x12V\n" +
-	"\x12GetPageCertificate\x12$.runink.v1.GetPageCertificateRequest\x1a\x1a.runink.v1.PageCertificate\x12V\n" +
-	"\x12SetPageCertificate\x12$.runink.v1.SetPageCertificateRequest\x1a\x1a.runink.v1.PageCertificate\x12J\n" +
+	"\fSetRetention\x12\x1e.runink.v1.SetRetentionRequest\x1a\x14.runink.v1.Retention\x12E\n" +
+	"\n" +
+	"GetAddress\x12\x1c.runink.v1.GetAddressRequest\x1a\x19.runink.v1.OutsideAddress\x12E\n" +
+	"\n" +
+	"SetAddress\x12\x1c.runink.v1.SetAddressRequest\x1a\x19.runink.v1.OutsideAddress\x12J\n" +
 	"\x0eGetLogReceiver\x12 .runink.v1.GetLogReceiverRequest\x1a\x16.runink.v1.LogReceiver\x12J\n" +
 	"\x0eSetLogReceiver\x12 .runink.v1.SetLogReceiverRequest\x1a\x16.runink.v1.LogReceiver\x12D\n" +
 	"\fGetAuthority\x12\x1e.runink.v1.GetAuthorityRequest\x1a\x14.runink.v1.Authority\x12U\n" +
@@ -3176,135 +3395,141 @@ func file_runink_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_runink_v1_cluster_proto_rawDescData
 }
 
-var file_runink_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_runink_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_runink_v1_cluster_proto_goTypes = []any{
 	(*OfferRequest)(nil),               // 0: runink.v1.OfferRequest
 	(*OfferResponse)(nil),              // 1: runink.v1.OfferResponse
 	(*BootstrapRequest)(nil),           // 2: runink.v1.BootstrapRequest
 	(*BootstrapResponse)(nil),          // 3: runink.v1.BootstrapResponse
-	(*GetPageCertificateRequest)(nil),  // 4: runink.v1.GetPageCertificateRequest
-	(*PageCertificate)(nil),            // 5: runink.v1.PageCertificate
-	(*SetPageCertificateRequest)(nil),  // 6: runink.v1.SetPageCertificateRequest
-	(*ClusterStatusRequest)(nil),       // 7: runink.v1.ClusterStatusRequest
-	(*ClusterStatusResponse)(nil),      // 8: runink.v1.ClusterStatusResponse
-	(*Member)(nil),                     // 9: runink.v1.Member
-	(*MemberHealth)(nil),               // 10: runink.v1.MemberHealth
-	(*ListMembersRequest)(nil),         // 11: runink.v1.ListMembersRequest
-	(*ListMembersResponse)(nil),        // 12: runink.v1.ListMembersResponse
-	(*RemoveMemberRequest)(nil),        // 13: runink.v1.RemoveMemberRequest
-	(*RemoveMemberResponse)(nil),       // 14: runink.v1.RemoveMemberResponse
-	(*TransferLeadershipRequest)(nil),  // 15: runink.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 16: runink.v1.TransferLeadershipResponse
-	(*SnapshotRequest)(nil),            // 17: runink.v1.SnapshotRequest
-	(*SnapshotChunk)(nil),              // 18: runink.v1.SnapshotChunk
-	(*RestoreChunk)(nil),               // 19: runink.v1.RestoreChunk
-	(*RestoreResponse)(nil),            // 20: runink.v1.RestoreResponse
-	(*RotateSecretsRequest)(nil),       // 21: runink.v1.RotateSecretsRequest
-	(*RotateSecretsResponse)(nil),      // 22: runink.v1.RotateSecretsResponse
-	(*HoldKeysRequest)(nil),            // 23: runink.v1.HoldKeysRequest
-	(*HoldKeysResponse)(nil),           // 24: runink.v1.HoldKeysResponse
-	(*GetRetentionRequest)(nil),        // 25: runink.v1.GetRetentionRequest
-	(*Retention)(nil),                  // 26: runink.v1.Retention
-	(*SetRetentionRequest)(nil),        // 27: runink.v1.SetRetentionRequest
-	(*GetLogReceiverRequest)(nil),      // 28: runink.v1.GetLogReceiverRequest
-	(*LogReceiver)(nil),                // 29: runink.v1.LogReceiver
-	(*SetLogReceiverRequest)(nil),      // 30: runink.v1.SetLogReceiverRequest
-	(*GetAuthorityRequest)(nil),        // 31: runink.v1.GetAuthorityRequest
-	(*Authority)(nil),                  // 32: runink.v1.Authority
-	(*OfferAuthorityRequest)(nil),      // 33: runink.v1.OfferAuthorityRequest
-	(*OfferAuthorityResponse)(nil),     // 34: runink.v1.OfferAuthorityResponse
-	(*RotateAuthorityRequest)(nil),     // 35: runink.v1.RotateAuthorityRequest
-	(*RecordRefusalRequest)(nil),       // 36: runink.v1.RecordRefusalRequest
-	(*RecordRefusalResponse)(nil),      // 37: runink.v1.RecordRefusalResponse
-	(*RevokedAuthorities)(nil),         // 38: runink.v1.RevokedAuthorities
-	(*ClockRequest)(nil),               // 39: runink.v1.ClockRequest
-	(*ClockResponse)(nil),              // 40: runink.v1.ClockResponse
-	(*JoinRequest)(nil),                // 41: runink.v1.JoinRequest
-	(*JoinResponse)(nil),               // 42: runink.v1.JoinResponse
-	(*ControlGrant)(nil),               // 43: runink.v1.ControlGrant
-	(*RenewRequest)(nil),               // 44: runink.v1.RenewRequest
-	(*RenewResponse)(nil),              // 45: runink.v1.RenewResponse
-	(*CertifyRequest)(nil),             // 46: runink.v1.CertifyRequest
-	(*CertifyResponse)(nil),            // 47: runink.v1.CertifyResponse
-	nil,                                // 48: runink.v1.RecordRefusalRequest.DetailEntry
-	(*timestamppb.Timestamp)(nil),      // 49: google.protobuf.Timestamp
-	(Consistency)(0),                   // 50: runink.v1.Consistency
+	(*GetAddressRequest)(nil),          // 4: runink.v1.GetAddressRequest
+	(*OutsideAddress)(nil),             // 5: runink.v1.OutsideAddress
+	(*OrderFailure)(nil),               // 6: runink.v1.OrderFailure
+	(*SetAddressRequest)(nil),          // 7: runink.v1.SetAddressRequest
+	(*AcmeSettings)(nil),               // 8: runink.v1.AcmeSettings
+	(*ClusterStatusRequest)(nil),       // 9: runink.v1.ClusterStatusRequest
+	(*ClusterStatusResponse)(nil),      // 10: runink.v1.ClusterStatusResponse
+	(*Member)(nil),                     // 11: runink.v1.Member
+	(*MemberHealth)(nil),               // 12: runink.v1.MemberHealth
+	(*ListMembersRequest)(nil),         // 13: runink.v1.ListMembersRequest
+	(*ListMembersResponse)(nil),        // 14: runink.v1.ListMembersResponse
+	(*RemoveMemberRequest)(nil),        // 15: runink.v1.RemoveMemberRequest
+	(*RemoveMemberResponse)(nil),       // 16: runink.v1.RemoveMemberResponse
+	(*TransferLeadershipRequest)(nil),  // 17: runink.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 18: runink.v1.TransferLeadershipResponse
+	(*SnapshotRequest)(nil),            // 19: runink.v1.SnapshotRequest
+	(*SnapshotChunk)(nil),              // 20: runink.v1.SnapshotChunk
+	(*RestoreChunk)(nil),               // 21: runink.v1.RestoreChunk
+	(*RestoreResponse)(nil),            // 22: runink.v1.RestoreResponse
+	(*RotateSecretsRequest)(nil),       // 23: runink.v1.RotateSecretsRequest
+	(*RotateSecretsResponse)(nil),      // 24: runink.v1.RotateSecretsResponse
+	(*HoldKeysRequest)(nil),            // 25: runink.v1.HoldKeysRequest
+	(*HoldKeysResponse)(nil),           // 26: runink.v1.HoldKeysResponse
+	(*GetRetentionRequest)(nil),        // 27: runink.v1.GetRetentionRequest
+	(*Retention)(nil),                  // 28: runink.v1.Retention
+	(*SetRetentionRequest)(nil),        // 29: runink.v1.SetRetentionRequest
+	(*GetLogReceiverRequest)(nil),      // 30: runink.v1.GetLogReceiverRequest
+	(*LogReceiver)(nil),                // 31: runink.v1.LogReceiver
+	(*SetLogReceiverRequest)(nil),      // 32: runink.v1.SetLogReceiverRequest
+	(*GetAuthorityRequest)(nil),        // 33: runink.v1.GetAuthorityRequest
+	(*Authority)(nil),                  // 34: runink.v1.Authority
+	(*OfferAuthorityRequest)(nil),      // 35: runink.v1.OfferAuthorityRequest
+	(*OfferAuthorityResponse)(nil),     // 36: runink.v1.OfferAuthorityResponse
+	(*RotateAuthorityRequest)(nil),     // 37: runink.v1.RotateAuthorityRequest
+	(*RecordRefusalRequest)(nil),       // 38: runink.v1.RecordRefusalRequest
+	(*RecordRefusalResponse)(nil),      // 39: runink.v1.RecordRefusalResponse
+	(*RevokedAuthorities)(nil),         // 40: runink.v1.RevokedAuthorities
+	(*ClockRequest)(nil),               // 41: runink.v1.ClockRequest
+	(*ClockResponse)(nil),              // 42: runink.v1.ClockResponse
+	(*JoinRequest)(nil),                // 43: runink.v1.JoinRequest
+	(*JoinResponse)(nil),               // 44: runink.v1.JoinResponse
+	(*ControlGrant)(nil),               // 45: runink.v1.ControlGrant
+	(*RenewRequest)(nil),               // 46: runink.v1.RenewRequest
+	(*RenewResponse)(nil),              // 47: runink.v1.RenewResponse
+	(*CertifyRequest)(nil),             // 48: runink.v1.CertifyRequest
+	(*CertifyResponse)(nil),            // 49: runink.v1.CertifyResponse
+	nil,                                // 50: runink.v1.RecordRefusalRequest.DetailEntry
+	(*timestamppb.Timestamp)(nil),      // 51: google.protobuf.Timestamp
+	(Consistency)(0),                   // 52: runink.v1.Consistency
 }
 var file_runink_v1_cluster_proto_depIdxs = []int32{
-	49, // 0: runink.v1.BootstrapRequest.now:type_name -> google.protobuf.Timestamp
-	49, // 1: runink.v1.PageCertificate.expires:type_name -> google.protobuf.Timestamp
-	50, // 2: runink.v1.ClusterStatusRequest.consistency:type_name -> runink.v1.Consistency
-	38, // 3: runink.v1.ClusterStatusResponse.revoked:type_name -> runink.v1.RevokedAuthorities
-	49, // 4: runink.v1.ClusterStatusResponse.certificate_ends:type_name -> google.protobuf.Timestamp
-	10, // 5: runink.v1.Member.health:type_name -> runink.v1.MemberHealth
-	49, // 6: runink.v1.MemberHealth.certificate_ends:type_name -> google.protobuf.Timestamp
-	9,  // 7: runink.v1.ListMembersResponse.members:type_name -> runink.v1.Member
-	49, // 8: runink.v1.RotateSecretsResponse.began:type_name -> google.protobuf.Timestamp
-	26, // 9: runink.v1.SetRetentionRequest.retention:type_name -> runink.v1.Retention
-	29, // 10: runink.v1.SetLogReceiverRequest.receiver:type_name -> runink.v1.LogReceiver
-	49, // 11: runink.v1.Authority.since:type_name -> google.protobuf.Timestamp
-	48, // 12: runink.v1.RecordRefusalRequest.detail:type_name -> runink.v1.RecordRefusalRequest.DetailEntry
-	49, // 13: runink.v1.ClockRequest.now:type_name -> google.protobuf.Timestamp
-	49, // 14: runink.v1.ClockResponse.now:type_name -> google.protobuf.Timestamp
-	43, // 15: runink.v1.JoinResponse.control:type_name -> runink.v1.ControlGrant
-	9,  // 16: runink.v1.JoinResponse.peers:type_name -> runink.v1.Member
-	38, // 17: runink.v1.JoinResponse.revoked:type_name -> runink.v1.RevokedAuthorities
-	9,  // 18: runink.v1.ControlGrant.peers:type_name -> runink.v1.Member
-	38, // 19: runink.v1.RenewResponse.revoked:type_name -> runink.v1.RevokedAuthorities
-	38, // 20: runink.v1.CertifyResponse.revoked:type_name -> runink.v1.RevokedAuthorities
-	0,  // 21: runink.v1.BootstrapService.Offer:input_type -> runink.v1.OfferRequest
-	2,  // 22: runink.v1.BootstrapService.Bootstrap:input_type -> runink.v1.BootstrapRequest
-	7,  // 23: runink.v1.ClusterService.Status:input_type -> runink.v1.ClusterStatusRequest
-	11, // 24: runink.v1.ClusterService.ListMembers:input_type -> runink.v1.ListMembersRequest
-	13, // 25: runink.v1.ClusterService.RemoveMember:input_type -> runink.v1.RemoveMemberRequest
-	15, // 26: runink.v1.ClusterService.TransferLeadership:input_type -> runink.v1.TransferLeadershipRequest
-	17, // 27: runink.v1.ClusterService.Snapshot:input_type -> runink.v1.SnapshotRequest
-	19, // 28: runink.v1.ClusterService.Restore:input_type -> runink.v1.RestoreChunk
-	25, // 29: runink.v1.ClusterService.GetRetention:input_type -> runink.v1.GetRetentionRequest
-	27, // 30: runink.v1.ClusterService.SetRetention:input_type -> runink.v1.SetRetentionRequest
-	4,  // 31: runink.v1.ClusterService.GetPageCertificate:input_type -> runink.v1.GetPageCertificateRequest
-	6,  // 32: runink.v1.ClusterService.SetPageCertificate:input_type -> runink.v1.SetPageCertificateRequest
-	28, // 33: runink.v1.ClusterService.GetLogReceiver:input_type -> runink.v1.GetLogReceiverRequest
-	30, // 34: runink.v1.ClusterService.SetLogReceiver:input_type -> runink.v1.SetLogReceiverRequest
-	31, // 35: runink.v1.ClusterService.GetAuthority:input_type -> runink.v1.GetAuthorityRequest
-	33, // 36: runink.v1.ClusterService.OfferAuthority:input_type -> runink.v1.OfferAuthorityRequest
-	35, // 37: runink.v1.ClusterService.RotateAuthority:input_type -> runink.v1.RotateAuthorityRequest
-	21, // 38: runink.v1.ClusterService.RotateSecrets:input_type -> runink.v1.RotateSecretsRequest
-	23, // 39: runink.v1.ClusterService.HoldKeys:input_type -> runink.v1.HoldKeysRequest
-	36, // 40: runink.v1.ClusterService.RecordRefusal:input_type -> runink.v1.RecordRefusalRequest
-	39, // 41: runink.v1.JoinService.Clock:input_type -> runink.v1.ClockRequest
-	41, // 42: runink.v1.JoinService.Join:input_type -> runink.v1.JoinRequest
-	44, // 43: runink.v1.JoinService.Renew:input_type -> runink.v1.RenewRequest
-	46, // 44: runink.v1.JoinService.Certify:input_type -> runink.v1.CertifyRequest
-	1,  // 45: runink.v1.BootstrapService.Offer:output_type -> runink.v1.OfferResponse
-	3,  // 46: runink.v1.BootstrapService.Bootstrap:output_type -> runink.v1.BootstrapResponse
-	8,  // 47: runink.v1.ClusterService.Status:output_type -> runink.v1.ClusterStatusResponse
-	12, // 48: runink.v1.ClusterService.ListMembers:output_type -> runink.v1.ListMembersResponse
-	14, // 49: runink.v1.ClusterService.RemoveMember:output_type -> runink.v1.RemoveMemberResponse
-	16, // 50: runink.v1.ClusterService.TransferLeadership:output_type -> runink.v1.TransferLeadershipResponse
-	18, // 51: runink.v1.ClusterService.Snapshot:output_type -> runink.v1.SnapshotChunk
-	20, // 52: runink.v1.ClusterService.Restore:output_type -> runink.v1.RestoreResponse
-	26, // 53: runink.v1.ClusterService.GetRetention:output_type -> runink.v1.Retention
-	26, // 54: runink.v1.ClusterService.SetRetention:output_type -> runink.v1.Retention
-	5,  // 55: runink.v1.ClusterService.GetPageCertificate:output_type -> runink.v1.PageCertificate
-	5,  // 56: runink.v1.ClusterService.SetPageCertificate:output_type -> runink.v1.PageCertificate
-	29, // 57: runink.v1.ClusterService.GetLogReceiver:output_type -> runink.v1.LogReceiver
-	29, // 58: runink.v1.ClusterService.SetLogReceiver:output_type -> runink.v1.LogReceiver
-	32, // 59: runink.v1.ClusterService.GetAuthority:output_type -> runink.v1.Authority
-	34, // 60: runink.v1.ClusterService.OfferAuthority:output_type -> runink.v1.OfferAuthorityResponse
-	32, // 61: runink.v1.ClusterService.RotateAuthority:output_type -> runink.v1.Authority
-	22, // 62: runink.v1.ClusterService.RotateSecrets:output_type -> runink.v1.RotateSecretsResponse
-	24, // 63: runink.v1.ClusterService.HoldKeys:output_type -> runink.v1.HoldKeysResponse
-	37, // 64: runink.v1.ClusterService.RecordRefusal:output_type -> runink.v1.RecordRefusalResponse
-	40, // 65: runink.v1.JoinService.Clock:output_type -> runink.v1.ClockResponse
-	42, // 66: runink.v1.JoinService.Join:output_type -> runink.v1.JoinResponse
-	45, // 67: runink.v1.JoinService.Renew:output_type -> runink.v1.RenewResponse
-	47, // 68: runink.v1.JoinService.Certify:output_type -> runink.v1.CertifyResponse
-	45, // [45:69] is the sub-list for method output_type
-	21, // [21:45] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	51, // 0: runink.v1.BootstrapRequest.now:type_name -> google.protobuf.Timestamp
+	51, // 1: runink.v1.OutsideAddress.expires:type_name -> google.protobuf.Timestamp
+	51, // 2: runink.v1.OutsideAddress.next_order:type_name -> google.protobuf.Timestamp
+	6,  // 3: runink.v1.OutsideAddress.failure:type_name -> runink.v1.OrderFailure
+	51, // 4: runink.v1.OrderFailure.time:type_name -> google.protobuf.Timestamp
+	8,  // 5: runink.v1.SetAddressRequest.acme:type_name -> runink.v1.AcmeSettings
+	52, // 6: runink.v1.ClusterStatusRequest.consistency:type_name -> runink.v1.Consistency
+	40, // 7: runink.v1.ClusterStatusResponse.revoked:type_name -> runink.v1.RevokedAuthorities
+	51, // 8: runink.v1.ClusterStatusResponse.certificate_ends:type_name -> google.protobuf.Timestamp
+	12, // 9: runink.v1.Member.health:type_name -> runink.v1.MemberHealth
+	51, // 10: runink.v1.MemberHealth.certificate_ends:type_name -> google.protobuf.Timestamp
+	11, // 11: runink.v1.ListMembersResponse.members:type_name -> runink.v1.Member
+	51, // 12: runink.v1.RotateSecretsResponse.began:type_name -> google.protobuf.Timestamp
+	28, // 13: runink.v1.SetRetentionRequest.retention:type_name -> runink.v1.Retention
+	31, // 14: runink.v1.SetLogReceiverRequest.receiver:type_name -> runink.v1.LogReceiver
+	51, // 15: runink.v1.Authority.since:type_name -> google.protobuf.Timestamp
+	50, // 16: runink.v1.RecordRefusalRequest.detail:type_name -> runink.v1.RecordRefusalRequest.DetailEntry
+	51, // 17: runink.v1.ClockRequest.now:type_name -> google.protobuf.Timestamp
+	51, // 18: runink.v1.ClockResponse.now:type_name -> google.protobuf.Timestamp
+	45, // 19: runink.v1.JoinResponse.control:type_name -> runink.v1.ControlGrant
+	11, // 20: runink.v1.JoinResponse.peers:type_name -> runink.v1.Member
+	40, // 21: runink.v1.JoinResponse.revoked:type_name -> runink.v1.RevokedAuthorities
+	11, // 22: runink.v1.ControlGrant.peers:type_name -> runink.v1.Member
+	40, // 23: runink.v1.RenewResponse.revoked:type_name -> runink.v1.RevokedAuthorities
+	40, // 24: runink.v1.CertifyResponse.revoked:type_name -> runink.v1.RevokedAuthorities
+	0,  // 25: runink.v1.BootstrapService.Offer:input_type -> runink.v1.OfferRequest
+	2,  // 26: runink.v1.BootstrapService.Bootstrap:input_type -> runink.v1.BootstrapRequest
+	9,  // 27: runink.v1.ClusterService.Status:input_type -> runink.v1.ClusterStatusRequest
+	13, // 28: runink.v1.ClusterService.ListMembers:input_type -> runink.v1.ListMembersRequest
+	15, // 29: runink.v1.ClusterService.RemoveMember:input_type -> runink.v1.RemoveMemberRequest
+	17, // 30: runink.v1.ClusterService.TransferLeadership:input_type -> runink.v1.TransferLeadershipRequest
+	19, // 31: runink.v1.ClusterService.Snapshot:input_type -> runink.v1.SnapshotRequest
+	21, // 32: runink.v1.ClusterService.Restore:input_type -> runink.v1.RestoreChunk
+	27, // 33: runink.v1.ClusterService.GetRetention:input_type -> runink.v1.GetRetentionRequest
+	29, // 34: runink.v1.ClusterService.SetRetention:input_type -> runink.v1.SetRetentionRequest
+	4,  // 35: runink.v1.ClusterService.GetAddress:input_type -> runink.v1.GetAddressRequest
+	7,  // 36: runink.v1.ClusterService.SetAddress:input_type -> runink.v1.SetAddressRequest
+	30, // 37: runink.v1.ClusterService.GetLogReceiver:input_type -> runink.v1.GetLogReceiverRequest
+	32, // 38: runink.v1.ClusterService.SetLogReceiver:input_type -> runink.v1.SetLogReceiverRequest
+	33, // 39: runink.v1.ClusterService.GetAuthority:input_type -> runink.v1.GetAuthorityRequest
+	35, // 40: runink.v1.ClusterService.OfferAuthority:input_type -> runink.v1.OfferAuthorityRequest
+	37, // 41: runink.v1.ClusterService.RotateAuthority:input_type -> runink.v1.RotateAuthorityRequest
+	23, // 42: runink.v1.ClusterService.RotateSecrets:input_type -> runink.v1.RotateSecretsRequest
+	25, // 43: runink.v1.ClusterService.HoldKeys:input_type -> runink.v1.HoldKeysRequest
+	38, // 44: runink.v1.ClusterService.RecordRefusal:input_type -> runink.v1.RecordRefusalRequest
+	41, // 45: runink.v1.JoinService.Clock:input_type -> runink.v1.ClockRequest
+	43, // 46: runink.v1.JoinService.Join:input_type -> runink.v1.JoinRequest
+	46, // 47: runink.v1.JoinService.Renew:input_type -> runink.v1.RenewRequest
+	48, // 48: runink.v1.JoinService.Certify:input_type -> runink.v1.CertifyRequest
+	1,  // 49: runink.v1.BootstrapService.Offer:output_type -> runink.v1.OfferResponse
+	3,  // 50: runink.v1.BootstrapService.Bootstrap:output_type -> runink.v1.BootstrapResponse
+	10, // 51: runink.v1.ClusterService.Status:output_type -> runink.v1.ClusterStatusResponse
+	14, // 52: runink.v1.ClusterService.ListMembers:output_type -> runink.v1.ListMembersResponse
+	16, // 53: runink.v1.ClusterService.RemoveMember:output_type -> runink.v1.RemoveMemberResponse
+	18, // 54: runink.v1.ClusterService.TransferLeadership:output_type -> runink.v1.TransferLeadershipResponse
+	20, // 55: runink.v1.ClusterService.Snapshot:output_type -> runink.v1.SnapshotChunk
+	22, // 56: runink.v1.ClusterService.Restore:output_type -> runink.v1.RestoreResponse
+	28, // 57: runink.v1.ClusterService.GetRetention:output_type -> runink.v1.Retention
+	28, // 58: runink.v1.ClusterService.SetRetention:output_type -> runink.v1.Retention
+	5,  // 59: runink.v1.ClusterService.GetAddress:output_type -> runink.v1.OutsideAddress
+	5,  // 60: runink.v1.ClusterService.SetAddress:output_type -> runink.v1.OutsideAddress
+	31, // 61: runink.v1.ClusterService.GetLogReceiver:output_type -> runink.v1.LogReceiver
+	31, // 62: runink.v1.ClusterService.SetLogReceiver:output_type -> runink.v1.LogReceiver
+	34, // 63: runink.v1.ClusterService.GetAuthority:output_type -> runink.v1.Authority
+	36, // 64: runink.v1.ClusterService.OfferAuthority:output_type -> runink.v1.OfferAuthorityResponse
+	34, // 65: runink.v1.ClusterService.RotateAuthority:output_type -> runink.v1.Authority
+	24, // 66: runink.v1.ClusterService.RotateSecrets:output_type -> runink.v1.RotateSecretsResponse
+	26, // 67: runink.v1.ClusterService.HoldKeys:output_type -> runink.v1.HoldKeysResponse
+	39, // 68: runink.v1.ClusterService.RecordRefusal:output_type -> runink.v1.RecordRefusalResponse
+	42, // 69: runink.v1.JoinService.Clock:output_type -> runink.v1.ClockResponse
+	44, // 70: runink.v1.JoinService.Join:output_type -> runink.v1.JoinResponse
+	47, // 71: runink.v1.JoinService.Renew:output_type -> runink.v1.RenewResponse
+	49, // 72: runink.v1.JoinService.Certify:output_type -> runink.v1.CertifyResponse
+	49, // [49:73] is the sub-list for method output_type
+	25, // [25:49] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_cluster_proto_init() }
@@ -3313,14 +3538,14 @@ func file_runink_v1_cluster_proto_init() {
 		return
 	}
 	file_runink_v1_common_proto_init()
-	file_runink_v1_cluster_proto_msgTypes[26].OneofWrappers = []any{}
+	file_runink_v1_cluster_proto_msgTypes[28].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_cluster_proto_rawDesc), len(file_runink_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   49,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

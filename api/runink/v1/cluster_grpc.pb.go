@@ -183,8 +183,8 @@ const (
 	ClusterService_Restore_FullMethodName            = "/runink.v1.ClusterService/Restore"
 	ClusterService_GetRetention_FullMethodName       = "/runink.v1.ClusterService/GetRetention"
 	ClusterService_SetRetention_FullMethodName       = "/runink.v1.ClusterService/SetRetention"
-	ClusterService_GetPageCertificate_FullMethodName = "/runink.v1.ClusterService/GetPageCertificate"
-	ClusterService_SetPageCertificate_FullMethodName = "/runink.v1.ClusterService/SetPageCertificate"
+	ClusterService_GetAddress_FullMethodName         = "/runink.v1.ClusterService/GetAddress"
+	ClusterService_SetAddress_FullMethodName         = "/runink.v1.ClusterService/SetAddress"
 	ClusterService_GetLogReceiver_FullMethodName     = "/runink.v1.ClusterService/GetLogReceiver"
 	ClusterService_SetLogReceiver_FullMethodName     = "/runink.v1.ClusterService/SetLogReceiver"
 	ClusterService_GetAuthority_FullMethodName       = "/runink.v1.ClusterService/GetAuthority"
@@ -218,10 +218,10 @@ type ClusterServiceClient interface {
 	GetRetention(ctx context.Context, in *GetRetentionRequest, opts ...grpc.CallOption) (*Retention, error)
 	// SetRetention changes that. What is older than the new settings is deleted soon.
 	SetRetention(ctx context.Context, in *SetRetentionRequest, opts ...grpc.CallOption) (*Retention, error)
-	// GetPageCertificate says with which certificate browsers open the web page.
-	GetPageCertificate(ctx context.Context, in *GetPageCertificateRequest, opts ...grpc.CallOption) (*PageCertificate, error)
-	// SetPageCertificate changes that certificate, on all control nodes at once.
-	SetPageCertificate(ctx context.Context, in *SetPageCertificateRequest, opts ...grpc.CallOption) (*PageCertificate, error)
+	// GetAddress returns the outside address, its certificate and the state of its renewal.
+	GetAddress(ctx context.Context, in *GetAddressRequest, opts ...grpc.CallOption) (*OutsideAddress, error)
+	// SetAddress changes the outside address on all control nodes. An ACME certificate is ordered after the answer.
+	SetAddress(ctx context.Context, in *SetAddressRequest, opts ...grpc.CallOption) (*OutsideAddress, error)
 	// GetLogReceiver says where nodes send the logs of slices.
 	GetLogReceiver(ctx context.Context, in *GetLogReceiverRequest, opts ...grpc.CallOption) (*LogReceiver, error)
 	// SetLogReceiver changes that. Lines that are not sent yet go to the new receiver.
@@ -345,20 +345,20 @@ func (c *clusterServiceClient) SetRetention(ctx context.Context, in *SetRetentio
 	return out, nil
 }
 
-func (c *clusterServiceClient) GetPageCertificate(ctx context.Context, in *GetPageCertificateRequest, opts ...grpc.CallOption) (*PageCertificate, error) {
+func (c *clusterServiceClient) GetAddress(ctx context.Context, in *GetAddressRequest, opts ...grpc.CallOption) (*OutsideAddress, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(PageCertificate)
-	err := c.cc.Invoke(ctx, ClusterService_GetPageCertificate_FullMethodName, in, out, cOpts...)
+	out := new(OutsideAddress)
+	err := c.cc.Invoke(ctx, ClusterService_GetAddress_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
 	return out, nil
 }
 
-func (c *clusterServiceClient) SetPageCertificate(ctx context.Context, in *SetPageCertificateRequest, opts ...grpc.CallOption) (*PageCertificate, error) {
+func (c *clusterServiceClient) SetAddress(ctx context.Context, in *SetAddressRequest, opts ...grpc.CallOption) (*OutsideAddress, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(PageCertificate)
-	err := c.cc.Invoke(ctx, ClusterService_SetPageCertificate_FullMethodName, in, out, cOpts...)
+	out := new(OutsideAddress)
+	err := c.cc.Invoke(ctx, ClusterService_SetAddress_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -468,10 +468,10 @@ type ClusterServiceServer interface {
 	GetRetention(context.Context, *GetRetentionRequest) (*Retention, error)
 	// SetRetention changes that. What is older than the new settings is deleted soon.
 	SetRetention(context.Context, *SetRetentionRequest) (*Retention, error)
-	// GetPageCertificate says with which certificate browsers open the web page.
-	GetPageCertificate(context.Context, *GetPageCertificateRequest) (*PageCertificate, error)
-	// SetPageCertificate changes that certificate, on all control nodes at once.
-	SetPageCertificate(context.Context, *SetPageCertificateRequest) (*PageCertificate, error)
+	// GetAddress returns the outside address, its certificate and the state of its renewal.
+	GetAddress(context.Context, *GetAddressRequest) (*OutsideAddress, error)
+	// SetAddress changes the outside address on all control nodes. An ACME certificate is ordered after the answer.
+	SetAddress(context.Context, *SetAddressRequest) (*OutsideAddress, error)
 	// GetLogReceiver says where nodes send the logs of slices.
 	GetLogReceiver(context.Context, *GetLogReceiverRequest) (*LogReceiver, error)
 	// SetLogReceiver changes that. Lines that are not sent yet go to the new receiver.
@@ -527,11 +527,11 @@ func (UnimplementedClusterServiceServer) GetRetention(context.Context, *GetReten
 func (UnimplementedClusterServiceServer) SetRetention(context.Context, *SetRetentionRequest) (*Retention, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetRetention not implemented")
 }
-func (UnimplementedClusterServiceServer) GetPageCertificate(context.Context, *GetPageCertificateRequest) (*PageCertificate, error) {
-	return nil, status.Error(codes.Unimplemented, "method GetPageCertificate not implemented")
+func (UnimplementedClusterServiceServer) GetAddress(context.Context, *GetAddressRequest) (*OutsideAddress, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetAddress not implemented")
 }
-func (UnimplementedClusterServiceServer) SetPageCertificate(context.Context, *SetPageCertificateRequest) (*PageCertificate, error) {
-	return nil, status.Error(codes.Unimplemented, "method SetPageCertificate not implemented")
+func (UnimplementedClusterServiceServer) SetAddress(context.Context, *SetAddressRequest) (*OutsideAddress, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetAddress not implemented")
 }
 func (UnimplementedClusterServiceServer) GetLogReceiver(context.Context, *GetLogReceiverRequest) (*LogReceiver, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetLogReceiver not implemented")
@@ -704,38 +704,38 @@ func _ClusterService_SetRetention_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
-func _ClusterService_GetPageCertificate_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(GetPageCertificateRequest)
+func _ClusterService_GetAddress_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetAddressRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
 	if interceptor == nil {
-		return srv.(ClusterServiceServer).GetPageCertificate(ctx, in)
+		return srv.(ClusterServiceServer).GetAddress(ctx, in)
 	}
 	info := &grpc.UnaryServerInfo{
 		Server:     srv,
-		FullMethod: ClusterService_GetPageCertificate_FullMethodName,
+		FullMethod: ClusterService_GetAddress_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ClusterServiceServer).GetPageCertificate(ctx, req.(*GetPageCertificateRequest))
+		return srv.(ClusterServiceServer).GetAddress(ctx, req.(*GetAddressRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
-func _ClusterService_SetPageCertificate_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(SetPageCertificateRequest)
+func _ClusterService_SetAddress_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetAddressRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
 	if interceptor == nil {
-		return srv.(ClusterServiceServer).SetPageCertificate(ctx, in)
+		return srv.(ClusterServiceServer).SetAddress(ctx, in)
 	}
 	info := &grpc.UnaryServerInfo{
 		Server:     srv,
-		FullMethod: ClusterService_SetPageCertificate_FullMethodName,
+		FullMethod: ClusterService_SetAddress_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ClusterServiceServer).SetPageCertificate(ctx, req.(*SetPageCertificateRequest))
+		return srv.(ClusterServiceServer).SetAddress(ctx, req.(*SetAddressRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -916,12 +916,12 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _ClusterService_SetRetention_Handler,
 		},
 		{
-			MethodName: "GetPageCertificate",
-			Handler:    _ClusterService_GetPageCertificate_Handler,
+			MethodName: "GetAddress",
+			Handler:    _ClusterService_GetAddress_Handler,
 		},
 		{
-			MethodName: "SetPageCertificate",
-			Handler:    _ClusterService_SetPageCertificate_Handler,
+			MethodName: "SetAddress",
+			Handler:    _ClusterService_SetAddress_Handler,
 		},
 		{
 			MethodName: "GetLogReceiver",

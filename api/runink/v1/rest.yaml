@@ -20,10 +20,10 @@ http:
     - selector: runink.v1.ClusterService.SetRetention
       put: /v1/cluster/retention
       body: retention
-    - selector: runink.v1.ClusterService.GetPageCertificate
-      get: /v1/cluster/page
-    - selector: runink.v1.ClusterService.SetPageCertificate
-      put: /v1/cluster/page
+    - selector: runink.v1.ClusterService.GetAddress
+      get: /v1/cluster/address
+    - selector: runink.v1.ClusterService.SetAddress
+      put: /v1/cluster/address
       body: "*"
     - selector: runink.v1.ClusterService.GetLogReceiver
       get: /v1/cluster/logs

@@ -41,12 +41,14 @@ func (p *Pages) endingSoon(s *session, cluster *v1.ClusterStatusResponse) ([]end
 		}
 		all = append(all, e)
 	}
-	page, err := p.cluster.GetPageCertificate(s.ctx, &v1.GetPageCertificateRequest{})
+	page, err := p.cluster.GetAddress(s.ctx, &v1.GetAddressRequest{})
 	if err != nil {
 		return nil, err
 	}
-	if len(page.GetNames()) > 0 {
-		all = append(all, ending{"The certificate of this web page", page.GetExpires(), "runink cluster page --cert FILE --key FILE"})
+	if page.GetFailure() != nil {
+		all = append(all, ending{"The certificate of this web page, whose renewal failed", page.GetExpires(), "runink cluster address"})
+	} else if page.GetAcmeDirectory() == "" {
+		all = append(all, ending{"The certificate of this web page", page.GetExpires(), "runink cluster address " + page.GetUrl() + " --cert FILE --key FILE"})
 	}
 	operators, err := p.who.ListOperators(s.ctx, &v1.ListOperatorsRequest{})
 	if err != nil {

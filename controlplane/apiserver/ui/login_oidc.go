@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -43,19 +44,33 @@ func (p *Pages) company(r *http.Request, next string) (loginLink, bool) {
 	if u, err := url.Parse(at); err == nil && u.Host != "" {
 		at = u.Host
 	}
-	return loginLink{Text: "Log in with your account at " + at, Href: "/ui/login/company?" + url.Values{"next": {next}}.Encode()}, true
+	// The login must begin at the address where it ends, because its cookie belongs to one host.
+	outside, err := p.o.Address(r.Context())
+	if err != nil {
+		p.o.Log.Error("the login page cannot offer the provider", "err", err)
+		return loginLink{}, false
+	}
+	return loginLink{Text: "Log in with your account at " + at, Href: outside + "/ui/login/company?" + url.Values{"next": {next}}.Encode()}, true
 }
 
-// back is where the provider sends the browser to: this page, under the name by which the browser found it. A
-// provider refuses names that it was not told of.
-func back(r *http.Request) string { return "https://" + r.Host + "/ui/login/back" }
+// back returns the login's redirect URI. Without an outside address it has the host that the browser used; a provider
+// refuses hosts that are not registered.
+func (p *Pages) back(r *http.Request) (string, error) {
+	outside, err := p.o.Address(r.Context())
+	return cmp.Or(outside, "https://"+r.Host) + "/ui/login/back", err
+}
 
 // toProvider begins a login.
 func (p *Pages) toProvider(w http.ResponseWriter, r *http.Request) {
 	a := attempt{State: rand.Text(), Nonce: rand.Text(), Verifier: rand.Text() + rand.Text(), Next: localPage(r.URL.Query().Get("next"))}
 	challenge := sha256.Sum256([]byte(a.Verifier))
+	back, err := p.back(r)
+	if err != nil {
+		p.showLogin(w, r, a.Next, err)
+		return
+	}
 	begun, err := p.login.Begin(r.Context(), &v1.BeginLoginRequest{
-		Redirect: back(r), State: a.State, Nonce: a.Nonce, Challenge: base64.RawURLEncoding.EncodeToString(challenge[:]),
+		Redirect: back, State: a.State, Nonce: a.Nonce, Challenge: base64.RawURLEncoding.EncodeToString(challenge[:]),
 	})
 	if err != nil {
 		p.showLogin(w, r, a.Next, err)
@@ -83,8 +98,13 @@ func (p *Pages) fromProvider(w http.ResponseWriter, r *http.Request) {
 		p.showLogin(w, r, a.Next, errs.E(errs.Denied, "", "the provider refused it: %s %s", why, q.Get("error_description")).WithHint("try again, or ask who runs the provider"))
 		return
 	}
+	back, err := p.back(r)
+	if err != nil {
+		p.showLogin(w, r, a.Next, err)
+		return
+	}
 	done, err := p.login.Finish(r.Context(), &v1.FinishLoginRequest{
-		Redirect: back(r), Code: q.Get("code"), Verifier: a.Verifier, Nonce: a.Nonce, Client: "browser",
+		Redirect: back, Code: q.Get("code"), Verifier: a.Verifier, Nonce: a.Nonce, Client: "browser",
 	})
 	if err != nil {
 		p.showLogin(w, r, a.Next, err)

@@ -21,6 +21,8 @@ type Options struct {
 	// to accept one piece of an answer.
 	Call, Write time.Duration
 	Log         *slog.Logger
+	// Address returns the cluster's outside address, or "" if none is set.
+	Address func(context.Context) (string, error)
 	// Known is told of each request of somebody who has logged in; nil: nobody is.
 	Known func(context.Context)
 }

@@ -132,13 +132,16 @@ func configOf(h *service.Host, r *runs.Manager) Config {
 			return found[path], err
 		},
 		Link: func(v barn.View, run string) string {
-			n, ok, err := identity.ReadNode(v, h.Node)
-			if err != nil || !ok || len(n.Addresses) == 0 {
-				return "" // a notice without it says enough
-			}
 			page := "/ui/"
 			if run != "" {
 				page += "runs/" + run
+			}
+			if outside, err := identity.OutsideAddress(v); err == nil && outside != "" {
+				return outside + page
+			}
+			n, ok, err := identity.ReadNode(v, h.Node)
+			if err != nil || !ok || len(n.Addresses) == 0 {
+				return "" // a notice without it says enough
 			}
 			return "https://" + net.JoinHostPort(n.Addresses[0], strconv.Itoa(int(cmp.Or(n.APIPort, nodecfg.PortAPI)))) + page
 		},

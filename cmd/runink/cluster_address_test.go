@@ -1,0 +1,52 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/internal/freeport"
+	"github.com/runink/runink/tools/servers"
+)
+
+func TestClusterAddress(t *testing.T) {
+	const url = "https://runink.test"
+	c := startRealCluster(t, "512m")
+	expect := func(ok bool, want string, args ...string) {
+		t.Helper()
+		out, stderr, status := c.typed(append([]string{"cluster", "address"}, args...)...)
+		if (status == 0) != ok || !strings.Contains(out+stderr, want) {
+			t.Errorf("%v: exit status %d, want %q in:\n%s%s", args, status, want, out, stderr)
+		}
+	}
+	cert, key := servers.Certificate(t, c.work, "127.0.0.1")
+	expect(false, "--cert needs --key", url, "--cert", cert)
+	expect(false, "the URL is missing", "--cert", cert, "--key", key)
+	expect(false, "--key: open absent.pem", url, "--cert", cert, "--key", "absent.pem")
+	expect(false, "not for runink.test", url, "--cert", cert, "--key", key)
+	expect(true, "none")
+
+	closed, err := freeport.Loopback()
+	if err != nil {
+		t.Fatal(err)
+	}
+	ca := servers.StartPebble(t, closed, time.Hour)
+	if err := os.WriteFile(filepath.Join(c.work, "eab"), []byte(ca.EABKey+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const hint = "port 443 is forwarded"
+	expect(false, hint, url, "--acme", ca.Directory, "--acme-ca", ca.CAFile, "--accept-terms", "--eab-id", ca.EABID, "--eab-key", "eab")
+	expect(true, hint)
+	ca.Stop(t)
+	ca.Start(t, c.addr, time.Hour)
+	expect(true, "Pebble Intermediate", url)
+
+	c.ok("cluster", "snapshot", "backup")
+	backup, err := os.ReadFile(filepath.Join(c.work, "backup"))
+	if err != nil || !strings.Contains(string(backup), url) || strings.Contains(string(backup), "PRIVATE KEY") {
+		t.Errorf("the backup lacks the address or has a key in clear text: %v", err)
+	}
+	expect(true, "none", "none")
+}

@@ -1,0 +1,129 @@
+package address
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/crypto/acme"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/pki"
+)
+
+// registerTimeout is shorter than the time for which API clients wait for an answer.
+const registerTimeout = 15 * time.Second
+
+// account is the secret part of the cluster's account at the ACME authority.
+type account struct {
+	Key []byte `json:"key"`           // SEC 1, DER
+	MAC []byte `json:"mac,omitempty"` // of the external account binding
+}
+
+// openAccount checks an operator's settings by registering an account with them.
+func (m *Manager) openAccount(ctx context.Context, v barn.View, old, s identity.ACME, req *v1.AcmeSettings) (a account, err error) {
+	if u, err := url.Parse(s.Directory); err != nil || u.Scheme != "https" || u.Hostname() == "" {
+		return a, errs.E(errs.Invalid, opSet, "%q is not an https URL", s.Directory).WithField("acme.directory").
+			WithHint("the documentation of your certificate authority gives the URL of its ACME directory")
+	}
+	// Some authorities accept a binding only once, so the account is kept while it is the same.
+	if old.Directory == s.Directory && old.KeyID == s.KeyID {
+		if _, err := m.load(v, accountPath, &a); err != nil {
+			return a, err
+		}
+	}
+	a.MAC, err = base64.RawURLEncoding.DecodeString(strings.TrimRight(req.GetEabKey(), "="))
+	if err != nil || (s.KeyID == "") != (len(a.MAC) == 0) {
+		return a, errs.E(errs.Invalid, opSet, "an external account binding needs a key id and an HMAC key in base64url").WithField("acme.eab_key").
+			WithHint("give both as your certificate authority shows them")
+	}
+	if a.Key == nil {
+		key, err := pki.NewKey()
+		if err != nil {
+			return a, err
+		}
+		if a.Key, err = x509.MarshalECPrivateKey(key); err != nil {
+			return a, errs.E(errs.Internal, opSet, "%w", err)
+		}
+	}
+	client, err := newClient(s, a)
+	if err != nil {
+		return a, err
+	}
+	defer client.HTTPClient.CloseIdleConnections()
+	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
+	defer cancel()
+	directory, err := client.Discover(ctx)
+	switch {
+	case err != nil:
+	case directory.Terms != "" && !req.GetAcceptTerms():
+		return a, errs.E(errs.Invalid, opSet, "the certificate authority has terms of service: %s", directory.Terms).WithField("acme.accept_terms").
+			WithHint("read them, then add --accept-terms")
+	case directory.ExternalAccountRequired && s.KeyID == "":
+		return a, errs.E(errs.Invalid, opSet, "the certificate authority requires an external account binding").WithField("acme.eab_key_id").
+			WithHint("get one from the authority, then add --eab-id and --eab-key")
+	default:
+		err = register(ctx, client, s, a)
+	}
+	if err != nil {
+		// The kind is not Unavailable, because clients would repeat the request.
+		return a, errs.E(errs.Invalid, opSet, "register an account: %w", err).WithField("acme").WithHint("%s", hintFor(err))
+	}
+	return a, nil
+}
+
+// newClient returns a client for an account. The caller closes its idle connections.
+func newClient(s identity.ACME, a account) (*acme.Client, error) {
+	key, err := x509.ParseECPrivateKey(a.Key)
+	if err != nil {
+		return nil, errs.E(errs.Corrupt, "read the ACME account", "%w", err)
+	}
+	roots, err := service.Roots(s.CA)
+	if err != nil {
+		return nil, err
+	}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}}
+	return &acme.Client{
+		Key: key, DirectoryURL: s.Directory, UserAgent: "runink", RetryBackoff: retryNonce,
+		HTTPClient: &http.Client{Transport: transport, Timeout: 30 * time.Second},
+	}, nil
+}
+
+// retryNonce repeats only requests whose nonce was refused, which is the only status 400 that the library asks about.
+// Other failures end the order, so that the operator sees them.
+func retryNonce(attempt int, _ *http.Request, resp *http.Response) time.Duration {
+	if resp.StatusCode == http.StatusBadRequest && attempt < 10 {
+		return 50 * time.Millisecond
+	}
+	return 0
+}
+
+// register creates the account unless the authority knows it, and keeps its contact up to date.
+func register(ctx context.Context, client *acme.Client, s identity.ACME, a account) error {
+	want := &acme.Account{}
+	if s.Email != "" {
+		want.Contact = []string{"mailto:" + s.Email}
+	}
+	have, err := client.GetReg(ctx, "")
+	switch {
+	case errors.Is(err, acme.ErrNoAccount):
+		if s.KeyID != "" {
+			want.ExternalAccountBinding = &acme.ExternalAccountBinding{KID: s.KeyID, Key: a.MAC}
+		}
+		_, err = client.Register(ctx, want, acme.AcceptTOS)
+	case err == nil && s.Email != "" && !slices.Equal(have.Contact, want.Contact):
+		_, err = client.UpdateReg(ctx, want)
+	}
+	return err
+}

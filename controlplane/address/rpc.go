@@ -1,0 +1,134 @@
+package address
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/internal/errs"
+)
+
+const opSet = "set the outside address"
+
+// Get returns the address, its certificate and the state of its renewal. It needs the leader.
+func (m *Manager) Get(ctx context.Context) (*v1.OutsideAddress, error) {
+	v, err := m.host.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	a, err := identity.ReadAddress(v)
+	if err != nil {
+		return nil, err
+	}
+	c, err := m.certificateFor(v, hostOf(a.URL))
+	if err != nil {
+		return nil, err
+	}
+	out := &v1.OutsideAddress{Url: a.URL, AcmeDirectory: a.ACME.Directory}
+	if c != nil {
+		out.Expires, out.Issuer = timestamppb.New(c.pair.Leaf.NotAfter), c.pair.Leaf.Issuer.String()
+	}
+	if a.ACME.Directory == "" {
+		return out, nil
+	}
+	f := m.failureOf(a)
+	if f != nil {
+		out.Failure = &v1.OrderFailure{Time: timestamppb.New(f.at), Reason: f.err.Error(), Hint: errs.HintOf(f.err)}
+	}
+	if next := nextOrder(a, c, f); time.Now().Before(next) {
+		out.NextOrder = timestamppb.New(next)
+	} else {
+		out.Ordering = true
+	}
+	return out, nil
+}
+
+// change is a checked request.
+type change struct {
+	address identity.Address
+	put     map[string]any // secrets by path
+	remove  []string
+}
+
+// Set changes the address in the name of by. It registers the ACME account first, so that wrong settings change
+// nothing. The certificate is ordered after Set returns.
+//
+// Errors: Invalid, also if the ACME authority cannot be reached or refuses the account.
+func (m *Manager) Set(ctx context.Context, by string, req *v1.SetAddressRequest) (*v1.OutsideAddress, error) {
+	m.writing.Lock()
+	defer m.writing.Unlock()
+	v, err := m.host.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	c, err := m.check(ctx, v, req)
+	if err != nil {
+		return nil, err
+	}
+	// New secrets are written before the address and old ones removed after it, so the address never lacks one.
+	w := writer{m.host.Secrets, by, req.GetRequestId()}
+	for path, value := range c.put {
+		if err := w.put(ctx, path, value); err != nil {
+			return nil, err
+		}
+	}
+	payload, err := json.Marshal(c.address)
+	if err != nil {
+		return nil, errs.E(errs.Internal, opSet, "%w", err)
+	}
+	done, err := m.host.Barn.Propose(ctx, barn.Command{
+		Kind: identity.CmdAddressPut, Version: 1, Payload: payload, Principal: by, RequestID: req.GetRequestId(), Time: time.Now(),
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, path := range c.remove {
+		// A repeated request must not remove what was written after its first attempt.
+		if revision := secrets.OwnRevision(v, path); revision == 0 || revision > done.Index {
+			continue
+		}
+		if err := w.remove(ctx, path); err != nil {
+			return nil, err
+		}
+	}
+	return m.Get(ctx)
+}
+
+func (m *Manager) check(ctx context.Context, v barn.View, req *v1.SetAddressRequest) (c change, err error) {
+	old, err := identity.ReadAddress(v)
+	if err != nil {
+		return c, err
+	}
+	files, ordered := len(req.GetCertificate())+len(req.GetKey()) > 0, req.GetAcme() != nil
+	if req.GetUrl() != "" || files || ordered {
+		if c.address.URL, err = normalize(req.GetUrl()); err != nil {
+			return c, err
+		}
+	}
+	c.put = map[string]any{}
+	switch host := hostOf(c.address.URL); {
+	case files && ordered:
+		err = errs.E(errs.Invalid, opSet, "the certificate comes either from files or from ACME").WithField("acme").WithHint("give only one of them")
+	case (files || ordered) && isIP(host):
+		err = errs.E(errs.Invalid, opSet, "a certificate needs a DNS name, and %s is an IP address", host).WithField("url").
+			WithHint("create a DNS name for the control nodes and use that name")
+	case files:
+		c.put[certificatePath], err = supplied(host, req.GetCertificate(), req.GetKey())
+		c.remove = []string{accountPath}
+	case ordered:
+		s := req.GetAcme()
+		c.address.ACME = identity.ACME{Directory: s.GetDirectory(), CA: s.GetCa(), Email: s.GetEmail(), KeyID: s.GetEabKeyId()}
+		c.put[accountPath], err = m.openAccount(ctx, v, old.ACME, c.address.ACME, s)
+	case host == hostOf(old.URL):
+		c.address.ACME = old.ACME
+	default:
+		c.remove = []string{certificatePath, accountPath}
+	}
+	return c, err
+}

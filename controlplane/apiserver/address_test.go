@@ -1,0 +1,216 @@
+package apiserver
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"math/big"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/tools/servers"
+)
+
+// pair makes a certificate that signs itself, and its key.
+func pair(t *testing.T, name string, ends time.Time) (cert, key []byte) {
+	t.Helper()
+	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	tmpl := &x509.Certificate{SerialNumber: big.NewInt(time.Now().UnixNano()), DNSNames: []string{name}, NotBefore: ends.Add(-time.Hour), NotAfter: ends, IsCA: true, BasicConstraintsValid: true}
+	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, k.Public(), k)
+	if err != nil {
+		t.Fatal(err)
+	}
+	raw, err := x509.MarshalPKCS8PrivateKey(k)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: raw})
+}
+
+// handshake connects to a node by a name. It returns whether the node's certificate verifies against roots, and
+// whether the node requested a client certificate.
+func (c *testCluster) handshake(n *testNode, roots *x509.CertPool, name string, protocols ...string) (trusted, asked bool) {
+	c.t.Helper()
+	d := tls.Dialer{Config: &tls.Config{
+		ServerName: name, NextProtos: protocols, InsecureSkipVerify: true,
+		VerifyConnection: func(s tls.ConnectionState) error {
+			leaf, chain := s.PeerCertificates[0], x509.NewCertPool()
+			for _, link := range s.PeerCertificates[1:] {
+				chain.AddCert(link)
+			}
+			// A certificate that lasts seconds may expire while a busy machine gets here.
+			_, err := leaf.Verify(x509.VerifyOptions{DNSName: name, Roots: roots, Intermediates: chain, CurrentTime: leaf.NotAfter})
+			trusted = err == nil
+			return nil
+		},
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			asked = true
+			return &tls.Certificate{}, nil
+		},
+	}}
+	conn, err := d.DialContext(c.ctx(), "tcp", n.addr)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	defer conn.Close()
+	return trusted, asked
+}
+
+func (c *testCluster) setAddress(req *v1.SetAddressRequest) *v1.OutsideAddress {
+	c.t.Helper()
+	a, err := v1.NewClusterServiceClient(c.operator()).SetAddress(c.ctx(), req)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return a
+}
+
+// refusesAddress checks that a request is refused with a next step, that the error has a text, and that no address is set.
+func (c *testCluster) refusesAddress(req *v1.SetAddressRequest, text string) {
+	c.t.Helper()
+	api := v1.NewClusterServiceClient(c.operator())
+	if _, err := api.SetAddress(c.ctx(), req); !errors.Is(err, errs.Invalid) || errs.HintOf(err) == "" || !strings.Contains(err.Error()+errs.HintOf(err), text) {
+		c.t.Errorf("got %v (%s), want %q", err, errs.HintOf(err), text)
+	}
+	if a, err := api.GetAddress(c.ctx(), &v1.GetAddressRequest{}); err != nil || a.GetUrl() != "" {
+		c.t.Fatalf("after %q the address is %v, %v", text, a, err)
+	}
+}
+
+func TestAddressWithFiles(t *testing.T) {
+	const name, url = "runink.test", "https://runink.test"
+	c := newTestCluster(t)
+	n := c.bootstrap()
+	cert, key := pair(t, name, time.Now().Add(30*time.Minute))
+	other, otherKey := pair(t, "other.test", time.Now().Add(30*time.Minute))
+	old, oldKey := pair(t, name, time.Now().Add(-time.Minute))
+	for text, req := range map[string]*v1.SetAddressRequest{
+		"does not match":      {Url: url, Certificate: other, Key: key},
+		"in key input":        {Url: url, Certificate: cert},
+		"expired":             {Url: url, Certificate: old, Key: oldKey},
+		"not for runink.test": {Url: url, Certificate: other, Key: otherKey},
+		"needs a DNS name":    {Url: "https://127.0.0.1", Certificate: cert, Key: key},
+		"only one":            {Url: url, Certificate: cert, Key: key, Acme: &v1.AcmeSettings{}},
+		"not an https URL":    {Certificate: cert, Key: key},
+	} {
+		c.refusesAddress(req, text)
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(cert)
+	expect := func(who string, wantTrusted, wantAsked bool, name string, protocols ...string) {
+		t.Helper()
+		if trusted, asked := c.handshake(n, roots, name, protocols...); trusted != wantTrusted || asked != wantAsked {
+			t.Errorf("%s: got the outside certificate: %v; was asked for a certificate: %v", who, trusted, asked)
+		}
+	}
+	expect("a browser, without an address", false, true, name, "h2", "http/1.1")
+	backup := c.snapshot()
+
+	if a := c.setAddress(&v1.SetAddressRequest{Url: "https://Runink.test:443/", Certificate: cert, Key: key}); a.GetUrl() != url || a.GetExpires() == nil {
+		t.Fatalf("the address is %v", a)
+	}
+	expect("a browser", true, false, name, "h2", "http/1.1")
+	expect("a client without ALPN", true, false, name)
+	expect("a gRPC client", false, true, name, "h2")
+	expect("a client by another name", false, true, "n1", "http/1.1")
+
+	c.setAddress(&v1.SetAddressRequest{Url: url + ":7460"})
+	expect("a browser, after a change of port", true, false, name, "http/1.1")
+	c.restore(backup)
+	expect("a browser, after a restore", true, false, name, "http/1.1")
+	c.setAddress(&v1.SetAddressRequest{})
+	expect("a browser, after the removal", false, true, name, "http/1.1")
+	c.setAddress(&v1.SetAddressRequest{Url: url})
+	expect("a browser, at an address without certificate", false, false, name, "http/1.1")
+}
+
+func TestAddressWithACME(t *testing.T) {
+	const name, url = "runink.test", "https://runink.test"
+	c := newTestCluster(t)
+	c.three()
+	api := v1.NewClusterServiceClient(c.operator())
+	await := func(what string, ok func(*v1.OutsideAddress) bool) (a *v1.OutsideAddress) {
+		t.Helper()
+		c.eventually(what, func() (err error) {
+			if a, err = api.GetAddress(c.ctx(), &v1.GetAddressRequest{}); err == nil && !ok(a) {
+				err = fmt.Errorf("the address is %v", a)
+			}
+			return err
+		})
+		return a
+	}
+	failed := func(hint string) func(*v1.OutsideAddress) bool {
+		return func(a *v1.OutsideAddress) bool { return strings.Contains(a.GetFailure().GetHint(), hint) }
+	}
+	served := func(roots *x509.CertPool) {
+		t.Helper()
+		for _, n := range c.nodes {
+			c.eventually("served by "+n.name, func() error {
+				if trusted, asked := c.handshake(n, roots, name, "h2", "http/1.1"); !trusted || asked {
+					return fmt.Errorf("trusted: %v; asked for a certificate: %v", trusted, asked)
+				}
+				return nil
+			})
+		}
+	}
+
+	// At first the authority's challenges are forwarded to the wrong port.
+	follower := c.follower()
+	ca := servers.StartPebble(t, follower.raft, time.Hour)
+	good := &v1.AcmeSettings{Directory: ca.Directory, Ca: ca.CA(t), Email: "ops@example.com", AcceptTerms: true, EabKeyId: ca.EABID, EabKey: ca.EABKey}
+	for text, spoil := range map[string]func(*v1.AcmeSettings){
+		"--accept-terms":       func(s *v1.AcmeSettings) { s.AcceptTerms = false },
+		"--acme-ca":            func(s *v1.AcmeSettings) { s.Ca = "" },
+		"holds no certificate": func(s *v1.AcmeSettings) { s.Ca = "text" },
+		"--eab-id":             func(s *v1.AcmeSettings) { s.EabKeyId, s.EabKey = "", "" },
+		"base64url":            func(s *v1.AcmeSettings) { s.EabKey = "?" },
+		"unauthorized":         func(s *v1.AcmeSettings) { s.EabKey = "AAAA" + s.EabKey },
+		"directory URL":        func(s *v1.AcmeSettings) { s.Directory += "ectory" },
+		"not an https URL":     func(s *v1.AcmeSettings) { s.Directory = "pebble" },
+	} {
+		bad := proto.CloneOf(good)
+		spoil(bad)
+		c.refusesAddress(&v1.SetAddressRequest{Url: url, Acme: bad}, text)
+	}
+	c.setAddress(&v1.SetAddressRequest{Url: url, Acme: good})
+	await("failed in the challenge", failed("runink.test resolves to the control nodes"))
+
+	// Then they reach a follower, and the operator tries again.
+	ca.Stop(t)
+	ca.Start(t, follower.addr, 5*time.Second)
+	c.setAddress(&v1.SetAddressRequest{Url: url})
+	first := await("issued", func(a *v1.OutsideAddress) bool { return a.GetExpires() != nil })
+	roots := ca.Roots(t)
+	served(roots)
+
+	if _, err := api.TransferLeadership(c.ctx(), &v1.TransferLeadershipRequest{}); err != nil {
+		t.Fatal(err)
+	}
+	await("renewed by the next leader", func(a *v1.OutsideAddress) bool { return a.GetExpires().AsTime().After(first.GetExpires().AsTime()) })
+
+	ca.Stop(t)
+	await("failed while the authority is away", failed("the ACME directory is up"))
+	served(roots)
+
+	ca.Start(t, follower.addr, 3*time.Hour)
+	last := await("renewed when the authority is back", func(a *v1.OutsideAddress) bool {
+		return a.GetFailure() == nil && time.Until(a.GetExpires().AsTime()) > time.Hour
+	})
+	served(ca.Roots(t))
+	if margin := last.GetExpires().AsTime().Sub(last.GetNextOrder().AsTime()); margin.Round(10*time.Minute) != time.Hour {
+		t.Errorf("a certificate for 3 hours is renewed %s before it expires", margin)
+	}
+}
