@@ -307,6 +307,7 @@ func (t *attempt) serveChannel(ctx context.Context, f *os.File, metrics *sliceMe
 	if err := conn.Send(slicechan.Down{Hello: &slicechan.Hello{Agent: t.a.processID}}); err != nil && !hungUp(err) {
 		return err
 	}
+	tokens := newTokenLimit()
 	for {
 		var up slicechan.Up
 		err := conn.Recv(&up)
@@ -326,6 +327,11 @@ func (t *attempt) serveChannel(ctx context.Context, f *os.File, metrics *sliceMe
 			return err
 		}
 		metrics.hear(&up)
+		if up.Token != nil {
+			if err := conn.Send(slicechan.Down{Token: t.token(ctx, &up, tokens)}); err != nil && !hungUp(err) {
+				return err
+			}
+		}
 		if err := conn.Send(slicechan.Down{Ack: up.Seq}); err != nil && !hungUp(err) {
 			return err
 		}

@@ -20,6 +20,9 @@ type Context struct {
 	egress  []string          // what dial may connect to
 	dial    DialFunc
 
+	audiences []string // that token may be asked for
+	token     func(audience string) (string, error)
+
 	metrics metrics
 }
 

@@ -7,6 +7,6 @@ func newClusterRotateCmd() *cobra.Command {
 		Use: "rotate", Short: "Replace the cluster's keys while it works",
 		Example: "  runink cluster rotate authority\n  runink cluster rotate secrets",
 	}
-	c.AddCommand(newClusterRotateAuthorityCmd(), newClusterRotateRootCmd(), newClusterRotateSecretsCmd())
+	c.AddCommand(newClusterRotateAuthorityCmd(), newClusterRotateRootCmd(), newClusterRotateSecretsCmd(), newRotateTokenKeyCmd())
 	return c
 }

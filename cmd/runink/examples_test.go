@@ -41,6 +41,7 @@ var parsedOnly = map[string]string{
 	"runink dev":                                      "it does not end; TestDevStaysUntilInterrupted",
 	"runink dev --keep ~/runink-dev":                  "it does not end; TestDevKeep",
 	"runink dev --once sales.dsl":                     "it wants the engine beside this program; TestDevPlainUser",
+	"runink cluster rotate token-key --revoke":        "it wants an outside address; TestStepsConnect",
 	"runink keeper":                                   "it wants the cgroups of a node",
 	"runink keeper --unenforced --socket /tmp/k.sock": "it does not end; runink dev runs it so",
 	"runink leave":                                    "it undoes what makes this host a node; TestJoinUnderSystemd types it",

@@ -80,6 +80,9 @@ func printPlan(w io.Writer, p *plan.Plan) error {
 		}
 	}
 	for _, b := range p.Blocks {
+		if len(b.Audiences) > 0 {
+			fmt.Fprintf(w, "%s %s gets tokens for %s\n", b.Kind, b.Name, strings.Join(b.Audiences, ", "))
+		}
 		if len(b.Egress) > 0 {
 			fmt.Fprintf(w, "%s %s connects to %s\n", b.Kind, b.Name, strings.Join(b.Egress, ", "))
 		}

@@ -151,6 +151,8 @@ func (c *clusterService) TransferLeadership(ctx context.Context, req *v1.Transfe
 			return nil, errs.E(errs.NotFound, op, "there is no control node %q", req.GetNode()).WithField("node").WithHint("`runink cluster members` shows them")
 		}
 		id = n.RaftID
+	} else if len(h.Barn.Members()) == 1 {
+		return nil, errs.E(errs.Conflict, op, "the cluster has no other control node").WithHint("add one with `runink token create --role control`")
 	}
 	// A request that is repeated after it succeeded is answered by the leader it made, which
 	// must not hand the leadership on: it is the one that was asked for, or, where any was, not
@@ -241,6 +243,7 @@ func (c *clusterService) Restore(stream grpc.ClientStreamingServer[v1.RestoreChu
 				return err
 			}
 			secrets.KeepOwn(backup, now, address.SecretPrefix, clientSecretPath)
+			restoringServices(backup, now)
 			return c.s.keepNodes(backup, now)
 		}
 		return identity.FoundFrom(backup, now, m, without, c.s.nodeGone)

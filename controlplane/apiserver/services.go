@@ -74,6 +74,15 @@ func (s *serviceSet) runFailed(tx *barn.Tx, spec *runs.Spec, state *runs.State) 
 	return nil
 }
 
+// restoringServices lets each service keep parts of the present state in a backup.
+func restoringServices(backup *barn.Tx, now barn.View) {
+	for _, d := range services.All() {
+		if d.Restoring != nil {
+			d.Restoring(backup, now)
+		}
+	}
+}
+
 // serviceRoutes returns the REST routes of the services.
 func serviceRoutes() []rest.Routes {
 	var out []rest.Routes

@@ -127,28 +127,36 @@ func (m *Manager) nodeNow(ctx context.Context, node string) (*apiv1.Node, error)
 	return m.NodeByName(v, node)
 }
 
-// Granted says what the agent of node may be given for an attempt: it must be placed
-// there, at that epoch, and not be told to stop. It returns the herd and the secrets.
+// PlacedOn returns the run and the slice of an attempt that is placed on a node and was not told to stop.
 //
 // Errors: errs.Denied otherwise, in the same words whatever the reason.
-func Granted(r Reader, node string, key *apiv1.SliceKey) (herd string, secrets []string, err error) {
+func PlacedOn(r Reader, node string, key *apiv1.SliceKey) (*Spec, *SliceSpec, error) {
 	p, ok, err := load[Placed](r, placedKey(node, key.GetRun(), key.GetSlice()))
 	if err != nil {
-		return "", nil, err
+		return nil, nil, err
 	}
 	if !ok || p.Epoch != key.GetEpoch() || p.Stop {
-		return "", nil, errs.E(errs.Denied, "grant slice", "slice %s of run %s at epoch %d is not placed on node %s", key.GetSlice(), key.GetRun(), key.GetEpoch(), node)
+		return nil, nil, errs.E(errs.Denied, "grant slice", "slice %s of run %s at epoch %d is not placed on node %s", key.GetSlice(), key.GetRun(), key.GetEpoch(), node)
 	}
 	spec, _, err := mustRun(r, "grant slice", key.GetRun())
 	if err != nil {
+		return nil, nil, err
+	}
+	return &spec, spec.slice(key.GetSlice()), nil
+}
+
+// Granted returns the herd and the secrets of an attempt that is PlacedOn a node.
+func Granted(r Reader, node string, key *apiv1.SliceKey) (herd string, secrets []string, err error) {
+	spec, slice, err := PlacedOn(r, node, key)
+	if err != nil {
 		return "", nil, err
 	}
-	for _, x := range spec.slice(key.GetSlice()).Secrets {
+	for _, x := range slice.Secrets {
 		if !slices.Contains(secrets, x.Path) {
 			secrets = append(secrets, x.Path)
 		}
 	}
-	return p.Herd, secrets, nil
+	return spec.Herd, secrets, nil
 }
 
 // HerdUsed returns what the placed slices of a herd request in sum.

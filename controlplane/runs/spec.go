@@ -147,6 +147,13 @@ func (s *Spec) connected(spec *SliceSpec, p *plan.Plan, sl *plan.Slice) error {
 	}
 	for _, name := range sl.Blocks {
 		b := p.Find(name)
+		for _, text := range b.Audiences {
+			audience, err := expand(text, s.Params)
+			if err != nil {
+				return errs.E(errs.Invalid, "submit run", "block %s: %w", name, err).WithField("params")
+			}
+			spec.Audiences, spec.TokenStep = append(spec.Audiences, audience), name
+		}
 		if len(b.Egress) > 0 {
 			spec.StepsConnect = true
 			if err := s.reaches(spec, b, b.Egress); err != nil {

@@ -168,6 +168,9 @@ type SliceSpec struct {
 	// are those of its Go steps: such a slice has no connector.
 	Egress       []string `json:"egress,omitempty"`
 	StepsConnect bool     `json:"steps_connect,omitempty"`
+	// Audiences are the systems for which the slice gets tokens, in the name of its step TokenStep.
+	Audiences []string `json:"audiences,omitempty"`
+	TokenStep string   `json:"token_step,omitempty"`
 	// Publish is the sink whose output the slice makes visible, after the commit. Before, it runs once to see whether
 	// the other system would take rows.
 	Publish string `json:"publish,omitempty"`
@@ -196,9 +199,11 @@ type EdgeSpec struct {
 	To   string `json:"to"`
 }
 
-// connects reports whether a slice has a connector, or steps that connect.
+// connects reports whether a slice has a connector, or steps that connect or have tokens.
 func (s *Spec) connects() bool {
-	return slices.ContainsFunc(s.Slices, func(sl SliceSpec) bool { return len(sl.Egress) > 0 || sl.Publish != "" || sl.List != "" })
+	return slices.ContainsFunc(s.Slices, func(sl SliceSpec) bool {
+		return len(sl.Egress)+len(sl.Audiences) > 0 || sl.Publish != "" || sl.List != ""
+	})
 }
 
 // lister is the slice that lists what there is to read of a source.

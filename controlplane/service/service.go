@@ -31,6 +31,8 @@ type Definition struct {
 	Commands func(*barn.Registry)
 	// HerdInUse says why a herd may not be deleted, or "" if it may.
 	HerdInUse func(tx *barn.Tx, herd string) string
+	// Restoring edits a backup that is restored into the running cluster, to keep parts of the present state.
+	Restoring func(backup *barn.Tx, now barn.View)
 	// RunFailed is called in the entry in which a run fails.
 	RunFailed func(*barn.Tx, *runs.Spec, *runs.State) error
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/runink/runink/controlplane/services/accounts"
 	"github.com/runink/runink/controlplane/services/gauges"
 	"github.com/runink/runink/controlplane/services/notices"
+	"github.com/runink/runink/controlplane/services/slicetokens"
 )
 
 // All returns the definitions of the services. This list is their only registration.
@@ -15,5 +16,6 @@ func All() []service.Definition {
 		accounts.Service(),
 		gauges.Service(),
 		notices.Service(),
+		slicetokens.Service(),
 	}
 }

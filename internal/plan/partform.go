@@ -247,6 +247,7 @@ func (f *form) block(b *Block) {
 	f.affinity(&b.Affinity)
 	formList(f, &b.Secrets, (*form).secret)
 	f.strs(&b.Egress)
+	f.strs(&b.Audiences)
 	formOpt(f, &b.Metrics, (*form).metrics)
 }
 

@@ -192,9 +192,14 @@ type Block struct {
 	// Egress are the addresses outside the cluster that a Go step may connect to, host:port, sorted. They may hold
 	// ${param}.
 	Egress []string `json:"egress,omitempty"`
+	// Audiences are the systems for which a Go step may ask for tokens, sorted. They may hold ${param}.
+	Audiences []string `json:"audiences,omitempty"`
 	// Metrics is where the node scrapes the step's program; nil: nowhere.
 	Metrics *Metrics `json:"metrics,omitempty"`
 }
+
+// MaxAudiences bounds Block.Audiences, and so the tokens that one slice has the leader sign.
+const MaxAudiences = 8
 
 // Reading says how a source's file is written. What is empty is found out from the file.
 type Reading struct {

@@ -134,6 +134,9 @@ func (p *Plan) validateBlock(b *Block, dlqs map[string]bool) error {
 			return err
 		}
 	}
+	if n := len(b.Audiences); n > MaxAudiences || n > 0 && (b.Step == nil || b.Step.Func == "") {
+		return fmt.Errorf("only a Go step has tokens, for at most %d audiences", MaxAudiences)
+	}
 	if len(b.Egress) > 0 && (b.Step == nil || b.Step.Func == "") {
 		return fmt.Errorf("only a Go step connects to %s", b.Egress[0])
 	}

@@ -10,7 +10,7 @@ func (p *Plan) Stamp() {
 	p.Version = 1
 	for i := range p.Blocks {
 		b := &p.Blocks[i]
-		if b.Outside != nil || b.Reading != nil || b.MaxRejected != "" || b.Special() || b.Whole() || len(b.Egress) > 0 || b.Metrics != nil || b.Kind == KindSource && HasWildcard(b.URI) {
+		if b.Outside != nil || b.Reading != nil || b.MaxRejected != "" || b.Special() || b.Whole() || len(b.Egress)+len(b.Audiences) > 0 || b.Metrics != nil || b.Kind == KindSource && HasWildcard(b.URI) {
 			p.Version = 2
 		}
 		// The first release has joins in Go only.

@@ -37,15 +37,17 @@ type Down struct {
 	Hello *Hello `json:"hello,omitempty"`
 	Ack   uint64 `json:"ack,omitempty"` // highest sequence number that survives the agent
 	Stop  *Stop  `json:"stop,omitempty"`
+	Token *Token `json:"token,omitempty"`
 }
 
 // Up is a message from the slice to the agent. Exactly one field beside Seq is set.
 type Up struct {
-	Seq      uint64    `json:"seq"`
-	Progress *Progress `json:"progress,omitempty"`
-	Metrics  Metrics   `json:"metrics,omitempty"`
-	Done     *Done     `json:"done,omitempty"`
-	Fail     *Fail     `json:"fail,omitempty"`
+	Seq      uint64        `json:"seq"`
+	Progress *Progress     `json:"progress,omitempty"`
+	Metrics  Metrics       `json:"metrics,omitempty"`
+	Done     *Done         `json:"done,omitempty"`
+	Fail     *Fail         `json:"fail,omitempty"`
+	Token    *TokenRequest `json:"token,omitempty"`
 }
 
 // Hello is a new agent's greeting: send again what is not acknowledged.

@@ -153,6 +153,7 @@ func (b *block) shared() bool { return b.Kind.Shared() && !b.own }
 func (s *scenario) same(a, b *block) bool {
 	return withDefaults(a.Requires).equal(withDefaults(b.Requires)) && reflect.DeepEqual(a.Affinity, b.Affinity) && slices.Equal(a.Egress, b.Egress) &&
 		reflect.DeepEqual(a.Metrics, b.Metrics) &&
+		len(a.Audiences)+len(b.Audiences) == 0 && // a token names one step
 		slices.EqualFunc(s.apart(a), s.apart(b), func(x, y plan.Secret) bool { return compareSecrets(x, y) == 0 })
 }
 

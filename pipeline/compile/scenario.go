@@ -114,6 +114,7 @@ func (s *scenario) resolve() {
 	s.files()
 	s.unreadSecrets()
 	s.unusedEgress()
+	s.unusedTokens()
 	s.routing()
 	s.failures()
 	s.resolveExamples()
@@ -436,6 +437,7 @@ func (s *scenario) modifiers(b *block) {
 	s.parallel(b)
 	s.secretsOf(b)
 	s.egressOf(b)
+	s.audiencesOf(b)
 	s.metricsOf(b)
 	b.own = len(b.ast.Mod("requires"))+len(b.ast.Mod("affinity")) > 0
 }

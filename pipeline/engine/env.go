@@ -56,14 +56,19 @@ func ParamOf[T any](e *Env, name string) T {
 
 // Egress returns the addresses outside the cluster that the Go steps of a slice may connect to.
 func (e *Env) Egress(s *plan.Slice) ([]string, error) {
+	return e.expandAll(s, func(b *plan.Block) []string { return b.Egress })
+}
+
+// expandAll expands some texts of each block of a slice.
+func (e *Env) expandAll(s *plan.Slice, texts func(*plan.Block) []string) ([]string, error) {
 	var out []string
 	for _, name := range s.Blocks {
-		for _, text := range e.plan.Find(name).Egress {
-			address, err := e.Expand(text)
+		for _, text := range texts(e.plan.Find(name)) {
+			value, err := e.Expand(text)
 			if err != nil {
 				return nil, err
 			}
-			out = append(out, address)
+			out = append(out, value)
 		}
 	}
 	return out, nil

@@ -285,6 +285,9 @@ func (l *local) tableOf(ctx context.Context, s *plan.Slice) (*Env, *Table, error
 		return nil, nil, err
 	}
 	env.Ctx.WithEgress(addresses, nil)
+	if err := env.offerLocalToken(s); err != nil {
+		return nil, nil, err
+	}
 	table, err := l.build(env)
 	return env, table, err
 }

@@ -128,6 +128,10 @@ var vocabulary = map[string]*spec{
 	"egress": {doc: "Lets a Go step connect to a host outside the cluster, by `ctx.Dial` ([dsl.md](dsl.md#connections-of-steps))", block: true, built: true, pos: []Key{{"address", "`HOST:PORT`, such as `api.example.org:443`"}}},
 	"owner":  {doc: "Who answers for the pipeline", section: true, built: true, pos: []Key{{"mail", "An address of mail"}}},
 	"module": {doc: "The layer that the pipeline belongs to", section: true, built: true, pos: []Key{{"layer", "Its name"}}},
+	"token": {
+		doc:   "Lets a Go step prove who it is to another system, by `ctx.Token` ([tokens.md](tokens.md))",
+		block: true, built: true, pos: []Key{{"audience", "The name that the other system expects in the claim `aud`"}},
+	},
 	"metrics": {
 		doc:   "Has the node collect the Prometheus metrics that a Go step serves in its slice ([metrics.md](metrics.md#metrics-that-a-program-serves))",
 		block: true, built: true,

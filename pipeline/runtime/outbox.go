@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/slicechan"
@@ -14,7 +15,8 @@ import (
 // outbox numbers what the slice tells its node and keeps it until it is acknowledged.
 // Of progress and metrics only the newest are kept: they are totals.
 type outbox struct {
-	conn *slicechan.Conn
+	conn  *slicechan.Conn
+	token atomic.Pointer[slicechan.Token] // the last answer to askToken
 
 	mu      sync.Mutex
 	cond    *sync.Cond
@@ -68,6 +70,8 @@ func (o *outbox) listen(stop func(reason error)) {
 			stop(errs.E(errs.Unavailable, "run slice", "stopped: %s", d.Stop.Reason))
 		case d.Hello != nil:
 			o.resend()
+		case d.Token != nil:
+			o.token.Store(d.Token)
 		case d.Ack != 0:
 			o.ack(d.Ack)
 		}

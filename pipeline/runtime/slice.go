@@ -196,6 +196,9 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 	env.Slice = s.spec.Slice
 	ctx, refuse := context.WithCancelCause(ctx)
 	defer refuse(nil)
+	if err := s.offerTokens(ctx, env, refuse); err != nil {
+		return nil, err
+	}
 	if err := s.connect(env, refuse); err != nil {
 		return nil, err
 	}

@@ -136,6 +136,7 @@ var elsewhere = map[string]string{
 	"runink account put ci --herd analytics --role runner": "TestExamplesOfHelpWork",
 	"runink apikey create --herd analytics --account ci":   "TestExamplesOfHelpWork",
 	"runink account delete ci --herd analytics":            "TestExamplesOfHelpWork",
+	"runink cluster rotate token-key --revoke":             "TestStepsConnect",
 	"runink auth sessions":                                 "TestLogin",
 	"runink auth revoke SESSION":                           "TestLogin, with its session",
 	"runink leave":                                         "TestJoinUnderSystemd",

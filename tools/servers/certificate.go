@@ -13,21 +13,21 @@ import (
 	"time"
 )
 
-// Certificate writes a certificate for an address, which is its own authority, and its key to files of a folder.
+// Certificate writes a certificate for an IP address or a name, which is its own authority, and its key to files of a folder.
 func Certificate(t Owner, dir, address string) (certificate, key string) {
 	t.Helper()
 	certificate, key = filepath.Join(dir, "server.pem"), filepath.Join(dir, "server.key")
-	writeCertificateFor(t, net.ParseIP(address), certificate, key)
+	writeCertificateFor(t, address, certificate, key)
 	return certificate, key
 }
 
 // writeCertificate writes a certificate for 127.0.0.1, which is its own authority, and its key.
 func writeCertificate(t Owner, certificate, key string) {
 	t.Helper()
-	writeCertificateFor(t, net.IPv4(127, 0, 0, 1), certificate, key)
+	writeCertificateFor(t, "127.0.0.1", certificate, key)
 }
 
-func writeCertificateFor(t Owner, address net.IP, certificate, key string) {
+func writeCertificateFor(t Owner, address, certificate, key string) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -35,7 +35,12 @@ func writeCertificateFor(t Owner, address net.IP, certificate, key string) {
 	}
 	template := x509.Certificate{
 		SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
-		IPAddresses: []net.IP{address}, IsCA: true, BasicConstraintsValid: true,
+		IsCA: true, BasicConstraintsValid: true,
+	}
+	if ip := net.ParseIP(address); ip != nil {
+		template.IPAddresses = []net.IP{ip}
+	} else {
+		template.DNSNames = []string{address}
 	}
 	public, err := x509.CreateCertificate(rand.Reader, &template, &template, private.Public(), private)
 	if err != nil {

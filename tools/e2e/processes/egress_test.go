@@ -32,7 +32,16 @@ import (
 func Lookup(ctx *sdk.Context, r contracts.Row) (contracts.Row, error) {
 	api, _ := ctx.Param("api")
 	c := &http.Client{Transport: &http.Transport{DialContext: ctx.Dial, DisableKeepAlives: true}}
-	a, err := c.Get(fmt.Sprintf("http://%s/%d", api, r.ID))
+	token, err := ctx.Token(api)
+	if err != nil {
+		return r, err
+	}
+	req, err := http.NewRequest("GET", fmt.Sprintf("http://%s/%d", api, r.ID), nil)
+	if err != nil {
+		return r, err
+	}
+	req.Header.Set("Authorization", "Bearer "+token)
+	a, err := c.Do(req)
 	if err != nil {
 		return r, err
 	}
@@ -44,7 +53,7 @@ func Lookup(ctx *sdk.Context, r contracts.Row) (contracts.Row, error) {
 `
 
 // A Go step asks a server that its pipeline names: in a local run, and in a cluster if the herd allows it. A node is
-// never reached that way, and the run says why.
+// never reached that way, and the run says why. The server answers only the holder of the step's token.
 func TestStepsConnect(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
@@ -52,7 +61,15 @@ func TestStepsConnect(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "name of ", r.URL.Path[1:]) })}
+	cluster := threeNodes(ctx, t, 0)
+	guard := newTokenGuard(t, cluster.Nodes[0].Address.String())
+	s := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := guard.admit(ctx, r, "herd/sales/pipeline/lookup/step/Lookup"); err != nil {
+			http.Error(w, err.Error(), http.StatusUnauthorized)
+			return
+		}
+		fmt.Fprint(w, "name of ", r.URL.Path[1:])
+	})}
 	ended := make(chan error, 1)
 	go func() { ended <- s.Serve(l) }()
 	defer func() {
@@ -77,14 +94,18 @@ func TestStepsConnect(t *testing.T) {
 
     @source("file://rows.jsonl", on_error=fail) @contract("contracts.Row")
 
-    @step("Lookup") @egress("${api}") @affinity(colocate_with="step:rows")
+    @step("Lookup") @egress("${api}") @token("${api}") @affinity(colocate_with="step:rows")
 
     @sink("file://named.jsonl", on_error=fail)
 
     @dlq("file://bad.jsonl")
 `)
-	u.c = threeNodes(ctx, t, 0)
+	u.c = cluster
 	const want = `{"id":1,"name":"name of 1"}` + "\n" + `{"id":2,"name":"name of 2"}` + "\n"
+	if out, err := u.c.CLI.Run(ctx, "run", "--local", pipeline, "--param", "api="+address); err == nil || !strings.Contains(err.Error(), "RUNINK_STEP_TOKEN") {
+		t.Errorf("a local run without a token: %v\n%s", err, out)
+	}
+	t.Setenv("RUNINK_STEP_TOKEN", localToken)
 	u.Type("run", "--local", pipeline, "--param", "api="+address)
 	if got, err := os.ReadFile(filepath.Join(u.dir, "named.jsonl")); err != nil || string(got) != want {
 		t.Errorf("the local run wrote %q, %v", got, err)
@@ -107,6 +128,11 @@ func TestStepsConnect(t *testing.T) {
 		t.Fatalf("a run that the herd does not allow: %v\n%s", err, out)
 	}
 	u.Type("herd", "egress", "allow", "sales", address)
+	if out, err := run(address); err == nil || !strings.Contains(out+err.Error(), "runink cluster address") {
+		t.Fatalf("a token from a cluster without an outside address: %v\n%s", err, out)
+	}
+	u.Type("cluster", "address", guard.issuer, "--cert", guard.certificate, "--key", guard.key)
+	u.Type("cluster", "rotate", "token-key", "--revoke")
 	if out, err := run(address); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -1,0 +1,96 @@
+package slicetokens
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/internal/errs"
+)
+
+// keysPath is the cluster's own secret that holds the keySet as JSON.
+const keysPath = "tokens/keys"
+
+// keys returns the signing keys. They are cached, because anybody may ask for them and parsing RSA keys is slow.
+func (s *server) keys(v barn.View) (keySet, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	revision := secrets.OwnRevision(v, keysPath)
+	if revision == s.revision {
+		return s.cached, nil
+	}
+	data, ok, err := s.h.Secrets.Own(v, keysPath)
+	if err != nil || !ok {
+		return nil, err
+	}
+	var keys keySet
+	if err := json.Unmarshal(data, &keys); err != nil {
+		return nil, errs.E(errs.Corrupt, "read signing keys", "%w", err)
+	}
+	s.cached, s.revision = keys, revision
+	return keys, nil
+}
+
+// change stores what edit makes of the keys, and returns the stored keys.
+//
+// Errors: NotFound if the cluster has no outside address.
+func (s *server) change(ctx context.Context, principal, requestID string, edit func(keySet) (keySet, error)) (keySet, error) {
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	v, _, err := s.issuer(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE)
+	if err != nil {
+		return nil, err
+	}
+	old, err := s.keys(v)
+	if err != nil {
+		return nil, err
+	}
+	keys, err := edit(old)
+	if err != nil || slices.EqualFunc(old, keys, func(a, b signingKey) bool { return a.JWK.KeyID == b.JWK.KeyID }) {
+		return keys, err
+	}
+	data, err := json.Marshal(keys)
+	if err != nil {
+		return nil, errs.Wrap("store signing keys", err)
+	}
+	if _, err := s.h.Secrets.Put(ctx, principal, requestID, secrets.Cluster, keysPath, data); err != nil {
+		return nil, err
+	}
+	// A repeated request stores nothing, so the result is read back.
+	if v, err = s.h.Barn.View(ctx, barn.Stale); err != nil {
+		return nil, err
+	}
+	return s.keys(v)
+}
+
+// maintain creates, rotates and retires keys as they are due.
+func (s *server) maintain(ctx context.Context) (keySet, error) {
+	return s.change(ctx, "system:tokens", "", func(ks keySet) (keySet, error) { return ks.maintained(time.Now()) })
+}
+
+// Lead implements service.Leader. It maintains the keys when the outside address changes, and once an hour.
+func (s *server) Lead(ctx context.Context) error {
+	changes, err := s.h.Barn.WatchKept(ctx, identity.AddressKey)
+	if err != nil {
+		return err
+	}
+	for ctx.Err() == nil {
+		if _, err := s.maintain(ctx); err != nil && !errors.Is(err, errs.NotFound) {
+			return err
+		}
+		hour, cancel := context.WithTimeout(ctx, time.Hour)
+		_, _, err := changes.Next(hour)
+		elapsed := hour.Err() != nil
+		cancel()
+		if err != nil && !elapsed {
+			return err
+		}
+	}
+	return nil
+}
