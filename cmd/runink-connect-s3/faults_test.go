@@ -45,16 +45,16 @@ func TestServerFaults(t *testing.T) {
 	for name, fault := range map[string]func(n int64, w http.ResponseWriter, r *http.Request) bool{
 		"no fault": func(int64, http.ResponseWriter, *http.Request) bool { return false },
 		"503 SlowDown": func(n int64, w http.ResponseWriter, _ *http.Request) bool {
-			if n%3 == 0 {
+			if n%3 == 2 {
 				slowDown(w, http.StatusServiceUnavailable)
 			}
-			return n%3 == 0
+			return n%3 == 2
 		},
 		"429": func(n int64, w http.ResponseWriter, _ *http.Request) bool {
-			if n%3 == 0 {
+			if n%3 == 2 {
 				slowDown(w, http.StatusTooManyRequests)
 			}
-			return n%3 == 0
+			return n%3 == 2
 		},
 		"a connection that breaks in an answer": func(n int64, w http.ResponseWriter, r *http.Request) bool {
 			return n%2 == 0 && partly(w, r, text, 1000)

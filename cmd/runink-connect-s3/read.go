@@ -15,8 +15,7 @@ import (
 	"github.com/runink/runink/sdk/connector"
 )
 
-// A large object is read in chunks, several at once: one connection is often slower than the network.
-// All of them are in memory.
+// If one connection is too slow, a large object is read in chunks, several at once. All of them are in memory.
 const (
 	chunk = 4 << 20
 	ahead = 4
@@ -43,7 +42,12 @@ func (s *store) ReadRange(ctx context.Context, e connector.Endpoint, split conne
 	if length <= chunk {
 		return o.copy(ctx, w, offset, length)
 	}
-	return o.copyAhead(ctx, w, offset, offset+length)
+	// One request costs both sides least: the server can send the file as it is, and nothing is buffered here.
+	n, err := o.request(ctx, w, offset, length, true)
+	if _, broken := errors.AsType[*brokenError](err); !broken {
+		return err
+	}
+	return o.copyAhead(ctx, w, offset+n, offset+length)
 }
 
 // object is one that is read.
@@ -127,7 +131,7 @@ func (f *filler) ReadFrom(r io.Reader) (int64, error) {
 // request goes on.
 func (o *object) copy(ctx context.Context, w io.Writer, offset, length int64) error {
 	for idle := 0; length > 0; idle++ {
-		n, err := o.request(ctx, w, offset, length)
+		n, err := o.request(ctx, w, offset, length, false)
 		offset, length = offset+n, length-n
 		if n > 0 {
 			idle = 0
@@ -157,7 +161,8 @@ type brokenError struct{ error }
 func (e *brokenError) Unwrap() error { return e.error }
 
 // request writes to w what one request brings. The error is a *brokenError if another one may bring the rest.
-func (o *object) request(ctx context.Context, w io.Writer, offset, length int64) (int64, error) {
+// With whileFast it gives up a slow answer in the same way.
+func (o *object) request(ctx context.Context, w io.Writer, offset, length int64, whileFast bool) (int64, error) {
 	in := &s3.GetObjectInput{Bucket: &o.bucket, Key: &o.Name, Range: aws.String(fmt.Sprintf("bytes=%d-%d", offset, offset+length-1))}
 	if o.Version != "" {
 		in.IfMatch = &o.Version
@@ -183,6 +188,9 @@ func (o *object) request(ctx context.Context, w io.Writer, offset, length int64)
 		return 0, connector.Invalid("use a server that can send a part of an object", "read s3://%s/%s: the server sent bytes from %d on instead of %d", o.bucket, o.Name, first, offset)
 	}
 	body := &answer{Reader: io.LimitReader(out.Body, length)}
+	if whileFast {
+		body.Reader = &paced{Reader: body.Reader}
+	}
 	n, err := io.Copy(w, body)
 	if body.err == nil && err != nil {
 		return n, err // of w

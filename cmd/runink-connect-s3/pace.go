@@ -1,0 +1,35 @@
+package main
+
+import (
+	"errors"
+	"io"
+	"time"
+)
+
+// One connection is fast enough while it is at most maxLag behind fastEnough bytes a second. That is about the rate at
+// which one slice reads JSON lines (make bench, group connect).
+const (
+	fastEnough = 300e6
+	maxLag     = 100 * time.Millisecond
+)
+
+// errSlow ends an answer that several connections would bring sooner.
+var errSlow = errors.New("the connection is slow")
+
+// paced returns errSlow when its Reader falls behind. Only the time inside Read counts, so a slow consumer does not
+// make the connection look slow.
+type paced struct {
+	io.Reader
+	lag time.Duration
+}
+
+// Read implements io.Reader.
+func (p *paced) Read(b []byte) (int, error) {
+	if p.lag > maxLag {
+		return 0, errSlow
+	}
+	began := time.Now()
+	n, err := p.Reader.Read(b)
+	p.lag = max(0, p.lag+time.Since(began)-time.Duration(n)*time.Second/fastEnough)
+	return n, err
+}
