@@ -40,7 +40,8 @@ type attempt struct {
 	wanted chan struct{} // closed when the leader named the attempt to this agent, see want
 	named  sync.Once     // closes wanted
 
-	logs map[string]*logStream
+	logs  map[string]*logStream
+	times attemptTimes
 
 	mu       sync.Mutex
 	dropping bool // or forgotten: the record is not to be written again
@@ -423,7 +424,7 @@ func (t *attempt) report(phase, detail string) {
 
 func (t *attempt) statusLocked(phase, detail string) *apiv1.SliceStatus {
 	run, slice, epoch := t.key()
-	s := &apiv1.SliceStatus{Run: run, Slice: slice, Epoch: epoch, Phase: phase, Detail: detail}
+	s := &apiv1.SliceStatus{Run: run, Slice: slice, Epoch: epoch, Phase: phase, Detail: detail, Times: t.times.message(&t.rec)}
 	counts := map[string]slicechan.Count(nil)
 	if t.rec.Progress != nil {
 		counts = t.rec.Progress.Counts

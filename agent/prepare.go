@@ -34,6 +34,7 @@ func (t *attempt) prepareAndLaunch(ctx context.Context, as *apiv1.SliceAssignmen
 	if why := t.dropped(); why != "" {
 		return nil, errs.E(errs.Conflict, "launch slice", "%s", why)
 	}
+	t.times.fetching.mark()
 	t.report("preparing", "fetching the bundle")
 	bundle, err := t.a.cache.bundle(ctx, as.BundleDigest, t.fetch)
 	if err != nil {
@@ -60,6 +61,7 @@ func (t *attempt) prepareAndLaunch(ctx context.Context, as *apiv1.SliceAssignmen
 			Block: in.Block, FD: slicechan.FirstFD + len(files) - 1, Size: in.Size, Rows: in.Rows, Digest: in.Digest, Listing: in.Listing,
 		})
 	}
+	t.times.fetched.mark()
 	for i, block := range as.Outputs {
 		var f *os.File
 		if f, err = os.OpenFile(t.staging(i), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600); err != nil {
@@ -105,6 +107,7 @@ func (t *attempt) prepareAndLaunch(ctx context.Context, as *apiv1.SliceAssignmen
 	if err != nil {
 		return nil, err
 	}
+	t.times.launched.mark()
 	t.log.Info("slice launched", "pid", h.PID, "existing", h.Existing)
 	return h, nil
 }

@@ -92,6 +92,9 @@ func (t *attempt) store(ctx context.Context, as *apiv1.SliceAssignment) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.rec.Stored = true
+	if len(done.Parts) > 0 {
+		t.times.stored.mark()
+	}
 	if err := t.save(); err != nil {
 		t.log.Warn("staging files are kept until the leader has recorded the exit", "err", err)
 	}

@@ -28,6 +28,7 @@ var parsedOnly = map[string]string{
 	"runink cluster remove-member n3":                                                                                               "there is only one member",
 	"runink cluster transfer-leadership n2":                                                                                         "there is only one member",
 	"runink join --cluster prod --node n4 --role worker --join 10.0.0.11:7460 --ca sha256:…":                                        "it makes this host a node",
+	"runink cluster traces --to http://collector.example.com:4318":                                                                  "TestTraceOfARun, with its own receiver",
 	"runink cluster address https://runink.example.com:7460 --cert chain.pem --key key.pem":                                         "TestClusterAddress and TestAddressWithFiles, with their own files",
 	"runink cluster address https://runink.example.com --acme https://ca.example.com/directory --accept-terms":                      "TestClusterAddress, with its own authority",
 	"runink ui":                         "it does not end; TestPageInTheBrowser",

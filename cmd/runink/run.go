@@ -112,7 +112,7 @@ func runRemote(c *cobra.Command, api *apiclient.Client, file string, f runFlags)
 	if err != nil {
 		return err
 	}
-	run, err := v1.NewRunServiceClient(api).Submit(c.Context(), req)
+	run, err := v1.NewRunServiceClient(api).Submit(withTraceparent(c), req)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -23,6 +24,9 @@ func printRun(w io.Writer, r *v1.Run) {
 	}
 	if r.Hint != "" {
 		fmt.Fprintf(w, "  hint: %s\n", r.Hint)
+	}
+	if r.TraceId != "" {
+		fmt.Fprintf(w, "  trace: %s\n", cmp.Or(r.TraceUrl, r.TraceId))
 	}
 	for _, what := range r.NotEnforced {
 		fmt.Fprintf(w, "  not enforced: %s\n", what)

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -126,6 +127,10 @@ func TestAddressWithFiles(t *testing.T) {
 	expect("a client without ALPN", true, false, name)
 	expect("a gRPC client", false, true, name, "h2")
 	expect("a client by another name", false, true, "n1", "http/1.1")
+
+	if resp, _ := c.browser(n).do(http.MethodGet, "/", nil); resp.Request.URL.Path != "/ui/login" {
+		t.Errorf("the address without a path leads to %s", resp.Request.URL)
+	}
 
 	c.setAddress(&v1.SetAddressRequest{Url: url + ":7460"})
 	expect("a browser, after a change of port", true, false, name, "http/1.1")

@@ -26,6 +26,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
 	"github.com/runink/runink/internal/pki"
+	"github.com/runink/runink/internal/traceparent"
 )
 
 // forward sends an RPC to the leader, as it came and in its caller's name. It is sent once:
@@ -49,6 +50,7 @@ func (r *router) forward(ctx context.Context, md metadata.MD, p Principal, metho
 	resp := out.New().Interface()
 	caller := onBehalfOf(p, md)
 	caller.Set(mdRemote, remoteOf(ctx))
+	traceparent.Pass(caller, md.Get(traceparent.Key))
 	octx := metadata.NewOutgoingContext(ctx, caller)
 	if method != v1.ClusterService_TransferLeadership_FullMethodName { // which ends so
 		var stop func()

@@ -33,6 +33,7 @@ func (s *server) newHTTPSide(ctx context.Context) (*httpSide, error) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", s.healthz)
 	mux.Handle("/ui/", s.webPage(ctx, memory))
+	mux.Handle("GET /{$}", http.RedirectHandler("/ui/", http.StatusFound))
 	mux.Handle("/", g)
 	return &httpSide{server: rest.NewServer(mux, l, s.log), memory: memory, gateway: g}, nil
 }

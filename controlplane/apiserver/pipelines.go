@@ -135,8 +135,9 @@ func (p *pipelines) hooks() runs.Hooks {
 			}
 			return governance.Store(tx, r)
 		},
-		Failed: p.added.runFailed,
-		Forget: governance.Forget,
+		Failed:   p.added.runFailed,
+		Measured: p.added.runMeasured,
+		Forget:   governance.Forget,
 	}
 }
 

@@ -83,6 +83,18 @@ func restoringServices(backup *barn.Tx, now barn.View) {
 	}
 }
 
+func (s *serviceSet) runMeasured(tx *barn.Tx, m *runs.Measured) error {
+	for _, d := range s.defs {
+		if d.RunMeasured == nil {
+			continue
+		}
+		if err := d.RunMeasured(tx, m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // serviceRoutes returns the REST routes of the services.
 func serviceRoutes() []rest.Routes {
 	var out []rest.Routes

@@ -1,10 +1,12 @@
 package apiserver
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
@@ -64,6 +66,12 @@ func TestStateVersionFollowsTheOldestControlNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	status(1, other.name)
+	// The older replica would refuse a secret of the cluster itself, so none may be written.
+	cert, key := pair(t, "runink.test", time.Now().Add(30*time.Minute))
+	_, err := v1.NewClusterServiceClient(c.operator()).SetAddress(c.ctx(), &v1.SetAddressRequest{Url: "https://runink.test", Certificate: cert, Key: key})
+	if err == nil || bytes.Contains(c.snapshot(), []byte("address/certificate")) {
+		t.Errorf("a certificate was stored at state version 1: %v", err)
+	}
 	upgrade(other)
 	status(barn.StateVersion)
 

@@ -51,12 +51,16 @@ func (h Hooks) commit(tx *barn.Tx, m barn.Meta, p manifest) (none, error) {
 		}
 		st.Outputs = append(st.Outputs, out)
 	}
+	st.Committed = st.stamp(m.Time)
 	if err := h.publish(tx, spec, &st); err != nil {
 		return none{}, err
 	}
 	if st.Phase != RunPublishing {
 		st.Phase, st.Ended = RunSucceeded, m.Time
 		tx.Delete(livePrefix + p.Run)
+		if err := h.attemptsOf(tx, m.Time, p.Run, st).traceRun(); err != nil {
+			return none{}, err
+		}
 	}
 	tx.Audit(map[string]string{"parts": fmt.Sprint(len(p.Parts))})
 	if h.Committed != nil && len(p.Lineage) > 0 {
@@ -77,7 +81,7 @@ func (h Hooks) publish(tx *barn.Tx, spec *Spec, st *State) error {
 		}
 		r := &st.Regions[sl.Region]
 		r.Epoch, r.Phase, r.Retries, r.Last = r.Epoch+1, RegionPending, 0, ""
-		st.Phase = RunPublishing
+		st.Phase, r.Queued = RunPublishing, st.Committed
 		s, _, err := h.tables.slice(tx, spec.ID, sl.Name)
 		if err != nil {
 			return err

@@ -78,12 +78,16 @@ func (h Hooks) placeGroup(tx *barn.Tx, open *openRuns, g *placedGroup, used map[
 		return why, err
 	}
 	r.Phase = RegionPlaced
+	var times *AttemptTimes
+	if a.st.Traced {
+		times = &AttemptTimes{Queued: r.queued(spec), Placed: nanos(a.now)}
+	}
 	for _, as := range g.Assign {
 		used[as.Node] = used[as.Node].Plus(spec.slice(as.Slice).Needs)
 		if err := h.resume(tx, spec, &a.st, spec.slice(as.Slice)); err != nil {
 			return "", err
 		}
-		if err := h.placeSlice(tx, spec, g, as); err != nil {
+		if err := h.placeSlice(tx, spec, g, as, times); err != nil {
 			return "", err
 		}
 	}
@@ -184,7 +188,7 @@ func usedOn(r Reader, node string) (scheduler.Resources, error) {
 // placeSlice gives one slice its place and its address. Addresses of a node are handed out
 // in turn, so that one is used again as late as possible: packets of a dead slice meet
 // nobody.
-func (h Hooks) placeSlice(tx *barn.Tx, spec *Spec, g *placedGroup, as scheduler.Assignment) error {
+func (h Hooks) placeSlice(tx *barn.Tx, spec *Spec, g *placedGroup, as scheduler.Assignment, times *AttemptTimes) error {
 	ns, _, err := h.tables.node(tx, as.Node)
 	if err != nil {
 		return err
@@ -211,7 +215,7 @@ func (h Hooks) placeSlice(tx *barn.Tx, spec *Spec, g *placedGroup, as scheduler.
 	}
 	return store(tx, sliceKey(spec.ID, as.Slice), SliceState{
 		Region: g.Region, Epoch: g.Epoch, Phase: SliceAssigned,
-		Node: as.Node, Boot: ns.Boot, Address: p.Address, Former: pending.Former,
+		Node: as.Node, Boot: ns.Boot, Address: p.Address, Former: pending.Former, Times: times,
 	})
 }
 

@@ -26,6 +26,7 @@ type sliceReport struct {
 	Counts  map[string]Count `json:"counts,omitempty"`
 	Parts   []Part           `json:"parts,omitempty"`
 	Silent  bool             `json:"silent,omitempty"` // only in version 2
+	Times   *NodeTimes       `json:"times,omitempty"`  // only of traced runs
 }
 
 // status records a report. What is about an attempt that is not the present one on that
@@ -55,6 +56,9 @@ func (h Hooks) status(tx *barn.Tx, m barn.Meta, p statusReport) (none, error) {
 // report applies one slice's news to its present attempt.
 func (a *attempts) report(s SliceState, r sliceReport) error {
 	s.Detail, s.Started = r.Detail, r.Started
+	if s.Times != nil && r.Times != nil {
+		s.Times = s.Times.with(*r.Times)
+	}
 	if r.Counts != nil {
 		s.Counts = r.Counts
 	}

@@ -31,7 +31,7 @@ func (h Hooks) submit(tx *barn.Tx, m barn.Meta, p submission) (submitted, error)
 	if _, ok := tx.Get(specPrefix + s.ID); ok {
 		return submitted{}, errs.E(errs.Internal, op, "the id %s was drawn twice", s.ID).WithHint("submit it again")
 	}
-	st := State{Phase: RunPending, Regions: make([]RegionState, s.Regions)}
+	st := State{Phase: RunPending, Regions: make([]RegionState, s.Regions), Traced: s.Trace != nil}
 	for i := range st.Regions {
 		st.Regions[i] = RegionState{Epoch: 1, Phase: RegionPending}
 	}

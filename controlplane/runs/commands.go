@@ -7,7 +7,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
-// Kinds of commands, all of version 1. Submissions with connectors, and reports that may say that a slice was
+// Kinds of commands, all of version 1. Submissions with connectors or a trace, and reports that may say that a slice was
 // silent, are of version 2, which replicas of the first release do not have.
 const (
 	CmdSubmit      = "runs.submit"
@@ -42,6 +42,9 @@ type Hooks struct {
 
 	// Failed is told of a run in the entry in which it fails; optional.
 	Failed func(tx *barn.Tx, s *Spec, st *State) error
+
+	// Measured is told of a traced run, and of each attempt of its slices, in the entry in which it ends; optional.
+	Measured func(tx *barn.Tx, m *Measured) error
 
 	// Forget deletes the lineage of a run; optional.
 	Forget func(tx *barn.Tx, run string) error

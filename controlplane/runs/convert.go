@@ -109,6 +109,9 @@ func toRun(d *decoded, r Reader, spec *Spec, st *State, rev uint64, slim bool) (
 			out.Reason = "the last attempt ended: " + reg.Last
 		}
 	}
+	if spec.Trace != nil {
+		out.TraceId = spec.Trace.ID
+	}
 	if slim {
 		return out, nil
 	}
@@ -120,6 +123,11 @@ func toRun(d *decoded, r Reader, spec *Spec, st *State, rev uint64, slim bool) (
 		s := &all[i]
 		reg := out.Regions[s.Region]
 		reg.Slices = append(reg.Slices, &apiv1.RunSlice{Name: s.name, Node: s.Node, Address: s.Address, Status: toStatus(spec.ID, s)})
+	}
+	if spec.Trace != nil {
+		if out.TraceUrl, err = spec.Trace.link(r); err != nil {
+			return nil, err
+		}
 	}
 	out.Counts = toCounts(totals(all))
 	out.NotEnforced, err = notEnforced(d, r, spec, all)

@@ -7,6 +7,7 @@
 //	/run/slice/<run>/<slice>    SliceState: the slice's present attempt
 //	/runlog/<run>/<slice>/<epoch>  StoredLog: of an attempt that has ended, for when its node is gone
 //	/logreceiver                Receiver: where nodes send logs
+//	/tracing                    Tracing: whether new runs are traced
 //	/run/live/<run>             exists until the run is final
 //	/run/newest/<key>           index by submission, newest first
 //	/placed/<node>/<run>/<slice>  Placed: an attempt that may be alive on a node

@@ -32,7 +32,7 @@ type publication struct {
 }
 
 // publishAgain places the publications of a run again that failed.
-func (h Hooks) publishAgain(tx *barn.Tx, _ barn.Meta, p publication) (none, error) {
+func (h Hooks) publishAgain(tx *barn.Tx, m barn.Meta, p publication) (none, error) {
 	tx.Audit(map[string]string{"run": p.Run})
 	_, st, err := mustRun(tx, "publish", p.Run)
 	if err != nil || st.Phase != RunPublishing {
@@ -40,7 +40,7 @@ func (h Hooks) publishAgain(tx *barn.Tx, _ barn.Meta, p publication) (none, erro
 	}
 	for i := range st.Regions {
 		if st.Regions[i].Phase == RegionWaiting {
-			st.Regions[i].Phase = RegionPending
+			st.Regions[i].Phase, st.Regions[i].Queued = RegionPending, st.stamp(m.Time)
 		}
 	}
 	return none{}, store(tx, statePrefix+p.Run, st)

@@ -30,15 +30,20 @@ type attempts struct {
 	run string
 	st  State
 
-	tables *decoded
-	failed func(tx *barn.Tx, s *Spec, st *State) error // Hooks.Failed
+	tables   *decoded
+	failed   func(tx *barn.Tx, s *Spec, st *State) error // Hooks.Failed
+	measured func(tx *barn.Tx, m *Measured) error        // Hooks.Measured
 
 	changed bool // for openRuns: it is to be saved
 }
 
 func (h Hooks) openAttempts(tx *barn.Tx, now time.Time, run string) (*attempts, error) {
 	st, err := h.tables.state(tx, run)
-	return &attempts{tx: tx, now: now, run: run, st: st, tables: h.tables, failed: h.Failed}, err
+	return h.attemptsOf(tx, now, run, st), err
+}
+
+func (h Hooks) attemptsOf(tx *barn.Tx, now time.Time, run string, st State) *attempts {
+	return &attempts{tx: tx, now: now, run: run, st: st, tables: h.tables, failed: h.Failed, measured: h.Measured}
 }
 
 // openRuns are the runs that one command changes, each read and written once: an entry may be
@@ -127,6 +132,9 @@ func (a *attempts) exited(name string, s SliceState, ended time.Time, exit Exit,
 		}
 		a.refused(parts)
 	}
+	if err := a.traceAttempt(name, &s); err != nil {
+		return err
+	}
 	if err := store(a.tx, sliceKey(a.run, name), s); err != nil {
 		return err
 	}
@@ -213,8 +221,9 @@ func (a *attempts) settle(region int) error {
 		case slices.ContainsFunc(a.st.Regions, func(r RegionState) bool { return r.Phase != RegionDone }):
 		case a.st.Phase == RunPublishing:
 			a.st.Phase, a.st.Reason, a.st.Hint, a.st.Ended = RunSucceeded, "", "", a.now
+			return a.traceRun()
 		default:
-			a.st.Phase = RunCommitting
+			a.st.Phase, a.st.Committing = RunCommitting, a.st.stamp(a.now)
 		}
 		return nil
 	}
@@ -239,7 +248,7 @@ func (a *attempts) proceed() error {
 		}) {
 			continue
 		}
-		r.Phase = RegionPending
+		r.Phase, r.Queued = RegionPending, a.st.stamp(a.now)
 	}
 	return nil
 }
@@ -295,7 +304,7 @@ func (a *attempts) buried(region int, all []namedSlice) error {
 		}
 	}
 	r.Epoch++
-	r.Phase, r.Moving = RegionPending, false
+	r.Phase, r.Moving, r.Queued = RegionPending, false, a.st.stamp(a.now)
 	if a.st.Phase == RunPublishing {
 		r.Phase = RegionWaiting // until the leader says that it is time (publisher)
 	}
@@ -313,6 +322,9 @@ func (a *attempts) buried(region int, all []namedSlice) error {
 // end makes the run final without success and stops what is left of it.
 func (a *attempts) end(phase, reason, hint string) error {
 	a.st.Phase, a.st.Reason, a.st.Hint, a.st.Ended = phase, reason, hint, a.now
+	if err := a.traceRun(); err != nil {
+		return err
+	}
 	if phase == RunFailed && a.failed != nil {
 		spec, err := a.tables.spec(a.tx, a.run)
 		if err != nil {

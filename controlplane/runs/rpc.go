@@ -22,6 +22,7 @@ import (
 // the request id was used to submit something else.
 func (m *Manager) Submit(ctx context.Context, principal string, req *apiv1.SubmitRunRequest) (*apiv1.Run, error) {
 	const op = "submit run"
+	received := time.Now()
 	if _, err := m.leading(op); err != nil {
 		return nil, err
 	}
@@ -61,9 +62,12 @@ func (m *Manager) Submit(ctx context.Context, principal string, req *apiv1.Submi
 			return nil, err
 		}
 	}
+	if spec.Trace, err = newTrace(ctx, v, received); err != nil {
+		return nil, err
+	}
 	var res json.RawMessage
 	version := uint16(1)
-	if spec.connects() {
+	if spec.connects() || spec.Trace != nil {
 		version = 2
 	}
 	if err := m.proposeAs(ctx, version, principal, CmdSubmit, req.RequestId, false, submission{*spec}, &res); err != nil {

@@ -367,6 +367,11 @@ func (s *session) record(ctx context.Context, all map[attemptKey]*apiv1.SliceSta
 	for _, st := range all {
 		r := fromStatus(st)
 		r.Silent = r.Silent && version >= 2 // a replica of the release before would leave it out of its state
+		if spec, ok, err := s.t.m.tables.specs.get(v, specPrefix+st.Run); err != nil {
+			return err
+		} else if ok && spec.Trace != nil {
+			r.Times = nodeTimesOf(st)
+		}
 		reports = append(reports, r)
 	}
 	slices.SortFunc(reports, func(a, b sliceReport) int { return compareReports(&a, &b) })

@@ -127,6 +127,7 @@ type Spec struct {
 	// SealKey is the public key that rejected rows are sealed to; nil where the plan has no
 	// dead-letter file.
 	SealKey []byte `json:"seal_key,omitempty"`
+	Trace   *Trace `json:"trace,omitempty"` // nil: the run is not traced
 
 	seals bool // the plan has a dead-letter file
 }
@@ -236,6 +237,11 @@ type State struct {
 	Last    map[string]position `json:"last,omitempty"`
 	Started time.Time           `json:"started,omitzero"`
 	Ended   time.Time           `json:"ended,omitzero"`
+
+	// These are set only for traced runs.
+	Traced     bool  `json:"traced,omitempty"`
+	Committing Nanos `json:"committing,omitempty"` // its last region was done
+	Committed  Nanos `json:"committed,omitempty"`
 }
 
 // output reports whether a sink's output has a part of that digest.
@@ -257,6 +263,7 @@ type RegionState struct {
 	Retries int    `json:"retries,omitempty"` // failures that count
 	Last    string `json:"last,omitempty"`    // why the attempt before this one ended
 	Moving  bool   `json:"moving,omitempty"`  // this attempt is ended to be placed elsewhere
+	Queued  Nanos  `json:"queued,omitempty"`  // of a traced run: when it became pending, if after the submission
 }
 
 // Output is what the commit published of a sink.
@@ -283,6 +290,8 @@ type SliceState struct {
 	Silent  bool             `json:"silent,omitempty"` // it has ended, and wrote nothing to its log
 	// Former are the attempts before this one that had a place, oldest first, at most keepFormer.
 	Former []Former `json:"former,omitempty"`
+	// Times are kept for a traced run, from the placement to the exit.
+	Times *AttemptTimes `json:"times,omitempty"`
 }
 
 // Former is where an earlier attempt of a slice was placed: its logs are there.

@@ -35,6 +35,8 @@ type Definition struct {
 	Restoring func(backup *barn.Tx, now barn.View)
 	// RunFailed is called in the entry in which a run fails.
 	RunFailed func(*barn.Tx, *runs.Spec, *runs.State) error
+	// RunMeasured is called in the entry in which a traced run, or an attempt of one of its slices, ends.
+	RunMeasured func(*barn.Tx, *runs.Measured) error
 }
 
 // Leader is a service that has work to do on the leader.

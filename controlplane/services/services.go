@@ -8,6 +8,7 @@ import (
 	"github.com/runink/runink/controlplane/services/gauges"
 	"github.com/runink/runink/controlplane/services/notices"
 	"github.com/runink/runink/controlplane/services/slicetokens"
+	"github.com/runink/runink/controlplane/services/traces"
 )
 
 // All returns the definitions of the services. This list is their only registration.
@@ -17,5 +18,6 @@ func All() []service.Definition {
 		gauges.Service(),
 		notices.Service(),
 		slicetokens.Service(),
+		traces.Service(),
 	}
 }

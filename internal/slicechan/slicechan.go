@@ -160,6 +160,7 @@ type Count struct {
 // Progress is sent at most a few times a second; only the newest matters.
 type Progress struct {
 	Counts map[string]Count `json:"counts"` // by block
+	Times  *Times           `json:"times,omitempty"`
 }
 
 // Part is one staged output of a sink, complete and flushed.
@@ -174,6 +175,7 @@ type Part struct {
 type Done struct {
 	Counts map[string]Count `json:"counts"`
 	Parts  []Part           `json:"parts,omitempty"`
+	Times  *Times           `json:"times,omitempty"`
 }
 
 // Fail is the slice's last word on failure; it then exits with a non-zero status.

@@ -3,6 +3,7 @@ package engine
 import (
 	"maps"
 	"sync"
+	"time"
 
 	"github.com/runink/runink/sdk"
 )
@@ -42,11 +43,15 @@ type counters struct {
 	names []string
 	sums  []delta
 	why   map[reason]int64
+
+	firstRow time.Time
+	times    []BlockTime // by block; nil before the first row
 }
 
-func (c *counters) add(ds []delta, why map[reason]int64) {
+func (c *counters) add(ds []delta, why map[reason]int64, began time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.measure(ds, began)
 	for r, n := range why {
 		if c.why == nil {
 			c.why = map[reason]int64{}

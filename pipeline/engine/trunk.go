@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"time"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/format"
@@ -88,7 +89,7 @@ func (r *Run) runTrunk(ctx context.Context, t *trunk, number int) (err error) {
 			return err
 		}
 		output.release(res)
-		r.counts.add(res.deltas, res.why)
+		r.counts.add(res.deltas, res.why, res.began)
 		clear(res.deltas)
 		clear(res.why)
 		pool.Put(res)
@@ -131,7 +132,7 @@ func (r *Run) runTrunk(ctx context.Context, t *trunk, number int) (err error) {
 					return
 				}
 				w.res = pool.Get().(*result)
-				w.res.seq = c.seq
+				w.res.seq, w.res.began = c.seq, time.Now()
 				w.cur = t.source
 				w.res.err = w.guard(func() error {
 					if err := src.load(w, c); err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -16,6 +17,7 @@ import (
 // result is what one chunk hands to the exits.
 type result struct {
 	seq    uint64
+	began  time.Time // when a worker took up the chunk
 	err    error
 	slots  []slot // by exit; nil until used
 	used   []bool

@@ -257,7 +257,7 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 	if err := s.edges.close(); err != nil {
 		return nil, err
 	}
-	return s.done(outcome)
+	return s.done(outcome, wireTimes(r))
 }
 
 // sealer is the engine's Job.Seal, nil where the plan has no dead-letter file. Without a key
@@ -309,7 +309,7 @@ func (s *slice) reportProgress(r *engine.Run, steps *sdk.Context) (stop func()) 
 				continue
 			}
 			last = sum
-			if _, err := s.out.send(slicechan.Up{Progress: &slicechan.Progress{Counts: wireCounts(counts)}}); err != nil {
+			if _, err := s.out.send(slicechan.Up{Progress: &slicechan.Progress{Counts: wireCounts(counts), Times: wireTimes(r)}}); err != nil {
 				s.log.Warn("progress was not sent", "error", err)
 				return
 			}
@@ -380,13 +380,13 @@ func (s *slice) closeFiles() {
 // done closes every output, and makes the last word. Outputs need not survive the machine:
 // the node stores them elsewhere before the slice counts as done, and starts it again if it
 // goes down before that.
-func (s *slice) done(o *engine.Outcome) (*slicechan.Done, error) {
+func (s *slice) done(o *engine.Outcome, times *slicechan.Times) (*slicechan.Done, error) {
 	for name, f := range s.outputs {
 		if err := f.Close(); err != nil {
 			return nil, &engine.BlockError{Block: name, Err: errs.E(errs.Exhausted, "finish output", "%s: %w", name, err)}
 		}
 	}
-	d := &slicechan.Done{Counts: wireCounts(o.Counts)}
+	d := &slicechan.Done{Counts: wireCounts(o.Counts), Times: times}
 	for _, p := range o.Parts {
 		d.Parts = append(d.Parts, slicechan.Part{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest})
 	}

@@ -20,6 +20,8 @@ var root = filepath.Join("..", "..")
 // those that stand in a sentence, the ones that a reader has to complete. Each names its
 // tests, which TestElsewhereExists looks for.
 var elsewhere = map[string]string{
+	"runink cluster traces --to http://collector.example.com:4318": "TestTraceOfARun, with its own receiver",
+	"runink cluster traces": "TestTraceOfARun",
 	"runink cluster address https://runink.example.com:7460 --cert chain.pem --key key.pem":                    "TestClusterAddress and TestAddressWithFiles, with their own files",
 	"runink cluster address https://runink.example.com --acme https://ca.example.com/directory --accept-terms": "TestClusterAddress, with its own authority",
 	"runink cluster address":      "TestClusterAddress",

@@ -6,15 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"syscall"
 )
 
-// Collector is an OpenTelemetry collector that receives Fluent Forward.
+// Collector is an OpenTelemetry collector that receives logs by Fluent Forward and traces by OTLP.
 type Collector struct {
 	Fluent  string // host:port
+	OTLP    string // host:port, for HTTP without TLS
 	dir     string
 	process *process
 }
@@ -22,16 +24,18 @@ type Collector struct {
 // StartCollector starts a collector, which ends with the test.
 func StartCollector(t Owner) *Collector {
 	t.Helper()
-	c := &Collector{Fluent: freeAddress(t), dir: t.TempDir()}
+	c := &Collector{Fluent: freeAddress(t), OTLP: freeAddress(t), dir: t.TempDir()}
 	config := fmt.Sprintf(`receivers:
   fluent_forward: {endpoint: %q}
+  otlp: {protocols: {http: {endpoint: %q}}}
 exporters:
   file: {path: %q, append: true, flush_interval: 100ms}
 service:
   telemetry: {metrics: {level: none}, logs: {level: warn}}
   pipelines:
     logs: {receivers: [fluent_forward], exporters: [file]}
-`, c.Fluent, c.file())
+    traces: {receivers: [otlp], exporters: [file]}
+`, c.Fluent, c.OTLP, c.file())
 	if err := os.WriteFile(filepath.Join(c.dir, "config.yaml"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -47,6 +51,7 @@ func (c *Collector) Start(t Owner) {
 	cmd := exec.Command(built(t, "collector"), "--config", filepath.Join(c.dir, "config.yaml"))
 	cmd.Env = environment()
 	c.process = start(t, c.Fluent, cmd, syscall.SIGTERM)
+	c.process.await(t, c.OTLP)
 }
 
 // Stop ends the collector. What it has acknowledged is in its file.
@@ -55,18 +60,21 @@ func (c *Collector) Stop(t Owner) {
 	c.process.end(t, syscall.SIGTERM)
 }
 
-// Records returns what has arrived: the fields of each record, with the text that has no name as "message".
-func (c *Collector) Records(t Owner) []map[string]any {
+// lines returns the complete lines of the collector's file.
+func (c *Collector) lines(t Owner) iter.Seq[[]byte] {
 	t.Helper()
 	data, err := os.ReadFile(c.file())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		t.Fatal(err)
 	}
+	return bytes.Lines(data[:bytes.LastIndexByte(data, '\n')+1])
+}
+
+// Records returns what has arrived: the fields of each record, with the text that has no name as "message".
+func (c *Collector) Records(t Owner) []map[string]any {
+	t.Helper()
 	var out []map[string]any
-	for line := range bytes.Lines(data) {
-		if !bytes.HasSuffix(line, []byte("\n")) {
-			break // it is being written
-		}
+	for line := range c.lines(t) {
 		var m struct {
 			ResourceLogs []struct {
 				ScopeLogs []struct {

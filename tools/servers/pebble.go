@@ -57,6 +57,7 @@ func (p *Pebble) Start(t Owner, validate string, lifetime time.Duration) {
 	cmd := exec.Command(built(t, "pebble"), "-strict", "-config", file, "-dnsserver", loopbackDNS(t))
 	cmd.Env = environment("PEBBLE_VA_NOSLEEP=1", "PEBBLE_AUTHZREUSE=0")
 	p.process = start(t, p.listen, cmd, syscall.SIGTERM)
+	p.process.await(t, p.management)
 }
 
 // Stop ends the authority.

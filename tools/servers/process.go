@@ -47,6 +47,13 @@ func start(t Owner, address string, cmd *exec.Cmd, stop syscall.Signal) *process
 			t.Logf("the last lines of %s:\n%s", filepath.Base(cmd.Path), p.log)
 		}
 	})
+	p.await(t, address)
+	return p
+}
+
+// await waits until the server accepts connections at address.
+func (p *process) await(t Owner, address string) {
+	t.Helper()
 	const patience = time.Minute // a busy machine starts servers slowly
 	for deadline := time.Now().Add(patience); ; {
 		c, err := net.Dial("tcp", address)
@@ -54,15 +61,15 @@ func start(t Owner, address string, cmd *exec.Cmd, stop syscall.Signal) *process
 			if err := c.Close(); err != nil {
 				t.Fatal(err)
 			}
-			return p
+			return
 		}
 		select {
 		case <-p.done:
-			t.Fatalf("%s ended: %v", cmd.Path, p.err)
+			t.Fatalf("%s ended: %v", p.cmd.Path, p.err)
 		case <-time.After(20 * time.Millisecond):
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%s does not listen at %s after %s: %v", cmd.Path, address, patience, err)
+			t.Fatalf("%s does not listen at %s after %s: %v", p.cmd.Path, address, patience, err)
 		}
 	}
 }

@@ -476,6 +476,7 @@ type SliceStatus struct {
 	Parts         []*OutputPart          `protobuf:"bytes,9,rep,name=parts,proto3" json:"parts,omitempty"`                                                                             // complete and stored on a majority of control nodes
 	Detail        string                 `protobuf:"bytes,10,opt,name=detail,proto3" json:"detail,omitempty"`                                                                          // preparing: what it waits for
 	Silent        bool                   `protobuf:"varint,11,opt,name=silent,proto3" json:"silent,omitempty"`                                                                         // exited: it wrote nothing to its standard output and error
+	Times         *SliceTimes            `protobuf:"bytes,12,opt,name=times,proto3" json:"times,omitempty"`                                                                            // for the run's trace; only in reports of agents
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -587,6 +588,150 @@ func (x *SliceStatus) GetSilent() bool {
 	return false
 }
 
+func (x *SliceStatus) GetTimes() *SliceTimes {
+	if x != nil {
+		return x.Times
+	}
+	return nil
+}
+
+// SliceTimes are in nanoseconds since the Unix epoch, by the node's clock. 0: not measured.
+type SliceTimes struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Fetching      int64                  `protobuf:"varint,1,opt,name=fetching,proto3" json:"fetching,omitempty"`                                                                      // the node began to fetch the bundle and the inputs
+	Fetched       int64                  `protobuf:"varint,2,opt,name=fetched,proto3" json:"fetched,omitempty"`                                                                        // the node had them all
+	Launched      int64                  `protobuf:"varint,3,opt,name=launched,proto3" json:"launched,omitempty"`                                                                      // the keeper confirmed the launch
+	FirstRow      int64                  `protobuf:"varint,4,opt,name=first_row,json=firstRow,proto3" json:"first_row,omitempty"`                                                      // the slice finished its first batch of rows
+	Stored        int64                  `protobuf:"varint,5,opt,name=stored,proto3" json:"stored,omitempty"`                                                                          // all outputs were on a majority of control nodes
+	Blocks        map[string]*BlockTime  `protobuf:"bytes,6,rep,name=blocks,proto3" json:"blocks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by name, of the blocks that have seen rows
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SliceTimes) Reset() {
+	*x = SliceTimes{}
+	mi := &file_runink_v1_agent_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SliceTimes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SliceTimes) ProtoMessage() {}
+
+func (x *SliceTimes) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_agent_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SliceTimes.ProtoReflect.Descriptor instead.
+func (*SliceTimes) Descriptor() ([]byte, []int) {
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *SliceTimes) GetFetching() int64 {
+	if x != nil {
+		return x.Fetching
+	}
+	return 0
+}
+
+func (x *SliceTimes) GetFetched() int64 {
+	if x != nil {
+		return x.Fetched
+	}
+	return 0
+}
+
+func (x *SliceTimes) GetLaunched() int64 {
+	if x != nil {
+		return x.Launched
+	}
+	return 0
+}
+
+func (x *SliceTimes) GetFirstRow() int64 {
+	if x != nil {
+		return x.FirstRow
+	}
+	return 0
+}
+
+func (x *SliceTimes) GetStored() int64 {
+	if x != nil {
+		return x.Stored
+	}
+	return 0
+}
+
+func (x *SliceTimes) GetBlocks() map[string]*BlockTime {
+	if x != nil {
+		return x.Blocks
+	}
+	return nil
+}
+
+type BlockTime struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Began         int64                  `protobuf:"varint,1,opt,name=began,proto3" json:"began,omitempty"` // start of the block's first batch
+	Ended         int64                  `protobuf:"varint,2,opt,name=ended,proto3" json:"ended,omitempty"` // end of its last batch
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BlockTime) Reset() {
+	*x = BlockTime{}
+	mi := &file_runink_v1_agent_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BlockTime) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BlockTime) ProtoMessage() {}
+
+func (x *BlockTime) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_agent_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BlockTime.ProtoReflect.Descriptor instead.
+func (*BlockTime) Descriptor() ([]byte, []int) {
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *BlockTime) GetBegan() int64 {
+	if x != nil {
+		return x.Began
+	}
+	return 0
+}
+
+func (x *BlockTime) GetEnded() int64 {
+	if x != nil {
+		return x.Ended
+	}
+	return 0
+}
+
 type SliceExit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// success, exit, signal, oom, time_limit, pids_limit, fenced, killed, launch_failed,
@@ -604,7 +749,7 @@ type SliceExit struct {
 
 func (x *SliceExit) Reset() {
 	*x = SliceExit{}
-	mi := &file_runink_v1_agent_proto_msgTypes[6]
+	mi := &file_runink_v1_agent_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -616,7 +761,7 @@ func (x *SliceExit) String() string {
 func (*SliceExit) ProtoMessage() {}
 
 func (x *SliceExit) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[6]
+	mi := &file_runink_v1_agent_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -629,7 +774,7 @@ func (x *SliceExit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceExit.ProtoReflect.Descriptor instead.
 func (*SliceExit) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SliceExit) GetReason() string {
@@ -695,7 +840,7 @@ type BlockCount struct {
 
 func (x *BlockCount) Reset() {
 	*x = BlockCount{}
-	mi := &file_runink_v1_agent_proto_msgTypes[7]
+	mi := &file_runink_v1_agent_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -707,7 +852,7 @@ func (x *BlockCount) String() string {
 func (*BlockCount) ProtoMessage() {}
 
 func (x *BlockCount) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[7]
+	mi := &file_runink_v1_agent_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -720,7 +865,7 @@ func (x *BlockCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockCount.ProtoReflect.Descriptor instead.
 func (*BlockCount) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *BlockCount) GetIn() int64 {
@@ -777,7 +922,7 @@ type OutputPart struct {
 
 func (x *OutputPart) Reset() {
 	*x = OutputPart{}
-	mi := &file_runink_v1_agent_proto_msgTypes[8]
+	mi := &file_runink_v1_agent_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -789,7 +934,7 @@ func (x *OutputPart) String() string {
 func (*OutputPart) ProtoMessage() {}
 
 func (x *OutputPart) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[8]
+	mi := &file_runink_v1_agent_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -802,7 +947,7 @@ func (x *OutputPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputPart.ProtoReflect.Descriptor instead.
 func (*OutputPart) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *OutputPart) GetBlock() string {
@@ -850,7 +995,7 @@ type ControllerMessage struct {
 
 func (x *ControllerMessage) Reset() {
 	*x = ControllerMessage{}
-	mi := &file_runink_v1_agent_proto_msgTypes[9]
+	mi := &file_runink_v1_agent_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -862,7 +1007,7 @@ func (x *ControllerMessage) String() string {
 func (*ControllerMessage) ProtoMessage() {}
 
 func (x *ControllerMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[9]
+	mi := &file_runink_v1_agent_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -875,7 +1020,7 @@ func (x *ControllerMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControllerMessage.ProtoReflect.Descriptor instead.
 func (*ControllerMessage) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ControllerMessage) GetMessage() isControllerMessage_Message {
@@ -992,7 +1137,7 @@ type ReplaceProgram struct {
 
 func (x *ReplaceProgram) Reset() {
 	*x = ReplaceProgram{}
-	mi := &file_runink_v1_agent_proto_msgTypes[10]
+	mi := &file_runink_v1_agent_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1004,7 +1149,7 @@ func (x *ReplaceProgram) String() string {
 func (*ReplaceProgram) ProtoMessage() {}
 
 func (x *ReplaceProgram) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[10]
+	mi := &file_runink_v1_agent_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1017,7 +1162,7 @@ func (x *ReplaceProgram) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceProgram.ProtoReflect.Descriptor instead.
 func (*ReplaceProgram) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReplaceProgram) GetId() string {
@@ -1045,7 +1190,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_runink_v1_agent_proto_msgTypes[11]
+	mi := &file_runink_v1_agent_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1057,7 +1202,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[11]
+	mi := &file_runink_v1_agent_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1070,7 +1215,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Welcome) GetLeaseMs() int64 {
@@ -1111,7 +1256,7 @@ type HeartbeatAck struct {
 
 func (x *HeartbeatAck) Reset() {
 	*x = HeartbeatAck{}
-	mi := &file_runink_v1_agent_proto_msgTypes[12]
+	mi := &file_runink_v1_agent_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1123,7 +1268,7 @@ func (x *HeartbeatAck) String() string {
 func (*HeartbeatAck) ProtoMessage() {}
 
 func (x *HeartbeatAck) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[12]
+	mi := &file_runink_v1_agent_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1136,7 +1281,7 @@ func (x *HeartbeatAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAck.ProtoReflect.Descriptor instead.
 func (*HeartbeatAck) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HeartbeatAck) GetSeq() uint64 {
@@ -1183,7 +1328,7 @@ type StatusAck struct {
 
 func (x *StatusAck) Reset() {
 	*x = StatusAck{}
-	mi := &file_runink_v1_agent_proto_msgTypes[13]
+	mi := &file_runink_v1_agent_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1195,7 +1340,7 @@ func (x *StatusAck) String() string {
 func (*StatusAck) ProtoMessage() {}
 
 func (x *StatusAck) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[13]
+	mi := &file_runink_v1_agent_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1208,7 +1353,7 @@ func (x *StatusAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAck.ProtoReflect.Descriptor instead.
 func (*StatusAck) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *StatusAck) GetSeq() uint64 {
@@ -1237,7 +1382,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_runink_v1_agent_proto_msgTypes[14]
+	mi := &file_runink_v1_agent_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1249,7 +1394,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[14]
+	mi := &file_runink_v1_agent_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1262,7 +1407,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DesiredState) GetRevision() uint64 {
@@ -1332,7 +1477,7 @@ type SliceKey struct {
 
 func (x *SliceKey) Reset() {
 	*x = SliceKey{}
-	mi := &file_runink_v1_agent_proto_msgTypes[15]
+	mi := &file_runink_v1_agent_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1344,7 +1489,7 @@ func (x *SliceKey) String() string {
 func (*SliceKey) ProtoMessage() {}
 
 func (x *SliceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[15]
+	mi := &file_runink_v1_agent_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1357,7 +1502,7 @@ func (x *SliceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceKey.ProtoReflect.Descriptor instead.
 func (*SliceKey) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SliceKey) GetRun() string {
@@ -1394,7 +1539,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_runink_v1_agent_proto_msgTypes[16]
+	mi := &file_runink_v1_agent_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1406,7 +1551,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[16]
+	mi := &file_runink_v1_agent_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1419,7 +1564,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Peer) GetNode() string {
@@ -1480,7 +1625,7 @@ type SliceAssignment struct {
 
 func (x *SliceAssignment) Reset() {
 	*x = SliceAssignment{}
-	mi := &file_runink_v1_agent_proto_msgTypes[17]
+	mi := &file_runink_v1_agent_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1492,7 +1637,7 @@ func (x *SliceAssignment) String() string {
 func (*SliceAssignment) ProtoMessage() {}
 
 func (x *SliceAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[17]
+	mi := &file_runink_v1_agent_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1505,7 +1650,7 @@ func (x *SliceAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceAssignment.ProtoReflect.Descriptor instead.
 func (*SliceAssignment) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SliceAssignment) GetKey() *SliceKey {
@@ -1639,7 +1784,7 @@ type Egress struct {
 
 func (x *Egress) Reset() {
 	*x = Egress{}
-	mi := &file_runink_v1_agent_proto_msgTypes[18]
+	mi := &file_runink_v1_agent_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1651,7 +1796,7 @@ func (x *Egress) String() string {
 func (*Egress) ProtoMessage() {}
 
 func (x *Egress) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[18]
+	mi := &file_runink_v1_agent_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1664,7 +1809,7 @@ func (x *Egress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Egress.ProtoReflect.Descriptor instead.
 func (*Egress) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Egress) GetHosts() []string {
@@ -1701,7 +1846,7 @@ type SecretUse struct {
 
 func (x *SecretUse) Reset() {
 	*x = SecretUse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[19]
+	mi := &file_runink_v1_agent_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1713,7 +1858,7 @@ func (x *SecretUse) String() string {
 func (*SecretUse) ProtoMessage() {}
 
 func (x *SecretUse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[19]
+	mi := &file_runink_v1_agent_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1726,7 +1871,7 @@ func (x *SecretUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretUse.ProtoReflect.Descriptor instead.
 func (*SecretUse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SecretUse) GetPath() string {
@@ -1770,7 +1915,7 @@ type InputFile struct {
 
 func (x *InputFile) Reset() {
 	*x = InputFile{}
-	mi := &file_runink_v1_agent_proto_msgTypes[20]
+	mi := &file_runink_v1_agent_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1782,7 +1927,7 @@ func (x *InputFile) String() string {
 func (*InputFile) ProtoMessage() {}
 
 func (x *InputFile) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[20]
+	mi := &file_runink_v1_agent_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1795,7 +1940,7 @@ func (x *InputFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputFile.ProtoReflect.Descriptor instead.
 func (*InputFile) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *InputFile) GetBlock() string {
@@ -1846,7 +1991,7 @@ type EdgeEnd struct {
 
 func (x *EdgeEnd) Reset() {
 	*x = EdgeEnd{}
-	mi := &file_runink_v1_agent_proto_msgTypes[21]
+	mi := &file_runink_v1_agent_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1858,7 +2003,7 @@ func (x *EdgeEnd) String() string {
 func (*EdgeEnd) ProtoMessage() {}
 
 func (x *EdgeEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[21]
+	mi := &file_runink_v1_agent_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1871,7 +2016,7 @@ func (x *EdgeEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeEnd.ProtoReflect.Descriptor instead.
 func (*EdgeEnd) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *EdgeEnd) GetId() int32 {
@@ -1919,7 +2064,7 @@ type SliceGrantRequest struct {
 
 func (x *SliceGrantRequest) Reset() {
 	*x = SliceGrantRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[22]
+	mi := &file_runink_v1_agent_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1931,7 +2076,7 @@ func (x *SliceGrantRequest) String() string {
 func (*SliceGrantRequest) ProtoMessage() {}
 
 func (x *SliceGrantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[22]
+	mi := &file_runink_v1_agent_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1944,7 +2089,7 @@ func (x *SliceGrantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceGrantRequest.ProtoReflect.Descriptor instead.
 func (*SliceGrantRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SliceGrantRequest) GetKey() *SliceKey {
@@ -1972,7 +2117,7 @@ type SliceGrantResponse struct {
 
 func (x *SliceGrantResponse) Reset() {
 	*x = SliceGrantResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[23]
+	mi := &file_runink_v1_agent_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1984,7 +2129,7 @@ func (x *SliceGrantResponse) String() string {
 func (*SliceGrantResponse) ProtoMessage() {}
 
 func (x *SliceGrantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[23]
+	mi := &file_runink_v1_agent_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1997,7 +2142,7 @@ func (x *SliceGrantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceGrantResponse.ProtoReflect.Descriptor instead.
 func (*SliceGrantResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SliceGrantResponse) GetSecrets() map[string][]byte {
@@ -2035,7 +2180,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[24]
+	mi := &file_runink_v1_agent_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2047,7 +2192,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[24]
+	mi := &file_runink_v1_agent_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2060,7 +2205,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LogRequest) GetId() string {
@@ -2118,7 +2263,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_runink_v1_agent_proto_msgTypes[25]
+	mi := &file_runink_v1_agent_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2130,7 +2275,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[25]
+	mi := &file_runink_v1_agent_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2143,7 +2288,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LogChunk) GetId() string {
@@ -2189,7 +2334,7 @@ type PushLogResponse struct {
 
 func (x *PushLogResponse) Reset() {
 	*x = PushLogResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[26]
+	mi := &file_runink_v1_agent_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2201,7 +2346,7 @@ func (x *PushLogResponse) String() string {
 func (*PushLogResponse) ProtoMessage() {}
 
 func (x *PushLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[26]
+	mi := &file_runink_v1_agent_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2214,7 +2359,7 @@ func (x *PushLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushLogResponse.ProtoReflect.Descriptor instead.
 func (*PushLogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{28}
 }
 
 // LogRefusal answers a LogRequest for which no PushLog could be held.
@@ -2228,7 +2373,7 @@ type LogRefusal struct {
 
 func (x *LogRefusal) Reset() {
 	*x = LogRefusal{}
-	mi := &file_runink_v1_agent_proto_msgTypes[27]
+	mi := &file_runink_v1_agent_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2240,7 +2385,7 @@ func (x *LogRefusal) String() string {
 func (*LogRefusal) ProtoMessage() {}
 
 func (x *LogRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[27]
+	mi := &file_runink_v1_agent_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2253,7 +2398,7 @@ func (x *LogRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRefusal.ProtoReflect.Descriptor instead.
 func (*LogRefusal) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LogRefusal) GetId() string {
@@ -2284,7 +2429,7 @@ type StoreLogRequest struct {
 
 func (x *StoreLogRequest) Reset() {
 	*x = StoreLogRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[28]
+	mi := &file_runink_v1_agent_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2296,7 +2441,7 @@ func (x *StoreLogRequest) String() string {
 func (*StoreLogRequest) ProtoMessage() {}
 
 func (x *StoreLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[28]
+	mi := &file_runink_v1_agent_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2309,7 +2454,7 @@ func (x *StoreLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLogRequest.ProtoReflect.Descriptor instead.
 func (*StoreLogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *StoreLogRequest) GetKey() *SliceKey {
@@ -2360,7 +2505,7 @@ type StoredStream struct {
 
 func (x *StoredStream) Reset() {
 	*x = StoredStream{}
-	mi := &file_runink_v1_agent_proto_msgTypes[29]
+	mi := &file_runink_v1_agent_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2372,7 +2517,7 @@ func (x *StoredStream) String() string {
 func (*StoredStream) ProtoMessage() {}
 
 func (x *StoredStream) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[29]
+	mi := &file_runink_v1_agent_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2385,7 +2530,7 @@ func (x *StoredStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredStream.ProtoReflect.Descriptor instead.
 func (*StoredStream) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *StoredStream) GetStream() string {
@@ -2424,7 +2569,7 @@ type StoreLogResponse struct {
 
 func (x *StoreLogResponse) Reset() {
 	*x = StoreLogResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[30]
+	mi := &file_runink_v1_agent_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2436,7 +2581,7 @@ func (x *StoreLogResponse) String() string {
 func (*StoreLogResponse) ProtoMessage() {}
 
 func (x *StoreLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[30]
+	mi := &file_runink_v1_agent_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2449,7 +2594,7 @@ func (x *StoreLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLogResponse.ProtoReflect.Descriptor instead.
 func (*StoreLogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{32}
 }
 
 var File_runink_v1_agent_proto protoreflect.FileDescriptor
@@ -2489,7 +2634,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x0fclock_confirmed\x18\x06 \x01(\bR\x0eclockConfirmed\"P\n" +
 	"\fStatusReport\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12.\n" +
-	"\x06slices\x18\x02 \x03(\v2\x16.runink.v1.SliceStatusR\x06slices\"\xde\x03\n" +
+	"\x06slices\x18\x02 \x03(\v2\x16.runink.v1.SliceStatusR\x06slices\"\x8b\x04\n" +
 	"\vSliceStatus\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x14\n" +
 	"\x05slice\x18\x02 \x01(\tR\x05slice\x12\x14\n" +
@@ -2502,10 +2647,25 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x05parts\x18\t \x03(\v2\x15.runink.v1.OutputPartR\x05parts\x12\x16\n" +
 	"\x06detail\x18\n" +
 	" \x01(\tR\x06detail\x12\x16\n" +
-	"\x06silent\x18\v \x01(\bR\x06silent\x1aP\n" +
+	"\x06silent\x18\v \x01(\bR\x06silent\x12+\n" +
+	"\x05times\x18\f \x01(\v2\x15.runink.v1.SliceTimesR\x05times\x1aP\n" +
 	"\vCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
-	"\x05value\x18\x02 \x01(\v2\x15.runink.v1.BlockCountR\x05value:\x028\x01\"\xa7\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x15.runink.v1.BlockCountR\x05value:\x028\x01\"\x9f\x02\n" +
+	"\n" +
+	"SliceTimes\x12\x1a\n" +
+	"\bfetching\x18\x01 \x01(\x03R\bfetching\x12\x18\n" +
+	"\afetched\x18\x02 \x01(\x03R\afetched\x12\x1a\n" +
+	"\blaunched\x18\x03 \x01(\x03R\blaunched\x12\x1b\n" +
+	"\tfirst_row\x18\x04 \x01(\x03R\bfirstRow\x12\x16\n" +
+	"\x06stored\x18\x05 \x01(\x03R\x06stored\x129\n" +
+	"\x06blocks\x18\x06 \x03(\v2!.runink.v1.SliceTimes.BlocksEntryR\x06blocks\x1aO\n" +
+	"\vBlocksEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12*\n" +
+	"\x05value\x18\x02 \x01(\v2\x14.runink.v1.BlockTimeR\x05value:\x028\x01\"7\n" +
+	"\tBlockTime\x12\x14\n" +
+	"\x05began\x18\x01 \x01(\x03R\x05began\x12\x14\n" +
+	"\x05ended\x18\x02 \x01(\x03R\x05ended\"\xa7\x01\n" +
 	"\tSliceExit\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\x05R\x04code\x12\x16\n" +
@@ -2679,7 +2839,7 @@ func file_runink_v1_agent_proto_rawDescGZIP() []byte {
 	return file_runink_v1_agent_proto_rawDescData
 }
 
-var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_runink_v1_agent_proto_goTypes = []any{
 	(*AgentMessage)(nil),          // 0: runink.v1.AgentMessage
 	(*Forgotten)(nil),             // 1: runink.v1.Forgotten
@@ -2687,93 +2847,99 @@ var file_runink_v1_agent_proto_goTypes = []any{
 	(*Heartbeat)(nil),             // 3: runink.v1.Heartbeat
 	(*StatusReport)(nil),          // 4: runink.v1.StatusReport
 	(*SliceStatus)(nil),           // 5: runink.v1.SliceStatus
-	(*SliceExit)(nil),             // 6: runink.v1.SliceExit
-	(*BlockCount)(nil),            // 7: runink.v1.BlockCount
-	(*OutputPart)(nil),            // 8: runink.v1.OutputPart
-	(*ControllerMessage)(nil),     // 9: runink.v1.ControllerMessage
-	(*ReplaceProgram)(nil),        // 10: runink.v1.ReplaceProgram
-	(*Welcome)(nil),               // 11: runink.v1.Welcome
-	(*HeartbeatAck)(nil),          // 12: runink.v1.HeartbeatAck
-	(*StatusAck)(nil),             // 13: runink.v1.StatusAck
-	(*DesiredState)(nil),          // 14: runink.v1.DesiredState
-	(*SliceKey)(nil),              // 15: runink.v1.SliceKey
-	(*Peer)(nil),                  // 16: runink.v1.Peer
-	(*SliceAssignment)(nil),       // 17: runink.v1.SliceAssignment
-	(*Egress)(nil),                // 18: runink.v1.Egress
-	(*SecretUse)(nil),             // 19: runink.v1.SecretUse
-	(*InputFile)(nil),             // 20: runink.v1.InputFile
-	(*EdgeEnd)(nil),               // 21: runink.v1.EdgeEnd
-	(*SliceGrantRequest)(nil),     // 22: runink.v1.SliceGrantRequest
-	(*SliceGrantResponse)(nil),    // 23: runink.v1.SliceGrantResponse
-	(*LogRequest)(nil),            // 24: runink.v1.LogRequest
-	(*LogChunk)(nil),              // 25: runink.v1.LogChunk
-	(*PushLogResponse)(nil),       // 26: runink.v1.PushLogResponse
-	(*LogRefusal)(nil),            // 27: runink.v1.LogRefusal
-	(*StoreLogRequest)(nil),       // 28: runink.v1.StoreLogRequest
-	(*StoredStream)(nil),          // 29: runink.v1.StoredStream
-	(*StoreLogResponse)(nil),      // 30: runink.v1.StoreLogResponse
-	nil,                           // 31: runink.v1.SliceStatus.CountsEntry
-	nil,                           // 32: runink.v1.BlockCount.RejectedEntry
-	nil,                           // 33: runink.v1.SliceAssignment.ParamsEntry
-	nil,                           // 34: runink.v1.SliceGrantResponse.SecretsEntry
-	(*Resources)(nil),             // 35: runink.v1.Resources
-	(*Program)(nil),               // 36: runink.v1.Program
-	(*timestamppb.Timestamp)(nil), // 37: google.protobuf.Timestamp
+	(*SliceTimes)(nil),            // 6: runink.v1.SliceTimes
+	(*BlockTime)(nil),             // 7: runink.v1.BlockTime
+	(*SliceExit)(nil),             // 8: runink.v1.SliceExit
+	(*BlockCount)(nil),            // 9: runink.v1.BlockCount
+	(*OutputPart)(nil),            // 10: runink.v1.OutputPart
+	(*ControllerMessage)(nil),     // 11: runink.v1.ControllerMessage
+	(*ReplaceProgram)(nil),        // 12: runink.v1.ReplaceProgram
+	(*Welcome)(nil),               // 13: runink.v1.Welcome
+	(*HeartbeatAck)(nil),          // 14: runink.v1.HeartbeatAck
+	(*StatusAck)(nil),             // 15: runink.v1.StatusAck
+	(*DesiredState)(nil),          // 16: runink.v1.DesiredState
+	(*SliceKey)(nil),              // 17: runink.v1.SliceKey
+	(*Peer)(nil),                  // 18: runink.v1.Peer
+	(*SliceAssignment)(nil),       // 19: runink.v1.SliceAssignment
+	(*Egress)(nil),                // 20: runink.v1.Egress
+	(*SecretUse)(nil),             // 21: runink.v1.SecretUse
+	(*InputFile)(nil),             // 22: runink.v1.InputFile
+	(*EdgeEnd)(nil),               // 23: runink.v1.EdgeEnd
+	(*SliceGrantRequest)(nil),     // 24: runink.v1.SliceGrantRequest
+	(*SliceGrantResponse)(nil),    // 25: runink.v1.SliceGrantResponse
+	(*LogRequest)(nil),            // 26: runink.v1.LogRequest
+	(*LogChunk)(nil),              // 27: runink.v1.LogChunk
+	(*PushLogResponse)(nil),       // 28: runink.v1.PushLogResponse
+	(*LogRefusal)(nil),            // 29: runink.v1.LogRefusal
+	(*StoreLogRequest)(nil),       // 30: runink.v1.StoreLogRequest
+	(*StoredStream)(nil),          // 31: runink.v1.StoredStream
+	(*StoreLogResponse)(nil),      // 32: runink.v1.StoreLogResponse
+	nil,                           // 33: runink.v1.SliceStatus.CountsEntry
+	nil,                           // 34: runink.v1.SliceTimes.BlocksEntry
+	nil,                           // 35: runink.v1.BlockCount.RejectedEntry
+	nil,                           // 36: runink.v1.SliceAssignment.ParamsEntry
+	nil,                           // 37: runink.v1.SliceGrantResponse.SecretsEntry
+	(*Resources)(nil),             // 38: runink.v1.Resources
+	(*Program)(nil),               // 39: runink.v1.Program
+	(*timestamppb.Timestamp)(nil), // 40: google.protobuf.Timestamp
 }
 var file_runink_v1_agent_proto_depIdxs = []int32{
 	2,  // 0: runink.v1.AgentMessage.hello:type_name -> runink.v1.Hello
 	3,  // 1: runink.v1.AgentMessage.heartbeat:type_name -> runink.v1.Heartbeat
 	4,  // 2: runink.v1.AgentMessage.status:type_name -> runink.v1.StatusReport
-	27, // 3: runink.v1.AgentMessage.log_refusal:type_name -> runink.v1.LogRefusal
+	29, // 3: runink.v1.AgentMessage.log_refusal:type_name -> runink.v1.LogRefusal
 	1,  // 4: runink.v1.AgentMessage.forgotten:type_name -> runink.v1.Forgotten
-	35, // 5: runink.v1.Hello.capacity:type_name -> runink.v1.Resources
+	38, // 5: runink.v1.Hello.capacity:type_name -> runink.v1.Resources
 	5,  // 6: runink.v1.Hello.slices:type_name -> runink.v1.SliceStatus
-	36, // 7: runink.v1.Hello.program:type_name -> runink.v1.Program
-	37, // 8: runink.v1.Heartbeat.now:type_name -> google.protobuf.Timestamp
+	39, // 7: runink.v1.Hello.program:type_name -> runink.v1.Program
+	40, // 8: runink.v1.Heartbeat.now:type_name -> google.protobuf.Timestamp
 	5,  // 9: runink.v1.StatusReport.slices:type_name -> runink.v1.SliceStatus
-	37, // 10: runink.v1.SliceStatus.started:type_name -> google.protobuf.Timestamp
-	37, // 11: runink.v1.SliceStatus.ended:type_name -> google.protobuf.Timestamp
-	6,  // 12: runink.v1.SliceStatus.exit:type_name -> runink.v1.SliceExit
-	31, // 13: runink.v1.SliceStatus.counts:type_name -> runink.v1.SliceStatus.CountsEntry
-	8,  // 14: runink.v1.SliceStatus.parts:type_name -> runink.v1.OutputPart
-	32, // 15: runink.v1.BlockCount.rejected:type_name -> runink.v1.BlockCount.RejectedEntry
-	11, // 16: runink.v1.ControllerMessage.welcome:type_name -> runink.v1.Welcome
-	12, // 17: runink.v1.ControllerMessage.heartbeat_ack:type_name -> runink.v1.HeartbeatAck
-	13, // 18: runink.v1.ControllerMessage.status_ack:type_name -> runink.v1.StatusAck
-	14, // 19: runink.v1.ControllerMessage.desired:type_name -> runink.v1.DesiredState
-	24, // 20: runink.v1.ControllerMessage.log_request:type_name -> runink.v1.LogRequest
-	10, // 21: runink.v1.ControllerMessage.replace_program:type_name -> runink.v1.ReplaceProgram
-	37, // 22: runink.v1.HeartbeatAck.now:type_name -> google.protobuf.Timestamp
-	17, // 23: runink.v1.DesiredState.slices:type_name -> runink.v1.SliceAssignment
-	16, // 24: runink.v1.DesiredState.peers:type_name -> runink.v1.Peer
-	15, // 25: runink.v1.DesiredState.acknowledged:type_name -> runink.v1.SliceKey
-	15, // 26: runink.v1.SliceAssignment.key:type_name -> runink.v1.SliceKey
-	35, // 27: runink.v1.SliceAssignment.limits:type_name -> runink.v1.Resources
-	33, // 28: runink.v1.SliceAssignment.params:type_name -> runink.v1.SliceAssignment.ParamsEntry
-	20, // 29: runink.v1.SliceAssignment.inputs:type_name -> runink.v1.InputFile
-	21, // 30: runink.v1.SliceAssignment.edges:type_name -> runink.v1.EdgeEnd
-	35, // 31: runink.v1.SliceAssignment.herd_limits:type_name -> runink.v1.Resources
-	19, // 32: runink.v1.SliceAssignment.secrets:type_name -> runink.v1.SecretUse
-	18, // 33: runink.v1.SliceAssignment.egress:type_name -> runink.v1.Egress
-	15, // 34: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
-	34, // 35: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
-	15, // 36: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
-	15, // 37: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
-	29, // 38: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
-	7,  // 39: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
-	0,  // 40: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
-	22, // 41: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
-	25, // 42: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
-	28, // 43: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
-	9,  // 44: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
-	23, // 45: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
-	26, // 46: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
-	30, // 47: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
-	44, // [44:48] is the sub-list for method output_type
-	40, // [40:44] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	40, // 10: runink.v1.SliceStatus.started:type_name -> google.protobuf.Timestamp
+	40, // 11: runink.v1.SliceStatus.ended:type_name -> google.protobuf.Timestamp
+	8,  // 12: runink.v1.SliceStatus.exit:type_name -> runink.v1.SliceExit
+	33, // 13: runink.v1.SliceStatus.counts:type_name -> runink.v1.SliceStatus.CountsEntry
+	10, // 14: runink.v1.SliceStatus.parts:type_name -> runink.v1.OutputPart
+	6,  // 15: runink.v1.SliceStatus.times:type_name -> runink.v1.SliceTimes
+	34, // 16: runink.v1.SliceTimes.blocks:type_name -> runink.v1.SliceTimes.BlocksEntry
+	35, // 17: runink.v1.BlockCount.rejected:type_name -> runink.v1.BlockCount.RejectedEntry
+	13, // 18: runink.v1.ControllerMessage.welcome:type_name -> runink.v1.Welcome
+	14, // 19: runink.v1.ControllerMessage.heartbeat_ack:type_name -> runink.v1.HeartbeatAck
+	15, // 20: runink.v1.ControllerMessage.status_ack:type_name -> runink.v1.StatusAck
+	16, // 21: runink.v1.ControllerMessage.desired:type_name -> runink.v1.DesiredState
+	26, // 22: runink.v1.ControllerMessage.log_request:type_name -> runink.v1.LogRequest
+	12, // 23: runink.v1.ControllerMessage.replace_program:type_name -> runink.v1.ReplaceProgram
+	40, // 24: runink.v1.HeartbeatAck.now:type_name -> google.protobuf.Timestamp
+	19, // 25: runink.v1.DesiredState.slices:type_name -> runink.v1.SliceAssignment
+	18, // 26: runink.v1.DesiredState.peers:type_name -> runink.v1.Peer
+	17, // 27: runink.v1.DesiredState.acknowledged:type_name -> runink.v1.SliceKey
+	17, // 28: runink.v1.SliceAssignment.key:type_name -> runink.v1.SliceKey
+	38, // 29: runink.v1.SliceAssignment.limits:type_name -> runink.v1.Resources
+	36, // 30: runink.v1.SliceAssignment.params:type_name -> runink.v1.SliceAssignment.ParamsEntry
+	22, // 31: runink.v1.SliceAssignment.inputs:type_name -> runink.v1.InputFile
+	23, // 32: runink.v1.SliceAssignment.edges:type_name -> runink.v1.EdgeEnd
+	38, // 33: runink.v1.SliceAssignment.herd_limits:type_name -> runink.v1.Resources
+	21, // 34: runink.v1.SliceAssignment.secrets:type_name -> runink.v1.SecretUse
+	20, // 35: runink.v1.SliceAssignment.egress:type_name -> runink.v1.Egress
+	17, // 36: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
+	37, // 37: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
+	17, // 38: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
+	17, // 39: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
+	31, // 40: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
+	9,  // 41: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
+	7,  // 42: runink.v1.SliceTimes.BlocksEntry.value:type_name -> runink.v1.BlockTime
+	0,  // 43: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
+	24, // 44: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
+	27, // 45: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
+	30, // 46: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
+	11, // 47: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
+	25, // 48: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
+	28, // 49: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
+	32, // 50: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
+	47, // [47:51] is the sub-list for method output_type
+	43, // [43:47] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_agent_proto_init() }
@@ -2789,7 +2955,7 @@ func file_runink_v1_agent_proto_init() {
 		(*AgentMessage_LogRefusal)(nil),
 		(*AgentMessage_Forgotten)(nil),
 	}
-	file_runink_v1_agent_proto_msgTypes[9].OneofWrappers = []any{
+	file_runink_v1_agent_proto_msgTypes[11].OneofWrappers = []any{
 		(*ControllerMessage_Welcome)(nil),
 		(*ControllerMessage_HeartbeatAck)(nil),
 		(*ControllerMessage_StatusAck)(nil),
@@ -2803,7 +2969,7 @@ func file_runink_v1_agent_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_agent_proto_rawDesc), len(file_runink_v1_agent_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -46,6 +46,8 @@ type Run struct {
 	// The pipeline's graph, in its order: sources first. Get and Watch have it, as long as a control node that answers
 	// has the bundle.
 	Blocks        []*RunBlock `protobuf:"bytes,19,rep,name=blocks,proto3" json:"blocks,omitempty"`
+	TraceId       string      `protobuf:"bytes,20,opt,name=trace_id,json=traceId,proto3" json:"trace_id,omitempty"`    // hexadecimal; empty: the run is not traced
+	TraceUrl      string      `protobuf:"bytes,21,opt,name=trace_url,json=traceUrl,proto3" json:"trace_url,omitempty"` // of the trace in the tracing backend, if an operator has set a pattern; not in lists
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -211,6 +213,20 @@ func (x *Run) GetBlocks() []*RunBlock {
 		return x.Blocks
 	}
 	return nil
+}
+
+func (x *Run) GetTraceId() string {
+	if x != nil {
+		return x.TraceId
+	}
+	return ""
+}
+
+func (x *Run) GetTraceUrl() string {
+	if x != nil {
+		return x.TraceUrl
+	}
+	return ""
 }
 
 // RunBlock is a source, a step or a sink of the pipeline.
@@ -1532,7 +1548,7 @@ var File_runink_v1_run_proto protoreflect.FileDescriptor
 
 const file_runink_v1_run_proto_rawDesc = "" +
 	"\n" +
-	"\x13runink/v1/run.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x16runink/v1/common.proto\"\xca\x06\n" +
+	"\x13runink/v1/run.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x16runink/v1/common.proto\"\x82\a\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1553,7 +1569,9 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\x06counts\x18\x10 \x03(\v2\x1a.runink.v1.Run.CountsEntryR\x06counts\x12\x12\n" +
 	"\x04hint\x18\x11 \x01(\tR\x04hint\x12!\n" +
 	"\fnot_enforced\x18\x12 \x03(\tR\vnotEnforced\x12+\n" +
-	"\x06blocks\x18\x13 \x03(\v2\x13.runink.v1.RunBlockR\x06blocks\x1a9\n" +
+	"\x06blocks\x18\x13 \x03(\v2\x13.runink.v1.RunBlockR\x06blocks\x12\x19\n" +
+	"\btrace_id\x18\x14 \x01(\tR\atraceId\x12\x1b\n" +
+	"\ttrace_url\x18\x15 \x01(\tR\btraceUrl\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aP\n" +

@@ -7,7 +7,7 @@
 //     apiserver) is passed here too. It decides nothing about who may do what.
 //   - The caller is the one whose certificate the TLS connection carried, or whose API key
 //     came with the request. The certificate travels in metadata (CertificateKey) that this
-//     package alone writes: no header of a request becomes metadata but Authorization.
+//     package alone writes: no header of a request becomes metadata but Authorization and traceparent.
 //   - Streams are newline-delimited JSON, server-sent events or plain bytes, as the client's
 //     Accept says. A stream that fails after it began says so in its last line, or, being
 //     plain bytes, is cut so that the client sees it is not whole.

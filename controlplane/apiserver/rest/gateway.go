@@ -16,6 +16,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/traceparent"
 )
 
 // CertificateKey is the metadata that carries the chain of the caller's certificate, DER,
@@ -46,11 +47,15 @@ type Routes func(context.Context, *runtime.ServeMux, *grpc.ClientConn) error
 func New(ctx context.Context, cc *grpc.ClientConn, l Limits, log *slog.Logger, more ...Routes) (*Gateway, error) {
 	g := &Gateway{cc: cc, limits: l, cross: http.NewCrossOriginProtection(), slots: make(chan struct{}, l.Requests), log: log}
 	opts := []runtime.ServeMuxOption{
-		// No header becomes metadata. (Authorization does; the generated code sees to that.)
+		// Only two headers become metadata: Authorization, by the generated code, and traceparent below.
 		runtime.WithIncomingHeaderMatcher(func(string) (string, bool) { return "", false }),
 		runtime.WithOutgoingHeaderMatcher(func(string) (string, bool) { return "", false }),
 		runtime.WithOutgoingTrailerMatcher(func(string) (string, bool) { return "", false }),
-		runtime.WithMetadata(func(_ context.Context, r *http.Request) metadata.MD { return certificates(r) }),
+		runtime.WithMetadata(func(_ context.Context, r *http.Request) metadata.MD {
+			md := certificates(r)
+			traceparent.Pass(md, r.Header.Values(traceparent.Key))
+			return md
+		}),
 		runtime.WithErrorHandler(failed), runtime.WithStreamErrorHandler(streamFailed), runtime.WithRoutingErrorHandler(lost),
 		runtime.WithForwardResponseOption(announce),
 		runtime.WithUnescapingMode(runtime.UnescapingModeAllCharacters),

@@ -1,0 +1,30 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestHeadersOfTheTraceReceiver(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "headers")
+	read := func(text string) (map[string]string, error) {
+		t.Helper()
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c := newClusterTracesCmd()
+		if err := c.ParseFlags([]string{"--headers", file}); err != nil {
+			t.Fatal(err)
+		}
+		req, err := tracesRequest(c, "https://collector.test", "")
+		return req.GetHeaders(), err
+	}
+	if got, err := read("Authorization: Basic a:b\r\n\nX-Team:data\n"); err != nil || len(got) != 2 || got["Authorization"] != "Basic a:b" || got["X-Team"] != "data" {
+		t.Errorf("got %v, %v", got, err)
+	}
+	if _, err := read("X-Team: data\nsesame\n"); err == nil || !strings.Contains(err.Error(), "line 2") || strings.Contains(err.Error(), "sesame") {
+		t.Errorf("a line without a name: %v", err)
+	}
+}

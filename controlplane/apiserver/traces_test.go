@@ -1,0 +1,225 @@
+package apiserver
+
+import (
+	"bytes"
+	"context"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/tools/servers"
+)
+
+// tracedCluster sends traces to a collector behind a gateway with TLS and a token, as hosted backends have.
+type tracedCluster struct {
+	*testCluster
+	api       v1.TraceServiceClient
+	collector *servers.Collector
+	settings  *v1.SetTraceReceiverRequest
+	broken    atomic.Bool // the gateway answers 400 to everything
+}
+
+func newTracedCluster(t *testing.T) *tracedCluster {
+	t.Helper()
+	c := &tracedCluster{testCluster: threeNodes(t), collector: servers.StartCollector(t)}
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: c.collector.OTLP})
+	gateway := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, err := io.ReadAll(r.Body)
+		switch {
+		case r.Header.Get("Authorization") != "Bearer open-sesame":
+			http.Error(w, "unknown token", http.StatusUnauthorized)
+		case err != nil || c.broken.Load() || bytes.Contains(body, []byte("unwanted")):
+			http.Error(w, "bad span", http.StatusBadRequest)
+		default:
+			r.Body = io.NopCloser(bytes.NewReader(body))
+			proxy.ServeHTTP(w, r)
+		}
+	}))
+	t.Cleanup(gateway.Close)
+	c.api = v1.NewTraceServiceClient(c.operator())
+	c.settings = &v1.SetTraceReceiverRequest{
+		Url: gateway.URL, Ca: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: gateway.Certificate().Raw})),
+		Headers: map[string]string{"Authorization": "Bearer open-sesame"}, Link: "https://traces.test/{trace_id}",
+	}
+	return c
+}
+
+func (c *tracedCluster) set(req *v1.SetTraceReceiverRequest) *v1.TraceReceiver {
+	c.t.Helper()
+	r, err := c.api.SetReceiver(c.ctx(), proto.CloneOf(req))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return r
+}
+
+func (c *tracedCluster) delivery(what string, ok func(*v1.TraceReceiver) bool) {
+	c.t.Helper()
+	c.eventually(what, func() error {
+		r, err := c.api.GetReceiver(c.ctx(), &v1.GetTraceReceiverRequest{})
+		if err == nil && !ok(r) {
+			err = fmt.Errorf("the receiver is %v", r)
+		}
+		return err
+	})
+}
+
+// trace waits for the root span of a run, and returns the run's spans.
+func (c *tracedCluster) trace(run *v1.Run) (spans map[string][]servers.Span) {
+	c.t.Helper()
+	c.eventually("the trace of "+run.GetId(), func() error {
+		if spans = c.collector.Trace(c.t, run.GetTraceId()); len(spans["run test"]) == 0 {
+			return fmt.Errorf("these spans have arrived: %v", spans)
+		}
+		return nil
+	})
+	return spans
+}
+
+func (c *tracedCluster) cancelled(run *v1.Run) *v1.Run {
+	c.t.Helper()
+	if _, err := c.runs().Cancel(c.ctx(), &v1.CancelRunRequest{Id: run.GetId()}); err != nil {
+		c.t.Fatal(err)
+	}
+	return run
+}
+
+func tracedPlan() *plan.Plan { return slicesPlan(1, plan.Requires{}, plan.Affinity{}) }
+
+func TestTraces(t *testing.T) {
+	c := newTracedCluster(t)
+	c.checkBadSettings()
+	untraced := c.snapshot()
+	if r := c.set(c.settings); strings.Contains(r.String(), "sesame") || bytes.Contains(c.snapshot(), []byte("sesame")) {
+		t.Error("the token is in the answer or in a backup")
+	}
+	c.restore(untraced) // the receiver must outlast it
+	c.checkTraceparent()
+	c.checkRefusals()
+	c.checkRetries()
+
+	c.set(&v1.SetTraceReceiverRequest{})
+	if run := c.submit(tracedPlan()); run.GetTraceId() != "" {
+		t.Errorf("with tracing off, a run has the trace %s", run.GetTraceId())
+	}
+}
+
+func (c *tracedCluster) checkBadSettings() {
+	type request = v1.SetTraceReceiverRequest
+	for text, spoil := range map[string]func(*request){
+		"--headers":            func(r *request) { r.Headers = nil },
+		"--ca":                 func(r *request) { r.Ca = "" },
+		"holds no certificate": func(r *request) { r.Ca = "text" },
+		"404":                  func(r *request) { r.Url += "/traces" },
+		"need https":           func(r *request) { r.Url = "http://" + c.collector.OTLP },
+		"not an http":          func(r *request) { r.Url = c.collector.OTLP },
+		"a query":              func(r *request) { r.Url += "?token=sesame" },
+		"HTTP does not allow":  func(r *request) { r.Headers["Authorization"] += "\n" },
+		"contains {trace_id}":  func(r *request) { r.Link = "https://traces.test/" },
+		"javascript":           func(r *request) { r.Link = "javascript:{trace_id}" },
+	} {
+		bad := proto.CloneOf(c.settings)
+		spoil(bad)
+		_, err := c.api.SetReceiver(c.ctx(), bad)
+		if said := fmt.Sprint(err, errs.HintOf(err)); !errors.Is(err, errs.Invalid) || !strings.Contains(said, text) || strings.Contains(said, "sesame") {
+			c.t.Errorf("got %q, want %q", said, text)
+		}
+	}
+	c.delivery("unchanged", func(r *v1.TraceReceiver) bool { return r.GetUrl() == "" })
+}
+
+// checkTraceparent submits through a follower. The cluster has no worker yet, so the runs wait until they are cancelled.
+func (c *tracedCluster) checkTraceparent() {
+	const caller = "00f067aa0ba902b7"
+	header := func(trace string) string { return "00-" + trace + "-" + caller + "-01" }
+	follower := c.follower()
+	byREST := func(header string) *v1.Run {
+		run := &v1.Run{}
+		text, err := c.rest(credential{cert: c.operatorCertificate}, follower.addr).
+			do(http.MethodPost, "/v1/runs", protojson.Format(c.request(tracedPlan())), "Traceparent", header)
+		if err := errors.Join(err, protojson.Unmarshal([]byte(text), run)); err != nil {
+			c.t.Fatal(err)
+		}
+		return c.cancelled(run)
+	}
+	first, second := strings.Repeat("a1", 16), strings.Repeat("b2", 16)
+	byGRPC, err := v1.NewRunServiceClient(c.operator(follower.addr)).Submit(outgoing(c.ctx(), "traceparent", header(first)), c.request(tracedPlan()))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	invalid := byREST("ä")
+	for id, run := range map[string]*v1.Run{first: c.cancelled(byGRPC), second: byREST(header(second))} {
+		spans := c.trace(run)
+		root := spans["run test"][0]
+		if root.Trace != id || root.Parent != caller || root.Attribute("runink.state") != "cancelled" || root.Status.Message != "" {
+			c.t.Errorf("the root of trace %s is %+v", id, root)
+		}
+		if len(spans) != 3 || spans["run test/submission"] == nil || spans["run test/placement"] == nil {
+			c.t.Errorf("a run that was never placed has the spans %v", spans)
+		}
+	}
+	if root := c.trace(invalid)["run test"][0]; root.Parent != "" {
+		c.t.Errorf("with an invalid traceparent, the root is %+v", root)
+	}
+}
+
+// checkRefusals checks that a receiver that refuses everything loses nothing, and that one refused record blocks no other.
+func (c *tracedCluster) checkRefusals() {
+	c.broken.Store(true)
+	unwanted := tracedPlan()
+	unwanted.Name = "unwanted"
+	before := c.cancelled(c.submit(tracedPlan()))
+	c.cancelled(c.submit(unwanted))
+	after := c.cancelled(c.submit(tracedPlan()))
+	if _, err := c.runs().Delete(c.ctx(), &v1.DeleteRunRequest{Id: after.GetId()}); err != nil {
+		c.t.Fatal(err)
+	}
+	c.delivery("refused", func(r *v1.TraceReceiver) bool {
+		return strings.Contains(r.GetProblem(), "400") && r.GetHint() != "" && r.GetWaiting() == 3
+	})
+	c.broken.Store(false)
+	c.delivery("delivered but for one", func(r *v1.TraceReceiver) bool {
+		return r.GetProblem() == "" && r.GetWaiting() == 0 && r.GetDropped() == 1 && strings.Contains(r.GetDroppedWhy(), "bad span")
+	})
+	c.trace(before)
+	c.trace(after)
+}
+
+// checkRetries fails a run at its second attempt. The worker reports no times, like an agent of an older release.
+func (c *tracedCluster) checkRetries() {
+	a := c.worker("w1", newLiveSet())
+	a.work = func(_ context.Context, as *v1.SliceAssignment) simExit {
+		if as.GetKey().GetEpoch() == 1 {
+			return simExit{exit: &v1.SliceExit{Reason: "oom"}}
+		}
+		return simExit{exit: &v1.SliceExit{Reason: "exit", Code: 1, Kind: "invalid", Message: "row 7 is wrong"}}
+	}
+	defer a.start().stop()
+	spans := c.trace(c.submit(tracedPlan()))
+	attempts := spans["run test/slice s0"]
+	if len(attempts) < 2 || attempts[0].Status.Message == "" || attempts[1].Attribute("runink.attempt") != "2" || attempts[1].Start != attempts[0].End {
+		c.t.Errorf("the attempts are %+v", attempts)
+	}
+	if root := spans["run test"][0]; !strings.Contains(root.Status.Message, "row 7 is wrong") {
+		c.t.Errorf("the root of a failed run is %+v", root)
+	}
+	for _, path := range []string{"commit", "publication", "slice s0/fetch", "slice s0/launch", "slice s0/first row"} {
+		if got := spans["run test/"+path]; got != nil {
+			c.t.Errorf("%s was not measured, but has the span %+v", path, got)
+		}
+	}
+}

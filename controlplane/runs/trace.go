@@ -1,0 +1,64 @@
+package runs
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/metadata"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/traceparent"
+)
+
+// TracingKey is the key of Tracing.
+const TracingKey = "/tracing"
+
+// TraceIDPlaceholder stands for a run's trace id in Tracing.Link.
+const TraceIDPlaceholder = "{trace_id}"
+
+// Tracing says whether new runs are traced. It can be on only from state version 2, so no field that is stored for
+// traced runs alone reaches an older replica.
+type Tracing struct {
+	On   bool   `json:"on,omitempty"`
+	Link string `json:"link,omitempty"` // pattern of a trace's URL in the tracing backend
+}
+
+// ReadTracing returns whether new runs are traced.
+func ReadTracing(r Reader) (Tracing, error) {
+	t, _, err := load[Tracing](r, TracingKey)
+	return t, err
+}
+
+// SetTracing changes whether new runs are traced.
+func SetTracing(tx *barn.Tx, t Tracing) error { return store(tx, TracingKey, t) }
+
+// Trace identifies the trace of a run. The ids are hexadecimal.
+type Trace struct {
+	ID       string `json:"id"`
+	Parent   string `json:"parent,omitempty"` // the caller's span
+	Received Nanos  `json:"received"`         // when the leader got the submission
+}
+
+// newTrace returns the trace of a submission, or nil if tracing is off. A valid traceparent in ctx's gRPC metadata
+// makes the run a part of the caller's trace.
+func newTrace(ctx context.Context, r Reader, received time.Time) (*Trace, error) {
+	if t, err := ReadTracing(r); err != nil || !t.On {
+		return nil, err
+	}
+	parent, ok := traceparent.Parse(metadata.ValueFromIncomingContext(ctx, traceparent.Key)...)
+	if !ok {
+		var id [16]byte
+		rand.Read(id[:])
+		parent.Trace = hex.EncodeToString(id[:])
+	}
+	return &Trace{ID: parent.Trace, Parent: parent.Span, Received: nanos(received)}, nil
+}
+
+// link returns the trace's URL, or "" if the operator has set no pattern.
+func (t *Trace) link(r Reader) (string, error) {
+	tracing, err := ReadTracing(r)
+	return strings.ReplaceAll(tracing.Link, TraceIDPlaceholder, t.ID), err
+}

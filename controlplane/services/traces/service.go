@@ -1,0 +1,146 @@
+// Package traces sends a trace of each run to an OpenTelemetry receiver, by OTLP over HTTP.
+//
+// The Raft entry that ends a run or an attempt also queues its measured times in Barn. The leader sends the queue and
+// deletes what the receiver has accepted. So no run waits for the receiver, and neither an outage nor a change of leader
+// loses a span. A span may arrive twice, with the same id.
+package traces
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+)
+
+const opSet = "set the trace receiver"
+
+// Service defines TraceService.
+func Service() service.Definition {
+	operators := service.Rule{Allow: service.AtLeast(service.Operator)}
+	return service.Definition{
+		Desc: &v1.TraceService_ServiceDesc,
+		REST: v1.RegisterTraceServiceHandler,
+		Rules: map[string]service.Rule{
+			v1.TraceService_GetReceiver_FullMethodName: operators,
+			v1.TraceService_SetReceiver_FullMethodName: operators,
+		},
+		New:         func(h *service.Host, _ *runs.Manager) any { return newServer(h) },
+		Commands:    register,
+		RunMeasured: enqueue,
+		Restoring:   keepPresent,
+	}
+}
+
+// keepPresent keeps the receiver and the queue in a restore, so that no former receiver gets traces again.
+func keepPresent(backup *barn.Tx, now barn.View) {
+	for _, p := range []string{prefix, runs.TracingKey, secrets.OwnKey(receiverPath)} {
+		backup.Range(p, func(key string, _ barn.Value) bool { backup.Delete(key); return true })
+		now.Range(p, func(key string, v barn.Value) bool { backup.Put(key, v.Data); return true })
+	}
+}
+
+// server answers TraceService and, on the leader, sends the queue.
+type server struct {
+	v1.UnimplementedTraceServiceServer
+	host *service.Host
+
+	setting sync.Mutex            // a change takes two entries
+	changed chan struct{}         // ends the sender's pause
+	problem atomic.Pointer[error] // of the last delivery
+}
+
+func newServer(h *service.Host) *server { return &server{host: h, changed: make(chan struct{}, 1)} }
+
+// GetReceiver implements TraceService.
+func (s *server) GetReceiver(ctx context.Context, _ *v1.GetTraceReceiverRequest) (*v1.TraceReceiver, error) {
+	v, err := s.host.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	tracing, err := runs.ReadTracing(v)
+	if err != nil || !tracing.On {
+		return &v1.TraceReceiver{}, err
+	}
+	r, err := readReceiver(s.host.Secrets, v)
+	if err != nil {
+		return nil, err
+	}
+	t, err := readTotals(v)
+	if err != nil {
+		return nil, err
+	}
+	out := &v1.TraceReceiver{
+		Url: r.URL, HeaderNames: slices.Sorted(maps.Keys(r.Headers)), Link: tracing.Link,
+		Waiting: t.Records, Dropped: t.Dropped, DroppedWhy: t.DroppedWhy,
+	}
+	if p := s.problem.Load(); p != nil {
+		out.Problem, out.Hint = (*p).Error(), errs.HintOf(*p)
+	}
+	return out, nil
+}
+
+// SetReceiver implements TraceService.
+func (s *server) SetReceiver(ctx context.Context, req *v1.SetTraceReceiverRequest) (*v1.TraceReceiver, error) {
+	r, err := s.check(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	data, err := json.Marshal(r)
+	if err != nil {
+		return nil, errs.E(errs.Internal, opSet, "%w", err)
+	}
+	s.setting.Lock()
+	defer s.setting.Unlock()
+	if _, err := s.host.Secrets.Put(ctx, service.CallerOf(ctx).String(), req.GetRequestId()+"/secret", secrets.Cluster, receiverPath, data); err != nil {
+		return nil, err
+	}
+	if err := s.host.Propose(ctx, cmdSet, settings{URL: r.URL, Link: req.GetLink()}, req.GetRequestId(), nil); err != nil {
+		return nil, err
+	}
+	s.problem.Store(nil)
+	select {
+	case s.changed <- struct{}{}:
+	default:
+	}
+	return s.GetReceiver(ctx, nil)
+}
+
+// check returns the receiver of a request after it has accepted a test span. An empty request has an empty receiver.
+func (s *server) check(ctx context.Context, req *v1.SetTraceReceiverRequest) (receiver, error) {
+	r, link := receiver{URL: req.GetUrl(), CA: req.GetCa(), Headers: req.GetHeaders()}, req.GetLink()
+	if r.URL+r.CA+link == "" && len(r.Headers) == 0 {
+		return r, nil
+	}
+	if u, err := url.Parse(link); link != "" && (err != nil || !isWeb(u) || !strings.Contains(link, runs.TraceIDPlaceholder)) {
+		return r, errs.E(errs.Invalid, opSet, "%q is not an http or https URL that contains %s", link, runs.TraceIDPlaceholder).WithField("link").
+			WithHint("write it like https://jaeger.example.com/trace/%s", runs.TraceIDPlaceholder)
+	}
+	if err := r.normalize(); err != nil {
+		return r, err
+	}
+	v, err := s.host.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return r, err
+	}
+	e, err := newExporter(v, r)
+	if err != nil {
+		return r, err
+	}
+	defer e.close()
+	if err := e.test(ctx); err != nil {
+		// The kind is not Unavailable, because clients would repeat the request.
+		return r, errs.E(errs.Invalid, opSet, "the test span was not delivered: %w", err).WithField("url").WithHint("%s", errs.HintOf(err))
+	}
+	return r, nil
+}

@@ -1,0 +1,140 @@
+package traces
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	commonpb "go.opentelemetry.io/proto/otlp/common/v1"
+	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
+
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/internal/errs"
+)
+
+// Paths of the spans that attempts have as parents. A span's id is a hash of the run's id and the span's path, so an
+// attempt can name its parent before the parent ends, and a span that is sent twice keeps its id.
+const (
+	rootPath        = "run"
+	publicationPath = rootPath + "/publication"
+)
+
+// sampled is the W3C trace flag.
+const sampled = 1
+
+// span describes one span of a record.
+type span struct {
+	name       string
+	start, end runs.Nanos
+	blamed     bool // it carries the error of the record, if there is one
+	attributes attributes
+}
+
+// builder collects the spans of a record.
+type builder struct {
+	*runs.Measured
+	traceID []byte
+	common  attributes
+	spans   []*tracepb.Span
+}
+
+// spansOf converts a record to the spans that docs/traces.md describes.
+func spansOf(m *runs.Measured) ([]*tracepb.Span, error) {
+	trace, traceErr := hex.DecodeString(m.Trace.ID)
+	caller, callerErr := hex.DecodeString(m.Trace.Parent)
+	if err := errors.Join(traceErr, callerErr); err != nil {
+		return nil, errs.E(errs.Corrupt, "read the trace of run "+m.RunID, "%w", err)
+	}
+	b := &builder{Measured: m, traceID: trace, common: attributes{
+		text("runink.run", m.RunID), text("runink.pipeline", m.Pipeline), text("runink.herd", m.Herd),
+	}}
+	if m.Attempt != nil {
+		b.attempt(m.Attempt)
+	} else {
+		b.run(m.Run, caller)
+	}
+	return b.spans, nil
+}
+
+func (b *builder) run(r *runs.MeasuredRun, caller []byte) {
+	b.add(rootPath, caller, span{"run " + b.Pipeline, b.Trace.Received, b.Ended, true, attributes{
+		text("runink.state", b.Outcome), text("runink.owner", r.Owner),
+	}})
+	b.children(rootPath,
+		span{name: "submission", start: b.Trace.Received, end: r.Submitted},
+		span{name: "placement", start: r.Unplaced, end: b.Ended},
+		span{name: "commit", start: r.Committing, end: cmp.Or(r.Committed, b.Ended), blamed: r.Committed == 0},
+	)
+	if r.Publishes {
+		b.add(publicationPath, b.id(rootPath), span{name: "publication", start: r.Committed, end: b.Ended, blamed: true})
+	}
+}
+
+func (b *builder) attempt(a *runs.MeasuredAttempt) {
+	b.common = append(b.common, text("runink.slice", a.Slice), number("runink.attempt", int64(a.Epoch)), text("runink.node", a.Node))
+	path, parent := fmt.Sprintf("slice/%s/%d", a.Slice, a.Epoch), rootPath
+	if a.Publishes {
+		parent = publicationPath
+	}
+	b.add(path, b.id(parent), span{"slice " + a.Slice, a.Queued, b.Ended, true, attributes{text("runink.exit", b.Outcome)}})
+	// A phase that was never completed lasted until the node gave the attempt up.
+	b.children(path,
+		span{name: "placement", start: a.Queued, end: a.Placed},
+		span{name: "fetch", start: a.Fetching, end: cmp.Or(a.Fetched, a.Exited), blamed: a.Fetched == 0},
+		span{name: "launch", start: a.Fetched, end: cmp.Or(a.Started, a.Exited), blamed: a.Started == 0},
+		span{name: "process", start: a.Started, end: a.Exited, blamed: true},
+		span{name: "first row", start: a.Started, end: a.FirstRow},
+		span{name: "store outputs", start: a.Exited, end: a.Stored},
+	)
+	for _, name := range slices.Sorted(maps.Keys(a.Blocks)) {
+		t := a.Blocks[name]
+		b.children(path, span{"step " + name, t.Began, t.Ended, name == a.FailedBlock, attributes{
+			number("runink.rows.in", t.In), number("runink.rows.out", t.Out), number("runink.rows.rejected", t.Rejected),
+		}})
+	}
+}
+
+func (b *builder) children(parent string, spans ...span) {
+	for _, s := range spans {
+		b.add(parent+"/"+s.name, b.id(parent), s)
+	}
+}
+
+// add appends a span, unless its start or its end was not measured.
+func (b *builder) add(path string, parent []byte, s span) {
+	if s.start <= 0 || s.end <= 0 {
+		return
+	}
+	out := &tracepb.Span{
+		TraceId: b.traceID, SpanId: b.id(path), ParentSpanId: parent, Flags: sampled, Name: s.name, Kind: tracepb.Span_SPAN_KIND_INTERNAL,
+		// A clock may have been set back, or a new leader's clock may be behind.
+		StartTimeUnixNano: uint64(s.start), EndTimeUnixNano: uint64(max(s.start, s.end)),
+		Attributes: slices.Concat(b.common, s.attributes),
+	}
+	if path == rootPath {
+		out.Kind = tracepb.Span_SPAN_KIND_CONSUMER // the run outlives the caller's request
+	}
+	if s.blamed && b.Error != "" {
+		out.Status = &tracepb.Status{Code: tracepb.Status_STATUS_CODE_ERROR, Message: b.Error}
+	}
+	b.spans = append(b.spans, out)
+}
+
+func (b *builder) id(path string) []byte {
+	sum := sha256.Sum256([]byte(b.RunID + "/" + path))
+	return sum[:8]
+}
+
+type attributes = []*commonpb.KeyValue
+
+func text(key, value string) *commonpb.KeyValue {
+	return &commonpb.KeyValue{Key: key, Value: &commonpb.AnyValue{Value: &commonpb.AnyValue_StringValue{StringValue: value}}}
+}
+
+func number(key string, value int64) *commonpb.KeyValue {
+	return &commonpb.KeyValue{Key: key, Value: &commonpb.AnyValue{Value: &commonpb.AnyValue_IntValue{IntValue: value}}}
+}

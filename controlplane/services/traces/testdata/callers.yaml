@@ -1,0 +1,2 @@
+TraceService/GetReceiver: [operator]
+TraceService/SetReceiver: [operator]

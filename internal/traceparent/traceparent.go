@@ -1,0 +1,40 @@
+// Package traceparent reads the traceparent header of W3C Trace Context.
+package traceparent
+
+import (
+	"regexp"
+	"strings"
+)
+
+// Key is the name of the HTTP header and of the gRPC metadata.
+const Key = "traceparent"
+
+// Parent is the caller's span. Both ids are lower-case hexadecimal.
+type Parent struct{ Trace, Span string }
+
+var form = regexp.MustCompile(`^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-[0-9a-f]{2}(-[!-~]*)?$`)
+
+// Parse reads the values of the header. It reports false unless there is exactly one value and that value is valid.
+func Parse(values ...string) (Parent, bool) {
+	if len(values) != 1 {
+		return Parent{}, false
+	}
+	m := form.FindStringSubmatch(values[0])
+	if m == nil {
+		return Parent{}, false
+	}
+	// Versions after 00 may append fields.
+	version, trace, span, more := m[1], m[2], m[3], m[4]
+	if version == "ff" || version == "00" && more != "" || strings.Trim(trace, "0") == "" || strings.Trim(span, "0") == "" {
+		return Parent{}, false
+	}
+	return Parent{trace, span}, true
+}
+
+// Pass puts the values of an incoming header into outgoing gRPC metadata, if they are valid. An invalid header is
+// ignored, as the specification prescribes.
+func Pass(metadata map[string][]string, values []string) {
+	if _, ok := Parse(values...); ok {
+		metadata[Key] = values
+	}
+}
