@@ -48,6 +48,7 @@ func groups() []group {
 		{"schedule", "placing on simulated nodes", "none: a function that is called", schedule},
 		{"system", "submit, run and finish on a cluster of one node", "what make dev enforces on this host", system},
 		{"pages", "live pages of one run on a cluster of one node", "", pages},
+		{"logs", "forwarding logs, beside an OpenTelemetry collector", "none: plain processes on loopback", logs},
 		{"boot", "from power-on to PID 1 and to Ready, in a virtual machine", "a virtual machine each", boot},
 	}
 }

@@ -19,11 +19,16 @@ import (
 	"go.opentelemetry.io/collector/service/telemetry/otelconftelemetry"
 )
 
+var (
+	receivers = []receiver.Factory{otlpreceiver.NewFactory(), fluentforwardreceiver.NewFactory()}
+	exporters = []exporter.Factory{fileexporter.NewFactory()}
+)
+
 func factories() (f otelcol.Factories, err error) {
-	if f.Receivers, err = otelcol.MakeFactoryMap[receiver.Factory](otlpreceiver.NewFactory(), fluentforwardreceiver.NewFactory()); err != nil {
+	if f.Receivers, err = otelcol.MakeFactoryMap(receivers...); err != nil {
 		return f, err
 	}
-	if f.Exporters, err = otelcol.MakeFactoryMap[exporter.Factory](fileexporter.NewFactory()); err != nil {
+	if f.Exporters, err = otelcol.MakeFactoryMap(exporters...); err != nil {
 		return f, err
 	}
 	f.Telemetry = otelconftelemetry.NewFactory()

@@ -1,0 +1,217 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+// printSteps write each row's text to both streams, because a node keeps 8 MiB of each.
+const printSteps = `package talk
+
+import (
+	"fmt"
+	"os"
+
+	"example.org/talk/contracts"
+)
+
+func Print(r contracts.Row) (contracts.Row, error) {
+	fmt.Fprint(os.Stdout, r.Text)
+	fmt.Fprint(os.Stderr, r.Text)
+	return contracts.Row{}, nil
+}
+`
+
+const printPipeline = `@requires(cpu=1, memory=256Mi)
+Feature: Logs
+
+  @source("file://rows.jsonl", name="rows", on_error=fail) @contract("contracts.Row")
+
+  @step("Print", on_error=fail)
+
+  @sink("file://out.jsonl", on_error=fail)
+`
+
+// collectorConfig spares the collector what it can: it compresses nothing, stores no offsets, and sends the fields that
+// say whose lines they are once for each batch.
+const collectorConfig = `receivers:
+  file_log:
+    include: [%q]
+    start_at: beginning
+    include_file_name: false
+    resource: {herd: bench, run: r, step: Print, slice: rows, node: n1, stream: stdout}
+    operators: [%s]
+exporters:
+  otlp_grpc:
+    endpoint: %q
+    tls: {insecure: true}
+    compression: none
+    sending_queue: {block_on_overflow: true, batch: {sizer: items, min_size: 2048, flush_timeout: 200ms}}
+service:
+  telemetry: {metrics: {level: none}, logs: {level: error}}
+  pipelines:
+    logs: {receivers: [file_log], exporters: [otlp_grpc]}
+`
+
+// logBench forwards the same lines with a node's agent and with an OpenTelemetry collector.
+type logBench struct {
+	cluster   *benchCluster
+	sink      *logSink
+	dir       string
+	runs      int // of one round; each has two streams
+	lines     int // of one stream
+	collector string
+}
+
+// logs measures the processor time of reading log files and sending their lines.
+func logs(ctx context.Context, b *bench) (err error) {
+	l := &logBench{dir: filepath.Join(b.dir, "logs"), runs: pick(b, 6, 1), lines: 50_000, collector: filepath.Join(b.dir, "collector")}
+	if _, err := spend(ctx, filepath.Join(b.root, "tools", "servers", "collector"), nil,
+		"go", "build", "-trimpath", "-tags=grpcnotrace,peer", "-ldflags=-s -w", "-o", l.collector, "."); err != nil {
+		return err
+	}
+	if l.sink, err = startLogSink(); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, l.sink.close()) }()
+	own := *b // the cluster has a state of its own, because other groups must not find a receiver of logs
+	own.dir = l.dir
+	if err := os.MkdirAll(filepath.Join(l.dir, "contracts"), 0o755); err != nil {
+		return err
+	}
+	if l.cluster, err = startCluster(ctx, &own); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, l.cluster.stop()) }()
+	if _, err := l.cluster.cli.Run(ctx, "cluster", "logs", "--to", "fluent://"+l.sink.fluent.Addr().String()); err != nil {
+		return err
+	}
+	for _, kind := range []struct{ name, line, operators string }{
+		{"text", "2026-01-02T03:04:05.678Z INFO order %07d of customer c-%05d was enriched from the cache in 0.0042 seconds\n", ""},
+		{"json", `{"time":"2026-01-02T03:04:05.678Z","level":"INFO","msg":"enriched","order":%d,"customer":"c-%05d","seconds":0.0042}` + "\n", "{type: json_parser, parse_to: body}"},
+	} {
+		stream, err := l.writePipeline(kind.line)
+		if err != nil {
+			return err
+		}
+		megabytes := float64(2*l.runs*len(stream)) / 1e6
+		var ours, theirs []float64
+		for range b.repeats(3, 1) {
+			agent, err := l.byAgent(ctx)
+			if err != nil {
+				return fmt.Errorf("agent: %w", err)
+			}
+			peer, err := l.byCollector(ctx, stream, kind.operators)
+			if err != nil {
+				return fmt.Errorf("collector: %w", err)
+			}
+			b.logf("%s, %.0f MB: agent %.2f s, collector %.2f s", kind.name, megabytes, agent, peer)
+			ours, theirs = append(ours, agent*1e3/megabytes), append(theirs, peer*1e3/megabytes)
+		}
+		b.add(Result{Name: "logs/forward/" + kind.name, Value: median(ours), Unit: "ms/MB", Note: "processor time of the whole process"}.
+			against("otelcol", median(theirs), lower))
+	}
+	return nil
+}
+
+// writePipeline writes a pipeline that logs lines of that format, and returns the text of one of its streams.
+func (l *logBench) writePipeline(format string) (_ string, err error) {
+	const linesOfARow = 100
+	var stream, rows strings.Builder
+	for first := 0; first < l.lines; first += linesOfARow {
+		begin := stream.Len()
+		for i := first; i < first+linesOfARow; i++ {
+			fmt.Fprintf(&stream, format, i, i*7919%100_000)
+		}
+		fmt.Fprintf(&rows, "{\"text\":%q}\n", stream.String()[begin:])
+	}
+	for name, text := range map[string]string{
+		"go.mod": "module example.org/talk\n\ngo 1.26\n", "steps.go": printSteps, "print.dsl": printPipeline, "rows.jsonl": rows.String(),
+		"contracts/row.go": "package contracts\n\ntype Row struct {\n\tText string `json:\"text\"`\n}\n",
+	} {
+		err = errors.Join(err, os.WriteFile(filepath.Join(l.dir, name), []byte(text), 0o644))
+	}
+	return stream.String(), err
+}
+
+// byAgent returns the agent's seconds for sending the logs of a round. The receiver is away until
+// the runs have ended and the agent is idle, so running slices and storing their logs do not count.
+func (l *logBench) byAgent(ctx context.Context) (float64, error) {
+	used := func() (float64, error) {
+		c, err := cpuOf("/proc", l.cluster.cmd.Process.Pid)
+		return c.byRole["agent"], err
+	}
+	l.sink.away.Store(true)
+	for range l.runs {
+		if _, err := l.cluster.cli.Run(ctx, "run", filepath.Join(l.dir, "print.dsl"), "--herd", systemHerd, "--wait"); err != nil {
+			return 0, err
+		}
+	}
+	return l.measure(ctx, used, func() error { l.sink.away.Store(false); return nil })
+}
+
+// byCollector returns the collector's seconds for the same lines. Their file appears after the collector's start.
+func (l *logBench) byCollector(ctx context.Context, stream, operators string) (_ float64, err error) {
+	file, config := filepath.Join(l.dir, "lines.log"), filepath.Join(l.dir, "collector.yaml")
+	if err := errors.Join(
+		os.RemoveAll(file),
+		os.WriteFile(file+".new", []byte(strings.Repeat(stream, 2*l.runs)), 0o644),
+		os.WriteFile(config, fmt.Appendf(nil, collectorConfig, file, operators, l.sink.otlpAddress), 0o644),
+	); err != nil {
+		return 0, err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	cmd := exec.CommandContext(ctx, l.collector, "--config", config)
+	var said lines
+	cmd.Stderr = &said
+	if err := cmd.Start(); err != nil {
+		return 0, err
+	}
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		cancel(errors.Join(cmd.Wait(), fmt.Errorf("it ended: %s", &said)))
+	}()
+	defer func() { cancel(nil); <-ended }()
+	used := func() (float64, error) {
+		c, err := cpuOf("/proc", cmd.Process.Pid)
+		return c.all, err
+	}
+	return l.measure(ctx, used, func() error { return os.Rename(file+".new", file) })
+}
+
+// measure waits until a process is idle, calls begin, and returns the seconds that the process uses until every line
+// of the round has arrived.
+func (l *logBench) measure(ctx context.Context, used func() (float64, error), begin func() error) (float64, error) {
+	const idle = 0.015 // seconds in a second: one tick
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
+	defer cancel()
+	before := 0.0
+	for last := -1.0; before-last > idle; {
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return 0, context.Cause(ctx)
+		}
+		now, err := used()
+		if err != nil {
+			return 0, err
+		}
+		last, before = before, now
+	}
+	if err := begin(); err != nil {
+		return 0, err
+	}
+	if err := l.sink.await(ctx, int64(2*l.runs*l.lines)); err != nil {
+		return 0, err
+	}
+	after, err := used()
+	return after - before, err
+}

@@ -1,0 +1,14 @@
+//go:build peer
+
+package main
+
+import (
+	"github.com/open-telemetry/opentelemetry-collector-contrib/receiver/filelogreceiver"
+	"go.opentelemetry.io/collector/exporter/otlpexporter"
+)
+
+// The benchmark's collector also reads files and forwards their lines. The tests do not pay for compiling that.
+func init() {
+	receivers = append(receivers, filelogreceiver.NewFactory())
+	exporters = append(exporters, otlpexporter.NewFactory())
+}
