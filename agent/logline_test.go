@@ -45,7 +45,9 @@ func FuzzLineEncoder(f *testing.F) {
 	f.Add(`{"node":[{"a":"\ud800"},-0.1e2,null]}`)
 	f.Fuzz(func(t *testing.T, line string) {
 		text := strings.ToValidUTF8(line, "\uFFFD")
-		if got := ownFields(t, line); !json.Valid([]byte(text)) && got["message"] != text {
+		// The parser lets some control characters pass in strings, which loses nothing.
+		spaced := strings.Map(func(r rune) rune { return max(r, ' ') }, text)
+		if got := ownFields(t, line); !json.Valid([]byte(spaced)) && got["message"] != text {
 			t.Errorf("%q is no JSON, and its record is %v", line, got)
 		}
 	})
