@@ -69,9 +69,13 @@ func (s nodeScrape) certificates() {
 		s.missing("certificates", err)
 	}
 	for name, ends := range all {
-		s.send(prometheus.GaugeValue, "certificate_expiry_timestamp_seconds", "When a certificate that the node depends on expires.",
-			float64(ends.Unix()), prometheus.Labels{"certificate": name})
+		s.expiry(name, ends)
 	}
+}
+
+func (s nodeScrape) expiry(name string, ends time.Time) {
+	s.send(prometheus.GaugeValue, "certificate_expiry_timestamp_seconds", "When a certificate that the node depends on expires.",
+		float64(ends.Unix()), prometheus.Labels{"certificate": name})
 }
 
 func (s nodeScrape) logs() {
@@ -93,6 +97,9 @@ func (s nodeScrape) server() {
 		up = 0
 	}
 	s.send(prometheus.GaugeValue, "server_up", "1 while the server of a control node answers.", up, nil)
+	if ends := answer.GetAddressExpires(); ends != nil {
+		s.expiry("address", ends.AsTime())
+	}
 	for _, g := range answer.GetGauges() {
 		s.send(prometheus.GaugeValue, g.Name, g.Help, g.Value, g.Labels)
 	}

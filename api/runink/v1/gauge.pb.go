@@ -9,6 +9,7 @@ package runinkv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -58,10 +59,11 @@ func (*ReadGaugesRequest) Descriptor() ([]byte, []int) {
 }
 
 type ReadGaugesResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Gauges        []*Gauge               `protobuf:"bytes,1,rep,name=gauges,proto3" json:"gauges,omitempty"` // only the leader has those of runs and nodes
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Gauges         []*Gauge               `protobuf:"bytes,1,rep,name=gauges,proto3" json:"gauges,omitempty"`                                       // only the leader has those of runs and nodes
+	AddressExpires *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=address_expires,json=addressExpires,proto3" json:"address_expires,omitempty"` // the certificate of the outside address; only the leader says it
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReadGaugesResponse) Reset() {
@@ -97,6 +99,13 @@ func (*ReadGaugesResponse) Descriptor() ([]byte, []int) {
 func (x *ReadGaugesResponse) GetGauges() []*Gauge {
 	if x != nil {
 		return x.Gauges
+	}
+	return nil
+}
+
+func (x *ReadGaugesResponse) GetAddressExpires() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AddressExpires
 	}
 	return nil
 }
@@ -174,10 +183,11 @@ var File_runink_v1_gauge_proto protoreflect.FileDescriptor
 
 const file_runink_v1_gauge_proto_rawDesc = "" +
 	"\n" +
-	"\x15runink/v1/gauge.proto\x12\trunink.v1\"\x13\n" +
-	"\x11ReadGaugesRequest\">\n" +
+	"\x15runink/v1/gauge.proto\x12\trunink.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x13\n" +
+	"\x11ReadGaugesRequest\"\x83\x01\n" +
 	"\x12ReadGaugesResponse\x12(\n" +
-	"\x06gauges\x18\x01 \x03(\v2\x10.runink.v1.GaugeR\x06gauges\"\xb6\x01\n" +
+	"\x06gauges\x18\x01 \x03(\v2\x10.runink.v1.GaugeR\x06gauges\x12C\n" +
+	"\x0faddress_expires\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x0eaddressExpires\"\xb6\x01\n" +
 	"\x05Gauge\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04help\x18\x02 \x01(\tR\x04help\x124\n" +
@@ -203,21 +213,23 @@ func file_runink_v1_gauge_proto_rawDescGZIP() []byte {
 
 var file_runink_v1_gauge_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_runink_v1_gauge_proto_goTypes = []any{
-	(*ReadGaugesRequest)(nil),  // 0: runink.v1.ReadGaugesRequest
-	(*ReadGaugesResponse)(nil), // 1: runink.v1.ReadGaugesResponse
-	(*Gauge)(nil),              // 2: runink.v1.Gauge
-	nil,                        // 3: runink.v1.Gauge.LabelsEntry
+	(*ReadGaugesRequest)(nil),     // 0: runink.v1.ReadGaugesRequest
+	(*ReadGaugesResponse)(nil),    // 1: runink.v1.ReadGaugesResponse
+	(*Gauge)(nil),                 // 2: runink.v1.Gauge
+	nil,                           // 3: runink.v1.Gauge.LabelsEntry
+	(*timestamppb.Timestamp)(nil), // 4: google.protobuf.Timestamp
 }
 var file_runink_v1_gauge_proto_depIdxs = []int32{
 	2, // 0: runink.v1.ReadGaugesResponse.gauges:type_name -> runink.v1.Gauge
-	3, // 1: runink.v1.Gauge.labels:type_name -> runink.v1.Gauge.LabelsEntry
-	0, // 2: runink.v1.GaugeService.Read:input_type -> runink.v1.ReadGaugesRequest
-	1, // 3: runink.v1.GaugeService.Read:output_type -> runink.v1.ReadGaugesResponse
-	3, // [3:4] is the sub-list for method output_type
-	2, // [2:3] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	4, // 1: runink.v1.ReadGaugesResponse.address_expires:type_name -> google.protobuf.Timestamp
+	3, // 2: runink.v1.Gauge.labels:type_name -> runink.v1.Gauge.LabelsEntry
+	0, // 3: runink.v1.GaugeService.Read:input_type -> runink.v1.ReadGaugesRequest
+	1, // 4: runink.v1.GaugeService.Read:output_type -> runink.v1.ReadGaugesResponse
+	4, // [4:5] is the sub-list for method output_type
+	3, // [3:4] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_gauge_proto_init() }

@@ -7,7 +7,10 @@ import (
 	"errors"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/address"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/runs"
@@ -65,10 +68,18 @@ func (s *server) Read(ctx context.Context, _ *v1.ReadGaugesRequest) (*v1.ReadGau
 	out.add("raft_term", "Raft's term, which grows with each election.", float64(b.Stats().Term), nil)
 	out.add("raft_applied_index", "Last log entry that this control node has applied.", float64(v.Index()), nil)
 	out.add("raft_voters", "Control nodes that count for a majority.", voters, nil)
-	if leader == b.ID() {
-		err = errors.Join(s.addNodes(v, &out), s.addRuns(ctx, v, &out))
+	if leader != b.ID() {
+		return &v1.ReadGaugesResponse{Gauges: out}, nil
 	}
-	return &v1.ReadGaugesResponse{Gauges: out}, err
+	expires, err := address.Expiry(s.host, v)
+	if err := errors.Join(err, s.addNodes(v, &out), s.addRuns(ctx, v, &out)); err != nil {
+		return nil, err
+	}
+	answer := &v1.ReadGaugesResponse{Gauges: out}
+	if !expires.IsZero() {
+		answer.AddressExpires = timestamppb.New(expires)
+	}
+	return answer, nil
 }
 
 func (s *server) addNodes(v barn.View, out *list) error {

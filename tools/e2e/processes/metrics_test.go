@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/tools/netcluster"
+	"github.com/runink/runink/tools/servers"
 )
 
 const measuredSteps = `package talk
@@ -97,6 +98,8 @@ func TestPrometheus(t *testing.T) {
 	}
 	defer receiver.Close()
 	u.Type("cluster", "logs", "--to", "fluent://"+receiver.Addr().String())
+	certificate, key := servers.Certificate(t, t.TempDir(), "runink.test") // for one day
+	u.Type("cluster", "address", "https://runink.test:7460", "--cert", certificate, "--key", key)
 	for _, herd := range []string{"ended", "staying", "waiting"} {
 		u.Type("herd", "put", herd)
 	}
@@ -121,6 +124,7 @@ func TestPrometheus(t *testing.T) {
 		`sum(runink_log_forward_backlog_bytes) >= 1e6 and sum(runink_log_forward_sent_bytes_total) == 0`,
 		`count(runink_disk_free_bytes > 0 < runink_disk_size_bytes) == 4`,
 		`count(runink_certificate_expiry_timestamp_seconds{certificate="node"} - time() > 23 * 3600 < 25 * 3600) == 4`,
+		`ALERTS{alertname="RuninkCertificateExpires",certificate="address",alertstate="firing"}`,
 	)
 	p.finds(ctx, t, shippedQueries(t)...)
 

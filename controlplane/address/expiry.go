@@ -1,0 +1,17 @@
+package address
+
+import (
+	"time"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/service"
+)
+
+// Expiry returns when the certificate of the outside address expires, or the zero time if there is none.
+func Expiry(h *service.Host, v barn.View) (time.Time, error) {
+	c, err := New(h, nil).loadCertificate(v, certificatePath)
+	if c == nil {
+		return time.Time{}, err
+	}
+	return c.pair.Leaf.NotAfter, nil
+}
