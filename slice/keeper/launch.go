@@ -178,7 +178,7 @@ func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) error {
 		return err
 	}
 	p, err := k.launcher.Start(&sandbox.Spec{
-		Kind: spec.Kind, Hostname: spec.Slice, ID: s.base, Bundle: spec.Bundle, Args: spec.Args, Env: spec.Env,
+		Kind: spec.Kind, Host: spec.Host, Hostname: spec.Slice, ID: s.base, Bundle: spec.Bundle, Args: spec.Args, Env: spec.Env,
 		TmpBytes: spec.Limits.TmpBytes, FileBytes: spec.Limits.FileBytes, Pids: pidsOfUser,
 		Secrets: spec.Secrets, Stdout: out, Stderr: errOut,
 		Files: append(append([]*os.File{inner}, files...), edges...),

@@ -39,6 +39,9 @@ type LaunchSpec struct {
 	// Kind decides which system calls the slice may make; "": sandbox.Pipeline.
 	Kind sandbox.Kind `json:"kind,omitempty"`
 
+	// Host is set for the kind sandbox.Program, and only for it.
+	Host *sandbox.Host `json:"host,omitempty"`
+
 	// Bundle is an absolute folder of the node. The slice sees it read only at /bundle;
 	// files and folders must be readable by others (0555).
 	Bundle string `json:"bundle"`

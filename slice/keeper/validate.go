@@ -46,6 +46,14 @@ func (l *LaunchSpec) validate(files int) error {
 	if !l.Kind.Known() {
 		return invalid("kind", "%q is no kind of slice", l.Kind)
 	}
+	if (l.Host != nil) != (l.Kind == sandbox.Program) {
+		return invalid("host", "programs, and only programs, run as a user of the host")
+	}
+	if l.Host != nil {
+		if err := l.Host.Validate(); err != nil {
+			return invalid("host", "%w", err)
+		}
+	}
 	if !filepath.IsAbs(l.Bundle) {
 		return invalid("bundle", "%q must be an absolute folder", l.Bundle)
 	}

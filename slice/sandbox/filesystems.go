@@ -20,14 +20,12 @@ func (b *builder) filesystems() {
 	b.do("umask", unix.SYS_UMASK, num(0o022))
 	// Nothing done here may show up outside.
 	b.do("make mounts private", unix.SYS_MOUNT, num(0), b.text("/"), num(0), num(unix.MS_REC|unix.MS_PRIVATE), num(0))
-	root := b.newFS("tmpfs", "mode=0755", "size=64k", "nr_inodes=64")
-	id := strconv.Itoa(b.user)
-	tmp := b.newFS("tmpfs", "mode=0700", "uid="+id, "gid="+id,
-		"size="+strconv.FormatInt(b.s.TmpBytes, 10), "nr_inodes="+strconv.FormatInt(b.s.TmpBytes/4096+64, 10))
+	root := b.newFS("tmpfs", "mode=0755", "size=64k", "nr_inodes=1024")
+	tmp := b.newTmp()
 	// subset=pid: no cmdline, kcore, keys, kmsg, sys, meminfo … at all. hidepid=invisible:
 	// other users' processes do not show (in this pid namespace there should be none).
 	procOpts := []string{"hidepid=invisible", "subset=pid"}
-	if b.leave("proc") {
+	if b.leave("proc") || b.s.Host != nil { // programs read cpuinfo, meminfo and the like
 		procOpts = nil
 	}
 	proc := b.newFS("proc", procOpts...)
@@ -40,6 +38,9 @@ func (b *builder) filesystems() {
 	mounts := []mount{
 		{tmp, "tmp", safe | unix.MOUNT_ATTR_NOEXEC},
 		{proc, "proc", safe | unix.MOUNT_ATTR_NOEXEC},
+	}
+	if b.s.Host != nil {
+		mounts[0].attrs = safe // scripts and compilers run what they write there
 	}
 	bundle := b.bundle
 	if bundle == num(-1) {
@@ -72,6 +73,9 @@ func (b *builder) filesystems() {
 		}
 		b.attach("/"+m.to, m.fd, root, m.to)
 	}
+	if b.s.Host != nil {
+		b.hostFolders(root)
+	}
 	// pivot_root(2), "pivot_root(".", ".")": the old root ends up on top of the new one and
 	// is taken off from there.
 	b.do("enter the root", unix.SYS_FCHDIR, root)
@@ -81,6 +85,12 @@ func (b *builder) filesystems() {
 	if !b.leave("root") {
 		b.setAttr("make / read-only", root, safe|unix.MOUNT_ATTR_NOEXEC|unix.MOUNT_ATTR_RDONLY)
 	}
+}
+
+// newTmp makes a tmpfs for the slice's user.
+func (b *builder) newTmp() value {
+	return b.newFS("tmpfs", "mode=0700", "uid="+strconv.Itoa(b.user), "gid="+strconv.Itoa(b.group),
+		"size="+strconv.FormatInt(b.s.TmpBytes, 10), "nr_inodes="+strconv.FormatInt(b.s.TmpBytes/4096+64, 10))
 }
 
 // secrets makes a tmpfs with the slice's secret files.
@@ -95,7 +105,7 @@ func (b *builder) secrets() value {
 		fd := b.do(what, unix.SYS_OPENAT, dir, b.text(name), num(unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY|unix.O_CLOEXEC), num(0o400))
 		b.do(what, unix.SYS_WRITE, fd, b.bytes(v), num(len(v)))
 		b.exactly(len(v))
-		b.do(what, unix.SYS_FCHOWN, fd, num(b.user), num(b.user))
+		b.do(what, unix.SYS_FCHOWN, fd, num(b.user), num(b.group))
 		b.do(what, unix.SYS_CLOSE, fd)
 	}
 	return dir

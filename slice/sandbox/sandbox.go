@@ -3,7 +3,8 @@
 // It promises: the process it starts sees its bundle (read only), a private /tmp, five
 // harmless devices, its own processes and its own network namespace, and nothing else of the
 // node; it has no capabilities, can get none, and cannot make system calls that only serve
-// to get out. It is in its cgroup from its first instruction on.
+// to get out. It is in its cgroup from its first instruction on. With Spec.Host it also
+// sees the folders that Host names.
 //
 // The bundle is PID 1 of its pid namespace. When it ends, the kernel ends all it started;
 // children it does not wait for stay zombies, bounded by the pids limit; signals it has no
@@ -45,6 +46,9 @@ type Spec struct {
 	// ID is the first of IDs consecutive uids, and gids, of the node. 0: the namespace holds
 	// only the caller's own user, for a keeper that is not root.
 	ID int
+
+	// Host is nil for a slice that sees nothing of the node. It needs an ID.
+	Host *Host
 
 	Bundle string   // folder of the node
 	Args   []string // Args[0] as seen inside
@@ -161,6 +165,9 @@ func (l *Launcher) Start(s *Spec) (*Process, error) {
 	if filter == nil {
 		return nil, fmt.Errorf("%q is no kind of slice", s.Kind)
 	}
+	if s.Host != nil && s.ID == 0 {
+		return nil, errors.New("only a keeper that is root can run programs as a user of the host")
+	}
 	for name := range s.Secrets {
 		if name == "" || strings.ContainsAny(name, "/\x00") {
 			return nil, fmt.Errorf("secret %q: not a file name", name)
@@ -199,7 +206,7 @@ func (l *Launcher) Start(s *Spec) (*Process, error) {
 	if err := l.clone(s, p); err != nil {
 		return nil, fmt.Errorf("clone the sandbox: %w", errors.Join(err, ours.Close()))
 	}
-	if err := mapIDs(p.PID, s.ID); err != nil {
+	if err := mapIDs(p.PID, s.ID, s.Host); err != nil {
 		return nil, fmt.Errorf("clone the sandbox: give it its users: %w", errors.Join(err, p.destroy(), ours.Close()))
 	}
 	runtime.KeepAlive(s)

@@ -1,6 +1,10 @@
 package sandbox
 
-import "golang.org/x/sys/unix"
+import (
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
 
 // Kind is what runs in a slice. It decides which system calls the slice may make.
 type Kind string
@@ -9,10 +13,22 @@ type Kind string
 // Go program, which may start itself or others of its bundle.
 const Pipeline Kind = "pipeline"
 
+// Program is the kind of a slice that runs a user's programs from the host.
+const Program Kind = "program"
+
 // allowed lists the system calls of each kind, those that limited judges by an argument apart. All
 // others fail: those in privileged with EPERM, and the rest with ENOSYS, on which libraries use an
 // older call. A new kind of slice gets a list of its own, so that a wider one widens no other.
-var allowed = map[Kind][]uint32{Pipeline: {
+var allowed = map[Kind][]uint32{
+	Pipeline: pipelineCalls,
+	// Numerical libraries place memory on NUMA nodes, and databases use asynchronous I/O.
+	Program: slices.Concat(pipelineCalls, []uint32{
+		unix.SYS_MBIND, unix.SYS_GET_MEMPOLICY, unix.SYS_SET_MEMPOLICY, unix.SYS_TEE, unix.SYS_IOPRIO_GET,
+		unix.SYS_IO_SETUP, unix.SYS_IO_DESTROY, unix.SYS_IO_SUBMIT, unix.SYS_IO_CANCEL, unix.SYS_IO_GETEVENTS,
+	}),
+}
+
+var pipelineCalls = []uint32{
 	// files: those of /tmp, /bundle and /proc, and inherited ones
 	unix.SYS_READ, unix.SYS_WRITE, unix.SYS_PREAD64, unix.SYS_PWRITE64, unix.SYS_READV, unix.SYS_WRITEV,
 	unix.SYS_PREADV, unix.SYS_PWRITEV, unix.SYS_PREADV2, unix.SYS_PWRITEV2, unix.SYS_LSEEK,
@@ -70,7 +86,7 @@ var allowed = map[Kind][]uint32{Pipeline: {
 	unix.SYS_SOCKETPAIR, unix.SYS_BIND, unix.SYS_LISTEN, unix.SYS_ACCEPT, unix.SYS_ACCEPT4, unix.SYS_CONNECT, unix.SYS_SHUTDOWN,
 	unix.SYS_GETSOCKNAME, unix.SYS_GETPEERNAME, unix.SYS_GETSOCKOPT, unix.SYS_SETSOCKOPT,
 	unix.SYS_SENDTO, unix.SYS_RECVFROM, unix.SYS_SENDMSG, unix.SYS_RECVMSG, unix.SYS_SENDMMSG, unix.SYS_RECVMMSG,
-}}
+}
 
 // Known reports whether there are slices of this kind.
 func (k Kind) Known() bool { return allowed[k] != nil }

@@ -19,8 +19,11 @@ func compile(s *Spec, fds []uintptr, bundle int, filter []unix.SockFilter) *prog
 		reportTo: fds[3+len(s.Files)],
 		calls:    make([]call, 0, 256+2*len(fds)), // what it takes, about
 	}, s: s, bundle: num(bundle)}
-	if s.ID != 0 {
-		b.user = 1
+	host := []byte(s.Hostname)
+	if h := s.Host; h != nil {
+		b.user, b.group, host = int(h.UID), int(h.GID), []byte(h.Name)
+	} else if s.ID != 0 {
+		b.user, b.group = 1, 1
 	}
 	b.do("signals", unix.SYS_RT_SIGPROCMASK, num(unix.SIG_SETMASK), b.pointer(unsafe.Pointer(new(uint64))), num(0), num(signalBytes))
 	b.do("begin", unix.SYS_WRITE, num(b.reportTo), b.bytes([]byte{begun}), num(1))
@@ -47,7 +50,6 @@ func compile(s *Spec, fds []uintptr, bundle int, filter []unix.SockFilter) *prog
 		b.loopback()
 	}
 	b.filesystems()
-	host := []byte(s.Hostname)
 	b.section = ""
 	b.do("host name", unix.SYS_SETHOSTNAME, b.bytes(host), num(len(host)))
 	b.rlimits()
@@ -69,7 +71,8 @@ func compile(s *Spec, fds []uintptr, bundle int, filter []unix.SockFilter) *prog
 type builder struct {
 	*program
 	s      *Spec
-	user   int   // the slice's uid and gid inside
+	user   int   // the slice's uid inside
+	group  int   // its gid
 	bundle value // a detached mount; with s.Bundle as its folder where it could not be made outside
 }
 
@@ -148,8 +151,11 @@ func (b *builder) identity() {
 		}
 	}
 	b.do("lock securebits", unix.SYS_PRCTL, num(unix.PR_SET_SECUREBITS), num(secureBits), num(0), num(0), num(0))
+	if b.s.Host != nil {
+		b.hostGroups()
+	}
 	if b.user != 0 {
-		b.do("set gid", unix.SYS_SETRESGID, num(b.user), num(b.user), num(b.user))
+		b.do("set gid", unix.SYS_SETRESGID, num(b.group), num(b.group), num(b.group))
 		b.do("set uid", unix.SYS_SETRESUID, num(b.user), num(b.user), num(b.user))
 	}
 	none := &[2]unix.CapUserData{}
@@ -195,7 +201,11 @@ func idMap(first, self int) string {
 }
 
 // mapIDs gives a new process its users and groups.
-func mapIDs(pid, id int) error {
+func mapIDs(pid, id int, h *Host) error {
+	uids, gids := idMap(id, os.Geteuid()), idMap(id, os.Getegid())
+	if h != nil {
+		uids, gids = hostMap(id, h.UID), hostMap(id, h.gids()...)
+	}
 	dir := "/proc/" + strconv.Itoa(pid)
 	// Who is no root may map a group only when nobody inside can drop others (CVE-2014-8989).
 	setgroups := "allow"
@@ -203,9 +213,9 @@ func mapIDs(pid, id int) error {
 		setgroups = "deny"
 	}
 	for _, f := range []struct{ name, text string }{
-		{"uid_map", idMap(id, os.Geteuid())},
+		{"uid_map", uids},
 		{"setgroups", setgroups},
-		{"gid_map", idMap(id, os.Getegid())},
+		{"gid_map", gids},
 	} {
 		if err := WriteFile(dir+"/"+f.name, f.text); err != nil {
 			return err
