@@ -70,6 +70,8 @@ type Config struct {
 	Programs Programs
 	// Relay makes connections to the outside, where this node's network has none; optional.
 	Relay *egress.Relay
+	// Jobs says that the node is an ordinary host, which can run batch jobs.
+	Jobs bool
 	// ClockConfirmed says whether this node's clock is known to be right; optional.
 	ClockConfirmed func() bool
 	// OnClusterTime hears the leader's time of day with each acknowledged heartbeat, where the
@@ -92,6 +94,8 @@ type Config struct {
 
 // Agent runs slices for the control plane. Make one with New, then call Run once.
 type Agent struct {
+	jobTools jobTools
+
 	cfg       Config
 	processID string
 	reporter  *reporter
@@ -317,6 +321,8 @@ func (a *Agent) start(t *attempt, as *apiv1.SliceAssignment, phase string) error
 		return err
 	}
 	t.bundle, t.leaves, t.address = as.BundleDigest, leavesNode(as, a.cfg.Node), as.Address
+	t.job, t.signals = as.Job, make(chan []slicechan.Signal, 1)
+	t.wantSignals(as.Signals)
 	ctx, cancel := context.WithCancel(a.life)
 	t.cancel = cancel
 	a.mu.Lock()
@@ -354,6 +360,7 @@ func (a *Agent) reconcile(ctx context.Context, d *apiv1.DesiredState) error {
 		a.mu.Unlock()
 		if t != nil {
 			t.want()
+			t.wantSignals(as.Signals)
 			continue
 		}
 		if err := a.adopt(id, as); err != nil {

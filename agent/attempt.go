@@ -35,6 +35,9 @@ type attempt struct {
 	leaves  bool   // it has an edge that leaves the node, from
 	address string // this one
 
+	job     bool                    // it is a batch job
+	signals chan []slicechan.Signal // for the job
+
 	cancel context.CancelFunc // ends preparation and uploads, not the slice
 	done   chan struct{}
 	wanted chan struct{} // closed when the leader named the attempt to this agent, see want
@@ -308,6 +311,11 @@ func (t *attempt) serveChannel(ctx context.Context, f *os.File, metrics *sliceMe
 	if err := conn.Send(slicechan.Down{Hello: &slicechan.Hello{Agent: t.a.processID}}); err != nil && !hungUp(err) {
 		return err
 	}
+	if t.job {
+		serving, over := context.WithCancel(ctx)
+		defer over()
+		t.a.wg.Go(func() { t.sendSignals(serving, conn) })
+	}
 	tokens := newTokenLimit()
 	for {
 		var up slicechan.Up
@@ -397,13 +405,19 @@ func (t *attempt) drop(ctx context.Context, why string) {
 		}
 		return err
 	}
+	if t.warnJob(ctx, kill) {
+		return
+	}
 	if err := kill(ctx); err != nil {
 		t.log.Error("kill failed; it is tried again", "err", err)
-		t.a.wg.Go(func() {
-			if err := t.a.askKeeper(t.a.life, "kill", func() error { return kill(t.a.life) }); err != nil {
-				t.log.Warn("not killed by this agent; the keeper's deadline remains", "err", err)
-			}
-		})
+		t.a.wg.Go(func() { t.insist(kill) })
+	}
+}
+
+// insist repeats a kill until the keeper answers.
+func (t *attempt) insist(kill func(context.Context) error) {
+	if err := t.a.askKeeper(t.a.life, "kill", func() error { return kill(t.a.life) }); err != nil {
+		t.log.Warn("not killed by this agent; the keeper's deadline remains", "err", err)
 	}
 }
 
@@ -448,6 +462,9 @@ func (t *attempt) statusLocked(phase, detail string) *apiv1.SliceStatus {
 	}
 	s.Ended = timestamppb.New(e.Ended)
 	s.Exit = exitOf(e, t.rec.Done, t.rec.Fail)
+	if t.job {
+		s.Exit = jobExit(e, t.rec.Done, t.rec.Fail, t.rec.Dropped)
+	}
 	if s.Exit.Reason == exitSuccess {
 		for _, p := range t.rec.Done.Parts {
 			s.Parts = append(s.Parts, &apiv1.OutputPart{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest})

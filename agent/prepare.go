@@ -35,6 +35,9 @@ func (t *attempt) prepareAndLaunch(ctx context.Context, as *apiv1.SliceAssignmen
 		return nil, errs.E(errs.Conflict, "launch slice", "%s", why)
 	}
 	t.times.fetching.mark()
+	if as.Job {
+		return t.launchJob(ctx, as)
+	}
 	t.report("preparing", "fetching the bundle")
 	bundle, err := t.a.cache.bundle(ctx, as.BundleDigest, t.fetch)
 	if err != nil {
@@ -285,13 +288,8 @@ func (t *attempt) grant(ctx context.Context, as *apiv1.SliceAssignment, spec *sl
 		}
 	}
 	var resp *apiv1.SliceGrantResponse
-	err := t.a.retry(ctx, t.log, "ask for secrets and certificate", func(ctx context.Context) (err error) {
+	err := t.askWhilePlaced(ctx, "ask for secrets and certificate", func(ctx context.Context) (err error) {
 		resp, err = apiv1.NewAgentServiceClient(t.a.cfg.API).SliceGrant(ctx, req)
-		if errors.Is(err, errs.Denied) {
-			// It is not placed here any more, or is to stop: no fault of the slice, and no end to
-			// report. The state that says so is under way, and ends ctx.
-			err = errs.E(errs.Unavailable, "", "%w", err)
-		}
 		return err
 	})
 	if err != nil {
@@ -319,4 +317,17 @@ func (t *attempt) grant(ctx context.Context, as *apiv1.SliceAssignment, spec *sl
 		CA:   string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: resp.Ca})),
 	}
 	return nil
+}
+
+// askWhilePlaced repeats a call that the leader answers only for attempts that are placed on this node.
+func (t *attempt) askWhilePlaced(ctx context.Context, what string, call func(context.Context) error) error {
+	return t.a.retry(ctx, t.log, what, func(ctx context.Context) error {
+		err := call(ctx)
+		if errors.Is(err, errs.Denied) {
+			// It is not placed here any more, or is to stop: no fault of the slice, and no end to
+			// report. The state that says so is under way, and ends ctx.
+			err = errs.E(errs.Unavailable, "", "%w", err)
+		}
+		return err
+	})
 }

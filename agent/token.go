@@ -26,10 +26,7 @@ func (t *attempt) token(ctx context.Context, up *slicechan.Up, limit *rate.Limit
 	if !limit.Allow() {
 		return &slicechan.Token{Seq: up.Seq, Error: "the slice asks for tokens too often"}
 	}
-	run, slice, epoch, err := parseKey(t.id)
-	if err != nil {
-		return &slicechan.Token{Seq: up.Seq, Error: err.Error(), Refused: true}
-	}
+	run, slice, epoch := t.key()
 	key := &apiv1.SliceKey{Run: run, Slice: slice, Epoch: epoch}
 	ctx, cancel := context.WithTimeout(ctx, t.a.scaled(tokenTimeout))
 	defer cancel()

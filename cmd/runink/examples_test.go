@@ -76,6 +76,7 @@ var typedLast = []string{
 	"runink secret delete --herd analytics warehouse/password",
 	"runink token revoke k3vq7a2m",
 	"runink apikey revoke k3vq7a2m",
+	"runink user delete ada",
 	"runink account delete ci --herd analytics",
 	"runink cluster restore prod-2026-11-22.barn --yes",
 	"runink herd delete analytics",

@@ -8,13 +8,19 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"syscall"
 
+	"github.com/runink/runink/cmd/runink/jobinit"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
+	"github.com/runink/runink/internal/job"
 )
 
 func main() {
+	if filepath.Base(os.Args[0]) == job.InitName {
+		os.Exit(jobinit.Main())
+	}
 	if bootNode() {
 		return
 	}

@@ -120,9 +120,9 @@ func oldestLineage(r runs.Reader, before time.Time, limit int) ([]string, error)
 func (p *pipelines) commands(reg *barn.Registry) {
 	artifacts.Register(reg)
 	retention.Register(reg)
-	runs.Register(reg, p.hooks())
+	control := runs.Register(reg, p.hooks())
 	schedules.Register(reg, schedules.Hooks{HerdExists: identity.HerdExists})
-	p.added.commands(reg)
+	p.added.commands(reg, control)
 }
 
 func (p *pipelines) hooks() runs.Hooks {
@@ -137,6 +137,7 @@ func (p *pipelines) hooks() runs.Hooks {
 		},
 		Failed:   p.added.runFailed,
 		Measured: p.added.runMeasured,
+		Program:  p.added.programChanged,
 		Forget:   governance.Forget,
 	}
 }

@@ -42,10 +42,13 @@ func (s *serviceSet) lead(ctx context.Context, h *Host) {
 	wg.Wait()
 }
 
-func (s *serviceSet) commands(reg *barn.Registry) {
+func (s *serviceSet) commands(reg *barn.Registry, control runs.Control) {
 	for _, d := range s.defs {
 		if d.Commands != nil {
 			d.Commands(reg)
+		}
+		if d.RunCommands != nil {
+			d.RunCommands(reg, control)
 		}
 	}
 }
@@ -72,6 +75,15 @@ func (s *serviceSet) runFailed(tx *barn.Tx, spec *runs.Spec, state *runs.State) 
 		}
 	}
 	return nil
+}
+
+func (s *serviceSet) programChanged(tx *barn.Tx, p *runs.ProgramStatus) (err error) {
+	for _, d := range s.defs {
+		if err == nil && d.ProgramChanged != nil {
+			err = d.ProgramChanged(tx, p)
+		}
+	}
+	return err
 }
 
 // restoringServices lets each service keep parts of the present state in a backup.

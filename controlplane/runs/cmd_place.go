@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"strings"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/scheduler"
@@ -135,8 +134,7 @@ func (h Hooks) fits(tx *barn.Tx, spec *Spec, g *placedGroup, used map[string]sch
 		s := spec.slice(as.Slice)
 		labels := ns.AllLabels(as.Node)
 		for _, l := range s.Labels {
-			k, v, exact := strings.Cut(l, "=")
-			if have, ok := labels[k]; !ok || exact && have != v {
+			if !scheduler.HasLabel(labels, l) {
 				return fmt.Sprintf("node %s lacks the label %s", as.Node, l), nil
 			}
 		}
@@ -206,6 +204,7 @@ func (h Hooks) placeSlice(tx *barn.Tx, spec *Spec, g *placedGroup, as scheduler.
 		return err
 	}
 	p := Placed{Region: g.Region, Epoch: g.Epoch, Herd: spec.Herd, Boot: ns.Boot, Address: addr.String(), Needs: spec.slice(as.Slice).Needs}
+	p.Program = spec.Program != nil
 	if err := takePlace(tx, as.Node, spec.ID, as.Slice, p); err != nil {
 		return err
 	}

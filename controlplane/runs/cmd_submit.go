@@ -21,17 +21,21 @@ type submitted struct {
 // submit records a run. What only the proposer could check (the bundle's content, the
 // parameters) it did; what may have changed since is checked here.
 func (h Hooks) submit(tx *barn.Tx, m barn.Meta, p submission) (submitted, error) {
-	const op = "submit run"
 	s := &p.Spec
 	s.Submitted, s.Owner = m.Time, m.Principal
 	tx.Audit(map[string]string{"run": s.ID, "herd": s.Herd, "bundle": s.BundleDigest})
 	if err := h.admissible(tx, s); err != nil {
 		return submitted{}, err
 	}
+	return submitted{Run: s.ID}, recordRun(tx, s)
+}
+
+// recordRun writes a run that was admitted.
+func recordRun(tx *barn.Tx, s *Spec) error {
 	if _, ok := tx.Get(specPrefix + s.ID); ok {
-		return submitted{}, errs.E(errs.Internal, op, "the id %s was drawn twice", s.ID).WithHint("submit it again")
+		return errs.E(errs.Internal, "submit run", "the id %s was drawn twice", s.ID).WithHint("submit it again")
 	}
-	st := State{Phase: RunPending, Regions: make([]RegionState, s.Regions), Traced: s.Trace != nil}
+	st := State{Phase: RunPending, Regions: make([]RegionState, s.Regions), Traced: s.Trace != nil, Program: s.Program}
 	for i := range st.Regions {
 		st.Regions[i] = RegionState{Epoch: 1, Phase: RegionPending}
 	}
@@ -40,16 +44,16 @@ func (h Hooks) submit(tx *barn.Tx, m barn.Meta, p submission) (submitted, error)
 			st.Regions[sl.Region].Phase = RegionWaiting
 		}
 		if err := store(tx, sliceKey(s.ID, sl.Name), SliceState{Region: sl.Region, Epoch: 1, Phase: SlicePending}); err != nil {
-			return submitted{}, err
+			return err
 		}
 	}
 	refInputs(tx, s)
 	tx.Put(livePrefix+s.ID, []byte("{}"))
 	tx.Put(newestKey(s), []byte(`"`+s.Herd+`"`))
 	if err := store(tx, statePrefix+s.ID, st); err != nil {
-		return submitted{}, err
+		return err
 	}
-	return submitted{Run: s.ID}, store(tx, specPrefix+s.ID, s)
+	return store(tx, specPrefix+s.ID, s)
 }
 
 // admissible refuses what can never run: an unknown herd, content that is not stored, a

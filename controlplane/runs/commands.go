@@ -46,6 +46,9 @@ type Hooks struct {
 	// Measured is told of a traced run, and of each attempt of its slices, in the entry in which it ends; optional.
 	Measured func(tx *barn.Tx, m *Measured) error
 
+	// Program is told of the run of a program in each entry that changes it; optional.
+	Program func(tx *barn.Tx, p *ProgramStatus) error
+
 	// Forget deletes the lineage of a run; optional.
 	Forget func(tx *barn.Tx, run string) error
 
@@ -53,7 +56,7 @@ type Hooks struct {
 }
 
 // Register adds the package's commands to a registry.
-func Register(reg *barn.Registry, h Hooks) {
+func Register(reg *barn.Registry, h Hooks) Control {
 	h.tables = &decoded{}
 	reg.Handle(CmdSubmit, 1, handler(h.submit))
 	reg.Handle(CmdSubmit, 2, handler(h.submit), barn.Since(2))
@@ -75,6 +78,7 @@ func Register(reg *barn.Registry, h Hooks) {
 	reg.Handle(CmdNodeDrain, 1, handler(h.nodeDrain))
 	reg.Handle(CmdNodeLabel, 1, handler(h.nodeLabel))
 	reg.Handle(CmdNodeUpgrade, 1, handler(h.nodeUpgrade), barn.Since(2))
+	return Control{h}
 }
 
 // handler adapts a function of a typed payload and result, both JSON.

@@ -94,6 +94,10 @@ func (s *session) assignment(v barn.View, run, name string, p Placed) (*apiv1.Sl
 		Limits: toResources(p.Needs), TimeLimitSeconds: sl.TimeSec, Params: spec.Params, Outputs: sl.Sinks,
 		SealKey: spec.SealKey,
 	}
+	a.Job = p.Program
+	for _, x := range p.Signals {
+		a.Signals = append(a.Signals, &apiv1.ProgramSignal{Seq: x.Seq, Number: x.Number, Script: x.Script, Steps: x.Steps})
+	}
 	for _, x := range sl.Secrets {
 		a.Secrets = append(a.Secrets, &apiv1.SecretUse{Path: x.Path, Env: x.Env, File: x.File, Auth: x.Auth})
 	}

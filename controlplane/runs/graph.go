@@ -15,6 +15,9 @@ const graphWait = 2 * time.Second
 // graph returns the blocks of a bundle's pipeline for users. The bundle is kept as long as its run, so no run's record
 // has them. Without a copy of the bundle there are none: a run must be seen while control nodes are away.
 func (m *Manager) graph(ctx context.Context, bundle string) []*apiv1.RunBlock {
+	if bundle == "" { // a batch job
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, graphWait)
 	defer cancel()
 	p, err := m.plan(ctx, "read the graph of a run", bundle)

@@ -416,6 +416,9 @@ func (p *placer) drain(ctx context.Context) error {
 		moving := map[string]bool{}
 		waits := map[string]eviction{}
 		for key, pl := range p.placed[name] {
+			if pl.Program {
+				continue
+			}
 			run, _, _ := strings.Cut(key, "/")
 			id := regionID(run, pl.Region)
 			if pl.Stop {

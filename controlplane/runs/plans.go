@@ -47,6 +47,9 @@ func (m *Manager) Plan(ctx context.Context, digest string) (*plan.Plan, error) {
 //
 // Errors: NotFound if there is no copy of the bundle; Invalid if it is none.
 func (m *Manager) plan(ctx context.Context, op, digest string) (*plan.Plan, error) {
+	if digest == "" {
+		return nil, errs.E(errs.NotFound, op, "the run is a batch job, which has no pipeline")
+	}
 	if p := m.plans.get(digest); p != nil {
 		return p, nil
 	}

@@ -33,6 +33,7 @@ type attempts struct {
 	tables   *decoded
 	failed   func(tx *barn.Tx, s *Spec, st *State) error // Hooks.Failed
 	measured func(tx *barn.Tx, m *Measured) error        // Hooks.Measured
+	program  func(tx *barn.Tx, p *ProgramStatus) error   // Hooks.Program
 
 	changed bool // for openRuns: it is to be saved
 }
@@ -43,7 +44,7 @@ func (h Hooks) openAttempts(tx *barn.Tx, now time.Time, run string) (*attempts, 
 }
 
 func (h Hooks) attemptsOf(tx *barn.Tx, now time.Time, run string, st State) *attempts {
-	return &attempts{tx: tx, now: now, run: run, st: st, tables: h.tables, failed: h.Failed, measured: h.Measured}
+	return &attempts{tx: tx, now: now, run: run, st: st, tables: h.tables, failed: h.Failed, measured: h.Measured, program: h.Program}
 }
 
 // openRuns are the runs that one command changes, each read and written once: an entry may be
@@ -114,7 +115,10 @@ func (a *attempts) save() error {
 	if a.st.Final() {
 		a.tx.Delete(livePrefix + a.run)
 	}
-	return store(a.tx, statePrefix+a.run, a.st)
+	if err := store(a.tx, statePrefix+a.run, a.st); err != nil {
+		return err
+	}
+	return a.reportProgram()
 }
 
 // exited records an attempt's end, gives back what it held, and moves its region on. The
@@ -219,7 +223,7 @@ func (a *attempts) settle(region int) error {
 		}
 		switch {
 		case slices.ContainsFunc(a.st.Regions, func(r RegionState) bool { return r.Phase != RegionDone }):
-		case a.st.Phase == RunPublishing:
+		case a.st.Phase == RunPublishing, a.st.Program != nil:
 			a.st.Phase, a.st.Reason, a.st.Hint, a.st.Ended = RunSucceeded, "", "", a.now
 			return a.traceRun()
 		default:
@@ -291,14 +295,14 @@ func (a *attempts) buried(region int, all []namedSlice) error {
 		return nil
 	}
 	// Of slices that are moved, one may feel the end of its neighbour before its own.
-	if c := causeOf(all); c != nil && !(r.Moving && verdict(c.Exit) == consequence) {
+	if c := causeOf(all); c != nil && !(r.Moving && (verdict(c.Exit) == consequence || a.st.Program != nil)) {
 		r.Last = fmt.Sprintf("slice %s: %s", c.name, describe(c.Exit))
 		if verdict(c.Exit) != infrastructure {
 			r.Retries++
 		}
 		if a.st.Phase == RunPublishing { // it is tried until it succeeds, or somebody gives it up
 			a.st.Reason, a.st.Hint = "not published yet: "+r.Last, c.Exit.Hint
-		} else if verdict(c.Exit) == permanent || r.Retries > MaxRetries {
+		} else if verdict(c.Exit) == permanent || r.Retries > MaxRetries || a.st.Program.failsWith(c.Exit) {
 			r.Phase = RegionFailed
 			return a.end(RunFailed, r.Last, c.Exit.Hint)
 		}
@@ -389,6 +393,9 @@ func (a *attempts) keepInputs() error {
 }
 
 func refInputs(tx *barn.Tx, s *Spec) {
+	if s.Program != nil {
+		return
+	}
 	artifacts.Ref(tx, s.BundleDigest, s.ID)
 	for _, in := range s.Inputs {
 		artifacts.Ref(tx, in.Digest, s.ID)

@@ -273,7 +273,7 @@ func (m *Manager) Explain(v barn.View, id string) (*apiv1.ExplainRunResponse, er
 		case len(why) > 0 || st.Final():
 		case r.Phase == RegionStopping:
 			out.Summary = "region " + regionID(id, i) + " waits until every slice of its last attempt is known to be dead"
-		case r.Phase == RegionWaiting && st.Phase != RunPublishing:
+		case r.Phase == RegionWaiting && st.Phase != RunPublishing && st.Program == nil:
 			out.Summary = "region " + regionID(id, i) + " waits until it is listed what there is to read"
 		}
 	}

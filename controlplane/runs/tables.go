@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicechan"
 )
 
 // Prefixes of the tables.
@@ -128,6 +129,8 @@ type Spec struct {
 	// dead-letter file.
 	SealKey []byte `json:"seal_key,omitempty"`
 	Trace   *Trace `json:"trace,omitempty"` // nil: the run is not traced
+	// Program is set for the run of a batch job, which has no bundle.
+	Program *Program `json:"program,omitempty"`
 
 	seals bool // the plan has a dead-letter file
 }
@@ -233,6 +236,7 @@ type State struct {
 	Hint    string        `json:"hint,omitempty"`
 	Regions []RegionState `json:"regions"`
 	Outputs []Output      `json:"outputs,omitempty"` // after the commit
+	Program *Program      `json:"program,omitempty"` // as in the Spec
 	// Last is, by source, what earlier runs had read when this one began.
 	Last    map[string]position `json:"last,omitempty"`
 	Started time.Time           `json:"started,omitzero"`
@@ -383,6 +387,10 @@ type Placed struct {
 	Address string              `json:"address"`
 	Needs   scheduler.Resources `json:"needs"`
 	Stop    bool                `json:"stop,omitempty"` // it is to be killed
+
+	// Program: a drain lets it finish. Signals are the newest for it.
+	Program bool               `json:"program,omitempty"`
+	Signals []slicechan.Signal `json:"signals,omitempty"`
 }
 
 // NodeState is what is known of a node beyond its admission.

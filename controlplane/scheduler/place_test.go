@@ -84,7 +84,7 @@ func violation(in *instance, placed []Placed) string {
 		herd = herd.Plus(p.Slice.Needs)
 		n := nodes[p.Node]
 		for _, l := range p.Slice.Labels {
-			if !hasLabel(n.Labels, l) {
+			if !HasLabel(n.Labels, l) {
 				return fmt.Sprintf("%s on %s without %s", p.Slice.Name, p.Node, l)
 			}
 		}

@@ -194,7 +194,7 @@ func (w *work) fitsOneOf(g *Group, names []string) bool {
 					return false
 				}
 			}
-			return !slices.ContainsFunc(s.Labels, func(l string) bool { return !hasLabel(n.Labels, l) })
+			return !slices.ContainsFunc(s.Labels, func(l string) bool { return !HasLabel(n.Labels, l) })
 		})
 	})
 }

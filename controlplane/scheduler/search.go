@@ -255,7 +255,7 @@ func (s *search) obstacle(u *unit, n *node, words bool) (Reason, bool) {
 		return Reason{Dimension: "colocate", Wanted: u.pinned, Available: n.Name}, true
 	}
 	for _, l := range u.labels {
-		if !hasLabel(n.Labels, l) {
+		if !HasLabel(n.Labels, l) {
 			k, _, _ := strings.Cut(l, "=")
 			return Reason{Dimension: "label", Wanted: l, Available: n.Labels[k]}, true
 		}

@@ -197,8 +197,8 @@ func (s *State) sortedNodes() []*node {
 	return all
 }
 
-// hasLabel reports whether labels satisfy "key=value" or "key".
-func hasLabel(labels map[string]string, want string) bool {
+// HasLabel reports whether labels satisfy "key=value" or "key".
+func HasLabel(labels map[string]string, want string) bool {
 	k, v, exact := strings.Cut(want, "=")
 	have, ok := labels[k]
 	return ok && (!exact || have == v)

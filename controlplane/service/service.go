@@ -29,6 +29,10 @@ type Definition struct {
 
 	// Commands registers the handlers of the service's commands.
 	Commands func(*barn.Registry)
+	// RunCommands is Commands for a service whose commands also change runs.
+	RunCommands func(*barn.Registry, runs.Control)
+	// ProgramChanged is called in each entry that changes the run of a program.
+	ProgramChanged func(*barn.Tx, *runs.ProgramStatus) error
 	// HerdInUse says why a herd may not be deleted, or "" if it may.
 	HerdInUse func(tx *barn.Tx, herd string) string
 	// Restoring edits a backup that is restored into the running cluster, to keep parts of the present state.

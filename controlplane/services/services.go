@@ -6,7 +6,9 @@ import (
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/accounts"
 	"github.com/runink/runink/controlplane/services/gauges"
+	"github.com/runink/runink/controlplane/services/jobs"
 	"github.com/runink/runink/controlplane/services/notices"
+	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/controlplane/services/slicetokens"
 	"github.com/runink/runink/controlplane/services/traces"
 )
@@ -16,7 +18,9 @@ func All() []service.Definition {
 	return []service.Definition{
 		accounts.Service(),
 		gauges.Service(),
+		jobs.Service(),
 		notices.Service(),
+		site.Service(),
 		slicetokens.Service(),
 		traces.Service(),
 	}

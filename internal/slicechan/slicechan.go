@@ -33,11 +33,12 @@ const (
 
 // Down is a message from the agent to the slice. Exactly one field is set.
 type Down struct {
-	Spec  *Spec  `json:"spec,omitempty"`
-	Hello *Hello `json:"hello,omitempty"`
-	Ack   uint64 `json:"ack,omitempty"` // highest sequence number that survives the agent
-	Stop  *Stop  `json:"stop,omitempty"`
-	Token *Token `json:"token,omitempty"`
+	Spec    *Spec    `json:"spec,omitempty"`
+	Hello   *Hello   `json:"hello,omitempty"`
+	Ack     uint64   `json:"ack,omitempty"` // highest sequence number that survives the agent
+	Stop    *Stop    `json:"stop,omitempty"`
+	Signals []Signal `json:"signals,omitempty"`
+	Token   *Token   `json:"token,omitempty"`
 }
 
 // Up is a message from the slice to the agent. Exactly one field beside Seq is set.
@@ -175,6 +176,7 @@ type Part struct {
 type Done struct {
 	Counts map[string]Count `json:"counts"`
 	Parts  []Part           `json:"parts,omitempty"`
+	Script *ScriptEnd       `json:"script,omitempty"` // of a batch job, however it ended
 	Times  *Times           `json:"times,omitempty"`
 }
 

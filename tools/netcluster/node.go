@@ -35,6 +35,7 @@ type Node struct {
 	Address netip.Addr
 	Config  nodecfg.Config // takes effect at the next Start
 	Program Program        // likewise
+	Jobs    bool           // its agent runs batch jobs; likewise
 
 	c      *Cluster
 	dir    string // logs, and what the node's mounts are made of
@@ -79,6 +80,11 @@ func (n *Node) in(ctx context.Context, args ...string) *exec.Cmd {
 	cmd.Env = append(os.Environ(), clockEnv+"="+n.clockFile())
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return cmd
+}
+
+// Shell prepares a command line that a user types on the node, in a folder.
+func (n *Node) Shell(ctx context.Context, uid, gid int, dir, line string) *exec.Cmd {
+	return n.in(ctx, "setpriv", "--reuid", strconv.Itoa(uid), "--regid", strconv.Itoa(gid), "--clear-groups", "env", "--chdir", dir, "bash", "-c", line)
 }
 
 // plug makes the machine: namespaces, disk and cable.
@@ -175,6 +181,9 @@ func (n *Node) Start(name string) error {
 		args = append(args, "--unenforced", "--watchdog=false", "--cgroup-root", "/run/cgroup/"+n.cgroup+"/herds")
 	case Agent:
 		args = append(args, "--unenforced", "--engine", filepath.Join(filepath.Dir(string(n.Program)), "runink-engine"))
+		if n.Jobs {
+			args = append(args, "--jobs")
+		}
 	}
 	log, err := os.OpenFile(n.Log(name), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
 	if err != nil {

@@ -1618,7 +1618,10 @@ type SliceAssignment struct {
 	// The sink whose output the slice makes visible; empty: it runs blocks of the plan.
 	Publish string `protobuf:"bytes,17,opt,name=publish,proto3" json:"publish,omitempty"`
 	// The source of which the slice lists what there is to read; empty: it runs blocks of the plan.
-	List          string `protobuf:"bytes,18,opt,name=list,proto3" json:"list,omitempty"`
+	List string `protobuf:"bytes,18,opt,name=list,proto3" json:"list,omitempty"`
+	// The slice is a batch job. It has no bundle: JobService.Launch says what it runs.
+	Job           bool             `protobuf:"varint,19,opt,name=job,proto3" json:"job,omitempty"`
+	Signals       []*ProgramSignal `protobuf:"bytes,20,rep,name=signals,proto3" json:"signals,omitempty"` // the newest signals for the job, oldest first
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1772,6 +1775,88 @@ func (x *SliceAssignment) GetList() string {
 	return ""
 }
 
+func (x *SliceAssignment) GetJob() bool {
+	if x != nil {
+		return x.Job
+	}
+	return false
+}
+
+func (x *SliceAssignment) GetSignals() []*ProgramSignal {
+	if x != nil {
+		return x.Signals
+	}
+	return nil
+}
+
+type ProgramSignal struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seq           uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"` // grows with each signal for an attempt
+	Number        int32                  `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	Script        bool                   `protobuf:"varint,3,opt,name=script,proto3" json:"script,omitempty"` // it goes to the script
+	Steps         bool                   `protobuf:"varint,4,opt,name=steps,proto3" json:"steps,omitempty"`   // it goes to the steps
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProgramSignal) Reset() {
+	*x = ProgramSignal{}
+	mi := &file_runink_v1_agent_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProgramSignal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProgramSignal) ProtoMessage() {}
+
+func (x *ProgramSignal) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_agent_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProgramSignal.ProtoReflect.Descriptor instead.
+func (*ProgramSignal) Descriptor() ([]byte, []int) {
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ProgramSignal) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *ProgramSignal) GetNumber() int32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *ProgramSignal) GetScript() bool {
+	if x != nil {
+		return x.Script
+	}
+	return false
+}
+
+func (x *ProgramSignal) GetSteps() bool {
+	if x != nil {
+		return x.Steps
+	}
+	return false
+}
+
 // Egress says which connections a node makes for a slice.
 type Egress struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1784,7 +1869,7 @@ type Egress struct {
 
 func (x *Egress) Reset() {
 	*x = Egress{}
-	mi := &file_runink_v1_agent_proto_msgTypes[20]
+	mi := &file_runink_v1_agent_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1796,7 +1881,7 @@ func (x *Egress) String() string {
 func (*Egress) ProtoMessage() {}
 
 func (x *Egress) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[20]
+	mi := &file_runink_v1_agent_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1809,7 +1894,7 @@ func (x *Egress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Egress.ProtoReflect.Descriptor instead.
 func (*Egress) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Egress) GetHosts() []string {
@@ -1846,7 +1931,7 @@ type SecretUse struct {
 
 func (x *SecretUse) Reset() {
 	*x = SecretUse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[21]
+	mi := &file_runink_v1_agent_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1858,7 +1943,7 @@ func (x *SecretUse) String() string {
 func (*SecretUse) ProtoMessage() {}
 
 func (x *SecretUse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[21]
+	mi := &file_runink_v1_agent_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1871,7 +1956,7 @@ func (x *SecretUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretUse.ProtoReflect.Descriptor instead.
 func (*SecretUse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SecretUse) GetPath() string {
@@ -1915,7 +2000,7 @@ type InputFile struct {
 
 func (x *InputFile) Reset() {
 	*x = InputFile{}
-	mi := &file_runink_v1_agent_proto_msgTypes[22]
+	mi := &file_runink_v1_agent_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1927,7 +2012,7 @@ func (x *InputFile) String() string {
 func (*InputFile) ProtoMessage() {}
 
 func (x *InputFile) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[22]
+	mi := &file_runink_v1_agent_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1940,7 +2025,7 @@ func (x *InputFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputFile.ProtoReflect.Descriptor instead.
 func (*InputFile) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *InputFile) GetBlock() string {
@@ -1991,7 +2076,7 @@ type EdgeEnd struct {
 
 func (x *EdgeEnd) Reset() {
 	*x = EdgeEnd{}
-	mi := &file_runink_v1_agent_proto_msgTypes[23]
+	mi := &file_runink_v1_agent_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2003,7 +2088,7 @@ func (x *EdgeEnd) String() string {
 func (*EdgeEnd) ProtoMessage() {}
 
 func (x *EdgeEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[23]
+	mi := &file_runink_v1_agent_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2016,7 +2101,7 @@ func (x *EdgeEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeEnd.ProtoReflect.Descriptor instead.
 func (*EdgeEnd) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *EdgeEnd) GetId() int32 {
@@ -2064,7 +2149,7 @@ type SliceGrantRequest struct {
 
 func (x *SliceGrantRequest) Reset() {
 	*x = SliceGrantRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[24]
+	mi := &file_runink_v1_agent_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2076,7 +2161,7 @@ func (x *SliceGrantRequest) String() string {
 func (*SliceGrantRequest) ProtoMessage() {}
 
 func (x *SliceGrantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[24]
+	mi := &file_runink_v1_agent_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2089,7 +2174,7 @@ func (x *SliceGrantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceGrantRequest.ProtoReflect.Descriptor instead.
 func (*SliceGrantRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SliceGrantRequest) GetKey() *SliceKey {
@@ -2117,7 +2202,7 @@ type SliceGrantResponse struct {
 
 func (x *SliceGrantResponse) Reset() {
 	*x = SliceGrantResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[25]
+	mi := &file_runink_v1_agent_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2129,7 +2214,7 @@ func (x *SliceGrantResponse) String() string {
 func (*SliceGrantResponse) ProtoMessage() {}
 
 func (x *SliceGrantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[25]
+	mi := &file_runink_v1_agent_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2142,7 +2227,7 @@ func (x *SliceGrantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceGrantResponse.ProtoReflect.Descriptor instead.
 func (*SliceGrantResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SliceGrantResponse) GetSecrets() map[string][]byte {
@@ -2180,7 +2265,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[26]
+	mi := &file_runink_v1_agent_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2192,7 +2277,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[26]
+	mi := &file_runink_v1_agent_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2205,7 +2290,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LogRequest) GetId() string {
@@ -2263,7 +2348,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_runink_v1_agent_proto_msgTypes[27]
+	mi := &file_runink_v1_agent_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2275,7 +2360,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[27]
+	mi := &file_runink_v1_agent_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2288,7 +2373,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LogChunk) GetId() string {
@@ -2334,7 +2419,7 @@ type PushLogResponse struct {
 
 func (x *PushLogResponse) Reset() {
 	*x = PushLogResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[28]
+	mi := &file_runink_v1_agent_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2346,7 +2431,7 @@ func (x *PushLogResponse) String() string {
 func (*PushLogResponse) ProtoMessage() {}
 
 func (x *PushLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[28]
+	mi := &file_runink_v1_agent_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2359,7 +2444,7 @@ func (x *PushLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushLogResponse.ProtoReflect.Descriptor instead.
 func (*PushLogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{29}
 }
 
 // LogRefusal answers a LogRequest for which no PushLog could be held.
@@ -2373,7 +2458,7 @@ type LogRefusal struct {
 
 func (x *LogRefusal) Reset() {
 	*x = LogRefusal{}
-	mi := &file_runink_v1_agent_proto_msgTypes[29]
+	mi := &file_runink_v1_agent_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2385,7 +2470,7 @@ func (x *LogRefusal) String() string {
 func (*LogRefusal) ProtoMessage() {}
 
 func (x *LogRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[29]
+	mi := &file_runink_v1_agent_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2398,7 +2483,7 @@ func (x *LogRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRefusal.ProtoReflect.Descriptor instead.
 func (*LogRefusal) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LogRefusal) GetId() string {
@@ -2429,7 +2514,7 @@ type StoreLogRequest struct {
 
 func (x *StoreLogRequest) Reset() {
 	*x = StoreLogRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[30]
+	mi := &file_runink_v1_agent_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2441,7 +2526,7 @@ func (x *StoreLogRequest) String() string {
 func (*StoreLogRequest) ProtoMessage() {}
 
 func (x *StoreLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[30]
+	mi := &file_runink_v1_agent_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2454,7 +2539,7 @@ func (x *StoreLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLogRequest.ProtoReflect.Descriptor instead.
 func (*StoreLogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *StoreLogRequest) GetKey() *SliceKey {
@@ -2505,7 +2590,7 @@ type StoredStream struct {
 
 func (x *StoredStream) Reset() {
 	*x = StoredStream{}
-	mi := &file_runink_v1_agent_proto_msgTypes[31]
+	mi := &file_runink_v1_agent_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2517,7 +2602,7 @@ func (x *StoredStream) String() string {
 func (*StoredStream) ProtoMessage() {}
 
 func (x *StoredStream) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[31]
+	mi := &file_runink_v1_agent_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2530,7 +2615,7 @@ func (x *StoredStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredStream.ProtoReflect.Descriptor instead.
 func (*StoredStream) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *StoredStream) GetStream() string {
@@ -2569,7 +2654,7 @@ type StoreLogResponse struct {
 
 func (x *StoreLogResponse) Reset() {
 	*x = StoreLogResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[32]
+	mi := &file_runink_v1_agent_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2581,7 +2666,7 @@ func (x *StoreLogResponse) String() string {
 func (*StoreLogResponse) ProtoMessage() {}
 
 func (x *StoreLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[32]
+	mi := &file_runink_v1_agent_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2594,7 +2679,7 @@ func (x *StoreLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLogResponse.ProtoReflect.Descriptor instead.
 func (*StoreLogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{33}
 }
 
 var File_runink_v1_agent_proto protoreflect.FileDescriptor
@@ -2733,7 +2818,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
 	"\rwireguard_key\x18\x02 \x01(\fR\fwireguardKey\x12\x1c\n" +
 	"\taddresses\x18\x03 \x03(\tR\taddresses\x12\x16\n" +
-	"\x06prefix\x18\x04 \x01(\tR\x06prefix\"\xcd\x05\n" +
+	"\x06prefix\x18\x04 \x01(\tR\x06prefix\"\x93\x06\n" +
 	"\x0fSliceAssignment\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\x05R\x06region\x12\x12\n" +
@@ -2753,10 +2838,17 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\bseal_key\x18\x0f \x01(\fR\asealKey\x12)\n" +
 	"\x06egress\x18\x10 \x01(\v2\x11.runink.v1.EgressR\x06egress\x12\x18\n" +
 	"\apublish\x18\x11 \x01(\tR\apublish\x12\x12\n" +
-	"\x04list\x18\x12 \x01(\tR\x04list\x1a9\n" +
+	"\x04list\x18\x12 \x01(\tR\x04list\x12\x10\n" +
+	"\x03job\x18\x13 \x01(\bR\x03job\x122\n" +
+	"\asignals\x18\x14 \x03(\v2\x18.runink.v1.ProgramSignalR\asignals\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\f\x10\r\"N\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\f\x10\r\"g\n" +
+	"\rProgramSignal\x12\x10\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x05R\x06number\x12\x16\n" +
+	"\x06script\x18\x03 \x01(\bR\x06script\x12\x14\n" +
+	"\x05steps\x18\x04 \x01(\bR\x05steps\"N\n" +
 	"\x06Egress\x12\x14\n" +
 	"\x05hosts\x18\x01 \x03(\tR\x05hosts\x12\x18\n" +
 	"\aallowed\x18\x02 \x03(\tR\aallowed\x12\x14\n" +
@@ -2839,7 +2931,7 @@ func file_runink_v1_agent_proto_rawDescGZIP() []byte {
 	return file_runink_v1_agent_proto_rawDescData
 }
 
-var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_runink_v1_agent_proto_goTypes = []any{
 	(*AgentMessage)(nil),          // 0: runink.v1.AgentMessage
 	(*Forgotten)(nil),             // 1: runink.v1.Forgotten
@@ -2861,85 +2953,87 @@ var file_runink_v1_agent_proto_goTypes = []any{
 	(*SliceKey)(nil),              // 17: runink.v1.SliceKey
 	(*Peer)(nil),                  // 18: runink.v1.Peer
 	(*SliceAssignment)(nil),       // 19: runink.v1.SliceAssignment
-	(*Egress)(nil),                // 20: runink.v1.Egress
-	(*SecretUse)(nil),             // 21: runink.v1.SecretUse
-	(*InputFile)(nil),             // 22: runink.v1.InputFile
-	(*EdgeEnd)(nil),               // 23: runink.v1.EdgeEnd
-	(*SliceGrantRequest)(nil),     // 24: runink.v1.SliceGrantRequest
-	(*SliceGrantResponse)(nil),    // 25: runink.v1.SliceGrantResponse
-	(*LogRequest)(nil),            // 26: runink.v1.LogRequest
-	(*LogChunk)(nil),              // 27: runink.v1.LogChunk
-	(*PushLogResponse)(nil),       // 28: runink.v1.PushLogResponse
-	(*LogRefusal)(nil),            // 29: runink.v1.LogRefusal
-	(*StoreLogRequest)(nil),       // 30: runink.v1.StoreLogRequest
-	(*StoredStream)(nil),          // 31: runink.v1.StoredStream
-	(*StoreLogResponse)(nil),      // 32: runink.v1.StoreLogResponse
-	nil,                           // 33: runink.v1.SliceStatus.CountsEntry
-	nil,                           // 34: runink.v1.SliceTimes.BlocksEntry
-	nil,                           // 35: runink.v1.BlockCount.RejectedEntry
-	nil,                           // 36: runink.v1.SliceAssignment.ParamsEntry
-	nil,                           // 37: runink.v1.SliceGrantResponse.SecretsEntry
-	(*Resources)(nil),             // 38: runink.v1.Resources
-	(*Program)(nil),               // 39: runink.v1.Program
-	(*timestamppb.Timestamp)(nil), // 40: google.protobuf.Timestamp
+	(*ProgramSignal)(nil),         // 20: runink.v1.ProgramSignal
+	(*Egress)(nil),                // 21: runink.v1.Egress
+	(*SecretUse)(nil),             // 22: runink.v1.SecretUse
+	(*InputFile)(nil),             // 23: runink.v1.InputFile
+	(*EdgeEnd)(nil),               // 24: runink.v1.EdgeEnd
+	(*SliceGrantRequest)(nil),     // 25: runink.v1.SliceGrantRequest
+	(*SliceGrantResponse)(nil),    // 26: runink.v1.SliceGrantResponse
+	(*LogRequest)(nil),            // 27: runink.v1.LogRequest
+	(*LogChunk)(nil),              // 28: runink.v1.LogChunk
+	(*PushLogResponse)(nil),       // 29: runink.v1.PushLogResponse
+	(*LogRefusal)(nil),            // 30: runink.v1.LogRefusal
+	(*StoreLogRequest)(nil),       // 31: runink.v1.StoreLogRequest
+	(*StoredStream)(nil),          // 32: runink.v1.StoredStream
+	(*StoreLogResponse)(nil),      // 33: runink.v1.StoreLogResponse
+	nil,                           // 34: runink.v1.SliceStatus.CountsEntry
+	nil,                           // 35: runink.v1.SliceTimes.BlocksEntry
+	nil,                           // 36: runink.v1.BlockCount.RejectedEntry
+	nil,                           // 37: runink.v1.SliceAssignment.ParamsEntry
+	nil,                           // 38: runink.v1.SliceGrantResponse.SecretsEntry
+	(*Resources)(nil),             // 39: runink.v1.Resources
+	(*Program)(nil),               // 40: runink.v1.Program
+	(*timestamppb.Timestamp)(nil), // 41: google.protobuf.Timestamp
 }
 var file_runink_v1_agent_proto_depIdxs = []int32{
 	2,  // 0: runink.v1.AgentMessage.hello:type_name -> runink.v1.Hello
 	3,  // 1: runink.v1.AgentMessage.heartbeat:type_name -> runink.v1.Heartbeat
 	4,  // 2: runink.v1.AgentMessage.status:type_name -> runink.v1.StatusReport
-	29, // 3: runink.v1.AgentMessage.log_refusal:type_name -> runink.v1.LogRefusal
+	30, // 3: runink.v1.AgentMessage.log_refusal:type_name -> runink.v1.LogRefusal
 	1,  // 4: runink.v1.AgentMessage.forgotten:type_name -> runink.v1.Forgotten
-	38, // 5: runink.v1.Hello.capacity:type_name -> runink.v1.Resources
+	39, // 5: runink.v1.Hello.capacity:type_name -> runink.v1.Resources
 	5,  // 6: runink.v1.Hello.slices:type_name -> runink.v1.SliceStatus
-	39, // 7: runink.v1.Hello.program:type_name -> runink.v1.Program
-	40, // 8: runink.v1.Heartbeat.now:type_name -> google.protobuf.Timestamp
+	40, // 7: runink.v1.Hello.program:type_name -> runink.v1.Program
+	41, // 8: runink.v1.Heartbeat.now:type_name -> google.protobuf.Timestamp
 	5,  // 9: runink.v1.StatusReport.slices:type_name -> runink.v1.SliceStatus
-	40, // 10: runink.v1.SliceStatus.started:type_name -> google.protobuf.Timestamp
-	40, // 11: runink.v1.SliceStatus.ended:type_name -> google.protobuf.Timestamp
+	41, // 10: runink.v1.SliceStatus.started:type_name -> google.protobuf.Timestamp
+	41, // 11: runink.v1.SliceStatus.ended:type_name -> google.protobuf.Timestamp
 	8,  // 12: runink.v1.SliceStatus.exit:type_name -> runink.v1.SliceExit
-	33, // 13: runink.v1.SliceStatus.counts:type_name -> runink.v1.SliceStatus.CountsEntry
+	34, // 13: runink.v1.SliceStatus.counts:type_name -> runink.v1.SliceStatus.CountsEntry
 	10, // 14: runink.v1.SliceStatus.parts:type_name -> runink.v1.OutputPart
 	6,  // 15: runink.v1.SliceStatus.times:type_name -> runink.v1.SliceTimes
-	34, // 16: runink.v1.SliceTimes.blocks:type_name -> runink.v1.SliceTimes.BlocksEntry
-	35, // 17: runink.v1.BlockCount.rejected:type_name -> runink.v1.BlockCount.RejectedEntry
+	35, // 16: runink.v1.SliceTimes.blocks:type_name -> runink.v1.SliceTimes.BlocksEntry
+	36, // 17: runink.v1.BlockCount.rejected:type_name -> runink.v1.BlockCount.RejectedEntry
 	13, // 18: runink.v1.ControllerMessage.welcome:type_name -> runink.v1.Welcome
 	14, // 19: runink.v1.ControllerMessage.heartbeat_ack:type_name -> runink.v1.HeartbeatAck
 	15, // 20: runink.v1.ControllerMessage.status_ack:type_name -> runink.v1.StatusAck
 	16, // 21: runink.v1.ControllerMessage.desired:type_name -> runink.v1.DesiredState
-	26, // 22: runink.v1.ControllerMessage.log_request:type_name -> runink.v1.LogRequest
+	27, // 22: runink.v1.ControllerMessage.log_request:type_name -> runink.v1.LogRequest
 	12, // 23: runink.v1.ControllerMessage.replace_program:type_name -> runink.v1.ReplaceProgram
-	40, // 24: runink.v1.HeartbeatAck.now:type_name -> google.protobuf.Timestamp
+	41, // 24: runink.v1.HeartbeatAck.now:type_name -> google.protobuf.Timestamp
 	19, // 25: runink.v1.DesiredState.slices:type_name -> runink.v1.SliceAssignment
 	18, // 26: runink.v1.DesiredState.peers:type_name -> runink.v1.Peer
 	17, // 27: runink.v1.DesiredState.acknowledged:type_name -> runink.v1.SliceKey
 	17, // 28: runink.v1.SliceAssignment.key:type_name -> runink.v1.SliceKey
-	38, // 29: runink.v1.SliceAssignment.limits:type_name -> runink.v1.Resources
-	36, // 30: runink.v1.SliceAssignment.params:type_name -> runink.v1.SliceAssignment.ParamsEntry
-	22, // 31: runink.v1.SliceAssignment.inputs:type_name -> runink.v1.InputFile
-	23, // 32: runink.v1.SliceAssignment.edges:type_name -> runink.v1.EdgeEnd
-	38, // 33: runink.v1.SliceAssignment.herd_limits:type_name -> runink.v1.Resources
-	21, // 34: runink.v1.SliceAssignment.secrets:type_name -> runink.v1.SecretUse
-	20, // 35: runink.v1.SliceAssignment.egress:type_name -> runink.v1.Egress
-	17, // 36: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
-	37, // 37: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
-	17, // 38: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
-	17, // 39: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
-	31, // 40: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
-	9,  // 41: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
-	7,  // 42: runink.v1.SliceTimes.BlocksEntry.value:type_name -> runink.v1.BlockTime
-	0,  // 43: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
-	24, // 44: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
-	27, // 45: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
-	30, // 46: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
-	11, // 47: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
-	25, // 48: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
-	28, // 49: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
-	32, // 50: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
-	47, // [47:51] is the sub-list for method output_type
-	43, // [43:47] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	39, // 29: runink.v1.SliceAssignment.limits:type_name -> runink.v1.Resources
+	37, // 30: runink.v1.SliceAssignment.params:type_name -> runink.v1.SliceAssignment.ParamsEntry
+	23, // 31: runink.v1.SliceAssignment.inputs:type_name -> runink.v1.InputFile
+	24, // 32: runink.v1.SliceAssignment.edges:type_name -> runink.v1.EdgeEnd
+	39, // 33: runink.v1.SliceAssignment.herd_limits:type_name -> runink.v1.Resources
+	22, // 34: runink.v1.SliceAssignment.secrets:type_name -> runink.v1.SecretUse
+	21, // 35: runink.v1.SliceAssignment.egress:type_name -> runink.v1.Egress
+	20, // 36: runink.v1.SliceAssignment.signals:type_name -> runink.v1.ProgramSignal
+	17, // 37: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
+	38, // 38: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
+	17, // 39: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
+	17, // 40: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
+	32, // 41: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
+	9,  // 42: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
+	7,  // 43: runink.v1.SliceTimes.BlocksEntry.value:type_name -> runink.v1.BlockTime
+	0,  // 44: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
+	25, // 45: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
+	28, // 46: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
+	31, // 47: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
+	11, // 48: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
+	26, // 49: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
+	29, // 50: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
+	33, // 51: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
+	48, // [48:52] is the sub-list for method output_type
+	44, // [44:48] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_agent_proto_init() }
@@ -2969,7 +3063,7 @@ func file_runink_v1_agent_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_agent_proto_rawDesc), len(file_runink_v1_agent_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   38,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

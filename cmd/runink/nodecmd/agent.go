@@ -25,6 +25,7 @@ import (
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/heap"
+	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/internal/nodecfg"
 	"github.com/runink/runink/internal/nodeclock"
 	"github.com/runink/runink/internal/pki"
@@ -34,7 +35,7 @@ import (
 
 type agentFlags struct {
 	config, nodeDir, dir, keeper, engine, netFile string
-	exclusive, unenforced, host                   bool
+	exclusive, unenforced, host, jobs             bool
 	advertise                                     []string
 }
 
@@ -56,6 +57,7 @@ func newAgentCmd() *cobra.Command {
 	fl.StringVar(&f.netFile, "net", nodecfg.NetFile, "the node's addresses, written by netd")
 	fl.BoolVar(&f.exclusive, "exclusive-firewall", true, "make the policy the node's whole firewall")
 	fl.BoolVar(&f.host, "host", false, "this is an ordinary host under systemd: the firewall, the addresses and the clock are its own, and what it does not enforce is said")
+	fl.BoolVar(&f.jobs, "jobs", false, "run batch jobs and serve the Slurm commands of local users, as --host does")
 	fl.StringSliceVar(&f.advertise, "advertise", nil, "with --host: addresses where other machines reach this one; default: those of its interfaces")
 	fl.BoolVar(&f.unenforced, "unenforced", false, "run even where the kernel has no WireGuard, refuse edges to other nodes, and say so")
 	return c
@@ -153,8 +155,9 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	if err != nil {
 		return errs.E(errs.Invalid, "start agent", "%s: %w", connector.EgressEnv, err)
 	}
+	jobs := f.host || f.jobs
 	a, err := agent.New(agent.Config{
-		Relay: relay, DialServer: dialServer, Certificates: func() (map[string]time.Time, error) { return certificateEnds(dir) },
+		Jobs: jobs, Relay: relay, DialServer: dialServer, Certificates: func() (map[string]time.Time, error) { return certificateEnds(dir) },
 		Node: cfg.Node, Dir: f.dir, Engine: f.engine, Prefix: prefix, TimeScale: cfg.TimeScale,
 		Version: buildinfo.Read().Version, Image: info.Version, Addresses: addresses,
 		NotEnforced: notEnforced, Failing: func() []string { return netbootFailing(cfg, nodecfg.StatusDir) },
@@ -187,6 +190,9 @@ func runAgent(ctx context.Context, f agentFlags) error {
 		identify(ctx)
 		return nil
 	})
+	if jobs {
+		g.Go(func() error { return a.ServeJobs(ctx, job.Socket) })
+	}
 	g.Go(func() error { return a.Run(ctx) })
 	g.Go(func() error { return a.ServeMetrics(ctx, l, mtls) })
 	return g.Wait()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/runink/runink/init/host"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/internal/nodecfg"
 	"github.com/runink/runink/internal/pki"
 	"github.com/runink/runink/netpol"
@@ -59,9 +60,9 @@ It refuses while slices run here: drain the node first.`,
 			if err := removeNetwork(); err != nil {
 				return err
 			}
-			gone := []string{nodecfg.RunDir, nodecfg.HostConfig, nodecfg.HostJoinFile, nodecfg.UpgradeFile}
+			gone := []string{nodecfg.RunDir, filepath.Dir(job.Socket), nodecfg.HostConfig, nodecfg.HostJoinFile, nodecfg.UpgradeFile}
 			if purge {
-				gone = []string{nodecfg.RunDir, nodecfg.StateDir}
+				gone = []string{nodecfg.RunDir, filepath.Dir(job.Socket), nodecfg.StateDir}
 			}
 			for _, path := range gone {
 				if !exists(path) {

@@ -3,7 +3,6 @@ package slicetokens
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"net/url"
 	"slices"
 	"time"
@@ -84,11 +83,7 @@ func (s *server) Issue(ctx context.Context, req *v1.IssueSliceTokenRequest) (*v1
 }
 
 // recordIssue writes the audit record of a token and changes nothing else.
-func recordIssue(tx *barn.Tx, _ barn.Meta, payload []byte) ([]byte, error) {
-	var record map[string]string
-	if err := json.Unmarshal(payload, &record); err != nil {
-		return nil, errs.E(errs.Corrupt, "decode command", "%w", err)
-	}
+func recordIssue(tx *barn.Tx, _ barn.Meta, record map[string]string) (any, error) {
 	tx.Audit(record)
 	return nil, nil
 }

@@ -1,0 +1,173 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/proto"
+
+	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/slicechan"
+	"github.com/runink/runink/slice/keeper"
+	"github.com/runink/runink/slice/sandbox"
+)
+
+const (
+	jobPids = 4096
+	// jobGrace is how long the keeper leaves a job's first process to end the job in order.
+	jobGrace = job.KillWait + 5*time.Second
+)
+
+// launchJob has the keeper start a batch job. Its first process reads the JobLaunch from its first descriptor.
+func (t *attempt) launchJob(ctx context.Context, as *apiv1.SliceAssignment) (*keeper.Handle, error) {
+	if !t.a.cfg.Jobs {
+		return nil, errs.E(errs.Unimplemented, "launch job", "node %s is not an ordinary host, and has no programs for jobs", t.a.cfg.Node).
+			WithHint("an operator removes the partition's label from the node")
+	}
+	tools, err := t.a.jobTools.folder(t.a.cfg.Dir)
+	if err != nil {
+		return nil, errs.Wrap("provide the commands of jobs", err)
+	}
+	var l *apiv1.JobLaunch
+	if err := t.askWhilePlaced(ctx, "ask for the job", func(ctx context.Context) (err error) {
+		l, err = apiv1.NewJobServiceClient(t.a.cfg.API).Launch(ctx, &apiv1.LaunchJobRequest{Key: as.Key})
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	f, err := inMemory(l)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	ls := t.launchSpec(as, tools)
+	ls.Kind, ls.Args, ls.Env = sandbox.Program, []string{sandbox.BundleDir + "/" + job.InitName}, []string{"GOMAXPROCS=1"}
+	ls.Limits.Pids, ls.Limits.TmpBytes = jobPids, ls.Limits.Memory
+	if ls.TimeLimit > 0 {
+		ls.TimeLimit += t.a.scaled(jobGrace)
+	}
+	ls.Host = &sandbox.Host{
+		Name: t.a.cfg.Node, UID: l.User.GetUid(), GID: l.User.GetGid(), Groups: l.User.GetGroups(),
+		Mounts: []sandbox.Mount{{Path: filepath.Dir(job.Socket), ReadOnly: true}},
+	}
+	for _, m := range l.Mounts {
+		ls.Host.Mounts = append(ls.Host.Mounts, sandbox.Mount{Path: m.Path, ReadOnly: m.ReadOnly})
+	}
+	return t.launch(ctx, ls, []*os.File{f})
+}
+
+// inMemory returns a file with a message that never reaches a disk.
+func inMemory(m proto.Message) (*os.File, error) {
+	data, err := proto.Marshal(m)
+	if err != nil {
+		return nil, err
+	}
+	fd, err := unix.MemfdCreate("job", unix.MFD_CLOEXEC)
+	if err != nil {
+		return nil, os.NewSyscallError("memfd_create", err)
+	}
+	f := os.NewFile(uintptr(fd), "job")
+	if _, err := f.WriteAt(data, 0); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+// warnJob asks a running job to end, and calls kill if it has not ended in time. It reports whether the job was running.
+func (t *attempt) warnJob(ctx context.Context, kill func(context.Context) error) bool {
+	if !t.job || t.a.cfg.Keeper.Signal(ctx, t.id, syscall.SIGTERM) != nil {
+		return false // the caller kills at once, and handles a keeper that does not answer
+	}
+	t.a.wg.Go(func() {
+		select {
+		case <-t.done:
+		case <-t.a.life.Done():
+		case <-time.After(t.a.scaled(jobGrace)):
+			t.insist(kill)
+		}
+	})
+	return true
+}
+
+// jobExit tells how a job ended. dropped is why the leader wanted it to end, if it did.
+func jobExit(e *keeper.Exit, done *slicechan.Done, fail *slicechan.Fail, dropped string) *apiv1.SliceExit {
+	x := exitOf(e, nil, fail)
+	if done != nil && done.Script != nil && e.Reason != keeper.ReasonOOM {
+		s := done.Script
+		x = &apiv1.SliceExit{Reason: exitSuccess, Code: s.Code, Signal: s.Signal}
+		switch {
+		case s.TimedOut:
+			x.Reason, x.Hint = exitReasons[keeper.ReasonTimeLimit], "raise --time"
+		case s.Signal != 0:
+			x.Reason = exitReasons[keeper.ReasonSignal]
+		case s.Code != 0:
+			x.Reason = exitCode
+		}
+	} else if fail != nil && e.Reason == keeper.ReasonExited {
+		x.Reason, x.Code = exitReasons[keeper.ReasonFailed], 0
+	}
+	if dropped != "" {
+		x.Reason, x.Message = exitReasons[keeper.ReasonKilled], dropped
+	}
+	return x
+}
+
+// jobTools is the folder that jobs see as /bundle: a copy of this program, under the names that jobs call it by.
+type jobTools struct {
+	mu    sync.Mutex
+	ready bool
+}
+
+// folder fills the folder when the first job of this agent starts. Running jobs keep the folder, and get the new copy.
+func (j *jobTools) folder(agentDir string) (string, error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	dir := filepath.Join(agentDir, "job-tools")
+	if j.ready {
+		return dir, nil
+	}
+	if err := errors.Join(publicFolder(dir), publicFolder(filepath.Join(dir, "bin")), copyProgram(filepath.Join(dir, job.InitName))); err != nil {
+		return "", err
+	}
+	for _, name := range job.Commands() {
+		if err := os.Symlink("../"+job.InitName, filepath.Join(dir, "bin", name)); err != nil && !errors.Is(err, os.ErrExist) {
+			return "", err
+		}
+	}
+	j.ready = true
+	return dir, nil
+}
+
+// publicFolder makes a folder that every user can read, whatever the umask is.
+func publicFolder(dir string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	return os.Chmod(dir, 0o755)
+}
+
+func copyProgram(to string) error {
+	in, err := os.Open("/proc/self/exe")
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	out, err := os.Create(to + ".new")
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(out, in)
+	if err := errors.Join(err, out.Chmod(0o755), out.Close()); err != nil {
+		return err
+	}
+	return os.Rename(out.Name(), to)
+}

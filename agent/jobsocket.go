@@ -1,0 +1,162 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"golang.org/x/sys/unix"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/peer"
+
+	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+)
+
+// What one local user may take of the agent. A further connection is closed.
+const (
+	userConnections = 512
+	userRequestSize = 1 << 20
+)
+
+// ServeJobs answers the Slurm commands of local users at a socket until ctx ends. The kernel says which user calls, and
+// the leader decides whether this node may vouch for that user.
+func (a *Agent) ServeJobs(ctx context.Context, socket string) error {
+	if err := errors.Join(publicFolder(filepath.Dir(socket)), os.RemoveAll(socket)); err != nil {
+		return err
+	}
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: socket})
+	if err != nil {
+		return err
+	}
+	if err := os.Chmod(socket, 0o666); err != nil {
+		return errors.Join(err, l.Close())
+	}
+	s := grpc.NewServer(grpc.MaxRecvMsgSize(userRequestSize), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true))
+	apiv1.RegisterJobServiceServer(s, jobProxy{leader: apiv1.NewJobServiceClient(a.cfg.API)})
+	defer context.AfterFunc(ctx, s.Stop)()
+	if err := s.Serve(&userListener{UnixListener: l, open: map[userAddr]int{}}); ctx.Err() == nil {
+		return errs.Wrap("serve "+socket, err)
+	}
+	return nil
+}
+
+// userAddr is the uid at the other end of a connection.
+type userAddr uint32
+
+func (userAddr) Network() string  { return "unix" }
+func (u userAddr) String() string { return fmt.Sprint("uid ", uint32(u)) }
+
+// userListener gives each connection its user as the remote address, and counts the connections of each user.
+type userListener struct {
+	*net.UnixListener
+	mu   sync.Mutex
+	open map[userAddr]int
+}
+
+// Accept implements net.Listener.
+func (l *userListener) Accept() (net.Conn, error) {
+	for {
+		c, err := l.AcceptUnix()
+		if err != nil {
+			return nil, err
+		}
+		user, err := peerUser(c)
+		if err != nil {
+			return nil, errors.Join(err, c.Close())
+		}
+		conn := &userConn{Conn: c, user: user, leave: sync.OnceFunc(func() { l.count(user, -1) })}
+		if l.count(user, 1) <= userConnections {
+			return conn, nil
+		}
+		conn.Close()
+	}
+}
+
+func (l *userListener) count(user userAddr, d int) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.open[user] += d; l.open[user] == 0 {
+		delete(l.open, user)
+	}
+	return l.open[user]
+}
+
+func peerUser(c *net.UnixConn) (userAddr, error) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return 0, err
+	}
+	var cred *unix.Ucred
+	controlErr := raw.Control(func(fd uintptr) { cred, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
+	if err := errors.Join(controlErr, err); err != nil {
+		return 0, err
+	}
+	return userAddr(cred.Uid), nil
+}
+
+type userConn struct {
+	net.Conn
+	user  userAddr
+	leave func()
+}
+
+func (c *userConn) RemoteAddr() net.Addr { return c.user }
+
+func (c *userConn) Close() error {
+	c.leave()
+	return c.Conn.Close()
+}
+
+// callerUID returns the user of a call. Without one it returns root's uid, which the leader refuses.
+func callerUID(ctx context.Context) uint32 {
+	if p, ok := peer.FromContext(ctx); ok {
+		if user, ok := p.Addr.(userAddr); ok {
+			return uint32(user)
+		}
+	}
+	return 0
+}
+
+// jobProxy passes the calls of users on. Launch is left out: it is the node's own.
+type jobProxy struct {
+	apiv1.UnimplementedJobServiceServer
+	leader apiv1.JobServiceClient
+}
+
+func passed[T any](answer T, err error) (T, error) { return answer, apiclient.Status(err, nil) }
+
+func (p jobProxy) Submit(ctx context.Context, req *apiv1.SubmitJobRequest) (*apiv1.SubmitJobResponse, error) {
+	req.CallerUid = callerUID(ctx)
+	return passed(p.leader.Submit(ctx, req))
+}
+
+func (p jobProxy) Change(ctx context.Context, req *apiv1.ChangeJobRequest) (*apiv1.ChangeJobResponse, error) {
+	req.CallerUid = callerUID(ctx)
+	return passed(p.leader.Change(ctx, req))
+}
+
+func (p jobProxy) ListPartitions(ctx context.Context, req *apiv1.ListPartitionsRequest) (*apiv1.ListPartitionsResponse, error) {
+	req.CallerUid = callerUID(ctx)
+	return passed(p.leader.ListPartitions(ctx, req))
+}
+
+func (p jobProxy) List(req *apiv1.ListJobsRequest, out grpc.ServerStreamingServer[apiv1.ListJobsResponse]) error {
+	req.CallerUid = callerUID(out.Context())
+	in, err := p.leader.List(out.Context(), req)
+	for err == nil {
+		var m *apiv1.ListJobsResponse
+		if m, err = in.Recv(); errors.Is(err, io.EOF) {
+			return nil
+		} else if err == nil {
+			err = out.Send(m)
+		}
+	}
+	return apiclient.Status(err, nil)
+}

@@ -1,0 +1,159 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+)
+
+// siteKind is a kind of record of SiteService, with the commands put, list and delete.
+type siteKind struct {
+	name, short   string
+	sample, flags string // of the examples
+	required      []string
+	build         func(name string) (*v1.Site, error)
+	only          func(*v1.Site) *v1.Site
+	table         func(io.Writer, *v1.Site)
+}
+
+// commands returns the kind's command, and its put for the caller to add flags to.
+func (k siteKind) commands() (all, put *cobra.Command) {
+	arg, example := strings.ToUpper(k.name), "  runink "+k.name
+	put = &cobra.Command{
+		Use: "put " + arg, Short: "Add or replace a " + k.name, Args: exactArgs(1, arg), Example: example + " put " + k.sample + " " + k.flags,
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			for _, flag := range k.required {
+				if !c.Flags().Changed(flag) {
+					return errs.E(errs.Invalid, c.CommandPath(), "--%s is missing", flag).WithHint("for example: %s", strings.TrimSpace(c.Example))
+				}
+			}
+			s, err := k.build(args[0])
+			if err != nil {
+				return err
+			}
+			if _, err := v1.NewSiteServiceClient(api).Put(c.Context(), &v1.PutSiteRequest{Site: s}); err != nil {
+				return err
+			}
+			return emit(c, s, func(w io.Writer) { k.table(w, s) })
+		}),
+	}
+	list := &cobra.Command{
+		Use: "list", Short: "List the " + k.name + "s", Args: cobra.NoArgs, Example: example + " list",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
+			s, err := v1.NewSiteServiceClient(api).Get(c.Context(), &v1.GetSiteRequest{})
+			if err != nil {
+				return err
+			}
+			return emit(c, k.only(s), func(w io.Writer) { k.table(w, s) })
+		}),
+	}
+	remove := &cobra.Command{
+		Use: "delete " + arg, Short: "Remove a " + k.name + "; running jobs continue", Args: exactArgs(1, arg), Example: example + " delete " + k.sample,
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			_, err := v1.NewSiteServiceClient(api).Delete(c.Context(), &v1.DeleteFromSiteRequest{Kind: k.name, Name: args[0]})
+			return err
+		}),
+	}
+	addOutputFlag(put)
+	addOutputFlag(list)
+	all = &cobra.Command{Use: k.name, Short: k.short, Example: put.Example}
+	addClientFlags(all)
+	all.AddCommand(put, list, remove)
+	return all, put
+}
+
+func newUserCmd() *cobra.Command {
+	u := &v1.User{}
+	var groups []int32
+	c, put := siteKind{
+		name: "user", short: "Say which Unix users may submit batch jobs", sample: "ada", flags: "--uid 2001 --gid 2000 --herds analytics",
+		required: []string{"uid", "gid", "herds"},
+		build: func(name string) (*v1.Site, error) {
+			u.Name, u.Home = name, cmp.Or(u.Home, "/home/"+name)
+			for _, g := range groups {
+				u.Groups = append(u.Groups, uint32(g)) // the server refuses what a negative id becomes
+			}
+			return &v1.Site{Users: []*v1.User{u}}, nil
+		},
+		only: func(s *v1.Site) *v1.Site { return &v1.Site{Users: s.Users} },
+		table: func(w io.Writer, s *v1.Site) {
+			row(w, "NAME", "UID", "GID", "GROUPS", "HOME", "HERDS")
+			for _, u := range s.Users {
+				row(w, u.Name, fmt.Sprint(u.Uid), fmt.Sprint(u.Gid), strings.Trim(fmt.Sprint(u.Groups), "[]"), u.Home, strings.Join(u.Herds, ","))
+			}
+		},
+	}.commands()
+	f := put.Flags()
+	f.Uint32Var(&u.Uid, "uid", 0, "the user's id, which is the same on all hosts")
+	f.Uint32Var(&u.Gid, "gid", 0, "the id of the primary group")
+	f.Int32SliceVar(&groups, "groups", nil, "`IDS` of supplementary groups")
+	f.StringVar(&u.Home, "home", "", "the home folder (default: /home/USER)")
+	f.StringSliceVar(&u.Herds, "herds", nil, "the herds that the user's jobs may run in, as with sbatch --account; the first is the default")
+	return c
+}
+
+func newMountCmd() *cobra.Command {
+	m := &v1.Mount{}
+	c, put := siteKind{
+		name: "mount", short: "Share folders of the hosts with batch jobs", sample: "home", flags: "--at /home", required: []string{"at"},
+		build: func(name string) (*v1.Site, error) {
+			m.Name = name
+			return &v1.Site{Mounts: []*v1.Mount{m}}, nil
+		},
+		only: func(s *v1.Site) *v1.Site { return &v1.Site{Mounts: s.Mounts} },
+		table: func(w io.Writer, s *v1.Site) {
+			row(w, "NAME", "AT", "READ-ONLY", "HERDS")
+			for _, m := range s.Mounts {
+				row(w, m.Name, m.Path, fmt.Sprint(m.ReadOnly), cmp.Or(strings.Join(m.Herds, ","), "*"))
+			}
+		},
+	}.commands()
+	f := put.Flags()
+	f.StringVar(&m.Path, "at", "", "the `FOLDER`, which every host of a partition must have")
+	f.BoolVar(&m.ReadOnly, "read-only", false, "jobs cannot write there")
+	f.StringSliceVar(&m.Herds, "herds", nil, "only the jobs of these herds see it")
+	return c
+}
+
+func newPartitionCmd() *cobra.Command {
+	p := &v1.Partition{}
+	var maxTime time.Duration
+	var memory string
+	var share float64
+	c, put := siteKind{
+		name: "partition", short: "Say which hosts run batch jobs, and with which limits", sample: "batch", flags: "--nodes-with pool=batch --default",
+		required: []string{"nodes-with"},
+		build: func(name string) (_ *v1.Site, err error) {
+			p.Name, p.MaxTimeSeconds, p.MilliCpu = name, int64(math.Ceil(maxTime.Seconds())), int64(math.Round(share*1000))
+			p.MemoryPerCpu, err = parseSize("--memory-per-cpu", memory)
+			return &v1.Site{Partitions: []*v1.Partition{p}}, err
+		},
+		only: func(s *v1.Site) *v1.Site { return &v1.Site{Partitions: s.Partitions} },
+		table: func(w io.Writer, s *v1.Site) {
+			row(w, "NAME", "NODES WITH", "DEFAULT", "MAX TIME", "MEMORY PER CPU", "CPU SHARE")
+			for _, p := range s.Partitions {
+				limit := "none"
+				if p.MaxTimeSeconds > 0 {
+					limit = (time.Duration(p.MaxTimeSeconds) * time.Second).String()
+				}
+				row(w, p.Name, p.Selector, fmt.Sprint(p.IsDefault), limit, fmt.Sprint(p.MemoryPerCpu>>20, "Mi"), fmt.Sprint(float64(p.MilliCpu)/1000))
+			}
+		},
+	}.commands()
+	f := put.Flags()
+	f.StringVar(&p.Selector, "nodes-with", "", "the `LABEL` of its nodes, KEY or KEY=VALUE")
+	f.BoolVar(&p.IsDefault, "default", false, "use it for jobs that name no partition")
+	f.DurationVar(&maxTime, "max-time", 0, "the longest time limit, which is also the default; 0: none")
+	f.StringVar(&memory, "memory-per-cpu", "512Mi", "memory of jobs that ask for none")
+	f.Float64Var(&share, "cpu-share", 1, "the share of a processor that one CPU of a job gets, from 0.01 to 1")
+	return c
+}

@@ -1,0 +1,126 @@
+package runs
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slicechan"
+)
+
+// Program marks a run whose one slice runs a user's program instead of a bundle. Such a run has no outputs to commit. It
+// starts again only if its node fails or it is requeued, because a program may have effects anywhere.
+type Program struct {
+	// Job and Task name it for its owner. No two runs have the same Task.
+	Job       uint64 `json:"job"`
+	Task      uint64 `json:"task"`
+	NoRestart bool   `json:"no_restart,omitempty"` // it fails with its node
+}
+
+// ProgramStatus is what Hooks.Program is told after each change of a program's run.
+type ProgramStatus struct {
+	Program
+	Now   time.Time
+	Run   *State
+	Slice SliceState // the present attempt
+}
+
+// Stopping reports whether the attempt was told to end and may still be alive.
+func (p *ProgramStatus) Stopping() bool { return p.Run.Regions[0].Phase == RegionStopping }
+
+// StartProgram records the run of a program in a command of another package, and sets its id. It calls no hook.
+func StartProgram(tx *barn.Tx, s *Spec) error {
+	// The id has the form of newRunID, with the task in place of the random part.
+	seconds := binary.BigEndian.AppendUint64(nil, uint64(s.Submitted.Unix()))
+	task := binary.BigEndian.AppendUint64(nil, s.Program.Task)
+	s.ID, s.Regions = runAlphabet.EncodeToString(append(seconds[3:], task[3:]...)), 1
+	return recordRun(tx, s)
+}
+
+// Control changes runs in commands of other packages. Each method calls the hooks, so hooks must not use it.
+type Control struct{ h Hooks }
+
+// Cancel ends a run in the name of m's principal. A run that has ended stays as it is.
+func (c Control) Cancel(tx *barn.Tx, m barn.Meta, run string) error {
+	if st, err := c.h.tables.state(tx, run); err != nil || st.Final() {
+		return err
+	}
+	_, err := c.h.cancel(tx, m, cancellation{run})
+	return err
+}
+
+// Requeue ends the present attempt of a program, which then waits for a place again.
+func (c Control) Requeue(tx *barn.Tx, m barn.Meta, run string) error {
+	st, err := c.h.tables.state(tx, run)
+	if err == nil {
+		_, err = c.h.evict(tx, m, eviction{Run: run, Epoch: st.Regions[0].Epoch, Why: "requeued by " + m.Principal})
+	}
+	return err
+}
+
+// keepSignals bounds Placed.Signals. A node that is away misses the older ones.
+const keepSignals = 16
+
+// Signal has the node send a signal to the present attempt of a program, if the attempt has a place.
+func (c Control) Signal(tx *barn.Tx, run string, s slicechan.Signal) error {
+	all, err := c.h.tables.allSlices(tx, run)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	key := placedKey(all[0].Node, run, all[0].name)
+	p, ok, err := load[Placed](tx, key)
+	if err != nil || !ok {
+		return err
+	}
+	s.Seq = tx.Index()
+	p.Signals = append(p.Signals[max(0, len(p.Signals)+1-keepSignals):], s)
+	return store(tx, key, p)
+}
+
+// Hold keeps a program that waits from being placed, or with held false allows it again.
+func (c Control) Hold(tx *barn.Tx, m barn.Meta, run string, held bool) error {
+	a, err := c.h.openAttempts(tx, m.Time, run)
+	if err != nil {
+		return err
+	}
+	switch r := &a.st.Regions[0]; {
+	case held && r.Phase == RegionPending:
+		r.Phase, a.st.Reason = RegionWaiting, "held by "+m.Principal
+	case !held && r.Phase == RegionWaiting:
+		r.Phase, a.st.Reason = RegionPending, ""
+	}
+	return a.save()
+}
+
+// reportProgram tells the owner of a program's run how the run is.
+func (a *attempts) reportProgram() error {
+	if a.st.Program == nil || a.program == nil {
+		return nil
+	}
+	all, err := a.slicesOf(0)
+	if err != nil {
+		return err
+	}
+	if len(all) != 1 {
+		return errs.E(errs.Corrupt, "read run "+a.run, "a program has one slice, not %d", len(all))
+	}
+	return a.program(a.tx, &ProgramStatus{Program: *a.st.Program, Now: a.now, Run: &a.st, Slice: all[0].SliceState})
+}
+
+// failsWith reports whether an exit ends a program's run. It is false for a pipeline, whose p is nil.
+func (p *Program) failsWith(e *Exit) bool {
+	return p != nil && (p.NoRestart || verdict(e) != infrastructure)
+}
+
+// HasRunOf reports whether a slice of one of owner's runs is placed on a node.
+func (m *Manager) HasRunOf(r Reader, node, owner string) (found bool, err error) {
+	r.Range(placedPrefix+node+"/", func(key string, _ barn.Value) bool {
+		_, run, _ := splitPlaced(key)
+		var spec *Spec
+		spec, err = m.tables.spec(r, run)
+		found = err == nil && spec.Owner == owner
+		return err == nil && !found
+	})
+	return found, err
+}

@@ -1,0 +1,84 @@
+package service
+
+import (
+	"encoding/json"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/internal/errs"
+)
+
+// Reader is a view of the state, or a transaction on it.
+type Reader = runs.Reader
+
+// Table is a prefix of Barn keys whose values are a T as JSON.
+type Table[T any] string
+
+// Get returns the value of a key, and whether there is one.
+func (t Table[T]) Get(r Reader, key string) (value T, ok bool, err error) {
+	v, ok := r.Get(string(t) + key)
+	if ok {
+		value, err = decode[T](string(t)+key, v.Data)
+	}
+	return value, ok, err
+}
+
+// Each calls fn with the values whose keys begin with prefix, in the order of the keys, until fn returns false.
+func (t Table[T]) Each(r Reader, prefix string, fn func(T) bool) (err error) {
+	r.Range(string(t)+prefix, func(key string, v barn.Value) bool {
+		var value T
+		value, err = decode[T](key, v.Data)
+		return err == nil && fn(value)
+	})
+	return err
+}
+
+// List returns the values that Each would visit.
+func (t Table[T]) List(r Reader, prefix string) (all []T, err error) {
+	err = t.Each(r, prefix, func(value T) bool {
+		all = append(all, value)
+		return true
+	})
+	return all, err
+}
+
+// Put stores a value.
+func (t Table[T]) Put(tx *barn.Tx, key string, value T) error {
+	data, err := json.Marshal(value)
+	if err != nil {
+		return errs.E(errs.Internal, "encode "+string(t)+key, "%w", err)
+	}
+	tx.Put(string(t)+key, data)
+	return nil
+}
+
+// Delete removes a key.
+func (t Table[T]) Delete(tx *barn.Tx, key string) { tx.Delete(string(t) + key) }
+
+// Keep replaces the keys with a prefix in a backup by those of the present state.
+func Keep(backup *barn.Tx, now barn.View, prefix string) {
+	backup.Range(prefix, func(k string, _ barn.Value) bool { backup.Delete(k); return true })
+	now.Range(prefix, func(k string, v barn.Value) bool { backup.Put(k, v.Data); return true })
+}
+
+// Handler makes the handler of a command whose payload and result are JSON, as Host.Propose has them.
+func Handler[P, R any](fn func(*barn.Tx, barn.Meta, P) (R, error)) barn.Handler {
+	return func(tx *barn.Tx, m barn.Meta, payload []byte) ([]byte, error) {
+		p, err := decode[P]("command", payload)
+		if err != nil {
+			return nil, err
+		}
+		result, err := fn(tx, m, p)
+		if err != nil {
+			return nil, err
+		}
+		return json.Marshal(result)
+	}
+}
+
+func decode[T any](what string, data []byte) (value T, err error) {
+	if err := json.Unmarshal(data, &value); err != nil {
+		return value, errs.E(errs.Corrupt, "decode "+what, "%w", err)
+	}
+	return value, nil
+}

@@ -1,0 +1,172 @@
+package jobs
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/internal/job"
+)
+
+// Slurm's reasons why a job waits.
+const (
+	reasonResources  = "Resources"
+	reasonDependency = "Dependency"
+	reasonNever      = "DependencyNeverSatisfied"
+	reasonBegin      = "BeginTime"
+	reasonThrottle   = "JobArrayTaskLimit"
+	reasonHeldUser   = "JobHeldUser"
+	reasonHeldAdmin  = "JobHeldAdmin"
+)
+
+// maxWaiting is how many elements of an array wait as runs. Each one that is placed makes room for the next, so the size
+// of an array costs nothing.
+const maxWaiting = 32
+
+// advance starts the tasks of a job that may start, ends the job if nothing is left of it, and stores it.
+func advance(tx *barn.Tx, now time.Time, r *record) error {
+	if r.over() {
+		return nil
+	}
+	if r.Blocked != "" {
+		if err := r.unblock(tx, now); err != nil {
+			return err
+		}
+	}
+	for len(r.Left) > 0 && r.waitsFor() == reasonResources && r.Waiting < maxWaiting {
+		if err := r.startTask(tx, now); err != nil {
+			return err
+		}
+	}
+	if len(r.Left) > 0 || r.Active > 0 {
+		return records.Put(tx, key(r.ID), r)
+	}
+	r.Ended = now
+	secrets.Detach(tx, r.Script)
+	liveJobs.Delete(tx, key(r.ID))
+	r.stopWaiting(tx)
+	if err := errors.Join(endedJobs.Put(tx, r.endedKey(), r.ID), records.Put(tx, key(r.ID), r)); err != nil {
+		return err
+	}
+	return wakeDependents(tx, now, r.ID)
+}
+
+// waitsFor returns why the indexes that are left have no task.
+func (r *record) waitsFor() string {
+	if r.HeldBy == "" && r.Spec.Throttle > 0 && r.Active >= int(r.Spec.Throttle) {
+		return reasonThrottle
+	}
+	return cmp.Or(r.HeldBy, r.Blocked, reasonResources)
+}
+
+func (r *record) startTask(tx *barn.Tx, now time.Time) (err error) {
+	t := task{ID: r.ID, Index: r.Left.Take(), State: job.Pending}
+	if r.isArray() {
+		if t.ID, err = nextID(tx); err != nil {
+			return err
+		}
+		if err := arrayOf.Put(tx, key(t.ID), r.ID); err != nil {
+			return err
+		}
+	}
+	run := &runs.Spec{
+		Name: r.Spec.Name, Herd: r.Spec.Herd, Owner: principalOf(r.User), Submitted: now,
+		Program: &runs.Program{Job: r.ID, Task: t.ID, NoRestart: r.Spec.NoRequeue},
+		Slices: []runs.SliceSpec{{
+			Name: "batch", Needs: scheduler.Resources{MilliCPU: r.MilliCPU, Memory: r.Memory}, Labels: r.Labels, TimeSec: r.Spec.TimeLimitSeconds,
+		}},
+	}
+	if err := runs.StartProgram(tx, run); err != nil {
+		return err
+	}
+	t.Run = run.ID
+	r.Active++
+	r.Waiting++
+	return activeTasks.Put(tx, key(r.ID, t.ID), t)
+}
+
+// drop cancels the indexes without a task that are chosen.
+func (r *record) drop(now time.Time, why string, chosen func(int) bool) {
+	var gone job.Indexes
+	if gone, r.Left = r.Left.Split(chosen); len(gone) > 0 {
+		r.Dropped, r.Failed = append(r.Dropped, dropped{gone, now, why}), true
+	}
+}
+
+// runChanged follows the run of a task, in the entry that changes the run.
+func runChanged(tx *barn.Tx, p *runs.ProgramStatus) error {
+	at := key(p.Job, p.Task)
+	before, ok, err := activeTasks.Get(tx, at)
+	if err != nil || !ok {
+		return err
+	}
+	t := before.following(p)
+	if t == before {
+		return nil
+	}
+	r, err := find(tx, p.Job)
+	if err != nil {
+		return err
+	}
+	if before.State == job.Pending {
+		r.Waiting--
+	}
+	if t.State == job.Pending {
+		r.Waiting++
+	}
+	table := activeTasks
+	if !t.Ended.IsZero() {
+		activeTasks.Delete(tx, at)
+		table, r.Active, r.Failed = endedTasks, r.Active-1, r.Failed || t.State != job.Completed
+	}
+	first := t.State == job.Running && !r.Started
+	r.Started = r.Started || first
+	if err := errors.Join(table.Put(tx, at, t), advance(tx, p.Now, r)); err != nil || !first {
+		return err
+	}
+	return wakeDependents(tx, p.Now, r.ID)
+}
+
+// following returns the task as its run is. All times are the leader's.
+func (t task) following(p *runs.ProgramStatus) task {
+	t.Node, t.Restarts = p.Slice.Node, int32(p.Slice.Epoch-1)
+	switch {
+	case p.Stopping():
+		t.State = job.Completing
+	case p.Run.Final():
+		t.State, t.Message, t.Ended = endState(p), strings.TrimPrefix(p.Run.Reason, "slice batch: "), p.Now
+		if e := p.Slice.Exit; e != nil {
+			t.Code, t.Signal = max(e.Code, 0), e.Signal
+		}
+	case t.Node == "":
+		t.State, t.Started = job.Pending, time.Time{}
+	case t.State != job.Running:
+		t.State, t.Started = job.Running, p.Now
+	}
+	return t
+}
+
+func endState(p *runs.ProgramStatus) string {
+	switch {
+	case p.Run.Phase == runs.RunSucceeded:
+		return job.Completed
+	case p.Run.Phase == runs.RunCancelled:
+		return job.Cancelled
+	case p.Slice.Exit == nil:
+		return job.Failed
+	}
+	switch p.Slice.Exit.Reason {
+	case runs.ExitTimeLimit:
+		return job.Timeout
+	case "oom":
+		return job.OutOfMemory
+	case runs.ExitLost, runs.ExitFenced:
+		return job.NodeFail
+	}
+	return job.Failed
+}

@@ -1,0 +1,9 @@
+http:
+  rules:
+    - selector: runink.v1.JobService.List
+      get: /v1/jobs
+    - selector: runink.v1.JobService.Change
+      post: /v1/jobs/{id}
+      body: "*"
+    - selector: runink.v1.JobService.ListPartitions
+      get: /v1/partitions

@@ -1,0 +1,101 @@
+// Package jobs is the queue of batch jobs: their ids, arrays, dependencies, holds and begin times.
+//
+// Each job, and each element of an array, becomes a run when it may start. Placement, quotas, leases and fencing are
+// those of package runs. The entry that ends a run also records the task's end and starts whatever waited for it.
+//
+// A job's script and environment are sealed. They leave the control plane only for the node on which the job is placed.
+package jobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/internal/errs"
+)
+
+const (
+	cmdSubmit = "jobs.submit"
+	cmdChange = "jobs.change"
+	cmdBegin  = "jobs.begin"
+)
+
+// Service defines JobService.
+func Service() service.Definition {
+	nodes := service.Rule{Allow: service.Nodes()}
+	operatorsToo := service.Rule{Allow: append(service.Nodes(), service.Operator)}
+	return service.Definition{
+		Desc: &v1.JobService_ServiceDesc,
+		REST: v1.RegisterJobServiceHandler,
+		Rules: map[string]service.Rule{
+			v1.JobService_Submit_FullMethodName:         nodes,
+			v1.JobService_Launch_FullMethodName:         nodes,
+			v1.JobService_List_FullMethodName:           operatorsToo,
+			v1.JobService_Change_FullMethodName:         operatorsToo,
+			v1.JobService_ListPartitions_FullMethodName: operatorsToo,
+		},
+		New:            func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
+		RunCommands:    register,
+		ProgramChanged: runChanged,
+		HerdInUse:      herdInUse,
+		// An id that was given twice would overwrite the output file of the first job.
+		Restoring: func(backup *barn.Tx, now barn.View) { service.Keep(backup, now, string(lastID)) },
+	}
+}
+
+func register(reg *barn.Registry, control runs.Control) {
+	reg.Handle(cmdSubmit, 1, service.Handler(submit), barn.Since(2))
+	reg.Handle(cmdChange, 1, service.Handler(func(tx *barn.Tx, m barn.Meta, c change) (any, error) {
+		return nil, c.apply(tx, m, control)
+	}), barn.Since(2))
+	reg.Handle(cmdBegin, 1, service.Handler(func(tx *barn.Tx, m barn.Meta, ids []uint64) (any, error) {
+		return nil, wake(tx, m.Time, ids)
+	}), barn.Since(2), barn.Unaudited())
+}
+
+type server struct {
+	v1.UnimplementedJobServiceServer
+	h    *service.Host
+	runs *runs.Manager
+}
+
+// Launch implements JobService. The job gets the groups and mounts that hold at its start, not those of its submission.
+func (s *server) Launch(ctx context.Context, req *v1.LaunchJobRequest) (*v1.JobLaunch, error) {
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	run, _, err := runs.PlacedOn(v, service.CallerOf(ctx).Node(), req.GetKey())
+	if err != nil {
+		return nil, err
+	}
+	if run.Program == nil {
+		return nil, errs.E(errs.Invalid, "", "run %s is not a job", run.ID).WithField("key")
+	}
+	r, err := find(v, run.Program.Job)
+	if err != nil {
+		return nil, err
+	}
+	u, err := site.User(v, r.UID)
+	if err != nil && !errors.Is(err, errs.Denied) {
+		return nil, err
+	}
+	if !r.ownedBy(u) || !slices.Contains(u.Herds, r.Spec.Herd) {
+		return nil, errs.E(errs.NotFound, "", "user %s was removed from account %s after the submission", r.User, r.Spec.Herd)
+	}
+	t, _, taskErr := activeTasks.Get(v, key(r.ID, run.Program.Task))
+	mounts, mountErr := site.Mounts(v, r.Spec.Herd)
+	cluster, _, clusterErr := identity.ReadCluster(v)
+	script, _, scriptErr := s.h.Secrets.Own(v, r.Script)
+	out := &v1.JobLaunch{Job: r.taskRow(t), Script: &v1.JobScript{}, User: u, Mounts: mounts, Cluster: cluster.Name}
+	return out, cmp.Or(taskErr, mountErr, clusterErr, scriptErr, proto.Unmarshal(script, out.Script))
+}

@@ -1,0 +1,126 @@
+package jobs
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
+)
+
+// maxScript bounds script, arguments and environment together, which travel in one log entry.
+const maxScript = 512 << 10
+
+type submission struct {
+	Record *record            `json:"record"`
+	Script secrets.Attachment `json:"script"`
+}
+
+// Submit implements JobService.
+func (s *server) Submit(ctx context.Context, req *v1.SubmitJobRequest) (*v1.SubmitJobResponse, error) {
+	v, who, err := s.open(ctx, req.GetCallerUid())
+	if err != nil {
+		return nil, err
+	}
+	r, err := s.admit(v, who, req.GetSpec())
+	if err != nil {
+		return nil, err
+	}
+	script, err := proto.Marshal(req.GetScript())
+	switch {
+	case err != nil:
+		return nil, err
+	case !bytes.HasPrefix(req.GetScript().GetText(), []byte("#!")):
+		return nil, errs.E(errs.Invalid, "", "the script does not begin with #!").WithHint("make its first line #!/bin/sh")
+	case len(script) > maxScript:
+		return nil, errs.E(errs.Invalid, "", "script and environment have %d bytes, and the limit is %d", len(script), maxScript).
+			WithHint("move data from the script into a file")
+	case req.GetDryRun():
+		return &v1.SubmitJobResponse{}, nil
+	case req.GetHold():
+		r.HeldBy = reasonHeldUser
+	}
+	r.Script = "jobs/" + strings.ToLower(rand.Text())
+	sealed, err := s.h.Secrets.Seal(v, r.Script, script)
+	if err != nil {
+		return nil, err
+	}
+	out := &v1.SubmitJobResponse{}
+	return out, s.h.ProposeAs(ctx, who.principal, cmdSubmit, submission{r, sealed}, req.GetRequestId(), &out.Id)
+}
+
+// admit completes what a user asks for, and refuses a job that could never run.
+func (s *server) admit(v barn.View, who caller, spec *v1.JobSpec) (r *record, err error) {
+	u := who.user
+	if spec.Herd = cmp.Or(spec.Herd, u.Herds[0]); !who.sees(spec.Herd) {
+		return nil, errs.E(errs.Denied, "", "user %s has no account %q", u.Name, spec.Herd).WithHint("use one of: %s", strings.Join(u.Herds, ", "))
+	}
+	r = &record{User: u.Name, UID: u.Uid, Spec: spec}
+	if r.Left, err = job.ParseIndexes(cmp.Or(spec.Array, "0")); err != nil {
+		return nil, errs.E(errs.Invalid, "", "%w", err).WithField("array")
+	}
+	for _, d := range spec.Dependencies {
+		other, err := who.find(v, d.Job)
+		if err != nil {
+			return nil, errs.Wrap("dependency", err)
+		}
+		if other.ID != d.Job {
+			return nil, errs.E(errs.Unimplemented, "dependency", "job %d is one element of an array", d.Job).WithHint("depend on the whole array, %d", other.ID)
+		}
+	}
+	if err := checkFolders(v, spec); err != nil {
+		return nil, err
+	}
+	return r, s.size(v, r)
+}
+
+// checkFolders refuses a job whose output would be lost: outside the mounts, a job can write only to its private /tmp.
+func checkFolders(v barn.View, spec *v1.JobSpec) error {
+	mounts, err := site.Mounts(v, spec.Herd)
+	if err != nil {
+		return err
+	}
+	_, stdout, stderr := job.Files(&v1.Job{Spec: spec})
+	for _, name := range []string{spec.WorkDir, stdout, stderr} {
+		inside := func(m *v1.Mount) bool { return strings.HasPrefix(path.Clean(name)+"/", m.Path+"/") }
+		if name == "/dev/null" || slices.ContainsFunc(mounts, inside) {
+			continue
+		}
+		hint := "an operator shares a folder with `runink mount put`"
+		if len(mounts) > 0 {
+			hint = "use a shared folder such as " + mounts[0].Path + "; " + hint
+		}
+		return errs.E(errs.Invalid, "", "%s is not in a folder that is shared with jobs", name).WithHint("%s", hint)
+	}
+	return nil
+}
+
+func submit(tx *barn.Tx, m barn.Meta, p submission) (id uint64, err error) {
+	r := p.Record
+	if err := cmp.Or(identity.RequireHerd(tx, "submit job", r.Spec.Herd), identity.MaySeal(tx, p.Script.Box)); err != nil {
+		return 0, err
+	}
+	if r.ID, err = nextID(tx); err != nil {
+		return 0, err
+	}
+	r.Submitted = m.Time
+	tx.Audit(map[string]string{"job": fmt.Sprint(r.ID), "herd": r.Spec.Herd})
+	if err := errors.Join(secrets.Attach(tx, m, p.Script), liveJobs.Put(tx, key(r.ID), r.ID), r.startWaiting(tx)); err != nil {
+		return 0, err
+	}
+	return r.ID, advance(tx, m.Time, r)
+}

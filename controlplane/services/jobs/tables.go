@@ -1,0 +1,134 @@
+package jobs
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
+)
+
+// The tables. Numbers in keys have a fixed width, so that they sort.
+const (
+	lastID      service.Table[uint64]  = "/job/last"     // one value: the id that was given last
+	records     service.Table[*record] = "/job/record/"  // by job
+	activeTasks service.Table[task]    = "/job/active/"  // by job and task
+	endedTasks  service.Table[task]    = "/job/done/"    // by job and task
+	arrayOf     service.Table[uint64]  = "/job/element/" // the array, by the task of an element
+
+	// Each value of these indexes is the id of a job.
+	liveJobs   service.Table[uint64] = "/job/live/"  // by job
+	endedJobs  service.Table[uint64] = "/job/ended/" // by end, newest first, and job
+	dependents service.Table[uint64] = "/job/waits/" // by the job that is waited for, and the job that waits
+	timedJobs  service.Table[uint64] = "/job/begin/" // by begin time and job
+)
+
+func key(numbers ...uint64) (text string) {
+	for _, n := range numbers {
+		text += fmt.Sprintf("%016x/", n)
+	}
+	return text
+}
+
+// record is one submission: a job, or an array of any size.
+type record struct {
+	ID        uint64      `json:"id"`
+	User      string      `json:"user"`
+	UID       uint32      `json:"uid"`
+	Spec      *v1.JobSpec `json:"spec"`
+	Script    string      `json:"script"` // path of the sealed v1.JobScript
+	Submitted time.Time   `json:"submitted"`
+	Ended     time.Time   `json:"ended,omitzero"`
+
+	// What each task gets.
+	CPUs     int32    `json:"cpus"`
+	MilliCPU int64    `json:"milli_cpu"`
+	Memory   int64    `json:"memory"`
+	Labels   []string `json:"labels"`
+
+	// Left are the indexes that have no task yet. A job that is not an array has the index 0.
+	Left    job.Indexes `json:"left,omitempty"`
+	Dropped []dropped   `json:"dropped,omitempty"`
+	// Blocked is the reason while dependencies or the begin time keep the job back.
+	Blocked string `json:"blocked,omitempty"`
+	HeldBy  string `json:"held_by,omitempty"` // reasonHeldUser or reasonHeldAdmin
+
+	Active  int  `json:"active,omitempty"`  // tasks that are not over
+	Waiting int  `json:"waiting,omitempty"` // active tasks without a place
+	Started bool `json:"started,omitempty"` // a task has run
+	Failed  bool `json:"failed,omitempty"`  // a task did not complete, or an index was dropped
+}
+
+// dropped are indexes that were cancelled before they had a task.
+type dropped struct {
+	Indexes job.Indexes `json:"indexes"`
+	At      time.Time   `json:"at"`
+	Why     string      `json:"why"`
+}
+
+func (r *record) over() bool       { return !r.Ended.IsZero() }
+func (r *record) isArray() bool    { return r.Spec.Array != "" }
+func (r *record) endedKey() string { return key(uint64(math.MaxInt64-r.Ended.UnixNano()), r.ID) }
+func (r *record) timedKey() string { return key(uint64(r.Spec.Begin), r.ID) }
+
+// task is a job or an element of an array from the time at which it has a run. It outlives the run.
+type task struct {
+	ID       uint64    `json:"id"`
+	Index    int       `json:"index"`
+	Run      string    `json:"run"`
+	State    string    `json:"state"`
+	Message  string    `json:"message,omitempty"`
+	Node     string    `json:"node,omitempty"`
+	Code     int32     `json:"code,omitempty"`
+	Signal   int32     `json:"signal,omitempty"`
+	Restarts int32     `json:"restarts,omitempty"`
+	Started  time.Time `json:"started,omitzero"`
+	Ended    time.Time `json:"ended,omitzero"`
+}
+
+func noJob(id uint64) error {
+	return errs.E(errs.NotFound, "", "there is no job %d", id).WithHint("`squeue` and `sacct` list the jobs")
+}
+
+// find returns the record of a job, of an array, or of the array that an element belongs to.
+//
+// Errors: NotFound.
+func find(r service.Reader, id uint64) (*record, error) {
+	if array, ok, err := arrayOf.Get(r, key(id)); err != nil {
+		return nil, err
+	} else if ok {
+		id = array
+	}
+	rec, ok, err := records.Get(r, key(id))
+	if err == nil && !ok {
+		err = noJob(id)
+	}
+	return rec, err
+}
+
+func nextID(tx *barn.Tx) (uint64, error) {
+	id, _, err := lastID.Get(tx, "")
+	if err != nil {
+		return 0, err
+	}
+	return id + 1, lastID.Put(tx, "", id+1)
+}
+
+func herdInUse(tx *barn.Tx, herd string) string {
+	ids, err := liveJobs.List(tx, "")
+	if err != nil {
+		return err.Error()
+	}
+	for _, id := range ids {
+		if r, err := find(tx, id); err != nil {
+			return err.Error()
+		} else if r.Spec.Herd == herd {
+			return fmt.Sprintf("job %d belongs to it", id)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,5 @@
+JobService/Submit: [node, control]
+JobService/Launch: [node, control]
+JobService/List: [node, control, operator]
+JobService/Change: [node, control, operator]
+JobService/ListPartitions: [node, control, operator]

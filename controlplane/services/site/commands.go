@@ -1,0 +1,148 @@
+package site
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+)
+
+const (
+	cmdPut    = "site.put"
+	cmdDelete = "site.delete"
+)
+
+func register(reg *barn.Registry) {
+	reg.Handle(cmdPut, 1, service.Handler(put), barn.Since(2))
+	reg.Handle(cmdDelete, 1, service.Handler(remove), barn.Since(2))
+}
+
+func put(tx *barn.Tx, _ barn.Meta, s *v1.Site) (any, error) {
+	for _, u := range s.Users {
+		if err := putUser(tx, u); err != nil {
+			return nil, err
+		}
+	}
+	for _, m := range s.Mounts {
+		if err := putMount(tx, m); err != nil {
+			return nil, err
+		}
+	}
+	for _, p := range s.Partitions {
+		if err := putPartition(tx, p); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+func requireHerds(tx *barn.Tx, op string, herds []string) error {
+	for _, herd := range herds {
+		if err := identity.RequireHerd(tx, op, herd); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func putUser(tx *barn.Tx, u *v1.User) error {
+	op := "put user " + u.Name
+	tx.Audit(map[string]string{"user " + u.Name: fmt.Sprintf("uid %d, gid %d, groups %v, herds %v", u.Uid, u.Gid, u.Groups, u.Herds)})
+	if err := requireHerds(tx, op, u.Herds); err != nil {
+		return err
+	}
+	if err := releaseUID(tx, u.Name); err != nil {
+		return err
+	}
+	if other, taken, err := uids.Get(tx, uidKey(u.Uid)); err != nil {
+		return err
+	} else if taken {
+		return errs.E(errs.Exists, op, "user %s has the uid %d", other, u.Uid).WithField("uid").WithHint("`runink user list` shows the users")
+	}
+	if err := uids.Put(tx, uidKey(u.Uid), u.Name); err != nil {
+		return err
+	}
+	return users.Put(tx, u.Name, u)
+}
+
+func releaseUID(tx *barn.Tx, name string) error {
+	old, ok, err := users.Get(tx, name)
+	if ok {
+		uids.Delete(tx, uidKey(old.GetUid()))
+	}
+	return err
+}
+
+func putMount(tx *barn.Tx, m *v1.Mount) error {
+	op := "put mount " + m.Name
+	tx.Audit(map[string]string{"mount " + m.Name: fmt.Sprintf("%s, read-only %t, herds %v", m.Path, m.ReadOnly, m.Herds)})
+	m.Path = path.Clean(m.Path)
+	top, _, _ := strings.Cut(strings.TrimPrefix(m.Path, "/"), "/")
+	switch {
+	case !path.IsAbs(m.Path) || strings.ContainsRune(m.Path, 0):
+		return errs.E(errs.Invalid, op, "%q is not an absolute path", m.Path).WithField("path").WithHint("name a folder of the hosts, such as /home")
+	case m.Path == "/tmp" || slices.Contains([]string{"", "bundle", "dev", "proc", "run", "sys"}, top):
+		return errs.E(errs.Invalid, op, "each job has its own /%s", top).WithField("path").WithHint("name a folder with users' data or software, such as /home")
+	}
+	if err := requireHerds(tx, op, m.Herds); err != nil {
+		return err
+	}
+	return mounts.Put(tx, m.Name, m)
+}
+
+// putPartition keeps at most one partition the default.
+func putPartition(tx *barn.Tx, p *v1.Partition) error {
+	tx.Audit(map[string]string{"partition " + p.Name: p.Selector})
+	all, err := Partitions(tx)
+	if err != nil {
+		return err
+	}
+	for _, other := range all {
+		if p.IsDefault && other.IsDefault {
+			other.IsDefault = false
+			if err := partitions.Put(tx, other.Name, other); err != nil {
+				return err
+			}
+		}
+	}
+	return partitions.Put(tx, p.Name, p)
+}
+
+func remove(tx *barn.Tx, _ barn.Meta, req *v1.DeleteFromSiteRequest) (any, error) {
+	tx.Audit(map[string]string{req.Kind: req.Name})
+	key := prefix + req.Kind + "/" + req.Name
+	if _, ok := tx.Get(key); !ok {
+		return nil, errs.E(errs.NotFound, "delete "+req.Kind, "there is no %s %q", req.Kind, req.Name).WithHint("`runink %s list` shows them", req.Kind)
+	}
+	if req.Kind == "user" {
+		if err := releaseUID(tx, req.Name); err != nil {
+			return nil, err
+		}
+	}
+	tx.Delete(key)
+	return nil, nil
+}
+
+func herdInUse(tx *barn.Tx, herd string) string {
+	s, err := read(tx)
+	if err != nil {
+		return err.Error()
+	}
+	for _, u := range s.Users {
+		if slices.Contains(u.Herds, herd) {
+			return "user " + u.Name + " belongs to it"
+		}
+	}
+	for _, m := range s.Mounts {
+		if slices.Contains(m.Herds, herd) {
+			return "mount " + m.Name + " names it"
+		}
+	}
+	return ""
+}

@@ -1,0 +1,54 @@
+// Package site owns what operators set up for batch jobs: Unix users, the folders that jobs see, and partitions.
+package site
+
+import (
+	"context"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/service"
+)
+
+// Service defines SiteService.
+func Service() service.Definition {
+	operators := service.Rule{Allow: service.AtLeast(service.Operator)}
+	return service.Definition{
+		Desc: &v1.SiteService_ServiceDesc,
+		REST: v1.RegisterSiteServiceHandler,
+		Rules: map[string]service.Rule{
+			v1.SiteService_Get_FullMethodName:    operators,
+			v1.SiteService_Put_FullMethodName:    operators,
+			v1.SiteService_Delete_FullMethodName: operators,
+		},
+		New:       func(h *service.Host, _ *runs.Manager) any { return &server{h: h} },
+		Commands:  register,
+		HerdInUse: herdInUse,
+		// A restore must not bring back a user or a mount that was removed after the backup.
+		Restoring: func(backup *barn.Tx, now barn.View) { service.Keep(backup, now, prefix) },
+	}
+}
+
+type server struct {
+	v1.UnimplementedSiteServiceServer
+	h *service.Host
+}
+
+// Get implements SiteService.
+func (s *server) Get(ctx context.Context, _ *v1.GetSiteRequest) (*v1.Site, error) {
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	return read(v)
+}
+
+// Put implements SiteService.
+func (s *server) Put(ctx context.Context, req *v1.PutSiteRequest) (*v1.PutSiteResponse, error) {
+	return &v1.PutSiteResponse{}, s.h.Propose(ctx, cmdPut, req.GetSite(), req.GetRequestId(), nil)
+}
+
+// Delete implements SiteService.
+func (s *server) Delete(ctx context.Context, req *v1.DeleteFromSiteRequest) (*v1.DeleteFromSiteResponse, error) {
+	return &v1.DeleteFromSiteResponse{}, s.h.Propose(ctx, cmdDelete, req, req.GetRequestId(), nil)
+}

@@ -1,0 +1,3 @@
+SiteService/Get: [operator]
+SiteService/Put: [operator]
+SiteService/Delete: [operator]

@@ -1,0 +1,62 @@
+package job
+
+import (
+	"cmp"
+	"path"
+	"strconv"
+	"strings"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+)
+
+// noIndex is what Slurm writes for %a outside an array.
+const noIndex = "4294967294"
+
+// Files returns the absolute paths of a job's standard input, output and error.
+func Files(j *v1.Job) (stdin, stdout, stderr string) {
+	s := j.GetSpec()
+	output := "slurm-%j.out"
+	if j.GetArrayId() != 0 {
+		output = "slurm-%A_%a.out"
+	}
+	output = cmp.Or(s.GetOutput(), output)
+	id := strconv.FormatUint(j.GetId(), 10)
+	values := map[byte]string{
+		'j': id, 'J': id, 'A': strconv.FormatUint(cmp.Or(j.GetArrayId(), j.GetId()), 10), 'a': cmp.Or(j.GetIndexes(), noIndex),
+		'x': s.GetName(), 'u': j.GetUser(), 'N': cmp.Or(j.GetNode(), "%N"), 'n': "0", 't': "0", 's': "batch",
+	}
+	resolve := func(pattern string) string {
+		name := Expand(pattern, values)
+		if path.IsAbs(name) {
+			return name
+		}
+		return strings.TrimSuffix(s.GetWorkDir(), "/") + "/" + name
+	}
+	return resolve(cmp.Or(s.GetInput(), "/dev/null")), resolve(output), resolve(cmp.Or(s.GetError(), output))
+}
+
+// Expand fills in a file name pattern of sbatch(1). A width, as in %4j, pads a number with zeros to at most 10 digits. A
+// letter without a value stays as it is.
+func Expand(pattern string, values map[byte]string) string {
+	const digits = "0123456789"
+	var out strings.Builder
+	for {
+		before, after, found := strings.Cut(pattern, "%")
+		out.WriteString(before)
+		if !found {
+			return out.String()
+		}
+		rest := strings.TrimLeft(after, digits)
+		if rest == "" || values[rest[0]] == "" {
+			out.WriteByte('%')
+			pattern = strings.TrimPrefix(after, "%")
+			continue
+		}
+		value := values[rest[0]]
+		if width, err := strconv.Atoi(after[:len(after)-len(rest)]); err == nil && strings.Trim(value, digits) == "" {
+			out.WriteString(strings.Repeat("0", max(0, min(width, 10)-len(value))))
+		}
+		out.WriteString(value)
+		pattern = rest[1:]
+	}
+}

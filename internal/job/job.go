@@ -1,0 +1,38 @@
+// Package job holds the rules of batch jobs that the Slurm commands, the agent, a job's first process and the control
+// plane share: states, array indexes, file name patterns and well-known paths.
+package job
+
+import "time"
+
+// States of a job, in Slurm's words.
+const (
+	Pending     = "PENDING"
+	Running     = "RUNNING"
+	Completing  = "COMPLETING"
+	Completed   = "COMPLETED"
+	Failed      = "FAILED"
+	Cancelled   = "CANCELLED"
+	Timeout     = "TIMEOUT"
+	OutOfMemory = "OUT_OF_MEMORY"
+	NodeFail    = "NODE_FAIL"
+)
+
+const (
+	// Socket is where a host's agent serves JobService to local users. Jobs see its folder at the same path.
+	Socket = "/run/runink-jobs/socket"
+
+	// StepDir is a folder inside each job. srun claims the next step id by creating a file of that name there. The
+	// file holds srun's pid while the step runs and is empty afterwards. Signals for steps go to those pids.
+	StepDir = "/tmp/.runink/steps"
+
+	// InitName is the name under which the runink program is the first process of a job.
+	InitName = "job-init"
+
+	// KillWait is the time between SIGTERM and SIGKILL when a job is ended. It is Slurm's default.
+	KillWait = 30 * time.Second
+)
+
+// Commands returns the names of Slurm's commands, which the runink program answers to.
+func Commands() []string {
+	return []string{"sacct", "salloc", "sbatch", "scancel", "scontrol", "sinfo", "sprio", "squeue", "srun", "sshare", "sstat"}
+}
