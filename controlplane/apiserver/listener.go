@@ -49,7 +49,7 @@ type stage struct {
 func newStage(config *tls.Config, addr net.Addr, mostHTTP int) *stage {
 	st := &stage{
 		grpc: accept.NewQueue(addr), http: accept.NewQueue(addr),
-		open: accept.NewShares(mostHTTP, max(mostHTTP/4, 1)), strangers: accept.NewShares(strangerConns, strangerConnsEach),
+		open: accept.NewShares(mostHTTP, max(mostHTTP/8, 1)), strangers: accept.NewShares(strangerConns, strangerConnsEach),
 	}
 	st.config = config.Clone()
 	st.config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -73,6 +73,9 @@ func (st *stage) outside(choose func(*tls.ClientHelloInfo) (*tls.Config, error),
 			log.Error("browsers get the node's own certificate", "err", err)
 		}
 		if c != nil && err == nil {
+			// Ticket keys come from the listener's configuration, which has none. With tickets the server would fail
+			// the handshake after the client considers it complete.
+			c.SessionTicketsDisabled = true
 			return c, nil
 		}
 		return usual(hello)

@@ -22,9 +22,9 @@ type Limits struct {
 	Call     time.Duration // for a call that is no stream
 	Requests int           // at once
 
-	// Connections at once, of which one address (with IPv6 one /64) has a quarter. The
-	// listener holds it, because one more must not wait there. A connection of HTTP/1.1 asks
-	// one thing at a time: no address has more than half of Requests.
+	// Connections at once, of which one address (with IPv6 one /64) has an eighth, and so at most
+	// half of Requests. Connections of people who are logged in to the web page count only towards
+	// the total. The listener enforces both limits.
 	Connections int
 }
 
@@ -34,7 +34,7 @@ func DefaultLimits() Limits {
 	return Limits{
 		Header: 10 * time.Second, HeaderBytes: 32 << 10, Idle: 2 * time.Minute,
 		Grace: 20 * time.Second, Rate: 8 << 10, JSON: 1 << 20, Piece: 64 << 20,
-		Write: 30 * time.Second, Call: 30 * time.Second, Requests: 512, Connections: 1024,
+		Write: 30 * time.Second, Call: 30 * time.Second, Requests: 512, Connections: 2048,
 	}
 }
 
