@@ -44,11 +44,15 @@ func (s *eventService) Watch(req *v1.WatchEventsRequest, stream grpc.ServerStrea
 	if err != nil {
 		return err
 	}
-	if err := stream.Send(&v1.WatchEventsResponse{Cursor: w.Cursor().String()}); err != nil {
-		return err
-	}
 	defer s.words.open()()
 	end := v.Cursor() // not v itself below: a stream that lasts would keep that state in memory
+	newest, err := s.newest(ctx, req, w, end)
+	if err != nil {
+		return err
+	}
+	if err := stream.Send(&v1.WatchEventsResponse{Cursor: w.Cursor().String(), Events: newest}); err != nil {
+		return err
+	}
 	pulse := time.Duration(float64(eventPulse) * s.h.TimeScale)
 	sent := time.Now()
 	for {
@@ -76,6 +80,34 @@ func (s *eventService) Watch(req *v1.WatchEventsRequest, stream grpc.ServerStrea
 			wait(ctx, eventPause)
 		}
 	}
+}
+
+// newest moves w to end and returns the last req.Last events; with 0 it does nothing. It decodes backwards and stops
+// when it has enough, because decoding is most of the cost.
+func (s *eventService) newest(ctx context.Context, req *v1.WatchEventsRequest, w *barn.Watcher, end barn.Cursor) ([]*v1.Event, error) {
+	limit := int(req.GetLast())
+	var batches [][]barn.Event
+	for limit > 0 && w.Cursor().Before(end) {
+		evs, err := s.next(ctx, w, end, false, 0)
+		if errors.Is(err, barn.ErrCompacted) {
+			return nil, compactedEvents(w.Cursor())
+		}
+		if err != nil {
+			return nil, err
+		}
+		batches = slices.AppendSeq(batches, slices.Chunk(evs, 256))
+	}
+	var out []*v1.Event
+	for _, batch := range slices.Backward(batches) {
+		older, err := s.tell(ctx, req, batch)
+		if err != nil {
+			return nil, err
+		}
+		if out = append(older, out...); len(out) >= limit {
+			return out[len(out)-limit:], nil
+		}
+	}
+	return out, nil
 }
 
 // watcher begins where the caller says.

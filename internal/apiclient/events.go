@@ -22,7 +22,7 @@ const eventPatience = 2 * time.Minute
 // Errors: ctx's as Timeout; tell's; Conflict and Invalid of the API (see EventService);
 // Unavailable if for two minutes nobody answered.
 func (c *Client) Events(ctx context.Context, req *v1.WatchEventsRequest, tell func(*v1.Event) error) (cursor string, err error) {
-	q := &v1.WatchEventsRequest{Since: req.GetSince(), Follow: req.GetFollow(), Herd: req.GetHerd(), Kinds: req.GetKinds()}
+	q := &v1.WatchEventsRequest{Since: req.GetSince(), Follow: req.GetFollow(), Herd: req.GetHerd(), Kinds: req.GetKinds(), Last: req.GetLast()}
 	var silent time.Time // since when nobody has answered
 	for {
 		answered, err := c.eventStream(ctx, q, &cursor, tell)
@@ -66,7 +66,7 @@ func (c *Client) eventStream(ctx context.Context, q *v1.WatchEventsRequest, curs
 		if err != nil {
 			return answered, err
 		}
-		answered = true
+		answered, q.Last = true, 0 // a stream that resumes must skip nothing
 		for _, e := range m.GetEvents() {
 			if err := tell(e); err != nil {
 				return true, &tellFailed{err}

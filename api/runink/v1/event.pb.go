@@ -30,7 +30,9 @@ type WatchEventsRequest struct {
 	Follow bool   `protobuf:"varint,2,opt,name=follow,proto3" json:"follow,omitempty"` // go on with what happens from now on
 	Herd   string `protobuf:"bytes,3,opt,name=herd,proto3" json:"herd,omitempty"`      // only events of this herd
 	// Only events of these kinds.
-	Kinds         []string `protobuf:"bytes,4,rep,name=kinds,proto3" json:"kinds,omitempty"`
+	Kinds []string `protobuf:"bytes,4,rep,name=kinds,proto3" json:"kinds,omitempty"`
+	// Of the events that have already happened, send only the newest this many, in the first message. 0: all.
+	Last          int32 `protobuf:"varint,5,opt,name=last,proto3" json:"last,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -91,6 +93,13 @@ func (x *WatchEventsRequest) GetKinds() []string {
 		return x.Kinds
 	}
 	return nil
+}
+
+func (x *WatchEventsRequest) GetLast() int32 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
 }
 
 type WatchEventsResponse struct {
@@ -259,12 +268,14 @@ var File_runink_v1_event_proto protoreflect.FileDescriptor
 
 const file_runink_v1_event_proto_rawDesc = "" +
 	"\n" +
-	"\x15runink/v1/event.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xff\x01\n" +
+	"\x15runink/v1/event.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9f\x02\n" +
 	"\x12WatchEventsRequest\x12E\n" +
 	"\x05since\x18\x01 \x01(\tB/\xbaH,r*2(^(|now|oldest|[0-9]{1,20}\\.[0-9]{1,10})$R\x05since\x12\x16\n" +
 	"\x06follow\x18\x02 \x01(\bR\x06follow\x12\x12\n" +
 	"\x04herd\x18\x03 \x01(\tR\x04herd\x12v\n" +
-	"\x05kinds\x18\x04 \x03(\tB`\xbaH]\x92\x01Z\x10\x10\"VrTR\aclusterR\x04nodeR\x05tokenR\amachineR\x04herdR\x06apikeyR\x06secretR\bscheduleR\x03runR\x05sliceR\adatasetR\x05kinds\"W\n" +
+	"\x05kinds\x18\x04 \x03(\tB`\xbaH]\x92\x01Z\x10\x10\"VrTR\aclusterR\x04nodeR\x05tokenR\amachineR\x04herdR\x06apikeyR\x06secretR\bscheduleR\x03runR\x05sliceR\adatasetR\x05kinds\x12\x1e\n" +
+	"\x04last\x18\x05 \x01(\x05B\n" +
+	"\xbaH\a\x1a\x05\x18\xf4\x03(\x00R\x04last\"W\n" +
 	"\x13WatchEventsResponse\x12\x16\n" +
 	"\x06cursor\x18\x01 \x01(\tR\x06cursor\x12(\n" +
 	"\x06events\x18\x02 \x03(\v2\x10.runink.v1.EventR\x06events\"\xf3\x01\n" +
