@@ -45,7 +45,7 @@ here, then submit it to a cluster:
 	}
 	add(groupPipeline, newShowCmd(), newInitCmd(), newContractCmd(), newCheckCmd(), newFmtCmd(), newPlanCmd(), newTestCmd(), newBuildCmd())
 	add(groupRun, newRunCmd(), newScheduleCmd(), newNotifyCmd(), newPsCmd(), newWatchCmd(), newExplainCmd(), newStopCmd(), newDeleteCmd(), newLogsCmd(), newArtifactCmd(), newLineageCmd(), newEventsCmd())
-	add(groupCluster, newDevCmd(), newClusterCmd(), newContextCmd(), newUICmd(), newLoginCmd(), newLogoutCmd(), newAuthCmd(), newNodeCmd(), newTokenCmd(), newInstallCmd())
+	add(groupCluster, newDevCmd(), newClusterCmd(), newContextCmd(), newUICmd(), newTopCmd(), newLoginCmd(), newLogoutCmd(), newAuthCmd(), newNodeCmd(), newTokenCmd(), newInstallCmd())
 	add(groupCluster, nodecmd.Hosts()...)
 	add(groupCluster, newUserCmd(), newMountCmd(), newPartitionCmd())
 	add(groupCluster, newNetbootCmd(), newHerdCmd(), newNetpolCmd(), newOperatorCmd(), newAccountCmd(), newAPIKeyCmd(), newSecretCmd(), newAuditCmd(), newReplayCmd(), newDoctorCmd(), newVersionCmd())

@@ -1,0 +1,196 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/overview"
+)
+
+func topSections() []string {
+	return []string{"nodes", "queue", "herds", "control", "certificates", "events", "audit"}
+}
+
+func newTopCmd() *cobra.Command {
+	var every time.Duration
+	var once bool
+	t := &top{}
+	c := &cobra.Command{
+		Use:   "top [SECTION...]",
+		Short: "Show the state of the cluster, and keep it up to date",
+		Long: `Top shows what the operator's web pages show. The sections are nodes, queue, herds (quotas),
+control (the health of Raft), certificates, events and audit. Without arguments it shows
+all sections that your role may read.
+
+On a terminal it refreshes until Ctrl-C and shortens the tables to fit the window. It prints
+once if the output is piped, with --once, and with -o json or yaml.`,
+		Example:   "  runink top\n  runink top nodes queue --every 5s\n  runink top certificates -o json",
+		ValidArgs: topSections(),
+		Args: func(c *cobra.Command, args []string) error {
+			for _, name := range args {
+				if err := oneOf("SECTION", name, topSections()...); err != nil {
+					return err
+				}
+			}
+			if every < 100*time.Millisecond {
+				return errs.E(errs.Invalid, c.CommandPath(), "%s is too short", every).WithField("--every").WithHint("give 100ms or more")
+			}
+			if t.limit < 1 || t.limit > 500 {
+				return errs.E(errs.Invalid, c.CommandPath(), "%d is out of range", t.limit).WithField("--limit").WithHint("give a number from 1 to 500")
+			}
+			return nil
+		},
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			t.api = api
+			if err := t.choose(c.Context(), args); err != nil {
+				return err
+			}
+			view, err := t.read(c.Context())
+			if err != nil {
+				return err
+			}
+			if once || !isTerminal(c.OutOrStdout()) || c.Flag("output").Value.String() != "table" {
+				return emitJSON(c, view.data, func(w io.Writer) { view.print(w, 0) })
+			}
+			return t.refresh(c.Context(), c.OutOrStdout(), view, every)
+		}),
+	}
+	addClientFlags(c)
+	addOutputFlag(c)
+	c.Flags().DurationVar(&every, "every", 2*time.Second, "time between two refreshes")
+	c.Flags().BoolVar(&once, "once", false, "print once, also on a terminal")
+	c.Flags().Int32Var(&t.limit, "limit", 20, "how many waiting runs, events and audit entries to show")
+	return c
+}
+
+// top reads the sections of `runink top`.
+type top struct {
+	api      *apiclient.Client
+	sections []string
+	limit    int32
+	cursor   string      // behind the events that were read
+	events   []*v1.Event // newest first
+}
+
+// topView is the cluster at one time.
+type topView struct {
+	at       time.Time
+	cluster  *v1.ClusterStatusResponse
+	sections []topSection
+	data     map[string]any // for -o json
+}
+
+type topSection struct {
+	overview.Table
+	name string
+	more bool // --limit left rows out
+	data any
+}
+
+// choose selects the named sections, or all that the caller may read. It asks first, because a refused call is an entry
+// in the audit log.
+func (t *top) choose(ctx context.Context, named []string) error {
+	if t.sections = named; len(named) > 0 {
+		return nil
+	}
+	restricted := map[string]string{"control": "ClusterService/ListMembers", "certificates": "IdentityService/ListOperators", "audit": "AuditService/List"}
+	for _, name := range topSections() {
+		if method, ok := restricted[name]; ok {
+			can, err := v1.NewIdentityServiceClient(t.api).CanI(ctx, &v1.CanIRequest{Method: method})
+			if err != nil {
+				return err
+			}
+			if !can.GetAllowed() {
+				continue
+			}
+		}
+		t.sections = append(t.sections, name)
+	}
+	return nil
+}
+
+func (t *top) read(ctx context.Context) (*topView, error) {
+	cluster, err := v1.NewClusterServiceClient(t.api).Status(ctx, &v1.ClusterStatusRequest{})
+	if err != nil {
+		return nil, err
+	}
+	v := &topView{at: time.Now(), cluster: cluster, data: map[string]any{"cluster": apiObject{cluster}}}
+	for _, name := range t.sections {
+		s, err := t.section(ctx, name, v)
+		if err != nil {
+			return nil, err
+		}
+		s.name, v.data[name] = name, s.data
+		v.sections = append(v.sections, s)
+	}
+	return v, nil
+}
+
+func (t *top) section(ctx context.Context, name string, v *topView) (topSection, error) {
+	switch name {
+	case "nodes":
+		l, err := v1.NewNodeServiceClient(t.api).List(ctx, &v1.ListNodesRequest{})
+		return topSection{Table: overview.Nodes(l.GetNodes()), data: apiObjects(l.GetNodes())}, err
+	case "queue":
+		l, err := v1.NewRunServiceClient(t.api).List(ctx, overview.QueueRequest(t.limit+1))
+		runs := l.GetRuns()[:min(len(l.GetRuns()), int(t.limit))]
+		return topSection{Table: overview.Queue(runs, v.at), data: apiObjects(runs), more: len(runs) < len(l.GetRuns())}, err
+	case "herds":
+		l, err := v1.NewHerdServiceClient(t.api).List(ctx, &v1.ListHerdsRequest{})
+		return topSection{Table: overview.Herds(l.GetHerds()), data: apiObjects(l.GetHerds())}, err
+	case "control":
+		l, err := v1.NewClusterServiceClient(t.api).ListMembers(ctx, &v1.ListMembersRequest{Health: true})
+		return topSection{Table: overview.Members(l.GetMembers(), v.at), data: apiObjects(l.GetMembers())}, err
+	case "certificates":
+		l, err := overview.ReadCertificates(ctx, t.api, v.cluster, v.at)
+		return topSection{Table: overview.Certificates(l), data: l}, err
+	case "events":
+		err := t.readEvents(ctx)
+		return topSection{Table: overview.Events(t.events), data: apiObjects(t.events)}, err
+	}
+	l, err := v1.NewAuditServiceClient(t.api).List(ctx, &v1.ListAuditRequest{NewestFirst: true, Limit: t.limit})
+	return topSection{Table: overview.Audit(l.GetEntries()), data: apiObjects(l.GetEntries())}, err
+}
+
+// readEvents reads the events since the last refresh, and starts over if the cluster no longer knows the cursor.
+func (t *top) readEvents(ctx context.Context) error {
+	cursor, err := t.api.Events(ctx, &v1.WatchEventsRequest{Since: t.cursor, Last: t.limit}, func(e *v1.Event) error {
+		t.events = slices.Insert(t.events[:min(len(t.events), int(t.limit)-1)], 0, e)
+		return nil
+	})
+	if t.cursor != "" && (errors.Is(err, errs.Conflict) || errors.Is(err, errs.Invalid)) {
+		t.cursor, t.events = "", nil
+		return t.readEvents(ctx)
+	}
+	if cursor != "" {
+		t.cursor = cursor
+	}
+	return err
+}
+
+// apiObject is a message of the API inside other JSON.
+type apiObject struct{ proto.Message }
+
+// MarshalJSON implements json.Marshaler.
+func (o apiObject) MarshalJSON() ([]byte, error) {
+	return protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Marshal(o.Message)
+}
+
+func apiObjects[M proto.Message](list []M) []json.Marshaler {
+	out := make([]json.Marshaler, len(list))
+	for i, m := range list {
+		out[i] = apiObject{m}
+	}
+	return out
+}

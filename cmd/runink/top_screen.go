@@ -1,0 +1,156 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/overview"
+)
+
+// topPatience is how long a refresh may take before the screen says that it is out of date.
+const topPatience = 10 * time.Second
+
+// refresh redraws a terminal until ctx ends. While the control plane is unavailable, it keeps the last view.
+func (t *top) refresh(ctx context.Context, w io.Writer, view *topView, every time.Duration) error {
+	resized := make(chan os.Signal, 1)
+	signal.Notify(resized, unix.SIGWINCH)
+	defer signal.Stop(resized)
+	move(w, "\x1b[?1049h\x1b[?7l") // the alternate screen, without line wrap
+	defer move(w, "\x1b[?7h\x1b[?1049l")
+	status := "Ctrl-C quits."
+	for {
+		width, height := windowSize(w)
+		lines, err := view.fit(height - 1)
+		if err != nil {
+			return err
+		}
+		lines = append(lines, "As of "+view.at.Format(time.TimeOnly)+". "+status)
+		for i, line := range lines {
+			text := []rune(string(harmless(nil, []byte(line), "")))
+			if len(text) > width {
+				text = append(text[:width-1], '…')
+			}
+			lines[i] = "\x1b[K" + string(text)
+		}
+		move(w, "\x1b[H%s\x1b[J", strings.Join(lines, "\n"))
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-resized:
+			continue
+		case <-time.After(every):
+		}
+		limited, cancel := context.WithTimeout(ctx, topPatience)
+		next, err := t.read(limited)
+		cancel()
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err == nil:
+			view, status = next, "Ctrl-C quits."
+		case errors.Is(err, errs.Unavailable), errors.Is(err, errs.Timeout):
+			status = "OUT OF DATE: " + err.Error()
+		default:
+			return err
+		}
+	}
+}
+
+// windowSize returns the size of a terminal, and 80 by 24 for one that does not report it, such as a serial line.
+func windowSize(w io.Writer) (width, height int) {
+	if f, ok := unguarded(w).(*os.File); ok {
+		if s, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ); err == nil && s.Col > 0 && s.Row > 1 {
+			return int(s.Col), int(s.Row)
+		}
+	}
+	return 80, 24
+}
+
+// fit returns at most height lines. It shortens the longest tables first.
+func (v *topView) fit(height int) ([]string, error) {
+	for rows := height; ; rows-- {
+		var b strings.Builder
+		w := tabwriter.NewWriter(&b, 0, 8, 2, ' ', 0)
+		v.print(w, rows)
+		if err := w.Flush(); err != nil {
+			return nil, err
+		}
+		text := strings.TrimSuffix(b.String(), "\n")
+		if rows == 1 {
+			text = strings.ReplaceAll(text, "\n\n", "\n")
+		}
+		lines := strings.Split(text, "\n")
+		if len(lines) <= height {
+			return lines, nil
+		}
+		if rows == 1 {
+			return append(lines[:height-1], "… enlarge the window, or name sections: runink top events audit"), nil
+		}
+	}
+}
+
+// print writes the view to a tabwriter, with at most limit rows of each table. With 0 it writes all rows and their notes.
+func (v *topView) print(w io.Writer, limit int) {
+	facts, problems := overview.Summary(v.cluster)
+	var summary []string
+	for _, f := range facts {
+		summary = append(summary, f.Name+": "+f.Value)
+	}
+	row(w, strings.Join(summary, "  "))
+	for _, p := range problems {
+		row(w, "! "+p)
+	}
+	for _, s := range v.sections {
+		fmt.Fprintln(w)
+		s.print(w, limit)
+	}
+}
+
+func (s *topSection) print(w io.Writer, limit int) {
+	title, rows := "== "+s.name, s.Rows
+	if limit > 0 && len(rows) > limit {
+		title, rows = fmt.Sprintf("%s (%d of %d)", title, limit, len(rows)), rows[:limit]
+	}
+	if s.more {
+		title += "; --limit shows more"
+	}
+	if len(rows) == 0 {
+		row(w, title+": "+s.Empty)
+		return
+	}
+	row(w, title)
+	var cells []any
+	for _, c := range s.Columns {
+		cells = append(cells, strings.ToUpper(c.Title))
+	}
+	row(w, cells...)
+	for _, r := range rows {
+		for i, c := range r.Cells {
+			if cells[i] = cmp.Or(c.Text, when(c.Time)); c.Tone >= overview.Warning {
+				cells[i] = c.Text + " !"
+			}
+		}
+		row(w, cells...)
+	}
+	for _, r := range rows {
+		for _, p := range r.Problems {
+			row(w, "! "+r.Cells[0].Text+": "+p)
+		}
+		if limit == 0 {
+			for _, note := range r.Notes {
+				row(w, "  "+r.Cells[0].Text+": "+note)
+			}
+		}
+	}
+}

@@ -1,0 +1,110 @@
+package main
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestTop(t *testing.T) {
+	c := startRealCluster(t, "512m")
+	c.ok("herd", "put", "analytics", "--cpu", "8")
+	for name, text := range map[string]string{"in.csv": "n\n1\n", "copy.dsl": `Feature: Copy
+  Scenario: Copy
+    @source("file://in.csv", on_error=skip)
+    Given rows
+    @sink("file://out.csv")
+    Then they are stored
+`} {
+		if err := os.WriteFile(filepath.Join(c.work, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	id := regexp.MustCompile(`[0-9a-z]{16}`).FindString(c.ok("run", "copy.dsl", "--herd", "analytics"))
+	piped := c.ok("top")
+	t.Log(piped)
+	for _, want := range []string{
+		`Leader: n1`, `n1 +joining !`, `copy +` + id + ` +analytics`, `analytics +0 of 8 \(0%\)`, `n1 +leader +answers +0`, `Cluster root +valid`,
+		`run ` + id + ` .* pending`, `runs.submit .* ok`, `^[^\x1b]*$`,
+	} {
+		if !regexp.MustCompile(want).MatchString(piped) {
+			t.Errorf("the output does not match %s", want)
+		}
+	}
+	var data struct{ Queue, Certificates, Events []struct{ ID, State string } }
+	if err := json.Unmarshal([]byte(c.ok("top", "--limit", "2", "-o", "json")), &data); err != nil ||
+		len(data.Queue) != 1 || data.Queue[0].ID != id || len(data.Certificates) != 3 || len(data.Events) != 2 || data.Events[1].State != "pending" {
+		t.Errorf("as JSON: %+v, %v", data, err)
+	}
+	for arg, want := range map[string]string{"node": "nodes", "--every=0s": "100ms", "--limit=0": "from 1"} {
+		if _, said, status := c.typed("top", arg); status == 0 || !strings.Contains(said, want) {
+			t.Errorf("top %s: exit status %d, %s", arg, status, said)
+		}
+	}
+	viewer := c.command("top")
+	viewer.Env = append(viewer.Env, "RUNINK_API_KEY="+regexp.MustCompile(`rk_\S+`).FindString(c.ok("apikey", "create", "--herd", "analytics", "--role", "viewer")))
+	if out, err := viewer.CombinedOutput(); err != nil || !strings.Contains(string(out), id) || strings.Contains(string(out), "== audit") {
+		t.Errorf("a viewer: %v\n%s", err, out)
+	}
+
+	screen, tty := openTerminal(t, 80, 24)
+	live := c.command("top", "--every", "100ms")
+	live.Stdout, live.Stderr = tty, tty
+	if err := live.Start(); err != nil {
+		t.Fatal(err)
+	}
+	tty.Close()
+	in := bufio.NewReader(screen)
+	until := func(end string) (text string) {
+		t.Helper()
+		for !strings.HasSuffix(text, end) {
+			more, err := in.ReadString(end[len(end)-1])
+			if text += more; err != nil {
+				t.Fatalf("%v before %q:\n%s", err, end, text)
+			}
+		}
+		return text
+	}
+	if first := until("\x1b[J"); strings.Count(first, "\n") >= 24 || !strings.Contains(first, id) || !strings.Contains(first, "== audit (1 of") {
+		t.Errorf("the first screen:\n%s", first)
+	}
+	c.ok("stop", id)
+	until("No run is waiting.")
+	if err := live.Process.Signal(os.Interrupt); err != nil {
+		t.Fatal(err)
+	}
+	until("\x1b[?1049l") // the terminal is restored
+	if err := live.Wait(); err != nil {
+		t.Errorf("after Ctrl-C: %v", err)
+	}
+}
+
+// openTerminal returns both ends of a pseudo-terminal.
+func openTerminal(t *testing.T, width, height uint16) (screen io.Reader, tty *os.File) {
+	t.Helper()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	must(err)
+	t.Cleanup(func() { master.Close() })
+	fd := int(master.Fd())
+	must(unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0))
+	must(unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Col: width, Row: height}))
+	n, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
+	must(err)
+	tty, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
+	must(err)
+	return master, tty
+}

@@ -1,0 +1,115 @@
+package overview
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+)
+
+// Summary describes the cluster as a whole.
+func Summary(c *v1.ClusterStatusResponse) (facts []Fact, problems []string) {
+	for _, name := range c.GetVotersAway() {
+		problems = append(problems, "Control node "+name+" does not answer the leader.")
+	}
+	return []Fact{
+		{"Cluster", c.GetName()},
+		{"Leader", cmp.Or(c.GetLeader(), "none")},
+		{"Term", fmt.Sprint(c.GetTerm())},
+		{"Nodes ready", fmt.Sprintf("%d of %d", c.GetNodesReady(), c.GetNodes())},
+		{"Voters", fmt.Sprint(c.GetVoters())},
+	}, problems
+}
+
+// Nodes shows what each node holds and what is wrong with it.
+func Nodes(nodes []*v1.Node) Table {
+	t := Table{
+		Columns: append([]Column{{Title: "Node"}, {Title: "State"}, {Title: "Role", Minor: true}}, resourceColumns()...),
+		Empty:   "The cluster has no nodes.",
+	}
+	tones := map[string]Tone{"ready": Good, "lost": Bad, "unhealthy": Bad}
+	for _, n := range nodes {
+		row := Row{ID: n.GetName(), Problems: slices.Clone(n.GetFailing())}
+		row.Cells = append([]Cell{{Text: n.GetName()}, {Text: n.GetState(), Tone: cmp.Or(tones[n.GetState()], Warning)}, {Text: n.GetRole()}},
+			resourceCells(n.GetAllocated(), n.GetCapacity(), "")...)
+		if n.GetCordoned() {
+			row.Problems = append(row.Problems, strings.TrimSuffix("no new slices are placed here: "+n.GetDrainReason(), ": "))
+		}
+		if d := n.GetClockAhead(); d != nil {
+			row.Problems = append(row.Problems, fmt.Sprintf("the clock is off by %s", d.AsDuration().Round(time.Second)))
+		}
+		for _, key := range slices.Sorted(maps.Keys(n.GetLabels())) {
+			row.Notes = append(row.Notes, "label "+key+"="+n.GetLabels()[key])
+		}
+		for _, what := range n.GetNotEnforced() {
+			row.Notes = append(row.Notes, "not enforced: "+what)
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t
+}
+
+// Herds shows how much of its quota each herd has reserved.
+func Herds(herds []*v1.Herd) Table {
+	t := Table{Columns: append([]Column{{Title: "Herd"}}, resourceColumns()...), Empty: "There are no herds yet. Create one with `runink herd put NAME`."}
+	for _, h := range herds {
+		t.Rows = append(t.Rows, Row{ID: h.GetName(), Cells: append([]Cell{{Text: h.GetName()}}, resourceCells(h.GetUsed(), h.GetQuota(), ", no limit")...)})
+	}
+	return t
+}
+
+func resourceColumns() []Column {
+	return []Column{{Title: "CPU", Number: true}, {Title: "Memory", Number: true, Minor: true}, {Title: "Disk", Number: true, Minor: true}}
+}
+
+// nearlyFull is the share of a capacity or quota from which it needs attention.
+const nearlyFull = 0.9
+
+func resourceCells(used, limit *v1.Resources, unlimited string) []Cell {
+	cell := func(used, limit int64, write func(int64) string) Cell {
+		if limit == 0 {
+			return Cell{Text: write(used) + unlimited, Value: used}
+		}
+		share := float64(used) / float64(limit)
+		c := Cell{Text: fmt.Sprintf("%s of %s (%.0f%%)", write(used), write(limit), 100*share), Value: used}
+		if share >= nearlyFull {
+			c.Tone = Warning
+		}
+		return c
+	}
+	return []Cell{
+		cell(used.GetMilliCpu(), limit.GetMilliCpu(), func(n int64) string { return fmt.Sprintf("%g", float64(n)/1000) }),
+		cell(used.GetMemory(), limit.GetMemory(), Size), cell(used.GetDisk(), limit.GetDisk(), Size),
+	}
+}
+
+// Members shows the health of Raft: who leads, who answers, and how far each member is behind.
+func Members(members []*v1.Member, now time.Time) Table {
+	t := Table{Columns: []Column{
+		{Title: "Node"}, {Title: "Role"}, {Title: "Health"}, {Title: "Entries behind", Number: true, Minor: true}, {Title: "Version", Minor: true}, {Title: "Certificate expires", Minor: true},
+	}}
+	for _, m := range members {
+		role := "catching up"
+		switch {
+		case m.GetLeader():
+			role = "leader"
+		case m.GetVoter():
+			role = "voter"
+		}
+		row := Row{ID: m.GetRaftId(), Cells: []Cell{{Text: cmp.Or(m.GetNode(), m.GetRaftId())}, {Text: role}, {Text: "no answer", Tone: Bad}, {}, {}, {}}}
+		if h := m.GetHealth(); h != nil {
+			copy(row.Cells[2:], []Cell{
+				{Text: "answers", Tone: Good}, {Text: fmt.Sprint(h.GetBehind()), Value: h.GetBehind()}, {Text: h.GetVersion()}, timeCell(h.GetCertificateEnds()),
+			})
+			if ends := h.GetCertificateEnds(); ends != nil && ends.AsTime().Sub(now) < nodeSoon {
+				row.Problems = []string{"its certificate expires soon and was not renewed; the node's log says why"}
+			}
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t
+}

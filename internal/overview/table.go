@@ -1,0 +1,90 @@
+// Package overview reads the state of a cluster and makes tables of it, for the operator's web pages and for
+// `runink top`.
+//
+// It owns what both show: the columns, the wording, and which values need attention. It knows neither HTML nor
+// terminals, and it reads only what the caller's connection is allowed to read.
+package overview
+
+import (
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+)
+
+// Table is one view of the cluster. The first column names the row.
+type Table struct {
+	Columns []Column
+	Rows    []Row
+	Empty   string // shown instead of a table without rows
+}
+
+// Column describes one cell of every row.
+type Column struct {
+	Title  string
+	Number bool // aligned to the right
+	Minor  bool // a narrow screen may move it out of the table
+}
+
+// Row is one object.
+type Row struct {
+	ID       string
+	Cells    []Cell
+	Problems []string // what needs attention
+	Notes    []string // details
+}
+
+// Tone says whether a value needs attention.
+type Tone int
+
+// The tones.
+const (
+	Neutral Tone = iota
+	Good
+	Warning
+	Bad
+)
+
+// Cell is a text or a time. Cells sort by Value, then by Text.
+type Cell struct {
+	Text  string
+	Time  *timestamppb.Timestamp
+	Value int64
+	Tone  Tone
+}
+
+func timeCell(t *timestamppb.Timestamp) Cell { return Cell{Time: t, Value: t.GetSeconds()} }
+
+// Fact is a value that stands above the tables.
+type Fact struct{ Name, Value string }
+
+// Size writes a number of bytes, such as "1.5 MiB".
+func Size(n int64) string {
+	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
+	f, i := float64(n), 0
+	for f >= 1024 && i < len(units)-1 {
+		f, i = f/1024, i+1
+	}
+	if i == 0 {
+		return fmt.Sprintf("%d B", n)
+	}
+	return fmt.Sprintf("%.1f %s", f, units[i])
+}
+
+// Duration writes "under 0.1 s", "0.4 s", "42 s", "3 min 05 s", "2 h 07 min" or "3 d 04 h".
+func Duration(d time.Duration) string {
+	s := int64(d.Seconds())
+	switch {
+	case d < 100*time.Millisecond:
+		return "under 0.1 s"
+	case s < 10:
+		return fmt.Sprintf("%.1f s", d.Seconds())
+	case s < 60:
+		return fmt.Sprintf("%d s", s)
+	case s < 3600:
+		return fmt.Sprintf("%d min %02d s", s/60, s%60)
+	case s < 24*3600:
+		return fmt.Sprintf("%d h %02d min", s/3600, s/60%60)
+	}
+	return fmt.Sprintf("%d d %02d h", s/(24*3600), s/3600%24)
+}
