@@ -108,6 +108,7 @@ func (b *browser) events(path string) func() (name, html string) {
 // TestWebPage: a person logs in, sees a run and its logs live, and cancels it. What users wrote is text.
 func TestWebPage(t *testing.T) {
 	const markup = `<script>alert("1")</script>`
+	const rows = `{"a":"</script>"}` + "\n" + `{"a":"second"}` + "\n"
 	c := oneNode(t)
 	release := make(chan struct{})
 	a := c.agent(c.nodes["n1"], newLiveSet())
@@ -122,7 +123,7 @@ func TestWebPage(t *testing.T) {
 		case "15":
 			return block(release, success(nil))(ctx, as)
 		case "17":
-			return success(map[string]string{"out": markup + "\nsecond\n"})
+			return success(map[string]string{"out": rows})
 		}
 		return simExit{exit: &v1.SliceExit{Reason: "exit", Code: 1, Kind: "invalid", Message: markup, Hint: "correct " + markup}}
 	}
@@ -230,14 +231,14 @@ func TestWebPage(t *testing.T) {
 	}
 
 	id = c.succeeded(submit("17")).Id
-	if _, body := b.do(http.MethodGet, "/ui/runs/"+id+"/outputs/out", nil); !strings.Contains(body, "&lt;/script&gt;</div><div>second</div>") {
+	if _, body := b.do(http.MethodGet, "/ui/runs/"+id+"/outputs/out", nil); !strings.Contains(body, "&lt;/script&gt;</td></tr><tr><td>second</td>") {
 		t.Errorf("the page of an output:\n%s", body)
 	}
 	if _, body := b.do(http.MethodGet, "/ui/runs/"+id+"/lineage", nil); !strings.Contains(body, "out.jsonl") || !strings.Contains(body, "in.jsonl") {
 		t.Errorf("the page of lineage:\n%s", body)
 	}
 	resp, body = b.do(http.MethodGet, "/ui/runs/"+id+"/outputs/out/1", nil)
-	if got := resp.Header.Get("Content-Disposition"); got != "attachment; filename=out.jsonl" || body != markup+"\nsecond\n" {
+	if got := resp.Header.Get("Content-Disposition"); got != "attachment; filename=out.jsonl" || body != rows {
 		t.Errorf("the file of an output, %s:\n%s", got, body)
 	}
 
@@ -253,6 +254,18 @@ func TestWebPage(t *testing.T) {
 	for _, path := range []string{"", "/logs", "/logs/text", "/outputs/out", "/outputs/out/1", "/lineage"} {
 		if resp, body := foreign.do(http.MethodGet, "/ui/runs/"+id+path, nil); resp.StatusCode != http.StatusNotFound || strings.Contains(body, "test.dsl") {
 			t.Errorf("another herd's run%s: %s\n%s", path, resp.Status, body)
+		}
+	}
+	for _, path := range []string{"/ui/search?q=t", "/ui/datasets", "/ui/?q=test&sort=name", "/ui/lineage?column=a&dataset=analytics/file://in.jsonl"} {
+		_, own := b.do(http.MethodGet, path, nil)
+		_, other := foreign.do(http.MethodGet, path, nil)
+		if private := regexp.MustCompile(id + "|out.jsonl"); !private.MatchString(own) || private.MatchString(other) {
+			t.Errorf("%s, for the herd:\n%s\nfor another herd:\n%s", path, own, other)
+		}
+	}
+	for _, path := range []string{"/ui/?sort=colour", "/ui/lineage", "/ui/runs/" + id + "/logs?regexp=yes&q=("} {
+		if resp, body := b.do(http.MethodGet, path, nil); resp.StatusCode != http.StatusBadRequest {
+			t.Errorf("%s: %s\n%s", path, resp.Status, body)
 		}
 	}
 	if name, html := foreign.events("/ui/runs/" + id + "/live")(); name != "stop" || !strings.Contains(html, "there is no run") {
@@ -351,28 +364,28 @@ func TestPagesOfOperators(t *testing.T) {
 		t.Errorf("the queue, at %s:\n%s", at, body)
 	}
 	for path, want := range map[string]string{
-		"/ui/herds":                                `id="herd-analytics"`,
-		"/ui/control":                              `answers</span></td><td class="number">0</td>`,
-		"/ui/events?kind=run":                      "/ui/runs/" + id,
-		"/ui/events?kind=run&herd=%3Cb%3E":         `value="&lt;b&gt;"`,
-		"/ui/audit":                                "runs.submit",
-		"/ui/audit?action=runs.submit":             id,
-		"/ui/audit?action=%3Cb%3E":                 "No entry matches",
-		"/ui/audit?action=runs.submit&before=1":    "Newest entries",
-		"/ui/audit?before=" + url.QueryEscape("x"): "is not the number of an entry",
+		"/ui/herds":                               `id="herd-analytics"`,
+		"/ui/control":                             `answers</span></td><td class="number wide">0</td>`,
+		"/ui/events?kind=run":                     "/ui/runs/" + id,
+		"/ui/events?kind=run&herd=%3Cb%3E":        `value="&lt;b&gt;"`,
+		"/ui/audit":                               "runs.submit",
+		"/ui/audit?action=runs.submit":            id,
+		"/ui/audit?action=%3Cb%3E":                "No entry matches",
+		"/ui/audit?action=runs.submit&after=1":    "First page",
+		"/ui/audit?after=" + url.QueryEscape("x"): "is not the number of an entry",
 	} {
 		if _, body := b.do(http.MethodGet, path, nil); !strings.Contains(body, want) {
 			t.Errorf("%s lacks %q:\n%s", path, want, body)
 		}
 	}
-	if _, body := b.do(http.MethodGet, "/ui/nodes", nil); strings.Contains(body, "end soon") {
+	if _, body := b.do(http.MethodGet, "/ui/nodes", nil); strings.Contains(body, "needs attention") {
 		t.Errorf("a certificate of a new cluster ends soon:\n%s", body)
 	}
 	cert, key := pair(t, "runink.test", time.Now().Add(30*time.Minute))
 	if _, err := v1.NewClusterServiceClient(c.operator()).SetAddress(c.ctx(), &v1.SetAddressRequest{Url: "https://runink.test", Certificate: cert, Key: key}); err != nil {
 		t.Fatal(err)
 	}
-	if _, body := b.do(http.MethodGet, "/ui/nodes", nil); !strings.Contains(body, "The certificate of this web page") {
+	if _, body := b.do(http.MethodGet, "/ui/nodes", nil); !strings.Contains(body, "Outside address: expires soon") {
 		t.Errorf("the nodes lack the certificate that ends soon:\n%s", body)
 	}
 	next := b.events("/ui/events/live?kind=run")
@@ -390,14 +403,27 @@ func TestPagesOfOperators(t *testing.T) {
 		}
 	}
 
+	// When a session ends, its stream tells the browser to ask again, which would renew an expired session.
+	if _, err := v1.NewLoginServiceClient(c.operator()).RevokeSession(c.ctx(), &v1.RevokeSessionRequest{Id: session.GetId()}); err != nil {
+		t.Fatal(err)
+	}
+	for name, html := next(); name != "pause"; name, html = next() {
+		if name == "" || name == "stop" {
+			t.Fatalf("the events ended with %q: %s", name, html)
+		}
+	}
+	if name, html := b.events("/ui/events/live")(); name != "stop" {
+		t.Errorf("a revoked session gets %q: %s", name, html)
+	}
+
 	viewer := c.browser(c.nodes["n1"])
 	if _, body := viewer.login(c.key("analytics", "viewer"), "/ui/"); strings.Contains(body, "/ui/audit") {
 		t.Errorf("a viewer is led to the audit log:\n%s", body)
 	}
-	if resp, body := viewer.do(http.MethodGet, "/ui/nodes", nil); resp.StatusCode != http.StatusOK || strings.Contains(body, "end soon") {
+	if resp, body := viewer.do(http.MethodGet, "/ui/nodes", nil); resp.StatusCode != http.StatusOK || strings.Contains(body, "needs attention") {
 		t.Errorf("the nodes, for a viewer: %s\n%s", resp.Status, body)
 	}
-	for _, path := range []string{"/ui/audit", "/ui/control"} {
+	for _, path := range []string{"/ui/audit", "/ui/control", "/ui/certificates"} {
 		if resp, body := viewer.do(http.MethodGet, path, nil); resp.StatusCode != http.StatusForbidden {
 			t.Errorf("%s, for a viewer: %s\n%s", path, resp.Status, body)
 		}

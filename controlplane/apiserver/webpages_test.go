@@ -1,6 +1,7 @@
 package apiserver
 
 import (
+	"net/http"
 	"strings"
 	"testing"
 
@@ -10,7 +11,7 @@ import (
 
 // TestManyLivePages: more people of one company watch a run than strangers of one address may have connections, and all see it end.
 func TestManyLivePages(t *testing.T) {
-	const pages = 300
+	const pages = 500
 	c := oneNode(t)
 	release := make(chan struct{})
 	a := c.agent(c.nodes["n1"], newLiveSet())
@@ -23,11 +24,15 @@ func TestManyLivePages(t *testing.T) {
 	id := c.running(c.submit(slicesPlan(1, plan.Requires{}, plan.Affinity{})).Id).Id
 	var live []func() (name, html string)
 	for range pages {
+		c.browser(c.nodes["n1"]).do(http.MethodGet, "/ui/static/page.js", nil) // on a second connection, as browsers do
 		next := b.events("/ui/runs/" + id + "/live")
 		if name, html := next(); name != "part" || !strings.Contains(html, `class="state running"`) {
 			t.Fatalf("page %d begins with %q: %s", len(live), name, html)
 		}
 		live = append(live, next)
+	}
+	if at, body := c.browser(c.nodes["n1"]).login(c.key("analytics", "viewer"), "/ui/"); at != "/ui/" {
+		t.Fatalf("one more colleague cannot log in: %s\n%s", at, body)
 	}
 	close(release)
 	c.await(id, "over", func(r *v1.Run) bool { return r.GetState() == "succeeded" })

@@ -4,16 +4,16 @@ import (
 	"context"
 	"net/http"
 	"net/url"
-	"time"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/overview"
 )
 
 // mostEvents is how many events a page begins with: the newest ones.
-const mostEvents = 200
+const mostEvents = 100
 
 type eventsView struct {
 	frame
@@ -45,39 +45,27 @@ func (p *Pages) showEvents(w http.ResponseWriter, r *http.Request, s *session) e
 // followEvents sends the last events, and then each as it happens.
 func (p *Pages) followEvents(w http.ResponseWriter, r *http.Request, s *session) error {
 	e := p.events(w)
-	if err := e.send("begin", nil); err != nil {
-		return nil // the browser is gone
-	}
-	var news []*v1.Event
-	beat := time.Now()
-	err := p.watchEvents(r, s, true, func(some *v1.WatchEventsResponse) error {
-		news = lastEvents(news, some.GetEvents())
-		return nil
-	}, func() error {
-		if time.Since(beat) >= beatEvery {
-			beat = time.Now()
-			if err := e.beat(); err != nil {
-				return err
-			}
-		}
-		if len(news) == 0 {
-			return nil
-		}
-		part, err := render(g.Map(news, eventLine))
-		if err != nil {
-			return err
-		}
-		news = nil
-		return e.send("lines", part)
+	var pending []*v1.Event
+	flush := e.lines(func() g.Group {
+		lines := g.Map(pending, eventLine)
+		pending = nil
+		return lines
 	})
+	err := p.watchEvents(r, s, !once(r), func(some *v1.WatchEventsResponse) error {
+		pending = lastEvents(pending, some.GetEvents())
+		return nil
+	}, flush)
+	if err == nil {
+		err = flush()
+	}
 	p.end(e, err, false)
 	return nil
 }
 
-// watchEvents hands on the events that the address asks for, from the oldest that is kept.
+// watchEvents hands on the newest events that the address asks for.
 func (p *Pages) watchEvents(r *http.Request, s *session, live bool, each func(*v1.WatchEventsResponse) error, tick func() error) error {
 	q := r.URL.Query()
-	req := &v1.WatchEventsRequest{Since: "oldest", Follow: live, Herd: q.Get("herd")}
+	req := &v1.WatchEventsRequest{Since: "oldest", Last: mostEvents, Follow: live, Herd: q.Get("herd")}
 	if kind := q.Get("kind"); kind != "" {
 		req.Kinds = []string{kind}
 	}
@@ -101,7 +89,7 @@ func (v *eventsView) html() g.Node {
 	return g.Group{
 		h.H1(g.Text("Events")),
 		h.Form(h.Class("filter"), h.Method("get"), choice("Kind", "kind", v.Kind, v.Kinds), v.herdChoice(v.Herd), h.Button(g.Text("Filter"))),
-		h.Div(h.ID("log"), h.Class("log"), h.TabIndex("0"), h.Role("log"), h.Aria("label", "Events"), h.Data("log", v.LiveURL), g.Map(v.Events, eventLine)),
+		h.Div(h.ID("log"), h.Class("log"), h.TabIndex("0"), h.Role("log"), h.Aria("label", "Events"), h.Data("log", v.LiveURL), h.Data("empty", "No event matches."), g.Map(v.Events, eventLine)),
 		connection(),
 	}
 }
@@ -112,7 +100,7 @@ func eventLine(e *v1.Event) g.Node {
 		name = h.A(h.Href("/ui/runs/"+url.PathEscape(e.GetName())), name)
 	}
 	return h.Div(
-		h.B(when(e.GetTime())), g.Text(" "+e.GetKind()+" "), name, g.If(e.GetHerd() != "", g.Text(" in "+e.GetHerd())), g.Text(": "+e.GetState()),
-		g.If(e.GetMessage() != "", g.Text(", "+e.GetMessage())), g.If(e.GetPrincipal() != "", g.Group{g.Text(" "), h.B(g.Text("by " + e.GetPrincipal()))}),
+		h.B(when(e.GetTime())), g.Text(" "+e.GetKind()+" "), name, g.If(e.GetHerd() != "", g.Text(" in "+e.GetHerd())), g.Text(": "+short(overview.EventText(e), longestReason)),
+		g.If(e.GetPrincipal() != "", g.Group{g.Text(" "), h.B(g.Text("by " + e.GetPrincipal()))}),
 	)
 }

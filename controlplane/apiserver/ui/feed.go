@@ -119,8 +119,8 @@ const (
 	askEvery = 6 * beatEvery
 )
 
-// watchFeed sends what a feed has, until that ends. It returns whether the run is over.
-func (p *Pages) watchFeed(e *eventStream, s *session, f *feed, allowed func() error) (over bool, err error) {
+// watchFeed sends what a feed has, until that ends, or only its present state. It returns whether the run is over.
+func (p *Pages) watchFeed(e *eventStream, s *session, f *feed, once bool, allowed func() error) (over bool, err error) {
 	beat := time.NewTicker(beatEvery)
 	defer beat.Stop()
 	asked := time.Now()
@@ -133,7 +133,7 @@ func (p *Pages) watchFeed(e *eventStream, s *session, f *feed, allowed func() er
 			}
 			sent = now.part
 		}
-		if now.ended {
+		if now.ended || once && len(sent) > 0 {
 			return now.over, now.err
 		}
 		pause := time.NewTimer(sendEvery)

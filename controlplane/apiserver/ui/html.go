@@ -35,16 +35,21 @@ func (v *views) page(f frame, content ...g.Node) g.Node {
 
 // person is who has logged in, and where they can go.
 func (f frame) person() g.Node {
-	in := ""
+	who := strings.TrimPrefix(f.Who.GetPrincipal(), "user:")
+	if !strings.HasPrefix(who, "operator:") {
+		who += " · " + f.Who.GetRole()
+	}
 	if f.Who.GetHerd() != "" {
-		in = " in " + f.Who.GetHerd()
+		who += " in " + f.Who.GetHerd()
 	}
 	return g.Group{
+		h.Form(h.Role("search"), h.Action("/ui/search"), h.Input(h.ID("search"), h.Type("search"), h.Name("q"), h.Value(f.Search), h.Required(),
+			h.Aria("label", "Search"), h.Placeholder("Search runs, datasets, herds"), h.SpellCheck("false"))),
+		h.Form(h.Class("who"), h.Method("post"), h.Action("/ui/logout"),
+			h.Span(g.Text(who)), g.Text(" "), h.Button(g.Text("Log out"))),
 		h.Nav(h.Aria("label", "Main"), g.Map(f.places(), func(d destination) g.Node {
 			return g.Group{h.A(h.Href(d.Href), g.If(d.Title == f.Title, h.Aria("current", "page")), g.Text(d.Title)), g.Text(" ")}
 		})),
-		h.Form(h.Class("who"), h.Method("post"), h.Action("/ui/logout"),
-			h.Span(g.Text(f.Who.GetPrincipal()+" · "+f.Who.GetRole()+in)), g.Text(" "), h.Button(g.Text("Log out"))),
 	}
 }
 
@@ -54,7 +59,7 @@ func reason(p *problem) g.Node {
 }
 
 func nextStep(hint string) g.Node {
-	return g.If(hint != "", h.P(h.Strong(g.Text("Next step:")), g.Text(" "+hint)))
+	return g.If(hint != "", h.P(h.Strong(g.Text("Next step:")), withCode(" "+hint)))
 }
 
 // above leads back to the pages above one of a run.
@@ -64,7 +69,7 @@ func above(run string, here ...g.Node) g.Node {
 }
 
 // connection is where page.js says that it is lost.
-func connection() g.Node { return h.P(h.ID("connection"), h.Role("status")) }
+func connection() g.Node { return h.Div(h.ID("connection"), h.Role("status")) }
 
 func state(s string) g.Node { return stateAs(s, s) }
 
@@ -91,17 +96,6 @@ func lasted(from, to *timestamppb.Timestamp) g.Node {
 
 // fact is a name with its value.
 func fact(name string, value ...g.Node) g.Node { return h.Div(h.Dt(g.Text(name)), h.Dd(value...)) }
-
-// table is one with a header: each column is a title, and behind a bar its classes.
-func table(columns []string, rows ...g.Node) g.Node {
-	return h.Div(h.Class("scroll"), h.Table(
-		h.THead(h.Tr(g.Map(columns, func(c string) g.Node {
-			title, class, _ := strings.Cut(c, "|")
-			return h.Th(h.Scope("col"), g.If(class != "", h.Class(class)), g.Text(title))
-		}))),
-		h.TBody(rows...),
-	))
-}
 
 // rowHead is the cell that names a row.
 func rowHead(content ...g.Node) g.Node { return h.Th(h.Scope("row"), g.Group(content)) }
@@ -132,11 +126,23 @@ func (f frame) herdChoice(chosen string) g.Node {
 	return g.If(f.Who.GetHerd() == "", h.Label(g.Text("Herd "), h.Input(h.Name("herd"), h.Value(chosen), g.Attr("size", "12"), h.SpellCheck("false"))))
 }
 
-// pages leads to the other pages of a list.
-func pages(newest, newestText, older, olderText string) g.Node {
-	return g.If(newest != "" || older != "", h.Nav(h.Class("pages"), h.Aria("label", "Pages"),
-		g.If(newest != "", h.A(h.Href(newest), g.Text(newestText))), g.Text(" "),
-		g.If(older != "", h.A(h.Href(older), h.Rel("next"), g.Text(olderText)))))
+// refreshed is a part of a page that page.js loads again every few seconds.
+func refreshed(id string, content ...g.Node) g.Node {
+	return h.Div(h.ID(id), g.Attr("data-refresh"), g.Group(content))
+}
+
+func quiet(text string) g.Node { return h.P(h.Class("quiet"), withCode(text)) }
+
+// withCode shows the parts of a text that stand in backquotes as code.
+func withCode(text string) (out g.Group) {
+	for {
+		before, rest, _ := strings.Cut(text, "`")
+		code, after, closed := strings.Cut(rest, "`")
+		if !closed {
+			return append(out, g.Text(text))
+		}
+		out, text = append(out, g.Text(before), h.Code(g.Text(code))), after
+	}
 }
 
 // orDash is a text, or a dash for none.

@@ -2,6 +2,7 @@ package ui
 
 import (
 	"net/http"
+	"slices"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
@@ -9,101 +10,110 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 )
 
-type lineagePage struct {
-	frame
-	*v1.Run
-	Up, Down []*lineageItem
-	Cut      bool // there is more than an answer holds
+// lineage walks the graph in each direction.
+func (p *Pages) lineage(s *session, req *v1.LineageRequest) (up, down *v1.LineageResponse, err error) {
+	req.Direction = "up"
+	if up, err = p.governance.Lineage(s.ctx, req); err != nil {
+		return nil, nil, err
+	}
+	req.Direction = "down"
+	down, err = p.governance.Lineage(s.ctx, req)
+	return up, down, err
 }
 
-// lineageItem is a dataset or a step, with what it was made of, or what was made of it.
-type lineageItem struct {
-	*v1.LineageNode
-	Through int64 // rows that went this way
-	Again   bool  // what belongs below it stands further up
-	Next    []*lineageItem
-}
-
-// showLineage shows what a run's outputs were made of, and what was made of its inputs.
+// showLineage shows where a run's outputs come from, and what is made from its inputs.
 func (p *Pages) showLineage(w http.ResponseWriter, r *http.Request, s *session) error {
 	run, err := p.runs.Get(s.ctx, &v1.GetRunRequest{Id: r.PathValue("id")})
 	if err != nil {
 		return err
 	}
-	v := lineagePage{frame: s.frame("Lineage of " + run.GetName() + " " + run.GetId()), Run: run}
-	for direction, to := range map[string]*[]*lineageItem{"up": &v.Up, "down": &v.Down} {
-		l, err := p.governance.Lineage(s.ctx, &v1.LineageRequest{Root: &v1.LineageRequest_Run{Run: run.GetId()}, Direction: direction})
-		if err != nil {
-			return err
-		}
-		*to = lineageTrees(l, direction == "down")
-		v.Cut = v.Cut || l.GetTruncated()
+	up, down, err := p.lineage(s, &v1.LineageRequest{Root: &v1.LineageRequest_Run{Run: run.GetId()}})
+	if err != nil {
+		return err
 	}
-	p.show(w, http.StatusOK, v.frame, v.html())
+	p.show(w, http.StatusOK, s.frame("Lineage of "+run.GetName()+" "+run.GetId()),
+		above(run.GetId(), g.Text("Lineage")), h.H1(g.Text("Lineage of "+run.GetName())), quiet("Open a dataset to follow its columns."),
+		h.H2(g.Text("Upstream: where the outputs come from")), newLineageTree(up, false).all(),
+		h.H2(g.Text("Downstream: what is made from the inputs")), newLineageTree(down, true).all(),
+		lineageGaps(up, down))
 	return nil
 }
 
-// lineageTrees makes trees of a graph, each node of which is followed once.
-func lineageTrees(l *v1.LineageResponse, down bool) []*lineageItem {
-	nodes, next, entered := map[string]*v1.LineageNode{}, map[string][]*v1.LineageEdge{}, map[string]bool{}
-	for _, n := range l.GetNodes() {
-		nodes[n.GetId()] = n
+func lineageGaps(up, down *v1.LineageResponse) g.Node {
+	return g.Group{
+		g.If(up.GetTruncated() || down.GetTruncated(), quiet("Older and more distant runs are left out. Open a dataset to continue from there.")),
+		g.If(len(up.GetRunsWithoutColumns())+len(down.GetRunsWithoutColumns()) > 0, quiet("The columns of some runs are unknown, because their bundles are deleted or unavailable.")),
 	}
-	ends := func(e *v1.LineageEdge) (from, to string) {
-		if down {
-			return e.GetFrom(), e.GetTo()
+}
+
+// lineageKey is the same for all versions of a dataset, and for a step in all runs of the same code. A pipeline that
+// runs every hour is therefore shown once.
+type lineageKey struct{ name, code, column string }
+
+// lineageTree shows a graph as nested lists, and expands each node once.
+type lineageTree struct {
+	order   []lineageKey
+	nodes   map[lineageKey]*v1.LineageNode // the first of each key, which is nearest to the root
+	next    map[lineageKey][]lineageKey
+	entered map[lineageKey]bool
+	shown   map[lineageKey]bool
+}
+
+func newLineageTree(l *v1.LineageResponse, down bool) *lineageTree {
+	t := &lineageTree{nodes: map[lineageKey]*v1.LineageNode{}, next: map[lineageKey][]lineageKey{}, entered: map[lineageKey]bool{}, shown: map[lineageKey]bool{}}
+	keys := map[string]lineageKey{}
+	for _, n := range l.GetNodes() {
+		k := lineageKey{n.GetName(), n.GetCodeDigest(), n.GetColumn()}
+		if keys[n.GetId()] = k; t.nodes[k] == nil {
+			t.nodes[k], t.order = n, append(t.order, k)
 		}
-		return e.GetTo(), e.GetFrom()
 	}
 	for _, e := range l.GetEdges() {
-		from, to := ends(e)
-		next[from] = append(next[from], e)
-		entered[to] = true
-	}
-	seen := map[string]bool{}
-	var follow func(id string, rows int64) *lineageItem
-	follow = func(id string, rows int64) *lineageItem {
-		it := &lineageItem{LineageNode: nodes[id], Through: rows, Again: seen[id] && len(next[id]) > 0}
-		if seen[id] {
-			return it
+		from, to := keys[e.GetTo()], keys[e.GetFrom()]
+		if down {
+			from, to = to, from
 		}
-		seen[id] = true
-		for _, e := range next[id] {
-			if _, to := ends(e); nodes[to] != nil {
-				it.Next = append(it.Next, follow(to, e.GetRows()))
+		if !slices.Contains(t.next[from], to) {
+			t.next[from], t.entered[to] = append(t.next[from], to), true
+		}
+	}
+	return t
+}
+
+// all shows the whole graph: first from its ends, then the cycles of pipelines that write what they read.
+func (t *lineageTree) all() (lists g.Group) {
+	for _, cycles := range []bool{false, true} {
+		for _, k := range t.order {
+			if !t.shown[k] && (cycles || !t.entered[k]) {
+				lists = append(lists, t.list([]lineageKey{k}))
 			}
 		}
-		return it
 	}
-	var out []*lineageItem
-	for _, n := range l.GetNodes() {
-		if !entered[n.GetId()] {
-			out = append(out, follow(n.GetId(), n.GetRows()))
-		}
-	}
-	return out
+	return lists
 }
 
-func (v *lineagePage) html() g.Node {
-	content := h.P(g.Text("A run has lineage once it has succeeded."))
-	if len(v.Up) > 0 {
-		content = g.Group{
-			h.H2(g.Text("What its outputs were made of")), lineageList(v.Up),
-			h.H2(g.Text("What was made of its inputs")), lineageList(v.Down),
-			g.If(v.Cut, h.P(h.Class("quiet"), g.Text("There is more: "), h.Code(g.Text("runink lineage "+v.GetId()+" --depth 20")))),
+func (t *lineageTree) list(keys []lineageKey) g.Node {
+	return h.Ul(h.Class("tree"), g.Map(keys, func(k lineageKey) g.Node {
+		item, again := lineageItem(t.nodes[k]), t.shown[k]
+		t.shown[k] = true
+		switch {
+		case len(t.next[k]) == 0:
+			return h.Li(item)
+		case again:
+			return h.Li(item, h.Span(h.Class("quiet"), g.Text(", as above")))
 		}
-	}
-	return g.Group{above(v.GetId(), g.Text("Lineage")), h.H1(g.Text("Lineage of " + v.GetName())), content}
-}
-
-func lineageList(items []*lineageItem) g.Node {
-	return h.Ul(h.Class("tree"), g.Map(items, func(it *lineageItem) g.Node {
-		step := it.GetKind() == "step"
-		return h.Li(
-			g.Text(it.GetName()+" "),
-			h.Span(h.Class("quiet"), g.If(step, g.Text("step, ")), g.Text(count(it.Through)+" rows"),
-				g.If(step, g.Group{g.Text(", run "), h.A(h.Href("/ui/runs/"+it.GetRun()), g.Text(it.GetRun()))}), g.If(it.Again, g.Text(", as above"))),
-			g.Iff(len(it.Next) > 0, func() g.Node { return lineageList(it.Next) }),
-		)
+		return h.Li(item, t.list(t.next[k]))
 	}))
+}
+
+func lineageItem(n *v1.LineageNode) g.Node {
+	name, details := h.A(h.Href(datasetPage(n.GetName(), n.GetColumn())), g.Text(datasetURI(n.GetName()))), g.Group{g.Text("· " + rowCount(n.GetRows()))}
+	if n.GetKind() == "step" {
+		name = g.Text("step " + n.GetName())
+		details = append(details, g.Text(", run "), h.A(h.Class("id"), h.Href(runPage(n.GetRun())), g.Text(n.GetRun())))
+	}
+	return g.Group{
+		g.If(n.GetColumn() != "", g.Group{h.Strong(g.Text(n.GetColumn())), g.Text(" of ")}), name, g.Text(" "), h.Span(h.Class("quiet"), details),
+		g.If(n.GetOriginUnknown(), g.Group{g.Text(" "), stateAs("may use any input column", "pending")}),
+	}
 }

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	g "maragu.dev/gomponents"
+
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -23,14 +25,16 @@ type eventStream struct {
 	w     http.ResponseWriter
 	rc    *http.ResponseController
 	write time.Duration
+	began bool // an event was sent
 }
 
 func (p *Pages) events(w http.ResponseWriter) *eventStream {
 	w.Header().Set("Content-Type", "text/event-stream")
-	return &eventStream{w, http.NewResponseController(w), p.o.Write}
+	return &eventStream{w: w, rc: http.NewResponseController(w), write: p.o.Write}
 }
 
 func (e *eventStream) send(name string, html []byte) error {
+	e.began = true
 	var b bytes.Buffer
 	b.WriteString("event: " + name + "\ndata: ")
 	enc := json.NewEncoder(&b) // ends with a newline
@@ -50,16 +54,24 @@ func (e *eventStream) send(name string, html []byte) error {
 
 func (e *eventStream) beat() error { return e.send("beat", nil) }
 
-// end ends a stream. A browser that finds the connection closed asks again, which is right while the
-// leader changes; after "end" and "stop" it does not.
+// once reports whether a tab asks only for the present state, because other tabs hold the browser's connections.
+func once(r *http.Request) bool { return r.URL.Query().Has("once") }
+
+// end sends the last event of a stream. The browser asks again after "pause" and "retry", and not after "end" and "stop".
 func (p *Pages) end(e *eventStream, err error, complete bool) {
-	name, why := "end", []byte(nil)
+	name, why := "stop", []byte(nil)
 	switch k := errs.KindOf(err); {
 	case err == nil && complete:
-	case err == nil, k == errs.Unavailable, k == errs.Timeout:
-		return
-	default:
-		name = "stop"
+		name = "end"
+	case err == nil:
+		name = "pause"
+	case e.began && (k == errs.Unauthenticated || k == errs.Denied):
+		// The session expired or its roles changed. The next request renews it, or is refused at once.
+		name = "pause"
+	case k == errs.Unavailable, k == errs.Timeout:
+		name = "retry"
+	}
+	if err != nil {
 		var rerr error
 		if why, rerr = render(reason(problemOf(err))); rerr != nil {
 			p.o.Log.Error("a page cannot say why it stops", "err", rerr)
@@ -67,6 +79,25 @@ func (p *Pages) end(e *eventStream, err error, complete bool) {
 	}
 	// The browser may be gone, and there is nobody to tell.
 	_ = e.send(name, why)
+}
+
+// lines returns the function that sends the new lines of a log, or a heartbeat when one is due.
+func (e *eventStream) lines(take func() g.Group) func() error {
+	last := time.Now().Add(time.Second - beatEvery) // an early heartbeat tells the page that an empty log has loaded
+	return func() error {
+		lines := take()
+		if len(lines) == 0 && time.Since(last) < beatEvery {
+			return nil
+		}
+		if last = time.Now(); len(lines) == 0 {
+			return e.beat()
+		}
+		html, err := render(lines)
+		if err != nil {
+			return err
+		}
+		return e.send("lines", html)
+	}
 }
 
 // receiver is a stream of messages from the API.
@@ -106,6 +137,8 @@ func follow[T any](ctx context.Context, open func(context.Context) (receiver[T],
 			err = each(m)
 		case <-t.C:
 			err = tick()
+		case <-ctx.Done():
+			return errs.E(errs.Timeout, "watch", "%w", ctx.Err())
 		case err = <-ended:
 			if errors.Is(err, io.EOF) {
 				return nil

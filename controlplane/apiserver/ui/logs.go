@@ -2,13 +2,12 @@ package ui
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
-	"regexp"
 	"strings"
 	"time"
 
@@ -17,43 +16,50 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/logsearch"
 )
 
-type logsPage struct {
-	frame
-	*v1.Run
-	Slices  []string // that have logs
-	Slice   string   // chosen; "" for all
-	LiveURL string
-	TextURL string
-}
-
-// showLogs shows the page that follows the logs of a run.
+// showLogs shows the page that follows and searches the logs of a run.
 func (p *Pages) showLogs(w http.ResponseWriter, r *http.Request, s *session) error {
 	run, err := p.runs.Get(s.ctx, &v1.GetRunRequest{Id: r.PathValue("id")})
 	if err != nil {
 		return err
 	}
-	v := logsPage{frame: s.frame("Logs of " + run.GetName() + " " + run.GetId()), Run: run, Slice: r.URL.Query().Get("slice")}
+	var names []string
 	for _, reg := range run.GetRegions() {
 		for _, sl := range reg.GetSlices() {
-			v.Slices = append(v.Slices, sl.GetName())
+			names = append(names, sl.GetName())
 		}
 	}
-	base, query := "/ui/runs/"+url.PathEscape(run.GetId())+"/logs/", ""
-	if v.Slice != "" {
-		query = "?" + url.Values{"slice": {v.Slice}}.Encode()
+	at, empty := addressOf(r), "The slices have written nothing."
+	if at.Get("q") != "" {
+		empty = "No line matches."
 	}
-	v.LiveURL, v.TextURL = base+"live"+query, base+"text"+query
-	p.show(w, http.StatusOK, v.frame, v.html())
+	code, content := http.StatusOK, h.Div(h.ID("log"), h.Class("log"), h.TabIndex("0"), h.Role("log"), h.Aria("label", "Lines"),
+		h.Data("log", address{at.Values, at.path + "/live"}.with()), h.Data("empty", empty))
+	if _, err := patternOf(at); err != nil {
+		code, content = statusOf(err), h.Div(h.Class("note failed"), h.Role("alert"), reason(problemOf(err)))
+	}
+	text := link(at.path+"/text", "slice", at.Get("slice"))
+	p.show(w, code, s.frame("Logs of "+run.GetName()+" "+run.GetId()),
+		above(run.GetId(), g.Text("Logs")),
+		h.Div(h.Class("title"), h.H1(g.Text("Logs of "+run.GetName())), h.Span(h.Class("actions"), h.A(h.Class("button"), h.Href(text), g.Text("Text file")))),
+		at.filter(at.field("Contains", "q"), at.checkbox("Regular expression", "regexp", "yes"), choice("Slice", "slice", at.Get("slice"), names)),
+		content, h.NoScript(h.P(g.Text("Without JavaScript, open the "), h.A(h.Href(text), g.Text("text file")), g.Text("."))), connection())
 	return nil
+}
+
+func patternOf(at address) (*logsearch.Pattern, error) {
+	return logsearch.Compile(at.Get("q"), at.Get("regexp") == "yes")
 }
 
 // Bounds of what is shown at once: of more lines the last ones, of a longer line its beginning.
 const (
-	mostLines   = 1000
-	longestLine = 8 << 10
-	showEvery   = 200 * time.Millisecond
+	mostLines       = 1000
+	longestLine     = 8 << 10
+	longestSearched = 1 << 20 // bytes of a line
+	mostMarks       = 20      // in a line
+	showEvery       = 200 * time.Millisecond
 )
 
 // logLine is a line as a page shows it.
@@ -65,42 +71,28 @@ type logLine struct {
 
 // followLogs sends lines as they are written, until the run is over.
 func (p *Pages) followLogs(w http.ResponseWriter, r *http.Request, s *session) error {
-	e := p.events(w)
-	if err := e.send("begin", nil); err != nil {
-		return nil // the browser is gone
+	find, err := patternOf(addressOf(r))
+	if err != nil {
+		return err
 	}
-	t := newTail()
-	show := func() error {
-		lines := t.take()
-		if len(lines) == 0 {
-			return nil
-		}
-		part, err := render(g.Map(lines, logLine.html))
-		if err != nil {
-			return err
-		}
-		return e.send("lines", part)
+	run, err := p.runs.Get(s.ctx, &v1.GetRunRequest{Id: r.PathValue("id")})
+	if err != nil {
+		return err
 	}
-	beat := time.Now()
-	err := follow(s.ctx, func(ctx context.Context) (receiver[v1.RunLogChunk], error) {
-		return p.runs.Logs(ctx, &v1.RunLogsRequest{Id: r.PathValue("id"), Slice: r.URL.Query().Get("slice"), Follow: true})
+	req := &v1.RunLogsRequest{Id: run.GetId(), Slice: r.URL.Query().Get("slice"), Follow: !once(r) || isOver(run), AllAttempts: true}
+	e, t := p.events(w), newTail(find)
+	flush := e.lines(func() g.Group { return g.Map(t.take(), t.html) })
+	err = follow(s.ctx, func(ctx context.Context) (receiver[v1.RunLogChunk], error) {
+		return p.runs.Logs(ctx, req)
 	}, func(c *v1.RunLogChunk) error {
 		t.add(c)
 		return nil
-	}, showEvery, func() error {
-		if time.Since(beat) >= beatEvery {
-			beat = time.Now()
-			if err := e.beat(); err != nil {
-				return err
-			}
-		}
-		return show()
-	})
-	if err == nil {
-		t.finish()
-		err = show()
+	}, showEvery, flush)
+	if !req.Follow && errors.Is(err, errs.NotFound) { // a slice that is starting has no log yet
+		err = errs.E(errs.Unavailable, "", "%w", err)
 	}
-	p.end(e, err, true)
+	t.finish()
+	p.end(e, cmp.Or(err, flush()), req.Follow)
 	return nil
 }
 
@@ -114,9 +106,12 @@ type tail struct {
 	parts map[logStream]*bytes.Buffer // lines without an end so far
 	lines []logLine
 	left  int64 // lines that were dropped
+	find  *logsearch.Pattern
 }
 
-func newTail() *tail { return &tail{parts: map[logStream]*bytes.Buffer{}} }
+func newTail(find *logsearch.Pattern) *tail {
+	return &tail{find: find, parts: map[logStream]*bytes.Buffer{}}
+}
 
 func (t *tail) add(c *v1.RunLogChunk) {
 	k := logStream{c.GetSlice(), c.GetStream(), c.GetEpoch()}
@@ -125,25 +120,29 @@ func (t *tail) add(c *v1.RunLogChunk) {
 		b = &bytes.Buffer{}
 		t.parts[k] = b
 	}
+	limit := longestLine + 1
+	if t.find != nil {
+		limit = longestSearched
+	}
 	for line := range bytes.Lines(c.GetData()) {
 		text, whole := bytes.CutSuffix(line, []byte("\n"))
-		b.Write(text[:min(len(text), longestLine+1-min(b.Len(), longestLine+1))])
+		b.Write(text[:min(len(text), limit-b.Len())])
 		if whole {
 			t.line(k, b)
 		}
 	}
 }
 
-// colours are the sequences by which programs colour a terminal.
-var colours = regexp.MustCompile(`\x1b\[[0-9;]*m`)
-
 func (t *tail) line(k logStream, b *bytes.Buffer) {
-	text := strings.TrimSuffix(strings.ToValidUTF8(b.String(), "\uFFFD"), "\r")
-	if b.Len() > longestLine {
-		text += " … (a longer line; all of it is in the text file)"
+	defer b.Reset()
+	if !t.find.Match(b.Bytes()) {
+		return
 	}
-	b.Reset()
-	t.lines = append(t.lines, logLine{Slice: k.slice, Text: colours.ReplaceAllString(text, ""), Err: k.stream == "stderr"})
+	text := strings.ToValidUTF8(string(logsearch.Plain(b.Bytes()[:min(b.Len(), longestLine)])), "\uFFFD")
+	if b.Len() > longestLine {
+		text += " … (the text file has the whole line)"
+	}
+	t.lines = append(t.lines, logLine{Slice: logsearch.Label(k.slice, k.epoch), Text: text, Err: k.stream == "stderr"})
 	if n := len(t.lines) - mostLines; n >= mostLines {
 		t.lines = append(t.lines[:0], t.lines[n:]...)
 		t.left += int64(n)
@@ -174,7 +173,7 @@ func (t *tail) take() []logLine {
 // textLogs sends what was written so far as plain text, marked with the slices' names if there are several.
 func (p *Pages) textLogs(w http.ResponseWriter, r *http.Request, s *session) error {
 	slice := r.URL.Query().Get("slice")
-	chunks, err := p.runs.Logs(s.ctx, &v1.RunLogsRequest{Id: r.PathValue("id"), Slice: slice})
+	chunks, err := p.runs.Logs(s.ctx, &v1.RunLogsRequest{Id: r.PathValue("id"), Slice: slice, AllAttempts: true})
 	if err != nil {
 		return meant("read logs", err)
 	}
@@ -210,18 +209,7 @@ func (p *Pages) textLogs(w http.ResponseWriter, r *http.Request, s *session) err
 	}
 }
 
-func (v *logsPage) html() g.Node {
-	return g.Group{
-		above(v.GetId(), g.Text("Logs")),
-		h.Div(h.Class("title"), h.H1(g.Text("Logs of "+v.GetName())), h.Span(h.Class("actions"), h.A(h.Class("button"), h.Href(v.TextURL), g.Text("Text file")))),
-		h.Form(h.Class("filter"), h.Method("get"), choice("Slice", "slice", v.Slice, v.Slices), h.Button(g.Text("Show"))),
-		h.Div(h.ID("log"), h.Class("log"), h.TabIndex("0"), h.Role("log"), h.Aria("label", "Lines"), h.Data("log", v.LiveURL)),
-		h.NoScript(h.P(g.Text("Without JavaScript, open the "), h.A(h.Href(v.TextURL), g.Text("text file")), g.Text("."))),
-		connection(),
-	}
-}
-
-func (l logLine) html() g.Node {
+func (t *tail) html(l logLine) g.Node {
 	class := ""
 	switch {
 	case l.Note:
@@ -229,5 +217,10 @@ func (l logLine) html() g.Node {
 	case l.Err:
 		class = "err"
 	}
-	return h.Div(g.If(class != "", h.Class(class)), g.If(l.Slice != "", g.Group{h.B(g.Text(l.Slice)), g.Text(" ")}), g.Text(l.Text))
+	var text g.Group
+	at := 0
+	for _, m := range t.find.Find(l.Text, mostMarks) {
+		text, at = append(text, g.Text(l.Text[at:m[0]]), h.Mark(g.Text(l.Text[m[0]:m[1]]))), m[1]
+	}
+	return h.Div(g.If(class != "", h.Class(class)), g.If(l.Slice != "", g.Group{h.B(g.Text(l.Slice)), g.Text(" ")}), text, g.Text(l.Text[at:]))
 }

@@ -3,7 +3,6 @@ package ui
 import (
 	"bytes"
 	"context"
-	"encoding/csv"
 	"errors"
 	"fmt"
 	"io"
@@ -11,32 +10,18 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/overview"
 )
-
-// Bounds of what is shown of an output.
-const (
-	sampleRows  = 20
-	sampleBytes = 64 << 10
-)
-
-type outputPage struct {
-	frame
-	RunID string
-	*v1.RunOutput
-	Rows  int64
-	Table [][]string // the first rows, below their header
-	Lines []string   // the same of what is no table
-}
 
 // outputOf finds an output of a run by its block.
 func (p *Pages) outputOf(r *http.Request, s *session) (*v1.Run, *v1.RunOutput, error) {
@@ -59,20 +44,66 @@ func (p *Pages) showOutput(w http.ResponseWriter, r *http.Request, s *session) e
 	if err != nil {
 		return err
 	}
-	v := outputPage{frame: s.frame(o.GetBlock() + " of " + run.GetName()), RunID: run.GetId(), RunOutput: o, Rows: o.GetRows()}
+	var sink *v1.RunBlock // nil while the bundle is unavailable
+	for _, b := range run.GetBlocks() {
+		if b.GetName() == o.GetBlock() {
+			sink = b
+		}
+	}
+	rows, err := p.firstRows(s.ctx, run, o, sink)
+	if err != nil {
+		return err
+	}
+	stored := !sink.GetConnector()
+	p.show(w, http.StatusOK, s.frame(o.GetBlock()+" of "+run.GetName()),
+		above(run.GetId(), g.Text(o.GetBlock())),
+		h.Div(h.Class("title"), h.H1(g.Text(o.GetBlock())),
+			h.Span(h.Class("actions"), h.A(h.Class("button"), h.Href(datasetPage(run.GetHerd()+"/"+o.GetUri(), "")), g.Text("Lineage")))),
+		h.Dl(h.Class("facts"), fact("Address", g.Text(o.GetUri())), fact("Rows", g.Text(count(o.GetRows()))), g.If(stored, fact("Size", g.Text(overview.Size(o.GetBytes()))))),
+		h.H2(g.Text("First rows")), rows, g.If(stored && !sink.GetPartitioned(), partList(run, o)))
+	return nil
+}
+
+// firstRows shows the first rows of an output, or says how to get them.
+func (p *Pages) firstRows(ctx context.Context, run *v1.Run, o *v1.RunOutput, sink *v1.RunBlock) (g.Node, error) {
+	name, deadLetters := run.GetId()+"/"+o.GetBlock(), sink.GetKind() == "dlq"
+	switch {
+	case o.GetRows() == 0:
+		return h.P(g.Text("The output has no rows.")), nil
+	case sink.GetConnector():
+		return h.P(withCode("The rows are stored outside the cluster. Show them with `runink show '" + o.GetUri() + "'`.")), nil
+	case sink.GetPartitioned():
+		return h.P(withCode("The output consists of many files. Fetch them with `runink artifact get " + name + " -o DIR`.")), nil
+	case !deadLetters && !canSample(sink.GetFormat()):
+		return h.P(withCode("The page cannot read this format. Show the rows with `runink show " + name + "`.")), nil
+	}
+	var s sample
 	for _, part := range o.GetParts() {
 		if part.GetRows() == 0 {
 			continue
 		}
-		head, err := p.head(s.ctx, run.GetId(), part)
+		head, err := p.head(ctx, run.GetId(), part)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		v.Table, v.Lines = sample(o.GetUri(), head)
-		break
+		before := len(s.rows)
+		if err := s.read(sink, head); err != nil {
+			return h.P(h.Class("note failed"), g.Textf("The rows cannot be read: %v. Download the file instead.", err)), nil
+		}
+		if len(s.rows) == sampleRows || int64(len(s.rows)-before) < part.GetRows() {
+			break
+		}
 	}
-	p.show(w, http.StatusOK, v.frame, v.html())
-	return nil
+	switch {
+	case len(s.rows) == 0:
+		return h.P(g.Text("The first row is too large to show. Download the file instead.")), nil
+	case deadLetters:
+		s.columns = slices.DeleteFunc(s.columns, func(c string) bool { return c == "sealed" })
+		return g.Group{s.html(g.Text), quiet("The content of rejected rows is encrypted. Read it with `runink artifact get " + name + " --open`.")}, nil
+	}
+	return s.html(func(c string) g.Node {
+		return h.A(h.Href(datasetPage(run.GetHerd()+"/"+o.GetUri(), c)), h.Title("Lineage of this column"), g.Text(c))
+	}), nil
 }
 
 // head reads the first bytes of a part.
@@ -103,29 +134,6 @@ func (p *Pages) download(ctx context.Context, run string, part *v1.OutputPart, e
 		return nil
 	}
 	return meant("read the output", err)
-}
-
-// sample makes rows of the beginning of a file, or lines if it is no CSV; nothing if it is no text.
-func sample(name string, head []byte) (table [][]string, lines []string) {
-	whole := len(head) < sampleBytes
-	if strings.HasSuffix(name, ".csv") {
-		r := csv.NewReader(bytes.NewReader(head))
-		for len(table) <= sampleRows {
-			row, err := r.Read()
-			if err != nil || !whole && r.InputOffset() >= int64(len(head)) { // the last row may be cut off
-				break
-			}
-			table = append(table, row)
-		}
-		return table, nil
-	}
-	for line := range bytes.Lines(head) {
-		if len(lines) == sampleRows || !utf8.Valid(line) || bytes.IndexByte(line, 0) >= 0 || !whole && !bytes.HasSuffix(line, []byte("\n")) {
-			break
-		}
-		lines = append(lines, strings.TrimRight(string(line), "\r\n"))
-	}
-	return nil, lines
 }
 
 // sendPart sends a part as a file for the browser to save.
@@ -176,36 +184,11 @@ func fileName(o *v1.RunOutput, part int) string {
 	return fmt.Sprintf("%s-%d%s", strings.TrimSuffix(name, ext), part, ext)
 }
 
-func (v *outputPage) html() g.Node {
-	base := "/ui/runs/" + v.RunID + "/outputs/" + url.PathEscape(v.GetBlock()) + "/"
-	return g.Group{
-		above(v.RunID, g.Text(v.GetBlock())),
-		h.H1(g.Text(v.GetBlock())),
-		h.Dl(h.Class("facts"), fact("Address", g.Text(v.GetUri())), fact("Rows", g.Text(count(v.Rows))), fact("Size", g.Text(size(v.GetBytes())))),
-		h.H2(g.Text("First rows")), v.sample(),
-		h.H2(g.Text("Files")),
-		h.Ul(func() g.Group {
-			var all g.Group
-			for i, part := range v.GetParts() {
-				n := strconv.Itoa(i + 1)
-				all = append(all, h.Li(h.A(h.Href(base+n), g.Attr("download"), g.Text("Part "+n)), g.Text(", "+count(part.GetRows())+" rows, "+size(part.GetBytes()))))
-			}
-			return all
-		}()),
-		h.P(h.Class("quiet"), g.Text("All parts as one file: "), h.Code(g.Text("runink artifact get "+v.RunID+"/"+v.GetBlock()))),
+func partList(run *v1.Run, o *v1.RunOutput) g.Node {
+	var items g.Group
+	for i, part := range o.GetParts() {
+		href := fmt.Sprintf("%s/outputs/%s/%d", runPage(run.GetId()), url.PathEscape(o.GetBlock()), i+1)
+		items = append(items, h.Li(h.A(h.Href(href), g.Attr("download"), g.Text(fileName(o, i+1))), g.Text(", "+rowCount(part.GetRows())+", "+overview.Size(part.GetBytes()))))
 	}
-}
-
-func (v *outputPage) sample() g.Node {
-	switch {
-	case len(v.Table) > 0:
-		return table(v.Table[0], g.Map(v.Table[1:], func(row []string) g.Node {
-			return h.Tr(g.Map(row, func(s string) g.Node { return cell("", g.Text(s)) }))
-		}))
-	case len(v.Lines) > 0:
-		return h.Div(h.Class("log short"), g.Map(v.Lines, func(s string) g.Node { return h.Div(g.Text(s)) }))
-	case v.Rows > 0:
-		return h.P(g.Text("This format cannot be shown here. Download the file."))
-	}
-	return h.P(g.Text("The output has no rows."))
+	return g.Group{h.H2(g.Text("Download")), h.Ul(items), quiet("In a terminal: `runink artifact get " + run.GetId() + "/" + o.GetBlock() + "`")}
 }

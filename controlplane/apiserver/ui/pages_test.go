@@ -7,11 +7,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
-
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/logsearch"
 )
 
 func TestLoginLeadsToNoOtherSite(t *testing.T) {
@@ -34,17 +32,6 @@ func TestLoginLeadsToNoOtherSite(t *testing.T) {
 	} {
 		if got := localPage(next); got != want {
 			t.Errorf("%q leads to %q, want %q", next, got, want)
-		}
-	}
-}
-
-func TestDurations(t *testing.T) {
-	for d, want := range map[time.Duration]string{
-		0: "under 0.1 s", 400 * time.Millisecond: "0.4 s", 42 * time.Second: "42 s", 185 * time.Second: "3 min 05 s",
-		127 * time.Minute: "2 h 07 min", 76 * time.Hour: "3 d 04 h",
-	} {
-		if got := duration(d); got != want {
-			t.Errorf("%s: %q, want %q", d, got, want)
 		}
 	}
 }
@@ -105,25 +92,9 @@ func TestGraph(t *testing.T) {
 	}
 }
 
-func TestCertificatesThatEndSoon(t *testing.T) {
-	now := time.Now()
-	got := ""
-	for _, e := range within([]ending{
-		{What: "ended", Ends: timestamppb.New(now.Add(-time.Hour))},
-		{What: "tomorrow", Ends: timestamppb.New(now.Add(24 * time.Hour))},
-		{What: "next year", Ends: timestamppb.New(now.Add(365 * 24 * time.Hour))},
-		{What: "unknown"},
-	}, now.Add(soon)) {
-		got += e.What + " "
-	}
-	if got != "ended tomorrow " {
-		t.Errorf("these end soon: %s", got)
-	}
-}
-
 // Lines come in pieces of several streams, are long or many, and hold what is no text.
 func TestLinesOfLogs(t *testing.T) {
-	tl := newTail()
+	tl := newTail(nil)
 	add := func(slice, stream, data string) {
 		tl.add(&v1.RunLogChunk{Slice: slice, Stream: stream, Data: []byte(data)})
 	}
@@ -208,4 +179,17 @@ func luminance(t *testing.T, hex string) float64 {
 		sum += weight * c
 	}
 	return sum
+}
+
+// A search covers lines that are too old or too long to be shown without it.
+func TestSearchOfLogs(t *testing.T) {
+	find, err := logsearch.Compile("<B>", false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	tl := newTail(find)
+	tl.add(&v1.RunLogChunk{Slice: "a", Epoch: 2, Data: []byte("x<b>y\n" + strings.Repeat("other\n", 3*mostLines) + strings.Repeat("x", 2*longestLine) + "<b>\n")})
+	if lines := tl.take(); len(lines) != 2 || fmt.Sprint(tl.html(lines[0])) != "<div><b>a#2</b> x<mark>&lt;b&gt;</mark>y</div>" {
+		t.Errorf("%.300v", lines)
+	}
 }

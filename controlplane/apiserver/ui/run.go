@@ -71,7 +71,7 @@ func (p *Pages) followRun(w http.ResponseWriter, r *http.Request, s *session) er
 	if err == nil {
 		f, leave := p.feeds.join(key, func(f *feed) { p.feedRun(f, s, key) })
 		defer leave()
-		if over, err = p.watchFeed(e, s, f, allowed); !over && err != nil && s.ctx.Err() == nil && allowed() == nil {
+		if over, err = p.watchFeed(e, s, f, once(r), allowed); !over && err != nil && s.ctx.Err() == nil && allowed() == nil {
 			err = nil // it was in the name of somebody who may not see the run any more; the browser asks again
 		}
 	}

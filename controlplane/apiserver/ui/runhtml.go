@@ -12,6 +12,7 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/overview"
 )
 
 // page is the content of a run's page.
@@ -77,14 +78,14 @@ func (v *runView) missing() g.Node {
 	return h.Section(
 		h.ID("missing"), h.H2(g.Text("What is missing")),
 		table([]string{"Slice", "Node", "What", "Wanted", "Available"}, g.Map(v.Missing, func(r *v1.PlacementReason) g.Node {
-			return h.Tr(cell("", g.Text(r.GetSlice())), cell("", orDash(r.GetNode())), cell("", g.Text(r.GetDimension())), cell("", g.Text(r.GetWanted())), cell("", g.Text(r.GetAvailable())))
+			return h.Tr(cell("", g.Text(r.GetSlice())), cell("", orDash(r.GetNode())), cell("", g.Text(r.GetDimension())), cell("", orDash(r.GetWanted())), cell("", orDash(r.GetAvailable())))
 		})),
 		g.If(v.MoreMissing > 0, h.P(h.Class("quiet"), g.Textf("%d more; ", v.MoreMissing), h.Code(g.Text("runink explain "+v.GetId())), g.Text(" lists all."))),
 	)
 }
 
 func (v *runView) rows() g.Node {
-	columns := []string{"Block", "Rows in|number", "Rows out|number", "Rejected|number", "Most frequent reason|wide rest"}
+	columns := []string{"Block", "Rows in|number", "Rows out|number", "Mean rows/s|number wide", "Rejected|number", "Most frequent reason|wide rest"}
 	known := len(v.Run.GetBlocks()) > 0 // what reads from what
 	if known {
 		columns = slices.Insert(columns, 1, "Reads from|wide")
@@ -93,23 +94,24 @@ func (v *runView) rows() g.Node {
 		reads := strings.Join(b.Reads, ", ")
 		return h.Tr(
 			rowHead(g.Text(b.Name), g.If(reads != "", h.Div(h.Class("narrow"), g.Text("from "+reads))), g.If(b.Why != "", h.Div(h.Class("narrow"), g.Text(b.Why)))),
-			g.If(known, cell("wide", g.Text(reads))), number(b.In), number(b.Out), cell(alarming("number", b.Rejected > 0), g.Text(count(b.Rejected))), cell("text wide", g.Text(b.Why)),
+			g.If(known, cell("text wide", g.Text(reads))), number(b.In), number(b.Out), cell("number wide", orDash(v.rate(b))),
+			cell(alarming("number", b.Rejected > 0), g.Text(count(b.Rejected))), cell("text wide", g.Text(b.Why)),
 		)
 	}))
 }
 
 func (v *runView) outputs() g.Node {
-	return section("outputs", "Outputs", []string{"Output", "Address|rest", "Rows|number", "Size|number"}, g.Map(v.GetOutputs(), func(o *v1.RunOutput) g.Node {
-		return h.Tr(rowHead(h.A(h.Href("/ui/runs/"+v.GetId()+"/outputs/"+url.PathEscape(o.GetBlock())), g.Text(o.GetBlock()))),
-			cell("text", g.Text(o.GetUri())), number(o.GetRows()), cell("number", g.Text(size(o.GetBytes()))))
+	return section("outputs", "Outputs", []string{"Output", "Address|wide rest", "Rows|number", "Size|number"}, g.Map(v.GetOutputs(), func(o *v1.RunOutput) g.Node {
+		return h.Tr(rowHead(h.A(h.Href("/ui/runs/"+v.GetId()+"/outputs/"+url.PathEscape(o.GetBlock())), g.Text(o.GetBlock())), h.Div(h.Class("narrow"), g.Text(o.GetUri()))),
+			cell("text wide", g.Text(o.GetUri())), number(o.GetRows()), cell("number", g.Text(overview.Size(o.GetBytes()))))
 	}))
 }
 
 func (s sliceRow) html() g.Node {
-	return h.Tr(
-		rowHead(g.Text(s.Name), g.If(s.Message != "", h.Div(h.Class("narrow"), g.Text(s.Message)))), cell("", stateAs(s.State, s.Class)), cell("", orDash(s.Node)),
+	return g.Group{h.Tr(
+		rowHead(g.Text(s.Name)), cell("", stateAs(s.State, s.Class)), cell("", orDash(s.Node)),
 		cell("number wide", g.Text(strconv.Itoa(int(s.Region)))), cell("number", g.Text(strconv.FormatUint(s.Attempt, 10))), cell("text wide", g.Text(s.Message)),
-	)
+	), g.If(s.Message != "", h.Tr(h.Class("notes"), h.Td(h.ColSpan("6"), h.Div(h.Class("narrow"), g.Text(s.Message)))))}
 }
 
 func (v *runView) inputs() g.Node {
@@ -118,7 +120,7 @@ func (v *runView) inputs() g.Node {
 		if file == "" {
 			file = in.GetUri()
 		}
-		return h.Tr(rowHead(g.Text(in.GetBlock())), cell("text", g.Text(file)), cell("number", g.Text(size(in.GetSize()))))
+		return h.Tr(rowHead(g.Text(in.GetBlock())), cell("text", g.Text(file)), cell("number", g.Text(overview.Size(in.GetSize()))))
 	}))
 }
 

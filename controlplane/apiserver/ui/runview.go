@@ -3,8 +3,10 @@ package ui
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
+	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 )
@@ -38,11 +40,7 @@ type sliceRow struct {
 }
 
 func newRunView(run *v1.Run, may rights) runView {
-	v := runView{Run: run, May: may}
-	switch run.GetState() {
-	case "succeeded", "failed", "cancelled":
-		v.Over = true
-	}
+	v := runView{Run: run, May: may, Over: isOver(run)}
 	v.May.Cancel = may.Cancel && !v.Over
 	v.Why, v.Next = run.GetReason(), run.GetHint()
 	for _, b := range run.GetBlocks() {
@@ -96,7 +94,7 @@ func sliceOf(reg *v1.RunRegion, s *v1.RunSlice) sliceRow {
 		State: st.GetPhase(), Class: "running", Message: end.GetMessage(),
 	}
 	switch {
-	case out.State == "":
+	case out.State == "" || out.State == "pending":
 		out.State, out.Class = reg.GetState(), "pending"
 		if out.State == "done" {
 			out.Class = "succeeded"
@@ -126,10 +124,30 @@ const mostMissing = 50
 
 func (v *runView) explain(why *v1.ExplainRunResponse) {
 	v.Missing = why.GetReasons()
+	if v.Next == "" {
+		v.Next = advice(v.GetHerd(), v.Missing)
+	}
 	if v.Why == "" {
 		v.Why = why.GetSummary()
 	}
 	if n := len(v.Missing) - mostMissing; n > 0 {
 		v.Missing, v.MoreMissing = v.Missing[:mostMissing], n
 	}
+}
+
+// rate is a block's mean throughput since the run started, in rows a second.
+func (v *runView) rate(b blockRow) string {
+	end := time.Now()
+	if v.GetEnded() != nil {
+		end = v.GetEnded().AsTime()
+	}
+	seconds := end.Sub(v.GetStarted().AsTime()).Seconds()
+	if v.GetStarted() == nil || seconds <= 0 {
+		return ""
+	}
+	return count(int64(math.Round(float64(max(b.In, b.Out)) / seconds)))
+}
+
+func isOver(run *v1.Run) bool {
+	return slices.Contains([]string{"succeeded", "failed", "cancelled"}, run.GetState())
 }

@@ -55,15 +55,16 @@ func (v *views) address(name string) string {
 
 // frame is what is around every page.
 type frame struct {
-	Title string
-	Who   *v1.WhoAmIResponse // nil: nobody has logged in
+	Title  string
+	Who    *v1.WhoAmIResponse // nil: nobody has logged in
+	Search string             // the text in the search box
 }
 
 func (s *session) frame(title string) frame {
 	if s == nil {
 		return frame{Title: title}
 	}
-	return frame{title, s.who}
+	return frame{Title: title, Who: s.who}
 }
 
 // destination is a page that every page leads to.
@@ -71,9 +72,9 @@ type destination struct{ Title, Href string }
 
 // places are those that are of use to who has logged in. Whether somebody may see a page, its RPCs decide.
 func (f frame) places() []destination {
-	out := []destination{{"Runs", "/ui/"}, {"Nodes", "/ui/nodes"}}
+	out := []destination{{"Runs", "/ui/"}, {"Datasets", "/ui/datasets"}, {"Queue", "/ui/queue"}, {"Herds", "/ui/herds"}, {"Nodes", "/ui/nodes"}}
 	if f.Who.GetRole() == "operator" {
-		out = append(out, destination{"Queue", "/ui/queue"}, destination{"Herds", "/ui/herds"}, destination{"Control nodes", "/ui/control"},
+		out = append(out, destination{"Control nodes", "/ui/control"}, destination{"Certificates", "/ui/certificates"},
 			destination{"Events", "/ui/events"}, destination{"Audit log", "/ui/audit"})
 	}
 	return out
@@ -104,6 +105,9 @@ func (p *Pages) show(w http.ResponseWriter, code int, f frame, content ...g.Node
 
 // static serves a file that pages load. Its address changes with its content, so browsers keep it.
 func (p *Pages) static(w http.ResponseWriter, r *http.Request) {
+	// A browser opens extra connections for these files. Nobody authenticates on them, so left open they would use up
+	// the share of the company's address.
+	w.Header().Set("Connection", "close")
 	name := r.PathValue("name")
 	f, ok := p.views.static[name]
 	if !ok {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/runink/runink/internal/overview"
 )
 
 // count writes a number with thin spaces between thousands, as SI has it, so that long ones can be read.
@@ -36,17 +38,11 @@ func short(s string, most int) string {
 	return s
 }
 
-// size writes a number of bytes, such as "1.5 MiB".
-func size(n int64) string {
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	f, i := float64(n), 0
-	for f >= 1024 && i < len(units)-1 {
-		f, i = f/1024, i+1
+func rowCount(n int64) string {
+	if n == 1 {
+		return "1 row"
 	}
-	if i == 0 {
-		return fmt.Sprintf("%d B", n)
-	}
-	return fmt.Sprintf("%.1f %s", f, units[i])
+	return count(n) + " rows"
 }
 
 // instant is a time as a page shows it: page.js shows it in the reader's zone.
@@ -78,23 +74,5 @@ func took(from, to *timestamppb.Timestamp) *span {
 		end = to.AsTime()
 	}
 	d := max(end.Sub(from.AsTime()), 0)
-	return &span{int64(d.Seconds()), duration(d), to == nil}
-}
-
-// duration writes "under 0.1 s", "0.4 s", "42 s", "3 min 05 s", "2 h 07 min" or "3 d 04 h"; page.js writes those that grow.
-func duration(d time.Duration) string {
-	s := int64(d.Seconds())
-	switch {
-	case d < 100*time.Millisecond:
-		return "under 0.1 s"
-	case s < 10:
-		return fmt.Sprintf("%.1f s", d.Seconds())
-	case s < 60:
-		return fmt.Sprintf("%d s", s)
-	case s < 3600:
-		return fmt.Sprintf("%d min %02d s", s/60, s%60)
-	case s < 24*3600:
-		return fmt.Sprintf("%d h %02d min", s/3600, s/60%60)
-	}
-	return fmt.Sprintf("%d d %02d h", s/(24*3600), s/3600%24)
+	return &span{int64(d.Seconds()), overview.Duration(d), to == nil}
 }

@@ -51,7 +51,7 @@ function update(shown, next) {
   while (shown.childNodes.length > wanted.length) shown.lastChild?.remove();
 }
 
-/** As words.go writes it. @param {number} s seconds */
+/** As overview.Duration writes it. @param {number} s seconds */
 function duration(s) {
   const two = (/** @type {number} */ n) => String(Math.floor(n)).padStart(2, "0");
   if (s < 60) return `${Math.floor(s)} s`;
@@ -80,61 +80,97 @@ setInterval(() => {
   }
 }, 1000);
 
-/** HTML that this server's templates made. @param {string} html */
+/** HTML that this server made. @param {string} html */
 function parse(html) {
   const t = document.createElement("template");
   t.innerHTML = html;
   return t.content;
 }
 
+/** How long the server may be silent, in milliseconds: three times the interval of its heartbeats. */
+const silence = 15000;
+
+/** @param {number} ms */
+const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
+
+/** Waits until the tab is visible. A hidden tab uses no connection. */
+async function visible() {
+  while (document.hidden) await new Promise((done) => document.addEventListener("visibilitychange", done, { once: true }));
+}
+
+/** @typedef {Record<string, (html: string) => void>} Handlers */
+
 /**
- * Follows a stream of events while the page is visible: a browser has six connections to a server, for all its tabs.
- * @param {string} url
- * @param {Record<string, (html: string) => void>} on
+ * Reads one stream of events. The result is the name of its last event, or "lost".
+ * @param {URL} url
+ * @param {Handlers} on
+ * @returns {Promise<string>}
  */
-function follow(url, on) {
-  const silence = 15000; // three times what the server lets pass between two events
-  /** @type {EventSource | null} */
-  let source = null;
-  let heard = performance.now();
-  let over = false;
-  const stop = () => {
-    source?.close();
-    source = null;
-  };
-  const start = () => {
-    stop();
-    heard = performance.now();
-    source = new EventSource(url);
-    const names = new Set(["beat", "end", "stop", ...Object.keys(on)]);
-    for (const name of names) {
+function read(url, on) {
+  return new Promise((resolve) => {
+    const source = new EventSource(url);
+    const finish = (/** @type {string} */ how) => {
+      source.close();
+      clearTimeout(timer);
+      document.removeEventListener("visibilitychange", pause);
+      resolve(how);
+    };
+    const pause = () => finish("pause");
+    const lose = () => finish("lost");
+    let timer = setTimeout(lose, silence);
+    document.addEventListener("visibilitychange", pause);
+    source.onerror = lose;
+    source.onopen = () => on.begin?.("");
+    const last = ["end", "stop", "pause", "retry"];
+    for (const name of ["beat", "part", "lines", ...last]) {
       source.addEventListener(name, (e) => {
-        const html = JSON.parse(/** @type {MessageEvent<string>} */ (e).data);
-        heard = performance.now();
-        say("");
-        if (name === "end" || name === "stop") {
-          over = true;
-          stop();
-        }
+        const html = String(JSON.parse(e.data));
+        clearTimeout(timer);
+        timer = setTimeout(lose, silence);
         if (name === "stop") connection?.replaceChildren(parse(html));
+        else if (name === "retry") say(`The connection is lost (${parse(html).firstChild?.textContent}). Trying again…`);
+        else say("");
         on[name]?.(html);
+        if (last.includes(name)) finish(name);
       });
     }
-    source.onerror = () => say("The connection is lost. Trying again…");
-  };
-  setInterval(() => {
-    if (over || document.hidden) return;
-    if (source?.readyState === EventSource.CLOSED || performance.now() - heard > silence) {
-      say("The connection is lost. Trying again…");
-      start();
-    }
-  }, 3000);
-  document.addEventListener("visibilitychange", () => {
-    if (over) return;
-    if (document.hidden) stop();
-    else start();
   });
-  if (!document.hidden) start();
+}
+
+/**
+ * A browser opens six HTTP/1.1 connections to a host, for all its tabs together. At most this many tabs hold a stream.
+ * The others poll, so that there is always a connection left to load a page.
+ */
+const streams = 4;
+
+/**
+ * Streams if one of the locks is free, and otherwise asks for the present state once.
+ * @param {string} path
+ * @param {Handlers} on
+ */
+async function streamOrPoll(path, on) {
+  const url = new URL(path, location.href);
+  for (let i = 0; navigator.locks && i < streams; i++) {
+    const how = await navigator.locks.request(`stream-${i}`, { ifAvailable: true }, (lock) => lock && read(url, on));
+    if (how) return how;
+  }
+  url.searchParams.set("once", "");
+  return read(url, on);
+}
+
+/**
+ * Keeps a part of the page up to date until the server says that nothing follows.
+ * @param {string} path
+ * @param {Handlers} on
+ */
+async function follow(path, on) {
+  for (;;) {
+    await visible();
+    const how = await streamOrPoll(path, on);
+    if (how === "end" || how === "stop") return;
+    if (how === "lost") say("The connection is lost. Trying again…");
+    await sleep(1000 + 1000 * Math.random()); // so that the pages of a failed node do not all return at once
+  }
 }
 
 /** A run. */
@@ -156,6 +192,8 @@ const log = document.getElementById("log");
 if (log?.dataset.log) {
   const most = 5000;
   let anew = false;
+  const loaded = () => log.classList.add("loaded");
+  log.scrollTop = log.scrollHeight;
   follow(log.dataset.log, {
     begin() {
       anew = true; // a connection that was lost begins with the first line again
@@ -170,30 +208,47 @@ if (log?.dataset.log) {
       while (log.childElementCount > most) log.firstElementChild?.remove();
       if (atEnd) log.scrollTop = log.scrollHeight;
     },
-    end() {
-      if (!log.childElementCount) log.textContent = "The slices of this run wrote nothing.";
-    },
+    beat: loaded,
+    pause: loaded,
+    end: loaded,
   });
 }
 
-/** The list of runs. */
-const list = document.querySelector("[data-refresh]");
-if (list) {
-  setInterval(async () => {
-    if (document.hidden) return;
+/** Loads the page again every few seconds, and updates the given parts. @param {Element[]} parts */
+async function refresh(parts) {
+  while (parts.length) {
+    await sleep(3000);
+    await visible();
     try {
-      const answer = await fetch(location.href);
+      const answer = await fetch(location.href, { signal: AbortSignal.timeout(silence) });
       const page = new DOMParser().parseFromString(await answer.text(), "text/html");
-      const next = page.getElementById(list.id);
-      if (!next) throw new Error(answer.statusText);
-      localTimes(next);
+      if (answer.redirected || !answer.ok) {
+        const why = answer.redirected ? "you are logged out; reload the page" : page.querySelector(".note p")?.textContent;
+        say(`This page is out of date: ${why ?? answer.statusText}.`);
+        continue;
+      }
+      localTimes(page);
       counted = performance.now();
-      update(list, next);
+      for (const part of parts) update(part, page.getElementById(part.id) ?? part);
       say("");
     } catch {
-      say("This list is not up to date: the control plane does not answer, or you are logged out. Reload the page.");
+      say("The connection is lost. Trying again…");
     }
-  }, 3000);
+  }
 }
+refresh([...document.querySelectorAll("[data-refresh]")]);
+
+document.addEventListener("keydown", (e) => {
+  if (!(e.target instanceof Element) || e.ctrlKey || e.metaKey || e.altKey) return;
+  if (e.key === "/" && !e.target.matches("input, select, textarea")) {
+    e.preventDefault();
+    document.getElementById("search")?.focus();
+  }
+  const details = e.target.closest("details");
+  if (e.key === "Escape" && details) {
+    details.open = false;
+    details.querySelector("summary")?.focus();
+  }
+});
 
 localTimes(document);

@@ -1,0 +1,106 @@
+package ui
+
+import (
+	"net/http"
+	"strings"
+	"time"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/overview"
+)
+
+// showTable shows a page with one table, which the reader can filter and sort.
+func (p *Pages) showTable(w http.ResponseWriter, r *http.Request, s *session, title string, summary g.Node, t overviewTable) error {
+	at := addressOf(r)
+	rows, err := t.browse(at)
+	if err != nil {
+		return err
+	}
+	p.show(w, http.StatusOK, s.frame(title), h.H1(g.Text(title)), refreshed("summary", summary), at.filter(at.field("Contains", "q")), refreshed("table", rows), connection())
+	return nil
+}
+
+func clusterSummary(c *v1.ClusterStatusResponse) g.Node {
+	facts, problems := overview.Summary(c)
+	return g.Group{
+		h.Dl(h.Class("facts"), g.Map(facts, func(f overview.Fact) g.Node { return fact(f.Name, g.Text(f.Value)) })),
+		g.Map(problems, func(s string) g.Node { return h.P(h.Class("note failed"), g.Text(s)) }),
+	}
+}
+
+// listNodes shows the nodes. It also warns operators of certificates that need attention.
+func (p *Pages) listNodes(w http.ResponseWriter, r *http.Request, s *session) error {
+	cluster, err := p.cluster.Status(s.ctx, &v1.ClusterStatusRequest{})
+	if err != nil {
+		return err
+	}
+	list, err := p.nodes.List(s.ctx, &v1.ListNodesRequest{})
+	if err != nil {
+		return err
+	}
+	var certificates []overview.Certificate
+	if s.who.GetRole() == "operator" {
+		if certificates, err = overview.ReadCertificates(s.ctx, caller{p.o.API, p.o.Call}, cluster, time.Now()); err != nil {
+			return err
+		}
+	}
+	summary := g.Group{clusterSummary(cluster), g.Map(certificates, func(c overview.Certificate) g.Node {
+		return g.If(c.NeedsAttention(), h.P(h.Class("note pending"), h.A(h.Href("/ui/certificates"), g.Text("A certificate needs attention")), g.Text(". "+c.Name+": "+c.State+".")))
+	})}
+	return p.showTable(w, r, s, "Nodes", summary, overviewTable{Table: overview.Nodes(list.GetNodes()), kind: "node"})
+}
+
+func (p *Pages) listControl(w http.ResponseWriter, r *http.Request, s *session) error {
+	list, err := p.cluster.ListMembers(s.ctx, &v1.ListMembersRequest{Health: true})
+	if err != nil {
+		return err
+	}
+	cluster, err := p.cluster.Status(s.ctx, &v1.ClusterStatusRequest{})
+	if err != nil {
+		return err
+	}
+	return p.showTable(w, r, s, "Control nodes", clusterSummary(cluster), overviewTable{Table: overview.Members(list.GetMembers(), time.Now()), kind: "member"})
+}
+
+func (p *Pages) listCertificates(w http.ResponseWriter, r *http.Request, s *session) error {
+	cluster, err := p.cluster.Status(s.ctx, &v1.ClusterStatusRequest{})
+	if err != nil {
+		return err
+	}
+	all, err := overview.ReadCertificates(s.ctx, caller{p.o.API, p.o.Call}, cluster, time.Now())
+	if err != nil {
+		return err
+	}
+	return p.showTable(w, r, s, "Certificates", quiet("Nodes renew their own certificates, which are not listed here."), overviewTable{Table: overview.Certificates(all)})
+}
+
+func (p *Pages) listHerds(w http.ResponseWriter, r *http.Request, s *session) error {
+	list, err := p.herds.List(s.ctx, &v1.ListHerdsRequest{})
+	if err != nil {
+		return err
+	}
+	return p.showTable(w, r, s, "Herds", quiet("The table compares what each herd's slices have reserved with the herd's quota."), herdTable(list.GetHerds()))
+}
+
+func herdTable(herds []*v1.Herd) overviewTable {
+	return overviewTable{overview.Herds(herds), "herd", func(name string) string { return link("/ui/", "herd", name) }}
+}
+
+func (p *Pages) showQueue(w http.ResponseWriter, r *http.Request, s *session) error {
+	at, req := addressOf(r), overview.QueueRequest(pageSize+1)
+	req.Search, req.Before = strings.TrimSpace(at.Get("q")), at.Get("after")
+	list, err := p.runs.List(s.ctx, req)
+	if err != nil {
+		return err
+	}
+	waiting, last := firstPage(list.GetRuns(), (*v1.Run).GetId)
+	t := overviewTable{overview.Queue(waiting, time.Now()), "run", runPage}
+	if req.Search != "" {
+		t.Empty = "No waiting run matches."
+	}
+	p.show(w, http.StatusOK, s.frame("Queue"), h.H1(g.Text("Queue")), at.filter(at.field("Name, ID or herd", "q")), refreshed("queue", t.html(), at.pages(last)), connection())
+	return nil
+}

@@ -1,0 +1,54 @@
+package ui
+
+import (
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+)
+
+// mostFound is how many results of each kind a search shows before it links to the whole list.
+const mostFound = 10
+
+// search finds runs, datasets and herds by a part of their name. The ID of a run leads straight to the run.
+func (p *Pages) search(w http.ResponseWriter, r *http.Request, s *session) error {
+	text := strings.TrimSpace(r.URL.Query().Get("q"))
+	list, err := p.runs.List(s.ctx, &v1.ListRunsRequest{Search: text, Limit: mostFound + 1})
+	if err != nil {
+		return err
+	}
+	if found := list.GetRuns(); len(found) == 1 && found[0].GetId() == text {
+		http.Redirect(w, r, runPage(text), http.StatusSeeOther)
+		return nil
+	}
+	datasets, err := p.governance.ListDatasets(s.ctx, &v1.ListDatasetsRequest{Search: text, Limit: mostFound + 1})
+	if err != nil {
+		return err
+	}
+	all, err := p.herds.List(s.ctx, &v1.ListHerdsRequest{})
+	if err != nil {
+		return err
+	}
+	herds := slices.DeleteFunc(all.GetHerds(), func(x *v1.Herd) bool { return !strings.Contains(x.GetName(), strings.ToLower(text)) })
+	at, f := address{url.Values{"q": {text}}, "/ui/"}, s.frame("Search")
+	f.Search = text
+	p.show(w, http.StatusOK, f, h.H1(g.Text("Results for “"+text+"”")),
+		results("Runs", at.with(), list.GetRuns(), func(l []*v1.Run) g.Node { return runTable(at, l) }),
+		results("Datasets", link("/ui/datasets", "q", text), datasets.GetDatasets(), datasetTable),
+		results("Herds", link("/ui/herds", "q", text), herds, func(l []*v1.Herd) g.Node { return herdTable(l).html() }))
+	return nil
+}
+
+func results[T any](title, more string, found []T, show func([]T) g.Node) g.Node {
+	kind := strings.ToLower(title)
+	content := quiet("No " + kind + " match.")
+	if len(found) > 0 {
+		content = show(found[:min(len(found), mostFound)])
+	}
+	return h.Section(h.ID(kind), h.H2(g.Text(title)), content, g.If(len(found) > mostFound, h.P(h.A(h.Href(more), g.Text("All matching "+kind)))))
+}

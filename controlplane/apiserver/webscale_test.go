@@ -1,0 +1,146 @@
+package apiserver
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/governance"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/internal/plan"
+)
+
+const manyRuns = 100_000
+
+// withManyRuns returns an operator's browser on a cluster that stores manyRuns runs, and the views to load with a text
+// that each must show. The runs are copies of a real one; half have failed, and the others have written a dataset each.
+func withManyRuns(t *testing.T) (*browser, [][2]string) {
+	const batch = 1000
+	c := newTestCluster(t)
+	c.timeout = 5 * time.Minute
+	var original string
+	leads := make(chan *barn.Barn, 1)
+	c.ext = append(pipelinesFor(quick), Extension{
+		Commands: func(reg *barn.Registry) {
+			reg.Handle("test.copy", 1, func(tx *barn.Tx, _ barn.Meta, payload []byte) ([]byte, error) {
+				from, err := strconv.Atoi(string(payload))
+				if err != nil {
+					return nil, err
+				}
+				return nil, copyRun(tx, original, from, from+batch)
+			})
+		},
+		Lead: func(ctx context.Context, h *Host, _ barn.Leadership) error {
+			select {
+			case leads <- h.Barn:
+			default:
+			}
+			<-ctx.Done()
+			return nil
+		},
+	})
+	n := c.bootstrap()
+	c.herd("analytics", &v1.Resources{})
+	a := c.agent(n, newLiveSet())
+	a.work = func(context.Context, *v1.SliceAssignment) simExit { return success(map[string]string{"out": "{}\n"}) }
+	a.start()
+	original = c.succeeded(c.submit(slicesPlan(1, plan.Requires{}, plan.Affinity{})).Id).Id
+	state := <-leads
+	for from := 0; from < manyRuns; from += batch {
+		if _, err := state.Propose(c.ctx(), barn.Command{Kind: "test.copy", Version: 1, Payload: fmt.Append(nil, from), Time: time.Now()}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	session, err := v1.NewLoginServiceClient(c.operator()).Open(c.ctx(), &v1.OpenSessionRequest{Client: "a test"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := c.browser(n)
+	b.login(session.GetToken(), "/ui/")
+	top := func(i int) string { return `<tbody><tr id="run-` + copyID(i) }
+	return b, [][2]string{
+		{"/ui/", "after=" + copyID(49)},
+		{"/ui/?after=" + copyID(90_000), top(90_001)},
+		{"/ui/?state=failed&herd=analytics", top(1)},
+		{"/ui/?q=Report-999", top(999)},
+		{"/ui/?q=nothing", "No run matches"},
+		{"/ui/?owner=nobody", "No run matches"},
+		{"/ui/?sort=submitted", top(manyRuns - 1)},
+		{"/ui/?sort=name", top(1000)},
+		{"/ui/?sort=-duration&q=report", top(manyRuns - 1)},
+		{"/ui/search?q=99998", "out/99998.jsonl"},
+		{"/ui/datasets", "Next page"},
+		{"/ui/lineage?dataset=analytics/file://in.jsonl&column=a", "out/2.jsonl"},
+		{"/ui/runs/" + original, "succeeded"},
+		{"/ui/queue", "No run is waiting"},
+		{"/ui/nodes", "node-n1"},
+		{"/ui/events", copyID(manyRuns - 1)},
+		{"/ui/events?kind=secret", `"No event matches."></div>`},
+	}
+}
+
+func copyID(i int) string { return fmt.Sprintf("%016d", i) }
+
+// copyRun stores the copies from to to-1 of a run. Copy 0 is the run itself; each further one is older and took longer.
+func copyRun(tx *barn.Tx, id string, from, to int) error {
+	var spec runs.Spec
+	var state runs.State
+	storedSpec, _ := tx.Get("/run/spec/" + id)
+	storedState, _ := tx.Get("/run/state/" + id)
+	record, _, err := governance.Find(tx, id)
+	if err := errors.Join(err, json.Unmarshal(storedSpec.Data, &spec), json.Unmarshal(storedState.Data, &state)); err != nil {
+		return err
+	}
+	for i := max(from, 1); i < to; i++ {
+		spec, state := spec, state
+		spec.ID, spec.Name, spec.Submitted = copyID(i), fmt.Sprint("report-", i%1000), spec.Submitted.Add(-time.Duration(i)*time.Second)
+		state.Started = spec.Submitted
+		if i%2 == 1 {
+			state.Phase, state.Reason, state.Outputs = runs.RunFailed, "the source refused the connection", nil
+			if i < 200 {
+				state.Reason = strings.Repeat("a long <reason> ", 256)
+			}
+		} else {
+			record.Run, record.Time, record.Nodes[1].Name = spec.ID, spec.Submitted, fmt.Sprintf("file://out/%d.jsonl", i)
+			if err := governance.Store(tx, record); err != nil {
+				return err
+			}
+		}
+		newest := fmt.Sprintf("/run/newest/%016x/", math.MaxInt64-spec.Submitted.UnixNano())
+		for prefix, value := range map[string]any{"/run/spec/": spec, "/run/state/": state, newest: spec.Herd} {
+			data, err := json.Marshal(value)
+			if err != nil {
+				return err
+			}
+			tx.Put(prefix+spec.ID, data)
+		}
+	}
+	return nil
+}
+
+// Every view is correct and, with all the files that it loads, smaller than 100 KB.
+func TestPagesWithManyRuns(t *testing.T) {
+	b, views := withManyRuns(t)
+	for _, v := range views {
+		resp, body := b.do(http.MethodGet, v[0], nil)
+		size := len(body)
+		for _, file := range regexp.MustCompile(`/ui/static/[^"]+`).FindAllString(body, -1) {
+			_, content := b.do(http.MethodGet, file, nil)
+			size += len(content)
+		}
+		t.Logf("%6d bytes %s", size, v[0])
+		if resp.StatusCode != http.StatusOK || size >= 100_000 || !strings.Contains(body, v[1]) {
+			t.Errorf("%s: %s, %d bytes, want %q:\n%.4000s", v[0], resp.Status, size, v[1], body)
+		}
+	}
+}

@@ -1,0 +1,71 @@
+package apiserver
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/tools/servers"
+)
+
+// Ten visible tabs are live although Chromium opens only six connections to a host, and pages still load beside them.
+// Markup in names, logs and data stays text, also in what arrives live.
+func TestTenLiveTabs(t *testing.T) {
+	const markup = `"><img src=x>`
+	c := newTestCluster(t)
+	c.timeout = 3 * time.Minute
+	c.ext = []Extension{Pipelines(PipelineOptions{})} // short leases would expire while Chromium starts
+	n := c.bootstrap()
+	c.herd("analytics", &v1.Resources{})
+	release := make(chan struct{})
+	a := c.agent(n, newLiveSet())
+	a.work = block(release, success(map[string]string{"out": fmt.Sprintf("{%q:%q}\n", markup+"|b", markup)}))
+	a.log = func(*v1.LogRequest) string { return "other\n" + markup + "\n" }
+	p := slicesPlan(1, plan.Requires{}, plan.Affinity{})
+	p.Name, p.Blocks[1].URI = markup, "file://"+markup
+	page := "https://" + n.addr + "/ui/"
+	run := page + "runs/" + c.submit(p).Id
+
+	first := servers.Browse(t, c.ctx())
+	first.Open(page)
+	first.Enter("#key", c.key("analytics", "viewer"))
+	views := []struct{ url, element, running, ended string }{
+		{run, "#title", "running", markup + "\nsucceeded"},
+		{run + "/logs?q=IMG", "#log", markup, markup},
+		{page + "events", "#log", "running", "succeeded"},
+	}
+	tabs := make([]*servers.Tab, 10)
+	for i := range tabs {
+		tabs[i] = first.NewWindow()
+		tabs[i].Open(views[i%3].url)
+	}
+	a.start()
+	for i, tab := range tabs {
+		tab.See(views[i%3].element, views[i%3].running)
+		if tab.Is("document.hidden") || strings.Contains(tab.Text("#log"), "other") {
+			t.Errorf("tab %d is hidden, or its search finds too much:\n%s", i, tab.Text("main"))
+		}
+	}
+	first.Open(page)
+	close(release)
+	for i, tab := range tabs {
+		tab.See(views[i%3].element, views[i%3].ended)
+		tab.Clean(page)
+	}
+	for _, address := range []string{
+		page, page + "datasets", page + "search?q=" + url.QueryEscape(markup), page + "lineage?column=a&dataset=" + url.QueryEscape("analytics/file://"+markup),
+		run + "/lineage", run + "/outputs/out",
+	} {
+		first.Open(address)
+		first.See("main", markup)
+		if first.Is("document.images.length") {
+			t.Errorf("%s shows markup as an element", address)
+		}
+	}
+	first.See("thead", markup+"|b")
+	first.Clean(page)
+}
