@@ -1,0 +1,142 @@
+//go:build cluster
+
+package processes
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/tools/netcluster"
+	"github.com/runink/runink/tools/servers"
+)
+
+// balancer is a TCP load balancer. It connects each client to the first control node that accepts.
+type balancer struct {
+	mu      sync.Mutex
+	nodes   []*netcluster.Node
+	clients []net.Conn
+}
+
+// route closes all connections, and has new ones try the nodes in this order.
+func (b *balancer) route(nodes ...*netcluster.Node) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, c := range b.clients {
+		c.Close()
+	}
+	b.nodes, b.clients = nodes, nil
+}
+
+func (b *balancer) serve(l net.Listener) {
+	defer b.route()
+	for {
+		client, err := l.Accept()
+		if err != nil {
+			return // the test has ended
+		}
+		b.mu.Lock()
+		b.clients = append(b.clients, client)
+		go relayToFirst(client, b.nodes)
+		b.mu.Unlock()
+	}
+}
+
+func relayToFirst(client net.Conn, nodes []*netcluster.Node) {
+	pipe := func(to, from net.Conn) {
+		_, _ = io.Copy(to, from) // the test breaks connections on purpose
+		to.Close()
+	}
+	for _, n := range nodes {
+		if server, err := net.Dial("tcp", net.JoinHostPort(n.Address.String(), "7460")); err == nil {
+			go pipe(server, client)
+			pipe(client, server)
+			return
+		}
+	}
+	client.Close()
+}
+
+// Pages that are open at the outside address stay live, without a reload or another login, while control nodes are killed.
+func TestPageSurvivesItsControlNode(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	u := &warehouseUser{t: t, dir: t.TempDir(), c: threeNodes(ctx, t, 0)}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	front := &balancer{nodes: u.c.Nodes}
+	go front.serve(l)
+	outside := "https://" + strings.Replace(l.Addr().String(), "127.0.0.1", "localhost", 1)
+	cert, key := servers.Certificate(t, u.dir, "localhost")
+	u.Type("cluster", "address", outside, "--cert", cert, "--key", key)
+	u.Type("herd", "put", "shop")
+	for _, n := range u.c.Nodes {
+		u.Type("node", "drain", n.Name, "--reason", "runs have to wait")
+	}
+	u.write("sales.csv", "shop,price\nA,1.5\nB\n")
+	submit := func() string {
+		return regexp.MustCompile(`[0-9a-z]{16}`).FindString(u.Type("run", u.write("sales.dsl", failing)))
+	}
+
+	watched := outside + "/ui/runs/" + submit()
+	run := servers.Browse(t, ctx)
+	run.Open(watched)
+	run.Enter("#key", regexp.MustCompile(`rk_\S+`).FindString(u.Type("apikey", "create", "--herd", "shop", "--role", "viewer")))
+	events, list, logs := run.NewWindow(), run.NewWindow(), run.NewWindow()
+	events.Open(outside + "/ui/events")
+	list.Open(outside + "/ui/")
+	logs.Open(watched + "/logs")
+
+	const leader, follower, other = 0, 1, 2
+	var nodes []*netcluster.Node
+	var killed *netcluster.Node
+	for _, round := range []struct{ serves, dies int }{{follower, follower}, {follower, leader}, {leader, leader}} {
+		if killed != nil {
+			if err := errors.Join(killed.Start(netcluster.Server), u.c.Until(ctx, "the control node is back", func() error {
+				out, err := u.c.CLI.Run(ctx, "top", "control")
+				if err == nil && strings.Count(out, "answers") != 3 {
+					err = errors.New(out)
+				}
+				return err
+			})); err != nil {
+				t.Fatal(err)
+			}
+		}
+		leads, err := u.c.Leader(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		i := slices.Index(u.c.Nodes, leads)
+		nodes = slices.Concat(u.c.Nodes[i:], u.c.Nodes[:i])
+		front.route(nodes[round.serves], nodes[other])
+		id := submit()
+		events.See("#log", id)
+		killed = nodes[round.dies]
+		if err := killed.Signal(netcluster.Server, syscall.SIGKILL); err != nil {
+			t.Fatal(err)
+		}
+		u.Type("stop", id)
+		events.See("#log", id+" in shop: cancelled")
+		if n := strings.Count(events.Text("#log"), id+" in shop: cancelled"); n != 1 {
+			t.Errorf("%+v: the event is shown %d times", round, n)
+		}
+	}
+	u.Type("node", "resume", nodes[other].Name)
+	run.See("#reason", "Why it failed")
+	list.See("#runs", "failed")
+	logs.See("#log", "sales")
+	for _, tab := range []*servers.Tab{run, events, list, logs} {
+		tab.Wait("!document.querySelector('#connection').innerText")
+	}
+}
