@@ -72,8 +72,8 @@ build/bin/collector: tools/servers/collector/go.mod $(wildcard tools/servers/col
 	@mkdir -p build/bin
 	cd tools/servers/collector && go build -trimpath -ldflags "-s -w" -o $(CURDIR)/$@ .
 
-# The OpenID provider, in JavaScript. None of its packages has to run anything when it is installed.
-tools/servers/oidcprovider/node_modules: tools/servers/oidcprovider/package-lock.json
+# The OpenID provider and the type checker, in JavaScript. None of their packages has to run anything when it is installed.
+tools/servers/oidcprovider/node_modules tools/typecheck/node_modules: %/node_modules: %/package-lock.json
 	cd $(@D) && npm ci --ignore-scripts --no-audit --no-fund
 	@touch $@
 
@@ -189,13 +189,14 @@ may-test:
 ALLTAGS := -tags vm,cluster,bench,$(TAGS)
 
 .PHONY: check
-check: build/bin/gofumpt build/bin/staticcheck generated ## gofumpt, vet, staticcheck, import matrix, generated code, licences, known vulnerabilities
+check: build/bin/gofumpt build/bin/staticcheck tools/typecheck/node_modules generated ## gofumpt, vet, staticcheck, types of JavaScript, import matrix, generated code, licences, known vulnerabilities
 	@echo "== gofumpt"; out=$$(git ls-files '*.go' | grep -vE '\.pb(\.gw)?\.go$$' | xargs gofumpt -l); \
 	  if [ -n "$$out" ]; then echo "not formatted:"; echo "$$out"; exit 1; fi
 	@if git grep -n -E '^//go:build.*!' -- '*.go'; then echo "these are not checked with all tags"; exit 1; fi
 	@echo "== vet"; go vet $(ALLTAGS) ./...
 	@cd examples/flights && go vet ./...
 	@echo "== staticcheck"; staticcheck $(ALLTAGS) ./...
+	@echo "== types of JavaScript"; tools/typecheck/node_modules/.bin/tsc -p tools/typecheck
 	@echo "== import matrix"; go test -run TestImportMatrix ./tools/rooms
 	@echo "== licences"; go run ./tools/licences
 	@echo "== known vulnerabilities"; tools/vulncheck.sh $(GOVULNCHECK)
