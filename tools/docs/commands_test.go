@@ -132,7 +132,7 @@ var elsewhere = map[string]string{
 	"runink context add prod --address 10.0.0.11 --ca sha256:…":                   "TestLogin, with its own address",
 	"runink login":          "TestLogin",
 	"runink login --device": "TestLogin",
-	"runink ui":             "TestPageInTheBrowser, which opens the same page by runink dev",
+	"runink ui":             "TestPagesOfOperatorsInABrowser, which opens the same page by runink dev",
 	"runink logout":         "TestLogin",
 	"runink auth can-i submit run --herd analytics":        "TestExamplesOfHelpWork",
 	"runink auth who-can submit run --herd analytics":      "TestExamplesOfHelpWork",
