@@ -112,7 +112,7 @@ func Certificates(all []Certificate) Table {
 			cells[2] = timeCell(timestamppb.New(c.Expires))
 		}
 		if c.Command != "" {
-			cells[3].Text = "`" + c.Command + "`"
+			cells[3] = Cell{Text: c.Command, Code: true}
 		}
 		t.Rows = append(t.Rows, Row{Cells: cells})
 	}

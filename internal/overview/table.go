@@ -51,6 +51,7 @@ type Cell struct {
 	Time  *timestamppb.Timestamp
 	Value int64
 	Tone  Tone
+	Code  bool // Text is a command
 }
 
 func timeCell(t *timestamppb.Timestamp) Cell { return Cell{Time: t, Value: t.GetSeconds()} }

@@ -71,7 +71,7 @@ func (p *Pages) firstRows(ctx context.Context, run *v1.Run, o *v1.RunOutput, sin
 	case o.GetRows() == 0:
 		return h.P(g.Text("The output has no rows.")), nil
 	case sink.GetConnector():
-		return h.P(withCode("The rows are stored outside the cluster. Show them with `runink show '" + o.GetUri() + "'`.")), nil
+		return h.P(withCode("The rows are stored outside the cluster. Show them with `runink show ADDRESS`.")), nil
 	case sink.GetPartitioned():
 		return h.P(withCode("The output consists of many files. Fetch them with `runink artifact get " + name + " -o DIR`.")), nil
 	case !deadLetters && !canSample(sink.GetFormat()):

@@ -107,6 +107,8 @@ func valueOf(c overview.Cell) g.Node {
 		return when(c.Time)
 	case c.Tone != overview.Neutral:
 		return stateAs(c.Text, map[overview.Tone]string{overview.Good: "succeeded", overview.Warning: "pending", overview.Bad: "failed"}[c.Tone])
+	case c.Code:
+		return h.Code(g.Text(c.Text))
 	}
-	return withCode(c.Text)
+	return g.Text(c.Text)
 }

@@ -58,3 +58,14 @@ func FuzzSample(f *testing.F) {
 		}
 	})
 }
+
+func TestOutputsWithoutASample(t *testing.T) {
+	for want, sink := range map[string]*v1.RunBlock{
+		"runink show r/out": {Format: "parquet"}, "outside the cluster": {Format: "csv", Connector: true}, "r/out -o DIR": {Format: "csv", Partitioned: true},
+	} {
+		page, err := new(Pages).firstRows(t.Context(), &v1.Run{Id: "r"}, &v1.RunOutput{Block: "out", Rows: 1}, sink)
+		if err != nil || !strings.Contains(fmt.Sprint(page), want) {
+			t.Errorf("%v: %v, %v", sink, page, err)
+		}
+	}
+}

@@ -216,12 +216,15 @@ if (log?.dataset.log) {
 
 /** Loads the page again every few seconds, and updates the given parts. @param {Element[]} parts */
 async function refresh(parts) {
+  let took = 0;
   while (parts.length) {
-    await sleep(3000);
+    await sleep(Math.min(3000 + 20 * took, silence)); // a busy server is asked less often
     await visible();
+    const began = performance.now();
     try {
       const answer = await fetch(location.href, { signal: AbortSignal.timeout(silence) });
       const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+      took = performance.now() - began;
       if (answer.redirected || !answer.ok) {
         const why = answer.redirected ? "you are logged out; reload the page" : page.querySelector(".note p")?.textContent;
         say(`This page is out of date: ${why ?? answer.statusText}.`);
