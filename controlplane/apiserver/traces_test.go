@@ -175,6 +175,9 @@ func (c *tracedCluster) checkTraceparent() {
 	if root := c.trace(invalid)["run test"][0]; root.Parent != "" {
 		c.t.Errorf("with an invalid traceparent, the root is %+v", root)
 	}
+	if _, page := c.browser(follower).login(c.key("analytics", "viewer"), "/ui/runs/"+byGRPC.GetId()); !strings.Contains(page, `href="https://traces.test/`+first+`"`) {
+		c.t.Errorf("the run's page has no link to its trace:\n%s", page)
+	}
 }
 
 // checkRefusals checks that a receiver that refuses everything loses nothing, and that one refused record blocks no other.

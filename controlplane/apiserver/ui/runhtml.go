@@ -31,7 +31,7 @@ func (v *runView) live() g.Node {
 		g.Iff(v.Why != "", v.reason),
 		g.Iff(len(v.Missing) > 0, v.missing),
 		h.Dl(h.Class("facts"), h.ID("facts"), fact("Herd", g.Text(v.GetHerd())), fact("Submitted by", g.Text(v.GetOwner())), fact("Submitted", when(v.GetSubmitted())),
-			fact("Started", when(v.GetStarted())), fact("Duration", lasted(v.GetStarted(), v.GetEnded()))),
+			fact("Started", when(v.GetStarted())), fact("Duration", lasted(v.GetStarted(), v.GetEnded())), g.Iff(v.GetTraceId() != "", v.trace)),
 		g.Iff(v.Graph != nil, func() g.Node {
 			return h.Section(h.Class("wide"), h.ID("graph"), h.H2(g.Text("Pipeline")), h.Div(h.Class("scroll"), v.Graph.svg()))
 		}),
@@ -154,4 +154,13 @@ func (d *graph) svg() g.Node {
 				text("rows", 12, 71, brief(b.In)), text("rows", 74, 71, brief(b.Out)), text(alarming("rows", b.Rejected > 0), 136, 71, brief(b.Rejected)))
 		}),
 	)
+}
+
+// trace shows the run's trace id, as a link if an operator has set a pattern.
+func (v *runView) trace() g.Node {
+	id := h.Code(g.Text(v.GetTraceId()))
+	if v.GetTraceUrl() == "" {
+		return fact("Trace", id)
+	}
+	return fact("Trace", h.A(h.Href(v.GetTraceUrl()), id))
 }

@@ -113,7 +113,7 @@ type queued struct {
 	runs.Measured
 }
 
-// batchBytes bounds the stored size of one request's records. Their spans take about four times as much.
+// batchBytes bounds the stored size of one request's records. Their spans take several times as much.
 const batchBytes = 128 << 10
 
 // oldest returns the next batch, and whether more records wait behind it.
