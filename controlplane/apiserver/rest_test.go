@@ -189,7 +189,7 @@ func (r *restClient) callRoute(rule restRule) error {
 		case "digest":
 			return "sha256:" + strings.Repeat("0", 64)
 		}
-		return "x"
+		return "1" // both a name and a number
 	})
 	var body io.Reader
 	switch rule.method {

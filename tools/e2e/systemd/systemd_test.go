@@ -172,6 +172,7 @@ func TestJoinUnderSystemd(t *testing.T) {
 		{"one command upgrades it", upgraded},
 		{"it goes back from programs with which it is not ready", wentBack},
 		{"a memory hog meets its limit", limited},
+		{"a user runs batch jobs within their limits", batchJobs},
 		{"a slice does not notice that its agent is killed", agentKilled},
 		{"without its watchdog fencing is not enforced", watchdogStopped},
 		{"what cannot be killed reboots the machine", func(ctx context.Context, t *testing.T, s *site) { unkillable(ctx, t, s, boot) }},
@@ -206,7 +207,7 @@ func (s *site) command(ctx context.Context, t *testing.T) string {
 }
 
 // traces lists what a node leaves on a host.
-const traces = `find /etc/systemd/system -name 'runink*'; ls -A /var/lib/runink | grep -v '^lost+found$'; ls -d /run/runink 2>/dev/null; nft list tables; ls /sys/class/net | grep -E '^(wg-runink|rk-)'; true`
+const traces = `find /etc/systemd/system -name 'runink*'; ls -A /var/lib/runink | grep -v '^lost+found$'; ls -d /run/runink /run/runink-jobs 2>/dev/null; nft list tables; ls /sys/class/net | grep -E '^(wg-runink|rk-)'; true`
 
 func refused(ctx context.Context, t *testing.T, s *site) {
 	// In a mount namespace whose /sys/fs/cgroup is as a host of cgroup v1 has it.

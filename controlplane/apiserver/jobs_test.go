@@ -1,0 +1,262 @@
+package apiserver
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
+)
+
+// The users of jobQueue. ada and bob share a herd.
+const ada, bob, eve = 2001, 2002, 2003
+
+// jobQueue is a cluster with a submit host n1 and a worker w1 of two CPUs. A job's name says what it does: "ok"
+// succeeds, "fail" exits with 3, and any other runs until it is stopped.
+type jobQueue struct {
+	*testCluster
+	jobs   v1.JobServiceClient // as the submit host
+	worker *simAgent
+}
+
+func newJobQueue(t *testing.T) *jobQueue {
+	c := oneNode(t)
+	c.herd("other", &v1.Resources{MilliCpu: 1000})
+	q := &jobQueue{c, v1.NewJobServiceClient(c.asNode(c.nodes["n1"].nodeDir())), c.worker("w1", newLiveSet())}
+	q.worker.work = func(ctx context.Context, as *v1.SliceAssignment) simExit {
+		l, err := v1.NewJobServiceClient(q.worker.api).Launch(ctx, &v1.LaunchJobRequest{Key: as.Key})
+		switch name := l.GetJob().GetSpec().GetName(); {
+		case errors.Is(err, errs.NotFound):
+			return simExit{exit: &v1.SliceExit{Reason: "launch_failed", Message: err.Error()}}
+		case name == "fail":
+			return simExit{exit: &v1.SliceExit{Reason: "exit", Code: 3}}
+		case name != "ok":
+			<-ctx.Done()
+		}
+		return success(nil)
+	}
+	q.worker.start()
+	c.ready("w1")
+	site := &v1.Site{
+		Users: []*v1.User{
+			{Name: "ada", Uid: ada, Gid: 100, Home: "/home/ada", Herds: []string{"analytics"}},
+			{Name: "bob", Uid: bob, Gid: 100, Home: "/home/bob", Herds: []string{"analytics"}},
+			{Name: "eve", Uid: eve, Gid: 100, Home: "/home/eve", Herds: []string{"other"}},
+		},
+		Mounts:     []*v1.Mount{{Name: "home", Path: "/home"}, {Name: "vault", Path: "/vault", Herds: []string{"other"}}},
+		Partitions: []*v1.Partition{{Name: "batch", Selector: "node=w1", IsDefault: true, MaxTimeSeconds: 3600, MemoryPerCpu: 64 << 20, MilliCpu: 1000}},
+	}
+	q.must(second(v1.NewSiteServiceClient(c.operator()).Put(c.ctx(), &v1.PutSiteRequest{Site: site})))
+	q.must(second(v1.NewNodeServiceClient(c.operator()).Label(c.ctx(), &v1.LabelNodeRequest{Name: "n1", Set: map[string]string{"submit-host": "true"}})))
+	return q
+}
+
+func (q *jobQueue) must(err error) {
+	q.t.Helper()
+	if err != nil {
+		q.t.Fatal(err)
+	}
+}
+
+func jobRequest(uid uint32, spec *v1.JobSpec) *v1.SubmitJobRequest {
+	spec.Name, spec.WorkDir = cmp.Or(spec.Name, "stay"), cmp.Or(spec.WorkDir, "/home")
+	return &v1.SubmitJobRequest{CallerUid: uid, Spec: spec, Script: &v1.JobScript{Text: []byte("#!/bin/sh\n"), Env: [][]byte{[]byte("PASSWORD=hunter2")}}}
+}
+
+func (q *jobQueue) sbatch(spec *v1.JobSpec) uint64 {
+	q.t.Helper()
+	resp, err := q.jobs.Submit(q.ctx(), jobRequest(ada, spec))
+	q.must(err)
+	return resp.Id
+}
+
+func (q *jobQueue) change(uid uint32, action string, id uint64, indexes string) error {
+	return second(q.jobs.Change(q.ctx(), &v1.ChangeJobRequest{CallerUid: uid, Action: action, Id: id, Indexes: indexes}))
+}
+
+func (q *jobQueue) rows(uid uint32, ids ...uint64) (all []*v1.Job) {
+	q.t.Helper()
+	stream, err := q.jobs.List(q.ctx(), &v1.ListJobsRequest{CallerUid: uid, Ids: ids})
+	q.must(err)
+	for {
+		m, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return all
+		}
+		q.must(err)
+		all = append(all, m.Jobs...)
+	}
+}
+
+// becomes waits until the rows of a job read as want: indexes, state, reason, and a + for each restart.
+func (q *jobQueue) becomes(id uint64, want string) {
+	q.t.Helper()
+	q.eventually(want, func() error {
+		var rows []string
+		for _, j := range q.rows(ada, id) {
+			rows = append(rows, strings.TrimSpace(j.Indexes+" "+j.State+strings.Repeat("+", int(j.Restarts))+" "+j.Reason))
+		}
+		if got := strings.Join(rows, "; "); got != want {
+			return fmt.Errorf("job %d is %s", id, got)
+		}
+		return nil
+	})
+}
+
+func TestJobsThatCanNeverRunAreRefused(t *testing.T) {
+	q := newJobQueue(t)
+	for want, req := range map[string]*v1.SubmitJobRequest{
+		"root cannot":                   jobRequest(0, &v1.JobSpec{}),
+		"uid 77 is not a user":          jobRequest(77, &v1.JobSpec{}),
+		`no account "other"`:            jobRequest(ada, &v1.JobSpec{Herd: "other"}),
+		`no partition "gpu"`:            jobRequest(ada, &v1.JobSpec{Partition: "gpu"}),
+		"allows at most 1h":             jobRequest(ada, &v1.JobSpec{TimeLimitSeconds: 3601}),
+		"needs 4 CPUs":                  jobRequest(ada, &v1.JobSpec{Tasks: 2, CpusPerTask: 2}),
+		"needs 2048 MiB":                jobRequest(ada, &v1.JobSpec{Memory: 2 << 30}),
+		"whole quota":                   jobRequest(eve, &v1.JobSpec{Exclusive: true}),
+		"no node has the labels":        jobRequest(ada, &v1.JobSpec{Labels: []string{"avx512"}}),
+		"/vault is not in a folder":     jobRequest(ada, &v1.JobSpec{WorkDir: "/vault"}),
+		"../tmp/log is not in a folder": jobRequest(ada, &v1.JobSpec{Output: "../tmp/log"}),
+		"does not ascend":               jobRequest(ada, &v1.JobSpec{Array: "3-1"}),
+		"there is no job 99":            jobRequest(ada, &v1.JobSpec{Dependencies: []*v1.JobDependency{{Kind: "afterok", Job: 99}}}),
+	} {
+		if _, err := q.jobs.Submit(q.ctx(), req); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	for want, site := range map[string]*v1.Site{
+		"user ada has the uid": {Users: []*v1.User{{Name: "twin", Uid: ada, Gid: 1, Home: "/", Herds: []string{"other"}}}},
+		"greater than 0":       {Users: []*v1.User{{Name: "root", Gid: 1, Home: "/", Herds: []string{"other"}}}},
+		"its own /proc":        {Mounts: []*v1.Mount{{Name: "x", Path: "/home/../proc/1"}}},
+		"no herd":              {Mounts: []*v1.Mount{{Name: "x", Path: "/x", Herds: []string{"typo"}}}},
+	} {
+		if _, err := v1.NewSiteServiceClient(q.operator()).Put(q.ctx(), &v1.PutSiteRequest{Site: site}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	again := jobRequest(ada, &v1.JobSpec{})
+	again.RequestId = "the same request"
+	for range 2 {
+		if resp, err := q.jobs.Submit(q.ctx(), again); err != nil || resp.Id != 1 {
+			t.Errorf("the first job is %v, %v", resp, err)
+		}
+	}
+}
+
+func TestJobsBelongToTheirUsers(t *testing.T) {
+	q := newJobQueue(t)
+	onWorker := func(uid uint32) error {
+		return second(v1.NewJobServiceClient(q.worker.api).ListPartitions(q.ctx(), &v1.ListPartitionsRequest{CallerUid: uid}))
+	}
+	id := q.sbatch(&v1.JobSpec{Exclusive: true})
+	q.becomes(id, "RUNNING")
+	waiting, err := q.jobs.Submit(q.ctx(), jobRequest(bob, &v1.JobSpec{}))
+	q.must(err)
+	key := &v1.SliceKey{Run: q.rows(bob, id)[0].Run, Slice: "batch", Epoch: 1}
+	for name, tc := range map[string]struct{ got, want error }{
+		"a worker vouches for the owner of its job": {onWorker(ada), nil},
+		"a worker vouches for another user":         {onWorker(bob), errs.Denied},
+		"a colleague cancels":                       {q.change(bob, "cancel", id, ""), errs.Denied},
+		"a user of another herd cancels":            {q.change(eve, "cancel", id, ""), errs.NotFound},
+		"another node asks for the script":          {second(q.jobs.Launch(q.ctx(), &v1.LaunchJobRequest{Key: key})), errs.Denied},
+	} {
+		if !errors.Is(tc.got, tc.want) {
+			t.Errorf("%s: %v, want %v", name, tc.got, tc.want)
+		}
+	}
+	if seen := q.rows(eve); len(seen) > 0 {
+		t.Errorf("a user of another herd sees %v", seen)
+	}
+	q.must(second(q.rotateSecrets("while jobs wait")))
+	l, err := v1.NewJobServiceClient(q.worker.api).Launch(q.ctx(), &v1.LaunchJobRequest{Key: key})
+	if err != nil || len(l.Mounts) != 1 || !bytes.Contains(l.Script.Env[0], []byte("hunter2")) {
+		t.Errorf("the job's node gets %v, %v", l, err)
+	}
+
+	backup := q.snapshot()
+	last := q.sbatch(&v1.JobSpec{})
+	q.must(second(v1.NewSiteServiceClient(q.operator()).Delete(q.ctx(), &v1.DeleteFromSiteRequest{Kind: "user", Name: "bob"})))
+	q.restore(backup)
+	q.must(second(v1.NewJobServiceClient(q.operator()).Change(q.ctx(), &v1.ChangeJobRequest{Action: "cancel", Id: id})))
+	q.becomes(waiting.Id, "FAILED JobLaunchFailure")
+	if next := q.sbatch(&v1.JobSpec{}); next <= last {
+		t.Errorf("after a restore, id %d follows id %d", next, last)
+	}
+}
+
+func TestJobArrays(t *testing.T) {
+	q := newJobQueue(t)
+	id := q.sbatch(&v1.JobSpec{Array: "1-1000000", Throttle: 1})
+	q.becomes(id, "1 RUNNING; 2-1000000 PENDING JobArrayTaskLimit")
+	q.must(q.change(ada, "cancel", id, "1-3"))
+	q.becomes(id, "1 CANCELLED; 4 RUNNING; 2-3 CANCELLED; 5-1000000 PENDING JobArrayTaskLimit")
+	q.must(q.change(ada, "hold", id, ""))
+	q.must(q.change(ada, "cancel", q.rows(ada)[0].Id, ""))
+	q.becomes(id, "1 CANCELLED; 4 CANCELLED; 2-3 CANCELLED; 5-1000000 PENDING JobHeldUser")
+	q.must(q.change(ada, "cancel", id, ""))
+
+	id = q.sbatch(&v1.JobSpec{Name: "ok", Array: "1-50"})
+	q.becomes(q.sbatch(&v1.JobSpec{Name: "ok", Dependencies: []*v1.JobDependency{{Kind: "afterok", Job: id}}}), "COMPLETED")
+	if done, live := q.rows(ada, id), q.rows(ada); len(done) != 50 || done[49].Indexes != "50" || len(live) > 0 {
+		t.Errorf("the array has %d elements, and the queue holds %v", len(done), live)
+	}
+}
+
+func TestJobDependencies(t *testing.T) {
+	q := newJobQueue(t)
+	running := q.sbatch(&v1.JobSpec{})
+	held := jobRequest(ada, &v1.JobSpec{Name: "fail"})
+	held.Hold = true
+	failing, err := q.jobs.Submit(q.ctx(), held)
+	q.must(err)
+	after := func(spec *v1.JobSpec, kind string, ids ...uint64) uint64 {
+		for _, id := range ids {
+			spec.Dependencies = append(spec.Dependencies, &v1.JobDependency{Kind: kind, Job: id})
+		}
+		spec.Name = "ok"
+		id := q.sbatch(spec)
+		q.becomes(id, "PENDING Dependency")
+		return id
+	}
+	killed := after(&v1.JobSpec{KillOnInvalidDependency: true}, "afterok", failing.Id)
+	want := map[uint64]string{
+		failing.Id: "FAILED NonZeroExitCode",
+		killed:     "CANCELLED",
+		after(&v1.JobSpec{}, "afternotok", killed):                               "COMPLETED",
+		after(&v1.JobSpec{}, "afterok", failing.Id, running):                     "PENDING DependencyNeverSatisfied",
+		after(&v1.JobSpec{}, "after", failing.Id, running):                       "COMPLETED",
+		after(&v1.JobSpec{}, "afterany", failing.Id, running):                    "PENDING Dependency",
+		after(&v1.JobSpec{AnyDependency: true}, "afterany", failing.Id, running): "COMPLETED",
+		after(&v1.JobSpec{Begin: time.Now().Unix() + 3600}, "after", failing.Id): "PENDING BeginTime",
+		q.sbatch(&v1.JobSpec{Name: "ok", Begin: time.Now().Unix() + 2}):          "COMPLETED",
+	}
+	q.must(q.change(ada, "release", failing.Id, ""))
+	for id, state := range want {
+		q.becomes(id, state)
+	}
+}
+
+func TestJobsOnALostNode(t *testing.T) {
+	q := newJobQueue(t)
+	array, once := q.sbatch(&v1.JobSpec{Array: "1-2", Throttle: 1}), q.sbatch(&v1.JobSpec{NoRequeue: true})
+	q.becomes(array, "1 RUNNING; 2 PENDING JobArrayTaskLimit")
+	q.becomes(once, "RUNNING")
+	held := q.sbatch(&v1.JobSpec{Name: "ok"})
+	q.becomes(held, "PENDING Resources")
+	q.must(q.change(ada, "hold", held, ""))
+	q.worker.reboot("w1-boot-2")
+	q.becomes(array, "1 RUNNING+; 2 PENDING JobArrayTaskLimit")
+	q.becomes(once, "NODE_FAIL NodeDown")
+	q.must(q.change(ada, "requeue", array, "1"))
+	q.becomes(array, "1 RUNNING++; 2 PENDING JobArrayTaskLimit")
+	q.becomes(held, "PENDING JobHeldUser")
+	q.must(q.change(ada, "release", held, ""))
+	q.becomes(held, "COMPLETED")
+}

@@ -1,0 +1,160 @@
+//go:build cluster
+
+package processes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/tools/netcluster"
+)
+
+const jobUID, jobGID = 2001, 2000
+
+// jobSite is a control node and a host on which user ada submits and runs jobs. Below root are the mounts home and
+// software, and the folder private, which is not shared.
+type jobSite struct {
+	*warehouseUser
+	host *netcluster.Node
+	root string
+}
+
+func newJobSite(ctx context.Context, t *testing.T) *jobSite {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	program, err := Build(ctx, "", false)
+	must(err)
+	c, err := netcluster.New(ctx, netcluster.Config{Dir: t.TempDir(), Program: program, Nodes: 1, Workers: 1})
+	must(err)
+	root, err := os.MkdirTemp("/tmp", "runink-jobs-") // unlike t.TempDir, other users can reach it
+	t.Cleanup(func() { must(errors.Join(c.Close(), os.RemoveAll(root))) })
+	must(err)
+	const furnish = `set -e; cp -r testdata/jobs "$1/software"; cd "$1"; mkdir home private software/bin; cp "$2" software/runink; shift 2
+		for name; do ln -s ../runink "software/bin/$name"; done; chmod -R a+rX .; chmod a+w software`
+	if out, err := exec.CommandContext(ctx, "sh", append([]string{"-c", furnish, "sh", root, string(program)}, job.Commands()...)...).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	s := &jobSite{&warehouseUser{t: t, c: c}, c.Nodes[1], root}
+	s.host.Jobs = true
+	s.restartAgent(t)
+	s.Type("herd", "put", "lab")
+	s.Type("node", "label", s.host.Name, "pool=batch", "submit-host=true")
+	s.Type("partition", "put", "batch", "--nodes-with", "pool=batch", "--default", "--cpu-share", "0.1", "--memory-per-cpu", "64Mi")
+	s.Type("mount", "put", "home", "--at", root+"/home")
+	s.Type("mount", "put", "software", "--at", root+"/software", "--read-only")
+	s.Type("user", "put", "ada", "--uid", fmt.Sprint(jobUID), "--gid", fmt.Sprint(jobGID), "--groups", "3000", "--herds", "lab")
+	return s
+}
+
+func (s *jobSite) restartAgent(t *testing.T) {
+	t.Helper()
+	if err := errors.Join(s.host.Signal(netcluster.Agent, syscall.SIGKILL), s.host.Start(netcluster.Agent)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// shell returns a function that types a line as ada, in a new folder, and expects all output to match a pattern. In the
+// line, $S is the folder of the scripts, and "await CONDITION" waits for a condition.
+func (s *jobSite) shell(t *testing.T) func(line, want string) {
+	dir, err := os.MkdirTemp(s.root+"/home", "work")
+	if err = errors.Join(err, os.Chown(dir, jobUID, jobGID)); err != nil {
+		t.Fatal(err)
+	}
+	return func(line, want string) {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		const await = `await() { until eval "$1" >/dev/null 2>&1; do sleep 0.1; done; }; PATH=$S/bin:/usr/bin:/bin; await sinfo; `
+		cmd := s.host.Shell(ctx, jobUID, jobGID, dir, await+line)
+		cmd.Env, cmd.WaitDelay = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "S=" + s.root + "/software"}, time.Second
+		out, err := cmd.CombinedOutput()
+		if err != nil || !regexp.MustCompile("^"+want+"$").MatchString(strings.TrimSpace(string(out))) {
+			t.Fatalf("%s: %v\n%s\nwant:\n%s", line, err, out, want)
+		}
+	}
+}
+
+// slurmScripts are the scripts of testdata/jobs with their results on Slurm 22.05: the exit code of sbatch --wait, and
+// the output of a command afterwards.
+var slurmScripts = map[string]struct{ then, want string }{
+	"01-single":         {"cat *; stat -c %u:%g hello.out", `0\njob hello in work\d+\nsame directory as sbatch: yes\nhas an id\n2001:2000`},
+	"02-array":          {"cat sweep_3.out; ls | wc -l", `0\ntask 3 of 6 \(0..5\): rate 1\nids ok\n6`},
+	"03-chain":          {"await 'grep . sum.txt'; cat chain.log sum.txt; sacct -nXP --name never -o state; test ! -e never", `0\nsubmitted 4 jobs\n30\nCANCELLED`},
+	"04-ranks":          {"cat ranks.out", `0\nrank 0 of 4 step 0 threads 1\nrank 1 .*\nrank 2 .*\nrank 3 .*\n0: second\n1: second\nsrun said 9`},
+	"06-wrap":           {"cat wrapper.out", `0\nsbatch --wait gave 0\nsbatch --wait gave 3\ncode 0\ncode 3`},
+	"07-heredoc":        {"cat generate.out", `0\nsample A as sample_A\nsample B as sample_B`},
+	"08-environment":    {"cat env.out env.err", `0\ntool 1.0\nno conda, using the system`},
+	"09-checkpoint":     {"grep -v CANCELLED checkpoint.out", `0\nstart at step 0, restart 0\nsignal, saving at step \d+\n(Terminated\n)?start at step \d+, restart 1\ndone at step 10`},
+	"10-names-and-mail": {"cat names.*.out names.*.err", `0\nto output\nfiles are named as asked\nto error`},
+	"11-exclusive":      {"tail -3 whole.out", `0\nlogin shell\nall cpus of the node\nnodes: 1`},
+	"12-export":         {"cat export.out", `0\nsample s1\nfrom the shell: yes\n2 arguments: 1=first 2=second one\nstep sees s1`},
+	"13-header":         {"cat header.out", `0\nheader\nheader\|7:00\|two words\|RUNNING`},
+	"14-crlf":           {"ls", `1`},
+	"15-python":         {"cat python.out", `4\npython with 2 cpus`},
+}
+
+// patientSleep makes the first attempt of 09-checkpoint wait for its signal at step 5, however slow the machine is.
+const patientSleep = `sleep() { [ "$step$SLURM_RESTART_COUNT" != 5 ] || set 999; command sleep "$@"; }; export -f sleep; `
+
+func TestBatchJobs(t *testing.T) {
+	s := newJobSite(t.Context(), t)
+	const state = "sacct -nXP -o state,exitcode -j $(cat id)"
+
+	// This job takes 30 seconds to end, so the scripts that do not need the whole node run meanwhile.
+	stubborn := s.shell(t)
+	script := func(name string) {
+		t.Run(name, func(t *testing.T) {
+			s.shell(t)(patientSleep+`FROM_SHELL=yes sbatch --wait --export=ALL,SAMPLE=s1 $S/`+name+`.sbatch first "second one" >/dev/null 2>&1; echo $?; `+slurmScripts[name].then, slurmScripts[name].want)
+		})
+	}
+	script("11-exclusive")
+	stubborn(`sbatch --parsable --wrap 'trap "" TERM; touch up; sleep 999' >id; await 'ls up'; scancel $(cat id)`, "")
+	for name := range slurmScripts {
+		if name != "11-exclusive" {
+			script(name)
+		}
+	}
+	t.Run("what a job sees", func(t *testing.T) {
+		s.shell(t)(`umask 027; sbatch -QW -o new/folder/out --wrap 'id -u; id -G; uname -n; umask; ls $S/.. /run /var; touch $S/x /usr/x; grep CapEff /proc/self/status; ls /proc/self/fd'; cat new/folder/out`,
+			`2001\n2000 3000\n`+s.host.Name+`\n0027\n/run:\nrunink-jobs\n\n.*\nhome\nsoftware\n\n/var:\ntmp\n(.*Read-only file system\n){2}CapEff:\s0+\n0\n1\n2\n3`)
+	})
+	t.Run("an output that cannot be written", func(t *testing.T) {
+		s.shell(t)(`sbatch --parsable -W -o $S/out --wrap true >id 2>/dev/null; echo $?; scontrol show job $(cat id) | grep -c 'read-only file system'`, `1\n1`)
+	})
+	t.Run("a job gets time to save its work", func(t *testing.T) {
+		s.shell(t)(`sbatch --parsable --wrap 'sh -c "trap \"sleep 0.3; touch saved; exit\" TERM; touch up; sleep 999 & wait"; true' >id
+			await 'ls up'; scancel $(cat id); await '`+state+` | grep CANCELLED'; ls saved`, `saved`)
+	})
+	t.Run("the warning before the time limit reaches a step", func(t *testing.T) {
+		s.shell(t)(`sbatch -QW -t 1 --signal=USR1@55 -o out --wrap 'srun sh -c "trap \"echo warned; kill \\\$!; exit 0\" USR1; sleep 999 & wait"'; cat out`, `warned`)
+	})
+	stubborn(`await '`+state+` | grep CANCELLED'; squeue -h -j $(cat id) -t R,CG`, "")
+	t.Run("a job outlives its agent and a drain", func(t *testing.T) {
+		typed := s.shell(t)
+		typed(`PASSWORD=planted-in-a-job sbatch --parsable -o out --wrap 'touch up; until test -e go; do sleep 0.1; done; squeue -ho %T; echo ${SLURM_RESTART_COUNT:-first}; exit 7' >id; await 'ls up'`, "")
+		s.Type("node", "drain", s.host.Name, "--reason", "new disk")
+		s.restartAgent(t)
+		if out := s.Type("ps"); !strings.Contains(out, "wrap") {
+			t.Errorf("runink ps does not show the job:\n%s", out)
+		}
+		typed(`touch go; await '`+state+` | grep FAILED'; cat out; `+state, `RUNNING\nfirst\nFAILED\|7:0`)
+		s.searchDisks("planted-in-a-job")
+	})
+	if out, err := s.host.Shell(t.Context(), 0, 0, s.root+"/home", filepath.Join(s.root, "software/bin/sbatch")+" --wrap true").CombinedOutput(); err == nil || !strings.Contains(string(out), "root cannot") {
+		t.Errorf("root submits a job: %v\n%s", err, out)
+	}
+}
