@@ -9,17 +9,22 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"github.com/runink/runink/cmd/runink/jobinit"
+	"github.com/runink/runink/cmd/runink/slurm"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
 	"github.com/runink/runink/internal/job"
 )
 
 func main() {
-	if filepath.Base(os.Args[0]) == job.InitName {
+	switch name := filepath.Base(os.Args[0]); {
+	case name == job.InitName:
 		os.Exit(jobinit.Main())
+	case slices.Contains(job.Commands(), name):
+		os.Exit(slurm.Main(name, os.Args[1:], guarded(os.Stdout), guarded(os.Stderr)))
 	}
 	if bootNode() {
 		return

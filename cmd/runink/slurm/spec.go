@@ -1,0 +1,114 @@
+package slurm
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job"
+)
+
+// jobSpec translates sbatch's options. It records a wrong value in o.err.
+func (p *process) jobSpec(o *options, dir string) *v1.JobSpec {
+	begin := value(o, "begin", func(text string) (time.Time, error) { return parseTime(text, p.now, true) })
+	s := &v1.JobSpec{
+		Name:             value(o, "job-name", parseText),
+		Herd:             value(o, "account", parseText),
+		Partition:        value(o, "partition", parseText),
+		Comment:          value(o, "comment", parseText),
+		WorkDir:          absolute(dir, value(o, "chdir", parseText)),
+		Input:            value(o, "input", parseFileName),
+		Output:           value(o, "output", parseFileName),
+		Error:            value(o, "error", parseFileName),
+		Append:           o.choice("open-mode", "append", "truncate") == "append",
+		Tasks:            taskCount(o),
+		CpusPerTask:      value(o, "cpus-per-task", parseCount),
+		Exclusive:        o.has("exclusive"),
+		Labels:           value(o, "constraint", parseConstraint),
+		TimeLimitSeconds: value(o, "time", parseLimit),
+		Signal:           value(o, "signal", parseWarning),
+		Begin:            max(0, begin.Unix()),
+		NoRequeue:        o.overrides("no-requeue", "requeue"),
+		Dependencies:     value(o, "dependency", parseDependencies),
+		AnyDependency:    strings.Contains(o.text("dependency"), "?"),
+
+		KillOnInvalidDependency: o.choice("kill-on-invalid-dep", "yes", "no") == "yes",
+	}
+	if node := value(o, "nodelist", parseNode); node != "" {
+		s.Labels = append(s.Labels, "node="+node)
+	}
+	if !slices.Contains([]string{"", "exclusive", "1", "yes"}, o.text("exclusive")) {
+		o.fail("exclusive", unsupported("nodes that are shared by user or label").WithHint("use --exclusive without a value"))
+	}
+	if first, _, several := strings.Cut(s.Partition, ","); several {
+		s.Partition = first
+		p.notice("a job waits in one partition; Runink uses the first, %s", first)
+	}
+	setMemory(s, o)
+	setArray(s, o)
+	checkMailTypes(o)
+	return s
+}
+
+func parseFileName(text string) (string, error) {
+	if strings.EqualFold(text, "none") {
+		return "/dev/null", nil
+	}
+	return parseText(text)
+}
+
+// taskCount returns the number of tasks, or 0 if no option gives it.
+func taskCount(o *options) int32 {
+	value(o, "nodes", parseNodeCount)
+	tasks, perNode := value(o, "ntasks", parseCount), value(o, "ntasks-per-node", parseCount)
+	if perNode > 0 && tasks > perNode {
+		o.fail("ntasks-per-node", severalNodes())
+	}
+	return cmp.Or(tasks, perNode)
+}
+
+func setMemory(s *v1.JobSpec, o *options) {
+	const wholeNode = -1
+	perNode, perCPU := value(o, "mem", parseMemory), value(o, "mem-per-cpu", parseMemory)
+	switch {
+	case o.has("mem") && o.given["mem"].from == o.given["mem-per-cpu"].from:
+		o.fail("mem", errors.New("--mem and --mem-per-cpu are mutually exclusive"))
+	case o.overrides("mem", "mem-per-cpu"):
+		s.Memory = cmp.Or(perNode, wholeNode)
+	case o.has("mem-per-cpu") && perCPU == 0:
+		s.Memory = wholeNode
+	default:
+		s.MemoryPerCpu = perCPU
+	}
+}
+
+func setArray(s *v1.JobSpec, o *options) {
+	if !o.has("array") || o.err != nil {
+		return
+	}
+	text, limit, limited := strings.Cut(strings.NewReplacer("[", "", "]", "").Replace(o.text("array")), "%")
+	indexes, err := job.ParseIndexes(text)
+	throttle, limitErr := strconv.ParseUint(limit, 10, 31)
+	if limited && limitErr != nil {
+		err = errors.New("expected a number after %")
+	}
+	if err != nil {
+		// Slurm leaves this check to its controller, so the exit code is that of a refused job.
+		o.err = invalid("%sInvalid job array specification: %w", o.given["array"].place, err)
+	}
+	s.Array, s.Throttle = indexes.String(), int32(throttle)
+}
+
+func checkMailTypes(o *options) {
+	const known = "NONE BEGIN END FAIL REQUEUE ALL INVALID_DEPEND STAGE_OUT TIME_LIMIT TIME_LIMIT_90 TIME_LIMIT_80 TIME_LIMIT_50 ARRAY_TASKS"
+	for _, word := range o.list("mail-type") {
+		if !slices.Contains(strings.Fields(known), strings.ToUpper(word)) {
+			o.fail("mail-type", fmt.Errorf("expected some of %s", known))
+		}
+	}
+}

@@ -1,0 +1,149 @@
+package slurm
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/sys/unix"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+)
+
+const (
+	digits   = "0123456789"
+	maxCount = 65536 // of tasks and CPUs, as in JobSpec
+)
+
+// cutNumber splits a text after its leading digits.
+func cutNumber(text string) (number, rest string) {
+	rest = strings.TrimLeft(text, digits)
+	return text[:len(text)-len(rest)], rest
+}
+
+func parseText(text string) (string, error) {
+	if !utf8.ValidString(text) {
+		return "", errors.New("the text is not UTF-8")
+	}
+	return text, nil
+}
+
+func parseCount(text string) (int32, error) {
+	n, err := strconv.ParseInt(text, 10, 32)
+	if err != nil || n < 1 || n > maxCount {
+		return 0, fmt.Errorf("expected a number from 1 to %d", maxCount)
+	}
+	return int32(n), nil
+}
+
+// parseNodeCount accepts the counts and ranges that one node satisfies.
+func parseNodeCount(text string) (int32, error) {
+	least, most, isRange := strings.Cut(text, "-")
+	n, err := parseCount(least)
+	if err == nil && isRange {
+		_, err = parseCount(most)
+	}
+	if err == nil && n > 1 {
+		err = severalNodes()
+	}
+	return n, err
+}
+
+func severalNodes() error {
+	return unsupported("jobs on several nodes").WithHint("ask for one node, or split the work into a job array")
+}
+
+// parseMemory returns bytes, rounded up to whole MiB.
+func parseMemory(text string) (int64, error) {
+	number, unit := cutNumber(strings.ToUpper(text))
+	shift, known := map[string]int{"": 20, "K": 10, "KB": 10, "M": 20, "MB": 20, "G": 30, "GB": 30, "T": 40, "TB": 40}[unit]
+	n, err := strconv.ParseInt(number, 10, 64)
+	if err != nil || !known || n > 1<<(60-shift) {
+		return 0, errors.New("expected a whole number with K, M, G or T, such as 1500M")
+	}
+	return (n<<shift + 1<<20 - 1) >> 20 << 20, nil
+}
+
+func parseSignal(text string) (int32, error) {
+	n, err := strconv.Atoi(text)
+	if err != nil {
+		n = int(unix.SignalNum("SIG" + strings.TrimPrefix(strings.ToUpper(text), "SIG")))
+	}
+	if n < 1 || n > 64 {
+		return 0, errors.New("expected a signal such as USR1 or 10")
+	}
+	return int32(n), nil
+}
+
+// parseWarning reads [B:]SIGNAL[@SECONDS].
+func parseWarning(text string) (w *v1.JobSignal, err error) {
+	w = &v1.JobSignal{BeforeSeconds: 60}
+	if text, w.Batch = strings.CutPrefix(strings.ToUpper(text), "B:"); strings.HasPrefix(text, "R:") {
+		return nil, unsupported("reservations")
+	}
+	name, seconds, timed := strings.Cut(text, "@")
+	if timed {
+		n, err := strconv.ParseUint(seconds, 10, 16)
+		if err != nil {
+			return nil, errors.New("expected at most 65535 seconds after @")
+		}
+		w.BeforeSeconds = int64(n)
+	}
+	w.Number, err = parseSignal(name)
+	return w, err
+}
+
+// parseDependencies reads KIND:ID[:ID…] lists, joined by either commas or question marks.
+func parseDependencies(text string) (all []*v1.JobDependency, err error) {
+	if strings.Contains(text, ",") && strings.Contains(text, "?") {
+		return nil, errors.New(`use either "," or "?" between dependencies`)
+	}
+	kind := "afterany" // what a bare id means, unless it continues a list
+	for part := range strings.FieldsFuncSeq(strings.ToLower(text), func(r rune) bool { return r == ',' || r == '?' }) {
+		if number, _ := cutNumber(part); number == "" {
+			kind, part, _ = strings.Cut(part, ":")
+		}
+		switch kind {
+		case "after", "afterany", "afterok", "afternotok":
+		case "singleton", "aftercorr", "afterburstbuffer", "expand":
+			return nil, unsupported("the dependency " + kind).WithHint("use after, afterany, afterok or afternotok")
+		default:
+			return nil, errors.New("expected after, afterany, afterok or afternotok with job ids, such as afterok:12:13")
+		}
+		for word := range strings.SplitSeq(part, ":") {
+			id, err := strconv.ParseUint(strings.TrimSuffix(word, "_*"), 10, 64)
+			switch {
+			case err == nil:
+				all = append(all, &v1.JobDependency{Kind: kind, Job: id})
+			case strings.Contains(word, "+"):
+				return nil, unsupported("a delay in a dependency").WithHint("use --begin")
+			case strings.Contains(word, "_"):
+				return nil, unsupported("a dependency on one element of an array").WithHint("depend on the whole array")
+			default:
+				return nil, fmt.Errorf("%q is not a job id", word)
+			}
+		}
+	}
+	return all, nil
+}
+
+func parseConstraint(text string) ([]string, error) {
+	if strings.ContainsAny(text, "|[]()*!") {
+		return nil, unsupported("alternatives or counts in a constraint").WithHint("name labels that the node must all have, as in a&b")
+	}
+	return strings.FieldsFunc(text, func(r rune) bool { return r == '&' || r == ',' }), nil
+}
+
+// parseNode reads a node list that names one node.
+func parseNode(text string) (string, error) {
+	names, err := expandHosts(text)
+	switch {
+	case err != nil || len(names) == 0:
+		return "", err
+	case len(names) > 1:
+		return "", severalNodes()
+	}
+	return names[0], nil
+}
