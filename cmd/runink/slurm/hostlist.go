@@ -64,3 +64,32 @@ func appendHosts(hosts []string, prefix, pattern string) ([]string, error) {
 	}
 	return hosts, nil
 }
+
+// compressHosts is the inverse of expandHosts. It keeps the order of the names.
+func compressHosts(hosts []string) string {
+	var items []string
+	for len(hosts) > 0 {
+		prefix := strings.TrimRight(hosts[0], digits)
+		var ranges []string
+		taken := 0
+		for taken < len(hosts) {
+			low, same := strings.CutPrefix(hosts[taken], prefix)
+			n, err := strconv.ParseUint(low, 10, 31)
+			if !same || err != nil {
+				break
+			}
+			part := low
+			for taken++; taken < len(hosts) && hosts[taken] == fmt.Sprintf("%s%0*d", prefix, len(low), n+1); taken++ {
+				n, part = n+1, low+"-"+hosts[taken][len(prefix):]
+			}
+			ranges = append(ranges, part)
+		}
+		if taken > 1 {
+			items = append(items, prefix+"["+strings.Join(ranges, ",")+"]")
+		} else {
+			items = append(items, hosts[0])
+		}
+		hosts = hosts[max(1, taken):]
+	}
+	return strings.Join(items, ",")
+}

@@ -96,6 +96,9 @@ func (p *process) submission(o *options, args []string) (*v1.SubmitJobRequest, e
 	if delete(env, "SLURM_NTASKS_PER_NODE"); o.has("ntasks-per-node") {
 		env["SLURM_NTASKS_PER_NODE"] = o.text("ntasks-per-node")
 	}
+	if delete(env, "SLURM_OPEN_MODE"); spec.Append {
+		env["SLURM_OPEN_MODE"] = "a" // for srun
+	}
 	umask := syscall.Umask(0o077)
 	syscall.Umask(umask)
 	script := &v1.JobScript{Text: text, Env: asBytes(env.list()), Umask: uint32(umask)}

@@ -22,14 +22,17 @@ import (
 
 // process is what a command knows of its surroundings.
 type process struct {
-	name   string
-	env    []string
-	uid    int
-	now    time.Time // in the user's time zone
-	socket string
-	stdin  io.Reader
-	stdout *bufio.Writer // keeps the first write error until the flush
-	stderr io.Writer
+	name    string
+	env     []string
+	uid     int
+	now     time.Time // in the user's time zone
+	socket  string
+	stepDir string
+
+	stdin     io.Reader
+	stdout    *bufio.Writer // keeps the first write error until the flush
+	rawStdout io.Writer     // without the buffer, for tasks
+	stderr    io.Writer
 
 	cluster string // set by checkCluster if --clusters was given
 }
@@ -55,15 +58,16 @@ func (e usageError) Unwrap() error { return e.error }
 // Main runs the command of that name, one of job.Commands, and returns its exit code.
 func Main(name string, args []string, stdout, stderr io.Writer) int {
 	p := &process{
-		name: name, env: os.Environ(), uid: os.Geteuid(), now: time.Now(), socket: job.Socket,
-		stdin: os.Stdin, stdout: bufio.NewWriterSize(stdout, 64<<10), stderr: stderr,
+		name: name, env: os.Environ(), uid: os.Geteuid(), now: time.Now(), socket: job.Socket, stepDir: job.StepDir,
+		stdin: os.Stdin, stdout: bufio.NewWriterSize(stdout, 64<<10), rawStdout: stdout, stderr: stderr,
 	}
 	return p.main(context.Background(), args)
 }
 
 func (p *process) main(ctx context.Context, args []string) int {
 	c, ok := map[string]command{
-		"sbatch": sbatchCommand(),
+		"sacct": sacctCommand(), "sbatch": sbatchCommand(), "scancel": scancelCommand(), "scontrol": scontrolCommand(),
+		"sinfo": sinfoCommand(), "squeue": squeueCommand(), "srun": srunCommand(),
 	}[p.name]
 	if !ok {
 		p.report(unsupported("the command " + p.name).WithHint("submit jobs with sbatch, and inspect them with squeue and sacct"))
@@ -127,4 +131,11 @@ func invalid(format string, args ...any) *errs.Error {
 
 func unsupported(what string) *errs.Error {
 	return errs.E(errs.Unimplemented, "", "Runink does not support %s", what)
+}
+
+func noArguments(args []string) error {
+	if len(args) > 0 {
+		return invalid("unexpected argument %q", args[0]).WithHint("--help lists the options")
+	}
+	return nil
 }

@@ -1,0 +1,63 @@
+package slurm
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+)
+
+const nodeReady = "ready"
+
+// nodeState is a node's state in the words of sinfo's %t and %T, and of scontrol.
+type nodeState struct{ short, long, flags string }
+
+func stateOf(n *v1.JobNode) nodeState {
+	use := nodeState{"mix", "mixed", "MIXED"}
+	if n.AllocatedCpus == 0 {
+		use = nodeState{"idle", "idle", "IDLE"}
+	} else if n.AllocatedCpus >= n.Cpus {
+		use = nodeState{"alloc", "allocated", "ALLOCATED"}
+	}
+	switch n.State {
+	case nodeReady:
+		return use
+	case "draining":
+		return nodeState{"drng", "draining", use.flags + "+DRAIN"}
+	case "drained":
+		return nodeState{"drain", "drained", use.flags + "+DRAIN"}
+	case "lost":
+		return nodeState{"down*", "down*", "DOWN+NOT_RESPONDING"}
+	}
+	return nodeState{"down", "down", "DOWN"}
+}
+
+// nodeReason says why a node takes no jobs.
+func nodeReason(n *v1.JobNode) string {
+	if n.State == nodeReady {
+		return ""
+	}
+	return cmp.Or(n.Reason, n.State)
+}
+
+// nodeFeatures leaves out the label with the node's name, which would keep sinfo from grouping nodes.
+func nodeFeatures(n *v1.JobNode) string {
+	var labels []string
+	for key, value := range n.Labels {
+		if key != "node" {
+			labels = append(labels, strings.TrimSuffix(key+"="+value, "="))
+		}
+	}
+	slices.Sort(labels)
+	return cmp.Or(strings.Join(labels, ","), null)
+}
+
+func nodeNames(group *v1.PartitionNodes) string {
+	var names []string
+	for _, n := range group.Nodes {
+		names = append(names, n.Name)
+	}
+	slices.SortFunc(names, compareNatural)
+	return compressHosts(names)
+}

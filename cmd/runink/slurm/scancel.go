@@ -1,0 +1,108 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"slices"
+	"strings"
+	"syscall"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
+)
+
+func scancelCommand() command {
+	return command{
+		usage: "[OPTION]... [JOB[_INDEX]]...\nCancel jobs, or send them a signal. Example: scancel 12 13_4",
+		run:   (*process).scancel,
+		options: syntax{
+			built: `account|A=$SCANCEL_ACCOUNT batch|b clusters|cluster|M= full|f me name|jobname|n=$SCANCEL_NAME nodelist|w=
+				partition|p=$SCANCEL_PARTITION quiet|Q signal|s= states|state|t=$SCANCEL_STATE user|u=$SCANCEL_USER help`,
+			tuning:  `ctld hurry|H verbose|v`,
+			refused: `interactive|i$SCANCEL_INTERACTIVE qos|q=$SCANCEL_QOS reservation|R= sibling= wckey=$SCANCEL_WCKEY`,
+		},
+	}
+}
+
+func (p *process) scancel(ctx context.Context, o *options, args []string) error {
+	signal := value(o, "signal", parseSignal)
+	s, err := p.selection(o, args)
+	if err := cmp.Or(err, noSteps(s.refs), p.checkCluster(ctx, o)); err != nil {
+		return err
+	}
+	req := &v1.ChangeJobRequest{Action: "cancel"}
+	if signal != 0 && signal != int32(syscall.SIGKILL) {
+		req = &v1.ChangeJobRequest{Action: "signal", Signal: signal, ToScript: o.has("batch") || o.has("full"), ToSteps: !o.has("batch") || o.has("full")}
+	}
+	if slices.ContainsFunc([]string{"account", "me", "name", "nodelist", "partition", "states", "user"}, o.has) {
+		if s.refs, err = p.matching(ctx, s, req.Signal != 0); err != nil {
+			return err
+		}
+	} else if len(s.refs) == 0 {
+		return invalid("No job identification provided").WithHint("name job ids, or select jobs with --me, --name or --state")
+	}
+	return p.change(ctx, req, s.refs, func(err error) bool {
+		return errors.Is(err, errs.NotFound) || o.has("quiet") && errors.Is(err, errs.Conflict)
+	})
+}
+
+// matching returns the live jobs of a selection, by default the user's own. Later jobs come first, and each array is one
+// reference, so that nothing starts in the room that a cancelled job leaves.
+func (p *process) matching(ctx context.Context, s selection, onlyRunning bool) (refs []reference, err error) {
+	if len(s.users) == 0 && len(s.refs) == 0 {
+		s.users = []string{decimal(p.uid)}
+	}
+	jobs, err := p.fetch(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	elements := map[uint64][]string{}
+	for _, j := range jobs {
+		switch {
+		case s.excludes(j) || j.Ended != nil || onlyRunning && j.State != job.Running:
+		case j.ArrayId == 0:
+			refs = append(refs, reference{id: j.Id})
+		default:
+			elements[j.ArrayId] = append(elements[j.ArrayId], j.Indexes)
+		}
+	}
+	for id, lists := range elements {
+		indexes, err := job.ParseIndexes(strings.Join(lists, ","))
+		if err != nil {
+			return nil, err
+		}
+		refs = append(refs, reference{id: id, indexes: indexes})
+	}
+	slices.SortFunc(refs, func(a, b reference) int { return cmp.Compare(b.id, a.id) })
+	return refs, nil
+}
+
+func noSteps(refs []reference) error {
+	if slices.ContainsFunc(refs, func(r reference) bool { return r.step != "" }) {
+		return unsupported("changes to a single step").WithHint("name the whole job")
+	}
+	return nil
+}
+
+// change sends the request for each job. It reports a refusal unless it is harmless, and continues with the next job.
+func (p *process) change(ctx context.Context, req *v1.ChangeJobRequest, refs []reference, harmless func(error) bool) (result error) {
+	for _, r := range refs {
+		req.RequestId, req.Id, req.Indexes = rand.Text(), r.id, r.indexes.String()
+		var answer error
+		err := p.call(ctx, func(ctx context.Context, c v1.JobServiceClient) error {
+			_, answer = c.Change(ctx, req)
+			return answer
+		})
+		if err != nil && answer == nil || transient(err) {
+			return err // the cluster was not reached
+		}
+		if err != nil && !harmless(err) {
+			p.report(err)
+			result = exitCode(1)
+		}
+	}
+	return result
+}

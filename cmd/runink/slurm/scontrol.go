@@ -1,0 +1,76 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+)
+
+const scontrolVerbs = "show job|node|partition|hostnames|hostlist|hostlistsorted [NAME], or hold|release|requeue JOB..."
+
+func scontrolCommand() command {
+	return command{
+		usage:   "[OPTION]... COMMAND\nCommands: " + scontrolVerbs + "\nExample: scontrol show job 12",
+		run:     (*process).scontrol,
+		options: syntax{built: `all|a clusters|cluster|M= hide local oneliner|o help|h`, tuning: `details|d quiet|Q verbose|v`, refused: `federation json? sibling uid|u= yaml?`},
+	}
+}
+
+func (p *process) scontrol(ctx context.Context, o *options, args []string) error {
+	if err := p.checkCluster(ctx, o); err != nil {
+		return err
+	}
+	if len(args) == 0 {
+		return unsupported("scontrol without a command").WithHint("use %s", scontrolVerbs)
+	}
+	verb := strings.ToLower(args[0])
+	switch verb {
+	case "show":
+		return p.show(ctx, o, args[1:])
+	case "hold", "uhold", "release", "requeue":
+		refs, err := parseReferences(strings.NewReplacer("jobid=", "", "job=", "").Replace(strings.ToLower(strings.Join(args[1:], ","))))
+		if err := cmp.Or(err, noSteps(refs)); err != nil {
+			return err
+		}
+		if len(refs) == 0 {
+			return invalid("%s needs a job id", verb)
+		}
+		return p.change(ctx, &v1.ChangeJobRequest{Action: strings.TrimPrefix(verb, "u")}, refs, func(error) bool { return false })
+	}
+	return unsupported("scontrol "+verb).WithHint("use %s", scontrolVerbs)
+}
+
+func (p *process) show(ctx context.Context, o *options, args []string) error {
+	entity, names, _ := strings.Cut(strings.Replace(strings.Join(args, " "), "=", " ", 1), " ")
+	is := func(word string) bool { return len(entity) >= 3 && strings.HasPrefix(word, strings.ToLower(entity)) }
+	switch {
+	case is("jobs") || is("jobid"):
+		return p.showJobs(ctx, o, names)
+	case is("nodes") || is("nodename"):
+		return p.showNodes(ctx, o, names)
+	case is("partitions") || is("partitionname"):
+		return p.showPartitions(ctx, o, names)
+	case !is("hostnames") && !is("hostlistsorted"):
+		return unsupported("scontrol show "+entity).WithHint("use %s", scontrolVerbs)
+	}
+	hosts, err := expandHosts(cmp.Or(names, p.getenv("SLURM_JOB_NODELIST")))
+	switch {
+	case err != nil:
+		return err
+	case len(hosts) == 0:
+		return invalid("the host list is empty").WithHint("give one, such as n[1-3]")
+	case strings.Contains(names, "/"):
+		return unsupported("a host list in a file").WithHint(`write "$(cat FILE)"`)
+	case is("hostnames"):
+		fmt.Fprintln(p.stdout, strings.Join(hosts, "\n"))
+		return nil
+	case !is("hostlist"):
+		slices.SortFunc(hosts, compareNatural)
+	}
+	fmt.Fprintln(p.stdout, compressHosts(hosts))
+	return nil
+}
