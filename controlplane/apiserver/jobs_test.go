@@ -42,6 +42,7 @@ func newJobQueue(t *testing.T) *jobQueue {
 		}
 		return success(nil)
 	}
+	q.worker.cap.MilliCpu = 1800 // as an agent reports two processors
 	q.worker.start()
 	c.ready("w1")
 	site := &v1.Site{

@@ -34,14 +34,27 @@ func (s *server) ListPartitions(ctx context.Context, req *v1.ListPartitionsReque
 	return out, cmp.Or(clusterErr, partitionErr, nodeErr)
 }
 
+// milliPerCPU returns what one CPU of a job gets. Each node keeps a little processor time for itself. That is spread over
+// the CPUs of the partition's largest node, so that a job can have all of them.
+func milliPerCPU(p *v1.Partition, nodes []*v1.Node) int64 {
+	largest := int64(1)
+	for _, n := range nodes {
+		if scheduler.HasLabel(n.Labels, p.Selector) {
+			largest = max(largest, n.Capacity.GetMilliCpu())
+		}
+	}
+	return largest / ((largest + p.MilliCpu - 1) / p.MilliCpu)
+}
+
 // nodesOf returns the nodes that have all labels, with their CPUs as a partition counts them.
 func nodesOf(p *v1.Partition, nodes []*v1.Node, labels ...string) (out []*v1.JobNode) {
+	unit := milliPerCPU(p, nodes)
 	for _, n := range nodes {
 		if slices.ContainsFunc(labels, func(l string) bool { return !scheduler.HasLabel(n.Labels, l) }) {
 			continue
 		}
-		cpus := n.Capacity.GetMilliCpu() / p.MilliCpu
-		free := max(0, n.Capacity.GetMilliCpu()-n.Allocated.GetMilliCpu()) / p.MilliCpu
+		cpus := n.Capacity.GetMilliCpu() / unit
+		free := max(0, n.Capacity.GetMilliCpu()-n.Allocated.GetMilliCpu()) / unit
 		out = append(out, &v1.JobNode{
 			Name: n.Name, State: n.State, Reason: n.DrainReason, Labels: n.Labels,
 			Cpus: int32(cpus), AllocatedCpus: int32(cpus - free), Memory: n.Capacity.GetMemory(), AllocatedMemory: n.Allocated.GetMemory(),
@@ -98,7 +111,7 @@ func (s *server) size(v barn.View, r *record) error {
 	if spec.Exclusive {
 		r.CPUs = largest.Cpus
 	}
-	r.MilliCPU = int64(r.CPUs) * p.MilliCpu
+	r.MilliCPU = int64(r.CPUs) * milliPerCPU(p, all)
 	nodes = slices.DeleteFunc(nodes, func(n *v1.JobNode) bool { return n.Cpus < r.CPUs })
 	byMemory := func(a, b *v1.JobNode) int { return cmp.Compare(a.Memory, b.Memory) }
 	if spec.Memory < 0 {
