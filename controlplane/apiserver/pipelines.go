@@ -101,7 +101,7 @@ func (p *pipelines) start(h *Host) error {
 	if err != nil {
 		return err
 	}
-	p.blobs = blobs
+	p.blobs, h.blobs = blobs, blobs
 	p.runs = runs.New(runs.Config{
 		Barn: h.Barn, Blobs: blobs, Directory: directory(), Lineage: lineageOf, HerdKey: h.Secrets.HerdKey,
 		Timing: p.o.Timing, TimeScale: h.TimeScale, OneNode: p.o.OneNode, Clock: p.o.Clock, Log: h.Log,

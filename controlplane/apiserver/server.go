@@ -46,6 +46,8 @@ type Options struct {
 	Addresses func() []netip.Addr
 	// Extensions add services; optional.
 	Extensions []Extension
+	// Engine is the stock engine with all formats, which reads binary outputs for the web page; optional.
+	Engine string
 	// Image is the digest of the image this machine was booted from; optional.
 	Image string
 	// Status is told how the replica is, for the console; optional.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/runink/runink/controlplane/apiserver/rest"
 	"github.com/runink/runink/controlplane/apiserver/ui"
+	"github.com/runink/runink/internal/firstrows"
 )
 
 // webPage serves /ui/ until ctx ends. It has a connection of its own to the gRPC server in memory, on
@@ -19,12 +20,31 @@ func (s *server) webPage(ctx context.Context, memory memoryListener) http.Handle
 		context.AfterFunc(ctx, func() { cc.Close() })
 		l := s.httpLimits()
 		var pages *ui.Pages
-		if pages, err = ui.New(ui.Options{API: pageConn{cc, s}, Call: l.Call, Write: l.Write, Log: s.log, Known: trust, Address: s.outsideAddress}); err == nil {
+		if pages, err = ui.New(ui.Options{API: pageConn{cc, s}, Call: l.Call, Write: l.Write, Log: s.log, Known: trust, Address: s.outsideAddress, FirstRows: s.firstRows()}); err == nil {
 			return pages
 		}
 	}
 	s.log.Error("the web page is not served", "err", err)
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { rest.WriteError(w, err) })
+}
+
+// firstRows returns what reads binary outputs for the page, with one process at a time.
+func (s *server) firstRows() func(context.Context, string, firstrows.Request) (firstrows.Table, error) {
+	turn := make(chan struct{}, 1)
+	return func(ctx context.Context, digest string, req firstrows.Request) (firstrows.Table, error) {
+		f, _, err := s.host.blobs.OpenAt(ctx, digest, 0, false)
+		if err != nil {
+			return firstrows.Table{}, err
+		}
+		defer f.Close()
+		select {
+		case turn <- struct{}{}:
+			defer func() { <-turn }()
+		case <-ctx.Done():
+			return firstrows.Table{}, ctx.Err()
+		}
+		return firstrows.Read(ctx, s.o.Engine, f, req)
+	}
 }
 
 // pageConn is the gRPC server as the web page sees it. A replica forwards a unary RPC to the leader

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"os"
 	"sync"
 	"time"
 
@@ -173,11 +174,14 @@ func (s *Store) receive(ctx context.Context, digest, herd string, size, offset i
 // Errors: NotFound if no reachable control node has one.
 func (s *Store) Open(ctx context.Context, digest string) (io.ReadCloser, error) {
 	f, _, err := s.OpenAt(ctx, digest, 0, false)
-	return f, err
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
 }
 
 // OpenAt is Open from an offset, with the blob's size. local: do not pull.
-func (s *Store) OpenAt(ctx context.Context, digest string, offset int64, local bool) (io.ReadCloser, int64, error) {
+func (s *Store) OpenAt(ctx context.Context, digest string, offset int64, local bool) (*os.File, int64, error) {
 	const op = "read blob"
 	size, ok, err := s.Held(digest)
 	if err != nil {

@@ -29,7 +29,7 @@ var elsewhere = map[string]string{
 	"runink cluster address none": "TestClusterAddress",
 
 	"make qemu-cluster":         "TestCtrlCLeavesNothingBehind, and every test of tools/e2e, which brings clusters up the same way",
-	"make generate":             "make check runs it and compares the result",
+	"make generate":             "make check runs it and compares the result; TestDocumentDescribesEveryPath reads what it wrote",
 	"make qemu-down":            "TestUpAndDown",
 	"make test":                 "is what runs this",
 	"make test-all":             "TestTurnsSkip, for the tests that make test leaves out",

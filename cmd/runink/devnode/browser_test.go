@@ -40,6 +40,20 @@ const packingPipeline = `Feature: Packing
     Then they are stored
 `
 
+// formatsPipeline writes the same rows in each kind of output.
+const formatsPipeline = `@source("file://orders.csv", name="orders", on_error=skip)
+
+@sink("file://out/a.parquet", name="parquet", from="orders")
+
+@sink("file://out/a.avro", name="avro", from="orders")
+
+@sink("file://out/a.arrow", name="arrow", from="orders")
+
+@sink("file://out/text/{id}.csv", name="texts", from="orders", on_error=fail)
+
+@sink("file://out/binary/{id}.parquet", name="binaries", from="orders", on_error=fail)
+`
+
 // pipelines writes the files of the browser tests, and returns a function that submits one and returns the run's id.
 func (d *dev) pipelines() func(file string) string {
 	d.t.Helper()
@@ -51,7 +65,7 @@ func (d *dev) pipelines() func(file string) string {
 		fmt.Fprintf(&reviews, "%d,%s\n", i, strings.Repeat("ab", 40))
 	}
 	for name, text := range map[string]string{
-		"reviews.csv": reviews.String(), "reviews.dsl": searchPipeline, "packing.dsl": packingPipeline,
+		"reviews.csv": reviews.String(), "reviews.dsl": searchPipeline, "packing.dsl": packingPipeline, "formats.dsl": formatsPipeline,
 		"orders.csv": "id,product,items\n1,Green tea,17\n2," + markup + ",8\n3,Espresso cups,120\n",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
@@ -131,6 +145,13 @@ func TestWebPageInABrowser(t *testing.T) {
 	b.See("#runs", failed)
 	b.See("#datasets", "packed.tsv.gz")
 	b.Look("search")
+	formats := page + "runs/" + submit("formats.dsl")
+	b.Open(formats)
+	b.See(runState, "succeeded")
+	for _, sink := range []string{"parquet", "avro", "arrow", "texts", "binaries"} {
+		b.Open(formats + "/outputs/" + sink)
+		b.See(".sample", "Green tea\t17")
+	}
 	b.Enter("a[href='/ui/datasets']", "")
 	b.See("table", "reviews.csv")
 	b.Look("datasets")

@@ -36,13 +36,17 @@ func newServerCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			self, err := os.Executable()
+			if err != nil {
+				return err
+			}
 			tell := f.tell("server", log)
 			o := apiserver.Options{
 				Config: cfg, NodeDir: f.nodeDir(), BarnDir: f.path(nodecfg.BarnDir), BlobDir: f.path(nodecfg.BlobDir),
 				KEKFile: f.path(nodecfg.KEKFile), Listen: f.listen, RaftListen: f.raftPort,
 				Addresses:  func() []netip.Addr { return f.addresses(log) },
 				Extensions: []apiserver.Extension{apiserver.Pipelines(apiserver.PipelineOptions{OneNode: oneNode})}, Status: tell, Log: log,
-				Image: imageInfo(log).Version,
+				Image: imageInfo(log).Version, Engine: nodecfg.NetEngine(EngineOf(self)),
 			}
 			if appliance {
 				clock := nodeclock.OfNode()

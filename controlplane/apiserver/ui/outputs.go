@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"archive/tar"
 	"bytes"
 	"context"
 	"errors"
@@ -20,6 +21,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/firstrows"
 	"github.com/runink/runink/internal/overview"
 )
 
@@ -70,12 +72,8 @@ func (p *Pages) firstRows(ctx context.Context, run *v1.Run, o *v1.RunOutput, sin
 	switch {
 	case o.GetRows() == 0:
 		return h.P(g.Text("The output has no rows.")), nil
-	case sink.GetConnector():
-		return h.P(withCode("The rows are stored outside the cluster. Show them with `runink show ADDRESS`.")), nil
-	case sink.GetPartitioned():
-		return h.P(withCode("The output consists of many files. Fetch them with `runink artifact get " + name + " -o DIR`.")), nil
-	case !deadLetters && !canSample(sink.GetFormat()):
-		return h.P(withCode("The page cannot read this format. Show the rows with `runink show " + name + "`.")), nil
+	case sink == nil:
+		return h.P(g.Text("The run's bundle, which names the format, is not available at present.")), nil
 	}
 	var s sample
 	for _, part := range o.GetParts() {
@@ -87,7 +85,7 @@ func (p *Pages) firstRows(ctx context.Context, run *v1.Run, o *v1.RunOutput, sin
 			return nil, err
 		}
 		before := len(s.rows)
-		if err := s.read(sink, head); err != nil {
+		if err := p.sampleOf(ctx, &s, sink, part, head); err != nil {
 			return h.P(h.Class("note failed"), g.Textf("The rows cannot be read: %v. Download the file instead.", err)), nil
 		}
 		if len(s.rows) == sampleRows || int64(len(s.rows)-before) < part.GetRows() {
@@ -101,10 +99,39 @@ func (p *Pages) firstRows(ctx context.Context, run *v1.Run, o *v1.RunOutput, sin
 		s.columns = slices.DeleteFunc(s.columns, func(c string) bool { return c == "sealed" })
 		return g.Group{s.html(g.Text), quiet("The content of rejected rows is encrypted. Read it with `runink artifact get " + name + " --open`.")}, nil
 	}
-	return s.html(func(c string) g.Node {
-		return h.A(h.Href(datasetPage(run.GetHerd()+"/"+o.GetUri(), c)), h.Title("Lineage of this column"), g.Text(c))
-	}), nil
+	return g.Group{
+		s.html(func(c string) g.Node {
+			return h.A(h.Href(datasetPage(run.GetHerd()+"/"+o.GetUri(), c)), h.Title("Lineage of this column"), g.Text(c))
+		}),
+		g.If(sink.GetPartitioned(), quiet("These are rows of the first of many files. Fetch all files with `runink artifact get "+name+" -o DIR`.")),
+		g.If(sink.GetConnector(), quiet("These are the rows that the run sent. Show what the other system holds with `runink show ADDRESS`.")),
+	}, nil
 }
+
+// sampleOf adds rows of a part that begins with head. A part of a partitioned output is a tar archive.
+func (p *Pages) sampleOf(ctx context.Context, s *sample, sink *v1.RunBlock, part *v1.OutputPart, head []byte) error {
+	req := firstrows.Request{Format: sink.GetFormat(), Size: part.GetBytes(), Rows: sampleRows - len(s.rows), Columns: sampleColumns + 1, Width: sampleCell + 1}
+	if sink.GetPartitioned() {
+		r := bytes.NewReader(head)
+		first, err := tar.NewReader(r).Next()
+		if err != nil {
+			return err
+		}
+		req.Offset, req.Size = r.Size()-int64(r.Len()), first.Size
+		head = head[req.Offset:][:min(first.Size, int64(r.Len()))]
+	}
+	if sink.GetKind() == "dlq" || isText(req.Format) {
+		return s.read(sink, head[:min(len(head), sampleBytes)])
+	}
+	ctx, cancel := context.WithTimeout(ctx, p.o.Call)
+	defer cancel()
+	t, err := p.o.FirstRows(ctx, part.GetDigest(), req)
+	s.add(t)
+	return err
+}
+
+// headBytes leaves room for the header of an archive before sampleBytes of its first file.
+const headBytes = sampleBytes + 16<<10
 
 // head reads the first bytes of a part.
 func (p *Pages) head(ctx context.Context, run string, part *v1.OutputPart) ([]byte, error) {
@@ -113,12 +140,12 @@ func (p *Pages) head(ctx context.Context, run string, part *v1.OutputPart) ([]by
 	var b bytes.Buffer
 	err := p.download(ctx, run, part, func(data []byte) error {
 		b.Write(data)
-		if b.Len() >= sampleBytes {
+		if b.Len() >= headBytes {
 			return io.EOF
 		}
 		return nil
 	})
-	return b.Bytes()[:min(b.Len(), sampleBytes)], err
+	return b.Bytes()[:min(b.Len(), headBytes)], err
 }
 
 // download hands the bytes of a part to each, until that returns io.EOF.

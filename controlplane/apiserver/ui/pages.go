@@ -10,6 +10,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/firstrows"
 )
 
 // Options are what the pages need; all are required.
@@ -23,6 +24,8 @@ type Options struct {
 	Log         *slog.Logger
 	// Address returns the cluster's outside address, or "" if none is set.
 	Address func(context.Context) (string, error)
+	// FirstRows reads a blob in a binary format. The page calls it only for a blob that the reader has just downloaded from.
+	FirstRows func(ctx context.Context, digest string, req firstrows.Request) (firstrows.Table, error)
 	// Known is told of each request of somebody who has logged in; nil: nobody is.
 	Known func(context.Context)
 }

@@ -44,7 +44,7 @@ func (v *runView) live() g.Node {
 			return h.Details(h.Class("more"), h.ID("more"), h.Summary(g.Textf("Not enforced for this run (%d)", len(v.GetNotEnforced()))),
 				h.Ul(g.Map(v.GetNotEnforced(), func(s string) g.Node { return h.Li(g.Text(s)) })))
 		}),
-		h.P(h.Class("quiet"), h.ID("bundle"), g.Text("Bundle "), h.Code(g.Text(v.GetBundleDigest()))),
+		g.If(v.GetBundleDigest() != "", h.P(h.Class("quiet"), h.ID("bundle"), g.Text("Bundle "), h.Code(g.Text(v.GetBundleDigest())))),
 	}
 }
 
@@ -63,7 +63,7 @@ func (v *runView) title() g.Node {
 		h.Span(
 			h.Class("actions"), button("/logs", "Logs"),
 			g.If(len(v.GetOutputs()) > 0, button("/lineage", "Lineage")),
-			g.If(v.May.Submit, button("/again", "Run again…")),
+			g.If(v.May.Submit && v.GetBundleDigest() != "", button("/again", "Run again…")), // a batch job has no bundle
 			g.If(v.May.Cancel, h.Details(h.Class("confirm"), h.Summary(h.Class("button"), g.Text("Cancel…")), h.Form(h.Method("post"), h.Action(at+"/cancel"),
 				h.P(g.Text("This stops every slice of the run. Its outputs are not kept.")), h.Button(h.Class("danger"), g.Text("Cancel the run"))))),
 		),

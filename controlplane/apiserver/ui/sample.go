@@ -17,6 +17,7 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/firstrows"
 )
 
 // Bounds of what is shown of an output.
@@ -34,8 +35,8 @@ type sample struct {
 	rows    []map[string]string // a missing value has no key
 }
 
-// canSample reports whether the page reads a format. The code for the other formats is too large for a node's program.
-func canSample(format string) bool { return format == "csv" || format == "json" || format == "jsonl" }
+// isText reports whether the page reads a format itself. Options.FirstRows reads the others.
+func isText(format string) bool { return format == "csv" || format == "json" || format == "jsonl" }
 
 // read adds rows from the first sampleBytes of a part, which may end within a row.
 func (s *sample) read(sink *v1.RunBlock, head []byte) error {
@@ -53,6 +54,19 @@ func (s *sample) read(sink *v1.RunBlock, head []byte) error {
 		return nil
 	}
 	return err
+}
+
+func (s *sample) add(t firstrows.Table) {
+	s.columns = t.Columns
+	for _, cells := range t.Rows {
+		row := map[string]string{}
+		for i, cell := range cells {
+			if cell != nil {
+				row[t.Columns[i]] = *cell
+			}
+		}
+		s.rows = append(s.rows, row)
+	}
 }
 
 func decompress(compression string, data []byte) ([]byte, error) {

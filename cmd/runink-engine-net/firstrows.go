@@ -1,0 +1,25 @@
+package main
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/runink/runink/internal/firstrows"
+	"github.com/runink/runink/pipeline/format/formats"
+)
+
+func lookAtRows(req firstrows.Request, file *io.SectionReader) (t firstrows.Table, err error) {
+	def := formats.Find(req.Format)
+	if def == nil || def.Columns == nil {
+		return t, fmt.Errorf("the page cannot show the format %q", req.Format)
+	}
+	found, err := def.Columns.Look(file, file.Size(), req.Rows)
+	if err != nil {
+		return t, err
+	}
+	for _, f := range found.Fields {
+		t.Columns = append(t.Columns, f.Name)
+	}
+	t.Rows = found.Rows
+	return t, nil
+}

@@ -1,0 +1,94 @@
+// Package firstrows reads the first rows of a Parquet, Avro or Arrow file for the web page, in a process of the stock
+// engine. The server does not link these formats, because they are large. A separate process also keeps a damaged file
+// from taking the server's memory.
+package firstrows
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+
+	"github.com/runink/runink/internal/confine"
+)
+
+// Command is the engine's first argument. The second is a Request as JSON, and standard input is the file.
+const Command = "first-rows"
+
+const (
+	maxMemory = 512 << 20
+	nobody    = 65534
+)
+
+// Request names a section of a file, and bounds the answer.
+type Request struct {
+	Format               string
+	Offset, Size         int64
+	Rows, Columns, Width int // Width is in characters of a cell
+}
+
+// Table is the answer. A nil cell is a missing value.
+type Table struct {
+	Columns []string
+	Rows    [][]*string
+}
+
+// Read has an engine answer a request.
+func Read(ctx context.Context, engine string, file *os.File, req Request) (t Table, err error) {
+	arg, err := json.Marshal(req)
+	if err != nil {
+		return t, err
+	}
+	cmd := exec.CommandContext(ctx, engine, Command, string(arg))
+	cmd.Stdin, cmd.Env = file, []string{"GOMAXPROCS=1", "GOMEMLIMIT=64MiB"}
+	out, err := cmd.Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && len(exit.Stderr) > 0 {
+		line, _, _ := bytes.Cut(exit.Stderr, []byte("\n"))
+		return t, errors.New(string(line))
+	} else if err != nil {
+		return t, err
+	}
+	return t, json.Unmarshal(out, &t)
+}
+
+// Answer is the engine's side. It gives up its privileges before look reads the file.
+func Answer(arg string, look func(Request, *io.SectionReader) (Table, error)) error {
+	var req Request
+	if err := errors.Join(json.Unmarshal([]byte(arg), &req), limit()); err != nil {
+		return err
+	}
+	t, err := look(req, io.NewSectionReader(os.Stdin, req.Offset, req.Size))
+	if err != nil {
+		return err
+	}
+	t.Columns = t.Columns[:min(len(t.Columns), req.Columns)]
+	for i, name := range t.Columns {
+		t.Columns[i] = fmt.Sprintf("%.*s", req.Width, name)
+	}
+	for i, row := range t.Rows {
+		t.Rows[i] = row[:min(len(row), len(t.Columns))]
+		for _, cell := range t.Rows[i] {
+			if cell != nil {
+				*cell = fmt.Sprintf("%.*s", req.Width, *cell)
+			}
+		}
+	}
+	return json.NewEncoder(os.Stdout).Encode(t)
+}
+
+func limit() error {
+	groups, err := os.ReadFile("/proc/self/setgroups")
+	err = errors.Join(err, os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0),
+		syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: maxMemory, Max: maxMemory}))
+	// The namespace of an ordinary user's `runink dev` denies setgroups, and has no other user to become.
+	if err != nil || os.Geteuid() != 0 || strings.HasPrefix(string(groups), "deny") {
+		return err
+	}
+	return confine.Become(nobody)
+}
