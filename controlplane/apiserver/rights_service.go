@@ -1,6 +1,7 @@
 package apiserver
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -117,6 +118,9 @@ func findMethod(text string) (string, error) {
 	}
 	verb, kind, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(text, "-", "")), " ")
 	kind = strings.TrimSuffix(kind, "s")
+	// The command line has other words for some of them.
+	verb = cmp.Or(map[string]string{"stop": "cancel", "add": "put"}[verb], verb)
+	kind = cmp.Or(map[string]string{"apikey": "key", "user": "site", "mount": "site"}[kind], kind)
 	var verbs []string
 	for _, method := range slices.Sorted(maps.Keys(rules)) {
 		service, name, _ := strings.Cut(strings.ToLower(strings.TrimPrefix(method, methodPrefix)), "service/")

@@ -132,7 +132,11 @@ func schedulesOfAccount(t *testing.T, c *testCluster, h *Host) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return mayStillRun(v, schedules.Owner{Principal: owner}, "analytics")
+		s, err := schedules.Read(v, "test", "analytics", "test")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return mayStillRun(v, s.Owner, "analytics")
 	}
 	key, admin := c.account("nightly", Runner), c.member(h, "leads", Admin, "analytics")
 	if s, err := put(key, ""); err != nil || s.Owner != owner {
@@ -158,8 +162,9 @@ func schedulesOfAccount(t *testing.T, c *testCluster, h *Host) {
 	if _, err := v1.NewAccountServiceClient(c.operator()).Delete(c.ctx(), &v1.DeleteAccountRequest{Herd: "analytics", Name: "nightly"}); err != nil {
 		t.Fatal(err)
 	}
+	c.account("nightly", Runner)
 	if err := mayRun(); !errors.Is(err, errs.Unauthenticated) {
-		t.Errorf("the schedule of a deleted account: %v", err)
+		t.Errorf("the schedule of a deleted account whose name is used again: %v", err)
 	}
 }
 
@@ -216,6 +221,7 @@ func TestFindMethod(t *testing.T) {
 	for text, want := range map[string]string{
 		"RunService/Submit": "RunService/Submit", "/runink.v1.RunService/Get": "RunService/Get", "submit run": "RunService/Submit",
 		"list runs": "RunService/List", "create token": "NodeService/CreateToken", "list keys": "IdentityService/ListKeys",
+		"stop run": "RunService/Cancel", "create apikey": "IdentityService/CreateKey", "add schedule": "ScheduleService/Put",
 		"set log-receiver": "ClusterService/SetLogReceiver", "submit": "", "start run": "", " ": "",
 	} {
 		if got, err := findMethod(text); short(got) != want || (want == "") != errors.Is(err, errs.NotFound) {

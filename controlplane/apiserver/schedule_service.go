@@ -1,6 +1,7 @@
 package apiserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -33,7 +34,7 @@ func (s *scheduleService) Put(ctx context.Context, req *v1.PutScheduleRequest) (
 func (s *scheduleService) owner(ctx context.Context, herd, account string) (schedules.Owner, error) {
 	const op = "schedule a pipeline"
 	p := PrincipalFrom(ctx)
-	if account == "" || account == p.Account {
+	if account = cmp.Or(account, p.Account); account == "" {
 		if p.person != nil && p.Key == "" {
 			return schedules.Owner{}, errs.E(errs.Denied, op, "its runs would end with the session of %s", p).
 				WithHint("an admin of the herd gives the schedule to a service account: add --account NAME; or use an API key")
@@ -42,7 +43,7 @@ func (s *scheduleService) owner(ctx context.Context, herd, account string) (sche
 	}
 	// Whoever may create a key of the account can act as the account anyway.
 	const method = v1.IdentityService_CreateKey_FullMethodName
-	if permits(policy()[method], method, p, herd) != nil {
+	if account != p.Account && permits(policy()[method], method, p, herd) != nil {
 		return schedules.Owner{}, errs.E(errs.Denied, op, "%s may not act as account %s", p, account).WithField("account").
 			WithHint("ask an admin of the herd, or use an API key of the account")
 	}
@@ -50,10 +51,11 @@ func (s *scheduleService) owner(ctx context.Context, herd, account string) (sche
 	if err != nil {
 		return schedules.Owner{}, err
 	}
-	if _, err := identity.ReadAccount(v, herd, account); err != nil {
+	a, err := identity.ReadAccount(v, herd, account)
+	if err != nil {
 		return schedules.Owner{}, err
 	}
-	owner := schedules.Owner{Principal: Principal{Herd: herd, Account: account}.String(), By: p.String()}
+	owner := schedules.Owner{Principal: Principal{Herd: herd, Account: account}.String(), Key: a.Incarnation(), By: p.String()}
 	return owner, mayStillRun(v, owner, herd)
 }
 
@@ -124,7 +126,7 @@ func absent(v barn.View, o schedules.Owner) (Principal, error) {
 	case "account":
 		herd, name, _ := strings.Cut(name, "/")
 		a, err := identity.ReadAccount(v, herd, name)
-		if errors.Is(err, errs.NotFound) {
+		if errors.Is(err, errs.NotFound) || err == nil && a.Incarnation() != o.Key {
 			return Principal{}, errs.E(errs.Unauthenticated, op, "service account %s was deleted", name)
 		}
 		return Principal{Role: herdRole(a.Role), Herd: a.Herd, Account: a.Name}, err

@@ -22,6 +22,9 @@ type Account struct {
 	By          string    `json:"by"`
 }
 
+// Incarnation tells an account from a later one with the same name.
+func (a Account) Incarnation() string { return a.Created.UTC().Format(time.RFC3339Nano) }
+
 func accountKey(herd, name string) string { return accountPrefix + herd + "/" + name }
 
 // ReadAccount returns an account.

@@ -59,11 +59,11 @@ type Input struct {
 
 // Owner is in whose name a schedule submits runs.
 type Owner struct {
-	// By is the admin who gave the schedule to a service account. It is empty if the owner added the schedule.
+	// By is who added the schedule of a service account.
 	By string `json:"by,omitempty"`
 
 	Principal string `json:"principal"`
-	Key       string `json:"key,omitempty"` // fingerprint of an operator's key
+	Key       string `json:"key,omitempty"` // fingerprint of an operator's key, or incarnation of a service account
 }
 
 // Progress is how far a schedule has come.

@@ -4,7 +4,9 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/grpc"
 
@@ -134,6 +136,10 @@ func (p *Pages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			p.fail(w, nil, err)
 			return
 		}
+	}
+	if query, err := url.QueryUnescape(r.URL.RawQuery); err != nil || !utf8.ValidString(r.URL.Path+"?"+query) {
+		p.fail(w, nil, errs.E(errs.Invalid, "", "the address is not encoded as UTF-8").WithHint("open /ui/ and use its forms"))
+		return
 	}
 	p.prolong(w, r)
 	p.mux.ServeHTTP(w, r)

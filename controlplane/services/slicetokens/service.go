@@ -90,6 +90,9 @@ func (s *server) GetKeySet(ctx context.Context, _ *v1.GetKeySetRequest) (*v1.Web
 	if err != nil {
 		return nil, err
 	}
+	if len(keys) == 0 { // a verifier would cache the empty set
+		return nil, errs.E(errs.Unavailable, "", "the cluster is creating its first signing key").WithHint("try again")
+	}
 	return keys.public()
 }
 
