@@ -29,10 +29,6 @@ const (
 
 // launchJob has the keeper start a batch job. Its first process reads the JobLaunch from its first descriptor.
 func (t *attempt) launchJob(ctx context.Context, as *apiv1.SliceAssignment) (*keeper.Handle, error) {
-	if !t.a.cfg.Jobs {
-		return nil, errs.E(errs.Unimplemented, "launch job", "node %s is not an ordinary host, and has no programs for jobs", t.a.cfg.Node).
-			WithHint("an operator removes the partition's label from the node")
-	}
 	tools, err := t.a.jobTools.folder(t.a.cfg.Dir)
 	if err != nil {
 		return nil, errs.Wrap("provide the commands of jobs", err)
@@ -62,7 +58,12 @@ func (t *attempt) launchJob(ctx context.Context, as *apiv1.SliceAssignment) (*ke
 	for _, m := range l.Mounts {
 		ls.Host.Mounts = append(ls.Host.Mounts, sandbox.Mount{Path: m.Path, ReadOnly: m.ReadOnly})
 	}
-	return t.launch(ctx, ls, []*os.File{f})
+	h, err := t.launch(ctx, ls, []*os.File{f})
+	if err != nil {
+		// Whatever the keeper refuses is a fault of this node, not of the job.
+		return nil, errs.E(errs.Unavailable, "node "+t.a.cfg.Node, "%w", err)
+	}
+	return h, nil
 }
 
 // inMemory returns a file with a message that never reaches a disk.

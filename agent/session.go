@@ -443,7 +443,7 @@ func (a *Agent) hello(ctx context.Context) (*apiv1.Hello, error) {
 	if err != nil {
 		return nil, fmt.Errorf("describe this node: %w", err)
 	}
-	h.Node, h.Version, h.ImageDigest = a.cfg.Node, a.cfg.Version, a.cfg.Image
+	h.Node, h.Version, h.ImageDigest, h.Jobs = a.cfg.Node, a.cfg.Version, a.cfg.Image, a.cfg.Jobs
 	h.NotEnforced, h.Failing, h.Program = a.notEnforced(caps), a.cfg.Failing(), a.program()
 	h.Addresses = a.cfg.Addresses()
 	h.WireguardKey = a.cfg.Network.PublicKey()

@@ -231,6 +231,9 @@ func (c *clusterService) Restore(stream grpc.ClientStreamingServer[v1.RestoreChu
 		RequestID: first.GetRequestId(), Request: request, Time: time.Now(),
 	}, func(backup *barn.Tx, now barn.View) error {
 		m := barn.Meta{Index: backup.Index(), Principal: PrincipalFrom(ctx).String(), Time: time.Now()}
+		if err := servicesFromBackup(backup); err != nil {
+			return err
+		}
 		if !first.GetFoundedFrom() {
 			then, _, err := identity.ReadCluster(backup)
 			if err != nil {

@@ -19,7 +19,7 @@ import (
 const ada, bob, eve = 2001, 2002, 2003
 
 // jobQueue is a cluster with a submit host n1 and a worker w1 of two CPUs. A job's name says what it does: "ok"
-// succeeds, "fail" exits with 3, and any other runs until it is stopped.
+// succeeds, "fail" exits with 3, "killed" is killed by its node, and any other runs until it is stopped.
 type jobQueue struct {
 	*testCluster
 	jobs   v1.JobServiceClient // as the submit host
@@ -34,7 +34,9 @@ func newJobQueue(t *testing.T) *jobQueue {
 		l, err := v1.NewJobServiceClient(q.worker.api).Launch(ctx, &v1.LaunchJobRequest{Key: as.Key})
 		switch name := l.GetJob().GetSpec().GetName(); {
 		case errors.Is(err, errs.NotFound):
-			return simExit{exit: &v1.SliceExit{Reason: "launch_failed", Message: err.Error()}}
+			return simExit{exit: &v1.SliceExit{Reason: "launch_failed", Kind: "not_found", Message: err.Error()}}
+		case name == "killed":
+			return simExit{exit: &v1.SliceExit{Reason: "killed"}}
 		case name == "fail":
 			return simExit{exit: &v1.SliceExit{Reason: "exit", Code: 3}}
 		case name != "ok":
@@ -43,6 +45,7 @@ func newJobQueue(t *testing.T) *jobQueue {
 		return success(nil)
 	}
 	q.worker.cap.MilliCpu = 1800 // as an agent reports two processors
+	q.worker.jobs = true
 	q.worker.start()
 	c.ready("w1")
 	site := &v1.Site{
@@ -165,6 +168,7 @@ func TestJobsBelongToTheirUsers(t *testing.T) {
 		"a worker vouches for the owner of its job": {onWorker(ada), nil},
 		"a worker vouches for another user":         {onWorker(bob), errs.Denied},
 		"a colleague cancels":                       {q.change(bob, "cancel", id, ""), errs.Denied},
+		"a runner cancels the run":                  {second(v1.NewRunServiceClient(q.dialAs(q.account("ci", Runner))).Cancel(q.ctx(), &v1.CancelRunRequest{Id: key.Run})), errs.Denied},
 		"a user of another herd cancels":            {q.change(eve, "cancel", id, ""), errs.NotFound},
 		"another node asks for the script":          {second(q.jobs.Launch(q.ctx(), &v1.LaunchJobRequest{Key: key})), errs.Denied},
 	} {
@@ -176,16 +180,25 @@ func TestJobsBelongToTheirUsers(t *testing.T) {
 		t.Errorf("a user of another herd sees %v", seen)
 	}
 	q.must(second(q.rotateSecrets("while jobs wait")))
+	var backup []byte
+	q.eventually("a backup with the new key", func() error {
+		if backup = q.snapshot(); len(backup) == 0 {
+			return errors.New("the scripts are still being sealed again")
+		}
+		return nil
+	})
 	l, err := v1.NewJobServiceClient(q.worker.api).Launch(q.ctx(), &v1.LaunchJobRequest{Key: key})
 	if err != nil || len(l.Mounts) != 1 || !bytes.Contains(l.Script.Env[0], []byte("hunter2")) {
 		t.Errorf("the job's node gets %v, %v", l, err)
 	}
 
-	backup := q.snapshot()
 	last := q.sbatch(&v1.JobSpec{})
 	q.must(second(v1.NewSiteServiceClient(q.operator()).Delete(q.ctx(), &v1.DeleteFromSiteRequest{Kind: "user", Name: "bob"})))
 	q.restore(backup)
 	q.must(second(v1.NewJobServiceClient(q.operator()).Change(q.ctx(), &v1.ChangeJobRequest{Action: "cancel", Id: id})))
+	q.becomes(id, "CANCELLED")
+	q.becomes(waiting.Id, "PENDING JobHeldAfterRestore")
+	q.must(second(v1.NewJobServiceClient(q.operator()).Change(q.ctx(), &v1.ChangeJobRequest{Action: "release", Id: waiting.Id})))
 	q.becomes(waiting.Id, "FAILED JobLaunchFailure")
 	if next := q.sbatch(&v1.JobSpec{}); next <= last {
 		t.Errorf("after a restore, id %d follows id %d", next, last)
@@ -255,8 +268,10 @@ func TestJobsOnALostNode(t *testing.T) {
 	q.worker.reboot("w1-boot-2")
 	q.becomes(array, "1 RUNNING+; 2 PENDING JobArrayTaskLimit")
 	q.becomes(once, "NODE_FAIL NodeDown")
+	q.must(q.change(ada, "hold", array, ""))
 	q.must(q.change(ada, "requeue", array, "1"))
-	q.becomes(array, "1 RUNNING++; 2 PENDING JobArrayTaskLimit")
+	q.becomes(q.sbatch(&v1.JobSpec{Name: "killed"}), "NODE_FAIL+++ NodeDown")
+	q.becomes(array, "1 PENDING++ JobHeldUser; 2 PENDING JobHeldUser")
 	q.becomes(held, "PENDING JobHeldUser")
 	q.must(q.change(ada, "release", held, ""))
 	q.becomes(held, "COMPLETED")

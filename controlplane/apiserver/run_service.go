@@ -8,6 +8,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/internal/errs"
 )
 
 // runService answers RunService.
@@ -80,6 +81,14 @@ func (s *runService) Cancel(ctx context.Context, req *v1.CancelRunRequest) (*v1.
 	}
 	if err := s.may(ctx, v, req.Id); err != nil {
 		return nil, err
+	}
+	run, err := s.p.runs.Get(v, req.Id)
+	if err != nil {
+		return nil, err
+	}
+	if run.BundleDigest == "" && PrincipalFrom(ctx).choose(run.Herd).Role < Admin {
+		return nil, errs.E(errs.Denied, "cancel run", "run %s is a batch job of %s", req.Id, run.Owner).
+			WithHint("its owner cancels it with scancel; an admin of the herd may cancel the run")
 	}
 	return s.p.runs.Cancel(ctx, PrincipalFrom(ctx).String(), req.RequestId, req.Id)
 }

@@ -86,6 +86,15 @@ func (s *serviceSet) programChanged(tx *barn.Tx, p *runs.ProgramStatus) (err err
 	return err
 }
 
+func servicesFromBackup(backup *barn.Tx) (err error) {
+	for _, d := range services.All() {
+		if err == nil && d.FromBackup != nil {
+			err = d.FromBackup(backup)
+		}
+	}
+	return err
+}
+
 // restoringServices lets each service keep parts of the present state in a backup.
 func restoringServices(backup *barn.Tx, now barn.View) {
 	for _, d := range services.All() {

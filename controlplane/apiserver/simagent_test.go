@@ -37,6 +37,7 @@ type simAgent struct {
 	acks  chan *v1.HeartbeatAck // hears each; nil: nobody
 	// program is what it says of its program; nil: an appliance, or an agent of the first release.
 	program  *v1.Program
+	jobs     bool // it runs batch jobs
 	replaces chan *v1.ReplaceProgram
 
 	mu       sync.Mutex
@@ -215,7 +216,7 @@ func (a *simAgent) session(ctx context.Context) error {
 		return err
 	}
 	a.mu.Lock()
-	hello := &v1.Hello{Node: a.name, BootId: a.boot, Version: "sim", Capacity: a.cap, Program: a.program}
+	hello := &v1.Hello{Node: a.name, BootId: a.boot, Version: "sim", Capacity: a.cap, Program: a.program, Jobs: a.jobs}
 	for _, sl := range a.slices {
 		hello.Slices = append(hello.Slices, sl.status)
 	}

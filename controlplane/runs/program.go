@@ -9,6 +9,9 @@ import (
 	"github.com/runink/runink/internal/slicechan"
 )
 
+// LabelJobs is the label of nodes whose agent can run programs. It only narrows the nodes that operators chose.
+const LabelJobs = "runs-jobs"
+
 // Program marks a run whose one slice runs a user's program instead of a bundle. Such a run has no outputs to commit. It
 // starts again only if its node fails or it is requeued, because a program may have effects anywhere.
 type Program struct {
@@ -78,19 +81,21 @@ func (c Control) Signal(tx *barn.Tx, run string, s slicechan.Signal) error {
 	return store(tx, key, p)
 }
 
-// Hold keeps a program that waits from being placed, or with held false allows it again.
-func (c Control) Hold(tx *barn.Tx, m barn.Meta, run string, held bool) error {
-	a, err := c.h.openAttempts(tx, m.Time, run)
-	if err != nil {
+// HoldProgram keeps further attempts of a program from starting, for the reason why. An empty reason releases it. It
+// calls no hook.
+func HoldProgram(tx *barn.Tx, run, why string) error {
+	_, st, err := mustRun(tx, "hold run", run)
+	if err != nil || st.Final() {
 		return err
 	}
-	switch r := &a.st.Regions[0]; {
-	case held && r.Phase == RegionPending:
-		r.Phase, a.st.Reason = RegionWaiting, "held by "+m.Principal
-	case !held && r.Phase == RegionWaiting:
-		r.Phase, a.st.Reason = RegionPending, ""
+	st.Held, st.Reason = why != "", why
+	switch r := &st.Regions[0]; {
+	case st.Held && r.Phase == RegionPending:
+		r.Phase = RegionWaiting
+	case !st.Held && r.Phase == RegionWaiting:
+		r.Phase = RegionPending
 	}
-	return a.save()
+	return store(tx, statePrefix+run, st)
 }
 
 // reportProgram tells the owner of a program's run how the run is.
@@ -108,9 +113,21 @@ func (a *attempts) reportProgram() error {
 	return a.program(a.tx, &ProgramStatus{Program: *a.st.Program, Now: a.now, Run: &a.st, Slice: all[0].SliceState})
 }
 
-// failsWith reports whether an exit ends a program's run. It is false for a pipeline, whose p is nil.
-func (p *Program) failsWith(e *Exit) bool {
-	return p != nil && (p.NoRestart || verdict(e) != infrastructure)
+// programStartsAgain judges an exit that nobody asked for. A program that its node could not launch is held, as in Slurm:
+// a host with a fault is always free, and would fail the whole queue.
+func (a *attempts) programStartsAgain(e *Exit) bool {
+	r := &a.st.Regions[0]
+	r.Last = describe(e)
+	switch {
+	case e.Reason == "launch_failed" && verdict(e) != permanent:
+		a.st.Held, a.st.Reason = true, r.Last
+		return true
+	case e.Reason == ExitKilled: // by its node
+		r.Retries++
+	case verdict(e) != infrastructure:
+		return false
+	}
+	return !a.st.Program.NoRestart && r.Retries <= MaxRetries
 }
 
 // HasRunOf reports whether a slice of one of owner's runs is placed on a node.

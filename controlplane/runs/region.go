@@ -294,23 +294,28 @@ func (a *attempts) buried(region int, all []namedSlice) error {
 		}
 		return nil
 	}
-	// Of slices that are moved, one may feel the end of its neighbour before its own.
-	if c := causeOf(all); c != nil && !(r.Moving && (verdict(c.Exit) == consequence || a.st.Program != nil)) {
+	if a.st.Program != nil {
+		if e := all[0].Exit; !r.Moving && !a.programStartsAgain(e) {
+			r.Phase = RegionFailed
+			return a.end(RunFailed, r.Last, e.Hint)
+		}
+	} else if c := causeOf(all); c != nil && !(r.Moving && verdict(c.Exit) == consequence) {
+		// Of slices that are moved, one may feel the end of its neighbour before its own.
 		r.Last = fmt.Sprintf("slice %s: %s", c.name, describe(c.Exit))
 		if verdict(c.Exit) != infrastructure {
 			r.Retries++
 		}
 		if a.st.Phase == RunPublishing { // it is tried until it succeeds, or somebody gives it up
 			a.st.Reason, a.st.Hint = "not published yet: "+r.Last, c.Exit.Hint
-		} else if verdict(c.Exit) == permanent || r.Retries > MaxRetries || a.st.Program.failsWith(c.Exit) {
+		} else if verdict(c.Exit) == permanent || r.Retries > MaxRetries {
 			r.Phase = RegionFailed
 			return a.end(RunFailed, r.Last, c.Exit.Hint)
 		}
 	}
 	r.Epoch++
 	r.Phase, r.Moving, r.Queued = RegionPending, false, a.st.stamp(a.now)
-	if a.st.Phase == RunPublishing {
-		r.Phase = RegionWaiting // until the leader says that it is time (publisher)
+	if a.st.Phase == RunPublishing || a.st.Held {
+		r.Phase = RegionWaiting // until the leader says that it is time (publisher), or it is released
 	}
 	for _, s := range all {
 		for _, p := range s.Parts {

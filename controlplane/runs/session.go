@@ -162,6 +162,9 @@ func (s *session) open(ctx context.Context, hello *apiv1.Hello) error {
 		Capacity: fromResources(hello.Capacity), NotEnforced: hello.NotEnforced, Failing: hello.Failing,
 		Addresses: hello.Addresses, WireGuard: hello.WireguardKey,
 	}
+	if hello.Jobs {
+		p.Labels = map[string]string{LabelJobs: "true"}
+	}
 	for _, st := range hello.Slices {
 		k := keyOf(st)
 		p.Known = append(p.Known, k)

@@ -237,6 +237,7 @@ type State struct {
 	Regions []RegionState `json:"regions"`
 	Outputs []Output      `json:"outputs,omitempty"` // after the commit
 	Program *Program      `json:"program,omitempty"` // as in the Spec
+	Held    bool          `json:"held,omitempty"`    // no further attempt of the program starts
 	// Last is, by source, what earlier runs had read when this one began.
 	Last    map[string]position `json:"last,omitempty"`
 	Started time.Time           `json:"started,omitzero"`
@@ -404,7 +405,7 @@ type NodeState struct {
 	Image       string              `json:"image,omitempty"`
 	Capacity    scheduler.Resources `json:"capacity"`
 	Labels      map[string]string   `json:"labels,omitempty"`       // set by operators
-	AgentLabels map[string]string   `json:"agent_labels,omitempty"` // empty for every session: operators alone label nodes
+	AgentLabels map[string]string   `json:"agent_labels,omitempty"` // at most LabelJobs: operators alone say where work is placed
 	NotEnforced []string            `json:"not_enforced,omitempty"`
 	Failing     []string            `json:"failing,omitempty"` // what it does not that it was told to
 	Addresses   []string            `json:"addresses,omitempty"`

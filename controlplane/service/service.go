@@ -35,6 +35,8 @@ type Definition struct {
 	ProgramChanged func(*barn.Tx, *runs.ProgramStatus) error
 	// HerdInUse says why a herd may not be deleted, or "" if it may.
 	HerdInUse func(tx *barn.Tx, herd string) string
+	// FromBackup edits every backup before it becomes the state, also one from which a cluster is founded.
+	FromBackup func(backup *barn.Tx) error
 	// Restoring edits a backup that is restored into the running cluster, to keep parts of the present state.
 	Restoring func(backup *barn.Tx, now barn.View)
 	// RunFailed is called in the entry in which a run fails.

@@ -36,7 +36,9 @@ func compile(s *Spec, fds []uintptr, bundle int, filter []unix.SockFilter) *prog
 	b.exactly(1)
 
 	b.section = "become root of the user namespace"
-	if s.ID != 0 {
+	if s.Host != nil {
+		b.hostGroups() // before the mounts, whose paths may be open to one of these groups only
+	} else if s.ID != 0 {
 		b.do("groups", unix.SYS_SETGROUPS, num(0), num(0))
 	}
 	b.do("gid", unix.SYS_SETRESGID, num(0), num(0), num(0))
@@ -151,9 +153,6 @@ func (b *builder) identity() {
 		}
 	}
 	b.do("lock securebits", unix.SYS_PRCTL, num(unix.PR_SET_SECUREBITS), num(secureBits), num(0), num(0), num(0))
-	if b.s.Host != nil {
-		b.hostGroups()
-	}
 	if b.user != 0 {
 		b.do("set gid", unix.SYS_SETRESGID, num(b.group), num(b.group), num(b.group))
 		b.do("set uid", unix.SYS_SETRESUID, num(b.user), num(b.user), num(b.user))
@@ -177,11 +176,12 @@ type rlimit struct {
 func rlimits(s *Spec) []rlimit {
 	l := []rlimit{
 		{unix.RLIMIT_CORE, 0},
-		{unix.RLIMIT_NOFILE, 4096},
-		{unix.RLIMIT_MEMLOCK, 64 << 10},
 		{unix.RLIMIT_MSGQUEUE, 0},
 		{unix.RLIMIT_NICE, 0},
 		{unix.RLIMIT_RTPRIO, 0},
+	}
+	if s.Host == nil { // a user's programs keep the limits of the keeper's unit
+		l = append(l, rlimit{unix.RLIMIT_NOFILE, 4096}, rlimit{unix.RLIMIT_MEMLOCK, 64 << 10})
 	}
 	if s.FileBytes > 0 {
 		l = append(l, rlimit{unix.RLIMIT_FSIZE, uint64(s.FileBytes)})

@@ -213,6 +213,7 @@ type Hello struct {
 	// What this node was told to do beside its work and does not, one sentence each.
 	Failing       []string `protobuf:"bytes,11,rep,name=failing,proto3" json:"failing,omitempty"`
 	Program       *Program `protobuf:"bytes,12,opt,name=program,proto3" json:"program,omitempty"`
+	Jobs          bool     `protobuf:"varint,13,opt,name=jobs,proto3" json:"jobs,omitempty"` // it can run batch jobs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -322,6 +323,13 @@ func (x *Hello) GetProgram() *Program {
 		return x.Program
 	}
 	return nil
+}
+
+func (x *Hello) GetJobs() bool {
+	if x != nil {
+		return x.Jobs
+	}
+	return false
 }
 
 type Heartbeat struct {
@@ -2696,7 +2704,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\tforgotten\x18\x05 \x01(\v2\x14.runink.v1.ForgottenH\x00R\tforgottenB\t\n" +
 	"\amessage\"4\n" +
 	"\tForgotten\x12'\n" +
-	"\x0facknowledged_to\x18\x01 \x01(\x04R\x0eacknowledgedTo\"\x87\x03\n" +
+	"\x0facknowledged_to\x18\x01 \x01(\x04R\x0eacknowledgedTo\"\x9b\x03\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x18\n" +
@@ -2708,7 +2716,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\rwireguard_key\x18\b \x01(\fR\fwireguardKey\x12.\n" +
 	"\x06slices\x18\t \x03(\v2\x16.runink.v1.SliceStatusR\x06slices\x12\x18\n" +
 	"\afailing\x18\v \x03(\tR\afailing\x12,\n" +
-	"\aprogram\x18\f \x01(\v2\x12.runink.v1.ProgramR\aprogramJ\x04\b\n" +
+	"\aprogram\x18\f \x01(\v2\x12.runink.v1.ProgramR\aprogram\x12\x12\n" +
+	"\x04jobs\x18\r \x01(\bR\x04jobsJ\x04\b\n" +
 	"\x10\v\"\xde\x01\n" +
 	"\tHeartbeat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12#\n" +

@@ -569,10 +569,10 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tB+\xbaH(r&2$^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$R\x04name\x12\x1c\n" +
 	"\x04path\x18\x02 \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x04path\x12\x1b\n" +
 	"\tread_only\x18\x03 \x01(\bR\breadOnly\x12\x14\n" +
-	"\x05herds\x18\x04 \x03(\tR\x05herds\"\xa5\x02\n" +
+	"\x05herds\x18\x04 \x03(\tR\x05herds\"\xb9\x02\n" +
 	"\tPartition\x12<\n" +
-	"\x04name\x18\x01 \x01(\tB(\xbaH%r#2!^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$R\x04name\x12#\n" +
-	"\bselector\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\bselector\x12\x1d\n" +
+	"\x04name\x18\x01 \x01(\tB(\xbaH%r#2!^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$R\x04name\x127\n" +
+	"\bselector\x18\x02 \x01(\tB\x1b\xbaH\x18r\x162\x14^[^=, ]+(=[^=, ]+)?$R\bselector\x12\x1d\n" +
 	"\n" +
 	"is_default\x18\x03 \x01(\bR\tisDefault\x127\n" +
 	"\x10max_time_seconds\x18\x04 \x01(\x03B\r\xbaH\n" +

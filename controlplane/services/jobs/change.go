@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -84,7 +85,7 @@ func (c change) apply(tx *barn.Tx, m barn.Meta, control runs.Control) error {
 		act = func(tx *barn.Tx, _ barn.Meta, run string) error { return control.Signal(tx, run, c.Signal) }
 		err = c.requireRunning(tasks)
 	default:
-		act = func(tx *barn.Tx, m barn.Meta, run string) error { return control.Hold(tx, m, run, c.Action == "hold") }
+		act = func(tx *barn.Tx, _ barn.Meta, run string) error { return runs.HoldProgram(tx, run, r.HeldBy) }
 		err = c.setHold(r)
 	}
 	if err == nil {
@@ -111,12 +112,35 @@ func (c change) setHold(r *record) error {
 		return errs.E(errs.Denied, "", "an operator holds job %d", c.ID).WithHint("ask an operator to release it")
 	case c.Action == "release":
 		r.HeldBy = ""
-	case len(r.Left) == 0 && r.Waiting == 0:
-		return errs.E(errs.Conflict, "", "job %d is not pending", c.ID).WithHint("`scancel %d` ends a job that is running", c.ID)
+	case r.over():
+		return errs.E(errs.Conflict, "", "job %d has ended", c.ID).WithHint("`sacct -j %d` shows how", c.ID)
 	case c.Operator:
 		r.HeldBy = reasonHeldAdmin
 	default:
 		r.HeldBy = reasonHeldUser
+	}
+	return nil
+}
+
+// holdAll holds the jobs of a backup, because they may have run or been cancelled since.
+func holdAll(backup *barn.Tx) error {
+	ids, err := liveJobs.List(backup, "")
+	if err != nil {
+		return err
+	}
+	for _, id := range ids {
+		r, err := find(backup, id)
+		if err != nil {
+			return err
+		}
+		r.HeldBy = cmp.Or(r.HeldBy, reasonRestored)
+		tasks, err := activeTasks.List(backup, key(id))
+		for _, t := range tasks {
+			err = cmp.Or(err, runs.HoldProgram(backup, t.Run, r.HeldBy))
+		}
+		if err := cmp.Or(err, records.Put(backup, key(id), r)); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -9,27 +9,74 @@ import (
 	"github.com/runink/runink/controlplane/service"
 )
 
-// startWaiting enters a new job into the indexes by which dependencies and begin times wake it.
+// dependent is one dependency that is not decided yet.
+type dependent struct {
+	Job    uint64 `json:"job"`
+	Number uint64 `json:"number"` // among the job's dependencies
+	Kind   string `json:"kind"`
+}
+
+// tally counts the dependencies of a job. It is apart from the record, so that deciding one dependency costs the same
+// however many the job has.
+type tally struct {
+	Needed int `json:"needed"` // how many more must be met
+	Open   int `json:"open"`
+}
+
+// count takes a dependency on a job into the tally, and reports whether it is decided.
+func (t *tally) count(kind string, on *record) bool {
+	if !on.over() && (kind != "after" || !on.Started) {
+		return false
+	}
+	t.Open--
+	if broken := kind == "afterok" && on.Failed || kind == "afternotok" && !on.Failed; !broken {
+		t.Needed--
+	}
+	return true
+}
+
+// blocks returns "" if the dependencies hold, else reasonDependency or reasonNever.
+func (t *tally) blocks() string {
+	switch {
+	case t.Needed <= 0:
+		return ""
+	case t.Open >= t.Needed:
+		return reasonDependency
+	}
+	return reasonNever
+}
+
+// startWaiting records the dependencies of a new job.
 func (r *record) startWaiting(tx *barn.Tx) error {
 	r.Blocked = reasonDependency
-	for _, d := range r.Spec.Dependencies {
-		if err := dependents.Put(tx, key(d.Job, r.ID), r.ID); err != nil {
+	t := tally{Needed: len(r.Spec.Dependencies), Open: len(r.Spec.Dependencies)}
+	if r.Spec.AnyDependency {
+		t.Needed = min(t.Needed, 1)
+	}
+	for i, d := range r.Spec.Dependencies {
+		on, err := find(tx, d.Job)
+		if err == nil && !t.count(d.Kind, on) {
+			err = dependents.Put(tx, key(d.Job, r.ID, uint64(i)), dependent{r.ID, uint64(i), d.Kind})
+		}
+		if err != nil {
 			return err
 		}
 	}
-	return nil
+	return tallies.Put(tx, key(r.ID), t)
 }
 
 func (r *record) stopWaiting(tx *barn.Tx) {
 	timedJobs.Delete(tx, r.timedKey())
-	for _, d := range r.Spec.Dependencies {
-		dependents.Delete(tx, key(d.Job, r.ID))
+	tallies.Delete(tx, key(r.ID))
+	for i, d := range r.Spec.Dependencies {
+		dependents.Delete(tx, key(d.Job, r.ID, uint64(i)))
 	}
 }
 
 // unblock updates r.Blocked: first the dependencies must hold, then the begin time must have come.
-func (r *record) unblock(tx *barn.Tx, now time.Time) (err error) {
-	if r.Blocked, err = r.dependencyState(tx); err != nil || r.Blocked == reasonDependency {
+func (r *record) unblock(tx *barn.Tx, now time.Time) error {
+	t, _, err := tallies.Get(tx, key(r.ID))
+	if r.Blocked = t.blocks(); err != nil || r.Blocked == reasonDependency {
 		return err
 	}
 	r.stopWaiting(tx)
@@ -43,41 +90,30 @@ func (r *record) unblock(tx *barn.Tx, now time.Time) (err error) {
 	return nil
 }
 
-// dependencyState returns "" if the dependencies hold, else reasonDependency or reasonNever.
-func (r *record) dependencyState(state service.Reader) (string, error) {
-	needed, met, open := len(r.Spec.Dependencies), 0, 0
-	if r.Spec.AnyDependency {
-		needed = min(needed, 1)
-	}
-	for _, d := range r.Spec.Dependencies {
-		other, err := find(state, d.Job)
-		switch {
-		case err != nil:
-			return "", err
-		case d.Kind == "after" && other.Started:
-			met++
-		case !other.over():
-			open++
-		case d.Kind == "afterok" && other.Failed, d.Kind == "afternotok" && !other.Failed:
-		default:
-			met++
-		}
-	}
-	switch {
-	case met >= needed:
-		return "", nil
-	case met+open >= needed:
-		return reasonDependency, nil
-	}
-	return reasonNever, nil
-}
-
-func wakeDependents(tx *barn.Tx, now time.Time, id uint64) error {
-	ids, err := dependents.List(tx, key(id))
+// wakeDependents decides the dependencies on a job that has started or ended.
+func wakeDependents(tx *barn.Tx, now time.Time, on *record) error {
+	all, err := dependents.List(tx, key(on.ID))
 	if err != nil {
 		return err
 	}
-	return wake(tx, now, ids)
+	var decided []uint64
+	for _, d := range all {
+		t, _, err := tallies.Get(tx, key(d.Job))
+		if err != nil {
+			return err
+		}
+		if t.blocks() != reasonDependency || !t.count(d.Kind, on) {
+			continue
+		}
+		dependents.Delete(tx, key(on.ID, d.Job, d.Number))
+		if err := tallies.Put(tx, key(d.Job), t); err != nil {
+			return err
+		}
+		if t.blocks() != reasonDependency {
+			decided = append(decided, d.Job)
+		}
+	}
+	return wake(tx, now, decided)
 }
 
 func wake(tx *barn.Tx, now time.Time, ids []uint64) error {

@@ -10,6 +10,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
@@ -29,7 +30,7 @@ func (s *server) ListPartitions(ctx context.Context, req *v1.ListPartitionsReque
 	nodes, nodeErr := s.runs.Nodes(v)
 	out := &v1.ListPartitionsResponse{Cluster: cluster.Name, Caller: who.user}
 	for _, p := range all {
-		out.Partitions = append(out.Partitions, &v1.PartitionNodes{Partition: p, Nodes: nodesOf(p, nodes, p.Selector)})
+		out.Partitions = append(out.Partitions, &v1.PartitionNodes{Partition: p, Nodes: nodesOf(p, nodes, p.Selector, runs.LabelJobs)})
 	}
 	return out, cmp.Or(clusterErr, partitionErr, nodeErr)
 }
@@ -39,7 +40,7 @@ func (s *server) ListPartitions(ctx context.Context, req *v1.ListPartitionsReque
 func milliPerCPU(p *v1.Partition, nodes []*v1.Node) int64 {
 	largest := int64(1)
 	for _, n := range nodes {
-		if scheduler.HasLabel(n.Labels, p.Selector) {
+		if scheduler.HasLabel(n.Labels, p.Selector) && scheduler.HasLabel(n.Labels, runs.LabelJobs) {
 			largest = max(largest, n.Capacity.GetMilliCpu())
 		}
 	}
@@ -96,7 +97,7 @@ func (s *server) size(v barn.View, r *record) error {
 	if err != nil {
 		return err
 	}
-	r.Labels = append([]string{p.Selector}, spec.Labels...)
+	r.Labels = append([]string{p.Selector, runs.LabelJobs}, spec.Labels...)
 	nodes := nodesOf(p, all, r.Labels...)
 	if len(nodes) == 0 {
 		return errs.E(errs.Invalid, "", "no node has the labels %s", strings.Join(r.Labels, ", ")).WithHint("`sinfo -N -l` lists the nodes")
@@ -109,7 +110,7 @@ func (s *server) size(v barn.View, r *record) error {
 	}
 	r.CPUs, r.Memory = int32(cpus), max(minMemory, cmp.Or(spec.Memory, cpus*cmp.Or(spec.MemoryPerCpu, p.MemoryPerCpu)))
 	if spec.Exclusive {
-		r.CPUs = largest.Cpus
+		r.CPUs = cmp.Or(largestReady(nodes, r.CPUs), largest.Cpus)
 	}
 	r.MilliCPU = int64(r.CPUs) * milliPerCPU(p, all)
 	nodes = slices.DeleteFunc(nodes, func(n *v1.JobNode) bool { return n.Cpus < r.CPUs })
@@ -127,4 +128,14 @@ func (s *server) size(v barn.View, r *record) error {
 			WithHint("ask for less, or have an operator raise the quota with `runink herd put %s`", spec.Herd)
 	}
 	return err
+}
+
+// largestReady returns the most CPUs that a ready node has, or 0 if none has at least that many.
+func largestReady(nodes []*v1.JobNode, least int32) (cpus int32) {
+	for _, n := range nodes {
+		if n.State == runs.NodeReady && n.Cpus >= least {
+			cpus = max(cpus, n.Cpus)
+		}
+	}
+	return cpus
 }

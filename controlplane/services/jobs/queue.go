@@ -3,7 +3,6 @@ package jobs
 import (
 	"cmp"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
@@ -22,6 +21,8 @@ const (
 	reasonThrottle   = "JobArrayTaskLimit"
 	reasonHeldUser   = "JobHeldUser"
 	reasonHeldAdmin  = "JobHeldAdmin"
+	reasonLaunch     = "launch failed requeued held"
+	reasonRestored   = "JobHeldAfterRestore" // Runink's own
 )
 
 // maxWaiting is how many elements of an array wait as runs. Each one that is placed makes room for the next, so the size
@@ -33,7 +34,7 @@ func advance(tx *barn.Tx, now time.Time, r *record) error {
 	if r.over() {
 		return nil
 	}
-	if r.Blocked != "" {
+	if r.Blocked == reasonDependency || r.Blocked == reasonBegin {
 		if err := r.unblock(tx, now); err != nil {
 			return err
 		}
@@ -43,17 +44,21 @@ func advance(tx *barn.Tx, now time.Time, r *record) error {
 			return err
 		}
 	}
-	if len(r.Left) > 0 || r.Active > 0 {
-		return records.Put(tx, key(r.ID), r)
+	begun := !r.Started && len(r.Left) == 0 && r.Waiting == 0
+	r.Started = r.Started || begun
+	if len(r.Left) == 0 && r.Active == 0 {
+		r.Ended = now
+		secrets.Detach(tx, r.Script)
+		liveJobs.Delete(tx, key(r.ID))
+		r.stopWaiting(tx)
+		if err := endedJobs.Put(tx, r.endedKey(), r.ID); err != nil {
+			return err
+		}
 	}
-	r.Ended = now
-	secrets.Detach(tx, r.Script)
-	liveJobs.Delete(tx, key(r.ID))
-	r.stopWaiting(tx)
-	if err := errors.Join(endedJobs.Put(tx, r.endedKey(), r.ID), records.Put(tx, key(r.ID), r)); err != nil {
+	if err := records.Put(tx, key(r.ID), r); err != nil || !begun && !r.over() {
 		return err
 	}
-	return wakeDependents(tx, now, r.ID)
+	return wakeDependents(tx, now, r)
 }
 
 // waitsFor returns why the indexes that are left have no task.
@@ -124,12 +129,10 @@ func runChanged(tx *barn.Tx, p *runs.ProgramStatus) error {
 		activeTasks.Delete(tx, at)
 		table, r.Active, r.Failed = endedTasks, r.Active-1, r.Failed || t.State != job.Completed
 	}
-	first := t.State == job.Running && !r.Started
-	r.Started = r.Started || first
-	if err := errors.Join(table.Put(tx, at, t), advance(tx, p.Now, r)); err != nil || !first {
-		return err
+	if p.Run.Held {
+		r.HeldBy = cmp.Or(r.HeldBy, reasonLaunch)
 	}
-	return wakeDependents(tx, p.Now, r.ID)
+	return errors.Join(table.Put(tx, at, t), advance(tx, p.Now, r))
 }
 
 // following returns the task as its run is. All times are the leader's.
@@ -139,14 +142,14 @@ func (t task) following(p *runs.ProgramStatus) task {
 	case p.Stopping():
 		t.State = job.Completing
 	case p.Run.Final():
-		t.State, t.Message, t.Ended = endState(p), strings.TrimPrefix(p.Run.Reason, "slice batch: "), p.Now
+		t.State, t.Message, t.Ended = endState(p), p.Run.Reason, p.Now
 		if e := p.Slice.Exit; e != nil {
 			t.Code, t.Signal = max(e.Code, 0), e.Signal
 		}
 	case t.Node == "":
-		t.State, t.Started = job.Pending, time.Time{}
+		t.State, t.Started, t.Message = job.Pending, time.Time{}, p.Run.Regions[0].Last
 	case t.State != job.Running:
-		t.State, t.Started = job.Running, p.Now
+		t.State, t.Started, t.Message = job.Running, p.Now, ""
 	}
 	return t
 }
@@ -165,7 +168,7 @@ func endState(p *runs.ProgramStatus) string {
 		return job.Timeout
 	case "oom":
 		return job.OutOfMemory
-	case runs.ExitLost, runs.ExitFenced:
+	case runs.ExitLost, runs.ExitFenced, runs.ExitKilled:
 		return job.NodeFail
 	}
 	return job.Failed

@@ -22,8 +22,8 @@ import (
 	"github.com/runink/runink/internal/job"
 )
 
-// maxScript bounds script, arguments and environment together, which travel in one log entry.
-const maxScript = 512 << 10
+// maxScript bounds script, arguments and environment together, which travel in one log entry, also when they are sealed again.
+const maxScript = 256 << 10
 
 type submission struct {
 	Record *record            `json:"record"`

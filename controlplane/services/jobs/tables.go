@@ -14,17 +14,18 @@ import (
 
 // The tables. Numbers in keys have a fixed width, so that they sort.
 const (
-	lastID      service.Table[uint64]  = "/job/last"     // one value: the id that was given last
-	records     service.Table[*record] = "/job/record/"  // by job
-	activeTasks service.Table[task]    = "/job/active/"  // by job and task
-	endedTasks  service.Table[task]    = "/job/done/"    // by job and task
-	arrayOf     service.Table[uint64]  = "/job/element/" // the array, by the task of an element
+	lastID      service.Table[uint64]    = "/job/last"     // one value: the id that was given last
+	records     service.Table[*record]   = "/job/record/"  // by job
+	activeTasks service.Table[task]      = "/job/active/"  // by job and task
+	endedTasks  service.Table[task]      = "/job/done/"    // by job and task
+	arrayOf     service.Table[uint64]    = "/job/element/" // the array, by the task of an element
+	dependents  service.Table[dependent] = "/job/waits/"   // by the job that is waited for, the job that waits, and a number
+	tallies     service.Table[tally]     = "/job/tally/"   // by the job that waits
 
 	// Each value of these indexes is the id of a job.
-	liveJobs   service.Table[uint64] = "/job/live/"  // by job
-	endedJobs  service.Table[uint64] = "/job/ended/" // by end, newest first, and job
-	dependents service.Table[uint64] = "/job/waits/" // by the job that is waited for, and the job that waits
-	timedJobs  service.Table[uint64] = "/job/begin/" // by begin time and job
+	liveJobs  service.Table[uint64] = "/job/live/"  // by job
+	endedJobs service.Table[uint64] = "/job/ended/" // by end, newest first, and job
+	timedJobs service.Table[uint64] = "/job/begin/" // by begin time and job
 )
 
 func key(numbers ...uint64) (text string) {
@@ -55,11 +56,11 @@ type record struct {
 	Dropped []dropped   `json:"dropped,omitempty"`
 	// Blocked is the reason while dependencies or the begin time keep the job back.
 	Blocked string `json:"blocked,omitempty"`
-	HeldBy  string `json:"held_by,omitempty"` // reasonHeldUser or reasonHeldAdmin
+	HeldBy  string `json:"held_by,omitempty"` // the reason while it is held
 
 	Active  int  `json:"active,omitempty"`  // tasks that are not over
 	Waiting int  `json:"waiting,omitempty"` // active tasks without a place
-	Started bool `json:"started,omitempty"` // a task has run
+	Started bool `json:"started,omitempty"` // every index has had a place, or was cancelled
 	Failed  bool `json:"failed,omitempty"`  // a task did not complete, or an index was dropped
 }
 

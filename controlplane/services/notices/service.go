@@ -98,6 +98,9 @@ func hooks() Hooks {
 
 // runFailed has a run's herd told that it failed, in the words that the run shows.
 func runFailed(tx *barn.Tx, s *runs.Spec, st *runs.State) error {
+	if s.Program != nil { // one failing array would fill the herd's queue
+		return nil
+	}
 	return Owe(tx, Notice{
 		ID: s.ID + "-" + Failed, Kind: Failed, Herd: s.Herd, Run: s.ID, Pipeline: s.Name, State: st.Phase,
 		Reason: st.Reason, NextStep: cmp.Or(st.Hint, "runink logs "+s.ID), Time: st.Ended,
@@ -121,7 +124,7 @@ func configOf(h *service.Host, r *runs.Manager) Config {
 		},
 		Live: func(v barn.View, herds map[string]bool) (out []Run, err error) {
 			err = r.Live(v, func(s *runs.Spec, phase, quota string) {
-				if herds[s.Herd] {
+				if herds[s.Herd] && s.Program == nil {
 					out = append(out, Run{ID: s.ID, Pipeline: s.Name, Herd: s.Herd, State: phase, Submitted: s.Submitted, Quota: quota})
 				}
 			})

@@ -83,6 +83,9 @@ func putMount(tx *barn.Tx, m *v1.Mount) error {
 	op := "put mount " + m.Name
 	tx.Audit(map[string]string{"mount " + m.Name: fmt.Sprintf("%s, read-only %t, herds %v", m.Path, m.ReadOnly, m.Herds)})
 	m.Path = path.Clean(m.Path)
+	if strings.HasPrefix(m.Path+"/", "/var/run/") {
+		m.Path = strings.TrimPrefix(m.Path, "/var")
+	}
 	top, _, _ := strings.Cut(strings.TrimPrefix(m.Path, "/"), "/")
 	switch {
 	case !path.IsAbs(m.Path) || strings.ContainsRune(m.Path, 0):

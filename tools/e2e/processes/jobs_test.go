@@ -3,6 +3,7 @@
 package processes
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -78,7 +79,7 @@ func (s *jobSite) shell(t *testing.T) func(line, want string) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
-		const await = `await() { until eval "$1" >/dev/null 2>&1; do sleep 0.1; done; }; PATH=$S/bin:/usr/bin:/bin; await sinfo; `
+		const await = `await() { until eval "$1" >/dev/null 2>&1; do sleep 0.1; done; }; PATH=$S/bin:/usr/bin:/bin; await "sinfo | grep -w n2"; `
 		cmd := s.host.Shell(ctx, jobUID, jobGID, dir, await+line)
 		cmd.Env, cmd.WaitDelay = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "S=" + s.root + "/software"}, time.Second
 		out, err := cmd.CombinedOutput()
@@ -95,6 +96,7 @@ var slurmScripts = map[string]struct{ then, want string }{
 	"02-array":          {"cat sweep_3.out; ls | wc -l", `0\ntask 3 of 6 \(0..5\): rate 1\nids ok\n6`},
 	"03-chain":          {"await 'grep . sum.txt'; cat chain.log sum.txt; sacct -nXP --name never -o state; test ! -e never", `0\nsubmitted 4 jobs\n30\nCANCELLED`},
 	"04-ranks":          {"cat ranks.out", `0\nrank 0 of 4 step 0 threads 1\nrank 1 .*\nrank 2 .*\nrank 3 .*\n0: second\n1: second\nsrun said 9`},
+	"05-gpu":            {"sbatch $S/05-gpu.sbatch 2>&1 | grep -om1 -e --gres; ls", `[1-9]\d*\n--gres`}, // GPUs are not built
 	"06-wrap":           {"cat wrapper.out", `0\nsbatch --wait gave 0\nsbatch --wait gave 3\ncode 0\ncode 3`},
 	"07-heredoc":        {"cat generate.out", `0\nsample A as sample_A\nsample B as sample_B`},
 	"08-environment":    {"cat env.out env.err", `0\ntool 1.0\nno conda, using the system`},
@@ -103,7 +105,7 @@ var slurmScripts = map[string]struct{ then, want string }{
 	"11-exclusive":      {"tail -3 whole.out", `0\nlogin shell\nall cpus of the node\nnodes: 1`},
 	"12-export":         {"cat export.out", `0\nsample s1\nfrom the shell: yes\n2 arguments: 1=first 2=second one\nstep sees s1`},
 	"13-header":         {"cat header.out", `0\nheader\nheader\|7:00\|two words\|RUNNING`},
-	"14-crlf":           {"ls", `1`},
+	"14-crlf":           {"cat windows.out", `0\nnever runs`}, // Slurm refuses its line ends
 	"15-python":         {"cat python.out", `4\npython with 2 cpus`},
 }
 
@@ -142,6 +144,13 @@ func TestBatchJobs(t *testing.T) {
 	t.Run("the warning before the time limit reaches a step", func(t *testing.T) {
 		s.shell(t)(`sbatch -QW -t 1 --signal=USR1@55 -o out --wrap 'srun sh -c "trap \"echo warned; kill \\\$!; exit 0\" USR1; sleep 999 & wait"'; cat out`, `warned`)
 	})
+	t.Run("a host that lacks a mount holds the job", func(t *testing.T) {
+		typed := s.shell(t)
+		s.Type("mount", "put", "typo", "--at", s.root+"/typo")
+		typed(`sbatch --parsable --wrap 'touch ran' >id; await 'squeue -j $(cat id) | grep held'; scontrol show job $(cat id) | grep -c 'typo: no such file'`, `1`)
+		s.Type("mount", "delete", "typo")
+		typed(`scontrol release $(cat id); await 'ls ran'`, "")
+	})
 	stubborn(`await '`+state+` | grep CANCELLED'; squeue -h -j $(cat id) -t R,CG`, "")
 	t.Run("a job outlives its agent and a drain", func(t *testing.T) {
 		typed := s.shell(t)
@@ -152,7 +161,13 @@ func TestBatchJobs(t *testing.T) {
 			t.Errorf("runink ps does not show the job:\n%s", out)
 		}
 		typed(`touch go; await '`+state+` | grep FAILED'; cat out; `+state, `RUNNING\nfirst\nFAILED\|7:0`)
-		s.searchDisks("planted-in-a-job")
+		if err := s.c.Nodes[0].Written(func(name string, content []byte) {
+			if bytes.Contains(content, []byte("planted-in-a-job")) {
+				t.Errorf("%s of the control node has the job's environment", name)
+			}
+		}); err != nil && !errors.Is(err, os.ErrNotExist) {
+			t.Error(err)
+		}
 	})
 	if out, err := s.host.Shell(t.Context(), 0, 0, s.root+"/home", filepath.Join(s.root, "software/bin/sbatch")+" --wrap true").CombinedOutput(); err == nil || !strings.Contains(string(out), "root cannot") {
 		t.Errorf("root submits a job: %v\n%s", err, out)
