@@ -45,6 +45,13 @@ type command struct {
 	run       func(p *process, ctx context.Context, o *options, args []string) error
 }
 
+func commands() map[string]command {
+	return map[string]command{
+		"sacct": sacctCommand(), "sbatch": sbatchCommand(), "scancel": scancelCommand(), "scontrol": scontrolCommand(),
+		"sinfo": sinfoCommand(), "squeue": squeueCommand(), "srun": srunCommand(),
+	}
+}
+
 // exitCode is an error that ends the command with that code and without a message.
 type exitCode int
 
@@ -65,10 +72,7 @@ func Main(name string, args []string, stdout, stderr io.Writer) int {
 }
 
 func (p *process) main(ctx context.Context, args []string) int {
-	c, ok := map[string]command{
-		"sacct": sacctCommand(), "sbatch": sbatchCommand(), "scancel": scancelCommand(), "scontrol": scontrolCommand(),
-		"sinfo": sinfoCommand(), "squeue": squeueCommand(), "srun": srunCommand(),
-	}[p.name]
+	c, ok := commands()[p.name]
 	if !ok {
 		p.report(unsupported("the command " + p.name).WithHint("submit jobs with sbatch, and inspect them with squeue and sacct"))
 		return 1
