@@ -83,6 +83,7 @@ func TestPackages(t *testing.T) {
 				{"rm -f sales.dsl; printf 'shop;price\nA;1,5\nB;2,25\n' > sales.csv; " + typed(t, "A first start")[0], "in herd dev: succeeded"},
 				{"cat out/sales.jsonl", `"price":2.25`},
 				{"cp -r " + way.tree + "/share/doc/runink/examples/flights .; runink run --local flights/states.dsl", "mean_delay"},
+				{"! type sbatch && " + way.tree + "/lib/runink/slurm/scontrol show hostlist n1,n2", "n[1-2]"},
 				{"runink join --print-units", way.tree + "/lib/runink/runink-engine"},
 				{". " + way.tree + "/share/bash-completion/completions/runink; complete -p runink", "runink"},
 				{typed(t, "Completions")[0] + "; complete -p runink", "runink"},
