@@ -21,7 +21,7 @@ func sacctCommand() command {
 			built: `account|accounts|A= allclusters|L allocations|X allusers|a array brief|b clusters|cluster|M= delimiter= endtime|E=
 				format|fields|o=$SACCT_FORMAT helpformat|e jobs|j= local name= noconvert nodelist|N= noheader|n parsable|p parsable2|P
 				partition|r= starttime|S= states|state|s= units= user|uid|u= help|h`,
-			tuning: `duplicates|D verbose|v`,
+			tuning: `duplicates|D use-local-uid verbose|v whole-hetjob?`,
 			refused: `associations|x= batch-script|B completion|c constraints|C= env-vars federation file|f= flags|F= group|gid|g= json? long|l
 				ncpus|I= nnodes|i= qos|q= reason|R= timelimit-max|K= timelimit-min|k= truncate|T wckeys|W= yaml?`,
 		},

@@ -16,7 +16,7 @@ func scontrolCommand() command {
 	return command{
 		usage:   "[OPTION]... COMMAND\nCommands: " + scontrolVerbs + "\nExample: scontrol show job 12",
 		run:     (*process).scontrol,
-		options: syntax{built: `all|a clusters|cluster|M= hide local oneliner|o help|h`, tuning: `details|d quiet|Q verbose|v`, refused: `federation json? sibling uid|u= yaml?`},
+		options: syntax{built: `all|a clusters|cluster|M= hide local oneliner|o help|h`, tuning: `details|d future quiet|Q verbose|v`, refused: `federation json? sibling uid|u= yaml?`},
 	}
 }
 

@@ -22,10 +22,11 @@ func srunCommand() command {
 				kill-on-bad-exit|K?$SLURM_KILL_BAD_EXIT label|l$SLURM_LABELIO mpi=$SLURM_MPI_TYPE nodelist|w= nodes|N= ntasks|n=
 				ntasks-per-node|tasks-per-node= open-mode=$SLURM_OPEN_MODE output|o= overcommit|O overlap$SLURM_OVERLAP quiet|Q time|t=
 				unbuffered|u$SLURM_UNBUFFEREDIO wait|W= help|h`,
-			tuning: tuningOptions + `account|A= comment= cpu-bind|cpu_bind= disable-status|X external-launcher mem= mem-per-cpu= partition|p= slurmd-debug= whole`,
+			tuning: tuningOptions + `accel-bind= account|A= comment= cpu-bind|cpu_bind= disable-status|X external-launcher mem= mem-per-cpu=
+				msg-timeout= partition|p= quit-on-interrupt slurmd-debug= whole`,
 			refused: refusedOptions + `bcast? begin|b= clusters|M= constraint|C= dependency|d= epilog= gpus|G= gpus-per-node= gpus-per-task= gres=
 				het-group= hold|H immediate|I? multi-prog preserve-env|E prolog= pty qos|q= relative|r= reservation= signal= task-epilog=
-				task-prolog= test-only x11?`,
+				bcast-exclude= compress? no-allocate|Z resv-ports? send-libs? task-prolog= test-only x11?`,
 		},
 	}
 }
@@ -109,6 +110,7 @@ func (p *process) newStep(o *options, args []string) *step {
 	if node := value(o, "nodelist", parseNode); node != "" && node != p.getenv("SLURMD_NODENAME") {
 		o.fail("nodelist", invalid("the job runs on %s", p.getenv("SLURMD_NODENAME")))
 	}
+	value(o, "chdir", os.Stat) // exec would blame the program for a missing folder
 	if o.has("jobid") && o.text("jobid") != p.getenv("SLURM_JOB_ID") {
 		o.fail("jobid", unsupported("steps in another job"))
 	}

@@ -51,6 +51,7 @@ func TestSteps(t *testing.T) {
 		"kill on failure":  {"-K", "((SLURM_PROCID)) && exec sleep 999", "", "terminating step 7.0", 143},
 		"leftovers":        {"", "sleep 999 & echo up", "", "up\nup\n", 0},
 		"signal":           {"-n1", "trap 'echo warned; exit 0' USR1; kill -USR1 $(cat steps/0); while :; do sleep 0.01; done", "", "warned\n", 0},
+		"missing folder":   {"-D absent", "", "", "--chdir=absent: stat absent: no such file", 255},
 		"too many":         {"-n5", "", "", "the step needs 5 CPUs, and the job has 4", 1},
 		"overcommit":       {"-On5", "echo", "", "\n\n\n\n\n", 0},
 		"several nodes":    {"-N2", "", "", "does not support jobs on several nodes", 1},
