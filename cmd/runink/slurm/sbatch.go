@@ -129,7 +129,7 @@ func (p *process) loadScript(o *options, args []string) (name string, text []byt
 		defer f.Close()
 		name, place, in = f.Name(), f.Name(), f
 	}
-	if text, err = readScript(place, in); err == nil {
+	if text, err = p.readScript(place, in); err == nil {
 		err = p.readDirectives(o, place, string(text))
 	}
 	if o.has("wrap") {

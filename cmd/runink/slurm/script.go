@@ -11,13 +11,16 @@ import (
 // maxScript keeps a data file that was named by mistake out of memory. The cluster's own limit is lower.
 const maxScript = 1 << 20
 
-// readScript returns a batch script that Linux can start, without a byte order mark.
-func readScript(name string, r io.Reader) ([]byte, error) {
+// readScript returns a batch script in a form that Linux can start.
+func (p *process) readScript(name string, r io.Reader) ([]byte, error) {
 	raw, err := io.ReadAll(io.LimitReader(r, maxScript+1))
 	if err != nil {
 		return nil, err
 	}
 	text := bytes.TrimPrefix(raw, []byte("\ufeff"))
+	if first, _, _ := bytes.Cut(text, []byte("\n")); bytes.Contains(first, []byte("\r")) {
+		text = []byte(strings.NewReplacer("\r\r\n", "\n", "\r\n", "\n", "\r", "\n").Replace(string(text)))
+	}
 	switch {
 	case len(bytes.TrimSpace(text)) == 0:
 		return nil, invalid("%s: the batch script is empty", name)
@@ -27,14 +30,12 @@ func readScript(name string, r io.Reader) ([]byte, error) {
 		return nil, invalid("%s:1: the batch script does not begin with #!", name).WithHint("make its first line #!/bin/sh, or name another interpreter")
 	case len(raw) > maxScript:
 		return nil, invalid("%s: the batch script is too large", name).WithHint("move data from the script into a file")
+	case !bytes.Equal(text, raw):
+		p.notice("%s has DOS or Mac line breaks or a byte order mark; the job runs a converted copy", name)
 	}
-	at := bytes.Index(text, []byte("\r\n"))
-	if first, _, _ := bytes.Cut(text, []byte("\n")); bytes.Contains(first, []byte("\r")) {
-		at = 0
-	}
-	if at >= 0 {
-		return nil, invalid("%s:%d: the batch script contains DOS line breaks instead of UNIX ones", name, 1+bytes.Count(text[:at], []byte("\n"))).
-			WithHint("convert it with dos2unix or mac2unix")
+	if at := bytes.Index(text, []byte("\r\n")); at >= 0 {
+		return nil, invalid("%s:%d: the batch script mixes DOS and UNIX line breaks", name, 1+bytes.Count(text[:at], []byte("\n"))).
+			WithHint("convert it with dos2unix")
 	}
 	return text, nil
 }

@@ -51,8 +51,8 @@ func FuzzScript(f *testing.F) {
 		if err != nil {
 			return
 		}
-		s := req.Spec
-		if string(req.Script.Text) != strings.TrimPrefix(script, "\ufeff") || s.Name == "" || s.Memory < -1 || s.TimeLimitSeconds < 0 || s.Begin < 0 {
+		s, text := req.Spec, string(req.Script.Text)
+		if !strings.HasPrefix(text, "#!") || strings.Contains(text, "\r\n") || s.Name == "" || s.Memory < -1 || s.TimeLimitSeconds < 0 || s.Begin < 0 {
 			t.Errorf("submitted %v", req)
 		}
 	})
