@@ -1,13 +1,14 @@
 package connect
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
+	"os"
 	"sync"
 
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/wire"
 )
 
 // Kept are sources that a compiler has looked at, for a run in the same process: it reads on where the compiler has
@@ -21,7 +22,8 @@ type Kept struct {
 type begun struct {
 	client *Client
 	found  connector.Listing
-	begin  *bytes.Reader
+	sample *os.File         // what was read; it has no name once the compiler is done
+	begin  io.LimitedReader // what is left of sample
 	rest   *reading
 }
 
@@ -32,18 +34,20 @@ func (k *Kept) Keep(ctx context.Context) context.Context { return context.WithVa
 
 // look reads the beginning of the first split into w, and leaves the rest open. If all of that size is wanted and there is less,
 // it keeps nothing.
-func (k *Kept) look(ctx context.Context, c *Client, l connector.Listing, size int64, w io.Writer, all bool) (kept bool, err error) {
+func (k *Kept) look(ctx context.Context, c *Client, l connector.Listing, size int64, w *os.File, all bool) (kept bool, err error) {
 	r, err := c.read(ctx, l.Splits[0], 0, -1)
 	if err != nil {
 		return false, err
 	}
-	var begin bytes.Buffer
-	begin.Grow(int(size) + bytes.MinRead)
-	n, err := io.Copy(io.MultiWriter(w, &begin), io.LimitReader(r, size))
+	n, err := io.CopyBuffer(struct{ io.Writer }{w}, io.LimitReader(r, size), make([]byte, wire.MaxFrame))
 	if err != nil || all && n < size {
 		return false, errors.Join(err, r.Close())
 	}
-	b := &begun{client: c, found: l, begin: bytes.NewReader(begin.Bytes()), rest: r}
+	sample, err := os.Open(w.Name())
+	if err != nil {
+		return false, errors.Join(err, r.Close())
+	}
+	b := &begun{client: c, found: l, sample: sample, begin: io.LimitedReader{R: sample, N: n}, rest: r}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	old := k.all[string(c.endpoint)]
@@ -81,16 +85,15 @@ func (k *Kept) Close() error {
 	return all
 }
 
-func (b *begun) end() error { return errors.Join(b.rest.Close(), b.client.Close()) }
+func (b *begun) end() error { return errors.Join(b.Close(), b.client.Close()) }
 
 // Read implements io.Reader.
 func (b *begun) Read(p []byte) (int, error) {
-	if b.begin.Len() > 0 {
+	if b.begin.N > 0 {
 		return b.begin.Read(p)
 	}
-	b.begin.Reset(nil) // it is megabytes
 	return b.rest.Read(p)
 }
 
 // Close implements io.Closer.
-func (b *begun) Close() error { return b.rest.Close() }
+func (b *begun) Close() error { return errors.Join(b.sample.Close(), b.rest.Close()) }

@@ -81,13 +81,21 @@ type Failure struct {
 
 // Writer writes an answer. What is written to it becomes data frames of up to MaxFrame.
 type Writer struct {
-	w   io.Writer
-	buf []byte // a frame's head and the data so far
+	w      io.Writer
+	buf    []byte  // a frame's head and the data so far
+	lender *lender // nil: w is not a pipe
 }
 
 // NewWriter returns a Writer to w.
 func NewWriter(w io.Writer) *Writer {
-	return &Writer{w: w, buf: make([]byte, headSize, headSize+MaxFrame)}
+	return &Writer{w: w, buf: newFrame(), lender: newLender(w)}
+}
+
+// newFrame returns an empty frame whose data begin at a page, as Go's large allocations do. On AMD EPYC the kernel copies
+// from a socket three times as slowly if the destination is a few bytes past the alignment of the source.
+func newFrame() []byte {
+	const page = 4096
+	return make([]byte, page, page+MaxFrame)[page-headSize:]
 }
 
 // Write implements io.Writer.
@@ -132,7 +140,12 @@ func (w *Writer) Flush() error {
 		return nil
 	}
 	putHead(w.buf, Data, len(w.buf)-headSize)
-	_, err := w.w.Write(w.buf)
+	var err error
+	if w.lender != nil && len(w.buf) == cap(w.buf) {
+		w.buf, err = w.lender.send(w.buf)
+	} else {
+		_, err = w.w.Write(w.buf)
+	}
 	w.buf = w.buf[:headSize]
 	return err
 }
