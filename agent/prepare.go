@@ -128,7 +128,8 @@ func (t *attempt) launch(ctx context.Context, ls *keeper.LaunchSpec, files []*os
 		}
 		// Not under ctx: a launch given up half-way could start a slice after it was declared dead.
 		h, err := t.a.cfg.Keeper.Launch(t.a.life, ls, files)
-		if !errors.Is(err, errs.Unavailable) && !errors.Is(err, errs.Timeout) && !errors.Is(err, errs.Fenced) || epochOver(err) {
+		dying := t.job && errors.Is(err, errs.Conflict) // its fenced attempt has not ended yet; a pipeline has retries for that
+		if !dying && !errors.Is(err, errs.Unavailable) && !errors.Is(err, errs.Timeout) && !errors.Is(err, errs.Fenced) || epochOver(err) {
 			return h, err
 		}
 		t.log.Warn("not launched yet", "err", err)
