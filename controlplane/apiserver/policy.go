@@ -2,6 +2,7 @@ package apiserver
 
 import (
 	"slices"
+	"sync"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/service"
@@ -26,7 +27,7 @@ func (r rule) allows(role Role) bool { return slices.Contains(r.Allow, role) }
 
 // policy is the table of roles: who may call what. A method that is not in it is refused to
 // everybody, and a test fails if a service of the protocol has such a method.
-func policy() map[string]rule {
+var policy = sync.OnceValue(func() map[string]rule {
 	all := ownRules()
 	for _, d := range services.All() {
 		for method, r := range d.Rules {
@@ -34,7 +35,7 @@ func policy() map[string]rule {
 		}
 	}
 	return all
-}
+})
 
 // ownRules are the rows of the services in this package.
 func ownRules() map[string]rule {

@@ -60,7 +60,7 @@ func (f *feeds) join(key feedKey, begin func(*feed)) (x *feed, leave func()) {
 }
 
 type feedState struct {
-	part  []byte // HTML
+	part  []byte // the event with the HTML
 	over  bool   // the run is
 	ended bool   // nothing follows
 	err   error  // for which it ended
@@ -104,6 +104,9 @@ func (p *Pages) feedRun(f *feed, s *session, key feedKey) {
 			}
 			part, err := render(v.live())
 			if err == nil {
+				part, err = encodeEvent("part", part)
+			}
+			if err == nil {
 				f.change(func() { f.part, f.over = part, v.Over })
 			}
 			return err
@@ -128,7 +131,7 @@ func (p *Pages) watchFeed(e *eventStream, s *session, f *feed, once bool, allowe
 	for {
 		now, changed := f.now()
 		if len(now.part) > 0 && (len(sent) == 0 || &now.part[0] != &sent[0]) {
-			if err := e.send("part", now.part); err != nil {
+			if err := e.sendEncoded(now.part); err != nil {
 				return false, err
 			}
 			sent = now.part

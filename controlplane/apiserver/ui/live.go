@@ -34,19 +34,31 @@ func (p *Pages) events(w http.ResponseWriter) *eventStream {
 }
 
 func (e *eventStream) send(name string, html []byte) error {
-	e.began = true
+	event, err := encodeEvent(name, html)
+	if err != nil {
+		return err
+	}
+	return e.sendEncoded(event)
+}
+
+func encodeEvent(name string, html []byte) ([]byte, error) {
 	var b bytes.Buffer
 	b.WriteString("event: " + name + "\ndata: ")
 	enc := json.NewEncoder(&b) // ends with a newline
 	enc.SetEscapeHTML(false)
 	if err := enc.Encode(string(html)); err != nil {
-		return errs.E(errs.Internal, "send "+name, "%w", err)
+		return nil, errs.E(errs.Internal, "send "+name, "%w", err)
 	}
 	b.WriteByte('\n')
+	return b.Bytes(), nil
+}
+
+func (e *eventStream) sendEncoded(event []byte) error {
+	e.began = true
 	if err := e.rc.SetWriteDeadline(time.Now().Add(e.write)); err != nil {
 		return err
 	}
-	if _, err := e.w.Write(b.Bytes()); err != nil {
+	if _, err := e.w.Write(event); err != nil {
 		return err
 	}
 	return e.rc.Flush()

@@ -57,6 +57,9 @@ func (p *Pages) viewOf(ctx context.Context, run *v1.Run, may rights) (runView, e
 
 // followRun sends a run's part of the page when it changes, until the run is over.
 func (p *Pages) followRun(w http.ResponseWriter, r *http.Request, s *session) error {
+	if !once(r) {
+		w.Header().Set("Transfer-Encoding", "identity") // a chunk would take three writes instead of one
+	}
 	e := p.events(w)
 	key := feedKey{run: r.PathValue("id")}
 	allowed := func() error {
