@@ -16,6 +16,9 @@ import (
 type Kept struct {
 	mu  sync.Mutex
 	all map[string]*begun // by endpoint
+	// idle is the connector that planned the source named by idleFor. Look uses it instead of starting another.
+	idle    *Client
+	idleFor [2]string // block and URI
 }
 
 // begun is a split that was read in part.
@@ -31,6 +34,29 @@ type keptKey struct{}
 
 // Keep returns a context in which Look leaves texts open for k.
 func (k *Kept) Keep(ctx context.Context) context.Context { return context.WithValue(ctx, keptKey{}, k) }
+
+// spare keeps the connector of a source that was just planned, and ends the one that was kept before.
+func (k *Kept) spare(e connector.Endpoint, c *Client) (err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.idle != nil {
+		err = k.idle.Close()
+	}
+	k.idle, k.idleFor = c, [2]string{e.Block, e.URI}
+	return err
+}
+
+// adopt gives a new client the process that planned its source, if that was kept.
+func (k *Kept) adopt(e connector.Endpoint, c *Client) {
+	if k == nil {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.idle != nil && k.idleFor == [2]string{e.Block, e.URI} {
+		c.cmd, c.in, c.out, k.idle = k.idle.cmd, k.idle.in, k.idle.out, nil
+	}
+}
 
 // look reads the beginning of the first split into w, and leaves the rest open. If all of that size is wanted and there is less,
 // it keeps nothing.
@@ -75,9 +101,9 @@ func (k *Kept) take(endpoint []byte) *begun {
 
 // Close ends the connectors that no run has taken.
 func (k *Kept) Close() error {
+	all := k.spare(connector.Endpoint{}, nil)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	var all error
 	for _, b := range k.all {
 		all = errors.Join(all, b.end())
 	}

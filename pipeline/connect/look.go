@@ -51,6 +51,7 @@ func Look(ctx context.Context, e connector.Endpoint, how Sampling) (s Sample, er
 		return s, err
 	}
 	keep, _ := ctx.Value(keptKey{}).(*Kept)
+	keep.adopt(e, c)
 	kept := false
 	defer func() {
 		if !kept {

@@ -89,7 +89,7 @@ func nothing() error { return nil }
 // turns measures two ways to do the same, in turn. before is called before each round.
 func (c *connected) turns(name, peer, note string, before func() error, ours, theirs func() (spent, error)) error {
 	var us, them []float64
-	for round := range c.b.repeats(5, 1) {
+	for round := range c.b.repeats(15, 1) { // single rounds differ by a third on two processors
 		if err := errors.Join(before(), settle(c.dir)); err != nil {
 			return err
 		}
