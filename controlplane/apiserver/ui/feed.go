@@ -139,7 +139,8 @@ func (p *Pages) watchFeed(e *eventStream, s *session, f *feed, once bool, allowe
 		if now.ended || once && len(sent) > 0 {
 			return now.over, now.err
 		}
-		pause := time.NewTimer(sendEvery)
+		// All pages wake together, which costs less than waking the process for each.
+		pause := time.NewTimer(time.Until(time.Now().Truncate(sendEvery).Add(sendEvery)))
 		select {
 		case <-s.ctx.Done():
 			pause.Stop()
