@@ -67,7 +67,7 @@ func (s *scenario) inferred(b *block) *schema {
 // not be found.
 func (s *scenario) columnsOf(b *block, files, names []string, known []plan.Field, none func(why, hint string, args ...any) *schema) *schema {
 	pos, width := b.Pos, b.ast.Head.Width()
-	t, err := infer.Files(files, b.Format, b.How(), 0)
+	t, err := infer.FilesKnowing(files, b.Format, b.How(), known)
 	if err == nil && b.How().Partitions {
 		err = t.Partitioned(names)
 	}

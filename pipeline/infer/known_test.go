@@ -1,0 +1,32 @@
+package infer
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/internal/plan"
+)
+
+func TestKnownTypesShortenTheSample(t *testing.T) {
+	for name, tc := range map[string]struct {
+		width    int
+		textType string
+		whole    bool
+	}{
+		"all types are known": {10, "string", false},
+		"one type is missing": {10, "", true},
+		"the rows are long":   {300_000, "string", true},
+	} {
+		file := filepath.Join(t.TempDir(), "rows.csv")
+		row := "1," + strings.Repeat("x", tc.width) + "\n"
+		if err := os.WriteFile(file, []byte("id,text\n"+strings.Repeat(row, 1<<20/len(row))), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		got, err := FilesKnowing([]string{file}, "csv", plan.Reading{}, []plan.Field{{Name: "id", Type: "int64"}, {Name: "text", Type: tc.textType}})
+		if err != nil || got.Whole != tc.whole || len(got.Fields) != 2 {
+			t.Errorf("%s: %+v, %v", name, got, err)
+		}
+	}
+}
