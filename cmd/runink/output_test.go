@@ -21,6 +21,7 @@ var prose = map[string]bool{
 	"runink server recover-kek": true, "runink init": true, "runink contract infer": true, "runink dev": true,
 	"runink ui": true, "runink login": true, "runink logout": true, "runink auth provider set": true, "runink auth provider remove": true,
 	"runink auth bind": true, "runink auth unbind": true, "runink auth revoke": true,
+	"runink account delete": true, "runink mount delete": true, "runink partition delete": true, "runink user delete": true,
 }
 
 // TestEveryCommandTakesTheThreeForms holds all commands to -o table|json|yaml.

@@ -1,12 +1,14 @@
 package ui
 
 import (
+	"archive/tar"
 	"bytes"
 	"compress/gzip"
 	"errors"
 	"fmt"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/klauspost/compress/zstd"
 	g "maragu.dev/gomponents"
@@ -60,12 +62,24 @@ func FuzzSample(f *testing.F) {
 }
 
 func TestOutputsWithoutASample(t *testing.T) {
-	for want, sink := range map[string]*v1.RunBlock{
-		"runink show r/out": {Format: "parquet"}, "outside the cluster": {Format: "csv", Connector: true}, "r/out -o DIR": {Format: "csv", Partitioned: true},
-	} {
-		page, err := new(Pages).firstRows(t.Context(), &v1.Run{Id: "r"}, &v1.RunOutput{Block: "out", Rows: 1}, sink)
+	for rows, want := range []string{"has no rows", "is not available"} {
+		page, err := new(Pages).firstRows(t.Context(), &v1.Run{Id: "r"}, &v1.RunOutput{Block: "out", Rows: int64(rows)}, nil)
 		if err != nil || !strings.Contains(fmt.Sprint(page), want) {
-			t.Errorf("%v: %v, %v", sink, page, err)
+			t.Errorf("%d rows: %v, %v", rows, page, err)
 		}
+	}
+}
+
+func TestPartitionedOutputShowsItsFirstFile(t *testing.T) {
+	var archive bytes.Buffer
+	w := tar.NewWriter(&archive)
+	err := w.AddFS(fstest.MapFS{"1.csv": {Data: []byte("a\n1\n")}, "2.csv": {Data: []byte("a\n2\n")}})
+	if err := errors.Join(err, w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	var s sample
+	err = new(Pages).sampleOf(t.Context(), &s, &v1.RunBlock{Format: "csv", Partitioned: true}, &v1.OutputPart{}, archive.Bytes())
+	if got := fmt.Sprint(s.rows); err != nil || got != "[map[a:1]]" {
+		t.Errorf("the rows are %s, %v", got, err)
 	}
 }
