@@ -39,7 +39,7 @@ func connect(ctx context.Context, p *place, auth string) (*pgx.Conn, error) {
 	if err != nil { // its text has the URL
 		return nil, connector.Invalid("see whether the PG variables, ~/.pg_service.conf and ~/.postgresql are right", "the settings for PostgreSQL cannot be read")
 	}
-	cfg.DialFunc = connector.Dial
+	cfg.DialFunc = dialGathering
 	// In a cluster the node resolves names.
 	cfg.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
 	cfg.ConnectTimeout = 30 * time.Second
