@@ -223,6 +223,17 @@ func TestJobArrays(t *testing.T) {
 	}
 }
 
+func TestFewElementsOfAnArrayWaitAsRuns(t *testing.T) {
+	q := newJobQueue(t)
+	q.becomes(q.sbatch(&v1.JobSpec{Exclusive: true}), "RUNNING")
+	q.sbatch(&v1.JobSpec{Array: "1-1000000"})
+	list, err := v1.NewRunServiceClient(q.operator()).List(q.ctx(), &v1.ListRunsRequest{})
+	q.must(err)
+	if got := len(list.Runs); got != 1+32 {
+		t.Errorf("there are %d runs, want one that fills the node and 32 of the array", got)
+	}
+}
+
 func TestJobDependencies(t *testing.T) {
 	q := newJobQueue(t)
 	running := q.sbatch(&v1.JobSpec{})
