@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
@@ -130,7 +131,13 @@ func TestScrapesStayOutOfTheNodesNetwork(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	fd, err := unix.PidfdOpen(os.Getpid(), 0)
+	// The test's own pid would name its main thread, which another test may have left in a namespace of its own.
+	child := exec.CommandContext(t.Context(), "sleep", "600")
+	if err := child.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { t.Log(child.Wait()) })
+	fd, err := unix.PidfdOpen(child.Process.Pid, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
