@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"strconv"
 	"time"
 
 	"google.golang.org/grpc"
@@ -118,39 +117,4 @@ func (l *listing) add(row *v1.Job) bool {
 		l.batch, l.size = nil, 0
 	}
 	return l.err == nil
-}
-
-func (r *record) row(indexes, state string) *v1.Job {
-	out := &v1.Job{Id: r.ID, User: r.User, Uid: r.UID, Spec: r.Spec, Cpus: r.CPUs, Memory: r.Memory, State: state, Submitted: timestamppb.New(r.Submitted)}
-	if r.isArray() {
-		out.ArrayId, out.Indexes = r.ID, indexes
-	}
-	return out
-}
-
-func (r *record) taskRow(t task) *v1.Job {
-	out := r.row(strconv.Itoa(t.Index), t.State)
-	out.Id, out.Run, out.Node, out.Message = t.ID, t.Run, t.Node, t.Message
-	out.ExitCode, out.ExitSignal, out.Restarts = t.Code, t.Signal, t.Restarts
-	if !t.Started.IsZero() {
-		out.Started = timestamppb.New(t.Started)
-	}
-	if !t.Ended.IsZero() {
-		out.Ended = timestamppb.New(t.Ended)
-	}
-	switch t.State {
-	case job.Pending:
-		out.Reason = cmp.Or(r.HeldBy, reasonResources)
-	case job.Timeout:
-		out.Reason = "TimeLimit"
-	case job.OutOfMemory:
-		out.Reason = "OutOfMemory"
-	case job.NodeFail:
-		out.Reason = "NodeDown"
-	case job.Failed:
-		if out.Reason = "NonZeroExitCode"; t.Code == 0 && t.Signal == 0 {
-			out.Reason = "JobLaunchFailure"
-		}
-	}
-	return out
 }
