@@ -6,6 +6,7 @@
 // It promises: a slice sends only from its own address, reaches only the consumers its edges
 // name on the edge port, and is reached only by those producers and the answers to its own
 // dials; the node's own services, other slices and the rest of the world are out of reach.
+// The slices of one batch job reach each other on all ports, also by IPv4.
 // Adding or removing a slice is one small transaction, never a reload, and a restarted agent
 // adopts what is loaded without a packet lost.
 //

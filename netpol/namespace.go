@@ -19,6 +19,8 @@ type Link struct {
 	HostIf  string
 	Address netip.Addr // the slice's /128
 	Gateway netip.Addr // next hop of everything; need not be configured on the node
+	// Job has the addresses of all slices of a job, this one included, in the order of JobAddress. Empty for a pipeline.
+	Job []netip.Addr
 }
 
 // Namespace is a slice's network namespace. It has no name and no mount: it lives as long as
@@ -45,6 +47,9 @@ func NewNamespace(link Link) (*Namespace, error) {
 	err = up(h, "lo")
 	if err == nil {
 		err = n.connect(h, &link)
+	}
+	if err == nil && len(link.Job) > 0 {
+		err = joinJob(h, &link)
 	}
 	if err != nil {
 		return nil, errors.Join(err, n.Close())
@@ -111,9 +116,13 @@ func newNetns() (*os.File, error) {
 
 func (n *Namespace) connect(in *netlink.Handle, l *Link) error {
 	hostMAC, sliceMAC := macs(l.Address)
+	device := SliceDevice
+	if len(l.Job) > 0 {
+		device = jobCarrier
+	}
 	veth := &netlink.Veth{
 		LinkAttrs:        netlink.LinkAttrs{Name: l.HostIf, MTU: MTU, HardwareAddr: hostMAC},
-		PeerName:         SliceDevice,
+		PeerName:         device,
 		PeerHardwareAddr: sliceMAC,
 		PeerMTU:          MTU,
 		PeerNamespace:    netlink.NsFd(n.file.Fd()),
@@ -132,9 +141,9 @@ func (n *Namespace) connect(in *netlink.Handle, l *Link) error {
 	if err != nil {
 		return fmt.Errorf("find link %s: %w", l.HostIf, err)
 	}
-	inner, err := in.LinkByName(SliceDevice)
+	inner, err := in.LinkByName(device)
 	if err != nil {
-		return fmt.Errorf("find link %s of the slice: %w", SliceDevice, err)
+		return fmt.Errorf("find link %s of the slice: %w", device, err)
 	}
 	slice, gateway := host128(l.Address), host128(l.Gateway)
 	for _, s := range []struct {

@@ -29,8 +29,12 @@ type Policy struct {
 	netboot *string
 }
 
-// elements are the keys of the two maps.
-type elements struct{ sources, edges map[string]struct{} }
+// elements are the keys of the maps.
+type elements struct{ sources, edges, peers map[string]struct{} }
+
+func newElements() *elements {
+	return &elements{map[string]struct{}{}, map[string]struct{}{}, map[string]struct{}{}}
+}
 
 // Open adopts the table a former process loaded with the same Config, its elements included,
 // so that running slices notice nothing; else it loads a new, empty one in a single
@@ -80,7 +84,7 @@ func (p *Policy) reload() error {
 	if err := p.conn.Flush(); err != nil {
 		return err
 	}
-	p.loaded, p.netboot = &elements{sources: map[string]struct{}{}, edges: map[string]struct{}{}}, new(string)
+	p.loaded, p.netboot = newElements(), new(string)
 	return nil
 }
 
@@ -218,6 +222,9 @@ func check(s Slice) error {
 		return errs.E(errs.Invalid, "", "%q must start with %s and have at most %d bytes", s.HostIf, SlicePrefix, unix.IFNAMSIZ-1).
 			WithField("host_if")
 	}
+	if i := slices.IndexFunc(s.Peers, func(a netip.Addr) bool { return !a.Is6() }); i >= 0 {
+		return errs.E(errs.Invalid, "", "%s is no IPv6 address", s.Peers[i]).WithField("peers")
+	}
 	for _, e := range s.Edges {
 		if !e.Producer.Is6() || !e.Consumer.Is6() || e.Producer == e.Consumer {
 			return errs.E(errs.Invalid, "", "edge from %s to %s", e.Producer, e.Consumer).WithField("edges")
@@ -241,7 +248,7 @@ func (p *Policy) apply(next map[netip.Addr]Slice) error {
 			return errs.E(errs.Unavailable, "", "%w", err)
 		}
 	}
-	want := &elements{sources: map[string]struct{}{}, edges: map[string]struct{}{}}
+	want := newElements()
 	for _, s := range next {
 		a := s.Address.As16()
 		want.sources[string(ifname(s.HostIf))+string(a[:])] = struct{}{}
@@ -249,11 +256,17 @@ func (p *Policy) apply(next map[netip.Addr]Slice) error {
 			from, to := e.Producer.As16(), e.Consumer.As16()
 			want.edges[string(from[:])+string(to[:])] = struct{}{}
 		}
+		for _, peer := range s.Peers {
+			b := peer.As16()
+			want.peers[string(a[:])+string(b[:])] = struct{}{}
+			want.peers[string(b[:])+string(a[:])] = struct{}{}
+		}
 	}
 	t := table()
 	toEdge := &expr.Verdict{Kind: expr.VerdictGoto, Chain: chainEdge}
 	err := p.send(
 		change{edgesMap(t), have.edges, want.edges, &expr.Verdict{Kind: expr.VerdictAccept}},
+		change{peersMap(t), have.peers, want.peers, &expr.Verdict{Kind: expr.VerdictAccept}},
 		change{sourcesMap(t), have.sources, want.sources, toEdge},
 	)
 	if err != nil {
@@ -320,11 +333,11 @@ func (p *Policy) send(all ...change) error {
 
 func (p *Policy) read() (*elements, error) {
 	t := table()
-	e := &elements{sources: map[string]struct{}{}, edges: map[string]struct{}{}}
+	e := newElements()
 	for _, m := range []struct {
 		set  *nftables.Set
 		into map[string]struct{}
-	}{{sourcesMap(t), e.sources}, {edgesMap(t), e.edges}} {
+	}{{sourcesMap(t), e.sources}, {edgesMap(t), e.edges}, {peersMap(t), e.peers}} {
 		els, err := p.conn.GetSetElements(m.set)
 		if err != nil {
 			return nil, fmt.Errorf("read map %s: %w", m.set.Name, err)

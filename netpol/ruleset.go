@@ -19,6 +19,7 @@ import (
 //
 //	map sources { type ifname . ipv6_addr : verdict }      # of slices here: goto edge
 //	map edges   { type ipv6_addr . ipv6_addr : verdict }   # producer . consumer: accept
+//	map peers   { type ipv6_addr . ipv6_addr : verdict }   # sender . receiver in one job: accept
 //	chain forward { hook forward; policy accept [drop];
 //	    iifname . ip6 saddr vmap @sources
 //	    iifname "wg-runink" oifname "rk-*" goto edge       # allowed-IPs are the anti-spoofing
@@ -28,6 +29,7 @@ import (
 //	chain edge {
 //	    tcp dport 7464 ip6 saddr . ip6 daddr vmap @edges
 //	    tcp sport 7464 tcp flags & (syn|ack) != syn ip6 daddr . ip6 saddr vmap @edges
+//	    ip6 saddr . ip6 daddr vmap @peers
 //	    drop
 //	}
 //	chain input { hook input; policy accept [drop];
@@ -47,12 +49,13 @@ const (
 	chainOutput  = "output"
 	mapSources   = "sources"
 	mapEdges     = "edges"
+	mapPeers     = "peers"
 	setNetboot   = "netboot"
 )
 
 // rulesetVersion changes with every change of the rules below, so that an agent of another
 // version replaces the table instead of adopting it.
-const rulesetVersion = 1
+const rulesetVersion = 2
 
 // marker is the name of an empty chain that says which rules are loaded.
 func marker(c Config) string {
@@ -72,9 +75,12 @@ func sourcesMap(t *nftables.Table) *nftables.Set {
 	}
 }
 
-func edgesMap(t *nftables.Table) *nftables.Set {
+func edgesMap(t *nftables.Table) *nftables.Set { return pairsMap(t, mapEdges) }
+func peersMap(t *nftables.Table) *nftables.Set { return pairsMap(t, mapPeers) }
+
+func pairsMap(t *nftables.Table, name string) *nftables.Set {
 	return &nftables.Set{
-		Table: t, Name: mapEdges, IsMap: true, Concatenation: true,
+		Table: t, Name: name, IsMap: true, Concatenation: true,
 		KeyType:  nftables.MustConcatSetType(nftables.TypeIP6Addr, nftables.TypeIP6Addr),
 		DataType: nftables.TypeVerdict,
 	}
@@ -100,8 +106,8 @@ func load(c *nftables.Conn, cfg Config) error {
 	c.AddTable(t)
 	c.AddChain(&nftables.Chain{Table: t, Name: marker(cfg)})
 	edge := c.AddChain(&nftables.Chain{Table: t, Name: chainEdge})
-	sources, edges := sourcesMap(t), edgesMap(t)
-	for _, s := range []*nftables.Set{sources, edges} {
+	sources, edges, peers := sourcesMap(t), edgesMap(t), peersMap(t)
+	for _, s := range []*nftables.Set{sources, edges, peers} {
 		if err := c.AddSet(s, nil); err != nil {
 			return err
 		}
@@ -131,6 +137,7 @@ func load(c *nftables.Conn, cfg Config) error {
 
 	add(edge, ipv6(), l4(unix.IPPROTO_TCP), dport(nodecfg.PortEdge), saddr(1), daddr(2), vmap(edges))
 	add(edge, ipv6(), l4(unix.IPPROTO_TCP), sport(nodecfg.PortEdge), notOpening(), daddr(1), saddr(2), vmap(edges))
+	add(edge, ipv6(), saddr(1), daddr(2), vmap(peers))
 	add(edge, drop())
 
 	in := base(chainInput, nftables.ChainHookInput, closed)

@@ -35,6 +35,8 @@ type Slice struct {
 	// Edges are those of the slice, local and between nodes. An edge both of whose ends are
 	// on this node may be named by both; it stays open until neither names it.
 	Edges []Edge
+	// Peers are the other slices of its job. It exchanges all packets with them.
+	Peers []netip.Addr
 }
 
 // Edge opens TCP connections from Producer to Consumer, port nodecfg.PortEdge.

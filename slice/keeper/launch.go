@@ -136,7 +136,7 @@ func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) error {
 	// millisecond: there is nothing in it but loopback.
 	var netns *os.File
 	if n := spec.Net; n != nil && os.Geteuid() == 0 {
-		ns, err := netpol.NewNamespace(netpol.Link{HostIf: n.HostIf, Address: n.Address, Gateway: n.Gateway})
+		ns, err := netpol.NewNamespace(netpol.Link{HostIf: n.HostIf, Address: n.Address, Gateway: n.Gateway, Job: n.Job})
 		if err != nil {
 			return err
 		}

@@ -106,6 +106,8 @@ type Net struct {
 	// HostIf is the name of the link's end on the node; it must start with netpol.SlicePrefix
 	// and be the one the policy was given. netpol.HostIf(Address) makes one.
 	HostIf string `json:"host_if"`
+	// Job has the addresses of all slices of a job on several nodes, this one included. They get an IPv4 network.
+	Job []netip.Addr `json:"job,omitempty"`
 }
 
 // LocalEdge is an edge between two slices of this node. The keeper makes a stream socketpair

@@ -1,0 +1,43 @@
+package netpol
+
+import (
+	"net/netip"
+	"testing"
+)
+
+func TestSlicesOfAJobReachEachOtherAndNobodyElse(t *testing.T) {
+	needRoot(t)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	p, err := Open(Config{})
+	must(err)
+	t.Cleanup(func() { must(p.Unload()) })
+	must(EnableForwarding())
+	a, b, c := addr("fd00:1:1:1::a"), addr("fd00:1:1:1::b"), addr("fd00:1:1:1::c")
+	slice := func(own netip.Addr, job []netip.Addr, peer netip.Addr) *Namespace {
+		ns, err := NewNamespace(Link{HostIf: HostIf(own), Address: own, Gateway: addr("fd00:1:1:1::1"), Job: job})
+		must(err)
+		t.Cleanup(func() { must(ns.Close()) })
+		must(p.Add(Slice{HostIf: HostIf(own), Address: own, Peers: []netip.Addr{peer}}))
+		return ns
+	}
+	first, second := slice(a, []netip.Addr{a, b}, b), slice(b, []netip.Addr{a, b}, a)
+	stranger := slice(c, []netip.Addr{c, b}, addr("fd00:1:1:1::d"))
+	serve(t, second.File(), "", 29500, "second")
+	for _, network := range []string{"tcp", "udp"} {
+		for _, to := range []netip.Addr{b, JobAddress(1)} {
+			conn, greeting, err := dial(t, first.File(), netip.Addr{}, network, to, 29500, wait)
+			if err != nil || greeting != "second" {
+				t.Fatalf("%s to %s: %q, %v", network, to, greeting, err)
+			}
+			must(conn.Close())
+			if _, _, err := dial(t, stranger.File(), netip.Addr{}, network, to, 29500, patience); err == nil {
+				t.Errorf("a slice of another job reaches %s by %s", to, network)
+			}
+		}
+	}
+}
