@@ -58,6 +58,9 @@ func (t *attempt) launchJob(ctx context.Context, as *apiv1.SliceAssignment) (*ke
 	for _, m := range l.Mounts {
 		ls.Host.Mounts = append(ls.Host.Mounts, sandbox.Mount{Path: m.Path, ReadOnly: m.ReadOnly})
 	}
+	if err := t.connectJob(as, l, ls); err != nil {
+		return nil, errs.E(errs.Unavailable, "node "+t.a.cfg.Node, "%w", err)
+	}
 	h, err := t.launch(ctx, ls, []*os.File{f})
 	if err != nil {
 		// Whatever the keeper refuses is a fault of this node, not of the job.

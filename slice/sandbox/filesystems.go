@@ -20,7 +20,7 @@ func (b *builder) filesystems() {
 	b.do("umask", unix.SYS_UMASK, num(0o022))
 	// Nothing done here may show up outside.
 	b.do("make mounts private", unix.SYS_MOUNT, num(0), b.text("/"), num(0), num(unix.MS_REC|unix.MS_PRIVATE), num(0))
-	root := b.newFS("tmpfs", "mode=0755", "size=64k", "nr_inodes=1024")
+	root := b.newFS("tmpfs", "mode=0755", "size=256k", "nr_inodes=1024")
 	tmp := b.newTmp()
 	// subset=pid: no cmdline, kcore, keys, kmsg, sys, meminfo … at all. hidepid=invisible:
 	// other users' processes do not show (in this pid namespace there should be none).

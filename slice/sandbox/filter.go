@@ -16,6 +16,7 @@ const (
 	offArch = 4
 	offArg0 = 16
 	offArg1 = 24
+	offArg2 = 32
 )
 
 const (
@@ -60,8 +61,8 @@ const (
 )
 
 // judges returns the instructions of each judge. The number of the call is in the accumulator.
-func judges() [][]bpf.Instruction {
-	return [][]bpf.Instruction{
+func judges(kind Kind) [][]bpf.Instruction {
+	all := [][]bpf.Instruction{
 		unknown:  {errno(unix.ENOSYS)},
 		allowing: {allow},
 		refusing: {errno(unix.EPERM)},
@@ -74,6 +75,16 @@ func judges() [][]bpf.Instruction {
 		opening:    oneOf(offArg0, families[:], errno(unix.EAFNOSUPPORT)),
 		requesting: oneOf(offArg1, requests[:], errno(unix.ENOTTY)),
 	}
+	if kind == Program {
+		// getifaddrs(3) needs NETLINK_ROUTE. Without capabilities it can only read, and only the slice's own network.
+		routes := oneOf(offArg2, []uint32{unix.NETLINK_ROUTE}, errno(unix.EPROTONOSUPPORT))
+		all[opening] = slices.Concat([]bpf.Instruction{
+			bpf.LoadAbsolute{Off: offArg0, Size: 4},
+			bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.AF_NETLINK, SkipFalse: uint8(len(routes))},
+		}, routes, all[opening])
+		all[requesting] = oneOf(offArg1, slices.Concat(requests[:], programRequests[:]), errno(unix.ENOTTY))
+	}
+	return all
 }
 
 // oneOf allows a call whose argument is in the list.
@@ -99,7 +110,7 @@ func instructions(kind Kind) ([]bpf.Instruction, error) {
 	for _, nr := range calls {
 		of[nr] = allowing
 	}
-	decision, err := decide(ranges(of), judges())
+	decision, err := decide(ranges(of), judges(kind))
 	if err != nil {
 		return nil, fmt.Errorf("system call filter of %q: %w", kind, err)
 	}

@@ -22,6 +22,8 @@ type Host struct {
 	Groups []uint32 `json:"groups,omitempty"`
 	// Mounts appear at their own paths. A folder must come before the folders inside it.
 	Mounts []Mount `json:"mounts,omitempty"`
+	// Hosts replaces the content of /etc/hosts, unless it is empty.
+	Hosts string `json:"hosts,omitempty"`
 }
 
 // Mount is a folder of the host, with everything that is mounted below it.
@@ -90,6 +92,8 @@ func (b *builder) hostFolders(root value) {
 		b.attachAt(root, tree, m.Path)
 	}
 	b.loginPath(root)
+	b.terminals(root)
+	b.hostNetwork(root)
 }
 
 // loginPath keeps the bundle's commands on the PATH of login shells, whose /etc/profile replaces the PATH.
@@ -103,13 +107,17 @@ func (b *builder) loginPath(root value) {
 	b.setAttr("flags of "+profile, original, unix.MOUNT_ATTR_RDONLY)
 	b.attach(profile, original, root, ".host-profile")
 
-	text := []byte(". /.host-profile\nPATH=" + BundleDir + "/bin:$PATH\n")
-	fd := b.do("make /.job-profile", unix.SYS_OPENAT, root, b.text(".job-profile"), num(unix.O_CREAT|unix.O_WRONLY|unix.O_CLOEXEC), num(0o444))
-	b.do("write /.job-profile", unix.SYS_WRITE, fd, b.bytes(text), num(len(text)))
+	b.replaceFile(root, profile, ". /.host-profile\nPATH="+BundleDir+"/bin:$PATH\n")
+}
+
+// replaceFile mounts a read-only file with a text over a regular file of the new root.
+func (b *builder) replaceFile(root value, file, text string) {
+	name := ".job-" + path.Base(file)
+	fd := b.do("make /"+name, unix.SYS_OPENAT, root, b.text(name), num(unix.O_CREAT|unix.O_WRONLY|unix.O_CLOEXEC), num(0o444))
+	b.do("write /"+name, unix.SYS_WRITE, fd, b.bytes([]byte(text)), num(len(text)))
 	b.exactly(len(text))
 	b.do("close", unix.SYS_CLOSE, fd)
-	wrapper := b.do("bind /.job-profile", unix.SYS_OPEN_TREE, root, b.text(".job-profile"), num(unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC))
-	b.attach(profile, wrapper, root, profile[1:])
+	b.attach(file, b.do("bind /"+name, unix.SYS_OPEN_TREE, root, b.text(name), num(unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)), root, file[1:])
 }
 
 // attachAt puts a detached mount at an absolute path of the new root, and makes the folders that lead there.

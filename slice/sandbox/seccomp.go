@@ -126,6 +126,14 @@ var privileged = [...]uint32{
 // others reach drivers, which are a large part of the kernel.
 var requests = [...]uint32{unix.TCGETS, unix.TIOCGWINSZ, unix.TIOCINQ, unix.TIOCOUTQ, fionbio, fioclex, fionclex}
 
+// programRequests are further requests of the kind Program: it uses its pseudo-terminals, and reads its network interfaces.
+var programRequests = [...]uint32{
+	unix.TCSETS, unix.TCSETSW, unix.TCSETSF, unix.TCGETS2, unix.TCSETS2, unix.TCSETSW2, unix.TCSETSF2, unix.TCFLSH, unix.TCXONC, unix.TCSBRK,
+	unix.TIOCSWINSZ, unix.TIOCGPGRP, unix.TIOCSPGRP, unix.TIOCGSID, unix.TIOCSCTTY, unix.TIOCNOTTY, unix.TIOCGPTN, unix.TIOCSPTLCK, unix.TIOCGPTPEER,
+	unix.SIOCGIFCONF, unix.SIOCGIFNAME, unix.SIOCGIFINDEX, unix.SIOCGIFFLAGS, unix.SIOCGIFADDR, unix.SIOCGIFNETMASK, unix.SIOCGIFBRDADDR,
+	unix.SIOCGIFHWADDR, unix.SIOCGIFMTU,
+}
+
 // Of asm-generic/ioctls.h, which package unix does not have.
 const (
 	fionbio  = 0x5421

@@ -118,7 +118,7 @@ func TestFilterIsBounded(t *testing.T) {
 	for nr := range uint32(300) {
 		of[nr*2] = allowing
 	}
-	if _, err := decide(ranges(of), judges()); err == nil {
+	if _, err := decide(ranges(of), judges(Pipeline)); err == nil {
 		t.Error("a filter of 600 comparisons was made")
 	}
 }
