@@ -17,6 +17,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/netpol"
 )
 
 // Program is a build of runink, with its stock engines beside it.
@@ -28,6 +29,9 @@ const (
 	Server = "server"
 	Agent  = "agent"
 )
+
+// tunnel is WireGuard in user space, so that jobs span nodes also where the kernel has none. The agent adopts its device.
+const tunnel = "wireguard-go"
 
 // Node is one machine. Its methods are for one goroutine at a time.
 type Node struct {
@@ -183,8 +187,32 @@ func (n *Node) Start(name string) error {
 		args = append(args, "--unenforced", "--engine", filepath.Join(filepath.Dir(string(n.Program)), "runink-engine"))
 		if n.Jobs {
 			args = append(args, "--jobs")
+			if err := n.startTunnel(); err != nil {
+				return err
+			}
 		}
 	}
+	return n.run(name, args)
+}
+
+// startTunnel returns when the node has a WireGuard device.
+func (n *Node) startTunnel() error {
+	if n.in(context.Background(), "ip", "link", "show", netpol.WireGuardDevice).Run() == nil {
+		return nil
+	}
+	if err := n.run(tunnel, []string{tunnel, "--foreground", netpol.WireGuardDevice}); err != nil {
+		return err
+	}
+	for n.Running(tunnel) {
+		if _, err := os.Stat(n.root("/run/wireguard/" + netpol.WireGuardDevice + ".sock")); err == nil {
+			return nil
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	return fmt.Errorf("%s of %s has ended: %s", tunnel, n.Name, n.tail(tunnel))
+}
+
+func (n *Node) run(name string, args []string) error {
 	log, err := os.OpenFile(n.Log(name), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
@@ -330,6 +358,9 @@ func (n *Node) unplug() error {
 		return nil
 	}
 	err := n.PowerOff()
+	if n.parts[tunnel] != nil {
+		err = errors.Join(err, n.Signal(tunnel, syscall.SIGKILL))
+	}
 	if n.cgroup != "" {
 		err = errors.Join(err, removeGroups(n.root("/run/cgroup/"+n.cgroup)))
 	}

@@ -22,12 +22,14 @@ import (
 
 const jobUID, jobGID = 2001, 2000
 
-// jobSite is a control node and a host on which user ada submits and runs jobs. Below root are the mounts home and
-// software, and the folder private, which is not shared.
+// jobSite is a control node and the hosts n2, n3 and n4. User ada submits jobs on n2, which is the only node of the
+// default partition batch. The partition all has all three. Below root are the mounts home and software, and the folder
+// private, which is not shared.
 type jobSite struct {
 	*warehouseUser
-	host *netcluster.Node
-	root string
+	host  *netcluster.Node // n2
+	hosts []*netcluster.Node
+	root  string
 }
 
 func newJobSite(ctx context.Context, t *testing.T) *jobSite {
@@ -39,7 +41,7 @@ func newJobSite(ctx context.Context, t *testing.T) *jobSite {
 	}
 	program, err := Build(ctx, "", false)
 	must(err)
-	c, err := netcluster.New(ctx, netcluster.Config{Dir: t.TempDir(), Program: program, Nodes: 1, Workers: 1})
+	c, err := netcluster.New(ctx, netcluster.Config{Dir: t.TempDir(), Program: program, Nodes: 1, Workers: 3})
 	must(err)
 	root, err := os.MkdirTemp("/tmp", "runink-jobs-") // unlike t.TempDir, other users can reach it
 	t.Cleanup(func() { must(errors.Join(c.Close(), os.RemoveAll(root))) })
@@ -49,12 +51,16 @@ func newJobSite(ctx context.Context, t *testing.T) *jobSite {
 	if out, err := exec.CommandContext(ctx, "sh", append([]string{"-c", furnish, "sh", root, string(program)}, job.Commands()...)...).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	s := &jobSite{&warehouseUser{t: t, c: c}, c.Nodes[1], root}
-	s.host.Jobs = true
-	s.restartAgent(t)
+	s := &jobSite{&warehouseUser{t: t, c: c}, c.Nodes[1], c.Nodes[1:], root}
+	for _, n := range s.hosts {
+		n.Jobs = true
+		must(errors.Join(n.Signal(netcluster.Agent, syscall.SIGKILL), n.Start(netcluster.Agent)))
+		s.Type("node", "label", n.Name, "compute=true")
+	}
 	s.Type("herd", "put", "lab")
 	s.Type("node", "label", s.host.Name, "pool=batch", "submit-host=true")
 	s.Type("partition", "put", "batch", "--nodes-with", "pool=batch", "--default", "--cpu-share", "0.1", "--memory-per-cpu", "64Mi")
+	s.Type("partition", "put", "all", "--nodes-with", "compute", "--cpu-share", "0.1", "--memory-per-cpu", "64Mi")
 	s.Type("mount", "put", "home", "--at", root+"/home")
 	s.Type("mount", "put", "software", "--at", root+"/software", "--read-only")
 	s.Type("user", "put", "ada", "--uid", fmt.Sprint(jobUID), "--gid", fmt.Sprint(jobGID), "--groups", "3000", "--herds", "lab")
@@ -79,7 +85,7 @@ func (s *jobSite) shell(t *testing.T) func(line, want string) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
-		const await = `await() { until eval "$1" >/dev/null 2>&1; do sleep 0.1; done; }; PATH=$S/bin:/usr/bin:/bin; await "sinfo | grep -w n2"; `
+		const await = `await() { until eval "$1" >/dev/null 2>&1; do sleep 0.1; done; }; PATH=$S/bin:/usr/bin:/bin; await "sinfo -hNp all | grep -c . | grep 3"; `
 		cmd := s.host.Shell(ctx, jobUID, jobGID, dir, await+line)
 		cmd.Env, cmd.WaitDelay = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "S=" + s.root + "/software"}, time.Second
 		out, err := cmd.CombinedOutput()
