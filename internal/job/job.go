@@ -15,6 +15,7 @@ const (
 	Timeout     = "TIMEOUT"
 	OutOfMemory = "OUT_OF_MEMORY"
 	NodeFail    = "NODE_FAIL"
+	Preempted   = "PREEMPTED"
 )
 
 const (

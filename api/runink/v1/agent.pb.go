@@ -214,6 +214,7 @@ type Hello struct {
 	Failing       []string `protobuf:"bytes,11,rep,name=failing,proto3" json:"failing,omitempty"`
 	Program       *Program `protobuf:"bytes,12,opt,name=program,proto3" json:"program,omitempty"`
 	Jobs          bool     `protobuf:"varint,13,opt,name=jobs,proto3" json:"jobs,omitempty"` // it can run batch jobs
+	Gpus          []string `protobuf:"bytes,14,rep,name=gpus,proto3" json:"gpus,omitempty"`  // the type of each GPU, such as h100; the position is the number of the GPU
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -330,6 +331,13 @@ func (x *Hello) GetJobs() bool {
 		return x.Jobs
 	}
 	return false
+}
+
+func (x *Hello) GetGpus() []string {
+	if x != nil {
+		return x.Gpus
+	}
+	return nil
 }
 
 type Heartbeat struct {
@@ -751,6 +759,7 @@ type SliceExit struct {
 	Hint          string `protobuf:"bytes,5,opt,name=hint,proto3" json:"hint,omitempty"`       // the next step, where there is one
 	Block         string `protobuf:"bytes,6,opt,name=block,proto3" json:"block,omitempty"`     // in which it failed, where that is known
 	Kind          string `protobuf:"bytes,7,opt,name=kind,proto3" json:"kind,omitempty"`       // of the error, where that is known
+	Usage         *Usage `protobuf:"bytes,8,opt,name=usage,proto3" json:"usage,omitempty"`     // only of a batch job
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -834,6 +843,74 @@ func (x *SliceExit) GetKind() string {
 	return ""
 }
 
+func (x *SliceExit) GetUsage() *Usage {
+	if x != nil {
+		return x.Usage
+	}
+	return nil
+}
+
+// Usage is what processes have consumed. 0: not measured.
+type Usage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	UserMicros    int64                  `protobuf:"varint,1,opt,name=user_micros,json=userMicros,proto3" json:"user_micros,omitempty"`       // processor time in user mode
+	SystemMicros  int64                  `protobuf:"varint,2,opt,name=system_micros,json=systemMicros,proto3" json:"system_micros,omitempty"` // processor time in the kernel
+	PeakMemory    int64                  `protobuf:"varint,3,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"`       // bytes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Usage) Reset() {
+	*x = Usage{}
+	mi := &file_runink_v1_agent_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Usage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Usage) ProtoMessage() {}
+
+func (x *Usage) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_agent_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Usage.ProtoReflect.Descriptor instead.
+func (*Usage) Descriptor() ([]byte, []int) {
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Usage) GetUserMicros() int64 {
+	if x != nil {
+		return x.UserMicros
+	}
+	return 0
+}
+
+func (x *Usage) GetSystemMicros() int64 {
+	if x != nil {
+		return x.SystemMicros
+	}
+	return 0
+}
+
+func (x *Usage) GetPeakMemory() int64 {
+	if x != nil {
+		return x.PeakMemory
+	}
+	return 0
+}
+
 type BlockCount struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	In            int64                  `protobuf:"varint,1,opt,name=in,proto3" json:"in,omitempty"`                                                                                       // rows that came
@@ -848,7 +925,7 @@ type BlockCount struct {
 
 func (x *BlockCount) Reset() {
 	*x = BlockCount{}
-	mi := &file_runink_v1_agent_proto_msgTypes[9]
+	mi := &file_runink_v1_agent_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -860,7 +937,7 @@ func (x *BlockCount) String() string {
 func (*BlockCount) ProtoMessage() {}
 
 func (x *BlockCount) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[9]
+	mi := &file_runink_v1_agent_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -873,7 +950,7 @@ func (x *BlockCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockCount.ProtoReflect.Descriptor instead.
 func (*BlockCount) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *BlockCount) GetIn() int64 {
@@ -930,7 +1007,7 @@ type OutputPart struct {
 
 func (x *OutputPart) Reset() {
 	*x = OutputPart{}
-	mi := &file_runink_v1_agent_proto_msgTypes[10]
+	mi := &file_runink_v1_agent_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -942,7 +1019,7 @@ func (x *OutputPart) String() string {
 func (*OutputPart) ProtoMessage() {}
 
 func (x *OutputPart) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[10]
+	mi := &file_runink_v1_agent_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -955,7 +1032,7 @@ func (x *OutputPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputPart.ProtoReflect.Descriptor instead.
 func (*OutputPart) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *OutputPart) GetBlock() string {
@@ -1003,7 +1080,7 @@ type ControllerMessage struct {
 
 func (x *ControllerMessage) Reset() {
 	*x = ControllerMessage{}
-	mi := &file_runink_v1_agent_proto_msgTypes[11]
+	mi := &file_runink_v1_agent_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1015,7 +1092,7 @@ func (x *ControllerMessage) String() string {
 func (*ControllerMessage) ProtoMessage() {}
 
 func (x *ControllerMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[11]
+	mi := &file_runink_v1_agent_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1028,7 +1105,7 @@ func (x *ControllerMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControllerMessage.ProtoReflect.Descriptor instead.
 func (*ControllerMessage) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ControllerMessage) GetMessage() isControllerMessage_Message {
@@ -1145,7 +1222,7 @@ type ReplaceProgram struct {
 
 func (x *ReplaceProgram) Reset() {
 	*x = ReplaceProgram{}
-	mi := &file_runink_v1_agent_proto_msgTypes[12]
+	mi := &file_runink_v1_agent_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1157,7 +1234,7 @@ func (x *ReplaceProgram) String() string {
 func (*ReplaceProgram) ProtoMessage() {}
 
 func (x *ReplaceProgram) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[12]
+	mi := &file_runink_v1_agent_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1170,7 +1247,7 @@ func (x *ReplaceProgram) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceProgram.ProtoReflect.Descriptor instead.
 func (*ReplaceProgram) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReplaceProgram) GetId() string {
@@ -1198,7 +1275,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_runink_v1_agent_proto_msgTypes[13]
+	mi := &file_runink_v1_agent_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1210,7 +1287,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[13]
+	mi := &file_runink_v1_agent_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1223,7 +1300,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Welcome) GetLeaseMs() int64 {
@@ -1264,7 +1341,7 @@ type HeartbeatAck struct {
 
 func (x *HeartbeatAck) Reset() {
 	*x = HeartbeatAck{}
-	mi := &file_runink_v1_agent_proto_msgTypes[14]
+	mi := &file_runink_v1_agent_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1276,7 +1353,7 @@ func (x *HeartbeatAck) String() string {
 func (*HeartbeatAck) ProtoMessage() {}
 
 func (x *HeartbeatAck) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[14]
+	mi := &file_runink_v1_agent_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1289,7 +1366,7 @@ func (x *HeartbeatAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAck.ProtoReflect.Descriptor instead.
 func (*HeartbeatAck) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HeartbeatAck) GetSeq() uint64 {
@@ -1336,7 +1413,7 @@ type StatusAck struct {
 
 func (x *StatusAck) Reset() {
 	*x = StatusAck{}
-	mi := &file_runink_v1_agent_proto_msgTypes[15]
+	mi := &file_runink_v1_agent_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1348,7 +1425,7 @@ func (x *StatusAck) String() string {
 func (*StatusAck) ProtoMessage() {}
 
 func (x *StatusAck) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[15]
+	mi := &file_runink_v1_agent_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1361,7 +1438,7 @@ func (x *StatusAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAck.ProtoReflect.Descriptor instead.
 func (*StatusAck) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *StatusAck) GetSeq() uint64 {
@@ -1390,7 +1467,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_runink_v1_agent_proto_msgTypes[16]
+	mi := &file_runink_v1_agent_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1402,7 +1479,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[16]
+	mi := &file_runink_v1_agent_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1415,7 +1492,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DesiredState) GetRevision() uint64 {
@@ -1485,7 +1562,7 @@ type SliceKey struct {
 
 func (x *SliceKey) Reset() {
 	*x = SliceKey{}
-	mi := &file_runink_v1_agent_proto_msgTypes[17]
+	mi := &file_runink_v1_agent_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1497,7 +1574,7 @@ func (x *SliceKey) String() string {
 func (*SliceKey) ProtoMessage() {}
 
 func (x *SliceKey) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[17]
+	mi := &file_runink_v1_agent_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1510,7 +1587,7 @@ func (x *SliceKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceKey.ProtoReflect.Descriptor instead.
 func (*SliceKey) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SliceKey) GetRun() string {
@@ -1547,7 +1624,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_runink_v1_agent_proto_msgTypes[18]
+	mi := &file_runink_v1_agent_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1559,7 +1636,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[18]
+	mi := &file_runink_v1_agent_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1572,7 +1649,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Peer) GetNode() string {
@@ -1628,15 +1705,18 @@ type SliceAssignment struct {
 	// The source of which the slice lists what there is to read; empty: it runs blocks of the plan.
 	List string `protobuf:"bytes,18,opt,name=list,proto3" json:"list,omitempty"`
 	// The slice is a batch job. It has no bundle: JobService.Launch says what it runs.
-	Job           bool             `protobuf:"varint,19,opt,name=job,proto3" json:"job,omitempty"`
-	Signals       []*ProgramSignal `protobuf:"bytes,20,rep,name=signals,proto3" json:"signals,omitempty"` // the newest signals for the job, oldest first
+	Job     bool             `protobuf:"varint,19,opt,name=job,proto3" json:"job,omitempty"`
+	Signals []*ProgramSignal `protobuf:"bytes,20,rep,name=signals,proto3" json:"signals,omitempty"`   // the newest signals for the job, oldest first
+	Gpus    []int32          `protobuf:"varint,21,rep,packed,name=gpus,proto3" json:"gpus,omitempty"` // the numbers of the node's GPUs that the job has, ascending
+	// The addresses of the job's slices on other nodes. They and this slice reach each other on all ports.
+	JobPeers      []string `protobuf:"bytes,22,rep,name=job_peers,json=jobPeers,proto3" json:"job_peers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SliceAssignment) Reset() {
 	*x = SliceAssignment{}
-	mi := &file_runink_v1_agent_proto_msgTypes[19]
+	mi := &file_runink_v1_agent_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1648,7 +1728,7 @@ func (x *SliceAssignment) String() string {
 func (*SliceAssignment) ProtoMessage() {}
 
 func (x *SliceAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[19]
+	mi := &file_runink_v1_agent_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1661,7 +1741,7 @@ func (x *SliceAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceAssignment.ProtoReflect.Descriptor instead.
 func (*SliceAssignment) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SliceAssignment) GetKey() *SliceKey {
@@ -1797,6 +1877,20 @@ func (x *SliceAssignment) GetSignals() []*ProgramSignal {
 	return nil
 }
 
+func (x *SliceAssignment) GetGpus() []int32 {
+	if x != nil {
+		return x.Gpus
+	}
+	return nil
+}
+
+func (x *SliceAssignment) GetJobPeers() []string {
+	if x != nil {
+		return x.JobPeers
+	}
+	return nil
+}
+
 type ProgramSignal struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Seq           uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"` // grows with each signal for an attempt
@@ -1809,7 +1903,7 @@ type ProgramSignal struct {
 
 func (x *ProgramSignal) Reset() {
 	*x = ProgramSignal{}
-	mi := &file_runink_v1_agent_proto_msgTypes[20]
+	mi := &file_runink_v1_agent_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1821,7 +1915,7 @@ func (x *ProgramSignal) String() string {
 func (*ProgramSignal) ProtoMessage() {}
 
 func (x *ProgramSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[20]
+	mi := &file_runink_v1_agent_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1834,7 +1928,7 @@ func (x *ProgramSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgramSignal.ProtoReflect.Descriptor instead.
 func (*ProgramSignal) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ProgramSignal) GetSeq() uint64 {
@@ -1877,7 +1971,7 @@ type Egress struct {
 
 func (x *Egress) Reset() {
 	*x = Egress{}
-	mi := &file_runink_v1_agent_proto_msgTypes[21]
+	mi := &file_runink_v1_agent_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1889,7 +1983,7 @@ func (x *Egress) String() string {
 func (*Egress) ProtoMessage() {}
 
 func (x *Egress) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[21]
+	mi := &file_runink_v1_agent_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1902,7 +1996,7 @@ func (x *Egress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Egress.ProtoReflect.Descriptor instead.
 func (*Egress) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Egress) GetHosts() []string {
@@ -1939,7 +2033,7 @@ type SecretUse struct {
 
 func (x *SecretUse) Reset() {
 	*x = SecretUse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[22]
+	mi := &file_runink_v1_agent_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1951,7 +2045,7 @@ func (x *SecretUse) String() string {
 func (*SecretUse) ProtoMessage() {}
 
 func (x *SecretUse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[22]
+	mi := &file_runink_v1_agent_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1964,7 +2058,7 @@ func (x *SecretUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretUse.ProtoReflect.Descriptor instead.
 func (*SecretUse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SecretUse) GetPath() string {
@@ -2008,7 +2102,7 @@ type InputFile struct {
 
 func (x *InputFile) Reset() {
 	*x = InputFile{}
-	mi := &file_runink_v1_agent_proto_msgTypes[23]
+	mi := &file_runink_v1_agent_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2020,7 +2114,7 @@ func (x *InputFile) String() string {
 func (*InputFile) ProtoMessage() {}
 
 func (x *InputFile) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[23]
+	mi := &file_runink_v1_agent_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2033,7 +2127,7 @@ func (x *InputFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputFile.ProtoReflect.Descriptor instead.
 func (*InputFile) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *InputFile) GetBlock() string {
@@ -2084,7 +2178,7 @@ type EdgeEnd struct {
 
 func (x *EdgeEnd) Reset() {
 	*x = EdgeEnd{}
-	mi := &file_runink_v1_agent_proto_msgTypes[24]
+	mi := &file_runink_v1_agent_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2096,7 +2190,7 @@ func (x *EdgeEnd) String() string {
 func (*EdgeEnd) ProtoMessage() {}
 
 func (x *EdgeEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[24]
+	mi := &file_runink_v1_agent_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2109,7 +2203,7 @@ func (x *EdgeEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeEnd.ProtoReflect.Descriptor instead.
 func (*EdgeEnd) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *EdgeEnd) GetId() int32 {
@@ -2157,7 +2251,7 @@ type SliceGrantRequest struct {
 
 func (x *SliceGrantRequest) Reset() {
 	*x = SliceGrantRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[25]
+	mi := &file_runink_v1_agent_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2169,7 +2263,7 @@ func (x *SliceGrantRequest) String() string {
 func (*SliceGrantRequest) ProtoMessage() {}
 
 func (x *SliceGrantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[25]
+	mi := &file_runink_v1_agent_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2182,7 +2276,7 @@ func (x *SliceGrantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceGrantRequest.ProtoReflect.Descriptor instead.
 func (*SliceGrantRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SliceGrantRequest) GetKey() *SliceKey {
@@ -2210,7 +2304,7 @@ type SliceGrantResponse struct {
 
 func (x *SliceGrantResponse) Reset() {
 	*x = SliceGrantResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[26]
+	mi := &file_runink_v1_agent_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2222,7 +2316,7 @@ func (x *SliceGrantResponse) String() string {
 func (*SliceGrantResponse) ProtoMessage() {}
 
 func (x *SliceGrantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[26]
+	mi := &file_runink_v1_agent_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2235,7 +2329,7 @@ func (x *SliceGrantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SliceGrantResponse.ProtoReflect.Descriptor instead.
 func (*SliceGrantResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SliceGrantResponse) GetSecrets() map[string][]byte {
@@ -2273,7 +2367,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[27]
+	mi := &file_runink_v1_agent_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2285,7 +2379,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[27]
+	mi := &file_runink_v1_agent_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2298,7 +2392,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LogRequest) GetId() string {
@@ -2356,7 +2450,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_runink_v1_agent_proto_msgTypes[28]
+	mi := &file_runink_v1_agent_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2368,7 +2462,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[28]
+	mi := &file_runink_v1_agent_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2381,7 +2475,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LogChunk) GetId() string {
@@ -2427,7 +2521,7 @@ type PushLogResponse struct {
 
 func (x *PushLogResponse) Reset() {
 	*x = PushLogResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[29]
+	mi := &file_runink_v1_agent_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2439,7 +2533,7 @@ func (x *PushLogResponse) String() string {
 func (*PushLogResponse) ProtoMessage() {}
 
 func (x *PushLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[29]
+	mi := &file_runink_v1_agent_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2452,7 +2546,7 @@ func (x *PushLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushLogResponse.ProtoReflect.Descriptor instead.
 func (*PushLogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{30}
 }
 
 // LogRefusal answers a LogRequest for which no PushLog could be held.
@@ -2466,7 +2560,7 @@ type LogRefusal struct {
 
 func (x *LogRefusal) Reset() {
 	*x = LogRefusal{}
-	mi := &file_runink_v1_agent_proto_msgTypes[30]
+	mi := &file_runink_v1_agent_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2478,7 +2572,7 @@ func (x *LogRefusal) String() string {
 func (*LogRefusal) ProtoMessage() {}
 
 func (x *LogRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[30]
+	mi := &file_runink_v1_agent_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2491,7 +2585,7 @@ func (x *LogRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRefusal.ProtoReflect.Descriptor instead.
 func (*LogRefusal) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LogRefusal) GetId() string {
@@ -2522,7 +2616,7 @@ type StoreLogRequest struct {
 
 func (x *StoreLogRequest) Reset() {
 	*x = StoreLogRequest{}
-	mi := &file_runink_v1_agent_proto_msgTypes[31]
+	mi := &file_runink_v1_agent_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2534,7 +2628,7 @@ func (x *StoreLogRequest) String() string {
 func (*StoreLogRequest) ProtoMessage() {}
 
 func (x *StoreLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[31]
+	mi := &file_runink_v1_agent_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2547,7 +2641,7 @@ func (x *StoreLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLogRequest.ProtoReflect.Descriptor instead.
 func (*StoreLogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *StoreLogRequest) GetKey() *SliceKey {
@@ -2598,7 +2692,7 @@ type StoredStream struct {
 
 func (x *StoredStream) Reset() {
 	*x = StoredStream{}
-	mi := &file_runink_v1_agent_proto_msgTypes[32]
+	mi := &file_runink_v1_agent_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2610,7 +2704,7 @@ func (x *StoredStream) String() string {
 func (*StoredStream) ProtoMessage() {}
 
 func (x *StoredStream) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[32]
+	mi := &file_runink_v1_agent_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2623,7 +2717,7 @@ func (x *StoredStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredStream.ProtoReflect.Descriptor instead.
 func (*StoredStream) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *StoredStream) GetStream() string {
@@ -2662,7 +2756,7 @@ type StoreLogResponse struct {
 
 func (x *StoreLogResponse) Reset() {
 	*x = StoreLogResponse{}
-	mi := &file_runink_v1_agent_proto_msgTypes[33]
+	mi := &file_runink_v1_agent_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2674,7 +2768,7 @@ func (x *StoreLogResponse) String() string {
 func (*StoreLogResponse) ProtoMessage() {}
 
 func (x *StoreLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_agent_proto_msgTypes[33]
+	mi := &file_runink_v1_agent_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2687,7 +2781,7 @@ func (x *StoreLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLogResponse.ProtoReflect.Descriptor instead.
 func (*StoreLogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_agent_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_agent_proto_rawDescGZIP(), []int{34}
 }
 
 var File_runink_v1_agent_proto protoreflect.FileDescriptor
@@ -2704,7 +2798,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\tforgotten\x18\x05 \x01(\v2\x14.runink.v1.ForgottenH\x00R\tforgottenB\t\n" +
 	"\amessage\"4\n" +
 	"\tForgotten\x12'\n" +
-	"\x0facknowledged_to\x18\x01 \x01(\x04R\x0eacknowledgedTo\"\x9b\x03\n" +
+	"\x0facknowledged_to\x18\x01 \x01(\x04R\x0eacknowledgedTo\"\xaf\x03\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x18\n" +
@@ -2717,7 +2811,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x06slices\x18\t \x03(\v2\x16.runink.v1.SliceStatusR\x06slices\x12\x18\n" +
 	"\afailing\x18\v \x03(\tR\afailing\x12,\n" +
 	"\aprogram\x18\f \x01(\v2\x12.runink.v1.ProgramR\aprogram\x12\x12\n" +
-	"\x04jobs\x18\r \x01(\bR\x04jobsJ\x04\b\n" +
+	"\x04jobs\x18\r \x01(\bR\x04jobs\x12\x12\n" +
+	"\x04gpus\x18\x0e \x03(\tR\x04gpusJ\x04\b\n" +
 	"\x10\v\"\xde\x01\n" +
 	"\tHeartbeat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12#\n" +
@@ -2759,7 +2854,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x14.runink.v1.BlockTimeR\x05value:\x028\x01\"7\n" +
 	"\tBlockTime\x12\x14\n" +
 	"\x05began\x18\x01 \x01(\x03R\x05began\x12\x14\n" +
-	"\x05ended\x18\x02 \x01(\x03R\x05ended\"\xa7\x01\n" +
+	"\x05ended\x18\x02 \x01(\x03R\x05ended\"\xcf\x01\n" +
 	"\tSliceExit\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\x05R\x04code\x12\x16\n" +
@@ -2767,7 +2862,14 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12\x12\n" +
 	"\x04hint\x18\x05 \x01(\tR\x04hint\x12\x14\n" +
 	"\x05block\x18\x06 \x01(\tR\x05block\x12\x12\n" +
-	"\x04kind\x18\a \x01(\tR\x04kind\"\xef\x01\n" +
+	"\x04kind\x18\a \x01(\tR\x04kind\x12&\n" +
+	"\x05usage\x18\b \x01(\v2\x10.runink.v1.UsageR\x05usage\"n\n" +
+	"\x05Usage\x12\x1f\n" +
+	"\vuser_micros\x18\x01 \x01(\x03R\n" +
+	"userMicros\x12#\n" +
+	"\rsystem_micros\x18\x02 \x01(\x03R\fsystemMicros\x12\x1f\n" +
+	"\vpeak_memory\x18\x03 \x01(\x03R\n" +
+	"peakMemory\"\xef\x01\n" +
 	"\n" +
 	"BlockCount\x12\x0e\n" +
 	"\x02in\x18\x01 \x01(\x03R\x02in\x12\x10\n" +
@@ -2827,7 +2929,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
 	"\rwireguard_key\x18\x02 \x01(\fR\fwireguardKey\x12\x1c\n" +
 	"\taddresses\x18\x03 \x03(\tR\taddresses\x12\x16\n" +
-	"\x06prefix\x18\x04 \x01(\tR\x06prefix\"\x93\x06\n" +
+	"\x06prefix\x18\x04 \x01(\tR\x06prefix\"\xc4\x06\n" +
 	"\x0fSliceAssignment\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\x05R\x06region\x12\x12\n" +
@@ -2849,7 +2951,9 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\apublish\x18\x11 \x01(\tR\apublish\x12\x12\n" +
 	"\x04list\x18\x12 \x01(\tR\x04list\x12\x10\n" +
 	"\x03job\x18\x13 \x01(\bR\x03job\x122\n" +
-	"\asignals\x18\x14 \x03(\v2\x18.runink.v1.ProgramSignalR\asignals\x1a9\n" +
+	"\asignals\x18\x14 \x03(\v2\x18.runink.v1.ProgramSignalR\asignals\x12\x12\n" +
+	"\x04gpus\x18\x15 \x03(\x05R\x04gpus\x12\x1b\n" +
+	"\tjob_peers\x18\x16 \x03(\tR\bjobPeers\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\f\x10\r\"g\n" +
@@ -2940,7 +3044,7 @@ func file_runink_v1_agent_proto_rawDescGZIP() []byte {
 	return file_runink_v1_agent_proto_rawDescData
 }
 
-var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_runink_v1_agent_proto_goTypes = []any{
 	(*AgentMessage)(nil),          // 0: runink.v1.AgentMessage
 	(*Forgotten)(nil),             // 1: runink.v1.Forgotten
@@ -2951,98 +3055,100 @@ var file_runink_v1_agent_proto_goTypes = []any{
 	(*SliceTimes)(nil),            // 6: runink.v1.SliceTimes
 	(*BlockTime)(nil),             // 7: runink.v1.BlockTime
 	(*SliceExit)(nil),             // 8: runink.v1.SliceExit
-	(*BlockCount)(nil),            // 9: runink.v1.BlockCount
-	(*OutputPart)(nil),            // 10: runink.v1.OutputPart
-	(*ControllerMessage)(nil),     // 11: runink.v1.ControllerMessage
-	(*ReplaceProgram)(nil),        // 12: runink.v1.ReplaceProgram
-	(*Welcome)(nil),               // 13: runink.v1.Welcome
-	(*HeartbeatAck)(nil),          // 14: runink.v1.HeartbeatAck
-	(*StatusAck)(nil),             // 15: runink.v1.StatusAck
-	(*DesiredState)(nil),          // 16: runink.v1.DesiredState
-	(*SliceKey)(nil),              // 17: runink.v1.SliceKey
-	(*Peer)(nil),                  // 18: runink.v1.Peer
-	(*SliceAssignment)(nil),       // 19: runink.v1.SliceAssignment
-	(*ProgramSignal)(nil),         // 20: runink.v1.ProgramSignal
-	(*Egress)(nil),                // 21: runink.v1.Egress
-	(*SecretUse)(nil),             // 22: runink.v1.SecretUse
-	(*InputFile)(nil),             // 23: runink.v1.InputFile
-	(*EdgeEnd)(nil),               // 24: runink.v1.EdgeEnd
-	(*SliceGrantRequest)(nil),     // 25: runink.v1.SliceGrantRequest
-	(*SliceGrantResponse)(nil),    // 26: runink.v1.SliceGrantResponse
-	(*LogRequest)(nil),            // 27: runink.v1.LogRequest
-	(*LogChunk)(nil),              // 28: runink.v1.LogChunk
-	(*PushLogResponse)(nil),       // 29: runink.v1.PushLogResponse
-	(*LogRefusal)(nil),            // 30: runink.v1.LogRefusal
-	(*StoreLogRequest)(nil),       // 31: runink.v1.StoreLogRequest
-	(*StoredStream)(nil),          // 32: runink.v1.StoredStream
-	(*StoreLogResponse)(nil),      // 33: runink.v1.StoreLogResponse
-	nil,                           // 34: runink.v1.SliceStatus.CountsEntry
-	nil,                           // 35: runink.v1.SliceTimes.BlocksEntry
-	nil,                           // 36: runink.v1.BlockCount.RejectedEntry
-	nil,                           // 37: runink.v1.SliceAssignment.ParamsEntry
-	nil,                           // 38: runink.v1.SliceGrantResponse.SecretsEntry
-	(*Resources)(nil),             // 39: runink.v1.Resources
-	(*Program)(nil),               // 40: runink.v1.Program
-	(*timestamppb.Timestamp)(nil), // 41: google.protobuf.Timestamp
+	(*Usage)(nil),                 // 9: runink.v1.Usage
+	(*BlockCount)(nil),            // 10: runink.v1.BlockCount
+	(*OutputPart)(nil),            // 11: runink.v1.OutputPart
+	(*ControllerMessage)(nil),     // 12: runink.v1.ControllerMessage
+	(*ReplaceProgram)(nil),        // 13: runink.v1.ReplaceProgram
+	(*Welcome)(nil),               // 14: runink.v1.Welcome
+	(*HeartbeatAck)(nil),          // 15: runink.v1.HeartbeatAck
+	(*StatusAck)(nil),             // 16: runink.v1.StatusAck
+	(*DesiredState)(nil),          // 17: runink.v1.DesiredState
+	(*SliceKey)(nil),              // 18: runink.v1.SliceKey
+	(*Peer)(nil),                  // 19: runink.v1.Peer
+	(*SliceAssignment)(nil),       // 20: runink.v1.SliceAssignment
+	(*ProgramSignal)(nil),         // 21: runink.v1.ProgramSignal
+	(*Egress)(nil),                // 22: runink.v1.Egress
+	(*SecretUse)(nil),             // 23: runink.v1.SecretUse
+	(*InputFile)(nil),             // 24: runink.v1.InputFile
+	(*EdgeEnd)(nil),               // 25: runink.v1.EdgeEnd
+	(*SliceGrantRequest)(nil),     // 26: runink.v1.SliceGrantRequest
+	(*SliceGrantResponse)(nil),    // 27: runink.v1.SliceGrantResponse
+	(*LogRequest)(nil),            // 28: runink.v1.LogRequest
+	(*LogChunk)(nil),              // 29: runink.v1.LogChunk
+	(*PushLogResponse)(nil),       // 30: runink.v1.PushLogResponse
+	(*LogRefusal)(nil),            // 31: runink.v1.LogRefusal
+	(*StoreLogRequest)(nil),       // 32: runink.v1.StoreLogRequest
+	(*StoredStream)(nil),          // 33: runink.v1.StoredStream
+	(*StoreLogResponse)(nil),      // 34: runink.v1.StoreLogResponse
+	nil,                           // 35: runink.v1.SliceStatus.CountsEntry
+	nil,                           // 36: runink.v1.SliceTimes.BlocksEntry
+	nil,                           // 37: runink.v1.BlockCount.RejectedEntry
+	nil,                           // 38: runink.v1.SliceAssignment.ParamsEntry
+	nil,                           // 39: runink.v1.SliceGrantResponse.SecretsEntry
+	(*Resources)(nil),             // 40: runink.v1.Resources
+	(*Program)(nil),               // 41: runink.v1.Program
+	(*timestamppb.Timestamp)(nil), // 42: google.protobuf.Timestamp
 }
 var file_runink_v1_agent_proto_depIdxs = []int32{
 	2,  // 0: runink.v1.AgentMessage.hello:type_name -> runink.v1.Hello
 	3,  // 1: runink.v1.AgentMessage.heartbeat:type_name -> runink.v1.Heartbeat
 	4,  // 2: runink.v1.AgentMessage.status:type_name -> runink.v1.StatusReport
-	30, // 3: runink.v1.AgentMessage.log_refusal:type_name -> runink.v1.LogRefusal
+	31, // 3: runink.v1.AgentMessage.log_refusal:type_name -> runink.v1.LogRefusal
 	1,  // 4: runink.v1.AgentMessage.forgotten:type_name -> runink.v1.Forgotten
-	39, // 5: runink.v1.Hello.capacity:type_name -> runink.v1.Resources
+	40, // 5: runink.v1.Hello.capacity:type_name -> runink.v1.Resources
 	5,  // 6: runink.v1.Hello.slices:type_name -> runink.v1.SliceStatus
-	40, // 7: runink.v1.Hello.program:type_name -> runink.v1.Program
-	41, // 8: runink.v1.Heartbeat.now:type_name -> google.protobuf.Timestamp
+	41, // 7: runink.v1.Hello.program:type_name -> runink.v1.Program
+	42, // 8: runink.v1.Heartbeat.now:type_name -> google.protobuf.Timestamp
 	5,  // 9: runink.v1.StatusReport.slices:type_name -> runink.v1.SliceStatus
-	41, // 10: runink.v1.SliceStatus.started:type_name -> google.protobuf.Timestamp
-	41, // 11: runink.v1.SliceStatus.ended:type_name -> google.protobuf.Timestamp
+	42, // 10: runink.v1.SliceStatus.started:type_name -> google.protobuf.Timestamp
+	42, // 11: runink.v1.SliceStatus.ended:type_name -> google.protobuf.Timestamp
 	8,  // 12: runink.v1.SliceStatus.exit:type_name -> runink.v1.SliceExit
-	34, // 13: runink.v1.SliceStatus.counts:type_name -> runink.v1.SliceStatus.CountsEntry
-	10, // 14: runink.v1.SliceStatus.parts:type_name -> runink.v1.OutputPart
+	35, // 13: runink.v1.SliceStatus.counts:type_name -> runink.v1.SliceStatus.CountsEntry
+	11, // 14: runink.v1.SliceStatus.parts:type_name -> runink.v1.OutputPart
 	6,  // 15: runink.v1.SliceStatus.times:type_name -> runink.v1.SliceTimes
-	35, // 16: runink.v1.SliceTimes.blocks:type_name -> runink.v1.SliceTimes.BlocksEntry
-	36, // 17: runink.v1.BlockCount.rejected:type_name -> runink.v1.BlockCount.RejectedEntry
-	13, // 18: runink.v1.ControllerMessage.welcome:type_name -> runink.v1.Welcome
-	14, // 19: runink.v1.ControllerMessage.heartbeat_ack:type_name -> runink.v1.HeartbeatAck
-	15, // 20: runink.v1.ControllerMessage.status_ack:type_name -> runink.v1.StatusAck
-	16, // 21: runink.v1.ControllerMessage.desired:type_name -> runink.v1.DesiredState
-	27, // 22: runink.v1.ControllerMessage.log_request:type_name -> runink.v1.LogRequest
-	12, // 23: runink.v1.ControllerMessage.replace_program:type_name -> runink.v1.ReplaceProgram
-	41, // 24: runink.v1.HeartbeatAck.now:type_name -> google.protobuf.Timestamp
-	19, // 25: runink.v1.DesiredState.slices:type_name -> runink.v1.SliceAssignment
-	18, // 26: runink.v1.DesiredState.peers:type_name -> runink.v1.Peer
-	17, // 27: runink.v1.DesiredState.acknowledged:type_name -> runink.v1.SliceKey
-	17, // 28: runink.v1.SliceAssignment.key:type_name -> runink.v1.SliceKey
-	39, // 29: runink.v1.SliceAssignment.limits:type_name -> runink.v1.Resources
-	37, // 30: runink.v1.SliceAssignment.params:type_name -> runink.v1.SliceAssignment.ParamsEntry
-	23, // 31: runink.v1.SliceAssignment.inputs:type_name -> runink.v1.InputFile
-	24, // 32: runink.v1.SliceAssignment.edges:type_name -> runink.v1.EdgeEnd
-	39, // 33: runink.v1.SliceAssignment.herd_limits:type_name -> runink.v1.Resources
-	22, // 34: runink.v1.SliceAssignment.secrets:type_name -> runink.v1.SecretUse
-	21, // 35: runink.v1.SliceAssignment.egress:type_name -> runink.v1.Egress
-	20, // 36: runink.v1.SliceAssignment.signals:type_name -> runink.v1.ProgramSignal
-	17, // 37: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
-	38, // 38: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
-	17, // 39: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
-	17, // 40: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
-	32, // 41: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
-	9,  // 42: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
-	7,  // 43: runink.v1.SliceTimes.BlocksEntry.value:type_name -> runink.v1.BlockTime
-	0,  // 44: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
-	25, // 45: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
-	28, // 46: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
-	31, // 47: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
-	11, // 48: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
-	26, // 49: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
-	29, // 50: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
-	33, // 51: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
-	48, // [48:52] is the sub-list for method output_type
-	44, // [44:48] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	36, // 16: runink.v1.SliceTimes.blocks:type_name -> runink.v1.SliceTimes.BlocksEntry
+	9,  // 17: runink.v1.SliceExit.usage:type_name -> runink.v1.Usage
+	37, // 18: runink.v1.BlockCount.rejected:type_name -> runink.v1.BlockCount.RejectedEntry
+	14, // 19: runink.v1.ControllerMessage.welcome:type_name -> runink.v1.Welcome
+	15, // 20: runink.v1.ControllerMessage.heartbeat_ack:type_name -> runink.v1.HeartbeatAck
+	16, // 21: runink.v1.ControllerMessage.status_ack:type_name -> runink.v1.StatusAck
+	17, // 22: runink.v1.ControllerMessage.desired:type_name -> runink.v1.DesiredState
+	28, // 23: runink.v1.ControllerMessage.log_request:type_name -> runink.v1.LogRequest
+	13, // 24: runink.v1.ControllerMessage.replace_program:type_name -> runink.v1.ReplaceProgram
+	42, // 25: runink.v1.HeartbeatAck.now:type_name -> google.protobuf.Timestamp
+	20, // 26: runink.v1.DesiredState.slices:type_name -> runink.v1.SliceAssignment
+	19, // 27: runink.v1.DesiredState.peers:type_name -> runink.v1.Peer
+	18, // 28: runink.v1.DesiredState.acknowledged:type_name -> runink.v1.SliceKey
+	18, // 29: runink.v1.SliceAssignment.key:type_name -> runink.v1.SliceKey
+	40, // 30: runink.v1.SliceAssignment.limits:type_name -> runink.v1.Resources
+	38, // 31: runink.v1.SliceAssignment.params:type_name -> runink.v1.SliceAssignment.ParamsEntry
+	24, // 32: runink.v1.SliceAssignment.inputs:type_name -> runink.v1.InputFile
+	25, // 33: runink.v1.SliceAssignment.edges:type_name -> runink.v1.EdgeEnd
+	40, // 34: runink.v1.SliceAssignment.herd_limits:type_name -> runink.v1.Resources
+	23, // 35: runink.v1.SliceAssignment.secrets:type_name -> runink.v1.SecretUse
+	22, // 36: runink.v1.SliceAssignment.egress:type_name -> runink.v1.Egress
+	21, // 37: runink.v1.SliceAssignment.signals:type_name -> runink.v1.ProgramSignal
+	18, // 38: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
+	39, // 39: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
+	18, // 40: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
+	18, // 41: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
+	33, // 42: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
+	10, // 43: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
+	7,  // 44: runink.v1.SliceTimes.BlocksEntry.value:type_name -> runink.v1.BlockTime
+	0,  // 45: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
+	26, // 46: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
+	29, // 47: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
+	32, // 48: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
+	12, // 49: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
+	27, // 50: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
+	30, // 51: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
+	34, // 52: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
+	49, // [49:53] is the sub-list for method output_type
+	45, // [45:49] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_agent_proto_init() }
@@ -3058,7 +3164,7 @@ func file_runink_v1_agent_proto_init() {
 		(*AgentMessage_LogRefusal)(nil),
 		(*AgentMessage_Forgotten)(nil),
 	}
-	file_runink_v1_agent_proto_msgTypes[11].OneofWrappers = []any{
+	file_runink_v1_agent_proto_msgTypes[12].OneofWrappers = []any{
 		(*ControllerMessage_Welcome)(nil),
 		(*ControllerMessage_HeartbeatAck)(nil),
 		(*ControllerMessage_StatusAck)(nil),
@@ -3072,7 +3178,7 @@ func file_runink_v1_agent_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_agent_proto_rawDesc), len(file_runink_v1_agent_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -297,9 +297,10 @@ func (x *Program) GetImage() bool {
 // Resources of a node, a quota or a request.
 type Resources struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	MilliCpu      int64                  `protobuf:"varint,1,opt,name=milli_cpu,json=milliCpu,proto3" json:"milli_cpu,omitempty"` // thousandths of a processor
-	Memory        int64                  `protobuf:"varint,2,opt,name=memory,proto3" json:"memory,omitempty"`                     // bytes
-	Disk          int64                  `protobuf:"varint,3,opt,name=disk,proto3" json:"disk,omitempty"`                         // bytes
+	MilliCpu      int64                  `protobuf:"varint,1,opt,name=milli_cpu,json=milliCpu,proto3" json:"milli_cpu,omitempty"`                                                     // thousandths of a processor
+	Memory        int64                  `protobuf:"varint,2,opt,name=memory,proto3" json:"memory,omitempty"`                                                                         // bytes
+	Disk          int64                  `protobuf:"varint,3,opt,name=disk,proto3" json:"disk,omitempty"`                                                                             // bytes
+	Named         map[string]int64       `protobuf:"bytes,4,rep,name=named,proto3" json:"named,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // counts of other resources, such as gpu, gpu/h100 or licence/matlab
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -355,6 +356,13 @@ func (x *Resources) GetDisk() int64 {
 	return 0
 }
 
+func (x *Resources) GetNamed() map[string]int64 {
+	if x != nil {
+		return x.Named
+	}
+	return nil
+}
+
 var File_runink_v1_common_proto protoreflect.FileDescriptor
 
 const file_runink_v1_common_proto_rawDesc = "" +
@@ -376,11 +384,16 @@ const file_runink_v1_common_proto_rawDesc = "" +
 	"\tupgrading\x18\x04 \x01(\tR\tupgrading\x12\x16\n" +
 	"\x06failed\x18\x05 \x01(\tR\x06failed\x12\x18\n" +
 	"\afailure\x18\x06 \x01(\tR\afailure\x12\x14\n" +
-	"\x05image\x18\a \x01(\bR\x05image\"T\n" +
+	"\x05image\x18\a \x01(\bR\x05image\"\xc5\x01\n" +
 	"\tResources\x12\x1b\n" +
 	"\tmilli_cpu\x18\x01 \x01(\x03R\bmilliCpu\x12\x16\n" +
 	"\x06memory\x18\x02 \x01(\x03R\x06memory\x12\x12\n" +
-	"\x04disk\x18\x03 \x01(\x03R\x04disk*_\n" +
+	"\x04disk\x18\x03 \x01(\x03R\x04disk\x125\n" +
+	"\x05named\x18\x04 \x03(\v2\x1f.runink.v1.Resources.NamedEntryR\x05named\x1a8\n" +
+	"\n" +
+	"NamedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01*_\n" +
 	"\vConsistency\x12\x1b\n" +
 	"\x17CONSISTENCY_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18CONSISTENCY_LINEARIZABLE\x10\x01\x12\x15\n" +
@@ -399,20 +412,22 @@ func file_runink_v1_common_proto_rawDescGZIP() []byte {
 }
 
 var file_runink_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_runink_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_runink_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_runink_v1_common_proto_goTypes = []any{
 	(Consistency)(0),    // 0: runink.v1.Consistency
 	(*ErrorDetail)(nil), // 1: runink.v1.ErrorDetail
 	(*LeaderHint)(nil),  // 2: runink.v1.LeaderHint
 	(*Program)(nil),     // 3: runink.v1.Program
 	(*Resources)(nil),   // 4: runink.v1.Resources
+	nil,                 // 5: runink.v1.Resources.NamedEntry
 }
 var file_runink_v1_common_proto_depIdxs = []int32{
-	0, // [0:0] is the sub-list for method output_type
-	0, // [0:0] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	5, // 0: runink.v1.Resources.named:type_name -> runink.v1.Resources.NamedEntry
+	1, // [1:1] is the sub-list for method output_type
+	1, // [1:1] is the sub-list for method input_type
+	1, // [1:1] is the sub-list for extension type_name
+	1, // [1:1] is the sub-list for extension extendee
+	0, // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_common_proto_init() }
@@ -426,7 +441,7 @@ func file_runink_v1_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_common_proto_rawDesc), len(file_runink_v1_common_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

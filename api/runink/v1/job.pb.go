@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// JobSpec is what a job asks for. A job runs on one node. The cluster fills in herd, partition and time_limit_seconds.
+// JobSpec is what a job asks for. The cluster fills in herd, partition, qos and time_limit_seconds.
 type JobSpec struct {
 	state                   protoimpl.MessageState `protogen:"open.v1"`
 	Name                    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                                                            // for people
@@ -31,7 +31,7 @@ type JobSpec struct {
 	Partition               string                 `protobuf:"bytes,3,opt,name=partition,proto3" json:"partition,omitempty"`                                                                  // empty: the default partition
 	Tasks                   int32                  `protobuf:"varint,4,opt,name=tasks,proto3" json:"tasks,omitempty"`                                                                         // 0: not given, which is one
 	CpusPerTask             int32                  `protobuf:"varint,5,opt,name=cpus_per_task,json=cpusPerTask,proto3" json:"cpus_per_task,omitempty"`                                        // 0: not given, which is one
-	Memory                  int64                  `protobuf:"varint,6,opt,name=memory,proto3" json:"memory,omitempty"`                                                                       // bytes; 0: by memory_per_cpu; -1: all of the node
+	Memory                  int64                  `protobuf:"varint,6,opt,name=memory,proto3" json:"memory,omitempty"`                                                                       // bytes on each node; 0: by memory_per_cpu; -1: all of the node
 	MemoryPerCpu            int64                  `protobuf:"varint,7,opt,name=memory_per_cpu,json=memoryPerCpu,proto3" json:"memory_per_cpu,omitempty"`                                     // bytes; 0: the partition's default
 	Exclusive               bool                   `protobuf:"varint,8,opt,name=exclusive,proto3" json:"exclusive,omitempty"`                                                                 // all CPUs of the node
 	TimeLimitSeconds        int64                  `protobuf:"varint,9,opt,name=time_limit_seconds,json=timeLimitSeconds,proto3" json:"time_limit_seconds,omitempty"`                         // 0: the partition's limit, or none
@@ -51,8 +51,21 @@ type JobSpec struct {
 	Signal                  *JobSignal             `protobuf:"bytes,23,opt,name=signal,proto3" json:"signal,omitempty"`                                                                       // a warning before the time limit
 	Comment                 string                 `protobuf:"bytes,24,opt,name=comment,proto3" json:"comment,omitempty"`                                                                     // for people
 	Command                 string                 `protobuf:"bytes,25,opt,name=command,proto3" json:"command,omitempty"`                                                                     // the path of the script at submission, for people
-	unknownFields           protoimpl.UnknownFields
-	sizeCache               protoimpl.SizeCache
+	Nodes                   int32                  `protobuf:"varint,26,opt,name=nodes,proto3" json:"nodes,omitempty"`                                                                        // 0: as few as its tasks need
+	TasksPerNode            int32                  `protobuf:"varint,27,opt,name=tasks_per_node,json=tasksPerNode,proto3" json:"tasks_per_node,omitempty"`                                    // at most; 0: not given
+	NodeNames               []string               `protobuf:"bytes,28,rep,name=node_names,json=nodeNames,proto3" json:"node_names,omitempty"`                                                // nodes that it must have
+	ExcludedNodes           []string               `protobuf:"bytes,29,rep,name=excluded_nodes,json=excludedNodes,proto3" json:"excluded_nodes,omitempty"`                                    // nodes that it must not have
+	// Named resources on each node, such as gpu or gpu/h100.
+	PerNode map[string]int64 `protobuf:"bytes,30,rep,name=per_node,json=perNode,proto3" json:"per_node,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Named resources for each task.
+	PerTask map[string]int64 `protobuf:"bytes,31,rep,name=per_task,json=perTask,proto3" json:"per_task,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Named resources of the whole job, such as licence/matlab. Those of nodes are divided among its nodes.
+	PerJob        map[string]int64 `protobuf:"bytes,32,rep,name=per_job,json=perJob,proto3" json:"per_job,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Qos           string           `protobuf:"bytes,33,opt,name=qos,proto3" json:"qos,omitempty"`                 // empty: the default of its account, or none
+	Reservation   string           `protobuf:"bytes,34,opt,name=reservation,proto3" json:"reservation,omitempty"` // it runs on the nodes of this reservation
+	Nice          int32            `protobuf:"varint,35,opt,name=nice,proto3" json:"nice,omitempty"`              // is subtracted from its priority
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobSpec) Reset() {
@@ -258,6 +271,76 @@ func (x *JobSpec) GetCommand() string {
 		return x.Command
 	}
 	return ""
+}
+
+func (x *JobSpec) GetNodes() int32 {
+	if x != nil {
+		return x.Nodes
+	}
+	return 0
+}
+
+func (x *JobSpec) GetTasksPerNode() int32 {
+	if x != nil {
+		return x.TasksPerNode
+	}
+	return 0
+}
+
+func (x *JobSpec) GetNodeNames() []string {
+	if x != nil {
+		return x.NodeNames
+	}
+	return nil
+}
+
+func (x *JobSpec) GetExcludedNodes() []string {
+	if x != nil {
+		return x.ExcludedNodes
+	}
+	return nil
+}
+
+func (x *JobSpec) GetPerNode() map[string]int64 {
+	if x != nil {
+		return x.PerNode
+	}
+	return nil
+}
+
+func (x *JobSpec) GetPerTask() map[string]int64 {
+	if x != nil {
+		return x.PerTask
+	}
+	return nil
+}
+
+func (x *JobSpec) GetPerJob() map[string]int64 {
+	if x != nil {
+		return x.PerJob
+	}
+	return nil
+}
+
+func (x *JobSpec) GetQos() string {
+	if x != nil {
+		return x.Qos
+	}
+	return ""
+}
+
+func (x *JobSpec) GetReservation() string {
+	if x != nil {
+		return x.Reservation
+	}
+	return ""
+}
+
+func (x *JobSpec) GetNice() int32 {
+	if x != nil {
+		return x.Nice
+	}
+	return 0
 }
 
 type JobDependency struct {
@@ -573,25 +656,29 @@ func (x *SubmitJobResponse) GetId() uint64 {
 // Job is a job, one element of an array, or several elements of an array that never got an id of their own.
 type Job struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`                                    // of the job or element; for several elements, the id of their array
-	ArrayId       uint64                 `protobuf:"varint,2,opt,name=array_id,json=arrayId,proto3" json:"array_id,omitempty"`           // 0: it is not part of an array
-	Indexes       string                 `protobuf:"bytes,3,opt,name=indexes,proto3" json:"indexes,omitempty"`                           // in the array, such as 3 or 4-15
-	User          string                 `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`                                 // who submitted it
-	Uid           uint32                 `protobuf:"varint,5,opt,name=uid,proto3" json:"uid,omitempty"`                                  // of the user
-	Spec          *JobSpec               `protobuf:"bytes,6,opt,name=spec,proto3" json:"spec,omitempty"`                                 // what it asked for
-	Cpus          int32                  `protobuf:"varint,7,opt,name=cpus,proto3" json:"cpus,omitempty"`                                // that it gets
-	Memory        int64                  `protobuf:"varint,8,opt,name=memory,proto3" json:"memory,omitempty"`                            // that it gets, in bytes
-	State         string                 `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`                               // PENDING RUNNING COMPLETING COMPLETED FAILED CANCELLED TIMEOUT OUT_OF_MEMORY NODE_FAIL
-	Reason        string                 `protobuf:"bytes,10,opt,name=reason,proto3" json:"reason,omitempty"`                            // Slurm's word for why it waits or failed, such as Resources or NonZeroExitCode
-	Message       string                 `protobuf:"bytes,11,opt,name=message,proto3" json:"message,omitempty"`                          // why it failed or who cancelled it, for people
-	Node          string                 `protobuf:"bytes,12,opt,name=node,proto3" json:"node,omitempty"`                                // where it runs or ran
-	ExitCode      int32                  `protobuf:"varint,13,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`       // of the script
-	ExitSignal    int32                  `protobuf:"varint,14,opt,name=exit_signal,json=exitSignal,proto3" json:"exit_signal,omitempty"` // that ended the script
-	Restarts      int32                  `protobuf:"varint,15,opt,name=restarts,proto3" json:"restarts,omitempty"`                       // how often it was requeued
-	Submitted     *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=submitted,proto3" json:"submitted,omitempty"`                      // when
-	Started       *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=started,proto3" json:"started,omitempty"`                          // its last attempt
-	Ended         *timestamppb.Timestamp `protobuf:"bytes,18,opt,name=ended,proto3" json:"ended,omitempty"`                              // unset until it is over
-	Run           string                 `protobuf:"bytes,19,opt,name=run,proto3" json:"run,omitempty"`                                  // the id of its run; empty while it has none
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`                                            // of the job or element; for several elements, the id of their array
+	ArrayId       uint64                 `protobuf:"varint,2,opt,name=array_id,json=arrayId,proto3" json:"array_id,omitempty"`                   // 0: it is not part of an array
+	Indexes       string                 `protobuf:"bytes,3,opt,name=indexes,proto3" json:"indexes,omitempty"`                                   // in the array, such as 3 or 4-15
+	User          string                 `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`                                         // who submitted it
+	Uid           uint32                 `protobuf:"varint,5,opt,name=uid,proto3" json:"uid,omitempty"`                                          // of the user
+	Spec          *JobSpec               `protobuf:"bytes,6,opt,name=spec,proto3" json:"spec,omitempty"`                                         // what it asked for
+	Cpus          int32                  `protobuf:"varint,7,opt,name=cpus,proto3" json:"cpus,omitempty"`                                        // that it gets on all nodes together
+	Memory        int64                  `protobuf:"varint,8,opt,name=memory,proto3" json:"memory,omitempty"`                                    // that it gets on its first node, in bytes
+	State         string                 `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`                                       // PENDING RUNNING COMPLETING COMPLETED FAILED CANCELLED TIMEOUT OUT_OF_MEMORY NODE_FAIL PREEMPTED
+	Reason        string                 `protobuf:"bytes,10,opt,name=reason,proto3" json:"reason,omitempty"`                                    // Slurm's word for why it waits or failed, such as Resources or NonZeroExitCode
+	Message       string                 `protobuf:"bytes,11,opt,name=message,proto3" json:"message,omitempty"`                                  // why it failed or who cancelled it, for people
+	Node          string                 `protobuf:"bytes,12,opt,name=node,proto3" json:"node,omitempty"`                                        // where its script runs or ran
+	ExitCode      int32                  `protobuf:"varint,13,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`               // of the script
+	ExitSignal    int32                  `protobuf:"varint,14,opt,name=exit_signal,json=exitSignal,proto3" json:"exit_signal,omitempty"`         // that ended the script
+	Restarts      int32                  `protobuf:"varint,15,opt,name=restarts,proto3" json:"restarts,omitempty"`                               // how often it was requeued
+	Submitted     *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=submitted,proto3" json:"submitted,omitempty"`                              // when
+	Started       *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=started,proto3" json:"started,omitempty"`                                  // its last attempt
+	Ended         *timestamppb.Timestamp `protobuf:"bytes,18,opt,name=ended,proto3" json:"ended,omitempty"`                                      // unset until it is over
+	Run           string                 `protobuf:"bytes,19,opt,name=run,proto3" json:"run,omitempty"`                                          // the id of its run; empty while it has none
+	Shares        []*JobShare            `protobuf:"bytes,20,rep,name=shares,proto3" json:"shares,omitempty"`                                    // one for each node; the script runs on the first
+	Usage         *Usage                 `protobuf:"bytes,21,opt,name=usage,proto3" json:"usage,omitempty"`                                      // of its last attempt on all nodes, once it has ended; peak_memory is that of one node
+	Priority      int64                  `protobuf:"varint,22,opt,name=priority,proto3" json:"priority,omitempty"`                               // while it waits; the higher one starts first
+	ExpectedStart *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=expected_start,json=expectedStart,proto3" json:"expected_start,omitempty"` // while it waits, if the scheduler has an estimate
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -759,6 +846,111 @@ func (x *Job) GetRun() string {
 	return ""
 }
 
+func (x *Job) GetShares() []*JobShare {
+	if x != nil {
+		return x.Shares
+	}
+	return nil
+}
+
+func (x *Job) GetUsage() *Usage {
+	if x != nil {
+		return x.Usage
+	}
+	return nil
+}
+
+func (x *Job) GetPriority() int64 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
+func (x *Job) GetExpectedStart() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ExpectedStart
+	}
+	return nil
+}
+
+// JobShare is the part of a job on one node.
+type JobShare struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`                                                                              // empty while the job waits
+	Tasks         int32                  `protobuf:"varint,2,opt,name=tasks,proto3" json:"tasks,omitempty"`                                                                           // that srun starts here by default
+	Cpus          int32                  `protobuf:"varint,3,opt,name=cpus,proto3" json:"cpus,omitempty"`                                                                             // that it gets
+	Memory        int64                  `protobuf:"varint,4,opt,name=memory,proto3" json:"memory,omitempty"`                                                                         // bytes
+	Named         map[string]int64       `protobuf:"bytes,5,rep,name=named,proto3" json:"named,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // other resources that it gets, such as gpu
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobShare) Reset() {
+	*x = JobShare{}
+	mi := &file_runink_v1_job_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobShare) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobShare) ProtoMessage() {}
+
+func (x *JobShare) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobShare.ProtoReflect.Descriptor instead.
+func (*JobShare) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *JobShare) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *JobShare) GetTasks() int32 {
+	if x != nil {
+		return x.Tasks
+	}
+	return 0
+}
+
+func (x *JobShare) GetCpus() int32 {
+	if x != nil {
+		return x.Cpus
+	}
+	return 0
+}
+
+func (x *JobShare) GetMemory() int64 {
+	if x != nil {
+		return x.Memory
+	}
+	return 0
+}
+
+func (x *JobShare) GetNamed() map[string]int64 {
+	if x != nil {
+		return x.Named
+	}
+	return nil
+}
+
 type ListJobsRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	CallerUid uint32                 `protobuf:"varint,1,opt,name=caller_uid,json=callerUid,proto3" json:"caller_uid,omitempty"` // set by the agent
@@ -766,13 +958,14 @@ type ListJobsRequest struct {
 	Ids           []uint64               `protobuf:"varint,2,rep,packed,name=ids,proto3" json:"ids,omitempty"`
 	EndedSince    *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=ended_since,json=endedSince,proto3" json:"ended_since,omitempty"` // without ids: also jobs that ended since then
 	Users         []string               `protobuf:"bytes,4,rep,name=users,proto3" json:"users,omitempty"`                             // only of these users
+	Forecast      bool                   `protobuf:"varint,5,opt,name=forecast,proto3" json:"forecast,omitempty"`                      // estimate the start of all waiting jobs, not only of the first ones
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[7]
+	mi := &file_runink_v1_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -784,7 +977,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[7]
+	mi := &file_runink_v1_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -797,7 +990,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListJobsRequest) GetCallerUid() uint32 {
@@ -828,6 +1021,13 @@ func (x *ListJobsRequest) GetUsers() []string {
 	return nil
 }
 
+func (x *ListJobsRequest) GetForecast() bool {
+	if x != nil {
+		return x.Forecast
+	}
+	return false
+}
+
 type ListJobsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"` // the next ones
@@ -837,7 +1037,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[8]
+	mi := &file_runink_v1_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -849,7 +1049,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[8]
+	mi := &file_runink_v1_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -862,7 +1062,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListJobsResponse) GetJobs() []*Job {
@@ -890,7 +1090,7 @@ type ChangeJobRequest struct {
 
 func (x *ChangeJobRequest) Reset() {
 	*x = ChangeJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[9]
+	mi := &file_runink_v1_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -902,7 +1102,7 @@ func (x *ChangeJobRequest) String() string {
 func (*ChangeJobRequest) ProtoMessage() {}
 
 func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[9]
+	mi := &file_runink_v1_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -915,7 +1115,7 @@ func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobRequest.ProtoReflect.Descriptor instead.
 func (*ChangeJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ChangeJobRequest) GetRequestId() string {
@@ -982,7 +1182,7 @@ type ChangeJobResponse struct {
 
 func (x *ChangeJobResponse) Reset() {
 	*x = ChangeJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[10]
+	mi := &file_runink_v1_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -994,7 +1194,7 @@ func (x *ChangeJobResponse) String() string {
 func (*ChangeJobResponse) ProtoMessage() {}
 
 func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[10]
+	mi := &file_runink_v1_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1007,7 +1207,7 @@ func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobResponse.ProtoReflect.Descriptor instead.
 func (*ChangeJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{11}
 }
 
 type ListPartitionsRequest struct {
@@ -1019,7 +1219,7 @@ type ListPartitionsRequest struct {
 
 func (x *ListPartitionsRequest) Reset() {
 	*x = ListPartitionsRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[11]
+	mi := &file_runink_v1_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1031,7 +1231,7 @@ func (x *ListPartitionsRequest) String() string {
 func (*ListPartitionsRequest) ProtoMessage() {}
 
 func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[11]
+	mi := &file_runink_v1_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1044,7 +1244,7 @@ func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListPartitionsRequest) GetCallerUid() uint32 {
@@ -1056,16 +1256,19 @@ func (x *ListPartitionsRequest) GetCallerUid() uint32 {
 
 type ListPartitionsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Partitions    []*PartitionNodes      `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"` // by name
-	Cluster       string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`       // its name
-	Caller        *User                  `protobuf:"bytes,3,opt,name=caller,proto3" json:"caller,omitempty"`         // unset for an operator
+	Partitions    []*PartitionNodes      `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`                                                                                                    // by name
+	Cluster       string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`                                                                                                          // its name
+	Caller        *User                  `protobuf:"bytes,3,opt,name=caller,proto3" json:"caller,omitempty"`                                                                                                            // unset for an operator
+	Reservations  []*Reservation         `protobuf:"bytes,4,rep,name=reservations,proto3" json:"reservations,omitempty"`                                                                                                // that have not ended, by name
+	Licences      []*Licence             `protobuf:"bytes,5,rep,name=licences,proto3" json:"licences,omitempty"`                                                                                                        // by name
+	LicencesUsed  map[string]int64       `protobuf:"bytes,6,rep,name=licences_used,json=licencesUsed,proto3" json:"licences_used,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // by name
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListPartitionsResponse) Reset() {
 	*x = ListPartitionsResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[12]
+	mi := &file_runink_v1_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1077,7 +1280,7 @@ func (x *ListPartitionsResponse) String() string {
 func (*ListPartitionsResponse) ProtoMessage() {}
 
 func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[12]
+	mi := &file_runink_v1_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1090,7 +1293,7 @@ func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListPartitionsResponse) GetPartitions() []*PartitionNodes {
@@ -1114,6 +1317,27 @@ func (x *ListPartitionsResponse) GetCaller() *User {
 	return nil
 }
 
+func (x *ListPartitionsResponse) GetReservations() []*Reservation {
+	if x != nil {
+		return x.Reservations
+	}
+	return nil
+}
+
+func (x *ListPartitionsResponse) GetLicences() []*Licence {
+	if x != nil {
+		return x.Licences
+	}
+	return nil
+}
+
+func (x *ListPartitionsResponse) GetLicencesUsed() map[string]int64 {
+	if x != nil {
+		return x.LicencesUsed
+	}
+	return nil
+}
+
 type PartitionNodes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Partition     *Partition             `protobuf:"bytes,1,opt,name=partition,proto3" json:"partition,omitempty"` // its settings
@@ -1124,7 +1348,7 @@ type PartitionNodes struct {
 
 func (x *PartitionNodes) Reset() {
 	*x = PartitionNodes{}
-	mi := &file_runink_v1_job_proto_msgTypes[13]
+	mi := &file_runink_v1_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1136,7 +1360,7 @@ func (x *PartitionNodes) String() string {
 func (*PartitionNodes) ProtoMessage() {}
 
 func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[13]
+	mi := &file_runink_v1_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1149,7 +1373,7 @@ func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionNodes.ProtoReflect.Descriptor instead.
 func (*PartitionNodes) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PartitionNodes) GetPartition() *Partition {
@@ -1168,21 +1392,25 @@ func (x *PartitionNodes) GetNodes() []*JobNode {
 
 type JobNode struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
-	Name            string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                                                               // of the node
-	State           string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`                                                                             // joining ready unhealthy lost draining drained
-	Reason          string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`                                                                           // why it is drained
-	Cpus            int32                  `protobuf:"varint,4,opt,name=cpus,proto3" json:"cpus,omitempty"`                                                                              // as the partition counts them
-	AllocatedCpus   int32                  `protobuf:"varint,5,opt,name=allocated_cpus,json=allocatedCpus,proto3" json:"allocated_cpus,omitempty"`                                       // by jobs and pipelines
-	Memory          int64                  `protobuf:"varint,6,opt,name=memory,proto3" json:"memory,omitempty"`                                                                          // bytes
-	AllocatedMemory int64                  `protobuf:"varint,7,opt,name=allocated_memory,json=allocatedMemory,proto3" json:"allocated_memory,omitempty"`                                 // bytes
-	Labels          map[string]string      `protobuf:"bytes,8,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // Slurm's features
+	Name            string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                                                                                                       // of the node
+	State           string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`                                                                                                                     // joining ready unhealthy lost draining drained
+	Reason          string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`                                                                                                                   // why it is drained
+	Cpus            int32                  `protobuf:"varint,4,opt,name=cpus,proto3" json:"cpus,omitempty"`                                                                                                                      // as the partition counts them
+	AllocatedCpus   int32                  `protobuf:"varint,5,opt,name=allocated_cpus,json=allocatedCpus,proto3" json:"allocated_cpus,omitempty"`                                                                               // by jobs and pipelines
+	Memory          int64                  `protobuf:"varint,6,opt,name=memory,proto3" json:"memory,omitempty"`                                                                                                                  // bytes
+	AllocatedMemory int64                  `protobuf:"varint,7,opt,name=allocated_memory,json=allocatedMemory,proto3" json:"allocated_memory,omitempty"`                                                                         // bytes
+	Labels          map[string]string      `protobuf:"bytes,8,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                                         // Slurm's features
+	Named           map[string]int64       `protobuf:"bytes,9,rep,name=named,proto3" json:"named,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`                                          // other resources, such as gpu and gpu/h100
+	AllocatedNamed  map[string]int64       `protobuf:"bytes,10,rep,name=allocated_named,json=allocatedNamed,proto3" json:"allocated_named,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // by jobs
+	Reservation     string                 `protobuf:"bytes,11,opt,name=reservation,proto3" json:"reservation,omitempty"`                                                                                                        // that holds the node at present
+	Maintenance     bool                   `protobuf:"varint,12,opt,name=maintenance,proto3" json:"maintenance,omitempty"`                                                                                                       // that reservation is a maintenance window
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *JobNode) Reset() {
 	*x = JobNode{}
-	mi := &file_runink_v1_job_proto_msgTypes[14]
+	mi := &file_runink_v1_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1194,7 +1422,7 @@ func (x *JobNode) String() string {
 func (*JobNode) ProtoMessage() {}
 
 func (x *JobNode) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[14]
+	mi := &file_runink_v1_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1207,7 +1435,7 @@ func (x *JobNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobNode.ProtoReflect.Descriptor instead.
 func (*JobNode) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *JobNode) GetName() string {
@@ -1266,6 +1494,508 @@ func (x *JobNode) GetLabels() map[string]string {
 	return nil
 }
 
+func (x *JobNode) GetNamed() map[string]int64 {
+	if x != nil {
+		return x.Named
+	}
+	return nil
+}
+
+func (x *JobNode) GetAllocatedNamed() map[string]int64 {
+	if x != nil {
+		return x.AllocatedNamed
+	}
+	return nil
+}
+
+func (x *JobNode) GetReservation() string {
+	if x != nil {
+		return x.Reservation
+	}
+	return ""
+}
+
+func (x *JobNode) GetMaintenance() bool {
+	if x != nil {
+		return x.Maintenance
+	}
+	return false
+}
+
+type JobPrioritiesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	CallerUid     uint32                 `protobuf:"varint,1,opt,name=caller_uid,json=callerUid,proto3" json:"caller_uid,omitempty"` // set by the agent
+	Jobs          bool                   `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`                            // list the waiting jobs instead of the shares
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobPrioritiesRequest) Reset() {
+	*x = JobPrioritiesRequest{}
+	mi := &file_runink_v1_job_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobPrioritiesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobPrioritiesRequest) ProtoMessage() {}
+
+func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobPrioritiesRequest.ProtoReflect.Descriptor instead.
+func (*JobPrioritiesRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *JobPrioritiesRequest) GetCallerUid() uint32 {
+	if x != nil {
+		return x.CallerUid
+	}
+	return 0
+}
+
+func (x *JobPrioritiesRequest) GetJobs() bool {
+	if x != nil {
+		return x.Jobs
+	}
+	return false
+}
+
+type JobPrioritiesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Weights       *PriorityWeights       `protobuf:"bytes,1,opt,name=weights,proto3" json:"weights,omitempty"` // of the parts
+	Jobs          []*JobPriority         `protobuf:"bytes,2,rep,name=jobs,proto3" json:"jobs,omitempty"`       // the first 10,000 of the caller's herds that wait only for room, by id
+	Shares        []*FairShare           `protobuf:"bytes,3,rep,name=shares,proto3" json:"shares,omitempty"`   // each herd of the caller, followed by its users
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobPrioritiesResponse) Reset() {
+	*x = JobPrioritiesResponse{}
+	mi := &file_runink_v1_job_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobPrioritiesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobPrioritiesResponse) ProtoMessage() {}
+
+func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobPrioritiesResponse.ProtoReflect.Descriptor instead.
+func (*JobPrioritiesResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *JobPrioritiesResponse) GetWeights() *PriorityWeights {
+	if x != nil {
+		return x.Weights
+	}
+	return nil
+}
+
+func (x *JobPrioritiesResponse) GetJobs() []*JobPriority {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+func (x *JobPrioritiesResponse) GetShares() []*FairShare {
+	if x != nil {
+		return x.Shares
+	}
+	return nil
+}
+
+// JobPriority is the priority of a job in its weighted parts.
+type JobPriority struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`                                           // of the job or array
+	User          string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`                                        // who submitted it
+	Herd          string                 `protobuf:"bytes,3,opt,name=herd,proto3" json:"herd,omitempty"`                                        // its account
+	PartitionName string                 `protobuf:"bytes,4,opt,name=partition_name,json=partitionName,proto3" json:"partition_name,omitempty"` // where it waits
+	QosName       string                 `protobuf:"bytes,5,opt,name=qos_name,json=qosName,proto3" json:"qos_name,omitempty"`                   // empty: none
+	Tier          int64                  `protobuf:"varint,6,opt,name=tier,proto3" json:"tier,omitempty"`                                       // higher tiers start first
+	Priority      int64                  `protobuf:"varint,7,opt,name=priority,proto3" json:"priority,omitempty"`                               // the sum of the parts, less nice
+	Age           int64                  `protobuf:"varint,8,opt,name=age,proto3" json:"age,omitempty"`                                         // for the time that it has waited
+	FairShare     int64                  `protobuf:"varint,9,opt,name=fair_share,json=fairShare,proto3" json:"fair_share,omitempty"`            // for its user's rank
+	Size          int64                  `protobuf:"varint,10,opt,name=size,proto3" json:"size,omitempty"`                                      // for its CPUs
+	Partition     int64                  `protobuf:"varint,11,opt,name=partition,proto3" json:"partition,omitempty"`                            // for its partition
+	Qos           int64                  `protobuf:"varint,12,opt,name=qos,proto3" json:"qos,omitempty"`                                        // for its QOS
+	Nice          int64                  `protobuf:"varint,13,opt,name=nice,proto3" json:"nice,omitempty"`                                      // as submitted
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobPriority) Reset() {
+	*x = JobPriority{}
+	mi := &file_runink_v1_job_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobPriority) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobPriority) ProtoMessage() {}
+
+func (x *JobPriority) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobPriority.ProtoReflect.Descriptor instead.
+func (*JobPriority) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *JobPriority) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *JobPriority) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *JobPriority) GetHerd() string {
+	if x != nil {
+		return x.Herd
+	}
+	return ""
+}
+
+func (x *JobPriority) GetPartitionName() string {
+	if x != nil {
+		return x.PartitionName
+	}
+	return ""
+}
+
+func (x *JobPriority) GetQosName() string {
+	if x != nil {
+		return x.QosName
+	}
+	return ""
+}
+
+func (x *JobPriority) GetTier() int64 {
+	if x != nil {
+		return x.Tier
+	}
+	return 0
+}
+
+func (x *JobPriority) GetPriority() int64 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
+func (x *JobPriority) GetAge() int64 {
+	if x != nil {
+		return x.Age
+	}
+	return 0
+}
+
+func (x *JobPriority) GetFairShare() int64 {
+	if x != nil {
+		return x.FairShare
+	}
+	return 0
+}
+
+func (x *JobPriority) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *JobPriority) GetPartition() int64 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *JobPriority) GetQos() int64 {
+	if x != nil {
+		return x.Qos
+	}
+	return 0
+}
+
+func (x *JobPriority) GetNice() int64 {
+	if x != nil {
+		return x.Nice
+	}
+	return 0
+}
+
+// FairShare is the standing of an account, or of a user in an account.
+type FairShare struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`                                 // the account
+	User          string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`                                 // empty: the whole account
+	Shares        int64                  `protobuf:"varint,3,opt,name=shares,proto3" json:"shares,omitempty"`                            // as the operator set them
+	Share         float64                `protobuf:"fixed64,4,opt,name=share,proto3" json:"share,omitempty"`                             // its part of the shares on its level
+	Usage         int64                  `protobuf:"varint,5,opt,name=usage,proto3" json:"usage,omitempty"`                              // CPU seconds, halved with each half-life
+	UsageShare    float64                `protobuf:"fixed64,6,opt,name=usage_share,json=usageShare,proto3" json:"usage_share,omitempty"` // its part of the usage on its level
+	Factor        float64                `protobuf:"fixed64,7,opt,name=factor,proto3" json:"factor,omitempty"`                           // of a user, from 0 to 1
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FairShare) Reset() {
+	*x = FairShare{}
+	mi := &file_runink_v1_job_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FairShare) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FairShare) ProtoMessage() {}
+
+func (x *FairShare) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FairShare.ProtoReflect.Descriptor instead.
+func (*FairShare) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *FairShare) GetHerd() string {
+	if x != nil {
+		return x.Herd
+	}
+	return ""
+}
+
+func (x *FairShare) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *FairShare) GetShares() int64 {
+	if x != nil {
+		return x.Shares
+	}
+	return 0
+}
+
+func (x *FairShare) GetShare() float64 {
+	if x != nil {
+		return x.Share
+	}
+	return 0
+}
+
+func (x *FairShare) GetUsage() int64 {
+	if x != nil {
+		return x.Usage
+	}
+	return 0
+}
+
+func (x *FairShare) GetUsageShare() float64 {
+	if x != nil {
+		return x.UsageShare
+	}
+	return 0
+}
+
+func (x *FairShare) GetFactor() float64 {
+	if x != nil {
+		return x.Factor
+	}
+	return 0
+}
+
+type ExplainJobRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	CallerUid     uint32                 `protobuf:"varint,1,opt,name=caller_uid,json=callerUid,proto3" json:"caller_uid,omitempty"` // set by the agent
+	Id            uint64                 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`                                // of a job, an array or an element
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExplainJobRequest) Reset() {
+	*x = ExplainJobRequest{}
+	mi := &file_runink_v1_job_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExplainJobRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExplainJobRequest) ProtoMessage() {}
+
+func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
+func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ExplainJobRequest) GetCallerUid() uint32 {
+	if x != nil {
+		return x.CallerUid
+	}
+	return 0
+}
+
+func (x *ExplainJobRequest) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+type ExplainJobResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Summary       string                 `protobuf:"bytes,1,opt,name=summary,proto3" json:"summary,omitempty"`                                  // what it waits for, or its state
+	Remedy        string                 `protobuf:"bytes,2,opt,name=remedy,proto3" json:"remedy,omitempty"`                                    // what would make it start
+	ExpectedStart *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=expected_start,json=expectedStart,proto3" json:"expected_start,omitempty"` // if all jobs use their whole time limits and no others come
+	Priority      *JobPriority           `protobuf:"bytes,4,opt,name=priority,proto3" json:"priority,omitempty"`                                // unset unless it waits only for room
+	Reasons       []*PlacementReason     `protobuf:"bytes,5,rep,name=reasons,proto3" json:"reasons,omitempty"`                                  // by node
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExplainJobResponse) Reset() {
+	*x = ExplainJobResponse{}
+	mi := &file_runink_v1_job_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExplainJobResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExplainJobResponse) ProtoMessage() {}
+
+func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
+func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *ExplainJobResponse) GetSummary() string {
+	if x != nil {
+		return x.Summary
+	}
+	return ""
+}
+
+func (x *ExplainJobResponse) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
+func (x *ExplainJobResponse) GetExpectedStart() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ExpectedStart
+	}
+	return nil
+}
+
+func (x *ExplainJobResponse) GetPriority() *JobPriority {
+	if x != nil {
+		return x.Priority
+	}
+	return nil
+}
+
+func (x *ExplainJobResponse) GetReasons() []*PlacementReason {
+	if x != nil {
+		return x.Reasons
+	}
+	return nil
+}
+
 type LaunchJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           *SliceKey              `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"` // the attempt
@@ -1275,7 +2005,7 @@ type LaunchJobRequest struct {
 
 func (x *LaunchJobRequest) Reset() {
 	*x = LaunchJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[15]
+	mi := &file_runink_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1287,7 +2017,7 @@ func (x *LaunchJobRequest) String() string {
 func (*LaunchJobRequest) ProtoMessage() {}
 
 func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[15]
+	mi := &file_runink_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1300,7 +2030,7 @@ func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchJobRequest.ProtoReflect.Descriptor instead.
 func (*LaunchJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LaunchJobRequest) GetKey() *SliceKey {
@@ -1312,18 +2042,21 @@ func (x *LaunchJobRequest) GetKey() *SliceKey {
 
 type JobLaunch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Job           *Job                   `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`         // with its node
-	Script        *JobScript             `protobuf:"bytes,2,opt,name=script,proto3" json:"script,omitempty"`   // what to run
-	User          *User                  `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`       // as whom
-	Mounts        []*Mount               `protobuf:"bytes,4,rep,name=mounts,proto3" json:"mounts,omitempty"`   // what it sees, by path
-	Cluster       string                 `protobuf:"bytes,5,opt,name=cluster,proto3" json:"cluster,omitempty"` // its name
+	Job           *Job                   `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`             // with its node
+	Script        *JobScript             `protobuf:"bytes,2,opt,name=script,proto3" json:"script,omitempty"`       // what to run
+	User          *User                  `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`           // as whom
+	Mounts        []*Mount               `protobuf:"bytes,4,rep,name=mounts,proto3" json:"mounts,omitempty"`       // what it sees, by path
+	Cluster       string                 `protobuf:"bytes,5,opt,name=cluster,proto3" json:"cluster,omitempty"`     // its name
+	Share         int32                  `protobuf:"varint,6,opt,name=share,proto3" json:"share,omitempty"`        // the position of this node in job.shares
+	Addresses     []string               `protobuf:"bytes,7,rep,name=addresses,proto3" json:"addresses,omitempty"` // of the job's slices, in the order of job.shares
+	Gpus          []int32                `protobuf:"varint,8,rep,packed,name=gpus,proto3" json:"gpus,omitempty"`   // the numbers of this node's GPUs that the job has; the agent sets them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobLaunch) Reset() {
 	*x = JobLaunch{}
-	mi := &file_runink_v1_job_proto_msgTypes[16]
+	mi := &file_runink_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1335,7 +2068,7 @@ func (x *JobLaunch) String() string {
 func (*JobLaunch) ProtoMessage() {}
 
 func (x *JobLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[16]
+	mi := &file_runink_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1348,7 +2081,7 @@ func (x *JobLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLaunch.ProtoReflect.Descriptor instead.
 func (*JobLaunch) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *JobLaunch) GetJob() *Job {
@@ -1386,11 +2119,32 @@ func (x *JobLaunch) GetCluster() string {
 	return ""
 }
 
+func (x *JobLaunch) GetShare() int32 {
+	if x != nil {
+		return x.Share
+	}
+	return 0
+}
+
+func (x *JobLaunch) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
+func (x *JobLaunch) GetGpus() []int32 {
+	if x != nil {
+		return x.Gpus
+	}
+	return nil
+}
+
 var File_runink_v1_job_proto protoreflect.FileDescriptor
 
 const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x14runink/v1/site.proto\"\xd5\a\n" +
+	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/run.proto\x1a\x14runink/v1/site.proto\"\xf7\f\n" +
 	"\aJobSpec\x12\x1e\n" +
 	"\x04name\x18\x01 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x01\x18\x80\bR\x04name\x12\x12\n" +
@@ -1420,7 +2174,28 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"no_requeue\x18\x16 \x01(\bR\tnoRequeue\x12,\n" +
 	"\x06signal\x18\x17 \x01(\v2\x14.runink.v1.JobSignalR\x06signal\x12\"\n" +
 	"\acomment\x18\x18 \x01(\tB\b\xbaH\x05r\x03\x18\x80 R\acomment\x12\"\n" +
-	"\acommand\x18\x19 \x01(\tB\b\xbaH\x05r\x03\x18\x80 R\acommand\"b\n" +
+	"\acommand\x18\x19 \x01(\tB\b\xbaH\x05r\x03\x18\x80 R\acommand\x12 \n" +
+	"\x05nodes\x18\x1a \x01(\x05B\n" +
+	"\xbaH\a\x1a\x05\x18\x80\b(\x00R\x05nodes\x121\n" +
+	"\x0etasks_per_node\x18\x1b \x01(\x05B\v\xbaH\b\x1a\x06\x18\x80\x80\x04(\x00R\ftasksPerNode\x12(\n" +
+	"\n" +
+	"node_names\x18\x1c \x03(\tB\t\xbaH\x06\x92\x01\x03\x10\x80\bR\tnodeNames\x120\n" +
+	"\x0eexcluded_nodes\x18\x1d \x03(\tB\t\xbaH\x06\x92\x01\x03\x10\x80\bR\rexcludedNodes\x12N\n" +
+	"\bper_node\x18\x1e \x03(\v2\x1f.runink.v1.JobSpec.PerNodeEntryB\x12\xbaH\x0f\x9a\x01\f\x10\x10*\b\"\x06\x18\xc0\x84= \x00R\aperNode\x12N\n" +
+	"\bper_task\x18\x1f \x03(\v2\x1f.runink.v1.JobSpec.PerTaskEntryB\x12\xbaH\x0f\x9a\x01\f\x10\x10*\b\"\x06\x18\xc0\x84= \x00R\aperTask\x12K\n" +
+	"\aper_job\x18  \x03(\v2\x1e.runink.v1.JobSpec.PerJobEntryB\x12\xbaH\x0f\x9a\x01\f\x10\x10*\b\"\x06\x18\xc0\x84= \x00R\x06perJob\x12\x10\n" +
+	"\x03qos\x18! \x01(\tR\x03qos\x12 \n" +
+	"\vreservation\x18\" \x01(\tR\vreservation\x12\x1b\n" +
+	"\x04nice\x18# \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\x04nice\x1a:\n" +
+	"\fPerNodeEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a:\n" +
+	"\fPerTaskEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a9\n" +
+	"\vPerJobEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"b\n" +
 	"\rJobDependency\x12?\n" +
 	"\x04kind\x18\x01 \x01(\tB+\xbaH(r&R\x05afterR\bafteranyR\aafterokR\n" +
 	"afternotokR\x04kind\x12\x10\n" +
@@ -1444,7 +2219,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x04hold\x18\x05 \x01(\bR\x04hold\x12\x17\n" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"#\n" +
 	"\x11SubmitJobResponse\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\"\xae\x04\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\"\xe2\x05\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x19\n" +
 	"\barray_id\x18\x02 \x01(\x04R\aarrayId\x12\x18\n" +
@@ -1466,14 +2241,29 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\tsubmitted\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\tsubmitted\x124\n" +
 	"\astarted\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x120\n" +
 	"\x05ended\x18\x12 \x01(\v2\x1a.google.protobuf.TimestampR\x05ended\x12\x10\n" +
-	"\x03run\x18\x13 \x01(\tR\x03run\"\xa0\x01\n" +
+	"\x03run\x18\x13 \x01(\tR\x03run\x12+\n" +
+	"\x06shares\x18\x14 \x03(\v2\x13.runink.v1.JobShareR\x06shares\x12&\n" +
+	"\x05usage\x18\x15 \x01(\v2\x10.runink.v1.UsageR\x05usage\x12\x1a\n" +
+	"\bpriority\x18\x16 \x01(\x03R\bpriority\x12A\n" +
+	"\x0eexpected_start\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\rexpectedStart\"\xd0\x01\n" +
+	"\bJobShare\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
+	"\x05tasks\x18\x02 \x01(\x05R\x05tasks\x12\x12\n" +
+	"\x04cpus\x18\x03 \x01(\x05R\x04cpus\x12\x16\n" +
+	"\x06memory\x18\x04 \x01(\x03R\x06memory\x124\n" +
+	"\x05named\x18\x05 \x03(\v2\x1e.runink.v1.JobShare.NamedEntryR\x05named\x1a8\n" +
+	"\n" +
+	"NamedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xbc\x01\n" +
 	"\x0fListJobsRequest\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x1b\n" +
 	"\x03ids\x18\x02 \x03(\x04B\t\xbaH\x06\x92\x01\x03\x10\x90NR\x03ids\x12;\n" +
 	"\vended_since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"endedSince\x12\x14\n" +
-	"\x05users\x18\x04 \x03(\tR\x05users\"6\n" +
+	"\x05users\x18\x04 \x03(\tR\x05users\x12\x1a\n" +
+	"\bforecast\x18\x05 \x01(\bR\bforecast\"6\n" +
 	"\x10ListJobsResponse\x12\"\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0e.runink.v1.JobR\x04jobs\"\xb0\x02\n" +
 	"\x10ChangeJobRequest\x12&\n" +
@@ -1490,16 +2280,22 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x11ChangeJobResponse\"6\n" +
 	"\x15ListPartitionsRequest\x12\x1d\n" +
 	"\n" +
-	"caller_uid\x18\x01 \x01(\rR\tcallerUid\"\x96\x01\n" +
+	"caller_uid\x18\x01 \x01(\rR\tcallerUid\"\x9d\x03\n" +
 	"\x16ListPartitionsResponse\x129\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x19.runink.v1.PartitionNodesR\n" +
 	"partitions\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12'\n" +
-	"\x06caller\x18\x03 \x01(\v2\x0f.runink.v1.UserR\x06caller\"n\n" +
+	"\x06caller\x18\x03 \x01(\v2\x0f.runink.v1.UserR\x06caller\x12:\n" +
+	"\freservations\x18\x04 \x03(\v2\x16.runink.v1.ReservationR\freservations\x12.\n" +
+	"\blicences\x18\x05 \x03(\v2\x12.runink.v1.LicenceR\blicences\x12X\n" +
+	"\rlicences_used\x18\x06 \x03(\v23.runink.v1.ListPartitionsResponse.LicencesUsedEntryR\flicencesUsed\x1a?\n" +
+	"\x11LicencesUsedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"n\n" +
 	"\x0ePartitionNodes\x122\n" +
 	"\tpartition\x18\x01 \x01(\v2\x14.runink.v1.PartitionR\tpartition\x12(\n" +
-	"\x05nodes\x18\x02 \x03(\v2\x12.runink.v1.JobNodeR\x05nodes\"\xbc\x02\n" +
+	"\x05nodes\x18\x02 \x03(\v2\x12.runink.v1.JobNodeR\x05nodes\"\x83\x05\n" +
 	"\aJobNode\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -1508,24 +2304,85 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x0eallocated_cpus\x18\x05 \x01(\x05R\rallocatedCpus\x12\x16\n" +
 	"\x06memory\x18\x06 \x01(\x03R\x06memory\x12)\n" +
 	"\x10allocated_memory\x18\a \x01(\x03R\x0fallocatedMemory\x126\n" +
-	"\x06labels\x18\b \x03(\v2\x1e.runink.v1.JobNode.LabelsEntryR\x06labels\x1a9\n" +
+	"\x06labels\x18\b \x03(\v2\x1e.runink.v1.JobNode.LabelsEntryR\x06labels\x123\n" +
+	"\x05named\x18\t \x03(\v2\x1d.runink.v1.JobNode.NamedEntryR\x05named\x12O\n" +
+	"\x0fallocated_named\x18\n" +
+	" \x03(\v2&.runink.v1.JobNode.AllocatedNamedEntryR\x0eallocatedNamed\x12 \n" +
+	"\vreservation\x18\v \x01(\tR\vreservation\x12 \n" +
+	"\vmaintenance\x18\f \x01(\bR\vmaintenance\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"A\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
+	"\n" +
+	"NamedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1aA\n" +
+	"\x13AllocatedNamedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"I\n" +
+	"\x14JobPrioritiesRequest\x12\x1d\n" +
+	"\n" +
+	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x12\n" +
+	"\x04jobs\x18\x02 \x01(\bR\x04jobs\"\xa7\x01\n" +
+	"\x15JobPrioritiesResponse\x124\n" +
+	"\aweights\x18\x01 \x01(\v2\x1a.runink.v1.PriorityWeightsR\aweights\x12*\n" +
+	"\x04jobs\x18\x02 \x03(\v2\x16.runink.v1.JobPriorityR\x04jobs\x12,\n" +
+	"\x06shares\x18\x03 \x03(\v2\x14.runink.v1.FairShareR\x06shares\"\xc0\x02\n" +
+	"\vJobPriority\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
+	"\x04herd\x18\x03 \x01(\tR\x04herd\x12%\n" +
+	"\x0epartition_name\x18\x04 \x01(\tR\rpartitionName\x12\x19\n" +
+	"\bqos_name\x18\x05 \x01(\tR\aqosName\x12\x12\n" +
+	"\x04tier\x18\x06 \x01(\x03R\x04tier\x12\x1a\n" +
+	"\bpriority\x18\a \x01(\x03R\bpriority\x12\x10\n" +
+	"\x03age\x18\b \x01(\x03R\x03age\x12\x1d\n" +
+	"\n" +
+	"fair_share\x18\t \x01(\x03R\tfairShare\x12\x12\n" +
+	"\x04size\x18\n" +
+	" \x01(\x03R\x04size\x12\x1c\n" +
+	"\tpartition\x18\v \x01(\x03R\tpartition\x12\x10\n" +
+	"\x03qos\x18\f \x01(\x03R\x03qos\x12\x12\n" +
+	"\x04nice\x18\r \x01(\x03R\x04nice\"\xb0\x01\n" +
+	"\tFairShare\x12\x12\n" +
+	"\x04herd\x18\x01 \x01(\tR\x04herd\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12\x16\n" +
+	"\x06shares\x18\x03 \x01(\x03R\x06shares\x12\x14\n" +
+	"\x05share\x18\x04 \x01(\x01R\x05share\x12\x14\n" +
+	"\x05usage\x18\x05 \x01(\x03R\x05usage\x12\x1f\n" +
+	"\vusage_share\x18\x06 \x01(\x01R\n" +
+	"usageShare\x12\x16\n" +
+	"\x06factor\x18\a \x01(\x01R\x06factor\"B\n" +
+	"\x11ExplainJobRequest\x12\x1d\n" +
+	"\n" +
+	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x04R\x02id\"\xf3\x01\n" +
+	"\x12ExplainJobResponse\x12\x18\n" +
+	"\asummary\x18\x01 \x01(\tR\asummary\x12\x16\n" +
+	"\x06remedy\x18\x02 \x01(\tR\x06remedy\x12A\n" +
+	"\x0eexpected_start\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\rexpectedStart\x122\n" +
+	"\bpriority\x18\x04 \x01(\v2\x16.runink.v1.JobPriorityR\bpriority\x124\n" +
+	"\areasons\x18\x05 \x03(\v2\x1a.runink.v1.PlacementReasonR\areasons\"A\n" +
 	"\x10LaunchJobRequest\x12-\n" +
-	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyB\x06\xbaH\x03\xc8\x01\x01R\x03key\"\xc4\x01\n" +
+	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyB\x06\xbaH\x03\xc8\x01\x01R\x03key\"\x8c\x02\n" +
 	"\tJobLaunch\x12 \n" +
 	"\x03job\x18\x01 \x01(\v2\x0e.runink.v1.JobR\x03job\x12,\n" +
 	"\x06script\x18\x02 \x01(\v2\x14.runink.v1.JobScriptR\x06script\x12#\n" +
 	"\x04user\x18\x03 \x01(\v2\x0f.runink.v1.UserR\x04user\x12(\n" +
 	"\x06mounts\x18\x04 \x03(\v2\x10.runink.v1.MountR\x06mounts\x12\x18\n" +
-	"\acluster\x18\x05 \x01(\tR\acluster2\xed\x02\n" +
+	"\acluster\x18\x05 \x01(\tR\acluster\x12\x14\n" +
+	"\x05share\x18\x06 \x01(\x05R\x05share\x12\x1c\n" +
+	"\taddresses\x18\a \x03(\tR\taddresses\x12\x12\n" +
+	"\x04gpus\x18\b \x03(\x05R\x04gpus2\x86\x04\n" +
 	"\n" +
 	"JobService\x12C\n" +
 	"\x06Submit\x12\x1b.runink.v1.SubmitJobRequest\x1a\x1c.runink.v1.SubmitJobResponse\x12A\n" +
 	"\x04List\x12\x1a.runink.v1.ListJobsRequest\x1a\x1b.runink.v1.ListJobsResponse0\x01\x12C\n" +
 	"\x06Change\x12\x1b.runink.v1.ChangeJobRequest\x1a\x1c.runink.v1.ChangeJobResponse\x12U\n" +
-	"\x0eListPartitions\x12 .runink.v1.ListPartitionsRequest\x1a!.runink.v1.ListPartitionsResponse\x12;\n" +
+	"\x0eListPartitions\x12 .runink.v1.ListPartitionsRequest\x1a!.runink.v1.ListPartitionsResponse\x12O\n" +
+	"\n" +
+	"Priorities\x12\x1f.runink.v1.JobPrioritiesRequest\x1a .runink.v1.JobPrioritiesResponse\x12F\n" +
+	"\aExplain\x12\x1c.runink.v1.ExplainJobRequest\x1a\x1d.runink.v1.ExplainJobResponse\x12;\n" +
 	"\x06Launch\x12\x1b.runink.v1.LaunchJobRequest\x1a\x14.runink.v1.JobLaunchB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
 var (
@@ -1540,7 +2397,7 @@ func file_runink_v1_job_proto_rawDescGZIP() []byte {
 	return file_runink_v1_job_proto_rawDescData
 }
 
-var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_runink_v1_job_proto_goTypes = []any{
 	(*JobSpec)(nil),                // 0: runink.v1.JobSpec
 	(*JobDependency)(nil),          // 1: runink.v1.JobDependency
@@ -1549,59 +2406,100 @@ var file_runink_v1_job_proto_goTypes = []any{
 	(*SubmitJobRequest)(nil),       // 4: runink.v1.SubmitJobRequest
 	(*SubmitJobResponse)(nil),      // 5: runink.v1.SubmitJobResponse
 	(*Job)(nil),                    // 6: runink.v1.Job
-	(*ListJobsRequest)(nil),        // 7: runink.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),       // 8: runink.v1.ListJobsResponse
-	(*ChangeJobRequest)(nil),       // 9: runink.v1.ChangeJobRequest
-	(*ChangeJobResponse)(nil),      // 10: runink.v1.ChangeJobResponse
-	(*ListPartitionsRequest)(nil),  // 11: runink.v1.ListPartitionsRequest
-	(*ListPartitionsResponse)(nil), // 12: runink.v1.ListPartitionsResponse
-	(*PartitionNodes)(nil),         // 13: runink.v1.PartitionNodes
-	(*JobNode)(nil),                // 14: runink.v1.JobNode
-	(*LaunchJobRequest)(nil),       // 15: runink.v1.LaunchJobRequest
-	(*JobLaunch)(nil),              // 16: runink.v1.JobLaunch
-	nil,                            // 17: runink.v1.JobNode.LabelsEntry
-	(*timestamppb.Timestamp)(nil),  // 18: google.protobuf.Timestamp
-	(*User)(nil),                   // 19: runink.v1.User
-	(*Partition)(nil),              // 20: runink.v1.Partition
-	(*SliceKey)(nil),               // 21: runink.v1.SliceKey
-	(*Mount)(nil),                  // 22: runink.v1.Mount
+	(*JobShare)(nil),               // 7: runink.v1.JobShare
+	(*ListJobsRequest)(nil),        // 8: runink.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),       // 9: runink.v1.ListJobsResponse
+	(*ChangeJobRequest)(nil),       // 10: runink.v1.ChangeJobRequest
+	(*ChangeJobResponse)(nil),      // 11: runink.v1.ChangeJobResponse
+	(*ListPartitionsRequest)(nil),  // 12: runink.v1.ListPartitionsRequest
+	(*ListPartitionsResponse)(nil), // 13: runink.v1.ListPartitionsResponse
+	(*PartitionNodes)(nil),         // 14: runink.v1.PartitionNodes
+	(*JobNode)(nil),                // 15: runink.v1.JobNode
+	(*JobPrioritiesRequest)(nil),   // 16: runink.v1.JobPrioritiesRequest
+	(*JobPrioritiesResponse)(nil),  // 17: runink.v1.JobPrioritiesResponse
+	(*JobPriority)(nil),            // 18: runink.v1.JobPriority
+	(*FairShare)(nil),              // 19: runink.v1.FairShare
+	(*ExplainJobRequest)(nil),      // 20: runink.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),     // 21: runink.v1.ExplainJobResponse
+	(*LaunchJobRequest)(nil),       // 22: runink.v1.LaunchJobRequest
+	(*JobLaunch)(nil),              // 23: runink.v1.JobLaunch
+	nil,                            // 24: runink.v1.JobSpec.PerNodeEntry
+	nil,                            // 25: runink.v1.JobSpec.PerTaskEntry
+	nil,                            // 26: runink.v1.JobSpec.PerJobEntry
+	nil,                            // 27: runink.v1.JobShare.NamedEntry
+	nil,                            // 28: runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	nil,                            // 29: runink.v1.JobNode.LabelsEntry
+	nil,                            // 30: runink.v1.JobNode.NamedEntry
+	nil,                            // 31: runink.v1.JobNode.AllocatedNamedEntry
+	(*timestamppb.Timestamp)(nil),  // 32: google.protobuf.Timestamp
+	(*Usage)(nil),                  // 33: runink.v1.Usage
+	(*User)(nil),                   // 34: runink.v1.User
+	(*Reservation)(nil),            // 35: runink.v1.Reservation
+	(*Licence)(nil),                // 36: runink.v1.Licence
+	(*Partition)(nil),              // 37: runink.v1.Partition
+	(*PriorityWeights)(nil),        // 38: runink.v1.PriorityWeights
+	(*PlacementReason)(nil),        // 39: runink.v1.PlacementReason
+	(*SliceKey)(nil),               // 40: runink.v1.SliceKey
+	(*Mount)(nil),                  // 41: runink.v1.Mount
 }
 var file_runink_v1_job_proto_depIdxs = []int32{
 	1,  // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
 	2,  // 1: runink.v1.JobSpec.signal:type_name -> runink.v1.JobSignal
-	0,  // 2: runink.v1.SubmitJobRequest.spec:type_name -> runink.v1.JobSpec
-	3,  // 3: runink.v1.SubmitJobRequest.script:type_name -> runink.v1.JobScript
-	0,  // 4: runink.v1.Job.spec:type_name -> runink.v1.JobSpec
-	18, // 5: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
-	18, // 6: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
-	18, // 7: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
-	18, // 8: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
-	6,  // 9: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
-	13, // 10: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
-	19, // 11: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
-	20, // 12: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
-	14, // 13: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
-	17, // 14: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
-	21, // 15: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
-	6,  // 16: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
-	3,  // 17: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
-	19, // 18: runink.v1.JobLaunch.user:type_name -> runink.v1.User
-	22, // 19: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
-	4,  // 20: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
-	7,  // 21: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
-	9,  // 22: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
-	11, // 23: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
-	15, // 24: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
-	5,  // 25: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
-	8,  // 26: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
-	10, // 27: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
-	12, // 28: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
-	16, // 29: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
-	25, // [25:30] is the sub-list for method output_type
-	20, // [20:25] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	24, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
+	25, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
+	26, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
+	0,  // 5: runink.v1.SubmitJobRequest.spec:type_name -> runink.v1.JobSpec
+	3,  // 6: runink.v1.SubmitJobRequest.script:type_name -> runink.v1.JobScript
+	0,  // 7: runink.v1.Job.spec:type_name -> runink.v1.JobSpec
+	32, // 8: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
+	32, // 9: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
+	32, // 10: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
+	7,  // 11: runink.v1.Job.shares:type_name -> runink.v1.JobShare
+	33, // 12: runink.v1.Job.usage:type_name -> runink.v1.Usage
+	32, // 13: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
+	27, // 14: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
+	32, // 15: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
+	6,  // 16: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
+	14, // 17: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
+	34, // 18: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
+	35, // 19: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
+	36, // 20: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
+	28, // 21: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	37, // 22: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
+	15, // 23: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
+	29, // 24: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
+	30, // 25: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
+	31, // 26: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
+	38, // 27: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
+	18, // 28: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
+	19, // 29: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
+	32, // 30: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
+	18, // 31: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
+	39, // 32: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
+	40, // 33: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
+	6,  // 34: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
+	3,  // 35: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
+	34, // 36: runink.v1.JobLaunch.user:type_name -> runink.v1.User
+	41, // 37: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
+	4,  // 38: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
+	8,  // 39: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
+	10, // 40: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
+	12, // 41: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
+	16, // 42: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
+	20, // 43: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
+	22, // 44: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
+	5,  // 45: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
+	9,  // 46: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
+	11, // 47: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
+	13, // 48: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
+	17, // 49: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
+	21, // 50: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
+	23, // 51: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
+	45, // [45:52] is the sub-list for method output_type
+	38, // [38:45] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_job_proto_init() }
@@ -1610,6 +2508,7 @@ func file_runink_v1_job_proto_init() {
 		return
 	}
 	file_runink_v1_agent_proto_init()
+	file_runink_v1_run_proto_init()
 	file_runink_v1_site_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1617,7 +2516,7 @@ func file_runink_v1_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_job_proto_rawDesc), len(file_runink_v1_job_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -23,6 +23,8 @@ const (
 	JobService_List_FullMethodName           = "/runink.v1.JobService/List"
 	JobService_Change_FullMethodName         = "/runink.v1.JobService/Change"
 	JobService_ListPartitions_FullMethodName = "/runink.v1.JobService/ListPartitions"
+	JobService_Priorities_FullMethodName     = "/runink.v1.JobService/Priorities"
+	JobService_Explain_FullMethodName        = "/runink.v1.JobService/Explain"
 	JobService_Launch_FullMethodName         = "/runink.v1.JobService/Launch"
 )
 
@@ -41,6 +43,10 @@ type JobServiceClient interface {
 	Change(ctx context.Context, in *ChangeJobRequest, opts ...grpc.CallOption) (*ChangeJobResponse, error)
 	// ListPartitions returns the partitions with their nodes.
 	ListPartitions(ctx context.Context, in *ListPartitionsRequest, opts ...grpc.CallOption) (*ListPartitionsResponse, error)
+	// Priorities returns the parts of the priority of each waiting job, and the shares and past use of each user.
+	Priorities(ctx context.Context, in *JobPrioritiesRequest, opts ...grpc.CallOption) (*JobPrioritiesResponse, error)
+	// Explain says what a job waits for and when it is expected to start.
+	Explain(ctx context.Context, in *ExplainJobRequest, opts ...grpc.CallOption) (*ExplainJobResponse, error)
 	// Launch returns what a node needs to start a job that is placed on it.
 	Launch(ctx context.Context, in *LaunchJobRequest, opts ...grpc.CallOption) (*JobLaunch, error)
 }
@@ -102,6 +108,26 @@ func (c *jobServiceClient) ListPartitions(ctx context.Context, in *ListPartition
 	return out, nil
 }
 
+func (c *jobServiceClient) Priorities(ctx context.Context, in *JobPrioritiesRequest, opts ...grpc.CallOption) (*JobPrioritiesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(JobPrioritiesResponse)
+	err := c.cc.Invoke(ctx, JobService_Priorities_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *jobServiceClient) Explain(ctx context.Context, in *ExplainJobRequest, opts ...grpc.CallOption) (*ExplainJobResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ExplainJobResponse)
+	err := c.cc.Invoke(ctx, JobService_Explain_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *jobServiceClient) Launch(ctx context.Context, in *LaunchJobRequest, opts ...grpc.CallOption) (*JobLaunch, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(JobLaunch)
@@ -127,6 +153,10 @@ type JobServiceServer interface {
 	Change(context.Context, *ChangeJobRequest) (*ChangeJobResponse, error)
 	// ListPartitions returns the partitions with their nodes.
 	ListPartitions(context.Context, *ListPartitionsRequest) (*ListPartitionsResponse, error)
+	// Priorities returns the parts of the priority of each waiting job, and the shares and past use of each user.
+	Priorities(context.Context, *JobPrioritiesRequest) (*JobPrioritiesResponse, error)
+	// Explain says what a job waits for and when it is expected to start.
+	Explain(context.Context, *ExplainJobRequest) (*ExplainJobResponse, error)
 	// Launch returns what a node needs to start a job that is placed on it.
 	Launch(context.Context, *LaunchJobRequest) (*JobLaunch, error)
 	mustEmbedUnimplementedJobServiceServer()
@@ -150,6 +180,12 @@ func (UnimplementedJobServiceServer) Change(context.Context, *ChangeJobRequest) 
 }
 func (UnimplementedJobServiceServer) ListPartitions(context.Context, *ListPartitionsRequest) (*ListPartitionsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListPartitions not implemented")
+}
+func (UnimplementedJobServiceServer) Priorities(context.Context, *JobPrioritiesRequest) (*JobPrioritiesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Priorities not implemented")
+}
+func (UnimplementedJobServiceServer) Explain(context.Context, *ExplainJobRequest) (*ExplainJobResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Explain not implemented")
 }
 func (UnimplementedJobServiceServer) Launch(context.Context, *LaunchJobRequest) (*JobLaunch, error) {
 	return nil, status.Error(codes.Unimplemented, "method Launch not implemented")
@@ -240,6 +276,42 @@ func _JobService_ListPartitions_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _JobService_Priorities_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(JobPrioritiesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JobServiceServer).Priorities(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: JobService_Priorities_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JobServiceServer).Priorities(ctx, req.(*JobPrioritiesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _JobService_Explain_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ExplainJobRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JobServiceServer).Explain(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: JobService_Explain_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JobServiceServer).Explain(ctx, req.(*ExplainJobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _JobService_Launch_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(LaunchJobRequest)
 	if err := dec(in); err != nil {
@@ -276,6 +348,14 @@ var JobService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListPartitions",
 			Handler:    _JobService_ListPartitions_Handler,
+		},
+		{
+			MethodName: "Priorities",
+			Handler:    _JobService_Priorities_Handler,
+		},
+		{
+			MethodName: "Explain",
+			Handler:    _JobService_Explain_Handler,
 		},
 		{
 			MethodName: "Launch",

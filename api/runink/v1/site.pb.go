@@ -24,9 +24,14 @@ const (
 
 type Site struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Users         []*User                `protobuf:"bytes,1,rep,name=users,proto3" json:"users,omitempty"`           // by name
-	Mounts        []*Mount               `protobuf:"bytes,2,rep,name=mounts,proto3" json:"mounts,omitempty"`         // by name
-	Partitions    []*Partition           `protobuf:"bytes,3,rep,name=partitions,proto3" json:"partitions,omitempty"` // by name
+	Users         []*User                `protobuf:"bytes,1,rep,name=users,proto3" json:"users,omitempty"`               // by name
+	Mounts        []*Mount               `protobuf:"bytes,2,rep,name=mounts,proto3" json:"mounts,omitempty"`             // by name
+	Partitions    []*Partition           `protobuf:"bytes,3,rep,name=partitions,proto3" json:"partitions,omitempty"`     // by name
+	Accounts      []*JobAccount          `protobuf:"bytes,4,rep,name=accounts,proto3" json:"accounts,omitempty"`         // by name
+	Qos           []*QOS                 `protobuf:"bytes,5,rep,name=qos,proto3" json:"qos,omitempty"`                   // by name
+	Licences      []*Licence             `protobuf:"bytes,6,rep,name=licences,proto3" json:"licences,omitempty"`         // by name
+	Reservations  []*Reservation         `protobuf:"bytes,7,rep,name=reservations,proto3" json:"reservations,omitempty"` // by name
+	Priority      *PriorityWeights       `protobuf:"bytes,8,opt,name=priority,proto3" json:"priority,omitempty"`         // in Put, unset: they stay as they are
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -82,6 +87,41 @@ func (x *Site) GetPartitions() []*Partition {
 	return nil
 }
 
+func (x *Site) GetAccounts() []*JobAccount {
+	if x != nil {
+		return x.Accounts
+	}
+	return nil
+}
+
+func (x *Site) GetQos() []*QOS {
+	if x != nil {
+		return x.Qos
+	}
+	return nil
+}
+
+func (x *Site) GetLicences() []*Licence {
+	if x != nil {
+		return x.Licences
+	}
+	return nil
+}
+
+func (x *Site) GetReservations() []*Reservation {
+	if x != nil {
+		return x.Reservations
+	}
+	return nil
+}
+
+func (x *Site) GetPriority() *PriorityWeights {
+	if x != nil {
+		return x.Priority
+	}
+	return nil
+}
+
 // User is a Unix user who may submit jobs. The ids are the same on all hosts.
 type User struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -90,8 +130,9 @@ type User struct {
 	Gid   uint32                 `protobuf:"varint,3,opt,name=gid,proto3" json:"gid,omitempty"`  // of the primary group
 	// Supplementary groups.
 	Groups        []uint32 `protobuf:"varint,4,rep,packed,name=groups,proto3" json:"groups,omitempty"`
-	Home          string   `protobuf:"bytes,5,opt,name=home,proto3" json:"home,omitempty"`   // the home folder
-	Herds         []string `protobuf:"bytes,6,rep,name=herds,proto3" json:"herds,omitempty"` // the user's accounts; the first is the default
+	Home          string   `protobuf:"bytes,5,opt,name=home,proto3" json:"home,omitempty"`      // the home folder
+	Herds         []string `protobuf:"bytes,6,rep,name=herds,proto3" json:"herds,omitempty"`    // the user's accounts; the first is the default
+	Shares        int64    `protobuf:"varint,7,opt,name=shares,proto3" json:"shares,omitempty"` // among the users of each of those accounts; 0: 1
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -168,6 +209,13 @@ func (x *User) GetHerds() []string {
 	return nil
 }
 
+func (x *User) GetShares() int64 {
+	if x != nil {
+		return x.Shares
+	}
+	return 0
+}
+
 // Mount is a folder of the hosts that jobs see at the same path.
 type Mount struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -239,15 +287,20 @@ func (x *Mount) GetHerds() []string {
 
 // Partition is a named set of hosts with limits for jobs.
 type Partition struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Name           string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                              // as in sbatch --partition
-	Selector       string                 `protobuf:"bytes,2,opt,name=selector,proto3" json:"selector,omitempty"`                                      // the label of its nodes, KEY or KEY=VALUE
-	IsDefault      bool                   `protobuf:"varint,3,opt,name=is_default,json=isDefault,proto3" json:"is_default,omitempty"`                  // for jobs that name no partition
-	MaxTimeSeconds int64                  `protobuf:"varint,4,opt,name=max_time_seconds,json=maxTimeSeconds,proto3" json:"max_time_seconds,omitempty"` // also the default limit; 0: none
-	MemoryPerCpu   int64                  `protobuf:"varint,5,opt,name=memory_per_cpu,json=memoryPerCpu,proto3" json:"memory_per_cpu,omitempty"`       // bytes, for jobs that ask for no memory
-	MilliCpu       int64                  `protobuf:"varint,6,opt,name=milli_cpu,json=milliCpu,proto3" json:"milli_cpu,omitempty"`                     // the share of a processor that one CPU of a job gets
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Name               string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                                          // as in sbatch --partition
+	Selector           string                 `protobuf:"bytes,2,opt,name=selector,proto3" json:"selector,omitempty"`                                                  // the label of its nodes, KEY or KEY=VALUE
+	IsDefault          bool                   `protobuf:"varint,3,opt,name=is_default,json=isDefault,proto3" json:"is_default,omitempty"`                              // for jobs that name no partition
+	MaxTimeSeconds     int64                  `protobuf:"varint,4,opt,name=max_time_seconds,json=maxTimeSeconds,proto3" json:"max_time_seconds,omitempty"`             // also the default limit; 0: none
+	MemoryPerCpu       int64                  `protobuf:"varint,5,opt,name=memory_per_cpu,json=memoryPerCpu,proto3" json:"memory_per_cpu,omitempty"`                   // bytes, for jobs that ask for no memory
+	MilliCpu           int64                  `protobuf:"varint,6,opt,name=milli_cpu,json=milliCpu,proto3" json:"milli_cpu,omitempty"`                                 // the share of a processor that one CPU of a job gets
+	DefaultTimeSeconds int64                  `protobuf:"varint,7,opt,name=default_time_seconds,json=defaultTimeSeconds,proto3" json:"default_time_seconds,omitempty"` // for jobs without --time; 0: max_time_seconds
+	MaxNodes           int32                  `protobuf:"varint,8,opt,name=max_nodes,json=maxNodes,proto3" json:"max_nodes,omitempty"`                                 // of one job; 0: no limit
+	Herds              []string               `protobuf:"bytes,9,rep,name=herds,proto3" json:"herds,omitempty"`                                                        // the accounts that may use it; empty: all
+	Down               bool                   `protobuf:"varint,10,opt,name=down,proto3" json:"down,omitempty"`                                                        // jobs are accepted and do not start
+	Class              *JobClass              `protobuf:"bytes,11,opt,name=class,proto3" json:"class,omitempty"`                                                       // the rank of its jobs
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Partition) Reset() {
@@ -322,6 +375,504 @@ func (x *Partition) GetMilliCpu() int64 {
 	return 0
 }
 
+func (x *Partition) GetDefaultTimeSeconds() int64 {
+	if x != nil {
+		return x.DefaultTimeSeconds
+	}
+	return 0
+}
+
+func (x *Partition) GetMaxNodes() int32 {
+	if x != nil {
+		return x.MaxNodes
+	}
+	return 0
+}
+
+func (x *Partition) GetHerds() []string {
+	if x != nil {
+		return x.Herds
+	}
+	return nil
+}
+
+func (x *Partition) GetDown() bool {
+	if x != nil {
+		return x.Down
+	}
+	return false
+}
+
+func (x *Partition) GetClass() *JobClass {
+	if x != nil {
+		return x.Class
+	}
+	return nil
+}
+
+// JobClass is the rank that a partition or a QOS gives to its jobs.
+type JobClass struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Priority int64                  `protobuf:"varint,1,opt,name=priority,proto3" json:"priority,omitempty"` // counts in proportion to the highest of its kind
+	// The tier of a job is that of its partition plus that of its QOS. Higher tiers start first, whatever the priorities.
+	Tier          int64  `protobuf:"varint,2,opt,name=tier,proto3" json:"tier,omitempty"`
+	Preempt       string `protobuf:"bytes,3,opt,name=preempt,proto3" json:"preempt,omitempty"`                                // what a higher tier may do to its jobs; empty: nothing
+	GraceSeconds  int64  `protobuf:"varint,4,opt,name=grace_seconds,json=graceSeconds,proto3" json:"grace_seconds,omitempty"` // between the notice of a preemption and the end
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobClass) Reset() {
+	*x = JobClass{}
+	mi := &file_runink_v1_site_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobClass) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobClass) ProtoMessage() {}
+
+func (x *JobClass) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobClass.ProtoReflect.Descriptor instead.
+func (*JobClass) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *JobClass) GetPriority() int64 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
+func (x *JobClass) GetTier() int64 {
+	if x != nil {
+		return x.Tier
+	}
+	return 0
+}
+
+func (x *JobClass) GetPreempt() string {
+	if x != nil {
+		return x.Preempt
+	}
+	return ""
+}
+
+func (x *JobClass) GetGraceSeconds() int64 {
+	if x != nil {
+		return x.GraceSeconds
+	}
+	return 0
+}
+
+// JobAccount holds the rules for the jobs of a herd. A herd without one has 1 share, no QOS, and does not borrow.
+type JobAccount struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`      // of the herd
+	Shares        int64                  `protobuf:"varint,2,opt,name=shares,proto3" json:"shares,omitempty"` // for fair share; 0: 1
+	Qos           []string               `protobuf:"bytes,3,rep,name=qos,proto3" json:"qos,omitempty"`        // that its jobs may name; the first is the default
+	Borrow        *Resources             `protobuf:"bytes,4,opt,name=borrow,proto3" json:"borrow,omitempty"`  // what its jobs may use beyond the herd's quota, until a herd within its own quota needs the room
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobAccount) Reset() {
+	*x = JobAccount{}
+	mi := &file_runink_v1_site_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobAccount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobAccount) ProtoMessage() {}
+
+func (x *JobAccount) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobAccount.ProtoReflect.Descriptor instead.
+func (*JobAccount) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *JobAccount) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *JobAccount) GetShares() int64 {
+	if x != nil {
+		return x.Shares
+	}
+	return 0
+}
+
+func (x *JobAccount) GetQos() []string {
+	if x != nil {
+		return x.Qos
+	}
+	return nil
+}
+
+func (x *JobAccount) GetBorrow() *Resources {
+	if x != nil {
+		return x.Borrow
+	}
+	return nil
+}
+
+// QOS is a class of jobs with limits. A limit of 0 is none. In its resources, a CPU of a job counts as 1000 milli_cpu.
+type QOS struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Name           string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                                // as in sbatch --qos
+	Class          *JobClass              `protobuf:"bytes,2,opt,name=class,proto3" json:"class,omitempty"`                                              // the rank of its jobs; preempt and grace_seconds override those of the partition
+	MaxTimeSeconds int64                  `protobuf:"varint,3,opt,name=max_time_seconds,json=maxTimeSeconds,proto3" json:"max_time_seconds,omitempty"`   // of one job
+	MaxJobsPerUser int64                  `protobuf:"varint,4,opt,name=max_jobs_per_user,json=maxJobsPerUser,proto3" json:"max_jobs_per_user,omitempty"` // that run at once
+	MaxPerUser     *Resources             `protobuf:"bytes,5,opt,name=max_per_user,json=maxPerUser,proto3" json:"max_per_user,omitempty"`                // of one user's running jobs
+	MaxTotal       *Resources             `protobuf:"bytes,6,opt,name=max_total,json=maxTotal,proto3" json:"max_total,omitempty"`                        // of all its running jobs
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *QOS) Reset() {
+	*x = QOS{}
+	mi := &file_runink_v1_site_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QOS) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QOS) ProtoMessage() {}
+
+func (x *QOS) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QOS.ProtoReflect.Descriptor instead.
+func (*QOS) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *QOS) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *QOS) GetClass() *JobClass {
+	if x != nil {
+		return x.Class
+	}
+	return nil
+}
+
+func (x *QOS) GetMaxTimeSeconds() int64 {
+	if x != nil {
+		return x.MaxTimeSeconds
+	}
+	return 0
+}
+
+func (x *QOS) GetMaxJobsPerUser() int64 {
+	if x != nil {
+		return x.MaxJobsPerUser
+	}
+	return 0
+}
+
+func (x *QOS) GetMaxPerUser() *Resources {
+	if x != nil {
+		return x.MaxPerUser
+	}
+	return nil
+}
+
+func (x *QOS) GetMaxTotal() *Resources {
+	if x != nil {
+		return x.MaxTotal
+	}
+	return nil
+}
+
+// Licence is a counted resource of the whole cluster. Jobs ask for it as licence/NAME.
+type Licence struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`    // as in sbatch --licenses
+	Count         int64                  `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"` // how many there are
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Licence) Reset() {
+	*x = Licence{}
+	mi := &file_runink_v1_site_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Licence) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Licence) ProtoMessage() {}
+
+func (x *Licence) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Licence.ProtoReflect.Descriptor instead.
+func (*Licence) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Licence) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Licence) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+// Reservation keeps nodes for some users, or for maintenance. Other jobs start there only if they end before it begins.
+type Reservation struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                // as in sbatch --reservation
+	Nodes         []string               `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`              // their names
+	Start         int64                  `protobuf:"varint,3,opt,name=start,proto3" json:"start,omitempty"`             // in seconds since 1970
+	End           int64                  `protobuf:"varint,4,opt,name=end,proto3" json:"end,omitempty"`                 // in seconds since 1970
+	Users         []string               `protobuf:"bytes,5,rep,name=users,proto3" json:"users,omitempty"`              // who may use it
+	Herds         []string               `protobuf:"bytes,6,rep,name=herds,proto3" json:"herds,omitempty"`              // whose users may use it
+	Maintenance   bool                   `protobuf:"varint,7,opt,name=maintenance,proto3" json:"maintenance,omitempty"` // pipelines are moved off its nodes when it begins
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Reservation) Reset() {
+	*x = Reservation{}
+	mi := &file_runink_v1_site_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Reservation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Reservation) ProtoMessage() {}
+
+func (x *Reservation) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
+func (*Reservation) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Reservation) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Reservation) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *Reservation) GetStart() int64 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
+}
+
+func (x *Reservation) GetEnd() int64 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
+func (x *Reservation) GetUsers() []string {
+	if x != nil {
+		return x.Users
+	}
+	return nil
+}
+
+func (x *Reservation) GetHerds() []string {
+	if x != nil {
+		return x.Herds
+	}
+	return nil
+}
+
+func (x *Reservation) GetMaintenance() bool {
+	if x != nil {
+		return x.Maintenance
+	}
+	return false
+}
+
+// PriorityWeights are the weights of the parts of a job's priority, as in Slurm's multifactor plugin.
+type PriorityWeights struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Age             uint32                 `protobuf:"varint,1,opt,name=age,proto3" json:"age,omitempty"`                                                  // of the time that it has waited
+	FairShare       uint32                 `protobuf:"varint,2,opt,name=fair_share,json=fairShare,proto3" json:"fair_share,omitempty"`                     // of its user's rank by shares and past use
+	Size            uint32                 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`                                                // of its part of the cluster's CPUs
+	Partition       uint32                 `protobuf:"varint,4,opt,name=partition,proto3" json:"partition,omitempty"`                                      // of its partition's priority
+	Qos             uint32                 `protobuf:"varint,5,opt,name=qos,proto3" json:"qos,omitempty"`                                                  // of its QOS's priority
+	MaxAgeSeconds   int64                  `protobuf:"varint,6,opt,name=max_age_seconds,json=maxAgeSeconds,proto3" json:"max_age_seconds,omitempty"`       // after which age counts in full
+	HalfLifeSeconds int64                  `protobuf:"varint,7,opt,name=half_life_seconds,json=halfLifeSeconds,proto3" json:"half_life_seconds,omitempty"` // of past use
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *PriorityWeights) Reset() {
+	*x = PriorityWeights{}
+	mi := &file_runink_v1_site_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PriorityWeights) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PriorityWeights) ProtoMessage() {}
+
+func (x *PriorityWeights) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PriorityWeights.ProtoReflect.Descriptor instead.
+func (*PriorityWeights) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *PriorityWeights) GetAge() uint32 {
+	if x != nil {
+		return x.Age
+	}
+	return 0
+}
+
+func (x *PriorityWeights) GetFairShare() uint32 {
+	if x != nil {
+		return x.FairShare
+	}
+	return 0
+}
+
+func (x *PriorityWeights) GetSize() uint32 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *PriorityWeights) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *PriorityWeights) GetQos() uint32 {
+	if x != nil {
+		return x.Qos
+	}
+	return 0
+}
+
+func (x *PriorityWeights) GetMaxAgeSeconds() int64 {
+	if x != nil {
+		return x.MaxAgeSeconds
+	}
+	return 0
+}
+
+func (x *PriorityWeights) GetHalfLifeSeconds() int64 {
+	if x != nil {
+		return x.HalfLifeSeconds
+	}
+	return 0
+}
+
 type GetSiteRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -330,7 +881,7 @@ type GetSiteRequest struct {
 
 func (x *GetSiteRequest) Reset() {
 	*x = GetSiteRequest{}
-	mi := &file_runink_v1_site_proto_msgTypes[4]
+	mi := &file_runink_v1_site_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -342,7 +893,7 @@ func (x *GetSiteRequest) String() string {
 func (*GetSiteRequest) ProtoMessage() {}
 
 func (x *GetSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[4]
+	mi := &file_runink_v1_site_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -355,7 +906,7 @@ func (x *GetSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSiteRequest.ProtoReflect.Descriptor instead.
 func (*GetSiteRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{10}
 }
 
 type PutSiteRequest struct {
@@ -369,7 +920,7 @@ type PutSiteRequest struct {
 
 func (x *PutSiteRequest) Reset() {
 	*x = PutSiteRequest{}
-	mi := &file_runink_v1_site_proto_msgTypes[5]
+	mi := &file_runink_v1_site_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -381,7 +932,7 @@ func (x *PutSiteRequest) String() string {
 func (*PutSiteRequest) ProtoMessage() {}
 
 func (x *PutSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[5]
+	mi := &file_runink_v1_site_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -394,7 +945,7 @@ func (x *PutSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSiteRequest.ProtoReflect.Descriptor instead.
 func (*PutSiteRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PutSiteRequest) GetRequestId() string {
@@ -419,7 +970,7 @@ type PutSiteResponse struct {
 
 func (x *PutSiteResponse) Reset() {
 	*x = PutSiteResponse{}
-	mi := &file_runink_v1_site_proto_msgTypes[6]
+	mi := &file_runink_v1_site_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -431,7 +982,7 @@ func (x *PutSiteResponse) String() string {
 func (*PutSiteResponse) ProtoMessage() {}
 
 func (x *PutSiteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[6]
+	mi := &file_runink_v1_site_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -444,7 +995,7 @@ func (x *PutSiteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSiteResponse.ProtoReflect.Descriptor instead.
 func (*PutSiteResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{12}
 }
 
 type DeleteFromSiteRequest struct {
@@ -459,7 +1010,7 @@ type DeleteFromSiteRequest struct {
 
 func (x *DeleteFromSiteRequest) Reset() {
 	*x = DeleteFromSiteRequest{}
-	mi := &file_runink_v1_site_proto_msgTypes[7]
+	mi := &file_runink_v1_site_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -471,7 +1022,7 @@ func (x *DeleteFromSiteRequest) String() string {
 func (*DeleteFromSiteRequest) ProtoMessage() {}
 
 func (x *DeleteFromSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[7]
+	mi := &file_runink_v1_site_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -484,7 +1035,7 @@ func (x *DeleteFromSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFromSiteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteFromSiteRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DeleteFromSiteRequest) GetRequestId() string {
@@ -516,7 +1067,7 @@ type DeleteFromSiteResponse struct {
 
 func (x *DeleteFromSiteResponse) Reset() {
 	*x = DeleteFromSiteResponse{}
-	mi := &file_runink_v1_site_proto_msgTypes[8]
+	mi := &file_runink_v1_site_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -528,7 +1079,7 @@ func (x *DeleteFromSiteResponse) String() string {
 func (*DeleteFromSiteResponse) ProtoMessage() {}
 
 func (x *DeleteFromSiteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[8]
+	mi := &file_runink_v1_site_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -541,20 +1092,25 @@ func (x *DeleteFromSiteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFromSiteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteFromSiteResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{14}
 }
 
 var File_runink_v1_site_proto protoreflect.FileDescriptor
 
 const file_runink_v1_site_proto_rawDesc = "" +
 	"\n" +
-	"\x14runink/v1/site.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\"\x8d\x01\n" +
+	"\x14runink/v1/site.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x16runink/v1/common.proto\"\x86\x03\n" +
 	"\x04Site\x12%\n" +
 	"\x05users\x18\x01 \x03(\v2\x0f.runink.v1.UserR\x05users\x12(\n" +
 	"\x06mounts\x18\x02 \x03(\v2\x10.runink.v1.MountR\x06mounts\x124\n" +
 	"\n" +
 	"partitions\x18\x03 \x03(\v2\x14.runink.v1.PartitionR\n" +
-	"partitions\"\xf8\x01\n" +
+	"partitions\x121\n" +
+	"\baccounts\x18\x04 \x03(\v2\x15.runink.v1.JobAccountR\baccounts\x12 \n" +
+	"\x03qos\x18\x05 \x03(\v2\x0e.runink.v1.QOSR\x03qos\x12.\n" +
+	"\blicences\x18\x06 \x03(\v2\x12.runink.v1.LicenceR\blicences\x12:\n" +
+	"\freservations\x18\a \x03(\v2\x16.runink.v1.ReservationR\freservations\x126\n" +
+	"\bpriority\x18\b \x01(\v2\x1a.runink.v1.PriorityWeightsR\bpriority\"\x9d\x02\n" +
 	"\x04User\x12>\n" +
 	"\x04name\x18\x01 \x01(\tB*\xbaH'r%2#^[a-zA-Z0-9_][a-zA-Z0-9_.@-]{0,63}$R\x04name\x12\x1f\n" +
 	"\x03uid\x18\x02 \x01(\rB\r\xbaH\n" +
@@ -564,12 +1120,13 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x06groups\x18\x04 \x03(\rB\x15\xbaH\x12\x92\x01\x0f\x10\x80\x01\"\n" +
 	"*\b\x10\x80\x80\x80\x80\b \x00R\x06groups\x12\x1f\n" +
 	"\x04home\x18\x05 \x01(\tB\v\xbaH\br\x06\x18\x80\b:\x01/R\x04home\x12\x1e\n" +
-	"\x05herds\x18\x06 \x03(\tB\b\xbaH\x05\x92\x01\x02\b\x01R\x05herds\"\x99\x01\n" +
+	"\x05herds\x18\x06 \x03(\tB\b\xbaH\x05\x92\x01\x02\b\x01R\x05herds\x12#\n" +
+	"\x06shares\x18\a \x01(\x03B\v\xbaH\b\"\x06\x18\xc0\x84=(\x00R\x06shares\"\x99\x01\n" +
 	"\x05Mount\x12?\n" +
 	"\x04name\x18\x01 \x01(\tB+\xbaH(r&2$^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$R\x04name\x12\x1c\n" +
 	"\x04path\x18\x02 \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x04path\x12\x1b\n" +
 	"\tread_only\x18\x03 \x01(\bR\breadOnly\x12\x14\n" +
-	"\x05herds\x18\x04 \x03(\tR\x05herds\"\xb9\x02\n" +
+	"\x05herds\x18\x04 \x03(\tR\x05herds\"\xf5\x03\n" +
 	"\tPartition\x12<\n" +
 	"\x04name\x18\x01 \x01(\tB(\xbaH%r#2!^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$R\x04name\x127\n" +
 	"\bselector\x18\x02 \x01(\tB\x1b\xbaH\x18r\x162\x14^[^=, ]+(=[^=, ]+)?$R\bselector\x12\x1d\n" +
@@ -580,17 +1137,68 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x0ememory_per_cpu\x18\x05 \x01(\x03B\x0e\xbaH\v\"\t\x18\x80\x80\x80\x80\x80  \x00R\fmemoryPerCpu\x12'\n" +
 	"\tmilli_cpu\x18\x06 \x01(\x03B\n" +
 	"\xbaH\a\"\x05\x18\xe8\a(\n" +
-	"R\bmilliCpu\"\x10\n" +
+	"R\bmilliCpu\x12?\n" +
+	"\x14default_time_seconds\x18\a \x01(\x03B\r\xbaH\n" +
+	"\"\b\x18\x80\x86\xb0\x96\x01(\x00R\x12defaultTimeSeconds\x12$\n" +
+	"\tmax_nodes\x18\b \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\bmaxNodes\x12\x14\n" +
+	"\x05herds\x18\t \x03(\tR\x05herds\x12\x12\n" +
+	"\x04down\x18\n" +
+	" \x01(\bR\x04down\x12)\n" +
+	"\x05class\x18\v \x01(\v2\x13.runink.v1.JobClassR\x05class\"\xbc\x01\n" +
+	"\bJobClass\x12)\n" +
+	"\bpriority\x18\x01 \x01(\x03B\r\xbaH\n" +
+	"\"\b\x18\xff\xff\xff\xff\x0f(\x00R\bpriority\x12\x1f\n" +
+	"\x04tier\x18\x02 \x01(\x03B\v\xbaH\b\"\x06\x18\xff\xff\x03(\x00R\x04tier\x122\n" +
+	"\apreempt\x18\x03 \x01(\tB\x18\xbaH\x15r\x13R\x00R\arequeueR\x06cancelR\apreempt\x120\n" +
+	"\rgrace_seconds\x18\x04 \x01(\x03B\v\xbaH\b\"\x06\x18\x80\xa3\x05(\x00R\fgraceSeconds\"\x8e\x01\n" +
+	"\n" +
+	"JobAccount\x12\x1b\n" +
+	"\x04name\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\x12#\n" +
+	"\x06shares\x18\x02 \x01(\x03B\v\xbaH\b\"\x06\x18\xc0\x84=(\x00R\x06shares\x12\x10\n" +
+	"\x03qos\x18\x03 \x03(\tR\x03qos\x12,\n" +
+	"\x06borrow\x18\x04 \x01(\v2\x14.runink.v1.ResourcesR\x06borrow\"\xc6\x02\n" +
+	"\x03QOS\x12<\n" +
+	"\x04name\x18\x01 \x01(\tB(\xbaH%r#2!^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$R\x04name\x12)\n" +
+	"\x05class\x18\x02 \x01(\v2\x13.runink.v1.JobClassR\x05class\x127\n" +
+	"\x10max_time_seconds\x18\x03 \x01(\x03B\r\xbaH\n" +
+	"\"\b\x18\x80\x86\xb0\x96\x01(\x00R\x0emaxTimeSeconds\x122\n" +
+	"\x11max_jobs_per_user\x18\x04 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x0emaxJobsPerUser\x126\n" +
+	"\fmax_per_user\x18\x05 \x01(\v2\x14.runink.v1.ResourcesR\n" +
+	"maxPerUser\x121\n" +
+	"\tmax_total\x18\x06 \x01(\v2\x14.runink.v1.ResourcesR\bmaxTotal\"m\n" +
+	"\aLicence\x12=\n" +
+	"\x04name\x18\x01 \x01(\tB)\xbaH&r$2\"^[a-zA-Z0-9][a-zA-Z0-9_.@-]{0,63}$R\x04name\x12#\n" +
+	"\x05count\x18\x02 \x01(\x03B\r\xbaH\n" +
+	"\"\b\x18\x80\x94\xeb\xdc\x03 \x00R\x05count\"\x80\x02\n" +
+	"\vReservation\x12<\n" +
+	"\x04name\x18\x01 \x01(\tB(\xbaH%r#2!^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$R\x04name\x12$\n" +
+	"\x05nodes\x18\x02 \x03(\tB\x0e\xbaH\v\x92\x01\b\b\x01\x10\x80\x80\x01\x18\x01R\x05nodes\x12\x1d\n" +
+	"\x05start\x18\x03 \x01(\x03B\a\xbaH\x04\"\x02 \x00R\x05start\x12 \n" +
+	"\x03end\x18\x04 \x01(\x03B\x0e\xbaH\v\"\t\x18\xff\x82\xd1\xff\xaf\a \x00R\x03end\x12\x14\n" +
+	"\x05users\x18\x05 \x03(\tR\x05users\x12\x14\n" +
+	"\x05herds\x18\x06 \x03(\tR\x05herds\x12 \n" +
+	"\vmaintenance\x18\a \x01(\bR\vmaintenance\"\xf8\x01\n" +
+	"\x0fPriorityWeights\x12\x10\n" +
+	"\x03age\x18\x01 \x01(\rR\x03age\x12\x1d\n" +
+	"\n" +
+	"fair_share\x18\x02 \x01(\rR\tfairShare\x12\x12\n" +
+	"\x04size\x18\x03 \x01(\rR\x04size\x12\x1c\n" +
+	"\tpartition\x18\x04 \x01(\rR\tpartition\x12\x10\n" +
+	"\x03qos\x18\x05 \x01(\rR\x03qos\x125\n" +
+	"\x0fmax_age_seconds\x18\x06 \x01(\x03B\r\xbaH\n" +
+	"\"\b\x18\x80\x86\xb0\x96\x01 \x00R\rmaxAgeSeconds\x129\n" +
+	"\x11half_life_seconds\x18\a \x01(\x03B\r\xbaH\n" +
+	"\"\b\x18\x80\x86\xb0\x96\x01 \x00R\x0fhalfLifeSeconds\"\x10\n" +
 	"\x0eGetSiteRequest\"e\n" +
 	"\x0ePutSiteRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12+\n" +
 	"\x04site\x18\x02 \x01(\v2\x0f.runink.v1.SiteB\x06\xbaH\x03\xc8\x01\x01R\x04site\"\x11\n" +
-	"\x0fPutSiteResponse\"\x8f\x01\n" +
+	"\x0fPutSiteResponse\"\xb3\x01\n" +
 	"\x15DeleteFromSiteRequest\x12&\n" +
 	"\n" +
-	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x121\n" +
-	"\x04kind\x18\x02 \x01(\tB\x1d\xbaH\x1ar\x18R\x04userR\x05mountR\tpartitionR\x04kind\x12\x1b\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12U\n" +
+	"\x04kind\x18\x02 \x01(\tBA\xbaH>r<R\x04userR\x05mountR\tpartitionR\aaccountR\x03qosR\alicenceR\vreservationR\x04kind\x12\x1b\n" +
 	"\x04name\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\"\x18\n" +
 	"\x16DeleteFromSiteResponse2\xcd\x01\n" +
 	"\vSiteService\x121\n" +
@@ -610,34 +1218,51 @@ func file_runink_v1_site_proto_rawDescGZIP() []byte {
 	return file_runink_v1_site_proto_rawDescData
 }
 
-var file_runink_v1_site_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_runink_v1_site_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_runink_v1_site_proto_goTypes = []any{
 	(*Site)(nil),                   // 0: runink.v1.Site
 	(*User)(nil),                   // 1: runink.v1.User
 	(*Mount)(nil),                  // 2: runink.v1.Mount
 	(*Partition)(nil),              // 3: runink.v1.Partition
-	(*GetSiteRequest)(nil),         // 4: runink.v1.GetSiteRequest
-	(*PutSiteRequest)(nil),         // 5: runink.v1.PutSiteRequest
-	(*PutSiteResponse)(nil),        // 6: runink.v1.PutSiteResponse
-	(*DeleteFromSiteRequest)(nil),  // 7: runink.v1.DeleteFromSiteRequest
-	(*DeleteFromSiteResponse)(nil), // 8: runink.v1.DeleteFromSiteResponse
+	(*JobClass)(nil),               // 4: runink.v1.JobClass
+	(*JobAccount)(nil),             // 5: runink.v1.JobAccount
+	(*QOS)(nil),                    // 6: runink.v1.QOS
+	(*Licence)(nil),                // 7: runink.v1.Licence
+	(*Reservation)(nil),            // 8: runink.v1.Reservation
+	(*PriorityWeights)(nil),        // 9: runink.v1.PriorityWeights
+	(*GetSiteRequest)(nil),         // 10: runink.v1.GetSiteRequest
+	(*PutSiteRequest)(nil),         // 11: runink.v1.PutSiteRequest
+	(*PutSiteResponse)(nil),        // 12: runink.v1.PutSiteResponse
+	(*DeleteFromSiteRequest)(nil),  // 13: runink.v1.DeleteFromSiteRequest
+	(*DeleteFromSiteResponse)(nil), // 14: runink.v1.DeleteFromSiteResponse
+	(*Resources)(nil),              // 15: runink.v1.Resources
 }
 var file_runink_v1_site_proto_depIdxs = []int32{
-	1, // 0: runink.v1.Site.users:type_name -> runink.v1.User
-	2, // 1: runink.v1.Site.mounts:type_name -> runink.v1.Mount
-	3, // 2: runink.v1.Site.partitions:type_name -> runink.v1.Partition
-	0, // 3: runink.v1.PutSiteRequest.site:type_name -> runink.v1.Site
-	4, // 4: runink.v1.SiteService.Get:input_type -> runink.v1.GetSiteRequest
-	5, // 5: runink.v1.SiteService.Put:input_type -> runink.v1.PutSiteRequest
-	7, // 6: runink.v1.SiteService.Delete:input_type -> runink.v1.DeleteFromSiteRequest
-	0, // 7: runink.v1.SiteService.Get:output_type -> runink.v1.Site
-	6, // 8: runink.v1.SiteService.Put:output_type -> runink.v1.PutSiteResponse
-	8, // 9: runink.v1.SiteService.Delete:output_type -> runink.v1.DeleteFromSiteResponse
-	7, // [7:10] is the sub-list for method output_type
-	4, // [4:7] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	1,  // 0: runink.v1.Site.users:type_name -> runink.v1.User
+	2,  // 1: runink.v1.Site.mounts:type_name -> runink.v1.Mount
+	3,  // 2: runink.v1.Site.partitions:type_name -> runink.v1.Partition
+	5,  // 3: runink.v1.Site.accounts:type_name -> runink.v1.JobAccount
+	6,  // 4: runink.v1.Site.qos:type_name -> runink.v1.QOS
+	7,  // 5: runink.v1.Site.licences:type_name -> runink.v1.Licence
+	8,  // 6: runink.v1.Site.reservations:type_name -> runink.v1.Reservation
+	9,  // 7: runink.v1.Site.priority:type_name -> runink.v1.PriorityWeights
+	4,  // 8: runink.v1.Partition.class:type_name -> runink.v1.JobClass
+	15, // 9: runink.v1.JobAccount.borrow:type_name -> runink.v1.Resources
+	4,  // 10: runink.v1.QOS.class:type_name -> runink.v1.JobClass
+	15, // 11: runink.v1.QOS.max_per_user:type_name -> runink.v1.Resources
+	15, // 12: runink.v1.QOS.max_total:type_name -> runink.v1.Resources
+	0,  // 13: runink.v1.PutSiteRequest.site:type_name -> runink.v1.Site
+	10, // 14: runink.v1.SiteService.Get:input_type -> runink.v1.GetSiteRequest
+	11, // 15: runink.v1.SiteService.Put:input_type -> runink.v1.PutSiteRequest
+	13, // 16: runink.v1.SiteService.Delete:input_type -> runink.v1.DeleteFromSiteRequest
+	0,  // 17: runink.v1.SiteService.Get:output_type -> runink.v1.Site
+	12, // 18: runink.v1.SiteService.Put:output_type -> runink.v1.PutSiteResponse
+	14, // 19: runink.v1.SiteService.Delete:output_type -> runink.v1.DeleteFromSiteResponse
+	17, // [17:20] is the sub-list for method output_type
+	14, // [14:17] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_site_proto_init() }
@@ -645,13 +1270,14 @@ func file_runink_v1_site_proto_init() {
 	if File_runink_v1_site_proto != nil {
 		return
 	}
+	file_runink_v1_common_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_site_proto_rawDesc), len(file_runink_v1_site_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -7,3 +7,7 @@ http:
       body: "*"
     - selector: runink.v1.JobService.ListPartitions
       get: /v1/partitions
+    - selector: runink.v1.JobService.Priorities
+      get: /v1/priorities
+    - selector: runink.v1.JobService.Explain
+      get: /v1/jobs/{id}/explanation

@@ -42,6 +42,8 @@ func Service() service.Definition {
 			v1.JobService_List_FullMethodName:           operatorsToo,
 			v1.JobService_Change_FullMethodName:         operatorsToo,
 			v1.JobService_ListPartitions_FullMethodName: operatorsToo,
+			v1.JobService_Priorities_FullMethodName:     operatorsToo,
+			v1.JobService_Explain_FullMethodName:        operatorsToo,
 		},
 		New:            func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
 		RunCommands:    register,
