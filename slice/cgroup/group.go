@@ -62,6 +62,9 @@ func (t *Tree) limit(herd, name, dir string, l Limits) (*Group, error) {
 	return &Group{dir: dir, m: m, tree: t}, nil
 }
 
+// Name is the last part of the group's path.
+func (g *Group) Name() string { return filepath.Base(g.dir) }
+
 // FD opens the group for SysProcAttr.CgroupFD. The caller closes it.
 func (g *Group) FD() (int, error) {
 	fd, err := unix.Open(g.dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -89,6 +92,7 @@ func (g *Group) Remove(ctx context.Context) error { return removeDir(ctx, g.dir)
 // Stat is what a group has used. Fields the tree has no controller for are zero.
 type Stat struct {
 	CPU        time.Duration
+	System     time.Duration // the part of CPU in the kernel
 	Memory     int64 // bytes now
 	MemoryPeak int64 // bytes; 0 before Linux 5.19
 	OOMKills   int64 // processes killed for want of memory, the herd's included
@@ -99,11 +103,13 @@ type Stat struct {
 // memory.stat and the pressure as well, which costs the kernel more than the end of a small
 // slice does, and which nobody asks for.
 func (g *Group) Stat() (Stat, error) {
-	cpu, err := g.event("cpu.stat", "usage_usec")
-	if err != nil {
+	times, err := g.read("cpu.stat")
+	cpu, cpuErr := counter(times, "usage_usec")
+	system, systemErr := counter(times, "system_usec")
+	if err := errors.Join(err, cpuErr, systemErr); err != nil {
 		return Stat{}, err
 	}
-	s := Stat{CPU: time.Duration(cpu) * time.Microsecond}
+	s := Stat{CPU: time.Duration(cpu) * time.Microsecond, System: time.Duration(system) * time.Microsecond}
 	if s.Memory, err = g.number("memory.current"); err != nil {
 		return Stat{}, err
 	}
@@ -138,11 +144,15 @@ func (g *Group) event(file, key string) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	for line := range strings.Lines(string(b)) {
+	return counter(b, key)
+}
+
+func counter(file []byte, key string) (int64, error) {
+	for line := range strings.Lines(string(file)) {
 		if k, v, ok := strings.Cut(strings.TrimSpace(line), " "); ok && k == key {
 			n, err := strconv.ParseInt(v, 10, 64)
 			if err != nil {
-				return 0, fmt.Errorf("read cgroup %s: %s: %w", g.dir, file, err)
+				return 0, fmt.Errorf("read %s of a cgroup: %w", key, err)
 			}
 			return n, nil
 		}

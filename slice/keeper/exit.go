@@ -27,8 +27,11 @@ func (k *Keeper) watch(s *slice) {
 		if serr != nil {
 			k.log.Error("read what a slice used", "slice", s.spec.ID, "err", serr)
 		}
-		e.Usage = Usage{CPU: st.CPU, MemoryPeak: st.MemoryPeak}
+		e.Usage = Usage{CPU: st.CPU, System: st.System, MemoryPeak: st.MemoryPeak}
 		e.PidsDenied, oomKills = st.PidsDenied, st.OOMKills
+	}
+	if oomKills > 0 && s.spec.Host != nil {
+		e.Detail = k.explainOOM(s, e.Usage.MemoryPeak)
 	}
 	k.mu.Lock()
 	s.settle(e, status, err, oomKills, time.Duration(k.fencedAt.Load()))

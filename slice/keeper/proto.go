@@ -39,7 +39,7 @@ type LaunchSpec struct {
 	// Kind decides which system calls the slice may make; "": sandbox.Pipeline.
 	Kind sandbox.Kind `json:"kind,omitempty"`
 
-	// Host is set for the kind sandbox.Program, and only for it.
+	// Host is set for all kinds but sandbox.Pipeline.
 	Host *sandbox.Host `json:"host,omitempty"`
 
 	// Bundle is an absolute folder of the node. The slice sees it read only at /bundle;
@@ -159,6 +159,7 @@ type Exit struct {
 // Usage is what a slice has used; zero where the node cannot measure it.
 type Usage struct {
 	CPU        time.Duration `json:"cpu"`
+	System     time.Duration `json:"system,omitempty"` // the part of CPU in the kernel; only after the exit
 	Memory     int64         `json:"memory,omitempty"` // bytes now; 0 after the exit
 	MemoryPeak int64         `json:"memory_peak"`      // bytes
 }

@@ -46,11 +46,11 @@ func (l *LaunchSpec) validate(files int) error {
 	if !l.Kind.Known() {
 		return invalid("kind", "%q is no kind of slice", l.Kind)
 	}
-	if (l.Host != nil) != (l.Kind == sandbox.Program) {
+	if (l.Host != nil) != (l.Kind != sandbox.Pipeline) {
 		return invalid("host", "programs, and only programs, run as a user of the host")
 	}
 	if l.Host != nil {
-		if err := l.Host.Validate(); err != nil {
+		if err := l.Host.Validate(firstFD, firstFD+files); err != nil {
 			return invalid("host", "%w", err)
 		}
 	}

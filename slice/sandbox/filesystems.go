@@ -11,6 +11,8 @@ import (
 // devices are the only ones a slice has.
 var devices = [...]string{"null", "zero", "full", "random", "urandom"}
 
+const safe = unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV
+
 // filesystems makes the slice's root and moves into it. Everything is built on detached
 // mounts (fsopen(2), open_tree(2)) and put in place at the end, because proc may be mounted
 // only while the old /proc is still in sight, and because the new root then needs no folder
@@ -20,12 +22,16 @@ func (b *builder) filesystems() {
 	b.do("umask", unix.SYS_UMASK, num(0o022))
 	// Nothing done here may show up outside.
 	b.do("make mounts private", unix.SYS_MOUNT, num(0), b.text("/"), num(0), num(unix.MS_REC|unix.MS_PRIVATE), num(0))
-	root := b.newFS("tmpfs", "mode=0755", "size=256k", "nr_inodes=1024")
+	if b.s.Host != nil {
+		b.hostFilesystems()
+		return
+	}
+	root := b.newFS("tmpfs", "mode=0755", "size=64k", "nr_inodes=1024")
 	tmp := b.newTmp()
 	// subset=pid: no cmdline, kcore, keys, kmsg, sys, meminfo … at all. hidepid=invisible:
 	// other users' processes do not show (in this pid namespace there should be none).
 	procOpts := []string{"hidepid=invisible", "subset=pid"}
-	if b.leave("proc") || b.s.Host != nil { // programs read cpuinfo, meminfo and the like
+	if b.leave("proc") {
 		procOpts = nil
 	}
 	proc := b.newFS("proc", procOpts...)
@@ -34,13 +40,9 @@ func (b *builder) filesystems() {
 		to    string
 		attrs uint64
 	}
-	const safe = unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV
 	mounts := []mount{
 		{tmp, "tmp", safe | unix.MOUNT_ATTR_NOEXEC},
 		{proc, "proc", safe | unix.MOUNT_ATTR_NOEXEC},
-	}
-	if b.s.Host != nil {
-		mounts[0].attrs = safe // scripts and compilers run what they write there
 	}
 	bundle := b.bundle
 	if bundle == num(-1) {
@@ -73,18 +75,20 @@ func (b *builder) filesystems() {
 		}
 		b.attach("/"+m.to, m.fd, root, m.to)
 	}
-	if b.s.Host != nil {
-		b.hostFolders(root)
+	b.enter(root)
+	if !b.leave("root") {
+		b.setAttr("make / read-only", root, safe|unix.MOUNT_ATTR_NOEXEC|unix.MOUNT_ATTR_RDONLY)
 	}
+}
+
+// enter makes an attached mount the root, and takes the old root away.
+func (b *builder) enter(root value) {
 	// pivot_root(2), "pivot_root(".", ".")": the old root ends up on top of the new one and
 	// is taken off from there.
 	b.do("enter the root", unix.SYS_FCHDIR, root)
 	b.do("pivot_root (is / still the initramfs?)", unix.SYS_PIVOT_ROOT, b.text("."), b.text("."))
 	b.do("leave the old root", unix.SYS_UMOUNT2, b.text("."), num(unix.MNT_DETACH))
 	b.do("enter the new root", unix.SYS_CHDIR, b.text("/"))
-	if !b.leave("root") {
-		b.setAttr("make / read-only", root, safe|unix.MOUNT_ATTR_NOEXEC|unix.MOUNT_ATTR_RDONLY)
-	}
 }
 
 // newTmp makes a tmpfs for the slice's user.

@@ -75,7 +75,7 @@ func judges(kind Kind) [][]bpf.Instruction {
 		opening:    oneOf(offArg0, families[:], errno(unix.EAFNOSUPPORT)),
 		requesting: oneOf(offArg1, requests[:], errno(unix.ENOTTY)),
 	}
-	if kind == Program {
+	if kind != Pipeline {
 		// getifaddrs(3) needs NETLINK_ROUTE. Without capabilities it can only read, and only the slice's own network.
 		routes := oneOf(offArg2, []uint32{unix.NETLINK_ROUTE}, errno(unix.EPROTONOSUPPORT))
 		all[opening] = slices.Concat([]bpf.Instruction{
@@ -83,6 +83,9 @@ func judges(kind Kind) [][]bpf.Instruction {
 			bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.AF_NETLINK, SkipFalse: uint8(len(routes))},
 		}, routes, all[opening])
 		all[requesting] = oneOf(offArg1, slices.Concat(requests[:], programRequests[:]), errno(unix.ENOTTY))
+	}
+	if kind == GPUProgram {
+		all[requesting] = all[allowing]
 	}
 	return all
 }

@@ -3,8 +3,6 @@ package sandbox
 import (
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path"
 	"slices"
 	"strings"
@@ -20,9 +18,14 @@ type Host struct {
 	UID    uint32   `json:"uid"`
 	GID    uint32   `json:"gid"`
 	Groups []uint32 `json:"groups,omitempty"`
+	// Root is the descriptor of a detached mount that replaces the host's system folders; 0: none.
+	Root int `json:"root,omitempty"`
 	// Mounts appear at their own paths. A folder must come before the folders inside it.
 	Mounts []Mount `json:"mounts,omitempty"`
-	// Hosts replaces the content of /etc/hosts, unless it is empty.
+	// Devices are device files of the host, which appear at their own paths.
+	Devices []string `json:"devices,omitempty"`
+	Files   []File   `json:"files,omitempty"`
+	// Hosts are lines that come first in /etc/hosts.
 	Hosts string `json:"hosts,omitempty"`
 }
 
@@ -30,16 +33,39 @@ type Host struct {
 type Mount struct {
 	Path     string `json:"path"`
 	ReadOnly bool   `json:"read_only,omitempty"`
+	// FD is the descriptor of a detached mount that takes the place of the host's folder; 0: none. Descriptors have
+	// the numbers of Spec.Files, and are closed before the program starts.
+	FD int `json:"fd,omitempty"`
 }
 
-// Validate refuses root, and paths that are not plain.
-func (h *Host) Validate() error {
+// File is a file of the system that the slice sees with text added. A file that the host lacks stays absent, unless
+// the slice has a Root.
+type File struct {
+	Path   string `json:"path"`
+	Before string `json:"before,omitempty"`
+	After  string `json:"after,omitempty"`
+}
+
+// Validate refuses root, paths that are not plain, and descriptors outside the range from first up to before end.
+func (h *Host) Validate(first, end int) error {
 	if h.UID == 0 || slices.Contains(h.gids(), 0) {
 		return errors.New("a slice cannot have root's user or group")
 	}
+	paths, fds := slices.Clone(h.Devices), []int{h.Root}
 	for _, m := range h.Mounts {
-		if !path.IsAbs(m.Path) || path.Clean(m.Path) != m.Path || m.Path == "/" {
-			return fmt.Errorf("%q is not the absolute path of a folder below /", m.Path)
+		paths, fds = append(paths, m.Path), append(fds, m.FD)
+	}
+	for _, f := range h.Files {
+		paths = append(paths, f.Path)
+	}
+	for _, p := range paths {
+		if !path.IsAbs(p) || path.Clean(p) != p || p == "/" || strings.ContainsRune(p, 0) {
+			return fmt.Errorf("%q is not an absolute path below /", p)
+		}
+	}
+	for _, fd := range fds {
+		if fd != 0 && (fd < first || fd >= end) {
+			return fmt.Errorf("descriptor %d was not passed", fd)
 		}
 	}
 	return nil
@@ -56,79 +82,6 @@ func hostMap(root int, ids ...uint32) string {
 		text = fmt.Appendf(text, "%d %d 1\n", id, id)
 	}
 	return string(text)
-}
-
-// systemFolders hold a distribution's programs and settings, and the topology of the processors.
-func systemFolders() []string {
-	return []string{"/bin", "/etc", "/lib", "/lib32", "/lib64", "/opt", "/sbin", "/usr", "/sys/devices/system"}
-}
-
-// hostFolders adds the host's folders to a root that is attached and not yet entered.
-func (b *builder) hostFolders(root value) {
-	link := func(name, target string) {
-		b.do("make "+name, unix.SYS_SYMLINKAT, b.text(target), root, b.text(name[1:]))
-	}
-	for fd, name := range []string{"/dev/stdin", "/dev/stdout", "/dev/stderr"} {
-		link(name, fmt.Sprint("/proc/self/fd/", fd))
-	}
-	for _, dir := range []string{"/dev/shm", "/var/tmp"} {
-		b.attachAt(root, b.newTmp(), dir)
-	}
-	var mounts []Mount
-	for _, dir := range systemFolders() {
-		if target, err := os.Readlink(dir); err == nil {
-			link(dir, target)
-		} else if !errors.Is(err, fs.ErrNotExist) {
-			mounts = append(mounts, Mount{dir, true})
-		}
-	}
-	for _, m := range append(mounts, b.s.Host.Mounts...) {
-		attr := &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV}
-		if m.ReadOnly {
-			attr.Attr_set |= unix.MOUNT_ATTR_RDONLY
-		}
-		tree := b.bind(m.Path, unix.AT_RECURSIVE)
-		b.do("flags of "+m.Path, unix.SYS_MOUNT_SETATTR, tree, b.text(""), num(unix.AT_EMPTY_PATH|unix.AT_RECURSIVE), b.pointer(unsafe.Pointer(attr)), num(unsafe.Sizeof(*attr)))
-		b.attachAt(root, tree, m.Path)
-	}
-	b.loginPath(root)
-	b.terminals(root)
-	b.hostNetwork(root)
-}
-
-// loginPath keeps the bundle's commands on the PATH of login shells, whose /etc/profile replaces the PATH.
-func (b *builder) loginPath(root value) {
-	const profile = "/etc/profile"
-	if info, err := os.Lstat(profile); err != nil || !info.Mode().IsRegular() {
-		return
-	}
-	b.do("make /.host-profile", unix.SYS_MKNODAT, root, b.text(".host-profile"), num(unix.S_IFREG|0o444), num(0))
-	original := b.bind(profile, 0)
-	b.setAttr("flags of "+profile, original, unix.MOUNT_ATTR_RDONLY)
-	b.attach(profile, original, root, ".host-profile")
-
-	b.replaceFile(root, profile, ". /.host-profile\nPATH="+BundleDir+"/bin:$PATH\n")
-}
-
-// replaceFile mounts a read-only file with a text over a regular file of the new root.
-func (b *builder) replaceFile(root value, file, text string) {
-	name := ".job-" + path.Base(file)
-	fd := b.do("make /"+name, unix.SYS_OPENAT, root, b.text(name), num(unix.O_CREAT|unix.O_WRONLY|unix.O_CLOEXEC), num(0o444))
-	b.do("write /"+name, unix.SYS_WRITE, fd, b.bytes([]byte(text)), num(len(text)))
-	b.exactly(len(text))
-	b.do("close", unix.SYS_CLOSE, fd)
-	b.attach(file, b.do("bind /"+name, unix.SYS_OPEN_TREE, root, b.text(name), num(unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)), root, file[1:])
-}
-
-// attachAt puts a detached mount at an absolute path of the new root, and makes the folders that lead there.
-func (b *builder) attachAt(root, tree value, at string) {
-	dir := ""
-	for part := range strings.SplitSeq(at[1:], "/") {
-		dir = path.Join(dir, part)
-		b.mkdir(root, dir)
-		b.may(unix.EEXIST)
-	}
-	b.attach(at, tree, root, dir)
 }
 
 func (b *builder) hostGroups() {

@@ -16,17 +16,21 @@ const Pipeline Kind = "pipeline"
 // Program is the kind of a slice that runs a user's programs from the host.
 const Program Kind = "program"
 
+// GPUProgram is a Program that may make any request of ioctl(2), because the drivers of GPUs have hundreds of their own.
+const GPUProgram Kind = "gpu-program"
+
 // allowed lists the system calls of each kind, those that limited judges by an argument apart. All
 // others fail: those in privileged with EPERM, and the rest with ENOSYS, on which libraries use an
 // older call. A new kind of slice gets a list of its own, so that a wider one widens no other.
 var allowed = map[Kind][]uint32{
-	Pipeline: pipelineCalls,
-	// Numerical libraries place memory on NUMA nodes, and databases use asynchronous I/O.
-	Program: slices.Concat(pipelineCalls, []uint32{
-		unix.SYS_MBIND, unix.SYS_GET_MEMPOLICY, unix.SYS_SET_MEMPOLICY, unix.SYS_TEE, unix.SYS_IOPRIO_GET,
-		unix.SYS_IO_SETUP, unix.SYS_IO_DESTROY, unix.SYS_IO_SUBMIT, unix.SYS_IO_CANCEL, unix.SYS_IO_GETEVENTS,
-	}),
+	Pipeline: pipelineCalls, Program: programCalls, GPUProgram: programCalls,
 }
+
+// Numerical libraries place memory on NUMA nodes, and databases use asynchronous I/O.
+var programCalls = slices.Concat(pipelineCalls, []uint32{
+	unix.SYS_MBIND, unix.SYS_GET_MEMPOLICY, unix.SYS_SET_MEMPOLICY, unix.SYS_TEE, unix.SYS_IOPRIO_GET,
+	unix.SYS_IO_SETUP, unix.SYS_IO_DESTROY, unix.SYS_IO_SUBMIT, unix.SYS_IO_CANCEL, unix.SYS_IO_GETEVENTS,
+})
 
 var pipelineCalls = []uint32{
 	// files: those of /tmp, /bundle and /proc, and inherited ones
