@@ -1,0 +1,108 @@
+package rootfs
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+)
+
+// layout opens the files of an OCI image layout (github.com/opencontainers/image-spec, image-layout.md).
+type layout func(name string) (io.ReadCloser, error)
+
+type descriptor struct {
+	Digest   string
+	Platform *platform
+}
+
+type platform struct{ OS, Architecture string }
+
+func (p platform) runsHere() bool { return p.OS == "linux" && p.Architecture == runtime.GOARCH }
+
+// manifest is an index, which has Manifests, or the manifest of an image.
+type manifest struct {
+	Manifests []descriptor
+	Config    descriptor
+	Layers    []descriptor
+}
+
+const (
+	maxDocument = 4 << 20
+	maxIndexes  = 4 // inside each other
+)
+
+func (s *Source) readImage(l layout) error {
+	index, err := l("index.json")
+	if err != nil {
+		return err
+	}
+	defer index.Close()
+	var m manifest
+	if err := decode(&m)(index); err != nil {
+		return fmt.Errorf("index.json: %w", err)
+	}
+	for depth := 0; depth == 0 || m.Config.Digest == ""; depth++ {
+		fit := slices.DeleteFunc(m.Manifests, func(d descriptor) bool { return d.Platform != nil && !d.Platform.runsHere() })
+		if len(fit) != 1 || depth == maxIndexes {
+			return fmt.Errorf("it holds %d images for linux/%s; copy one into a layout of its own with `skopeo copy`", len(fit), runtime.GOARCH)
+		}
+		m, s.Digest = manifest{}, strings.Replace(fit[0].Digest, ":", "-", 1)
+		if err := l.blob(fit[0], decode(&m)); err != nil {
+			return err
+		}
+	}
+	var config struct {
+		platform
+		Config struct{ Env []string }
+	}
+	if err := l.blob(m.Config, decode(&config)); err != nil {
+		return err
+	}
+	if !config.runsHere() {
+		return fmt.Errorf("the image is for %.20s/%.20s, and this node runs linux/%s", config.OS, config.Architecture, runtime.GOARCH)
+	}
+	s.Env = config.Config.Env
+	s.unpack = func(u *unpacker) error {
+		for _, layer := range m.Layers {
+			u.layer = map[string]bool{}
+			if err := l.blob(layer, u.archive); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return nil
+}
+
+func decode(into any) func(io.Reader) error {
+	return func(r io.Reader) error { return json.NewDecoder(io.LimitReader(r, maxDocument)).Decode(into) }
+}
+
+// blob gives a blob to read, and then checks its digest.
+func (l layout) blob(d descriptor, read func(io.Reader) error) error {
+	if !regexp.MustCompile(`^sha256:[0-9a-f]{64}$`).MatchString(d.Digest) {
+		return fmt.Errorf("%.80q is not a SHA-256 digest", d.Digest)
+	}
+	name := "blobs/" + strings.Replace(d.Digest, ":", "/", 1)
+	f, err := l(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	sum := sha256.New()
+	if err = read(io.TeeReader(f, sum)); err == nil {
+		_, err = io.Copy(sum, f)
+	}
+	if err == nil && fmt.Sprintf("sha256:%x", sum.Sum(nil)) != d.Digest {
+		err = errors.New("its content does not match its digest; copy the image again")
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
+}

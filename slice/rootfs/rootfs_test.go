@@ -1,0 +1,205 @@
+package rootfs
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/klauspost/compress/zstd"
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// tarOf makes a tar file of entries such as "dir/", "file=text", "link->target", "hard=>target" and "device!".
+func tarOf(t testing.TB, entries ...string) []byte {
+	var out bytes.Buffer
+	w := tar.NewWriter(&out)
+	for _, e := range entries {
+		h, text := &tar.Header{Name: e, Typeflag: tar.TypeDir, Mode: 0o4555}, ""
+		if name, to, ok := strings.Cut(e, "->"); ok {
+			h.Name, h.Linkname, h.Typeflag = name, to, tar.TypeSymlink
+		} else if name, to, ok := strings.Cut(e, "=>"); ok {
+			h.Name, h.Linkname, h.Typeflag = name, to, tar.TypeLink
+		} else if name, content, ok := strings.Cut(e, "="); ok {
+			h.Name, text, h.Size, h.Typeflag = name, content, int64(len(content)), tar.TypeReg
+		} else if strings.HasSuffix(e, "!") {
+			h.Typeflag = tar.TypeChar
+		}
+		must(t, w.WriteHeader(h))
+		_, err := w.Write([]byte(text))
+		must(t, err)
+	}
+	must(t, w.Close())
+	return out.Bytes()
+}
+
+func written(t *testing.T, content []byte) string {
+	name := filepath.Join(t.TempDir(), "root.tar")
+	must(t, os.WriteFile(name, content, 0o644))
+	return name
+}
+
+// imageOf makes an OCI layout whose index also names an image for another processor.
+func imageOf(t *testing.T, architecture string, layers ...[]byte) string {
+	dir := t.TempDir()
+	must(t, os.MkdirAll(dir+"/blobs/sha256", 0o755))
+	blob := func(content []byte) string {
+		must(t, os.WriteFile(fmt.Sprintf("%s/blobs/sha256/%x", dir, sha256.Sum256(content)), content, 0o644))
+		return fmt.Sprintf(`{"digest":"sha256:%x"}`, sha256.Sum256(content))
+	}
+	var list []string
+	for _, l := range layers {
+		list = append(list, blob(l))
+	}
+	config := blob(fmt.Appendf(nil, `{"os":"linux","architecture":%q,"config":{"Env":["PATH=/opt/bin"]}}`, architecture))
+	image := blob(fmt.Appendf(nil, `{"config":%s,"layers":[%s]}`, config, strings.Join(list, ",")))
+	index := blob(fmt.Appendf(nil, `{"manifests":[{"platform":{"os":"linux","architecture":"other"}},%s]}`, image))
+	must(t, os.WriteFile(dir+"/index.json", fmt.Appendf(nil, `{"manifests":[%s]}`, index), 0o644))
+	must(t, os.WriteFile(dir+"/oci-layout", []byte(`{"imageLayoutVersion":"1.0.0"}`), 0o644))
+	return dir
+}
+
+// unpacked returns the source, and its files and links in the form of tarOf.
+func unpacked(t *testing.T, name string) (s *Source, files string, err error) {
+	if s, err = Open(name); err != nil {
+		return nil, "", err
+	}
+	defer s.Close()
+	outer := t.TempDir()
+	must(t, os.Mkdir(outer+"/root", 0o755))
+	root, err := os.OpenRoot(outer + "/root")
+	must(t, err)
+	defer root.Close()
+	err = s.Unpack(root, func(size int64) error {
+		if size > 1000 {
+			return errors.New("the disk is full")
+		}
+		return nil
+	})
+	if beside, err := os.ReadDir(outer); err != nil || len(beside) != 1 {
+		t.Fatalf("beside the root: %v, %v", beside, err)
+	}
+	var all []string
+	must(t, fs.WalkDir(root.FS(), ".", func(name string, d fs.DirEntry, err error) error {
+		must(t, err)
+		info, err := d.Info()
+		must(t, err)
+		if info.Mode()&^(fs.ModePerm|fs.ModeDir|fs.ModeSymlink) != 0 {
+			t.Errorf("%s has the mode %v", name, info.Mode())
+		}
+		if to, err := root.Readlink(name); err == nil {
+			all = append(all, name+"->"+to)
+		} else if text, err := root.ReadFile(name); err == nil {
+			all = append(all, name+"="+string(text))
+		}
+		return nil
+	}))
+	return s, strings.Join(all, " "), err
+}
+
+func TestTar(t *testing.T) {
+	for _, c := range []struct{ name, entries, want string }{
+		{"files and links", "./ usr/ usr/a=1 usr/b=>usr/a c->usr/a", "c->usr/a usr/a=1 usr/b=1"},
+		{"an absolute link leads into the root", "var/run->/run var/run/x=1", "run/x=1 var/run->/run"},
+		{"dots stay in the root", "../a=1 up->../.. up/b=2", "a=1 b=2 up->../.."},
+		{"a later entry replaces a link", "a->b a=1 d->e d/x=1 d/ d/y=2", "a=1 d/y=2 e/x=1"},
+		{"devices and the node's folders are left out", "null! proc->/home dev/x=1 a=1", "a=1"},
+		{"a whiteout is a plain name", "a=1 .wh.a=", ".wh.a= a=1"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			if _, got, err := unpacked(t, written(t, tarOf(t, strings.Fields(c.entries)...))); err != nil || got != c.want {
+				t.Errorf("got %q, %v; want %q", got, err, c.want)
+			}
+		})
+	}
+}
+
+func TestImage(t *testing.T) {
+	var first bytes.Buffer
+	gz := gzip.NewWriter(&first)
+	_, err := gz.Write(tarOf(t, "etc/gone=1", "etc/kept=1", "opt/old=1", "opt/sub/old=1", "changed=1"))
+	must(t, errors.Join(err, gz.Close()))
+	z, err := zstd.NewWriter(nil)
+	must(t, err)
+	second := z.EncodeAll(tarOf(t, "etc/.wh.gone=", "opt/sub/new=2", "opt/.wh..wh..opq=", "changed=2"), nil)
+	dir := imageOf(t, runtime.GOARCH, first.Bytes(), second)
+	archive, err := exec.Command("tar", "-cC", dir, ".").Output()
+	must(t, err)
+	var digests []string
+	for _, name := range []string{dir, written(t, archive)} {
+		s, got, err := unpacked(t, name)
+		must(t, err)
+		if want := "changed=2 etc/kept=1 opt/sub/new=2"; got != want || !slices.Equal(s.Env, []string{"PATH=/opt/bin"}) {
+			t.Errorf("%s has %q and %q, want %q", name, got, s.Env, want)
+		}
+		digests = append(digests, s.Digest)
+	}
+	if digests[0] != digests[1] {
+		t.Errorf("folder and archive of one image have the digests %q", digests)
+	}
+}
+
+func TestFolderDigestFollowsContent(t *testing.T) {
+	dir := t.TempDir()
+	must(t, errors.Join(os.Mkdir(dir+"/bin", 0o755), os.Symlink("/bin/a", dir+"/b")))
+	digests := map[string]bool{}
+	for _, text := range []string{"1", "22"} {
+		must(t, os.WriteFile(dir+"/bin/a", []byte(text), 0o755))
+		for range 2 {
+			s, got, err := unpacked(t, dir)
+			if err != nil || got != "b->/bin/a bin/a="+text {
+				t.Fatalf("got %q, %v", got, err)
+			}
+			digests[s.Digest] = true
+		}
+	}
+	if len(digests) != 2 {
+		t.Errorf("two contents have the digests %v", digests)
+	}
+}
+
+func TestBadSources(t *testing.T) {
+	layer := tarOf(t, "a=1")
+	damaged := imageOf(t, runtime.GOARCH, layer)
+	must(t, os.WriteFile(fmt.Sprintf("%s/blobs/sha256/%x", damaged, sha256.Sum256(layer)), tarOf(t, "a=2"), 0o644))
+	for want, name := range map[string]string{
+		"no such file":                t.TempDir() + "/missing",
+		"neither a folder nor a file": os.DevNull,
+		"not a complete tar file":     written(t, []byte("#!/usr/bin/env run-singularity")),
+		"loop of symbolic links":      written(t, tarOf(t, "a->a", "a/b=1")),
+		"the disk is full":            written(t, tarOf(t, "a="+strings.Repeat("x", 1001))),
+		"Docker's old format":         written(t, tarOf(t, "manifest.json=[]")),
+		"does not match its digest":   damaged,
+		"is for linux/s390x":          imageOf(t, "s390x", layer),
+	} {
+		if _, _, err := unpacked(t, name); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+// Whatever a file holds, unpacked finds nothing beside the root and no special file in it.
+func FuzzUnpack(f *testing.F) {
+	f.Add(tarOf(f, "a/", "a/b=1", "c->/a", "c/d=>a/b"))
+	f.Add(tarOf(f, "oci-layout=", `index.json={"manifests":[{"digest":"sha256:0"}]}`))
+	f.Fuzz(func(t *testing.T, content []byte) {
+		_, files, err := unpacked(t, written(t, content))
+		t.Log(files, err)
+	})
+}

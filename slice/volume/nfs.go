@@ -1,0 +1,104 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/singleflight"
+	"golang.org/x/sys/unix"
+)
+
+// NFS mounts each export once, and keeps it until the process ends. The zero value is ready for use.
+type NFS struct {
+	mounting singleflight.Group
+	mounted  sync.Map // Export to the *os.File of a mount namespace that has it at workDir
+}
+
+// Export is a folder of an NFS 4 server.
+type Export struct {
+	Source  string // HOST:/PATH, with an IPv6 address in brackets
+	Options string // of nfs(5), separated by commas
+}
+
+// Mount returns a detached mount of an export. Only the first call for an export talks to the server.
+func (n *NFS) Mount(ctx context.Context, e Export) (*os.File, error) {
+	first := n.mounting.DoChan(e.Source+" "+e.Options, func() (any, error) {
+		if ns, ok := n.mounted.Load(e); ok {
+			return ns, nil
+		}
+		ns, err := e.mountInNamespace()
+		if err == nil {
+			n.mounted.Store(e, ns)
+		}
+		return ns, err
+	})
+	var r singleflight.Result
+	select {
+	case r = <-first:
+	case <-ctx.Done():
+		r.Err = context.Cause(ctx)
+	}
+	if r.Err != nil {
+		return nil, fmt.Errorf("%s: %w", e.Source, r.Err)
+	}
+	cloned := make(chan *os.File, 1)
+	if err := onThread(ctx, func() error {
+		if err := unix.Setns(int(r.Val.(*os.File).Fd()), unix.CLONE_NEWNS); err != nil {
+			return os.NewSyscallError("setns", err)
+		}
+		mount, err := clone(workDir)
+		cloned <- mount
+		return err
+	}); err != nil {
+		return nil, fmt.Errorf("%s: %w", e.Source, err)
+	}
+	return <-cloned, nil
+}
+
+// ServerAway reports whether Mount failed because the server did not answer.
+func ServerAway(err error) bool {
+	dns, ok := errors.AsType[*net.DNSError](err)
+	return ok && !dns.IsNotFound || errors.Is(err, unix.ETIMEDOUT) || errors.Is(err, unix.ECONNREFUSED) ||
+		errors.Is(err, unix.ECONNRESET) || errors.Is(err, unix.EHOSTUNREACH) || errors.Is(err, unix.ENETUNREACH)
+}
+
+// mountInNamespace returns a new mount namespace with the export. Before Linux 6.15 only an attached mount can be cloned.
+func (e Export) mountInNamespace() (ns *os.File, err error) {
+	mount, err := e.mount()
+	if err != nil {
+		return nil, err
+	}
+	defer mount.Close()
+	err = inNamespace(context.Background(), func() (err error) {
+		if ns, err = os.Open("/proc/thread-self/ns/mnt"); err != nil {
+			return err
+		}
+		if err := attach(mount, workDir); err != nil {
+			return errors.Join(err, ns.Close())
+		}
+		return nil
+	})
+	return ns, err
+}
+
+// mount does what mount.nfs adds to the kernel's part: it resolves the name and tries the versions.
+func (e Export) mount() (mount *os.File, err error) {
+	host, _, _ := strings.Cut(e.Source, ":/")
+	address, err := net.ResolveIPAddr("ip", strings.Trim(host, "[]"))
+	if err != nil {
+		return nil, err
+	}
+	given := strings.FieldsFunc(e.Options, func(r rune) bool { return r == ',' })
+	for _, version := range []string{"4.2", "4.1", "4.0"} {
+		options := []string{"source=" + e.Source, "addr=" + address.String(), "vers=" + version, "hard"}
+		if mount, err = newMount("nfs4", append(options, given...)...); !errors.Is(err, unix.EPROTONOSUPPORT) {
+			break
+		}
+	}
+	return mount, err
+}

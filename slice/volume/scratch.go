@@ -1,0 +1,116 @@
+package volume
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// ScratchBytes returns how much of a disk a scratch folder of that size takes, with the tables of its file system.
+func ScratchBytes(size int64) int64 { return (size + size/32 + 8<<20) &^ 4095 }
+
+// Scratch returns an empty folder of u with room for size bytes. It is an ext4 file system in disk, an empty file
+// that should have no name. The kernel encrypts contents and names (fscrypt) with a random key, which only the kernel
+// keeps, and only while the folder is mounted.
+func Scratch(ctx context.Context, disk *os.File, size int64, u User) (mount *os.File, err error) {
+	if err := unix.Fallocate(int(disk.Fd()), 0, 0, ScratchBytes(size)); err != nil {
+		return nil, fmt.Errorf("reserve %d MiB: %w", size>>20, err)
+	}
+	loop, err := newLoop(disk)
+	if err != nil {
+		return nil, fmt.Errorf("make a loop device: %w", err)
+	}
+	defer loop.Close()
+	// Without a journal and spare blocks, because nothing here has to survive a crash.
+	mkfs := exec.CommandContext(ctx, "/sbin/mke2fs", "-q", "-t", "ext4", "-T", "default", "-b", "4096", "-i", "16384", "-m", "0",
+		"-O", "encrypt,^has_journal,^resize_inode", "-E", "nodiscard,lazy_itable_init=1", loop.Name())
+	if out, err := mkfs.CombinedOutput(); err != nil {
+		return nil, fmt.Errorf("mke2fs of the package e2fsprogs: %w: %s", err, bytes.TrimSpace(out))
+	}
+	err = inNamespace(context.Background(), func() error {
+		if err := enterNew("ext4", "source="+loop.Name(), "noinit_itable", "nobarrier"); err != nil {
+			return err
+		}
+		const folder = "scratch" // ext4 does not encrypt its top folder
+		if err := os.Mkdir(folder, 0o700); err != nil {
+			return err
+		}
+		if err := encrypt(folder); err != nil {
+			return fmt.Errorf("the kernel cannot encrypt it (CONFIG_FS_ENCRYPTION): %w", err)
+		}
+		err := os.Chown(folder, int(u.UID), int(u.GID))
+		if err == nil {
+			mount, err = clone(folder)
+		}
+		return err
+	})
+	return mount, err
+}
+
+// newLoop returns a block device for a file. The device goes away with its last user.
+func newLoop(file *os.File) (*os.File, error) {
+	control, err := os.Open("/dev/loop-control")
+	if err != nil {
+		return nil, err
+	}
+	defer control.Close()
+	for {
+		n, err := unix.IoctlRetInt(int(control.Fd()), unix.LOOP_CTL_GET_FREE)
+		if err != nil {
+			return nil, err
+		}
+		loop, err := os.OpenFile(fmt.Sprint("/dev/loop", n), os.O_RDWR, 0)
+		if err != nil {
+			return nil, err
+		}
+		// Direct I/O keeps the data from being cached twice.
+		config := &unix.LoopConfig{Fd: uint32(file.Fd()), Size: 4096, Info: unix.LoopInfo64{Flags: unix.LO_FLAGS_AUTOCLEAR | unix.LO_FLAGS_DIRECT_IO}}
+		if err = unix.IoctlLoopConfigure(int(loop.Fd()), config); err == nil {
+			return loop, nil
+		}
+		if closeErr := loop.Close(); err != unix.EBUSY || closeErr != nil { // EBUSY: another process took this device first
+			return nil, errors.Join(err, closeErr)
+		}
+	}
+}
+
+// encrypt gives an empty folder a new key, as the kernel's Documentation/filesystems/fscrypt.rst describes.
+func encrypt(folder string) error {
+	dir, err := os.Open(folder)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	key := &struct {
+		unix.FscryptAddKeyArg
+		raw [unix.FSCRYPT_MAX_KEY_SIZE]byte
+	}{}
+	key.Key_spec.Type, key.Raw_size = unix.FSCRYPT_KEY_SPEC_TYPE_IDENTIFIER, uint32(len(key.raw))
+	rand.Read(key.raw[:])
+	_, _, errno := unix.Syscall(unix.SYS_IOCTL, dir.Fd(), unix.FS_IOC_ADD_ENCRYPTION_KEY, uintptr(unsafe.Pointer(key)))
+	clear(key.raw[:])
+	if errno != 0 {
+		return errno
+	}
+	policy := &unix.FscryptPolicyV2{
+		Version: unix.FSCRYPT_POLICY_V2, Flags: unix.FSCRYPT_POLICY_FLAGS_PAD_32,
+		Contents_encryption_mode: unix.FSCRYPT_MODE_AES_256_XTS, Filenames_encryption_mode: unix.FSCRYPT_MODE_AES_256_CTS,
+	}
+	copy(policy.Master_key_identifier[:], key.Key_spec.U[:])
+	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, dir.Fd(), unix.FS_IOC_SET_ENCRYPTION_POLICY, uintptr(unsafe.Pointer(policy))); errno != 0 {
+		return errno
+	}
+	// The kernel looks for its ciphers when the first file is made.
+	first, err := os.CreateTemp(folder, "")
+	if err != nil {
+		return err
+	}
+	return errors.Join(first.Close(), os.Remove(first.Name()))
+}
