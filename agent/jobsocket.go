@@ -39,7 +39,7 @@ func (a *Agent) ServeJobs(ctx context.Context, socket string) error {
 		return errors.Join(err, l.Close())
 	}
 	s := grpc.NewServer(grpc.MaxRecvMsgSize(userRequestSize), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true))
-	apiv1.RegisterJobServiceServer(s, jobProxy{leader: apiv1.NewJobServiceClient(a.cfg.API)})
+	apiv1.RegisterJobServiceServer(s, jobProxy{leader: apiv1.NewJobServiceClient(a.cfg.API), waits: make(chan struct{}, openWaits)})
 	defer context.AfterFunc(ctx, s.Stop)()
 	if err := s.Serve(&userListener{UnixListener: l, open: map[userAddr]int{}}); ctx.Err() == nil {
 		return errs.Wrap("serve "+socket, err)
@@ -128,6 +128,7 @@ func callerUID(ctx context.Context) uint32 {
 type jobProxy struct {
 	apiv1.UnimplementedJobServiceServer
 	leader apiv1.JobServiceClient
+	waits  chan struct{} // has a token for each call of Wait that may block
 }
 
 func passed[T any](answer T, err error) (T, error) { return answer, apiclient.Status(err, nil) }

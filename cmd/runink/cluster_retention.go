@@ -14,12 +14,12 @@ import (
 )
 
 func newClusterRetentionCmd() *cobra.Command {
-	var runAge, lineageAge, logs string
+	var runAge, lineageAge, jobAge, logs string
 	var runs, audit int64
 	c := &cobra.Command{
 		Use: "retention", Short: "Show or set how long what is over is kept", Args: cobra.NoArgs,
-		Long: `Show how long ended runs, lineage, audit records and logs are kept, and with flags change it. Runs beyond
-the number are deleted within minutes. Runs and lineage beyond the age are deleted when the leader has seen that
+		Long: `Show how long ended runs, lineage, the accounting of jobs, audit records and logs are kept, and with flags change it. Runs beyond
+the number are deleted within minutes. Runs, lineage and jobs beyond the age are deleted when the leader has seen that
 age for an hour: a clock that is set wrong for a moment deletes nothing. Bundles, inputs and outputs go with the
 last run that refers to them.`,
 		Example: "  runink cluster retention\n  runink cluster retention --run-age 30d --runs 20000",
@@ -34,6 +34,7 @@ last run that refers to them.`,
 				{"run-age", func() (int64, error) { return seconds("--run-age", runAge) }, &set.RunSeconds},
 				{"runs", func() (int64, error) { return runs, nil }, &set.Runs},
 				{"lineage-age", func() (int64, error) { return seconds("--lineage-age", lineageAge) }, &set.LineageSeconds},
+				{"job-age", func() (int64, error) { return seconds("--job-age", jobAge) }, &set.JobSeconds},
 				{"audit", func() (int64, error) { return audit, nil }, &set.AuditRecords},
 				{"logs", func() (int64, error) { return parseSize("--logs", logs) }, &set.LogBytes},
 			} {
@@ -59,6 +60,11 @@ last run that refers to them.`,
 			return emit(c, r, func(w io.Writer) {
 				row(w, "ended runs", fmt.Sprintf("%s, at most %d", age(r.GetRunSeconds()), r.GetRuns()))
 				row(w, "lineage", age(r.GetLineageSeconds()))
+				if r.GetJobSeconds() == 0 {
+					row(w, "accounting of jobs", "for ever")
+				} else {
+					row(w, "accounting of jobs", age(r.GetJobSeconds()))
+				}
 				row(w, "audit records", r.GetAuditRecords())
 				row(w, "logs of ended slices", size(r.GetLogBytes())+" on each node")
 			})
@@ -68,6 +74,7 @@ last run that refers to them.`,
 	f.StringVar(&runAge, "run-age", "", "how long an ended run is kept, such as 90d; 0: the default")
 	f.Int64Var(&runs, "runs", 0, "how many ended runs are kept; 0: the default")
 	f.StringVar(&lineageAge, "lineage-age", "", "how long lineage is kept, such as 400d; 0: the default")
+	f.StringVar(&jobAge, "job-age", "", "how long the accounting keeps an ended batch job, such as 730d; 0: for ever")
 	f.Int64Var(&audit, "audit", 0, "how many audit records are kept; 0: the default")
 	f.StringVar(&logs, "logs", "", "how much each node keeps of the logs of ended slices, such as 1Gi; 0: the default")
 	addOutputFlag(c)

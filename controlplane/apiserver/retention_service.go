@@ -20,13 +20,17 @@ func (c *clusterService) GetRetention(ctx context.Context, _ *v1.GetRetentionReq
 	}
 	return &v1.Retention{
 		RunSeconds: &s.RunSeconds, Runs: &s.Runs, LineageSeconds: &s.LineageSeconds, AuditRecords: &s.AuditRecords, LogBytes: &s.LogBytes,
+		JobSeconds: &s.JobSeconds,
 	}, nil
 }
 
 // SetRetention implements ClusterService.
 func (c *clusterService) SetRetention(ctx context.Context, req *v1.SetRetentionRequest) (*v1.Retention, error) {
 	r := req.GetRetention()
-	s := retention.Change{RunSeconds: r.RunSeconds, Runs: r.Runs, LineageSeconds: r.LineageSeconds, AuditRecords: r.AuditRecords, LogBytes: r.LogBytes}
+	s := retention.Change{
+		RunSeconds: r.RunSeconds, Runs: r.Runs, LineageSeconds: r.LineageSeconds, AuditRecords: r.AuditRecords, LogBytes: r.LogBytes,
+		JobSeconds: r.JobSeconds,
+	}
 	if err := c.s.host.Propose(ctx, retention.CmdSet, s, req.GetRequestId(), nil); err != nil {
 		return nil, err
 	}

@@ -1,8 +1,9 @@
-// Package retention owns how long the control plane keeps what is over: ended runs, lineage, audit records
-// and logs. It holds the settings, in Barn below /retention; the owners of the records delete them by it.
+// Package retention owns how long the control plane keeps what is over: ended runs, lineage, audit records,
+// logs and the accounting of jobs. It holds the settings, in Barn below /retention; the owners of the records delete them by it.
 package retention
 
 import (
+	"cmp"
 	"encoding/json"
 	"math"
 	"time"
@@ -17,7 +18,8 @@ type Settings struct {
 	Runs           int64 `json:"runs,omitempty"`            // ended ones
 	LineageSeconds int64 `json:"lineage_seconds,omitempty"` // since a run was committed
 	AuditRecords   int64 `json:"audit_records,omitempty"`
-	LogBytes       int64 `json:"log_bytes,omitempty"` // of ended slices, on each node
+	LogBytes       int64 `json:"log_bytes,omitempty"`   // of ended slices, on each node
+	JobSeconds     int64 `json:"job_seconds,omitempty"` // since a batch job ended; the default is for ever
 }
 
 // Change is the payload of CmdSet: what is nil stays as it is.
@@ -27,6 +29,7 @@ type Change struct {
 	LineageSeconds *int64 `json:"lineage_seconds,omitempty"`
 	AuditRecords   *int64 `json:"audit_records,omitempty"`
 	LogBytes       *int64 `json:"log_bytes,omitempty"`
+	JobSeconds     *int64 `json:"job_seconds,omitempty"`
 }
 
 const day = 24 * 60 * 60
@@ -35,7 +38,7 @@ const day = 24 * 60 * 60
 var Defaults = Settings{RunSeconds: 90 * day, Runs: 100_000, LineageSeconds: 400 * day, AuditRecords: barn.AuditKept, LogBytes: 256 << 20}
 
 // least keeps a slip of the hand from deleting what is needed to see it.
-var least = Settings{RunSeconds: 60 * 60, Runs: 100, LineageSeconds: 60 * 60, AuditRecords: 1000, LogBytes: 1 << 20}
+var least = Settings{RunSeconds: 60 * 60, Runs: 100, LineageSeconds: 60 * 60, AuditRecords: 1000, LogBytes: 1 << 20, JobSeconds: 60 * 60}
 
 const key = "/retention"
 
@@ -86,6 +89,7 @@ func (s *Settings) fields() []field {
 		{"lineage_seconds", &s.LineageSeconds},
 		{"audit_records", &s.AuditRecords},
 		{"log_bytes", &s.LogBytes},
+		{"job_seconds", &s.JobSeconds},
 	}
 }
 
@@ -130,6 +134,9 @@ func (s Settings) RunAge() time.Duration { return duration(s.RunSeconds) }
 
 // LineageAge is how long the lineage of a committed run is kept.
 func (s Settings) LineageAge() time.Duration { return duration(s.LineageSeconds) }
+
+// JobAge is how long the accounting keeps a batch job that has ended.
+func (s Settings) JobAge() time.Duration { return duration(cmp.Or(s.JobSeconds, math.MaxInt64)) }
 
 // duration is the longest one, 292 years, for whoever means for ever by a larger number.
 func duration(seconds int64) time.Duration {

@@ -40,7 +40,7 @@ var matrix = []rule{
 	{"controlplane/schedules", []string{"api", "internal", "controlplane/barn", "controlplane/artifacts"}},
 	{"controlplane/service", []string{"api", "internal", "controlplane/barn", "controlplane/identity", "controlplane/secrets", "controlplane/runs"}},
 	{"controlplane/address", []string{"api", "internal", "controlplane/barn", "controlplane/identity", "controlplane/secrets", "controlplane/service"}},
-	{"controlplane/services", []string{"api", "internal", "controlplane/barn", "controlplane/identity", "controlplane/secrets", "controlplane/runs", "controlplane/service", "controlplane/address", "controlplane/scheduler"}},
+	{"controlplane/services", []string{"api", "internal", "controlplane/barn", "controlplane/identity", "controlplane/secrets", "controlplane/runs", "controlplane/service", "controlplane/address", "controlplane/scheduler", "controlplane/retention"}},
 	{"controlplane/runs", []string{"api", "internal", "controlplane/barn", "controlplane/scheduler", "controlplane/artifacts", "controlplane/retention"}},
 	{"controlplane/apiserver/ui", []string{"api", "internal", "controlplane/apiserver/rest"}},
 	{"controlplane/apiserver", []string{"api", "internal", "controlplane"}},

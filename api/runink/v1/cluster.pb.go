@@ -1763,6 +1763,7 @@ type Retention struct {
 	LineageSeconds *int64                 `protobuf:"varint,3,opt,name=lineage_seconds,json=lineageSeconds,proto3,oneof" json:"lineage_seconds,omitempty"` // since a run was committed
 	AuditRecords   *int64                 `protobuf:"varint,4,opt,name=audit_records,json=auditRecords,proto3,oneof" json:"audit_records,omitempty"`       // the oldest go first
 	LogBytes       *int64                 `protobuf:"varint,5,opt,name=log_bytes,json=logBytes,proto3,oneof" json:"log_bytes,omitempty"`                   // of ended slices, on each node
+	JobSeconds     *int64                 `protobuf:"varint,6,opt,name=job_seconds,json=jobSeconds,proto3,oneof" json:"job_seconds,omitempty"`             // accounting, since a batch job ended; 0: for ever
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1828,6 +1829,13 @@ func (x *Retention) GetAuditRecords() int64 {
 func (x *Retention) GetLogBytes() int64 {
 	if x != nil && x.LogBytes != nil {
 		return *x.LogBytes
+	}
+	return 0
+}
+
+func (x *Retention) GetJobSeconds() int64 {
+	if x != nil && x.JobSeconds != nil {
+		return *x.JobSeconds
 	}
 	return 0
 }
@@ -3232,20 +3240,23 @@ const file_runink_v1_cluster_proto_rawDesc = "" +
 	"\xbaH\a\x92\x01\x04\b\x01\x10\x10R\x04keys\"&\n" +
 	"\x10HoldKeysResponse\x12\x12\n" +
 	"\x04held\x18\x01 \x03(\tR\x04held\"\x15\n" +
-	"\x13GetRetentionRequest\"\xbe\x02\n" +
+	"\x13GetRetentionRequest\"\xfd\x02\n" +
 	"\tRetention\x12-\n" +
 	"\vrun_seconds\x18\x01 \x01(\x03B\a\xbaH\x04\"\x02(\x00H\x00R\n" +
 	"runSeconds\x88\x01\x01\x12 \n" +
 	"\x04runs\x18\x02 \x01(\x03B\a\xbaH\x04\"\x02(\x00H\x01R\x04runs\x88\x01\x01\x125\n" +
 	"\x0flineage_seconds\x18\x03 \x01(\x03B\a\xbaH\x04\"\x02(\x00H\x02R\x0elineageSeconds\x88\x01\x01\x121\n" +
 	"\raudit_records\x18\x04 \x01(\x03B\a\xbaH\x04\"\x02(\x00H\x03R\fauditRecords\x88\x01\x01\x12)\n" +
-	"\tlog_bytes\x18\x05 \x01(\x03B\a\xbaH\x04\"\x02(\x00H\x04R\blogBytes\x88\x01\x01B\x0e\n" +
+	"\tlog_bytes\x18\x05 \x01(\x03B\a\xbaH\x04\"\x02(\x00H\x04R\blogBytes\x88\x01\x01\x12-\n" +
+	"\vjob_seconds\x18\x06 \x01(\x03B\a\xbaH\x04\"\x02(\x00H\x05R\n" +
+	"jobSeconds\x88\x01\x01B\x0e\n" +
 	"\f_run_secondsB\a\n" +
 	"\x05_runsB\x12\n" +
 	"\x10_lineage_secondsB\x10\n" +
 	"\x0e_audit_recordsB\f\n" +
 	"\n" +
-	"_log_bytes\"y\n" +
+	"_log_bytesB\x0e\n" +
+	"\f_job_seconds\"y\n" +
 	"\x13SetRetentionRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12:\n" +

@@ -655,32 +655,34 @@ func (x *SubmitJobResponse) GetId() uint64 {
 
 // Job is a job, one element of an array, or several elements of an array that never got an id of their own.
 type Job struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`                                            // of the job or element; for several elements, the id of their array
-	ArrayId       uint64                 `protobuf:"varint,2,opt,name=array_id,json=arrayId,proto3" json:"array_id,omitempty"`                   // 0: it is not part of an array
-	Indexes       string                 `protobuf:"bytes,3,opt,name=indexes,proto3" json:"indexes,omitempty"`                                   // in the array, such as 3 or 4-15
-	User          string                 `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`                                         // who submitted it
-	Uid           uint32                 `protobuf:"varint,5,opt,name=uid,proto3" json:"uid,omitempty"`                                          // of the user
-	Spec          *JobSpec               `protobuf:"bytes,6,opt,name=spec,proto3" json:"spec,omitempty"`                                         // what it asked for
-	Cpus          int32                  `protobuf:"varint,7,opt,name=cpus,proto3" json:"cpus,omitempty"`                                        // that it gets on all nodes together
-	Memory        int64                  `protobuf:"varint,8,opt,name=memory,proto3" json:"memory,omitempty"`                                    // that it gets on its first node, in bytes
-	State         string                 `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`                                       // PENDING RUNNING COMPLETING COMPLETED FAILED CANCELLED TIMEOUT OUT_OF_MEMORY NODE_FAIL PREEMPTED
-	Reason        string                 `protobuf:"bytes,10,opt,name=reason,proto3" json:"reason,omitempty"`                                    // Slurm's word for why it waits or failed, such as Resources or NonZeroExitCode
-	Message       string                 `protobuf:"bytes,11,opt,name=message,proto3" json:"message,omitempty"`                                  // why it failed or who cancelled it, for people
-	Node          string                 `protobuf:"bytes,12,opt,name=node,proto3" json:"node,omitempty"`                                        // where its script runs or ran
-	ExitCode      int32                  `protobuf:"varint,13,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`               // of the script
-	ExitSignal    int32                  `protobuf:"varint,14,opt,name=exit_signal,json=exitSignal,proto3" json:"exit_signal,omitempty"`         // that ended the script
-	Restarts      int32                  `protobuf:"varint,15,opt,name=restarts,proto3" json:"restarts,omitempty"`                               // how often it was requeued
-	Submitted     *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=submitted,proto3" json:"submitted,omitempty"`                              // when
-	Started       *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=started,proto3" json:"started,omitempty"`                                  // its last attempt
-	Ended         *timestamppb.Timestamp `protobuf:"bytes,18,opt,name=ended,proto3" json:"ended,omitempty"`                                      // unset until it is over
-	Run           string                 `protobuf:"bytes,19,opt,name=run,proto3" json:"run,omitempty"`                                          // the id of its run; empty while it has none
-	Shares        []*JobShare            `protobuf:"bytes,20,rep,name=shares,proto3" json:"shares,omitempty"`                                    // one for each node; the script runs on the first
-	Usage         *Usage                 `protobuf:"bytes,21,opt,name=usage,proto3" json:"usage,omitempty"`                                      // of its last attempt on all nodes, once it has ended; peak_memory is that of one node
-	Priority      int64                  `protobuf:"varint,22,opt,name=priority,proto3" json:"priority,omitempty"`                               // while it waits; the higher one starts first
-	ExpectedStart *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=expected_start,json=expectedStart,proto3" json:"expected_start,omitempty"` // while it waits, if the scheduler has an estimate
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Id              uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`                                                  // of the job or element; for several elements, the id of their array
+	ArrayId         uint64                 `protobuf:"varint,2,opt,name=array_id,json=arrayId,proto3" json:"array_id,omitempty"`                         // 0: it is not part of an array
+	Indexes         string                 `protobuf:"bytes,3,opt,name=indexes,proto3" json:"indexes,omitempty"`                                         // in the array, such as 3 or 4-15
+	User            string                 `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`                                               // who submitted it
+	Uid             uint32                 `protobuf:"varint,5,opt,name=uid,proto3" json:"uid,omitempty"`                                                // of the user
+	Spec            *JobSpec               `protobuf:"bytes,6,opt,name=spec,proto3" json:"spec,omitempty"`                                               // what it asked for
+	Cpus            int32                  `protobuf:"varint,7,opt,name=cpus,proto3" json:"cpus,omitempty"`                                              // that it gets on all nodes together
+	Memory          int64                  `protobuf:"varint,8,opt,name=memory,proto3" json:"memory,omitempty"`                                          // that it gets on its first node, in bytes
+	State           string                 `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`                                             // PENDING RUNNING COMPLETING COMPLETED FAILED CANCELLED TIMEOUT OUT_OF_MEMORY NODE_FAIL PREEMPTED
+	Reason          string                 `protobuf:"bytes,10,opt,name=reason,proto3" json:"reason,omitempty"`                                          // Slurm's word for why it waits or failed, such as Resources or NonZeroExitCode
+	Message         string                 `protobuf:"bytes,11,opt,name=message,proto3" json:"message,omitempty"`                                        // why it failed or who cancelled it, for people
+	Node            string                 `protobuf:"bytes,12,opt,name=node,proto3" json:"node,omitempty"`                                              // where its script runs or ran
+	ExitCode        int32                  `protobuf:"varint,13,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`                     // of the script
+	ExitSignal      int32                  `protobuf:"varint,14,opt,name=exit_signal,json=exitSignal,proto3" json:"exit_signal,omitempty"`               // that ended the script
+	Restarts        int32                  `protobuf:"varint,15,opt,name=restarts,proto3" json:"restarts,omitempty"`                                     // how often it was requeued
+	Submitted       *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=submitted,proto3" json:"submitted,omitempty"`                                    // when
+	Started         *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=started,proto3" json:"started,omitempty"`                                        // its last attempt
+	Ended           *timestamppb.Timestamp `protobuf:"bytes,18,opt,name=ended,proto3" json:"ended,omitempty"`                                            // unset until it is over
+	Run             string                 `protobuf:"bytes,19,opt,name=run,proto3" json:"run,omitempty"`                                                // the id of its run; empty while it has none
+	Shares          []*JobShare            `protobuf:"bytes,20,rep,name=shares,proto3" json:"shares,omitempty"`                                          // one for each node; the script runs on the first
+	Usage           *Usage                 `protobuf:"bytes,21,opt,name=usage,proto3" json:"usage,omitempty"`                                            // of its last attempt on all nodes, once it has ended; peak_memory is that of one node
+	Priority        int64                  `protobuf:"varint,22,opt,name=priority,proto3" json:"priority,omitempty"`                                     // while it waits; the higher one starts first
+	ExpectedStart   *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=expected_start,json=expectedStart,proto3" json:"expected_start,omitempty"`       // while it waits, if the scheduler has an estimate
+	Steps           []*JobStep             `protobuf:"bytes,40,rep,name=steps,proto3" json:"steps,omitempty"`                                            // of all attempts; only with details
+	EarlierAttempts []*Job                 `protobuf:"bytes,41,rep,name=earlier_attempts,json=earlierAttempts,proto3" json:"earlier_attempts,omitempty"` // oldest first, each with only what differs between attempts; only with details
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
@@ -874,6 +876,145 @@ func (x *Job) GetExpectedStart() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Job) GetSteps() []*JobStep {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *Job) GetEarlierAttempts() []*Job {
+	if x != nil {
+		return x.EarlierAttempts
+	}
+	return nil
+}
+
+// JobStep is one call of srun in a job, as srun reports it.
+type JobStep struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`                            // from 0 in each attempt
+	Attempt       int32                  `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`                          // how often the job had been requeued; set by the cluster
+	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`                                 // for people
+	Tasks         int32                  `protobuf:"varint,4,opt,name=tasks,proto3" json:"tasks,omitempty"`                              // on all its nodes
+	Cpus          int32                  `protobuf:"varint,5,opt,name=cpus,proto3" json:"cpus,omitempty"`                                // on all its nodes
+	Shares        []uint32               `protobuf:"varint,6,rep,packed,name=shares,proto3" json:"shares,omitempty"`                     // its nodes, as positions in Job.shares; empty: the first
+	Started       *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=started,proto3" json:"started,omitempty"`                           // when
+	Ended         *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=ended,proto3" json:"ended,omitempty"`                               // unset while it runs, and if srun was killed
+	ExitCode      int32                  `protobuf:"varint,9,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`        // the highest of its tasks
+	ExitSignal    int32                  `protobuf:"varint,10,opt,name=exit_signal,json=exitSignal,proto3" json:"exit_signal,omitempty"` // that ended a task
+	Usage         *Usage                 `protobuf:"bytes,11,opt,name=usage,proto3" json:"usage,omitempty"`                              // of its tasks; peak_memory is that of one task
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobStep) Reset() {
+	*x = JobStep{}
+	mi := &file_runink_v1_job_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobStep) ProtoMessage() {}
+
+func (x *JobStep) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobStep.ProtoReflect.Descriptor instead.
+func (*JobStep) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *JobStep) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *JobStep) GetAttempt() int32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *JobStep) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *JobStep) GetTasks() int32 {
+	if x != nil {
+		return x.Tasks
+	}
+	return 0
+}
+
+func (x *JobStep) GetCpus() int32 {
+	if x != nil {
+		return x.Cpus
+	}
+	return 0
+}
+
+func (x *JobStep) GetShares() []uint32 {
+	if x != nil {
+		return x.Shares
+	}
+	return nil
+}
+
+func (x *JobStep) GetStarted() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Started
+	}
+	return nil
+}
+
+func (x *JobStep) GetEnded() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Ended
+	}
+	return nil
+}
+
+func (x *JobStep) GetExitCode() int32 {
+	if x != nil {
+		return x.ExitCode
+	}
+	return 0
+}
+
+func (x *JobStep) GetExitSignal() int32 {
+	if x != nil {
+		return x.ExitSignal
+	}
+	return 0
+}
+
+func (x *JobStep) GetUsage() *Usage {
+	if x != nil {
+		return x.Usage
+	}
+	return nil
+}
+
 // JobShare is the part of a job on one node.
 type JobShare struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -888,7 +1029,7 @@ type JobShare struct {
 
 func (x *JobShare) Reset() {
 	*x = JobShare{}
-	mi := &file_runink_v1_job_proto_msgTypes[7]
+	mi := &file_runink_v1_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -900,7 +1041,7 @@ func (x *JobShare) String() string {
 func (*JobShare) ProtoMessage() {}
 
 func (x *JobShare) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[7]
+	mi := &file_runink_v1_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -913,7 +1054,7 @@ func (x *JobShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobShare.ProtoReflect.Descriptor instead.
 func (*JobShare) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *JobShare) GetNode() string {
@@ -955,17 +1096,20 @@ type ListJobsRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	CallerUid uint32                 `protobuf:"varint,1,opt,name=caller_uid,json=callerUid,proto3" json:"caller_uid,omitempty"` // set by the agent
 	// Only these jobs, arrays or elements, in any state. Unknown ids are left out.
-	Ids           []uint64               `protobuf:"varint,2,rep,packed,name=ids,proto3" json:"ids,omitempty"`
-	EndedSince    *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=ended_since,json=endedSince,proto3" json:"ended_since,omitempty"` // without ids: also jobs that ended since then
-	Users         []string               `protobuf:"bytes,4,rep,name=users,proto3" json:"users,omitempty"`                             // only of these users
-	Forecast      bool                   `protobuf:"varint,5,opt,name=forecast,proto3" json:"forecast,omitempty"`                      // estimate the start of all waiting jobs, not only of the first ones
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Ids            []uint64               `protobuf:"varint,2,rep,packed,name=ids,proto3" json:"ids,omitempty"`
+	EndedSince     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=ended_since,json=endedSince,proto3" json:"ended_since,omitempty"`             // without ids: also jobs that ended since then
+	Users          []string               `protobuf:"bytes,4,rep,name=users,proto3" json:"users,omitempty"`                                         // only of these users
+	Forecast       bool                   `protobuf:"varint,5,opt,name=forecast,proto3" json:"forecast,omitempty"`                                  // estimate the start of all waiting jobs, not only of the first ones
+	Uids           []uint32               `protobuf:"varint,8,rep,packed,name=uids,proto3" json:"uids,omitempty"`                                   // as users; a job must be of one of either list
+	SubmittedUntil *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=submitted_until,json=submittedUntil,proto3" json:"submitted_until,omitempty"` // only jobs that were submitted until then
+	Details        bool                   `protobuf:"varint,7,opt,name=details,proto3" json:"details,omitempty"`                                    // with steps, earlier attempts, and the usage so far of running jobs
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[8]
+	mi := &file_runink_v1_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -977,7 +1121,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[8]
+	mi := &file_runink_v1_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -990,7 +1134,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListJobsRequest) GetCallerUid() uint32 {
@@ -1028,6 +1172,27 @@ func (x *ListJobsRequest) GetForecast() bool {
 	return false
 }
 
+func (x *ListJobsRequest) GetUids() []uint32 {
+	if x != nil {
+		return x.Uids
+	}
+	return nil
+}
+
+func (x *ListJobsRequest) GetSubmittedUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SubmittedUntil
+	}
+	return nil
+}
+
+func (x *ListJobsRequest) GetDetails() bool {
+	if x != nil {
+		return x.Details
+	}
+	return false
+}
+
 type ListJobsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"` // the next ones
@@ -1037,7 +1202,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[9]
+	mi := &file_runink_v1_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1049,7 +1214,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[9]
+	mi := &file_runink_v1_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1062,7 +1227,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListJobsResponse) GetJobs() []*Job {
@@ -1070,6 +1235,347 @@ func (x *ListJobsResponse) GetJobs() []*Job {
 		return x.Jobs
 	}
 	return nil
+}
+
+type WaitForJobRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	CallerUid     uint32                 `protobuf:"varint,1,opt,name=caller_uid,json=callerUid,proto3" json:"caller_uid,omitempty"` // set by the agent
+	Id            uint64                 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`                                // of a job or an array; an element stands for its array
+	Seconds       int32                  `protobuf:"varint,3,opt,name=seconds,proto3" json:"seconds,omitempty"`                      // how long the call may wait
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitForJobRequest) Reset() {
+	*x = WaitForJobRequest{}
+	mi := &file_runink_v1_job_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitForJobRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitForJobRequest) ProtoMessage() {}
+
+func (x *WaitForJobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitForJobRequest.ProtoReflect.Descriptor instead.
+func (*WaitForJobRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *WaitForJobRequest) GetCallerUid() uint32 {
+	if x != nil {
+		return x.CallerUid
+	}
+	return 0
+}
+
+func (x *WaitForJobRequest) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *WaitForJobRequest) GetSeconds() int32 {
+	if x != nil {
+		return x.Seconds
+	}
+	return 0
+}
+
+type WaitForJobResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Worst         *Job                   `protobuf:"bytes,1,opt,name=worst,proto3" json:"worst,omitempty"` // the job, or the element with the highest exit code; unset if it has not ended
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitForJobResponse) Reset() {
+	*x = WaitForJobResponse{}
+	mi := &file_runink_v1_job_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitForJobResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitForJobResponse) ProtoMessage() {}
+
+func (x *WaitForJobResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitForJobResponse.ProtoReflect.Descriptor instead.
+func (*WaitForJobResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *WaitForJobResponse) GetWorst() *Job {
+	if x != nil {
+		return x.Worst
+	}
+	return nil
+}
+
+type RecordStepRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The same id has the same answer, and no second effect.
+	RequestId     string   `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	CallerUid     uint32   `protobuf:"varint,2,opt,name=caller_uid,json=callerUid,proto3" json:"caller_uid,omitempty"` // set by the agent
+	Id            uint64   `protobuf:"varint,3,opt,name=id,proto3" json:"id,omitempty"`                                // of a job or an element
+	Step          *JobStep `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`                             // as it is at present
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordStepRequest) Reset() {
+	*x = RecordStepRequest{}
+	mi := &file_runink_v1_job_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordStepRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordStepRequest) ProtoMessage() {}
+
+func (x *RecordStepRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordStepRequest.ProtoReflect.Descriptor instead.
+func (*RecordStepRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *RecordStepRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *RecordStepRequest) GetCallerUid() uint32 {
+	if x != nil {
+		return x.CallerUid
+	}
+	return 0
+}
+
+func (x *RecordStepRequest) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *RecordStepRequest) GetStep() *JobStep {
+	if x != nil {
+		return x.Step
+	}
+	return nil
+}
+
+type RecordStepResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordStepResponse) Reset() {
+	*x = RecordStepResponse{}
+	mi := &file_runink_v1_job_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordStepResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordStepResponse) ProtoMessage() {}
+
+func (x *RecordStepResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordStepResponse.ProtoReflect.Descriptor instead.
+func (*RecordStepResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{14}
+}
+
+type ReportUsageRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Jobs          []*AttemptUsage        `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"` // all that run on the node
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportUsageRequest) Reset() {
+	*x = ReportUsageRequest{}
+	mi := &file_runink_v1_job_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportUsageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportUsageRequest) ProtoMessage() {}
+
+func (x *ReportUsageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportUsageRequest.ProtoReflect.Descriptor instead.
+func (*ReportUsageRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *ReportUsageRequest) GetJobs() []*AttemptUsage {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+type AttemptUsage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           *SliceKey              `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`     // the attempt
+	Usage         *Usage                 `protobuf:"bytes,2,opt,name=usage,proto3" json:"usage,omitempty"` // so far
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AttemptUsage) Reset() {
+	*x = AttemptUsage{}
+	mi := &file_runink_v1_job_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AttemptUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AttemptUsage) ProtoMessage() {}
+
+func (x *AttemptUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AttemptUsage.ProtoReflect.Descriptor instead.
+func (*AttemptUsage) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *AttemptUsage) GetKey() *SliceKey {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *AttemptUsage) GetUsage() *Usage {
+	if x != nil {
+		return x.Usage
+	}
+	return nil
+}
+
+type ReportUsageResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportUsageResponse) Reset() {
+	*x = ReportUsageResponse{}
+	mi := &file_runink_v1_job_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportUsageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportUsageResponse) ProtoMessage() {}
+
+func (x *ReportUsageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportUsageResponse.ProtoReflect.Descriptor instead.
+func (*ReportUsageResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{17}
 }
 
 type ChangeJobRequest struct {
@@ -1090,7 +1596,7 @@ type ChangeJobRequest struct {
 
 func (x *ChangeJobRequest) Reset() {
 	*x = ChangeJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[10]
+	mi := &file_runink_v1_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1608,7 @@ func (x *ChangeJobRequest) String() string {
 func (*ChangeJobRequest) ProtoMessage() {}
 
 func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[10]
+	mi := &file_runink_v1_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1621,7 @@ func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobRequest.ProtoReflect.Descriptor instead.
 func (*ChangeJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ChangeJobRequest) GetRequestId() string {
@@ -1182,7 +1688,7 @@ type ChangeJobResponse struct {
 
 func (x *ChangeJobResponse) Reset() {
 	*x = ChangeJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[11]
+	mi := &file_runink_v1_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1194,7 +1700,7 @@ func (x *ChangeJobResponse) String() string {
 func (*ChangeJobResponse) ProtoMessage() {}
 
 func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[11]
+	mi := &file_runink_v1_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1207,7 +1713,7 @@ func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobResponse.ProtoReflect.Descriptor instead.
 func (*ChangeJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{19}
 }
 
 type ListPartitionsRequest struct {
@@ -1219,7 +1725,7 @@ type ListPartitionsRequest struct {
 
 func (x *ListPartitionsRequest) Reset() {
 	*x = ListPartitionsRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[12]
+	mi := &file_runink_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1231,7 +1737,7 @@ func (x *ListPartitionsRequest) String() string {
 func (*ListPartitionsRequest) ProtoMessage() {}
 
 func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[12]
+	mi := &file_runink_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1244,7 +1750,7 @@ func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListPartitionsRequest) GetCallerUid() uint32 {
@@ -1268,7 +1774,7 @@ type ListPartitionsResponse struct {
 
 func (x *ListPartitionsResponse) Reset() {
 	*x = ListPartitionsResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[13]
+	mi := &file_runink_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1280,7 +1786,7 @@ func (x *ListPartitionsResponse) String() string {
 func (*ListPartitionsResponse) ProtoMessage() {}
 
 func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[13]
+	mi := &file_runink_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1293,7 +1799,7 @@ func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListPartitionsResponse) GetPartitions() []*PartitionNodes {
@@ -1348,7 +1854,7 @@ type PartitionNodes struct {
 
 func (x *PartitionNodes) Reset() {
 	*x = PartitionNodes{}
-	mi := &file_runink_v1_job_proto_msgTypes[14]
+	mi := &file_runink_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1360,7 +1866,7 @@ func (x *PartitionNodes) String() string {
 func (*PartitionNodes) ProtoMessage() {}
 
 func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[14]
+	mi := &file_runink_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1373,7 +1879,7 @@ func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionNodes.ProtoReflect.Descriptor instead.
 func (*PartitionNodes) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PartitionNodes) GetPartition() *Partition {
@@ -1410,7 +1916,7 @@ type JobNode struct {
 
 func (x *JobNode) Reset() {
 	*x = JobNode{}
-	mi := &file_runink_v1_job_proto_msgTypes[15]
+	mi := &file_runink_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1422,7 +1928,7 @@ func (x *JobNode) String() string {
 func (*JobNode) ProtoMessage() {}
 
 func (x *JobNode) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[15]
+	mi := &file_runink_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1435,7 +1941,7 @@ func (x *JobNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobNode.ProtoReflect.Descriptor instead.
 func (*JobNode) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *JobNode) GetName() string {
@@ -1532,7 +2038,7 @@ type JobPrioritiesRequest struct {
 
 func (x *JobPrioritiesRequest) Reset() {
 	*x = JobPrioritiesRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[16]
+	mi := &file_runink_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1544,7 +2050,7 @@ func (x *JobPrioritiesRequest) String() string {
 func (*JobPrioritiesRequest) ProtoMessage() {}
 
 func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[16]
+	mi := &file_runink_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1557,7 +2063,7 @@ func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesRequest.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *JobPrioritiesRequest) GetCallerUid() uint32 {
@@ -1585,7 +2091,7 @@ type JobPrioritiesResponse struct {
 
 func (x *JobPrioritiesResponse) Reset() {
 	*x = JobPrioritiesResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[17]
+	mi := &file_runink_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1597,7 +2103,7 @@ func (x *JobPrioritiesResponse) String() string {
 func (*JobPrioritiesResponse) ProtoMessage() {}
 
 func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[17]
+	mi := &file_runink_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1610,7 +2116,7 @@ func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesResponse.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *JobPrioritiesResponse) GetWeights() *PriorityWeights {
@@ -1656,7 +2162,7 @@ type JobPriority struct {
 
 func (x *JobPriority) Reset() {
 	*x = JobPriority{}
-	mi := &file_runink_v1_job_proto_msgTypes[18]
+	mi := &file_runink_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1668,7 +2174,7 @@ func (x *JobPriority) String() string {
 func (*JobPriority) ProtoMessage() {}
 
 func (x *JobPriority) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[18]
+	mi := &file_runink_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1681,7 +2187,7 @@ func (x *JobPriority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPriority.ProtoReflect.Descriptor instead.
 func (*JobPriority) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *JobPriority) GetId() uint64 {
@@ -1791,7 +2297,7 @@ type FairShare struct {
 
 func (x *FairShare) Reset() {
 	*x = FairShare{}
-	mi := &file_runink_v1_job_proto_msgTypes[19]
+	mi := &file_runink_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1803,7 +2309,7 @@ func (x *FairShare) String() string {
 func (*FairShare) ProtoMessage() {}
 
 func (x *FairShare) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[19]
+	mi := &file_runink_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1816,7 +2322,7 @@ func (x *FairShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FairShare.ProtoReflect.Descriptor instead.
 func (*FairShare) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FairShare) GetHerd() string {
@@ -1878,7 +2384,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[20]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1890,7 +2396,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[20]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1903,7 +2409,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ExplainJobRequest) GetCallerUid() uint32 {
@@ -1933,7 +2439,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[21]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1945,7 +2451,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[21]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1958,7 +2464,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ExplainJobResponse) GetSummary() string {
@@ -2005,7 +2511,7 @@ type LaunchJobRequest struct {
 
 func (x *LaunchJobRequest) Reset() {
 	*x = LaunchJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[22]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2017,7 +2523,7 @@ func (x *LaunchJobRequest) String() string {
 func (*LaunchJobRequest) ProtoMessage() {}
 
 func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[22]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2030,7 +2536,7 @@ func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchJobRequest.ProtoReflect.Descriptor instead.
 func (*LaunchJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LaunchJobRequest) GetKey() *SliceKey {
@@ -2056,7 +2562,7 @@ type JobLaunch struct {
 
 func (x *JobLaunch) Reset() {
 	*x = JobLaunch{}
-	mi := &file_runink_v1_job_proto_msgTypes[23]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2068,7 +2574,7 @@ func (x *JobLaunch) String() string {
 func (*JobLaunch) ProtoMessage() {}
 
 func (x *JobLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[23]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2081,7 +2587,7 @@ func (x *JobLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLaunch.ProtoReflect.Descriptor instead.
 func (*JobLaunch) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *JobLaunch) GetJob() *Job {
@@ -2219,7 +2725,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x04hold\x18\x05 \x01(\bR\x04hold\x12\x17\n" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"#\n" +
 	"\x11SubmitJobResponse\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\"\xe2\x05\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\"\xc7\x06\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x19\n" +
 	"\barray_id\x18\x02 \x01(\x04R\aarrayId\x12\x18\n" +
@@ -2245,7 +2751,23 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x06shares\x18\x14 \x03(\v2\x13.runink.v1.JobShareR\x06shares\x12&\n" +
 	"\x05usage\x18\x15 \x01(\v2\x10.runink.v1.UsageR\x05usage\x12\x1a\n" +
 	"\bpriority\x18\x16 \x01(\x03R\bpriority\x12A\n" +
-	"\x0eexpected_start\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\rexpectedStart\"\xd0\x01\n" +
+	"\x0eexpected_start\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\rexpectedStart\x12(\n" +
+	"\x05steps\x18( \x03(\v2\x12.runink.v1.JobStepR\x05steps\x129\n" +
+	"\x10earlier_attempts\x18) \x03(\v2\x0e.runink.v1.JobR\x0fearlierAttempts\"\x8d\x03\n" +
+	"\aJobStep\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\rR\x06number\x12\x18\n" +
+	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x1b\n" +
+	"\x04name\x18\x03 \x01(\tB\a\xbaH\x04r\x02\x18@R\x04name\x12\x1d\n" +
+	"\x05tasks\x18\x04 \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\x05tasks\x12\x1b\n" +
+	"\x04cpus\x18\x05 \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\x04cpus\x12!\n" +
+	"\x06shares\x18\x06 \x03(\rB\t\xbaH\x06\x92\x01\x03\x10\x80\bR\x06shares\x12<\n" +
+	"\astarted\x18\a \x01(\v2\x1a.google.protobuf.TimestampB\x06\xbaH\x03\xc8\x01\x01R\astarted\x120\n" +
+	"\x05ended\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x05ended\x12\x1b\n" +
+	"\texit_code\x18\t \x01(\x05R\bexitCode\x12\x1f\n" +
+	"\vexit_signal\x18\n" +
+	" \x01(\x05R\n" +
+	"exitSignal\x12&\n" +
+	"\x05usage\x18\v \x01(\v2\x10.runink.v1.UsageR\x05usage\"\xd0\x01\n" +
 	"\bJobShare\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05tasks\x18\x02 \x01(\x05R\x05tasks\x12\x12\n" +
@@ -2255,7 +2777,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"NamedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xbc\x01\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xaf\x02\n" +
 	"\x0fListJobsRequest\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x1b\n" +
@@ -2263,9 +2785,34 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\vended_since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"endedSince\x12\x14\n" +
 	"\x05users\x18\x04 \x03(\tR\x05users\x12\x1a\n" +
-	"\bforecast\x18\x05 \x01(\bR\bforecast\"6\n" +
+	"\bforecast\x18\x05 \x01(\bR\bforecast\x12\x12\n" +
+	"\x04uids\x18\b \x03(\rR\x04uids\x12C\n" +
+	"\x0fsubmitted_until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x0esubmittedUntil\x12\x18\n" +
+	"\adetails\x18\a \x01(\bR\adetails\"6\n" +
 	"\x10ListJobsResponse\x12\"\n" +
-	"\x04jobs\x18\x01 \x03(\v2\x0e.runink.v1.JobR\x04jobs\"\xb0\x02\n" +
+	"\x04jobs\x18\x01 \x03(\v2\x0e.runink.v1.JobR\x04jobs\"h\n" +
+	"\x11WaitForJobRequest\x12\x1d\n" +
+	"\n" +
+	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x04R\x02id\x12$\n" +
+	"\aseconds\x18\x03 \x01(\x05B\n" +
+	"\xbaH\a\x1a\x05\x18\x90\x1c(\x00R\aseconds\":\n" +
+	"\x12WaitForJobResponse\x12$\n" +
+	"\x05worst\x18\x01 \x01(\v2\x0e.runink.v1.JobR\x05worst\"\x9a\x01\n" +
+	"\x11RecordStepRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1d\n" +
+	"\n" +
+	"caller_uid\x18\x02 \x01(\rR\tcallerUid\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\x04R\x02id\x12.\n" +
+	"\x04step\x18\x04 \x01(\v2\x12.runink.v1.JobStepB\x06\xbaH\x03\xc8\x01\x01R\x04step\"\x14\n" +
+	"\x12RecordStepResponse\"A\n" +
+	"\x12ReportUsageRequest\x12+\n" +
+	"\x04jobs\x18\x01 \x03(\v2\x17.runink.v1.AttemptUsageR\x04jobs\"]\n" +
+	"\fAttemptUsage\x12%\n" +
+	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12&\n" +
+	"\x05usage\x18\x02 \x01(\v2\x10.runink.v1.UsageR\x05usage\"\x15\n" +
+	"\x13ReportUsageResponse\"\xb0\x02\n" +
 	"\x10ChangeJobRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1d\n" +
@@ -2373,11 +2920,15 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\acluster\x18\x05 \x01(\tR\acluster\x12\x14\n" +
 	"\x05share\x18\x06 \x01(\x05R\x05share\x12\x1c\n" +
 	"\taddresses\x18\a \x03(\tR\taddresses\x12\x12\n" +
-	"\x04gpus\x18\b \x03(\x05R\x04gpus2\x86\x04\n" +
+	"\x04gpus\x18\b \x03(\x05R\x04gpus2\xe4\x05\n" +
 	"\n" +
 	"JobService\x12C\n" +
 	"\x06Submit\x12\x1b.runink.v1.SubmitJobRequest\x1a\x1c.runink.v1.SubmitJobResponse\x12A\n" +
 	"\x04List\x12\x1a.runink.v1.ListJobsRequest\x1a\x1b.runink.v1.ListJobsResponse0\x01\x12C\n" +
+	"\x04Wait\x12\x1c.runink.v1.WaitForJobRequest\x1a\x1d.runink.v1.WaitForJobResponse\x12I\n" +
+	"\n" +
+	"RecordStep\x12\x1c.runink.v1.RecordStepRequest\x1a\x1d.runink.v1.RecordStepResponse\x12L\n" +
+	"\vReportUsage\x12\x1d.runink.v1.ReportUsageRequest\x1a\x1e.runink.v1.ReportUsageResponse\x12C\n" +
 	"\x06Change\x12\x1b.runink.v1.ChangeJobRequest\x1a\x1c.runink.v1.ChangeJobResponse\x12U\n" +
 	"\x0eListPartitions\x12 .runink.v1.ListPartitionsRequest\x1a!.runink.v1.ListPartitionsResponse\x12O\n" +
 	"\n" +
@@ -2397,7 +2948,7 @@ func file_runink_v1_job_proto_rawDescGZIP() []byte {
 	return file_runink_v1_job_proto_rawDescData
 }
 
-var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_runink_v1_job_proto_goTypes = []any{
 	(*JobSpec)(nil),                // 0: runink.v1.JobSpec
 	(*JobDependency)(nil),          // 1: runink.v1.JobDependency
@@ -2406,100 +2957,125 @@ var file_runink_v1_job_proto_goTypes = []any{
 	(*SubmitJobRequest)(nil),       // 4: runink.v1.SubmitJobRequest
 	(*SubmitJobResponse)(nil),      // 5: runink.v1.SubmitJobResponse
 	(*Job)(nil),                    // 6: runink.v1.Job
-	(*JobShare)(nil),               // 7: runink.v1.JobShare
-	(*ListJobsRequest)(nil),        // 8: runink.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),       // 9: runink.v1.ListJobsResponse
-	(*ChangeJobRequest)(nil),       // 10: runink.v1.ChangeJobRequest
-	(*ChangeJobResponse)(nil),      // 11: runink.v1.ChangeJobResponse
-	(*ListPartitionsRequest)(nil),  // 12: runink.v1.ListPartitionsRequest
-	(*ListPartitionsResponse)(nil), // 13: runink.v1.ListPartitionsResponse
-	(*PartitionNodes)(nil),         // 14: runink.v1.PartitionNodes
-	(*JobNode)(nil),                // 15: runink.v1.JobNode
-	(*JobPrioritiesRequest)(nil),   // 16: runink.v1.JobPrioritiesRequest
-	(*JobPrioritiesResponse)(nil),  // 17: runink.v1.JobPrioritiesResponse
-	(*JobPriority)(nil),            // 18: runink.v1.JobPriority
-	(*FairShare)(nil),              // 19: runink.v1.FairShare
-	(*ExplainJobRequest)(nil),      // 20: runink.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),     // 21: runink.v1.ExplainJobResponse
-	(*LaunchJobRequest)(nil),       // 22: runink.v1.LaunchJobRequest
-	(*JobLaunch)(nil),              // 23: runink.v1.JobLaunch
-	nil,                            // 24: runink.v1.JobSpec.PerNodeEntry
-	nil,                            // 25: runink.v1.JobSpec.PerTaskEntry
-	nil,                            // 26: runink.v1.JobSpec.PerJobEntry
-	nil,                            // 27: runink.v1.JobShare.NamedEntry
-	nil,                            // 28: runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	nil,                            // 29: runink.v1.JobNode.LabelsEntry
-	nil,                            // 30: runink.v1.JobNode.NamedEntry
-	nil,                            // 31: runink.v1.JobNode.AllocatedNamedEntry
-	(*timestamppb.Timestamp)(nil),  // 32: google.protobuf.Timestamp
-	(*Usage)(nil),                  // 33: runink.v1.Usage
-	(*User)(nil),                   // 34: runink.v1.User
-	(*Reservation)(nil),            // 35: runink.v1.Reservation
-	(*Licence)(nil),                // 36: runink.v1.Licence
-	(*Partition)(nil),              // 37: runink.v1.Partition
-	(*PriorityWeights)(nil),        // 38: runink.v1.PriorityWeights
-	(*PlacementReason)(nil),        // 39: runink.v1.PlacementReason
-	(*SliceKey)(nil),               // 40: runink.v1.SliceKey
-	(*Mount)(nil),                  // 41: runink.v1.Mount
+	(*JobStep)(nil),                // 7: runink.v1.JobStep
+	(*JobShare)(nil),               // 8: runink.v1.JobShare
+	(*ListJobsRequest)(nil),        // 9: runink.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),       // 10: runink.v1.ListJobsResponse
+	(*WaitForJobRequest)(nil),      // 11: runink.v1.WaitForJobRequest
+	(*WaitForJobResponse)(nil),     // 12: runink.v1.WaitForJobResponse
+	(*RecordStepRequest)(nil),      // 13: runink.v1.RecordStepRequest
+	(*RecordStepResponse)(nil),     // 14: runink.v1.RecordStepResponse
+	(*ReportUsageRequest)(nil),     // 15: runink.v1.ReportUsageRequest
+	(*AttemptUsage)(nil),           // 16: runink.v1.AttemptUsage
+	(*ReportUsageResponse)(nil),    // 17: runink.v1.ReportUsageResponse
+	(*ChangeJobRequest)(nil),       // 18: runink.v1.ChangeJobRequest
+	(*ChangeJobResponse)(nil),      // 19: runink.v1.ChangeJobResponse
+	(*ListPartitionsRequest)(nil),  // 20: runink.v1.ListPartitionsRequest
+	(*ListPartitionsResponse)(nil), // 21: runink.v1.ListPartitionsResponse
+	(*PartitionNodes)(nil),         // 22: runink.v1.PartitionNodes
+	(*JobNode)(nil),                // 23: runink.v1.JobNode
+	(*JobPrioritiesRequest)(nil),   // 24: runink.v1.JobPrioritiesRequest
+	(*JobPrioritiesResponse)(nil),  // 25: runink.v1.JobPrioritiesResponse
+	(*JobPriority)(nil),            // 26: runink.v1.JobPriority
+	(*FairShare)(nil),              // 27: runink.v1.FairShare
+	(*ExplainJobRequest)(nil),      // 28: runink.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),     // 29: runink.v1.ExplainJobResponse
+	(*LaunchJobRequest)(nil),       // 30: runink.v1.LaunchJobRequest
+	(*JobLaunch)(nil),              // 31: runink.v1.JobLaunch
+	nil,                            // 32: runink.v1.JobSpec.PerNodeEntry
+	nil,                            // 33: runink.v1.JobSpec.PerTaskEntry
+	nil,                            // 34: runink.v1.JobSpec.PerJobEntry
+	nil,                            // 35: runink.v1.JobShare.NamedEntry
+	nil,                            // 36: runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	nil,                            // 37: runink.v1.JobNode.LabelsEntry
+	nil,                            // 38: runink.v1.JobNode.NamedEntry
+	nil,                            // 39: runink.v1.JobNode.AllocatedNamedEntry
+	(*timestamppb.Timestamp)(nil),  // 40: google.protobuf.Timestamp
+	(*Usage)(nil),                  // 41: runink.v1.Usage
+	(*SliceKey)(nil),               // 42: runink.v1.SliceKey
+	(*User)(nil),                   // 43: runink.v1.User
+	(*Reservation)(nil),            // 44: runink.v1.Reservation
+	(*Licence)(nil),                // 45: runink.v1.Licence
+	(*Partition)(nil),              // 46: runink.v1.Partition
+	(*PriorityWeights)(nil),        // 47: runink.v1.PriorityWeights
+	(*PlacementReason)(nil),        // 48: runink.v1.PlacementReason
+	(*Mount)(nil),                  // 49: runink.v1.Mount
 }
 var file_runink_v1_job_proto_depIdxs = []int32{
 	1,  // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
 	2,  // 1: runink.v1.JobSpec.signal:type_name -> runink.v1.JobSignal
-	24, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
-	25, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
-	26, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
+	32, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
+	33, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
+	34, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
 	0,  // 5: runink.v1.SubmitJobRequest.spec:type_name -> runink.v1.JobSpec
 	3,  // 6: runink.v1.SubmitJobRequest.script:type_name -> runink.v1.JobScript
 	0,  // 7: runink.v1.Job.spec:type_name -> runink.v1.JobSpec
-	32, // 8: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
-	32, // 9: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
-	32, // 10: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
-	7,  // 11: runink.v1.Job.shares:type_name -> runink.v1.JobShare
-	33, // 12: runink.v1.Job.usage:type_name -> runink.v1.Usage
-	32, // 13: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
-	27, // 14: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
-	32, // 15: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
-	6,  // 16: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
-	14, // 17: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
-	34, // 18: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
-	35, // 19: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
-	36, // 20: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
-	28, // 21: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	37, // 22: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
-	15, // 23: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
-	29, // 24: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
-	30, // 25: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
-	31, // 26: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
-	38, // 27: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
-	18, // 28: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
-	19, // 29: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
-	32, // 30: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
-	18, // 31: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
-	39, // 32: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
-	40, // 33: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
-	6,  // 34: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
-	3,  // 35: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
-	34, // 36: runink.v1.JobLaunch.user:type_name -> runink.v1.User
-	41, // 37: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
-	4,  // 38: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
-	8,  // 39: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
-	10, // 40: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
-	12, // 41: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
-	16, // 42: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
-	20, // 43: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
-	22, // 44: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
-	5,  // 45: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
-	9,  // 46: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
-	11, // 47: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
-	13, // 48: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
-	17, // 49: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
-	21, // 50: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
-	23, // 51: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
-	45, // [45:52] is the sub-list for method output_type
-	38, // [38:45] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	40, // 8: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
+	40, // 9: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
+	40, // 10: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
+	8,  // 11: runink.v1.Job.shares:type_name -> runink.v1.JobShare
+	41, // 12: runink.v1.Job.usage:type_name -> runink.v1.Usage
+	40, // 13: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
+	7,  // 14: runink.v1.Job.steps:type_name -> runink.v1.JobStep
+	6,  // 15: runink.v1.Job.earlier_attempts:type_name -> runink.v1.Job
+	40, // 16: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
+	40, // 17: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
+	41, // 18: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
+	35, // 19: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
+	40, // 20: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
+	40, // 21: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
+	6,  // 22: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
+	6,  // 23: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
+	7,  // 24: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
+	16, // 25: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
+	42, // 26: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
+	41, // 27: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
+	22, // 28: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
+	43, // 29: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
+	44, // 30: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
+	45, // 31: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
+	36, // 32: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	46, // 33: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
+	23, // 34: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
+	37, // 35: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
+	38, // 36: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
+	39, // 37: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
+	47, // 38: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
+	26, // 39: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
+	27, // 40: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
+	40, // 41: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
+	26, // 42: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
+	48, // 43: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
+	42, // 44: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
+	6,  // 45: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
+	3,  // 46: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
+	43, // 47: runink.v1.JobLaunch.user:type_name -> runink.v1.User
+	49, // 48: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
+	4,  // 49: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
+	9,  // 50: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
+	11, // 51: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
+	13, // 52: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
+	15, // 53: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
+	18, // 54: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
+	20, // 55: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
+	24, // 56: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
+	28, // 57: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
+	30, // 58: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
+	5,  // 59: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
+	10, // 60: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
+	12, // 61: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
+	14, // 62: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
+	17, // 63: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
+	19, // 64: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
+	21, // 65: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
+	25, // 66: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
+	29, // 67: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
+	31, // 68: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
+	59, // [59:69] is the sub-list for method output_type
+	49, // [49:59] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_job_proto_init() }
@@ -2516,7 +3092,7 @@ func file_runink_v1_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_job_proto_rawDesc), len(file_runink_v1_job_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

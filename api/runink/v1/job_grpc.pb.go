@@ -21,6 +21,9 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	JobService_Submit_FullMethodName         = "/runink.v1.JobService/Submit"
 	JobService_List_FullMethodName           = "/runink.v1.JobService/List"
+	JobService_Wait_FullMethodName           = "/runink.v1.JobService/Wait"
+	JobService_RecordStep_FullMethodName     = "/runink.v1.JobService/RecordStep"
+	JobService_ReportUsage_FullMethodName    = "/runink.v1.JobService/ReportUsage"
 	JobService_Change_FullMethodName         = "/runink.v1.JobService/Change"
 	JobService_ListPartitions_FullMethodName = "/runink.v1.JobService/ListPartitions"
 	JobService_Priorities_FullMethodName     = "/runink.v1.JobService/Priorities"
@@ -37,8 +40,14 @@ const (
 type JobServiceClient interface {
 	// Submit queues a job, or refuses one that could never run.
 	Submit(ctx context.Context, in *SubmitJobRequest, opts ...grpc.CallOption) (*SubmitJobResponse, error)
-	// List returns the jobs of the caller's herds, by the id of the job or array.
+	// List returns the jobs of the caller's herds. Older jobs that have ended come first, and the others follow by id.
 	List(ctx context.Context, in *ListJobsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListJobsResponse], error)
+	// Wait returns when a job or a whole array has ended, or when the given time has passed.
+	Wait(ctx context.Context, in *WaitForJobRequest, opts ...grpc.CallOption) (*WaitForJobResponse, error)
+	// RecordStep adds a step of a running job of the caller to the accounting, or replaces the step of that number.
+	RecordStep(ctx context.Context, in *RecordStepRequest, opts ...grpc.CallOption) (*RecordStepResponse, error)
+	// ReportUsage tells the leader what the running jobs of the calling node have used so far.
+	ReportUsage(ctx context.Context, in *ReportUsageRequest, opts ...grpc.CallOption) (*ReportUsageResponse, error)
 	// Change cancels, holds, releases, requeues or signals a job of the caller.
 	Change(ctx context.Context, in *ChangeJobRequest, opts ...grpc.CallOption) (*ChangeJobResponse, error)
 	// ListPartitions returns the partitions with their nodes.
@@ -87,6 +96,36 @@ func (c *jobServiceClient) List(ctx context.Context, in *ListJobsRequest, opts .
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type JobService_ListClient = grpc.ServerStreamingClient[ListJobsResponse]
+
+func (c *jobServiceClient) Wait(ctx context.Context, in *WaitForJobRequest, opts ...grpc.CallOption) (*WaitForJobResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(WaitForJobResponse)
+	err := c.cc.Invoke(ctx, JobService_Wait_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *jobServiceClient) RecordStep(ctx context.Context, in *RecordStepRequest, opts ...grpc.CallOption) (*RecordStepResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecordStepResponse)
+	err := c.cc.Invoke(ctx, JobService_RecordStep_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *jobServiceClient) ReportUsage(ctx context.Context, in *ReportUsageRequest, opts ...grpc.CallOption) (*ReportUsageResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReportUsageResponse)
+	err := c.cc.Invoke(ctx, JobService_ReportUsage_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
 
 func (c *jobServiceClient) Change(ctx context.Context, in *ChangeJobRequest, opts ...grpc.CallOption) (*ChangeJobResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -147,8 +186,14 @@ func (c *jobServiceClient) Launch(ctx context.Context, in *LaunchJobRequest, opt
 type JobServiceServer interface {
 	// Submit queues a job, or refuses one that could never run.
 	Submit(context.Context, *SubmitJobRequest) (*SubmitJobResponse, error)
-	// List returns the jobs of the caller's herds, by the id of the job or array.
+	// List returns the jobs of the caller's herds. Older jobs that have ended come first, and the others follow by id.
 	List(*ListJobsRequest, grpc.ServerStreamingServer[ListJobsResponse]) error
+	// Wait returns when a job or a whole array has ended, or when the given time has passed.
+	Wait(context.Context, *WaitForJobRequest) (*WaitForJobResponse, error)
+	// RecordStep adds a step of a running job of the caller to the accounting, or replaces the step of that number.
+	RecordStep(context.Context, *RecordStepRequest) (*RecordStepResponse, error)
+	// ReportUsage tells the leader what the running jobs of the calling node have used so far.
+	ReportUsage(context.Context, *ReportUsageRequest) (*ReportUsageResponse, error)
 	// Change cancels, holds, releases, requeues or signals a job of the caller.
 	Change(context.Context, *ChangeJobRequest) (*ChangeJobResponse, error)
 	// ListPartitions returns the partitions with their nodes.
@@ -174,6 +219,15 @@ func (UnimplementedJobServiceServer) Submit(context.Context, *SubmitJobRequest) 
 }
 func (UnimplementedJobServiceServer) List(*ListJobsRequest, grpc.ServerStreamingServer[ListJobsResponse]) error {
 	return status.Error(codes.Unimplemented, "method List not implemented")
+}
+func (UnimplementedJobServiceServer) Wait(context.Context, *WaitForJobRequest) (*WaitForJobResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Wait not implemented")
+}
+func (UnimplementedJobServiceServer) RecordStep(context.Context, *RecordStepRequest) (*RecordStepResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RecordStep not implemented")
+}
+func (UnimplementedJobServiceServer) ReportUsage(context.Context, *ReportUsageRequest) (*ReportUsageResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReportUsage not implemented")
 }
 func (UnimplementedJobServiceServer) Change(context.Context, *ChangeJobRequest) (*ChangeJobResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Change not implemented")
@@ -239,6 +293,60 @@ func _JobService_List_Handler(srv interface{}, stream grpc.ServerStream) error {
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type JobService_ListServer = grpc.ServerStreamingServer[ListJobsResponse]
+
+func _JobService_Wait_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(WaitForJobRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JobServiceServer).Wait(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: JobService_Wait_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JobServiceServer).Wait(ctx, req.(*WaitForJobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _JobService_RecordStep_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecordStepRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JobServiceServer).RecordStep(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: JobService_RecordStep_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JobServiceServer).RecordStep(ctx, req.(*RecordStepRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _JobService_ReportUsage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReportUsageRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JobServiceServer).ReportUsage(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: JobService_ReportUsage_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JobServiceServer).ReportUsage(ctx, req.(*ReportUsageRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
 
 func _JobService_Change_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ChangeJobRequest)
@@ -340,6 +448,18 @@ var JobService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Submit",
 			Handler:    _JobService_Submit_Handler,
+		},
+		{
+			MethodName: "Wait",
+			Handler:    _JobService_Wait_Handler,
+		},
+		{
+			MethodName: "RecordStep",
+			Handler:    _JobService_RecordStep_Handler,
+		},
+		{
+			MethodName: "ReportUsage",
+			Handler:    _JobService_ReportUsage_Handler,
 		},
 		{
 			MethodName: "Change",

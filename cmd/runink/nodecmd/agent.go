@@ -192,6 +192,7 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	})
 	if jobs {
 		g.Go(func() error { return a.ServeJobs(ctx, job.Socket) })
+		g.Go(func() error { return a.ReportUsage(ctx) })
 	}
 	g.Go(func() error { return a.Run(ctx) })
 	g.Go(func() error { return a.ServeMetrics(ctx, l, mtls) })

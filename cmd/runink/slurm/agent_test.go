@@ -32,8 +32,8 @@ type recordingAgent struct {
 	mu        sync.Mutex
 	submitted []*v1.SubmitJobRequest
 	changed   []*v1.ChangeJobRequest
-	lists     [][]*v1.Job // the next answers of List; nil is an outage
-	lose      int         // how many answers of Submit are lost
+	waits     []*v1.WaitForJobResponse // the next answers of Wait; nil is an outage
+	lose      int                      // how many answers of Submit are lost
 }
 
 func startAgent(t *testing.T, a *recordingAgent) *recordingAgent {
@@ -106,12 +106,16 @@ func (a *recordingAgent) List(req *v1.ListJobsRequest, stream grpc.ServerStreami
 		}
 		return j.Ended != nil && (req.EndedSince == nil || j.Ended.Seconds < req.EndedSince.Seconds)
 	})
-	if len(a.lists) > 0 {
-		if jobs, a.lists = a.lists[0], a.lists[1:]; jobs == nil {
-			return status.Error(codes.Unavailable, "no leader")
-		}
-	}
 	return stream.Send(&v1.ListJobsResponse{Jobs: jobs})
+}
+
+func (a *recordingAgent) Wait(context.Context, *v1.WaitForJobRequest) (answer *v1.WaitForJobResponse, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if answer, a.waits = a.waits[0], a.waits[1:]; answer == nil {
+		err = status.Error(codes.Unavailable, "no leader")
+	}
+	return answer, err
 }
 
 func ago(seconds int64) *timestamppb.Timestamp {
@@ -138,6 +142,19 @@ func sampleJobs() []*v1.Job {
 			j.Node = "n1"
 		}
 	}
+	// Job 2 has all that the accounting records: two nodes with GPUs, a licence, steps, and an earlier attempt.
+	wide, gpus := jobs[1], map[string]int64{"gpu": 2, "gpu/h100": 2}
+	wide.Spec.Qos, wide.Spec.PerNode, wide.Spec.PerJob = "long", map[string]int64{"gpu/h100": 2}, map[string]int64{"licence/matlab": 1}
+	wide.Shares = []*v1.JobShare{{Node: "n1", Cpus: 1, Memory: wide.Memory, Named: gpus}, {Node: "n2", Cpus: 1, Memory: wide.Memory, Named: gpus}}
+	wide.Restarts, wide.Usage = 1, &v1.Usage{UserMicros: 3700e6, SystemMicros: 2500e3, PeakMemory: 900 << 20}
+	wide.EarlierAttempts = []*v1.Job{{State: job.Requeued, Node: "n3", Started: ago(3 * hour), Ended: ago(3*hour - 20)}}
+	wide.Steps = []*v1.JobStep{
+		{Name: "prepare", Tasks: 1, Cpus: 1, Started: ago(3 * hour), Ended: ago(3*hour - 5)},
+		{Attempt: 1, Name: "solve", Tasks: 2, Cpus: 2, Shares: []uint32{0, 1}, Started: ago(2 * hour), Ended: ago(2*hour - 40), ExitCode: 3, Usage: &v1.Usage{UserMicros: 70e6, PeakMemory: 5 << 20}},
+		{Attempt: 1, Number: 1, Name: "plot", Tasks: 1, Cpus: 1, Shares: []uint32{1}, Started: ago(hour + 30)},
+	}
+	jobs[4].Usage = &v1.Usage{UserMicros: 59e6, PeakMemory: 100 << 20}
+	jobs[5].Priority, jobs[5].ExpectedStart = 1200, ago(-hour)
 	return jobs
 }
 
@@ -152,7 +169,7 @@ func (a *recordingAgent) ListPartitions(context.Context, *v1.ListPartitionsReque
 	for _, n := range nodes {
 		n.Cpus, n.Memory, n.Labels = 4, 8<<30, map[string]string{"node": n.Name, "pool": "batch"}
 	}
-	return &v1.ListPartitionsResponse{Cluster: "prod", Partitions: []*v1.PartitionNodes{
+	return &v1.ListPartitionsResponse{Cluster: "prod", Caller: &v1.User{Name: "ada", Herds: []string{"lab", "course"}}, Partitions: []*v1.PartitionNodes{
 		{Partition: &v1.Partition{Name: "batch", IsDefault: true, MaxTimeSeconds: 2 * day, MemoryPerCpu: 1 << 30}, Nodes: nodes},
 		{Partition: &v1.Partition{Name: "debug"}, Nodes: nodes[:1]},
 		{Partition: &v1.Partition{Name: "empty"}},

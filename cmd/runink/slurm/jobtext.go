@@ -3,6 +3,8 @@ package slurm
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,18 +45,18 @@ func (p *process) elapsed(j *v1.Job) int64 {
 	return max(0, cmp.Or(j.Ended.GetSeconds(), p.now.Unix())-j.Started.Seconds)
 }
 
-// expectedStart returns when a job started, or its begin time if it waits for that.
+// expectedStart returns when a job started, the scheduler's estimate, or the job's begin time if it waits for that.
 func expectedStart(j *v1.Job) *timestamppb.Timestamp {
-	if j.Reason == "BeginTime" {
+	if j.Reason == "BeginTime" && j.ExpectedStart == nil {
 		return &timestamppb.Timestamp{Seconds: j.Spec.Begin}
 	}
-	return j.Started
+	return cmp.Or(j.Started, j.ExpectedStart)
 }
 
 // expectedEnd returns when a job ended, or when it reaches its time limit.
 func expectedEnd(j *v1.Job) *timestamppb.Timestamp {
-	if j.Ended == nil && j.Started != nil && j.Spec.TimeLimitSeconds > 0 {
-		return &timestamppb.Timestamp{Seconds: j.Started.Seconds + j.Spec.TimeLimitSeconds}
+	if start := cmp.Or(j.Started, j.ExpectedStart); j.Ended == nil && start != nil && j.Spec.TimeLimitSeconds > 0 {
+		return &timestamppb.Timestamp{Seconds: start.Seconds + j.Spec.TimeLimitSeconds}
 	}
 	return j.Ended
 }
@@ -112,8 +114,53 @@ func memoryFormat(o *options) func(int64) string {
 	}
 }
 
+// nodesOfJob returns the nodes that a job has or had.
+func nodesOfJob(j *v1.Job) (names []string) {
+	for _, s := range j.Shares {
+		if s.Node != "" {
+			names = append(names, s.Node)
+		}
+	}
+	if len(names) == 0 && j.Node != "" {
+		return []string{j.Node}
+	}
+	return names
+}
+
+func nodeList(j *v1.Job) string {
+	if len(j.Shares) <= 1 {
+		return j.Node
+	}
+	return compressHosts(nodesOfJob(j))
+}
+
+func nodeCount(j *v1.Job) int { return max(1, len(j.Shares)) }
+
+// resourceText returns what a job gets on all its nodes, in the form of Slurm's TRES.
 func resourceText(j *v1.Job, memory func(int64) string) string {
-	return fmt.Sprintf("cpu=%d,mem=%s,node=1", j.Cpus, memory(j.Memory))
+	all := job.Total(j)
+	text := fmt.Sprintf("cpu=%d,mem=%s,node=%d", j.Cpus, memory(all.Memory), nodeCount(j))
+	for _, name := range slices.Sorted(maps.Keys(all.Named)) {
+		text += "," + resourceName(name) + "=" + decimal(all.Named[name])
+	}
+	return text
+}
+
+// resourceName turns gpu/h100 into gres/gpu:h100, and licence/matlab into license/matlab.
+func resourceName(name string) string {
+	if licence, ok := strings.CutPrefix(name, "licence/"); ok {
+		return "license/" + licence
+	}
+	return "gres/" + strings.Replace(name, "/", ":", 1)
+}
+
+// requestText returns named resources as they were asked for, such as gres:gpu:2.
+func requestText(named map[string]int64) string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(named)) {
+		parts = append(parts, strings.Replace(resourceName(name), "/", ":", 1)+":"+decimal(named[name]))
+	}
+	return cmp.Or(strings.Join(parts, ","), "N/A")
 }
 
 // exitText returns CODE:SIGNAL, with Slurm's numbers for a job that was out of memory or could not start.

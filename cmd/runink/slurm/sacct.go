@@ -18,30 +18,44 @@ func sacctCommand() command {
 		usage: "[OPTION]...\nList jobs, including those that have ended. Example: sacct -j 12 -o JobID,State,Elapsed",
 		run:   (*process).sacct,
 		options: syntax{
-			built: `account|accounts|A= allclusters|L allocations|X allusers|a array brief|b clusters|cluster|M= delimiter= endtime|E=
-				format|fields|o=$SACCT_FORMAT helpformat|e jobs|j= local name= noconvert nodelist|N= noheader|n parsable|p parsable2|P
-				partition|r= starttime|S= states|state|s= units= user|uid|u= help|h`,
-			tuning: `duplicates|D use-local-uid verbose|v whole-hetjob?`,
-			refused: `associations|x= batch-script|B completion|c constraints|C= env-vars federation file|f= flags|F= group|gid|g= json? long|l
-				ncpus|I= nnodes|i= qos|q= reason|R= timelimit-max|K= timelimit-min|k= truncate|T wckeys|W= yaml?`,
+			built: `account|accounts|A= allclusters|L allocations|X allusers|a array brief|b clusters|cluster|M= delimiter= duplicates|D endtime|E=
+				format|fields|o=$SACCT_FORMAT helpformat|e jobs|j= local long|l name= noconvert nodelist|N= noheader|n parsable|p parsable2|P
+				partition|r= qos|q= starttime|S= states|state|s= units= user|uid|u= help|h`,
+			tuning: `use-local-uid verbose|v whole-hetjob?`,
+			refused: `associations|x= batch-script|B completion|c constraints|C= env-vars federation file|f= flags|F= group|gid|g= json?
+				ncpus|I= nnodes|i= reason|R= timelimit-max|K= timelimit-min|k= truncate|T wckeys|W= yaml?`,
 		},
 	}
 }
 
 func (p *process) sacct(ctx context.Context, o *options, args []string) error {
-	fields, widths := p.accountFields(memoryFormat(o))
+	fields, widths := p.accountFields(o)
 	if o.has("helpformat") {
 		printFields(p, fields)
 		return nil
 	}
-	columns, formatErr := accountColumns(o, fields, widths)
+	format := "JobID,JobName,Partition,Account,AllocCPUS,State,ExitCode"
+	if o.has("brief") {
+		format = "JobID,State,ExitCode"
+	} else if o.has("long") {
+		format = "JobID,JobIDRaw,JobName,Partition,MaxRSS,TotalCPU,NTasks,AllocCPUS,Elapsed,State,ExitCode,ReqMem,ReqTRES,AllocTRES"
+	}
+	columns, formatErr := accountColumns(o, fields, widths, format)
 	s, err := p.selection(o, nil)
 	if err := cmp.Or(noArguments(args), formatErr, err, p.checkCluster(ctx, o)); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(s.refs, func(r reference) bool { return r.step != "" && r.step != "batch" }) {
-		return unsupported("accounting of srun's steps").WithHint("name the job or its step batch")
+	if slices.ContainsFunc(columns, func(c column[accountRow]) bool { return c.name == "Cluster" }) {
+		site, err := p.site(ctx)
+		if err != nil {
+			return err
+		}
+		p.cluster = site.Cluster
 	}
+	if len(s.refs) == 0 && !o.has("user") && !o.has("allusers") {
+		s.users = []string{decimal(p.uid)}
+	}
+	s.details = true
 	jobs, err := p.accountedJobs(ctx, o, s)
 	if err == nil && o.has("array") {
 		jobs, err = expandArrays(jobs)
@@ -49,55 +63,70 @@ func (p *process) sacct(ctx context.Context, o *options, args []string) error {
 	if err != nil {
 		return err
 	}
-	onlySteps := len(s.refs) > 0 && !slices.ContainsFunc(s.refs, func(r reference) bool { return r.step == "" })
 	var rows []accountRow
 	for _, j := range jobs {
-		if !onlySteps {
-			rows = append(rows, accountRow{j, false})
-		}
-		if !o.has("allocations") && j.Started != nil && j.State != job.Pending {
-			rows = append(rows, accountRow{j, true})
+		for _, attempt := range attempts(j, o.has("duplicates")) {
+			for _, r := range accountRows(attempt) {
+				if (r.isJob() || !o.has("allocations")) && !s.excludes(attempt) && s.hasLine(r) {
+					rows = append(rows, r)
+				}
+			}
 		}
 	}
 	p.printAccounts(o, columns, rows)
 	return nil
 }
 
-// accountedJobs applies sacct's defaults: without ids, the user's own jobs since midnight.
+// attempts returns a job's last attempt, with its earlier ones before it if they are wanted.
+func attempts(j *v1.Job, earlier bool) (all []*v1.Job) {
+	if earlier {
+		all = job.EarlierAttempts(j)
+	}
+	return append(all, j)
+}
+
+// hasLine reports whether the ids name the line's job as a whole, or its step.
+func (s selection) hasLine(r accountRow) bool {
+	return !slices.ContainsFunc(s.refs, func(ref reference) bool { return ref.step != "" }) || slices.ContainsFunc(s.refs, func(ref reference) bool {
+		return (ref.id == r.Id || ref.id == r.ArrayId) && (ref.step == "" || "."+ref.step == r.suffix())
+	})
+}
+
+// accountedJobs returns the jobs of sacct's period, which begins at midnight unless ids are given.
 func (p *process) accountedJobs(ctx context.Context, o *options, s selection) ([]*v1.Job, error) {
 	parse := func(text string) (time.Time, error) { return parseTime(text, p.now, false) }
-	until := value(o, "endtime", parse)
+	if s.until = value(o, "endtime", parse); o.has("endtime") {
+		s.until = s.until.Add(time.Second - 1) // times are shown in whole seconds
+	}
 	if s.since = value(o, "starttime", parse); len(s.refs) == 0 && !o.has("starttime") {
 		s.since = time.Date(p.now.Year(), p.now.Month(), p.now.Day(), 0, 0, 0, 0, p.now.Location())
 	}
-	if o.has("endtime") && until.Before(s.since) {
+	if o.has("endtime") && s.until.Before(s.since) {
 		o.fail("endtime", invalid("it is before the start time, %s", s.since.Format(timeLayout)).WithHint("give an earlier --starttime"))
 	}
 	if o.err != nil {
 		return nil, o.err
-	}
-	if len(s.refs) == 0 && !o.has("user") && !o.has("allusers") {
-		s.users = []string{decimal(p.uid)}
 	}
 	jobs, err := p.fetch(ctx, s)
 	slices.SortStableFunc(jobs, func(a, b *v1.Job) int {
 		return cmp.Or(cmp.Compare(cmp.Or(a.ArrayId, a.Id), cmp.Or(b.ArrayId, b.Id)), compareNatural(a.Indexes, b.Indexes))
 	})
 	return slices.DeleteFunc(jobs, func(j *v1.Job) bool {
-		return s.excludes(j) || j.Ended != nil && j.Ended.Seconds < s.since.Unix() || o.has("endtime") && j.Submitted.GetSeconds() > until.Unix()
+		return j.Ended != nil && j.Ended.Seconds < s.since.Unix() || o.has("endtime") && j.Submitted.GetSeconds() > s.until.Unix()
 	}), err
 }
 
 // accountColumns reads a format such as JobID,State%30. A negative width aligns to the left.
-func accountColumns(o *options, fields []field[accountRow], widths map[string]int) (columns []column[accountRow], err error) {
-	format := "JobID,JobName,Partition,Account,AllocCPUS,State,ExitCode"
-	if o.has("brief") {
-		format = "JobID,State,ExitCode"
-	}
+func accountColumns(o *options, fields []field[accountRow], widths map[string]int, format string) (columns []column[accountRow], err error) {
 	for _, item := range splitList(cmp.Or(strings.Join(o.all["format"], ","), format)) {
 		name, size, _ := strings.Cut(item, "%")
 		if strings.EqualFold(name, "all") {
-			return nil, unsupported("--format=ALL").WithHint("--helpformat lists the fields")
+			for _, f := range fields {
+				if width := widths[f.name]; f.text != nil {
+					columns = append(columns, column[accountRow]{field: f, width: max(width, -width), right: width > 0})
+				}
+			}
+			continue
 		}
 		f, err := byName(fields, name)
 		if err != nil {

@@ -8,8 +8,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"syscall"
+	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
@@ -140,30 +140,29 @@ func (p *process) loadScript(o *options, args []string) (name string, text []byt
 
 // waitFor waits until a job or array has ended, however long the cluster is away, and returns its highest exit code.
 func (p *process) waitFor(ctx context.Context, id uint64) error {
-	for pause := backoff(0); pause.wait(ctx) == nil; {
-		jobs, err := p.list(ctx, &v1.ListJobsRequest{Ids: []uint64{id}})
-		switch {
-		case transient(err):
-		case err != nil:
+	req := &v1.WaitForJobRequest{Id: id, Seconds: int32(patience / 2 / time.Second)}
+	for pause := backoff(0); ; {
+		var answer *v1.WaitForJobResponse
+		start := time.Now()
+		err := p.callOnce(ctx, func(ctx context.Context, c v1.JobServiceClient) (err error) {
+			answer, err = c.Wait(ctx, req)
 			return err
-		case len(jobs) == 0:
-			return errs.E(errs.NotFound, "", "the cluster has no record of job %d", id)
-		case !slices.ContainsFunc(jobs, func(j *v1.Job) bool { return j.Ended == nil }):
-			worst := slices.MaxFunc(jobs, func(a, b *v1.Job) int { return cmp.Compare(waitCode(a), waitCode(b)) })
+		})
+		switch worst := answer.GetWorst(); {
+		case err != nil && !transient(err):
+			return err
+		case worst != nil:
 			if worst.State != job.Completed && worst.ExitCode == 0 {
 				p.notice("job %d ended as %s: %s", worst.Id, worst.State, cmp.Or(worst.Message, worst.Reason))
 			}
-			return waitCode(worst)
+			return exitCode(job.WaitCode(worst))
+		case time.Since(start) > time.Second:
+			continue
+		}
+		if err := pause.wait(ctx); err != nil {
+			return err
 		}
 	}
-	return ctx.Err()
-}
-
-func waitCode(j *v1.Job) exitCode {
-	if j.State == job.Completed {
-		return 0
-	}
-	return exitCode(max(1, j.ExitCode))
 }
 
 func absolute(dir, name string) string {

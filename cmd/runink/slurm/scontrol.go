@@ -10,7 +10,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 )
 
-const scontrolVerbs = "show job|node|partition|hostnames|hostlist|hostlistsorted [NAME], or hold|release|requeue JOB..."
+const scontrolVerbs = "show job|node|partition|config|hostnames|hostlist|hostlistsorted [NAME], or hold|release|requeue JOB..."
 
 func scontrolCommand() command {
 	return command{
@@ -54,6 +54,8 @@ func (p *process) show(ctx context.Context, o *options, args []string) error {
 		return p.showNodes(ctx, o, names)
 	case is("partitions") || is("partitionname"):
 		return p.showPartitions(ctx, o, names)
+	case is("config"):
+		return p.showConfig(ctx)
 	case !is("hostnames") && !is("hostlistsorted"):
 		return unsupported("scontrol show "+entity).WithHint("use %s", scontrolVerbs)
 	}

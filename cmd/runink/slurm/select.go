@@ -42,18 +42,22 @@ func parseReferences(lists ...string) (refs []reference, err error) {
 type selection struct {
 	refs  []reference
 	since time.Time // without refs, it includes the jobs that have ended since then
+	until time.Time // it leaves out the jobs that were submitted later
+	// details asks for steps, earlier attempts and the usage of running jobs.
+	details  bool
+	forecast bool // asks for the expected start of all waiting jobs
 
-	users, names, accounts, partitions, states, nodes []string
+	users, names, accounts, partitions, states, nodes, qos, reservations []string
 }
 
 // selection reads the options that squeue, sacct and scancel share.
 func (p *process) selection(o *options, ids []string) (s selection, err error) {
 	s = selection{
 		users: o.list("user"), names: o.list("name"), accounts: o.list("account"), partitions: o.list("partition"),
-		nodes: value(o, "nodelist", expandHosts),
+		nodes: value(o, "nodelist", expandHosts), qos: o.list("qos"), reservations: o.list("reservation"),
 	}
 	// An unset shell variable must not turn "scancel -u $USER -n $NAME" into all jobs of the user.
-	for _, name := range []string{"user", "name", "account", "partition", "nodelist", "states", "jobs"} {
+	for _, name := range []string{"user", "name", "account", "partition", "nodelist", "states", "qos", "reservation", "jobs"} {
 		if o.has(name) && len(splitList(o.text(name))) == 0 && (name != "jobs" || len(ids) == 0) {
 			o.fail(name, invalid("the value is empty"))
 		}
@@ -78,13 +82,14 @@ func allows(list []string, values ...string) bool {
 
 // excludes applies all conditions but the ids and the time.
 func (s selection) excludes(j *v1.Job) bool {
-	return !allows(s.users, j.User, decimal(j.Uid)) || !allows(s.names, j.Spec.GetName()) || !allows(s.accounts, j.Spec.GetHerd()) ||
-		!allows(s.partitions, j.Spec.GetPartition()) || !allows(s.states, j.State) || !allows(s.nodes, j.Node)
+	return len(s.users) > 0 && !allows(s.users, j.User, decimal(j.Uid)) || !allows(s.names, j.Spec.GetName()) ||
+		!allows(s.accounts, j.Spec.GetHerd()) || !allows(s.partitions, j.Spec.GetPartition()) || !allows(s.states, j.State) ||
+		len(s.nodes) > 0 && !allows(s.nodes, nodesOfJob(j)...) || !allows(s.qos, j.Spec.GetQos()) || !allows(s.reservations, j.Spec.GetReservation())
 }
 
 // fetch returns the jobs of a selection's ids or time. The caller applies excludes.
 func (p *process) fetch(ctx context.Context, s selection) ([]*v1.Job, error) {
-	req, byID := &v1.ListJobsRequest{}, map[uint64][]reference{}
+	req, byID := &v1.ListJobsRequest{Details: s.details, Forecast: s.forecast}, map[uint64][]reference{}
 	for _, r := range s.refs {
 		if byID[r.id] = append(byID[r.id], r); len(byID[r.id]) == 1 {
 			req.Ids = append(req.Ids, r.id)
@@ -93,8 +98,16 @@ func (p *process) fetch(ctx context.Context, s selection) ([]*v1.Job, error) {
 	if !s.since.IsZero() {
 		req.EndedSince = timestamppb.New(s.since)
 	}
-	if isUID := func(user string) bool { return strings.Trim(user, digits) == "" }; len(s.refs) == 0 && !slices.ContainsFunc(s.users, isUID) {
+	if !s.until.IsZero() {
+		req.SubmittedUntil = timestamppb.New(s.until)
+	}
+	if len(s.refs) == 0 {
 		req.Users = s.users
+	}
+	for _, user := range req.Users {
+		if uid, err := strconv.ParseUint(user, 10, 32); err == nil {
+			req.Uids = append(req.Uids, uint32(uid))
+		}
 	}
 	jobs, err := p.list(ctx, req)
 	if err != nil || len(s.refs) == 0 {
@@ -147,7 +160,7 @@ func stateCodes() map[string]string {
 	return map[string]string{
 		job.Pending: "PD", job.Running: "R", job.Completing: "CG", job.Completed: "CD", job.Failed: "F", job.Cancelled: "CA",
 		job.Timeout: "TO", job.OutOfMemory: "OOM", job.NodeFail: "NF",
-		"CONFIGURING": "CF", "SUSPENDED": "S", "PREEMPTED": "PR", "REQUEUED": "RQ", "BOOT_FAIL": "BF", "DEADLINE": "DL",
+		"CONFIGURING": "CF", "SUSPENDED": "S", "PREEMPTED": "PR", job.Requeued: "RQ", "BOOT_FAIL": "BF", "DEADLINE": "DL",
 		"SPECIAL_EXIT": "SE", "STOPPED": "ST", "RESIZING": "RS", "REVOKED": "RV",
 	}
 }

@@ -77,10 +77,7 @@ func replay(t *testing.T, a *recordingAgent, entry string) string {
 }
 
 func TestWaitSurvivesOutages(t *testing.T) {
-	failed := &v1.Job{State: job.Failed, ExitCode: 3, Ended: ago(1)}
-	a := startAgent(t, &recordingAgent{lose: 1, lists: [][]*v1.Job{
-		{failed, {State: job.Running}}, nil, {failed, {State: job.Failed, ExitCode: 7, Ended: ago(0)}},
-	}})
+	a := startAgent(t, &recordingAgent{lose: 1, waits: []*v1.WaitForJobResponse{{}, nil, {Worst: &v1.Job{State: job.Failed, ExitCode: 7}}}})
 	if stdout, stderr, code := a.run(t, "sbatch --wait --parsable --wrap true", ""); stdout != "42\n" || code != 7 {
 		t.Errorf("exit %d: %s%s", code, stdout, stderr)
 	}

@@ -3,8 +3,11 @@ package slurm
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -21,9 +24,10 @@ func squeueCommand() command {
 		options: syntax{
 			built: `account|accounts|A=$SQUEUE_ACCOUNT all|a array|r$SQUEUE_ARRAY clusters|cluster|M= Format|O=$SQUEUE_FORMAT2
 				format|o=$SQUEUE_FORMAT helpformat hide jobs|j? local long|l me name|names|n=$SQUEUE_NAMES noconvert nodelist|nodes|w= noheader|h
-				partition|partitions|p=$SQUEUE_PARTITION sort|S=$SQUEUE_SORT start states|t=$SQUEUE_STATES user|users|u=$SQUEUE_USERS help`,
+				partition|partitions|p=$SQUEUE_PARTITION qos|q=$SQUEUE_QOS reservation|R= sort|S=$SQUEUE_SORT start
+				states|t=$SQUEUE_STATES user|users|u=$SQUEUE_USERS help`,
 			tuning:  `array-unique priority|P verbose|v`,
-			refused: `federation iterate|i= json? licenses|L= qos|q= reservation|R= sibling steps|s? yaml?`,
+			refused: `federation iterate|i= json? licenses|L= sibling steps|s? yaml?`,
 		},
 	}
 }
@@ -35,8 +39,9 @@ func (p *process) squeue(ctx context.Context, o *options, args []string) error {
 		return nil
 	}
 	format, states := "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R", []string{job.Pending, job.Running, job.Completing}
+	order := "P,t,-p"
 	if o.has("start") {
-		format, states = "%.18i %.9P %.8j %.8u %.2t %.19S %.6D %20Y %R", []string{job.Pending}
+		format, states, order = "%.18i %.9P %.8j %.8u %.2t %.19S %.6D %20Y %R", []string{job.Pending}, "S"
 	} else if o.has("long") {
 		format = "%.18i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R"
 	}
@@ -45,6 +50,7 @@ func (p *process) squeue(ctx context.Context, o *options, args []string) error {
 	if err := cmp.Or(formatErr, err, p.checkCluster(ctx, o)); err != nil {
 		return err
 	}
+	s.forecast = o.has("start")
 	if o.has("states") {
 		s.since = p.now.Add(-minJobAge)
 	} else {
@@ -54,7 +60,7 @@ func (p *process) squeue(ctx context.Context, o *options, args []string) error {
 	if err == nil && o.has("array") {
 		jobs, err = expandArrays(jobs)
 	}
-	if err := cmp.Or(err, sortRows(jobs, fields, cmp.Or(o.text("sort"), "P,t"))); err != nil {
+	if err := cmp.Or(err, sortRows(jobs, fields, cmp.Or(o.text("sort"), order))); err != nil {
 		return err
 	}
 	printTable(p, o, columns, jobs)
@@ -96,11 +102,11 @@ func (p *process) queueFields(memory func(int64) string) []field[*v1.Job] {
 		{'V', "SubmitTime", "SUBMIT_TIME", func(j *v1.Job) string { return p.timeText(j.Submitted, "N/A") }, nil},
 		{'S', "StartTime", "START_TIME", func(j *v1.Job) string { return p.timeText(expectedStart(j), "N/A") }, nil},
 		{'e', "EndTime", "END_TIME", func(j *v1.Job) string { return p.timeText(expectedEnd(j), "N/A") }, nil},
-		{'D', "NumNodes", "NODES", always[*v1.Job]("1"), nil},
+		{'D', "NumNodes", "NODES", func(j *v1.Job) string { return decimal(nodeCount(j)) }, nil},
 		{'C', "NumCPUs", "CPUS", func(j *v1.Job) string { return decimal(j.Cpus) }, nil},
 		{'c', "MinCPUs", "MIN_CPUS", func(j *v1.Job) string { return decimal(max(1, j.Spec.CpusPerTask)) }, nil},
 		{'m', "MinMemory", "MIN_MEMORY", func(j *v1.Job) string { return memory(asked(j)) }, asked},
-		{'N', "NodeList", "NODELIST", (*v1.Job).GetNode, nil},
+		{'N', "NodeList", "NODELIST", nodeList, nil},
 		{'B', "BatchHost", "EXEC_HOST", func(j *v1.Job) string { return cmp.Or(j.Node, "n/a") }, nil},
 		{'r', "Reason", "REASON", func(j *v1.Job) string { return cmp.Or(j.Reason, "None") }, nil},
 		{'R', "ReasonList", "NODELIST(REASON)", nodeOrReason, nil},
@@ -114,13 +120,19 @@ func (p *process) queueFields(memory func(int64) string) []field[*v1.Job] {
 		{0, "tres-alloc", "TRES_ALLOC", func(j *v1.Job) string { return resourceText(j, memory) }, nil},
 		{0, "StdOut", "STDOUT", func(j *v1.Job) string { _, name, _ := job.Files(j); return name }, nil},
 		{0, "StdErr", "STDERR", func(j *v1.Job) string { _, _, name := job.Files(j); return name }, nil},
-		// No job has these, and Slurm prints the same for a job without them.
-		{'b', "tres-per-node", "TRES_PER_NODE", always[*v1.Job]("N/A"), nil},
-		{'q', "QOS", "QOS", always[*v1.Job](null), nil},
-		{'v', "Reservation", "RESERVATION", always[*v1.Job](null), nil},
+		{'b', "tres-per-node", "TRES_PER_NODE", func(j *v1.Job) string { return requestText(j.Spec.PerNode) }, nil},
+		{0, "tres-per-task", "TRES_PER_TASK", func(j *v1.Job) string { return requestText(j.Spec.PerTask) }, nil},
+		{0, "tres-per-job", "TRES_PER_JOB", func(j *v1.Job) string { return requestText(j.Spec.PerJob) }, nil},
+		{'W', "Licenses", "LICENSES", licenceText, nil},
+		{'n', "ReqNodes", "REQ_NODES", func(j *v1.Job) string { return compressHosts(j.Spec.NodeNames) }, nil},
+		{'x', "ExcNodes", "EXC_NODES", func(j *v1.Job) string { return compressHosts(j.Spec.ExcludedNodes) }, nil},
+		{'q', "QOS", "QOS", func(j *v1.Job) string { return cmp.Or(j.Spec.Qos, null) }, nil},
+		{'v', "Reservation", "RESERVATION", func(j *v1.Job) string { return cmp.Or(j.Spec.Reservation, null) }, nil},
+		{'y', "Nice", "NICE", func(j *v1.Job) string { return decimal(j.Spec.Nice) }, nil},
+		// The scheduler does not publish the nodes that it has in mind, and Slurm prints the same before it has any.
 		{'Y', "SchedNodes", "SCHEDNODES", always[*v1.Job](null), nil},
-		{'p', "Priority", "PRIORITY", nil, nil},
-		{'Q', "PriorityLong", "PRIORITY", nil, nil},
+		{'p', "Priority", "PRIORITY", func(j *v1.Job) string { return fmt.Sprintf("%.14f", float64(j.Priority)/math.MaxUint32) }, (*v1.Job).GetPriority},
+		{'Q', "PriorityLong", "PRIORITY", func(j *v1.Job) string { return decimal(j.Priority) }, (*v1.Job).GetPriority},
 	}
 }
 
@@ -128,5 +140,15 @@ func nodeOrReason(j *v1.Job) string {
 	if j.State == job.Pending || j.Reason != "" {
 		return "(" + cmp.Or(j.Reason, "None") + ")"
 	}
-	return j.Node
+	return nodeList(j)
+}
+
+func licenceText(j *v1.Job) string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(j.Spec.PerJob)) {
+		if licence, ok := strings.CutPrefix(name, "licence/"); ok {
+			parts = append(parts, licence+":"+decimal(j.Spec.PerJob[name]))
+		}
+	}
+	return cmp.Or(strings.Join(parts, ","), null)
 }

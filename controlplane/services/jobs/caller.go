@@ -49,9 +49,9 @@ func (s *server) open(ctx context.Context, uid uint32) (barn.View, caller, error
 
 func (c caller) sees(herd string) bool { return c.user == nil || slices.Contains(c.user.Herds, herd) }
 
-// find is the package's find for a caller, to whom the jobs of other herds do not exist.
+// find is findAny for a caller, to whom the jobs of other herds do not exist.
 func (c caller) find(v barn.View, id uint64) (*record, error) {
-	r, err := find(v, id)
+	r, err := findAny(v, id)
 	if err == nil && !c.sees(r.Spec.Herd) {
 		return nil, noJob(id)
 	}

@@ -54,7 +54,7 @@ func (r *record) startWaiting(tx *barn.Tx) error {
 		t.Needed = min(t.Needed, 1)
 	}
 	for i, d := range r.Spec.Dependencies {
-		on, err := find(tx, d.Job)
+		on, err := findAny(tx, d.Job)
 		if err == nil && !t.count(d.Kind, on) {
 			err = dependents.Put(tx, key(d.Job, r.ID, uint64(i)), dependent{r.ID, uint64(i), d.Kind})
 		}
@@ -145,8 +145,8 @@ func due(state service.Reader, now time.Time) (ids []uint64, err error) {
 	return ids, errors.Join(err, eachErr)
 }
 
-// Lead implements service.Leader. It starts jobs at their begin time.
-func (s *server) Lead(ctx context.Context) error {
+// startTimed starts jobs at their begin time, until ctx ends.
+func (s *server) startTimed(ctx context.Context) error {
 	for tick := time.Tick(time.Second); ; {
 		select {
 		case <-ctx.Done():

@@ -19,102 +19,177 @@ import (
 // batchBytes is the size at which a message of List is sent.
 const batchBytes = 256 << 10
 
-// listing is one answer of List in progress.
-type listing struct {
-	v      barn.View
-	stream grpc.ServerStreamingServer[v1.ListJobsResponse]
-	ended  bool // it includes what ended at since or later
-	since  time.Time
-
-	batch []*v1.Job
-	size  int
-	err   error // of the stream
-}
-
 // List implements JobService.
 func (s *server) List(req *v1.ListJobsRequest, stream grpc.ServerStreamingServer[v1.ListJobsResponse]) error {
 	v, who, err := s.open(stream.Context(), req.GetCallerUid())
 	if err != nil {
 		return err
 	}
-	l, ids := &listing{v: v, stream: stream, ended: true}, req.GetIds()
+	var batch []*v1.Job
+	size := 0
+	l := newListing(v, who, req)
+	l.emit = func(row *v1.Job) error {
+		if req.GetDetails() && row.Ended == nil {
+			row.Usage = s.usage.of(row)
+		}
+		if batch, size = append(batch, row), size+proto.Size(row); size < batchBytes {
+			return nil
+		}
+		full := &v1.ListJobsResponse{Jobs: batch}
+		batch, size = nil, 0
+		return stream.Send(full)
+	}
+	if err := l.run(); err != nil {
+		return err
+	}
+	return stream.Send(&v1.ListJobsResponse{Jobs: batch})
+}
+
+// listing finds the rows that a request asks for, first in the ledger and then in the queue.
+type listing struct {
+	v    barn.View
+	who  caller
+	req  *v1.ListJobsRequest
+	ids  []uint64 // ascending
+	emit func(*v1.Job) error
+
+	ended        bool // it includes what ended at since or later
+	since, until time.Time
+}
+
+func newListing(v barn.View, who caller, req *v1.ListJobsRequest) *listing {
+	l := &listing{v: v, who: who, req: req, ids: slices.Compact(slices.Sorted(slices.Values(req.GetIds())))}
+	if l.ended = len(l.ids) > 0 || req.GetEndedSince() != nil; len(l.ids) == 0 {
+		l.since = req.GetEndedSince().AsTime()
+	}
+	if req.GetSubmittedUntil() != nil {
+		l.until = req.GetSubmittedUntil().AsTime()
+	}
+	return l
+}
+
+func (l *listing) run() error {
+	if err := l.addLedger(); err != nil {
+		return err
+	}
+	ids := l.ids
 	if len(ids) == 0 {
-		l.ended, l.since = req.GetEndedSince() != nil, req.GetEndedSince().AsTime()
+		var err error
 		if ids, err = l.recent(); err != nil {
 			return err
 		}
 	}
-	slices.Sort(ids)
-	ids = slices.Compact(ids)
 	for _, id := range ids {
-		r, err := who.find(v, id)
+		r, err := find(l.v, id)
 		if errors.Is(err, errs.NotFound) {
 			continue
 		} else if err != nil {
 			return err
 		}
-		_, arrayListed := slices.BinarySearch(ids, r.ID)
-		if id != r.ID && arrayListed || len(req.GetUsers()) > 0 && !slices.Contains(req.GetUsers(), r.User) {
+		if id != r.ID && l.names(r.ID) || !l.who.sees(r.Spec.Herd) || !l.allowsUser(r.User, r.UID) {
 			continue
 		}
-		if err := l.addAll(r, id); err != nil {
+		if err := l.addRecord(r, id); err != nil {
 			return err
 		}
 	}
-	return stream.Send(&v1.ListJobsResponse{Jobs: l.batch})
+	return nil
 }
 
-// recent returns the ids of the jobs that are live or have ended recently enough.
+func (l *listing) names(id uint64) bool {
+	_, ok := slices.BinarySearch(l.ids, id)
+	return ok
+}
+
+func (l *listing) allowsUser(name string, uid uint32) bool {
+	return len(l.req.GetUsers())+len(l.req.GetUids()) == 0 || slices.Contains(l.req.GetUsers(), name) || slices.Contains(l.req.GetUids(), uid)
+}
+
+func (l *listing) tooLate(submitted time.Time) bool {
+	return !l.until.IsZero() && submitted.After(l.until)
+}
+
+// addLedger reads only the blocks that can have a row for the request.
+func (l *listing) addLedger() (err error) {
+	var names []string
+	if len(l.ids) > 0 {
+		names = blocksWith(l.v, l.ids)
+	} else if l.ended {
+		names, err = blocksSince(l.v, l.since, func(s *summary) bool {
+			return !l.tooLate(s.Submitted) && slices.ContainsFunc(s.Users, func(u owner) bool { return l.allowsUser(u.Name, u.UID) })
+		})
+	}
+	for i := 0; err == nil && i < len(names); i++ {
+		var rows []*v1.Job
+		rows, err = readBlock(l.v, names[i])
+		for _, row := range rows {
+			named := len(l.ids) == 0 || l.names(row.Id) || l.names(jobOf(row))
+			if err == nil && named && l.who.sees(row.Spec.Herd) && l.allowsUser(row.User, row.Uid) {
+				err = l.add(row)
+			}
+		}
+	}
+	return err
+}
+
+// recent returns the ids of the jobs in the queue that are live or have ended recently enough.
 func (l *listing) recent() ([]uint64, error) {
 	ids, err := liveJobs.List(l.v, "")
 	if err != nil || !l.ended {
 		return ids, err
 	}
-	eachErr := endedJobs.Each(l.v, "", func(id uint64) bool {
-		var r *record
-		if r, err = find(l.v, id); err != nil || r.Ended.Before(l.since) {
-			return false
-		}
-		ids = append(ids, id)
-		return true
-	})
-	return ids, errors.Join(err, eachErr)
+	ended, err := endedJobs.List(l.v, "") // few, because the ledger takes them
+	return slices.Sorted(slices.Values(append(ids, ended...))), err
 }
 
-// addAll adds the rows of a record, or only one element if id is not the record's.
-func (l *listing) addAll(r *record, id uint64) (err error) {
+// addRecord adds the rows of a record, or only one element if id is not the record's.
+func (l *listing) addRecord(r *record, id uint64) (err error) {
 	prefix := key(r.ID, id)
 	if id == r.ID {
 		prefix = key(r.ID)
 	}
-	addTask := func(t task) bool { return l.add(r.taskRow(t)) }
+	addTask := func(t task) bool {
+		err = l.add(r.taskRow(t))
+		return err == nil
+	}
 	if l.ended {
-		err = endedTasks.Each(l.v, prefix, addTask)
+		if readErr := endedTasks.Each(l.v, prefix, addTask); readErr != nil || err != nil {
+			return cmp.Or(readErr, err)
+		}
 	}
-	if err = cmp.Or(err, activeTasks.Each(l.v, prefix, addTask), l.err); err != nil || id != r.ID {
-		return err
+	if readErr := activeTasks.Each(l.v, prefix, addTask); readErr != nil || err != nil || id != r.ID {
+		return cmp.Or(readErr, err)
 	}
+	for _, row := range r.droppedRows() {
+		if err := l.add(row); err != nil {
+			return err
+		}
+	}
+	if len(r.Left) == 0 {
+		return nil
+	}
+	row := r.row(r.Left.String(), job.Pending)
+	row.Reason = r.waitsFor()
+	return l.add(row)
+}
+
+func (r *record) droppedRows() (rows []*v1.Job) {
 	for _, d := range r.Dropped {
 		row := r.row(d.Indexes.String(), job.Cancelled)
 		row.Ended, row.Message = timestamppb.New(d.At), d.Why
-		l.add(row)
+		rows = append(rows, row)
 	}
-	if len(r.Left) > 0 {
-		row := r.row(r.Left.String(), job.Pending)
-		row.Reason = r.waitsFor()
-		l.add(row)
-	}
-	return l.err
+	return rows
 }
 
-// add reports whether the stream takes more.
-func (l *listing) add(row *v1.Job) bool {
-	if l.err == nil && (row.Ended == nil || l.ended && !row.Ended.AsTime().Before(l.since)) {
-		l.batch, l.size = append(l.batch, row), l.size+proto.Size(row)
+func (l *listing) add(row *v1.Job) error {
+	if row.Ended != nil && (!l.ended || row.Ended.AsTime().Before(l.since)) || l.tooLate(row.Submitted.AsTime()) {
+		return nil
 	}
-	if l.size >= batchBytes {
-		l.err = l.stream.Send(&v1.ListJobsResponse{Jobs: l.batch})
-		l.batch, l.size = nil, 0
+	if !l.req.GetDetails() {
+		row.Steps, row.EarlierAttempts = nil, nil
+	} else if err := addDetails(l.v, row); err != nil {
+		return err
 	}
-	return l.err == nil
+	return l.emit(row)
 }

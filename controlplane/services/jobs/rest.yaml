@@ -2,6 +2,8 @@ http:
   rules:
     - selector: runink.v1.JobService.List
       get: /v1/jobs
+    - selector: runink.v1.JobService.Wait
+      get: /v1/jobs/{id}/end
     - selector: runink.v1.JobService.Change
       post: /v1/jobs/{id}
       body: "*"

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -39,6 +40,9 @@ func Service() service.Definition {
 		Rules: map[string]service.Rule{
 			v1.JobService_Submit_FullMethodName:         nodes,
 			v1.JobService_Launch_FullMethodName:         nodes,
+			v1.JobService_RecordStep_FullMethodName:     nodes,
+			v1.JobService_ReportUsage_FullMethodName:    nodes,
+			v1.JobService_Wait_FullMethodName:           operatorsToo,
 			v1.JobService_List_FullMethodName:           operatorsToo,
 			v1.JobService_Change_FullMethodName:         operatorsToo,
 			v1.JobService_ListPartitions_FullMethodName: operatorsToo,
@@ -56,6 +60,7 @@ func Service() service.Definition {
 }
 
 func register(reg *barn.Registry, control runs.Control) {
+	registerLedger(reg, control)
 	reg.Handle(cmdSubmit, 1, service.Handler(submit), barn.Since(2))
 	reg.Handle(cmdChange, 1, service.Handler(func(tx *barn.Tx, m barn.Meta, c change) (any, error) {
 		return nil, c.apply(tx, m, control)
@@ -67,8 +72,17 @@ func register(reg *barn.Registry, control runs.Control) {
 
 type server struct {
 	v1.UnimplementedJobServiceServer
-	h    *service.Host
-	runs *runs.Manager
+	h     *service.Host
+	runs  *runs.Manager
+	usage liveUsage
+}
+
+// Lead implements service.Leader.
+func (s *server) Lead(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return s.startTimed(ctx) })
+	g.Go(func() error { return s.keepLedger(ctx) })
+	return g.Wait()
 }
 
 // Launch implements JobService. The job gets the groups and mounts that hold at its start, not those of its submission.

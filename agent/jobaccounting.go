@@ -1,0 +1,82 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/slice/keeper"
+)
+
+// openWaits is how many calls of Wait may block at once. They must leave users their connections for other commands.
+const openWaits = userConnections / 2
+
+// Wait lets a call beyond openWaits return at once, so that its caller polls.
+func (p jobProxy) Wait(ctx context.Context, req *apiv1.WaitForJobRequest) (*apiv1.WaitForJobResponse, error) {
+	req.CallerUid = callerUID(ctx)
+	select {
+	case p.waits <- struct{}{}:
+		defer func() { <-p.waits }()
+	default:
+		req.Seconds = 0
+	}
+	return passed(p.leader.Wait(ctx, req))
+}
+
+func (p jobProxy) RecordStep(ctx context.Context, req *apiv1.RecordStepRequest) (*apiv1.RecordStepResponse, error) {
+	req.CallerUid = callerUID(ctx)
+	return passed(p.leader.RecordStep(ctx, req))
+}
+
+// firstUsage is how often the usage is reported while a job is younger than job.UsageEvery.
+const firstUsage = 5 * time.Second
+
+// ReportUsage tells the leader what the running jobs have used, until ctx ends.
+func (a *Agent) ReportUsage(ctx context.Context) error {
+	var last time.Time
+	for tick := time.Tick(firstUsage); ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick:
+		}
+		req, young, err := a.jobUsage(ctx)
+		if err == nil && len(req.Jobs) > 0 && (young || time.Since(last) >= job.UsageEvery) {
+			call, cancel := context.WithTimeout(ctx, job.UsageEvery)
+			_, err = apiv1.NewJobServiceClient(a.cfg.API).ReportUsage(call, req)
+			cancel()
+			last = time.Now()
+		}
+		if err != nil && ctx.Err() == nil {
+			a.cfg.Log.Warn("the usage of running jobs is not reported", "err", err)
+		}
+	}
+}
+
+// jobUsage measures the running jobs, and reports whether one of them is young.
+func (a *Agent) jobUsage(ctx context.Context) (req *apiv1.ReportUsageRequest, young bool, err error) {
+	req, jobs := &apiv1.ReportUsageRequest{}, map[string]bool{}
+	a.mu.Lock()
+	for id, t := range a.attempts {
+		if t.job {
+			jobs[id] = true
+		}
+	}
+	a.mu.Unlock()
+	if len(jobs) == 0 {
+		return req, false, nil
+	}
+	all, err := a.cfg.Keeper.List(ctx)
+	for _, s := range all {
+		if jobs[s.ID] && s.State == keeper.StateRunning {
+			key := &apiv1.SliceKey{Run: s.Run, Slice: s.Slice, Epoch: s.Epoch}
+			req.Jobs, young = append(req.Jobs, &apiv1.AttemptUsage{Key: key, Usage: usageOf(s.Usage)}), young || time.Since(s.Started) < job.UsageEvery
+		}
+	}
+	return req, young, err
+}
+
+func usageOf(u keeper.Usage) *apiv1.Usage {
+	return &apiv1.Usage{UserMicros: u.CPU.Microseconds(), PeakMemory: u.MemoryPeak}
+}

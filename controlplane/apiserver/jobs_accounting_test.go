@@ -1,0 +1,114 @@
+package apiserver
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
+)
+
+func (q *jobQueue) list(req *v1.ListJobsRequest) (all []*v1.Job) {
+	q.t.Helper()
+	stream, err := q.jobs.List(q.ctx(), req)
+	for err == nil {
+		var m *v1.ListJobsResponse
+		m, err = stream.Recv()
+		all = append(all, m.GetJobs()...)
+	}
+	if !errors.Is(err, io.EOF) {
+		q.t.Fatal(err)
+	}
+	return all
+}
+
+func (q *jobQueue) wait(id uint64) *v1.Job {
+	q.t.Helper()
+	for {
+		answer, err := q.jobs.Wait(q.ctx(), &v1.WaitForJobRequest{CallerUid: ada, Id: id, Seconds: 1})
+		if q.must(err); answer.Worst != nil {
+			return answer.Worst
+		}
+	}
+}
+
+func TestJobAccountingOutlivesTheRuns(t *testing.T) {
+	q := newJobQueue(t)
+	details := func(ids ...uint64) []*v1.Job {
+		return q.list(&v1.ListJobsRequest{CallerUid: ada, Ids: ids, Details: true})
+	}
+	stepped := q.sbatch(&v1.JobSpec{})
+	q.becomes(stepped, "RUNNING")
+	if answer, err := q.jobs.Wait(q.ctx(), &v1.WaitForJobRequest{CallerUid: ada, Id: stepped}); err != nil || answer.Worst != nil {
+		t.Errorf("a running job is over: %v, %v", answer, err)
+	}
+	step := func(uid uint32, code int32) error {
+		s := &v1.JobStep{Name: "solve", Started: timestamppb.Now(), ExitCode: code}
+		return second(q.jobs.RecordStep(q.ctx(), &v1.RecordStepRequest{CallerUid: uid, Id: stepped, Step: s}))
+	}
+	q.must(errors.Join(step(ada, 0), step(ada, 5)))
+	if err := step(bob, 9); !errors.Is(err, errs.Denied) {
+		t.Errorf("a colleague records a step: %v", err)
+	}
+	report := func(as v1.JobServiceClient, peak int64) error {
+		key := &v1.SliceKey{Run: details(stepped)[0].Run, Epoch: 1}
+		return second(as.ReportUsage(q.ctx(), &v1.ReportUsageRequest{Jobs: []*v1.AttemptUsage{{Key: key, Usage: &v1.Usage{PeakMemory: peak}}}}))
+	}
+	q.must(errors.Join(report(v1.NewJobServiceClient(q.worker.api), 7), report(q.jobs, 99)))
+	if used := details(stepped)[0].Usage; used.GetPeakMemory() != 7 {
+		t.Errorf("the job has used %v, want what its own node reported", used)
+	}
+	q.must(q.change(ada, "cancel", stepped, ""))
+	failed := q.sbatch(&v1.JobSpec{Name: "fail"})
+	dropped := q.sbatch(&v1.JobSpec{Array: "1-9", Begin: 1 << 40})
+	q.must(q.change(ada, "cancel", dropped, ""))
+	q.wait(stepped)
+	if err := step(ada, 1); !errors.Is(err, errs.Conflict) {
+		t.Errorf("a job that has ended gets a step: %v", err)
+	}
+	q.wait(failed)
+	before := details(stepped, failed)
+	if steps := before[0].Steps; len(steps) != 1 || steps[0].ExitCode != 5 {
+		t.Errorf("the steps are %v", steps)
+	}
+
+	// The array fills a block, which takes the earlier jobs along.
+	const elements = 520
+	array := q.sbatch(&v1.JobSpec{Name: "ok", Array: fmt.Sprint("1-", elements)})
+	if worst := q.wait(array); worst.State != "COMPLETED" {
+		t.Errorf("the array ends with %v", worst)
+	}
+	q.eventually("the runs of packed jobs are deleted", func() error {
+		list, err := v1.NewRunServiceClient(q.operator()).List(q.ctx(), &v1.ListRunsRequest{})
+		if err == nil && len(list.Runs) > elements+2-500 {
+			err = fmt.Errorf("there are %d runs or more", len(list.Runs))
+		}
+		return err
+	})
+	if after := details(stepped, failed); !proto.Equal(&v1.ListJobsResponse{Jobs: before}, &v1.ListJobsResponse{Jobs: after}) {
+		t.Errorf("the ledger has %v, and the queue had %v", after, before)
+	}
+	all, seen := details(array), map[string]bool{}
+	for _, j := range all {
+		seen[j.Indexes] = true
+	}
+	if len(all) != elements || len(seen) != elements || len(details(all[0].Id)) != 1 {
+		t.Errorf("the array has %d rows with %d indexes", len(all), len(seen))
+	}
+	for uid, want := range map[uint32]int{bob: elements + 3, eve: 0} {
+		if got := len(q.list(&v1.ListJobsRequest{CallerUid: uid, EndedSince: &timestamppb.Timestamp{}, Uids: []uint32{ada}})); got != want {
+			t.Errorf("uid %d sees %d jobs, want %d", uid, got, want)
+		}
+	}
+	if worst := q.wait(failed); worst.ExitCode != 3 {
+		t.Errorf("the wait for a job in the ledger gives %v", worst)
+	}
+	for kind, want := range map[string]string{"afternotok": "COMPLETED", "afterok": "PENDING DependencyNeverSatisfied"} {
+		q.becomes(q.sbatch(&v1.JobSpec{Name: "ok", Dependencies: []*v1.JobDependency{{Kind: kind, Job: failed}}}), want)
+	}
+}

@@ -1,0 +1,121 @@
+package jobs
+
+import (
+	"context"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
+)
+
+const (
+	cmdStep = "jobs.step"
+
+	// detailPrefix has the steps of a task by task, attempt and number, and its earlier attempts by task and attempt. Each
+	// value is a Job with only that one detail, so merging the values completes the task's row.
+	detailPrefix = "/job/detail/"
+
+	// maxSteps keeps the row of a task within one message.
+	maxSteps = 10000
+	// smallDetails is the size up to which the details of a task move into its block of the ledger.
+	smallDetails = 64 << 10
+)
+
+// stepCounts has the number of recorded steps, by task.
+const stepCounts service.Table[int] = "/job/steps/"
+
+func putDetail(tx *barn.Tx, at string, detail *v1.Job) error {
+	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(detail)
+	tx.Put(detailPrefix+at, data)
+	return err
+}
+
+// addDetails completes a row with the steps and earlier attempts that have keys of their own.
+func addDetails(r service.Reader, row *v1.Job) (err error) {
+	if row.Run == "" {
+		return nil
+	}
+	r.Range(detailPrefix+key(row.Id), func(_ string, v barn.Value) bool {
+		err = proto.UnmarshalOptions{Merge: true}.Unmarshal(v.Data, row)
+		return err == nil
+	})
+	return errs.Wrap("read the steps of a job", err)
+}
+
+func addSmallDetails(r service.Reader, row *v1.Job) error {
+	before := proto.Size(row)
+	err := addDetails(r, row)
+	if proto.Size(row)-before > smallDetails {
+		row.Steps, row.EarlierAttempts = nil, nil
+	}
+	return err
+}
+
+func deleteDetails(tx *barn.Tx, row *v1.Job) {
+	tx.Range(detailPrefix+key(row.Id), func(k string, _ barn.Value) bool {
+		tx.Delete(k)
+		return true
+	})
+	stepCounts.Delete(tx, key(row.Id))
+}
+
+// keepAttempt records an attempt after which its task waits again. The row is the task as it was during the attempt.
+func keepAttempt(tx *barn.Tx, row *v1.Job, ended *timestamppb.Timestamp, why string, used *v1.Usage) error {
+	attempt := &v1.Job{
+		State: job.Requeued, Message: why, Node: row.Node, Shares: row.Shares, Restarts: row.Restarts, Started: row.Started, Ended: ended, Usage: used,
+	}
+	return putDetail(tx, key(row.Id, uint64(row.Restarts)), &v1.Job{EarlierAttempts: []*v1.Job{attempt}})
+}
+
+// stepReport is the payload of cmdStep.
+type stepReport struct {
+	Job  uint64      `json:"job"`
+	Task uint64      `json:"task"`
+	Step *v1.JobStep `json:"step"`
+}
+
+// RecordStep implements JobService.
+func (s *server) RecordStep(ctx context.Context, req *v1.RecordStepRequest) (*v1.RecordStepResponse, error) {
+	v, who, err := s.open(ctx, req.GetCallerUid())
+	if err != nil {
+		return nil, err
+	}
+	r, err := who.find(v, req.GetId())
+	if err != nil {
+		return nil, err
+	}
+	if !r.ownedBy(who.user) {
+		return nil, errs.E(errs.Denied, "", "job %d belongs to %s", req.GetId(), r.User)
+	}
+	return &v1.RecordStepResponse{}, s.h.ProposeAs(ctx, who.principal, cmdStep, stepReport{r.ID, req.GetId(), req.GetStep()}, req.GetRequestId(), nil)
+}
+
+func putStep(tx *barn.Tx, _ barn.Meta, p stepReport) (any, error) {
+	t, ok, err := activeTasks.Get(tx, key(p.Job, p.Task))
+	if err != nil {
+		return nil, err
+	}
+	if !ok || t.State == job.Pending {
+		return nil, errs.E(errs.Conflict, "", "job %d is not running", p.Task)
+	}
+	p.Step.Attempt = t.Restarts
+	at := key(p.Task, uint64(t.Restarts), uint64(p.Step.Number))
+	if _, known := tx.Get(detailPrefix + at); !known {
+		count, _, err := stepCounts.Get(tx, key(p.Task))
+		if err != nil {
+			return nil, err
+		}
+		if count >= maxSteps {
+			return nil, errs.E(errs.Exhausted, "", "the accounting keeps %d steps of a job", maxSteps)
+		}
+		if err := stepCounts.Put(tx, key(p.Task), count+1); err != nil {
+			return nil, err
+		}
+	}
+	return nil, putDetail(tx, at, &v1.Job{Steps: []*v1.JobStep{p.Step}})
+}

@@ -1,0 +1,237 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/retention"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+)
+
+const (
+	cmdPack   = "jobs.pack"
+	cmdExpire = "jobs.expire"
+
+	packEvery = 10 * time.Second
+	// packAfter leaves the run of an ended task to whoever is following it.
+	packAfter = 30 * time.Second
+	// packLatest is when a task is packed although its block is not full.
+	packLatest = time.Hour
+
+	// A block is full with this many rows or bytes. The entry that stores it also deletes a run for each row.
+	blockRows  = 500
+	blockBytes = 192 << 10
+
+	expireAtOnce = 10 // blocks
+)
+
+func registerLedger(reg *barn.Registry, control runs.Control) {
+	reg.Handle(cmdPack, 1, service.Handler(func(tx *barn.Tx, m barn.Meta, p packing) (any, error) {
+		return nil, p.apply(tx, m, control)
+	}), barn.Since(2), barn.Unaudited())
+	reg.Handle(cmdExpire, 1, service.Handler(expire), barn.Since(2))
+	reg.Handle(cmdStep, 1, service.Handler(putStep), barn.Since(2), barn.Unaudited())
+}
+
+// packing is the payload of cmdPack. The leader compresses the block, because another build may compress differently.
+type packing struct {
+	Block  []byte   `json:"block"`
+	Closed []uint64 `json:"closed,omitempty"` // jobs of which nothing stays in the queue
+}
+
+// apply moves rows from the queue into the ledger in one entry, so each row is in exactly one of them.
+func (p packing) apply(tx *barn.Tx, m barn.Meta, control runs.Control) error {
+	rows, err := decodeBlock(p.Block)
+	if err != nil {
+		return err
+	}
+	stale := errs.E(errs.Conflict, "pack ended jobs", "they are in the accounting already")
+	var ended []string
+	for _, row := range rows {
+		if row.Run == "" {
+			continue
+		}
+		at := key(jobOf(row), row.Id)
+		if _, ok := tx.Get(string(endedTasks) + at); !ok {
+			return stale
+		}
+		endedTasks.Delete(tx, at)
+		arrayOf.Delete(tx, key(row.Id))
+		if len(row.Steps)+len(row.EarlierAttempts) > 0 {
+			deleteDetails(tx, row)
+		}
+		ended = append(ended, row.Run)
+	}
+	var failed []uint64
+	for _, id := range p.Closed {
+		r, ok, err := records.Get(tx, key(id))
+		if err != nil {
+			return err
+		} else if !ok {
+			return stale
+		}
+		if r.Failed {
+			failed = append(failed, id)
+		}
+		endedJobs.Delete(tx, r.endedKey())
+		records.Delete(tx, key(id))
+	}
+	return errors.Join(putBlock(tx, p.Block, rows, failed), control.DeleteEnded(tx, m, ended))
+}
+
+func expire(tx *barn.Tx, _ barn.Meta, names []string) (any, error) {
+	tx.Audit(map[string]string{"blocks": fmt.Sprint(len(names))})
+	for _, name := range names {
+		if err := deleteBlock(tx, name); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+// draft is a block that is being gathered from what ended before a time.
+type draft struct {
+	v      barn.View
+	before time.Time
+
+	rows   []*v1.Job
+	closed []uint64
+	bytes  int
+	oldest time.Time
+}
+
+func (d *draft) full() bool { return len(d.rows) >= blockRows || d.bytes >= blockBytes }
+
+func (d *draft) add(row *v1.Job) {
+	d.rows, d.bytes = append(d.rows, row), d.bytes+proto.Size(row)
+	if end := row.Ended.AsTime(); d.oldest.IsZero() || end.Before(d.oldest) {
+		d.oldest = end
+	}
+}
+
+// gather takes the jobs that have ended, and the ended elements of arrays that are still running.
+func (d *draft) gather() (err error) {
+	seen := map[uint64]bool{}
+	visit := func(id uint64) bool {
+		if !seen[id] {
+			seen[id], err = true, d.take(id)
+		}
+		return err == nil && !d.full()
+	}
+	d.v.Range(string(endedTasks), func(k string, _ barn.Value) bool {
+		var id uint64
+		first, _, _ := strings.Cut(strings.TrimPrefix(k, string(endedTasks)), "/")
+		id, err = strconv.ParseUint(first, 16, 64)
+		return err == nil && visit(id)
+	})
+	if err != nil || d.full() {
+		return err
+	}
+	readErr := endedJobs.Each(d.v, "", visit) // those that never had a task
+	return errors.Join(readErr, err)
+}
+
+// take adds the ended tasks of a job, and closes the job if nothing else is left of it.
+func (d *draft) take(id uint64) error {
+	r, err := find(d.v, id)
+	if err != nil {
+		return err
+	}
+	all := true
+	readErr := endedTasks.Each(d.v, key(id), func(t task) bool {
+		if d.full() || !t.Ended.Before(d.before) {
+			all = false
+			return !d.full()
+		}
+		row := r.taskRow(t)
+		if err = addSmallDetails(d.v, row); err == nil {
+			d.add(row)
+		}
+		return err == nil
+	})
+	if err := errors.Join(readErr, err); err != nil || !all || !r.over() || !r.Ended.Before(d.before) {
+		return err
+	}
+	for _, row := range r.droppedRows() {
+		d.add(row)
+	}
+	d.closed = append(d.closed, id)
+	return nil
+}
+
+// nextPacking returns the next block, or nil if too little has ended.
+func nextPacking(v barn.View, now time.Time, after time.Duration) (*packing, error) {
+	d := &draft{v: v, before: now.Add(-after)}
+	if err := d.gather(); err != nil || len(d.rows) == 0 || !d.full() && now.Sub(d.oldest) < packLatest {
+		return nil, err
+	}
+	block, err := encodeBlock(d.rows)
+	return &packing{block, d.closed}, err
+}
+
+// keepLedger packs ended jobs and applies the retention until ctx ends.
+func (s *server) keepLedger(ctx context.Context) error {
+	var cutoff retention.Cutoff
+	for tick := time.Tick(s.scaled(packEvery)); ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick:
+		}
+		if err := errors.Join(s.pack(ctx), s.expire(ctx, &cutoff)); err != nil && ctx.Err() == nil {
+			s.h.Log.Warn("the accounting of jobs is not up to date", "err", err)
+		}
+	}
+}
+
+func (s *server) scaled(d time.Duration) time.Duration {
+	return time.Duration(float64(d) * s.h.TimeScale)
+}
+
+func (s *server) pack(ctx context.Context) error {
+	for {
+		v, err := s.h.Barn.View(ctx, barn.Stale)
+		if err != nil {
+			return err
+		}
+		p, err := nextPacking(v, time.Now(), s.scaled(packAfter))
+		if err != nil || p == nil {
+			return err
+		}
+		if err := s.h.ProposeAs(ctx, "system:jobs", cmdPack, p, "", nil); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *server) expire(ctx context.Context, cutoff *retention.Cutoff) error {
+	v, err := s.h.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return err
+	}
+	keep, err := retention.Read(v)
+	if err != nil {
+		return err
+	}
+	before, confirmed := cutoff.At(time.Now(), keep.JobAge())
+	for confirmed && err == nil {
+		names := blocksBefore(v, before, expireAtOnce)
+		if len(names) == 0 {
+			break
+		}
+		if err = s.h.ProposeAs(ctx, "system:jobs", cmdExpire, names, "", nil); err == nil {
+			v, err = s.h.Barn.View(ctx, barn.Stale)
+		}
+	}
+	return err
+}

@@ -1,0 +1,54 @@
+package jobs
+
+import (
+	"context"
+	"sync"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/service"
+)
+
+// liveUsage is what running jobs have used, as their nodes last reported it. It is only in the leader's memory.
+type liveUsage struct {
+	mu     sync.Mutex
+	byNode map[string]map[attemptKey]*v1.Usage
+}
+
+type attemptKey struct {
+	run   string
+	epoch uint64
+}
+
+// ReportUsage implements JobService. A report replaces the node's previous one.
+func (s *server) ReportUsage(ctx context.Context, req *v1.ReportUsageRequest) (*v1.ReportUsageResponse, error) {
+	all := map[attemptKey]*v1.Usage{}
+	for _, j := range req.GetJobs() {
+		all[attemptKey{j.GetKey().GetRun(), j.GetKey().GetEpoch()}] = j.GetUsage()
+	}
+	s.usage.mu.Lock()
+	defer s.usage.mu.Unlock()
+	if s.usage.byNode == nil {
+		s.usage.byNode = map[string]map[attemptKey]*v1.Usage{}
+	}
+	s.usage.byNode[service.CallerOf(ctx).Node()] = all
+	return &v1.ReportUsageResponse{}, nil
+}
+
+// of adds up the reports of a job's own nodes. It returns nil if there are none.
+func (u *liveUsage) of(row *v1.Job) (sum *v1.Usage) {
+	nodes := map[string]bool{row.Node: true}
+	for _, share := range row.Shares {
+		nodes[share.Node] = true
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for node := range nodes {
+		if used := u.byNode[node][attemptKey{row.Run, uint64(row.Restarts) + 1}]; used != nil {
+			sum = &v1.Usage{
+				UserMicros: sum.GetUserMicros() + used.UserMicros, SystemMicros: sum.GetSystemMicros() + used.SystemMicros,
+				PeakMemory: max(sum.GetPeakMemory(), used.PeakMemory),
+			}
+		}
+	}
+	return sum
+}

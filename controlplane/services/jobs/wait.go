@@ -1,0 +1,57 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/job"
+)
+
+// Wait implements JobService.
+func (s *server) Wait(ctx context.Context, req *v1.WaitForJobRequest) (*v1.WaitForJobResponse, error) {
+	v, who, err := s.open(ctx, req.GetCallerUid())
+	if err != nil {
+		return nil, err
+	}
+	r, err := who.find(v, req.GetId())
+	if err != nil {
+		return nil, err
+	}
+	if !r.over() {
+		if ended, err := s.awaitEnd(ctx, v, r.ID, time.Duration(req.GetSeconds())*time.Second); err != nil || !ended {
+			return &v1.WaitForJobResponse{}, err
+		}
+		if v, err = s.h.Barn.View(ctx, barn.Linearizable); err != nil {
+			return nil, err
+		}
+	}
+	out := &v1.WaitForJobResponse{}
+	l := newListing(v, who, &v1.ListJobsRequest{Ids: []uint64{r.ID}})
+	l.emit = func(row *v1.Job) error {
+		if out.Worst == nil || job.WaitCode(row) > job.WaitCode(out.Worst) {
+			out.Worst = row
+		}
+		return nil
+	}
+	return out, l.run()
+}
+
+// awaitEnd reports whether a job that is live in v has ended within the limit.
+func (s *server) awaitEnd(ctx context.Context, v barn.View, id uint64, limit time.Duration) (bool, error) {
+	waiting, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	var events []barn.Event
+	w, err := s.h.Barn.Watch(ctx, string(liveJobs)+key(id), v.Cursor())
+	for err == nil {
+		if events, _, err = w.Next(waiting); err == nil && events[len(events)-1].Deleted {
+			return true, nil
+		}
+	}
+	if errors.Is(err, barn.ErrCompacted) || ctx.Err() == nil && waiting.Err() != nil {
+		return false, nil // the caller asks again
+	}
+	return false, err
+}

@@ -1,0 +1,52 @@
+package job
+
+import (
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+)
+
+// Requeued is the state of an attempt after which its job started again.
+const Requeued = "REQUEUED"
+
+// UsageEvery is how often a node reports what its running jobs have used.
+const UsageEvery = 30 * time.Second
+
+// WaitCode returns the exit code of sbatch --wait for a job that has ended.
+func WaitCode(j *v1.Job) int32 {
+	if j.State == Completed {
+		return 0
+	}
+	return max(1, j.ExitCode)
+}
+
+// Total returns the memory and the named resources that a job gets on all its nodes together.
+func Total(j *v1.Job) *v1.JobShare {
+	all := &v1.JobShare{Named: map[string]int64{}}
+	if len(j.Shares) == 0 {
+		all.Memory = j.Memory
+	}
+	for _, s := range j.Shares {
+		all.Memory += s.Memory
+		for name, n := range s.Named {
+			all.Named[name] += n
+		}
+	}
+	for name, n := range j.Spec.GetPerJob() {
+		all.Named[name] = max(all.Named[name], n)
+	}
+	return all
+}
+
+// EarlierAttempts returns a whole row for each earlier attempt of a job. The rows share the job's spec and steps.
+func EarlierAttempts(j *v1.Job) (rows []*v1.Job) {
+	for _, attempt := range j.EarlierAttempts {
+		row := proto.CloneOf(attempt)
+		row.Id, row.ArrayId, row.Indexes, row.User, row.Uid, row.Submitted = j.Id, j.ArrayId, j.Indexes, j.User, j.Uid, j.Submitted
+		row.Spec, row.Cpus, row.Memory, row.Steps = j.Spec, j.Cpus, j.Memory, j.Steps
+		rows = append(rows, row)
+	}
+	return rows
+}
