@@ -104,21 +104,23 @@ func newUserCmd() *cobra.Command {
 func newMountCmd() *cobra.Command {
 	m := &v1.Mount{}
 	c, put := siteKind{
-		name: "mount", short: "Share folders of the hosts with batch jobs", sample: "home", flags: "--at /home", required: []string{"at"},
+		name: "mount", short: "Share folders of the hosts or of NFS servers with batch jobs", sample: "home", flags: "--at /home", required: []string{"at"},
 		build: func(name string) (*v1.Site, error) {
 			m.Name = name
 			return &v1.Site{Mounts: []*v1.Mount{m}}, nil
 		},
 		only: func(s *v1.Site) *v1.Site { return &v1.Site{Mounts: s.Mounts} },
 		table: func(w io.Writer, s *v1.Site) {
-			row(w, "NAME", "AT", "READ-ONLY", "HERDS")
+			row(w, "NAME", "AT", "FROM", "READ-ONLY", "HERDS")
 			for _, m := range s.Mounts {
-				row(w, m.Name, m.Path, fmt.Sprint(m.ReadOnly), cmp.Or(strings.Join(m.Herds, ","), "*"))
+				row(w, m.Name, m.Path, cmp.Or(m.Nfs, "host"), fmt.Sprint(m.ReadOnly), cmp.Or(strings.Join(m.Herds, ","), "*"))
 			}
 		},
 	}.commands()
 	f := put.Flags()
-	f.StringVar(&m.Path, "at", "", "the `FOLDER`, which every host of a partition must have")
+	f.StringVar(&m.Path, "at", "", "the `FOLDER`; without --nfs, every host of a partition must have it")
+	f.StringVar(&m.Nfs, "nfs", "", "nodes mount this `HOST:/PATH` of an NFS 4 server for their jobs")
+	f.StringVar(&m.NfsOptions, "nfs-options", "", "`OPTIONS` of nfs(5), such as port=2050,nconnect=4")
 	f.BoolVar(&m.ReadOnly, "read-only", false, "jobs cannot write there")
 	f.StringSliceVar(&m.Herds, "herds", nil, "only the jobs of these herds see it")
 	return c

@@ -93,10 +93,10 @@ func (g *Group) Remove(ctx context.Context) error { return removeDir(ctx, g.dir)
 type Stat struct {
 	CPU        time.Duration
 	System     time.Duration // the part of CPU in the kernel
-	Memory     int64 // bytes now
-	MemoryPeak int64 // bytes; 0 before Linux 5.19
-	OOMKills   int64 // processes killed for want of memory, the herd's included
-	PidsDenied int64 // forks refused by the pids limit
+	Memory     int64         // bytes now
+	MemoryPeak int64         // bytes; 0 before Linux 5.19
+	OOMKills   int64         // processes killed for want of memory, the herd's included
+	PidsDenied int64         // forks refused by the pids limit
 }
 
 // Stat reads the group's counters. Not through the library: it would read the whole of

@@ -216,13 +216,15 @@ func (x *User) GetShares() int64 {
 	return 0
 }
 
-// Mount is a folder of the hosts that jobs see at the same path.
+// Mount is a folder that jobs see: the folder of the hosts at the same path, or an export of an NFS server.
 type Mount struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                          // for operators
-	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`                          // absolute
-	ReadOnly      bool                   `protobuf:"varint,3,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"` // jobs cannot write there
-	Herds         []string               `protobuf:"bytes,4,rep,name=herds,proto3" json:"herds,omitempty"`                        // whose jobs see it; empty: all
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                               // for operators
+	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`                               // absolute
+	ReadOnly      bool                   `protobuf:"varint,3,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`      // jobs cannot write there
+	Herds         []string               `protobuf:"bytes,4,rep,name=herds,proto3" json:"herds,omitempty"`                             // whose jobs see it; empty: all
+	Nfs           string                 `protobuf:"bytes,5,opt,name=nfs,proto3" json:"nfs,omitempty"`                                 // HOST:/PATH of an NFS 4 server, which nodes mount themselves
+	NfsOptions    string                 `protobuf:"bytes,6,opt,name=nfs_options,json=nfsOptions,proto3" json:"nfs_options,omitempty"` // of nfs(5), such as port=2050,nconnect=4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -283,6 +285,20 @@ func (x *Mount) GetHerds() []string {
 		return x.Herds
 	}
 	return nil
+}
+
+func (x *Mount) GetNfs() string {
+	if x != nil {
+		return x.Nfs
+	}
+	return ""
+}
+
+func (x *Mount) GetNfsOptions() string {
+	if x != nil {
+		return x.NfsOptions
+	}
+	return ""
 }
 
 // Partition is a named set of hosts with limits for jobs.
@@ -1121,12 +1137,15 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"*\b\x10\x80\x80\x80\x80\b \x00R\x06groups\x12\x1f\n" +
 	"\x04home\x18\x05 \x01(\tB\v\xbaH\br\x06\x18\x80\b:\x01/R\x04home\x12\x1e\n" +
 	"\x05herds\x18\x06 \x03(\tB\b\xbaH\x05\x92\x01\x02\b\x01R\x05herds\x12#\n" +
-	"\x06shares\x18\a \x01(\x03B\v\xbaH\b\"\x06\x18\xc0\x84=(\x00R\x06shares\"\x99\x01\n" +
+	"\x06shares\x18\a \x01(\x03B\v\xbaH\b\"\x06\x18\xc0\x84=(\x00R\x06shares\"\xe0\x01\n" +
 	"\x05Mount\x12?\n" +
 	"\x04name\x18\x01 \x01(\tB+\xbaH(r&2$^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$R\x04name\x12\x1c\n" +
 	"\x04path\x18\x02 \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x04path\x12\x1b\n" +
 	"\tread_only\x18\x03 \x01(\bR\breadOnly\x12\x14\n" +
-	"\x05herds\x18\x04 \x03(\tR\x05herds\"\xf5\x03\n" +
+	"\x05herds\x18\x04 \x03(\tR\x05herds\x12\x1a\n" +
+	"\x03nfs\x18\x05 \x01(\tB\b\xbaH\x05r\x03\x18\xff\x01R\x03nfs\x12)\n" +
+	"\vnfs_options\x18\x06 \x01(\tB\b\xbaH\x05r\x03\x18\xff\x01R\n" +
+	"nfsOptions\"\xf5\x03\n" +
 	"\tPartition\x12<\n" +
 	"\x04name\x18\x01 \x01(\tB(\xbaH%r#2!^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$R\x04name\x127\n" +
 	"\bselector\x18\x02 \x01(\tB\x1b\xbaH\x18r\x162\x14^[^=, ]+(=[^=, ]+)?$R\bselector\x12\x1d\n" +

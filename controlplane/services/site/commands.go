@@ -3,6 +3,7 @@ package site
 import (
 	"fmt"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -81,7 +82,7 @@ func releaseUID(tx *barn.Tx, name string) error {
 
 func putMount(tx *barn.Tx, m *v1.Mount) error {
 	op := "put mount " + m.Name
-	tx.Audit(map[string]string{"mount " + m.Name: fmt.Sprintf("%s, read-only %t, herds %v", m.Path, m.ReadOnly, m.Herds)})
+	tx.Audit(map[string]string{"mount " + m.Name: fmt.Sprintf("%s, NFS %q %q, read-only %t, herds %v", m.Path, m.Nfs, m.NfsOptions, m.ReadOnly, m.Herds)})
 	m.Path = path.Clean(m.Path)
 	if strings.HasPrefix(m.Path+"/", "/var/run/") {
 		m.Path = strings.TrimPrefix(m.Path, "/var")
@@ -92,6 +93,11 @@ func putMount(tx *barn.Tx, m *v1.Mount) error {
 		return errs.E(errs.Invalid, op, "%q is not an absolute path", m.Path).WithField("path").WithHint("name a folder of the hosts, such as /home")
 	case m.Path == "/tmp" || slices.Contains([]string{"", "bundle", "dev", "proc", "run", "sys"}, top):
 		return errs.E(errs.Invalid, op, "each job has its own /%s", top).WithField("path").WithHint("name a folder with users' data or software, such as /home")
+	case m.Nfs != "" && !regexp.MustCompile(`^(\[[0-9a-fA-F:.]+\]|\w[\w.-]*):/[^\x00]*$`).MatchString(m.Nfs):
+		return errs.E(errs.Invalid, op, "%q is not HOST:/PATH", m.Nfs).WithField("nfs").WithHint("name an export, such as filer:/home or [fd00::1]:/home")
+	case m.NfsOptions != "" && (m.Nfs == "" || !regexp.MustCompile(`^[\w.:=,-]+$`).MatchString(m.NfsOptions)):
+		return errs.E(errs.Invalid, op, "%q are not options of an NFS mount", m.NfsOptions).WithField("nfs_options").
+			WithHint("give them together with --nfs, in the form port=2050,nconnect=4")
 	}
 	if err := requireHerds(tx, op, m.Herds); err != nil {
 		return err
