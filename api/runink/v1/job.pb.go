@@ -60,10 +60,13 @@ type JobSpec struct {
 	// Named resources for each task.
 	PerTask map[string]int64 `protobuf:"bytes,31,rep,name=per_task,json=perTask,proto3" json:"per_task,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Named resources of the whole job, such as licence/matlab. Those of nodes are divided among its nodes.
-	PerJob        map[string]int64 `protobuf:"bytes,32,rep,name=per_job,json=perJob,proto3" json:"per_job,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	Qos           string           `protobuf:"bytes,33,opt,name=qos,proto3" json:"qos,omitempty"`                 // empty: the default of its account, or none
-	Reservation   string           `protobuf:"bytes,34,opt,name=reservation,proto3" json:"reservation,omitempty"` // it runs on the nodes of this reservation
-	Nice          int32            `protobuf:"varint,35,opt,name=nice,proto3" json:"nice,omitempty"`              // is subtracted from its priority
+	PerJob      map[string]int64 `protobuf:"bytes,32,rep,name=per_job,json=perJob,proto3" json:"per_job,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Qos         string           `protobuf:"bytes,33,opt,name=qos,proto3" json:"qos,omitempty"`                 // empty: the default of its account, or none
+	Reservation string           `protobuf:"bytes,34,opt,name=reservation,proto3" json:"reservation,omitempty"` // it runs on the nodes of this reservation
+	Nice        int32            `protobuf:"varint,35,opt,name=nice,proto3" json:"nice,omitempty"`              // is subtracted from its priority
+	// The absolute path of its root file system in a shared folder: a folder, a tar file or an OCI image. Empty: the host's.
+	Container     string `protobuf:"bytes,50,opt,name=container,proto3" json:"container,omitempty"`
+	Scratch       int64  `protobuf:"varint,51,opt,name=scratch,proto3" json:"scratch,omitempty"` // bytes of encrypted disk at /tmp on each node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -339,6 +342,20 @@ func (x *JobSpec) GetReservation() string {
 func (x *JobSpec) GetNice() int32 {
 	if x != nil {
 		return x.Nice
+	}
+	return 0
+}
+
+func (x *JobSpec) GetContainer() string {
+	if x != nil {
+		return x.Container
+	}
+	return ""
+}
+
+func (x *JobSpec) GetScratch() int64 {
+	if x != nil {
+		return x.Scratch
 	}
 	return 0
 }
@@ -2650,7 +2667,7 @@ var File_runink_v1_job_proto protoreflect.FileDescriptor
 
 const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/run.proto\x1a\x14runink/v1/site.proto\"\xf7\f\n" +
+	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/run.proto\x1a\x14runink/v1/site.proto\"\xd3\r\n" +
 	"\aJobSpec\x12\x1e\n" +
 	"\x04name\x18\x01 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x01\x18\x80\bR\x04name\x12\x12\n" +
@@ -2692,7 +2709,9 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\aper_job\x18  \x03(\v2\x1e.runink.v1.JobSpec.PerJobEntryB\x12\xbaH\x0f\x9a\x01\f\x10\x10*\b\"\x06\x18\xc0\x84= \x00R\x06perJob\x12\x10\n" +
 	"\x03qos\x18! \x01(\tR\x03qos\x12 \n" +
 	"\vreservation\x18\" \x01(\tR\vreservation\x12\x1b\n" +
-	"\x04nice\x18# \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\x04nice\x1a:\n" +
+	"\x04nice\x18# \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\x04nice\x12.\n" +
+	"\tcontainer\x182 \x01(\tB\x10\xbaH\rr\v\x18\x80 2\x06^(/|$)R\tcontainer\x12*\n" +
+	"\ascratch\x183 \x01(\x03B\x10\xbaH\r\"\v\x18\x80\x80\x80\x80\x80\x80\x80\x02(\x00R\ascratch\x1a:\n" +
 	"\fPerNodeEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a:\n" +
