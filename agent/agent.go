@@ -25,6 +25,7 @@ import (
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/netpol"
 	"github.com/runink/runink/slice/keeper"
+	"github.com/runink/runink/slice/volume"
 )
 
 // Network is what the agent needs of the node's network: package netpol on a node.
@@ -72,6 +73,8 @@ type Config struct {
 	Relay *egress.Relay
 	// Jobs says that the node is an ordinary host, which can run batch jobs.
 	Jobs bool
+	// Settings is the folder with a host's list of GPUs and its health program. It is read only with Jobs.
+	Settings string
 	// ClockConfirmed says whether this node's clock is known to be right; optional.
 	ClockConfirmed func() bool
 	// OnClusterTime hears the leader's time of day with each acknowledged heartbeat, where the
@@ -95,6 +98,11 @@ type Config struct {
 // Agent runs slices for the control plane. Make one with New, then call Run once.
 type Agent struct {
 	jobTools jobTools
+	roots    jobRoots
+	nfs      volume.NFS
+	gpus     []gpu // found once, because running jobs rely on their numbers
+	gpuErr   error
+	health   healthProgram
 
 	cfg       Config
 	processID string
@@ -159,6 +167,11 @@ func New(cfg Config) (*Agent, error) {
 		attempts: map[string]*attempt{}, unstored: unstored{wake: make(chan struct{}, 1)},
 		forwarder: forwarder{logs: map[string]*unsent{}, wake: make(chan struct{}, 1)},
 	}
+	if cfg.Jobs {
+		a.roots.agentDir, a.roots.unpacking = cfg.Dir, map[string]chan struct{}{}
+		a.gpus, a.gpuErr = findGPUs(cfg.Settings, os.DirFS("/"))
+		a.health.init(filepath.Join(cfg.Settings, healthFile), a.scaled(healthEvery), a.scaled(healthTimeout))
+	}
 	if err := forgetFormerBoot(cfg.Dir); err != nil {
 		return nil, err
 	}
@@ -211,6 +224,10 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.wg.Go(func() { a.storeLogs(ctx) })
 	a.wg.Go(func() { a.forward(ctx, a.dialReceiver) })
 	a.wg.Go(func() { a.watchDisk(ctx, spaceOf) })
+	if a.cfg.Jobs {
+		a.wg.Go(func() { a.health.watch(ctx) })
+		a.wg.Go(func() { a.tendRoots(ctx) })
+	}
 	return a.sessions(ctx)
 }
 

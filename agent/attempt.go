@@ -190,6 +190,9 @@ func (t *attempt) live(ctx context.Context, as *apiv1.SliceAssignment) (*keeper.
 		if exit, err = t.follow(ctx, att); err != nil {
 			return nil, err
 		}
+		if t.job && exit.Reason == keeper.ReasonOOM {
+			t.tellOwner(ctx, "out of memory on node "+t.a.cfg.Node+": "+exit.Detail+"; raise --mem")
+		}
 		if err := fault.Hit("agent.exit.known", as.Herd); err != nil {
 			return nil, err
 		}

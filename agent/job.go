@@ -33,18 +33,11 @@ func (t *attempt) launchJob(ctx context.Context, as *apiv1.SliceAssignment) (*ke
 	if err != nil {
 		return nil, errs.Wrap("provide the commands of jobs", err)
 	}
-	var l *apiv1.JobLaunch
-	if err := t.askWhilePlaced(ctx, "ask for the job", func(ctx context.Context) (err error) {
-		l, err = apiv1.NewJobServiceClient(t.a.cfg.API).Launch(ctx, &apiv1.LaunchJobRequest{Key: as.Key})
-		return err
-	}); err != nil {
-		return nil, err
-	}
-	f, err := inMemory(l)
+	l, err := t.askForJob(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
+	l.Gpus = as.Gpus
 	ls := t.launchSpec(as, tools)
 	ls.Kind, ls.Args, ls.Env = sandbox.Program, []string{sandbox.BundleDir + "/" + job.InitName}, []string{"GOMAXPROCS=1"}
 	ls.Limits.Pids, ls.Limits.TmpBytes = jobPids, ls.Limits.Memory
@@ -55,18 +48,31 @@ func (t *attempt) launchJob(ctx context.Context, as *apiv1.SliceAssignment) (*ke
 		Name: t.a.cfg.Node, UID: l.User.GetUid(), GID: l.User.GetGid(), Groups: l.User.GetGroups(),
 		Mounts: []sandbox.Mount{{Path: filepath.Dir(job.Socket), ReadOnly: true}},
 	}
-	for _, m := range l.Mounts {
-		ls.Host.Mounts = append(ls.Host.Mounts, sandbox.Mount{Path: m.Path, ReadOnly: m.ReadOnly})
+	files := jobFiles{nil}
+	defer files.close()
+	if err := t.furnishJob(ctx, l, ls, &files); err != nil {
+		return nil, err
 	}
 	if err := t.connectJob(as, l, ls); err != nil {
-		return nil, errs.E(errs.Unavailable, "node "+t.a.cfg.Node, "%w", err)
+		return nil, t.nodeFault(err)
 	}
-	h, err := t.launch(ctx, ls, []*os.File{f})
+	if files[0], err = inMemory(l); err != nil {
+		return nil, err
+	}
+	h, err := t.launch(ctx, ls, files)
 	if err != nil {
-		// Whatever the keeper refuses is a fault of this node, not of the job.
-		return nil, errs.E(errs.Unavailable, "node "+t.a.cfg.Node, "%w", err)
+		return nil, t.nodeFault(err)
 	}
 	return h, nil
+}
+
+func (t *attempt) askForJob(ctx context.Context) (l *apiv1.JobLaunch, err error) {
+	run, slice, epoch := t.key()
+	err = t.askWhilePlaced(ctx, "ask for the job", func(ctx context.Context) (err error) {
+		l, err = apiv1.NewJobServiceClient(t.a.cfg.API).Launch(ctx, &apiv1.LaunchJobRequest{Key: &apiv1.SliceKey{Run: run, Slice: slice, Epoch: epoch}})
+		return err
+	})
+	return l, err
 }
 
 // inMemory returns a file with a message that never reaches a disk.
@@ -122,6 +128,7 @@ func jobExit(e *keeper.Exit, done *slicechan.Done, fail *slicechan.Fail, dropped
 	if dropped != "" {
 		x.Reason, x.Message = exitReasons[keeper.ReasonKilled], dropped
 	}
+	x.Usage = usageOf(e.Usage)
 	return x
 }
 

@@ -78,5 +78,5 @@ func (a *Agent) jobUsage(ctx context.Context) (req *apiv1.ReportUsageRequest, yo
 }
 
 func usageOf(u keeper.Usage) *apiv1.Usage {
-	return &apiv1.Usage{UserMicros: u.CPU.Microseconds(), PeakMemory: u.MemoryPeak}
+	return &apiv1.Usage{UserMicros: max(0, u.CPU-u.System).Microseconds(), SystemMicros: u.System.Microseconds(), PeakMemory: u.MemoryPeak}
 }

@@ -256,7 +256,7 @@ func (a *Agent) healthy(ctx context.Context) (*keeper.Capabilities, error) {
 	if err != nil {
 		return nil, err
 	}
-	return caps, a.cfg.Health()
+	return caps, cmp.Or(a.cfg.Health(), a.gpuErr, a.health.err())
 }
 
 // notEnforced is what this node does not keep, by those who would.
@@ -445,6 +445,9 @@ func (a *Agent) hello(ctx context.Context) (*apiv1.Hello, error) {
 	}
 	h.Node, h.Version, h.ImageDigest, h.Jobs = a.cfg.Node, a.cfg.Version, a.cfg.Image, a.cfg.Jobs
 	h.NotEnforced, h.Failing, h.Program = a.notEnforced(caps), a.cfg.Failing(), a.program()
+	for _, g := range a.gpus {
+		h.Gpus = append(h.Gpus, g.kind)
+	}
 	h.Addresses = a.cfg.Addresses()
 	h.WireguardKey = a.cfg.Network.PublicKey()
 	h.Slices = a.reporter.snapshot()

@@ -78,5 +78,5 @@ func (s *slice) usage() Usage {
 	if err != nil {
 		return Usage{} // removed between the two
 	}
-	return Usage{CPU: st.CPU, Memory: st.Memory, MemoryPeak: st.MemoryPeak}
+	return Usage{CPU: st.CPU, System: st.System, Memory: st.Memory, MemoryPeak: st.MemoryPeak}
 }

@@ -186,7 +186,7 @@ func (n *Node) Start(name string) error {
 	case Agent:
 		args = append(args, "--unenforced", "--engine", filepath.Join(filepath.Dir(string(n.Program)), "runink-engine"))
 		if n.Jobs {
-			args = append(args, "--jobs")
+			args = append(args, "--jobs", "--settings", n.Settings())
 			if err := n.startTunnel(); err != nil {
 				return err
 			}
@@ -230,6 +230,9 @@ func (n *Node) run(name string, args []string) error {
 	n.parts[name] = p
 	return nil
 }
+
+// Settings is the folder that takes the place of a host's /etc/runink.
+func (n *Node) Settings() string { return n.dir }
 
 // Log is the file with a component's output, of all its lives.
 func (n *Node) Log(name string) string { return filepath.Join(n.dir, name+".log") }

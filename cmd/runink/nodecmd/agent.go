@@ -34,9 +34,9 @@ import (
 )
 
 type agentFlags struct {
-	config, nodeDir, dir, keeper, engine, netFile string
-	exclusive, unenforced, host, jobs             bool
-	advertise                                     []string
+	config, nodeDir, dir, keeper, engine, netFile, settings string
+	exclusive, unenforced, host, jobs                       bool
+	advertise                                               []string
 }
 
 func newAgentCmd() *cobra.Command {
@@ -58,6 +58,7 @@ func newAgentCmd() *cobra.Command {
 	fl.BoolVar(&f.exclusive, "exclusive-firewall", true, "make the policy the node's whole firewall")
 	fl.BoolVar(&f.host, "host", false, "this is an ordinary host under systemd: the firewall, the addresses and the clock are its own, and what it does not enforce is said")
 	fl.BoolVar(&f.jobs, "jobs", false, "run batch jobs and serve the Slurm commands of local users, as --host does")
+	fl.StringVar(&f.settings, "settings", "/etc/runink", "folder with the list of GPUs and the health program of a host")
 	fl.StringSliceVar(&f.advertise, "advertise", nil, "with --host: addresses where other machines reach this one; default: those of its interfaces")
 	fl.BoolVar(&f.unenforced, "unenforced", false, "run even where the kernel has no WireGuard, refuse edges to other nodes, and say so")
 	return c
@@ -157,7 +158,7 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	}
 	jobs := f.host || f.jobs
 	a, err := agent.New(agent.Config{
-		Jobs: jobs, Relay: relay, DialServer: dialServer, Certificates: func() (map[string]time.Time, error) { return certificateEnds(dir) },
+		Jobs: jobs, Settings: f.settings, Relay: relay, DialServer: dialServer, Certificates: func() (map[string]time.Time, error) { return certificateEnds(dir) },
 		Node: cfg.Node, Dir: f.dir, Engine: f.engine, Prefix: prefix, TimeScale: cfg.TimeScale,
 		Version: buildinfo.Read().Version, Image: info.Version, Addresses: addresses,
 		NotEnforced: notEnforced, Failing: func() []string { return netbootFailing(cfg, nodecfg.StatusDir) },
