@@ -48,7 +48,7 @@ here, then submit it to a cluster:
 	add(groupCluster, newDevCmd(), newClusterCmd(), newContextCmd(), newUICmd(), newTopCmd(), newLoginCmd(), newLogoutCmd(), newAuthCmd(), newNodeCmd(), newTokenCmd(), newInstallCmd())
 	add(groupCluster, nodecmd.Hosts()...)
 	add(groupCluster, newUserCmd(), newMountCmd(), newPartitionCmd())
-	add(groupCluster, newNetbootCmd(), newHerdCmd(), newNetpolCmd(), newOperatorCmd(), newAccountCmd(), newAPIKeyCmd(), newSecretCmd(), newAuditCmd(), newReplayCmd(), newDoctorCmd(), newVersionCmd())
+	add(groupCluster, newNetbootCmd(), newHerdCmd(), newNetpolCmd(), newOperatorCmd(), newAccountCmd(), newAPIKeyCmd(), newSecretCmd(), newAuditCmd(), newAccountingCmd(), newReplayCmd(), newDoctorCmd(), newVersionCmd())
 	// What PID 1, systemd and `runink dev` start; not for people.
 	root.AddCommand(nodecmd.Processes()...)
 	root.AddCommand(newDevNodeCmd(), newManCmd())

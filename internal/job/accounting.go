@@ -50,3 +50,16 @@ func EarlierAttempts(j *v1.Job) (rows []*v1.Job) {
 	}
 	return rows
 }
+
+// Nodes returns the nodes that a job has or had.
+func Nodes(j *v1.Job) (names []string) {
+	for _, s := range j.Shares {
+		if s.Node != "" {
+			names = append(names, s.Node)
+		}
+	}
+	if len(names) == 0 && j.Node != "" {
+		return []string{j.Node}
+	}
+	return names
+}

@@ -114,24 +114,11 @@ func memoryFormat(o *options) func(int64) string {
 	}
 }
 
-// nodesOfJob returns the nodes that a job has or had.
-func nodesOfJob(j *v1.Job) (names []string) {
-	for _, s := range j.Shares {
-		if s.Node != "" {
-			names = append(names, s.Node)
-		}
-	}
-	if len(names) == 0 && j.Node != "" {
-		return []string{j.Node}
-	}
-	return names
-}
-
 func nodeList(j *v1.Job) string {
 	if len(j.Shares) <= 1 {
 		return j.Node
 	}
-	return compressHosts(nodesOfJob(j))
+	return compressHosts(job.Nodes(j))
 }
 
 func nodeCount(j *v1.Job) int { return max(1, len(j.Shares)) }

@@ -224,7 +224,7 @@ func (p *process) accountFields(o *options) (fields []field[accountRow], widths 
 
 // stepNodes returns the nodes of a step of srun.
 func (r accountRow) stepNodes() (names []string) {
-	all := nodesOfJob(r.Job)
+	all := job.Nodes(r.Job)
 	for _, at := range r.step.GetShares() {
 		if int(at) < len(all) {
 			names = append(names, all[at])
