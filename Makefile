@@ -36,7 +36,7 @@ help: ## list the targets
 PACKAGES := curl qemu-system-x86 iproute2 nftables e2fsprogs wireguard-tools \
   ovmf ipxe ipxe-qemu xorriso mtools grub-common grub-pc-bin grub-efi-amd64-bin \
   debootstrap bash-completion zsh fish jq postgresql-15 mariadb-server-core mariadb-client-core kcat samba \
-  chromium fonts-dejavu-core prometheus python3-minimal wireguard-go mpich netpipe-mpich2
+  chromium fonts-dejavu-core prometheus python3-minimal snakemake toil wireguard-go mpich netpipe-mpich2
 
 # Node comes with npm, except Debian's, whose npm conflicts with the Node packages of others.
 NPM := $$(command -v npm >/dev/null || echo nodejs npm)
@@ -81,7 +81,7 @@ tools/servers/oidcprovider/node_modules tools/typecheck/node_modules: %/node_mod
 build: ## build bin/runink, the engines of slices and the developers' programs
 	@mkdir -p bin
 	$(GOBUILD) -o bin/ ./cmd/...
-	tools/packages/slurm-links.sh bin/slurm ../runink
+	tools/packages/slurm-links.sh bin/slurm ../runink-job
 	$(GOBUILD) -o bin/runink-image ./tools/image
 	$(GOBUILD) -o bin/qemu-cluster ./tools/qemucluster
 	$(GOBUILD) -o bin/testall ./tools/testall

@@ -29,7 +29,7 @@ const (
 
 // launchJob has the keeper start a batch job. Its first process reads the JobLaunch from its first descriptor.
 func (t *attempt) launchJob(ctx context.Context, as *apiv1.SliceAssignment) (*keeper.Handle, error) {
-	tools, err := t.a.jobTools.folder(t.a.cfg.Dir)
+	tools, err := t.a.jobTools.folder(t.a.cfg.Dir, t.a.cfg.Engine)
 	if err != nil {
 		return nil, errs.Wrap("provide the commands of jobs", err)
 	}
@@ -132,21 +132,21 @@ func jobExit(e *keeper.Exit, done *slicechan.Done, fail *slicechan.Fail, dropped
 	return x
 }
 
-// jobTools is the folder that jobs see as /bundle: a copy of this program, under the names that jobs call it by.
+// jobTools is the folder that jobs see as /bundle: a copy of jobProgram, under the names that jobs call it by.
 type jobTools struct {
 	mu    sync.Mutex
 	ready bool
 }
 
 // folder fills the folder when the first job of this agent starts. Running jobs keep the folder, and get the new copy.
-func (j *jobTools) folder(agentDir string) (string, error) {
+func (j *jobTools) folder(agentDir, engine string) (string, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	dir := filepath.Join(agentDir, "job-tools")
 	if j.ready {
 		return dir, nil
 	}
-	if err := errors.Join(publicFolder(dir), publicFolder(filepath.Join(dir, "bin")), copyProgram(filepath.Join(dir, job.InitName))); err != nil {
+	if err := errors.Join(publicFolder(dir), publicFolder(filepath.Join(dir, "bin")), copyProgram(jobProgram(engine), filepath.Join(dir, job.InitName))); err != nil {
 		return "", err
 	}
 	for _, name := range job.Commands() {
@@ -166,8 +166,8 @@ func publicFolder(dir string) error {
 	return os.Chmod(dir, 0o755)
 }
 
-func copyProgram(to string) error {
-	in, err := os.Open("/proc/self/exe")
+func copyProgram(from, to string) error {
+	in, err := os.Open(from)
 	if err != nil {
 		return err
 	}

@@ -29,6 +29,9 @@ const (
 	// InitName is the name under which the runink program is the first process of a job.
 	InitName = "job-init"
 
+	// Program is a small program beside the engines that answers to InitName and to the names of Commands.
+	Program = "runink-job"
+
 	// KillWait is the time between SIGTERM and SIGKILL when a job is ended. It is Slurm's default.
 	KillWait = 30 * time.Second
 )

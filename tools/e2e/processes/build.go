@@ -95,7 +95,10 @@ type build struct{ from, to, overlay string }
 
 func (b build) run(ctx context.Context) error {
 	// The engines first: the program is there when all is.
-	for _, name := range []string{"runink-engine", "runink-engine-net", "runink"} {
+	for _, name := range []string{"runink-engine", "runink-engine-net", "runink-job", "runink"} {
+		if _, err := os.Stat(filepath.Join(b.from, "cmd", name)); errors.Is(err, os.ErrNotExist) {
+			continue // it is newer than this release
+		}
 		args := []string{"build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w -buildid=", "-o", filepath.Join(b.to, name)}
 		if b.overlay != "" && name == "runink" {
 			args = append(args, "-overlay", b.overlay)

@@ -1,0 +1,25 @@
+// Command runink-job is the first process of a batch job and each of Slurm's commands, by the name that it is called by.
+// The runink program answers to the same names, but takes several times as long to start.
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/runink/runink/cmd/runink/jobinit"
+	"github.com/runink/runink/cmd/runink/slurm"
+	"github.com/runink/runink/internal/job"
+)
+
+func main() {
+	switch name := filepath.Base(os.Args[0]); {
+	case name == job.InitName:
+		os.Exit(jobinit.Main())
+	case slices.Contains(job.Commands(), name):
+		os.Exit(slurm.Main(name, os.Args[1:], os.Stdout, os.Stderr))
+	}
+	fmt.Fprintln(os.Stderr, job.Program+": call this program through a link with the name of one of Slurm's commands, such as sbatch")
+	os.Exit(2)
+}
