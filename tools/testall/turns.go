@@ -32,11 +32,12 @@ var turns = [][]string{
 	},
 	{
 		"TestJoinUnderSystemd", "TestGoInstall", "TestRotateAuthority", "TestDrainMovesWork", "TestShopOnTheCluster",
-		"TestReproducible",
+		"TestReproducible", "TestWorkflowEngines",
 		"TestLeaderPowerCutDuringRun/seed 2",
 	},
 	{
 		"TestISO", "TestPackages", "TestCtrlCLeavesNothingBehind", "TestThirtyExitsWhileAgentsAndServersDie",
+		"TestBadDaysOfTheQueue",
 		"TestLeaderPowerCutDuringRun/seed 4",
 	},
 }

@@ -1,0 +1,12 @@
+#!/bin/bash
+#SBATCH -J nf-align_(1)
+#SBATCH -o .command.log
+#SBATCH --no-requeue
+#SBATCH --signal B:USR2@30
+#SBATCH -c 2
+#SBATCH -t 00:10:00
+#SBATCH --mem 128M
+#SBATCH -p batch
+# The header is that of a task of Nextflow.
+touch .command.begin
+sleep 999
