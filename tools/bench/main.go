@@ -47,6 +47,8 @@ func groups() []group {
 		{"stored", "starting a control node that has many runs stored", "none: plain processes on loopback", stored},
 		{"schedule", "placing on simulated nodes", "none: a function that is called", schedule},
 		{"system", "submit, run and finish on a cluster of one node", "what make dev enforces on this host", system},
+		{"jobs", "sbatch and squeue of an ordinary user, beside Slurm", "ours: namespaces and seccomp, limits as this host allows; Slurm: none", batchJobs},
+		{"accounting", "memory and queries of a control node with a long history of jobs", "none: plain processes on loopback", accounting},
 		{"pages", "live pages of one run on a cluster of one node", "", pages},
 		{"logs", "forwarding logs, beside an OpenTelemetry collector", "none: plain processes on loopback", logs},
 		{"boot", "from power-on to PID 1 and to Ready, in a virtual machine", "a virtual machine each", boot},
@@ -111,6 +113,10 @@ func main() {
 		err = launchInGuest(ctx, os.Args[2], os.Stdout)
 	case len(os.Args) == 3 && os.Args[1] == nodesCommand:
 		err = nodesInside(ctx, os.Args[2], os.Stdout)
+	case len(os.Args) == 3 && os.Args[1] == jobsCommand:
+		err = jobsInside(ctx, os.Args[2], os.Stdout)
+	case len(os.Args) == 3 && os.Args[1] == submitCommand:
+		err = submitJobs(ctx, os.Args[2])
 	default:
 		err = run(ctx, os.Args[1:], os.Stdout, os.Stderr)
 	}
@@ -144,7 +150,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	fs.StringVar(&o.out, "out", "", "folder for results.json and plots; empty: build/bench, and build/bench/quick for what measures little")
 	fs.StringVar(&o.tmp, "tmp", "", "folder for data, on the disk to measure; empty: the system's")
 	fs.BoolVar(&o.keep, "keep", false, "leave the temporary folder")
-	queued := fs.String("queued", "", "system: how many runs wait, numbers separated by commas, ascending; empty: 0,10000,100000")
+	queued := fs.String("queued", "", "system: how many runs wait, numbers separated by commas, ascending; empty: 0,10000,100000. jobs: the last number is how many wait for squeue")
 	fs.Usage = func() {
 		fmt.Fprint(stderr, "usage: bench [flags]\n\nMeasures Runink against its peers.\n  bench -only rows,launch\n  bench -quick\n"+
 			"  bench -only system -queued 0,1000 -rounds 3\n\n")

@@ -112,60 +112,73 @@ type pair struct {
 
 // multiply writes a backup that has what another one has, and so many copies of one of its runs.
 func multiply(ctx context.Context, from, run string, copies int, to string) (content []byte, err error) {
+	err = extendBackup(ctx, from, to, func(s *barn.Barn, all []pair) error {
+		var its []pair
+		for _, p := range all {
+			if strings.Contains(p.Key, run) {
+				its = append(its, p)
+				content = append(append(content, p.Key...), p.Value...)
+			}
+		}
+		if len(its) == 0 {
+			return fmt.Errorf("the backup has nothing of run %s", run)
+		}
+		const atOnce = 50
+		for first := 0; first < copies; first += atOnce {
+			var pairs []pair
+			for i := first; i < min(first+atOnce, copies); i++ {
+				id := numbered(run, i)
+				for _, p := range its {
+					pairs = append(pairs, pair{strings.ReplaceAll(p.Key, run, id), bytes.ReplaceAll(p.Value, []byte(run), []byte(id))})
+				}
+			}
+			if err := fill(ctx, s, pairs); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return content, err
+}
+
+// extendBackup writes a backup that has what another one has, and what extend adds to it.
+func extendBackup(ctx context.Context, from, to string, extend func(s *barn.Barn, has []pair) error) (err error) {
 	f, err := os.Open(from)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer f.Close()
 	v, err := barn.ReadBackup(f)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	var all, its []pair
+	var all []pair
 	v.Range("/", func(key string, val barn.Value) bool {
-		if strings.HasPrefix(key, "/audit/") { // only Barn writes there
-			return true
-		}
-		all = append(all, pair{key, val.Data})
-		if strings.Contains(key, run) {
-			its = append(its, pair{key, val.Data})
-			content = append(append(content, key...), val.Data...)
+		if !strings.HasPrefix(key, "/audit/") { // only Barn writes there
+			all = append(all, pair{key, val.Data})
 		}
 		return true
 	})
-	if len(its) == 0 {
-		return nil, fmt.Errorf("the backup has nothing of run %s", run)
-	}
 	s, err := openFiller(ctx, to+".dir", v.StateVersion())
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
 	if err := fill(ctx, s, all); err != nil {
-		return nil, err
+		return err
 	}
-	const atOnce = 50
-	for first := 0; first < copies; first += atOnce {
-		var pairs []pair
-		for i := first; i < min(first+atOnce, copies); i++ {
-			id := numbered(run, i)
-			for _, p := range its {
-				pairs = append(pairs, pair{strings.ReplaceAll(p.Key, run, id), bytes.ReplaceAll(p.Value, []byte(run), []byte(id))})
-			}
-		}
-		if err := fill(ctx, s, pairs); err != nil {
-			return nil, err
-		}
+	if err := extend(s, all); err != nil {
+		return err
 	}
 	filled, err := s.View(ctx, barn.Stale)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	out, err := os.Create(to)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return content, errors.Join(filled.Backup(ctx, out), out.Close())
+	return errors.Join(filled.Backup(ctx, out), out.Close())
 }
 
 const fillCommand = "bench.fill"
@@ -183,6 +196,7 @@ func openFiller(ctx context.Context, dir string, stateVersion uint16) (*barn.Bar
 		}
 		return nil, nil
 	})
+	reg.Handle(historyCommand, 1, addHistory, barn.Unaudited())
 	addr, trans := raft.NewInmemTransport("")
 	s, err := barn.Open(ctx, barn.Config{
 		ID: "n1", Dir: dir, Registry: reg, Transport: barn.Transport{Custom: trans}, Logger: slog.New(slog.DiscardHandler),

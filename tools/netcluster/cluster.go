@@ -30,8 +30,11 @@ type Config struct {
 	Program Program
 	Nodes   int    // control+worker
 	Workers int    // beyond them
-	Disk    string // size of a node's state disk, as mount takes it; default 2g
+	Disk    string // size of a node's state disk in memory, as mount takes it, or InDir; default 2g
 }
+
+// InDir puts the state of the nodes below Config.Dir, where a sync takes as long as on that disk.
+const InDir = "dir"
 
 // New makes the machines, founds a cluster on the first, and has the others join.
 func New(ctx context.Context, cfg Config) (*Cluster, error) {
@@ -57,10 +60,17 @@ func (c *Cluster) Machine(ctx context.Context, cfg Config) (*Node, error) {
 	n.dir = filepath.Join(c.dir, n.Name)
 	c.Nodes = append(c.Nodes, n)
 	disk := cfg.Disk
-	if disk == "" {
+	if disk == "" || disk == InDir {
 		disk = "2g"
 	}
-	return n, n.plug(ctx, disk, i)
+	if err := n.plug(ctx, disk, i); err != nil || cfg.Disk != InDir {
+		return n, err
+	}
+	const bind = `mkdir -m 700 "$1" && mount --bind "$1" "$2"`
+	if out, err := n.in(ctx, "sh", "-c", bind, "disk", n.dir+".disk", nodecfg.StateDir).CombinedOutput(); err != nil {
+		return n, fmt.Errorf("disk of %s: %w\n%s", n.Name, err, out)
+	}
+	return n, nil
 }
 
 // api is where a node's API answers.

@@ -1,0 +1,163 @@
+package main
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/services/jobs"
+	"github.com/runink/runink/internal/job"
+)
+
+const (
+	historyCommand = "bench.history"
+	historyBlock   = 500 // rows, as the leader packs them
+	// historyStep is the time between two submissions. Ten million take a year.
+	historyStep = 3 * time.Second
+)
+
+func historyTime(task int) time.Time {
+	return time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC).Add(time.Duration(task) * historyStep)
+}
+
+// addHistory is the handler of historyCommand. Its payload is the number of a block. Half of the blocks are an array, and
+// the others have single jobs of 200 users.
+func addHistory(tx *barn.Tx, _ barn.Meta, payload []byte) ([]byte, error) {
+	block := binary.BigEndian.Uint64(payload)
+	random, first := rand.New(rand.NewPCG(block, 0)), int(block)*historyBlock+1
+	var rows []*v1.Job
+	for id := first; id < first+historyBlock; id++ {
+		user, node := random.IntN(200), fmt.Sprint("n", random.IntN(1000))
+		started := historyTime(id).Add(time.Duration(random.Int64N(int64(10 * time.Minute))))
+		took := time.Duration(random.Int64N(int64(time.Hour)))
+		row := &v1.Job{
+			Id: uint64(id), User: fmt.Sprint("user", user), Uid: uint32(2000 + user), Cpus: 4, Memory: 8 << 30, State: job.Completed, Node: node,
+			Run: numbered("1hkz3v0c8q2m4x7a", id), Shares: []*v1.JobShare{{Node: node, Tasks: 1, Cpus: 4, Memory: 8 << 30}},
+			Submitted: timestamppb.New(historyTime(id)), Started: timestamppb.New(started), Ended: timestamppb.New(started.Add(took)),
+			Usage: &v1.Usage{UserMicros: random.Int64N(4 * took.Microseconds()), SystemMicros: random.Int64N(1e7), PeakMemory: random.Int64N(1<<21) << 12},
+			Spec: &v1.JobSpec{
+				Name: fmt.Sprint("align-", random.IntN(1e5)), Herd: systemHerd, Partition: "batch", CpusPerTask: 4, Memory: 8 << 30, TimeLimitSeconds: 7200,
+				WorkDir: fmt.Sprintf("/home/user%d/project", user), Command: fmt.Sprintf("/home/user%d/project/align.sh", user), Output: "logs/%j.out",
+			},
+		}
+		if block%2 == 1 && id > first {
+			head := rows[0]
+			row.ArrayId, row.Indexes, row.Spec, row.User, row.Uid, row.Submitted = head.Id, fmt.Sprint(id-first), head.Spec, head.User, head.Uid, head.Submitted
+		}
+		rows = append(rows, row)
+	}
+	return nil, jobs.AddToLedger(tx, rows)
+}
+
+// accounting measures what a long history of jobs costs a control node, beside a short one that gets the same queries.
+func accounting(ctx context.Context, b *bench) error {
+	const few = 5000
+	tasks := pick(b, 10_000_000, 2*few)
+	short, err := measureHistory(ctx, *b, few)
+	if err != nil {
+		return err
+	}
+	long, err := measureHistory(ctx, *b, tasks)
+	if err != nil {
+		return err
+	}
+	note := fmt.Sprintf("%d ended tasks of 200 users, half of them in arrays", tasks)
+	b.add(Result{Name: "accounting/one-job", Value: long.oneJob, Unit: "ms", Note: note})
+	b.add(Result{Name: "accounting/one-hour", Value: long.oneHour, Unit: "ms", Note: note})
+	b.add(Result{Name: "accounting/size", Value: float64(long.bytes) / float64(tasks), Unit: "bytes/task", Note: note})
+	note += fmt.Sprintf("; proportional set size of the server after a start and the queries, less that with %d tasks", few)
+	b.add(Result{Name: "accounting/added-memory", Value: float64(long.held-short.held) / 1e6, Unit: "MB", Note: note})
+	return nil
+}
+
+type historyCost struct {
+	bytes, held     int64   // in a backup, and in the server's memory
+	oneJob, oneHour float64 // milliseconds to list them
+}
+
+// measureHistory gives a new cluster a history, starts it again, and looks into the middle of the history.
+func measureHistory(ctx context.Context, b bench, tasks int) (cost historyCost, err error) {
+	if b.dir, err = os.MkdirTemp(b.dir, "history"); err != nil {
+		return cost, err
+	}
+	c, err := openCluster(ctx, &b)
+	if err != nil {
+		return cost, err
+	}
+	cost.bytes, err = restoreHistory(ctx, c, b.dir, tasks)
+	if err := errors.Join(err, c.stop()); err != nil {
+		return cost, err
+	}
+	if c, err = openCluster(ctx, &b); err != nil {
+		return cost, err
+	}
+	defer func() { err = errors.Join(err, c.stop()) }()
+	middle := historyTime(tasks / 2)
+	for took, req := range map[*float64]*v1.ListJobsRequest{
+		&cost.oneJob:  {Ids: []uint64{uint64(tasks/2 + 7)}, Details: true},
+		&cost.oneHour: {EndedSince: timestamppb.New(middle), SubmittedUntil: timestamppb.New(middle.Add(time.Hour)), Details: true},
+	} {
+		var rounds []float64
+		for range b.repeats(5, 1) {
+			start := time.Now()
+			if err := listSome(ctx, c, req); err != nil {
+				return cost, err
+			}
+			rounds = append(rounds, time.Since(start).Seconds()*1000)
+		}
+		*took = median(rounds)
+	}
+	cost.held, err = c.held("server")
+	return cost, err
+}
+
+func listSome(ctx context.Context, c *benchCluster, req *v1.ListJobsRequest) error {
+	rows := 0
+	stream, err := v1.NewJobServiceClient(c.api).List(ctx, req)
+	for err == nil {
+		var batch *v1.ListJobsResponse
+		batch, err = stream.Recv()
+		rows += len(batch.GetJobs())
+	}
+	switch {
+	case !errors.Is(err, io.EOF):
+		return err
+	case rows == 0:
+		return fmt.Errorf("no job is listed for %v", req)
+	}
+	return nil
+}
+
+// restoreHistory adds ended tasks to a backup of the cluster and restores it. It returns by how much the backup grew.
+func restoreHistory(ctx context.Context, c *benchCluster, dir string, tasks int) (int64, error) {
+	small, large := filepath.Join(dir, "small.barn"), filepath.Join(dir, "large.barn")
+	if _, err := c.cli.Run(ctx, "cluster", "snapshot", small); err != nil {
+		return 0, err
+	}
+	err := extendBackup(ctx, small, large, func(s *barn.Barn, _ []pair) (err error) {
+		for block := uint64(0); err == nil && block < uint64(tasks/historyBlock); block++ {
+			_, err = s.Propose(ctx, barn.Command{Kind: historyCommand, Version: 1, Payload: binary.BigEndian.AppendUint64(nil, block), Time: time.Now()})
+		}
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	from, fromErr := os.Stat(small)
+	to, toErr := os.Stat(large)
+	if err := errors.Join(fromErr, toErr); err != nil {
+		return 0, err
+	}
+	_, err = c.cli.Run(ctx, "cluster", "restore", large, "--yes")
+	return to.Size() - from.Size(), err
+}

@@ -1,0 +1,51 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"os"
+	"strconv"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job"
+)
+
+// submitCommand makes this program a workflow engine that keeps its connections to the host's agent open.
+const submitCommand = "submit-jobs"
+
+// submitJobs submits so many jobs over each connection, with the content that sbatch would send.
+func submitJobs(ctx context.Context, count string) error {
+	n, err := strconv.Atoi(count)
+	if err != nil {
+		return err
+	}
+	dir, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	script := &v1.JobScript{Text: []byte("#!/bin/sh\ntrue\n"), Umask: 0o022}
+	for _, e := range os.Environ() {
+		script.Env = append(script.Env, []byte(e))
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	for range loops {
+		g.Go(func() error {
+			conn, err := grpc.NewClient("unix://"+job.Socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
+			if err != nil {
+				return err
+			}
+			defer conn.Close()
+			for i := 1; err == nil && i <= n; i++ {
+				spec := &v1.JobSpec{Name: fmt.Sprint("job", i), WorkDir: dir, Output: "/dev/null"}
+				_, err = v1.NewJobServiceClient(conn).Submit(ctx, &v1.SubmitJobRequest{RequestId: rand.Text(), Spec: spec, Script: script})
+			}
+			return err
+		})
+	}
+	return g.Wait()
+}
