@@ -15,6 +15,8 @@ type Input struct {
 	Nodes  []Node
 	Herds  []Quota
 	Placed []Placed
+	Policy *Policy `json:",omitempty"`
+	Now    int64   `json:",omitempty"`
 }
 
 // Quota is what a herd may use.
@@ -25,12 +27,12 @@ type Quota struct {
 
 // Input copies a State.
 func (s *State) Input() Input {
-	var in Input
+	in := Input{Policy: s.policy, Now: s.now}
 	for _, n := range s.sortedNodes() {
 		in.Nodes = append(in.Nodes, n.Node)
 	}
-	for name, h := range s.herds {
-		in.Herds = append(in.Herds, Quota{name, h.quota})
+	for name, quota := range s.quotas {
+		in.Herds = append(in.Herds, Quota{name, quota})
 	}
 	slices.SortFunc(in.Herds, func(a, b Quota) int { return cmp.Compare(a.Herd, b.Herd) })
 	for _, run := range s.runs {
@@ -47,6 +49,8 @@ func (s *State) Input() Input {
 // State is the inverse of State.Input.
 func (in Input) State() *State {
 	s := NewState()
+	s.SetPolicy(cmp.Or(in.Policy, s.policy))
+	s.SetTime(in.Now)
 	for _, n := range in.Nodes {
 		s.SetNode(n)
 	}
@@ -137,9 +141,9 @@ func once(seen map[string]bool, what string, parts ...string) error {
 }
 
 func sane(what string, r Resources) error {
-	for _, d := range r.Dimensions() {
-		if d.Amount < 0 || d.Amount > most {
-			return fmt.Errorf("%.80s: %d is no amount of %s", what, d.Amount, d.Name)
+	for name, amount := range r.All() {
+		if amount < 0 || amount > most {
+			return fmt.Errorf("%.80s: %d is no amount of %.80s", what, amount, name)
 		}
 	}
 	return nil

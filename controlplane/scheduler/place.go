@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/tidwall/btree"
 )
 
 // How far the search goes for one group. A step is one try of a unit on a node.
@@ -17,7 +15,7 @@ const (
 	lookBudget      = 1 << 20 // nodes looked at before it does
 )
 
-// Place decides where the groups go, in order. Each group is in exactly one of the two
+// Place decides where the groups go, in order. Each group that is not Stuck is in exactly one of the two
 // results. It does not change st.
 func Place(st *State, groups []Group) ([]Placement, []Unplaced) {
 	w := newWork(st)
@@ -25,40 +23,48 @@ func Place(st *State, groups []Group) ([]Placement, []Unplaced) {
 	var unplaced []Unplaced
 	for i := range groups {
 		g := &groups[i]
-		alike := w.shape(g)
-		if u := w.refused[alike]; u != nil && alike != "" {
-			again := *u // shares the reasons
-			again.Run, again.Region = g.Run, g.Region
-			unplaced = append(unplaced, again)
+		if g.Stuck {
+			w.plan(g)
 			continue
 		}
-		p, u := w.place(g, nil)
-		if u != nil {
-			unplaced = append(unplaced, *u)
-			w.refused[alike] = u
+		p, u := w.decide(g, ask{})
+		if u == nil {
+			placed = append(placed, *p)
 			continue
 		}
-		w.accept(g, p)
-		placed = append(placed, *p)
+		if unplaced = append(unplaced, *u); !u.limited {
+			w.plan(g)
+		}
 	}
 	return placed, unplaced
 }
 
-// work is a State with what this call has placed so far.
-type work struct {
-	st    *State
-	order *btree.BTreeG[orderKey]
-	used  map[string]Resources // by node; absent: as in st
-	herds map[string]Resources // added by this call
-	runs  map[string][]*Placed // placed by this call
-
-	// refused holds, by shape, what found no place since the last group that did. A queue is
-	// full of equal groups, and as nothing changed the answer to one is that to all.
-	refused map[string]*Unplaced
+// ask narrows a question whose answer was "no" before.
+type ask struct {
+	only  []*node // all nodes that any slice of the group could go to; nil: not known
+	quiet bool    // if no node has room, the answer needs no reasons
 }
 
-func newWork(st *State) *work {
-	return &work{st: st, order: st.order.Copy(), used: map[string]Resources{}, herds: map[string]Resources{}, runs: map[string][]*Placed{}, refused: map[string]*Unplaced{}}
+// decide places a group, or says why it does not fit.
+func (w *work) decide(g *Group, o ask) (*Placement, *Unplaced) {
+	var alike string
+	if len(w.refused) > 0 {
+		alike = w.shape(g)
+	}
+	if u := w.refused[alike]; u != nil {
+		again := *u // shares the reasons
+		again.Run, again.Region = g.Run, g.Region
+		return nil, &again
+	}
+	p, u := w.place(g, o)
+	if u == nil {
+		w.accept(g, p)
+	} else if !o.quiet {
+		if alike = w.shape(g); alike != "" {
+			w.refused[alike] = u
+		}
+	}
+	return p, u
 }
 
 // shape is equal for groups of which the same becomes, apart from their names; "" for one
@@ -82,48 +88,30 @@ func writeShape(g *Group) string {
 	for i := range g.Slices {
 		s := &g.Slices[i]
 		b = strconv.AppendQuote(b, s.Name)
-		for _, d := range s.Needs.Dimensions() {
-			b = append(strconv.AppendInt(b, d.Amount, 10), ' ')
+		for _, amount := range [...]int64{s.Needs.MilliCPU, s.Needs.Memory, s.Needs.Disk} {
+			b = append(strconv.AppendInt(b, amount, 10), ' ')
 		}
+		b = strconv.AppendQuote(b, string(s.Needs.Named))
 		list(s.Labels)
 		list(s.ColocateWith)
 		b = strconv.AppendQuote(b, s.Domain)
 		b = strconv.AppendBool(b, s.SpreadNode)
 	}
+	if j := g.Job; j != nil {
+		list([]string{j.User, j.Partition, j.QOS, j.Reservation})
+		for _, n := range [...]int64{j.CPUs, j.Limit, j.Nice} {
+			b = append(strconv.AppendInt(b, n, 10), ' ')
+		}
+	}
 	return string(b)
 }
 
-func (w *work) usedOn(n *node) Resources {
-	if u, ok := w.used[n.Name]; ok {
-		return u
+func (w *work) place(g *Group, o ask) (*Placement, *Unplaced) {
+	if u := w.overLimit(g); u != nil {
+		return nil, u
 	}
-	return n.used
-}
-
-func (w *work) accept(g *Group, p *Placement) {
-	if len(w.refused) > 0 {
-		w.refused = map[string]*Unplaced{}
-	}
-	for i, a := range p.Assign {
-		n := w.st.nodes[a.Node]
-		before := w.usedOn(n)
-		after := before.Plus(g.Slices[i].Needs)
-		w.order.Delete(orderKey{dominant(before, n.Capacity), n.Name})
-		w.order.Set(orderKey{dominant(after, n.Capacity), n.Name})
-		w.used[n.Name] = after
-		w.herds[g.Herd] = w.herds[g.Herd].Plus(g.Slices[i].Needs)
-		w.runs[g.Run] = append(w.runs[g.Run], &Placed{Run: g.Run, Herd: g.Herd, Node: a.Node, Slice: g.Slices[i]})
-	}
-}
-
-// place decides about one group. only, if not nil, are all nodes that any of its slices could go
-// to.
-func (w *work) place(g *Group, only []string) (*Placement, *Unplaced) {
-	if r := w.overQuota(g); r != nil {
-		return nil, &Unplaced{
-			Run: g.Run, Region: g.Region, Reasons: r,
-			Summary: fmt.Sprintf("herd %s: the region needs %s, its quota leaves %s", g.Herd, r[0].Wanted, r[0].Available),
-		}
+	if g.Job != nil {
+		return w.placeJob(g, o)
 	}
 	s, bad := newSearch(w, g)
 	if bad != nil {
@@ -132,8 +120,10 @@ func (w *work) place(g *Group, only []string) (*Placement, *Unplaced) {
 			Summary: fmt.Sprintf("slice %s can be placed nowhere: %s", bad.Slice, bad.Wanted),
 		}
 	}
-	s.only = only
-	if !s.run() {
+	s.only = o.only
+	if found := s.run(); !found && o.quiet {
+		return nil, &Unplaced{gaveUp: s.gaveUp}
+	} else if !found {
 		return nil, s.explain()
 	}
 	p := &Placement{Run: g.Run, Region: g.Region, Assign: make([]Assignment, len(g.Slices))}
@@ -143,30 +133,6 @@ func (w *work) place(g *Group, only []string) (*Placement, *Unplaced) {
 		}
 	}
 	return p, nil
-}
-
-// overQuota lists the dimensions in which the group exceeds what its herd has left.
-func (w *work) overQuota(g *Group) []Reason {
-	h := w.st.herds[g.Herd]
-	if h == nil {
-		return nil
-	}
-	var need Resources
-	for i := range g.Slices {
-		need = need.Plus(g.Slices[i].Needs)
-	}
-	used := h.used.Plus(w.herds[g.Herd]).Dimensions()
-	quota, wants := h.quota.Dimensions(), need.Dimensions()
-	var rs []Reason
-	for d, q := range quota {
-		if q.Amount > 0 && used[d].Amount+wants[d].Amount > q.Amount {
-			rs = append(rs, Reason{
-				Dimension: "quota", Wanted: q.Name + " " + Amount(q.Name, wants[d].Amount),
-				Available: fmt.Sprintf("%s of %s", Amount(q.Name, max(0, q.Amount-used[d].Amount)), Amount(q.Name, q.Amount)),
-			})
-		}
-	}
-	return rs
 }
 
 // unit is a set of slices of the group that must share a node.
@@ -205,8 +171,8 @@ func newSearch(w *work, g *Group) (*search, *Reason) {
 		}
 	}
 	others := w.othersOf(g, at)
-	byRoot := map[int]*unit{}
-	s := &search{w: w, g: g, used: map[string]Resources{}, tenants: map[string]*tenants{}, domains: map[string]domainValue{}}
+	byRoot := make([]*unit, len(g.Slices))
+	s := &search{w: w, g: g}
 	for i := range g.Slices {
 		sl := &g.Slices[i]
 		r := find(i)
@@ -237,10 +203,10 @@ func newSearch(w *work, g *Group) (*search, *Reason) {
 		}
 	}
 	for _, o := range others {
-		s.tenant(o.Node).add(o.Slice.SpreadNode)
-		if d := o.Slice.Domain; d != "" {
-			if n := w.st.nodes[o.Node]; n != nil {
-				s.domains[d] = domainValue{n.Labels[d], s.domains[d].holders + 1}
+		if n := w.st.nodes[o.Node]; n != nil {
+			s.tenant(n).add(o.Slice.SpreadNode)
+			if d := o.Slice.Domain; d != "" {
+				s.fix(d, n)
 			}
 		}
 	}
@@ -251,8 +217,8 @@ func newSearch(w *work, g *Group) (*search, *Reason) {
 // othersOf lists the placed slices of the run outside this group, by slice name.
 func (w *work) othersOf(g *Group, in map[string]int) []*Placed {
 	var out []*Placed
-	for name, p := range w.st.runs[g.Run] {
-		if _, own := in[name]; !own {
+	for _, p := range w.st.runs[g.Run] {
+		if _, own := in[p.Slice.Name]; !own {
 			out = append(out, p)
 		}
 	}

@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"cmp"
-	"container/heap"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +19,9 @@ import (
 // finds none until something is given back, of which Freed tells. The reasons of a group are
 // as of when its shape was last asked for; what was placed since may have left even less.
 //
+// Groups are in the order of their priorities, which within a shape is that of their ages. Jobs that would borrow come after
+// all others. Each Pass makes the holds of waiting jobs anew, so the nodes that the last one held count as given back.
+//
 // The owner tells the Queue of every change of the State that is not a Use: a Release with
 // Released, anything else with Freed. It is for one goroutine at a time, and as pure as Place:
 // no clock, no I/O, no randomness.
@@ -29,6 +31,10 @@ type Queue struct {
 	shapes map[string]*line
 	open   map[*line]struct{} // lines whose first group may find a place
 	ended  []Placed           // released since the last Pass
+	held   []*node            // kept for waiting jobs by the last Pass
+	stale  bool               // the holds of the last Pass may be out of date
+	jobs   int                // lines of jobs
+	ending []Preemption       // decided by the last Pass
 	news   bool               // what is said of a group changed, see News
 }
 
@@ -49,6 +55,8 @@ type line struct {
 	bound   bool // to what other regions of its run have on nodes: it is of one group
 	groups  *btree.BTreeG[*waiting]
 	refused *Unplaced // the answer to the one that was asked for last; nil while open at first
+	gaveUp  bool      // the last search may have missed a place
+	start   int64     // as work.plan answered for its first group
 	near    bool      // open only for what was released on some nodes
 }
 
@@ -61,7 +69,7 @@ func NewQueue() *Queue {
 	return &Queue{groups: map[groupID]*waiting{}, runs: map[string][]*waiting{}, shapes: map[string]*line{}, open: map[*line]struct{}{}}
 }
 
-// Add has a group wait. Groups are placed in the order of at, then of run and region. free
+// Add has a group wait since at, in nanoseconds. Equal priorities are in the order of at, then of run and region. free
 // says that nothing the slices of other regions of its run do matters to this one: the run
 // has no other region, or no slice of it has ColocateWith, Domain or SpreadNode. A group that
 // waits already is replaced.
@@ -76,8 +84,9 @@ func (q *Queue) Add(at int64, g Group, free bool) {
 		l = &line{shape: shape, bound: !free, groups: btree.NewBTreeGOptions(lessWaiting, btree.Options{NoLocks: true, Degree: 16})}
 		q.shapes[shape] = l
 		q.open[l] = struct{}{}
+		q.jobs += b2i(g.Job != nil)
 	} else if first, ok := l.groups.Min(); ok && sameNames(first.group.Slices, g.Slices) {
-		g.Slices = first.group.Slices // one copy for all
+		g.Slices, g.Job = first.group.Slices, first.group.Job // one copy for all
 	}
 	w := &waiting{at: at, group: g, in: l}
 	l.groups.Set(w)
@@ -105,9 +114,11 @@ func (q *Queue) Remove(run string, region int) {
 		delete(q.runs, run)
 	}
 	w.in.groups.Delete(w)
+	q.stale = q.stale || w.in.start > 0
 	if w.in.groups.Len() == 0 {
 		delete(q.shapes, w.in.shape)
 		delete(q.open, w.in)
+		q.jobs -= b2i(w.group.Job != nil)
 	}
 }
 
@@ -123,6 +134,12 @@ func (q *Queue) Freed() {
 	q.ended = nil
 }
 
+// Aged says that time has passed or the priorities have changed.
+func (q *Queue) Aged() { q.stale = q.stale || q.jobs > 0 }
+
+// Preemptions returns the jobs that the last Pass chose to end. The owner sets their Leaves before the next Pass.
+func (q *Queue) Preemptions() []Preemption { return q.ending }
+
 // Released says that a slice was released. The next Pass looks only at what that may help;
 // the reasons of the rest stay as they were.
 func (q *Queue) Released(p Placed) {
@@ -132,7 +149,7 @@ func (q *Queue) Released(p Placed) {
 }
 
 // Due reports whether a Pass may place something.
-func (q *Queue) Due() bool { return len(q.open) > 0 || len(q.ended) > 0 }
+func (q *Queue) Due() bool { return len(q.open) > 0 || len(q.ended) > 0 || q.stale }
 
 // News reports whether what Why says of some group may have changed since News was last
 // called.
@@ -140,122 +157,6 @@ func (q *Queue) News() bool {
 	n := q.news
 	q.news = false
 	return n
-}
-
-// reopen opens the lines that what was released may help, and returns on which nodes that was.
-// A group that found no place finds one now only if its herd's quota kept it, if it is bound to
-// slices of its run, or if one of its slices alone fits a node that has more room than it had:
-// of all other nodes and slices the search has found out that they do not go together, unless
-// it gave up before.
-func (q *Queue) reopen() (nodes []string) {
-	if len(q.ended) == 0 {
-		return nil
-	}
-	runs, herds := map[string]bool{}, map[string]bool{}
-	for _, p := range q.ended {
-		nodes = append(nodes, p.Node)
-		runs[p.Run], herds[p.Herd] = true, true
-	}
-	q.ended = nil
-	slices.Sort(nodes)
-	for _, l := range q.shapes {
-		first, ok := l.groups.Min()
-		if _, open := q.open[l]; open || !ok {
-			continue
-		}
-		g, u := &first.group, l.refused
-		l.near = !(u.gaveUp || l.bound && runs[g.Run] || u.overQuota() && herds[g.Herd])
-		q.open[l] = struct{}{}
-	}
-	return slices.Compact(nodes)
-}
-
-// only is where a group can go that is asked for because of what was released on nodes: there,
-// if it has one slice. Of several, some may go where they always could; then it is nil, and
-// for so many nodes that a search would look at the least loaded of them first.
-func (l *line) only(g *Group, nodes []string) []string {
-	if l.near && len(g.Slices) == 1 && len(nodes) <= narrow {
-		return nodes
-	}
-	return nil
-}
-
-// fitsOneOf reports whether some slice of the group, alone, fits one of the nodes.
-func (w *work) fitsOneOf(g *Group, names []string) bool {
-	return slices.ContainsFunc(names, func(name string) bool {
-		n := w.st.nodes[name]
-		if n == nil || n.Excluded != "" {
-			return false
-		}
-		room := n.Capacity.Minus(w.usedOn(n)).Dimensions()
-		return slices.ContainsFunc(g.Slices, func(s Slice) bool {
-			for d, want := range s.Needs.Dimensions() {
-				if want.Amount > 0 && want.Amount > room[d].Amount {
-					return false
-				}
-			}
-			return !slices.ContainsFunc(s.Labels, func(l string) bool { return !HasLabel(n.Labels, l) })
-		})
-	})
-}
-
-// Pass decides about the groups whose place may have become free, and removes those it
-// placed. asked are the groups that were looked at, in order: Place, asked for them on this
-// State, answers placed and unplaced. It does not change st.
-func (q *Queue) Pass(st *State) (asked []Group, placed []Placement, unplaced []Unplaced) {
-	nodes := q.reopen()
-	w := newWork(st)
-	firsts := make(heads, 0, len(q.open))
-	for l := range q.open {
-		if first, ok := l.groups.Min(); ok {
-			firsts = append(firsts, head{first, l})
-		}
-	}
-	heap.Init(&firsts)
-	for len(firsts) > 0 {
-		h := firsts[0]
-		g := h.first.group
-		if h.line.near && !w.fitsOneOf(&g, nodes) {
-			q.close(h.line)
-			heap.Pop(&firsts)
-			continue
-		}
-		asked = append(asked, g)
-		alike := w.shape(&g)
-		var p *Placement
-		u := w.refused[alike]
-		if u != nil && alike != "" { // as in Place: groups whose runs have several regions have lines of their own
-			again := *u // shares the reasons
-			again.Run, again.Region = g.Run, g.Region
-			u = &again
-		} else if p, u = w.place(&g, h.line.only(&g, nodes)); u != nil {
-			w.refused[alike] = u
-		}
-		if u != nil {
-			unplaced = append(unplaced, *u)
-			q.news = q.news || h.line.refused == nil || h.line.refused.Summary != u.Summary
-			h.line.refused = u
-			q.close(h.line)
-			heap.Pop(&firsts)
-			continue
-		}
-		w.accept(&g, p)
-		placed = append(placed, *p)
-		q.Remove(g.Run, g.Region)
-		if next, ok := h.line.groups.Min(); ok {
-			firsts[0].first = next
-			heap.Fix(&firsts, 0)
-		} else {
-			heap.Pop(&firsts)
-		}
-	}
-	return asked, placed, unplaced
-}
-
-// close notes that the first group of a line finds no place.
-func (q *Queue) close(l *line) {
-	l.near = false
-	delete(q.open, l)
 }
 
 // Why says of each waiting group of a run that was not found a place what kept it, regions
@@ -314,26 +215,32 @@ func shapeOf(g *Group) string {
 	if len(g.Slices) == 1 && g.Slices[0].Name != "" {
 		one := g.Slices[0]
 		one.Name = ""
-		return writeShape(&Group{Herd: g.Herd, Slices: []Slice{one}})
+		return writeShape(&Group{Herd: g.Herd, Slices: []Slice{one}, Job: g.Job})
 	}
 	return writeShape(g)
 }
 
-// head is the first group of a line, in a heap of them.
-type head struct {
-	first *waiting
-	line  *line
+// Wait is what the last Pass found out about a waiting job.
+type Wait struct {
+	Limit    *Reason // the limit that keeps it back, if one does
+	Reserved bool    // nodes that suit it have room, and a reservation keeps it off them
+	// Start is set for a job for which nodes are kept: it starts then at the latest. It may be Never.
+	Start int64
+	Ahead bool // another job comes first
 }
 
-type heads []head
-
-func (h heads) Len() int           { return len(h) }
-func (h heads) Less(i, j int) bool { return lessWaiting(h[i].first, h[j].first) }
-func (h heads) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *heads) Push(x any)        { *h = append(*h, x.(head)) }
-func (h *heads) Pop() any {
-	old := *h
-	last := old[len(old)-1]
-	*h = old[:len(old)-1]
-	return last
+// WaitOf returns what is known about a waiting job; false if the run does not wait or was not looked at yet.
+func (q *Queue) WaitOf(run string) (Wait, bool) {
+	w := q.groups[groupID{run, 0}]
+	if w == nil || w.in.refused == nil {
+		return Wait{}, false
+	}
+	u := w.in.refused
+	if first, _ := w.in.groups.Min(); u.limited {
+		return Wait{Limit: &u.Reasons[0]}, true
+	} else if w.in.start > 0 && first == w {
+		return Wait{Start: w.in.start}, true
+	}
+	reserved := w.in.start == 0 && slices.ContainsFunc(u.Reasons, func(r Reason) bool { return r.Dimension == "maintenance" || r.Dimension == "reservation" })
+	return Wait{Reserved: reserved, Ahead: len(q.held) > 0}, true
 }

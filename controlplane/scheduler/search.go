@@ -16,20 +16,23 @@ type search struct {
 	w       *work
 	g       *Group
 	units   []*unit
-	used    map[string]Resources // added by units held, by node
-	tenants map[string]*tenants  // slices of the same run, by node
+	tenants map[*node]*tenants
 	domains map[string]domainValue
 
-	only   []string // nodes to look at; nil: all
-	width  int      // candidates looked at per unit
-	steps  int      // tries, and nodes looked at, in this pass
+	only   []*node // nodes to look at; nil: all
+	width  int     // candidates looked at per unit
+	steps  int     // tries, and nodes looked at, in this pass
 	looked int
 	gaveUp bool
 	failed int // deepest unit that fit nowhere, and what held then
 	held   []*node
 }
 
-type tenants struct{ all, spread int }
+// tenants are the slices of the same run on one node.
+type tenants struct {
+	all, spread int
+	used        Resources // by the units that the search holds
+}
 
 func (t *tenants) add(spread bool) {
 	t.all++
@@ -50,21 +53,34 @@ type domainValue struct {
 	holders int
 }
 
-func (s *search) tenant(node string) *tenants {
-	t := s.tenants[node]
+func (s *search) tenant(n *node) *tenants {
+	t := s.tenants[n]
 	if t == nil {
-		t = &tenants{}
-		s.tenants[node] = t
+		if t = (&tenants{}); s.tenants == nil {
+			s.tenants = map[*node]*tenants{}
+		}
+		s.tenants[n] = t
 	}
 	return t
 }
 
+// fix notes that a slice which names a domain is on a node.
+func (s *search) fix(domain string, n *node) {
+	if s.domains == nil {
+		s.domains = map[string]domainValue{}
+	}
+	s.domains[domain] = domainValue{n.Labels[domain], s.domains[domain].holders + 1}
+}
+
 // sortUnits puts what is hardest to place first: pinned, then by greatest demand.
 func (s *search) sortUnits() {
+	if len(s.units) == 1 {
+		return
+	}
 	var most Resources
 	s.w.order.Scan(func(k orderKey) bool { // the least loaded few are sample enough
-		c := s.w.st.nodes[k.name].Capacity
-		most = Resources{max(most.MilliCPU, c.MilliCPU), max(most.Memory, c.Memory), max(most.Disk, c.Disk)}
+		c := k.node.Capacity
+		most = Resources{MilliCPU: max(most.MilliCPU, c.MilliCPU), Memory: max(most.Memory, c.Memory), Disk: max(most.Disk, c.Disk)}
 		s.steps++
 		return s.steps < narrow
 	})
@@ -109,13 +125,17 @@ func (s *search) descend(i int) bool {
 	}
 	u := s.units[i]
 	found := false
-	for _, n := range s.candidates(u) {
+	for _, c := range s.candidates(u) {
 		found = true
 		if s.steps++; s.steps > searchBudget || s.looked > lookBudget {
 			s.gaveUp = true
 			break
 		}
-		s.hold(u, n)
+		if i == len(s.units)-1 {
+			u.on = c.n
+			return true
+		}
+		s.hold(u, c.n)
 		if s.descend(i + 1) {
 			return true
 		}
@@ -132,21 +152,22 @@ func (s *search) descend(i int) bool {
 
 func (s *search) hold(u *unit, n *node) {
 	u.on = n
-	s.used[n.Name] = s.used[n.Name].Plus(u.needs)
+	t := s.tenant(n)
+	t.used = t.used.Plus(u.needs)
 	for range u.slices {
-		s.tenant(n.Name).add(u.spread)
+		t.add(u.spread)
 	}
 	for _, d := range u.domains {
-		s.domains[d] = domainValue{n.Labels[d], s.domains[d].holders + 1}
+		s.fix(d, n)
 	}
 }
 
 func (s *search) release(u *unit) {
-	n := u.on
+	t := s.tenant(u.on)
 	u.on = nil
-	s.used[n.Name] = s.used[n.Name].Minus(u.needs)
+	t.used = t.used.Minus(u.needs)
 	for range u.slices {
-		s.tenant(n.Name).remove(u.spread)
+		t.remove(u.spread)
 	}
 	for _, d := range u.domains {
 		v := s.domains[d]
@@ -165,55 +186,42 @@ type candidate struct {
 }
 
 // candidates lists nodes where u fits now, best first, at most s.width of them.
-func (s *search) candidates(u *unit) []*node {
-	var found []candidate
+func (s *search) candidates(u *unit) []candidate {
+	found := make([]candidate, 0, narrow)
 	consider := func(n *node) bool {
 		s.looked++
 		if _, bars := s.obstacle(u, n, false); !bars {
-			after := s.w.usedOn(n).Plus(s.used[n.Name]).Plus(u.needs)
-			kin := 0
-			if t := s.tenants[n.Name]; t != nil {
-				kin = t.all
+			after, kin := s.w.on(n).used.Plus(u.needs), 0
+			if t := s.tenants[n]; t != nil {
+				after, kin = after.Plus(t.used), t.all
 			}
 			found = append(found, candidate{n, dominant(after, n.Capacity), kin})
 		}
 		return len(found) < s.width
 	}
-	few, ok := s.fewest(u)
 	switch {
 	case s.only != nil:
-		for _, name := range s.only {
-			if n := s.w.st.nodes[name]; n != nil {
-				consider(n)
-			}
+		for _, n := range s.only {
+			consider(n)
 		}
 	case u.pinned != "":
 		if n := s.w.st.nodes[u.pinned]; n != nil {
 			consider(n)
 		}
-	case ok:
-		for _, n := range few {
-			found = slices.Grow(found, 1)
-			if !consider(n) {
-				break
-			}
-		}
 	default:
-		s.w.order.Scan(func(k orderKey) bool { return consider(s.w.st.nodes[k.name]) })
+		s.w.scan(s.labelsOf(u), u.needs.MilliCPU, consider)
 	}
 	slices.SortFunc(found, func(a, b candidate) int {
-		return cmp.Or(cmp.Compare(a.share, b.share), cmp.Compare(a.kin, b.kin), cmp.Compare(a.n.Name, b.n.Name))
+		if c := cmp.Or(cmp.Compare(a.share, b.share), cmp.Compare(a.kin, b.kin)); c != 0 {
+			return c
+		}
+		return strings.Compare(a.n.Name, b.n.Name)
 	})
-	out := make([]*node, len(found))
-	for i, c := range found {
-		out[i] = c.n
-	}
-	return out
+	return found
 }
 
-// fewest returns the nodes with the rarest label that u asks for, least loaded first, if
-// they are few enough to beat walking the order.
-func (s *search) fewest(u *unit) ([]*node, bool) {
+// labelsOf returns the labels that u asks for, with those of its domains.
+func (s *search) labelsOf(u *unit) []string {
 	wants := u.labels
 	for _, d := range u.domains {
 		if v, ok := s.domains[d]; ok {
@@ -222,31 +230,11 @@ func (s *search) fewest(u *unit) ([]*node, bool) {
 			wants = append(slices.Clip(wants), d)
 		}
 	}
-	if len(wants) == 0 {
-		return nil, false
-	}
-	var rarest map[string]*node
-	for i, l := range wants {
-		if m := s.w.st.labels[l]; i == 0 || len(m) < len(rarest) {
-			rarest = m
-		}
-	}
-	if len(rarest) > max(narrow, s.w.order.Len()/16) {
-		return nil, false
-	}
-	out := make([]*node, 0, len(rarest))
-	for _, n := range rarest {
-		out = append(out, n)
-	}
-	slices.SortFunc(out, func(a, b *node) int {
-		return cmp.Or(cmp.Compare(dominant(s.w.usedOn(a), a.Capacity), dominant(s.w.usedOn(b), b.Capacity)), cmp.Compare(a.Name, b.Name))
-	})
-	return out, true
+	return wants
 }
 
 // obstacle is the first thing that keeps u off n; false if nothing does. Slice and Node of
-// it are not set, and without words only Dimension is: a search asks of every node, and to
-// say how much of what it lacks costs more than to see it.
+// it are not set, and words is as for work.noRoom.
 func (s *search) obstacle(u *unit, n *node, words bool) (Reason, bool) {
 	if n.Excluded != "" {
 		return Reason{Dimension: n.Excluded}, true
@@ -254,11 +242,8 @@ func (s *search) obstacle(u *unit, n *node, words bool) (Reason, bool) {
 	if u.pinned != "" && u.pinned != n.Name {
 		return Reason{Dimension: "colocate", Wanted: u.pinned, Available: n.Name}, true
 	}
-	for _, l := range u.labels {
-		if !HasLabel(n.Labels, l) {
-			k, _, _ := strings.Cut(l, "=")
-			return Reason{Dimension: "label", Wanted: l, Available: n.Labels[k]}, true
-		}
+	if r, bars := unsuited(n, u.labels); bars {
+		return r, true
 	}
 	for _, d := range u.domains {
 		have, ok := n.Labels[d]
@@ -270,19 +255,15 @@ func (s *search) obstacle(u *unit, n *node, words bool) (Reason, bool) {
 			return Reason{Dimension: "domain", Wanted: d + "=" + fixed.value, Available: have}, true
 		}
 	}
-	free := n.Capacity.Minus(s.w.usedOn(n)).Minus(s.used[n.Name]).Dimensions()
-	for d, want := range u.needs.Dimensions() {
-		if want.Amount <= 0 || want.Amount <= free[d].Amount {
-			continue
-		}
-		r := Reason{Dimension: want.Name}
-		if words {
-			r.Wanted, r.Available = Amount(want.Name, want.Amount), Amount(want.Name, max(0, free[d].Amount))
-		}
+	var t tenants
+	if here := s.tenants[n]; here != nil {
+		t = *here
+	}
+	if r, bars := s.w.noRoom(n, nil, u.needs, t.used, words); bars {
 		return r, true
 	}
 	// Last: whoever takes the spread away, or the others, finds that the slice fits.
-	if t := s.tenants[n.Name]; t != nil && (t.spread > 0 || u.spread && t.all > 0) {
+	if t.spread > 0 || u.spread && t.all > 0 {
 		r := Reason{Dimension: "spread", Wanted: "no other slice of the run"}
 		if words {
 			r.Available = fmt.Sprintf("%d there", t.all)
@@ -308,10 +289,33 @@ func (s *search) explain() *Unplaced {
 		s.hold(s.units[i], n)
 	}
 	u := s.units[s.failed]
+	var names []string
+	for _, i := range u.slices {
+		names = append(names, s.g.Slices[i].Name)
+	}
+	kinds := out.collect(s.w.st.sortedNodes(), names, func(n *node, words bool) (Reason, bool) { return s.obstacle(u, n, words) })
+	for i := range s.held {
+		s.release(s.units[i])
+	}
+	if kinds == "" {
+		out.Reasons = append(out.Reasons, Reason{Slice: u.name, Dimension: "lost", Wanted: "a node", Available: "none"})
+		out.Summary = fmt.Sprintf("slice %s: the cluster has no node that takes slices", u.name)
+		return out
+	}
+	out.Summary = fmt.Sprintf("slice %s fits on none of %d nodes: %s", u.name, len(s.w.st.nodes), kinds)
+	if s.failed > 0 {
+		out.Summary += fmt.Sprintf(" (with %d slices of its region placed first)", s.failed)
+	}
+	return out
+}
+
+// collect adds the obstacle of each node as a reason of the named slices. It returns how often each kind occurs, most
+// frequent first, such as "cpu on 2, label on 1".
+func (out *Unplaced) collect(nodes []*node, names []string, obstacle func(n *node, words bool) (Reason, bool)) string {
 	counts := map[string]int{}
 	var kinds []string
-	for _, n := range s.w.st.sortedNodes() {
-		r, bars := s.obstacle(u, n, len(out.Reasons) < maxReasons)
+	for _, n := range nodes {
+		r, bars := obstacle(n, len(out.Reasons) < maxReasons)
 		if !bars {
 			continue
 		}
@@ -319,31 +323,17 @@ func (s *search) explain() *Unplaced {
 			kinds = append(kinds, r.Dimension)
 		}
 		r.Node = n.Name
-		for _, i := range u.slices {
+		for _, r.Slice = range names {
 			if len(out.Reasons) == maxReasons {
 				out.Omitted++
-				continue
+			} else {
+				out.Reasons = append(out.Reasons, r)
 			}
-			r.Slice = s.g.Slices[i].Name
-			out.Reasons = append(out.Reasons, r)
 		}
 	}
-	for i := range s.held {
-		s.release(s.units[i])
-	}
-	if len(kinds) == 0 {
-		out.Reasons = append(out.Reasons, Reason{Slice: u.name, Dimension: "lost", Wanted: "a node", Available: "none"})
-		out.Summary = fmt.Sprintf("slice %s: the cluster has no node that takes slices", u.name)
-		return out
-	}
 	slices.SortStableFunc(kinds, func(a, b string) int { return counts[b] - counts[a] })
-	parts := make([]string, len(kinds))
 	for i, k := range kinds {
-		parts[i] = fmt.Sprintf("%s on %d", k, counts[k])
+		kinds[i] = fmt.Sprintf("%s on %d", k, counts[k])
 	}
-	out.Summary = fmt.Sprintf("slice %s fits on none of %d nodes: %s", u.name, len(s.w.st.nodes), strings.Join(parts, ", "))
-	if s.failed > 0 {
-		out.Summary += fmt.Sprintf(" (with %d slices of its region placed first)", s.failed)
-	}
-	return out
+	return strings.Join(kinds, ", ")
 }

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"math/bits"
 	"slices"
 	"strings"
 
@@ -13,45 +14,84 @@ import (
 // methods below; they and Place must not run at the same time on one State, nor two Places.
 // Place does not change what it says.
 type State struct {
-	nodes  map[string]*node
-	order  *btree.BTreeG[orderKey]     // nodes that take slices, least loaded first
-	labels map[string]map[string]*node // "key=value" and "key" → nodes by name
-	herds  map[string]*herd
-	runs   map[string]map[string]*Placed // run → slice
-	sorted []*node                       // nodes by name; nil when one came or went since
+	nodes   map[string]*node
+	order   *btree.BTreeG[orderKey]     // nodes that take slices, least loaded first
+	byRoom  [][]*node                   // the same nodes, by roomClass of their free CPU
+	labels  map[string]map[string]*node // "key=value" and "key" → nodes by name
+	quotas  map[string]Resources        // by herd
+	charged ledger
+	runs    map[string][]*Placed
+	jobs    *btree.BTreeG[*Placed] // the slices of jobs, by their ends
+	sorted  []*node                // nodes by name; nil when one came or went since
+	policy  *Policy
+	now     int64
+
+	reservations map[string][]*Reservation // by node
 }
 
 type node struct {
 	Node
-	used   Resources
-	placed int
-}
+	used         Resources
+	load         uint64 // dominant share of used
+	room, slot   int    // its place in State.byRoom
+	reservations []*Reservation
 
-type herd struct {
-	quota Resources // zero dimension: no limit
-	used  Resources
+	draft draft
 }
 
 type orderKey struct {
 	load uint64
-	name string
+	node *node
 }
 
 func lessOrder(a, b orderKey) bool {
 	if a.load != b.load {
 		return a.load < b.load
 	}
-	return a.name < b.name
+	return a.node.Name < b.node.Name
+}
+
+func lessEnd(a, b *Placed) bool {
+	if x, y := a.ends(), b.ends(); x != y {
+		return x < y
+	}
+	return cmp.Or(cmp.Compare(a.Run, b.Run), cmp.Compare(a.Slice.Name, b.Slice.Name)) < 0
+}
+
+// roomClass grows with an amount, in eight steps for each doubling.
+func roomClass(amount int64) int {
+	shift := max(0, bits.Len64(uint64(max(0, amount)))-4)
+	return 8*shift + int(max(0, amount)>>shift)
 }
 
 // NewState returns an empty State.
 func NewState() *State {
+	unlocked := btree.Options{NoLocks: true, Degree: 16}
 	return &State{
-		nodes:  map[string]*node{},
-		order:  btree.NewBTreeG(lessOrder),
-		labels: map[string]map[string]*node{},
-		herds:  map[string]*herd{},
-		runs:   map[string]map[string]*Placed{},
+		nodes: map[string]*node{}, labels: map[string]map[string]*node{}, quotas: map[string]Resources{}, runs: map[string][]*Placed{},
+		order: btree.NewBTreeGOptions(lessOrder, unlocked), jobs: btree.NewBTreeGOptions(lessEnd, unlocked),
+		charged: ledger{}, policy: &Policy{},
+	}
+}
+
+// SetTime sets the present time, in seconds since 1970.
+func (s *State) SetTime(now int64) { s.now = now }
+
+// SetPolicy replaces the policy.
+func (s *State) SetPolicy(p *Policy) {
+	before := s.reservations
+	s.policy, s.reservations = p, map[string][]*Reservation{}
+	for i := range p.Reservations {
+		for _, name := range p.Reservations[i].Nodes {
+			s.reservations[name] = append(s.reservations[name], &p.Reservations[i])
+		}
+	}
+	for _, changed := range [...]map[string][]*Reservation{before, s.reservations} {
+		for name := range changed {
+			if n := s.nodes[name]; n != nil {
+				n.reservations = s.reservations[name]
+			}
+		}
 	}
 }
 
@@ -60,13 +100,12 @@ func NewState() *State {
 func (s *State) SetNode(n Node) {
 	old := s.nodes[n.Name]
 	if old == nil {
-		old = &node{}
+		old = &node{reservations: s.reservations[n.Name]}
 		s.nodes[n.Name], s.sorted = old, nil
 		for _, run := range s.runs {
 			for _, p := range run {
 				if p.Node == n.Name {
 					old.used = old.used.Plus(p.Slice.Needs)
-					old.placed++
 				}
 			}
 		}
@@ -89,36 +128,43 @@ func (s *State) RemoveNode(name string) {
 
 // SetHerd sets a herd's quota: the most its placed slices may request in sum; a zero
 // dimension has no limit. A herd that was never set has none.
-func (s *State) SetHerd(name string, quota Resources) { s.herd(name).quota = quota }
+func (s *State) SetHerd(name string, quota Resources) { s.quotas[name] = quota }
 
 // Use counts a placed slice. A slice of that run and name that was counted before is
 // released first.
 func (s *State) Use(p Placed) {
 	s.Release(p.Run, p.Slice.Name)
-	run := s.runs[p.Run]
-	if run == nil {
-		run = map[string]*Placed{}
-		s.runs[p.Run] = run
+	run := append(s.runs[p.Run], &p)
+	s.runs[p.Run] = run
+	s.charged.add(&p, len(run) == 1, 1)
+	if p.Job != nil {
+		s.jobs.Set(&p)
 	}
-	run[p.Slice.Name] = &p
-	h := s.herd(p.Herd)
-	h.used = h.used.Plus(p.Slice.Needs)
-	s.adjust(p.Node, p.Slice.Needs, 1)
+	if n := s.nodes[p.Node]; n != nil {
+		s.setUsed(n, n.used.Plus(p.Slice.Needs))
+	}
 }
 
 // Release gives back what a slice held. An unknown one is no error.
 func (s *State) Release(run, slice string) {
-	p := s.runs[run][slice]
-	if p == nil {
+	all := s.runs[run]
+	i := slices.IndexFunc(all, func(p *Placed) bool { return p.Slice.Name == slice })
+	if i < 0 {
 		return
 	}
-	delete(s.runs[run], slice)
-	if len(s.runs[run]) == 0 {
+	p := all[i]
+	if len(all) == 1 {
 		delete(s.runs, run)
+	} else {
+		s.runs[run] = slices.Delete(all, i, i+1)
 	}
-	h := s.herd(p.Herd)
-	h.used = h.used.Minus(p.Slice.Needs)
-	s.adjust(p.Node, Resources{}.Minus(p.Slice.Needs), -1)
+	s.charged.add(p, len(all) == 1, -1)
+	if p.Job != nil {
+		s.jobs.Delete(p)
+	}
+	if n := s.nodes[p.Node]; n != nil {
+		s.setUsed(n, n.used.Minus(p.Slice.Needs))
+	}
 }
 
 // Used returns what the slices placed on a node request in sum.
@@ -129,35 +175,40 @@ func (s *State) Used(name string) Resources {
 	return Resources{}
 }
 
-func (s *State) herd(name string) *herd {
-	h := s.herds[name]
-	if h == nil {
-		h = &herd{}
-		s.herds[name] = h
-	}
-	return h
-}
-
-func (s *State) adjust(name string, by Resources, count int) {
-	n := s.nodes[name]
-	if n == nil {
+func (s *State) setUsed(n *node, used Resources) {
+	if n.Excluded != "" {
+		n.used = used
 		return
 	}
-	if n.Excluded == "" {
-		s.order.Delete(orderKey{dominant(n.used, n.Capacity), name})
+	s.unrank(n)
+	n.used = used
+	s.rank(n)
+}
+
+// rank enters a node into the indexes that depend on its use.
+func (s *State) rank(n *node) {
+	n.load, n.room = dominant(n.used, n.Capacity), roomClass(n.Capacity.MilliCPU-n.used.MilliCPU)
+	s.order.Set(orderKey{n.load, n})
+	for len(s.byRoom) <= n.room {
+		s.byRoom = append(s.byRoom, nil)
 	}
-	n.used = n.used.Plus(by)
-	n.placed += count
-	if n.Excluded == "" {
-		s.order.Set(orderKey{dominant(n.used, n.Capacity), name})
-	}
+	n.slot = len(s.byRoom[n.room])
+	s.byRoom[n.room] = append(s.byRoom[n.room], n)
+}
+
+func (s *State) unrank(n *node) {
+	s.order.Delete(orderKey{n.load, n})
+	class := s.byRoom[n.room]
+	last := class[len(class)-1]
+	class[n.slot], last.slot = last, n.slot
+	s.byRoom[n.room] = class[:len(class)-1]
 }
 
 func (s *State) index(n *node) {
 	if n.Excluded != "" {
 		return
 	}
-	s.order.Set(orderKey{dominant(n.used, n.Capacity), n.Name})
+	s.rank(n)
 	for k, v := range n.Labels {
 		for _, key := range [...]string{k, k + "=" + v} {
 			if s.labels[key] == nil {
@@ -172,7 +223,7 @@ func (s *State) unindex(n *node) {
 	if n.Excluded != "" {
 		return
 	}
-	s.order.Delete(orderKey{dominant(n.used, n.Capacity), n.Name})
+	s.unrank(n)
 	for k, v := range n.Labels {
 		for _, key := range [...]string{k, k + "=" + v} {
 			delete(s.labels[key], n.Name)
@@ -197,9 +248,19 @@ func (s *State) sortedNodes() []*node {
 	return all
 }
 
-// HasLabel reports whether labels satisfy "key=value" or "key".
+// HasLabel reports whether labels satisfy "key=value" or "key". A "!" in front negates, and "|" separates alternatives.
 func HasLabel(labels map[string]string, want string) bool {
-	k, v, exact := strings.Cut(want, "=")
-	have, ok := labels[k]
-	return ok && (!exact || have == v)
+	for {
+		one, rest, more := strings.Cut(want, "|")
+		one, negated := strings.CutPrefix(one, "!")
+		k, v, exact := strings.Cut(one, "=")
+		have, ok := labels[k]
+		if holds := (ok && (!exact || have == v)) != negated; holds || !more {
+			return holds
+		}
+		want = rest
+	}
 }
+
+// plainLabel reports whether State.labels has the nodes that satisfy a label.
+func plainLabel(want string) bool { return !strings.ContainsAny(want, "!|") }

@@ -1,38 +1,9 @@
 package scheduler
 
-import (
-	"fmt"
-	"math/bits"
-	"strconv"
-)
+import "math"
 
-// Resources of a node, a quota or a request. Negative values are not allowed.
-type Resources struct {
-	MilliCPU int64 // thousandths of a CPU
-	Memory   int64 // bytes
-	Disk     int64 // bytes
-}
-
-// Plus returns the sum.
-func (r Resources) Plus(o Resources) Resources {
-	return Resources{r.MilliCPU + o.MilliCPU, r.Memory + o.Memory, r.Disk + o.Disk}
-}
-
-// Minus returns the difference.
-func (r Resources) Minus(o Resources) Resources {
-	return Resources{r.MilliCPU - o.MilliCPU, r.Memory - o.Memory, r.Disk - o.Disk}
-}
-
-// Dimension is a resource by name with its amount.
-type Dimension struct {
-	Name   string // cpu, memory or disk
-	Amount int64
-}
-
-// Dimensions lists the resources in a fixed order.
-func (r Resources) Dimensions() [3]Dimension {
-	return [3]Dimension{{"cpu", r.MilliCPU}, {"memory", r.Memory}, {"disk", r.Disk}}
-}
+// Never is the time of what has no known end. Times are seconds since 1970.
+const Never = math.MaxInt64
 
 // Node is a machine that may run slices.
 type Node struct {
@@ -48,10 +19,30 @@ type Node struct {
 type Slice struct {
 	Name         string
 	Needs        Resources
-	Labels       []string // "key=value" or "key", all must hold
+	Labels       []string // as HasLabel reads them; all must hold
 	ColocateWith []string // slices of the run that share its node; symmetric
 	Domain       string   // node label whose value all slices of the run naming it share
 	SpreadNode   bool     // shares no node with another slice of the run
+}
+
+// Job is what Policy needs to know of a batch job. Each slice of a job gets a node of its own, and the slices must be in
+// descending order of size.
+type Job struct {
+	User        string `json:"user"`
+	Partition   string `json:"partition,omitempty"`
+	QOS         string `json:"qos,omitempty"`
+	Reservation string `json:"reservation,omitempty"`
+	CPUs        int64  `json:"cpus"`            // as its partition counts them
+	Limit       int64  `json:"limit,omitempty"` // seconds; 0: none
+	Nice        int64  `json:"nice,omitempty"`
+}
+
+// ends returns when a job that starts at a time has ended at the latest. j may be nil.
+func (j *Job) ends(start int64) int64 {
+	if j == nil || j.Limit == 0 || start == Never {
+		return Never
+	}
+	return start + j.Limit
 }
 
 // Group is a region of a run: placed whole or not at all.
@@ -60,6 +51,16 @@ type Group struct {
 	Region int
 	Herd   string
 	Slices []Slice
+	Job    *Job `json:",omitempty"` // nil for a pipeline
+	// Stuck marks a job that is known not to fit. Place only keeps nodes for it, and gives no answer about it.
+	Stuck bool `json:",omitempty"`
+}
+
+func (g *Group) needs() (sum Resources) {
+	for i := range g.Slices {
+		sum = sum.Plus(g.Slices[i].Needs)
+	}
+	return sum
 }
 
 // Placed is a slice that holds resources on a node.
@@ -68,6 +69,19 @@ type Placed struct {
 	Herd  string
 	Node  string
 	Slice Slice
+
+	// The remaining fields are set only for jobs.
+	Job     *Job  `json:",omitempty"`
+	Started int64 `json:",omitempty"`
+	Leaves  int64 `json:",omitempty"` // it is being ended at this time, before its limit
+}
+
+// ends returns when the slice is expected to be gone.
+func (p *Placed) ends() int64 {
+	if p.Leaves > 0 {
+		return min(p.Leaves, p.Job.ends(p.Started))
+	}
+	return p.Job.ends(p.Started)
 }
 
 // Assignment says where one slice goes.
@@ -83,12 +97,25 @@ type Placement struct {
 	Assign []Assignment
 }
 
+// Dimensions of a Reason that are about the whole group instead of a node.
+const (
+	OverQuota    = "quota"
+	OverLicences = "licences"
+	OverUserJobs = "qos-user-jobs"
+	OverUserUse  = "qos-user"
+	OverQOSUse   = "qos"
+	NotBegun     = "reservation-time"
+	Closed       = "partition"
+)
+
 // Reason says what keeps a slice off a node. Node is empty where it is the whole cluster
 // or the herd.
 type Reason struct {
-	Slice     string
-	Node      string
-	Dimension string // cpu memory disk label affinity spread colocate domain quota cordoned draining lost joining unhealthy
+	Slice string
+	Node  string
+	// Dimension is a resource, one of the constants above, or one of: label affinity spread colocate domain priority
+	// reservation maintenance cordoned draining lost joining unhealthy.
+	Dimension string
 	Wanted    string
 	Available string
 }
@@ -102,53 +129,15 @@ type Unplaced struct {
 	// Omitted counts the reasons beyond maxReasons that were left out.
 	Omitted int
 
-	gaveUp bool // the search came to the end of its budget: it may have missed a place
+	gaveUp  bool // the search came to the end of its budget: it may have missed a place
+	limited bool // a limit keeps the group back, whatever the nodes have
 }
 
-// overQuota reports whether the herd's quota is the reason.
-func (u *Unplaced) overQuota() bool { return len(u.Reasons) > 0 && u.Reasons[0].Dimension == "quota" }
-
-// share is a/b in parts per million, rounded up and saturating; of nothing, nothing is 0
-// and anything is infinite. Integers keep replays equal on every architecture.
-func share(a, b int64) uint64 {
-	const million, most = 1_000_000, 1 << 40
-	if a <= 0 {
-		return 0
-	}
-	if b <= 0 {
-		return most
-	}
-	hi, lo := bits.Mul64(uint64(a), million)
-	if hi >= uint64(b) {
-		return most
-	}
-	q, rem := bits.Div64(hi, lo, uint64(b))
-	if rem > 0 {
-		q++
-	}
-	return min(q, most)
-}
-
-// dominant is the greatest share of any resource.
-func dominant(used, capacity Resources) uint64 {
-	return max(share(used.MilliCPU, capacity.MilliCPU), share(used.Memory, capacity.Memory), share(used.Disk, capacity.Disk))
-}
-
-// Amount writes a quantity of a dimension for people: CPUs as "1.5", bytes as "256Mi".
-func Amount(dimension string, n int64) string {
-	if dimension == "cpu" {
-		return strconv.FormatFloat(float64(n)/1000, 'f', -1, 64)
-	}
-	for _, u := range []struct {
-		size int64
-		name string
-	}{{1 << 40, "Ti"}, {1 << 30, "Gi"}, {1 << 20, "Mi"}, {1 << 10, "Ki"}} {
-		if n >= u.size {
-			if n%u.size == 0 {
-				return fmt.Sprintf("%d%s", n/u.size, u.name)
-			}
-			return fmt.Sprintf("%.1f%s", float64(n)/float64(u.size), u.name)
-		}
-	}
-	return strconv.FormatInt(n, 10)
+// Preemption is a running job that has to make room for a waiting one.
+type Preemption struct {
+	Run     string
+	For     string // the run that waits
+	Grace   int64  // seconds until it is ended
+	Cancel  bool   // it does not start again
+	Reclaim bool   // its herd has borrowed the room
 }

@@ -1,0 +1,130 @@
+package scheduler
+
+import (
+	"cmp"
+	"strconv"
+
+	"github.com/tidwall/btree"
+)
+
+// Simulation moves a State and a Queue through time, with the passes that a leader would make. It owns both.
+type Simulation struct {
+	// Started is told of each group that gets its place, and returns when it really ends, which may be Never.
+	Started func(g *Group, now int64) (end int64)
+	// Ended is told of each run that ends; optional. Both functions may add to the Queue and set the policy.
+	Ended func(p *Placed, now int64)
+
+	st     *State
+	q      *Queue
+	ending *btree.BTreeG[ending]
+}
+
+type ending struct {
+	at  int64
+	run string
+}
+
+// NewSimulation begins at the State's time. The jobs that are placed end at their time limits.
+func NewSimulation(st *State, q *Queue) *Simulation {
+	s := &Simulation{st: st, q: q, ending: btree.NewBTreeG(func(a, b ending) bool {
+		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.run, b.run)) < 0
+	})}
+	st.jobs.Scan(func(p *Placed) bool {
+		s.ending.Set(ending{max(p.ends(), st.now+1), p.Run})
+		return true
+	})
+	return s
+}
+
+// Step makes a pass at the present time. Then it moves on to the next time at which something ends or a reservation changes,
+// but no further than until, and releases what has ended by then. It reports whether that time is before until.
+func (s *Simulation) Step(until int64) bool {
+	for s.q.Due() {
+		s.pass()
+	}
+	change := s.st.policy.NextChange(s.st.now)
+	now := min(until, change)
+	if first, ok := s.ending.Min(); ok {
+		now = min(now, first.at)
+	}
+	if now == Never {
+		return false
+	}
+	if s.st.SetTime(now); now == change {
+		s.q.Freed()
+	}
+	for first, ok := s.ending.Min(); ok && first.at <= now; first, ok = s.ending.Min() {
+		s.ending.Delete(first)
+		s.release(first.run)
+	}
+	return now < until
+}
+
+func (s *Simulation) pass() {
+	asked, placed, _ := s.q.Pass(s.st)
+	for _, p := range s.q.Preemptions() {
+		s.ending.Set(ending{s.st.now + max(1, p.Grace), p.Run})
+	}
+	for i := range asked {
+		g := &asked[i]
+		if len(placed) == 0 || placed[0].Run != g.Run || placed[0].Region != g.Region {
+			continue
+		}
+		for k, a := range placed[0].Assign {
+			s.st.Use(Placed{Run: g.Run, Herd: g.Herd, Node: a.Node, Slice: g.Slices[k], Job: g.Job, Started: s.st.now})
+		}
+		placed = placed[1:]
+		s.ending.Set(ending{s.Started(g, s.st.now), g.Run})
+	}
+}
+
+func (s *Simulation) release(run string) {
+	for first := true; len(s.st.runs[run]) > 0; first = false {
+		p := s.st.runs[run][0]
+		s.st.Release(run, p.Slice.Name)
+		if s.q.Released(*p); first && s.Ended != nil {
+			s.Ended(p, s.st.now)
+		}
+	}
+}
+
+// forecastBudget bounds a Forecast, in lines looked at and groups placed. It is about a second of work.
+const forecastBudget = 300_000
+
+// Forecast returns when the waiting runs start, if all jobs use their whole time limits and nothing else is submitted. A run
+// is left out if it waits for something without a time limit, or starts too far ahead to find out. more says how many
+// further groups like a run's wait right behind it. Forecast uses up st and q.
+func Forecast(st *State, q *Queue, more map[string]int) map[string]int64 {
+	starts, budget := map[string]int64{}, forecastBudget
+	type origin struct {
+		at     int64
+		run    string
+		behind int
+	}
+	origins := map[string]origin{}
+	for run, n := range more {
+		if w := q.groups[groupID{run, 0}]; w != nil {
+			origins[run] = origin{w.at, run, n}
+		}
+	}
+	s := NewSimulation(st, q)
+	s.Started = func(g *Group, now int64) int64 {
+		budget--
+		o, copied := origins[g.Run]
+		if !copied || o.run == g.Run {
+			starts[g.Run] = now
+		}
+		if delete(origins, g.Run); o.behind > 0 && budget > 0 {
+			next := *g
+			o.behind--
+			next.Run = o.run + "+" + strconv.Itoa(o.behind)
+			origins[next.Run] = o
+			q.Add(o.at, next, true)
+		}
+		return g.Job.ends(now)
+	}
+	for q.Len() > 0 && budget > 0 && s.Step(Never) {
+		budget -= len(q.shapes)
+	}
+	return starts
+}
