@@ -4,20 +4,26 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm"
 	"github.com/runink/runink/internal/apiclient"
 )
 
 func newExplainCmd() *cobra.Command {
 	c := &cobra.Command{
-		Use:     "explain RUN",
-		Short:   "Say why a run is not placed, per slice, node and dimension",
-		Example: "  runink explain 1hkz3v0c8q2m4x7a",
+		Use:     "explain RUN|JOB",
+		Short:   "Say why a run or a batch job is not placed, per node and resource",
+		Example: "  runink explain 1hkz3v0c8q2m4x7a\n  runink explain 4711",
 		Args:    exactArgs(1, "one RUN"),
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			if id, err := strconv.ParseUint(args[0], 10, 48); err == nil && len(args[0]) < 16 { // a run's id has 16 characters
+				return explainJob(c, api, id)
+			}
 			e, err := v1.NewRunServiceClient(api).Explain(c.Context(), &v1.ExplainRunRequest{Id: args[0]})
 			if err != nil {
 				return err
@@ -44,20 +50,31 @@ func newExplainCmd() *cobra.Command {
 	return c
 }
 
+func explainJob(c *cobra.Command, api *apiclient.Client, id uint64) error {
+	e, err := v1.NewJobServiceClient(api).Explain(c.Context(), &v1.ExplainJobRequest{Id: id})
+	if err != nil {
+		return err
+	}
+	return emit(c, e, func(w io.Writer) { slurm.PrintExplanation(w, e, time.Now()) })
+}
+
 // remedies are the next steps, one for each dimension that is in the way, in the order of the
 // reasons.
 func remedies(reasons []*v1.PlacementReason) []string {
 	const more = "wait until other slices end; add a worker; or ask for less in @requires, and run it again"
 	byDimension := map[string]string{
-		"cpu":      more,
-		"memory":   more,
-		"disk":     more,
-		"spread":   `add a worker; or take spread="node" out of @affinity, and run it again`,
-		"colocate": "add a larger worker; or take colocate_with out of @affinity, and run it again",
-		"label":    "runink node label NODE KEY=VALUE, where that is true",
-		"domain":   "runink node label NODE KEY=VALUE, for workers that have no such label",
-		"quota":    "wait until other slices of the herd end; or raise its quota: runink herd put --help",
-		"draining": "runink node resume NODE",
+		"cpu":         more,
+		"memory":      more,
+		"disk":        more,
+		"spread":      `add a worker; or take spread="node" out of @affinity, and run it again`,
+		"colocate":    "add a larger worker; or take colocate_with out of @affinity, and run it again",
+		"label":       "runink node label NODE KEY=VALUE, where that is true",
+		"domain":      "runink node label NODE KEY=VALUE, for workers that have no such label",
+		"quota":       "wait until other slices of the herd end; or raise its quota: runink herd put --help",
+		"priority":    "wait until the batch job ahead of it has started",
+		"maintenance": "wait until the maintenance window ends: runink reservation list",
+		"reservation": "wait until the reservation ends: runink reservation list",
+		"draining":    "runink node resume NODE",
 	}
 	var out []string
 	for _, r := range reasons {

@@ -24,12 +24,13 @@ func newHerdCmd() *cobra.Command {
 func newHerdPutCmd() *cobra.Command {
 	var cpus float64
 	var memory, disk string
+	var named map[string]int64
 	c := &cobra.Command{
 		Use: "put NAME", Short: "Make a herd, or change its quota", Args: exactArgs(1, "NAME"),
 		Long:    "Make a herd, or replace its quota. What is not given has no limit.",
 		Example: "  runink herd put analytics --cpu 4 --memory 8Gi",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			h := &v1.Herd{Name: args[0], Quota: &v1.Resources{MilliCpu: int64(cpus * 1000)}}
+			h := &v1.Herd{Name: args[0], Quota: &v1.Resources{MilliCpu: int64(cpus * 1000), Named: named}}
 			var err error
 			if h.Quota.Memory, err = parseSize("--memory", memory); err != nil {
 				return err
@@ -47,6 +48,7 @@ func newHerdPutCmd() *cobra.Command {
 	c.Flags().Float64Var(&cpus, "cpu", 0, "processors its slices may request together; 0: no limit")
 	c.Flags().StringVar(&memory, "memory", "", "memory, such as 512Mi or 8Gi")
 	c.Flags().StringVar(&disk, "disk", "", "disk, such as 10Gi")
+	c.Flags().StringToInt64Var(&named, "resource", nil, "`COUNTS` of named resources, such as gpu=8,gpu/h100=2")
 	addOutputFlag(c)
 	return c
 }
@@ -72,11 +74,11 @@ func parseSize(flag, s string) (int64, error) {
 
 func emitHerds(c *cobra.Command, m proto.Message, herds ...*v1.Herd) error {
 	return emit(c, m, func(w io.Writer) {
-		row(w, "NAME", "CPU", "MEMORY", "DISK")
+		row(w, "NAME", "CPU", "MEMORY", "DISK", "OTHER")
 		for _, h := range herds {
 			q, u := h.GetQuota(), h.GetUsed()
 			row(w, h.GetName(), bounded(cpu(u.GetMilliCpu()), cpu(q.GetMilliCpu())),
-				bounded(size(u.GetMemory()), size(q.GetMemory())), bounded(size(u.GetDisk()), size(q.GetDisk())))
+				bounded(size(u.GetMemory()), size(q.GetMemory())), bounded(size(u.GetDisk()), size(q.GetDisk())), namedUse(u, q))
 		}
 	})
 }

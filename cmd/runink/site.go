@@ -18,6 +18,7 @@ import (
 // siteKind is a kind of record of SiteService, with the commands put, list and delete.
 type siteKind struct {
 	name, short   string
+	kind, plural  string // in the API, and in help; both optional
 	sample, flags string // of the examples
 	required      []string
 	build         func(name string) (*v1.Site, error)
@@ -47,7 +48,7 @@ func (k siteKind) commands() (all, put *cobra.Command) {
 		}),
 	}
 	list := &cobra.Command{
-		Use: "list", Short: "List the " + k.name + "s", Args: cobra.NoArgs, Example: example + " list",
+		Use: "list", Short: "List the " + cmp.Or(k.plural, k.name+"s"), Args: cobra.NoArgs, Example: example + " list",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
 			s, err := v1.NewSiteServiceClient(api).Get(c.Context(), &v1.GetSiteRequest{})
 			if err != nil {
@@ -59,7 +60,7 @@ func (k siteKind) commands() (all, put *cobra.Command) {
 	remove := &cobra.Command{
 		Use: "delete " + arg, Short: "Remove a " + k.name + "; running jobs continue", Args: exactArgs(1, arg), Example: example + " delete " + k.sample,
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			_, err := v1.NewSiteServiceClient(api).Delete(c.Context(), &v1.DeleteFromSiteRequest{Kind: k.name, Name: args[0]})
+			_, err := v1.NewSiteServiceClient(api).Delete(c.Context(), &v1.DeleteFromSiteRequest{Kind: cmp.Or(k.kind, k.name), Name: args[0]})
 			return err
 		}),
 	}
@@ -97,6 +98,7 @@ func newUserCmd() *cobra.Command {
 	f.Uint32Var(&u.Gid, "gid", 0, "the id of the primary group")
 	f.Int32SliceVar(&groups, "groups", nil, "`IDS` of supplementary groups")
 	f.StringVar(&u.Home, "home", "", "the home folder (default: /home/USER)")
+	f.Int64Var(&u.Shares, "shares", 1, "the user's part in fair share, among the users of each herd")
 	f.StringSliceVar(&u.Herds, "herds", nil, "the herds that the user's jobs may run in, as with sbatch --account; the first is the default")
 	return c
 }
@@ -128,33 +130,37 @@ func newMountCmd() *cobra.Command {
 
 func newPartitionCmd() *cobra.Command {
 	p := &v1.Partition{}
-	var maxTime time.Duration
+	var maxTime, defaultTime time.Duration
+	var class func() *v1.JobClass
 	var memory string
 	var share float64
 	c, put := siteKind{
 		name: "partition", short: "Say which hosts run batch jobs, and with which limits", sample: "batch", flags: "--nodes-with pool=batch --default",
 		required: []string{"nodes-with"},
 		build: func(name string) (_ *v1.Site, err error) {
-			p.Name, p.MaxTimeSeconds, p.MilliCpu = name, int64(math.Ceil(maxTime.Seconds())), int64(math.Round(share*1000))
+			p.Name, p.MaxTimeSeconds, p.MilliCpu = name, wholeSeconds(maxTime), int64(math.Round(share*1000))
+			p.DefaultTimeSeconds, p.Class = wholeSeconds(defaultTime), class()
 			p.MemoryPerCpu, err = parseSize("--memory-per-cpu", memory)
 			return &v1.Site{Partitions: []*v1.Partition{p}}, err
 		},
 		only: func(s *v1.Site) *v1.Site { return &v1.Site{Partitions: s.Partitions} },
 		table: func(w io.Writer, s *v1.Site) {
-			row(w, "NAME", "NODES WITH", "DEFAULT", "MAX TIME", "MEMORY PER CPU", "CPU SHARE")
+			row(w, "NAME", "NODES WITH", "DEFAULT", "MAX TIME", "MEMORY PER CPU", "CPU SHARE", "RANK", "HERDS", "DOWN")
 			for _, p := range s.Partitions {
-				limit := "none"
-				if p.MaxTimeSeconds > 0 {
-					limit = (time.Duration(p.MaxTimeSeconds) * time.Second).String()
-				}
-				row(w, p.Name, p.Selector, fmt.Sprint(p.IsDefault), limit, fmt.Sprint(p.MemoryPerCpu>>20, "Mi"), fmt.Sprint(float64(p.MilliCpu)/1000))
+				row(w, p.Name, p.Selector, p.IsDefault, secondsText(p.MaxTimeSeconds), fmt.Sprint(p.MemoryPerCpu>>20, "Mi"), float64(p.MilliCpu)/1000,
+					classText(p.Class), cmp.Or(strings.Join(p.Herds, ","), "*"), p.Down)
 			}
 		},
 	}.commands()
 	f := put.Flags()
 	f.StringVar(&p.Selector, "nodes-with", "", "the `LABEL` of its nodes, KEY or KEY=VALUE")
 	f.BoolVar(&p.IsDefault, "default", false, "use it for jobs that name no partition")
-	f.DurationVar(&maxTime, "max-time", 0, "the longest time limit, which is also the default; 0: none")
+	f.DurationVar(&maxTime, "max-time", 0, "the longest time limit; 0: none")
+	f.DurationVar(&defaultTime, "default-time", 0, "the time limit of jobs that give none (default: --max-time)")
+	f.Int32Var(&p.MaxNodes, "max-nodes", 0, "the most nodes of one job; 0: no limit")
+	f.StringSliceVar(&p.Herds, "herds", nil, "only these accounts may use it")
+	f.BoolVar(&p.Down, "down", false, "jobs are accepted and do not start")
+	class = classFlags(f)
 	f.StringVar(&memory, "memory-per-cpu", "512Mi", "memory of jobs that ask for none")
 	f.Float64Var(&share, "cpu-share", 1, "the share of a processor that one CPU of a job gets, from 0.01 to 1")
 	return c

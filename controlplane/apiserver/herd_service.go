@@ -6,6 +6,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/errs"
 )
@@ -20,13 +21,31 @@ type herdService struct {
 // Put implements HerdService.
 func (s *herdService) Put(ctx context.Context, req *v1.PutHerdRequest) (*v1.Herd, error) {
 	q := req.GetHerd().GetQuota()
+	if err := s.checkNamed(ctx, q.GetNamed()); err != nil {
+		return nil, err
+	}
 	var out identity.Herd
 	if err := s.h.Propose(ctx, identity.CmdHerdPut, identity.Herd{
-		Name: req.GetHerd().GetName(), MilliCPU: q.GetMilliCpu(), Memory: q.GetMemory(), Disk: q.GetDisk(),
+		Name: req.GetHerd().GetName(), MilliCPU: q.GetMilliCpu(), Memory: q.GetMemory(), Disk: q.GetDisk(), Named: q.GetNamed(),
 	}, req.GetRequestId(), &out); err != nil {
 		return nil, err
 	}
 	return s.get(ctx, out.Name)
+}
+
+func (s *herdService) checkNamed(ctx context.Context, named map[string]int64) error {
+	if len(named) == 0 {
+		return nil
+	}
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return err
+	}
+	if v.StateVersion() < 2 {
+		return errs.E(errs.Conflict, "put herd", "the cluster has state version 1, and quotas of named resources need 2").
+			WithField("quota.named").WithHint("upgrade all control nodes first")
+	}
+	return nil
 }
 
 // Get implements HerdService.
@@ -53,10 +72,7 @@ func (s *herdService) get(ctx context.Context, name string) (*v1.Herd, error) {
 }
 
 func (s *herdService) message(v barn.View, h identity.Herd) (*v1.Herd, error) {
-	out := &v1.Herd{
-		Name: h.Name, Revision: h.Revision, Used: &v1.Resources{},
-		Quota: &v1.Resources{MilliCpu: h.MilliCPU, Memory: h.Memory, Disk: h.Disk},
-	}
+	out := &v1.Herd{Name: h.Name, Revision: h.Revision, Quota: h.Quota()}
 	rules, err := identity.Egress(v, h.Name)
 	if err != nil {
 		return nil, err
@@ -64,15 +80,15 @@ func (s *herdService) message(v barn.View, h identity.Herd) (*v1.Herd, error) {
 	for _, r := range rules {
 		out.Egress = append(out.Egress, string(r))
 	}
+	var sum scheduler.Resources
 	for _, used := range s.used {
 		u, err := used(v, h.Name)
 		if err != nil {
 			return nil, err
 		}
-		out.Used.MilliCpu += u.GetMilliCpu()
-		out.Used.Memory += u.GetMemory()
-		out.Used.Disk += u.GetDisk()
+		sum = sum.Plus(scheduler.ResourcesOf(u))
 	}
+	out.Used = sum.API()
 	return out, nil
 }
 

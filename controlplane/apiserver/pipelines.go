@@ -21,6 +21,8 @@ import (
 	"github.com/runink/runink/controlplane/schedules"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/services"
+	"github.com/runink/runink/controlplane/services/jobs"
+	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/errs"
 )
@@ -48,7 +50,7 @@ func Pipelines(o PipelineOptions) Extension {
 		KeepNodes:   func(backup *barn.Tx, now barn.View) error { return runs.KeepNodes(backup, now) },
 		HerdUsed: func(v barn.View, herd string) (*v1.Resources, error) {
 			u, err := runs.HerdUsed(v, herd)
-			return &v1.Resources{MilliCpu: u.MilliCPU, Memory: u.Memory, Disk: u.Disk}, err
+			return u.API(), err
 		},
 		Services: p.services,
 		Nodes:    func(h *Host) NodeState { return &nodeStateService{h: h, p: p} },
@@ -156,7 +158,7 @@ func (p *pipelines) services(h *Host, r grpc.ServiceRegistrar) error {
 	return nil
 }
 
-// directory lets package runs read the tables of package identity, which it may not know.
+// directory lets package runs read the tables of packages that it may not know.
 func directory() runs.Directory {
 	member := func(n identity.Node) runs.Member {
 		return runs.Member{
@@ -179,9 +181,11 @@ func directory() runs.Directory {
 		},
 		Herd: func(r runs.Reader, name string) (scheduler.Resources, bool, error) {
 			h, ok, err := identity.ReadHerd(r, name)
-			return scheduler.Resources{MilliCPU: h.MilliCPU, Memory: h.Memory, Disk: h.Disk}, ok, err
+			return scheduler.ResourcesOf(h.Quota()), ok, err
 		},
 		Egress: func(r runs.Reader, herd string) (egress.Rules, error) { return identity.Egress(r, herd) },
 		Secret: func(r runs.Reader, herd, path string) (int, bool, error) { return secrets.Size(r, herd, path) },
+
+		Allowance: site.Allowance, Policy: jobs.Policy, PolicyKeys: site.Prefix,
 	}
 }

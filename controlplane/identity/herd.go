@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
 )
@@ -12,6 +13,11 @@ import (
 func HerdExists(tx *barn.Tx, herd string) bool {
 	_, ok, err := ReadHerd(tx, herd)
 	return ok && err == nil
+}
+
+// Quota returns what the herd's slices may request together.
+func (h Herd) Quota() *v1.Resources {
+	return &v1.Resources{MilliCpu: h.MilliCPU, Memory: h.Memory, Disk: h.Disk, Named: h.Named}
 }
 
 func herdPut(tx *barn.Tx, _ barn.Meta, p Herd) (Herd, error) {

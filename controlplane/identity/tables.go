@@ -107,6 +107,8 @@ type Herd struct {
 	Memory   int64  `json:"memory,omitempty"` // bytes
 	Disk     int64  `json:"disk,omitempty"`   // bytes
 	Revision uint64 `json:"-"`                // log index of the last change
+	// Named limits other resources, such as gpu. Replicas of the first release do not have it.
+	Named map[string]int64 `json:"named,omitempty"`
 }
 
 // Token admits one node once. Its text is "rt_<id>_<secret>" and is not stored.

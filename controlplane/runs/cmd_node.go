@@ -21,6 +21,7 @@ type nodeHello struct {
 	Version     string              `json:"version,omitempty"`
 	Image       string              `json:"image,omitempty"`
 	Capacity    scheduler.Resources `json:"capacity"`
+	GPUs        []string            `json:"gpus,omitempty"` // only in version 2
 	Labels      map[string]string   `json:"labels,omitempty"`
 	NotEnforced []string            `json:"not_enforced,omitempty"`
 	Failing     []string            `json:"failing,omitempty"`
@@ -67,7 +68,7 @@ func (h Hooks) nodeSession(tx *barn.Tx, m barn.Meta, p nodeHello) (none, error) 
 	if newBoot || ns.State != NodeReady {
 		ns.State, ns.Reason, ns.Changed = NodeJoining, "", m.Time
 	}
-	ns.Version, ns.Image, ns.Capacity, ns.AgentLabels = p.Version, p.Image, p.Capacity, p.Labels
+	ns.Version, ns.Image, ns.Capacity, ns.GPUs, ns.AgentLabels = p.Version, p.Image, p.Capacity, p.GPUs, p.Labels
 	ns.NotEnforced, ns.Failing, ns.Addresses, ns.WireGuard = p.NotEnforced, p.Failing, p.Addresses, p.WireGuard
 	if err := store(tx, nodePrefix+p.Node, ns); err != nil {
 		return none{}, err

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"time"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/scheduler"
@@ -82,13 +83,14 @@ func (h Hooks) placeGroup(tx *barn.Tx, open *openRuns, g *placedGroup, used map[
 		times = &AttemptTimes{Queued: r.queued(spec), Placed: nanos(a.now)}
 	}
 	for _, as := range g.Assign {
-		used[as.Node] = used[as.Node].Plus(spec.slice(as.Slice).Needs)
 		if err := h.resume(tx, spec, &a.st, spec.slice(as.Slice)); err != nil {
 			return "", err
 		}
-		if err := h.placeSlice(tx, spec, g, as, times); err != nil {
+		taken, err := h.placeSlice(tx, a.now, spec, g, as, times)
+		if err != nil {
 			return "", err
 		}
+		used[as.Node] = used[as.Node].Plus(taken)
 	}
 	a.changed = true
 	return "", nil
@@ -144,34 +146,35 @@ func (h Hooks) fits(tx *barn.Tx, spec *Spec, g *placedGroup, used map[string]sch
 			}
 		}
 		adds[as.Node], total = adds[as.Node].Plus(s.Needs), total.Plus(s.Needs)
-		if d := exceeds(used[as.Node].Plus(adds[as.Node]), ns.Capacity, false); d != "" {
+		if d := used[as.Node].Plus(adds[as.Node]).Lacking(ns.Offers()); d != "" {
 			return fmt.Sprintf("node %s has not enough %s left", as.Node, d), nil
 		}
 	}
+	return h.withinLimits(tx, spec, total)
+}
+
+// withinLimits checks the herd's quota, and for a job the licences.
+func (h Hooks) withinLimits(tx *barn.Tx, spec *Spec, needs scheduler.Resources) (string, error) {
 	quota, ok, err := h.Directory.Herd(tx, spec.Herd)
 	if err != nil || !ok {
 		return "the herd is gone", err
 	}
-	herd, _, err := load[scheduler.Resources](tx, herdUsedPrefix+spec.Herd)
-	if err != nil {
-		return "", err
-	}
-	if d := exceeds(herd.Plus(total), quota, true); d != "" {
-		return fmt.Sprintf("herd %s has not enough %s left", spec.Herd, d), nil
-	}
-	return "", nil
-}
-
-// exceeds names the first dimension in which used is more than limit. zeroIsFree: a limit
-// of 0 is none.
-func exceeds(used, limit scheduler.Resources, zeroIsFree bool) string {
-	limits := limit.Dimensions()
-	for i, d := range used.Dimensions() {
-		if d.Amount > limits[i].Amount && (limits[i].Amount > 0 || !zeroIsFree) {
-			return d.Name
+	if spec.Job != nil && h.Directory.Allowance != nil && (quota != scheduler.Resources{} || needs.Named != "") {
+		borrow, licences, err := h.Directory.Allowance(tx, spec.Herd)
+		used, usedErr := LicencesInUse(tx)
+		if err := errors.Join(err, usedErr); err != nil {
+			return "", err
 		}
+		if name := needs.LackingLicence(scheduler.Resources{Named: licences}.Minus(scheduler.Resources{Named: used})); name != "" {
+			return "the cluster has not enough " + name + " left", nil
+		}
+		quota = quota.Raised(borrow)
 	}
-	return ""
+	herd, err := HerdUsed(tx, spec.Herd)
+	if d := herd.Plus(needs).Over(quota); d != "" {
+		return fmt.Sprintf("herd %s has not enough %s left", spec.Herd, d), err
+	}
+	return "", err
 }
 
 func usedOn(r Reader, node string) (scheduler.Resources, error) {
@@ -186,33 +189,38 @@ func usedOn(r Reader, node string) (scheduler.Resources, error) {
 // placeSlice gives one slice its place and its address. Addresses of a node are handed out
 // in turn, so that one is used again as late as possible: packets of a dead slice meet
 // nobody.
-func (h Hooks) placeSlice(tx *barn.Tx, spec *Spec, g *placedGroup, as scheduler.Assignment, times *AttemptTimes) error {
+func (h Hooks) placeSlice(tx *barn.Tx, now time.Time, spec *Spec, g *placedGroup, as scheduler.Assignment, times *AttemptTimes) (taken scheduler.Resources, err error) {
 	ns, _, err := h.tables.node(tx, as.Node)
 	if err != nil {
-		return err
+		return taken, err
 	}
 	m, _, err := h.Directory.Node(tx, as.Node)
 	if err != nil {
-		return err
+		return taken, err
 	}
 	addr, err := nthAddress(m.Prefix, ns.NextAddress)
 	if err != nil {
-		return errs.Wrap("place slice", err)
+		return taken, errs.Wrap("place slice", err)
 	}
 	ns.NextAddress++
 	if err := store(tx, nodePrefix+as.Node, ns); err != nil {
-		return err
+		return taken, err
 	}
 	p := Placed{Region: g.Region, Epoch: g.Epoch, Herd: spec.Herd, Boot: ns.Boot, Address: addr.String(), Needs: spec.slice(as.Slice).Needs}
-	p.Program = spec.Program != nil
+	if spec.Program != nil {
+		p.Program, p.Started = true, now.Unix()
+		if p.GPUs, p.Needs, err = takeGPUs(tx, as.Node, ns.GPUs, p.Needs); err != nil {
+			return taken, err
+		}
+	}
 	if err := takePlace(tx, as.Node, spec.ID, as.Slice, p); err != nil {
-		return err
+		return taken, err
 	}
 	pending, _, err := h.tables.slice(tx, spec.ID, as.Slice)
 	if err != nil {
-		return err
+		return taken, err
 	}
-	return store(tx, sliceKey(spec.ID, as.Slice), SliceState{
+	return p.Needs, store(tx, sliceKey(spec.ID, as.Slice), SliceState{
 		Region: g.Region, Epoch: g.Epoch, Phase: SliceAssigned,
 		Node: as.Node, Boot: ns.Boot, Address: p.Address, Former: pending.Former, Times: times,
 	})

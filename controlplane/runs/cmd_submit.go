@@ -87,13 +87,10 @@ func (h Hooks) admissible(r Reader, s *Spec) error {
 		need[sl.Region] = need[sl.Region].Plus(sl.Needs)
 	}
 	for region, n := range need {
-		limits := quota.Dimensions()
-		for i, d := range n.Dimensions() {
-			if limits[i].Amount > 0 && d.Amount > limits[i].Amount {
-				return errs.E(errs.Exhausted, op, "region %d needs %s %s, and herd %s may use %s in all", region,
-					d.Name, scheduler.Amount(d.Name, d.Amount), s.Herd, scheduler.Amount(d.Name, limits[i].Amount)).
-					WithField("herd").WithHint("lower @requires, or have an operator raise the quota: runink herd put %s", s.Herd)
-			}
+		if name := n.Over(quota); name != "" {
+			return errs.E(errs.Exhausted, op, "region %d needs %s %s, and herd %s may use %s in all", region,
+				name, scheduler.Amount(name, n.Get(name)), s.Herd, scheduler.Amount(name, quota.Get(name))).
+				WithField("herd").WithHint("lower @requires, or have an operator raise the quota: runink herd put %s", s.Herd)
 		}
 	}
 	return nil

@@ -7,8 +7,8 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
-// Kinds of commands, all of version 1. Submissions with connectors or a trace, and reports that may say that a slice was
-// silent, are of version 2, which replicas of the first release do not have.
+// Kinds of commands, all of version 1. Submissions with connectors or a trace, sessions of nodes with GPUs, and reports
+// that may say that a slice was silent, are of version 2, which replicas of the first release do not have.
 const (
 	CmdSubmit      = "runs.submit"
 	CmdPlace       = "runs.place"
@@ -17,6 +17,7 @@ const (
 	CmdPublish     = "runs.publish"
 	CmdCancel      = "runs.cancel"
 	CmdEvict       = "runs.evict"
+	CmdPreempt     = "runs.preempt"
 	CmdFail        = "runs.fail"
 	CmdDelete      = "runs.delete"
 	CmdForget      = "runs.forget"
@@ -67,12 +68,14 @@ func Register(reg *barn.Registry, h Hooks) Control {
 	reg.Handle(CmdPublish, 1, handler(h.publishAgain), barn.Since(2))
 	reg.Handle(CmdCancel, 1, handler(h.cancel))
 	reg.Handle(CmdEvict, 1, handler(h.evict))
+	reg.Handle(CmdPreempt, 1, handler(h.preempt), barn.Since(2))
 	reg.Handle(CmdFail, 1, handler(h.failRun))
 	reg.Handle(CmdDelete, 1, handler(h.deleteRuns), barn.Since(2))
 	reg.Handle(CmdForget, 1, handler(h.forget), barn.Since(2))
 	reg.Handle(CmdLog, 1, handler(h.storeLog), barn.Since(2), barn.Unaudited())
 	reg.Handle(CmdLogReceiver, 1, handler(setReceiver), barn.Since(2))
 	reg.Handle(CmdNodeSession, 1, handler(h.nodeSession))
+	reg.Handle(CmdNodeSession, 2, handler(h.nodeSession), barn.Since(2))
 	reg.Handle(CmdNodeHealth, 1, handler(nodeHealth))
 	reg.Handle(CmdNodeLost, 1, handler(h.nodeLost))
 	reg.Handle(CmdNodeDrain, 1, handler(h.nodeDrain))

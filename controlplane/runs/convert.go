@@ -7,7 +7,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/controlplane/scheduler"
 )
 
 func keyOf(s *apiv1.SliceStatus) attemptKey { return attemptKey{s.Run, s.Slice, s.Epoch} }
@@ -30,10 +29,6 @@ func toTime(t time.Time) *timestamppb.Timestamp {
 	return timestamppb.New(t)
 }
 
-func toResources(r scheduler.Resources) *apiv1.Resources {
-	return &apiv1.Resources{MilliCpu: r.MilliCPU, Memory: r.Memory, Disk: r.Disk}
-}
-
 func fromStatus(s *apiv1.SliceStatus) sliceReport {
 	r := sliceReport{
 		Run: s.Run, Slice: s.Slice, Epoch: s.Epoch, Phase: s.Phase, Detail: s.Detail,
@@ -41,6 +36,7 @@ func fromStatus(s *apiv1.SliceStatus) sliceReport {
 	}
 	if e := s.Exit; e != nil {
 		r.Exit = &Exit{Reason: e.Reason, Code: e.Code, Signal: e.Signal, Message: e.Message, Hint: e.Hint, Block: e.Block, Kind: e.Kind}
+		r.Exit.Usage = Usage{e.Usage.GetUserMicros(), e.Usage.GetSystemMicros(), e.Usage.GetPeakMemory()}
 	}
 	for b, c := range s.Counts {
 		if r.Counts == nil {
@@ -132,4 +128,12 @@ func toRun(d *decoded, r Reader, spec *Spec, st *State, rev uint64, slim bool) (
 	out.Counts = toCounts(totals(all))
 	out.NotEnforced, err = notEnforced(d, r, spec, all)
 	return out, err
+}
+
+// API converts to the API's message, which is nil if nothing was measured.
+func (u Usage) API() *apiv1.Usage {
+	if u == (Usage{}) {
+		return nil
+	}
+	return &apiv1.Usage{UserMicros: u.UserMicros, SystemMicros: u.SystemMicros, PeakMemory: u.PeakMemory}
 }

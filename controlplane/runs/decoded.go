@@ -69,7 +69,7 @@ func (c *memo[T]) of(key string, v barn.Value) (*T, error) {
 	return m.value, nil
 }
 
-// spec returns a run's spec, which never changes and is for reading only. Errors: NotFound.
+// spec returns a run's spec, which is for reading only. Errors: NotFound.
 func (d *decoded) spec(r Reader, run string) (*Spec, error) {
 	s, ok, err := d.specs.get(r, specPrefix+run)
 	if err == nil && !ok {

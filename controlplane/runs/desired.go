@@ -58,7 +58,7 @@ func (s *session) desired(ctx context.Context) (*apiv1.DesiredState, error) {
 		return nil, err
 	}
 	for _, a := range d.Slices {
-		a.HerdLimits = toResources(herds[a.Herd])
+		a.HerdLimits = herds[a.Herd].API()
 	}
 	if d.Peers, err = s.peers(v); err != nil {
 		return nil, err
@@ -91,12 +91,11 @@ func (s *session) assignment(v barn.View, run, name string, p Placed) (*apiv1.Sl
 	a := &apiv1.SliceAssignment{
 		Key:    &apiv1.SliceKey{Run: run, Slice: name, Epoch: p.Epoch},
 		Region: int32(p.Region), Herd: p.Herd, BundleDigest: spec.BundleDigest, Address: p.Address,
-		Limits: toResources(p.Needs), TimeLimitSeconds: sl.TimeSec, Params: spec.Params, Outputs: sl.Sinks,
+		Limits: p.Needs.API(), TimeLimitSeconds: sl.TimeSec, Params: spec.Params, Outputs: sl.Sinks,
 		SealKey: spec.SealKey,
 	}
-	a.Job = p.Program
-	for _, x := range p.Signals {
-		a.Signals = append(a.Signals, &apiv1.ProgramSignal{Seq: x.Seq, Number: x.Number, Script: x.Script, Steps: x.Steps})
+	if p.Program {
+		return a, s.forProgram(v, spec, p, a)
 	}
 	for _, x := range sl.Secrets {
 		a.Secrets = append(a.Secrets, &apiv1.SecretUse{Path: x.Path, Env: x.Env, File: x.File, Auth: x.Auth})
@@ -149,17 +148,44 @@ func (s *session) assignment(v barn.View, run, name string, p Placed) (*apiv1.Sl
 	return a, nil
 }
 
+// forProgram adds what the slice of a batch job needs.
+func (s *session) forProgram(v barn.View, spec *Spec, p Placed, a *apiv1.SliceAssignment) error {
+	a.Job, a.Gpus = true, p.GPUs
+	for _, x := range p.Signals {
+		a.Signals = append(a.Signals, &apiv1.ProgramSignal{Seq: x.Seq, Number: x.Number, Script: x.Script, Steps: x.Steps})
+	}
+	for i := range spec.Slices {
+		if name := spec.Slices[i].Name; name != a.Key.Slice {
+			peer, _, err := s.t.m.tables.slice(v, spec.ID, name)
+			if err != nil {
+				return err
+			}
+			a.JobPeers = append(a.JobPeers, peer.Address)
+		}
+	}
+	allowed, err := s.allowed(v, spec.Herd)
+	if len(allowed) > 0 {
+		a.Egress = &apiv1.Egress{Allowed: allowed}
+	}
+	return err
+}
+
+func (s *session) allowed(v barn.View, herd string) (allowed []string, err error) {
+	rules, err := s.t.m.cfg.Directory.Egress(v, herd)
+	for _, r := range rules {
+		allowed = append(allowed, string(r))
+	}
+	return allowed, err
+}
+
 // outside adds what connectors of the slice need.
 func (s *session) outside(v barn.View, spec *Spec, sl *SliceSpec, a *apiv1.SliceAssignment) error {
 	if len(sl.Egress) > 0 {
-		rules, err := s.t.m.cfg.Directory.Egress(v, spec.Herd)
+		allowed, err := s.allowed(v, spec.Herd)
 		if err != nil {
 			return err
 		}
-		a.Egress = &apiv1.Egress{Hosts: sl.Egress, Steps: sl.StepsConnect}
-		for _, r := range rules {
-			a.Egress.Allowed = append(a.Egress.Allowed, string(r))
-		}
+		a.Egress = &apiv1.Egress{Hosts: sl.Egress, Steps: sl.StepsConnect, Allowed: allowed}
 	}
 	if sl.Publish == "" {
 		return nil

@@ -2,7 +2,7 @@
 //
 // It owns, in Barn,
 //
-//	/run/spec/<run>             Spec: what was submitted, never changed
+//	/run/spec/<run>             Spec: what was submitted
 //	/run/state/<run>            State: of the run and its regions
 //	/run/slice/<run>/<slice>    SliceState: the slice's present attempt
 //	/runlog/<run>/<slice>/<epoch>  StoredLog: of an attempt that has ended, for when its node is gone

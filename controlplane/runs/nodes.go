@@ -3,6 +3,7 @@ package runs
 import (
 	"context"
 	"slices"
+	"strings"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/scheduler"
@@ -54,13 +55,16 @@ func (m *Manager) node(r Reader, mem Member) (*apiv1.Node, error) {
 	n := &apiv1.Node{
 		Name: mem.Name, Role: mem.Role, State: ns.State, Cordoned: ns.Draining, DrainReason: ns.DrainReason,
 		Addresses: mem.Addresses, Prefix: mem.Prefix.String(), Labels: ns.AllLabels(mem.Name),
-		Capacity: toResources(ns.Capacity), Allocated: toResources(used), BootId: ns.Boot, Fingerprint: mem.Fingerprint,
+		Capacity: ns.Offers().API(), Allocated: used.API(), BootId: ns.Boot, Fingerprint: mem.Fingerprint,
 		Joined: toTime(mem.Joined), LastChange: toTime(ns.Changed), ImageDigest: ns.Image, Version: ns.Version,
 		NotEnforced: ns.NotEnforced, Failing: ns.Failing, Revision: v.Rev, ClockAhead: m.clockAhead(mem.Name),
 		Program: m.program(mem.Name),
 	}
 	if len(ns.Addresses) > 0 {
 		n.Addresses = ns.Addresses
+	}
+	if ns.State == NodeUnhealthy && !ns.Draining {
+		n.DrainReason = ns.Reason
 	}
 	if ns.Draining && ns.State == NodeReady {
 		n.State = "draining"
@@ -163,4 +167,34 @@ func Granted(r Reader, node string, key *apiv1.SliceKey) (herd string, secrets [
 func HerdUsed(r Reader, herd string) (scheduler.Resources, error) {
 	u, _, err := load[scheduler.Resources](r, herdUsedPrefix+herd)
 	return u, err
+}
+
+// Host is a node that can run programs.
+type Host struct {
+	Name   string
+	Ready  bool
+	Labels map[string]string
+	Offers scheduler.Resources
+}
+
+// Hosts lists the nodes that can run programs, by name.
+func Hosts(r Reader) (all []Host, err error) {
+	err = each(r, nodePrefix, func(key string, ns NodeState) error {
+		name := strings.TrimPrefix(key, nodePrefix)
+		if labels := ns.AllLabels(name); scheduler.HasLabel(labels, LabelJobs) {
+			all = append(all, Host{name, ns.Excluded() == "", labels, ns.Offers()})
+		}
+		return nil
+	})
+	return all, err
+}
+
+// LicencesInUse returns the named resources that all placed slices hold together, which includes the licences.
+func LicencesInUse(r Reader) (scheduler.Named, error) {
+	var sum scheduler.Resources
+	err := each(r, herdUsedPrefix, func(_ string, used scheduler.Resources) error {
+		sum = sum.Plus(used)
+		return nil
+	})
+	return sum.Named, err
 }

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -34,6 +35,12 @@ type placer struct {
 	// proposed are the epochs that an accepted entry placed, until an event says so: in between
 	// come events from before that entry, to which they still wait.
 	proposed map[regionKey]uint64
+
+	now, nextChange int64 // the State's time, and when the policy has to be read and all groups asked again
+	policy          *scheduler.Policy
+	policyRead      time.Time
+	maintained      map[string]string  // nodes in a maintenance window, with its name
+	warned          map[string]warning // by run
 }
 
 // regionKey is a region of a run.
@@ -73,17 +80,18 @@ func (p *placer) run(ctx context.Context) error {
 func (p *placer) follow(ctx context.Context, w *barn.Watcher) error {
 	drain, again := true, false
 	for {
-		if drain || again || p.why.due() {
+		if drain || again || p.why.due() || !time.Now().Before(p.alarm()) {
 			var err error
 			if again, err = p.pass(ctx); err != nil {
 				p.t.m.log.Warn("placement failed, trying again", "err", err)
 				again = true
 			}
 		}
-		wctx, cancel := ctx, context.CancelFunc(func() {})
+		wake := p.alarm()
 		if again { // something was refused: look again soon, whatever happens
-			wctx, cancel = context.WithTimeout(ctx, p.t.m.scaled(retryPass))
+			wake = time.Now().Add(p.t.m.scaled(retryPass))
 		}
+		wctx, cancel := context.WithDeadline(ctx, wake)
 		evs, at, err := w.Next(wctx)
 		cancel()
 		drain = false
@@ -93,6 +101,7 @@ func (p *placer) follow(ctx context.Context, w *barn.Watcher) error {
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
+		case errors.Is(err, context.DeadlineExceeded) && !again: // the alarm
 		case errors.Is(err, barn.ErrCompacted), errors.Is(err, context.DeadlineExceeded):
 			return nil
 		case err != nil:
@@ -150,6 +159,7 @@ func (p *placer) load(v barn.View) error {
 	p.nodes, p.members, p.draining = map[string]NodeState{}, map[string]Member{}, map[string]bool{}
 	p.placed = map[string]map[string]Placed{}
 	p.waits, p.proposed = map[regionKey]uint64{}, map[regionKey]uint64{}
+	p.now, p.nextChange, p.policy, p.warned = 0, 0, nil, map[string]warning{}
 	members, err := p.t.m.cfg.Directory.Nodes(v)
 	if err != nil {
 		return err
@@ -175,7 +185,7 @@ func (p *placer) load(v barn.View) error {
 			return err
 		}
 	}
-	return nil
+	return p.advance(v, time.Now())
 }
 
 // apply takes over events and reports whether something may have to be moved off a node.
@@ -200,7 +210,7 @@ func (p *placer) applyIn(v barn.View, e barn.Event) (drain bool, err error) {
 	switch key := e.Key; {
 	case strings.HasPrefix(key, placedPrefix):
 		node, _, _ := splitPlaced(key)
-		return p.draining[node], p.applyPlaced(v, e)
+		return p.draining[node] || p.maintained[node] != "", p.applyPlaced(v, e)
 	case strings.HasPrefix(key, nodePrefix):
 		name := strings.TrimPrefix(key, nodePrefix)
 		var ns NodeState
@@ -236,6 +246,14 @@ func (p *placer) applyIn(v barn.View, e barn.Event) (drain bool, err error) {
 		quota, _, err := p.t.m.cfg.Directory.Herd(v, name)
 		p.free(func(st *scheduler.State) { st.SetHerd(name, quota) })
 		return false, err
+	case p.t.m.cfg.Directory.Policy != nil && strings.HasPrefix(key, p.t.m.cfg.Directory.PolicyKeys):
+		p.nextChange = 0
+	case strings.HasPrefix(key, specPrefix) && e.Value.Rev != e.Value.Created: // AmendProgram
+		k := regionKey{strings.TrimPrefix(key, specPrefix), 0}
+		if epoch, ok := p.waits[k]; ok {
+			delete(p.waits, k)
+			return false, p.wait(v, k, epoch)
+		}
 	case strings.HasPrefix(key, statePrefix) && p.why != nil:
 		var st State
 		if err := json.Unmarshal(e.Value.Data, &st); err != nil {
@@ -279,7 +297,7 @@ func (p *placer) wait(v barn.View, k regionKey, epoch uint64) error {
 	if err != nil {
 		return err
 	}
-	p.why.add(spec.Submitted.UnixNano(), groupOf(spec, k.region), spec.free())
+	p.why.add(cmp.Or(spec.Eligible, spec.Submitted).UnixNano(), groupOf(spec, k.region), spec.free())
 	return nil
 }
 
@@ -296,7 +314,7 @@ func (p *placer) setNode(name string) {
 		p.free(func(st *scheduler.State) { st.RemoveNode(name) })
 		return
 	}
-	n := scheduler.Node{Name: name, Capacity: ns.Capacity, Labels: ns.AllLabels(name), Excluded: ns.Excluded()}
+	n := scheduler.Node{Name: name, Capacity: ns.Offers(), Labels: ns.AllLabels(name), Excluded: ns.Excluded()}
 	p.free(func(st *scheduler.State) { st.SetNode(n) })
 }
 
@@ -305,6 +323,7 @@ func (p *placer) applyPlaced(v barn.View, e barn.Event) error {
 	if e.Deleted {
 		herd := p.placed[node][run+"/"+slice].Herd
 		delete(p.placed[node], run+"/"+slice)
+		delete(p.warned, run)
 		p.tell(func(st *scheduler.State) { st.Release(run, slice) })
 		if p.why != nil {
 			p.why.released(scheduler.Placed{Run: run, Herd: herd, Node: node, Slice: scheduler.Slice{Name: slice}})
@@ -323,7 +342,10 @@ func (p *placer) applyPlaced(v barn.View, e barn.Event) error {
 		p.placed[node] = map[string]Placed{}
 	}
 	p.placed[node][run+"/"+slice] = pl
-	use := scheduler.Placed{Run: run, Herd: pl.Herd, Node: node, Slice: toPlace(spec.slice(slice))}
+	use := scheduler.Placed{Run: run, Herd: pl.Herd, Node: node, Slice: toPlace(spec.slice(slice)), Job: spec.Job, Started: pl.Started, Leaves: pl.Leaves}
+	if use.Slice.Needs = pl.Needs; pl.Leaves > 0 && !pl.Stop {
+		p.warned[run] = warning{pl.Epoch, pl.Leaves}
+	}
 	p.tell(func(st *scheduler.State) { st.Use(use) })
 	return nil
 }
@@ -337,7 +359,7 @@ func toPlace(s *SliceSpec) scheduler.Slice {
 
 // groupOf is a region as the scheduler sees it.
 func groupOf(spec *Spec, region int) scheduler.Group {
-	g := scheduler.Group{Run: spec.ID, Region: region, Herd: spec.Herd}
+	g := scheduler.Group{Run: spec.ID, Region: region, Herd: spec.Herd, Job: spec.Job}
 	for i := range spec.Slices {
 		if spec.Slices[i].Region == region {
 			g.Slices = append(g.Slices, toPlace(&spec.Slices[i]))
@@ -354,9 +376,16 @@ func (s *Spec) free() bool {
 	})
 }
 
-// pass places what may have found a place, oldest run first, and moves what is on draining
+// pass places what may have found a place, preempts jobs, and moves what is on draining
 // nodes. again: a group was refused, so the state is behind.
 func (p *placer) pass(ctx context.Context) (again bool, err error) {
+	v, err := p.t.m.stale(ctx)
+	if err != nil {
+		return false, err
+	}
+	if err := p.advance(v, time.Now()); err != nil {
+		return false, err
+	}
 	if err := p.drain(ctx); err != nil {
 		return false, err
 	}
@@ -369,7 +398,10 @@ func (p *placer) pass(ctx context.Context) (again bool, err error) {
 		refused, err = p.propose(ctx, batch, err)
 		again = again || refused || err != nil
 	}
-	return again, err
+	if err != nil {
+		return again, err
+	}
+	return again, p.preempt(ctx, v)
 }
 
 // propose has the state machine place what a pass decided, and puts back what it refused.
@@ -409,10 +441,16 @@ func (p *placer) propose(ctx context.Context, batch []scheduler.Placement, befor
 	return refused, perr
 }
 
-// drain stops regions that have slices on draining nodes, a few at a time.
+// drain stops regions that have slices on nodes that are drained or maintained, a few at a time.
 func (p *placer) drain(ctx context.Context) error {
-	for _, name := range slices.Sorted(mapsKeys(p.draining)) {
-		ns := p.nodes[name]
+	why := map[string]string{}
+	for name, window := range p.maintained {
+		why[name] = "is in maintenance window " + window
+	}
+	for name := range p.draining {
+		why[name] = "is drained: " + p.nodes[name].DrainReason
+	}
+	for _, name := range slices.Sorted(mapsKeys(why)) {
 		moving := map[string]bool{}
 		waits := map[string]eviction{}
 		for key, pl := range p.placed[name] {
@@ -425,7 +463,7 @@ func (p *placer) drain(ctx context.Context) error {
 				moving[id] = true
 				continue
 			}
-			waits[id] = eviction{Run: run, Region: pl.Region, Epoch: pl.Epoch, Why: "node " + name + " is drained: " + ns.DrainReason}
+			waits[id] = eviction{Run: run, Region: pl.Region, Epoch: pl.Epoch, Why: "node " + name + " " + why[name]}
 		}
 		for _, id := range slices.Sorted(mapsKeys(waits)) {
 			if len(moving) >= drainAtOnce {

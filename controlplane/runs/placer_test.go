@@ -72,6 +72,8 @@ func (f *follower) check(t *rapid.T) {
 	if n := f.p.why.queue.Len(); n != len(want.waits) {
 		t.Fatalf("%d groups are in the queue, %d wait", n, len(want.waits))
 	}
+	want.st.SetTime(f.p.now)
+	want.st.SetPolicy(f.p.why.policy)
 	if got, want := f.p.st.Input(), want.st.Input(); !reflect.DeepEqual(got, want) {
 		t.Fatalf("by its events the loop has the state\n%+v\nit is\n%+v", got, want)
 	}

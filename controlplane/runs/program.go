@@ -2,6 +2,8 @@ package runs
 
 import (
 	"encoding/binary"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
@@ -12,7 +14,8 @@ import (
 // LabelJobs is the label of nodes whose agent can run programs. It only narrows the nodes that operators chose.
 const LabelJobs = "runs-jobs"
 
-// Program marks a run whose one slice runs a user's program instead of a bundle. Such a run has no outputs to commit. It
+// Program marks a run that runs a user's program instead of a bundle, with one slice on each of its nodes. The slice
+// with the lowest name runs the script, and the others end with it. Such a run has no outputs to commit. It
 // starts again only if its node fails or it is requeued, because a program may have effects anywhere.
 type Program struct {
 	// Job and Task name it for its owner. No two runs have the same Task.
@@ -24,9 +27,88 @@ type Program struct {
 // ProgramStatus is what Hooks.Program is told after each change of a program's run.
 type ProgramStatus struct {
 	Program
-	Now   time.Time
-	Run   *State
-	Slice SliceState // the present attempt
+	Now     time.Time
+	Run     *State
+	Attempt Attempt // the present one
+	// Requeued is the attempt that this entry has ended, if another follows it.
+	Requeued *Attempt
+}
+
+// Attempt sums up the slices of one attempt of a program.
+type Attempt struct {
+	Epoch     uint64
+	Nodes     []string // in the order of the slices; nil without a place
+	Addresses []string
+	Exit      *Exit // the one that decides; nil unless all slices have ended
+	Usage     Usage
+}
+
+func attemptOf(all []namedSlice) *Attempt {
+	a, ended := &Attempt{Epoch: all[0].Epoch}, 0
+	for _, s := range all {
+		if s.Node != "" {
+			a.Nodes, a.Addresses = append(a.Nodes, s.Node), append(a.Addresses, s.Address)
+		}
+		if e := s.Exit; e != nil {
+			ended++
+			a.Usage = Usage{a.Usage.UserMicros + e.Usage.UserMicros, a.Usage.SystemMicros + e.Usage.SystemMicros, max(a.Usage.PeakMemory, e.Usage.PeakMemory)}
+		}
+	}
+	if ended == len(all) {
+		a.Exit = programExit(all)
+	}
+	return a
+}
+
+// AttemptOf returns the present attempt of a program's run.
+func AttemptOf(r Reader, run string) (*Attempt, error) {
+	all, err := sliceStates(r, run, 0)
+	if err == nil && len(all) == 0 {
+		err = noRun("read attempt", run)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return attemptOf(all), nil
+}
+
+// programExit returns the exit that decides about an attempt whose slices have all ended. That is the script's, unless a
+// slice ran out of memory, or the script did not succeed and another slice explains why.
+func programExit(all []namedSlice) *Exit {
+	script := all[0].Exit
+	weight := func(e *Exit) int {
+		switch {
+		case e.Reason == "oom":
+			return 6
+		case e == script && (e.Reason == ExitSuccess || e.Reason == ExitTimeLimit):
+			return 5
+		case verdict(e) == infrastructure:
+			return 4
+		case e.Reason == "launch_failed":
+			return 3
+		case e.Reason == ExitSuccess || e.Reason == ExitKilled:
+			return 0
+		case e == script:
+			return 2
+		}
+		return 1
+	}
+	return slices.MaxFunc(all, func(a, b namedSlice) int { return weight(a.Exit) - weight(b.Exit) }).Exit
+}
+
+// settleProgram is the end of settle for a program.
+func (a *attempts) settleProgram(all []namedSlice, alive int, failed bool) error {
+	r := &a.st.Regions[0]
+	switch {
+	case alive > 0 && r.Phase != RegionStopping && (failed || all[0].Exit != nil):
+		return a.stop(0)
+	case alive > 0:
+		return nil
+	case a.st.Final() || r.Moving || r.Preempted || programExit(all).Reason != ExitSuccess:
+		return a.buried(0, all)
+	}
+	r.Phase, a.st.Phase, a.st.Reason, a.st.Hint, a.st.Ended = RegionDone, RunSucceeded, "", "", a.now
+	return nil
 }
 
 // Stopping reports whether the attempt was told to end and may still be alive.
@@ -39,6 +121,23 @@ func StartProgram(tx *barn.Tx, s *Spec) error {
 	task := binary.BigEndian.AppendUint64(nil, s.Program.Task)
 	s.ID, s.Regions = runAlphabet.EncodeToString(append(seconds[3:], task[3:]...)), 1
 	return recordRun(tx, s)
+}
+
+// AmendProgram replaces what a program asks for while it has no place. It calls no hook.
+func AmendProgram(tx *barn.Tx, run string, s *Spec) error {
+	old, _, err := mustRun(tx, "update run", run)
+	if err != nil {
+		return err
+	}
+	first, _, err := load[SliceState](tx, sliceKey(run, old.Slices[0].Name))
+	for _, sl := range old.Slices[min(len(s.Slices), len(old.Slices)):] {
+		tx.Delete(sliceKey(run, sl.Name))
+	}
+	for _, sl := range s.Slices[min(len(s.Slices), len(old.Slices)):] {
+		err = errors.Join(err, store(tx, sliceKey(run, sl.Name), SliceState{Epoch: first.Epoch, Phase: SlicePending}))
+	}
+	old.Slices, old.Job = s.Slices, s.Job
+	return errors.Join(err, store(tx, specPrefix+run, old))
 }
 
 // Control changes runs in commands of other packages. Each method calls the hooks, so hooks must not use it.
@@ -107,10 +206,14 @@ func (a *attempts) reportProgram() error {
 	if err != nil {
 		return err
 	}
-	if len(all) != 1 {
-		return errs.E(errs.Corrupt, "read run "+a.run, "a program has one slice, not %d", len(all))
+	if len(all) == 0 {
+		return errs.E(errs.Corrupt, "read run "+a.run, "the program has no slice")
 	}
-	return a.program(a.tx, &ProgramStatus{Program: *a.st.Program, Now: a.now, Run: &a.st, Slice: all[0].SliceState})
+	status := &ProgramStatus{Program: *a.st.Program, Now: a.now, Run: &a.st, Attempt: *attemptOf(all)}
+	if a.requeued != nil {
+		status.Requeued = attemptOf(a.requeued)
+	}
+	return a.program(a.tx, status)
 }
 
 // programStartsAgain judges an exit that nobody asked for. A program that its node could not launch is held, as in Slurm:

@@ -35,7 +35,8 @@ type attempts struct {
 	measured func(tx *barn.Tx, m *Measured) error        // Hooks.Measured
 	program  func(tx *barn.Tx, p *ProgramStatus) error   // Hooks.Program
 
-	changed bool // for openRuns: it is to be saved
+	requeued []namedSlice // the attempt of a program that has just ended, if another follows
+	changed  bool         // for openRuns: it is to be saved
 }
 
 func (h Hooks) openAttempts(tx *barn.Tx, now time.Time, run string) (*attempts, error) {
@@ -208,6 +209,9 @@ func (a *attempts) settle(region int) error {
 	if a.st.Phase == RunPending && started > 0 {
 		a.st.Phase, a.st.Started = RunRunning, a.now
 	}
+	if a.st.Program != nil {
+		return a.settleProgram(all, alive, failed)
+	}
 	if failed && r.Phase != RegionStopping {
 		if err := a.stop(region); err != nil {
 			return err
@@ -223,7 +227,7 @@ func (a *attempts) settle(region int) error {
 		}
 		switch {
 		case slices.ContainsFunc(a.st.Regions, func(r RegionState) bool { return r.Phase != RegionDone }):
-		case a.st.Phase == RunPublishing, a.st.Program != nil:
+		case a.st.Phase == RunPublishing:
 			a.st.Phase, a.st.Reason, a.st.Hint, a.st.Ended = RunSucceeded, "", "", a.now
 			return a.traceRun()
 		default:
@@ -261,6 +265,15 @@ func (a *attempts) proceed() error {
 // once: settle must follow where there may be none living.
 func (a *attempts) stop(region int) error {
 	a.st.Regions[region].Phase = RegionStopping
+	return a.changePlaces(region, func(p *Placed) {
+		if p.Stop = true; p.Program {
+			p.Leaves = a.now.Unix()
+		}
+	})
+}
+
+// changePlaces changes the places of a region's living slices that were not told to stop.
+func (a *attempts) changePlaces(region int, change func(*Placed)) error {
 	all, err := a.slicesOf(region)
 	if err != nil {
 		return err
@@ -275,7 +288,7 @@ func (a *attempts) stop(region int) error {
 			return err
 		}
 		if ok && !p.Stop {
-			p.Stop = true
+			change(&p)
 			if err := store(a.tx, key, p); err != nil {
 				return err
 			}
@@ -295,10 +308,11 @@ func (a *attempts) buried(region int, all []namedSlice) error {
 		return nil
 	}
 	if a.st.Program != nil {
-		if e := all[0].Exit; !r.Moving && !a.programStartsAgain(e) {
+		if e := programExit(all); !r.Moving && (r.Preempted || !a.programStartsAgain(e)) {
 			r.Phase = RegionFailed
 			return a.end(RunFailed, r.Last, e.Hint)
 		}
+		a.requeued, r.Preempted = all, false
 	} else if c := causeOf(all); c != nil && !(r.Moving && verdict(c.Exit) == consequence) {
 		// Of slices that are moved, one may feel the end of its neighbour before its own.
 		r.Last = fmt.Sprintf("slice %s: %s", c.name, describe(c.Exit))

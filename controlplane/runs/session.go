@@ -64,15 +64,16 @@ type session struct {
 	out    chan struct{} // capacity 1: the outbox has something
 	report chan struct{} // capacity 1: pending has something
 
-	mu       sync.Mutex
-	outbox   outbox
-	pending  map[attemptKey]*apiv1.SliceStatus
-	seq      uint64 // of the newest report in pending
-	healthy  *bool  // as recorded; nil: not yet
-	knows    map[attemptKey]bool
-	acked    []attemptKey        // not known to be forgotten by the agent
-	ackedTo  uint64              // how many were acknowledged so far, the last of acked included
-	recorded map[attemptKey]bool // acked, as a set
+	mu        sync.Mutex
+	outbox    outbox
+	pending   map[attemptKey]*apiv1.SliceStatus
+	seq       uint64 // of the newest report in pending
+	healthy   *bool  // as recorded; nil: not yet
+	unhealthy string // the reason, as recorded
+	knows     map[attemptKey]bool
+	acked     []attemptKey        // not known to be forgotten by the agent
+	ackedTo   uint64              // how many were acknowledged so far, the last of acked included
+	recorded  map[attemptKey]bool // acked, as a set
 }
 
 type beat struct {
@@ -159,7 +160,7 @@ func (s *session) open(ctx context.Context, hello *apiv1.Hello) error {
 	}
 	p := nodeHello{
 		Node: s.node, Boot: s.boot, Key: key, Version: hello.Version, Image: hello.ImageDigest,
-		Capacity: fromResources(hello.Capacity), NotEnforced: hello.NotEnforced, Failing: hello.Failing,
+		Capacity: scheduler.ResourcesOf(hello.Capacity), NotEnforced: hello.NotEnforced, Failing: hello.Failing,
 		Addresses: hello.Addresses, WireGuard: hello.WireguardKey,
 	}
 	if hello.Jobs {
@@ -170,7 +171,11 @@ func (s *session) open(ctx context.Context, hello *apiv1.Hello) error {
 		p.Known = append(p.Known, k)
 		s.knows[k] = true
 	}
-	if err := s.t.m.propose(ctx, "node:"+s.node, CmdNodeSession, "", true, p, nil); err != nil {
+	version := uint16(1)
+	if p.Capacity.Named = ""; len(hello.Gpus) > 0 && v.StateVersion() >= 2 {
+		version, p.GPUs = 2, hello.Gpus
+	}
+	if err := s.t.m.proposeAs(ctx, version, "node:"+s.node, CmdNodeSession, "", true, p, nil); err != nil {
 		return err
 	}
 	s.t.m.log.Info("session opened", "node", s.node, "boot", s.boot, "slices", len(hello.Slices))
@@ -264,7 +269,7 @@ func (s *session) acknowledge(ctx context.Context) error {
 		}
 		s.mu.Lock()
 		s.outbox.beat = &apiv1.HeartbeatAck{Seq: b.msg.Seq, SentBoottime: b.msg.SentBoottime}
-		change := s.healthy == nil || *s.healthy != b.msg.Healthy
+		change := s.healthy == nil || *s.healthy != b.msg.Healthy || s.unhealthy != b.msg.UnhealthyReason
 		s.mu.Unlock()
 		s.kick()
 		if !change {
@@ -276,7 +281,7 @@ func (s *session) acknowledge(ctx context.Context) error {
 			return err
 		}
 		s.mu.Lock()
-		s.healthy = &b.msg.Healthy
+		s.healthy, s.unhealthy = &b.msg.Healthy, b.msg.UnhealthyReason
 		s.mu.Unlock()
 	}
 }
@@ -562,8 +567,4 @@ func (t *term) closeSessions() {
 		s.end(errs.E(errs.Unavailable, "keep session", "this control node does not lead any more").WithHint("try again"))
 		<-s.done
 	}
-}
-
-func fromResources(r *apiv1.Resources) scheduler.Resources {
-	return scheduler.Resources{MilliCPU: r.GetMilliCpu(), Memory: r.GetMemory(), Disk: r.GetDisk()}
 }

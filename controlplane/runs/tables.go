@@ -46,6 +46,14 @@ type Directory struct {
 	Egress func(r Reader, herd string) (egress.Rules, error)
 	// Secret returns the size of a secret's value, in bytes; false if there is none.
 	Secret func(r Reader, herd, path string) (size int, ok bool, err error)
+
+	// The remaining fields are about batch jobs, and optional.
+
+	// Allowance returns what a herd's jobs may borrow beyond its quota, and the licences of the cluster.
+	Allowance func(r Reader, herd string) (borrow scheduler.Resources, licences scheduler.Named, err error)
+	// Policy returns the rules for jobs. It runs on the leader only: again and again, and when a key below PolicyKeys changes.
+	Policy     func(r Reader, now time.Time) (*scheduler.Policy, error)
+	PolicyKeys string
 }
 
 // Member is an admitted node.
@@ -108,7 +116,7 @@ const (
 	NodeLost      = "lost"
 )
 
-// Spec is what was submitted. It is written once.
+// Spec is what was submitted. Only AmendProgram changes it.
 type Spec struct {
 	ID           string            `json:"id"`
 	Name         string            `json:"name"`
@@ -129,8 +137,10 @@ type Spec struct {
 	// dead-letter file.
 	SealKey []byte `json:"seal_key,omitempty"`
 	Trace   *Trace `json:"trace,omitempty"` // nil: the run is not traced
-	// Program is set for the run of a batch job, which has no bundle.
-	Program *Program `json:"program,omitempty"`
+	// These are set for the run of a batch job, which has no bundle. Its age counts from Eligible.
+	Program  *Program       `json:"program,omitempty"`
+	Job      *scheduler.Job `json:"job,omitempty"`
+	Eligible time.Time      `json:"eligible,omitzero"`
 
 	seals bool // the plan has a dead-letter file
 }
@@ -268,7 +278,9 @@ type RegionState struct {
 	Retries int    `json:"retries,omitempty"` // failures that count
 	Last    string `json:"last,omitempty"`    // why the attempt before this one ended
 	Moving  bool   `json:"moving,omitempty"`  // this attempt is ended to be placed elsewhere
-	Queued  Nanos  `json:"queued,omitempty"`  // of a traced run: when it became pending, if after the submission
+	// Preempted: this attempt of a program has to make room. Unless it is Moving, the run ends with it.
+	Preempted bool  `json:"preempted,omitempty"`
+	Queued    Nanos `json:"queued,omitempty"` // of a traced run: when it became pending, if after the submission
 }
 
 // Output is what the commit published of a sink.
@@ -358,6 +370,14 @@ type Exit struct {
 	Hint    string `json:"hint,omitempty"`
 	Block   string `json:"block,omitempty"`
 	Kind    string `json:"kind,omitempty"`
+	Usage   Usage  `json:"usage,omitzero"` // only of a program
+}
+
+// Usage is what the processes of an attempt have consumed.
+type Usage struct {
+	UserMicros   int64 `json:"user,omitempty"`
+	SystemMicros int64 `json:"system,omitempty"`
+	PeakMemory   int64 `json:"peak,omitempty"`
 }
 
 // Count is what a block has seen, in total.
@@ -389,9 +409,12 @@ type Placed struct {
 	Needs   scheduler.Resources `json:"needs"`
 	Stop    bool                `json:"stop,omitempty"` // it is to be killed
 
-	// Program: a drain lets it finish. Signals are the newest for it.
+	// The remaining fields are of programs, which a drain lets finish. Times are seconds since 1970.
 	Program bool               `json:"program,omitempty"`
-	Signals []slicechan.Signal `json:"signals,omitempty"`
+	Signals []slicechan.Signal `json:"signals,omitempty"` // the newest
+	GPUs    []int32            `json:"gpus,omitempty"`
+	Started int64              `json:"started,omitempty"`
+	Leaves  int64              `json:"leaves,omitempty"` // when it was told to stop, or will be
 }
 
 // NodeState is what is known of a node beyond its admission.
@@ -404,6 +427,7 @@ type NodeState struct {
 	Version     string              `json:"version,omitempty"`
 	Image       string              `json:"image,omitempty"`
 	Capacity    scheduler.Resources `json:"capacity"`
+	GPUs        []string            `json:"gpus,omitempty"`         // their types, by number
 	Labels      map[string]string   `json:"labels,omitempty"`       // set by operators
 	AgentLabels map[string]string   `json:"agent_labels,omitempty"` // at most LabelJobs: operators alone say where work is placed
 	NotEnforced []string            `json:"not_enforced,omitempty"`

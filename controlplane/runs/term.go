@@ -32,7 +32,8 @@ type term struct {
 	mu       sync.Mutex
 	sessions map[string]*session // by node
 
-	why *waiting // what pending runs wait for
+	why      *waiting // what pending runs wait for
+	forecast forecast
 }
 
 // Lead runs the leader's loops until ctx, the leadership's, ends.
@@ -231,11 +232,12 @@ func ignoreEnd(ctx context.Context, err error) error {
 type waiting struct {
 	mu      sync.Mutex
 	queue   *scheduler.Queue
-	changed chan struct{} // closed and replaced when what is said of some run may have changed
+	policy  *scheduler.Policy // that the scheduler has
+	changed chan struct{}     // closed and replaced when what is said of some run may have changed
 }
 
 func newWaiting() *waiting {
-	return &waiting{queue: scheduler.NewQueue(), changed: make(chan struct{})}
+	return &waiting{queue: scheduler.NewQueue(), policy: &scheduler.Policy{}, changed: make(chan struct{})}
 }
 
 // reset empties the queue.
@@ -261,6 +263,19 @@ func (w *waiting) freed() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.queue.Freed()
+}
+
+func (w *waiting) aged(policy *scheduler.Policy) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.policy = policy
+	w.queue.Aged()
+}
+
+func (w *waiting) preemptions() []scheduler.Preemption {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.queue.Preemptions()
 }
 
 func (w *waiting) released(p scheduler.Placed) {

@@ -7,6 +7,7 @@
 package runinkv1
 
 import (
+	_ "buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go/buf/validate"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -296,11 +297,12 @@ func (x *Program) GetImage() bool {
 
 // Resources of a node, a quota or a request.
 type Resources struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	MilliCpu      int64                  `protobuf:"varint,1,opt,name=milli_cpu,json=milliCpu,proto3" json:"milli_cpu,omitempty"`                                                     // thousandths of a processor
-	Memory        int64                  `protobuf:"varint,2,opt,name=memory,proto3" json:"memory,omitempty"`                                                                         // bytes
-	Disk          int64                  `protobuf:"varint,3,opt,name=disk,proto3" json:"disk,omitempty"`                                                                             // bytes
-	Named         map[string]int64       `protobuf:"bytes,4,rep,name=named,proto3" json:"named,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // counts of other resources, such as gpu, gpu/h100 or licence/matlab
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	MilliCpu int64                  `protobuf:"varint,1,opt,name=milli_cpu,json=milliCpu,proto3" json:"milli_cpu,omitempty"` // thousandths of a processor
+	Memory   int64                  `protobuf:"varint,2,opt,name=memory,proto3" json:"memory,omitempty"`                     // bytes
+	Disk     int64                  `protobuf:"varint,3,opt,name=disk,proto3" json:"disk,omitempty"`                         // bytes
+	// Counts of other resources, such as gpu, gpu/h100 or licence/matlab.
+	Named         map[string]int64 `protobuf:"bytes,4,rep,name=named,proto3" json:"named,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -367,7 +369,7 @@ var File_runink_v1_common_proto protoreflect.FileDescriptor
 
 const file_runink_v1_common_proto_rawDesc = "" +
 	"\n" +
-	"\x16runink/v1/common.proto\x12\trunink.v1\"a\n" +
+	"\x16runink/v1/common.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\"a\n" +
 	"\vErrorDetail\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05field\x18\x02 \x01(\tR\x05field\x12\x14\n" +
@@ -384,12 +386,13 @@ const file_runink_v1_common_proto_rawDesc = "" +
 	"\tupgrading\x18\x04 \x01(\tR\tupgrading\x12\x16\n" +
 	"\x06failed\x18\x05 \x01(\tR\x06failed\x12\x18\n" +
 	"\afailure\x18\x06 \x01(\tR\afailure\x12\x14\n" +
-	"\x05image\x18\a \x01(\bR\x05image\"\xc5\x01\n" +
+	"\x05image\x18\a \x01(\bR\x05image\"\x98\x02\n" +
 	"\tResources\x12\x1b\n" +
 	"\tmilli_cpu\x18\x01 \x01(\x03R\bmilliCpu\x12\x16\n" +
 	"\x06memory\x18\x02 \x01(\x03R\x06memory\x12\x12\n" +
-	"\x04disk\x18\x03 \x01(\x03R\x04disk\x125\n" +
-	"\x05named\x18\x04 \x03(\v2\x1f.runink.v1.Resources.NamedEntryR\x05named\x1a8\n" +
+	"\x04disk\x18\x03 \x01(\x03R\x04disk\x12\x87\x01\n" +
+	"\x05named\x18\x04 \x03(\v2\x1f.runink.v1.Resources.NamedEntryBP\xbaHM\x9a\x01J\x10@\":r82#^[a-zA-Z0-9][a-zA-Z0-9_.@/-]{0,99}$Z\x03cpuZ\x06memoryZ\x04disk*\n" +
+	"\"\b\x18\x80\x94\xeb\xdc\x03(\x00R\x05named\x1a8\n" +
 	"\n" +
 	"NamedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -61,9 +61,11 @@ type JobSpec struct {
 	PerTask map[string]int64 `protobuf:"bytes,31,rep,name=per_task,json=perTask,proto3" json:"per_task,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// Named resources of the whole job, such as licence/matlab. Those of nodes are divided among its nodes.
 	PerJob      map[string]int64 `protobuf:"bytes,32,rep,name=per_job,json=perJob,proto3" json:"per_job,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	Qos         string           `protobuf:"bytes,33,opt,name=qos,proto3" json:"qos,omitempty"`                 // empty: the default of its account, or none
-	Reservation string           `protobuf:"bytes,34,opt,name=reservation,proto3" json:"reservation,omitempty"` // it runs on the nodes of this reservation
-	Nice        int32            `protobuf:"varint,35,opt,name=nice,proto3" json:"nice,omitempty"`              // is subtracted from its priority
+	Qos         string           `protobuf:"bytes,33,opt,name=qos,proto3" json:"qos,omitempty"`                            // empty: the default of its account, or none
+	Reservation string           `protobuf:"bytes,34,opt,name=reservation,proto3" json:"reservation,omitempty"`            // it runs on the nodes of this reservation
+	Nice        int32            `protobuf:"varint,35,opt,name=nice,proto3" json:"nice,omitempty"`                         // is subtracted from its priority
+	MaxNodes    int32            `protobuf:"varint,36,opt,name=max_nodes,json=maxNodes,proto3" json:"max_nodes,omitempty"` // it may have up to so many nodes if its tasks do not fit on fewer; 0: nodes
+	Singleton   bool             `protobuf:"varint,37,opt,name=singleton,proto3" json:"singleton,omitempty"`               // it waits until all earlier jobs of the same user and name have ended
 	// The absolute path of its root file system in a shared folder: a folder, a tar file or an OCI image. Empty: the host's.
 	Container     string `protobuf:"bytes,50,opt,name=container,proto3" json:"container,omitempty"`
 	Scratch       int64  `protobuf:"varint,51,opt,name=scratch,proto3" json:"scratch,omitempty"` // bytes of encrypted disk at /tmp on each node
@@ -344,6 +346,20 @@ func (x *JobSpec) GetNice() int32 {
 		return x.Nice
 	}
 	return 0
+}
+
+func (x *JobSpec) GetMaxNodes() int32 {
+	if x != nil {
+		return x.MaxNodes
+	}
+	return 0
+}
+
+func (x *JobSpec) GetSingleton() bool {
+	if x != nil {
+		return x.Singleton
+	}
+	return false
 }
 
 func (x *JobSpec) GetContainer() string {
@@ -696,6 +712,7 @@ type Job struct {
 	Usage           *Usage                 `protobuf:"bytes,21,opt,name=usage,proto3" json:"usage,omitempty"`                                            // of its last attempt on all nodes, once it has ended; peak_memory is that of one node
 	Priority        int64                  `protobuf:"varint,22,opt,name=priority,proto3" json:"priority,omitempty"`                                     // while it waits; the higher one starts first
 	ExpectedStart   *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=expected_start,json=expectedStart,proto3" json:"expected_start,omitempty"`       // while it waits, if the scheduler has an estimate
+	Eligible        *timestamppb.Timestamp `protobuf:"bytes,24,opt,name=eligible,proto3" json:"eligible,omitempty"`                                      // when it began to ask for room
 	Steps           []*JobStep             `protobuf:"bytes,40,rep,name=steps,proto3" json:"steps,omitempty"`                                            // of all attempts; only with details
 	EarlierAttempts []*Job                 `protobuf:"bytes,41,rep,name=earlier_attempts,json=earlierAttempts,proto3" json:"earlier_attempts,omitempty"` // oldest first, each with only what differs between attempts; only with details
 	unknownFields   protoimpl.UnknownFields
@@ -889,6 +906,13 @@ func (x *Job) GetPriority() int64 {
 func (x *Job) GetExpectedStart() *timestamppb.Timestamp {
 	if x != nil {
 		return x.ExpectedStart
+	}
+	return nil
+}
+
+func (x *Job) GetEligible() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Eligible
 	}
 	return nil
 }
@@ -1603,10 +1627,11 @@ type ChangeJobRequest struct {
 	Id        uint64 `protobuf:"varint,3,opt,name=id,proto3" json:"id,omitempty"`                                // of a job, an array or an element
 	Indexes   string `protobuf:"bytes,4,opt,name=indexes,proto3" json:"indexes,omitempty"`                       // only these elements of the array
 	// Cancel ignores what has ended. Hold and release are for a whole job or array; requeue and signal for what is running.
-	Action        string `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
-	Signal        int32  `protobuf:"varint,6,opt,name=signal,proto3" json:"signal,omitempty"`                     // its number, for the action signal
-	ToScript      bool   `protobuf:"varint,7,opt,name=to_script,json=toScript,proto3" json:"to_script,omitempty"` // the signal goes to the script
-	ToSteps       bool   `protobuf:"varint,8,opt,name=to_steps,json=toSteps,proto3" json:"to_steps,omitempty"`    // the signal goes to the steps
+	Action        string     `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
+	Signal        int32      `protobuf:"varint,6,opt,name=signal,proto3" json:"signal,omitempty"`                     // its number, for the action signal
+	ToScript      bool       `protobuf:"varint,7,opt,name=to_script,json=toScript,proto3" json:"to_script,omitempty"` // the signal goes to the script
+	ToSteps       bool       `protobuf:"varint,8,opt,name=to_steps,json=toSteps,proto3" json:"to_steps,omitempty"`    // the signal goes to the steps
+	Update        *JobUpdate `protobuf:"bytes,9,opt,name=update,proto3" json:"update,omitempty"`                      // for the action update
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1697,6 +1722,106 @@ func (x *ChangeJobRequest) GetToSteps() bool {
 	return false
 }
 
+func (x *ChangeJobRequest) GetUpdate() *JobUpdate {
+	if x != nil {
+		return x.Update
+	}
+	return nil
+}
+
+// JobUpdate replaces the fields of a JobSpec that it sets. The last four can change only before the job has started.
+type JobUpdate struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Name             *string                `protobuf:"bytes,1,opt,name=name,proto3,oneof" json:"name,omitempty"`                                                    // for people
+	Comment          *string                `protobuf:"bytes,2,opt,name=comment,proto3,oneof" json:"comment,omitempty"`                                              // for people
+	Throttle         *int32                 `protobuf:"varint,3,opt,name=throttle,proto3,oneof" json:"throttle,omitempty"`                                           // of an array
+	TimeLimitSeconds *int64                 `protobuf:"varint,4,opt,name=time_limit_seconds,json=timeLimitSeconds,proto3,oneof" json:"time_limit_seconds,omitempty"` // 0: the default
+	Partition        *string                `protobuf:"bytes,5,opt,name=partition,proto3,oneof" json:"partition,omitempty"`                                          // where it waits
+	Qos              *string                `protobuf:"bytes,6,opt,name=qos,proto3,oneof" json:"qos,omitempty"`                                                      // one of its account's
+	Nice             *int32                 `protobuf:"varint,7,opt,name=nice,proto3,oneof" json:"nice,omitempty"`                                                   // is subtracted from its priority
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *JobUpdate) Reset() {
+	*x = JobUpdate{}
+	mi := &file_runink_v1_job_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobUpdate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobUpdate) ProtoMessage() {}
+
+func (x *JobUpdate) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobUpdate.ProtoReflect.Descriptor instead.
+func (*JobUpdate) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *JobUpdate) GetName() string {
+	if x != nil && x.Name != nil {
+		return *x.Name
+	}
+	return ""
+}
+
+func (x *JobUpdate) GetComment() string {
+	if x != nil && x.Comment != nil {
+		return *x.Comment
+	}
+	return ""
+}
+
+func (x *JobUpdate) GetThrottle() int32 {
+	if x != nil && x.Throttle != nil {
+		return *x.Throttle
+	}
+	return 0
+}
+
+func (x *JobUpdate) GetTimeLimitSeconds() int64 {
+	if x != nil && x.TimeLimitSeconds != nil {
+		return *x.TimeLimitSeconds
+	}
+	return 0
+}
+
+func (x *JobUpdate) GetPartition() string {
+	if x != nil && x.Partition != nil {
+		return *x.Partition
+	}
+	return ""
+}
+
+func (x *JobUpdate) GetQos() string {
+	if x != nil && x.Qos != nil {
+		return *x.Qos
+	}
+	return ""
+}
+
+func (x *JobUpdate) GetNice() int32 {
+	if x != nil && x.Nice != nil {
+		return *x.Nice
+	}
+	return 0
+}
+
 type ChangeJobResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1705,7 +1830,7 @@ type ChangeJobResponse struct {
 
 func (x *ChangeJobResponse) Reset() {
 	*x = ChangeJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[19]
+	mi := &file_runink_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1717,7 +1842,7 @@ func (x *ChangeJobResponse) String() string {
 func (*ChangeJobResponse) ProtoMessage() {}
 
 func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[19]
+	mi := &file_runink_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1730,7 +1855,7 @@ func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobResponse.ProtoReflect.Descriptor instead.
 func (*ChangeJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 type ListPartitionsRequest struct {
@@ -1742,7 +1867,7 @@ type ListPartitionsRequest struct {
 
 func (x *ListPartitionsRequest) Reset() {
 	*x = ListPartitionsRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[20]
+	mi := &file_runink_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1754,7 +1879,7 @@ func (x *ListPartitionsRequest) String() string {
 func (*ListPartitionsRequest) ProtoMessage() {}
 
 func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[20]
+	mi := &file_runink_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1767,7 +1892,7 @@ func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListPartitionsRequest) GetCallerUid() uint32 {
@@ -1791,7 +1916,7 @@ type ListPartitionsResponse struct {
 
 func (x *ListPartitionsResponse) Reset() {
 	*x = ListPartitionsResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[21]
+	mi := &file_runink_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1803,7 +1928,7 @@ func (x *ListPartitionsResponse) String() string {
 func (*ListPartitionsResponse) ProtoMessage() {}
 
 func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[21]
+	mi := &file_runink_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1816,7 +1941,7 @@ func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListPartitionsResponse) GetPartitions() []*PartitionNodes {
@@ -1871,7 +1996,7 @@ type PartitionNodes struct {
 
 func (x *PartitionNodes) Reset() {
 	*x = PartitionNodes{}
-	mi := &file_runink_v1_job_proto_msgTypes[22]
+	mi := &file_runink_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1883,7 +2008,7 @@ func (x *PartitionNodes) String() string {
 func (*PartitionNodes) ProtoMessage() {}
 
 func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[22]
+	mi := &file_runink_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1896,7 +2021,7 @@ func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionNodes.ProtoReflect.Descriptor instead.
 func (*PartitionNodes) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PartitionNodes) GetPartition() *Partition {
@@ -1933,7 +2058,7 @@ type JobNode struct {
 
 func (x *JobNode) Reset() {
 	*x = JobNode{}
-	mi := &file_runink_v1_job_proto_msgTypes[23]
+	mi := &file_runink_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1945,7 +2070,7 @@ func (x *JobNode) String() string {
 func (*JobNode) ProtoMessage() {}
 
 func (x *JobNode) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[23]
+	mi := &file_runink_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1958,7 +2083,7 @@ func (x *JobNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobNode.ProtoReflect.Descriptor instead.
 func (*JobNode) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *JobNode) GetName() string {
@@ -2055,7 +2180,7 @@ type JobPrioritiesRequest struct {
 
 func (x *JobPrioritiesRequest) Reset() {
 	*x = JobPrioritiesRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[24]
+	mi := &file_runink_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2067,7 +2192,7 @@ func (x *JobPrioritiesRequest) String() string {
 func (*JobPrioritiesRequest) ProtoMessage() {}
 
 func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[24]
+	mi := &file_runink_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2080,7 +2205,7 @@ func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesRequest.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *JobPrioritiesRequest) GetCallerUid() uint32 {
@@ -2108,7 +2233,7 @@ type JobPrioritiesResponse struct {
 
 func (x *JobPrioritiesResponse) Reset() {
 	*x = JobPrioritiesResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[25]
+	mi := &file_runink_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2120,7 +2245,7 @@ func (x *JobPrioritiesResponse) String() string {
 func (*JobPrioritiesResponse) ProtoMessage() {}
 
 func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[25]
+	mi := &file_runink_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2133,7 +2258,7 @@ func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesResponse.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *JobPrioritiesResponse) GetWeights() *PriorityWeights {
@@ -2179,7 +2304,7 @@ type JobPriority struct {
 
 func (x *JobPriority) Reset() {
 	*x = JobPriority{}
-	mi := &file_runink_v1_job_proto_msgTypes[26]
+	mi := &file_runink_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2191,7 +2316,7 @@ func (x *JobPriority) String() string {
 func (*JobPriority) ProtoMessage() {}
 
 func (x *JobPriority) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[26]
+	mi := &file_runink_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2204,7 +2329,7 @@ func (x *JobPriority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPriority.ProtoReflect.Descriptor instead.
 func (*JobPriority) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *JobPriority) GetId() uint64 {
@@ -2314,7 +2439,7 @@ type FairShare struct {
 
 func (x *FairShare) Reset() {
 	*x = FairShare{}
-	mi := &file_runink_v1_job_proto_msgTypes[27]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2326,7 +2451,7 @@ func (x *FairShare) String() string {
 func (*FairShare) ProtoMessage() {}
 
 func (x *FairShare) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[27]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2339,7 +2464,7 @@ func (x *FairShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FairShare.ProtoReflect.Descriptor instead.
 func (*FairShare) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FairShare) GetHerd() string {
@@ -2401,7 +2526,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[28]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2413,7 +2538,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[28]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2426,7 +2551,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ExplainJobRequest) GetCallerUid() uint32 {
@@ -2456,7 +2581,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[29]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2468,7 +2593,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[29]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2481,7 +2606,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ExplainJobResponse) GetSummary() string {
@@ -2528,7 +2653,7 @@ type LaunchJobRequest struct {
 
 func (x *LaunchJobRequest) Reset() {
 	*x = LaunchJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[30]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2540,7 +2665,7 @@ func (x *LaunchJobRequest) String() string {
 func (*LaunchJobRequest) ProtoMessage() {}
 
 func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[30]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2553,7 +2678,7 @@ func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchJobRequest.ProtoReflect.Descriptor instead.
 func (*LaunchJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LaunchJobRequest) GetKey() *SliceKey {
@@ -2579,7 +2704,7 @@ type JobLaunch struct {
 
 func (x *JobLaunch) Reset() {
 	*x = JobLaunch{}
-	mi := &file_runink_v1_job_proto_msgTypes[31]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2591,7 +2716,7 @@ func (x *JobLaunch) String() string {
 func (*JobLaunch) ProtoMessage() {}
 
 func (x *JobLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[31]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2604,7 +2729,7 @@ func (x *JobLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLaunch.ProtoReflect.Descriptor instead.
 func (*JobLaunch) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *JobLaunch) GetJob() *Job {
@@ -2667,7 +2792,7 @@ var File_runink_v1_job_proto protoreflect.FileDescriptor
 
 const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/run.proto\x1a\x14runink/v1/site.proto\"\xd3\r\n" +
+	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/run.proto\x1a\x14runink/v1/site.proto\"\x97\x0e\n" +
 	"\aJobSpec\x12\x1e\n" +
 	"\x04name\x18\x01 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x01\x18\x80\bR\x04name\x12\x12\n" +
@@ -2709,7 +2834,9 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\aper_job\x18  \x03(\v2\x1e.runink.v1.JobSpec.PerJobEntryB\x12\xbaH\x0f\x9a\x01\f\x10\x10*\b\"\x06\x18\xc0\x84= \x00R\x06perJob\x12\x10\n" +
 	"\x03qos\x18! \x01(\tR\x03qos\x12 \n" +
 	"\vreservation\x18\" \x01(\tR\vreservation\x12\x1b\n" +
-	"\x04nice\x18# \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\x04nice\x12.\n" +
+	"\x04nice\x18# \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\x04nice\x12$\n" +
+	"\tmax_nodes\x18$ \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\bmaxNodes\x12\x1c\n" +
+	"\tsingleton\x18% \x01(\bR\tsingleton\x12.\n" +
 	"\tcontainer\x182 \x01(\tB\x10\xbaH\rr\v\x18\x80 2\x06^(/|$)R\tcontainer\x12*\n" +
 	"\ascratch\x183 \x01(\x03B\x10\xbaH\r\"\v\x18\x80\x80\x80\x80\x80\x80\x80\x02(\x00R\ascratch\x1a:\n" +
 	"\fPerNodeEntry\x12\x10\n" +
@@ -2744,7 +2871,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x04hold\x18\x05 \x01(\bR\x04hold\x12\x17\n" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"#\n" +
 	"\x11SubmitJobResponse\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\"\xc7\x06\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\"\xff\x06\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x19\n" +
 	"\barray_id\x18\x02 \x01(\x04R\aarrayId\x12\x18\n" +
@@ -2770,7 +2897,8 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x06shares\x18\x14 \x03(\v2\x13.runink.v1.JobShareR\x06shares\x12&\n" +
 	"\x05usage\x18\x15 \x01(\v2\x10.runink.v1.UsageR\x05usage\x12\x1a\n" +
 	"\bpriority\x18\x16 \x01(\x03R\bpriority\x12A\n" +
-	"\x0eexpected_start\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\rexpectedStart\x12(\n" +
+	"\x0eexpected_start\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\rexpectedStart\x126\n" +
+	"\beligible\x18\x18 \x01(\v2\x1a.google.protobuf.TimestampR\beligible\x12(\n" +
 	"\x05steps\x18( \x03(\v2\x12.runink.v1.JobStepR\x05steps\x129\n" +
 	"\x10earlier_attempts\x18) \x03(\v2\x0e.runink.v1.JobR\x0fearlierAttempts\"\x8d\x03\n" +
 	"\aJobStep\x12\x16\n" +
@@ -2831,18 +2959,38 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\fAttemptUsage\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12&\n" +
 	"\x05usage\x18\x02 \x01(\v2\x10.runink.v1.UsageR\x05usage\"\x15\n" +
-	"\x13ReportUsageResponse\"\xb0\x02\n" +
+	"\x13ReportUsageResponse\"\xe6\x02\n" +
 	"\x10ChangeJobRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x02 \x01(\rR\tcallerUid\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\x04R\x02id\x12#\n" +
-	"\aindexes\x18\x04 \x01(\tB\t\xbaH\x06r\x04\x18\x80\x80\x04R\aindexes\x12E\n" +
-	"\x06action\x18\x05 \x01(\tB-\xbaH*r(R\x06cancelR\x04holdR\areleaseR\arequeueR\x06signalR\x06action\x12!\n" +
+	"\aindexes\x18\x04 \x01(\tB\t\xbaH\x06r\x04\x18\x80\x80\x04R\aindexes\x12M\n" +
+	"\x06action\x18\x05 \x01(\tB5\xbaH2r0R\x06cancelR\x04holdR\areleaseR\arequeueR\x06signalR\x06updateR\x06action\x12!\n" +
 	"\x06signal\x18\x06 \x01(\x05B\t\xbaH\x06\x1a\x04\x18@(\x00R\x06signal\x12\x1b\n" +
 	"\tto_script\x18\a \x01(\bR\btoScript\x12\x19\n" +
-	"\bto_steps\x18\b \x01(\bR\atoSteps\"\x13\n" +
+	"\bto_steps\x18\b \x01(\bR\atoSteps\x12,\n" +
+	"\x06update\x18\t \x01(\v2\x14.runink.v1.JobUpdateR\x06update\"\xf9\x02\n" +
+	"\tJobUpdate\x12#\n" +
+	"\x04name\x18\x01 \x01(\tB\n" +
+	"\xbaH\ar\x05\x10\x01\x18\x80\bH\x00R\x04name\x88\x01\x01\x12'\n" +
+	"\acomment\x18\x02 \x01(\tB\b\xbaH\x05r\x03\x18\x80 H\x01R\acomment\x88\x01\x01\x12(\n" +
+	"\bthrottle\x18\x03 \x01(\x05B\a\xbaH\x04\x1a\x02(\x00H\x02R\bthrottle\x88\x01\x01\x12@\n" +
+	"\x12time_limit_seconds\x18\x04 \x01(\x03B\r\xbaH\n" +
+	"\"\b\x18\x80\x86\xb0\x96\x01(\x00H\x03R\x10timeLimitSeconds\x88\x01\x01\x12!\n" +
+	"\tpartition\x18\x05 \x01(\tH\x04R\tpartition\x88\x01\x01\x12\x15\n" +
+	"\x03qos\x18\x06 \x01(\tH\x05R\x03qos\x88\x01\x01\x12 \n" +
+	"\x04nice\x18\a \x01(\x05B\a\xbaH\x04\x1a\x02(\x00H\x06R\x04nice\x88\x01\x01B\a\n" +
+	"\x05_nameB\n" +
+	"\n" +
+	"\b_commentB\v\n" +
+	"\t_throttleB\x15\n" +
+	"\x13_time_limit_secondsB\f\n" +
+	"\n" +
+	"_partitionB\x06\n" +
+	"\x04_qosB\a\n" +
+	"\x05_nice\"\x13\n" +
 	"\x11ChangeJobResponse\"6\n" +
 	"\x15ListPartitionsRequest\x12\x1d\n" +
 	"\n" +
@@ -2967,7 +3115,7 @@ func file_runink_v1_job_proto_rawDescGZIP() []byte {
 	return file_runink_v1_job_proto_rawDescData
 }
 
-var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_runink_v1_job_proto_goTypes = []any{
 	(*JobSpec)(nil),                // 0: runink.v1.JobSpec
 	(*JobDependency)(nil),          // 1: runink.v1.JobDependency
@@ -2988,113 +3136,116 @@ var file_runink_v1_job_proto_goTypes = []any{
 	(*AttemptUsage)(nil),           // 16: runink.v1.AttemptUsage
 	(*ReportUsageResponse)(nil),    // 17: runink.v1.ReportUsageResponse
 	(*ChangeJobRequest)(nil),       // 18: runink.v1.ChangeJobRequest
-	(*ChangeJobResponse)(nil),      // 19: runink.v1.ChangeJobResponse
-	(*ListPartitionsRequest)(nil),  // 20: runink.v1.ListPartitionsRequest
-	(*ListPartitionsResponse)(nil), // 21: runink.v1.ListPartitionsResponse
-	(*PartitionNodes)(nil),         // 22: runink.v1.PartitionNodes
-	(*JobNode)(nil),                // 23: runink.v1.JobNode
-	(*JobPrioritiesRequest)(nil),   // 24: runink.v1.JobPrioritiesRequest
-	(*JobPrioritiesResponse)(nil),  // 25: runink.v1.JobPrioritiesResponse
-	(*JobPriority)(nil),            // 26: runink.v1.JobPriority
-	(*FairShare)(nil),              // 27: runink.v1.FairShare
-	(*ExplainJobRequest)(nil),      // 28: runink.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),     // 29: runink.v1.ExplainJobResponse
-	(*LaunchJobRequest)(nil),       // 30: runink.v1.LaunchJobRequest
-	(*JobLaunch)(nil),              // 31: runink.v1.JobLaunch
-	nil,                            // 32: runink.v1.JobSpec.PerNodeEntry
-	nil,                            // 33: runink.v1.JobSpec.PerTaskEntry
-	nil,                            // 34: runink.v1.JobSpec.PerJobEntry
-	nil,                            // 35: runink.v1.JobShare.NamedEntry
-	nil,                            // 36: runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	nil,                            // 37: runink.v1.JobNode.LabelsEntry
-	nil,                            // 38: runink.v1.JobNode.NamedEntry
-	nil,                            // 39: runink.v1.JobNode.AllocatedNamedEntry
-	(*timestamppb.Timestamp)(nil),  // 40: google.protobuf.Timestamp
-	(*Usage)(nil),                  // 41: runink.v1.Usage
-	(*SliceKey)(nil),               // 42: runink.v1.SliceKey
-	(*User)(nil),                   // 43: runink.v1.User
-	(*Reservation)(nil),            // 44: runink.v1.Reservation
-	(*Licence)(nil),                // 45: runink.v1.Licence
-	(*Partition)(nil),              // 46: runink.v1.Partition
-	(*PriorityWeights)(nil),        // 47: runink.v1.PriorityWeights
-	(*PlacementReason)(nil),        // 48: runink.v1.PlacementReason
-	(*Mount)(nil),                  // 49: runink.v1.Mount
+	(*JobUpdate)(nil),              // 19: runink.v1.JobUpdate
+	(*ChangeJobResponse)(nil),      // 20: runink.v1.ChangeJobResponse
+	(*ListPartitionsRequest)(nil),  // 21: runink.v1.ListPartitionsRequest
+	(*ListPartitionsResponse)(nil), // 22: runink.v1.ListPartitionsResponse
+	(*PartitionNodes)(nil),         // 23: runink.v1.PartitionNodes
+	(*JobNode)(nil),                // 24: runink.v1.JobNode
+	(*JobPrioritiesRequest)(nil),   // 25: runink.v1.JobPrioritiesRequest
+	(*JobPrioritiesResponse)(nil),  // 26: runink.v1.JobPrioritiesResponse
+	(*JobPriority)(nil),            // 27: runink.v1.JobPriority
+	(*FairShare)(nil),              // 28: runink.v1.FairShare
+	(*ExplainJobRequest)(nil),      // 29: runink.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),     // 30: runink.v1.ExplainJobResponse
+	(*LaunchJobRequest)(nil),       // 31: runink.v1.LaunchJobRequest
+	(*JobLaunch)(nil),              // 32: runink.v1.JobLaunch
+	nil,                            // 33: runink.v1.JobSpec.PerNodeEntry
+	nil,                            // 34: runink.v1.JobSpec.PerTaskEntry
+	nil,                            // 35: runink.v1.JobSpec.PerJobEntry
+	nil,                            // 36: runink.v1.JobShare.NamedEntry
+	nil,                            // 37: runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	nil,                            // 38: runink.v1.JobNode.LabelsEntry
+	nil,                            // 39: runink.v1.JobNode.NamedEntry
+	nil,                            // 40: runink.v1.JobNode.AllocatedNamedEntry
+	(*timestamppb.Timestamp)(nil),  // 41: google.protobuf.Timestamp
+	(*Usage)(nil),                  // 42: runink.v1.Usage
+	(*SliceKey)(nil),               // 43: runink.v1.SliceKey
+	(*User)(nil),                   // 44: runink.v1.User
+	(*Reservation)(nil),            // 45: runink.v1.Reservation
+	(*Licence)(nil),                // 46: runink.v1.Licence
+	(*Partition)(nil),              // 47: runink.v1.Partition
+	(*PriorityWeights)(nil),        // 48: runink.v1.PriorityWeights
+	(*PlacementReason)(nil),        // 49: runink.v1.PlacementReason
+	(*Mount)(nil),                  // 50: runink.v1.Mount
 }
 var file_runink_v1_job_proto_depIdxs = []int32{
 	1,  // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
 	2,  // 1: runink.v1.JobSpec.signal:type_name -> runink.v1.JobSignal
-	32, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
-	33, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
-	34, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
+	33, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
+	34, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
+	35, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
 	0,  // 5: runink.v1.SubmitJobRequest.spec:type_name -> runink.v1.JobSpec
 	3,  // 6: runink.v1.SubmitJobRequest.script:type_name -> runink.v1.JobScript
 	0,  // 7: runink.v1.Job.spec:type_name -> runink.v1.JobSpec
-	40, // 8: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
-	40, // 9: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
-	40, // 10: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
+	41, // 8: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
+	41, // 9: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
+	41, // 10: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
 	8,  // 11: runink.v1.Job.shares:type_name -> runink.v1.JobShare
-	41, // 12: runink.v1.Job.usage:type_name -> runink.v1.Usage
-	40, // 13: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
-	7,  // 14: runink.v1.Job.steps:type_name -> runink.v1.JobStep
-	6,  // 15: runink.v1.Job.earlier_attempts:type_name -> runink.v1.Job
-	40, // 16: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
-	40, // 17: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
-	41, // 18: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
-	35, // 19: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
-	40, // 20: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
-	40, // 21: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
-	6,  // 22: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
-	6,  // 23: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
-	7,  // 24: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
-	16, // 25: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
-	42, // 26: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
-	41, // 27: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
-	22, // 28: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
-	43, // 29: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
-	44, // 30: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
-	45, // 31: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
-	36, // 32: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	46, // 33: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
-	23, // 34: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
-	37, // 35: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
-	38, // 36: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
-	39, // 37: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
-	47, // 38: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
-	26, // 39: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
-	27, // 40: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
-	40, // 41: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
-	26, // 42: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
-	48, // 43: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
-	42, // 44: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
-	6,  // 45: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
-	3,  // 46: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
-	43, // 47: runink.v1.JobLaunch.user:type_name -> runink.v1.User
-	49, // 48: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
-	4,  // 49: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
-	9,  // 50: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
-	11, // 51: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
-	13, // 52: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
-	15, // 53: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
-	18, // 54: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
-	20, // 55: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
-	24, // 56: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
-	28, // 57: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
-	30, // 58: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
-	5,  // 59: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
-	10, // 60: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
-	12, // 61: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
-	14, // 62: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
-	17, // 63: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
-	19, // 64: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
-	21, // 65: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
-	25, // 66: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
-	29, // 67: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
-	31, // 68: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
-	59, // [59:69] is the sub-list for method output_type
-	49, // [49:59] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	42, // 12: runink.v1.Job.usage:type_name -> runink.v1.Usage
+	41, // 13: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
+	41, // 14: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
+	7,  // 15: runink.v1.Job.steps:type_name -> runink.v1.JobStep
+	6,  // 16: runink.v1.Job.earlier_attempts:type_name -> runink.v1.Job
+	41, // 17: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
+	41, // 18: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
+	42, // 19: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
+	36, // 20: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
+	41, // 21: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
+	41, // 22: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
+	6,  // 23: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
+	6,  // 24: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
+	7,  // 25: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
+	16, // 26: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
+	43, // 27: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
+	42, // 28: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
+	19, // 29: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
+	23, // 30: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
+	44, // 31: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
+	45, // 32: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
+	46, // 33: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
+	37, // 34: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	47, // 35: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
+	24, // 36: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
+	38, // 37: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
+	39, // 38: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
+	40, // 39: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
+	48, // 40: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
+	27, // 41: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
+	28, // 42: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
+	41, // 43: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
+	27, // 44: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
+	49, // 45: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
+	43, // 46: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
+	6,  // 47: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
+	3,  // 48: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
+	44, // 49: runink.v1.JobLaunch.user:type_name -> runink.v1.User
+	50, // 50: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
+	4,  // 51: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
+	9,  // 52: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
+	11, // 53: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
+	13, // 54: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
+	15, // 55: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
+	18, // 56: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
+	21, // 57: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
+	25, // 58: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
+	29, // 59: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
+	31, // 60: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
+	5,  // 61: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
+	10, // 62: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
+	12, // 63: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
+	14, // 64: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
+	17, // 65: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
+	20, // 66: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
+	22, // 67: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
+	26, // 68: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
+	30, // 69: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
+	32, // 70: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
+	61, // [61:71] is the sub-list for method output_type
+	51, // [51:61] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_job_proto_init() }
@@ -3105,13 +3256,14 @@ func file_runink_v1_job_proto_init() {
 	file_runink_v1_agent_proto_init()
 	file_runink_v1_run_proto_init()
 	file_runink_v1_site_proto_init()
+	file_runink_v1_job_proto_msgTypes[19].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_job_proto_rawDesc), len(file_runink_v1_job_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -48,7 +48,7 @@ type JobServiceClient interface {
 	RecordStep(ctx context.Context, in *RecordStepRequest, opts ...grpc.CallOption) (*RecordStepResponse, error)
 	// ReportUsage tells the leader what the running jobs of the calling node have used so far.
 	ReportUsage(ctx context.Context, in *ReportUsageRequest, opts ...grpc.CallOption) (*ReportUsageResponse, error)
-	// Change cancels, holds, releases, requeues or signals a job of the caller.
+	// Change cancels, holds, releases, requeues, signals or updates a job of the caller.
 	Change(ctx context.Context, in *ChangeJobRequest, opts ...grpc.CallOption) (*ChangeJobResponse, error)
 	// ListPartitions returns the partitions with their nodes.
 	ListPartitions(ctx context.Context, in *ListPartitionsRequest, opts ...grpc.CallOption) (*ListPartitionsResponse, error)
@@ -194,7 +194,7 @@ type JobServiceServer interface {
 	RecordStep(context.Context, *RecordStepRequest) (*RecordStepResponse, error)
 	// ReportUsage tells the leader what the running jobs of the calling node have used so far.
 	ReportUsage(context.Context, *ReportUsageRequest) (*ReportUsageResponse, error)
-	// Change cancels, holds, releases, requeues or signals a job of the caller.
+	// Change cancels, holds, releases, requeues, signals or updates a job of the caller.
 	Change(context.Context, *ChangeJobRequest) (*ChangeJobResponse, error)
 	// ListPartitions returns the partitions with their nodes.
 	ListPartitions(context.Context, *ListPartitionsRequest) (*ListPartitionsResponse, error)

@@ -1,95 +1,9 @@
 package slurm
 
-import (
-	"fmt"
-	"strconv"
-	"strings"
-)
+import "github.com/runink/runink/internal/job"
 
-// maxHosts bounds the memory that a short host list can ask for.
-const maxHosts = 1 << 16
+func splitList(text string) []string { return job.SplitList(text) }
 
-// splitList splits at commas and white space outside brackets.
-func splitList(text string) (items []string) {
-	start, inside := 0, false
-	for i, c := range text + "," {
-		if c == '[' || c == ']' {
-			inside = c == '['
-		} else if i == len(text) || !inside && strings.ContainsRune(", \t\n", c) {
-			if i > start {
-				items = append(items, text[start:i])
-			}
-			start = i + 1
-		}
-	}
-	return items
-}
+func expandHosts(text string) ([]string, error) { return job.ExpandHosts(text) }
 
-// expandHosts returns the names of a list such as n[01-03,7],r[1-2]n[1-2].
-func expandHosts(text string) (hosts []string, err error) {
-	for _, item := range splitList(text) {
-		if hosts, err = appendHosts(hosts, "", item); err != nil {
-			return nil, fmt.Errorf("host list %.80q: %w", item, err)
-		}
-	}
-	return hosts, nil
-}
-
-func appendHosts(hosts []string, prefix, pattern string) ([]string, error) {
-	before, rest, opened := strings.Cut(pattern, "[")
-	ranges, after, closed := strings.Cut(rest, "]")
-	switch {
-	case opened != closed || strings.Contains(before, "]"):
-		return nil, invalid("the brackets do not match")
-	case len(hosts) == maxHosts:
-		return nil, invalid("it names more than %d hosts", maxHosts)
-	case !opened:
-		return append(hosts, prefix+pattern), nil
-	}
-	for part := range strings.SplitSeq(ranges, ",") {
-		low, high, isRange := strings.Cut(part, "-")
-		if !isRange {
-			high = low
-		}
-		first, lowErr := strconv.ParseUint(low, 10, 32)
-		last, err := strconv.ParseUint(high, 10, 32)
-		if lowErr != nil || err != nil || last < first {
-			return nil, invalid("%q is not a number or an ascending range", part)
-		}
-		for n := first; n <= last; n++ {
-			if hosts, err = appendHosts(hosts, fmt.Sprintf("%s%s%0*d", prefix, before, len(low), n), after); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return hosts, nil
-}
-
-// compressHosts is the inverse of expandHosts. It keeps the order of the names.
-func compressHosts(hosts []string) string {
-	var items []string
-	for len(hosts) > 0 {
-		prefix := strings.TrimRight(hosts[0], digits)
-		var ranges []string
-		taken := 0
-		for taken < len(hosts) {
-			low, same := strings.CutPrefix(hosts[taken], prefix)
-			n, err := strconv.ParseUint(low, 10, 31)
-			if !same || err != nil {
-				break
-			}
-			part := low
-			for taken++; taken < len(hosts) && hosts[taken] == fmt.Sprintf("%s%0*d", prefix, len(low), n+1); taken++ {
-				n, part = n+1, low+"-"+hosts[taken][len(prefix):]
-			}
-			ranges = append(ranges, part)
-		}
-		if taken > 1 {
-			items = append(items, prefix+"["+strings.Join(ranges, ",")+"]")
-		} else {
-			items = append(items, hosts[0])
-		}
-		hosts = hosts[max(1, taken):]
-	}
-	return strings.Join(items, ",")
-}
+func compressHosts(hosts []string) string { return job.CompressHosts(hosts) }

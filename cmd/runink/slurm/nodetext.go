@@ -20,14 +20,18 @@ func stateOf(n *v1.JobNode) nodeState {
 	} else if n.AllocatedCpus >= n.Cpus {
 		use = nodeState{"alloc", "allocated", "ALLOCATED"}
 	}
-	switch n.State {
-	case nodeReady:
+	switch draining := n.State == "draining" || n.State == "unhealthy" && n.AllocatedCpus > 0; {
+	case n.State == nodeReady && n.Maintenance:
+		return nodeState{"maint", "maint", use.flags + "+MAINTENANCE+RESERVED"}
+	case n.State == nodeReady && n.Reservation != "" && n.AllocatedCpus == 0:
+		return nodeState{"resv", "reserved", use.flags + "+RESERVED"}
+	case n.State == nodeReady:
 		return use
-	case "draining":
+	case draining:
 		return nodeState{"drng", "draining", use.flags + "+DRAIN"}
-	case "drained":
+	case n.State == "drained" || n.State == "unhealthy":
 		return nodeState{"drain", "drained", use.flags + "+DRAIN"}
-	case "lost":
+	case n.State == "lost":
 		return nodeState{"down*", "down*", "DOWN+NOT_RESPONDING"}
 	}
 	return nodeState{"down", "down", "DOWN"}

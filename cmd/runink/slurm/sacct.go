@@ -73,7 +73,7 @@ func (p *process) sacct(ctx context.Context, o *options, args []string) error {
 			}
 		}
 	}
-	p.printAccounts(o, columns, rows)
+	printAccounts(p, o, columns, rows)
 	return nil
 }
 
@@ -117,13 +117,13 @@ func (p *process) accountedJobs(ctx context.Context, o *options, s selection) ([
 }
 
 // accountColumns reads a format such as JobID,State%30. A negative width aligns to the left.
-func accountColumns(o *options, fields []field[accountRow], widths map[string]int, format string) (columns []column[accountRow], err error) {
+func accountColumns[T any](o *options, fields []field[T], widths map[string]int, format string) (columns []column[T], err error) {
 	for _, item := range splitList(cmp.Or(strings.Join(o.all["format"], ","), format)) {
 		name, size, _ := strings.Cut(item, "%")
 		if strings.EqualFold(name, "all") {
 			for _, f := range fields {
 				if width := widths[f.name]; f.text != nil {
-					columns = append(columns, column[accountRow]{field: f, width: max(width, -width), right: width > 0})
+					columns = append(columns, column[T]{field: f, width: max(width, -width), right: width > 0})
 				}
 			}
 			continue
@@ -136,18 +136,18 @@ func accountColumns(o *options, fields []field[accountRow], widths map[string]in
 		if err != nil {
 			return nil, invalid("--format: %q is not a width", size)
 		}
-		columns = append(columns, column[accountRow]{field: f, width: int(max(width, -width)), right: width > 0})
+		columns = append(columns, column[T]{field: f, width: int(max(width, -width)), right: width > 0})
 	}
 	return columns, nil
 }
 
-func (p *process) printAccounts(o *options, columns []column[accountRow], rows []accountRow) {
+func printAccounts[T any](p *process, o *options, columns []column[T], rows []T) {
 	noticeUnrecorded(p, columns)
 	separator, parsable := " ", o.has("parsable") || o.has("parsable2")
 	if parsable {
 		separator = cmp.Or(o.text("delimiter"), "|")
 	}
-	line := func(mark string, text func(column[accountRow]) string) {
+	line := func(mark string, text func(column[T]) string) {
 		cells := make([]string, len(columns), len(columns)+1)
 		for i, c := range columns {
 			if cells[i] = text(c); !parsable {
@@ -160,12 +160,12 @@ func (p *process) printAccounts(o *options, columns []column[accountRow], rows [
 		fmt.Fprintln(p.stdout, strings.Join(cells, separator))
 	}
 	if !o.has("noheader") {
-		line("", func(c column[accountRow]) string { return c.name })
+		line("", func(c column[T]) string { return c.name })
 		if !parsable {
-			line("", func(c column[accountRow]) string { return strings.Repeat("-", c.width) })
+			line("", func(c column[T]) string { return strings.Repeat("-", c.width) })
 		}
 	}
 	for _, row := range rows {
-		line("+", func(c column[accountRow]) string { return c.cell(row) })
+		line("+", func(c column[T]) string { return c.cell(row) })
 	}
 }

@@ -64,6 +64,6 @@ func (p *process) sacctmgr(ctx context.Context, o *options, args []string) error
 			rows = append(rows, accountRow{Job: &v1.Job{Spec: &v1.JobSpec{Herd: herd}}})
 		}
 	}
-	p.printAccounts(o, columns, rows)
+	printAccounts(p, o, columns, rows)
 	return nil
 }

@@ -10,7 +10,8 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 )
 
-const scontrolVerbs = "show job|node|partition|config|hostnames|hostlist|hostlistsorted [NAME], or hold|release|requeue JOB..."
+const scontrolVerbs = "show job|node|partition|reservation|licenses|config|hostnames|hostlist|hostlistsorted [NAME], " +
+	"hold|release|requeue JOB..., update JobId=JOB KEY=VALUE..., or explain JOB"
 
 func scontrolCommand() command {
 	return command{
@@ -31,6 +32,10 @@ func (p *process) scontrol(ctx context.Context, o *options, args []string) error
 	switch verb {
 	case "show":
 		return p.show(ctx, o, args[1:])
+	case "update":
+		return p.update(ctx, args[1:])
+	case "explain":
+		return p.explain(ctx, args[1:])
 	case "hold", "uhold", "release", "requeue":
 		refs, err := parseReferences(strings.NewReplacer("jobid=", "", "job=", "").Replace(strings.ToLower(strings.Join(args[1:], ","))))
 		if err := cmp.Or(err, noSteps(refs)); err != nil {
@@ -54,6 +59,10 @@ func (p *process) show(ctx context.Context, o *options, args []string) error {
 		return p.showNodes(ctx, o, names)
 	case is("partitions") || is("partitionname"):
 		return p.showPartitions(ctx, o, names)
+	case is("reservations") || is("reservationname"):
+		return p.showReservations(ctx, o, names)
+	case is("licenses") || is("licences"):
+		return p.showLicences(ctx, o, names)
 	case is("config"):
 		return p.showConfig(ctx)
 	case !is("hostnames") && !is("hostlistsorted"):

@@ -59,16 +59,18 @@ func (p *process) jobRecord(j *v1.Job) (r record) {
 		requeue = 0
 	}
 	r.add("JobId=%d%s JobName=%s", j.Id, array, s.Name)
-	r.add("UserId=%s(%d) Account=%s", j.User, j.Uid, s.Herd)
+	r.add("UserId=%s(%d)", j.User, j.Uid)
+	r.add("Priority=%d Nice=%d Account=%s QOS=%s", j.Priority, s.Nice, s.Herd, cmp.Or(s.Qos, "normal"))
 	r.add("JobState=%s Reason=%s Dependency=%s", j.State, cmp.Or(j.Reason, "None"), dependencyText(j))
 	r.add("Requeue=%d Restarts=%d BatchFlag=1 ExitCode=%s", requeue, j.Restarts, exitText(j))
 	r.add("RunTime=%s TimeLimit=%s", longDuration(p.elapsed(j)), limitText(s.TimeLimitSeconds, longDuration))
-	r.add("SubmitTime=%s", p.timeText(j.Submitted, "Unknown"))
+	r.add("SubmitTime=%s EligibleTime=%s", p.timeText(j.Submitted, "Unknown"), p.timeText(j.Eligible, "Unknown"))
 	r.add("StartTime=%s EndTime=%s", p.timeText(expectedStart(j), "Unknown"), p.timeText(expectedEnd(j), "Unknown"))
 	r.add("Partition=%s", s.Partition)
-	r.add("NodeList=%s", cmp.Or(j.Node, null))
+	r.add("ReqNodeList=%s ExcNodeList=%s", cmp.Or(compressHosts(s.NodeNames), null), cmp.Or(compressHosts(s.ExcludedNodes), null))
+	r.add("NodeList=%s", cmp.Or(nodeList(j), null))
 	r.addIfSet("BatchHost", j.Node)
-	r.add("NumNodes=1 NumCPUs=%d NumTasks=%d CPUs/Task=%d", j.Cpus, max(1, s.Tasks), max(1, s.CpusPerTask))
+	r.add("NumNodes=%d NumCPUs=%d NumTasks=%d CPUs/Task=%d", nodeCount(j), j.Cpus, max(1, s.Tasks, job.Total(j).Tasks), max(1, s.CpusPerTask))
 	r.add("TRES=%s", resourceText(j, memoryText))
 	if s.MemoryPerCpu > 0 {
 		r.add("MinMemoryCPU=%s", memoryText(s.MemoryPerCpu))
@@ -76,6 +78,12 @@ func (p *process) jobRecord(j *v1.Job) (r record) {
 		r.add("MinMemoryNode=%s", memoryText(j.Memory))
 	}
 	r.add("Features=%s", featureText(j))
+	r.addIfSet("Reservation", s.Reservation)
+	for i, asked := range []map[string]int64{s.PerJob, s.PerNode, s.PerTask} {
+		if len(asked) > 0 {
+			r.add("TresPer%s=%s", [...]string{"Job", "Node", "Task"}[i], requestText(asked))
+		}
+	}
 	r.add("Command=%s", cmp.Or(s.Command, null))
 	r.add("WorkDir=%s", s.WorkDir)
 	r.addIfSet("SystemComment", j.Message)
@@ -116,12 +124,13 @@ func (p *process) showNodes(ctx context.Context, o *options, list string) error 
 		r.add("NodeName=%s", name)
 		r.add("CPUAlloc=%d CPUTot=%d", n.AllocatedCpus, n.Cpus)
 		r.add("AvailableFeatures=%s", nodeFeatures(n))
-		r.add("Gres=%s", null)
+		r.add("Gres=%s", gresText(n.Named))
 		r.add("RealMemory=%d AllocMem=%d", n.Memory>>20, n.AllocatedMemory>>20)
 		r.add("State=%s", stateOf(n).flags)
 		r.add("Partitions=%s", strings.Join(partitions[name], ","))
-		r.add("CfgTRES=cpu=%d,mem=%s", n.Cpus, memoryText(n.Memory))
-		r.add("AllocTRES=cpu=%d,mem=%s", n.AllocatedCpus, memoryText(n.AllocatedMemory))
+		r.add("CfgTRES=cpu=%d,mem=%s%s", n.Cpus, memoryText(n.Memory), namedText(n.Named))
+		r.add("AllocTRES=cpu=%d,mem=%s%s", n.AllocatedCpus, memoryText(n.AllocatedMemory), namedText(n.AllocatedNamed))
+		r.addIfSet("ReservationName", n.Reservation)
 		r.addIfSet("Reason", nodeReason(n))
 		p.printRecord(o, r)
 	}
@@ -147,11 +156,13 @@ func (p *process) showPartitions(ctx context.Context, o *options, name string) e
 		}
 		var r record
 		r.add("PartitionName=%s", x.Partition.Name)
-		r.add("Default=%s", isDefault)
-		r.add("DefaultTime=NONE MaxNodes=1 MaxTime=%s", limitText(x.Partition.MaxTimeSeconds, longDuration))
+		part, class := x.Partition, x.Partition.Class
+		r.add("AllowAccounts=%s Default=%s", cmp.Or(strings.Join(part.Herds, ","), "ALL"), isDefault)
+		r.add("DefaultTime=%s GraceTime=%d", strings.Replace(limitText(part.DefaultTimeSeconds, longDuration), "UNLIMITED", "NONE", 1), class.GetGraceSeconds())
+		r.add("MaxNodes=%d MaxTime=%s", cmp.Or(part.MaxNodes, maxNodes), limitText(part.MaxTimeSeconds, longDuration))
 		r.add("Nodes=%s", cmp.Or(nodeNames(x), null))
-		r.add("PreemptMode=OFF")
-		r.add("State=UP TotalCPUs=%d TotalNodes=%d", cpus, len(x.Nodes))
+		r.add("PriorityJobFactor=%d PriorityTier=%d PreemptMode=%s", class.GetPriority(), class.GetTier(), strings.ToUpper(cmp.Or(class.GetPreempt(), "off")))
+		r.add("State=%s TotalCPUs=%d TotalNodes=%d", strings.ToUpper(availability(x)), cpus, len(x.Nodes))
 		r.add("DefMemPerCPU=%d", x.Partition.MemoryPerCpu>>20)
 		p.printRecord(o, r)
 	}

@@ -91,7 +91,7 @@ func nodeFilter(o *options) func(*v1.JobNode) bool {
 	names, states := value(o, "nodes", expandHosts), splitList(strings.ToLower(o.text("states")))
 	for _, state := range states {
 		if !slices.Contains(strings.Fields(known), state) {
-			o.fail("states", invalid("expected some of idle, mix, alloc, drain, drng and down"))
+			o.fail("states", invalid("expected some of idle, mix, alloc, drain, drng, resv, maint and down"))
 		}
 	}
 	return func(n *v1.JobNode) bool {
@@ -142,6 +142,13 @@ func usageOf(g nodeGroup, limit int32) (u usage) {
 	return u
 }
 
+func availability(g nodeGroup) string {
+	if g.Partition.Down {
+		return "down"
+	}
+	return "up"
+}
+
 func nodeFields() []field[nodeGroup] {
 	ofNode := func(text func(*v1.JobNode) string) func(nodeGroup) string {
 		return func(g nodeGroup) string {
@@ -159,15 +166,17 @@ func nodeFields() []field[nodeGroup] {
 			return g.Partition.Name
 		}, nil},
 		{'R', "PartitionName", "PARTITION", func(g nodeGroup) string { return g.Partition.Name }, nil},
-		{'a', "Available", "AVAIL", always[nodeGroup]("up"), nil},
+		{'a', "Available", "AVAIL", availability, nil},
 		{'l', "Time", "TIMELIMIT", func(g nodeGroup) string {
 			if g.Partition.MaxTimeSeconds == 0 {
 				return "infinite"
 			}
 			return shortDuration(g.Partition.MaxTimeSeconds)
 		}, func(g nodeGroup) int64 { return cmp.Or(g.Partition.MaxTimeSeconds, math.MaxInt64) }},
-		{'L', "DefaultTime", "DEFAULTTIME", always[nodeGroup]("n/a"), nil},
-		{'s', "Size", "JOB_SIZE", always[nodeGroup]("1"), nil},
+		{'L', "DefaultTime", "DEFAULTTIME", func(g nodeGroup) string {
+			return strings.Replace(limitText(g.Partition.DefaultTimeSeconds, shortDuration), "UNLIMITED", "n/a", 1)
+		}, nil},
+		{'s', "Size", "JOB_SIZE", func(g nodeGroup) string { return "1-" + decimal(cmp.Or(g.Partition.MaxNodes, maxNodes)) }, nil},
 		{'D', "Nodes", "NODES", func(g nodeGroup) string { return decimal(len(g.Nodes)) }, nil},
 		{'A', "NodeAI", "NODES(A/I)", func(g nodeGroup) string { u := usageOf(g, 1); return decimal(u.allocated) + "/" + decimal(u.idle) }, nil},
 		{'F', "NodeAIOT", "NODES(A/I/O/T)", func(g nodeGroup) string { return usageOf(g, 1).String() }, nil},
@@ -181,7 +190,8 @@ func nodeFields() []field[nodeGroup] {
 		{0, "AllocMem", "ALLOCMEM", ofNode(func(n *v1.JobNode) string { return decimal(n.AllocatedMemory >> 20) }), nil},
 		{'f', "Features", "AVAIL_FEATURES", ofNode(nodeFeatures), nil},
 		{'E', "Reason", "REASON", ofNode(func(n *v1.JobNode) string { return cmp.Or(nodeReason(n), "none") }), nil},
-		{'G', "Gres", "GRES", always[nodeGroup](null), nil},
+		{'G', "Gres", "GRES", ofNode(func(n *v1.JobNode) string { return gresText(n.Named) }), nil},
+		{0, "GresUsed", "GRES_USED", ofNode(func(n *v1.JobNode) string { return gresText(n.AllocatedNamed) }), nil},
 		{'O', "CPUsLoad", "CPU_LOAD", nil, nil},
 		{'e', "FreeMem", "FREE_MEM", nil, nil},
 		{'d', "Disk", "TMP_DISK", nil, nil},

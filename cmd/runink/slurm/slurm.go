@@ -49,7 +49,7 @@ func commands() map[string]command {
 	return map[string]command{
 		"sacct": sacctCommand(), "sbatch": sbatchCommand(), "scancel": scancelCommand(), "scontrol": scontrolCommand(),
 		"sinfo": sinfoCommand(), "squeue": squeueCommand(), "srun": srunCommand(),
-		"sacctmgr": sacctmgrCommand(), "sstat": sstatCommand(),
+		"sacctmgr": sacctmgrCommand(), "sprio": sprioCommand(), "sshare": sshareCommand(), "sstat": sstatCommand(),
 	}
 }
 

@@ -26,7 +26,15 @@ func (p *process) jobSpec(o *options, dir string) *v1.JobSpec {
 		Output:           value(o, "output", parseFileName),
 		Error:            value(o, "error", parseFileName),
 		Append:           o.choice("open-mode", "append", "truncate") == "append",
-		Tasks:            taskCount(o),
+		Tasks:            value(o, "ntasks", parseCount),
+		TasksPerNode:     value(o, "ntasks-per-node", parseCount),
+		NodeNames:        value(o, "nodelist", parseNodes),
+		ExcludedNodes:    value(o, "exclude", parseNodes),
+		Qos:              value(o, "qos", parseText),
+		Reservation:      value(o, "reservation", parseText),
+		Nice:             value(o, "nice", parseNice),
+		Scratch:          value(o, "tmp", parseMemory),
+		Singleton:        strings.Contains(strings.ToLower(o.text("dependency")), "singleton"),
 		CpusPerTask:      value(o, "cpus-per-task", parseCount),
 		Exclusive:        o.has("exclusive"),
 		Labels:           value(o, "constraint", parseConstraint),
@@ -39,8 +47,14 @@ func (p *process) jobSpec(o *options, dir string) *v1.JobSpec {
 
 		KillOnInvalidDependency: o.choice("kill-on-invalid-dep", "yes", "no") == "yes",
 	}
-	if node := value(o, "nodelist", parseNode); node != "" {
-		s.Labels = append(s.Labels, "node="+node)
+	if root := value(o, "container", parseText); root != "" {
+		s.Container = absolute(dir, root)
+	}
+	nodes := value(o, "nodes", parseNodeRange)
+	s.Nodes, s.MaxNodes = nodes[0], nodes[1]
+	setResources(s, o)
+	if s.Tasks > 0 && s.Tasks < s.Nodes {
+		p.notice("%d tasks cannot run on %d nodes, so the job gets %[1]d", s.Tasks, s.Nodes)
 	}
 	if !slices.Contains([]string{"", "exclusive", "1", "yes"}, o.text("exclusive")) {
 		o.fail("exclusive", unsupported("nodes that are shared by user or label").WithHint("use --exclusive without a value"))
@@ -60,16 +74,6 @@ func parseFileName(text string) (string, error) {
 		return "/dev/null", nil
 	}
 	return parseText(text)
-}
-
-// taskCount returns the number of tasks, or 0 if no option gives it.
-func taskCount(o *options) int32 {
-	value(o, "nodes", parseNodeCount)
-	tasks, perNode := value(o, "ntasks", parseCount), value(o, "ntasks-per-node", parseCount)
-	if perNode > 0 && tasks > perNode {
-		o.fail("ntasks-per-node", severalNodes())
-	}
-	return cmp.Or(tasks, perNode)
 }
 
 func setMemory(s *v1.JobSpec, o *options) {

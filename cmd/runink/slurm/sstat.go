@@ -59,7 +59,7 @@ func (p *process) sstat(ctx context.Context, o *options, args []string) error {
 	if len(rows) == 0 {
 		return invalid("no steps running for job %d", s.refs[0].id).WithHint("`sacct -j %d` shows a job that waits or has ended", s.refs[0].id)
 	}
-	p.printAccounts(o, columns, rows)
+	printAccounts(p, o, columns, rows)
 	return nil
 }
 

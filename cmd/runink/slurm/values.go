@@ -15,6 +15,7 @@ import (
 const (
 	digits   = "0123456789"
 	maxCount = 65536 // of tasks and CPUs, as in JobSpec
+	maxNodes = 1024
 )
 
 // cutNumber splits a text after its leading digits.
@@ -38,21 +39,16 @@ func parseCount(text string) (int32, error) {
 	return int32(n), nil
 }
 
-// parseNodeCount accepts the counts and ranges that one node satisfies.
-func parseNodeCount(text string) (int32, error) {
+// parseNodeRange reads MIN or MIN-MAX. MAX is 0 if it is not given.
+func parseNodeRange(text string) (bounds [2]int32, err error) {
 	least, most, isRange := strings.Cut(text, "-")
-	n, err := parseCount(least)
-	if err == nil && isRange {
-		_, err = parseCount(most)
+	if bounds[0], err = parseCount(least); err == nil && isRange {
+		bounds[1], err = parseCount(most)
 	}
-	if err == nil && n > 1 {
-		err = severalNodes()
+	if err == nil && (bounds[0] > maxNodes || isRange && bounds[1] < bounds[0]) {
+		err = fmt.Errorf("expected up to %d nodes, or an ascending range such as 2-4", maxNodes)
 	}
-	return n, err
-}
-
-func severalNodes() error {
-	return unsupported("jobs on several nodes").WithHint("ask for one node, or split the work into a job array")
+	return bounds, err
 }
 
 // parseMemory returns bytes, rounded up to whole MiB.
@@ -102,12 +98,17 @@ func parseDependencies(text string) (all []*v1.JobDependency, err error) {
 	}
 	kind := "afterany" // what a bare id means, unless it continues a list
 	for part := range strings.FieldsFuncSeq(strings.ToLower(text), func(r rune) bool { return r == ',' || r == '?' }) {
+		if part == "singleton" && !strings.Contains(text, "?") {
+			continue // JobSpec.singleton
+		}
 		if number, _ := cutNumber(part); number == "" {
 			kind, part, _ = strings.Cut(part, ":")
 		}
 		switch kind {
 		case "after", "afterany", "afterok", "afternotok":
-		case "singleton", "aftercorr", "afterburstbuffer", "expand":
+		case "singleton":
+			return nil, unsupported("singleton as one of several alternatives").WithHint(`use "," between the dependencies`)
+		case "aftercorr", "afterburstbuffer", "expand":
 			return nil, unsupported("the dependency " + kind).WithHint("use after, afterany, afterok or afternotok")
 		default:
 			return nil, errors.New("expected after, afterany, afterok or afternotok with job ids, such as afterok:12:13")
@@ -129,21 +130,31 @@ func parseDependencies(text string) (all []*v1.JobDependency, err error) {
 	return all, nil
 }
 
-func parseConstraint(text string) ([]string, error) {
-	if strings.ContainsAny(text, "|[]()*!") {
-		return nil, unsupported("alternatives or counts in a constraint").WithHint("name labels that the node must all have, as in a&b")
+// parseConstraint reads features that a node must all have, each of which may be alternatives: a&b, a|b or (a|b)&c.
+func parseConstraint(text string) (labels []string, err error) {
+	terms := strings.FieldsFunc(text, func(r rune) bool { return r == '&' || r == ',' })
+	for _, term := range terms {
+		inner, grouped := strings.CutPrefix(term, "(")
+		if grouped {
+			inner, grouped = strings.CutSuffix(inner, ")")
+		} else if len(terms) > 1 && strings.Contains(term, "|") {
+			return nil, errors.New("put alternatives in parentheses, as in (a|b)&c")
+		}
+		if strings.ContainsAny(inner, "[]()*") || !grouped && inner != term {
+			return nil, unsupported("brackets, nested parentheses or counts in a constraint").WithHint("write a&b, a|b or (a|b)&c")
+		}
+		labels = append(labels, inner)
 	}
-	return strings.FieldsFunc(text, func(r rune) bool { return r == '&' || r == ',' }), nil
+	_, err = parseText(text)
+	return labels, err
 }
 
-// parseNode reads a node list that names one node.
-func parseNode(text string) (string, error) {
-	names, err := expandHosts(text)
-	switch {
-	case err != nil || len(names) == 0:
-		return "", err
-	case len(names) > 1:
-		return "", severalNodes()
+func parseNodes(text string) ([]string, error) {
+	if strings.Contains(text, "/") {
+		return nil, unsupported("a host list in a file").WithHint(`write "$(cat FILE)"`)
 	}
-	return names[0], nil
+	if _, err := parseText(text); err != nil {
+		return nil, err
+	}
+	return expandHosts(text)
 }

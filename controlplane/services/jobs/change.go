@@ -20,6 +20,7 @@ type change struct {
 	ID       uint64           `json:"id"`
 	Indexes  job.Indexes      `json:"indexes,omitempty"` // empty: all
 	Signal   slicechan.Signal `json:"signal,omitzero"`
+	Update   *update          `json:"update,omitempty"`
 	Operator bool             `json:"operator,omitempty"`
 }
 
@@ -40,6 +41,14 @@ func (s *server) Change(ctx context.Context, req *v1.ChangeJobRequest) (*v1.Chan
 	c.Signal = slicechan.Signal{Number: req.GetSignal(), Script: req.GetToScript(), Steps: req.GetToSteps()}
 	if c.Action == "signal" && (c.Signal.Number == 0 || !c.Signal.Script && !c.Signal.Steps) {
 		return nil, errs.E(errs.Invalid, "", "the signal has no number or no receiver").WithField("signal").WithHint("set signal, and to_script or to_steps")
+	}
+	if c.Action == "update" {
+		if c.ID != r.ID || req.GetIndexes() != "" {
+			return nil, errs.E(errs.Unimplemented, "", "single elements of an array cannot be updated").WithHint("name the whole array, %d", r.ID)
+		}
+		if c.Update, err = s.prepareUpdate(v, r, req.GetUpdate()); err != nil {
+			return nil, err
+		}
 	}
 	if req.GetIndexes() != "" {
 		if !r.isArray() {
@@ -81,6 +90,8 @@ func (c change) apply(tx *barn.Tx, m barn.Meta, control runs.Control) error {
 			return errs.E(errs.Conflict, "", "job %d was submitted with --no-requeue", c.ID).WithHint("cancel it and submit it again")
 		}
 		act, err = control.Requeue, c.requireRunning(tasks)
+	case "update":
+		err, tasks = c.Update.apply(tx, m.Time, r, tasks), nil
 	case "signal":
 		act = func(tx *barn.Tx, _ barn.Meta, run string) error { return control.Signal(tx, run, c.Signal) }
 		err = c.requireRunning(tasks)

@@ -62,7 +62,7 @@ func (r *record) startWaiting(tx *barn.Tx) error {
 			return err
 		}
 	}
-	return tallies.Put(tx, key(r.ID), t)
+	return errors.Join(tallies.Put(tx, key(r.ID), t), namesakes.Put(tx, r.nameKey()+key(r.ID), r.ID))
 }
 
 func (r *record) stopWaiting(tx *barn.Tx) {
@@ -78,6 +78,12 @@ func (r *record) unblock(tx *barn.Tx, now time.Time) error {
 	t, _, err := tallies.Get(tx, key(r.ID))
 	if r.Blocked = t.blocks(); err != nil || r.Blocked == reasonDependency {
 		return err
+	}
+	if r.Blocked == "" && r.Spec.Singleton {
+		if first, err := r.firstOfName(tx); err != nil || first != r.ID {
+			r.Blocked = reasonDependency
+			return err
+		}
 	}
 	r.stopWaiting(tx)
 	switch {

@@ -25,11 +25,15 @@ func (s *server) List(req *v1.ListJobsRequest, stream grpc.ServerStreamingServer
 	if err != nil {
 		return err
 	}
+	queue, err := s.viewQueue(v, req.GetForecast())
+	if err != nil {
+		return err
+	}
 	var batch []*v1.Job
 	size := 0
 	l := newListing(v, who, req)
 	l.emit = func(row *v1.Job) error {
-		if req.GetDetails() && row.Ended == nil {
+		if queue.complete(row); req.GetDetails() && row.Ended == nil {
 			row.Usage = s.usage.of(row)
 		}
 		if batch, size = append(batch, row), size+proto.Size(row); size < batchBytes {

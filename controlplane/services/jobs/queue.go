@@ -3,11 +3,15 @@ package jobs
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs"
-	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/internal/job"
 )
@@ -58,6 +62,11 @@ func advance(tx *barn.Tx, now time.Time, r *record) error {
 	if err := records.Put(tx, key(r.ID), r); err != nil || !begun && !r.over() {
 		return err
 	}
+	if r.over() {
+		if err := r.passName(tx, now); err != nil {
+			return err
+		}
+	}
 	return wakeDependents(tx, now, r)
 }
 
@@ -79,13 +88,8 @@ func (r *record) startTask(tx *barn.Tx, now time.Time) (err error) {
 			return err
 		}
 	}
-	run := &runs.Spec{
-		Name: r.Spec.Name, Herd: r.Spec.Herd, Owner: principalOf(r.User), Submitted: now,
-		Program: &runs.Program{Job: r.ID, Task: t.ID, NoRestart: r.Spec.NoRequeue},
-		Slices: []runs.SliceSpec{{
-			Name: "batch", Needs: scheduler.Resources{MilliCPU: r.MilliCPU, Memory: r.Memory}, Labels: r.Labels, TimeSec: r.Spec.TimeLimitSeconds,
-		}},
-	}
+	r.Eligible = cmp.Or(r.Eligible, now)
+	run := r.runSpec(t.ID, now)
 	if err := runs.StartProgram(tx, run); err != nil {
 		return err
 	}
@@ -93,6 +97,29 @@ func (r *record) startTask(tx *barn.Tx, now time.Time) (err error) {
 	r.Active++
 	r.Waiting++
 	return activeTasks.Put(tx, key(r.ID, t.ID), t)
+}
+
+func (r *record) runSpec(task uint64, now time.Time) *runs.Spec {
+	run := &runs.Spec{
+		Name: r.Spec.Name, Herd: r.Spec.Herd, Owner: principalOf(r.User), Submitted: now, Eligible: r.Eligible,
+		Program: &runs.Program{Job: r.ID, Task: task, NoRestart: r.Spec.NoRequeue}, Job: r.forScheduler(),
+	}
+	r.eachShare(func(position int, s *share) {
+		slice := runs.SliceSpec{Name: sliceName(position), Needs: s.Needs, Labels: r.Labels, TimeSec: r.Spec.TimeLimitSeconds}
+		if position < len(r.Spec.NodeNames) {
+			slice.Labels = append(slices.Clip(r.Labels), runs.LabelNode+"="+r.Spec.NodeNames[position])
+		}
+		run.Slices = append(run.Slices, slice)
+	})
+	return run
+}
+
+// sliceName names the slice of a job's node. The names sort by position.
+func sliceName(position int) string {
+	if position == 0 {
+		return "batch"
+	}
+	return fmt.Sprintf("node-%04d", position)
 }
 
 // drop cancels the indexes without a task that are chosen.
@@ -124,6 +151,17 @@ func runChanged(tx *barn.Tx, p *runs.ProgramStatus) error {
 	if t.State == job.Pending {
 		r.Waiting++
 	}
+	if a := p.Requeued; a != nil {
+		if err := keepAttempt(tx, r.taskRow(before), timestamppb.New(p.Now), p.Run.Regions[0].Last, a.Usage.API()); err != nil {
+			return err
+		}
+	}
+	if change := t.occupies() - before.occupies(); change != 0 {
+		r.Ran = true
+		if err := r.occupy(tx, p.Now, change*int64(r.CPUs)); err != nil {
+			return err
+		}
+	}
 	table := activeTasks
 	if !t.Ended.IsZero() {
 		activeTasks.Delete(tx, at)
@@ -135,18 +173,26 @@ func runChanged(tx *barn.Tx, p *runs.ProgramStatus) error {
 	return errors.Join(table.Put(tx, at, t), advance(tx, p.Now, r))
 }
 
+// occupies is 1 while the task has its nodes, else 0.
+func (t task) occupies() int64 {
+	if t.State == job.Running || t.State == job.Completing {
+		return 1
+	}
+	return 0
+}
+
 // following returns the task as its run is. All times are the leader's.
 func (t task) following(p *runs.ProgramStatus) task {
-	t.Node, t.Restarts = p.Slice.Node, int32(p.Slice.Epoch-1)
+	t.Nodes, t.Restarts = strings.Join(p.Attempt.Nodes, ","), int32(p.Attempt.Epoch-1)
 	switch {
 	case p.Stopping():
 		t.State = job.Completing
 	case p.Run.Final():
 		t.State, t.Message, t.Ended = endState(p), p.Run.Reason, p.Now
-		if e := p.Slice.Exit; e != nil {
-			t.Code, t.Signal = max(e.Code, 0), e.Signal
+		if e := p.Attempt.Exit; e != nil {
+			t.Code, t.Signal, t.Usage = max(e.Code, 0), e.Signal, p.Attempt.Usage
 		}
-	case t.Node == "":
+	case t.Nodes == "":
 		t.State, t.Started, t.Message = job.Pending, time.Time{}, p.Run.Regions[0].Last
 	case t.State != job.Running:
 		t.State, t.Started, t.Message = job.Running, p.Now, ""
@@ -160,10 +206,12 @@ func endState(p *runs.ProgramStatus) string {
 		return job.Completed
 	case p.Run.Phase == runs.RunCancelled:
 		return job.Cancelled
-	case p.Slice.Exit == nil:
+	case p.Run.Regions[0].Preempted:
+		return job.Preempted
+	case p.Attempt.Exit == nil:
 		return job.Failed
 	}
-	switch p.Slice.Exit.Reason {
+	switch p.Attempt.Exit.Reason {
 	case runs.ExitTimeLimit:
 		return job.Timeout
 	case "oom":

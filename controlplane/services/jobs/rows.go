@@ -3,6 +3,7 @@ package jobs
 import (
 	"cmp"
 	"strconv"
+	"strings"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -12,6 +13,12 @@ import (
 
 func (r *record) row(indexes, state string) *v1.Job {
 	out := &v1.Job{Id: r.ID, User: r.User, Uid: r.UID, Spec: r.Spec, Cpus: r.CPUs, Memory: r.Memory, State: state, Submitted: timestamppb.New(r.Submitted)}
+	r.eachShare(func(_ int, s *share) {
+		out.Shares = append(out.Shares, &v1.JobShare{Tasks: s.Tasks, Cpus: s.CPUs, Memory: s.Needs.Memory, Named: s.Needs.Named.Map()})
+	})
+	if !r.Eligible.IsZero() {
+		out.Eligible = timestamppb.New(r.Eligible)
+	}
 	if r.isArray() {
 		out.ArrayId, out.Indexes = r.ID, indexes
 	}
@@ -20,7 +27,13 @@ func (r *record) row(indexes, state string) *v1.Job {
 
 func (r *record) taskRow(t task) *v1.Job {
 	out := r.row(strconv.Itoa(t.Index), t.State)
-	out.Id, out.Run, out.Node, out.Message = t.ID, t.Run, t.Node, t.Message
+	out.Id, out.Run, out.Message, out.Usage = t.ID, t.Run, t.Message, t.Usage.API()
+	if t.Nodes != "" {
+		for i, name := range strings.Split(t.Nodes, ",") {
+			out.Shares[i].Node = name
+		}
+		out.Node = out.Shares[0].Node
+	}
 	out.ExitCode, out.ExitSignal, out.Restarts = t.Code, t.Signal, t.Restarts
 	if !t.Started.IsZero() {
 		out.Started = timestamppb.New(t.Started)

@@ -75,6 +75,7 @@ type server struct {
 	h     *service.Host
 	runs  *runs.Manager
 	usage liveUsage
+	hosts hostCache
 }
 
 // Lead implements service.Leader.
@@ -91,7 +92,7 @@ func (s *server) Launch(ctx context.Context, req *v1.LaunchJobRequest) (*v1.JobL
 	if err != nil {
 		return nil, err
 	}
-	run, _, err := runs.PlacedOn(v, service.CallerOf(ctx).Node(), req.GetKey())
+	run, slice, err := runs.PlacedOn(v, service.CallerOf(ctx).Node(), req.GetKey())
 	if err != nil {
 		return nil, err
 	}
@@ -114,5 +115,10 @@ func (s *server) Launch(ctx context.Context, req *v1.LaunchJobRequest) (*v1.JobL
 	cluster, _, clusterErr := identity.ReadCluster(v)
 	script, _, scriptErr := s.h.Secrets.Own(v, r.Script)
 	out := &v1.JobLaunch{Job: r.taskRow(t), Script: &v1.JobScript{}, User: u, Mounts: mounts, Cluster: cluster.Name}
+	attempt, err := runs.AttemptOf(v, run.ID)
+	if err != nil {
+		return nil, err
+	}
+	out.Addresses, out.Share = attempt.Addresses, int32(slices.IndexFunc(run.Slices, func(s runs.SliceSpec) bool { return s.Name == slice.Name }))
 	return out, cmp.Or(taskErr, mountErr, clusterErr, scriptErr, proto.Unmarshal(script, out.Script))
 }

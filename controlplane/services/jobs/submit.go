@@ -95,7 +95,7 @@ func checkFolders(v barn.View, spec *v1.JobSpec) error {
 		return err
 	}
 	_, stdout, stderr := job.Files(&v1.Job{Spec: spec})
-	for _, name := range []string{spec.WorkDir, stdout, stderr} {
+	for _, name := range []string{spec.WorkDir, stdout, stderr, cmp.Or(spec.Container, "/dev/null")} {
 		inside := func(m *v1.Mount) bool { return strings.HasPrefix(path.Clean(name)+"/", m.Path+"/") }
 		if name == "/dev/null" || slices.ContainsFunc(mounts, inside) {
 			continue

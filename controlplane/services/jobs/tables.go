@@ -7,6 +7,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
@@ -45,11 +46,14 @@ type record struct {
 	Submitted time.Time   `json:"submitted"`
 	Ended     time.Time   `json:"ended,omitzero"`
 
-	// What each task gets.
-	CPUs     int32    `json:"cpus"`
-	MilliCPU int64    `json:"milli_cpu"`
-	Memory   int64    `json:"memory"`
-	Labels   []string `json:"labels"`
+	// Eligible is when dependencies, begin time and hold first let the job start. Its age counts from then.
+	Eligible time.Time `json:"eligible,omitzero"`
+
+	// What each task gets: CPUs on all nodes together, memory on the first, and the share of each node.
+	CPUs   int32    `json:"cpus"`
+	Memory int64    `json:"memory"`
+	Shares []share  `json:"shares"`
+	Labels []string `json:"labels"`
 
 	// Left are the indexes that have no task yet. A job that is not an array has the index 0.
 	Left    job.Indexes `json:"left,omitempty"`
@@ -61,6 +65,7 @@ type record struct {
 	Active  int  `json:"active,omitempty"`  // tasks that are not over
 	Waiting int  `json:"waiting,omitempty"` // active tasks without a place
 	Started bool `json:"started,omitempty"` // every index has had a place, or was cancelled
+	Ran     bool `json:"ran,omitempty"`     // a task has had a place
 	Failed  bool `json:"failed,omitempty"`  // a task did not complete, or an index was dropped
 }
 
@@ -78,17 +83,18 @@ func (r *record) timedKey() string { return key(uint64(r.Spec.Begin), r.ID) }
 
 // task is a job or an element of an array from the time at which it has a run. It outlives the run.
 type task struct {
-	ID       uint64    `json:"id"`
-	Index    int       `json:"index"`
-	Run      string    `json:"run"`
-	State    string    `json:"state"`
-	Message  string    `json:"message,omitempty"`
-	Node     string    `json:"node,omitempty"`
-	Code     int32     `json:"code,omitempty"`
-	Signal   int32     `json:"signal,omitempty"`
-	Restarts int32     `json:"restarts,omitempty"`
-	Started  time.Time `json:"started,omitzero"`
-	Ended    time.Time `json:"ended,omitzero"`
+	ID       uint64     `json:"id"`
+	Index    int        `json:"index"`
+	Run      string     `json:"run"`
+	State    string     `json:"state"`
+	Message  string     `json:"message,omitempty"`
+	Nodes    string     `json:"nodes,omitempty"` // with commas between them
+	Usage    runs.Usage `json:"usage,omitzero"`
+	Code     int32      `json:"code,omitempty"`
+	Signal   int32      `json:"signal,omitempty"`
+	Restarts int32      `json:"restarts,omitempty"`
+	Started  time.Time  `json:"started,omitzero"`
+	Ended    time.Time  `json:"ended,omitzero"`
 }
 
 func noJob(id uint64) error {

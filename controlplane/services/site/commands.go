@@ -1,6 +1,7 @@
 package site
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"regexp"
@@ -24,7 +25,7 @@ func register(reg *barn.Registry) {
 	reg.Handle(cmdDelete, 1, service.Handler(remove), barn.Since(2))
 }
 
-func put(tx *barn.Tx, _ barn.Meta, s *v1.Site) (any, error) {
+func put(tx *barn.Tx, meta barn.Meta, s *v1.Site) (any, error) {
 	for _, u := range s.Users {
 		if err := putUser(tx, u); err != nil {
 			return nil, err
@@ -40,7 +41,7 @@ func put(tx *barn.Tx, _ barn.Meta, s *v1.Site) (any, error) {
 			return nil, err
 		}
 	}
-	return nil, nil
+	return nil, putRules(tx, meta.Time, s)
 }
 
 func requireHerds(tx *barn.Tx, op string, herds []string) error {
@@ -108,8 +109,11 @@ func putMount(tx *barn.Tx, m *v1.Mount) error {
 // putPartition keeps at most one partition the default.
 func putPartition(tx *barn.Tx, p *v1.Partition) error {
 	tx.Audit(map[string]string{"partition " + p.Name: p.Selector})
+	if p.MaxTimeSeconds > 0 && p.DefaultTimeSeconds > p.MaxTimeSeconds {
+		return errs.E(errs.Invalid, "put partition "+p.Name, "the default time is above the longest").WithField("default_time_seconds").WithHint("lower it")
+	}
 	all, err := Partitions(tx)
-	if err != nil {
+	if err := cmp.Or(err, requireHerds(tx, "put partition "+p.Name, p.Herds)); err != nil {
 		return err
 	}
 	for _, other := range all {
@@ -125,12 +129,18 @@ func putPartition(tx *barn.Tx, p *v1.Partition) error {
 
 func remove(tx *barn.Tx, _ barn.Meta, req *v1.DeleteFromSiteRequest) (any, error) {
 	tx.Audit(map[string]string{req.Kind: req.Name})
-	key := prefix + req.Kind + "/" + req.Name
+	key := Prefix + req.Kind + "/" + req.Name
 	if _, ok := tx.Get(key); !ok {
-		return nil, errs.E(errs.NotFound, "delete "+req.Kind, "there is no %s %q", req.Kind, req.Name).WithHint("`runink %s list` shows them", req.Kind)
+		return nil, errs.E(errs.NotFound, "delete "+req.Kind, "there is no %s %q", req.Kind, req.Name).
+			WithHint("`runink %s list` shows them", strings.Replace(req.Kind, "account", "job-account", 1))
 	}
 	if req.Kind == "user" {
 		if err := releaseUID(tx, req.Name); err != nil {
+			return nil, err
+		}
+	}
+	if req.Kind == "qos" {
+		if err := qosInUse(tx, req.Name); err != nil {
 			return nil, err
 		}
 	}
@@ -139,7 +149,7 @@ func remove(tx *barn.Tx, _ barn.Meta, req *v1.DeleteFromSiteRequest) (any, error
 }
 
 func herdInUse(tx *barn.Tx, herd string) string {
-	s, err := read(tx)
+	s, err := Read(tx)
 	if err != nil {
 		return err.Error()
 	}
@@ -152,6 +162,9 @@ func herdInUse(tx *barn.Tx, herd string) string {
 		if slices.Contains(m.Herds, herd) {
 			return "mount " + m.Name + " names it"
 		}
+	}
+	if slices.ContainsFunc(s.Accounts, func(a *v1.JobAccount) bool { return a.Name == herd }) {
+		return "account " + herd + " has rules for its jobs"
 	}
 	return ""
 }

@@ -1,4 +1,5 @@
-// Package site owns what operators set up for batch jobs: Unix users, the folders that jobs see, and partitions.
+// Package site owns what operators set up for batch jobs: Unix users, the folders that jobs see, and the rules of the
+// queue.
 package site
 
 import (
@@ -25,7 +26,7 @@ func Service() service.Definition {
 		Commands:  register,
 		HerdInUse: herdInUse,
 		// A restore must not bring back a user or a mount that was removed after the backup.
-		Restoring: func(backup *barn.Tx, now barn.View) { service.Keep(backup, now, prefix) },
+		Restoring: func(backup *barn.Tx, now barn.View) { service.Keep(backup, now, Prefix) },
 	}
 }
 
@@ -40,7 +41,7 @@ func (s *server) Get(ctx context.Context, _ *v1.GetSiteRequest) (*v1.Site, error
 	if err != nil {
 		return nil, err
 	}
-	return read(v)
+	return Read(v)
 }
 
 // Put implements SiteService.

@@ -10,14 +10,15 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
-const prefix = "/site/"
+// Prefix begins the keys of all records.
+const Prefix = "/site/"
 
 // The tables. Each is named after the kind in DeleteFromSiteRequest; uids leads from a uid to the user's name.
 const (
-	users      service.Table[*v1.User]      = prefix + "user/"
-	uids       service.Table[string]        = prefix + "uid/"
-	mounts     service.Table[*v1.Mount]     = prefix + "mount/"
-	partitions service.Table[*v1.Partition] = prefix + "partition/"
+	users      service.Table[*v1.User]      = Prefix + "user/"
+	uids       service.Table[string]        = Prefix + "uid/"
+	mounts     service.Table[*v1.Mount]     = Prefix + "mount/"
+	partitions service.Table[*v1.Partition] = Prefix + "partition/"
 )
 
 func uidKey(uid uint32) string { return strconv.FormatUint(uint64(uid), 10) }
@@ -49,9 +50,11 @@ func Mounts(r service.Reader, herd string) ([]*v1.Mount, error) {
 // Partitions returns all partitions by name.
 func Partitions(r service.Reader) ([]*v1.Partition, error) { return partitions.List(r, "") }
 
-func read(r service.Reader) (*v1.Site, error) {
+// Read returns all records.
+func Read(r service.Reader) (*v1.Site, error) {
 	u, userErr := users.List(r, "")
 	m, mountErr := mounts.List(r, "")
 	p, partitionErr := Partitions(r)
-	return &v1.Site{Users: u, Mounts: m, Partitions: p}, cmp.Or(userErr, mountErr, partitionErr)
+	s := &v1.Site{Users: u, Mounts: m, Partitions: p}
+	return s, cmp.Or(userErr, mountErr, partitionErr, readRules(r, s))
 }

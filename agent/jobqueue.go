@@ -1,0 +1,17 @@
+package agent
+
+import (
+	"context"
+
+	apiv1 "github.com/runink/runink/api/runink/v1"
+)
+
+func (p jobProxy) Priorities(ctx context.Context, req *apiv1.JobPrioritiesRequest) (*apiv1.JobPrioritiesResponse, error) {
+	req.CallerUid = callerUID(ctx)
+	return passed(p.leader.Priorities(ctx, req))
+}
+
+func (p jobProxy) Explain(ctx context.Context, req *apiv1.ExplainJobRequest) (*apiv1.ExplainJobResponse, error) {
+	req.CallerUid = callerUID(ctx)
+	return passed(p.leader.Explain(ctx, req))
+}

@@ -1,0 +1,116 @@
+package slurm
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+)
+
+// setResources translates the options that ask for named resources.
+func setResources(s *v1.JobSpec, o *options) {
+	add := func(to *map[string]int64, option string, parse func(string) (string, int64, error)) {
+		for _, item := range o.list(option) {
+			name, count, err := parse(item)
+			if o.fail(option, err); err != nil || count == 0 {
+				continue
+			}
+			if *to == nil {
+				*to = map[string]int64{}
+			}
+			(*to)[name] = count
+		}
+	}
+	gpus := func(item string) (string, int64, error) { return parseGres("gpu:" + item) }
+	add(&s.PerNode, "gres", parseGres)
+	add(&s.PerNode, "gpus-per-node", gpus)
+	add(&s.PerTask, "gpus-per-task", gpus)
+	add(&s.PerJob, "gpus", gpus)
+	add(&s.PerJob, "licenses", func(item string) (string, int64, error) {
+		name, count, err := parseGres(strings.Replace(item, "*", ":", 1))
+		return "licence/" + name, count, err
+	})
+	// As in Slurm, the counts of GPUs for the job, a node and a task describe the same GPUs. The finest one decides.
+	if total := gpusOf(s.PerJob); total > 0 && gpusOf(s.PerTask) > 0 && s.Tasks == 0 {
+		s.Tasks = int32(max(1, total/gpusOf(s.PerTask)))
+	} else if total > 0 && gpusOf(s.PerNode) > 0 && s.Nodes == 0 {
+		s.Nodes = int32(max(1, total/gpusOf(s.PerNode)))
+	}
+	if gpusOf(s.PerNode) > 0 && gpusOf(s.PerTask) > 0 && s.Tasks == 0 && s.TasksPerNode == 0 {
+		s.TasksPerNode = int32(max(1, gpusOf(s.PerNode)/gpusOf(s.PerTask)))
+	}
+	if gpusOf(s.PerNode)+gpusOf(s.PerTask) > 0 {
+		dropGPUs(s.PerJob)
+	}
+	if gpusOf(s.PerTask) > 0 {
+		dropGPUs(s.PerNode)
+	}
+}
+
+func isGPU(name string) bool { return name == "gpu" || strings.HasPrefix(name, "gpu/") }
+
+func gpusOf(counts map[string]int64) (sum int64) {
+	for name, count := range counts {
+		if isGPU(name) {
+			sum += count
+		}
+	}
+	return sum
+}
+
+func dropGPUs(counts map[string]int64) {
+	for name := range counts {
+		if isGPU(name) {
+			delete(counts, name)
+		}
+	}
+}
+
+// parseGres reads NAME[:TYPE][:COUNT] and returns NAME or NAME/TYPE with the count, which defaults to 1.
+func parseGres(text string) (name string, count int64, err error) {
+	parts := strings.Split(strings.TrimPrefix(strings.TrimPrefix(text, "gres:"), "gres/"), ":")
+	count = 1
+	if last := parts[len(parts)-1]; len(parts) > 1 && strings.Trim(last, digits) == "" {
+		if count, err = strconv.ParseInt(last, 10, 20); err != nil {
+			return "", 0, fmt.Errorf("%q is not a count", last)
+		}
+		parts = parts[:len(parts)-1]
+	}
+	if strings.EqualFold(text, "none") {
+		return "", 0, nil
+	}
+	if len(parts) > 2 || parts[0] == "" {
+		return "", 0, errors.New("expected a name, perhaps a type, and a count, such as gpu:2 or gpu:h100:2")
+	}
+	name, err = parseText(strings.Join(parts, "/"))
+	return name, count, err
+}
+
+// gresText returns the resources of a node as sinfo prints them, such as fpga:1,gpu:h100:2.
+func gresText(named map[string]int64) string {
+	typed := gpusOf(named) - named["gpu"]
+	shown := map[string]int64{}
+	for name, count := range named {
+		if (name != "gpu" || count > typed) && !strings.HasPrefix(name, "licence/") {
+			shown[name] = count
+		}
+	}
+	if len(shown) == 0 {
+		return null
+	}
+	return strings.ReplaceAll(requestText(shown), "gres:", "")
+}
+
+// namedText returns the resources of a node as the end of a TRES list, such as ",gres/gpu=2".
+func namedText(named map[string]int64) (text string) {
+	for _, name := range slices.Sorted(maps.Keys(named)) {
+		if !strings.HasPrefix(name, "licence/") {
+			text += "," + resourceName(name) + "=" + decimal(named[name])
+		}
+	}
+	return text
+}

@@ -1,0 +1,188 @@
+package jobs
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/internal/errs"
+)
+
+// hostCache spares a burst of submissions from reading all nodes for each job.
+type hostCache struct {
+	mu    sync.Mutex
+	hosts []runs.Host
+	read  time.Time
+}
+
+func (c *hostCache) get(v barn.View, maxAge time.Duration) (hosts []runs.Host, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Since(c.read) >= maxAge {
+		if hosts, err = runs.Hosts(v); err != nil {
+			return nil, err
+		}
+		c.hosts, c.read = hosts, time.Now()
+	}
+	return c.hosts, nil
+}
+
+// size decides what each task of a job gets, and refuses more than its partition, QOS, reservation or herd could ever give.
+func (s *server) size(v barn.View, r *record) error {
+	spec := r.Spec
+	p, err := partitionOf(v, spec)
+	if err != nil {
+		return err
+	}
+	qos, qosErr := qosOf(v, spec)
+	reservation, reservationErr := reservationOf(v, r)
+	if err := cmp.Or(qosErr, reservationErr, limitTime(spec, p, qos), checkResourceNames(spec)); err != nil {
+		return err
+	}
+	r.Labels = append([]string{p.Selector, runs.LabelJobs}, spec.Labels...)
+	for _, name := range spec.ExcludedNodes {
+		r.Labels = append(r.Labels, "!"+runs.LabelNode+"="+name)
+	}
+	// A job is refused only by what the nodes are at present.
+	for _, maxAge := range []time.Duration{time.Second, 0} {
+		var hosts []runs.Host
+		if hosts, err = s.hosts.get(v, maxAge); err != nil {
+			return err
+		}
+		if err = r.divide(p, reservation, hosts); err == nil {
+			return r.checkLimits(v, qos)
+		}
+	}
+	return err
+}
+
+func (r *record) divide(p *v1.Partition, reservation *v1.Reservation, all []runs.Host) (err error) {
+	z := sizing{spec: r.Spec, partition: p, unit: milliPerCPU(p, all)}
+	for _, h := range all {
+		lacks := func(label string) bool { return !scheduler.HasLabel(h.Labels, label) }
+		if !slices.ContainsFunc(r.Labels, lacks) && (reservation == nil || slices.Contains(reservation.Nodes, h.Name)) {
+			z.hosts = append(z.hosts, h)
+		}
+	}
+	if len(z.hosts) == 0 {
+		where := ""
+		if reservation != nil {
+			where = " of reservation " + reservation.Name
+		}
+		return errs.E(errs.Invalid, "", "no node%s has the labels %s", where, strings.Join(r.Labels, ", ")).WithHint("`sinfo -N -l` lists the nodes")
+	}
+	for i, name := range r.Spec.NodeNames {
+		if !slices.ContainsFunc(z.hosts, func(h runs.Host) bool { return h.Name == name }) || slices.Index(r.Spec.NodeNames, name) < i {
+			return errs.E(errs.Invalid, "", "the job cannot have node %.80q: it is named twice, or not among the nodes of partition %s that suit the job", name, p.Name).
+				WithHint("`sinfo -N -l` lists the nodes")
+		}
+	}
+	if r.Shares, err = z.shares(); err != nil {
+		return err
+	}
+	z.widen(r.Shares)
+	r.CPUs, r.Memory = 0, r.Shares[0].Needs.Memory
+	r.eachShare(func(_ int, s *share) { r.CPUs += s.CPUs })
+	return nil
+}
+
+func (r *record) checkLimits(v barn.View, qos *v1.QOS) error {
+	herd, _, herdErr := identity.ReadHerd(v, r.Spec.Herd)
+	borrow, licences, err := site.Allowance(v, r.Spec.Herd)
+	if err := cmp.Or(herdErr, err); err != nil {
+		return err
+	}
+	needs := r.needs()
+	if name := needs.LackingLicence(scheduler.Resources{Named: licences}); name != "" {
+		return errs.E(errs.Invalid, "", "the job needs %d of %s, and the cluster has %d", needs.Get(name), name, licences.Get(name)).
+			WithHint("`scontrol show licenses` lists the licences")
+	}
+	if name := needs.Over(scheduler.ResourcesOf(herd.Quota()).Raised(borrow)); name != "" {
+		return errs.E(errs.Exhausted, "", "the job needs more %s than the whole quota of account %s", name, herd.Name).
+			WithHint("ask for less, or have an operator raise the quota with `runink herd put %s`", herd.Name)
+	}
+	needs.MilliCPU = 1000 * int64(r.CPUs)
+	if name := cmp.Or(needs.Over(scheduler.ResourcesOf(qos.GetMaxPerUser())), needs.Over(scheduler.ResourcesOf(qos.GetMaxTotal()))); name != "" {
+		return errs.E(errs.Exhausted, "", "the job needs more %s than QOS %s allows", name, qos.Name).WithHint("ask for less, or choose another --qos")
+	}
+	return nil
+}
+
+// partitionOf returns the partition of a job.
+func partitionOf(v barn.View, spec *v1.JobSpec) (*v1.Partition, error) {
+	all, err := site.Partitions(v)
+	if err != nil {
+		return nil, err
+	}
+	at := slices.IndexFunc(all, func(p *v1.Partition) bool { return p.Name == spec.Partition || spec.Partition == "" && p.IsDefault })
+	switch {
+	case at < 0 && spec.Partition == "":
+		return nil, errs.E(errs.Invalid, "", "there is no default partition").WithHint("name one that `sinfo` lists; an operator adds one with `runink partition put`")
+	case at < 0:
+		return nil, errs.E(errs.Invalid, "", "there is no partition %q", spec.Partition).WithHint("`sinfo` lists the partitions")
+	case len(all[at].Herds) > 0 && !slices.Contains(all[at].Herds, spec.Herd):
+		return nil, errs.E(errs.Denied, "", "account %s may not use partition %s", spec.Herd, all[at].Name).
+			WithHint("choose another partition, or one of the accounts %s", strings.Join(all[at].Herds, ", "))
+	}
+	spec.Partition = all[at].Name
+	return all[at], nil
+}
+
+// qosOf returns the QOS of a job, or nil. As in Slurm, "normal" is what every account has if nobody defined it.
+func qosOf(v barn.View, spec *v1.JobSpec) (*v1.QOS, error) {
+	account, err := site.Account(v, spec.Herd)
+	allowed := account.GetQos()
+	switch {
+	case err != nil:
+		return nil, err
+	case len(allowed) == 0 && (spec.Qos == "" || spec.Qos == "normal"):
+		spec.Qos = ""
+		return nil, nil
+	case spec.Qos == "":
+		spec.Qos = allowed[0]
+	case !slices.Contains(allowed, spec.Qos):
+		return nil, errs.E(errs.Denied, "", "account %s has no QOS %.80q", spec.Herd, spec.Qos).WithHint("use one of: %s", cmp.Or(strings.Join(allowed, ", "), "normal"))
+	}
+	return site.QOS(v, spec.Qos)
+}
+
+// reservationOf returns the reservation that a job names, or nil.
+func reservationOf(v barn.View, r *record) (*v1.Reservation, error) {
+	if r.Spec.Reservation == "" {
+		return nil, nil
+	}
+	all, err := site.Reservations(v, time.Now())
+	at := slices.IndexFunc(all, func(x *v1.Reservation) bool { return x.Name == r.Spec.Reservation })
+	switch {
+	case err != nil:
+		return nil, err
+	case at < 0:
+		return nil, errs.E(errs.Invalid, "", "there is no reservation %.80q, or it has ended", r.Spec.Reservation).WithHint("`scontrol show reservations` lists them")
+	case !slices.Contains(all[at].Users, r.User) && !slices.Contains(all[at].Herds, r.Spec.Herd):
+		return nil, errs.E(errs.Denied, "", "reservation %s is not for user %s or account %s", all[at].Name, r.User, r.Spec.Herd).WithHint("ask an operator")
+	}
+	return all[at], nil
+}
+
+// limitTime gives a job the default time limit, and refuses one that is too long.
+func limitTime(spec *v1.JobSpec, p *v1.Partition, qos *v1.QOS) error {
+	most, whose := p.MaxTimeSeconds, "partition "+p.Name
+	if limit := qos.GetMaxTimeSeconds(); limit > 0 && (most == 0 || limit < most) {
+		most, whose = limit, "QOS "+qos.Name
+	}
+	if most > 0 && spec.TimeLimitSeconds > most {
+		return errs.E(errs.Invalid, "", "%s allows at most %s", whose, time.Duration(most)*time.Second).WithHint("lower --time, or choose another partition or QOS")
+	}
+	if spec.TimeLimitSeconds = cmp.Or(spec.TimeLimitSeconds, p.DefaultTimeSeconds, most); most > 0 {
+		spec.TimeLimitSeconds = min(spec.TimeLimitSeconds, most)
+	}
+	return nil
+}

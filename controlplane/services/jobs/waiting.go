@@ -1,0 +1,178 @@
+package jobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/internal/job"
+)
+
+// queueView adds to the rows of waiting jobs what only the leader's scheduler knows.
+type queueView struct {
+	queue  runs.Queue
+	policy *scheduler.Policy
+	now    int64
+	starts map[string]int64 // by run; nil without a forecast
+
+	// The indexes of an array that have no run yet wait for what the element before them does.
+	lastArray  uint64
+	lastReason string
+}
+
+func (s *server) viewQueue(v barn.View, forecast bool) (q *queueView, err error) {
+	queue := s.runs.Queue()
+	q = &queueView{queue: queue, policy: queue.Policy(), now: time.Now().Unix()}
+	if forecast {
+		q.starts, err = queue.Forecast(v, func() (map[string]int, error) { return elementsBehind(v) })
+	}
+	return q, err
+}
+
+// elementsBehind returns, by the last waiting run of each array, how many elements follow it without a run.
+func elementsBehind(v barn.View) (map[string]int, error) {
+	more := map[string]int{}
+	err := eachLive(v, func(r *record) error {
+		if len(r.Left) == 0 || r.waitsFor() != reasonResources {
+			return nil
+		}
+		tasks, err := activeTasks.List(v, key(r.ID))
+		if len(tasks) > 0 {
+			more[tasks[len(tasks)-1].Run] = r.Left.Count()
+		}
+		return err
+	})
+	return more, err
+}
+
+func eachLive(v barn.View, fn func(*record) error) (err error) {
+	eachErr := liveJobs.Each(v, "", func(id uint64) bool {
+		var r *record
+		if r, err = find(v, id); err == nil {
+			err = fn(r)
+		}
+		return err == nil
+	})
+	return cmp.Or(err, eachErr)
+}
+
+func (q *queueView) priority(row *v1.Job) scheduler.Priority {
+	s, waited := row.Spec, int64(0)
+	if row.Eligible != nil {
+		waited = q.now - row.Eligible.Seconds
+	}
+	return q.policy.Priority(s.Herd, &scheduler.Job{User: row.User, Partition: s.Partition, QOS: s.Qos, CPUs: int64(row.Cpus), Nice: int64(s.Nice)}, waited)
+}
+
+// complete sets the priority, the reason and the expected start of a row that waits.
+func (q *queueView) complete(row *v1.Job) {
+	if row.State != job.Pending {
+		return
+	}
+	// Slurm's tools take a priority of 0 for a hold.
+	if !slices.Contains([]string{reasonHeldUser, reasonHeldAdmin, reasonLaunch, reasonRestored}, row.Reason) {
+		row.Priority = max(1, q.priority(row).Sum())
+	}
+	if row.Reason != reasonResources {
+		return
+	}
+	if row.Run == "" && row.ArrayId == q.lastArray {
+		row.Reason = cmp.Or(q.lastReason, reasonResources)
+		return
+	}
+	wait, _ := q.queue.WaitOf(row.Run)
+	row.Reason = reasonOf(wait)
+	q.lastArray, q.lastReason = row.ArrayId, row.Reason
+	if start := cmp.Or(q.starts[row.Run], wait.Start); start > 0 && start != scheduler.Never {
+		row.ExpectedStart = &timestamppb.Timestamp{Seconds: start}
+	}
+}
+
+// reasonOf returns Slurm's word for what a job waits for.
+func reasonOf(w scheduler.Wait) string {
+	switch {
+	case w.Reserved:
+		return "ReqNodeNotAvail"
+	case w.Ahead:
+		return "Priority"
+	case w.Limit == nil:
+		return reasonResources
+	}
+	resource, _, _ := strings.Cut(w.Limit.Wanted, " ")
+	word := cmp.Or(map[string]string{"cpu": "Cpu", "memory": "Mem"}[resource], "GRES")
+	return map[string]string{
+		scheduler.OverQuota: "AssocGrp" + word + "Limit", scheduler.OverQOSUse: "QOSGrp" + word + "Limit", scheduler.OverUserUse: "QOSMax" + word + "PerUserLimit",
+		scheduler.OverUserJobs: "QOSMaxJobsPerUserLimit", scheduler.OverLicences: "Licenses", scheduler.NotBegun: "Reservation", scheduler.Closed: "PartitionDown",
+	}[w.Limit.Dimension]
+}
+
+func (q *queueView) parts(row *v1.Job) *v1.JobPriority {
+	p := q.priority(row)
+	return &v1.JobPriority{
+		Id: cmp.Or(row.ArrayId, row.Id), User: row.User, Herd: row.Spec.Herd, PartitionName: row.Spec.Partition, QosName: row.Spec.Qos,
+		Tier: p.Tier, Priority: max(1, p.Sum()), Age: p.Age, FairShare: p.FairShare, Size: p.Size, Partition: p.Partition, Qos: p.QOS, Nice: p.Nice,
+	}
+}
+
+// maxPriorities bounds the jobs in an answer of Priorities.
+const maxPriorities = 10_000
+
+var errEnough = errors.New("the answer is full")
+
+// Priorities implements JobService.
+func (s *server) Priorities(ctx context.Context, req *v1.JobPrioritiesRequest) (*v1.JobPrioritiesResponse, error) {
+	v, who, err := s.open(ctx, req.GetCallerUid())
+	if err != nil {
+		return nil, err
+	}
+	records, err := site.Read(v)
+	if err != nil {
+		return nil, err
+	}
+	out := &v1.JobPrioritiesResponse{Weights: records.Priority}
+	if !req.GetJobs() {
+		out.Shares, err = fairShares(v, who, records)
+		return out, err
+	}
+	q, err := s.viewQueue(v, false)
+	if err != nil {
+		return nil, err
+	}
+	err = eachLive(v, func(r *record) error {
+		if len(out.Jobs) == maxPriorities {
+			return errEnough
+		}
+		if r.Waiting > 0 && r.HeldBy == "" && who.sees(r.Spec.Herd) {
+			out.Jobs = append(out.Jobs, q.parts(r.row("", job.Pending)))
+		}
+		return nil
+	})
+	if errors.Is(err, errEnough) {
+		err = nil
+	}
+	return out, err
+}
+
+func fairShares(v barn.View, who caller, records *v1.Site) (out []*v1.FairShare, err error) {
+	herds, users, _, err := standings(v, records, time.Now())
+	all := slices.DeleteFunc(append(herds, users...), func(s *scheduler.Standing) bool { return !who.sees(s.Herd) })
+	slices.SortFunc(all, func(a, b *scheduler.Standing) int {
+		return cmp.Or(cmp.Compare(a.Herd, b.Herd), cmp.Compare(a.User, b.User))
+	})
+	for _, s := range all {
+		out = append(out, &v1.FairShare{
+			Herd: s.Herd, User: s.User, Shares: s.Shares, Share: s.Share, Usage: int64(s.Usage), UsageShare: s.UsageShare, Factor: float64(s.Factor) / scheduler.Million,
+		})
+	}
+	return out, err
+}
