@@ -52,6 +52,7 @@ func newJobSite(ctx context.Context, t *testing.T) *jobSite {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	s := &jobSite{&warehouseUser{t: t, c: c}, c.Nodes[1], c.Nodes[1:], root}
+	must(s.addGPUs())
 	for _, n := range s.hosts {
 		n.Jobs = true
 		must(errors.Join(n.Signal(netcluster.Agent, syscall.SIGKILL), n.Start(netcluster.Agent)))
@@ -102,7 +103,7 @@ var slurmScripts = map[string]struct{ then, want string }{
 	"02-array":          {"cat sweep_3.out; ls | wc -l", `0\ntask 3 of 6 \(0..5\): rate 1\nids ok\n6`},
 	"03-chain":          {"await 'grep . sum.txt'; cat chain.log sum.txt; sacct -nXP --name never -o state; test ! -e never", `0\nsubmitted 4 jobs\n30\nCANCELLED`},
 	"04-ranks":          {"cat ranks.out", `0\nrank 0 of 4 step 0 threads 1\nrank 1 .*\nrank 2 .*\nrank 3 .*\n0: second\n1: second\nsrun said 9`},
-	"05-gpu":            {"sbatch $S/05-gpu.sbatch 2>&1 | grep -om1 -e --gres; ls", `[1-9]\d*\n--gres`}, // GPUs are not built
+	"05-gpu":            {"cat gpu.out", `0\ndevices: 1\non node: 1\ncpus per task: 2`},
 	"06-wrap":           {"cat wrapper.out", `0\nsbatch --wait gave 0\nsbatch --wait gave 3\ncode 0\ncode 3`},
 	"07-heredoc":        {"cat generate.out", `0\nsample A as sample_A\nsample B as sample_B`},
 	"08-environment":    {"cat env.out env.err", `0\ntool 1.0\nno conda, using the system`},
@@ -158,6 +159,7 @@ func TestBatchJobs(t *testing.T) {
 		typed(`scontrol release $(cat id); await 'ls ran'`, "")
 	})
 	stubborn(`await '`+state+` | grep CANCELLED'; squeue -h -j $(cat id) -t R,CG`, "")
+	s.whatNodesProvide(t)
 	t.Run("a job outlives its agent and a drain", func(t *testing.T) {
 		typed := s.shell(t)
 		typed(`PASSWORD=planted-in-a-job sbatch --parsable -o out --wrap 'touch up; until test -e go; do sleep 0.1; done; squeue -ho %T; echo ${SLURM_RESTART_COUNT:-first}; exit 7' >id; await 'ls up'`, "")

@@ -1,0 +1,96 @@
+//go:build cluster
+
+package processes
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// addGPUs gives n2 two GPUs at the next start of its agent. They are copies of /dev/zero outside the shared folders.
+func (s *jobSite) addGPUs() error {
+	list := ""
+	for _, name := range []string{"/private/gpu0", "/private/gpu1"} {
+		if err := errors.Join(unix.Mknod(s.root+name, unix.S_IFCHR, int(unix.Mkdev(1, 5))), os.Chmod(s.root+name, 0o666)); err != nil {
+			return err
+		}
+		list += "h100 " + s.root + name + "\n"
+	}
+	return os.WriteFile(filepath.Join(s.host.Settings(), "gpus"), []byte(list), 0o644)
+}
+
+// rootScript makes a small system in the folder root, and of it root.tgz and the OCI layout image.
+const rootScript = `set -e; cd "$1"; mkdir -p root/etc root/opt/tool root/var image/blobs/sha256
+	for p in /bin/sh /bin/cat /bin/ls /bin/rm /bin/mkdir /usr/bin/id; do cp --parents $p $(ldd $p | grep -o '/[^ ]*') root; done
+	echo small >root/etc/release; echo old >root/opt/tool/version; echo other:x:2001:1::/:/bin/sh >root/etc/passwd
+	ln -s /proc/self/cmdline root/etc/hosts
+	tar -czf root.tgz -C root .
+	blob() { cat >blob; set -- $(sha256sum blob); mv blob image/blobs/sha256/$1; echo '{"digest":"sha256:'$1'"}'; }
+	config=$(echo '{"os":"linux","architecture":"amd64","config":{"Env":["TOOL=from-image"]}}' | blob)
+	layer=$(blob <root.tgz); manifest=$(echo '{"config":'$config',"layers":['$layer']}' | blob)
+	echo '{"manifests":['$manifest']}' >image/index.json; echo '{"imageLayoutVersion":"1.0.0"}' >image/oci-layout
+	chmod -R a+rX root root.tgz image; install -m 600 root.tgz roots-own.tgz`
+
+// whatNodesProvide tests what a node adds to a job.
+func (s *jobSite) whatNodesProvide(t *testing.T) {
+	t.Run("two jobs have different GPUs", func(t *testing.T) {
+		const look = `for d in $S/../private/gpu0 $S/../private/gpu1; do head -c1 $d >/dev/null 2>&1 && basename $d; done`
+		s.shell(t)(`sbatch -Q --gres=gpu:h100:1 -a 0-1 -o gpu%a -W --wrap '`+look+`; touch up$SLURM_ARRAY_TASK_ID; until test -e up0 -a -e up1; do sleep 0.1; done'
+			sbatch -QW -o without --wrap '`+look+`; echo none'; sort gpu0 gpu1 without`, `gpu0\ngpu1\nnone`)
+	})
+	t.Run("a user whom the host does not know has a name", func(t *testing.T) {
+		s.shell(t)(`sbatch -QW -o out --wrap id; cat out`, `uid=2001\(ada\) gid=2000\(ada\) groups=2000\(ada\),3000\(group3000\)`)
+	})
+	t.Run("a root of the job's own", func(t *testing.T) {
+		if out, err := exec.CommandContext(t.Context(), "sh", "-c", rootScript, "sh", s.root+"/software").CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		typed := s.shell(t)
+		const script = `cat /etc/release /opt/tool/version; id -un; echo ${TOOL:-unset}; ls /usr/bin; grep() { while read l; do case $l in *$1*) echo $l; esac; done; }
+			grep keeper </etc/hosts; rm -r /opt/tool; mkdir /opt/tool; echo new >/opt/tool/version; cat /opt/tool/version`
+		for root, tool := range map[string]string{"root": "unset", "root.tgz": "unset", "image": "from-image", "image/": "from-image"} {
+			typed(`sbatch -QW -o out --container $S/`+root+` --wrap '`+script+`'; cat out`, `small\nold\nada\n`+tool+`\nid\nnew`)
+		}
+		if out, err := s.host.Shell(t.Context(), 0, 0, "/", "ls /var/lib/runink/agent/roots | wc -l").CombinedOutput(); err != nil || string(out) != "3\n" {
+			t.Errorf("the node has unpacked %q roots, want 3: %v", out, err)
+		}
+		typed(`sbatch -QW -o out2 --container $S/roots-own.tgz --wrap true 2>/dev/null; echo $?; cat out2`, `1\nrunink: error: --container: open .*roots-own.tgz: permission denied.*`)
+		typed(`sbatch --container /etc --wrap true; echo $?`, `(?s).*/etc is not in a folder that is shared with jobs.*\n1`)
+	})
+	t.Run("scratch on disk", func(t *testing.T) {
+		typed := s.shell(t)
+		for range 2 {
+			typed(`sbatch -QW -o out --tmp 20M --wrap 'cd $SLURM_TMPDIR; stat -fc %T .; ls -d a 2>/dev/null; head -c 20M /dev/zero >a && echo fits; head -c 20M /dev/zero >b; true'; cat out`,
+				`ext2/ext3\nfits\n.*No space left on device`)
+		}
+		typed(`sbatch --tmp 900T --wrap true; echo $?`, `(?s).*disk.*\n1`)
+	})
+	t.Run("a health program drains its node", func(t *testing.T) {
+		typed := s.shell(t)
+		health := func(script string) {
+			file := filepath.Join(s.host.Settings(), "health")
+			if err := errors.Join(os.WriteFile(file+".new", []byte("#!/bin/sh\n"+script), 0o755), os.Rename(file+".new", file)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		const shows = `await "sinfo -hp batch -o '%t %E' | grep -x `
+		typed(`sbatch -Q -o out --wrap 'touch up; until test -e go; do sleep 0.1; done; echo ${SLURM_RESTART_COUNT:-first}'; await 'ls up'`, "")
+		health("echo disk sdb is gone; exit 1")
+		typed(shows+`'drng health program: disk sdb is gone'"; sbatch -Q --wrap 'touch ran'; touch go; `+shows+`'drain health.*'"; cat out; test ! -e ran`, "first")
+		s.Type("node", "drain", s.host.Name, "--reason", "new disk")
+		health("exit 0")
+		typed(shows+`'drain new disk'"`, "")
+		for !strings.Contains(s.Type("node", "get", s.host.Name, "-o", "json"), `"drained"`) { // "unhealthy" until the program has passed
+			time.Sleep(100 * time.Millisecond)
+		}
+		s.Type("node", "resume", s.host.Name)
+		typed(`await 'ls ran'`, "")
+	})
+}
