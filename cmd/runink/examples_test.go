@@ -31,6 +31,7 @@ var parsedOnly = map[string]string{
 	"runink cluster traces --to http://collector.example.com:4318":                                                                  "TestTraceOfARun, with its own receiver",
 	"runink cluster address https://runink.example.com:7460 --cert chain.pem --key key.pem":                                         "TestClusterAddress and TestAddressWithFiles, with their own files",
 	"runink cluster address https://runink.example.com --acme https://ca.example.com/directory --accept-terms":                      "TestClusterAddress, with its own authority",
+	"runink import-slurm --conf /etc/slurm/slurm.conf --dump cluster.cfg --dump qos.txt --dry-run":                                  "TestWorkflowEngines, with its own files",
 	"runink ui":                         "it does not end; TestPagesOfOperatorsInABrowser",
 	"runink ui --listen 127.0.0.1:8080": "as above",
 	"runink login":                      "it waits for a browser; TestLogin has one",

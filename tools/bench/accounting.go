@@ -75,8 +75,9 @@ func accounting(ctx context.Context, b *bench) error {
 	b.add(Result{Name: "accounting/one-job", Value: long.oneJob, Unit: "ms", Note: note})
 	b.add(Result{Name: "accounting/one-hour", Value: long.oneHour, Unit: "ms", Note: note})
 	b.add(Result{Name: "accounting/size", Value: float64(long.bytes) / float64(tasks), Unit: "bytes/task", Note: note})
-	note += fmt.Sprintf("; proportional set size of the server after a start and the queries, less that with %d tasks", few)
-	b.add(Result{Name: "accounting/added-memory", Value: float64(long.held-short.held) / 1e6, Unit: "MB", Note: note})
+	note += fmt.Sprintf("; proportional set size of the server after a start and the queries; the history adds %.0f MB", float64(long.held-short.held)/1e6)
+	memory := Result{Name: "accounting/memory", Value: float64(long.held) / 1e6, Unit: "MB", Note: note}
+	b.add(memory.against(fmt.Sprint(few, " tasks"), float64(short.held)/1e6, lower))
 	return nil
 }
 

@@ -25,7 +25,7 @@ func TestBenchmarksPage(t *testing.T) {
 		t.Fatalf("the page has %d commands", len(commands))
 	}
 	bench := regexp.MustCompile(`^make bench(?: ARGS="?([^"]*)"?)?$`)
-	groups := []string{"rows", "parquet", "disk", "connect", "nodes", "launch", "barn", "stored", "schedule", "system", "pages", "logs", "boot"}
+	groups := []string{"rows", "parquet", "disk", "connect", "nodes", "launch", "barn", "stored", "schedule", "system", "jobs", "accounting", "pages", "logs", "boot"}
 	for _, c := range commands {
 		t.Run(c.text, func(t *testing.T) {
 			out := t.TempDir()
@@ -65,6 +65,7 @@ var peersOf = map[string][]string{
 	"barn":    {"etcd"},
 	"stored":  {"etcd"},
 	"system":  {"srun", "sbatch"},
+	"jobs":    {"slurm"},
 	"boot":    {"idle init"},
 }
 

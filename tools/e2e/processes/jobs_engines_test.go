@@ -50,7 +50,11 @@ func TestWorkflowEngines(t *testing.T) {
 		if out := u.Type("accounting", "--until", "2020-01-01"); strings.TrimSpace(out) != "" {
 			t.Errorf("before the first job there is %s", out)
 		}
+		if out := u.Type("cluster", "retention", "--job-age", "730d"); !strings.Contains(out, "730 days") {
+			t.Errorf("the retention is:\n%s", out)
+		}
 	})
+	t.Run("a job runs by an imported configuration", s.importFromSlurm)
 }
 
 func TestBadDaysOfTheQueue(t *testing.T) {

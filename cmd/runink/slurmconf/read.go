@@ -1,0 +1,237 @@
+package slurmconf
+
+import (
+	"bytes"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/transform"
+
+	utf "golang.org/x/text/encoding/unicode"
+
+	"github.com/runink/runink/internal/errs"
+)
+
+// Place is a line of a file.
+type Place struct {
+	File string `json:"file"`
+	Line int    `json:"line"`
+}
+
+func (p Place) String() string { return fmt.Sprintf("%s:%d", p.File, p.Line) }
+
+func (p Place) errorf(format string, args ...any) *errs.Error {
+	return errs.E(errs.Invalid, p.String(), format, args...)
+}
+
+// setting is one Key=Value.
+type setting struct {
+	Place
+	key, value string
+}
+
+func (s setting) String() string { return s.key + "=" + s.value }
+
+func (s setting) is(keys ...string) bool {
+	return slices.ContainsFunc(keys, func(k string) bool { return strings.EqualFold(k, s.key) })
+}
+
+// entry is the settings of one line. The first says what the line is about, as in NodeName=n1 or Account - 'lab'.
+type entry []setting
+
+// line is a line with those that continue it.
+type line struct {
+	Place
+	text string
+}
+
+// lines reads a text file in UTF-8, or in UTF-16 with a byte order mark, with any kind of line breaks.
+func (im *importer) lines(file string) (all []line, err error) {
+	data, err := im.readFile(file)
+	if err != nil {
+		return nil, errs.E(errs.Invalid, "", "%w", err)
+	}
+	if data, _, err = transform.Bytes(utf.BOMOverride(encoding.Nop.NewDecoder()), data); err != nil || bytes.IndexByte(data, 0) >= 0 {
+		return nil, errs.E(errs.Invalid, file, "this is not a text file").WithHint("save it as UTF-8")
+	}
+	text := strings.NewReplacer("\r\n", "\n", "\r", "\n", "\x1a", "").Replace(strings.ToValidUTF8(string(data), "?"))
+	for i, text := range strings.Split(text, "\n") {
+		all = append(all, line{Place{file, i + 1}, strings.TrimSpace(text)})
+	}
+	return all, nil
+}
+
+// withoutComment cuts a line of slurm.conf at the first # that has no backslash before it.
+func withoutComment(text string) string {
+	for i := range len(text) {
+		if text[i] == '#' && (i == 0 || text[i-1] != '\\') {
+			text = text[:i]
+			break
+		}
+	}
+	return strings.TrimSpace(strings.ReplaceAll(text, `\#`, "#"))
+}
+
+// maxIncludes ends a file that includes itself.
+const maxIncludes = 200
+
+// readConf appends the entries of a slurm.conf and of the files that it includes. Relative names begin at dir.
+func (im *importer) readConf(dir, file string) error {
+	all, err := im.lines(file)
+	for i := 0; err == nil && i < len(all); i++ {
+		l := line{all[i].Place, withoutComment(all[i].text)}
+		for strings.HasSuffix(l.text, `\`) {
+			if l.text = strings.TrimSuffix(l.text, `\`); i+1 < len(all) {
+				i++
+				if next := withoutComment(all[i].text); strings.HasSuffix(l.text, ",") {
+					l.text += next
+				} else {
+					l.text += " " + next
+				}
+			}
+		}
+		if words := strings.Fields(l.text); len(words) == 2 && strings.EqualFold(words[0], "include") {
+			err = im.include(dir, l.Place, strings.Trim(words[1], `"`))
+		} else if len(words) > 0 {
+			var e entry
+			if e, err = parseSettings(l); err == nil {
+				im.conf = append(im.conf, e)
+			}
+		}
+	}
+	return err
+}
+
+func (im *importer) include(dir string, at Place, name string) error {
+	if im.includes++; im.includes > maxIncludes {
+		return at.errorf("more than %d files are included", maxIncludes).WithHint("look for a file that includes itself")
+	}
+	if name = strings.ReplaceAll(name, "%c", im.global("ClusterName").value); !filepath.IsAbs(name) {
+		name = filepath.Join(dir, name)
+	}
+	if _, err := im.readFile(name); err != nil {
+		return at.errorf("%w", err).WithHint("copy the included file there, or change this line")
+	}
+	return im.readConf(dir, name)
+}
+
+// parseSettings reads Key=Value pairs that are separated by white space. A value may be in double quotes.
+func parseSettings(l line) (e entry, err error) {
+	for rest := l.text; rest != ""; rest = strings.TrimSpace(rest) {
+		key, value, ok := strings.Cut(rest, "=")
+		if key = strings.TrimSpace(key); !ok || key == "" || strings.ContainsFunc(key, func(r rune) bool { return unicode.IsSpace(r) || r > unicode.MaxASCII }) {
+			return nil, l.errorf("expected Key=Value at %.40q", rest).WithHint("a value with spaces needs double quotes")
+		}
+		// "A = 1" is one setting, and "A= B=1" is two.
+		if trimmed := strings.TrimSpace(value); trimmed != "" && (trimmed == value || !strings.Contains(strings.Fields(trimmed)[0], "=")) {
+			value = trimmed
+		}
+		if quoted, isQuoted := strings.CutPrefix(value, `"`); isQuoted {
+			if value, rest, ok = strings.Cut(quoted, `"`); !ok {
+				return nil, l.errorf("the value of %s has no closing quote", key)
+			}
+		} else if end := strings.IndexFunc(value, unicode.IsSpace); end >= 0 {
+			value, rest = value[:end], value[end:]
+		} else {
+			rest = ""
+		}
+		e = append(e, setting{l.Place, key, value})
+	}
+	return e, nil
+}
+
+// readDump appends the entries of a file of `sacctmgr dump`, or of the table of `sacctmgr --parsable2 show qos`.
+func (im *importer) readDump(file string) error {
+	all, err := im.lines(file)
+	all = slices.DeleteFunc(all, func(l line) bool { return l.text == "" || l.text[0] == '#' })
+	if err == nil && len(all) == 0 {
+		return errs.E(errs.Invalid, file, "the file has no entries").WithHint("write it with: sacctmgr dump CLUSTER file=FILE")
+	}
+	if err == nil && !strings.Contains(all[0].text, "-") && slices.ContainsFunc(cells(all[0]), isName) {
+		return im.readQOSTable(all)
+	}
+	for i := 0; err == nil && i < len(all); i++ {
+		var e entry
+		if e, err = parseDumpLine(all[i]); err == nil {
+			im.dump = append(im.dump, e)
+		}
+	}
+	return err
+}
+
+func cells(l line) []string {
+	all := strings.Split(l.text, "|")
+	for i := range all {
+		all[i] = strings.TrimSpace(all[i])
+	}
+	return all
+}
+
+func isName(column string) bool { return strings.EqualFold(column, "Name") }
+
+func (im *importer) readQOSTable(all []line) error {
+	header := cells(all[0])
+	name := slices.IndexFunc(header, isName)
+	for _, l := range all[1:] {
+		row := cells(l)
+		if len(row) != len(header) {
+			return l.errorf("the line has %d columns, and the header has %d", len(row), len(header))
+		}
+		e := entry{{l.Place, "QOS", row[name]}}
+		for i, cell := range row {
+			if cell != "" && i != name {
+				e = append(e, setting{l.Place, header[i], cell})
+			}
+		}
+		im.dump = append(im.dump, e)
+	}
+	return nil
+}
+
+// parseDumpLine reads a line such as: User - 'ada':DefaultAccount='lab':MaxWall=1-00:00:00
+func parseDumpLine(l line) (entry, error) {
+	kind, rest, _ := strings.Cut(l.text, "-")
+	e := entry{{Place: l.Place, key: strings.TrimSpace(kind)}}
+	if !e[0].is("Cluster", "Parent", "Account", "Project", "User", "QOS") {
+		return nil, l.errorf("expected Cluster, Parent, Account, User or QOS and a hyphen at %.40q", l.text).
+			WithHint("write the file with `sacctmgr dump CLUSTER file=FILE`, or with `sacctmgr --parsable2 show qos`")
+	}
+	var parts []string
+	var quote rune
+	var part strings.Builder
+	for _, r := range rest + ":" {
+		switch {
+		case r == quote:
+			quote = 0
+		case quote == 0 && (r == '\'' || r == '"'):
+			quote = r
+		case quote == 0 && r == ':':
+			parts = append(parts, strings.TrimSpace(part.String()))
+			part.Reset()
+		default:
+			part.WriteRune(r)
+		}
+	}
+	if quote != 0 || parts[0] == "" {
+		return nil, l.errorf("the line has no name, or a quote is not closed")
+	}
+	e[0].value = parts[0]
+	for _, text := range parts[1:] {
+		// A colon also stands inside a time and inside gres/gpu:a100=2.
+		key, value, ok := strings.Cut(text, "=")
+		switch last := &e[len(e)-1]; {
+		case text == "":
+		case len(e) > 1 && (!ok || strings.HasPrefix(last.value[strings.LastIndexAny(last.value, ",=")+1:], "gres/")):
+			last.value += ":" + text
+		case !ok:
+			return nil, l.errorf("expected Key=Value at %.40q", text)
+		default:
+			e = append(e, setting{l.Place, strings.TrimSpace(key), strings.TrimSpace(value)})
+		}
+	}
+	return e, nil
+}

@@ -1,0 +1,41 @@
+//go:build cluster
+
+package processes
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// importFromSlurm leaves the site with another default partition, so it comes last.
+func (s *jobSite) importFromSlurm(t *testing.T) {
+	u := &warehouseUser{t: t, c: s.c, dir: t.TempDir()}
+	const conf = `Licenses=matlab:2
+NodeName=n[2-3] CPUs=2
+NodeName=n[4-5] CPUs=2 Features=ssd
+PartitionName=old Nodes=ALL Default=YES MaxTime=%s DefMemPerCPU=64 AllowAccounts=gene_lab
+`
+	args := func(maxTime string) []string {
+		return []string{
+			"import-slurm", "--conf", u.write("slurm.conf", fmt.Sprintf(conf, maxTime)),
+			"--dump", u.write("cluster.cfg", "Cluster - 'c':QOS='short'\nParent - 'root'\nAccount - 'gene_lab':Fairshare=7\nParent - 'gene_lab'\nUser - 'ada':DefaultAccount='gene_lab'\n"),
+			"--dump", u.write("qos.txt", "Name|MaxWall\nshort|00:20:00\n"),
+			"--passwd", u.write("passwd", fmt.Sprintf("ada:x:%d:%d::/home/ada:/bin/sh\n", jobUID, jobGID)), "--group", u.write("group", ""),
+		}
+	}
+	if _, err := s.c.CLI.Run(t.Context(), args("1 hour")...); err == nil || !strings.Contains(err.Error(), "slurm.conf:4") {
+		t.Errorf("a wrong time gives %v", err)
+	}
+	if out := u.Type(append(args("60"), "--dry-run")...); !strings.Contains(out, "the cluster has no node n5") {
+		t.Errorf("the report is:\n%s", out)
+	}
+	if out := u.Type("herd", "list") + u.Type("partition", "list"); strings.Contains(out, "gene-lab") || strings.Contains(out, "old") {
+		t.Errorf("a dry run has changed the cluster:\n%s", out)
+	}
+	for range 2 {
+		u.Type(args("60")...)
+	}
+	s.shell(t)(`sacct -nXP -o partition,account,qos,nodelist,timelimit,state -j $(sbatch --parsable -W -C ssd -L matlab -t 20 --wrap true)
+		sbatch -t 21 --wrap true 2>/dev/null || echo refused`, `old\|gene-lab\|short\|n4\|00:20:00\|COMPLETED\nrefused`)
+}
