@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -111,4 +112,42 @@ func TestJobAccountingOutlivesTheRuns(t *testing.T) {
 	for kind, want := range map[string]string{"afternotok": "COMPLETED", "afterok": "PENDING DependencyNeverSatisfied"} {
 		q.becomes(q.sbatch(&v1.JobSpec{Name: "ok", Dependencies: []*v1.JobDependency{{Kind: kind, Job: failed}}}), want)
 	}
+}
+
+// The brief listing comes from a cache, which must follow every change at once.
+func TestJobsAreListedBriefly(t *testing.T) {
+	q := newJobQueue(t)
+	check := func(uid uint32, since *timestamppb.Timestamp, want ...string) {
+		t.Helper()
+		stream, err := q.jobs.List(q.ctx(), &v1.ListJobsRequest{CallerUid: uid, Brief: true, EndedSince: since})
+		q.must(err)
+		m, err := stream.Recv()
+		q.must(err)
+		var got []string
+		for i, names := 0, m.Brief.Names; i < len(m.Brief.Id); i++ {
+			kind, length := m.Brief.Kinds[m.Brief.Kind[i]], m.Brief.NameLength[i]
+			got, names = append(got, names[:length]+kind.Indexes+" "+kind.State), names[length:]
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	first := q.sbatch(&v1.JobSpec{Name: "first", Exclusive: true})
+	q.becomes(first, "RUNNING")
+	check(ada, nil, "first RUNNING")
+	q.sbatch(&v1.JobSpec{Name: "a", Begin: 1 << 40})
+	q.sbatch(&v1.JobSpec{Name: "bb", Begin: 1 << 40})
+	array := q.sbatch(&v1.JobSpec{Name: "c", Array: "1-4", Begin: 1 << 40})
+	check(bob, nil, "first RUNNING", "a PENDING", "bb PENDING", "c1-4 PENDING")
+	q.must(errors.Join(q.change(ada, "cancel", array, "1-2"), q.change(ada, "cancel", first, "")))
+	q.wait(first)
+	check(ada, nil, "a PENDING", "bb PENDING", "c3-4 PENDING")
+	check(ada, &timestamppb.Timestamp{}, "first CANCELLED", "c1-2 CANCELLED", "a PENDING", "bb PENDING", "c3-4 PENDING")
+	check(eve, &timestamppb.Timestamp{})
+	backup := q.snapshot()
+	q.must(q.change(ada, "cancel", array, ""))
+	check(ada, nil, "a PENDING", "bb PENDING")
+	q.restore(backup)
+	q.becomes(array, "1-2 CANCELLED; 3-4 PENDING JobHeldAfterRestore")
+	check(ada, nil, "a PENDING", "bb PENDING", "c3-4 PENDING")
 }

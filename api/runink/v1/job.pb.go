@@ -1144,6 +1144,7 @@ type ListJobsRequest struct {
 	Uids           []uint32               `protobuf:"varint,8,rep,packed,name=uids,proto3" json:"uids,omitempty"`                                   // as users; a job must be of one of either list
 	SubmittedUntil *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=submitted_until,json=submittedUntil,proto3" json:"submitted_until,omitempty"` // only jobs that were submitted until then
 	Details        bool                   `protobuf:"varint,7,opt,name=details,proto3" json:"details,omitempty"`                                    // with steps, earlier attempts, and the usage so far of running jobs
+	Brief          bool                   `protobuf:"varint,9,opt,name=brief,proto3" json:"brief,omitempty"`                                        // without ids: answer with BriefJobs, which is much faster for a long queue
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1234,9 +1235,17 @@ func (x *ListJobsRequest) GetDetails() bool {
 	return false
 }
 
+func (x *ListJobsRequest) GetBrief() bool {
+	if x != nil {
+		return x.Brief
+	}
+	return false
+}
+
 type ListJobsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Jobs          []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"` // the next ones
+	Jobs          []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`   // the next ones
+	Brief         *BriefJobs             `protobuf:"bytes,2,opt,name=brief,proto3" json:"brief,omitempty"` // the next ones, if the request is brief
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1278,6 +1287,106 @@ func (x *ListJobsResponse) GetJobs() []*Job {
 	return nil
 }
 
+func (x *ListJobsResponse) GetBrief() *BriefJobs {
+	if x != nil {
+		return x.Brief
+	}
+	return nil
+}
+
+// BriefJobs are jobs in columns. They have what squeue usually shows, and no paths, comments or dependencies.
+type BriefJobs struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kinds         []*Job                 `protobuf:"bytes,1,rep,name=kinds,proto3" json:"kinds,omitempty"`                                              // what several jobs have in common
+	Kind          []uint32               `protobuf:"varint,2,rep,packed,name=kind,proto3" json:"kind,omitempty"`                                        // for each job, a position in kinds
+	Id            []uint64               `protobuf:"varint,3,rep,packed,name=id,proto3" json:"id,omitempty"`                                            // for each job
+	Priority      []int64                `protobuf:"varint,4,rep,packed,name=priority,proto3" json:"priority,omitempty"`                                // for each job
+	ExpectedStart []int64                `protobuf:"varint,5,rep,packed,name=expected_start,json=expectedStart,proto3" json:"expected_start,omitempty"` // for each job, in seconds since 1970; 0: unknown
+	NameLength    []uint32               `protobuf:"varint,6,rep,packed,name=name_length,json=nameLength,proto3" json:"name_length,omitempty"`          // for each job, in bytes
+	Names         string                 `protobuf:"bytes,7,opt,name=names,proto3" json:"names,omitempty"`                                              // of all jobs, without separators
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BriefJobs) Reset() {
+	*x = BriefJobs{}
+	mi := &file_runink_v1_job_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BriefJobs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BriefJobs) ProtoMessage() {}
+
+func (x *BriefJobs) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BriefJobs.ProtoReflect.Descriptor instead.
+func (*BriefJobs) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *BriefJobs) GetKinds() []*Job {
+	if x != nil {
+		return x.Kinds
+	}
+	return nil
+}
+
+func (x *BriefJobs) GetKind() []uint32 {
+	if x != nil {
+		return x.Kind
+	}
+	return nil
+}
+
+func (x *BriefJobs) GetId() []uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
+func (x *BriefJobs) GetPriority() []int64 {
+	if x != nil {
+		return x.Priority
+	}
+	return nil
+}
+
+func (x *BriefJobs) GetExpectedStart() []int64 {
+	if x != nil {
+		return x.ExpectedStart
+	}
+	return nil
+}
+
+func (x *BriefJobs) GetNameLength() []uint32 {
+	if x != nil {
+		return x.NameLength
+	}
+	return nil
+}
+
+func (x *BriefJobs) GetNames() string {
+	if x != nil {
+		return x.Names
+	}
+	return ""
+}
+
 type WaitForJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CallerUid     uint32                 `protobuf:"varint,1,opt,name=caller_uid,json=callerUid,proto3" json:"caller_uid,omitempty"` // set by the agent
@@ -1289,7 +1398,7 @@ type WaitForJobRequest struct {
 
 func (x *WaitForJobRequest) Reset() {
 	*x = WaitForJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[11]
+	mi := &file_runink_v1_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1301,7 +1410,7 @@ func (x *WaitForJobRequest) String() string {
 func (*WaitForJobRequest) ProtoMessage() {}
 
 func (x *WaitForJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[11]
+	mi := &file_runink_v1_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1314,7 +1423,7 @@ func (x *WaitForJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitForJobRequest.ProtoReflect.Descriptor instead.
 func (*WaitForJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WaitForJobRequest) GetCallerUid() uint32 {
@@ -1347,7 +1456,7 @@ type WaitForJobResponse struct {
 
 func (x *WaitForJobResponse) Reset() {
 	*x = WaitForJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[12]
+	mi := &file_runink_v1_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1359,7 +1468,7 @@ func (x *WaitForJobResponse) String() string {
 func (*WaitForJobResponse) ProtoMessage() {}
 
 func (x *WaitForJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[12]
+	mi := &file_runink_v1_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1372,7 +1481,7 @@ func (x *WaitForJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitForJobResponse.ProtoReflect.Descriptor instead.
 func (*WaitForJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WaitForJobResponse) GetWorst() *Job {
@@ -1395,7 +1504,7 @@ type RecordStepRequest struct {
 
 func (x *RecordStepRequest) Reset() {
 	*x = RecordStepRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[13]
+	mi := &file_runink_v1_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1407,7 +1516,7 @@ func (x *RecordStepRequest) String() string {
 func (*RecordStepRequest) ProtoMessage() {}
 
 func (x *RecordStepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[13]
+	mi := &file_runink_v1_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1420,7 +1529,7 @@ func (x *RecordStepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordStepRequest.ProtoReflect.Descriptor instead.
 func (*RecordStepRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RecordStepRequest) GetRequestId() string {
@@ -1459,7 +1568,7 @@ type RecordStepResponse struct {
 
 func (x *RecordStepResponse) Reset() {
 	*x = RecordStepResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[14]
+	mi := &file_runink_v1_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1471,7 +1580,7 @@ func (x *RecordStepResponse) String() string {
 func (*RecordStepResponse) ProtoMessage() {}
 
 func (x *RecordStepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[14]
+	mi := &file_runink_v1_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1484,7 +1593,7 @@ func (x *RecordStepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordStepResponse.ProtoReflect.Descriptor instead.
 func (*RecordStepResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{15}
 }
 
 type ReportUsageRequest struct {
@@ -1496,7 +1605,7 @@ type ReportUsageRequest struct {
 
 func (x *ReportUsageRequest) Reset() {
 	*x = ReportUsageRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[15]
+	mi := &file_runink_v1_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1508,7 +1617,7 @@ func (x *ReportUsageRequest) String() string {
 func (*ReportUsageRequest) ProtoMessage() {}
 
 func (x *ReportUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[15]
+	mi := &file_runink_v1_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1521,7 +1630,7 @@ func (x *ReportUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportUsageRequest.ProtoReflect.Descriptor instead.
 func (*ReportUsageRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReportUsageRequest) GetJobs() []*AttemptUsage {
@@ -1541,7 +1650,7 @@ type AttemptUsage struct {
 
 func (x *AttemptUsage) Reset() {
 	*x = AttemptUsage{}
-	mi := &file_runink_v1_job_proto_msgTypes[16]
+	mi := &file_runink_v1_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1553,7 +1662,7 @@ func (x *AttemptUsage) String() string {
 func (*AttemptUsage) ProtoMessage() {}
 
 func (x *AttemptUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[16]
+	mi := &file_runink_v1_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1566,7 +1675,7 @@ func (x *AttemptUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptUsage.ProtoReflect.Descriptor instead.
 func (*AttemptUsage) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AttemptUsage) GetKey() *SliceKey {
@@ -1591,7 +1700,7 @@ type ReportUsageResponse struct {
 
 func (x *ReportUsageResponse) Reset() {
 	*x = ReportUsageResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[17]
+	mi := &file_runink_v1_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1603,7 +1712,7 @@ func (x *ReportUsageResponse) String() string {
 func (*ReportUsageResponse) ProtoMessage() {}
 
 func (x *ReportUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[17]
+	mi := &file_runink_v1_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1616,7 +1725,7 @@ func (x *ReportUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportUsageResponse.ProtoReflect.Descriptor instead.
 func (*ReportUsageResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{18}
 }
 
 type ChangeJobRequest struct {
@@ -1638,7 +1747,7 @@ type ChangeJobRequest struct {
 
 func (x *ChangeJobRequest) Reset() {
 	*x = ChangeJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[18]
+	mi := &file_runink_v1_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1650,7 +1759,7 @@ func (x *ChangeJobRequest) String() string {
 func (*ChangeJobRequest) ProtoMessage() {}
 
 func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[18]
+	mi := &file_runink_v1_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1663,7 +1772,7 @@ func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobRequest.ProtoReflect.Descriptor instead.
 func (*ChangeJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ChangeJobRequest) GetRequestId() string {
@@ -1745,7 +1854,7 @@ type JobUpdate struct {
 
 func (x *JobUpdate) Reset() {
 	*x = JobUpdate{}
-	mi := &file_runink_v1_job_proto_msgTypes[19]
+	mi := &file_runink_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1757,7 +1866,7 @@ func (x *JobUpdate) String() string {
 func (*JobUpdate) ProtoMessage() {}
 
 func (x *JobUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[19]
+	mi := &file_runink_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1770,7 +1879,7 @@ func (x *JobUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobUpdate.ProtoReflect.Descriptor instead.
 func (*JobUpdate) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *JobUpdate) GetName() string {
@@ -1830,7 +1939,7 @@ type ChangeJobResponse struct {
 
 func (x *ChangeJobResponse) Reset() {
 	*x = ChangeJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[20]
+	mi := &file_runink_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1842,7 +1951,7 @@ func (x *ChangeJobResponse) String() string {
 func (*ChangeJobResponse) ProtoMessage() {}
 
 func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[20]
+	mi := &file_runink_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1855,7 +1964,7 @@ func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobResponse.ProtoReflect.Descriptor instead.
 func (*ChangeJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 type ListPartitionsRequest struct {
@@ -1867,7 +1976,7 @@ type ListPartitionsRequest struct {
 
 func (x *ListPartitionsRequest) Reset() {
 	*x = ListPartitionsRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[21]
+	mi := &file_runink_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1879,7 +1988,7 @@ func (x *ListPartitionsRequest) String() string {
 func (*ListPartitionsRequest) ProtoMessage() {}
 
 func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[21]
+	mi := &file_runink_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1892,7 +2001,7 @@ func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListPartitionsRequest) GetCallerUid() uint32 {
@@ -1916,7 +2025,7 @@ type ListPartitionsResponse struct {
 
 func (x *ListPartitionsResponse) Reset() {
 	*x = ListPartitionsResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[22]
+	mi := &file_runink_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1928,7 +2037,7 @@ func (x *ListPartitionsResponse) String() string {
 func (*ListPartitionsResponse) ProtoMessage() {}
 
 func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[22]
+	mi := &file_runink_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1941,7 +2050,7 @@ func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListPartitionsResponse) GetPartitions() []*PartitionNodes {
@@ -1996,7 +2105,7 @@ type PartitionNodes struct {
 
 func (x *PartitionNodes) Reset() {
 	*x = PartitionNodes{}
-	mi := &file_runink_v1_job_proto_msgTypes[23]
+	mi := &file_runink_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2008,7 +2117,7 @@ func (x *PartitionNodes) String() string {
 func (*PartitionNodes) ProtoMessage() {}
 
 func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[23]
+	mi := &file_runink_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2021,7 +2130,7 @@ func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionNodes.ProtoReflect.Descriptor instead.
 func (*PartitionNodes) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PartitionNodes) GetPartition() *Partition {
@@ -2058,7 +2167,7 @@ type JobNode struct {
 
 func (x *JobNode) Reset() {
 	*x = JobNode{}
-	mi := &file_runink_v1_job_proto_msgTypes[24]
+	mi := &file_runink_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2070,7 +2179,7 @@ func (x *JobNode) String() string {
 func (*JobNode) ProtoMessage() {}
 
 func (x *JobNode) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[24]
+	mi := &file_runink_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2083,7 +2192,7 @@ func (x *JobNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobNode.ProtoReflect.Descriptor instead.
 func (*JobNode) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *JobNode) GetName() string {
@@ -2180,7 +2289,7 @@ type JobPrioritiesRequest struct {
 
 func (x *JobPrioritiesRequest) Reset() {
 	*x = JobPrioritiesRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[25]
+	mi := &file_runink_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2192,7 +2301,7 @@ func (x *JobPrioritiesRequest) String() string {
 func (*JobPrioritiesRequest) ProtoMessage() {}
 
 func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[25]
+	mi := &file_runink_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2205,7 +2314,7 @@ func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesRequest.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *JobPrioritiesRequest) GetCallerUid() uint32 {
@@ -2233,7 +2342,7 @@ type JobPrioritiesResponse struct {
 
 func (x *JobPrioritiesResponse) Reset() {
 	*x = JobPrioritiesResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[26]
+	mi := &file_runink_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2245,7 +2354,7 @@ func (x *JobPrioritiesResponse) String() string {
 func (*JobPrioritiesResponse) ProtoMessage() {}
 
 func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[26]
+	mi := &file_runink_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2258,7 +2367,7 @@ func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesResponse.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *JobPrioritiesResponse) GetWeights() *PriorityWeights {
@@ -2304,7 +2413,7 @@ type JobPriority struct {
 
 func (x *JobPriority) Reset() {
 	*x = JobPriority{}
-	mi := &file_runink_v1_job_proto_msgTypes[27]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2316,7 +2425,7 @@ func (x *JobPriority) String() string {
 func (*JobPriority) ProtoMessage() {}
 
 func (x *JobPriority) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[27]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2329,7 +2438,7 @@ func (x *JobPriority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPriority.ProtoReflect.Descriptor instead.
 func (*JobPriority) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *JobPriority) GetId() uint64 {
@@ -2439,7 +2548,7 @@ type FairShare struct {
 
 func (x *FairShare) Reset() {
 	*x = FairShare{}
-	mi := &file_runink_v1_job_proto_msgTypes[28]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2451,7 +2560,7 @@ func (x *FairShare) String() string {
 func (*FairShare) ProtoMessage() {}
 
 func (x *FairShare) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[28]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2464,7 +2573,7 @@ func (x *FairShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FairShare.ProtoReflect.Descriptor instead.
 func (*FairShare) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FairShare) GetHerd() string {
@@ -2526,7 +2635,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[29]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2538,7 +2647,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[29]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2551,7 +2660,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ExplainJobRequest) GetCallerUid() uint32 {
@@ -2581,7 +2690,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[30]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2593,7 +2702,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[30]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2606,7 +2715,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ExplainJobResponse) GetSummary() string {
@@ -2653,7 +2762,7 @@ type LaunchJobRequest struct {
 
 func (x *LaunchJobRequest) Reset() {
 	*x = LaunchJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[31]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2665,7 +2774,7 @@ func (x *LaunchJobRequest) String() string {
 func (*LaunchJobRequest) ProtoMessage() {}
 
 func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[31]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2678,7 +2787,7 @@ func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchJobRequest.ProtoReflect.Descriptor instead.
 func (*LaunchJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LaunchJobRequest) GetKey() *SliceKey {
@@ -2704,7 +2813,7 @@ type JobLaunch struct {
 
 func (x *JobLaunch) Reset() {
 	*x = JobLaunch{}
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2716,7 +2825,7 @@ func (x *JobLaunch) String() string {
 func (*JobLaunch) ProtoMessage() {}
 
 func (x *JobLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2729,7 +2838,7 @@ func (x *JobLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLaunch.ProtoReflect.Descriptor instead.
 func (*JobLaunch) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *JobLaunch) GetJob() *Job {
@@ -2924,7 +3033,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"NamedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xaf\x02\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xc5\x02\n" +
 	"\x0fListJobsRequest\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x1b\n" +
@@ -2935,9 +3044,20 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\bforecast\x18\x05 \x01(\bR\bforecast\x12\x12\n" +
 	"\x04uids\x18\b \x03(\rR\x04uids\x12C\n" +
 	"\x0fsubmitted_until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x0esubmittedUntil\x12\x18\n" +
-	"\adetails\x18\a \x01(\bR\adetails\"6\n" +
+	"\adetails\x18\a \x01(\bR\adetails\x12\x14\n" +
+	"\x05brief\x18\t \x01(\bR\x05brief\"b\n" +
 	"\x10ListJobsResponse\x12\"\n" +
-	"\x04jobs\x18\x01 \x03(\v2\x0e.runink.v1.JobR\x04jobs\"h\n" +
+	"\x04jobs\x18\x01 \x03(\v2\x0e.runink.v1.JobR\x04jobs\x12*\n" +
+	"\x05brief\x18\x02 \x01(\v2\x14.runink.v1.BriefJobsR\x05brief\"\xcf\x01\n" +
+	"\tBriefJobs\x12$\n" +
+	"\x05kinds\x18\x01 \x03(\v2\x0e.runink.v1.JobR\x05kinds\x12\x12\n" +
+	"\x04kind\x18\x02 \x03(\rR\x04kind\x12\x0e\n" +
+	"\x02id\x18\x03 \x03(\x04R\x02id\x12\x1a\n" +
+	"\bpriority\x18\x04 \x03(\x03R\bpriority\x12%\n" +
+	"\x0eexpected_start\x18\x05 \x03(\x03R\rexpectedStart\x12\x1f\n" +
+	"\vname_length\x18\x06 \x03(\rR\n" +
+	"nameLength\x12\x14\n" +
+	"\x05names\x18\a \x01(\tR\x05names\"h\n" +
 	"\x11WaitForJobRequest\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x0e\n" +
@@ -3115,7 +3235,7 @@ func file_runink_v1_job_proto_rawDescGZIP() []byte {
 	return file_runink_v1_job_proto_rawDescData
 }
 
-var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_runink_v1_job_proto_goTypes = []any{
 	(*JobSpec)(nil),                // 0: runink.v1.JobSpec
 	(*JobDependency)(nil),          // 1: runink.v1.JobDependency
@@ -3128,124 +3248,127 @@ var file_runink_v1_job_proto_goTypes = []any{
 	(*JobShare)(nil),               // 8: runink.v1.JobShare
 	(*ListJobsRequest)(nil),        // 9: runink.v1.ListJobsRequest
 	(*ListJobsResponse)(nil),       // 10: runink.v1.ListJobsResponse
-	(*WaitForJobRequest)(nil),      // 11: runink.v1.WaitForJobRequest
-	(*WaitForJobResponse)(nil),     // 12: runink.v1.WaitForJobResponse
-	(*RecordStepRequest)(nil),      // 13: runink.v1.RecordStepRequest
-	(*RecordStepResponse)(nil),     // 14: runink.v1.RecordStepResponse
-	(*ReportUsageRequest)(nil),     // 15: runink.v1.ReportUsageRequest
-	(*AttemptUsage)(nil),           // 16: runink.v1.AttemptUsage
-	(*ReportUsageResponse)(nil),    // 17: runink.v1.ReportUsageResponse
-	(*ChangeJobRequest)(nil),       // 18: runink.v1.ChangeJobRequest
-	(*JobUpdate)(nil),              // 19: runink.v1.JobUpdate
-	(*ChangeJobResponse)(nil),      // 20: runink.v1.ChangeJobResponse
-	(*ListPartitionsRequest)(nil),  // 21: runink.v1.ListPartitionsRequest
-	(*ListPartitionsResponse)(nil), // 22: runink.v1.ListPartitionsResponse
-	(*PartitionNodes)(nil),         // 23: runink.v1.PartitionNodes
-	(*JobNode)(nil),                // 24: runink.v1.JobNode
-	(*JobPrioritiesRequest)(nil),   // 25: runink.v1.JobPrioritiesRequest
-	(*JobPrioritiesResponse)(nil),  // 26: runink.v1.JobPrioritiesResponse
-	(*JobPriority)(nil),            // 27: runink.v1.JobPriority
-	(*FairShare)(nil),              // 28: runink.v1.FairShare
-	(*ExplainJobRequest)(nil),      // 29: runink.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),     // 30: runink.v1.ExplainJobResponse
-	(*LaunchJobRequest)(nil),       // 31: runink.v1.LaunchJobRequest
-	(*JobLaunch)(nil),              // 32: runink.v1.JobLaunch
-	nil,                            // 33: runink.v1.JobSpec.PerNodeEntry
-	nil,                            // 34: runink.v1.JobSpec.PerTaskEntry
-	nil,                            // 35: runink.v1.JobSpec.PerJobEntry
-	nil,                            // 36: runink.v1.JobShare.NamedEntry
-	nil,                            // 37: runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	nil,                            // 38: runink.v1.JobNode.LabelsEntry
-	nil,                            // 39: runink.v1.JobNode.NamedEntry
-	nil,                            // 40: runink.v1.JobNode.AllocatedNamedEntry
-	(*timestamppb.Timestamp)(nil),  // 41: google.protobuf.Timestamp
-	(*Usage)(nil),                  // 42: runink.v1.Usage
-	(*SliceKey)(nil),               // 43: runink.v1.SliceKey
-	(*User)(nil),                   // 44: runink.v1.User
-	(*Reservation)(nil),            // 45: runink.v1.Reservation
-	(*Licence)(nil),                // 46: runink.v1.Licence
-	(*Partition)(nil),              // 47: runink.v1.Partition
-	(*PriorityWeights)(nil),        // 48: runink.v1.PriorityWeights
-	(*PlacementReason)(nil),        // 49: runink.v1.PlacementReason
-	(*Mount)(nil),                  // 50: runink.v1.Mount
+	(*BriefJobs)(nil),              // 11: runink.v1.BriefJobs
+	(*WaitForJobRequest)(nil),      // 12: runink.v1.WaitForJobRequest
+	(*WaitForJobResponse)(nil),     // 13: runink.v1.WaitForJobResponse
+	(*RecordStepRequest)(nil),      // 14: runink.v1.RecordStepRequest
+	(*RecordStepResponse)(nil),     // 15: runink.v1.RecordStepResponse
+	(*ReportUsageRequest)(nil),     // 16: runink.v1.ReportUsageRequest
+	(*AttemptUsage)(nil),           // 17: runink.v1.AttemptUsage
+	(*ReportUsageResponse)(nil),    // 18: runink.v1.ReportUsageResponse
+	(*ChangeJobRequest)(nil),       // 19: runink.v1.ChangeJobRequest
+	(*JobUpdate)(nil),              // 20: runink.v1.JobUpdate
+	(*ChangeJobResponse)(nil),      // 21: runink.v1.ChangeJobResponse
+	(*ListPartitionsRequest)(nil),  // 22: runink.v1.ListPartitionsRequest
+	(*ListPartitionsResponse)(nil), // 23: runink.v1.ListPartitionsResponse
+	(*PartitionNodes)(nil),         // 24: runink.v1.PartitionNodes
+	(*JobNode)(nil),                // 25: runink.v1.JobNode
+	(*JobPrioritiesRequest)(nil),   // 26: runink.v1.JobPrioritiesRequest
+	(*JobPrioritiesResponse)(nil),  // 27: runink.v1.JobPrioritiesResponse
+	(*JobPriority)(nil),            // 28: runink.v1.JobPriority
+	(*FairShare)(nil),              // 29: runink.v1.FairShare
+	(*ExplainJobRequest)(nil),      // 30: runink.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),     // 31: runink.v1.ExplainJobResponse
+	(*LaunchJobRequest)(nil),       // 32: runink.v1.LaunchJobRequest
+	(*JobLaunch)(nil),              // 33: runink.v1.JobLaunch
+	nil,                            // 34: runink.v1.JobSpec.PerNodeEntry
+	nil,                            // 35: runink.v1.JobSpec.PerTaskEntry
+	nil,                            // 36: runink.v1.JobSpec.PerJobEntry
+	nil,                            // 37: runink.v1.JobShare.NamedEntry
+	nil,                            // 38: runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	nil,                            // 39: runink.v1.JobNode.LabelsEntry
+	nil,                            // 40: runink.v1.JobNode.NamedEntry
+	nil,                            // 41: runink.v1.JobNode.AllocatedNamedEntry
+	(*timestamppb.Timestamp)(nil),  // 42: google.protobuf.Timestamp
+	(*Usage)(nil),                  // 43: runink.v1.Usage
+	(*SliceKey)(nil),               // 44: runink.v1.SliceKey
+	(*User)(nil),                   // 45: runink.v1.User
+	(*Reservation)(nil),            // 46: runink.v1.Reservation
+	(*Licence)(nil),                // 47: runink.v1.Licence
+	(*Partition)(nil),              // 48: runink.v1.Partition
+	(*PriorityWeights)(nil),        // 49: runink.v1.PriorityWeights
+	(*PlacementReason)(nil),        // 50: runink.v1.PlacementReason
+	(*Mount)(nil),                  // 51: runink.v1.Mount
 }
 var file_runink_v1_job_proto_depIdxs = []int32{
 	1,  // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
 	2,  // 1: runink.v1.JobSpec.signal:type_name -> runink.v1.JobSignal
-	33, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
-	34, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
-	35, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
+	34, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
+	35, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
+	36, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
 	0,  // 5: runink.v1.SubmitJobRequest.spec:type_name -> runink.v1.JobSpec
 	3,  // 6: runink.v1.SubmitJobRequest.script:type_name -> runink.v1.JobScript
 	0,  // 7: runink.v1.Job.spec:type_name -> runink.v1.JobSpec
-	41, // 8: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
-	41, // 9: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
-	41, // 10: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
+	42, // 8: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
+	42, // 9: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
+	42, // 10: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
 	8,  // 11: runink.v1.Job.shares:type_name -> runink.v1.JobShare
-	42, // 12: runink.v1.Job.usage:type_name -> runink.v1.Usage
-	41, // 13: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
-	41, // 14: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
+	43, // 12: runink.v1.Job.usage:type_name -> runink.v1.Usage
+	42, // 13: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
+	42, // 14: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
 	7,  // 15: runink.v1.Job.steps:type_name -> runink.v1.JobStep
 	6,  // 16: runink.v1.Job.earlier_attempts:type_name -> runink.v1.Job
-	41, // 17: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
-	41, // 18: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
-	42, // 19: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
-	36, // 20: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
-	41, // 21: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
-	41, // 22: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
+	42, // 17: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
+	42, // 18: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
+	43, // 19: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
+	37, // 20: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
+	42, // 21: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
+	42, // 22: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
 	6,  // 23: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
-	6,  // 24: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
-	7,  // 25: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
-	16, // 26: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
-	43, // 27: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
-	42, // 28: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
-	19, // 29: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
-	23, // 30: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
-	44, // 31: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
-	45, // 32: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
-	46, // 33: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
-	37, // 34: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	47, // 35: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
-	24, // 36: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
-	38, // 37: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
-	39, // 38: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
-	40, // 39: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
-	48, // 40: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
-	27, // 41: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
-	28, // 42: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
-	41, // 43: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
-	27, // 44: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
-	49, // 45: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
-	43, // 46: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
-	6,  // 47: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
-	3,  // 48: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
-	44, // 49: runink.v1.JobLaunch.user:type_name -> runink.v1.User
-	50, // 50: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
-	4,  // 51: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
-	9,  // 52: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
-	11, // 53: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
-	13, // 54: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
-	15, // 55: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
-	18, // 56: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
-	21, // 57: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
-	25, // 58: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
-	29, // 59: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
-	31, // 60: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
-	5,  // 61: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
-	10, // 62: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
-	12, // 63: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
-	14, // 64: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
-	17, // 65: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
-	20, // 66: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
-	22, // 67: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
-	26, // 68: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
-	30, // 69: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
-	32, // 70: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
-	61, // [61:71] is the sub-list for method output_type
-	51, // [51:61] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	11, // 24: runink.v1.ListJobsResponse.brief:type_name -> runink.v1.BriefJobs
+	6,  // 25: runink.v1.BriefJobs.kinds:type_name -> runink.v1.Job
+	6,  // 26: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
+	7,  // 27: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
+	17, // 28: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
+	44, // 29: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
+	43, // 30: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
+	20, // 31: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
+	24, // 32: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
+	45, // 33: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
+	46, // 34: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
+	47, // 35: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
+	38, // 36: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	48, // 37: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
+	25, // 38: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
+	39, // 39: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
+	40, // 40: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
+	41, // 41: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
+	49, // 42: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
+	28, // 43: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
+	29, // 44: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
+	42, // 45: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
+	28, // 46: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
+	50, // 47: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
+	44, // 48: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
+	6,  // 49: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
+	3,  // 50: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
+	45, // 51: runink.v1.JobLaunch.user:type_name -> runink.v1.User
+	51, // 52: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
+	4,  // 53: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
+	9,  // 54: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
+	12, // 55: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
+	14, // 56: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
+	16, // 57: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
+	19, // 58: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
+	22, // 59: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
+	26, // 60: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
+	30, // 61: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
+	32, // 62: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
+	5,  // 63: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
+	10, // 64: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
+	13, // 65: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
+	15, // 66: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
+	18, // 67: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
+	21, // 68: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
+	23, // 69: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
+	27, // 70: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
+	31, // 71: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
+	33, // 72: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
+	63, // [63:73] is the sub-list for method output_type
+	53, // [53:63] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_job_proto_init() }
@@ -3256,14 +3379,14 @@ func file_runink_v1_job_proto_init() {
 	file_runink_v1_agent_proto_init()
 	file_runink_v1_run_proto_init()
 	file_runink_v1_site_proto_init()
-	file_runink_v1_job_proto_msgTypes[19].OneofWrappers = []any{}
+	file_runink_v1_job_proto_msgTypes[20].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_job_proto_rawDesc), len(file_runink_v1_job_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   41,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

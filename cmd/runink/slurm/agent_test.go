@@ -106,7 +106,16 @@ func (a *recordingAgent) List(req *v1.ListJobsRequest, stream grpc.ServerStreami
 		}
 		return j.Ended != nil && (req.EndedSince == nil || j.Ended.Seconds < req.EndedSince.Seconds)
 	})
-	return stream.Send(&v1.ListJobsResponse{Jobs: jobs})
+	if !req.Brief {
+		return stream.Send(&v1.ListJobsResponse{Jobs: jobs})
+	}
+	b := &v1.BriefJobs{}
+	for i, j := range jobs {
+		b.Kinds, b.Kind, b.Id, b.Priority = append(b.Kinds, job.Brief(j)), append(b.Kind, uint32(i)), append(b.Id, j.Id), append(b.Priority, j.Priority)
+		b.ExpectedStart = append(b.ExpectedStart, j.ExpectedStart.GetSeconds())
+		b.NameLength, b.Names = append(b.NameLength, uint32(len(j.Spec.Name))), b.Names+j.Spec.Name
+	}
+	return stream.Send(&v1.ListJobsResponse{Brief: b})
 }
 
 func (a *recordingAgent) Wait(context.Context, *v1.WaitForJobRequest) (answer *v1.WaitForJobResponse, err error) {

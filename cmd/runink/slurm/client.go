@@ -72,20 +72,29 @@ func (p *process) callOnce(ctx context.Context, f func(context.Context, v1.JobSe
 }
 
 func (p *process) list(ctx context.Context, req *v1.ListJobsRequest) (jobs []*v1.Job, err error) {
+	batches, err := p.listBatches(ctx, req)
+	for _, batch := range batches {
+		jobs = append(jobs, batch.Jobs...)
+	}
+	return jobs, err
+}
+
+func (p *process) listBatches(ctx context.Context, req *v1.ListJobsRequest) (batches []*v1.ListJobsResponse, err error) {
 	err = p.call(ctx, func(ctx context.Context, c v1.JobServiceClient) error {
-		jobs = nil
+		batches = nil
 		stream, err := c.List(ctx, req)
 		for err == nil {
 			var batch *v1.ListJobsResponse
-			batch, err = stream.Recv()
-			jobs = append(jobs, batch.GetJobs()...)
+			if batch, err = stream.Recv(); err == nil {
+				batches = append(batches, batch)
+			}
 		}
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		return err
 	})
-	return jobs, err
+	return batches, err
 }
 
 func (p *process) site(ctx context.Context) (site *v1.ListPartitionsResponse, err error) {

@@ -48,7 +48,7 @@ func (r accountRow) suffix() string { return of(r, "", ".batch", "."+decimal(r.s
 
 // stopped reports whether the cluster or a user ended the job. Only the lines of steps show the signal then.
 func (r accountRow) stopped() bool {
-	return r.State == job.Cancelled || r.State == job.Timeout || r.State == job.NodeFail || r.State == job.Requeued || r.State == "PREEMPTED"
+	return r.State == job.Cancelled || r.State == job.Timeout || r.State == job.NodeFail || r.State == job.Requeued || r.State == job.Preempted
 }
 
 func (r accountRow) state() string {
@@ -168,6 +168,9 @@ func (p *process) accountFields(o *options) (fields []field[accountRow], widths 
 	add("Submit", 19, func(r accountRow) string {
 		return p.timeText(of(r, r.Submitted, r.Started, r.step.GetStarted()), "Unknown")
 	})
+	add("Eligible", 19, func(r accountRow) string {
+		return p.timeText(of(r, r.Eligible, r.Started, r.step.GetStarted()), "Unknown")
+	})
 	add("Start", 19, func(r accountRow) string { return p.timeText(r.period().Started, "Unknown") })
 	add("End", 19, func(r accountRow) string { return p.timeText(r.period().Ended, "Unknown") })
 	add("Elapsed", 10, func(r accountRow) string { return longDuration(p.elapsed(r.period())) })
@@ -217,7 +220,7 @@ func (p *process) accountFields(o *options) (fields []field[accountRow], widths 
 	addForJob("WorkDir", 20, func(r accountRow) string { return r.Spec.WorkDir })
 	addForJob("Comment", 14, func(r accountRow) string { return r.Spec.Comment })
 	addForJob("SystemComment", 15, func(r accountRow) string { return r.Message })
-	add(`AveDiskRead AveDiskWrite AvePages AveRSS AveVMSize ConsumedEnergy Eligible Group MaxDiskRead MaxDiskWrite MaxPages MaxRSSNode
+	add(`AveDiskRead AveDiskWrite AvePages AveRSS AveVMSize ConsumedEnergy Group MaxDiskRead MaxDiskWrite MaxPages MaxRSSNode
 		MaxRSSTask MaxVMSize MinCPU Priority`, 10, nil)
 	return fields, widths
 }

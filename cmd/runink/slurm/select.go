@@ -87,8 +87,8 @@ func (s selection) excludes(j *v1.Job) bool {
 		len(s.nodes) > 0 && !allows(s.nodes, job.Nodes(j)...) || !allows(s.qos, j.Spec.GetQos()) || !allows(s.reservations, j.Spec.GetReservation())
 }
 
-// fetch returns the jobs of a selection's ids or time. The caller applies excludes.
-func (p *process) fetch(ctx context.Context, s selection) ([]*v1.Job, error) {
+// request returns what asks for the selection, and the selection's references by id.
+func (s selection) request() (*v1.ListJobsRequest, map[uint64][]reference) {
 	req, byID := &v1.ListJobsRequest{Details: s.details, Forecast: s.forecast}, map[uint64][]reference{}
 	for _, r := range s.refs {
 		if byID[r.id] = append(byID[r.id], r); len(byID[r.id]) == 1 {
@@ -109,6 +109,12 @@ func (p *process) fetch(ctx context.Context, s selection) ([]*v1.Job, error) {
 			req.Uids = append(req.Uids, uint32(uid))
 		}
 	}
+	return req, byID
+}
+
+// fetch returns the jobs of a selection's ids or time. The caller applies excludes.
+func (p *process) fetch(ctx context.Context, s selection) ([]*v1.Job, error) {
+	req, byID := s.request()
 	jobs, err := p.list(ctx, req)
 	if err != nil || len(s.refs) == 0 {
 		return jobs, err
@@ -160,7 +166,7 @@ func stateCodes() map[string]string {
 	return map[string]string{
 		job.Pending: "PD", job.Running: "R", job.Completing: "CG", job.Completed: "CD", job.Failed: "F", job.Cancelled: "CA",
 		job.Timeout: "TO", job.OutOfMemory: "OOM", job.NodeFail: "NF",
-		"CONFIGURING": "CF", "SUSPENDED": "S", "PREEMPTED": "PR", job.Requeued: "RQ", "BOOT_FAIL": "BF", "DEADLINE": "DL",
+		"CONFIGURING": "CF", "SUSPENDED": "S", job.Preempted: "PR", job.Requeued: "RQ", "BOOT_FAIL": "BF", "DEADLINE": "DL",
 		"SPECIAL_EXIT": "SE", "STOPPED": "ST", "RESIZING": "RS", "REVOKED": "RV",
 	}
 }

@@ -134,3 +134,18 @@ func TestEveryCommandGetsALink(t *testing.T) {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
+
+// A width of # takes squeue off its brief listing. The output must be the same without that column.
+func TestBriefQueueEqualsTheFullOne(t *testing.T) {
+	a := startAgent(t, &recordingAgent{})
+	for _, letter := range fieldsOfKind + fieldsOfJob {
+		for _, order := range []string{string(letter), "-" + string(letter)} {
+			line := fmt.Sprintf(`squeue -t all -S %s -o "%%i|%%%c|%%.3%[2]c|`, order, letter)
+			brief, stderr, _ := a.run(t, line+`"`, "")
+			full, _, _ := a.run(t, line+`%#Y"`, "")
+			if full = strings.NewReplacer("SCHEDNODES\n", "\n", null+"    \n", "\n").Replace(full); brief != full || brief == "" {
+				t.Errorf("%s:\n%s%s\nwant:\n%s", line, brief, stderr, full)
+			}
+		}
+	}
+}

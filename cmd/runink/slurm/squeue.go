@@ -56,11 +56,14 @@ func (p *process) squeue(ctx context.Context, o *options, args []string) error {
 	} else {
 		s.states = states
 	}
+	if order = cmp.Or(o.text("sort"), order); len(s.refs) == 0 && !o.has("array") && briefIsEnough(columns, order) {
+		return p.squeueBriefly(ctx, o, s, fields, columns, order)
+	}
 	jobs, err := p.recentJobs(ctx, s)
 	if err == nil && o.has("array") {
 		jobs, err = expandArrays(jobs)
 	}
-	if err := cmp.Or(err, sortRows(jobs, fields, cmp.Or(o.text("sort"), order))); err != nil {
+	if err := cmp.Or(err, sortRows(jobs, fields, order)); err != nil {
 		return err
 	}
 	printTable(p, o, columns, jobs)

@@ -35,7 +35,7 @@ func decimal[N int | int32 | int64 | uint32 | uint64](n N) string {
 
 // printable escapes what could act on a terminal or forge a row. Pipes are included, because they often end in a terminal.
 func printable(text string) string {
-	if utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsGraphic(r) }) {
+	if utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return (r < ' ' || r > '~') && !strconv.IsGraphic(r) }) {
 		return text
 	}
 	quoted := strconv.QuoteToGraphic(text)
@@ -63,6 +63,32 @@ func (c column[T]) pad(text, mark string) string {
 	}
 }
 
+// appendCell appends a text as squeue and sinfo print it in the column.
+func (c *column[T]) appendCell(line []byte, text string) []byte {
+	line = append(line, c.prefix...)
+	room := c.width - utf8.RuneCountInString(text)
+	if room < 0 {
+		return append(append(line, c.pad(text, "")...), c.suffix...)
+	}
+	if !c.right {
+		line = append(line, text...)
+	}
+	for range room {
+		line = append(line, ' ')
+	}
+	if c.right {
+		line = append(line, text...)
+	}
+	return append(line, c.suffix...)
+}
+
+func (f field[T]) compare(a, b T) int {
+	if f.rank != nil {
+		return cmp.Compare(f.rank(a), f.rank(b))
+	}
+	return compareNatural(f.cell(a), f.cell(b))
+}
+
 // sortRows applies keys such as "P,-t".
 func sortRows[T any](rows []T, fields []field[T], keys string) error {
 	for _, key := range slices.Backward(splitList(keys)) {
@@ -74,10 +100,7 @@ func sortRows[T any](rows []T, fields []field[T], keys string) error {
 			if key[0] == '-' {
 				a, b = b, a
 			}
-			if f.rank != nil {
-				return cmp.Compare(f.rank(a), f.rank(b))
-			}
-			return compareNatural(f.cell(a), f.cell(b))
+			return f.compare(a, b)
 		})
 	}
 	return nil
@@ -121,7 +144,7 @@ func printTable[T any](p *process, o *options, columns []column[T], rows []T) {
 	}
 	line := func(text func(column[T]) string) {
 		for _, c := range columns {
-			p.stdout.WriteString(c.prefix + c.pad(text(c), "") + c.suffix)
+			p.stdout.Write(c.appendCell(p.stdout.AvailableBuffer(), text(c)))
 		}
 		p.stdout.WriteByte('\n')
 	}

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"compress/flate"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"io"
 	"maps"
@@ -27,9 +26,10 @@ import (
 //
 // The name of a block is the latest end in it and the id of its first row.
 const (
-	blockPrefix                         = "/job/ledger/block/" // by name: a ListJobsResponse, compressed with DEFLATE
-	idPrefix                            = "/job/ledger/id/"    // by bucket and name: the block's ids of that bucket
-	summaries   service.Table[*summary] = "/job/ledger/about/" // by name
+	blockPrefix                        = "/job/ledger/block/" // by name: a ListJobsResponse, compressed with DEFLATE
+	idPrefix                           = "/job/ledger/id/"    // by bucket and name: the block's ids of that bucket
+	timePrefix                         = "/job/ledger/time/"  // by name: the timeKey of the earliest submission
+	blockOwners service.Table[[]owner] = "/job/ledger/users/" // by name
 )
 
 // An entry of the index of ids has 16 bits: the low bits of the id, and a flag on the id of a job that did not succeed.
@@ -38,12 +38,6 @@ const (
 	bucketMask = 1<<bucketBits - 1
 	failedFlag = 1 << 15
 )
-
-// summary is what a listing needs to decide whether it reads a block.
-type summary struct {
-	Submitted time.Time `json:"submitted"` // the earliest
-	Users     []owner   `json:"users"`
-}
 
 type owner struct {
 	Name string `json:"name"`
@@ -98,8 +92,8 @@ func readBlock(r service.Reader, name string) ([]*v1.Job, error) {
 	return decodeBlock(v.Data)
 }
 
-// endKey sorts by time. Times outside the range of UnixNano sort before or after all blocks.
-func endKey(t time.Time) string {
+// timeKey sorts by time. Times outside the range of UnixNano sort before or after all blocks.
+func timeKey(t time.Time) string {
 	return key(uint64(max(0, min(t.Sub(time.Unix(0, 0)), math.MaxInt64))))
 }
 
@@ -118,19 +112,20 @@ func buckets(rows []*v1.Job) map[uint64][]uint64 {
 
 // putBlock stores a block with its indexes. failed are the jobs and arrays that end in it without success.
 func putBlock(tx *barn.Tx, block []byte, rows []*v1.Job, failed []uint64) error {
-	about, last := &summary{Submitted: rows[0].Submitted.AsTime()}, time.Time{}
+	var users []owner
+	first, last := rows[0].Submitted.AsTime(), time.Time{}
 	for _, row := range rows {
-		if t := row.Submitted.AsTime(); t.Before(about.Submitted) {
-			about.Submitted = t
+		if t := row.Submitted.AsTime(); t.Before(first) {
+			first = t
 		}
 		if t := row.Ended.AsTime(); t.After(last) {
 			last = t
 		}
-		if u := (owner{row.User, row.Uid}); !slices.Contains(about.Users, u) {
-			about.Users = append(about.Users, u)
+		if u := (owner{row.User, row.Uid}); !slices.Contains(users, u) {
+			users = append(users, u)
 		}
 	}
-	name, ids := endKey(last)+key(rows[0].Id), buckets(rows)
+	name, ids := timeKey(last)+key(rows[0].Id), buckets(rows)
 	for _, bucket := range slices.Sorted(maps.Keys(ids)) {
 		var entries []byte
 		for _, id := range ids[bucket] {
@@ -143,7 +138,8 @@ func putBlock(tx *barn.Tx, block []byte, rows []*v1.Job, failed []uint64) error 
 		tx.Put(idPrefix+key(bucket)+name, entries)
 	}
 	tx.Put(blockPrefix+name, block)
-	return summaries.Put(tx, name, about)
+	tx.Put(timePrefix+name, []byte(timeKey(first)))
+	return blockOwners.Put(tx, name, users)
 }
 
 // AddToLedger stores the rows of ended jobs as one block, without the jobs ever having been in the queue. Benchmarks use it
@@ -171,7 +167,8 @@ func deleteBlock(tx *barn.Tx, name string) error {
 		deleteDetails(tx, row)
 	}
 	tx.Delete(blockPrefix + name)
-	summaries.Delete(tx, name)
+	tx.Delete(timePrefix + name)
+	blockOwners.Delete(tx, name)
 	return nil
 }
 
@@ -202,24 +199,23 @@ func blocksWith(r service.Reader, ids []uint64) (names []string) {
 	return slices.Compact(names)
 }
 
-// blocksSince returns the names of the wanted blocks in which a task ended at since or later, oldest first.
-func blocksSince(v barn.View, since time.Time, wanted func(*summary) bool) (names []string, err error) {
-	prefix := string(summaries)
-	v.RangeFrom(prefix+endKey(since), prefix+"~", func(k string, val barn.Value) bool {
-		var about summary
-		if err = json.Unmarshal(val.Data, &about); err == nil && wanted(&about) {
-			names = append(names, strings.TrimPrefix(k, prefix))
+// blocksDuring returns the names of the blocks in which a task ended at since or later and one was submitted until
+// the other time, oldest first. A zero until is no limit.
+func blocksDuring(v barn.View, since, until time.Time) (names []string) {
+	latest := timeKey(until)
+	v.RangeFrom(timePrefix+timeKey(since), timePrefix+"~", func(k string, first barn.Value) bool {
+		if until.IsZero() || string(first.Data) <= latest {
+			names = append(names, strings.TrimPrefix(k, timePrefix))
 		}
-		return err == nil
+		return true
 	})
-	return names, errs.Wrap("read the index of the accounting", err)
+	return names
 }
 
 // blocksBefore returns the names of up to limit blocks in which all tasks ended before a time.
 func blocksBefore(v barn.View, before time.Time, limit int) (names []string) {
-	prefix := string(summaries)
-	v.RangeFrom(prefix, prefix+endKey(before), func(k string, _ barn.Value) bool {
-		names = append(names, strings.TrimPrefix(k, prefix))
+	v.RangeFrom(timePrefix, timePrefix+timeKey(before), func(k string, _ barn.Value) bool {
+		names = append(names, strings.TrimPrefix(k, timePrefix))
 		return len(names) < limit
 	})
 	return names

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -129,10 +127,8 @@ func (d *draft) gather() (err error) {
 		return err == nil && !d.full()
 	}
 	d.v.Range(string(endedTasks), func(k string, _ barn.Value) bool {
-		var id uint64
-		first, _, _ := strings.Cut(strings.TrimPrefix(k, string(endedTasks)), "/")
-		id, err = strconv.ParseUint(first, 16, 64)
-		return err == nil && visit(id)
+		id, _ := jobInKey(k, string(endedTasks))
+		return visit(id)
 	})
 	if err != nil || d.full() {
 		return err

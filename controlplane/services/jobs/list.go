@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -29,9 +31,12 @@ func (s *server) List(req *v1.ListJobsRequest, stream grpc.ServerStreamingServer
 	if err != nil {
 		return err
 	}
+	l := newListing(v, who, req)
+	if req.GetBrief() && len(l.ids) == 0 {
+		return s.listBriefly(stream, l, queue)
+	}
 	var batch []*v1.Job
 	size := 0
-	l := newListing(v, who, req)
 	l.emit = func(row *v1.Job) error {
 		if queue.complete(row); req.GetDetails() && row.Ended == nil {
 			row.Usage = s.usage.of(row)
@@ -83,6 +88,10 @@ func (l *listing) run() error {
 			return err
 		}
 	}
+	return l.addQueued(ids)
+}
+
+func (l *listing) addQueued(ids []uint64) error {
 	for _, id := range ids {
 		r, err := find(l.v, id)
 		if errors.Is(err, errs.NotFound) {
@@ -98,6 +107,14 @@ func (l *listing) run() error {
 		}
 	}
 	return nil
+}
+
+// jobInKey returns the id with which a key of a table begins, and false for a key of another table.
+func jobInKey(k, table string) (uint64, bool) {
+	rest, ok := strings.CutPrefix(k, table)
+	first, _, _ := strings.Cut(rest, "/")
+	id, err := strconv.ParseUint(first, 16, 64)
+	return id, ok && err == nil
 }
 
 func (l *listing) names(id uint64) bool {
@@ -119,18 +136,24 @@ func (l *listing) addLedger() (err error) {
 	if len(l.ids) > 0 {
 		names = blocksWith(l.v, l.ids)
 	} else if l.ended {
-		names, err = blocksSince(l.v, l.since, func(s *summary) bool {
-			return !l.tooLate(s.Submitted) && slices.ContainsFunc(s.Users, func(u owner) bool { return l.allowsUser(u.Name, u.UID) })
-		})
+		names = blocksDuring(l.v, l.since, l.until)
 	}
 	for i := 0; err == nil && i < len(names); i++ {
-		var rows []*v1.Job
-		rows, err = readBlock(l.v, names[i])
-		for _, row := range rows {
-			named := len(l.ids) == 0 || l.names(row.Id) || l.names(jobOf(row))
-			if err == nil && named && l.who.sees(row.Spec.Herd) && l.allowsUser(row.User, row.Uid) {
-				err = l.add(row)
-			}
+		err = l.addBlock(names[i])
+	}
+	return err
+}
+
+func (l *listing) addBlock(name string) error {
+	users, _, err := blockOwners.Get(l.v, name)
+	if err != nil || !slices.ContainsFunc(users, func(u owner) bool { return l.allowsUser(u.Name, u.UID) }) {
+		return err
+	}
+	rows, err := readBlock(l.v, name)
+	for _, row := range rows {
+		named := len(l.ids) == 0 || l.names(row.Id) || l.names(jobOf(row))
+		if err == nil && named && l.who.sees(row.Spec.Herd) && l.allowsUser(row.User, row.Uid) {
+			err = l.add(row)
 		}
 	}
 	return err

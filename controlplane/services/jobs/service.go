@@ -72,10 +72,11 @@ func register(reg *barn.Registry, control runs.Control) {
 
 type server struct {
 	v1.UnimplementedJobServiceServer
-	h     *service.Host
-	runs  *runs.Manager
-	usage liveUsage
-	hosts hostCache
+	h      *service.Host
+	runs   *runs.Manager
+	usage  liveUsage
+	hosts  hostCache
+	briefs briefCache
 }
 
 // Lead implements service.Leader.
@@ -83,6 +84,7 @@ func (s *server) Lead(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.startTimed(ctx) })
 	g.Go(func() error { return s.keepLedger(ctx) })
+	g.Go(func() error { return s.briefs.keep(ctx) })
 	return g.Wait()
 }
 

@@ -1,0 +1,163 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+)
+
+// The letters of the fields that BriefJobs can fill. Those of a kind are formatted and sorted once for all its jobs.
+const (
+	fieldsOfKind = "KuUaPTtMlLDCmNBrRbqvyY"
+	fieldsOfJob  = "AiFjQpSe"
+)
+
+func briefIsEnough(columns []column[*v1.Job], order string) bool {
+	const known = fieldsOfKind + fieldsOfJob
+	return strings.Trim(order, known+"+-,") == "" &&
+		!slices.ContainsFunc(columns, func(c column[*v1.Job]) bool { return c.fit || strings.IndexByte(known, c.letter) < 0 })
+}
+
+func ofKind(f field[*v1.Job]) bool { return strings.IndexByte(fieldsOfKind, f.letter) >= 0 }
+
+// queueKind is what several rows have in common.
+type queueKind struct {
+	job   *v1.Job
+	start timestamppb.Timestamp
+	cells [][]byte // by column; nil for a field of the job
+	ranks []int    // among the kinds, by sort key
+}
+
+type queueRow struct {
+	*queueKind
+	id              uint64
+	priority, start int64
+	name            string
+}
+
+// load returns the row as a job, which is valid until another row of its kind is loaded.
+func (r *queueRow) load() *v1.Job {
+	j := r.job
+	j.Id, j.Priority, j.Spec.Name, j.ExpectedStart = r.id, r.priority, r.name, nil
+	if r.start != 0 {
+		r.queueKind.start.Seconds, j.ExpectedStart = r.start, &r.queueKind.start
+	}
+	return j
+}
+
+// squeueBriefly prints what squeue prints, without a message and a struct for each job.
+func (p *process) squeueBriefly(ctx context.Context, o *options, s selection, fields []field[*v1.Job], columns []column[*v1.Job], order string) error {
+	req, _ := s.request()
+	req.Brief = true
+	batches, err := p.listBatches(ctx, req)
+	if err != nil {
+		return err
+	}
+	kinds, rows := queueRows(batches, s)
+	if err := sortQueue(kinds, rows, fields, order); err != nil {
+		return err
+	}
+	for _, k := range kinds {
+		k.cells = make([][]byte, len(columns))
+		for i, c := range columns {
+			if ofKind(c.field) {
+				k.cells[i] = c.appendCell(nil, c.cell(k.job))
+			}
+		}
+	}
+	printTable(p, o, columns, nil)
+	var line []byte
+	for i := range rows {
+		j := rows[i].load()
+		for at, cell := range rows[i].cells {
+			if line = append(line, cell...); cell == nil {
+				line = columns[at].appendCell(line, columns[at].cell(j))
+			}
+		}
+		line = append(line, '\n')
+		p.stdout.Write(line)
+		line = line[:0]
+	}
+	return nil
+}
+
+// queueRows returns the rows that the selection allows.
+func queueRows(batches []*v1.ListJobsResponse, s selection) (kinds []*queueKind, rows []queueRow) {
+	count, wantedNames := 0, s.names
+	for _, batch := range batches {
+		count += len(batch.Brief.GetId())
+	}
+	rows, s.names = make([]queueRow, 0, count), nil
+	for _, batch := range batches {
+		b := batch.GetBrief()
+		own, names := make([]*queueKind, len(b.GetKinds())), b.GetNames()
+		for i, j := range b.GetKinds() {
+			if !s.excludes(j) {
+				own[i] = &queueKind{job: j}
+				kinds = append(kinds, own[i])
+			}
+		}
+		for i, id := range b.GetId() {
+			row := queueRow{own[b.Kind[i]], id, b.Priority[i], b.ExpectedStart[i], names[:b.NameLength[i]]}
+			if names = names[len(row.name):]; row.queueKind != nil && allows(wantedNames, row.name) {
+				rows = append(rows, row)
+			}
+		}
+	}
+	return kinds, rows
+}
+
+// sortQueue is sortRows for these rows. Rows that are equal in all keys are in the order of their jobs' ids.
+func sortQueue(kinds []*queueKind, rows []queueRow, fields []field[*v1.Job], order string) error {
+	var keys []func(a, b *queueRow) int
+	for _, key := range splitList(order) {
+		f, err := byLetter(fields, strings.TrimLeft(key, "+-"))
+		if err != nil {
+			return fmt.Errorf("--sort: %w", err)
+		}
+		compare := func(a, b *queueRow) int {
+			text := f.cell(a.load())
+			return compareNatural(text, f.cell(b.load()))
+		}
+		if f.letter == 'p' || f.letter == 'Q' {
+			compare = func(a, b *queueRow) int { return cmp.Compare(a.priority, b.priority) }
+		} else if ofKind(f) && len(kinds) > 0 {
+			at := rankKinds(kinds, f)
+			compare = func(a, b *queueRow) int { return a.ranks[at] - b.ranks[at] }
+		}
+		if ascending := compare; key[0] == '-' {
+			compare = func(a, b *queueRow) int { return ascending(b, a) }
+		}
+		keys = append(keys, compare)
+	}
+	var x, y queueRow // outside the function, so that comparing allocates nothing
+	slices.SortStableFunc(rows, func(a, b queueRow) int {
+		x, y = a, b
+		for _, compare := range keys {
+			if c := compare(&x, &y); c != 0 {
+				return c
+			}
+		}
+		return cmp.Compare(cmp.Or(a.job.ArrayId, a.id), cmp.Or(b.job.ArrayId, b.id))
+	})
+	return nil
+}
+
+// rankKinds adds a rank by a field to each kind, and returns its position in ranks.
+func rankKinds(kinds []*queueKind, f field[*v1.Job]) int {
+	slices.SortFunc(kinds, func(a, b *queueKind) int { return f.compare(a.job, b.job) })
+	rank := 0
+	for i, k := range kinds {
+		if i > 0 && f.compare(kinds[i-1].job, k.job) != 0 {
+			rank++
+		}
+		k.ranks = append(k.ranks, rank)
+	}
+	return len(kinds[0].ranks) - 1
+}

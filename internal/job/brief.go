@@ -1,0 +1,16 @@
+package job
+
+import v1 "github.com/runink/runink/api/runink/v1"
+
+// Brief returns the part of a job that it can have in common with others in BriefJobs.
+func Brief(j *v1.Job) *v1.Job {
+	s := j.Spec
+	return &v1.Job{
+		ArrayId: j.ArrayId, Indexes: j.Indexes, User: j.User, Uid: j.Uid, Cpus: j.Cpus, Memory: j.Memory, State: j.State, Reason: j.Reason,
+		Node: j.Node, Shares: j.Shares, Started: j.Started, Ended: j.Ended,
+		Spec: &v1.JobSpec{
+			Herd: s.Herd, Partition: s.Partition, Qos: s.Qos, Reservation: s.Reservation, TimeLimitSeconds: s.TimeLimitSeconds,
+			Throttle: s.Throttle, Nice: s.Nice, Begin: s.Begin, PerNode: s.PerNode, MemoryPerCpu: s.MemoryPerCpu,
+		},
+	}
+}
