@@ -39,7 +39,7 @@ type jobsConfig struct {
 func batchJobs(ctx context.Context, b *bench) error {
 	cfg := jobsConfig{
 		Dir: filepath.Join(b.dir, "jobs"), Bin: filepath.Join(b.root, "bin", "runink"), Rounds: b.repeats(3, 1),
-		Array: pick(b, 200, 4), Typed: pick(b, 200, 5), Burst: pick(b, 4800, 32), Waiting: pick(b, 100_000, 100),
+		Array: pick(b, 240, 8), Typed: pick(b, 200, 5), Burst: pick(b, 4800, 32), Waiting: pick(b, 100_000, 100),
 	}
 	if n := b.queued[len(b.queued)-1]; n > 0 && !b.quick {
 		cfg.Waiting = n
@@ -184,21 +184,21 @@ func (j *jobsBench) report(r Result, slurm float64, b better) error {
 
 // arrays times an array from its submission until the queue is empty. Each element leaves a line to show that it ran.
 func (j *jobsBench) arrays() error {
-	line := func(options string) string {
+	line := func(options string, jobs int) string {
 		return fmt.Sprintf(`: >ran; sbatch -Q %s --array=1-%d -o /dev/null --wrap 'echo >>ran'
-			while [ -n "$(squeue -h -o %%i)" ]; do sleep 0.1; done; wc -l <ran`, options, j.Array)
+			while [ -n "$(squeue -h -o %%i)" ]; do sleep 0.1; done; wc -l <ran`, options, jobs)
 	}
 	for _, c := range []struct {
 		name, options string
 		slurm         shell
-		cpus          int
-	}{{"jobs/array", "-p narrow", j.narrowSlurm, runtime.NumCPU()}, {"jobs/array-wide", "", j.slurm, wideCPUs}} {
-		ours, theirs, err := j.inTurns(j.Rounds, c.slurm, line(c.options), line(""), strconv.Itoa(j.Array))
+		cpus, jobs    int
+	}{{"jobs/array", "-p narrow", j.narrowSlurm, runtime.NumCPU(), j.Array / 4}, {"jobs/array-wide", "", j.slurm, wideCPUs, j.Array}} {
+		ours, theirs, err := j.inTurns(j.Rounds, c.slurm, line(c.options, c.jobs), line("", c.jobs), strconv.Itoa(c.jobs))
 		if err != nil {
 			return err
 		}
-		note := fmt.Sprintf("`sbatch --array` of %d jobs, %d at once on both sides", j.Array, c.cpus)
-		if err := j.report(Result{Name: c.name, Value: float64(j.Array) / ours, Unit: "jobs/s", Note: note}, float64(j.Array)/theirs, higher); err != nil {
+		note := fmt.Sprintf("`sbatch --array` of %d jobs, %d at once on both sides", c.jobs, c.cpus)
+		if err := j.report(Result{Name: c.name, Value: float64(c.jobs) / ours, Unit: "jobs/s", Note: note}, float64(c.jobs)/theirs, higher); err != nil {
 			return err
 		}
 	}
