@@ -111,3 +111,28 @@ func gpuDevices(all []gpu, numbers []int32) (devices []string, err error) {
 	slices.Sort(devices)
 	return slices.Compact(devices), nil
 }
+
+// libraryFolder, in Config.Settings, replaces the search for the driver's libraries. It holds them, or links to them.
+const libraryFolder = "gpu-libraries"
+
+// gpuLibraries returns the libraries that belong to the host's version of NVIDIA's driver, which no image can have.
+func gpuLibraries(settings string) (files []string, err error) {
+	var patterns []string
+	if dir, err := filepath.EvalSymlinks(filepath.Join(settings, libraryFolder)); err == nil {
+		patterns = []string{dir + "/*"}
+	} else {
+		for _, dir := range []string{"/usr/lib/x86_64-linux-gnu", "/usr/lib64"} {
+			patterns = append(patterns, dir+"/libcuda.so*", dir+"/libnvidia-*.so*", dir+"/libnvcuvid.so*", dir+"/libnvoptix.so*")
+		}
+	}
+	for _, pattern := range patterns {
+		found, globErr := filepath.Glob(pattern)
+		err = errors.Join(err, globErr)
+		for _, file := range found {
+			if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() {
+				files = append(files, file)
+			}
+		}
+	}
+	return files, err
+}

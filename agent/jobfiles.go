@@ -8,6 +8,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -71,6 +72,12 @@ func (t *attempt) furnishJob(ctx context.Context, l *apiv1.JobLaunch, ls *keeper
 		}
 		h.Root = files.add(root)
 	}
+	if h.Root != 0 && len(h.Devices) > 0 {
+		if h.Libraries, err = gpuLibraries(t.a.cfg.Settings); err != nil {
+			return t.nodeFault(err)
+		}
+		l.Script.Env = append(l.Script.Env, libraryPath(l.Script.Env))
+	}
 	if spec.GetScratch() > 0 {
 		scratch, err := t.scratchDisk(ctx, spec.Scratch, ownerOf(l))
 		if err != nil {
@@ -87,6 +94,17 @@ func (t *attempt) furnishJob(ctx context.Context, l *apiv1.JobLaunch, ls *keeper
 	}
 	h.Files = append(h.Files, userFiles(l.User, h.Root != 0)...)
 	return nil
+}
+
+// libraryPath puts the host's libraries before those that the job's variables name.
+func libraryPath(env [][]byte) []byte {
+	const name = "LD_LIBRARY_PATH="
+	for _, e := range slices.Backward(env) {
+		if rest, ok := strings.CutPrefix(string(e), name); ok && rest != "" {
+			return []byte(name + sandbox.LibraryDir + ":" + rest)
+		}
+	}
+	return []byte(name + sandbox.LibraryDir)
 }
 
 func ownerOf(l *apiv1.JobLaunch) volume.User {

@@ -24,10 +24,15 @@ type Host struct {
 	Mounts []Mount `json:"mounts,omitempty"`
 	// Devices are device files of the host, which appear at their own paths.
 	Devices []string `json:"devices,omitempty"`
-	Files   []File   `json:"files,omitempty"`
+	// Libraries are files of the host, which appear read-only in LibraryDir.
+	Libraries []string `json:"libraries,omitempty"`
+	Files     []File   `json:"files,omitempty"`
 	// Hosts are lines that come first in /etc/hosts.
 	Hosts string `json:"hosts,omitempty"`
 }
+
+// LibraryDir holds Host.Libraries.
+const LibraryDir = "/dev/host-libraries"
 
 // Mount is a folder of the host, with everything that is mounted below it.
 type Mount struct {
@@ -51,7 +56,7 @@ func (h *Host) Validate(first, end int) error {
 	if h.UID == 0 || slices.Contains(h.gids(), 0) {
 		return errors.New("a slice cannot have root's user or group")
 	}
-	paths, fds := slices.Clone(h.Devices), []int{h.Root}
+	paths, fds := slices.Concat(h.Devices, h.Libraries), []int{h.Root}
 	for _, m := range h.Mounts {
 		paths, fds = append(paths, m.Path), append(fds, m.FD)
 	}

@@ -115,6 +115,11 @@ func (b *builder) ownMounts() []placed {
 	for _, d := range append(files, b.s.Host.Devices...) {
 		all = append(all, placed{b.bind(d, 0), d, true})
 	}
+	for _, file := range b.s.Host.Libraries {
+		tree := b.bind(file, 0)
+		b.setAttr("flags of "+file, tree, safe|unix.MOUNT_ATTR_RDONLY)
+		all = append(all, placed{tree, path.Join(LibraryDir, path.Base(file)), true})
+	}
 	return append(all, placed{tree: b.bundle, at: BundleDir})
 }
 
