@@ -139,6 +139,8 @@ func TestJobsThatCanNeverRunAreRefused(t *testing.T) {
 		"user ada has the uid": {Users: []*v1.User{{Name: "twin", Uid: ada, Gid: 1, Home: "/", Herds: []string{"other"}}}},
 		"greater than 0":       {Users: []*v1.User{{Name: "root", Gid: 1, Home: "/", Herds: []string{"other"}}}},
 		"its own /proc":        {Mounts: []*v1.Mount{{Name: "x", Path: "/home/../proc/1"}}},
+		"is not HOST:/PATH":    {Mounts: []*v1.Mount{{Name: "x", Path: "/x", Nfs: "filer/home"}}},
+		"options of an NFS":    {Mounts: []*v1.Mount{{Name: "x", Path: "/x", NfsOptions: "port=1"}}},
 		"no herd":              {Mounts: []*v1.Mount{{Name: "x", Path: "/x", Herds: []string{"typo"}}}},
 	} {
 		if _, err := v1.NewSiteServiceClient(q.operator()).Put(q.ctx(), &v1.PutSiteRequest{Site: site}); err == nil || !strings.Contains(err.Error(), want) {

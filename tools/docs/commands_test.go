@@ -147,6 +147,7 @@ var elsewhere = map[string]string{
 	"runink cluster rotate token-key --revoke":                                                     "TestStepsConnect",
 	"runink node label n4 pool=batch submit-host=true":                                             "TestBatchJobs, with its own names",
 	"runink partition put batch --nodes-with pool=batch --default":                                 "TestBatchJobs, with its own names",
+	"runink mount put home --nfs filer:/home --at /home":                                           "TestJoinUnderSystemd, with its own names",
 	"runink mount put home --at /home":                                                             "TestBatchJobs, with its own names",
 	"runink import-slurm --conf /etc/slurm/slurm.conf --dump cluster.cfg --dump qos.txt --dry-run": "TestWorkflowEngines, with its own files",
 	"runink accounting --since 2030-01-01 --until 2030-02-01":                                      "TestWorkflowEngines",

@@ -173,6 +173,7 @@ func TestJoinUnderSystemd(t *testing.T) {
 		{"it goes back from programs with which it is not ready", wentBack},
 		{"a memory hog meets its limit", limited},
 		{"a user runs batch jobs within their limits", batchJobs},
+		{"jobs outlast their file server's absence", fileServer},
 		{"a slice does not notice that its agent is killed", agentKilled},
 		{"without its watchdog fencing is not enforced", watchdogStopped},
 		{"what cannot be killed reboots the machine", func(ctx context.Context, t *testing.T, s *site) { unkillable(ctx, t, s, boot) }},
