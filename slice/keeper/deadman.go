@@ -125,6 +125,7 @@ func (k *Keeper) fence(ctx context.Context) error {
 		}
 	}
 	k.log.Warn("deadline passed, killing all slices", "deadline", k.deadman.deadline())
+	k.dropParked()
 	if err := fault.Hit("keeper.fence"); err != nil {
 		return err
 	}

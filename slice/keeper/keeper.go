@@ -51,6 +51,9 @@ type Config struct {
 	// SetupTimeout bounds the building of one sandbox.
 	SetupTimeout time.Duration
 
+	// ParkFor is how long a sandbox that was set up ahead waits for a launch; 0: none is set up ahead.
+	ParkFor time.Duration
+
 	Log *slog.Logger
 }
 
@@ -81,6 +84,8 @@ type Keeper struct {
 	epochs  map[attemptOf]uint64 // the lowest epoch of a slice that may still be launched
 	ids     *idPool
 	edges   map[edgeKey]*heldEdge
+	parked  map[shape]*parked
+	recent  map[shape]time.Time // when each was last launched
 
 	watchers sync.WaitGroup // one per process
 }
@@ -108,6 +113,7 @@ func New(ctx context.Context, cfg Config) (*Keeper, error) {
 		records: records{dir: cfg.StateDir},
 		slices:  map[string]*slice{}, epochs: map[attemptOf]uint64{},
 		ids: newIDPool(firstID, maxSlices), edges: map[edgeKey]*heldEdge{},
+		parked: map[shape]*parked{}, recent: map[shape]time.Time{},
 	}
 	if tree != nil {
 		sweep, cancel := context.WithTimeout(ctx, cfg.FenceGrace)
@@ -166,6 +172,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 
 // shutdown ends all slices; their records stay, so that the next keeper reports them.
 func (k *Keeper) shutdown() error {
+	k.dropParked()
 	for _, s := range k.all() {
 		k.kill(s, ReasonLost, "the keeper was stopped")
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime"
 	"strconv"
 	"time"
 
@@ -118,76 +117,32 @@ func (k *Keeper) noOlder(spec *LaunchSpec, epoch uint64) {
 // build makes everything a slice needs and executes the bundle in it. What it made before an
 // error is in s, for undo.
 func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) error {
-	cg := -1
-	if k.tree != nil {
-		g, err := k.tree.Create(spec.Herd, groupName(spec), cgroup.Limits{
-			Memory: spec.Limits.Memory, Pids: spec.Limits.Pids,
-		})
-		if err != nil {
-			return err
-		}
-		s.group = g
-		if cg, err = g.FD(); err != nil {
-			return err
-		}
-		defer unix.Close(cg)
-	}
-	// Without a link the clone makes the network namespace, which is faster by half a
-	// millisecond: there is nothing in it but loopback.
-	var netns *os.File
-	if n := spec.Net; n != nil && os.Geteuid() == 0 {
-		ns, err := netpol.NewNamespace(netpol.Link{HostIf: n.HostIf, Address: n.Address, Gateway: n.Gateway, Job: n.Job})
-		if err != nil {
-			return err
-		}
-		s.ns, netns = ns, ns.File()
-	}
-
-	channel, inner, err := slicechan.Pair()
-	if err != nil {
-		return err
-	}
-	s.channel = channel
-	defer inner.Close()
-	if len(spec.Spec) > 0 {
-		if _, err := channel.Write(spec.Spec); err != nil {
-			return fmt.Errorf("send the slice its spec: %w", err)
-		}
-	}
-	var out, errOut *os.File // the slice's ends
-	if s.stdout, out, err = logPipe(); err != nil {
-		return err
-	}
-	defer out.Close()
-	if s.stderr, errOut, err = logPipe(); err != nil {
-		return err
-	}
-	defer errOut.Close()
 	edges, err := k.edgeEnds(s)
 	if err != nil {
 		return err
 	}
 	defer closeAll(edges)
 
-	// Where the cgroup counts processes, a limit per user would only hide its refusals.
-	pidsOfUser := spec.Limits.Pids
-	if k.tree != nil && k.tree.Enforces("pids") {
-		pidsOfUser = 0
-	}
 	if err := fault.Hit("keeper.launch.before-clone"); err != nil {
 		return err
 	}
-	p, err := k.launcher.Start(&sandbox.Spec{
-		Kind: spec.Kind, Host: spec.Host, Hostname: spec.Slice, ID: s.base, Bundle: spec.Bundle, Args: spec.Args, Env: spec.Env,
-		TmpBytes: spec.Limits.TmpBytes, FileBytes: spec.Limits.FileBytes, Pids: pidsOfUser,
-		Secrets: spec.Secrets, Stdout: out, Stderr: errOut,
-		Files: append(append([]*os.File{inner}, files...), edges...),
-		Netns: netns, CgroupFD: cg,
-	})
-	if err != nil {
-		return err
+	shape := k.shapeOf(spec, 1+len(files)+len(edges))
+	p, ends := k.unpark(s, shape)
+	if p == nil {
+		if ends, err = newStreams(); err != nil {
+			return err
+		}
 	}
-	runtime.KeepAlive(netns)
+	defer closeAll(ends.inner[:])
+	s.channel, s.stdout, s.stderr = ends.outer[0], ends.outer[1], ends.outer[2]
+	box := k.sandboxOf(spec, s.base)
+	box.Args, box.Env, box.Stdout, box.Stderr = spec.Args, spec.Env, ends.inner[1], ends.inner[2]
+	box.Files = append(append([]*os.File{ends.inner[0]}, files...), edges...)
+	if box.Parked = p != nil; !box.Parked {
+		if p, err = k.start(s, spec, box); err != nil {
+			return err
+		}
+	}
 	k.mu.Lock()
 	s.pid = p.PID
 	s.pidfd = os.NewFile(uintptr(p.PidFD), "pidfd")
@@ -196,10 +151,11 @@ func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) error {
 	k.mu.Unlock()
 	k.watchers.Go(func() { k.watch(s) })
 
-	// When the node as a whole runs out of memory, a slice goes before the node's own.
-	if err := sandbox.WriteFile("/proc/"+strconv.Itoa(p.PID)+"/oom_score_adj", "500"); err != nil && !errors.Is(err, os.ErrNotExist) {
-		p.Abandon()
-		return fmt.Errorf("out-of-memory score: %w", err)
+	if len(spec.Spec) > 0 {
+		if _, err := s.channel.Write(spec.Spec); err != nil {
+			p.Abandon()
+			return fmt.Errorf("send the slice its spec: %w", err)
+		}
 	}
 	// Before anything of the bundle runs, so that even a keeper that dies now reports it.
 	if err := k.records.put(rec); err != nil {
@@ -221,10 +177,15 @@ func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) error {
 		p.Abandon()
 		return errs.E(errs.Conflict, "", "it was killed during the launch: %s", note.detail)
 	}
-	k.log.Info("slice starts", "slice", spec.ID, "pid", p.PID)
-	if err := p.Release(k.cfg.SetupTimeout); err != nil {
+	if box.Parked {
+		err = p.Resume(box, k.cfg.SetupTimeout)
+	} else {
+		err = p.Release(k.cfg.SetupTimeout)
+	}
+	if err != nil {
 		return err
 	}
+	k.log.Info("slice starts", "slice", spec.ID, "pid", p.PID, "parked", box.Parked)
 	if s.group != nil {
 		if err := s.group.SetCPU(spec.Limits.MilliCPU); err != nil {
 			return err
@@ -233,6 +194,7 @@ func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s.running = true
+	k.parkNext(shape, s)
 	if spec.TimeLimit > 0 && s.exit == nil {
 		s.timer = time.AfterFunc(spec.TimeLimit-time.Since(s.started), func() {
 			k.kill(s, ReasonTimeLimit, "its time limit of "+spec.TimeLimit.String()+" has passed")
@@ -241,10 +203,82 @@ func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) error {
 	return nil
 }
 
+// sandboxOf describes the sandbox of a launch, without its command and descriptors.
+func (k *Keeper) sandboxOf(spec *LaunchSpec, base int) *sandbox.Spec {
+	box := &sandbox.Spec{
+		Kind: spec.Kind, Host: spec.Host, Hostname: spec.Slice, ID: base, Bundle: spec.Bundle, Secrets: spec.Secrets,
+		TmpBytes: spec.Limits.TmpBytes, FileBytes: spec.Limits.FileBytes, CgroupFD: -1,
+	}
+	// Where the cgroup counts processes, a limit per user would only hide its refusals.
+	if k.tree == nil || !k.tree.Enforces("pids") {
+		box.Pids = spec.Limits.Pids
+	}
+	return box
+}
+
+// start makes a slice's network and cgroup, and clones its process.
+func (k *Keeper) start(s *slice, spec *LaunchSpec, box *sandbox.Spec) (p *sandbox.Process, err error) {
+	// Without a link the clone makes the network namespace, which is faster by half a
+	// millisecond: there is nothing in it but loopback.
+	if n := spec.Net; n != nil && os.Geteuid() == 0 {
+		if s.ns, err = netpol.NewNamespace(netpol.Link{HostIf: n.HostIf, Address: n.Address, Gateway: n.Gateway, Job: n.Job}); err != nil {
+			return nil, err
+		}
+		box.Netns = s.ns.File()
+	}
+	if s.group, err = k.newGroup(spec, groupName(spec)); err != nil {
+		return nil, err
+	}
+	return k.clone(box, s.group)
+}
+
+// newGroup returns nil where there is no cgroup v2.
+func (k *Keeper) newGroup(spec *LaunchSpec, name string) (*cgroup.Group, error) {
+	if k.tree == nil {
+		return nil, nil
+	}
+	return k.tree.Create(spec.Herd, name, cgroup.Limits{Memory: spec.Limits.Memory, Pids: spec.Limits.Pids})
+}
+
+func (k *Keeper) clone(box *sandbox.Spec, group *cgroup.Group) (p *sandbox.Process, err error) {
+	if group != nil {
+		if box.CgroupFD, err = group.FD(); err != nil {
+			return nil, err
+		}
+		defer unix.Close(box.CgroupFD)
+	}
+	if p, err = k.launcher.Start(box); err != nil {
+		return nil, err
+	}
+	// When the node as a whole runs out of memory, a slice goes before the node's own.
+	if err := sandbox.WriteFile("/proc/"+strconv.Itoa(p.PID)+"/oom_score_adj", "500"); err != nil && !errors.Is(err, os.ErrNotExist) {
+		p.Abandon()
+		return nil, errors.Join(fmt.Errorf("out-of-memory score: %w", err), p.Destroy())
+	}
+	return p, nil
+}
+
 // groupName is unique per attempt: none of the three parts can hold '~' or '@'.
 func groupName(l *LaunchSpec) string {
 	return l.Run + "~" + l.Slice + "@" + strconv.FormatUint(l.Epoch, 10)
 }
+
+// streams are a slice's channel, standard output and standard error, in that order.
+type streams struct {
+	outer, inner [3]*os.File // the node's ends, and the slice's
+}
+
+func newStreams() (s streams, err error) {
+	for i, pair := range []func() (a, b *os.File, err error){slicechan.Pair, logPipe, logPipe} {
+		if s.outer[i], s.inner[i], err = pair(); err != nil {
+			s.close()
+			return streams{}, err
+		}
+	}
+	return s, nil
+}
+
+func (s streams) close() { closeAll(append(s.outer[:], s.inner[:]...)) }
 
 // logPipe makes a pipe whose reading end is non-blocking (the agent polls it) and whose
 // writing end blocks, as programs expect of their standard output.

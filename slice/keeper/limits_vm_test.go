@@ -256,3 +256,18 @@ func TestVMUnkillableSliceFences(t *testing.T) {
 	n.eventually("its cgroup is empty", n.k.emptyTree)
 	n.stop = func() error { return nil }
 }
+
+func TestVMParkedSandboxIsLikeAnyOther(t *testing.T) { TestParkedSandboxIsLikeAnyOther(t) }
+
+func TestVMParkedSandboxHasItsLimits(t *testing.T) {
+	n := startNode(t, nil)
+	n.lease(time.Hour)
+	pid := n.park(unchanged)
+	s := n.spec("s", "memhog")
+	if h := n.launch(s); h.PID != pid {
+		t.Errorf("process %d runs, and %d was parked", h.PID, pid)
+	}
+	if e := n.exit(s.ID); e.Reason != ReasonOOM {
+		t.Errorf("it ended as %+v", e)
+	}
+}

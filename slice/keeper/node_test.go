@@ -117,7 +117,7 @@ func (n *node) start(change func(*Config)) {
 	n.t.Helper()
 	cfg := Config{
 		Socket: filepath.Join(n.dir, "sock"), StateDir: filepath.Join(n.dir, "state"), Unenforced: true,
-		FenceGrace: 20 * time.Second, SetupTimeout: 60 * time.Second,
+		FenceGrace: 20 * time.Second, SetupTimeout: 60 * time.Second, ParkFor: time.Hour,
 		Log: slog.New(slog.NewTextHandler(testLog{n.t}, nil)),
 	}
 	change(&cfg)

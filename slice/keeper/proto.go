@@ -159,7 +159,7 @@ type Exit struct {
 // Usage is what a slice has used; zero where the node cannot measure it.
 type Usage struct {
 	CPU        time.Duration `json:"cpu"`
-	System     time.Duration `json:"system,omitempty"` // the part of CPU in the kernel; only after the exit
+	System     time.Duration `json:"system,omitempty"` // the part of CPU in the kernel
 	Memory     int64         `json:"memory,omitempty"` // bytes now; 0 after the exit
 	MemoryPeak int64         `json:"memory_peak"`      // bytes
 }
@@ -184,8 +184,9 @@ type Capabilities struct {
 	// NotEnforced lists, one sentence each, the promises of isolation this node does not keep.
 	// Empty on the appliance; never empty without --unenforced.
 	NotEnforced []string `json:"not_enforced,omitempty"`
-	Boot        string   `json:"boot"`   // id of this keeper process: it changes when slices were lost
-	Slices      int      `json:"slices"` // held, exits not yet acknowledged included
+	Boot        string   `json:"boot"`             // id of this keeper process: it changes when slices were lost
+	Slices      int      `json:"slices"`           // held, exits not yet acknowledged included
+	Parked      int      `json:"parked,omitempty"` // sandboxes that are set up and wait for a launch
 	// Deadline is the deadman's, on CLOCK_BOOTTIME; 0: none set yet, nothing can be launched.
 	Deadline time.Duration `json:"deadline"`
 }

@@ -5,10 +5,13 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/netpol"
@@ -36,10 +39,22 @@ func (r records) put(rec *record) error {
 		return err
 	}
 	p := r.path(rec.Slice.ID)
-	if err := os.WriteFile(p+".new", b, 0o600); err != nil {
-		return err
+	// Package os would make twice as many system calls, and every launch waits for them.
+	fd, err := unix.Open(p+".new", unix.O_WRONLY|unix.O_CREAT|unix.O_TRUNC|unix.O_CLOEXEC, 0o600)
+	if err == nil {
+		var n int
+		if n, err = unix.Write(fd, b); err == nil && n < len(b) {
+			err = io.ErrShortWrite
+		}
+		err = errors.Join(err, unix.Close(fd))
 	}
-	return os.Rename(p+".new", p)
+	if err == nil {
+		err = unix.Rename(p+".new", p)
+	}
+	if err != nil {
+		return &os.PathError{Op: "write", Path: p, Err: err}
+	}
+	return nil
 }
 
 func (r records) remove(id string) error {

@@ -154,9 +154,9 @@ func (k *Keeper) do(ctx context.Context, req *request, files []*os.File) (*reply
 		return rep, nil, k.setHerd(req.Herd, req.Limits)
 	case opCapabilities:
 		k.mu.Lock()
-		n := len(k.slices)
+		n, parked := len(k.slices), k.countParked()
 		k.mu.Unlock()
-		rep.Capabilities = &Capabilities{NotEnforced: k.lacks(), Boot: k.boot, Slices: n, Deadline: k.deadman.deadline()}
+		rep.Capabilities = &Capabilities{NotEnforced: k.lacks(), Boot: k.boot, Slices: n, Parked: parked, Deadline: k.deadman.deadline()}
 		return rep, nil, nil
 	}
 	return nil, nil, errs.E(errs.Unimplemented, "", "operation %q", req.Op)

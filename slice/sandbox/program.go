@@ -30,6 +30,8 @@ type program struct {
 	calls   []call
 	section string
 	alive   []any // what the calls' arguments point to
+	// next follows the last call. It is set while the child waits in that call.
+	next *program
 
 	// On the heap as all of the program is: a goroutine's stack may move, and whoever holds an
 	// address as a number, as the kernel does, is not told.
@@ -216,18 +218,25 @@ func (p *program) fork() syscall.Errno {
 // signalBytes is the size of the kernel's set of signals.
 const signalBytes = 8
 
-// runProgram is where the child begins.
+// runProgram is where the child begins. It ends the process with exitSetup at the first call that fails.
 //
 //lint:ignore U1000 vfork calls it
 //go:norace
 //go:nosplit
-func runProgram(p *program) { p.run() }
+func runProgram(p *program) {
+	for p != nil && p.run() {
+		p = p.next
+	}
+	for {
+		syscall.RawSyscall6(unix.SYS_EXIT_GROUP, exitSetup, 0, 0, 0, 0, 0)
+	}
+}
 
-// run makes the calls, and ends the process with exitSetup at the first that fails.
+// run makes the calls, and reports whether all succeeded.
 //
 //go:norace
 //go:nosplit
-func (p *program) run() {
+func (p *program) run() bool {
 	for i := 0; i < len(p.calls); i++ {
 		c := &p.calls[i]
 		for j := range c.from {
@@ -244,16 +253,14 @@ func (p *program) run() {
 			p.report = [reportSize]byte{failed, byte(i), byte(i >> 8), byte(e), byte(e >> 8), byte(e >> 16), byte(e >> 24)}
 			// If the parent is gone there is nobody left to tell.
 			syscall.RawSyscall6(unix.SYS_WRITE, p.reportTo, uintptr(unsafe.Pointer(&p.report)), reportSize, 0, 0, 0)
-			break
+			return false
 		}
 		p.results[i] = r
 		if c.as == moves {
 			p.reportTo = c.args[1]
 		}
 	}
-	for {
-		syscall.RawSyscall6(unix.SYS_EXIT_GROUP, exitSetup, 0, 0, 0, 0, 0)
-	}
+	return true
 }
 
 // exitSetup is the status of a set-up that failed; the control socket says why.

@@ -15,6 +15,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -65,6 +66,9 @@ type Spec struct {
 
 	Netns    *os.File // nil: a new one with nothing but loopback
 	CgroupFD int      // -1: the caller's
+
+	// Parked sets the sandbox up ahead, see Process.Park. Args, Env, Stdout, Stderr and Files are left out then.
+	Parked bool
 
 	// Leave takes guards away ("proc", "root", "identity", "seccomp"). Tests show with it
 	// that what a guard prevents would otherwise succeed; nothing else may set it.
@@ -154,12 +158,16 @@ type Process struct {
 	program *program // for what its answer means
 }
 
+var errNoCommand = errors.New("the command must be an absolute path inside the sandbox")
+
+func (s *Spec) hasCommand() bool { return len(s.Args) > 0 && filepath.IsAbs(s.Args[0]) }
+
 // Start clones the process into its namespaces and cgroup. Nothing is set up, and nothing of
 // the bundle runs, before Release; Abandon instead gives the rest up (the caller kills and
 // waits in any case).
 func (l *Launcher) Start(s *Spec) (*Process, error) {
-	if len(s.Args) == 0 || !filepath.IsAbs(s.Args[0]) {
-		return nil, errors.New("the command must be an absolute path inside the sandbox")
+	if !s.Parked && !s.hasCommand() {
+		return nil, errNoCommand
 	}
 	filter := l.filters[s.Kind]
 	if filter == nil {
@@ -179,7 +187,7 @@ func (l *Launcher) Start(s *Spec) (*Process, error) {
 	}
 	defer null.Close()
 	var fds []uintptr
-	for _, f := range append([]*os.File{null, s.Stdout, s.Stderr}, s.Files...) {
+	for _, f := range append([]*os.File{null, cmp.Or(s.Stdout, null), cmp.Or(s.Stderr, null)}, s.Files...) {
 		fd, err := rawFD(f)
 		if err != nil {
 			return nil, err
@@ -207,7 +215,7 @@ func (l *Launcher) Start(s *Spec) (*Process, error) {
 		return nil, fmt.Errorf("clone the sandbox: %w", errors.Join(err, ours.Close()))
 	}
 	if err := mapIDs(p.PID, s.ID, s.Host); err != nil {
-		return nil, fmt.Errorf("clone the sandbox: give it its users: %w", errors.Join(err, p.destroy(), ours.Close()))
+		return nil, fmt.Errorf("clone the sandbox: give it its users: %w", errors.Join(err, p.Destroy(), ours.Close()))
 	}
 	runtime.KeepAlive(s)
 	return p, nil
@@ -268,7 +276,7 @@ func (l *Launcher) clone(s *Spec, process *Process) error {
 	}
 	process.PID, process.PidFD = int(p.pid), int(p.pidFD)
 	if err != nil {
-		return errors.Join(errSetupKilled, process.destroy())
+		return errors.Join(errSetupKilled, process.Destroy())
 	}
 	// The flag is PIDFD_NONBLOCK.
 	if err := unix.SetNonblock(process.PidFD, true); err != nil {
@@ -277,8 +285,8 @@ func (l *Launcher) clone(s *Spec, process *Process) error {
 	return nil
 }
 
-// destroy ends a process that nobody has heard of yet.
-func (p *Process) destroy() error {
+// Destroy ends a process that nobody else waits for, and closes PidFD.
+func (p *Process) Destroy() error {
 	defer unix.Close(p.PidFD)
 	if err := unix.Kill(p.PID, unix.SIGKILL); err != nil {
 		return os.NewSyscallError("kill", err)
@@ -304,6 +312,11 @@ func (p *Process) Release(timeout time.Duration) error {
 	if _, err := p.control.Write([]byte{0}); err != nil && !errors.Is(err, unix.EPIPE) {
 		return fmt.Errorf("release the sandbox: %w", err)
 	}
+	return p.executed()
+}
+
+// executed waits until the bundle has been executed, or returns the step that failed.
+func (p *Process) executed() error {
 	answer, err := io.ReadAll(p.control)
 	if err != nil && !errors.Is(err, unix.ECONNRESET) {
 		return fmt.Errorf("set up the sandbox: %w", err)

@@ -14,16 +14,15 @@ import (
 // fds become 0, 1, 2, …: those of the slice, the control socket, and the detached mount of
 // the bundle if there is one (bundle is its number then, else -1).
 func compile(s *Spec, fds []uintptr, bundle int, filter []unix.SockFilter) *program {
-	b := &builder{program: &program{
+	b := newBuilder(s, &program{
 		theirs:   fds[3+len(s.Files)],
 		reportTo: fds[3+len(s.Files)],
 		calls:    make([]call, 0, 256+2*len(fds)), // what it takes, about
-	}, s: s, bundle: num(bundle)}
+	})
+	b.bundle = num(bundle)
 	host := []byte(s.Hostname)
-	if h := s.Host; h != nil {
-		b.user, b.group, host = int(h.UID), int(h.GID), []byte(h.Name)
-	} else if s.ID != 0 {
-		b.user, b.group = 1, 1
+	if s.Host != nil {
+		host = []byte(s.Host.Name)
 	}
 	b.do("signals", unix.SYS_RT_SIGPROCMASK, num(unix.SIG_SETMASK), b.pointer(unsafe.Pointer(new(uint64))), num(0), num(signalBytes))
 	b.do("begin", unix.SYS_WRITE, num(b.reportTo), b.bytes([]byte{begun}), num(1))
@@ -55,18 +54,39 @@ func compile(s *Spec, fds []uintptr, bundle int, filter []unix.SockFilter) *prog
 	b.section = ""
 	b.do("host name", unix.SYS_SETHOSTNAME, b.bytes(host), num(len(host)))
 	b.rlimits()
-	b.identity()
+	b.boundCapabilities()
 	b.section = ""
 	b.do("descriptors", unix.SYS_CLOSE_RANGE, num(3+len(s.Files)), num(^uint32(0)), num(unix.CLOSE_RANGE_CLOEXEC))
 	if !b.leave("seccomp") {
 		prog := &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 		b.do("system call filter", unix.SYS_PRCTL, num(unix.PR_SET_SECCOMP), num(unix.SECCOMP_MODE_FILTER), b.pointer(unsafe.Pointer(prog)))
 	}
-	b.do("report", unix.SYS_WRITE, num(b.control()), b.bytes([]byte{ready}), num(1))
-	b.exactly(1)
-	b.do("execute "+s.Args[0], unix.SYS_EXECVE, b.text(s.Args[0]), b.texts(s.Args), b.texts(s.Env))
+	if s.Parked {
+		b.park()
+	} else {
+		b.execute(b.control())
+	}
 	b.results = make([]uintptr, len(b.calls))
 	return b.program
+}
+
+// execute takes the slice's identity and executes the bundle.
+func (b *builder) execute(control int) {
+	b.identity()
+	b.section = ""
+	b.do("report", unix.SYS_WRITE, num(control), b.bytes([]byte{ready}), num(1))
+	b.exactly(1)
+	b.do("execute "+b.s.Args[0], unix.SYS_EXECVE, b.text(b.s.Args[0]), b.texts(b.s.Args), b.texts(b.s.Env))
+}
+
+func newBuilder(s *Spec, p *program) *builder {
+	b := &builder{program: p, s: s}
+	if h := s.Host; h != nil {
+		b.user, b.group = int(h.UID), int(h.GID)
+	} else if s.ID != 0 {
+		b.user, b.group = 1, 1
+	}
+	return b
 }
 
 // builder is a program being written.
@@ -139,8 +159,8 @@ const secureBits = 1<<0 | 1<<1 | // NOROOT
 // capabilities is how many there can be: the kernel keeps them in 64 bits.
 const capabilities = 64
 
-// identity gives up everything that could be used to get something back.
-func (b *builder) identity() {
+// boundCapabilities gives up everything that could be used to get capabilities back.
+func (b *builder) boundCapabilities() {
 	if b.leave("identity") {
 		return
 	}
@@ -153,6 +173,14 @@ func (b *builder) identity() {
 		}
 	}
 	b.do("lock securebits", unix.SYS_PRCTL, num(unix.PR_SET_SECUREBITS), num(secureBits), num(0), num(0), num(0))
+}
+
+// identity becomes the slice's user, without capabilities.
+func (b *builder) identity() {
+	if b.leave("identity") {
+		return
+	}
+	b.section = "identity"
 	if b.user != 0 {
 		b.do("set gid", unix.SYS_SETRESGID, num(b.group), num(b.group), num(b.group))
 		b.do("set uid", unix.SYS_SETRESUID, num(b.user), num(b.user), num(b.user))

@@ -59,6 +59,7 @@ func newKeeperCmd() *cobra.Command {
 			}
 			cfg.FenceGrace = time.Duration(scale * float64(fenceGrace))
 			cfg.SetupTimeout = time.Duration(scale * float64(setupTimeout))
+			cfg.ParkFor = time.Duration(scale * float64(keeper.ParkFor))
 			if delegated {
 				if err := enterDelegated(&cfg); err != nil {
 					return err

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/tools/netcluster"
 )
 
 // addGPUs gives n2 two GPUs at the next start of its agent. They are copies of /dev/zero outside the shared folders.
@@ -61,6 +63,12 @@ func (s *jobSite) whatNodesProvide(t *testing.T) {
 		if out, err := s.host.Shell(t.Context(), 0, 0, "/", "ls /var/lib/runink/agent/roots | wc -l").CombinedOutput(); err != nil || string(out) != "3\n" {
 			t.Errorf("the node has unpacked %q roots, want 3: %v", out, err)
 		}
+		libraries := filepath.Join(s.root, "private/libraries")
+		if err := errors.Join(os.Mkdir(libraries, 0o755), os.WriteFile(libraries+"/libcuda.so.9", []byte("driver"), 0o644),
+			os.Symlink("libcuda.so.9", libraries+"/libcuda.so.1"), os.Symlink(libraries, s.host.Settings()+"/gpu-libraries")); err != nil {
+			t.Fatal(err)
+		}
+		typed(`LD_LIBRARY_PATH=/mine sbatch -QW -o out -G 1 --container $S/image --wrap 'echo ${LD_LIBRARY_PATH#*:}; cat ${LD_LIBRARY_PATH%:*}/libcuda.so.1'; cat out`, `/mine\ndriver`)
 		typed(`sbatch -QW -o out2 --container $S/roots-own.tgz --wrap true 2>/dev/null; echo $?; cat out2`, `1\nrunink: error: --container: open .*roots-own.tgz: permission denied.*`)
 		typed(`sbatch --container /etc --wrap true; echo $?`, `(?s).*/etc is not in a folder that is shared with jobs.*\n1`)
 	})
@@ -71,6 +79,12 @@ func (s *jobSite) whatNodesProvide(t *testing.T) {
 				`ext2/ext3\nfits\n.*No space left on device`)
 		}
 		typed(`sbatch --tmp 900T --wrap true; echo $?`, `(?s).*disk.*\n1`)
+	})
+	t.Run("elements of an array start in parked sandboxes", func(t *testing.T) {
+		s.shell(t)(`sbatch -QW --mem 77M -a 1-6%1 -o out%a --wrap 'mkdir /tmp/mine; id -un'; sort -u out*`, "ada")
+		if log, err := os.ReadFile(s.host.Log(netcluster.Keeper)); err != nil || !strings.Contains(string(log), "parked=true") {
+			t.Errorf("no job started in one: %v", err)
+		}
 	})
 	t.Run("a health program drains its node", func(t *testing.T) {
 		typed := s.shell(t)
