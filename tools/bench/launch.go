@@ -22,6 +22,7 @@ import (
 // started is what one start of the program took, from the decision to start it.
 type started struct {
 	first time.Duration // to its first instruction
+	cold  time.Duration // the same without a parked sandbox; only of ours
 	exit  time.Duration // until its end was seen
 	gone  time.Duration // until nothing of it was left
 	cpu   time.Duration // of the command and all it waited for; of our keeper it is not known per start
@@ -85,9 +86,11 @@ func launchHere(ctx context.Context, b *bench) error {
 	if err := image.GoBuild(ctx, b.root, "./tools/bench/first", program); err != nil {
 		return err
 	}
-	return launchProgram(ctx, b, launchPlace{
-		name: "launch", program: program, runink: filepath.Join(b.root, "bin", "runink"), rounds: b.repeats(200, 5),
-	})
+	runink := filepath.Join(b.root, "bin", "runink")
+	if err := launchProgram(ctx, b, launchPlace{name: "launch", program: program, runink: runink, rounds: b.repeats(200, 5)}); err != nil {
+		return err
+	}
+	return handOver(ctx, b, runink)
 }
 
 // launchPlace is where the comparison is made.
@@ -136,7 +139,8 @@ func launchProgram(ctx context.Context, b *bench, at launchPlace) (err error) {
 	exit := func(s started) time.Duration { return s.exit }
 	gone := func(s started) time.Duration { return s.gone }
 	for _, p := range []part{
-		{"first-instruction", first, first, "from the decision to the first instruction of the same static program"},
+		{"first-instruction", first, first, "from the decision to the first instruction of the same static program, in a parked sandbox"},
+		{"first-instruction-cold", func(s started) time.Duration { return s.cold }, first, "the same when no sandbox is parked"},
 		{"exit-seen", exit, exit, "from the decision until the end is known; a peer's end is that of its command, which has cleaned up by then"},
 		{"gone", gone, exit, "the same, and our keeper has cleaned up as well"},
 	} {
@@ -158,8 +162,8 @@ func launchProgram(ctx context.Context, b *bench, at launchPlace) (err error) {
 			theirs += s.cpu
 		}
 		r := Result{
-			Name: at.name + "/cpu", Value: cpu.Seconds() * 1e3 / float64(len(ours)), Unit: "ms",
-			Isolation: k.isolation, Note: "processor time a start, the program's included, mean; what the kernel does later, as taking network namespaces apart, is nobody's; " + peer.name + ": " + peer.isolation,
+			Name: at.name + "/cpu", Value: cpu.Seconds() * 1e3 / float64(2*len(ours)), Unit: "ms",
+			Isolation: k.isolation, Note: "processor time a start, the program's and the parking included, mean of parked and cold starts; what the kernel does later, as taking network namespaces apart, is nobody's; " + peer.name + ": " + peer.isolation,
 		}
 		b.add(r.against(peer.name, theirs.Seconds()*1e3/float64(len(ours)), lower))
 	}
@@ -198,7 +202,7 @@ func launchRounds(ctx context.Context, b *bench, k *benchKeeper, peers []starter
 				return nil, 0, nil, err
 			}
 		}
-		s, err := k.start(ctx, round)
+		s, err := k.round(ctx, round)
 		if err != nil {
 			return nil, 0, nil, fmt.Errorf("runink: %w", err)
 		}

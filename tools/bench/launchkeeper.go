@@ -144,15 +144,43 @@ func processorTime(stat []byte) (time.Duration, error) {
 	return time.Duration((own + waited) * float64(time.Second/ticksPerSecond)), err
 }
 
-// start launches one slice, as an agent does, and waits for its end by its pidfd.
-func (k *benchKeeper) start(ctx context.Context, i int) (started, error) {
-	run := "bench" + strconv.Itoa(i)
-	id := keeper.Key(run, "first", 1)
-	spec := &keeper.LaunchSpec{
-		ID: id, Run: run, Slice: "first", Epoch: 1, Herd: "bench", Bundle: k.bundle,
-		Args:   []string{"/bundle/first"},
+func (k *benchKeeper) spec(run int, slice string, args ...string) *keeper.LaunchSpec {
+	name := "bench" + strconv.Itoa(run)
+	return &keeper.LaunchSpec{
+		ID: keeper.Key(name, slice, 1), Run: name, Slice: slice, Epoch: 1, Herd: "bench", Bundle: k.bundle, Args: args,
 		Limits: keeper.Limits{MilliCPU: launchCPU, Memory: launchMemory, Pids: launchPids},
 	}
+}
+
+// round starts a slice like the one of the round before, for which a sandbox is parked, and a slice of a new name, for
+// which none is. It waits for the keeper to park the next sandbox, so that this work slows no peer.
+func (k *benchKeeper) round(ctx context.Context, i int) (s started, err error) {
+	run := 2 * i
+	for parked := 0; parked == 0; run++ { // a second time only if no sandbox was parked, as in the first round
+		if run == 2*i+2 {
+			return s, errors.New("the keeper parks no sandbox")
+		}
+		if s, err = k.start(ctx, k.spec(run, "first", "/bundle/first")); err != nil {
+			return s, err
+		}
+		for end := time.Now().Add(parkWait); parked == 0 && time.Now().Before(end); time.Sleep(time.Millisecond) {
+			can, err := k.Capabilities(ctx)
+			if err != nil {
+				return s, err
+			}
+			parked = can.Parked
+		}
+	}
+	cold, err := k.start(ctx, k.spec(run, "cold"+strconv.Itoa(i), "/bundle/first"))
+	s.cold = cold.first
+	return s, err
+}
+
+// parkWait is far above what an emulated machine takes to park a sandbox.
+const parkWait = 2 * time.Second
+
+// start launches one slice, as an agent does, and waits for its end by its pidfd.
+func (k *benchKeeper) start(ctx context.Context, spec *keeper.LaunchSpec) (started, error) {
 	begin := monotonic()
 	h, err := k.Launch(ctx, spec, nil)
 	if err != nil {
@@ -165,7 +193,7 @@ func (k *benchKeeper) start(ctx context.Context, i int) (started, error) {
 		}
 	}
 	end := monotonic()
-	at, err := k.collect(ctx, id, h.Stdout)
+	at, err := k.collect(ctx, spec.ID, h.Stdout)
 	if err != nil {
 		return started{}, err
 	}

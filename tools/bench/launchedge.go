@@ -1,0 +1,75 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/runink/runink/image"
+	"github.com/runink/runink/slice/keeper"
+)
+
+// handOver measures how long a frame takes from one slice to another of the same node, over the edge that pipelines use.
+func handOver(ctx context.Context, b *bench, runink string) (err error) {
+	dir := filepath.Join(b.dir, "handover")
+	bundle := filepath.Join(dir, "bundle")
+	if err := os.MkdirAll(bundle, 0o755); err != nil {
+		return err
+	}
+	if err := image.GoBuild(ctx, b.root, "./tools/bench/handover", filepath.Join(bundle, "handover")); err != nil {
+		return err
+	}
+	k, err := startKeeper(ctx, runink, dir)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, k.stop()) }()
+	k.bundle = bundle
+	frames := pick(b, 2000, 50)
+	for _, kib := range []int{4, 64} {
+		micros, err := k.handOver(ctx, frames, kib)
+		if err != nil {
+			return fmt.Errorf("hand-over: %w", err)
+		}
+		b.add(Result{
+			Name: fmt.Sprintf("launch/hand-over/%dKiB", kib), Value: median(micros), Unit: "µs", Isolation: k.isolation,
+			Note: fmt.Sprintf("from the data in one slice to the checked frame in another, which was idle; 99th percentile %s µs", number(quantile(micros, 0.99))),
+		})
+	}
+	return nil
+}
+
+func (k *benchKeeper) handOver(ctx context.Context, frames, kib int) (micros []float64, err error) {
+	receive := k.spec(kib, "receive", "/bundle/handover", "receive")
+	send := k.spec(kib, "send", "/bundle/handover", "send", strconv.Itoa(frames), strconv.Itoa(kib<<10))
+	receive.LocalEdges, send.LocalEdges = []keeper.LocalEdge{{Peer: "send"}}, []keeper.LocalEdge{{Peer: "receive"}}
+	var outputs []io.Reader
+	for _, spec := range []*keeper.LaunchSpec{receive, send} {
+		h, err := k.Launch(ctx, spec, nil)
+		if err != nil {
+			return nil, err
+		}
+		defer h.Close()
+		outputs = append(outputs, h.Stdout, h.Stderr)
+	}
+	out, err := io.ReadAll(io.MultiReader(outputs...))
+	if err != nil {
+		return nil, err
+	}
+	for line := range strings.Lines(string(out)) {
+		d, err := printed(line)
+		if err != nil {
+			return nil, err
+		}
+		micros = append(micros, d.Seconds()*1e6)
+	}
+	if len(micros) != frames {
+		return nil, fmt.Errorf("%d of %d frames arrived", len(micros), frames)
+	}
+	return micros, nil
+}
