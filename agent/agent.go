@@ -338,7 +338,7 @@ func (a *Agent) start(t *attempt, as *apiv1.SliceAssignment, phase string) error
 		return err
 	}
 	t.bundle, t.leaves, t.address = as.BundleDigest, leavesNode(as, a.cfg.Node), as.Address
-	t.job, t.signals = as.Job, make(chan []slicechan.Signal, 1)
+	t.job, t.allowed, t.signals = as.Job, as.GetEgress().GetAllowed(), make(chan []slicechan.Signal, 1)
 	t.wantSignals(as.Signals)
 	ctx, cancel := context.WithCancel(a.life)
 	t.cancel = cancel

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -37,6 +38,8 @@ type attempt struct {
 
 	job     bool                    // it is a batch job
 	signals chan []slicechan.Signal // for the job
+	allowed []string                // what the job may reach outside the cluster
+	process atomic.Pointer[os.File] // a pidfd of the job's first process while it runs
 
 	cancel context.CancelFunc // ends preparation and uploads, not the slice
 	done   chan struct{}
@@ -242,6 +245,9 @@ func (t *attempt) follow(ctx context.Context, att *keeper.Attachment) (*keeper.E
 	}
 	metrics := t.collectMetrics(ctx, att.PidFD)
 	defer metrics.end()
+	if t.job {
+		defer t.serveJob(ctx, att.PidFD)()
+	}
 	chanErr := make(chan error, 1)
 	wg.Go(func() { chanErr <- t.broken(ctx, t.serveChannel(ctx, att.Channel, metrics)) })
 

@@ -40,6 +40,12 @@ func (a *Agent) ServeJobs(ctx context.Context, socket string) error {
 	}
 	s := grpc.NewServer(grpc.MaxRecvMsgSize(userRequestSize), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true))
 	apiv1.RegisterJobServiceServer(s, jobProxy{leader: apiv1.NewJobServiceClient(a.cfg.API), waits: make(chan struct{}, openWaits)})
+	apiv1.RegisterStepServiceServer(s, stepProxy{life: ctx, leader: apiv1.NewStepServiceClient(a.cfg.API)})
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	answering, stop := context.WithCancel(ctx)
+	defer stop()
+	wg.Go(func() { a.answerSteps(answering) })
 	defer context.AfterFunc(ctx, s.Stop)()
 	if err := s.Serve(&userListener{UnixListener: l, open: map[userAddr]int{}}); ctx.Err() == nil {
 		return errs.Wrap("serve "+socket, err)

@@ -247,14 +247,14 @@ func leavesNode(as *apiv1.SliceAssignment, node string) bool {
 			return true
 		}
 	}
-	return false
+	return len(as.JobPeers) > 0
 }
 
 // gateway is the node's own overlay address: the first of its /64.
 func gateway(prefix netip.Prefix) netip.Addr { return prefix.Masked().Addr().Next() }
 
 func (t *attempt) policy(as *apiv1.SliceAssignment, n *keeper.Net) netpol.Slice {
-	p := netpol.Slice{HostIf: n.HostIf, Address: n.Address}
+	p := netpol.Slice{HostIf: n.HostIf, Address: n.Address, Peers: jobPeers(as)}
 	for _, e := range as.Edges {
 		peer, err := netip.ParseAddr(e.PeerAddress)
 		if err != nil || e.PeerNode == t.a.cfg.Node {

@@ -16,6 +16,15 @@ import (
 // dialInSlice connects to an address in the network namespace of a slice's process. The address must be numeric: only
 // then does package net make the socket on the calling thread.
 func dialInSlice(ctx context.Context, pidfd *os.File, network, address string) (conn net.Conn, err error) {
+	err = inSlice(pidfd, func() (err error) {
+		conn, err = (&net.Dialer{}).DialContext(ctx, network, address)
+		return err
+	})
+	return conn, err
+}
+
+// inSlice calls f on a thread in the network namespace of a slice's process.
+func inSlice(pidfd *os.File, f func() error) (err error) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		runtime.LockOSThread()
@@ -26,7 +35,7 @@ func dialInSlice(ctx context.Context, pidfd *os.File, network, address string) (
 		}
 		defer node.Close()
 		if err = enterNetwork(pidfd, node); err == nil {
-			conn, err = (&net.Dialer{}).DialContext(ctx, network, address)
+			err = f()
 		}
 		// A thread that cannot return stays locked, and ends with this goroutine.
 		if netns.Set(node) == nil {
@@ -34,7 +43,7 @@ func dialInSlice(ctx context.Context, pidfd *os.File, network, address string) (
 		}
 	})
 	wg.Wait()
-	return conn, err
+	return err
 }
 
 // enterNetwork moves the thread into the network namespace of a process, which must not be the node's.

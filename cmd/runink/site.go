@@ -87,9 +87,9 @@ func newUserCmd() *cobra.Command {
 		},
 		only: func(s *v1.Site) *v1.Site { return &v1.Site{Users: s.Users} },
 		table: func(w io.Writer, s *v1.Site) {
-			row(w, "NAME", "UID", "GID", "GROUPS", "HOME", "HERDS")
+			row(w, "NAME", "UID", "GID", "GROUPS", "HOME", "LOGINS", "HERDS")
 			for _, u := range s.Users {
-				row(w, u.Name, fmt.Sprint(u.Uid), fmt.Sprint(u.Gid), strings.Trim(fmt.Sprint(u.Groups), "[]"), u.Home, strings.Join(u.Herds, ","))
+				row(w, u.Name, fmt.Sprint(u.Uid), fmt.Sprint(u.Gid), strings.Trim(fmt.Sprint(u.Groups), "[]"), u.Home, strings.Join(u.Logins, ","), strings.Join(u.Herds, ","))
 			}
 		},
 	}.commands()
@@ -99,6 +99,7 @@ func newUserCmd() *cobra.Command {
 	f.Int32SliceVar(&groups, "groups", nil, "`IDS` of supplementary groups")
 	f.StringVar(&u.Home, "home", "", "the home folder (default: /home/USER)")
 	f.Int64Var(&u.Shares, "shares", 1, "the user's part in fair share, among the users of each herd")
+	f.StringSliceVar(&u.Logins, "logins", nil, "`IDENTITIES` that may run programs as the user from any machine, such as user:ada@example.org")
 	f.StringSliceVar(&u.Herds, "herds", nil, "the herds that the user's jobs may run in, as with sbatch --account; the first is the default")
 	return c
 }

@@ -49,6 +49,7 @@ var internalRPCs = map[string]bool{
 	"BootstrapService/Offer": true, "BootstrapService/Bootstrap": true,
 	"LoginService/Begin": true, "LoginService/Finish": true, "LoginService/Renew": true, "LoginService/Open": true, // a stranger's request over REST has no body
 	"JoinService/Clock": true, "JoinService/Join": true, "MachineService/Boot": true,
+	"StepService/Open": true, // it streams in both directions
 }
 
 // TestEveryRPCIsMappedOrInternal fails when the protocol grows an RPC that nobody decided

@@ -19,6 +19,7 @@ func All() []service.Definition {
 		accounts.Service(),
 		gauges.Service(),
 		jobs.Service(),
+		jobs.StepService(),
 		notices.Service(),
 		site.Service(),
 		slicetokens.Service(),

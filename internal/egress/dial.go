@@ -25,7 +25,9 @@ type Dialer struct {
 	Herd string
 	// Hosts are what the pipeline names, as host:port.
 	Hosts []string
-	Rules Rules
+	// AnyHost is for a batch job, which names none. Only Rules decide then.
+	AnyHost bool
+	Rules   Rules
 	// Inside reports whether an address belongs to a node or a slice. Rules for names never allow such an address.
 	Inside func(netip.Addr) bool
 	// Through has another process connect, whose network is the machine's; nil: this one does.
@@ -43,7 +45,7 @@ func (d *Dialer) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if err != nil {
 		return nil, errs.E(errs.Invalid, op, "%w", err)
 	}
-	if !slices.ContainsFunc(d.Hosts, func(h string) bool { return strings.EqualFold(h, address) }) {
+	if !d.AnyHost && !slices.ContainsFunc(d.Hosts, func(h string) bool { return strings.EqualFold(h, address) }) {
 		return nil, errs.E(errs.Denied, op, "the pipeline does not name %s", address).
 			WithHint("it may connect to %s", strings.Join(d.Hosts, ", "))
 	}

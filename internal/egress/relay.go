@@ -39,7 +39,7 @@ type relayed struct {
 }
 
 func (r *Relay) dial(ctx context.Context, d *Dialer, address string) (net.Conn, error) {
-	c, err := connector.Ask(ctx, r.conn, relayed{Herd: d.Herd, Hosts: d.Hosts, Rules: d.Rules, Address: address}, address)
+	c, err := connector.Ask(ctx, r.conn, relayed{Herd: d.Herd, Hosts: []string{address}, Rules: d.Rules, Address: address}, address)
 	if e, ok := errors.AsType[*connector.Error](err); ok && e.Permanent {
 		return nil, errs.E(errs.Denied, "", "%w", e.Err).WithHint("%s", e.Hint)
 	}

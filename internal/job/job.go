@@ -22,10 +22,6 @@ const (
 	// Socket is where a host's agent serves JobService to local users. Jobs see its folder at the same path.
 	Socket = "/run/runink-jobs/socket"
 
-	// StepDir is a folder inside each job. srun claims the next step id by creating a file of that name there. The
-	// file holds srun's pid while the step runs and is empty afterwards. Signals for steps go to those pids.
-	StepDir = "/tmp/.runink/steps"
-
 	// InitName is the name under which the runink program is the first process of a job.
 	InitName = "job-init"
 

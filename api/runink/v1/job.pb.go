@@ -490,11 +490,15 @@ func (x *JobSignal) GetBatch() bool {
 
 // JobScript is the private part of a job. The cluster keeps it sealed until the job has ended.
 type JobScript struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Text          []byte                 `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`    // begins with #!
-	Args          [][]byte               `protobuf:"bytes,2,rep,name=args,proto3" json:"args,omitempty"`    // of the script
-	Env           [][]byte               `protobuf:"bytes,3,rep,name=env,proto3" json:"env,omitempty"`      // NAME=VALUE; the job's own SLURM_ variables are added at its start
-	Umask         uint32                 `protobuf:"varint,4,opt,name=umask,proto3" json:"umask,omitempty"` // of the submitting process
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Text  []byte                 `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`    // begins with #!
+	Args  [][]byte               `protobuf:"bytes,2,rep,name=args,proto3" json:"args,omitempty"`    // of the script
+	Env   [][]byte               `protobuf:"bytes,3,rep,name=env,proto3" json:"env,omitempty"`      // NAME=VALUE; the job's own SLURM_ variables are added at its start
+	Umask uint32                 `protobuf:"varint,4,opt,name=umask,proto3" json:"umask,omitempty"` // of the submitting process
+	// Empty: a script. program: args are the program and its arguments. allocation: the job only runs steps.
+	Kind          string `protobuf:"bytes,10,opt,name=kind,proto3" json:"kind,omitempty"`
+	Terminal      bool   `protobuf:"varint,11,opt,name=terminal,proto3" json:"terminal,omitempty"`                          // the program gets a terminal
+	AwaitAttach   bool   `protobuf:"varint,12,opt,name=await_attach,json=awaitAttach,proto3" json:"await_attach,omitempty"` // the program starts when somebody has attached to the job, or after a minute
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -555,6 +559,27 @@ func (x *JobScript) GetUmask() uint32 {
 		return x.Umask
 	}
 	return 0
+}
+
+func (x *JobScript) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *JobScript) GetTerminal() bool {
+	if x != nil {
+		return x.Terminal
+	}
+	return false
+}
+
+func (x *JobScript) GetAwaitAttach() bool {
+	if x != nil {
+		return x.AwaitAttach
+	}
+	return false
 }
 
 type SubmitJobRequest struct {
@@ -2807,6 +2832,7 @@ type JobLaunch struct {
 	Share         int32                  `protobuf:"varint,6,opt,name=share,proto3" json:"share,omitempty"`        // the position of this node in job.shares
 	Addresses     []string               `protobuf:"bytes,7,rep,name=addresses,proto3" json:"addresses,omitempty"` // of the job's slices, in the order of job.shares
 	Gpus          []int32                `protobuf:"varint,8,rep,packed,name=gpus,proto3" json:"gpus,omitempty"`   // the numbers of this node's GPUs that the job has; the agent sets them
+	Egress        []string               `protobuf:"bytes,20,rep,name=egress,proto3" json:"egress,omitempty"`      // the herd's allow-list; the agent sets it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2897,6 +2923,13 @@ func (x *JobLaunch) GetGpus() []int32 {
 	return nil
 }
 
+func (x *JobLaunch) GetEgress() []string {
+	if x != nil {
+		return x.Egress
+	}
+	return nil
+}
+
 var File_runink_v1_job_proto protoreflect.FileDescriptor
 
 const file_runink_v1_job_proto_rawDesc = "" +
@@ -2964,12 +2997,17 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\tJobSignal\x12!\n" +
 	"\x06number\x18\x01 \x01(\x05B\t\xbaH\x06\x1a\x04\x18@(\x01R\x06number\x122\n" +
 	"\x0ebefore_seconds\x18\x02 \x01(\x03B\v\xbaH\b\"\x06\x18\xff\xff\x03(\x00R\rbeforeSeconds\x12\x14\n" +
-	"\x05batch\x18\x03 \x01(\bR\x05batch\"e\n" +
+	"\x05batch\x18\x03 \x01(\bR\x05batch\"\xd6\x01\n" +
 	"\tJobScript\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\fR\x04text\x12\x12\n" +
 	"\x04args\x18\x02 \x03(\fR\x04args\x12\x10\n" +
 	"\x03env\x18\x03 \x03(\fR\x03env\x12\x1e\n" +
-	"\x05umask\x18\x04 \x01(\rB\b\xbaH\x05*\x03\x18\xff\x03R\x05umask\"\xec\x01\n" +
+	"\x05umask\x18\x04 \x01(\rB\b\xbaH\x05*\x03\x18\xff\x03R\x05umask\x120\n" +
+	"\x04kind\x18\n" +
+	" \x01(\tB\x1c\xbaH\x19r\x17R\x00R\aprogramR\n" +
+	"allocationR\x04kind\x12\x1a\n" +
+	"\bterminal\x18\v \x01(\bR\bterminal\x12!\n" +
+	"\fawait_attach\x18\f \x01(\bR\vawaitAttach\"\xec\x01\n" +
 	"\x10SubmitJobRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1d\n" +
@@ -3198,7 +3236,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\bpriority\x18\x04 \x01(\v2\x16.runink.v1.JobPriorityR\bpriority\x124\n" +
 	"\areasons\x18\x05 \x03(\v2\x1a.runink.v1.PlacementReasonR\areasons\"A\n" +
 	"\x10LaunchJobRequest\x12-\n" +
-	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyB\x06\xbaH\x03\xc8\x01\x01R\x03key\"\x8c\x02\n" +
+	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyB\x06\xbaH\x03\xc8\x01\x01R\x03key\"\xa4\x02\n" +
 	"\tJobLaunch\x12 \n" +
 	"\x03job\x18\x01 \x01(\v2\x0e.runink.v1.JobR\x03job\x12,\n" +
 	"\x06script\x18\x02 \x01(\v2\x14.runink.v1.JobScriptR\x06script\x12#\n" +
@@ -3207,7 +3245,8 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\acluster\x18\x05 \x01(\tR\acluster\x12\x14\n" +
 	"\x05share\x18\x06 \x01(\x05R\x05share\x12\x1c\n" +
 	"\taddresses\x18\a \x03(\tR\taddresses\x12\x12\n" +
-	"\x04gpus\x18\b \x03(\x05R\x04gpus2\xe4\x05\n" +
+	"\x04gpus\x18\b \x03(\x05R\x04gpus\x12\x16\n" +
+	"\x06egress\x18\x14 \x03(\tR\x06egress2\xe4\x05\n" +
 	"\n" +
 	"JobService\x12C\n" +
 	"\x06Submit\x12\x1b.runink.v1.SubmitJobRequest\x1a\x1c.runink.v1.SubmitJobResponse\x12A\n" +

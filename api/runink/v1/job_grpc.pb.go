@@ -38,7 +38,7 @@ const (
 // JobService runs batch scripts on hosts. Users call it at the local socket of a host's agent, which sets caller_uid to
 // the uid of the calling process and passes the call on. Operators call it directly, and their caller_uid is ignored.
 type JobServiceClient interface {
-	// Submit queues a job, or refuses one that could never run.
+	// Submit queues a job, or refuses one that could never run. A caller who is not a node needs a user with its login.
 	Submit(ctx context.Context, in *SubmitJobRequest, opts ...grpc.CallOption) (*SubmitJobResponse, error)
 	// List returns the jobs of the caller's herds. Older jobs that have ended come first, and the others follow by id.
 	List(ctx context.Context, in *ListJobsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListJobsResponse], error)
@@ -184,7 +184,7 @@ func (c *jobServiceClient) Launch(ctx context.Context, in *LaunchJobRequest, opt
 // JobService runs batch scripts on hosts. Users call it at the local socket of a host's agent, which sets caller_uid to
 // the uid of the calling process and passes the call on. Operators call it directly, and their caller_uid is ignored.
 type JobServiceServer interface {
-	// Submit queues a job, or refuses one that could never run.
+	// Submit queues a job, or refuses one that could never run. A caller who is not a node needs a user with its login.
 	Submit(context.Context, *SubmitJobRequest) (*SubmitJobResponse, error)
 	// List returns the jobs of the caller's herds. Older jobs that have ended come first, and the others follow by id.
 	List(*ListJobsRequest, grpc.ServerStreamingServer[ListJobsResponse]) error

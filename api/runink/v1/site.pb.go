@@ -129,9 +129,11 @@ type User struct {
 	Uid   uint32                 `protobuf:"varint,2,opt,name=uid,proto3" json:"uid,omitempty"`  // never root's
 	Gid   uint32                 `protobuf:"varint,3,opt,name=gid,proto3" json:"gid,omitempty"`  // of the primary group
 	// Supplementary groups.
-	Groups        []uint32 `protobuf:"varint,4,rep,packed,name=groups,proto3" json:"groups,omitempty"`
-	Home          string   `protobuf:"bytes,5,opt,name=home,proto3" json:"home,omitempty"`      // the home folder
-	Herds         []string `protobuf:"bytes,6,rep,name=herds,proto3" json:"herds,omitempty"`    // the user's accounts; the first is the default
+	Groups []uint32 `protobuf:"varint,4,rep,packed,name=groups,proto3" json:"groups,omitempty"`
+	Home   string   `protobuf:"bytes,5,opt,name=home,proto3" json:"home,omitempty"`   // the home folder
+	Herds  []string `protobuf:"bytes,6,rep,name=herds,proto3" json:"herds,omitempty"` // the user's accounts; the first is the default
+	// Identities of the API that may run programs as this user, such as user:ada@example.org or account:lab/ci.
+	Logins        []string `protobuf:"bytes,20,rep,name=logins,proto3" json:"logins,omitempty"`
 	Shares        int64    `protobuf:"varint,7,opt,name=shares,proto3" json:"shares,omitempty"` // among the users of each of those accounts; 0: 1
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -205,6 +207,13 @@ func (x *User) GetHome() string {
 func (x *User) GetHerds() []string {
 	if x != nil {
 		return x.Herds
+	}
+	return nil
+}
+
+func (x *User) GetLogins() []string {
+	if x != nil {
+		return x.Logins
 	}
 	return nil
 }
@@ -1126,7 +1135,7 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x03qos\x18\x05 \x03(\v2\x0e.runink.v1.QOSR\x03qos\x12.\n" +
 	"\blicences\x18\x06 \x03(\v2\x12.runink.v1.LicenceR\blicences\x12:\n" +
 	"\freservations\x18\a \x03(\v2\x16.runink.v1.ReservationR\freservations\x126\n" +
-	"\bpriority\x18\b \x01(\v2\x1a.runink.v1.PriorityWeightsR\bpriority\"\x9d\x02\n" +
+	"\bpriority\x18\b \x01(\v2\x1a.runink.v1.PriorityWeightsR\bpriority\"\xeb\x02\n" +
 	"\x04User\x12>\n" +
 	"\x04name\x18\x01 \x01(\tB*\xbaH'r%2#^[a-zA-Z0-9_][a-zA-Z0-9_.@-]{0,63}$R\x04name\x12\x1f\n" +
 	"\x03uid\x18\x02 \x01(\rB\r\xbaH\n" +
@@ -1136,7 +1145,8 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x06groups\x18\x04 \x03(\rB\x15\xbaH\x12\x92\x01\x0f\x10\x80\x01\"\n" +
 	"*\b\x10\x80\x80\x80\x80\b \x00R\x06groups\x12\x1f\n" +
 	"\x04home\x18\x05 \x01(\tB\v\xbaH\br\x06\x18\x80\b:\x01/R\x04home\x12\x1e\n" +
-	"\x05herds\x18\x06 \x03(\tB\b\xbaH\x05\x92\x01\x02\b\x01R\x05herds\x12#\n" +
+	"\x05herds\x18\x06 \x03(\tB\b\xbaH\x05\x92\x01\x02\b\x01R\x05herds\x12L\n" +
+	"\x06logins\x18\x14 \x03(\tB4\xbaH1\x92\x01.\x10\x10\"*r(2&^(user|operator|account|key):.{1,256}$R\x06logins\x12#\n" +
 	"\x06shares\x18\a \x01(\x03B\v\xbaH\b\"\x06\x18\xc0\x84=(\x00R\x06shares\"\xe0\x01\n" +
 	"\x05Mount\x12?\n" +
 	"\x04name\x18\x01 \x01(\tB+\xbaH(r&2$^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$R\x04name\x12\x1c\n" +

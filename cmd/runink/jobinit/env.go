@@ -2,6 +2,7 @@ package jobinit
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 // commandDir holds Slurm's commands inside a job.
 const commandDir = "/bundle/bin"
 
+// variables are the environment of a script or task. sbatch(1) and srun(1) list Slurm's under OUTPUT ENVIRONMENT VARIABLES.
 type variables map[string]string
 
 // set gives variables a value if given is true. Otherwise it removes them, because the job may have inherited them from
@@ -25,54 +27,188 @@ func (v variables) set(given bool, value any, names ...string) {
 	}
 }
 
-// environment returns the submitter's variables with those that sbatch(1) lists under OUTPUT ENVIRONMENT VARIABLES.
-func environment(l *v1.JobLaunch, now time.Time) ([]string, error) {
-	j, spec, u := l.Job, l.Job.Spec, l.User
-	v := variables{"HOME": u.Home, "USER": u.Name, "LOGNAME": u.Name, "PATH": "/usr/local/bin:/usr/bin:/bin"}
-	for _, e := range l.Script.Env {
-		if name, value, ok := strings.Cut(string(e), "="); ok && !strings.HasPrefix(name, "SLURM_STEP") && !strings.HasPrefix(name, "SLURM_ARRAY_") {
+func (v variables) add(env [][]byte) {
+	for _, e := range env {
+		if name, value, ok := strings.Cut(string(e), "="); ok {
 			v[name] = value
 		}
 	}
-	v["PATH"] = commandDir + ":" + strings.TrimPrefix(v["PATH"], commandDir+":")
-	v.set(true, spec.WorkDir, "PWD")
-	v.set(true, "/tmp", "TMPDIR", "SLURM_TMPDIR")
-	v.set(true, j.Id, "SLURM_JOB_ID", "SLURM_JOBID")
-	v.set(true, spec.Name, "SLURM_JOB_NAME")
-	v.set(true, spec.Partition, "SLURM_JOB_PARTITION")
-	v.set(true, spec.Herd, "SLURM_JOB_ACCOUNT")
-	v.set(true, u.Name, "SLURM_JOB_USER")
-	v.set(true, u.Uid, "SLURM_JOB_UID")
-	v.set(true, u.Gid, "SLURM_JOB_GID")
-	v.set(true, l.Cluster, "SLURM_CLUSTER_NAME")
-	v.set(true, j.Node, "SLURM_JOB_NODELIST", "SLURM_NODELIST", "SLURMD_NODENAME", "HOSTNAME")
-	v.set(true, 1, "SLURM_JOB_NUM_NODES", "SLURM_NNODES")
-	v.set(true, 0, "SLURM_PROCID", "SLURM_LOCALID", "SLURM_NODEID")
-	v.set(true, j.Cpus, "SLURM_CPUS_ON_NODE", "SLURM_JOB_CPUS_PER_NODE")
-	v.set(true, max(1, spec.Tasks), "SLURM_TASKS_PER_NODE")
-	v.set(true, now.Unix(), "SLURM_JOB_START_TIME")
-	v.set(spec.TimeLimitSeconds > 0, now.Unix()+spec.TimeLimitSeconds, "SLURM_JOB_END_TIME")
-	v.set(spec.Tasks > 0, spec.Tasks, "SLURM_NTASKS", "SLURM_NPROCS")
-	v.set(spec.CpusPerTask > 0, spec.CpusPerTask, "SLURM_CPUS_PER_TASK")
-	v.set(spec.Memory != 0, j.Memory>>20, "SLURM_MEM_PER_NODE")
-	v.set(spec.MemoryPerCpu > 0, spec.MemoryPerCpu>>20, "SLURM_MEM_PER_CPU")
-	v.set(j.Restarts > 0, j.Restarts, "SLURM_RESTART_COUNT")
-	if j.ArrayId != 0 {
-		all, err := job.ParseIndexes(spec.Array)
-		if err != nil {
-			return nil, err
-		}
-		v.set(true, j.ArrayId, "SLURM_ARRAY_JOB_ID")
-		v.set(true, j.Indexes, "SLURM_ARRAY_TASK_ID")
-		v.set(true, all.Count(), "SLURM_ARRAY_TASK_COUNT")
-		v.set(true, all[0].First, "SLURM_ARRAY_TASK_MIN")
-		v.set(true, all[len(all)-1].Last, "SLURM_ARRAY_TASK_MAX")
-		v.set(true, all[0].Step, "SLURM_ARRAY_TASK_STEP")
-	}
-	var out []string
+}
+
+func (v variables) list() (out []string) {
 	for name, value := range v {
 		out = append(out, name+"="+value)
 	}
 	slices.Sort(out)
-	return out, nil
+	return out
+}
+
+// environment knows the variables of a job on this node.
+type environment struct {
+	*v1.JobLaunch
+	started time.Time
+	array   job.Indexes // of the whole array
+}
+
+func newEnvironment(l *v1.JobLaunch, started time.Time) (e environment, err error) {
+	e = environment{JobLaunch: l, started: started}
+	if l.Job.ArrayId != 0 {
+		e.array, err = job.ParseIndexes(l.Job.Spec.Array)
+	}
+	return e, err
+}
+
+// entering returns the variables of a program that somebody outside the job starts with env.
+func (e environment) entering(env ...[][]byte) variables {
+	v := variables{"HOME": e.User.Home, "USER": e.User.Name, "LOGNAME": e.User.Name, "PATH": "/usr/local/bin:/usr/bin:/bin"}
+	for _, list := range env {
+		v.add(list)
+	}
+	maps.DeleteFunc(v, func(name, _ string) bool {
+		return strings.HasPrefix(name, "SLURM_STEP") || strings.HasPrefix(name, "SLURM_ARRAY_")
+	})
+	v["PATH"] = commandDir + ":" + strings.TrimPrefix(v["PATH"], commandDir+":")
+	v.set(true, e.Job.Spec.WorkDir, "PWD")
+	v.set(true, "/tmp", "TMPDIR", "SLURM_TMPDIR")
+	v.set(true, 0, "SLURM_PROCID", "SLURM_LOCALID")
+	if len(e.Egress) > 0 {
+		v.set(true, "http://"+job.Proxy, "HTTP_PROXY", "HTTPS_PROXY", "http_proxy", "https_proxy")
+		v.set(true, strings.Join(append([]string{"localhost", "127.0.0.1", "::1", "198.18.0.0/16"}, e.nodes()...), ","), "NO_PROXY", "no_proxy")
+	}
+	e.ofJob(v)
+	e.ofNode(v)
+	return v
+}
+
+func (e environment) nodes() (names []string) {
+	for _, s := range e.Job.Shares {
+		names = append(names, s.Node)
+	}
+	return names
+}
+
+// ofJob sets the variables that are the same on all nodes, and in salloc's shell.
+func (e environment) ofJob(v variables) {
+	j, spec, u := e.Job, e.Job.Spec, e.User
+	var tasks, cpus []int32
+	total := int32(0)
+	for _, s := range j.Shares {
+		tasks, cpus, total = append(tasks, s.Tasks), append(cpus, s.Cpus), total+s.Tasks
+	}
+	v.set(true, j.Id, "SLURM_JOB_ID", "SLURM_JOBID")
+	v.set(true, spec.Name, "SLURM_JOB_NAME")
+	v.set(true, spec.Partition, "SLURM_JOB_PARTITION")
+	v.set(true, spec.Herd, "SLURM_JOB_ACCOUNT")
+	v.set(spec.Qos != "", spec.Qos, "SLURM_JOB_QOS")
+	v.set(spec.Reservation != "", spec.Reservation, "SLURM_JOB_RESERVATION")
+	v.set(true, u.Name, "SLURM_JOB_USER")
+	v.set(true, u.Uid, "SLURM_JOB_UID")
+	v.set(true, u.Gid, "SLURM_JOB_GID")
+	v.set(true, e.Cluster, "SLURM_CLUSTER_NAME")
+	v.set(true, job.CompressHosts(e.nodes()), "SLURM_JOB_NODELIST", "SLURM_NODELIST")
+	v.set(true, len(j.Shares), "SLURM_JOB_NUM_NODES", "SLURM_NNODES")
+	v.set(true, job.CompressCounts(cpus), "SLURM_JOB_CPUS_PER_NODE")
+	v.set(true, job.CompressCounts(tasks), "SLURM_TASKS_PER_NODE")
+	v.set(true, e.started.Unix(), "SLURM_JOB_START_TIME")
+	v.set(spec.TimeLimitSeconds > 0, e.started.Unix()+spec.TimeLimitSeconds, "SLURM_JOB_END_TIME")
+	v.set(spec.Tasks > 0 || spec.TasksPerNode > 0, total, "SLURM_NTASKS", "SLURM_NPROCS")
+	v.set(spec.TasksPerNode > 0, spec.TasksPerNode, "SLURM_NTASKS_PER_NODE")
+	v.set(spec.CpusPerTask > 0, spec.CpusPerTask, "SLURM_CPUS_PER_TASK")
+	v.set(spec.Memory != 0, j.Memory>>20, "SLURM_MEM_PER_NODE")
+	v.set(spec.MemoryPerCpu > 0, spec.MemoryPerCpu>>20, "SLURM_MEM_PER_CPU")
+	v.set(j.Restarts > 0, j.Restarts, "SLURM_RESTART_COUNT")
+	for name, asked := range map[string]map[string]int64{"SLURM_GPUS": spec.PerJob, "SLURM_GPUS_PER_NODE": spec.PerNode, "SLURM_GPUS_PER_TASK": spec.PerTask} {
+		v.set(job.GPUs(asked) > 0, job.GPUs(asked), name)
+	}
+	if j.ArrayId != 0 {
+		v.set(true, j.ArrayId, "SLURM_ARRAY_JOB_ID")
+		v.set(true, j.Indexes, "SLURM_ARRAY_TASK_ID")
+		v.set(true, e.array.Count(), "SLURM_ARRAY_TASK_COUNT")
+		v.set(true, e.array[0].First, "SLURM_ARRAY_TASK_MIN")
+		v.set(true, e.array[len(e.array)-1].Last, "SLURM_ARRAY_TASK_MAX")
+		v.set(true, e.array[0].Step, "SLURM_ARRAY_TASK_STEP")
+	}
+}
+
+func (e environment) ofNode(v variables) {
+	share := e.Job.Shares[e.Share]
+	v.set(true, share.Node, "SLURMD_NODENAME", "HOSTNAME")
+	v.set(true, e.Share, "SLURM_NODEID")
+	v.set(true, share.Cpus, "SLURM_CPUS_ON_NODE")
+	v.set(len(e.Gpus) > 0, len(e.Gpus), "SLURM_GPUS_ON_NODE")
+	v.set(len(e.Gpus) > 0, commas(e.Gpus), "SLURM_JOB_GPUS")
+	v.showGPUs(upTo(len(e.Gpus)))
+}
+
+// showGPUs takes positions among the job's GPUs, because drivers number only the devices that the job can open.
+func (v variables) showGPUs(positions []int32) {
+	if len(positions) > 0 {
+		v.set(true, commas(positions), "CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES", "ZE_AFFINITY_MASK", "GPU_DEVICE_ORDINAL")
+	}
+}
+
+// ofStep returns the variables that all tasks of a step on this node have.
+func (e environment) ofStep(g *v1.StepGrant, l *v1.StepLaunch) variables {
+	v := variables{}
+	switch {
+	case l.Inherit:
+		v = e.entering(e.Script.Env, l.Env)
+	case l.Outside:
+		v = e.entering(l.Env)
+	default:
+		v.add(l.Env)
+		e.ofNode(v)
+	}
+	shares, counts := sharesOf(g)
+	var nodes []string
+	var here []int32
+	for _, share := range shares {
+		nodes = append(nodes, e.Job.Shares[share].Node)
+	}
+	for rank, t := range g.Tasks {
+		if t.Share == e.Share {
+			here = append(here, int32(rank))
+		}
+	}
+	v.set(l.Dir != "", l.Dir, "PWD")
+	v.set(true, g.Number, "SLURM_STEP_ID", "SLURM_STEPID")
+	v.set(true, len(g.Tasks), "SLURM_NTASKS", "SLURM_NPROCS", "SLURM_STEP_NUM_TASKS")
+	v.set(true, job.CompressCounts(counts), "SLURM_TASKS_PER_NODE", "SLURM_STEP_TASKS_PER_NODE")
+	v.set(true, job.CompressHosts(nodes), "SLURM_STEP_NODELIST")
+	v.set(true, len(nodes), "SLURM_STEP_NUM_NODES", "SLURM_NNODES")
+	v.set(true, slices.Index(shares, e.Share), "SLURM_NODEID")
+	v.set(true, commas(here), "SLURM_GTIDS")
+	v.set(g.CpusPerTask > 0, g.CpusPerTask, "SLURM_CPUS_PER_TASK")
+	v.set(l.Pmi, pmiFD, "PMI_FD")
+	v.set(l.Pmi, len(g.Tasks), "PMI_SIZE")
+	v.set(l.Pmi, fmt.Sprint(e.Job.Id, ".", g.Number), "PMI_JOBID")
+	return v
+}
+
+// ofTask adds the variables of one task to those of its step.
+func (e environment) ofTask(step variables, t *v1.StepTask, rank, local int, pmi bool) variables {
+	v := maps.Clone(step)
+	v.set(true, rank, "SLURM_PROCID")
+	v.set(true, local, "SLURM_LOCALID")
+	v.set(pmi, rank, "PMI_RANK")
+	v.showGPUs(t.Gpus)
+	var numbers []int32
+	for position, number := range e.Gpus {
+		if len(t.Gpus) == 0 || slices.Contains(t.Gpus, int32(position)) {
+			numbers = append(numbers, number)
+		}
+	}
+	v.set(len(numbers) > 0, commas(numbers), "SLURM_STEP_GPUS")
+	return v
+}
+
+func commas(numbers []int32) string {
+	return strings.ReplaceAll(strings.Trim(fmt.Sprint(numbers), "[]"), " ", ",")
+}
+
+func upTo(n int) (numbers []int32) {
+	for i := range int32(n) {
+		numbers = append(numbers, i)
+	}
+	return numbers
 }

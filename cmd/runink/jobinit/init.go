@@ -1,5 +1,7 @@
 // Package jobinit is the first process of a batch job. It runs inside the job's sandbox as the job's user. It opens the
 // output files, starts the script, reaps orphans, sends the signals that Slurm sends, and tells the node how the script ended.
+// It also starts the tasks of steps, and is the job's proxy to the outside. A job on several nodes has one on each, and only
+// the first runs the script.
 //
 // Nothing relies on it for safety: the keeper enforces the limits, and the kernel kills the job when this process exits.
 package jobinit
@@ -51,11 +53,12 @@ func run(stop <-chan os.Signal, messages <-chan slicechan.Down) (*slicechan.Scri
 	if err := errors.Join(err, f.Close(), proto.Unmarshal(data, l)); err != nil {
 		return nil, fmt.Errorf("read the job: %w", err)
 	}
-	s, err := start(l)
+	s, err := newSupervisor(l, stop, messages)
 	if err != nil {
 		return nil, err
 	}
-	return s.supervise(stop, messages)
+	end, err := s.run()
+	return &slicechan.ScriptEnd{Code: end.GetCode(), Signal: end.GetSignal(), TimedOut: end.GetTimedOut()}, err
 }
 
 // node is the channel to the node's agent.

@@ -3,59 +3,80 @@ package jobinit
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"syscall"
-	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
 )
 
-// script is a job's script that was started.
-type script struct {
-	job    *v1.Job
-	pid    int
-	stderr *os.File
+// scriptFile is the copy of the script that the job runs.
+const scriptFile = "/tmp/.runink/slurm_script"
 
-	delivered uint64 // the last signal of the node
+// script is the script or program of a job, ready to start.
+type script struct {
+	program
+	console *console
+	stdout  *os.File
+	stderr  *os.File
 }
 
-func start(l *v1.JobLaunch) (*script, error) {
-	file := filepath.Join(filepath.Dir(job.StepDir), "slurm_script")
-	if err := errors.Join(os.MkdirAll(job.StepDir, 0o700), os.WriteFile(file, l.Script.Text, 0o700)); err != nil {
-		return nil, err
-	}
-	syscall.Umask(int(l.Script.Umask))
-	if err := os.Chdir(l.Job.Spec.WorkDir); err != nil {
-		return nil, errs.E(errs.Invalid, "", "%w", err).WithHint("submit from a folder that node %s has too, or use --chdir", l.Job.Node)
-	}
-	files, err := openFiles(l.Job)
+// prepare opens the files of the job's script.
+func prepare(e environment) (*script, error) {
+	j, vars := e.Job, e.entering(e.Script.Env)
+	syscall.Umask(int(e.Script.Umask))
+	files, err := openFiles(j)
 	if err != nil {
 		return nil, errs.E(errs.Invalid, "", "%w", err).WithHint("correct --output, --error or --input")
 	}
-	env, err := environment(l, time.Now())
-	if err != nil {
-		return nil, err
+	s := &script{
+		program: program{path: scriptFile, args: texts(e.Script.Args), env: vars.list(), files: files[:], umask: e.Script.Umask},
+		console: &console{file: files[1].Name(), attached: make(chan struct{}, 1), written: make(chan struct{})},
+		stdout:  files[1], stderr: files[2],
 	}
-	args := []string{file}
-	for _, a := range l.Script.Args {
-		args = append(args, string(a))
+	if s.terminal = e.Script.Terminal; s.terminal {
+		master, slave, err := openTerminal(&v1.TerminalSize{Rows: 24, Columns: 80})
+		if err != nil {
+			return nil, err
+		}
+		s.console.terminal, s.files = master, []*os.File{slave, slave, slave}
 	}
-	s := &script{job: l.Job, stderr: files[2]}
-	// In a session of its own, the script's "kill 0" does not reach this process.
-	p, err := os.StartProcess(file, args, &os.ProcAttr{Env: env, Files: files[:], Sys: &syscall.SysProcAttr{Setsid: true}})
-	if err != nil {
-		line, _, _ := bytes.Cut(l.Script.Text, []byte("\n"))
-		err = errs.E(errs.Invalid, "", "the script, which begins with %.100q, cannot start: %w", line, errors.Unwrap(err)).
+	if e.Script.Kind == job.KindProgram {
+		s.path = lookPath(s.args[0], vars["PATH"], j.Spec.WorkDir)
+		return s, nil
+	}
+	s.args = append([]string{scriptFile}, s.args...)
+	return s, errors.Join(os.MkdirAll(filepath.Dir(scriptFile), 0o700), os.WriteFile(scriptFile, e.Script.Text, 0o700))
+}
+
+// start starts the script. In a session of its own, its "kill 0" does not reach this process.
+func (s *script) start(children *Children, l *v1.JobLaunch) (*child, error) {
+	c, err := children.start(s.program)
+	switch line, _, _ := bytes.Cut(l.Script.Text, []byte("\n")); {
+	case err != nil && l.Script.Kind == job.KindProgram:
+		return nil, errs.E(errs.Invalid, "", "%s cannot start: %w", s.args[0], err).WithHint("name a program that the job sees on node %s", l.Job.Node)
+	case err != nil:
+		return nil, errs.E(errs.Invalid, "", "the script, which begins with %.100q, cannot start: %w", line, err).
 			WithHint("name an interpreter that node %s has", l.Job.Node)
-		s.say(err.Error())
-		return nil, err
 	}
-	s.pid = p.Pid
-	return s, p.Release()
+	return c, nil
+}
+
+// record copies the output of the script's terminal, if it has one, into the output file until the script has ended.
+func (s *script) record(c *child) error {
+	if !s.terminal {
+		return nil
+	}
+	var writeErr error
+	err := copyOutput(s.console.terminal, c.ended, func(data []byte) {
+		if _, err := s.stdout.Write(data); err != nil {
+			writeErr = err
+		}
+		s.console.announce()
+	})
+	return errors.Join(err, writeErr)
 }
 
 // openFiles opens standard input, output and error. It makes missing folders, where Slurm would fail without a word.
@@ -79,11 +100,4 @@ func openFiles(j *v1.Job) (files [3]*os.File, err error) {
 		files[2], err = create(stderr)
 	}
 	return files, err
-}
-
-// say writes a line into the job's error file, or into the run's log if that fails.
-func (s *script) say(text string) {
-	if _, err := fmt.Fprintln(s.stderr, "runink: error:", text); err != nil {
-		fmt.Fprintf(os.Stderr, "%s (%v)\n", text, err)
-	}
 }

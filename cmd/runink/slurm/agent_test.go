@@ -58,7 +58,7 @@ func typed(t *testing.T, line, stdin string, stdout, stderr io.Writer) (*process
 	at := slices.IndexFunc(words, func(w string) bool { return !strings.Contains(w, "=") })
 	return &process{
 		name: words[at], env: slices.Clone(words[:at]), uid: 2001, now: noon(),
-		stdin: strings.NewReader(stdin), stdout: bufio.NewWriter(stdout), rawStdout: stdout, stderr: stderr,
+		stdin: strings.NewReader(stdin), stdout: bufio.NewWriter(stdout), rawStdout: stdout, rawStderr: stderr, stderr: stderr,
 	}, words[at+1:]
 }
 

@@ -1,73 +1,89 @@
 package slurm
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
-	"os"
+	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
-	"syscall"
+
+	v1 "github.com/runink/runink/api/runink/v1"
 )
+
+// longestPMIValue is the longest value of the store.
+const longestPMIValue = 1024
 
 // pmiServer lets the tasks of an MPICH program find each other. It speaks version 1 of the Process Management
 // Interface: lines of KEY=VALUE words over an inherited socket, with a key-value store and a barrier.
 type pmiServer struct {
-	size   int
-	aborts chan pmiAbort
-
-	mu      sync.Mutex
+	store   string
+	aborts  chan pmiAbort
+	active  []atomic.Bool // by rank: between init and finalize, when the other tasks depend on this one
 	values  map[string]string
-	arrived int
-	barrier chan struct{} // closed when all tasks have arrived
+	arrived int // at the barrier
 }
 
 // pmiAbort says why the step must end.
 type pmiAbort string
 
-// pmiSession is the connection of one task.
-type pmiSession struct {
-	*pmiServer
-	store  string
-	active atomic.Bool // between init and finalize, when the other tasks depend on this one
-}
-
-func newPMIServer(size int) *pmiServer {
-	return &pmiServer{
-		size: size, aborts: make(chan pmiAbort, 1), barrier: make(chan struct{}),
-		values: map[string]string{"PMI_process_mapping": fmt.Sprintf("(vector,(0,1,%d))", size)},
+func newPMIServer(store string, tasks []*v1.StepTask) *pmiServer {
+	s := &pmiServer{store: store, aborts: make(chan pmiAbort, 1), active: make([]atomic.Bool, len(tasks)), values: map[string]string{}}
+	// Without the mapping, MPICH compares host names.
+	if mapping := processMapping(tasks); len(mapping) < longestPMIValue {
+		s.values["PMI_process_mapping"] = mapping
 	}
+	return s
 }
 
-// connect returns a socket for a task, and serves it until the task closes it or srun exits.
-func (s *pmiServer) connect(store string) (*pmiSession, *os.File, error) {
-	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return nil, nil, os.NewSyscallError("socketpair", err)
-	}
-	session := &pmiSession{pmiServer: s, store: store}
-	go session.serve(os.NewFile(uintptr(pair[0]), "pmi"))
-	return session, os.NewFile(uintptr(pair[1]), "pmi"), nil
-}
-
-func (s *pmiSession) serve(conn *os.File) {
-	defer conn.Close()
-	for lines := bufio.NewScanner(conn); lines.Scan(); {
-		reply, err := s.answer(lines.Text())
-		if err == nil {
-			_, err = fmt.Fprintf(conn, "cmd=%s\n", reply)
+// processMapping tells MPICH which tasks share a node, as blocks of (first node, nodes, tasks on each).
+func processMapping(tasks []*v1.StepTask) string {
+	var shares []int32
+	var blocks [][3]int
+	for len(tasks) > 0 {
+		share, size := tasks[0].Share, 1
+		for size < len(tasks) && tasks[size].Share == share {
+			size++
 		}
-		if err != nil {
-			select {
-			case s.aborts <- pmiAbort(err.Error()):
-			default: // another task has given a reason
+		if tasks = tasks[size:]; !slices.Contains(shares, share) {
+			shares = append(shares, share)
+		}
+		node := slices.Index(shares, share)
+		if n := len(blocks) - 1; n >= 0 && blocks[n][0]+blocks[n][1] == node && blocks[n][2] == size {
+			blocks[n][1]++
+		} else {
+			blocks = append(blocks, [3]int{node, 1, size})
+		}
+	}
+	text := "(vector"
+	for _, b := range blocks {
+		text += fmt.Sprintf(",(%d,%d,%d)", b[0], b[1], b[2])
+	}
+	return text + ")"
+}
+
+// serve answers one request. The last task at a barrier answers all.
+func (s *pmiServer) serve(rank int32, line string, send func(rank int32, line string)) {
+	if strings.TrimSpace(line) == "cmd=barrier_in" {
+		if s.arrived++; s.arrived == len(s.active) {
+			for s.arrived > 0 {
+				s.arrived--
+				send(int32(s.arrived), "cmd=barrier_out rc=0\n")
 			}
 		}
+		return
+	}
+	reply, err := s.answer(rank, line)
+	if err == nil {
+		send(rank, "cmd="+reply+"\n")
+		return
+	}
+	select {
+	case s.aborts <- pmiAbort(err.Error()):
+	default: // another task has given a reason
 	}
 }
 
-func (s *pmiSession) answer(line string) (string, error) {
+func (s *pmiServer) answer(rank int32, line string) (string, error) {
 	line, value, _ := strings.Cut(line, " value=")
 	words := map[string]string{}
 	for word := range strings.FieldsSeq(line) {
@@ -79,47 +95,29 @@ func (s *pmiSession) answer(line string) (string, error) {
 		if words["pmi_version"] != "1" {
 			return "", unsupported("PMI version " + words["pmi_version"])
 		}
-		s.active.Store(true)
+		s.active[rank].Store(true)
 		return "response_to_init pmi_version=1 pmi_subversion=1 rc=0", nil
 	case "get_maxes":
-		return "maxes rc=0 kvsname_max=256 keylen_max=64 vallen_max=1024", nil
+		return "maxes rc=0 kvsname_max=256 keylen_max=64 vallen_max=" + decimal(longestPMIValue), nil
 	case "get_appnum":
 		return "appnum rc=0 appnum=0", nil
 	case "get_universe_size":
-		return "universe_size rc=0 size=" + decimal(s.size), nil
+		return "universe_size rc=0 size=" + decimal(len(s.active)), nil
 	case "get_my_kvsname":
 		return "my_kvsname rc=0 kvsname=" + s.store, nil
 	case "put":
-		s.mu.Lock()
-		defer s.mu.Unlock()
 		s.values[words["key"]] = value
 		return "put_result rc=0", nil
 	case "get":
-		s.mu.Lock()
-		defer s.mu.Unlock()
 		if value, ok := s.values[words["key"]]; ok {
 			return "get_result rc=0 value=" + value, nil
 		}
 		return "get_result rc=-1 msg=key_not_found", nil
-	case "barrier_in":
-		<-s.arrive()
-		return "barrier_out rc=0", nil
 	case "finalize":
-		s.active.Store(false)
+		s.active[rank].Store(false)
 		return "finalize_ack rc=0", nil
 	case "abort":
 		return "", errors.New("a task has called MPI_Abort with code " + words["exitcode"])
 	}
 	return "", unsupported(fmt.Sprintf("the PMI request %.40q", line))
-}
-
-func (s *pmiServer) arrive() <-chan struct{} {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	barrier := s.barrier
-	if s.arrived++; s.arrived == s.size {
-		close(barrier)
-		s.arrived, s.barrier = 0, make(chan struct{})
-	}
-	return barrier
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/runink/runink/internal/job"
 )
 
-// Options that sbatch and srun treat alike.
+// Options that sbatch, srun and salloc treat alike.
 const (
-	tuningOptions = ` acctg-freq= contiguous cores-per-socket= cpu-freq= delay-boot= distribution|m= extra-node-info|B= gpu-bind= gpu-freq=
+	tuningOptions = ` acctg-freq= contiguous cores-per-socket= cpu-freq= delay-boot= extra-node-info|B= gpu-bind= gpu-freq=
 		gres-flags= hint= mail-type= mail-user= mem-bind= no-kill|k? ntasks-per-core= ntasks-per-socket= oversubscribe|s prefer= priority=
 		profile= propagate? sockets-per-node= spread-job switches= threads-per-core= time-min= use-min-nodes verbose|v wckey= `
 	refusedOptions = ` bb= bbf= cluster-constraint= core-spec|S= cpus-per-gpu= deadline= gid= gpus-per-socket= mcs-label=
@@ -40,7 +40,7 @@ func sbatchCommand() command {
 				container=$SBATCH_CONTAINER tmp=
 				exclude|x= gpus|G=$SBATCH_GPUS gpus-per-node=$SBATCH_GPUS_PER_NODE gpus-per-task=$SBATCH_GPUS_PER_TASK gres=$SBATCH_GRES
 				licenses|L= nice? qos|q=$SBATCH_QOS reservation=$SBATCH_RESERVATION`,
-			tuning:  tuningOptions + `get-user-env? wait-all-nodes=`,
+			tuning:  tuningOptions + `distribution|m= get-user-env? wait-all-nodes=`,
 			refused: refusedOptions + `batch= export-file= overcommit|O`,
 		},
 	}

@@ -22,16 +22,17 @@ import (
 
 // process is what a command knows of its surroundings.
 type process struct {
-	name    string
-	env     []string
-	uid     int
-	now     time.Time // in the user's time zone
-	socket  string
-	stepDir string
+	name   string
+	env    []string
+	uid    int
+	now    time.Time // in the user's time zone
+	socket string
+	steps  string // the address of the first process of the job that this process runs in; empty outside
 
 	stdin     io.Reader
 	stdout    *bufio.Writer // keeps the first write error until the flush
-	rawStdout io.Writer     // without the buffer, for tasks
+	rawStdout io.Writer     // without the buffer and the escapes, for the user's own programs
+	rawStderr io.Writer
 	stderr    io.Writer
 
 	cluster string // set by checkCluster if --clusters was given
@@ -48,7 +49,7 @@ type command struct {
 func commands() map[string]command {
 	return map[string]command{
 		"sacct": sacctCommand(), "sbatch": sbatchCommand(), "scancel": scancelCommand(), "scontrol": scontrolCommand(),
-		"sinfo": sinfoCommand(), "squeue": squeueCommand(), "srun": srunCommand(),
+		"sinfo": sinfoCommand(), "squeue": squeueCommand(), "srun": srunCommand(), "salloc": sallocCommand(),
 		"sacctmgr": sacctmgrCommand(), "sprio": sprioCommand(), "sshare": sshareCommand(), "sstat": sstatCommand(),
 	}
 }
@@ -66,8 +67,8 @@ func (e usageError) Unwrap() error { return e.error }
 // Main runs the command of that name, one of job.Commands, and returns its exit code.
 func Main(name string, args []string, stdout, stderr io.Writer) int {
 	p := &process{
-		name: name, env: os.Environ(), uid: os.Geteuid(), now: time.Now(), socket: job.Socket, stepDir: job.StepDir,
-		stdin: os.Stdin, stdout: bufio.NewWriterSize(stdout, 64<<10), rawStdout: stdout, stderr: stderr,
+		name: name, env: os.Environ(), uid: os.Geteuid(), now: time.Now(), socket: job.Socket, steps: ownSteps(),
+		stdin: os.Stdin, stdout: bufio.NewWriterSize(stdout, 64<<10), rawStdout: os.Stdout, rawStderr: os.Stderr, stderr: stderr,
 	}
 	return p.main(context.Background(), args)
 }

@@ -5,28 +5,31 @@ import (
 	"context"
 	"errors"
 	"os"
-	"os/signal"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/jobcall"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
 )
 
 func srunCommand() command {
 	return command{
-		usage: "[OPTION]... PROGRAM [ARGUMENT]...\nRun tasks inside a batch job. Example: srun -n 4 --label hostname",
+		usage: "[OPTION]... PROGRAM [ARGUMENT]...\nRun tasks in a job, or in a new allocation. Example: srun -n 4 --label hostname",
 		run:   (*process).srun, usageCode: 255,
 		options: syntax{
 			inOrder: true,
-			built: `chdir|D= cpus-per-task|c=$SRUN_CPUS_PER_TASK error|e= exact exclusive? export=$SLURM_EXPORT_ENV input|i= job-name|J= jobid=
-				kill-on-bad-exit|K?$SLURM_KILL_BAD_EXIT label|l$SLURM_LABELIO mpi=$SLURM_MPI_TYPE nodelist|w= nodes|N= ntasks|n=
-				ntasks-per-node|tasks-per-node= open-mode=$SLURM_OPEN_MODE output|o= overcommit|O overlap$SLURM_OVERLAP quiet|Q time|t=
-				unbuffered|u$SLURM_UNBUFFEREDIO wait|W= help|h`,
-			tuning: tuningOptions + `accel-bind= account|A= comment= cpu-bind|cpu_bind= disable-status|X external-launcher mem= mem-per-cpu=
-				msg-timeout= partition|p= quit-on-interrupt slurmd-debug= whole`,
-			refused: refusedOptions + `bcast? begin|b= clusters|M= constraint|C= dependency|d= epilog= gpus|G= gpus-per-node= gpus-per-task= gres=
-				het-group= hold|H immediate|I? multi-prog preserve-env|E prolog= pty qos|q= relative|r= reservation= signal= task-epilog=
-				bcast-exclude= compress? no-allocate|Z resv-ports? send-libs? task-prolog= test-only x11?`,
+			built: allocationOptions + shapeOptions + `chdir|D= distribution|m= error|e= exact export=$SLURM_EXPORT_ENV input|i= jobid=
+				kill-on-bad-exit|K?$SLURM_KILL_BAD_EXIT label|l$SLURM_LABELIO mpi=$SLURM_MPI_TYPE open-mode=$SLURM_OPEN_MODE output|o= overcommit|O
+				overlap$SLURM_OVERLAP pty relative|r= unbuffered|u$SLURM_UNBUFFEREDIO wait|W= cpus-per-task|c=$SRUN_CPUS_PER_TASK`,
+			tuning: tuningOptions + `accel-bind= cpu-bind|cpu_bind= disable-status|X external-launcher msg-timeout= quit-on-interrupt slurmd-debug= whole`,
+			refused: refusedOptions + `x11? bcast? epilog= het-group= multi-prog preserve-env|E prolog= task-epilog= bcast-exclude= compress?
+				no-allocate|Z resv-ports? send-libs? task-prolog= test-only`,
 		},
 	}
 }
@@ -37,112 +40,189 @@ type step struct {
 	o    *options
 	argv []string
 	vars environment
+	spec *v1.JobSpec // of its options
+	job  uint64
 
-	id, tasks     int
-	cpus, jobCPUs int
+	call  *jobcall.Call
+	grant *v1.StepGrant
+	pmi   *pmiServer // nil with --mpi=none
+
 	killOnFailure bool
-	appendOutput  bool
-	pmi           *pmiServer    // nil with --mpi=none
 	limit         time.Duration // 0: none
 	afterFirst    time.Duration // how long tasks may run after the first has ended; 0: no limit
 }
 
-func (p *process) srun(ctx context.Context, o *options, args []string) (err error) {
-	if _, err := os.Stat(p.stepDir); err != nil || p.getenv("SLURM_JOB_ID") == "" {
-		return unsupported("srun outside a batch job").WithHint("use sbatch --wait --wrap 'srun PROGRAM'")
-	}
+func (p *process) srun(ctx context.Context, o *options, args []string) error {
 	if len(args) == 0 {
 		return invalid("no command given to execute")
 	}
-	s := p.newStep(o, args)
-	if o.err != nil {
-		return o.err
-	}
-	if s.cpus > s.jobCPUs && !o.has("overcommit") {
-		return invalid("More processors requested than permitted: the step needs %d CPUs, and the job has %d", s.cpus, s.jobCPUs).
-			WithHint("raise sbatch's --ntasks or --cpus-per-task, or use srun --overcommit")
-	}
-	// A step inside a step would wait for the CPUs of its own parent.
-	if !o.has("overlap") && p.getenv("SLURM_STEP_ID") == "" {
-		locks, err := s.reserveCPUs(ctx)
-		if err != nil {
-			return err
-		}
-		defer locks.Close()
-	}
-	signals := make(chan os.Signal, 16)
-	signal.Notify(signals, syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGUSR1, syscall.SIGUSR2,
-		syscall.SIGALRM, syscall.SIGCONT, syscall.SIGXCPU, syscall.SIGABRT, syscall.SIGWINCH)
-	defer signal.Stop(signals)
-	claim, err := s.claimID()
+	s, shape, err := p.newStep(o, args)
 	if err != nil {
 		return err
 	}
-	err = s.runTasks(signals)
-	return cmp.Or(errors.Join(claim.Truncate(0), claim.Close()), err)
+	if s.job != 0 {
+		s.fitIntoJob(shape)
+		return s.run(ctx, shape)
+	}
+	// The job gets the shape, and its layout is the step's default.
+	s.spec.Name, s.limit = cmp.Or(s.spec.Name, stepName(args)), 0
+	if shape = (&v1.StepShape{Cyclic: shape.Cyclic, Relative: shape.Relative}); o.has("overcommit") {
+		shape.Overcommit, shape.Tasks, shape.TasksPerNode = true, s.spec.Tasks, s.spec.TasksPerNode
+		s.spec.Tasks, s.spec.TasksPerNode = 0, 0
+	}
+	a, err := p.allocate(ctx, o, s.spec)
+	if err != nil {
+		return err
+	}
+	s.job, s.vars["SLURM_SUBMIT_DIR"], s.vars["SLURM_SUBMIT_HOST"] = a.id, a.submitDir, a.submitHost
+	return a.release(ctx, s.run(ctx, shape))
 }
 
-// newStep takes what the options leave open from the job's variables. It records a wrong value in o.err.
-func (p *process) newStep(o *options, args []string) *step {
-	ofJob := func(name string) int32 {
-		n, err := parseCount(cmp.Or(p.getenv(name), "1"))
+func stepName(args []string) string { return strings.ToValidUTF8(filepath.Base(args[0]), "?") }
+
+func parseID(text string) (uint64, error) {
+	id, err := strconv.ParseUint(text, 10, 64)
+	if err != nil || id == 0 {
+		return 0, errors.New("expected the number of a job")
+	}
+	return id, nil
+}
+
+func parseUnsigned(text string) (uint64, error) { return strconv.ParseUint(text, 10, 31) }
+
+func (p *process) newStep(o *options, args []string) (*step, *v1.StepShape, error) {
+	dir, err := syscall.Getwd()
+	if err != nil {
+		return nil, nil, errs.Wrap("find the current folder", err)
+	}
+	if mode := o.given["open-mode"]; len(mode.text) == 1 { // as sbatch exports it
+		mode.text = map[string]string{"a": "append", "t": "truncate"}[mode.text]
+		o.given["open-mode"] = mode
+	}
+	s := &step{
+		process: p, o: o, argv: args, vars: p.exported(o), spec: p.jobSpec(o, dir), job: value(o, "jobid", parseID),
+		killOnFailure: o.has("kill-on-bad-exit") && o.choice("kill-on-bad-exit", "", "0", "1") != "0",
+		afterFirst:    time.Duration(value(o, "wait", parseUnsigned)) * time.Second,
+	}
+	s.limit = time.Duration(min(s.spec.TimeLimitSeconds, 3650*day)) * time.Second
+	if text := p.getenv("SLURM_JOB_ID"); s.job == 0 && text != "" {
+		if s.job, err = parseID(text); err != nil {
+			return nil, nil, invalid("SLURM_JOB_ID: %w", err)
+		}
+	}
+	if o.has("job-name") {
+		s.vars["SLURM_JOB_NAME"] = s.spec.Name
+	}
+	value(o, "chdir", os.Stat)
+	if mpi := o.text("mpi"); !slices.Contains([]string{"", "none", "pmi2"}, mpi) {
+		o.fail("mpi", unsupported("this MPI interface").WithHint("use pmi2 or none, or start the program with mpirun"))
+	}
+	// What follows the colon is the order within a node, which needs binding.
+	order, _, _ := strings.Cut(strings.ReplaceAll(o.text("distribution"), ",", ":"), ":")
+	if !slices.Contains([]string{"", "*", "block", "cyclic"}, order) {
+		o.fail("distribution", unsupported("this distribution").WithHint("use block or cyclic"))
+	}
+	shape := &v1.StepShape{
+		Tasks: s.spec.Tasks, Nodes: s.spec.Nodes, TasksPerNode: s.spec.TasksPerNode, CpusPerTask: s.spec.CpusPerTask,
+		NodeNames: s.spec.NodeNames, ExcludedNodes: s.spec.ExcludedNodes, Relative: int32(value(o, "relative", parseUnsigned)),
+		Cyclic: order == "cyclic", Overlap: o.has("overlap"), Overcommit: o.has("overcommit"),
+		GpusPerTask: job.GPUs(s.spec.PerTask), GpusPerNode: job.GPUs(s.spec.PerNode), Gpus: job.GPUs(s.spec.PerJob),
+	}
+	return s, shape, o.err
+}
+
+// fitIntoJob takes what the options leave open from the job's variables, which a script may have changed.
+func (s *step) fitIntoJob(shape *v1.StepShape) {
+	var ignored []string
+	for _, opt := range (syntax{built: allocationOptions}).table() {
+		if s.o.has(opt.names[0]) {
+			ignored = append(ignored, "--"+opt.names[0])
+		}
+	}
+	if len(ignored) > 0 {
+		s.notice("a step in a job ignores %s", strings.Join(ignored, ", "))
+	}
+	if s.outside() {
+		return
+	}
+	variable := func(name string) int32 {
+		n, err := parseCount(cmp.Or(s.getenv(name), "1"))
 		if err != nil {
-			o.err = cmp.Or[error](o.err, invalid("%s: %w", name, err))
+			s.notice("%s is ignored: %v", name, err)
+		}
+		if err != nil || s.getenv(name) == "" {
+			return 0
 		}
 		return n
 	}
-	perTask := cmp.Or(value(o, "cpus-per-task", parseCount), ofJob("SLURM_CPUS_PER_TASK"))
-	s := &step{
-		process: p, o: o, argv: args, vars: p.exported(o),
-		tasks:         int(cmp.Or(taskCount(o), ofJob("SLURM_NTASKS"))),
-		jobCPUs:       int(ofJob("SLURM_CPUS_ON_NODE")),
-		killOnFailure: o.has("kill-on-bad-exit") && o.choice("kill-on-bad-exit", "", "0", "1") != "0",
-		appendOutput:  strings.HasPrefix(o.choice("open-mode", "append", "truncate", "a", "t"), "a"),
-		limit:         time.Duration(min(value(o, "time", parseLimit), 3650*day)) * time.Second,
-		afterFirst:    time.Duration(value(o, "wait", func(text string) (uint64, error) { return strconv.ParseUint(text, 10, 31) })) * time.Second,
+	if !slices.ContainsFunc([]string{"ntasks", "nodes", "ntasks-per-node", "nodelist", "exclude", "relative"}, s.o.has) {
+		shape.Tasks = variable("SLURM_NTASKS")
 	}
-	if s.cpus = s.tasks * int(perTask); o.has("cpus-per-task") {
-		s.vars["SLURM_CPUS_PER_TASK"] = decimal(perTask)
-	}
-	if o.has("job-name") {
-		s.vars["SLURM_JOB_NAME"] = o.text("job-name")
-	}
-	if node := value(o, "nodelist", parseNode); node != "" && node != p.getenv("SLURMD_NODENAME") {
-		o.fail("nodelist", invalid("the job runs on %s", p.getenv("SLURMD_NODENAME")))
-	}
-	value(o, "chdir", os.Stat) // exec would blame the program for a missing folder
-	if o.has("jobid") && o.text("jobid") != p.getenv("SLURM_JOB_ID") {
-		o.fail("jobid", unsupported("steps in another job"))
-	}
-	switch o.text("mpi") {
-	case "none":
-	case "", "pmi2":
-		s.pmi = newPMIServer(s.tasks)
-	default:
-		o.fail("mpi", unsupported("this MPI interface").WithHint("use pmi2 or none, or start the program with mpirun"))
-	}
-	return s
+	shape.CpusPerTask = cmp.Or(shape.CpusPerTask, variable("SLURM_CPUS_PER_TASK"))
+	// A step inside a step would wait for the CPUs of its own parent.
+	shape.Overlap = shape.Overlap || s.getenv("SLURM_STEP_ID") != ""
 }
 
-// variables returns the environment of one task.
-func (s *step) variables(rank int) []string {
-	set := func(text string, names ...string) {
-		for _, name := range names {
-			s.vars[name] = text
-		}
+// outside reports whether srun's environment lacks the variables of the step's job.
+func (s *step) outside() bool { return s.getenv("SLURM_JOB_ID") != decimal(s.job) }
+
+// open asks the first process of the job that srun runs in. For any other job it asks the host's agent.
+func (s *step) open(ctx context.Context, shape *v1.StepShape) (inside bool, err error) {
+	open := &v1.StepOpen{Job: s.job, Purpose: &v1.StepOpen_Step{Step: shape}}
+	var answer *v1.StepOutput
+	if inside = s.steps != "" && !s.outside(); inside {
+		s.call, answer, err = jobcall.Open(ctx, jobcall.Local("passthrough:///"+s.steps), open, s.inform)
+		inside = !errors.Is(err, errs.NotFound)
 	}
-	set(decimal(rank), "SLURM_PROCID", "SLURM_LOCALID")
-	set(decimal(s.id), "SLURM_STEP_ID", "SLURM_STEPID")
-	set(decimal(s.tasks), "SLURM_NTASKS", "SLURM_NPROCS", "SLURM_TASKS_PER_NODE", "SLURM_STEP_NUM_TASKS", "SLURM_STEP_TASKS_PER_NODE")
-	set(s.getenv("SLURM_JOB_NODELIST"), "SLURM_STEP_NODELIST")
-	set("1", "SLURM_STEP_NUM_NODES")
-	if s.pmi != nil {
-		set("3", "PMI_FD") // the first of exec.Cmd.ExtraFiles
-		set(decimal(rank), "PMI_RANK")
-		set(decimal(s.tasks), "PMI_SIZE")
-		set(s.fullID(), "PMI_JOBID")
+	if !inside {
+		s.call, answer, err = s.enter(ctx, open, s.inform)
 	}
-	return s.vars.list()
+	s.grant = answer.GetGrant()
+	return inside, err
 }
 
-func (s *step) fullID() string { return s.getenv("SLURM_JOB_ID") + "." + decimal(s.id) }
+func (s *step) inform(text string) {
+	if !s.o.has("quiet") {
+		s.notice("%s", text)
+	}
+}
+
+func (s *step) run(ctx context.Context, shape *v1.StepShape) error {
+	inside, err := s.open(ctx, shape)
+	if err != nil {
+		return errs.Wrap("Unable to create step for job "+decimal(s.job), err)
+	}
+	defer s.call.Close()
+	streams, err := s.openStreams()
+	if err != nil {
+		return errors.Join(err, streams.close())
+	}
+	var stack syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_STACK, &stack); err != nil {
+		return errors.Join(err, streams.close())
+	}
+	umask := syscall.Umask(0o077)
+	syscall.Umask(umask)
+	launch := &v1.StepLaunch{
+		Args: asBytes(s.argv), Env: asBytes(s.vars.list()), Outside: !inside, Dir: s.spec.WorkDir, Umask: uint32(umask), Stack: stack.Cur,
+		Inputs: streams.inputs, Pmi: s.o.text("mpi") != "none",
+	}
+	if s.o.has("pty") {
+		launch.Terminal = jobcall.Size(jobcall.Terminal(s.stdin))
+	}
+	if launch.Pmi {
+		s.pmi = newPMIServer(s.fullID(), s.grant.Tasks)
+	}
+	err = s.runTasks(ctx, launch, streams)
+	return cmp.Or(streams.close(), err)
+}
+
+func (s *step) fullID() string { return decimal(s.job) + "." + decimal(s.grant.Number) }
+
+// ownSteps returns the address of the job's first process if this process runs in a job.
+func ownSteps() string {
+	if _, err := os.Stat("/bundle/" + job.InitName); err != nil {
+		return ""
+	}
+	return job.LocalSteps
+}

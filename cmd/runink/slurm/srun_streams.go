@@ -9,43 +9,65 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 
+	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/job"
 )
 
-// chunkSize is the most that is read at once, and the most of an unfinished line that is held back.
+// chunkSize is the most of an unfinished line that is held back.
 const chunkSize = 64 << 10
 
-// streams connects the tasks of a step to their input and output.
+// streams connects the tasks of a step to their input and output. srun writes all output, and the nodes open input files.
 type streams struct {
 	*step
 	stdouts, stderrs []io.Writer // by rank
+	inputs           []string    // by rank; empty: srun's own input
+	failures         map[int32]error
 	files            map[string]*os.File
-	inputs           []*os.File
-	shared           *chunk // the start of srun's input, until the last task has it
-	writing          sync.Mutex
+	values           map[byte]string // of the patterns of file names
 }
 
 // openStreams opens the outputs of all tasks, so that a wrong name starts none.
 func (s *step) openStreams() (*streams, error) {
-	x := &streams{step: s, files: map[string]*os.File{}, shared: &chunk{}}
-	for rank := range s.tasks {
+	of := environment{}
+	for _, e := range s.grant.Variables {
+		name, value, _ := strings.Cut(e, "=")
+		of[name] = value
+	}
+	x := &streams{step: s, failures: map[int32]error{}, files: map[string]*os.File{}, values: map[byte]string{
+		'j': decimal(s.job), 'J': s.fullID(), 'A': cmp.Or(of["SLURM_ARRAY_JOB_ID"], decimal(s.job)), 'a': of["SLURM_ARRAY_TASK_ID"],
+		'x': cmp.Or(s.spec.Name, of["SLURM_JOB_NAME"]), 'u': of["SLURM_JOB_USER"], 's': decimal(s.grant.Number),
+	}}
+	input := s.o.text("input")
+	if s.o.has("pty") {
+		input = "0"
+	}
+	for rank := range s.grant.Tasks {
 		stdout, outErr := x.create(s.o.text("output"), rank, s.rawStdout)
-		stderr, err := x.create(cmp.Or(s.o.text("error"), s.o.text("output")), rank, s.stderr)
+		stderr, err := x.create(cmp.Or(s.o.text("error"), s.o.text("output")), rank, s.rawStderr)
 		if err := cmp.Or(outErr, err); err != nil {
 			return x, err
 		}
-		x.stdouts, x.stderrs = append(x.stdouts, stdout), append(x.stderrs, stderr)
+		x.stdouts, x.stderrs = append(x.stdouts, x.byLine(stdout, rank)), append(x.stderrs, x.byLine(stderr, rank))
+		x.inputs = append(x.inputs, x.fileName(input, rank))
 	}
 	return x, nil
 }
 
+// write keeps the first failure for the end of the task.
+func (x *streams) write(to []io.Writer, d *v1.TaskData) {
+	if _, err := to[d.Rank].Write(d.Data); err != nil && x.failures[d.Rank] == nil {
+		x.failures[d.Rank] = err
+	}
+}
+
+// flush writes the unfinished lines of a task that has ended.
+func (x *streams) flush(rank int32) error {
+	return cmp.Or(x.failures[rank], flushLines(x.stdouts[rank]), flushLines(x.stderrs[rank]))
+}
+
 func (x *streams) close() (err error) {
 	for _, f := range x.files {
-		err = errors.Join(err, f.Close())
-	}
-	for _, f := range x.inputs {
 		err = errors.Join(err, f.Close())
 	}
 	return err
@@ -59,12 +81,9 @@ func (x *streams) fileName(pattern string, rank int) string {
 	case strings.EqualFold(pattern, "none") || strings.Trim(pattern, digits) == "":
 		return os.DevNull
 	}
-	id := x.getenv("SLURM_JOB_ID")
-	return absolute(x.o.text("chdir"), job.Expand(pattern, map[byte]string{
-		'j': id, 'J': x.fullID(), 'A': cmp.Or(x.getenv("SLURM_ARRAY_JOB_ID"), id), 'a': x.getenv("SLURM_ARRAY_TASK_ID"),
-		'x': x.vars["SLURM_JOB_NAME"], 'u': x.getenv("SLURM_JOB_USER"), 'N': x.getenv("SLURMD_NODENAME"),
-		'n': "0", 't': decimal(rank), 's': decimal(x.id),
-	}))
+	t := x.grant.Tasks[rank]
+	x.values['N'], x.values['n'], x.values['t'] = t.Node, decimal(t.Share), decimal(rank)
+	return absolute(x.spec.WorkDir, job.Expand(pattern, x.values))
 }
 
 func (x *streams) create(pattern string, rank int, own io.Writer) (io.Writer, error) {
@@ -74,7 +93,7 @@ func (x *streams) create(pattern string, rank int, own io.Writer) (io.Writer, er
 	}
 	if x.files[name] == nil {
 		flags := os.O_WRONLY | os.O_CREATE | os.O_APPEND
-		if !x.appendOutput {
+		if !x.spec.Append {
 			flags |= os.O_TRUNC
 		}
 		if err := os.MkdirAll(filepath.Dir(name), 0o777); err != nil {
@@ -89,70 +108,19 @@ func (x *streams) create(pattern string, rank int, own io.Writer) (io.Writer, er
 	return x.files[name], nil
 }
 
-func (x *streams) attach(t *task) error {
-	t.cmd.Stdout, t.cmd.Stderr = x.byLine(x.stdouts[t.rank], t.rank), x.byLine(x.stderrs[t.rank], t.rank)
-	start := x.shared
-	if t.rank == x.tasks-1 {
-		x.shared = nil
-	}
-	switch name := x.fileName(x.o.text("input"), t.rank); {
-	case name != "":
-		f, err := os.Open(name)
-		if err != nil {
-			return err
-		}
-		t.cmd.Stdin, x.inputs = f, append(x.inputs, f)
-	case x.tasks == 1:
-		t.cmd.Stdin = x.stdin
-	default:
-		pipe, err := t.cmd.StdinPipe()
-		if err != nil {
-			return err
-		}
-		go x.feed(pipe, start) // nothing waits for it, because srun's input may never end
-	}
-	return nil
-}
-
-// chunk is a piece of srun's input. The fastest task reads it, and it is garbage when the slowest has got it. So a task
-// that never reads does not block the others.
-type chunk struct {
-	read sync.Once
-	data []byte
-	next *chunk // nil at the end
-}
-
-func (x *streams) feed(pipe io.WriteCloser, c *chunk) {
-	defer pipe.Close()
-	for buffer := make([]byte, chunkSize); c != nil; c = c.next {
-		c.read.Do(func() {
-			n, err := x.stdin.Read(buffer)
-			if c.data = bytes.Clone(buffer[:n]); err == nil {
-				c.next = &chunk{}
-			} else if !errors.Is(err, io.EOF) {
-				x.report(err)
-			}
-		})
-		if _, err := pipe.Write(c.data); err != nil {
-			return // the task has closed its input
-		}
-	}
-}
-
 // byLine keeps the lines of several tasks apart, and labels them if asked to.
 func (x *streams) byLine(w io.Writer, rank int) io.Writer {
 	switch {
 	case x.o.has("label"):
-		return &lineWriter{to: w, mu: &x.writing, label: fmt.Sprintf("%*d: ", len(decimal(x.tasks-1)), rank)}
-	case x.tasks == 1 || x.o.has("unbuffered"):
+		return &lineWriter{to: w, label: fmt.Sprintf("%*d: ", len(decimal(len(x.grant.Tasks)-1)), rank)}
+	case len(x.grant.Tasks) == 1 || x.o.has("pty") || x.o.has("unbuffered"):
 		return w
 	}
-	return &lineWriter{to: w, mu: &x.writing}
+	return &lineWriter{to: w}
 }
 
 type lineWriter struct {
 	to    io.Writer
-	mu    *sync.Mutex
 	label string
 	held  []byte
 }
@@ -179,8 +147,6 @@ func (w *lineWriter) emit(n int) error {
 		out = append(out, '\n')
 	}
 	w.held = append(w.held[:0], w.held[n:]...)
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	_, err := w.to.Write(out)
 	return err
 }

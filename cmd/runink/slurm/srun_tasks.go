@@ -2,91 +2,112 @@ package slurm
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
-	"os/exec"
+	"os/signal"
+	"slices"
+	"sync"
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/jobcall"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
 )
 
-// task is one process of a step. It leads a process group.
-type task struct {
-	rank int
-	cmd  *exec.Cmd
-	pmi  *pmiSession
-	err  error // of its output
-}
-
 // runTasks starts all tasks and returns their highest exit code.
-func (s *step) runTasks(signals <-chan os.Signal) error {
-	streams, err := s.openStreams()
-	if err != nil {
-		return errors.Join(err, streams.close())
-	}
-	running, ended := map[*task]bool{}, make(chan *task)
-	for rank := range s.tasks {
-		t := &task{rank: rank}
-		if err = s.start(t, streams); err != nil {
-			s.signal(running, syscall.SIGKILL)
-			break
-		}
-		running[t] = true
-		go func() {
-			t.wait()
-			ended <- t
-		}()
-	}
-	code := s.supervise(running, ended, signals)
-	if err != nil {
-		// As in Slurm, the exit code is the error number of execve(2).
-		s.report(err)
-		number, _ := errors.AsType[syscall.Errno](err)
-		code = exitCode(cmp.Or(number, syscall.ENOENT))
-	}
-	return cmp.Or[error](streams.close(), code)
-}
+func (s *step) runTasks(ctx context.Context, launch *v1.StepLaunch, streams *streams) (err error) {
+	signals := make(chan os.Signal, 16)
+	signal.Notify(signals, syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGUSR1, syscall.SIGUSR2,
+		syscall.SIGALRM, syscall.SIGCONT, syscall.SIGXCPU, syscall.SIGABRT)
+	defer signal.Stop(signals)
+	s.call.Send(&v1.StepInput{Message: &v1.StepInput_Launch{Launch: launch}})
+	record := s.newRecord()
+	var recording sync.WaitGroup
+	begun := proto.CloneOf(record)
+	recording.Go(func() { s.recordStep(ctx, s.job, begun) })
 
-func (s *step) start(t *task, streams *streams) error {
-	t.cmd = exec.Command(s.argv[0], s.argv[1:]...)
-	if t.cmd.Err != nil { // Slurm also looks in the working folder
-		t.cmd.Err = nil
+	var terminal *os.File
+	if launch.Terminal != nil {
+		terminal = jobcall.Terminal(s.stdin)
 	}
-	t.cmd.Dir, t.cmd.Env = s.o.text("chdir"), s.variables(t.rank)
-	t.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	if s.pmi != nil {
-		session, theirs, err := s.pmi.connect(s.fullID())
-		if err != nil {
-			return err
-		}
-		defer theirs.Close()
-		t.pmi, t.cmd.ExtraFiles = session, []*os.File{theirs}
-	}
-	if err := streams.attach(t); err != nil {
+	restore, err := s.call.ShareTerminal(terminal)
+	if err != nil {
 		return err
 	}
-	return t.cmd.Start()
+	if slices.Contains(launch.Inputs, "") {
+		go s.call.PassInput(jobcall.Read(s.stdin, s.report))
+	}
+	ended, failed := make(chan *v1.TaskEnd), make(chan error, 1)
+	go func() { failed <- s.receive(streams, ended) }()
+	code, err := s.supervise(record, ended, failed, signals)
+	err = errors.Join(err, restore())
+	recording.Wait()
+	record.Ended = timestamppb.Now()
+	s.recordStep(ctx, s.job, record)
+	return cmp.Or[error](err, code)
 }
 
-// wait waits for the task and its output. It kills what the task left behind while the zombie still holds the group's id.
-func (t *task) wait() {
-	pid := t.cmd.Process.Pid
-	if t.err = unix.Waitid(unix.P_PID, pid, &unix.Siginfo{}, unix.WEXITED|unix.WNOWAIT, nil); t.err == nil {
-		t.err = unix.Kill(-pid, unix.SIGKILL)
+func (s *step) newRecord() *v1.JobStep {
+	tasks := int32(len(s.grant.Tasks))
+	record := &v1.JobStep{
+		Number: uint32(s.grant.Number), Name: cmp.Or(s.spec.Name, stepName(s.argv)), Started: timestamppb.Now(),
+		Tasks: tasks, Cpus: tasks * max(1, s.grant.CpusPerTask), Usage: &v1.Usage{},
 	}
-	err := t.cmd.Wait()
-	if _, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = nil
+	for _, t := range s.grant.Tasks {
+		record.Shares = append(record.Shares, uint32(t.Share))
 	}
-	t.err = errors.Join(t.err, err, flushLines(t.cmd.Stdout), flushLines(t.cmd.Stderr))
+	slices.Sort(record.Shares)
+	record.Shares = slices.Compact(record.Shares)
+	return record
 }
 
-// supervise passes signals on until all tasks have ended.
-func (s *step) supervise(running map[*task]bool, ended <-chan *task, signals <-chan os.Signal) (highest exitCode) {
+// receive writes the output of the tasks and passes their ends on, until the step is over. It may wait for a slow reader,
+// so signals are another goroutine's.
+func (s *step) receive(streams *streams, ended chan<- *v1.TaskEnd) error {
+	for running := len(s.grant.Tasks); ; {
+		m, err := s.call.Recv()
+		if running == 0 && err != nil {
+			return nil // after the end of the stream the step's CPUs are free
+		} else if errors.Is(err, io.EOF) {
+			return errs.E(errs.Unavailable, "", "the job has ended before step %s", s.fullID())
+		} else if err != nil {
+			return errs.Wrap("step "+s.fullID()+" is lost, and its tasks are killed", err)
+		}
+		rank := cmp.Or(m.GetStdout().GetRank(), m.GetStderr().GetRank(), m.GetPmi().GetRank(), m.GetTaskEnd().GetRank())
+		if uint(rank) >= uint(len(s.grant.Tasks)) {
+			return errs.E(errs.Internal, "", "step %s has no task %d", s.fullID(), rank)
+		}
+		switch m := m.Message.(type) {
+		case *v1.StepOutput_Stdout:
+			streams.write(streams.stdouts, m.Stdout)
+		case *v1.StepOutput_Stderr:
+			streams.write(streams.stderrs, m.Stderr)
+		case *v1.StepOutput_Notice:
+			s.report(errors.New(m.Notice))
+		case *v1.StepOutput_Pmi:
+			s.pmi.serve(rank, string(m.Pmi.Data), func(rank int32, line string) {
+				s.call.Send(&v1.StepInput{Message: &v1.StepInput_Pmi{Pmi: &v1.TaskData{Rank: rank, Data: []byte(line)}}})
+			})
+		case *v1.StepOutput_TaskEnd:
+			if err := streams.flush(rank); err != nil {
+				m.TaskEnd.Code, m.TaskEnd.Error = max(1, m.TaskEnd.Code), err.Error()
+			}
+			running--
+			ended <- m.TaskEnd
+		}
+	}
+}
+
+// supervise passes signals on until the step is over.
+func (s *step) supervise(record *v1.JobStep, ended <-chan *v1.TaskEnd, over <-chan error, signals <-chan os.Signal) (highest exitCode, _ error) {
 	var limit, stragglers, kill <-chan time.Time
 	var aborts <-chan pmiAbort
 	if s.limit > 0 {
@@ -95,17 +116,20 @@ func (s *step) supervise(running map[*task]bool, ended <-chan *task, signals <-c
 	if s.pmi != nil {
 		aborts = s.pmi.aborts
 	}
+	running := len(s.grant.Tasks)
 	terminate := func(why string) {
-		if kill == nil && len(running) > 0 {
+		if kill == nil && running > 0 {
 			s.report(fmt.Errorf("terminating step %s: %s", s.fullID(), why))
-			s.signal(running, syscall.SIGTERM)
+			s.call.Signal(int(syscall.SIGTERM))
 			kill = time.After(job.KillWait)
 		}
 	}
-	for len(running) > 0 {
+	for {
 		select {
+		case err := <-over:
+			return highest, err
 		case sig := <-signals:
-			s.signal(running, sig)
+			s.call.Signal(int(sig.(syscall.Signal)))
 		case <-limit:
 			terminate("it has reached its time limit")
 		case <-stragglers:
@@ -113,14 +137,15 @@ func (s *step) supervise(running map[*task]bool, ended <-chan *task, signals <-c
 		case why := <-aborts:
 			terminate(string(why))
 		case <-kill:
-			s.signal(running, syscall.SIGKILL)
+			s.call.Signal(int(syscall.SIGKILL))
 		case t := <-ended:
-			delete(running, t)
+			running--
+			account(record, t)
 			code := s.reportEnd(t)
 			highest = max(highest, code)
-			if code != 0 && s.killOnFailure {
+			if t.Error != "" || code != 0 && s.killOnFailure {
 				terminate("a task has failed")
-			} else if t.pmi != nil && t.pmi.active.Load() {
+			} else if s.pmi != nil && s.pmi.active[t.Rank].Load() {
 				terminate("a task has ended without MPI_Finalize")
 			}
 			if stragglers == nil && s.afterFirst > 0 {
@@ -128,32 +153,24 @@ func (s *step) supervise(running map[*task]bool, ended <-chan *task, signals <-c
 			}
 		}
 	}
-	return highest
 }
 
-func (s *step) signal(tasks map[*task]bool, sig os.Signal) {
-	for t := range tasks {
-		if err := t.cmd.Process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
-			s.report(fmt.Errorf("signal task %d: %w", t.rank, err))
-		}
-	}
+func account(step *v1.JobStep, t *v1.TaskEnd) {
+	step.ExitCode, step.ExitSignal = max(step.ExitCode, t.Code), cmp.Or(step.ExitSignal, t.Signal)
+	step.Usage.UserMicros += t.Usage.GetUserMicros()
+	step.Usage.SystemMicros += t.Usage.GetSystemMicros()
+	step.Usage.PeakMemory = max(step.Usage.PeakMemory, t.Usage.GetPeakMemory())
 }
 
 // reportEnd returns the exit code of a task, and says why it is not 0.
-func (s *step) reportEnd(t *task) exitCode {
-	var status syscall.WaitStatus
-	if t.cmd.ProcessState != nil {
-		status = t.cmd.ProcessState.Sys().(syscall.WaitStatus)
+func (s *step) reportEnd(t *v1.TaskEnd) exitCode {
+	why := fmt.Sprint("Exited with exit code ", t.Code)
+	if t.Signal != 0 {
+		why = syscall.Signal(t.Signal).String()
 	}
-	code, why := status.ExitStatus(), fmt.Sprint("Exited with exit code ", status.ExitStatus())
-	if status.Signaled() {
-		code, why = 128+int(status.Signal()), status.Signal().String()
+	code := exitCode(jobcall.Code(t.Code, t.Signal))
+	if code != 0 && (!s.o.has("pty") || t.Error != "") { // a shell exits with the code of its last command
+		s.report(fmt.Errorf("%s: task %d: %s", s.grant.Tasks[t.Rank].Node, t.Rank, cmp.Or(t.Error, why)))
 	}
-	if t.err != nil {
-		code, why = max(1, code), t.err.Error()
-	}
-	if code != 0 {
-		s.report(fmt.Errorf("%s: task %d: %s", s.getenv("SLURMD_NODENAME"), t.rank, why))
-	}
-	return exitCode(code)
+	return code
 }

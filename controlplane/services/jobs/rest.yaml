@@ -1,5 +1,8 @@
 http:
   rules:
+    - selector: runink.v1.JobService.Submit
+      post: /v1/jobs
+      body: "*"
     - selector: runink.v1.JobService.List
       get: /v1/jobs
     - selector: runink.v1.JobService.Wait

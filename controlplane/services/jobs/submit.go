@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
@@ -28,11 +29,12 @@ const maxScript = 256 << 10
 type submission struct {
 	Record *record            `json:"record"`
 	Script secrets.Attachment `json:"script"`
+	Via    string             `json:"via"` // the node or the login that vouched for the user
 }
 
 // Submit implements JobService.
 func (s *server) Submit(ctx context.Context, req *v1.SubmitJobRequest) (*v1.SubmitJobResponse, error) {
-	v, who, err := s.open(ctx, req.GetCallerUid())
+	v, who, err := s.openAsUser(ctx, req.GetCallerUid())
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +46,9 @@ func (s *server) Submit(ctx context.Context, req *v1.SubmitJobRequest) (*v1.Subm
 	switch {
 	case err != nil:
 		return nil, err
-	case !bytes.HasPrefix(req.GetScript().GetText(), []byte("#!")):
+	case req.GetScript().GetKind() == job.KindProgram && len(req.GetScript().GetArgs()) == 0:
+		return nil, errs.E(errs.Invalid, "", "the job names no program").WithField("args")
+	case req.GetScript().GetKind() == "" && !bytes.HasPrefix(req.GetScript().GetText(), []byte("#!")):
 		return nil, errs.E(errs.Invalid, "", "the script does not begin with #!").WithHint("make its first line #!/bin/sh")
 	case len(script) > maxScript:
 		return nil, errs.E(errs.Invalid, "", "script and environment have %d bytes, and the limit is %d", len(script), maxScript).
@@ -60,7 +64,7 @@ func (s *server) Submit(ctx context.Context, req *v1.SubmitJobRequest) (*v1.Subm
 		return nil, err
 	}
 	out := &v1.SubmitJobResponse{}
-	return out, s.h.ProposeAs(ctx, who.principal, cmdSubmit, submission{r, sealed}, req.GetRequestId(), &out.Id)
+	return out, s.h.ProposeAs(ctx, who.principal, cmdSubmit, submission{r, sealed, service.CallerOf(ctx).String()}, req.GetRequestId(), &out.Id)
 }
 
 // admit completes what a user asks for, and refuses a job that could never run.
@@ -118,7 +122,7 @@ func submit(tx *barn.Tx, m barn.Meta, p submission) (id uint64, err error) {
 		return 0, err
 	}
 	r.Submitted = m.Time
-	tx.Audit(map[string]string{"job": fmt.Sprint(r.ID), "herd": r.Spec.Herd})
+	tx.Audit(map[string]string{"job": fmt.Sprint(r.ID), "herd": r.Spec.Herd, "via": p.Via})
 	if err := errors.Join(secrets.Attach(tx, m, p.Script), liveJobs.Put(tx, key(r.ID), r.ID), r.startWaiting(tx)); err != nil {
 		return 0, err
 	}

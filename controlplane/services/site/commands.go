@@ -55,8 +55,11 @@ func requireHerds(tx *barn.Tx, op string, herds []string) error {
 
 func putUser(tx *barn.Tx, u *v1.User) error {
 	op := "put user " + u.Name
-	tx.Audit(map[string]string{"user " + u.Name: fmt.Sprintf("uid %d, gid %d, groups %v, herds %v", u.Uid, u.Gid, u.Groups, u.Herds)})
+	tx.Audit(map[string]string{"user " + u.Name: fmt.Sprintf("uid %d, gid %d, groups %v, logins %v, herds %v", u.Uid, u.Gid, u.Groups, u.Logins, u.Herds)})
 	if err := requireHerds(tx, op, u.Herds); err != nil {
+		return err
+	}
+	if err := checkLogins(tx, u); err != nil {
 		return err
 	}
 	if err := releaseUID(tx, u.Name); err != nil {

@@ -149,7 +149,7 @@ func TestBatchJobs(t *testing.T) {
 			await 'ls up'; scancel $(cat id); await '`+state+` | grep CANCELLED'; ls saved`, `saved`)
 	})
 	t.Run("the warning before the time limit reaches a step", func(t *testing.T) {
-		s.shell(t)(`sbatch -QW -t 1 --signal=USR1@55 -o out --wrap 'srun sh -c "trap \"echo warned; kill \\\$!; exit 0\" USR1; sleep 999 & wait"'; cat out`, `warned`)
+		s.shell(t)(`sbatch -QW -t 1 --signal=USR1@55 -o out --wrap 'srun sh -c "trap \"echo warned; exit 0\" USR1; sleep 999 & wait"'; cat out`, `warned`)
 	})
 	t.Run("a host that lacks a mount holds the job", func(t *testing.T) {
 		typed := s.shell(t)

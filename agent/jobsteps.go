@@ -1,0 +1,160 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"syscall"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
+)
+
+// stepProxy passes the calls of local users on to the leader.
+type stepProxy struct {
+	apiv1.UnimplementedStepServiceServer
+	life   context.Context
+	leader apiv1.StepServiceClient
+}
+
+// Open releases the allocation of a caller that dies. The job cannot tell that from a restart of an agent or the leader,
+// which an allocation outlasts.
+func (p stepProxy) Open(user grpc.BidiStreamingServer[apiv1.StepInput, apiv1.StepOutput]) error {
+	first, err := job.Opening(user.Recv)
+	if err != nil {
+		return apiclient.Status(err, nil)
+	}
+	first.GetOpen().CallerUid = callerUID(user.Context())
+	ctx, cancel := context.WithCancel(p.life)
+	defer cancel()
+	defer context.AfterFunc(user.Context(), func() { time.AfterFunc(releaseTime, cancel) })()
+	leader, err := p.leader.Open(ctx)
+	if err != nil {
+		return apiclient.Status(err, nil)
+	}
+	return apiclient.Status(job.Relay(first, user, leader, func() {
+		release := &apiv1.StepInput{Message: &apiv1.StepInput_Release{Release: &apiv1.JobEnd{Signal: int32(syscall.SIGHUP)}}}
+		if !first.GetOpen().GetHold() || leader.Send(release) != nil {
+			cancel()
+		}
+	}), nil)
+}
+
+// releaseTime is how long a call outlives its caller at most.
+const releaseTime = 10 * time.Second
+
+// answerSteps connects the calls that the leader announces to the jobs of this node, until ctx ends.
+func (a *Agent) answerSteps(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	leader := apiv1.NewStepServiceClient(a.cfg.API)
+	for b := newBackoff(a.scaled(100*time.Millisecond), a.scaled(2*time.Second)); ctx.Err() == nil; {
+		calls, err := leader.Listen(ctx, &apiv1.ListenForStepsRequest{})
+		if err == nil {
+			err = job.Pass(calls.Recv, func(c *apiv1.StepCall) error {
+				b.reset()
+				wg.Go(func() {
+					if err := a.answer(ctx, leader, c); err != nil && ctx.Err() == nil {
+						a.cfg.Log.Warn("a call for a job was not answered", "run", c.Run, "err", err)
+					}
+				})
+				return nil
+			})
+		}
+		if b.wait(ctx) == nil {
+			a.cfg.Log.Debug("listening for calls for jobs again", "err", err)
+		}
+	}
+}
+
+func (a *Agent) answer(ctx context.Context, leader apiv1.StepServiceClient, c *apiv1.StepCall) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	user, err := leader.Answer(ctx)
+	if err != nil {
+		return err
+	}
+	if err := user.Send(&apiv1.StepOutput{Message: &apiv1.StepOutput_Call{Call: c.Id}}); err != nil {
+		return err
+	}
+	first, err := user.Recv()
+	if err != nil {
+		return err
+	}
+	caller := &leaderCaller{BidiStreamingClient: user}
+	if err := apiclient.FromStatus("enter the job", a.enterJob(ctx, c.Run, first, caller)); err != nil {
+		f := &apiv1.StepFailure{Kind: errs.KindOf(err).String(), Message: err.Error(), Hint: errs.HintOf(err)}
+		if err := user.Send(&apiv1.StepOutput{Message: &apiv1.StepOutput_Failure{Failure: f}}); err != nil && !errors.Is(err, io.EOF) {
+			return err
+		}
+	}
+	if err := user.CloseSend(); err != nil {
+		return err
+	}
+	// To cancel the call earlier would drop what the leader has not read yet.
+	for err == nil {
+		_, err = caller.Recv()
+	}
+	return nil
+}
+
+// leaderCaller is a caller behind the leader, which ends the stream when the caller is gone. Several goroutines may
+// call Recv.
+type leaderCaller struct {
+	grpc.BidiStreamingClient[apiv1.StepOutput, apiv1.StepInput]
+	mu sync.Mutex
+}
+
+func (c *leaderCaller) Recv() (*apiv1.StepInput, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	m, err := c.BidiStreamingClient.Recv()
+	if errors.Is(err, io.EOF) {
+		err = context.Canceled
+	}
+	return m, err
+}
+
+// enterJob relays a call to the first process of a job.
+func (a *Agent) enterJob(ctx context.Context, run string, first *apiv1.StepInput, caller job.Caller) error {
+	pidfd := a.jobProcess(run)
+	if pidfd == nil {
+		return errs.E(errs.Unavailable, "", "the job does not run on node %s at present", a.cfg.Node)
+	}
+	conn, err := grpc.NewClient("passthrough:///"+job.LocalSteps, grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
+			return dialInSlice(ctx, pidfd, "tcp", address)
+		}))
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	inside, err := apiv1.NewStepServiceClient(conn).Open(ctx)
+	if err != nil {
+		return err
+	}
+	return job.Relay(first, caller, inside, cancel)
+}
+
+// jobProcess returns the first process of a run's job on this node, or nil.
+func (a *Agent) jobProcess(run string) *os.File {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, t := range a.attempts {
+		if of, _, _ := t.key(); of == run && t.process.Load() != nil {
+			return t.process.Load()
+		}
+	}
+	return nil
+}

@@ -1,0 +1,150 @@
+package jobinit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"sync"
+	"time"
+
+	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/sdk/connector"
+)
+
+// wayOut has the node's agent connect to addresses outside the cluster. The agent applies the herd's allow-list.
+type wayOut struct {
+	report func(error)
+
+	mu    sync.Mutex
+	agent *net.UnixConn
+}
+
+// serveEgress starts the job's HTTP proxy and its forwarded ports. They last as long as this process.
+func serveEgress(rules []string, report func(error)) error {
+	w := &wayOut{report: report}
+	l, err := net.Listen("tcp", job.Proxy)
+	if err != nil {
+		return err
+	}
+	go func() { report((&http.Server{Handler: w.proxy()}).Serve(l)) }()
+	for _, f := range job.Forwards(rules) {
+		l, err := net.Listen("tcp", f.Local.String())
+		if err != nil {
+			// The job does not need every server of its herd.
+			report(fmt.Errorf("%s is reachable only through the proxy: %w", f.Host, err))
+			continue
+		}
+		go func() { report(w.forward(l, fmt.Sprint(f.Host, ":", f.Local.Port()))) }()
+	}
+	return nil
+}
+
+// dial waits for an agent that is starting.
+func (w *wayOut) dial(ctx context.Context, _, address string) (net.Conn, error) {
+	for start := time.Now(); ; time.Sleep(20 * time.Millisecond) {
+		var c net.Conn
+		agent, err := w.connect()
+		if err == nil {
+			c, err = connector.Ask(ctx, agent, connector.Wanted{Address: address}, address)
+		}
+		if e, answered := errors.AsType[*connector.Error](err); answered && e.Hint != "" {
+			return nil, fmt.Errorf("%w; %s", err, e.Hint)
+		} else if answered || err == nil || ctx.Err() != nil || time.Since(start) > callerTime {
+			return c, err
+		}
+		if err := w.forget(agent); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (w *wayOut) connect() (_ *net.UnixConn, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.agent == nil {
+		w.agent, err = net.DialUnix("unixpacket", nil, &net.UnixAddr{Name: job.EgressSocket})
+	}
+	return w.agent, err
+}
+
+func (w *wayOut) forget(agent *net.UnixConn) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if agent == nil || w.agent != agent {
+		return nil
+	}
+	w.agent = nil
+	return agent.Close()
+}
+
+func (w *wayOut) proxy() http.HandlerFunc {
+	// Programs show only the status of a refusal, so the cause also goes into the job's error file.
+	refuse := func(out http.ResponseWriter, _ *http.Request, err error) {
+		status := http.StatusBadGateway
+		if e, ok := errors.AsType[*connector.Error](err); ok && e.Permanent {
+			status = http.StatusForbidden
+			w.report(err)
+		}
+		http.Error(out, err.Error(), status)
+	}
+	plain := &httputil.ReverseProxy{
+		Rewrite: func(*httputil.ProxyRequest) {}, ErrorHandler: refuse,
+		Transport: &http.Transport{DialContext: w.dial, DisableCompression: true, IdleConnTimeout: time.Minute},
+	}
+	return func(out http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodConnect {
+			plain.ServeHTTP(out, r)
+			return
+		}
+		server, err := w.dial(r.Context(), "tcp", r.Host)
+		if err != nil {
+			refuse(out, r, err)
+			return
+		}
+		defer server.Close()
+		client, buffered, err := http.NewResponseController(out).Hijack()
+		if err != nil {
+			refuse(out, r, err)
+			return
+		}
+		defer client.Close()
+		if _, err := io.WriteString(client, "HTTP/1.1 200 Connection established\r\n\r\n"); err == nil {
+			join(client, buffered, server)
+		}
+	}
+}
+
+func (w *wayOut) forward(l net.Listener, address string) error {
+	for {
+		client, err := l.Accept()
+		if err != nil {
+			return err
+		}
+		go func() {
+			defer client.Close()
+			server, err := w.dial(context.Background(), "tcp", address)
+			if w.report(err); err == nil {
+				defer server.Close()
+				join(client, client, server)
+			}
+		}()
+	}
+}
+
+// join carries bytes both ways until both directions have ended. The programs at the ends see a failure as a closed connection.
+func join(client net.Conn, fromClient io.Reader, server net.Conn) {
+	pour := func(to net.Conn, from io.Reader) {
+		_, err := io.Copy(to, from)
+		if half, ok := to.(interface{ CloseWrite() error }); err != nil || !ok || half.CloseWrite() != nil {
+			to.Close()
+		}
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() { pour(server, fromClient) })
+	pour(client, server)
+	wg.Wait()
+}

@@ -1,0 +1,234 @@
+package jobinit
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/credentials/insecure"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
+)
+
+// noticeTime is how long another node has to hear that the job is ending. After that it counts as lost.
+const noticeTime = 5 * time.Second
+
+// Server serves StepService on one node of a job. The first node grants all steps and has the others run their tasks.
+// It asks for no credentials: only the job's own processes and its agents reach the job's network.
+type Server struct {
+	v1.UnimplementedStepServiceServer
+	env       environment
+	children  *Children
+	addresses []string // of the job's servers, by share
+	rpc       *grpc.Server
+	console   *console // of the script; nil where there is none
+
+	allocation  allocation
+	terminating atomic.Bool   // all processes of the job on this node get SIGTERM
+	told        chan struct{} // hears that the first node is terminating
+	over        chan struct{} // closed when end is set
+	end         *v1.JobEnd
+
+	mu    sync.Mutex
+	peers map[int32]*grpc.ClientConn
+	free  []room
+	freed chan struct{} // closed and replaced when free grows
+	next  int32         // the number of the next step
+	steps map[*step]bool
+	talk  map[*sender]bool // callers outside the job, who cannot read its error file
+}
+
+// NewServer returns the server of the share l.Share. The caller reaps the children.
+func NewServer(l *v1.JobLaunch, children *Children, addresses []string) (*Server, error) {
+	env, err := newEnvironment(l, time.Now())
+	s := &Server{
+		env: env, children: children, addresses: addresses, rpc: grpc.NewServer(),
+		told: make(chan struct{}, 1), over: make(chan struct{}), allocation: allocation{released: make(chan *v1.JobEnd, 1)},
+		peers: map[int32]*grpc.ClientConn{}, free: rooms(l.Job), freed: make(chan struct{}), steps: map[*step]bool{}, talk: map[*sender]bool{},
+	}
+	v1.RegisterStepServiceServer(s.rpc, s)
+	return s, err
+}
+
+// Serve answers calls until the job has ended or Stop is called.
+func (s *Server) Serve(l net.Listener) error {
+	if err := s.rpc.Serve(l); !errors.Is(err, grpc.ErrServerStopped) {
+		return err
+	}
+	return nil
+}
+
+// Stop ends all calls.
+func (s *Server) Stop() { s.rpc.Stop() }
+
+// finish tells the callers how the job ended. The result is closed when they have got all their output.
+func (s *Server) finish(end *v1.JobEnd) <-chan struct{} {
+	s.end = end
+	close(s.over)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		s.rpc.GracefulStop()
+	}()
+	return done
+}
+
+// sender lets several goroutines send on one stream.
+type sender struct {
+	mu sync.Mutex
+	job.Caller
+}
+
+func (c *sender) Send(m *v1.StepOutput) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.Caller.Send(m)
+}
+
+func (c *sender) notice(text string) error {
+	return c.Send(&v1.StepOutput{Message: &v1.StepOutput_Notice{Notice: text}})
+}
+
+// Open implements StepService.
+func (s *Server) Open(stream grpc.BidiStreamingServer[v1.StepInput, v1.StepOutput]) error {
+	first, err := job.Opening(stream.Recv)
+	if err == nil {
+		err = s.open(stream.Context(), first, &sender{Caller: stream})
+	}
+	return apiclient.Status(err, nil)
+}
+
+func (s *Server) open(ctx context.Context, first *v1.StepInput, c *sender) error {
+	open := first.GetOpen()
+	switch {
+	case open.Job != s.env.Job.Id:
+		return errs.E(errs.NotFound, "", "this is job %d, not %d", s.env.Job.Id, open.Job)
+	case open.GetPart() != nil:
+		return s.servePart(open.GetPart(), c)
+	case open.GetTerminate():
+		select {
+		case s.told <- struct{}{}:
+		default:
+		}
+		return nil
+	case s.env.Share != 0:
+		return s.forward(ctx, first, c)
+	case open.GetStep() != nil:
+		return s.serveStep(ctx, open.GetStep(), c)
+	case open.GetHold():
+		return s.serveHold(c)
+	}
+	return s.serveAttach(open.GetAttach(), c)
+}
+
+// forward passes a call of a process on this node to the job's first node.
+func (s *Server) forward(ctx context.Context, first *v1.StepInput, c *sender) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	head, err := s.call(ctx, 0)
+	if err != nil {
+		return err
+	}
+	return job.Relay(first, withoutEcho{c, s}, head, cancel)
+}
+
+// withoutEcho drops the signals that srun passes on while the job is terminating. Each node sends SIGCONT and SIGTERM to
+// all its processes then, so the tasks would get them twice.
+type withoutEcho struct {
+	job.Caller
+	s *Server
+}
+
+func (c withoutEcho) Recv() (*v1.StepInput, error) {
+	for {
+		m, err := c.Caller.Recv()
+		if sig := syscall.Signal(m.GetSignal()); !c.s.terminating.Load() || sig != syscall.SIGTERM && sig != syscall.SIGCONT {
+			return m, err
+		}
+	}
+}
+
+// call opens a stream to another node of the job. It waits for a node that is still starting.
+func (s *Server) call(ctx context.Context, share int32) (job.Callee, error) {
+	conn, err := s.peer(share)
+	if err != nil {
+		return nil, err
+	}
+	return v1.NewStepServiceClient(conn).Open(ctx, grpc.WaitForReady(true))
+}
+
+func (s *Server) peer(share int32) (conn *grpc.ClientConn, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if conn = s.peers[share]; conn == nil {
+		soon := backoff.Config{BaseDelay: 10 * time.Millisecond, Multiplier: 1.5, MaxDelay: 2 * time.Second}
+		conn, err = grpc.NewClient("passthrough:///"+s.addresses[share], grpc.WithTransportCredentials(insecure.NewCredentials()),
+			grpc.WithConnectParams(grpc.ConnectParams{Backoff: soon, MinConnectTimeout: 250 * time.Millisecond}))
+		s.peers[share] = conn
+	}
+	return conn, err
+}
+
+func (s *Server) opening(open *v1.StepOpen) *v1.StepInput {
+	open.Job = s.env.Job.Id
+	return &v1.StepInput{Message: &v1.StepInput_Open{Open: open}}
+}
+
+// announceEnd tells the nodes that have run tasks, and the callers outside, that the job is terminating. It does not
+// wait for them. Closing the connection to a node that does not answer ends the steps that wait for it.
+func (s *Server) announceEnd(text string, failed func(error)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.talk {
+		go func() {
+			if err := c.notice(text); err != nil {
+				failed(err)
+			}
+		}()
+	}
+	for share, conn := range s.peers {
+		go func() {
+			if s.terminate(share) != nil {
+				failed(conn.Close())
+			}
+		}()
+	}
+}
+
+func (s *Server) terminate(share int32) error {
+	ctx, cancel := context.WithTimeout(context.Background(), noticeTime)
+	defer cancel()
+	node, err := s.call(ctx, share)
+	if err == nil {
+		err = node.Send(s.opening(&v1.StepOpen{Purpose: &v1.StepOpen_Terminate{Terminate: true}}))
+	}
+	if err == nil {
+		_, err = node.Recv()
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+// tell has a caller hear why the job ends, until the result is called.
+func (s *Server) tell(c *sender) (stop func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.talk[c] = true
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.talk, c)
+	}
+}

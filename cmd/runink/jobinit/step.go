@@ -1,0 +1,233 @@
+package jobinit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"sync"
+	"syscall"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
+)
+
+// step is a running step as the job's first node sees it. It only passes messages between srun and the nodes.
+type step struct {
+	grant *v1.StepGrant
+
+	mu    sync.Mutex
+	nodes map[int32]func(*v1.StepInput) error // by share
+}
+
+// Send passes a message to the nodes that it concerns. A node that is lost reports that with its output.
+func (x *step) Send(m *v1.StepInput) error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for share, send := range x.nodes {
+		if pmi := m.GetPmi(); pmi != nil && (uint(pmi.Rank) >= uint(len(x.grant.Tasks)) || x.grant.Tasks[pmi.Rank].Share != share) {
+			continue
+		}
+		if send(m) != nil {
+			delete(x.nodes, share)
+		}
+	}
+	return nil
+}
+
+func signalInput(sig syscall.Signal) *v1.StepInput {
+	return &v1.StepInput{Message: &v1.StepInput_Signal{Signal: int32(sig)}}
+}
+
+// serveStep runs a step until all its tasks have ended. They are killed when the caller is gone.
+func (s *Server) serveStep(ctx context.Context, shape *v1.StepShape, c *sender) error {
+	r, err := newRequest(s.env.Job, shape)
+	if err != nil {
+		return err
+	}
+	grant, release, err := s.reserve(ctx, r, c)
+	if err != nil {
+		return err
+	}
+	defer release()
+	// The streams outlive the caller, so that the step keeps its CPUs until its tasks are dead.
+	calls, hangUp := context.WithCancel(context.WithoutCancel(ctx))
+	defer hangUp()
+	waiting := context.AfterFunc(ctx, hangUp)
+	remote, err := s.callNodes(calls, grant)
+	if !waiting() || err != nil {
+		return errors.Join(err, ctx.Err())
+	}
+	if err := c.Send(&v1.StepOutput{Message: &v1.StepOutput_Grant{Grant: grant}}); err != nil {
+		return err
+	}
+	launch, err := receiveLaunch(c, grant)
+	if err != nil {
+		return err
+	}
+	if launch.GetLaunch().Outside {
+		defer s.tell(c)()
+	}
+	x := &step{grant: grant, nodes: map[int32]func(*v1.StepInput) error{}}
+	var wg sync.WaitGroup
+	for share, node := range remote {
+		x.nodes[share] = node.Send
+		wg.Go(func() { followNode(grant, share, node, c) })
+	}
+	if err := x.Send(launch); err != nil {
+		return err
+	}
+	if shares, _ := sharesOf(grant); shares[0] == s.env.Share {
+		p := s.startPart(grant, launch.GetLaunch(), c)
+		x.nodes[s.env.Share] = p.receive
+		wg.Go(p.wait)
+	}
+	defer s.register(x)()
+	go passInput(withoutEcho{c, s}, x.Send)
+	wg.Wait()
+	return nil
+}
+
+// passInput passes a caller's messages to tasks, and kills them when the caller's stream ends.
+func passInput(c job.Caller, send func(*v1.StepInput) error) {
+	for over := false; !over; {
+		m, err := c.Recv()
+		if err != nil {
+			m = signalInput(syscall.SIGKILL)
+		}
+		over = send(m) != nil || err != nil
+	}
+}
+
+func receiveLaunch(c job.Caller, g *v1.StepGrant) (*v1.StepInput, error) {
+	m, err := c.Recv()
+	if l := m.GetLaunch(); err == nil && (len(l.GetArgs()) == 0 || len(l.Inputs) != 0 && len(l.Inputs) != len(g.Tasks)) {
+		err = invalid("the step needs a program, and an input for all tasks or none")
+	}
+	return m, err
+}
+
+// reserve waits until other steps leave room for this one. Scripts rely on that when they start many with "srun … &".
+func (s *Server) reserve(ctx context.Context, r *request, c *sender) (*v1.StepGrant, func(), error) {
+	for told := false; ; told = true {
+		s.mu.Lock()
+		free, freed := s.free, s.freed
+		if r.Overlap {
+			free = rooms(s.env.Job)
+		}
+		tasks, taken := r.take(free)
+		g := &v1.StepGrant{Number: s.next, Tasks: tasks, CpusPerTask: r.CpusPerTask}
+		if tasks != nil {
+			s.next++
+		}
+		s.mu.Unlock()
+		if tasks != nil {
+			g.Variables = s.jobVariables()
+			return g, func() {
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				giveBack(free, taken)
+				close(s.freed)
+				s.freed = make(chan struct{})
+			}, nil
+		}
+		if !told {
+			if err := c.notice("other steps use the job's CPUs or GPUs; waiting (--overlap shares them)"); err != nil {
+				return nil, nil, err
+			}
+		}
+		select {
+		case <-freed:
+		case <-s.over:
+			return nil, nil, errs.E(errs.Conflict, "", "the job has ended")
+		case <-ctx.Done():
+			return nil, nil, ctx.Err()
+		}
+	}
+}
+
+func (s *Server) jobVariables() []string {
+	v := variables{}
+	s.env.ofJob(v)
+	return v.list()
+}
+
+// callNodes returns a stream to each other node of a step, by share.
+func (s *Server) callNodes(ctx context.Context, g *v1.StepGrant) (map[int32]job.Callee, error) {
+	nodes := map[int32]job.Callee{}
+	shares, _ := sharesOf(g)
+	for _, share := range shares {
+		if share == s.env.Share {
+			continue
+		}
+		node, err := s.call(ctx, share)
+		if err == nil {
+			err = node.Send(s.opening(&v1.StepOpen{Purpose: &v1.StepOpen_Part{Part: g}}))
+		}
+		if err != nil {
+			return nil, errs.E(errs.Unavailable, "", "node %s does not answer: %w", s.env.Job.Shares[share].Node, err)
+		}
+		nodes[share] = node
+	}
+	return nodes, nil
+}
+
+// followNode passes the output of another node on, and reports the tasks that are lost with it. It reads to the end also
+// when the caller is gone, because that end says that the tasks are dead.
+func followNode(g *v1.StepGrant, share int32, node job.Callee, c *sender) {
+	gone := false
+	send := func(m *v1.StepOutput) { gone = gone || c.Send(m) != nil }
+	ended := map[int32]bool{}
+	m, err := node.Recv()
+	for ; err == nil; m, err = node.Recv() {
+		if end := m.GetTaskEnd(); end != nil {
+			ended[end.Rank] = true
+		}
+		send(m)
+	}
+	for rank, t := range g.Tasks {
+		if t.Share == share && !ended[int32(rank)] && !errors.Is(err, io.EOF) {
+			send(&v1.StepOutput{Message: &v1.StepOutput_TaskEnd{TaskEnd: &v1.TaskEnd{Rank: int32(rank), Code: 1, Error: fmt.Sprint("the node was lost: ", err)}}})
+		}
+	}
+}
+
+func (s *Server) register(x *step) (remove func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.steps[x] = true
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.steps, x)
+	}
+}
+
+// SignalSteps sends a signal to the tasks of all steps. Only the job's first node knows them.
+func (s *Server) SignalSteps(sig syscall.Signal) (err error) {
+	s.mu.Lock()
+	steps := slices.Collect(maps.Keys(s.steps))
+	s.mu.Unlock()
+	for _, x := range steps {
+		err = errors.Join(err, x.Send(signalInput(sig)))
+	}
+	return err
+}
+
+// servePart runs the tasks of a step that the job's first node has placed here.
+func (s *Server) servePart(g *v1.StepGrant, c *sender) error {
+	if slices.ContainsFunc(g.Tasks, func(t *v1.StepTask) bool { return uint(t.Share) >= uint(len(s.env.Job.Shares)) }) {
+		return invalid("the step names a node that the job does not have")
+	}
+	launch, err := receiveLaunch(c, g)
+	if err != nil {
+		return err
+	}
+	p := s.startPart(g, launch.GetLaunch(), c)
+	go passInput(withoutEcho{c, s}, p.receive)
+	p.wait()
+	return nil
+}

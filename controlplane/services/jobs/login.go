@@ -1,0 +1,38 @@
+package jobs
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/internal/errs"
+)
+
+// usersRule is for the calls that run code as a user.
+func usersRule() service.Rule {
+	return service.Rule{Allow: append(service.Nodes(), service.AtLeast(service.Runner)...), Herd: service.InHandler}
+}
+
+// openAsUser is open for the calls of usersRule. A caller who is not a node acts as the user to whom an operator has tied
+// its identity, and only in the herds in which it may run work itself.
+func (s *server) openAsUser(ctx context.Context, uid uint32) (barn.View, caller, error) {
+	v, who, err := s.open(ctx, uid)
+	if err != nil || who.user != nil {
+		return v, who, err
+	}
+	c := service.CallerOf(ctx)
+	u, err := site.UserOfLogin(v, c.String())
+	if err != nil {
+		return v, caller{}, err
+	}
+	u = proto.CloneOf(u)
+	if u.Herds = slices.DeleteFunc(u.Herds, func(herd string) bool { return !c.InHerd(herd) }); len(u.Herds) == 0 {
+		return v, caller{}, errs.E(errs.Denied, "", "%s may not run work in any herd of user %s", c, u.Name).
+			WithHint("an operator gives it the role runner there")
+	}
+	return v, caller{user: u, principal: principalOf(u.Name)}, nil
+}

@@ -1,0 +1,14 @@
+package job
+
+import "strings"
+
+// GPUs returns the number of GPUs among named resources. A GPU of a type may be counted both as gpu and as gpu/TYPE.
+func GPUs(named map[string]int64) int32 {
+	var typed int64
+	for name, n := range named {
+		if strings.HasPrefix(name, "gpu/") {
+			typed += n
+		}
+	}
+	return int32(max(typed, named["gpu"]))
+}
