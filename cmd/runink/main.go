@@ -5,6 +5,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -59,6 +60,9 @@ func run(ctx context.Context, args []string) int {
 	c, err := root.ExecuteContextC(ctx)
 	if err == nil {
 		return exitOK
+	}
+	if code, ok := errors.AsType[programExit](err); ok {
+		return int(code)
 	}
 	errs.Print(root.ErrOrStderr(), err, c.CommandPath())
 	if ctx.Err() != nil { // whatever the command made of it

@@ -44,7 +44,7 @@ here, then submit it to a cluster:
 		}
 	}
 	add(groupPipeline, newShowCmd(), newInitCmd(), newContractCmd(), newCheckCmd(), newFmtCmd(), newPlanCmd(), newTestCmd(), newBuildCmd())
-	add(groupRun, newRunCmd(), newScheduleCmd(), newNotifyCmd(), newPsCmd(), newWatchCmd(), newExplainCmd(), newStopCmd(), newDeleteCmd(), newLogsCmd(), newArtifactCmd(), newLineageCmd(), newEventsCmd())
+	add(groupRun, newRunCmd(), newScheduleCmd(), newNotifyCmd(), newPsCmd(), newWatchCmd(), newAttachCmd(), newExecCmd(), newExplainCmd(), newStopCmd(), newDeleteCmd(), newLogsCmd(), newArtifactCmd(), newLineageCmd(), newEventsCmd())
 	add(groupCluster, newDevCmd(), newClusterCmd(), newContextCmd(), newUICmd(), newTopCmd(), newLoginCmd(), newLogoutCmd(), newAuthCmd(), newNodeCmd(), newTokenCmd(), newInstallCmd())
 	add(groupCluster, nodecmd.Hosts()...)
 	add(groupCluster, newUserCmd(), newMountCmd(), newPartitionCmd(), newJobAccountCmd(), newQOSCmd(), newLicenceCmd(), newReservationCmd(), newPriorityCmd(), newImportSlurmCmd())

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,9 +39,10 @@ type runFlags struct {
 
 func newRunCmd() *cobra.Command {
 	var f runFlags
+	var program programFlags
 	c := &cobra.Command{
-		Use:   "run FILE.dsl|FILE.bundle",
-		Short: "Run a pipeline in the cluster, or here with --local",
+		Use:   "run FILE.dsl|FILE.bundle | -- PROGRAM [ARGUMENT]...",
+		Short: "Run a pipeline or a program in the cluster, or a pipeline here with --local",
 		Long: `Run builds a pipeline (or takes a bundle that "runink build" made), uploads it with its
 inputs, and submits it. A source that reads file:// takes the file that its URI names,
 relative to the pipeline's folder, unless --input names another.
@@ -50,12 +52,24 @@ With --local nothing is uploaded: the pipeline runs on this machine, and its sin
 written where their URIs say, relative to its folder. A secret that it names is read from
 --secret PATH=@FILE, else from the variable RUNINK_SECRET_ and its path in capitals
 (warehouse/password: RUNINK_SECRET_WAREHOUSE_PASSWORD), else from the variable that its
-@secret asks for.`,
+@secret asks for.
+
+After -- comes a program, which runs as a batch job in a shared folder. Run prints the job's id.
+With --wait it shows the program's output instead, and exits with its code.`,
 		Example: `  runink run flights.dsl --herd analytics --wait
   runink run flights.dsl --param min_delay=30 --input airports=/data/airports.csv
-  runink run --local flights.dsl --input airports=/data/airports.csv`,
-		Args: exactArgs(1, "one FILE.dsl or FILE.bundle"),
+  runink run --local flights.dsl --input airports=/data/airports.csv
+  runink run --cpus 2 --mem 1Gi --time 10m --nodes 2 -- ./train --epochs 3`,
+		Args: func(c *cobra.Command, args []string) error {
+			if c.ArgsLenAtDash() == 0 && len(args) > 0 {
+				return checkRunFlags(c, true)
+			}
+			return cmp.Or(exactArgs(1, "one FILE.dsl or FILE.bundle, or -- and a PROGRAM")(c, args), checkRunFlags(c, false))
+		},
 		RunE: func(c *cobra.Command, args []string) error {
+			if c.ArgsLenAtDash() == 0 {
+				return runProgram(c, args, f, &program)
+			}
 			if f.local {
 				return runLocal(c, args[0], f)
 			}
@@ -76,6 +90,7 @@ written where their URIs say, relative to its folder. A secret that it names is 
 	}
 	addClientFlags(c)
 	addOutputFlag(c)
+	program.add(c)
 	fl := c.Flags()
 	fl.StringVar(&f.herd, "herd", "", "herd to run in (default: the pipeline's @herd)")
 	fl.StringArrayVarP(&f.params, "param", "p", nil, "NAME=VALUE of a parameter; may be repeated")

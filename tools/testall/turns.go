@@ -27,7 +27,7 @@ var turns = [][]string{
 		"TestLeaderPowerCutDuringRun/seed 3",
 	},
 	{
-		"TestNetworkBoot", "TestDamagedMedium", "TestDisturbedMachines", "TestRunsBySchedule",
+		"TestNetworkBoot", "TestDamagedMedium", "TestDisturbedMachines", "TestRunsBySchedule", "TestJobsOnBadDays",
 		"TestLeaderPowerCutDuringRun/seed 1",
 	},
 	{

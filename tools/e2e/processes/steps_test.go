@@ -1,0 +1,223 @@
+//go:build cluster
+
+package processes
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/runink/runink/tools/netcluster"
+)
+
+// countSignals is a task that notes each SIGTERM and SIGUSR1 in a file of its rank. It ends a second after SIGTERM, in
+// which a second one would arrive.
+const countSignals = `cat >count <<'END'
+#!/usr/bin/python3
+import os, signal
+rank, wanted = os.environ["SLURM_PROCID"], {signal.SIGTERM, signal.SIGUSR1}
+signal.pthread_sigmask(signal.SIG_BLOCK, wanted)
+open("up." + rank, "w").close()
+patience = 999
+while got := signal.sigtimedwait(wanted, patience):
+    with open("got." + rank, "a") as f: print(signal.Signals(got.si_signo).name, file=f)
+    if got.si_signo == signal.SIGTERM: patience = 1
+END
+chmod +x count; `
+
+// onTerminal defines a command that runs its arguments on a terminal of 30 rows and 100 columns, into which it types its input.
+const onTerminal = `on_terminal() { python3 -c '
+import os, pty, sys
+sys.exit(os.waitstatus_to_exitcode(pty.spawn(["sh", "-c", "stty rows 30 cols 100; exec \"$@\"", "sh"] + sys.argv[1:])))' "$@"; }; `
+
+// jobEnded waits until the job in the file id has ended, and prints its state and exit code.
+const jobEnded = `await 'sacct -nXP -o end -j $(cat id) | grep T'; sacct -nXP -o state,exitcode -j $(cat id); `
+
+func TestJobSteps(t *testing.T) {
+	s := newJobSite(t.Context(), t)
+	s.onOneNode(t)
+	s.onSeveralNodes(t)
+	s.fromOutside(t)
+	s.withRuninkCommands(t)
+	t.Run("a job reaches what its herd may reach", s.wayOut)
+}
+
+// ringTest is a program of Debian that sends messages between two MPI tasks and checks their content.
+const ringTest = `NPmpich2 -i -u 100000 -n 2 -o np.out 2>&1 | grep -c 'Integrity check passed'`
+
+func (s *jobSite) onOneNode(t *testing.T) {
+	t.Run("MPI on one node", func(t *testing.T) {
+		s.shell(t)(`sbatch -QW -n2 --mem 256M -o out --wrap "srun `+ringTest+`; mpirun.mpich `+ringTest+`"; cat out`, `\d\d\n\d\d`)
+	})
+	t.Run("tasks inherit from the script", func(t *testing.T) {
+		s.shell(t)(`sbatch -QW -o out --wrap 'mkdir sub; cd sub; umask 077; ulimit -Ss 4096; export A=b; srun sh -c "umask; ulimit -s; echo \$A \${PWD##*/}"'; cat out`, `0077\n4096\nb sub`)
+	})
+}
+
+func (s *jobSite) onSeveralNodes(t *testing.T) {
+	t.Run("variables and ranks on several nodes", func(t *testing.T) {
+		s.shell(t)(`sbatch -QW -p all -N3 --ntasks-per-node 2 -o out <<'END'
+#!/bin/bash
+echo $SLURM_JOB_NODELIST $SLURM_JOB_NUM_NODES $SLURM_NTASKS $SLURM_TASKS_PER_NODE $SLURM_JOB_CPUS_PER_NODE
+srun -l uname -n | sort | xargs
+echo in | srun -N2 -n2 -r1 sh -c 'read x; echo $x $SLURMD_NODENAME; exit $((SLURM_PROCID + 4))' 2>/dev/null | sort; echo ${PIPESTATUS[1]}
+srun -n1 -w n4 srun -n1 -w n3 uname -n
+END
+			cat out`, `n\[2-4\] 3 6 2\(x3\) 2\(x3\)\n0: n2 1: n2 2: n3 3: n3 4: n4 5: n4\nin n3\nin n4\n5\nn3`)
+	})
+	t.Run("tasks reach each other by name and IPv4", func(t *testing.T) {
+		s.shell(t)(`cat >meet <<'END'
+import os, socket, time
+if os.environ["SLURM_PROCID"] == "0":
+    peer, (address, _) = socket.create_server(("0.0.0.0", 29500)).accept()
+    print(address, len(peer.makefile("rb").read()))
+else:
+    while (peer := socket.socket(socket.AF_INET)).connect_ex(("n3", 29500)): time.sleep(0.05)
+    peer.sendall(bytes(3000000))
+END
+			sbatch -QW -p all -w n[3-4] -N2 -o out --wrap 'srun python3 meet'; cat out`, `198.18.0.2 3000000`)
+	})
+	t.Run("MPI on two nodes", func(t *testing.T) {
+		// MPICH 4.0 with UCX over TCP can hang in MPI_Finalize under any launcher, so the test ends at the last message.
+		s.shell(t)(`for start in srun mpirun.mpich; do sbatch --parsable -p all -N2 -n2 --mem 256M -o $start --wrap "$start NPmpich2 -i -u 100000 -n 2 -o np.out" >id
+			await "grep '98305 bytes.*passed' $start"; scancel $(cat id); grep -c 'Integrity check passed' $start; done`, `30\n30`)
+	})
+	t.Run("each signal arrives once", func(t *testing.T) {
+		s.shell(t)(countSignals+`sbatch --parsable -p all -N3 --wrap 'srun ./count' >id; await 'ls up.0 up.1 up.2'
+			scancel -s USR1 $(cat id); await 'ls got.0 got.1 got.2'; scancel $(cat id); `+jobEnded+`cat got.* | xargs`, `CANCELLED.*\n(SIGUSR1 SIGTERM ?){3}`)
+	})
+	t.Run("tasks end with their srun", func(t *testing.T) {
+		s.shell(t)(`sbatch -QW -p all -N2 -o out --wrap 'srun sh -c "touch up.\$SLURM_PROCID; exec sleep 999" & until ls up.0 up.1 >/dev/null 2>&1; do sleep 0.1; done
+			kill -9 $!; srun -Q sh -c "cat /proc/*/comm 2>/dev/null | grep -c sleep; true"'; cat out`, `0\n0`)
+	})
+}
+
+func (s *jobSite) fromOutside(t *testing.T) {
+	t.Run("srun outside a job", func(t *testing.T) {
+		s.shell(t)(`echo in | srun -Q -p all -N2 -w n[3-4] -l sh -c 'read x; echo $x $(uname -n); echo $SLURM_JOB_ID >id; exit 3' 2>/dev/null | sort; echo ${PIPESTATUS[1]}; `+
+			jobEnded+`sacct -nP -o jobname -j $(cat id).0; ls`, `0: in n3\n1: in n4\n3\nFAILED\|3:0\nsh\nid`)
+	})
+	t.Run("srun with a terminal", func(t *testing.T) {
+		s.shell(t)(onTerminal+`{ echo 'stty size >size; tty >tty; touch up; sleep 999'; await 'ls up'; until test -e after; do printf '\003'; sleep 0.2; echo 'touch after'; sleep 0.2; done; echo 'exit 6'; } |
+			on_terminal srun -Q --pty bash --norc >screen; echo $?; cat size tty; grep -c 'no job control' screen; true`, `6\n30 100\n/dev/pts/0\n0`)
+	})
+	t.Run("salloc", func(t *testing.T) {
+		s.shell(t)(`salloc -p all -N2 -w n[3-4] sh -c 'echo $SLURM_JOB_ID >id; echo $SLURM_JOB_NODELIST; srun uname -n | sort' 2>err; grep -v 'ending\|queued\|has been' err; `+jobEnded,
+			`n\[3-4\]\nn3\nn4\nsalloc: Granted job allocation \d+\nsalloc: Relinquishing job allocation \d+\nCOMPLETED\|0:0`)
+	})
+	t.Run("an allocation that waits is cancelled by a signal", func(t *testing.T) {
+		s.shell(t)(`salloc -H touch ran 2>err & await 'grep queued err'; grep -om1 '[0-9]*$' err >id; kill $!; wait $!; echo $?; cat err; `+jobEnded+`salloc -QH -I true; ls`,
+			`1\nsalloc: Pending job allocation \d+\nsalloc: job \d+ queued and waiting for resources\n.*has been revoked.*\nCANCELLED.*\n.*Requested nodes are busy\nerr\nid`)
+	})
+	t.Run("an allocation outlives the agent and ends with its caller", func(t *testing.T) {
+		typed := s.shell(t)
+		typed(`salloc -Q sh -c 'echo $SLURM_JOB_ID >id; until test -e go; do sleep 0.1; done' >log 2>&1 & echo $! >pid; await 'grep . id'`, "")
+		s.restartAgent(t)
+		typed(`srun --jobid $(cat id) uname -n; kill -9 $(cat pid); `+jobEnded+`touch go; cat log`, `n2\nFAILED\|0:1`)
+	})
+	t.Run("a cancelled srun says so", func(t *testing.T) {
+		s.shell(t)(countSignals+`srun -Q -J doomed ./count 2>err & await 'ls up.0'; scancel -n doomed; wait $!; cat err got.0`, `srun: error: \*\*\* JOB \d+ ON n2 CANCELLED AT .*\nSIGTERM`)
+	})
+}
+
+func (s *jobSite) withRuninkCommands(t *testing.T) {
+	if out, err := exec.Command("install", string(s.host.Program), s.root+"/software/bin/runink").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	t.Run("runink run", func(t *testing.T) {
+		s.shell(t)(`runink run --partition all --nodes 2 --cpus 2 --mem 128Mi --time 10m -e A=b --wait -- sh -c 'echo $A $SLURM_CPUS_ON_NODE $SLURM_MEM_PER_NODE' 2>&1 | grep -v turn
+			runink run --wait -- sh -c 'exit 5' 2>/dev/null; echo $?; runink run --wait -- ./absent 2>&1 | grep -c 'absent cannot start'`, `b 2 128\nb 2 128\n5\n1`)
+	})
+	t.Run("runink exec and attach", func(t *testing.T) {
+		typed := s.shell(t)
+		typed(onTerminal+`runink run --tty -e A=b -- bash --norc >id 2>/dev/null
+			{ echo 'echo first >/tmp/note; echo $((6*7)); touch up'; await 'ls up'; printf '\035'; } | on_terminal runink attach $(cat id) | grep -c continues
+			echo in | runink exec $(cat id) -- sh -c 'cat /tmp/note -; echo $A; exit 4'; echo $?
+			on_terminal runink exec $(cat id) -- sh -c 'stty size >size' >/dev/null; cat size`, `1\nfirst\nin\nb\n4\n30 100`)
+		s.Type("user", "put", "bob", "--uid", "2002", "--gid", "2000", "--herds", "lab")
+		const intrude = `runink exec $(squeue -ho %A -n bash) -- true`
+		bob := s.host.Shell(t.Context(), 2002, jobGID, s.root, "S=$PWD/software; PATH=$S/bin:$PATH; "+intrude)
+		if out, err := bob.CombinedOutput(); err == nil || !strings.Contains(string(out), "belongs to ada") {
+			t.Errorf("another user enters the job: %v\n%s", err, out)
+		}
+		typed(`echo 'exit 7' | runink attach $(cat id) >screen; echo $?; grep -c 42 screen; runink exec x -- true 2>&1 | grep -c 'not the number'`, `7\n1\n1`)
+	})
+	t.Run("runink run by login", func(t *testing.T) {
+		run := []string{"run", "--wait", "--chdir", s.root + "/home", "--log", "/dev/null", "--", "sh", "-c", `test $(id -u) = 2001 -a -z "$RUNINK_NETCLUSTER"`}
+		_, err := s.c.CLI.Run(t.Context(), run...)
+		_, login, named := strings.Cut(fmt.Sprint(err), "--logins ")
+		if !named {
+			t.Fatalf("an operator who is no user runs a program: %v", err)
+		}
+		s.Type("user", "put", "ada", "--uid", fmt.Sprint(jobUID), "--gid", fmt.Sprint(jobGID), "--groups", "3000", "--herds", "lab", "--logins", strings.Fields(login)[0])
+		s.Type(run...)
+	})
+}
+
+// wayOut has a server beside the nodes, which they know by the name licences.test.
+func (s *jobSite) wayOut(t *testing.T) {
+	listen := func() string {
+		l, err := net.Listen("tcp", netcluster.Operator+":0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "served\n") })}
+		go server.Serve(l)
+		t.Cleanup(func() { server.Close() })
+		return fmt.Sprint("licences.test:", l.Addr().(*net.TCPAddr).Port)
+	}
+	open, closed, hosts := listen(), listen(), filepath.Join(s.root, "hosts")
+	if err := os.WriteFile(hosts, []byte(netcluster.Operator+" licences.test\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := s.host.Shell(t.Context(), 0, 0, s.root, "mount --bind hosts /etc/hosts").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	s.Type("herd", "egress", "allow", "lab", open)
+	typed := s.shell(t)
+	typed(fmt.Sprintf(`sbatch --parsable -o out --wrap 'curl -sS http://%s; touch up; until test -e go; do sleep 0.1; done
+		curl -sS --proxytunnel http://%[1]s; curl -sS --noproxy "*" http://%[1]s; curl -s -o /dev/null -w "%%{http_code}" http://%s' >id; await 'ls up'`, open, closed), "")
+	s.restartAgent(t)
+	typed(`touch go; `+jobEnded+`cat out`, `COMPLETED\|0:0\n(served\n){3}runink: error: .*runink herd egress allow lab `+closed+`\n403`)
+}
+
+// TestJobsOnBadDays waits for a lease to run out and for Slurm's KillWait, which it does side by side.
+func TestJobsOnBadDays(t *testing.T) {
+	s := newJobSite(t.Context(), t)
+	deaf, wide, fragile, array := s.shell(t), s.shell(t), s.shell(t), s.shell(t)
+	const hold = `touch up.$SLURMD_NODENAME.${SLURM_RESTART_COUNT:-0}; test -n "$SLURM_RESTART_COUNT" || sleep 999`
+	deaf(`echo 'trap "" TERM INT HUP; exec 9>lock.$SLURMD_NODENAME; flock 9; touch up.$SLURMD_NODENAME; sleep 999' >deaf
+		sbatch --parsable -p all -w n[2-3] -N2 --wrap 'trap "" TERM; srun sh deaf' >id; await 'ls up.n2 up.n3'; scancel $(cat id)`, "")
+	s.Type("node", "drain", "n3", "--reason", "the next jobs go elsewhere")
+	wide(`echo '`+hold+`' >hold; sbatch --parsable -p all -N2 --wrap 'srun sh hold' >id; await 'ls up.n2.0 up.n4.0'`, "")
+	fragile(`echo '`+hold+`' >hold; sbatch --parsable --no-requeue -p all -N2 --wrap 'srun sh hold' >id; await 'ls up.n2.0 up.n4.0'`, "")
+	s.Type("node", "drain", "n2", "--reason", "the array goes elsewhere")
+	array(`sbatch --parsable -p all -a 1-6%2 --wrap 'touch up.$SLURM_ARRAY_TASK_ID; test $SLURMD_NODENAME != n4 || sleep 999
+		echo $SLURM_ARRAY_TASK_ID:${SLURM_RESTART_COUNT:-0} >>done' >id; await 'ls up.1 up.2'`, "")
+	s.Type("node", "resume", "n2")
+	s.Type("node", "resume", "n3")
+	lost := s.hosts[2]
+	if err := lost.Plug(false); err != nil {
+		t.Fatal(err)
+	}
+	if err := lost.Signal(netcluster.Keeper, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	t.Run("a job on several nodes starts again without its lost node", func(*testing.T) {
+		wide(jobEnded+`ls up.*.1`, `COMPLETED\|0:0\nup.n2.1\nup.n3.1`)
+	})
+	t.Run("or fails with it", func(*testing.T) { fragile(jobEnded, `NODE_FAIL.*`) })
+	t.Run("each element of an array completes once", func(*testing.T) {
+		array(`await '! squeue -hj $(cat id) | grep .'; sort done | xargs; sacct -nXP -o state -j $(cat id) | uniq -c | xargs`, `1:1 2:1 3:0 4:0 5:0 6:0\n6 COMPLETED`)
+	})
+	t.Run("tasks that ignore signals are killed on all nodes", func(*testing.T) {
+		deaf(jobEnded+`flock -n lock.n2 flock -n lock.n3 echo dead`, `CANCELLED.*\ndead`)
+	})
+}
