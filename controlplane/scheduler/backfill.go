@@ -1,6 +1,9 @@
 package scheduler
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // Backfill: a job that does not fit gets a hold on the nodes that the time limits of running jobs free first. A later group
 // may use such a node only if it ends before the hold starts, or fits beside the job. A node has at most one hold, so on
@@ -14,28 +17,58 @@ type hold struct {
 	run   string
 	start int64
 	spare Resources // what is free beside the job when it starts
+	// preempts: the room comes from jobs that are being ended. Further jobs that preempt may share the hold.
+	preempts bool
 }
 
 // crossedBy reports whether something that ends at a time is still there when the hold starts. h may be nil.
 func (h *hold) crossedBy(end int64) bool { return h != nil && (end == Never || end > h.start) }
 
-// outlook finds nodes for a job while running slices are taken away one by one.
-type outlook struct {
-	w     *work
-	g     *Group
-	ranks []rank
-	start int64
-	freed map[*node]Resources
-	ready [][]*node // by rank: the nodes that have room
-	seen  map[*node]int
+// Plan says which nodes are kept for a waiting job, in the order of its slices, and when it starts there at the latest. Start
+// may be Never. It is 0 if no nodes are kept.
+type Plan struct {
+	Nodes []string
+	Start int64
+
+	preempts bool
 }
 
-func (w *work) newOutlook(g *Group) *outlook {
-	o := &outlook{w: w, g: g, ranks: ranksOf(g), start: w.st.now, freed: map[*node]Resources{}, seen: map[*node]int{}}
+// outlook finds nodes for a job while running slices are taken away one by one.
+type outlook struct {
+	w        *work
+	g        *Group
+	ranks    []rank
+	start    int64
+	preempts bool      // the slices are taken away by preemption instead of by their time limits
+	ready    [][]*node // by rank: the nodes that have room
+	noted    int       // different nodes in ready
+}
+
+// prospect is what one outlook has found out about a node. Like draft it is stored in the node.
+type prospect struct {
+	of    *outlook
+	freed Resources
+	noted bool
+}
+
+func (o *outlook) on(n *node) *prospect {
+	if n.prospect.of != o {
+		n.prospect = prospect{of: o}
+	}
+	return &n.prospect
+}
+
+func (w *work) newOutlook(g *Group, preempts bool) *outlook {
+	o := &outlook{preempts: preempts, w: w, g: g, ranks: ranksOf(g), start: w.st.now}
 	o.ready = make([][]*node, len(o.ranks))
 	for i := range o.ranks {
-		w.scan(o.ranks[i].labels, o.ranks[i].needs.MilliCPU, func(n *node) bool {
-			if o.suits(n, i) && o.hasRoom(n, i) {
+		for _, n := range w.held {
+			if preempts && o.suits(n, i) && o.hasRoom(n, i) {
+				o.note(n, i)
+			}
+		}
+		w.index.each(o.ranks[i].labels, o.ranks[i].needs.MilliCPU, func(n *node) bool {
+			if w.on(n).hold == nil && o.hasRoom(n, i) && o.suits(n, i) {
 				o.note(n, i)
 			}
 			return len(o.ready[i]) < len(g.Slices)
@@ -44,42 +77,58 @@ func (w *work) newOutlook(g *Group) *outlook {
 	return o
 }
 
-func (o *outlook) suits(n *node, rank int) bool {
-	_, bars := unsuited(n, o.ranks[rank].labels)
-	return !bars && o.w.on(n).hold == nil && n.inReservation(o.g.Job) && n.reservedAgainst(o.g.Job, min(o.start, o.w.st.now+horizon)) == nil
-}
-
 // horizon stands for an unknown start when reservations are checked. It is long enough to pass over those of today.
 const horizon = 366 * 24 * 60 * 60
 
+func (w *work) suits(n *node, job *Job, labels []string, start int64) bool {
+	_, bars := unsuited(n, labels)
+	return !bars && n.inReservation(job) && n.reservedAgainst(job, min(start, w.st.now+horizon)) == nil
+}
+
+func (o *outlook) suits(n *node, rank int) bool {
+	h := o.w.on(n).hold
+	return (h == nil || h.preempts && o.preempts) && o.w.suits(n, o.g.Job, o.ranks[rank].labels, o.start)
+}
+
+// room returns what a node would have free without the slices that were taken away.
+func (o *outlook) room(n *node) Resources {
+	if h := o.w.on(n).hold; h != nil {
+		return h.spare.Plus(o.on(n).freed)
+	}
+	return o.w.free(n).Plus(o.on(n).freed)
+}
+
 func (o *outlook) hasRoom(n *node, rank int) bool {
-	return o.ranks[rank].needs.Lacking(o.w.free(n).Plus(o.freed[n])) == ""
+	return o.ranks[rank].needs.Lacking(o.room(n)) == ""
 }
 
 func (o *outlook) note(n *node, rank int) {
 	o.ready[rank] = append(o.ready[rank], n)
-	o.seen[n]++
+	if p := o.on(n); !p.noted {
+		p.noted = true
+		o.noted++
+	}
 }
 
-// remove takes a slice away, and reports whether that gave the job another node to choose from.
-func (o *outlook) remove(p *Placed) (more bool) {
-	n := o.w.st.nodes[p.Node]
-	if n == nil {
-		return false
-	}
-	o.freed[n] = o.freed[n].Plus(p.Slice.Needs)
+// remove takes a slice away, and returns a node for each slice of the job if there are enough by that.
+func (o *outlook) remove(n *node, needs Resources) []*node {
+	p, more := o.on(n), false
+	p.freed = p.freed.Plus(needs)
 	for i := range o.ranks {
-		if o.hasRoom(n, i) && o.suits(n, i) && (o.seen[n] == 0 || !slices.Contains(o.ready[i], n)) {
+		if o.hasRoom(n, i) && o.suits(n, i) && (!p.noted || !slices.Contains(o.ready[i], n)) {
 			o.note(n, i)
 			more = true
 		}
 	}
-	return more
+	if !more {
+		return nil
+	}
+	return o.nodes()
 }
 
 // nodes returns a node for each slice, or nil if there are not enough.
 func (o *outlook) nodes() []*node {
-	if len(o.seen) < len(o.g.Slices) {
+	if o.noted < len(o.g.Slices) {
 		return nil
 	}
 	nodes, short := assign(o.g, o.ranks, func(i int, take func(*node) bool) {
@@ -95,52 +144,101 @@ func (o *outlook) nodes() []*node {
 	return nodes
 }
 
-// keep puts the holds on the nodes.
-func (o *outlook) keep(nodes []*node) {
+// keep puts holds on the nodes of a job. room says what a node has free at the start, without the job.
+func (w *work) keep(g *Group, nodes []*node, start int64, preempts bool, room func(*node) Resources) Plan {
+	plan := Plan{Start: start, preempts: preempts}
 	for i, n := range nodes {
-		o.w.on(n).hold = &hold{o.g.Run, o.start, o.w.free(n).Plus(o.freed[n]).Minus(o.g.Slices[i].Needs)}
+		d, h := w.on(n), &hold{g.Run, start, room(n).Minus(g.Slices[i].Needs), preempts}
+		if d.hold == nil {
+			w.held = append(w.held, n)
+		} else {
+			h.start = min(h.start, d.hold.start)
+		}
+		d.hold, plan.Nodes = h, append(plan.Nodes, n.Name)
 	}
-	o.w.held = append(o.w.held, nodes...)
-	clear(o.w.refused)
+	clear(w.refused)
+	return plan
 }
 
-// plan keeps nodes for a job that does not fit, and preempts jobs for it if it may. It returns when the job starts at the
-// latest, which may be Never, or 0 if no nodes are kept for it.
-func (w *work) plan(g *Group) int64 {
-	if g.Job == nil || w.plans == maxPlans {
-		return 0
+// plan keeps nodes for a job that does not fit, and preempts jobs for it if it may.
+func (w *work) plan(g *Group) Plan {
+	if g.Job == nil || w.plans == maxPlans || w.overLimit(g) != nil {
+		return Plan{}
 	}
 	w.plans++
-	if start := w.preempt(g); start > 0 {
-		return start
+	if plan := w.preempt(g); plan.Start > 0 {
+		return plan
 	}
-	o := w.newOutlook(g)
-	var nodes []*node
-	w.jobs.Scan(func(p *Placed) bool {
-		end := max(p.ends(), w.st.now+1)
-		if end == Never || nodes != nil && end > o.start {
-			return false
+	nodes, start := w.keptBefore(g)
+	if nodes == nil {
+		o := w.newOutlook(g, false)
+		w.eachEnd(func(e ends) bool {
+			if o.start = max(e.at, w.st.now+1); e.at != Never && e.node != nil {
+				nodes = o.remove(e.node, e.Slice.Needs)
+			}
+			return nodes == nil && e.at != Never
+		})
+		if nodes == nil {
+			nodes = o.whenEmpty()
 		}
-		if o.start = end; o.remove(p) && nodes == nil {
-			nodes = o.nodes()
+		start = o.start
+	}
+	if nodes == nil {
+		return Plan{}
+	}
+	return w.keep(g, nodes, start, false, func(n *node) Resources {
+		room := w.free(n)
+		for _, p := range w.jobsOn(n) {
+			if end := p.ends(); end <= start && end != Never {
+				room = room.Plus(p.Slice.Needs)
+			}
 		}
-		return true
+		return room
 	})
-	if nodes == nil {
-		nodes = o.whenEmpty()
+}
+
+// keptBefore returns the nodes of a job's earlier plan and its start there, if that is no later than it was. To find nodes for a
+// wide job takes a look at most running jobs, which is too much for each pass over a large cluster.
+func (w *work) keptBefore(g *Group) (nodes []*node, start int64) {
+	if g.Before == nil || len(g.Before.Nodes) != len(g.Slices) {
+		return nil, 0
 	}
-	if nodes == nil {
-		return 0
+	start = w.st.now + 1
+	for i, name := range g.Before.Nodes {
+		n := w.st.nodes[name]
+		if n == nil || w.on(n).hold != nil {
+			return nil, 0
+		}
+		nodes, start = append(nodes, n), max(start, w.roomAt(n, g.Slices[i].Needs))
 	}
-	o.keep(nodes)
-	return o.start
+	for i, n := range nodes {
+		if start > max(g.Before.Start, w.st.now+1) || !w.suits(n, g.Job, g.Slices[i].Labels, start) || g.Slices[i].Needs.Lacking(n.Capacity) != "" {
+			return nil, 0
+		}
+	}
+	return nodes, start
+}
+
+func (w *work) jobsOn(n *node) []*slot { return slices.Concat(n.jobs, w.on(n).jobs) }
+
+// roomAt returns when the time limits of its jobs give a node room, which may be Never.
+func (w *work) roomAt(n *node, needs Resources) int64 {
+	jobs, room, at := w.jobsOn(n), w.free(n), w.st.now
+	slices.SortFunc(jobs, func(a, b *slot) int { return cmp.Compare(a.ends(), b.ends()) })
+	for ; needs.Lacking(room) != ""; jobs = jobs[1:] {
+		if len(jobs) == 0 {
+			return Never
+		}
+		room, at = room.Plus(jobs[0].Slice.Needs), jobs[0].ends()
+	}
+	return at
 }
 
 // whenEmpty finds nodes for a job that has to wait for slices without a time limit.
 func (o *outlook) whenEmpty() []*node {
 	o.start = Never
 	nodes, short := assign(o.g, o.ranks, func(i int, take func(*node) bool) {
-		o.w.scan(o.ranks[i].labels, 0, func(n *node) bool {
+		o.w.byLoad(o.ranks[i].labels, 0, func(n *node) bool {
 			return !o.suits(n, i) || n.reservedAgainst(o.g.Job, o.w.st.now) != nil || o.ranks[i].needs.Lacking(n.Capacity) != "" || take(n)
 		})
 	})

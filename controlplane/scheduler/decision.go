@@ -28,7 +28,7 @@ type Quota struct {
 // Input copies a State.
 func (s *State) Input() Input {
 	in := Input{Policy: s.policy, Now: s.now}
-	for _, n := range s.sortedNodes() {
+	for _, n := range s.indexed().nodes {
 		in.Nodes = append(in.Nodes, n.Node)
 	}
 	for name, quota := range s.quotas {
@@ -37,7 +37,7 @@ func (s *State) Input() Input {
 	slices.SortFunc(in.Herds, func(a, b Quota) int { return cmp.Compare(a.Herd, b.Herd) })
 	for _, run := range s.runs {
 		for _, p := range run {
-			in.Placed = append(in.Placed, *p)
+			in.Placed = append(in.Placed, p.Placed)
 		}
 	}
 	slices.SortFunc(in.Placed, func(a, b Placed) int {

@@ -17,7 +17,8 @@
 // share (the greatest of cpu, memory and disk, as a fraction of the node's capacity) is
 // the least after placing it; among equals to the one with fewer slices of the same run,
 // and then to the first by name. Slices that must share a node are placed as one unit, and
-// greater units before lesser ones, as in first-fit decreasing. A job takes the least loaded nodes that have room.
+// greater units before lesser ones, as in first-fit decreasing. A job takes the nodes with the least free CPU that have room,
+// which keeps whole nodes free for large jobs.
 //
 // It reads no clock, does no I/O and uses no randomness or map order. It never decides
 // what time it is, or what is lost, drained or done: the caller says so in State.

@@ -66,31 +66,22 @@ func (w *work) bars(n *node, g *Group, r *rank, words bool) (Reason, bool) {
 }
 
 // placeJob is place for a job.
-func (w *work) placeJob(g *Group, o ask) (*Placement, *Unplaced) {
+func (w *work) placeJob(g *Group, o ask) ([]*node, *Unplaced) {
 	ranks := ranksOf(g)
 	nodes, short := assign(g, ranks, func(i int, take func(*node) bool) {
-		visit := func(n *node) bool {
-			_, bars := w.bars(n, g, &ranks[i], false)
+		w.index.each(ranks[i].labels, ranks[i].needs.MilliCPU, func(n *node) bool {
+			_, bars := w.noRoom(n, g.Job, ranks[i].needs, Resources{}, false)
 			return bars || take(n)
-		}
-		if o.only != nil {
-			w.visitByLoad(slices.Clone(o.only), visit)
-		} else {
-			w.scan(ranks[i].labels, ranks[i].needs.MilliCPU, visit)
-		}
+		})
 	})
 	switch {
 	case short == nil:
-		p := &Placement{Run: g.Run, Region: g.Region, Assign: make([]Assignment, len(nodes))}
-		for i, n := range nodes {
-			p.Assign[i] = Assignment{Slice: g.Slices[i].Name, Node: n.Name}
-		}
-		return p, nil
+		return nodes, nil
 	case o.quiet:
 		return nil, &Unplaced{}
 	}
 	out := &Unplaced{Run: g.Run, Region: g.Region}
-	kinds := out.collect(w.st.sortedNodes(), []string{g.Slices[short.first].Name}, func(n *node, words bool) (Reason, bool) { return w.bars(n, g, short, words) })
+	kinds := out.collect(w.st.indexed().nodes, []string{g.Slices[short.first].Name}, func(n *node, words bool) (Reason, bool) { return w.bars(n, g, short, words) })
 	out.Summary = fmt.Sprintf("the job fits on none of %d nodes", len(w.st.nodes))
 	if len(g.Slices) > 1 {
 		found := len(slices.DeleteFunc(nodes, func(n *node) bool { return n == nil }))

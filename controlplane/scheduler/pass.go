@@ -11,6 +11,7 @@ import (
 // State, answers placed and unplaced. It does not change st.
 func (q *Queue) Pass(st *State) (asked []Group, placed []Placement, unplaced []Unplaced) {
 	w := newWork(st)
+	defer w.close()
 	nodes := q.reopen(w)
 	firsts := make(heads, 0, len(q.open))
 	for l := range q.open {
@@ -29,12 +30,15 @@ func (q *Queue) Pass(st *State) (asked []Group, placed []Placement, unplaced []U
 		}
 		var p *Placement
 		u := &Unplaced{}
-		if !l.near || w.fitsOneOf(&g, nodes) {
+		if !l.near || g.Job != nil && len(nodes) > narrow || w.fitsOneOf(&g, nodes) {
 			p, u = w.decide(&g, l.ask(&g, nodes))
 		} else if limit := w.overLimit(&g); limit != nil {
 			u = limit
 		}
-		switch l.start = 0; {
+		if before := l.kept; before.Start > 0 && !before.preempts && !q.aged && len(st.nodes) > exhaustiveNodes {
+			g.Before = &before
+		}
+		switch l.kept = (Plan{}); {
 		case u == nil:
 			asked, placed = append(asked, g), append(placed, *p)
 			q.Remove(g.Run, g.Region)
@@ -47,20 +51,38 @@ func (q *Queue) Pass(st *State) (asked []Group, placed []Placement, unplaced []U
 			asked, unplaced = append(asked, g), append(unplaced, *u)
 			q.news = q.news || l.refused == nil || l.refused.Summary != u.Summary
 			if l.refused, l.gaveUp = u, u.gaveUp; !u.limited {
-				l.start = w.plan(&g)
+				asked = l.plan(w, asked)
 			}
 		default: // the reasons of the last answer stay
 			if l.gaveUp = u.gaveUp; g.Job != nil && w.plans < maxPlans {
 				g.Stuck = true
-				asked, l.start = append(asked, g), w.plan(&g)
+				asked = l.plan(w, append(asked, g))
 			}
 		}
 		l.near = false
 		delete(q.open, l)
 		heap.Pop(&firsts)
 	}
-	q.held, q.ending, q.stale = w.held, w.preempts, false
+	q.held, q.ending, q.stale, q.aged = w.held, w.preempts, false, false
 	return asked, placed, unplaced
+}
+
+// plan keeps nodes for the first job of a line, which is the last of asked. If that job preempts, so may those behind it: they
+// should not wait for one grace time after the other. It returns asked with those jobs added.
+func (l *line) plan(w *work, asked []Group) []Group {
+	first := &asked[len(asked)-1]
+	if l.kept = w.plan(first); !l.kept.preempts {
+		return asked
+	}
+	l.groups.Scan(func(next *waiting) bool {
+		g := next.group
+		if g.Stuck = true; g.Run == first.Run {
+			return true
+		}
+		asked = append(asked, g)
+		return w.plan(&g).preempts
+	})
+	return asked
 }
 
 // reopen opens the lines that what was given back may help, and returns the nodes on which that was.
@@ -74,12 +96,14 @@ func (q *Queue) reopen(w *work) []*node {
 	}
 	runs, nodes := map[string]bool{}, map[*node]bool{}
 	for _, p := range q.ended {
-		runs[p.Run], nodes[w.st.nodes[p.Node]] = true, true
+		if nodes[w.st.nodes[p.Node]] = true; p.Job == nil {
+			runs[p.Run] = true
+		}
 	}
 	for _, n := range q.held {
 		nodes[w.st.nodes[n.Name]] = true
 	}
-	q.ended = nil
+	q.ended = q.ended[:0]
 	for _, l := range q.shapes {
 		if _, open := q.open[l]; open {
 			continue
@@ -94,7 +118,7 @@ func (q *Queue) reopen(w *work) []*node {
 			some = append(some, n)
 		}
 	}
-	slices.SortFunc(some, func(a, b *node) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(some, func(a, b *node) int { return a.position - b.position })
 	return some
 }
 

@@ -10,7 +10,8 @@ import (
 // How far the search goes for one group. A step is one try of a unit on a node.
 const (
 	exhaustiveNodes = 64      // clusters up to this size are always searched whole
-	narrow          = 32      // candidates of a unit in the first pass over larger ones
+	firstLook       = 8       // candidates of a unit in the first pass over larger ones
+	narrow          = 32      // so few nodes are looked at one by one, without an index
 	searchBudget    = 50_000  // units tried on nodes before the group counts as not fitting
 	lookBudget      = 1 << 20 // nodes looked at before it does
 )
@@ -19,6 +20,7 @@ const (
 // results. It does not change st.
 func Place(st *State, groups []Group) ([]Placement, []Unplaced) {
 	w := newWork(st)
+	defer w.close()
 	var placed []Placement
 	var unplaced []Unplaced
 	for i := range groups {
@@ -56,15 +58,16 @@ func (w *work) decide(g *Group, o ask) (*Placement, *Unplaced) {
 		again.Run, again.Region = g.Run, g.Region
 		return nil, &again
 	}
-	p, u := w.place(g, o)
+	nodes, u := w.place(g, o)
 	if u == nil {
-		w.accept(g, p)
-	} else if !o.quiet {
+		return w.accept(g, nodes), nil
+	}
+	if !o.quiet {
 		if alike = w.shape(g); alike != "" {
 			w.refused[alike] = u
 		}
 	}
-	return p, u
+	return nil, u
 }
 
 // shape is equal for groups of which the same becomes, apart from their names; "" for one
@@ -106,7 +109,8 @@ func writeShape(g *Group) string {
 	return string(b)
 }
 
-func (w *work) place(g *Group, o ask) (*Placement, *Unplaced) {
+// place returns a node for each slice of a group.
+func (w *work) place(g *Group, o ask) ([]*node, *Unplaced) {
 	if u := w.overLimit(g); u != nil {
 		return nil, u
 	}
@@ -126,13 +130,13 @@ func (w *work) place(g *Group, o ask) (*Placement, *Unplaced) {
 	} else if !found {
 		return nil, s.explain()
 	}
-	p := &Placement{Run: g.Run, Region: g.Region, Assign: make([]Assignment, len(g.Slices))}
+	nodes := make([]*node, len(g.Slices))
 	for _, u := range s.units {
 		for _, i := range u.slices {
-			p.Assign[i] = Assignment{Slice: g.Slices[i].Name, Node: u.on.Name}
+			nodes[i] = u.on
 		}
 	}
-	return p, nil
+	return nodes, nil
 }
 
 // unit is a set of slices of the group that must share a node.
@@ -219,7 +223,7 @@ func (w *work) othersOf(g *Group, in map[string]int) []*Placed {
 	var out []*Placed
 	for _, p := range w.st.runs[g.Run] {
 		if _, own := in[p.Slice.Name]; !own {
-			out = append(out, p)
+			out = append(out, &p.Placed)
 		}
 	}
 	slices.SortFunc(out, func(a, b *Placed) int { return strings.Compare(a.Slice.Name, b.Slice.Name) })

@@ -13,18 +13,19 @@ type victim struct {
 }
 
 // victims returns the slices that are leaving anyway, and then those that a job may end: borrowed room first, then the
-// lowest tier, and the youngest job, which loses the least work.
-func (w *work) victims(g *Group) (all []victim) {
+// lowest tier, and the youngest job, which loses the least work. may is false for a job that can end none.
+func (w *work) victims(g *Group) (all []victim, may bool) {
 	policy := w.st.policy
 	tier := policy.class(g.Job).Tier
 	reclaims := len(policy.Borrow) > 0 && w.st.quotas[g.Herd] != Resources{}
 	if tier == 0 && !reclaims || w.borrows(g) {
-		return nil
+		return nil, false
 	}
-	w.st.jobs.Scan(func(p *Placed) bool {
+	w.st.jobs.Scan(func(e ends) bool {
+		p := &e.Placed
 		v := victim{p, policy.class(p.Job), false}
 		v.reclaim = reclaims && p.Herd != g.Herd && policy.Borrow[p.Herd] != Resources{} && w.st.charged[payer{herd: p.Herd}].Over(w.st.quotas[p.Herd]) != ""
-		if p.Leaves > 0 || v.reclaim || v.class.Preempt != "" && v.class.Tier < tier {
+		if !w.gone[p] && (p.Leaves > 0 || v.reclaim || v.class.Preempt != "" && v.class.Tier < tier) {
 			all = append(all, v)
 		}
 		return true
@@ -33,21 +34,27 @@ func (w *work) victims(g *Group) (all []victim) {
 		return cmp.Or(cmp.Compare(b2i(a.Leaves == 0), b2i(b.Leaves == 0)), cmp.Compare(b2i(!a.reclaim), b2i(!b.reclaim)),
 			cmp.Compare(a.class.Tier, b.class.Tier), cmp.Compare(b.Started, a.Started), cmp.Compare(b.Run, a.Run))
 	})
-	return all
+	return all, true
 }
 
-// preempt ends as few jobs as make room for g, and keeps that room. It returns when g can start, or 0 if all its victims
-// together would not make room; then none is ended.
-func (w *work) preempt(g *Group) int64 {
-	victims := w.victims(g)
-	if len(victims) == 0 {
-		return 0
+// preempt ends as few jobs as make room for g, and keeps that room. If all its victims
+// together would not make room, none is ended and no nodes are kept.
+func (w *work) preempt(g *Group) Plan {
+	victims, may := w.victims(g)
+	if !may || len(victims)+len(w.gone) == 0 {
+		return Plan{}
 	}
-	o, tier := w.newOutlook(g), w.st.policy.class(g.Job).Tier
-	var nodes []*node
+	o, tier := w.newOutlook(g, true), w.st.policy.class(g.Job).Tier
+	nodes := o.nodes()
 	removed := map[*node][]victim{}
 	returned := map[string]Resources{} // by herd
+	for p := range w.gone {
+		returned[p.Herd] = returned[p.Herd].Plus(p.Slice.Needs)
+	}
 	for _, v := range victims {
+		if nodes != nil {
+			break
+		}
 		n := w.st.nodes[v.Node]
 		if n == nil || !o.wants(n) {
 			continue
@@ -57,32 +64,28 @@ func (w *work) preempt(g *Group) int64 {
 			continue
 		}
 		returned[v.Herd], removed[n] = returned[v.Herd].Plus(v.Slice.Needs), append(removed[n], v)
-		if o.remove(v.Placed) {
-			if nodes = o.nodes(); nodes != nil {
-				break
-			}
-		}
+		nodes = o.remove(n, v.Slice.Needs)
 	}
 	if nodes == nil {
-		return 0
+		return Plan{}
 	}
-	o.start = w.st.now + 1
+	if o.start = w.st.now + 1; w.gone == nil {
+		w.gone = map[*Placed]bool{}
+	}
 	for i, n := range nodes {
+		w.charged.add(&Placed{Herd: g.Herd, Slice: g.Slices[i], Job: g.Job}, i == 0, 1) // so that nothing is ended for a job beyond a limit
 		for _, v := range slices.Backward(removed[n]) {
-			without := o.freed[n].Minus(v.Slice.Needs)
-			switch {
-			case v.Leaves > 0:
-				o.start = max(o.start, v.ends())
-			case g.Slices[i].Needs.Lacking(w.free(n).Plus(without)) == "":
-				o.freed[n] = without
-			case !slices.ContainsFunc(w.preempts, func(p Preemption) bool { return p.Run == v.Run }):
+			if v.Leaves == 0 && g.Slices[i].Needs.Lacking(o.room(n).Minus(v.Slice.Needs)) == "" {
+				o.on(n).freed = o.on(n).freed.Minus(v.Slice.Needs)
+				continue
+			}
+			w.gone[v.Placed], o.start = true, max(o.start, min(v.ends(), cmp.Or(v.Leaves, w.st.now+v.class.Grace)))
+			if v.Leaves == 0 && !slices.ContainsFunc(w.preempts, func(p Preemption) bool { return p.Run == v.Run }) {
 				w.preempts = append(w.preempts, Preemption{Run: v.Run, For: g.Run, Grace: v.class.Grace, Cancel: v.class.Preempt == "cancel", Reclaim: v.reclaim})
-				o.start = max(o.start, w.st.now+v.class.Grace)
 			}
 		}
 	}
-	o.keep(nodes)
-	return o.start
+	return w.keep(g, nodes, o.start, true, o.room)
 }
 
 // wants reports whether more room on a node could help the job.

@@ -26,21 +26,17 @@ import (
 // Released, anything else with Freed. It is for one goroutine at a time, and as pure as Place:
 // no clock, no I/O, no randomness.
 type Queue struct {
-	groups map[groupID]*waiting
+	count  int
 	runs   map[string][]*waiting // by run, regions ascending
 	shapes map[string]*line
 	open   map[*line]struct{} // lines whose first group may find a place
 	ended  []Placed           // released since the last Pass
 	held   []*node            // kept for waiting jobs by the last Pass
 	stale  bool               // the holds of the last Pass may be out of date
+	aged   bool               // since the last Pass
 	jobs   int                // lines of jobs
 	ending []Preemption       // decided by the last Pass
 	news   bool               // what is said of a group changed, see News
-}
-
-type groupID struct {
-	run    string
-	region int
 }
 
 type waiting struct {
@@ -56,17 +52,20 @@ type line struct {
 	groups  *btree.BTreeG[*waiting]
 	refused *Unplaced // the answer to the one that was asked for last; nil while open at first
 	gaveUp  bool      // the last search may have missed a place
-	start   int64     // as work.plan answered for its first group
+	kept    Plan      // for its first group
 	near    bool      // open only for what was released on some nodes
 }
 
 func lessWaiting(a, b *waiting) bool {
-	return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.group.Run, b.group.Run), cmp.Compare(a.group.Region, b.group.Region)) < 0
+	if a.at != b.at {
+		return a.at < b.at
+	}
+	return cmp.Or(cmp.Compare(a.group.Run, b.group.Run), cmp.Compare(a.group.Region, b.group.Region)) < 0
 }
 
 // NewQueue returns an empty Queue.
 func NewQueue() *Queue {
-	return &Queue{groups: map[groupID]*waiting{}, runs: map[string][]*waiting{}, shapes: map[string]*line{}, open: map[*line]struct{}{}}
+	return &Queue{runs: map[string][]*waiting{}, shapes: map[string]*line{}, open: map[*line]struct{}{}}
 }
 
 // Add has a group wait since at, in nanoseconds. Equal priorities are in the order of at, then of run and region. free
@@ -90,7 +89,7 @@ func (q *Queue) Add(at int64, g Group, free bool) {
 	}
 	w := &waiting{at: at, group: g, in: l}
 	l.groups.Set(w)
-	q.groups[groupID{g.Run, g.Region}] = w
+	q.count++
 	of := append(q.runs[g.Run], w)
 	slices.SortFunc(of, func(a, b *waiting) int { return cmp.Compare(a.group.Region, b.group.Region) })
 	q.runs[g.Run] = of
@@ -103,18 +102,23 @@ func sameNames(a, b []Slice) bool {
 
 // Remove ends a group's waiting; one that does not wait is no error.
 func (q *Queue) Remove(run string, region int) {
-	w := q.groups[groupID{run, region}]
-	if w == nil {
+	of := q.runs[run]
+	i := slices.IndexFunc(of, func(w *waiting) bool { return w.group.Region == region })
+	if i < 0 {
 		return
 	}
-	delete(q.groups, groupID{run, region})
-	if of := slices.DeleteFunc(q.runs[run], func(o *waiting) bool { return o == w }); len(of) > 0 {
-		q.runs[run] = of
+	w := of[i]
+	if q.count--; len(of) > 1 {
+		q.runs[run] = slices.Delete(of, i, i+1)
 	} else {
 		delete(q.runs, run)
 	}
-	w.in.groups.Delete(w)
-	q.stale = q.stale || w.in.start > 0
+	if first, _ := w.in.groups.Min(); first == w {
+		w.in.groups.PopMin()
+	} else {
+		w.in.groups.Delete(w)
+	}
+	q.stale = q.stale || w.in.kept.Start > 0
 	if w.in.groups.Len() == 0 {
 		delete(q.shapes, w.in.shape)
 		delete(q.open, w.in)
@@ -123,7 +127,7 @@ func (q *Queue) Remove(run string, region int) {
 }
 
 // Len is how many groups wait.
-func (q *Queue) Len() int { return len(q.groups) }
+func (q *Queue) Len() int { return q.count }
 
 // Freed says that the State changed in a way that may let any group fit that did not:
 // whatever became of a node or a herd. The next Pass renews the reasons of all.
@@ -134,8 +138,9 @@ func (q *Queue) Freed() {
 	q.ended = nil
 }
 
-// Aged says that time has passed or the priorities have changed.
-func (q *Queue) Aged() { q.stale = q.stale || q.jobs > 0 }
+// Aged says that time has passed or the priorities have changed. The next Pass looks for the best nodes for each waiting
+// job again.
+func (q *Queue) Aged() { q.stale, q.aged = q.stale || q.jobs > 0, true }
 
 // Preemptions returns the jobs that the last Pass chose to end. The owner sets their Leaves before the next Pass.
 func (q *Queue) Preemptions() []Preemption { return q.ending }
@@ -231,16 +236,16 @@ type Wait struct {
 
 // WaitOf returns what is known about a waiting job; false if the run does not wait or was not looked at yet.
 func (q *Queue) WaitOf(run string) (Wait, bool) {
-	w := q.groups[groupID{run, 0}]
-	if w == nil || w.in.refused == nil {
+	of := q.runs[run]
+	if len(of) == 0 || of[0].in.refused == nil {
 		return Wait{}, false
 	}
-	u := w.in.refused
+	w, u := of[0], of[0].in.refused
 	if first, _ := w.in.groups.Min(); u.limited {
 		return Wait{Limit: &u.Reasons[0]}, true
-	} else if w.in.start > 0 && first == w {
-		return Wait{Start: w.in.start}, true
+	} else if w.in.kept.Start > 0 && first == w {
+		return Wait{Start: w.in.kept.Start}, true
 	}
-	reserved := w.in.start == 0 && slices.ContainsFunc(u.Reasons, func(r Reason) bool { return r.Dimension == "maintenance" || r.Dimension == "reservation" })
+	reserved := w.in.kept.Start == 0 && slices.ContainsFunc(u.Reasons, func(r Reason) bool { return r.Dimension == "maintenance" || r.Dimension == "reservation" })
 	return Wait{Reserved: reserved, Ahead: len(q.held) > 0}, true
 }

@@ -10,6 +10,11 @@ import (
 	"pgregory.net/rapid"
 )
 
+type groupID struct {
+	run    string
+	region int
+}
+
 // entry is what the model of a Queue knows of a group.
 type entry struct {
 	at   int64

@@ -78,7 +78,7 @@ func (s *search) sortUnits() {
 		return
 	}
 	var most Resources
-	s.w.order.Scan(func(k orderKey) bool { // the least loaded few are sample enough
+	s.w.ordered().Scan(func(k orderKey) bool { // the least loaded few are sample enough
 		c := k.node.Capacity
 		most = Resources{MilliCPU: max(most.MilliCPU, c.MilliCPU), Memory: max(most.Memory, c.Memory), Disk: max(most.Disk, c.Disk)}
 		s.steps++
@@ -106,7 +106,7 @@ func (s *search) run() bool {
 	all := len(s.w.st.nodes)
 	s.width = all
 	if all > exhaustiveNodes {
-		s.width = max(narrow, 2*len(s.units))
+		s.width = max(firstLook, 2*len(s.units))
 	}
 	s.failed = -1
 	if s.descend(0) {
@@ -187,7 +187,7 @@ type candidate struct {
 
 // candidates lists nodes where u fits now, best first, at most s.width of them.
 func (s *search) candidates(u *unit) []candidate {
-	found := make([]candidate, 0, narrow)
+	found := make([]candidate, 0, firstLook)
 	consider := func(n *node) bool {
 		s.looked++
 		if _, bars := s.obstacle(u, n, false); !bars {
@@ -209,13 +209,13 @@ func (s *search) candidates(u *unit) []candidate {
 			consider(n)
 		}
 	default:
-		s.w.scan(s.labelsOf(u), u.needs.MilliCPU, consider)
+		s.w.byLoad(s.labelsOf(u), u.needs.MilliCPU, consider)
 	}
 	slices.SortFunc(found, func(a, b candidate) int {
 		if c := cmp.Or(cmp.Compare(a.share, b.share), cmp.Compare(a.kin, b.kin)); c != 0 {
 			return c
 		}
-		return strings.Compare(a.n.Name, b.n.Name)
+		return a.n.position - b.n.position
 	})
 	return found
 }
@@ -293,7 +293,7 @@ func (s *search) explain() *Unplaced {
 	for _, i := range u.slices {
 		names = append(names, s.g.Slices[i].Name)
 	}
-	kinds := out.collect(s.w.st.sortedNodes(), names, func(n *node, words bool) (Reason, bool) { return s.obstacle(u, n, words) })
+	kinds := out.collect(s.w.st.indexed().nodes, names, func(n *node, words bool) (Reason, bool) { return s.obstacle(u, n, words) })
 	for i := range s.held {
 		s.release(s.units[i])
 	}

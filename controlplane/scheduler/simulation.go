@@ -1,7 +1,7 @@
 package scheduler
 
 import (
-	"cmp"
+	"slices"
 	"strconv"
 
 	"github.com/tidwall/btree"
@@ -16,21 +16,19 @@ type Simulation struct {
 
 	st     *State
 	q      *Queue
-	ending *btree.BTreeG[ending]
+	ending btree.Map[int64, []string] // runs, by the time of their ends
 }
 
-type ending struct {
-	at  int64
-	run string
+func (s *Simulation) endAt(at int64, run string) {
+	runs, _ := s.ending.Get(at)
+	s.ending.Set(at, append(runs, run))
 }
 
 // NewSimulation begins at the State's time. The jobs that are placed end at their time limits.
 func NewSimulation(st *State, q *Queue) *Simulation {
-	s := &Simulation{st: st, q: q, ending: btree.NewBTreeG(func(a, b ending) bool {
-		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.run, b.run)) < 0
-	})}
-	st.jobs.Scan(func(p *Placed) bool {
-		s.ending.Set(ending{max(p.ends(), st.now+1), p.Run})
+	s := &Simulation{st: st, q: q}
+	st.jobs.Scan(func(e ends) bool {
+		s.endAt(max(e.at, st.now+1), e.Run)
 		return true
 	})
 	return s
@@ -44,8 +42,8 @@ func (s *Simulation) Step(until int64) bool {
 	}
 	change := s.st.policy.NextChange(s.st.now)
 	now := min(until, change)
-	if first, ok := s.ending.Min(); ok {
-		now = min(now, first.at)
+	if first, _, ok := s.ending.Min(); ok {
+		now = min(now, first)
 	}
 	if now == Never {
 		return false
@@ -53,9 +51,9 @@ func (s *Simulation) Step(until int64) bool {
 	if s.st.SetTime(now); now == change {
 		s.q.Freed()
 	}
-	for first, ok := s.ending.Min(); ok && first.at <= now; first, ok = s.ending.Min() {
-		s.ending.Delete(first)
-		s.release(first.run)
+	runs, _ := s.ending.Delete(now)
+	for _, run := range runs {
+		s.release(run)
 	}
 	return now < until
 }
@@ -63,7 +61,7 @@ func (s *Simulation) Step(until int64) bool {
 func (s *Simulation) pass() {
 	asked, placed, _ := s.q.Pass(s.st)
 	for _, p := range s.q.Preemptions() {
-		s.ending.Set(ending{s.st.now + max(1, p.Grace), p.Run})
+		s.endAt(s.st.now+max(1, p.Grace), p.Run)
 	}
 	for i := range asked {
 		g := &asked[i]
@@ -74,16 +72,15 @@ func (s *Simulation) pass() {
 			s.st.Use(Placed{Run: g.Run, Herd: g.Herd, Node: a.Node, Slice: g.Slices[k], Job: g.Job, Started: s.st.now})
 		}
 		placed = placed[1:]
-		s.ending.Set(ending{s.Started(g, s.st.now), g.Run})
+		s.endAt(max(s.st.now, s.Started(g, s.st.now)), g.Run)
 	}
 }
 
 func (s *Simulation) release(run string) {
-	for first := true; len(s.st.runs[run]) > 0; first = false {
-		p := s.st.runs[run][0]
+	for i, p := range slices.Backward(s.st.runs[run]) {
 		s.st.Release(run, p.Slice.Name)
-		if s.q.Released(*p); first && s.Ended != nil {
-			s.Ended(p, s.st.now)
+		if s.q.Released(p.Placed); i == 0 && s.Ended != nil {
+			s.Ended(&p.Placed, s.st.now)
 		}
 	}
 }
@@ -103,7 +100,7 @@ func Forecast(st *State, q *Queue, more map[string]int) map[string]int64 {
 	}
 	origins := map[string]origin{}
 	for run, n := range more {
-		if w := q.groups[groupID{run, 0}]; w != nil {
+		for _, w := range q.runs[run] {
 			origins[run] = origin{w.at, run, n}
 		}
 	}

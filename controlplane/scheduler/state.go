@@ -2,7 +2,7 @@ package scheduler
 
 import (
 	"cmp"
-	"math/bits"
+	"hash/crc32"
 	"slices"
 	"strings"
 
@@ -15,28 +15,40 @@ import (
 // Place does not change what it says.
 type State struct {
 	nodes   map[string]*node
-	order   *btree.BTreeG[orderKey]     // nodes that take slices, least loaded first
-	byRoom  [][]*node                   // the same nodes, by roomClass of their free CPU
-	labels  map[string]map[string]*node // "key=value" and "key" → nodes by name
-	quotas  map[string]Resources        // by herd
+	quotas  map[string]Resources // by herd
 	charged ledger
-	runs    map[string][]*Placed
-	jobs    *btree.BTreeG[*Placed] // the slices of jobs, by their ends
-	sorted  []*node                // nodes by name; nil when one came or went since
+	runs    map[string][]*slot
+	jobs    *btree.BTreeG[ends] // the slices of jobs, by their ends
 	policy  *Policy
 	now     int64
 
 	reservations map[string][]*Reservation // by node
+
+	index *index // nil when a node came or went since
+	// order has the nodes that take slices, least loaded first. Only pipelines need it, so it follows the nodes in moved when
+	// it is read.
+	order *btree.BTreeG[orderKey]
+	moved []*node
 }
 
 type node struct {
 	Node
 	used         Resources
-	load         uint64 // dominant share of used
-	room, slot   int    // its place in State.byRoom
+	jobs         []*slot
 	reservations []*Reservation
 
-	draft draft
+	position, room int    // in State.index
+	load           uint64 // its key in State.order
+	moved          bool   // it is in State.moved
+
+	draft    draft
+	prospect prospect
+}
+
+// slot is a placed slice with its node, which is nil if the State does not know it.
+type slot struct {
+	Placed
+	node *node
 }
 
 type orderKey struct {
@@ -51,26 +63,30 @@ func lessOrder(a, b orderKey) bool {
 	return a.node.Name < b.node.Name
 }
 
-func lessEnd(a, b *Placed) bool {
-	if x, y := a.ends(), b.ends(); x != y {
-		return x < y
-	}
-	return cmp.Or(cmp.Compare(a.Run, b.Run), cmp.Compare(a.Slice.Name, b.Slice.Name)) < 0
+// ends is a slice of a job in the order of the ends. Thousands may end in the same second, so a checksum of the run's name
+// orders them without a look at the slices.
+type ends struct {
+	at  int64
+	tie uint32
+	*slot
 }
 
-// roomClass grows with an amount, in eight steps for each doubling.
-func roomClass(amount int64) int {
-	shift := max(0, bits.Len64(uint64(max(0, amount)))-4)
-	return 8*shift + int(max(0, amount)>>shift)
+func endsOf(s *slot) ends { return ends{s.ends(), crc32.ChecksumIEEE([]byte(s.Run)), s} }
+
+func compareEnds(a, b ends) int {
+	if a.at != b.at || a.tie != b.tie {
+		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.tie, b.tie))
+	}
+	return cmp.Or(strings.Compare(a.Run, b.Run), strings.Compare(a.Slice.Name, b.Slice.Name))
 }
 
 // NewState returns an empty State.
 func NewState() *State {
 	unlocked := btree.Options{NoLocks: true, Degree: 16}
 	return &State{
-		nodes: map[string]*node{}, labels: map[string]map[string]*node{}, quotas: map[string]Resources{}, runs: map[string][]*Placed{},
-		order: btree.NewBTreeGOptions(lessOrder, unlocked), jobs: btree.NewBTreeGOptions(lessEnd, unlocked),
-		charged: ledger{}, policy: &Policy{},
+		nodes: map[string]*node{}, quotas: map[string]Resources{}, runs: map[string][]*slot{}, charged: ledger{}, policy: &Policy{},
+		order: btree.NewBTreeGOptions(lessOrder, unlocked),
+		jobs:  btree.NewBTreeGOptions(func(a, b ends) bool { return compareEnds(a, b) < 0 }, unlocked),
 	}
 }
 
@@ -97,32 +113,48 @@ func (s *State) SetPolicy(p *Policy) {
 
 // SetNode adds a node or replaces what is known of it. Its slices stay, and one that is
 // added, again perhaps, has those that were placed there before it was known.
-func (s *State) SetNode(n Node) {
-	old := s.nodes[n.Name]
-	if old == nil {
-		old = &node{reservations: s.reservations[n.Name]}
-		s.nodes[n.Name], s.sorted = old, nil
+func (s *State) SetNode(known Node) {
+	n := s.nodes[known.Name]
+	if n == nil {
+		n = &node{reservations: s.reservations[known.Name]}
+		s.nodes[known.Name], s.index = n, nil
 		for _, run := range s.runs {
 			for _, p := range run {
-				if p.Node == n.Name {
-					old.used = old.used.Plus(p.Slice.Needs)
+				if p.Node == known.Name {
+					n.add(p)
 				}
 			}
 		}
-	} else {
-		s.unindex(old)
 	}
-	old.Node = n
-	s.index(old)
+	if n.Node = known; s.index != nil {
+		s.index.update(n)
+	}
+	s.touch(n)
+}
+
+func (n *node) add(p *slot) {
+	if p.node, n.used = n, n.used.Plus(p.Slice.Needs); p.Job != nil {
+		n.jobs = append(n.jobs, p)
+	}
 }
 
 // RemoveNode forgets a node. Slices still placed there keep their share of the herd's
 // quota until Release.
 func (s *State) RemoveNode(name string) {
-	if n := s.nodes[name]; n != nil {
-		s.unindex(n)
-		delete(s.nodes, name)
-		s.sorted = nil
+	n := s.nodes[name]
+	if n == nil {
+		return
+	}
+	delete(s.nodes, name)
+	s.order.Delete(orderKey{n.load, n})
+	s.moved = slices.DeleteFunc(s.moved, func(o *node) bool { return o == n })
+	s.index = nil
+	for _, run := range s.runs {
+		for _, p := range run {
+			if p.node == n {
+				p.node = nil
+			}
+		}
 	}
 }
 
@@ -132,23 +164,28 @@ func (s *State) SetHerd(name string, quota Resources) { s.quotas[name] = quota }
 
 // Use counts a placed slice. A slice of that run and name that was counted before is
 // released first.
-func (s *State) Use(p Placed) {
-	s.Release(p.Run, p.Slice.Name)
-	run := append(s.runs[p.Run], &p)
-	s.runs[p.Run] = run
-	s.charged.add(&p, len(run) == 1, 1)
+func (s *State) Use(placed Placed) {
+	run := s.runs[placed.Run]
+	if len(run) > 0 {
+		s.Release(placed.Run, placed.Slice.Name)
+		run = s.runs[placed.Run]
+	}
+	p := &slot{Placed: placed}
+	s.runs[p.Run] = append(run, p)
+	s.charged.add(&p.Placed, len(run) == 0, 1)
 	if p.Job != nil {
-		s.jobs.Set(&p)
+		s.jobs.Set(endsOf(p))
 	}
 	if n := s.nodes[p.Node]; n != nil {
-		s.setUsed(n, n.used.Plus(p.Slice.Needs))
+		n.add(p)
+		s.touch(n)
 	}
 }
 
 // Release gives back what a slice held. An unknown one is no error.
 func (s *State) Release(run, slice string) {
 	all := s.runs[run]
-	i := slices.IndexFunc(all, func(p *Placed) bool { return p.Slice.Name == slice })
+	i := slices.IndexFunc(all, func(p *slot) bool { return p.Slice.Name == slice })
 	if i < 0 {
 		return
 	}
@@ -158,12 +195,13 @@ func (s *State) Release(run, slice string) {
 	} else {
 		s.runs[run] = slices.Delete(all, i, i+1)
 	}
-	s.charged.add(p, len(all) == 1, -1)
+	s.charged.add(&p.Placed, len(all) == 1, -1)
 	if p.Job != nil {
-		s.jobs.Delete(p)
+		s.jobs.Delete(endsOf(p))
 	}
-	if n := s.nodes[p.Node]; n != nil {
-		s.setUsed(n, n.used.Minus(p.Slice.Needs))
+	if n := p.node; n != nil {
+		n.used, n.jobs = n.used.Minus(p.Slice.Needs), slices.DeleteFunc(n.jobs, func(o *slot) bool { return o == p })
+		s.touch(n)
 	}
 }
 
@@ -175,92 +213,30 @@ func (s *State) Used(name string) Resources {
 	return Resources{}
 }
 
-func (s *State) setUsed(n *node, used Resources) {
-	if n.Excluded != "" {
-		n.used = used
-		return
+// touch notes that a node or its use has changed.
+func (s *State) touch(n *node) {
+	if s.index != nil {
+		s.index.setUsed(n, n.used)
 	}
-	s.unrank(n)
-	n.used = used
-	s.rank(n)
+	if !n.moved {
+		n.moved, s.moved = true, append(s.moved, n)
+	}
 }
 
-// rank enters a node into the indexes that depend on its use.
-func (s *State) rank(n *node) {
-	n.load, n.room = dominant(n.used, n.Capacity), roomClass(n.Capacity.MilliCPU-n.used.MilliCPU)
-	s.order.Set(orderKey{n.load, n})
-	for len(s.byRoom) <= n.room {
-		s.byRoom = append(s.byRoom, nil)
+func (s *State) indexed() *index {
+	if s.index == nil {
+		s.index = newIndex(s.nodes)
 	}
-	n.slot = len(s.byRoom[n.room])
-	s.byRoom[n.room] = append(s.byRoom[n.room], n)
+	return s.index
 }
 
-func (s *State) unrank(n *node) {
-	s.order.Delete(orderKey{n.load, n})
-	class := s.byRoom[n.room]
-	last := class[len(class)-1]
-	class[n.slot], last.slot = last, n.slot
-	s.byRoom[n.room] = class[:len(class)-1]
-}
-
-func (s *State) index(n *node) {
-	if n.Excluded != "" {
-		return
-	}
-	s.rank(n)
-	for k, v := range n.Labels {
-		for _, key := range [...]string{k, k + "=" + v} {
-			if s.labels[key] == nil {
-				s.labels[key] = map[string]*node{}
-			}
-			s.labels[key][n.Name] = n
+func (s *State) ordered() *btree.BTreeG[orderKey] {
+	for _, n := range s.moved {
+		s.order.Delete(orderKey{n.load, n})
+		if n.load, n.moved = dominant(n.used, n.Capacity), false; n.Excluded == "" {
+			s.order.Set(orderKey{n.load, n})
 		}
 	}
+	s.moved = s.moved[:0]
+	return s.order
 }
-
-func (s *State) unindex(n *node) {
-	if n.Excluded != "" {
-		return
-	}
-	s.unrank(n)
-	for k, v := range n.Labels {
-		for _, key := range [...]string{k, k + "=" + v} {
-			delete(s.labels[key], n.Name)
-			if len(s.labels[key]) == 0 {
-				delete(s.labels, key)
-			}
-		}
-	}
-}
-
-// sortedNodes lists every node by name. The list is kept, for one who reads it at a time.
-func (s *State) sortedNodes() []*node {
-	if s.sorted != nil {
-		return s.sorted
-	}
-	all := make([]*node, 0, len(s.nodes))
-	for _, n := range s.nodes {
-		all = append(all, n)
-	}
-	slices.SortFunc(all, func(a, b *node) int { return cmp.Compare(a.Name, b.Name) })
-	s.sorted = all
-	return all
-}
-
-// HasLabel reports whether labels satisfy "key=value" or "key". A "!" in front negates, and "|" separates alternatives.
-func HasLabel(labels map[string]string, want string) bool {
-	for {
-		one, rest, more := strings.Cut(want, "|")
-		one, negated := strings.CutPrefix(one, "!")
-		k, v, exact := strings.Cut(one, "=")
-		have, ok := labels[k]
-		if holds := (ok && (!exact || have == v)) != negated; holds || !more {
-			return holds
-		}
-		want = rest
-	}
-}
-
-// plainLabel reports whether State.labels has the nodes that satisfy a label.
-func plainLabel(want string) bool { return !strings.ContainsAny(want, "!|") }

@@ -54,6 +54,8 @@ type Group struct {
 	Job    *Job `json:",omitempty"` // nil for a pipeline
 	// Stuck marks a job that is known not to fit. Place only keeps nodes for it, and gives no answer about it.
 	Stuck bool `json:",omitempty"`
+	// Before is the plan that an earlier pass made for a job. It is followed while it gives no later start.
+	Before *Plan `json:",omitempty"`
 }
 
 func (g *Group) needs() (sum Resources) {

@@ -11,10 +11,12 @@ import (
 // work is a State with what one call has placed so far.
 type work struct {
 	st      *State
-	order   *btree.BTreeG[orderKey]
-	jobs    *btree.BTreeG[*Placed]
-	charged ledger               // added by this call
-	runs    map[string][]*Placed // placed by this call
+	index   *index                  // has the nodes as this call leaves them, until close
+	order   *btree.BTreeG[orderKey] // a copy of the State's, made when a pipeline needs it
+	touched []*node                 // that this call has placed on
+	ending  []ends                  // the slices of jobs that it has placed
+	charged ledger                  // added by this call
+	runs    map[string][]*Placed    // placed by this call
 
 	// refused holds, by shape, what found no place since the last group that did. A queue is
 	// full of equal groups, and as nothing changed the answer to one is that to all.
@@ -23,53 +25,99 @@ type work struct {
 	plans    int     // waiting jobs for which nodes were looked for
 	held     []*node // that are kept for them
 	preempts []Preemption
+	gone     map[*Placed]bool // slices whose room a hold has counted, because they are being ended
 }
 
 // draft is what one call has done to a node. It is stored in the node because a search reads it for each node that it
 // looks at, and it counts only for the call that wrote it.
 type draft struct {
-	of   *work
-	used Resources
-	load uint64
-	hold *hold
+	of      *work
+	used    Resources
+	hold    *hold
+	jobs    []*slot // added
+	touched bool
+	load    uint64 // its key in work.order, if it is touched
 }
 
 func newWork(st *State) *work {
-	return &work{st: st, order: st.order.Copy(), jobs: st.jobs.Copy(), charged: ledger{}, runs: map[string][]*Placed{}, refused: map[string]*Unplaced{}}
+	return &work{st: st, index: st.indexed(), charged: ledger{}, runs: map[string][]*Placed{}, refused: map[string]*Unplaced{}}
+}
+
+// close takes back what the call did to the State's index.
+func (w *work) close() {
+	for _, n := range w.touched {
+		w.index.setUsed(n, n.used)
+	}
 }
 
 // on returns the node as this call has left it.
 func (w *work) on(n *node) *draft {
 	if n.draft.of != w {
-		n.draft = draft{of: w, used: n.used, load: n.load}
+		n.draft = draft{of: w, used: n.used}
 	}
 	return &n.draft
 }
 
 func (w *work) free(n *node) Resources { return n.Capacity.Minus(w.on(n).used) }
 
-func (w *work) accept(g *Group, p *Placement) {
-	if len(w.refused) > 0 {
-		w.refused = map[string]*Unplaced{}
-	}
-	all := make([]Placed, len(p.Assign))
-	for i, a := range p.Assign {
-		n, placed := w.st.nodes[a.Node], &all[i]
-		*placed = Placed{Run: g.Run, Herd: g.Herd, Node: a.Node, Slice: g.Slices[i], Job: g.Job, Started: w.st.now}
-		d := w.on(n)
-		w.order.Delete(orderKey{d.load, n})
-		d.used = d.used.Plus(placed.Slice.Needs)
-		d.load = dominant(d.used, n.Capacity)
-		w.order.Set(orderKey{d.load, n})
+// accept counts a group on its nodes, which are in the order of its slices.
+func (w *work) accept(g *Group, nodes []*node) *Placement {
+	clear(w.refused)
+	p, all := &Placement{Run: g.Run, Region: g.Region, Assign: make([]Assignment, len(nodes))}, make([]slot, len(nodes))
+	for i, n := range nodes {
+		placed, d := &all[i], w.on(n)
+		*placed = slot{Placed{Run: g.Run, Herd: g.Herd, Node: n.Name, Slice: g.Slices[i], Job: g.Job, Started: w.st.now}, n}
+		p.Assign[i], d.used = Assignment{placed.Slice.Name, n.Name}, d.used.Plus(placed.Slice.Needs)
+		if !d.touched {
+			d.touched, d.load, w.touched = true, n.load, append(w.touched, n)
+		}
+		if w.index.setUsed(n, d.used); w.order != nil {
+			w.reorder(n)
+		}
 		if d.hold.crossedBy(g.Job.ends(w.st.now)) {
 			d.hold.spare = d.hold.spare.Minus(placed.Slice.Needs)
 		}
-		w.charged.add(placed, i == 0, 1)
-		if g.Job != nil {
-			w.jobs.Set(placed)
+		if w.charged.add(&placed.Placed, i == 0, 1); g.Job != nil {
+			d.jobs, w.ending = append(d.jobs, placed), append(w.ending, endsOf(placed))
 		} else {
-			w.runs[g.Run] = append(w.runs[g.Run], placed)
+			w.runs[g.Run] = append(w.runs[g.Run], &placed.Placed)
 		}
+	}
+	return p
+}
+
+// ordered returns the nodes that take slices, least loaded first.
+func (w *work) ordered() *btree.BTreeG[orderKey] {
+	if w.order == nil {
+		w.order = w.st.ordered().Copy()
+		for _, n := range w.touched {
+			w.on(n).load = n.load
+			w.reorder(n)
+		}
+	}
+	return w.order
+}
+
+func (w *work) reorder(n *node) {
+	d := w.on(n)
+	w.order.Delete(orderKey{d.load, n})
+	d.load = dominant(d.used, n.Capacity)
+	w.order.Set(orderKey{d.load, n})
+}
+
+// eachEnd calls visit with the slices of jobs in the order of their ends, until it returns false.
+func (w *work) eachEnd(visit func(ends) bool) {
+	slices.SortFunc(w.ending, compareEnds)
+	added, more := w.ending, true
+	w.st.jobs.Scan(func(e ends) bool {
+		for ; more && len(added) > 0 && compareEnds(added[0], e) < 0; added = added[1:] {
+			more = visit(added[0])
+		}
+		more = more && visit(e)
+		return more
+	})
+	for ; more && len(added) > 0; added = added[1:] {
+		more = visit(added[0])
 	}
 }
 
@@ -118,46 +166,23 @@ func (w *work) noRoom(n *node, job *Job, needs, taken Resources, words bool) (r 
 	return r, false
 }
 
-// scan calls visit with the nodes that take slices, least loaded first, until it returns false. It may leave out nodes that
-// lack one of the labels or have less free CPU: where one of the indexes names few nodes, only those are sorted and visited.
-func (w *work) scan(labels []string, milliCPU int64, visit func(*node) bool) {
-	few := max(narrow, w.order.Len()/16)
-	var rarest map[string]*node
-	fewest := few + 1
-	for _, l := range labels {
-		if m := w.st.labels[l]; len(m) < fewest && plainLabel(l) {
-			rarest, fewest = m, len(m)
-		}
-	}
-	roomy, classes := 0, w.st.byRoom[min(roomClass(milliCPU), len(w.st.byRoom)):]
-	for i := len(classes) - 1; i >= 0 && roomy <= few; i-- {
-		roomy += len(classes[i])
-	}
-	var some []*node
-	switch {
-	case min(fewest, roomy) > few:
-		w.order.Scan(func(k orderKey) bool { return visit(k.node) })
+// byLoad calls visit with the nodes that take slices, least loaded first, until it returns false. It may leave out nodes that
+// lack one of the labels or have less free CPU: where the index names few nodes, only those are sorted and visited.
+func (w *work) byLoad(labels []string, milliCPU int64, visit func(*node) bool) {
+	if w.index.atMost(labels, milliCPU) > max(narrow, len(w.index.nodes)/16) {
+		w.ordered().Scan(func(k orderKey) bool { return visit(k.node) })
 		return
-	case roomy < fewest:
-		some = slices.Concat(classes...)
-	default:
-		for _, n := range rarest {
-			some = append(some, n)
-		}
 	}
-	some = slices.DeleteFunc(some, func(n *node) bool { return milliCPU > max(0, n.Capacity.MilliCPU-w.on(n).used.MilliCPU) })
-	w.visitByLoad(some, visit)
-}
-
-func (w *work) visitByLoad(nodes []*node, visit func(*node) bool) {
-	slices.SortFunc(nodes, func(a, b *node) int {
-		if c := cmp.Compare(w.on(a).load, w.on(b).load); c != 0 {
-			return c
+	var some []orderKey
+	w.index.each(labels, milliCPU, func(n *node) bool {
+		if used := w.on(n).used; milliCPU <= max(0, n.Capacity.MilliCPU-used.MilliCPU) {
+			some = append(some, orderKey{dominant(used, n.Capacity), n})
 		}
-		return cmp.Compare(a.Name, b.Name)
+		return true
 	})
-	for _, n := range nodes {
-		if !visit(n) {
+	slices.SortFunc(some, func(a, b orderKey) int { return cmp.Or(cmp.Compare(a.load, b.load), a.node.position-b.node.position) })
+	for _, k := range some {
+		if !visit(k.node) {
 			return
 		}
 	}

@@ -17,7 +17,7 @@ func schedule(ctx context.Context, b *bench) error {
 	whole := series{name: "waiting, seen"}
 	fromQueue := series{name: "from a full queue"}
 	for _, nodes := range pick(b, []int{10, 1_000, 10_000}, []int{10, 1_000}) {
-		var rates, p99s, waits, events, queued, free []float64
+		var rates, p99s, waits, events, queued, free, jobs []float64
 		for range b.repeats(3, 1) {
 			if err := ctx.Err(); err != nil {
 				return err
@@ -34,6 +34,11 @@ func schedule(ctx context.Context, b *bench) error {
 			if err != nil {
 				return err
 			}
+			jobRate, err := drainJobs(nodes, pending)
+			if err != nil {
+				return err
+			}
+			jobs = append(jobs, jobRate)
 			rates, p99s, waits = append(rates, rate), append(p99s, p99), append(waits, wait)
 			events, queued, free = append(events, event...), append(queued, placed), append(free, unchanged)
 		}
@@ -47,6 +52,7 @@ func schedule(ctx context.Context, b *bench) error {
 		b.add(Result{Name: name + "/queue/event", Value: median(events), Unit: "ms", Note: "a pass of the queue; " + ended})
 		b.add(Result{Name: name + "/queue/event/p99", Value: quantile(events, 0.99), Unit: "ms", Note: "a pass of the queue; " + ended})
 		b.add(Result{Name: name + "/queue/submit", Value: median(free), Unit: "µs", Note: "one region more in that queue, and a pass"})
+		b.add(Result{Name: name + "/jobs", Value: median(jobs), Unit: "placements/s", Note: fmt.Sprintf("%d batch jobs of 20 users wait, with priorities and backfill; jobs end by simulated time", pending)})
 		line.points = append(line.points, point{float64(nodes), median(rates)})
 		fromQueue.points = append(fromQueue.points, point{float64(nodes), median(queued)})
 		whole.points = append(whole.points, point{float64(nodes), median(waits)})
@@ -228,4 +234,38 @@ func fullPass(nodes, pending int) (float64, error) {
 		seen = n
 	}
 	return float64(seen) / time.Since(begin).Seconds(), nil
+}
+
+// drainJobs has so many batch jobs wait, and simulates the cluster until all have started. The jobs have 1 to 16 CPUs, and every
+// thousandth has four whole nodes. They end at a half to all of their time limits. It returns placed slices a second.
+func drainJobs(nodes, pending int) (float64, error) {
+	const start = 1_000_000
+	st, q := simulated(nodes), scheduler.NewQueue()
+	st.SetTime(start)
+	st.SetPolicy(&scheduler.Policy{Weights: scheduler.Weights{Age: 1000, FairShare: 10000, MaxAge: 86400}})
+	for i := range pending {
+		kind := i * 7919 % 20
+		width, cpus := 1, int64(1)<<(kind%5)
+		if i%1000 == 0 {
+			width, cpus = 4, 64
+		}
+		g := scheduler.Group{Run: fmt.Sprintf("r%07d", i), Herd: "bench", Job: &scheduler.Job{User: fmt.Sprint("u", kind), CPUs: int64(width) * cpus, Limit: 600 * int64(1+kind%3)}}
+		for n := range width {
+			g.Slices = append(g.Slices, scheduler.Slice{Name: fmt.Sprint("s", n), Needs: scheduler.Resources{MilliCPU: 1000 * cpus, Memory: cpus << 30}})
+		}
+		q.Add(start*1e9+int64(i), g, true)
+	}
+	placed := 0
+	s := scheduler.NewSimulation(st, q)
+	s.Started = func(g *scheduler.Group, now int64) int64 {
+		placed += len(g.Slices)
+		return now + g.Job.Limit - int64(placed)*104729%(g.Job.Limit/2)
+	}
+	begin := time.Now()
+	for q.Len() > 0 {
+		if !s.Step(scheduler.Never) && q.Len() > 0 {
+			return 0, fmt.Errorf("%d jobs never start", q.Len())
+		}
+	}
+	return float64(placed) / time.Since(begin).Seconds(), nil
 }

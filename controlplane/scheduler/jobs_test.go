@@ -1,0 +1,369 @@
+package scheduler
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+const epoch = 1_000_000
+
+// floor is a cluster with a queue, on which jobs run for their whole time limits.
+type floor struct {
+	st   *State
+	q    *Queue
+	next int64
+}
+
+// newFloor has nodes n0, n1, … with so many CPUs.
+func newFloor(policy *Policy, cpus ...int64) *floor {
+	f := &floor{st: NewState(), q: NewQueue()}
+	f.st.SetTime(epoch)
+	f.st.SetPolicy(policy)
+	for i, n := range cpus {
+		name := fmt.Sprint("n", i)
+		f.st.SetNode(Node{Name: name, Capacity: Resources{MilliCPU: 1000 * n}, Labels: map[string]string{"node": name}})
+	}
+	return f
+}
+
+func jobGroup(run, herd string, j Job, nodes int, cpus int64) Group {
+	j.User, j.CPUs = cmp.Or(j.User, "ada"), int64(nodes)*cpus
+	g := Group{Run: run, Herd: herd, Job: &j}
+	for i := range nodes {
+		g.Slices = append(g.Slices, Slice{Name: fmt.Sprint("s", i), Needs: Resources{MilliCPU: 1000 * cpus}})
+	}
+	return g
+}
+
+func (f *floor) submit(groups ...Group) {
+	for _, g := range groups {
+		f.next++
+		f.q.Add(epoch*1e9+f.next, g, true)
+	}
+}
+
+// pass places what fits, and returns the runs with their nodes.
+func (f *floor) pass() (started []string) {
+	asked, placed, _ := f.q.Pass(f.st)
+	for _, p := range placed {
+		g := asked[slices.IndexFunc(asked, func(g Group) bool { return g.Run == p.Run })]
+		var nodes []string
+		for i, a := range p.Assign {
+			f.st.Use(Placed{Run: g.Run, Herd: g.Herd, Node: a.Node, Slice: g.Slices[i], Job: g.Job, Started: f.st.now})
+			nodes = append(nodes, a.Node)
+		}
+		started = append(started, p.Run+"@"+strings.Join(nodes, "+"))
+	}
+	return started
+}
+
+func (f *floor) starts(t *testing.T, want ...string) {
+	t.Helper()
+	if got := f.pass(); !slices.Equal(got, want) {
+		t.Fatalf("started %v, want %v", got, want)
+	}
+}
+
+func (f *floor) end(run string) {
+	for _, p := range slices.Clone(f.st.runs[run]) {
+		f.st.Release(run, p.Slice.Name)
+		f.q.Released(p.Placed)
+	}
+}
+
+func TestBackfill(t *testing.T) {
+	f := newFloor(&Policy{}, 4, 4)
+	f.submit(jobGroup("running", "h", Job{Limit: 100}, 1, 3), jobGroup("wide", "h", Job{Limit: 50}, 2, 3))
+	f.submit(jobGroup("long", "h", Job{Limit: 101}, 1, 2), jobGroup("endless", "h", Job{}, 1, 2), Group{Run: "pipeline", Herd: "h", Slices: []Slice{{Name: "a", Needs: Resources{MilliCPU: 2000}}}})
+	f.submit(jobGroup("short", "h", Job{Limit: 100}, 1, 2), jobGroup("beside", "h", Job{Limit: 500}, 1, 1))
+	f.starts(t, "running@n0", "short@n1", "beside@n0")
+	if w, _ := f.q.WaitOf("wide"); w.Start != epoch+100 {
+		t.Errorf("the wide job waits as %+v", w)
+	}
+	if w, _ := f.q.WaitOf("long"); !w.Ahead || f.q.Why("long")[0].Summary != "the job fits on none of 2 nodes: cpu on 1, priority on 1" {
+		t.Errorf("the long job waits as %+v, %+v", w, f.q.Why("long"))
+	}
+	f.q.Remove("wide", 0)
+	if f.end("short"); !f.q.Due() {
+		t.Error("no pass is due")
+	}
+	f.starts(t, "long@n1", "endless@n1")
+}
+
+// Jobs without a time limit give no start time to plan for, and still may not pass a large job for ever.
+func TestLargeJobsDoNotStarve(t *testing.T) {
+	f := newFloor(&Policy{}, 2)
+	f.submit(jobGroup("a", "h", Job{}, 1, 1), jobGroup("large", "h", Job{}, 1, 2), jobGroup("b", "h", Job{}, 1, 1))
+	f.starts(t, "a@n0")
+	f.end("a")
+	f.starts(t, "large@n0")
+}
+
+func TestOrderOfJobs(t *testing.T) {
+	policy := &Policy{
+		Weights:    Weights{Age: 100, MaxAge: 100, FairShare: 1000, QOS: 5000},
+		FairShare:  map[string]map[string]int64{"h": {"heavy": 0}},
+		QOS:        map[string]QOS{"high": {Class: Class{Factor: Million}}},
+		Partitions: map[string]Class{"top": {Tier: 1}},
+	}
+	f := newFloor(policy, 5)
+	f.submit(jobGroup("heavy", "h", Job{User: "heavy"}, 1, 1), jobGroup("nice", "h", Job{Nice: 1}, 1, 1), jobGroup("plain", "h", Job{}, 1, 1))
+	f.submit(jobGroup("qos", "h", Job{QOS: "high"}, 1, 1), jobGroup("tier", "h", Job{Partition: "top", Nice: 9999}, 1, 1))
+	f.starts(t, "tier@n0", "qos@n0", "plain@n0", "nice@n0", "heavy@n0")
+	if got, want := policy.Priority("h", &Job{QOS: "high", Nice: 7}, 50), (Priority{Age: 50, FairShare: 1000, QOS: 5000, Nice: 7}); got != want || got.Sum() != 6043 {
+		t.Errorf("the priority is %+v, want %+v", got, want)
+	}
+}
+
+func TestLimitsOfJobs(t *testing.T) {
+	licensed := func(run string) Group {
+		g := jobGroup(run, "h", Job{}, 1, 1)
+		g.Slices[0].Needs.Named = NamedOf(map[string]int64{"licence/matlab": 2})
+		return g
+	}
+	policy := &Policy{
+		Licences: NamedOf(map[string]int64{"licence/matlab": 3}), Partitions: map[string]Class{"off": {Closed: true}},
+		QOS: map[string]QOS{"one": {JobsPerUser: 1}, "few": {PerUser: Resources{MilliCPU: 3000}, Total: Resources{MilliCPU: 5000}}},
+	}
+	for dimension, groups := range map[string][]Group{
+		OverLicences: {licensed("a"), licensed("b")},
+		OverUserJobs: {jobGroup("a", "h", Job{QOS: "one"}, 2, 1), jobGroup("b", "h", Job{QOS: "one"}, 1, 1)},
+		OverUserUse:  {jobGroup("a", "h", Job{QOS: "few"}, 2, 1), jobGroup("b", "h", Job{QOS: "few"}, 1, 2)},
+		OverQOSUse:   {jobGroup("a", "h", Job{QOS: "few", User: "x"}, 1, 3), jobGroup("b", "h", Job{QOS: "few"}, 1, 3)},
+	} {
+		f := newFloor(policy, 8, 8)
+		f.submit(append(groups, jobGroup("off", "h", Job{Partition: "off"}, 1, 1), jobGroup("c", "h", Job{}, 1, 4))...)
+		started := f.pass()
+		if w, _ := f.q.WaitOf("b"); len(started) != 2 || w.Limit == nil || w.Limit.Dimension != dimension {
+			t.Errorf("%s: started %v, and b waits as %+v", dimension, started, w)
+		}
+		if f.end("a"); len(f.pass()) != 1 || f.q.Len() != 1 {
+			t.Errorf("%s: b did not start after a, or the closed partition's job did", dimension)
+		}
+	}
+}
+
+func TestReservations(t *testing.T) {
+	f := newFloor(&Policy{Reservations: []Reservation{{Name: "course", Nodes: []string{"n0"}, Start: epoch + 100, End: epoch + 200}}}, 4)
+	f.submit(jobGroup("course", "h", Job{Reservation: "course", Limit: 10}, 1, 4), jobGroup("long", "h", Job{Limit: 101}, 1, 1), jobGroup("short", "h", Job{Limit: 100}, 1, 1))
+	want := map[string]int64{"short": epoch, "course": epoch + 100, "long": epoch + 200}
+	if got := Forecast(f.st, f.q, nil); !maps.Equal(got, want) {
+		t.Errorf("the jobs start at %v, want %v", got, want)
+	}
+}
+
+func TestPreemption(t *testing.T) {
+	f := newFloor(&Policy{QOS: map[string]QOS{"spot": {Class: Class{Preempt: "requeue", Grace: 30}}, "urgent": {Class: Class{Tier: 1}}}}, 4)
+	for _, g := range []Group{jobGroup("safe", "h", Job{}, 1, 1), jobGroup("old", "h", Job{QOS: "spot"}, 1, 1), jobGroup("young", "h", Job{QOS: "spot"}, 1, 2)} {
+		f.submit(g)
+		f.starts(t, g.Run+"@n0")
+		f.st.SetTime(f.st.now + 1)
+	}
+	f.submit(jobGroup("huge", "h", Job{QOS: "urgent"}, 1, 4))
+	if f.starts(t); len(f.q.Preemptions()) > 0 {
+		t.Fatalf("%v are ended for a job that would not fit then either", f.q.Preemptions())
+	}
+	f.q.Remove("huge", 0)
+	f.submit(jobGroup("urgent", "h", Job{QOS: "urgent"}, 1, 2), jobGroup("next", "h", Job{QOS: "spot"}, 1, 2))
+	if f.starts(t); !slices.Equal(f.q.Preemptions(), []Preemption{{Run: "young", For: "urgent", Grace: 30}}) {
+		t.Fatalf("preempted: %v", f.q.Preemptions())
+	}
+	leaving := f.st.runs["young"][0].Placed
+	leaving.Leaves = f.st.now + 30
+	f.st.Use(leaving)
+	f.q.Aged()
+	if f.starts(t); len(f.q.Preemptions()) > 0 {
+		t.Fatalf("%v are ended too, while the first one leaves", f.q.Preemptions())
+	}
+	f.end("young")
+	f.starts(t, "urgent@n0")
+}
+
+func TestEachWaitingJobOfAShapePreempts(t *testing.T) {
+	f := newFloor(&Policy{QOS: map[string]QOS{"spot": {Class: Class{Preempt: "cancel"}}, "urgent": {Class: Class{Tier: 1}, JobsPerUser: 2}}}, 3)
+	for i := range 3 {
+		f.submit(jobGroup(fmt.Sprint("spot", i), "h", Job{QOS: "spot"}, 1, 1))
+	}
+	f.pass()
+	f.submit(jobGroup("a", "h", Job{QOS: "urgent"}, 1, 1), jobGroup("b", "h", Job{QOS: "urgent"}, 1, 1), jobGroup("c", "h", Job{QOS: "urgent"}, 1, 1))
+	if f.starts(t); !slices.Equal(f.q.Preemptions(), []Preemption{{Run: "spot2", For: "a", Cancel: true}, {Run: "spot1", For: "b", Cancel: true}}) {
+		t.Fatalf("preempted: %v", f.q.Preemptions())
+	}
+}
+
+func TestHerdsBorrowAndGiveBack(t *testing.T) {
+	f := newFloor(&Policy{Borrow: map[string]Resources{"a": {MilliCPU: 2000}}}, 4)
+	f.st.SetHerd("a", Resources{MilliCPU: 2000})
+	f.st.SetHerd("b", Resources{MilliCPU: 3000})
+	for i := range 5 {
+		f.submit(jobGroup(fmt.Sprint("a", i), "a", Job{}, 1, 1))
+	}
+	f.starts(t, "a0@n0", "a1@n0", "a2@n0", "a3@n0")
+	f.submit(jobGroup("beyond", "b", Job{}, 1, 3))
+	if f.starts(t); len(f.q.Preemptions()) > 0 {
+		t.Fatalf("%v are ended, although herd a would fall below its quota", f.q.Preemptions())
+	}
+	f.q.Remove("beyond", 0)
+	f.submit(jobGroup("b0", "b", Job{}, 1, 1))
+	if f.starts(t); !slices.Equal(f.q.Preemptions(), []Preemption{{Run: "a3", For: "b0", Reclaim: true}}) {
+		t.Fatalf("preempted: %v", f.q.Preemptions())
+	}
+	f.end("a3")
+	f.starts(t, "b0@n0") // although a4 is older
+}
+
+func TestWideJobsAndNamedNodes(t *testing.T) {
+	f := newFloor(&Policy{}, slices.Repeat([]int64{2}, 1025)...)
+	wide := jobGroup("wide", "h", Job{}, 1024, 2)
+	wide.Slices[1023].Labels = []string{"node=n0"}
+	for i := range 1023 {
+		wide.Slices[i].Labels = []string{"!node=n1"}
+	}
+	wide.Slices[1023].Labels = append(wide.Slices[1023].Labels, "!node=n1")
+	f.submit(wide, jobGroup("two", "h", Job{}, 2, 1), jobGroup("one", "h", Job{Limit: 1}, 1, 1))
+	started := f.pass()
+	if len(started) != 2 || !strings.HasSuffix(started[0], "+n0") || started[1] != "one@n1" {
+		t.Errorf("started %.200v", started)
+	}
+	if got := f.q.Summary("two"); got != "the job needs 2 nodes and finds 1: cpu on 1024" {
+		t.Errorf("the second job waits because %s", got)
+	}
+}
+
+func TestForecastCountsElementsWithoutRuns(t *testing.T) {
+	f := newFloor(&Policy{}, 2)
+	f.submit(jobGroup("array", "h", Job{Limit: 10}, 1, 1), jobGroup("after", "h", Job{Limit: 10}, 1, 2))
+	if got, want := Forecast(f.st, f.q, map[string]int{"array": 9}), (map[string]int64{"array": epoch, "after": epoch + 50}); !maps.Equal(got, want) {
+		t.Errorf("the jobs start at %v, want %v", got, want)
+	}
+}
+
+// Whatever comes and goes, the Queue starts the jobs that a pass over everything starts, the pass can be replayed, and no node
+// is overfilled.
+func TestQueueOfJobsMissesNothing(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		policy := &Policy{
+			Weights: Weights{Age: 10, MaxAge: 20}, QOS: map[string]QOS{"one": {Class: Class{Preempt: "requeue"}, JobsPerUser: 1}, "top": {Class: Class{Tier: 1}}},
+			Borrow: map[string]Resources{"i": {MilliCPU: 2000}},
+		}
+		f := newFloor(policy, rapid.SliceOfN(rapid.Int64Range(1, 4), 1, 4).Draw(t, "nodes")...)
+		f.st.SetHerd("i", Resources{MilliCPU: 2000})
+		for step := range rapid.IntRange(1, 40).Draw(t, "steps") {
+			switch running := slices.Sorted(maps.Keys(f.st.runs)); rapid.IntRange(0, 5).Draw(t, "what") {
+			case 0, 1:
+				if len(running) > 0 {
+					f.end(rapid.SampledFrom(running).Draw(t, "ends"))
+				}
+			case 2:
+				f.st.SetTime(f.st.now + rapid.Int64Range(1, 9).Draw(t, "seconds"))
+				f.q.Aged()
+			default:
+				j := Job{Limit: rapid.Int64Range(0, 3).Draw(t, "limit") * 5, QOS: rapid.SampledFrom([]string{"", "", "one", "top"}).Draw(t, "qos"), Nice: rapid.Int64Range(0, 1).Draw(t, "nice")}
+				f.submit(jobGroup(fmt.Sprint("j", step), rapid.SampledFrom([]string{"h", "i"}).Draw(t, "herd"), j, rapid.IntRange(1, 2).Draw(t, "width"), rapid.Int64Range(1, 3).Draw(t, "cpus")))
+			}
+			anew := NewQueue()
+			for _, of := range f.q.runs {
+				anew.Add(of[0].at, of[0].group, true)
+			}
+			_, want, _ := anew.Pass(f.st)
+			before := f.st.Input().State()
+			asked, placed, unplaced := f.q.Pass(f.st)
+			if !reflect.DeepEqual(placed, want) {
+				t.Fatalf("placed %v, a pass over everything places %v", placed, want)
+			}
+			if p, u := Place(before, asked); !reflect.DeepEqual(p, placed) || !reflect.DeepEqual(u, unplaced) {
+				t.Fatalf("the pass answered\n%v\n%v\nand its replay\n%v\n%v", placed, unplaced, p, u)
+			}
+			for _, p := range placed {
+				g := asked[slices.IndexFunc(asked, func(g Group) bool { return g.Run == p.Run })]
+				for i, a := range p.Assign {
+					f.st.Use(Placed{Run: g.Run, Herd: g.Herd, Node: a.Node, Slice: g.Slices[i], Job: g.Job, Started: f.st.now})
+					if n := f.st.nodes[a.Node]; n.used.Lacking(n.Capacity) != "" {
+						t.Fatalf("%s holds %v", a.Node, n.used)
+					}
+				}
+			}
+		}
+	})
+}
+
+func TestFairTree(t *testing.T) {
+	users := []*Standing{
+		{Herd: "busy", User: "idle", Shares: 1},
+		{Herd: "busy", User: "heavy", Shares: 1, Usage: 900},
+		{Herd: "calm", User: "a", Shares: 1, Usage: 50},
+		{Herd: "calm", User: "b", Shares: 1, Usage: 50},
+	}
+	_, got := FairTree(users, func(string) int64 { return 1 })
+	want := map[string]map[string]int64{"calm": {"": Million, "a": Million, "b": Million}, "busy": {"": Million / 2, "idle": Million / 2, "heavy": Million / 4}}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("the factors are %v, want %v", got, want)
+	}
+	if _, got := FairTree(users, func(herd string) int64 { return map[string]int64{"busy": 99, "calm": 1}[herd] }); got["busy"]["heavy"] <= got["calm"]["a"] {
+		t.Errorf("a herd with most of the shares has the factors %v", got)
+	}
+}
+
+func TestUsageHalves(t *testing.T) {
+	near := func(got, want float64) bool { return math.Abs(got-want) <= 1e-9*want }
+	if got := (Usage{Seconds: 800}).Advanced(350, 100).Seconds; !near(got, 800*math.Exp2(-3.5)) {
+		t.Errorf("after three and a half half-lives, 800 are %v", got)
+	}
+	once, twice := Usage{CPUs: 4}.Advanced(1000, 600), Usage{CPUs: 4}.Advanced(300, 600).Advanced(1000, 600)
+	if !near(once.Seconds, twice.Seconds) || math.Round(Usage{CPUs: 4}.Advanced(10, 1e9).Seconds) != 40 {
+		t.Errorf("the use depends on how often it is looked at: %v and %v", once, twice)
+	}
+}
+
+func TestNamedResourcesAddUp(t *testing.T) {
+	counts := rapid.MapOf(rapid.SampledFrom([]string{"a", "gpu", "gpu/h100", "z"}), rapid.Int64Range(-2, 300))
+	rapid.Check(t, func(t *rapid.T) {
+		a, b := counts.Draw(t, "a"), counts.Draw(t, "b")
+		sum := map[string]int64{}
+		for _, m := range []map[string]int64{a, b} {
+			for name, count := range m {
+				sum[name] += count
+			}
+		}
+		x, y := Resources{Named: NamedOf(a)}, Resources{Named: NamedOf(b)}
+		if got := x.Plus(y); got.Named != NamedOf(sum) || got.Minus(y) != x || ResourcesOf(got.API()) != got {
+			t.Fatalf("%v + %v is %v", a, b, got.Named.Map())
+		}
+	})
+}
+
+// On a large cluster a pass follows the plans of the one before. The first job must start no later than it was promised.
+func TestBackfillKeepsItsPromiseOnManyNodes(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		f := newFloor(&Policy{}, slices.Repeat([]int64{2}, exhaustiveNodes+2)...)
+		draw := func(run string) Group {
+			return jobGroup(run, "h", Job{Limit: rapid.Int64Range(1, 30).Draw(t, "limit")}, rapid.IntRange(1, 40).Draw(t, "width"), rapid.Int64Range(1, 2).Draw(t, "cpus"))
+		}
+		for i := range 30 {
+			f.submit(draw(fmt.Sprintf("j%02d", i)))
+		}
+		promised := map[string]int64{}
+		s := NewSimulation(f.st, f.q)
+		s.Started = func(g *Group, now int64) int64 {
+			if at, ok := promised[g.Run]; ok && now > at {
+				t.Fatalf("%s starts at %d, and was promised %d", g.Run, now, at)
+			}
+			return now + rapid.Int64Range(1, g.Job.Limit).Draw(t, "runs")
+		}
+		for f.q.Len() > 0 {
+			first := slices.Min(slices.Collect(maps.Keys(f.q.runs)))
+			s.Step(Never)
+			if w, ok := f.q.WaitOf(first); ok && promised[first] == 0 {
+				promised[first] = w.Start
+			}
+		}
+	})
+}
