@@ -51,11 +51,8 @@ func Policy(r service.Reader, now time.Time) (*scheduler.Policy, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := s.Priority
 	p := &scheduler.Policy{
-		Weights: scheduler.Weights{
-			Age: int64(w.Age), FairShare: int64(w.FairShare), Size: int64(w.Size), Partition: int64(w.Partition), QOS: int64(w.Qos), MaxAge: w.MaxAgeSeconds,
-		},
+		Weights: site.ForScheduler(s.Priority),
 		Partitions: map[string]scheduler.Class{}, QOS: map[string]scheduler.QOS{}, Borrow: map[string]scheduler.Resources{},
 	}
 	partitionClass, qosClass := classes(s.Partitions), classes(s.Qos)

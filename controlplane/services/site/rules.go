@@ -23,12 +23,24 @@ const (
 	weights      service.Table[*v1.PriorityWeights] = Prefix + "priority" // one value
 )
 
-// Weights returns the weights of priorities. The periods default to Slurm's. Slurm's weights default to 0, which would leave
+// DefaultWeights returns the weights of a new cluster. The periods are Slurm's. Slurm's weights default to 0, which would leave
 // shares and priorities without an effect until an operator finds the weights.
-func Weights(r service.Reader) (*v1.PriorityWeights, error) {
+func DefaultWeights() *v1.PriorityWeights {
 	const week = 7 * 24 * 60 * 60
+	return &v1.PriorityWeights{Age: 1000, FairShare: 10000, Partition: 1000, Qos: 10000, MaxAgeSeconds: week, HalfLifeSeconds: week}
+}
+
+// Weights returns the weights of priorities.
+func Weights(r service.Reader) (*v1.PriorityWeights, error) {
 	w, _, err := weights.Get(r, "")
-	return cmp.Or(w, &v1.PriorityWeights{Age: 1000, FairShare: 10000, Partition: 1000, Qos: 10000, MaxAgeSeconds: week, HalfLifeSeconds: week}), err
+	return cmp.Or(w, DefaultWeights()), err
+}
+
+// ForScheduler converts weights.
+func ForScheduler(w *v1.PriorityWeights) scheduler.Weights {
+	return scheduler.Weights{
+		Age: int64(w.Age), FairShare: int64(w.FairShare), Size: int64(w.Size), Partition: int64(w.Partition), QOS: int64(w.Qos), MaxAge: w.MaxAgeSeconds,
+	}
 }
 
 // Account returns the rules for a herd's jobs, or nil if it has none.

@@ -1,0 +1,59 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/runink/runink/cmd/runink/simulate"
+	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/internal/errs"
+)
+
+func newSimulateCmd() *cobra.Command {
+	c := &cobra.Command{
+		Use: "simulate TRACE", Short: "Replay a workload with the scheduler of batch jobs", Args: exactArgs(1, "one TRACE"),
+		Long: "Replay a trace in the Standard Workload Format, which may be compressed by gzip, on one pool of processors. Report waiting time, " +
+			"use and fairness of Runink's scheduler beside first come, first served and EASY backfill. The weights are those of a new cluster " +
+			"unless flags change them. No cluster is needed.",
+		Example: "  runink simulate last-year.swf.gz --fair-share 100000",
+	}
+	cpus := c.Flags().Int64("cpus", 0, "the processors of the machine (default: MaxProcs of the trace)")
+	change := weightFlags(c.Flags())
+	c.RunE = func(c *cobra.Command, args []string) error {
+		weights := site.DefaultWeights()
+		if change(weights); weights.MaxAgeSeconds <= 0 || weights.HalfLifeSeconds <= 0 || *cpus < 0 || *cpus > 1<<32 {
+			return errs.E(errs.Invalid, "simulate", "--max-age, --half-life or --cpus is out of range").WithHint("give positive values")
+		}
+		f, err := os.Open(args[0])
+		if err != nil {
+			return errs.E(errs.Invalid, "simulate", "%w", err).WithHint("name a file in the Standard Workload Format")
+		}
+		defer f.Close()
+		trace, err := simulate.Read(args[0], f)
+		if err != nil {
+			return err
+		}
+		size := cmp.Or(*cpus, trace.CPUs)
+		results, err := simulate.Compare(trace, size, simulate.Settings{Weights: site.ForScheduler(weights), HalfLife: weights.HalfLifeSeconds})
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(c.ErrOrStderr(), "%d jobs on %d processors; %d lines left out that never ran, %d jobs cut at their limit, %d without a limit\n",
+			len(trace.Jobs), size, trace.Unusable, trace.Cut, trace.Guessed)
+		return emitJSON(c, results, func(w io.Writer) {
+			wait := func(seconds float64) time.Duration { return time.Duration(seconds) * time.Second }
+			row(w, "SCHEDULER", "MEAN WAIT", "MEDIAN", "95 %", "LONGEST", "PER USER", "SLOWDOWN", "USE", "FAIRNESS")
+			for _, r := range results {
+				row(w, r.Scheduler, wait(r.MeanWait), wait(float64(r.MedianWait)), wait(float64(r.P95Wait)), wait(float64(r.MaxWait)), wait(r.UserWait),
+					fmt.Sprintf("%.1f", r.Slowdown), fmt.Sprintf("%.1f %%", 100*r.Use), fmt.Sprintf("%.3f", r.Fairness))
+			}
+		})
+	}
+	addOutputFlag(c)
+	return c
+}

@@ -1,0 +1,88 @@
+package simulate
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/runink/runink/controlplane/scheduler"
+)
+
+// Settings are the rules of Runink's scheduler in a replay.
+type Settings struct {
+	Weights  scheduler.Weights
+	HalfLife int64 // of past use, in seconds
+}
+
+// fairSharePeriod is how often a replay ranks the users again. It is Slurm's default; a cluster does it more often.
+const fairSharePeriod = 5 * 60
+
+// replay returns the start of each job with Runink's scheduler. A group of the trace is a herd, and all have equal shares.
+func replay(jobs []Job, cpus int64, s Settings) []int64 {
+	st, q := scheduler.NewState(), scheduler.NewQueue()
+	st.SetNode(scheduler.Node{Name: "pool", Capacity: scheduler.Resources{MilliCPU: 1000 * cpus}})
+	used := pastUse{halfLife: s.HalfLife, byName: map[[2]string]int{}}
+	ranked := int64(-fairSharePeriod)
+	rank := func(now int64) {
+		if now >= ranked+fairSharePeriod {
+			ranked = now
+			st.SetPolicy(&scheduler.Policy{Weights: s.Weights, CPUs: cpus, FairShare: used.factors(now)})
+		}
+	}
+	starts, position := make([]int64, len(jobs)), map[string]int{}
+	sim := scheduler.NewSimulation(st, q)
+	sim.Started = func(g *scheduler.Group, now int64) int64 {
+		i := position[g.Run]
+		delete(position, g.Run)
+		used.add(g.Herd, g.Job.User, now, g.Job.CPUs)
+		starts[i] = now
+		return now + jobs[i].Runtime
+	}
+	sim.Ended = func(p *scheduler.Placed, now int64) {
+		used.add(p.Herd, p.Job.User, now, -p.Job.CPUs)
+		rank(now)
+	}
+	for i, j := range jobs {
+		for more := i == 0 || j.Submit > jobs[i-1].Submit; more; {
+			more = sim.Step(j.Submit)
+		}
+		g := scheduler.Group{
+			Run: fmt.Sprintf("%09d", i), Herd: strconv.FormatInt(j.Group, 10),
+			Job:    &scheduler.Job{User: strconv.FormatInt(j.User, 10), CPUs: j.CPUs, Limit: j.Limit},
+			Slices: []scheduler.Slice{{Name: "job", Needs: scheduler.Resources{MilliCPU: 1000 * j.CPUs}}},
+		}
+		position[g.Run] = i
+		rank(j.Submit)
+		q.Add(j.Submit*1e9, g, true)
+		q.Aged()
+	}
+	for more := true; more; {
+		more = sim.Step(scheduler.Never)
+	}
+	return starts
+}
+
+// pastUse is the use of each user who has started a job.
+type pastUse struct {
+	halfLife int64
+	byName   map[[2]string]int
+	users    []*scheduler.Standing
+	usage    []scheduler.Usage
+}
+
+func (p *pastUse) add(herd, user string, now, cpus int64) {
+	i, ok := p.byName[[2]string{herd, user}]
+	if !ok {
+		i, p.byName[[2]string{herd, user}] = len(p.users), len(p.users)
+		p.users, p.usage = append(p.users, &scheduler.Standing{Herd: herd, User: user, Shares: 1}), append(p.usage, scheduler.Usage{})
+	}
+	p.usage[i] = p.usage[i].Advanced(now, p.halfLife)
+	p.usage[i].CPUs += cpus
+}
+
+func (p *pastUse) factors(now int64) map[string]map[string]int64 {
+	for i, u := range p.users {
+		u.Usage = p.usage[i].Advanced(now, p.halfLife).Seconds
+	}
+	_, factors := scheduler.FairTree(p.users, func(string) int64 { return 1 })
+	return factors
+}

@@ -1,0 +1,98 @@
+package simulate
+
+import (
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/runink/runink/controlplane/scheduler"
+)
+
+// Job 2 must wait for job 1. Job 3 would delay it, and job 4 fits the hole. Job 5 never ran.
+const sample = `; MaxProcs: 4
+1 0 -1 100 3 -1 -1 3 100 -1 1 1 1 -1 -1 -1 -1 -1
+2 1 -1  50 4 -1 -1 4  50 -1 1 2 1 -1 -1 -1 -1 -1
+3 2 -1 300 -1 -1 -1 1 200 -1 1 1 1 -1 -1 -1 -1 -1
+4 3 -1  20 1 -1 -1 1  -1 -1 1 3 2 -1 -1 -1 -1 -1
+5 4 -1  -1 1 -1 -1 1  60 -1 5 3 2 -1 -1 -1 -1 -1
+`
+
+func TestSample(t *testing.T) {
+	var packed bytes.Buffer
+	z := gzip.NewWriter(&packed)
+	_, err := z.Write([]byte("\ufeff" + strings.ReplaceAll(sample, "\n", "\r\n")))
+	if err := errors.Join(err, z.Close()); err != nil {
+		t.Fatal(err)
+	}
+	trace, err := Read("sample.swf.gz", &packed)
+	if err != nil || trace.CPUs != 4 || trace.Unusable != 1 || trace.Cut != 1 || trace.Guessed != 1 {
+		t.Fatalf("read %+v, %v", trace, err)
+	}
+	results, err := Compare(trace, 4, Settings{HalfLife: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []float64{(0 + 99 + 148 + 147) / 4.0, (0 + 99 + 148 + 0) / 4.0, (0 + 99 + 148 + 0) / 4.0} {
+		if r := results[i]; r.MeanWait != want || r.MaxWait != 148 || r.Use != 720.0/(4*350) {
+			t.Errorf("%+v, want a mean wait of %v", r, want)
+		}
+	}
+	if _, err := Compare(trace, 3, Settings{}); err == nil {
+		t.Error("a job of four processors ran on three")
+	}
+}
+
+func TestWrongTraces(t *testing.T) {
+	for text, want := range map[string]string{
+		"; nothing\n": "no job that ran", sample + "6 5 -1\n": "t.swf:7", strings.Replace(sample, " 300 ", " NaN ", 1): `field 4 is "NaN"`,
+	} {
+		if _, err := Read("t.swf", strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func FuzzRead(f *testing.F) {
+	f.Add(sample)
+	f.Fuzz(func(t *testing.T, text string) {
+		trace, err := Read("t.swf", strings.NewReader(text))
+		if err != nil {
+			return
+		}
+		results, _ := Compare(trace, trace.CPUs, Settings{HalfLife: 1})
+		for _, r := range results {
+			if r.MeanWait < 0 || r.Use > 1.000001 {
+				t.Errorf("%+v", r)
+			}
+		}
+	})
+}
+
+// Without weights, the scheduler on one pool is EASY backfill.
+func TestSchedulerIsEASYWithoutWeights(t *testing.T) {
+	job := rapid.Custom(func(t *rapid.T) Job {
+		limit := rapid.Int64Range(1, 50).Draw(t, "limit")
+		return Job{Submit: rapid.Int64Range(0, 100).Draw(t, "submit"), Limit: limit, Runtime: rapid.Int64Range(1, limit).Draw(t, "runs"), CPUs: rapid.Int64Range(1, 8).Draw(t, "cpus")}
+	})
+	rapid.Check(t, func(t *rapid.T) {
+		jobs := rapid.SliceOfN(job, 1, 40).Draw(t, "jobs")
+		slices.SortStableFunc(jobs, func(a, b Job) int { return cmp.Compare(a.Submit, b.Submit) })
+		if got, want := replay(jobs, 8, Settings{HalfLife: 1}), baseline(jobs, 8, true); !slices.Equal(got, want) {
+			t.Fatalf("the jobs start at %v, with EASY at %v", got, want)
+		}
+	})
+}
+
+func TestFairShareLetsALightUserPass(t *testing.T) {
+	jobs := append(slices.Repeat([]Job{{Runtime: 600, Limit: 600, CPUs: 1, User: 1}}, 20), Job{Submit: 1, Runtime: 600, Limit: 600, CPUs: 1, User: 2, Group: 2}, Job{Submit: 2, Runtime: 600, Limit: 600, CPUs: 1, User: 2, Group: 2})
+	results, err := Compare(&Trace{Jobs: jobs}, 1, Settings{Weights: scheduler.Weights{FairShare: 1000}, HalfLife: 86400})
+	if err != nil || results[2].UserWait >= results[1].UserWait*0.6 || results[2].Use != 1 {
+		t.Errorf("%+v, %v", results, err)
+	}
+}
