@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"go.etcd.io/bbolt"
+	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/errs"
 )
@@ -76,7 +77,7 @@ func (s *stored) has(key string) (ok bool) {
 func (s *stored) get(key string) (v Value, ok bool) {
 	s.r.do(func(kv *bbolt.Bucket) {
 		if b := kv.Get([]byte(key)); b != nil {
-			v, ok = value(key, b), true
+			v, ok = s.r.value(key, b), true
 		}
 	})
 	runtime.KeepAlive(s)
@@ -84,13 +85,30 @@ func (s *stored) get(key string) (v Value, ok bool) {
 }
 
 // value decodes a value and copies its data out of the file's mapping.
-func value(key string, b []byte) Value {
+func (r *reading) value(key string, b []byte) Value {
 	v, err := decodeValue(b)
 	if err != nil {
 		panic(fmt.Sprintf("key %.80q: %v", key, err))
 	}
 	v.Data = append([]byte(nil), v.Data...)
+	if len(b) >= largeValue && r.t.largeRead.Add(int64(len(b))) >= unmapEvery {
+		r.unmap()
+	}
 	return v
+}
+
+// A snapshot reads all of the file, and each page that was read counts as memory of the process until the kernel needs it.
+// So the pages are given back whenever this many bytes of large values were read. Small values are read too often for that.
+const (
+	largeValue = 4 << 10
+	unmapEvery = 8 << 20
+)
+
+// unmap leaves the file's pages to the kernel's cache. The open transaction keeps bbolt from moving the mapping.
+func (r *reading) unmap() {
+	r.t.largeRead.Store(0)
+	// If the kernel refuses this advice, the pages stay mapped, which is correct too.
+	_, _, _ = unix.Syscall(unix.SYS_MADVISE, r.t.db.Info().Data, uintptr(r.tx.Size()), unix.MADV_DONTNEED)
 }
 
 // from returns an iterator over the keys from start on.
@@ -140,7 +158,7 @@ func (c *chunks) fill() {
 		k, b := cur.Seek([]byte(c.at))
 		for n := 0; k != nil && len(c.ahead) < c.size && n < chunkBytes; k, b = cur.Next() {
 			key := string(k)
-			c.ahead = append(c.ahead, pair{key, value(key, b)})
+			c.ahead = append(c.ahead, pair{key, c.s.r.value(key, b)})
 			n += len(k) + len(b)
 		}
 		if c.ended = k == nil; !c.ended {

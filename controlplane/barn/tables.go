@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/bbolt"
@@ -33,6 +34,8 @@ type tables struct {
 	memory   int         // how many bytes of keys and values are held in memory, about
 	fail     func(error) // does not return, see health; set before anybody reads a version
 	readings sync.Map    // *reading: those that have not ended
+
+	largeRead atomic.Int64 // bytes, since reading.unmap
 }
 
 const (

@@ -75,7 +75,7 @@ func accounting(ctx context.Context, b *bench) error {
 	b.add(Result{Name: "accounting/one-job", Value: long.oneJob, Unit: "ms", Note: note})
 	b.add(Result{Name: "accounting/one-hour", Value: long.oneHour, Unit: "ms", Note: note})
 	b.add(Result{Name: "accounting/size", Value: float64(long.bytes) / float64(tasks), Unit: "bytes/task", Note: note})
-	note += fmt.Sprintf("; proportional set size of the server after a start and the queries; the history adds %.0f MB", float64(long.held-short.held)/1e6)
+	note += fmt.Sprintf("; proportional set size of the server after a start, the queries and a backup; the history adds %.0f MB", float64(long.held-short.held)/1e6)
 	memory := Result{Name: "accounting/memory", Value: float64(long.held) / 1e6, Unit: "MB", Note: note}
 	b.add(memory.against(fmt.Sprint(few, " tasks"), float64(short.held)/1e6, lower))
 	return nil
@@ -117,6 +117,10 @@ func measureHistory(ctx context.Context, b bench, tasks int) (cost historyCost, 
 			rounds = append(rounds, time.Since(start).Seconds()*1000)
 		}
 		*took = median(rounds)
+	}
+	// A backup reads the whole state, as each of Raft's snapshots does.
+	if _, err := c.cli.Run(ctx, "cluster", "snapshot", filepath.Join(b.dir, "again.barn")); err != nil {
+		return cost, err
 	}
 	cost.held, err = c.held("server")
 	return cost, err
