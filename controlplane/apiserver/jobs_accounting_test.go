@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -64,6 +65,8 @@ func TestJobAccountingOutlivesTheRuns(t *testing.T) {
 	if used := details(stepped)[0].Usage; used.GetPeakMemory() != 7 {
 		t.Errorf("the job has used %v, want what its own node reported", used)
 	}
+	q.must(q.change(ada, "requeue", stepped, ""))
+	q.becomes(stepped, "RUNNING+")
 	q.must(q.change(ada, "cancel", stepped, ""))
 	failed := q.sbatch(&v1.JobSpec{Name: "fail"})
 	dropped := q.sbatch(&v1.JobSpec{Array: "1-9", Begin: 1 << 40})
@@ -77,16 +80,19 @@ func TestJobAccountingOutlivesTheRuns(t *testing.T) {
 	if steps := before[0].Steps; len(steps) != 1 || steps[0].ExitCode != 5 {
 		t.Errorf("the steps are %v", steps)
 	}
+	if earlier := before[0].EarlierAttempts; len(earlier) != 1 || earlier[0].State != "REQUEUED" || earlier[0].Node != "w1" || earlier[0].Ended == nil {
+		t.Errorf("the earlier attempts are %v", earlier)
+	}
 
-	// The array fills a block, which takes the earlier jobs along.
-	const elements = 520
-	array := q.sbatch(&v1.JobSpec{Name: "ok", Array: fmt.Sprint("1-", elements)})
+	// With this comment, 50 elements fill a block. The first block takes the earlier jobs along.
+	const elements = 110
+	array := q.sbatch(&v1.JobSpec{Name: "ok", Comment: strings.Repeat("x", 4000), Array: fmt.Sprint("1-", elements)})
 	if worst := q.wait(array); worst.State != "COMPLETED" {
 		t.Errorf("the array ends with %v", worst)
 	}
 	q.eventually("the runs of packed jobs are deleted", func() error {
 		list, err := v1.NewRunServiceClient(q.operator()).List(q.ctx(), &v1.ListRunsRequest{})
-		if err == nil && len(list.Runs) > elements+2-500 {
+		if err == nil && len(list.Runs) >= 50 {
 			err = fmt.Errorf("there are %d runs or more", len(list.Runs))
 		}
 		return err
@@ -150,4 +156,33 @@ func TestJobsAreListedBriefly(t *testing.T) {
 	q.restore(backup)
 	q.becomes(array, "1-2 CANCELLED; 3-4 PENDING JobHeldAfterRestore")
 	check(ada, nil, "a PENDING", "bb PENDING", "c3-4 PENDING")
+}
+
+// The steps of this job are too large for its block of the ledger, and stay beside it.
+func TestJobWithTooManySteps(t *testing.T) {
+	q := newJobQueue(t)
+	id := q.sbatch(&v1.JobSpec{})
+	q.becomes(id, "RUNNING")
+	step := &v1.JobStep{Started: timestamppb.Now(), Shares: slices.Repeat([]uint32{1 << 30}, 1024)}
+	for ; ; step.Number++ {
+		_, err := q.jobs.RecordStep(q.ctx(), &v1.RecordStepRequest{CallerUid: ada, Id: id, Step: step})
+		if errors.Is(err, errs.Exhausted) {
+			break
+		}
+		q.must(err)
+	}
+	q.must(q.change(ada, "cancel", id, ""))
+	run := q.wait(id).Run
+	for range 60 { // their comments fill a block
+		q.must(q.change(ada, "cancel", q.sbatch(&v1.JobSpec{Begin: 1 << 40, Comment: strings.Repeat("x", 4000)}), ""))
+	}
+	q.eventually("the job is packed", func() error {
+		if _, err := v1.NewRunServiceClient(q.operator()).Get(q.ctx(), &v1.GetRunRequest{Id: run}); !errors.Is(err, errs.NotFound) {
+			return fmt.Errorf("its run is there: %v", err)
+		}
+		return nil
+	})
+	if got := q.list(&v1.ListJobsRequest{CallerUid: ada, Ids: []uint64{id}, Details: true}); len(got) != 1 || len(got[0].Steps) != int(step.Number) {
+		t.Errorf("%d rows do not have the %d steps", len(got), step.Number)
+	}
 }

@@ -2,7 +2,8 @@ package job
 
 import v1 "github.com/runink/runink/api/runink/v1"
 
-// Brief returns the part of a job that it can have in common with others in BriefJobs.
+// Brief returns the part of a job that it can have in common with others in BriefJobs. It includes all that decides where and
+// when the job may start, so jobs of one kind wait for the same reason.
 func Brief(j *v1.Job) *v1.Job {
 	s := j.Spec
 	return &v1.Job{
@@ -11,6 +12,7 @@ func Brief(j *v1.Job) *v1.Job {
 		Spec: &v1.JobSpec{
 			Herd: s.Herd, Partition: s.Partition, Qos: s.Qos, Reservation: s.Reservation, TimeLimitSeconds: s.TimeLimitSeconds,
 			Throttle: s.Throttle, Nice: s.Nice, Begin: s.Begin, PerNode: s.PerNode, MemoryPerCpu: s.MemoryPerCpu,
+			Labels: s.Labels, NodeNames: s.NodeNames, ExcludedNodes: s.ExcludedNodes, Scratch: s.Scratch,
 		},
 	}
 }

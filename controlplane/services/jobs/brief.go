@@ -173,9 +173,10 @@ func (s *server) listBriefly(stream grpc.ServerStreamingServer[v1.ListJobsRespon
 
 // briefKind is a kind of row within one answer.
 type briefKind struct {
-	row       *v1.Job // nil if the answer leaves such rows out
-	reason    string  // before the scheduler's part is added
-	positions map[string]uint32
+	row       *v1.Job           // nil if the answer leaves such rows out
+	reason    string            // before the scheduler's part is added
+	positions map[string]uint32 // in BriefJobs.kinds, by reason
+	position  uint32            // of the last row
 }
 
 type briefWriter struct {
@@ -183,11 +184,10 @@ type briefWriter struct {
 	queue *queueView
 	send  func(*v1.ListJobsResponse) error
 
-	kinds    map[unique.Handle[string]]*briefKind
-	eligible timestamppb.Timestamp
-	batch    *v1.BriefJobs
-	names    []byte
-	size     int
+	kinds map[unique.Handle[string]]*briefKind
+	batch *v1.BriefJobs
+	names []byte
+	size  int
 }
 
 func (w *briefWriter) addEnded(live *btree.Map[uint64, briefJob]) error {
@@ -243,17 +243,11 @@ func (w *briefWriter) add(r *briefRow) error {
 		return err
 	}
 	row, b := k.row, w.batch
-	row.Run, row.Reason, row.Priority, row.ExpectedStart, row.Eligible = r.run, k.reason, 0, nil, nil
-	if w.eligible.Seconds = r.eligible; r.eligible != 0 {
-		row.Eligible = &w.eligible
+	// Asking the scheduler costs more than all the rest. Its answer holds for the next row too, if that has waited as long.
+	if row.ExpectedStart != nil || w.queue.starts != nil || len(k.positions) == 0 || r.eligible != row.Eligible.GetSeconds() {
+		w.complete(k, r)
 	}
-	w.queue.complete(row)
-	at, sent := k.positions[row.Reason]
-	if !sent {
-		at, b.Kinds = uint32(len(b.Kinds)), append(b.Kinds, job.Brief(row))
-		k.positions[row.Reason], w.size = at, w.size+len(r.kind.Value())
-	}
-	b.Kind, b.Id, b.Priority = append(b.Kind, at), append(b.Id, r.id), append(b.Priority, row.Priority)
+	b.Kind, b.Id, b.Priority = append(b.Kind, k.position), append(b.Id, r.id), append(b.Priority, row.Priority)
 	b.ExpectedStart, b.NameLength = append(b.ExpectedStart, row.ExpectedStart.GetSeconds()), append(b.NameLength, uint32(len(r.name)))
 	const columnBytes = 8
 	if w.names, w.size = append(w.names, r.name...), w.size+len(r.name)+columnBytes; w.size < batchBytes {
@@ -262,8 +256,29 @@ func (w *briefWriter) add(r *briefRow) error {
 	return w.flush()
 }
 
+// complete gives the kind's row the scheduler's part of r, and adds the kind to the batch if it is new with that reason.
+func (w *briefWriter) complete(k *briefKind, r *briefRow) {
+	row := k.row
+	row.Run, row.Reason, row.Priority, row.ExpectedStart, row.Eligible = r.run, k.reason, 0, nil, nil
+	if r.eligible != 0 {
+		row.Eligible = &timestamppb.Timestamp{Seconds: r.eligible}
+	}
+	w.queue.complete(row)
+	at, sent := k.positions[row.Reason]
+	if !sent {
+		at, w.batch.Kinds = uint32(len(w.batch.Kinds)), append(w.batch.Kinds, job.Brief(row))
+		k.positions[row.Reason], w.size = at, w.size+len(r.kind.Value())
+	}
+	k.position = at
+}
+
 func (w *briefWriter) begin() {
-	w.batch, w.names, w.size = &v1.BriefJobs{}, w.names[:0], 0
+	n := len(w.batch.GetId()) // the next batch probably has as many
+	w.batch = &v1.BriefJobs{
+		Kind: make([]uint32, 0, n), Id: make([]uint64, 0, n), Priority: make([]int64, 0, n), ExpectedStart: make([]int64, 0, n),
+		NameLength: make([]uint32, 0, n),
+	}
+	w.names, w.size = w.names[:0], 0
 	clear(w.kinds)
 }
 

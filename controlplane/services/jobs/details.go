@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"context"
+	"errors"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -20,14 +21,14 @@ const (
 	// value is a Job with only that one detail, so merging the values completes the task's row.
 	detailPrefix = "/job/detail/"
 
-	// maxSteps keeps the row of a task within one message.
-	maxSteps = 10000
+	// maxStepBytes keeps the row of a task within one message.
+	maxStepBytes = 2 << 20
 	// smallDetails is the size up to which the details of a task move into its block of the ledger.
 	smallDetails = 64 << 10
 )
 
-// stepCounts has the number of recorded steps, by task.
-const stepCounts service.Table[int] = "/job/steps/"
+// stepBytes has the size of the recorded steps, by task.
+const stepBytes service.Table[int] = "/job/steps/"
 
 func putDetail(tx *barn.Tx, at string, detail *v1.Job) error {
 	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(detail)
@@ -61,7 +62,7 @@ func deleteDetails(tx *barn.Tx, row *v1.Job) {
 		tx.Delete(k)
 		return true
 	})
-	stepCounts.Delete(tx, key(row.Id))
+	stepBytes.Delete(tx, key(row.Id))
 }
 
 // keepAttempt records an attempt after which its task waits again. The row is the task as it was during the attempt.
@@ -105,17 +106,14 @@ func putStep(tx *barn.Tx, _ barn.Meta, p stepReport) (any, error) {
 	}
 	p.Step.Attempt = t.Restarts
 	at := key(p.Task, uint64(t.Restarts), uint64(p.Step.Number))
-	if _, known := tx.Get(detailPrefix + at); !known {
-		count, _, err := stepCounts.Get(tx, key(p.Task))
-		if err != nil {
-			return nil, err
-		}
-		if count >= maxSteps {
-			return nil, errs.E(errs.Exhausted, "", "the accounting keeps %d steps of a job", maxSteps)
-		}
-		if err := stepCounts.Put(tx, key(p.Task), count+1); err != nil {
-			return nil, err
-		}
+	detail := &v1.Job{Steps: []*v1.JobStep{p.Step}}
+	replaced, _ := tx.Get(detailPrefix + at)
+	size, _, err := stepBytes.Get(tx, key(p.Task))
+	if err != nil {
+		return nil, err
 	}
-	return nil, putDetail(tx, at, &v1.Job{Steps: []*v1.JobStep{p.Step}})
+	if size += proto.Size(detail) - len(replaced.Data); size > maxStepBytes {
+		return nil, errs.E(errs.Exhausted, "", "the accounting keeps %d MiB of a job's steps", maxStepBytes>>20)
+	}
+	return nil, errors.Join(stepBytes.Put(tx, key(p.Task), size), putDetail(tx, at, detail))
 }
