@@ -339,6 +339,9 @@ func (a *Agent) start(t *attempt, as *apiv1.SliceAssignment, phase string) error
 	}
 	t.bundle, t.leaves, t.address = as.BundleDigest, leavesNode(as, a.cfg.Node), as.Address
 	t.job, t.allowed, t.signals = as.Job, as.GetEgress().GetAllowed(), make(chan []slicechan.Signal, 1)
+	if as.Job {
+		t.scratchSize = as.GetLimits().GetDisk()
+	}
 	t.wantSignals(as.Signals)
 	ctx, cancel := context.WithCancel(a.life)
 	t.cancel = cancel

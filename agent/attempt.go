@@ -41,6 +41,8 @@ type attempt struct {
 	allowed []string                // what the job may reach outside the cluster
 	process atomic.Pointer[os.File] // a pidfd of the job's first process while it runs
 
+	scratchSize int64 // of the job's scratch disk
+
 	cancel context.CancelFunc // ends preparation and uploads, not the slice
 	done   chan struct{}
 	wanted chan struct{} // closed when the leader named the attempt to this agent, see want

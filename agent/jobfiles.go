@@ -134,23 +134,6 @@ func userFiles(u *apiv1.User, ownRoot bool) (files []sandbox.File) {
 	return files
 }
 
-func (t *attempt) scratchDisk(ctx context.Context, size int64, owner volume.User) (*os.File, error) {
-	s, err := spaceOf(t.dir)
-	if err != nil {
-		return nil, err
-	}
-	if volume.ScratchBytes(size) > s.above() {
-		return nil, errs.E(errs.Exhausted, "", "it needs %d MiB, and the disk has room for %d MiB", volume.ScratchBytes(size)>>20, max(0, s.above())>>20).
-			WithHint("lower --tmp, or free space in %s", t.a.cfg.Dir)
-	}
-	disk, err := os.OpenFile(t.dir, os.O_RDWR|unix.O_TMPFILE, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	defer disk.Close()
-	return volume.Scratch(ctx, disk, size, owner)
-}
-
 // sharedFolders returns a job's mounts. The caller closes them.
 func (t *attempt) sharedFolders(ctx context.Context, l *apiv1.JobLaunch) (folders []volume.Folder, err error) {
 	var made jobFiles

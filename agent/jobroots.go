@@ -141,7 +141,7 @@ func (r *jobRoots) room(size int64) error {
 		}
 	}
 	if err == nil && size > s.above() {
-		return errors.New("it does not fit on the node's disk")
+		return errs.E(errs.Exhausted, "", "it does not fit on the node's disk, which has room for %d MiB", max(0, s.above())>>20)
 	}
 	return err
 }

@@ -445,6 +445,11 @@ func (a *Agent) hello(ctx context.Context) (*apiv1.Hello, error) {
 	}
 	h.Node, h.Version, h.ImageDigest, h.Jobs = a.cfg.Node, a.cfg.Version, a.cfg.Image, a.cfg.Jobs
 	h.NotEnforced, h.Failing, h.Program = a.notEnforced(caps), a.cfg.Failing(), a.program()
+	if a.cfg.Jobs {
+		if h.Capacity.Disk, err = a.scratchCapacity(); err != nil {
+			return nil, fmt.Errorf("describe this node: %w", err)
+		}
+	}
 	for _, g := range a.gpus {
 		h.Gpus = append(h.Gpus, g.kind)
 	}

@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -122,7 +123,7 @@ func (k *Keeper) keepParked(of shape, p *parked, last *slice) error {
 	spec := &last.spec
 	var process *sandbox.Process
 	group, err := k.newGroup(spec, "parked@"+strconv.Itoa(p.base))
-	if err == nil {
+	if err = cmp.Or(err, p.ctx.Err()); err == nil {
 		box := k.sandboxOf(spec, p.base)
 		box.Parked = true
 		if process, err = k.clone(box, group); err == nil {

@@ -78,6 +78,12 @@ func (s *jobSite) whatNodesProvide(t *testing.T) {
 			typed(`sbatch -QW -o out --tmp 20M --wrap 'cd $SLURM_TMPDIR; stat -fc %T .; ls -d a 2>/dev/null; head -c 20M /dev/zero >a && echo fits; head -c 20M /dev/zero >b; true'; cat out`,
 				`ext2/ext3\nfits\n.*No space left on device`)
 		}
+		// Two of these fit into the free space of the node, and not above its reserve.
+		out, err := s.host.Shell(t.Context(), 0, 0, "/", "echo -n $(($(stat -fc '%a*%S' /var/lib/runink) / 2 / 1048576 - 40))").Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		typed(`sbatch -QW -a 1-2 --tmp `+string(out)+`M --wrap 'mkdir running && sleep 0.5 && rmdir running'; echo $?`, "0")
 		typed(`sbatch --tmp 900T --wrap true; echo $?`, `(?s).*disk.*\n1`)
 	})
 	t.Run("elements of an array start in parked sandboxes", func(t *testing.T) {

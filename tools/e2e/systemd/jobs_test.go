@@ -51,6 +51,7 @@ func batchJobs(ctx context.Context, t *testing.T, s *site) {
 	typed(`mkdir root && cp --parents /bin/sh $(ldd /bin/sh | grep -o "/[^ ]*") root && ./sbatch -QW -o own.out --tmp 20M --container root \
 		--wrap "echo >/new; echo >/tmp/new; echo /* /tmp/*; while read a b c d; do test \$b != /tmp || echo \$c; done </proc/mounts"; cat own.out`,
 		"/bin /bundle /dev /etc /home /lib /lib64 /new /proc /run /sys /tmp /var /tmp/new\ntmpfs\next4")
+	typed(`./sbatch -QW -o large.out --mem 60M --tmp 100M --wrap "head -c 100M /dev/zero >/tmp/large && wc -c </tmp/large"; cat large.out`, "104857600")
 	if left := s.sh.run(ctx, t, `while losetup -a | grep -q .; do sleep 0.2; done; grep /var/lib/runink/ /proc/mounts; true`); left != "" {
 		t.Errorf("mounts are left on the host:\n%s", left)
 	}
