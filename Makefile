@@ -36,7 +36,7 @@ help: ## list the targets
 PACKAGES := curl qemu-system-x86 iproute2 nftables e2fsprogs wireguard-tools \
   ovmf ipxe ipxe-qemu xorriso mtools grub-common grub-pc-bin grub-efi-amd64-bin \
   debootstrap bash-completion zsh fish jq postgresql-15 mariadb-server-core mariadb-client-core kcat samba nfs-ganesha nfs-ganesha-vfs \
-  chromium fonts-dejavu-core prometheus python3-minimal snakemake toil wireguard-go mpich netpipe-mpich2
+  chromium fonts-dejavu-core prometheus python3-minimal snakemake toil wireguard-go mpich netpipe-mpich2 netpipe-openmpi
 
 # Node comes with npm, except Debian's, whose npm conflicts with the Node packages of others.
 NPM := $$(command -v npm >/dev/null || echo nodejs npm)

@@ -27,7 +27,7 @@ type Host struct {
 	// Libraries are files of the host, which appear read-only in LibraryDir.
 	Libraries []string `json:"libraries,omitempty"`
 	Files     []File   `json:"files,omitempty"`
-	// Hosts are lines that come first in /etc/hosts.
+	// Hosts replaces the content of /etc/hosts, unless it is empty.
 	Hosts string `json:"hosts,omitempty"`
 }
 

@@ -189,10 +189,10 @@ const maxOriginal = 64 << 20
 
 // extendFiles covers each of Host.Files with a read-only copy that has the added text.
 func (b *builder) extendFiles() {
-	const dir = "/dev/.files"
+	const dir, hosts = "/dev/.files", "/etc/hosts"
 	b.place(placed{tree: b.newFS("tmpfs", "mode=0755"), at: dir})
 	always := []File{
-		{Path: "/etc/hosts", Before: b.s.Host.Hosts},
+		{Path: hosts, Before: b.s.Host.Hosts},
 		{Path: "/etc/profile", After: "\nPATH=" + BundleDir + "/bin:$PATH\n"}, // it replaces the PATH of login shells
 	}
 	for i, f := range append(always, b.s.Host.Files...) {
@@ -206,10 +206,13 @@ func (b *builder) extendFiles() {
 			b.exactly(len(text))
 		}
 		write(f.Before)
-		in := b.do(what, unix.SYS_OPEN, b.text(f.Path), num(unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC))
-		b.may(unix.ENOENT)
-		b.do(what, unix.SYS_SENDFILE, out, in, num(0), num(maxOriginal))
-		b.may(unix.EBADF) // there was no original
+		// The host's own lines would add addresses that a job cannot use, such as Debian's 127.0.1.1 for the node's name.
+		if f.Path != hosts || f.Before == "" {
+			in := b.do(what, unix.SYS_OPEN, b.text(f.Path), num(unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC))
+			b.may(unix.ENOENT)
+			b.do(what, unix.SYS_SENDFILE, out, in, num(0), num(maxOriginal))
+			b.may(unix.EBADF) // there was no original
+		}
 		write(f.After)
 		b.do(what, unix.SYS_CLOSE, out)
 		tree := b.bind(name, 0)

@@ -26,10 +26,12 @@ var allowed = map[Kind][]uint32{
 	Pipeline: pipelineCalls, Program: programCalls, GPUProgram: programCalls,
 }
 
-// Numerical libraries place memory on NUMA nodes, and databases use asynchronous I/O.
+// Numerical libraries place memory on NUMA nodes, and databases use asynchronous I/O. MPI libraries copy large messages
+// between processes, which the kernel allows only within the slice's pid namespace and user.
 var programCalls = slices.Concat(pipelineCalls, []uint32{
 	unix.SYS_MBIND, unix.SYS_GET_MEMPOLICY, unix.SYS_SET_MEMPOLICY, unix.SYS_TEE, unix.SYS_IOPRIO_GET,
 	unix.SYS_IO_SETUP, unix.SYS_IO_DESTROY, unix.SYS_IO_SUBMIT, unix.SYS_IO_CANCEL, unix.SYS_IO_GETEVENTS,
+	unix.SYS_PROCESS_VM_READV, unix.SYS_PROCESS_VM_WRITEV,
 })
 
 var pipelineCalls = []uint32{
