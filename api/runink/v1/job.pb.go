@@ -68,7 +68,8 @@ type JobSpec struct {
 	Singleton   bool             `protobuf:"varint,37,opt,name=singleton,proto3" json:"singleton,omitempty"`               // it waits until all earlier jobs of the same user and name have ended
 	// The absolute path of its root file system in a shared folder: a folder, a tar file or an OCI image. Empty: the host's.
 	Container     string `protobuf:"bytes,50,opt,name=container,proto3" json:"container,omitempty"`
-	Scratch       int64  `protobuf:"varint,51,opt,name=scratch,proto3" json:"scratch,omitempty"` // bytes of encrypted disk at /tmp on each node
+	Scratch       int64  `protobuf:"varint,51,opt,name=scratch,proto3" json:"scratch,omitempty"`       // bytes of encrypted disk at /tmp on each node
+	Allocation    bool   `protobuf:"varint,60,opt,name=allocation,proto3" json:"allocation,omitempty"` // it has no script, as a job of salloc; set by the cluster
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -374,6 +375,13 @@ func (x *JobSpec) GetScratch() int64 {
 		return x.Scratch
 	}
 	return 0
+}
+
+func (x *JobSpec) GetAllocation() bool {
+	if x != nil {
+		return x.Allocation
+	}
+	return false
 }
 
 type JobDependency struct {
@@ -2934,7 +2942,7 @@ var File_runink_v1_job_proto protoreflect.FileDescriptor
 
 const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/run.proto\x1a\x14runink/v1/site.proto\"\x97\x0e\n" +
+	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/run.proto\x1a\x14runink/v1/site.proto\"\xb7\x0e\n" +
 	"\aJobSpec\x12\x1e\n" +
 	"\x04name\x18\x01 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x01\x18\x80\bR\x04name\x12\x12\n" +
@@ -2980,7 +2988,10 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\tmax_nodes\x18$ \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\bmaxNodes\x12\x1c\n" +
 	"\tsingleton\x18% \x01(\bR\tsingleton\x12.\n" +
 	"\tcontainer\x182 \x01(\tB\x10\xbaH\rr\v\x18\x80 2\x06^(/|$)R\tcontainer\x12*\n" +
-	"\ascratch\x183 \x01(\x03B\x10\xbaH\r\"\v\x18\x80\x80\x80\x80\x80\x80\x80\x02(\x00R\ascratch\x1a:\n" +
+	"\ascratch\x183 \x01(\x03B\x10\xbaH\r\"\v\x18\x80\x80\x80\x80\x80\x80\x80\x02(\x00R\ascratch\x12\x1e\n" +
+	"\n" +
+	"allocation\x18< \x01(\bR\n" +
+	"allocation\x1a:\n" +
 	"\fPerNodeEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a:\n" +

@@ -283,6 +283,7 @@ type StepOpen struct {
 	//	*StepOpen_Attach
 	//	*StepOpen_Part
 	//	*StepOpen_Terminate
+	//	*StepOpen_Signal
 	Purpose       isStepOpen_Purpose `protobuf_oneof:"purpose"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -384,6 +385,15 @@ func (x *StepOpen) GetTerminate() bool {
 	return false
 }
 
+func (x *StepOpen) GetSignal() *StepSignal {
+	if x != nil {
+		if x, ok := x.Purpose.(*StepOpen_Signal); ok {
+			return x.Signal
+		}
+	}
+	return nil
+}
+
 type isStepOpen_Purpose interface {
 	isStepOpen_Purpose()
 }
@@ -408,6 +418,10 @@ type StepOpen_Terminate struct {
 	Terminate bool `protobuf:"varint,7,opt,name=terminate,proto3,oneof"` // from the job's first node: the job is ending
 }
 
+type StepOpen_Signal struct {
+	Signal *StepSignal `protobuf:"bytes,8,opt,name=signal,proto3,oneof"` // signal the tasks of one step; the answer is its grant
+}
+
 func (*StepOpen_Step) isStepOpen_Purpose() {}
 
 func (*StepOpen_Hold) isStepOpen_Purpose() {}
@@ -417,6 +431,60 @@ func (*StepOpen_Attach) isStepOpen_Purpose() {}
 func (*StepOpen_Part) isStepOpen_Purpose() {}
 
 func (*StepOpen_Terminate) isStepOpen_Purpose() {}
+
+func (*StepOpen_Signal) isStepOpen_Purpose() {}
+
+type StepSignal struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Step          int32                  `protobuf:"varint,1,opt,name=step,proto3" json:"step,omitempty"`     // its number
+	Signal        int32                  `protobuf:"varint,2,opt,name=signal,proto3" json:"signal,omitempty"` // its number
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepSignal) Reset() {
+	*x = StepSignal{}
+	mi := &file_runink_v1_step_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepSignal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepSignal) ProtoMessage() {}
+
+func (x *StepSignal) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_step_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepSignal.ProtoReflect.Descriptor instead.
+func (*StepSignal) Descriptor() ([]byte, []int) {
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *StepSignal) GetStep() int32 {
+	if x != nil {
+		return x.Step
+	}
+	return 0
+}
+
+func (x *StepSignal) GetSignal() int32 {
+	if x != nil {
+		return x.Signal
+	}
+	return 0
+}
 
 // StepShape is what a step asks of its job. 0 takes the job's value.
 type StepShape struct {
@@ -440,7 +508,7 @@ type StepShape struct {
 
 func (x *StepShape) Reset() {
 	*x = StepShape{}
-	mi := &file_runink_v1_step_proto_msgTypes[4]
+	mi := &file_runink_v1_step_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -452,7 +520,7 @@ func (x *StepShape) String() string {
 func (*StepShape) ProtoMessage() {}
 
 func (x *StepShape) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_step_proto_msgTypes[4]
+	mi := &file_runink_v1_step_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -465,7 +533,7 @@ func (x *StepShape) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepShape.ProtoReflect.Descriptor instead.
 func (*StepShape) Descriptor() ([]byte, []int) {
-	return file_runink_v1_step_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *StepShape) GetTasks() int32 {
@@ -571,7 +639,7 @@ type StepGrant struct {
 
 func (x *StepGrant) Reset() {
 	*x = StepGrant{}
-	mi := &file_runink_v1_step_proto_msgTypes[5]
+	mi := &file_runink_v1_step_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -583,7 +651,7 @@ func (x *StepGrant) String() string {
 func (*StepGrant) ProtoMessage() {}
 
 func (x *StepGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_step_proto_msgTypes[5]
+	mi := &file_runink_v1_step_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -596,7 +664,7 @@ func (x *StepGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepGrant.ProtoReflect.Descriptor instead.
 func (*StepGrant) Descriptor() ([]byte, []int) {
-	return file_runink_v1_step_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *StepGrant) GetNumber() int32 {
@@ -638,7 +706,7 @@ type StepTask struct {
 
 func (x *StepTask) Reset() {
 	*x = StepTask{}
-	mi := &file_runink_v1_step_proto_msgTypes[6]
+	mi := &file_runink_v1_step_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -650,7 +718,7 @@ func (x *StepTask) String() string {
 func (*StepTask) ProtoMessage() {}
 
 func (x *StepTask) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_step_proto_msgTypes[6]
+	mi := &file_runink_v1_step_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -663,7 +731,7 @@ func (x *StepTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepTask.ProtoReflect.Descriptor instead.
 func (*StepTask) Descriptor() ([]byte, []int) {
-	return file_runink_v1_step_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *StepTask) GetNode() string {
@@ -705,7 +773,7 @@ type StepLaunch struct {
 
 func (x *StepLaunch) Reset() {
 	*x = StepLaunch{}
-	mi := &file_runink_v1_step_proto_msgTypes[7]
+	mi := &file_runink_v1_step_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -717,7 +785,7 @@ func (x *StepLaunch) String() string {
 func (*StepLaunch) ProtoMessage() {}
 
 func (x *StepLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_step_proto_msgTypes[7]
+	mi := &file_runink_v1_step_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -730,7 +798,7 @@ func (x *StepLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepLaunch.ProtoReflect.Descriptor instead.
 func (*StepLaunch) Descriptor() ([]byte, []int) {
-	return file_runink_v1_step_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *StepLaunch) GetArgs() [][]byte {
@@ -813,7 +881,7 @@ type TerminalSize struct {
 
 func (x *TerminalSize) Reset() {
 	*x = TerminalSize{}
-	mi := &file_runink_v1_step_proto_msgTypes[8]
+	mi := &file_runink_v1_step_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -825,7 +893,7 @@ func (x *TerminalSize) String() string {
 func (*TerminalSize) ProtoMessage() {}
 
 func (x *TerminalSize) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_step_proto_msgTypes[8]
+	mi := &file_runink_v1_step_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -838,7 +906,7 @@ func (x *TerminalSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminalSize.ProtoReflect.Descriptor instead.
 func (*TerminalSize) Descriptor() ([]byte, []int) {
-	return file_runink_v1_step_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TerminalSize) GetRows() uint32 {
@@ -865,7 +933,7 @@ type TaskData struct {
 
 func (x *TaskData) Reset() {
 	*x = TaskData{}
-	mi := &file_runink_v1_step_proto_msgTypes[9]
+	mi := &file_runink_v1_step_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -877,7 +945,7 @@ func (x *TaskData) String() string {
 func (*TaskData) ProtoMessage() {}
 
 func (x *TaskData) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_step_proto_msgTypes[9]
+	mi := &file_runink_v1_step_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -890,7 +958,7 @@ func (x *TaskData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskData.ProtoReflect.Descriptor instead.
 func (*TaskData) Descriptor() ([]byte, []int) {
-	return file_runink_v1_step_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TaskData) GetRank() int32 {
@@ -918,7 +986,7 @@ type JobEnd struct {
 
 func (x *JobEnd) Reset() {
 	*x = JobEnd{}
-	mi := &file_runink_v1_step_proto_msgTypes[10]
+	mi := &file_runink_v1_step_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -930,7 +998,7 @@ func (x *JobEnd) String() string {
 func (*JobEnd) ProtoMessage() {}
 
 func (x *JobEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_step_proto_msgTypes[10]
+	mi := &file_runink_v1_step_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -943,7 +1011,7 @@ func (x *JobEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobEnd.ProtoReflect.Descriptor instead.
 func (*JobEnd) Descriptor() ([]byte, []int) {
-	return file_runink_v1_step_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *JobEnd) GetCode() int32 {
@@ -990,7 +1058,7 @@ type StepOutput struct {
 
 func (x *StepOutput) Reset() {
 	*x = StepOutput{}
-	mi := &file_runink_v1_step_proto_msgTypes[11]
+	mi := &file_runink_v1_step_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1002,7 +1070,7 @@ func (x *StepOutput) String() string {
 func (*StepOutput) ProtoMessage() {}
 
 func (x *StepOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_step_proto_msgTypes[11]
+	mi := &file_runink_v1_step_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1015,7 +1083,7 @@ func (x *StepOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepOutput.ProtoReflect.Descriptor instead.
 func (*StepOutput) Descriptor() ([]byte, []int) {
-	return file_runink_v1_step_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *StepOutput) GetMessage() isStepOutput_Message {
@@ -1205,7 +1273,7 @@ type StepFailure struct {
 
 func (x *StepFailure) Reset() {
 	*x = StepFailure{}
-	mi := &file_runink_v1_step_proto_msgTypes[12]
+	mi := &file_runink_v1_step_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1217,7 +1285,7 @@ func (x *StepFailure) String() string {
 func (*StepFailure) ProtoMessage() {}
 
 func (x *StepFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_step_proto_msgTypes[12]
+	mi := &file_runink_v1_step_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1230,7 +1298,7 @@ func (x *StepFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepFailure.ProtoReflect.Descriptor instead.
 func (*StepFailure) Descriptor() ([]byte, []int) {
-	return file_runink_v1_step_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *StepFailure) GetKind() string {
@@ -1267,7 +1335,7 @@ type TaskEnd struct {
 
 func (x *TaskEnd) Reset() {
 	*x = TaskEnd{}
-	mi := &file_runink_v1_step_proto_msgTypes[13]
+	mi := &file_runink_v1_step_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1279,7 +1347,7 @@ func (x *TaskEnd) String() string {
 func (*TaskEnd) ProtoMessage() {}
 
 func (x *TaskEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_step_proto_msgTypes[13]
+	mi := &file_runink_v1_step_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1292,7 +1360,7 @@ func (x *TaskEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskEnd.ProtoReflect.Descriptor instead.
 func (*TaskEnd) Descriptor() ([]byte, []int) {
-	return file_runink_v1_step_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TaskEnd) GetRank() int32 {
@@ -1340,7 +1408,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_runink_v1_step_proto_msgTypes[14]
+	mi := &file_runink_v1_step_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1352,7 +1420,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_step_proto_msgTypes[14]
+	mi := &file_runink_v1_step_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1365,7 +1433,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_runink_v1_step_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_step_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Attached) GetOffset() int64 {
@@ -1399,7 +1467,7 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\x06resize\x18\x05 \x01(\v2\x17.runink.v1.TerminalSizeH\x00R\x06resize\x12'\n" +
 	"\x03pmi\x18\x06 \x01(\v2\x13.runink.v1.TaskDataH\x00R\x03pmi\x12-\n" +
 	"\arelease\x18\a \x01(\v2\x11.runink.v1.JobEndH\x00R\areleaseB\t\n" +
-	"\amessage\"\xee\x01\n" +
+	"\amessage\"\x9f\x02\n" +
 	"\bStepOpen\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x10\n" +
@@ -1408,8 +1476,13 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\x04hold\x18\x04 \x01(\bH\x00R\x04hold\x12\x18\n" +
 	"\x06attach\x18\x05 \x01(\x03H\x00R\x06attach\x12*\n" +
 	"\x04part\x18\x06 \x01(\v2\x14.runink.v1.StepGrantH\x00R\x04part\x12\x1e\n" +
-	"\tterminate\x18\a \x01(\bH\x00R\tterminateB\t\n" +
-	"\apurpose\"\x91\x03\n" +
+	"\tterminate\x18\a \x01(\bH\x00R\tterminate\x12/\n" +
+	"\x06signal\x18\b \x01(\v2\x15.runink.v1.StepSignalH\x00R\x06signalB\t\n" +
+	"\apurpose\"8\n" +
+	"\n" +
+	"StepSignal\x12\x12\n" +
+	"\x04step\x18\x01 \x01(\x05R\x04step\x12\x16\n" +
+	"\x06signal\x18\x02 \x01(\x05R\x06signal\"\x91\x03\n" +
 	"\tStepShape\x12\x14\n" +
 	"\x05tasks\x18\x01 \x01(\x05R\x05tasks\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\x05R\x05nodes\x12$\n" +
@@ -1506,55 +1579,57 @@ func file_runink_v1_step_proto_rawDescGZIP() []byte {
 	return file_runink_v1_step_proto_rawDescData
 }
 
-var file_runink_v1_step_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_runink_v1_step_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_runink_v1_step_proto_goTypes = []any{
 	(*ListenForStepsRequest)(nil), // 0: runink.v1.ListenForStepsRequest
 	(*StepCall)(nil),              // 1: runink.v1.StepCall
 	(*StepInput)(nil),             // 2: runink.v1.StepInput
 	(*StepOpen)(nil),              // 3: runink.v1.StepOpen
-	(*StepShape)(nil),             // 4: runink.v1.StepShape
-	(*StepGrant)(nil),             // 5: runink.v1.StepGrant
-	(*StepTask)(nil),              // 6: runink.v1.StepTask
-	(*StepLaunch)(nil),            // 7: runink.v1.StepLaunch
-	(*TerminalSize)(nil),          // 8: runink.v1.TerminalSize
-	(*TaskData)(nil),              // 9: runink.v1.TaskData
-	(*JobEnd)(nil),                // 10: runink.v1.JobEnd
-	(*StepOutput)(nil),            // 11: runink.v1.StepOutput
-	(*StepFailure)(nil),           // 12: runink.v1.StepFailure
-	(*TaskEnd)(nil),               // 13: runink.v1.TaskEnd
-	(*Attached)(nil),              // 14: runink.v1.Attached
-	(*Usage)(nil),                 // 15: runink.v1.Usage
+	(*StepSignal)(nil),            // 4: runink.v1.StepSignal
+	(*StepShape)(nil),             // 5: runink.v1.StepShape
+	(*StepGrant)(nil),             // 6: runink.v1.StepGrant
+	(*StepTask)(nil),              // 7: runink.v1.StepTask
+	(*StepLaunch)(nil),            // 8: runink.v1.StepLaunch
+	(*TerminalSize)(nil),          // 9: runink.v1.TerminalSize
+	(*TaskData)(nil),              // 10: runink.v1.TaskData
+	(*JobEnd)(nil),                // 11: runink.v1.JobEnd
+	(*StepOutput)(nil),            // 12: runink.v1.StepOutput
+	(*StepFailure)(nil),           // 13: runink.v1.StepFailure
+	(*TaskEnd)(nil),               // 14: runink.v1.TaskEnd
+	(*Attached)(nil),              // 15: runink.v1.Attached
+	(*Usage)(nil),                 // 16: runink.v1.Usage
 }
 var file_runink_v1_step_proto_depIdxs = []int32{
 	3,  // 0: runink.v1.StepInput.open:type_name -> runink.v1.StepOpen
-	7,  // 1: runink.v1.StepInput.launch:type_name -> runink.v1.StepLaunch
-	8,  // 2: runink.v1.StepInput.resize:type_name -> runink.v1.TerminalSize
-	9,  // 3: runink.v1.StepInput.pmi:type_name -> runink.v1.TaskData
-	10, // 4: runink.v1.StepInput.release:type_name -> runink.v1.JobEnd
-	4,  // 5: runink.v1.StepOpen.step:type_name -> runink.v1.StepShape
-	5,  // 6: runink.v1.StepOpen.part:type_name -> runink.v1.StepGrant
-	6,  // 7: runink.v1.StepGrant.tasks:type_name -> runink.v1.StepTask
-	8,  // 8: runink.v1.StepLaunch.terminal:type_name -> runink.v1.TerminalSize
-	12, // 9: runink.v1.StepOutput.failure:type_name -> runink.v1.StepFailure
-	5,  // 10: runink.v1.StepOutput.grant:type_name -> runink.v1.StepGrant
-	9,  // 11: runink.v1.StepOutput.stdout:type_name -> runink.v1.TaskData
-	9,  // 12: runink.v1.StepOutput.stderr:type_name -> runink.v1.TaskData
-	9,  // 13: runink.v1.StepOutput.pmi:type_name -> runink.v1.TaskData
-	13, // 14: runink.v1.StepOutput.task_end:type_name -> runink.v1.TaskEnd
-	14, // 15: runink.v1.StepOutput.attached:type_name -> runink.v1.Attached
-	10, // 16: runink.v1.StepOutput.job_end:type_name -> runink.v1.JobEnd
-	15, // 17: runink.v1.TaskEnd.usage:type_name -> runink.v1.Usage
-	2,  // 18: runink.v1.StepService.Open:input_type -> runink.v1.StepInput
-	0,  // 19: runink.v1.StepService.Listen:input_type -> runink.v1.ListenForStepsRequest
-	11, // 20: runink.v1.StepService.Answer:input_type -> runink.v1.StepOutput
-	11, // 21: runink.v1.StepService.Open:output_type -> runink.v1.StepOutput
-	1,  // 22: runink.v1.StepService.Listen:output_type -> runink.v1.StepCall
-	2,  // 23: runink.v1.StepService.Answer:output_type -> runink.v1.StepInput
-	21, // [21:24] is the sub-list for method output_type
-	18, // [18:21] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	8,  // 1: runink.v1.StepInput.launch:type_name -> runink.v1.StepLaunch
+	9,  // 2: runink.v1.StepInput.resize:type_name -> runink.v1.TerminalSize
+	10, // 3: runink.v1.StepInput.pmi:type_name -> runink.v1.TaskData
+	11, // 4: runink.v1.StepInput.release:type_name -> runink.v1.JobEnd
+	5,  // 5: runink.v1.StepOpen.step:type_name -> runink.v1.StepShape
+	6,  // 6: runink.v1.StepOpen.part:type_name -> runink.v1.StepGrant
+	4,  // 7: runink.v1.StepOpen.signal:type_name -> runink.v1.StepSignal
+	7,  // 8: runink.v1.StepGrant.tasks:type_name -> runink.v1.StepTask
+	9,  // 9: runink.v1.StepLaunch.terminal:type_name -> runink.v1.TerminalSize
+	13, // 10: runink.v1.StepOutput.failure:type_name -> runink.v1.StepFailure
+	6,  // 11: runink.v1.StepOutput.grant:type_name -> runink.v1.StepGrant
+	10, // 12: runink.v1.StepOutput.stdout:type_name -> runink.v1.TaskData
+	10, // 13: runink.v1.StepOutput.stderr:type_name -> runink.v1.TaskData
+	10, // 14: runink.v1.StepOutput.pmi:type_name -> runink.v1.TaskData
+	14, // 15: runink.v1.StepOutput.task_end:type_name -> runink.v1.TaskEnd
+	15, // 16: runink.v1.StepOutput.attached:type_name -> runink.v1.Attached
+	11, // 17: runink.v1.StepOutput.job_end:type_name -> runink.v1.JobEnd
+	16, // 18: runink.v1.TaskEnd.usage:type_name -> runink.v1.Usage
+	2,  // 19: runink.v1.StepService.Open:input_type -> runink.v1.StepInput
+	0,  // 20: runink.v1.StepService.Listen:input_type -> runink.v1.ListenForStepsRequest
+	12, // 21: runink.v1.StepService.Answer:input_type -> runink.v1.StepOutput
+	12, // 22: runink.v1.StepService.Open:output_type -> runink.v1.StepOutput
+	1,  // 23: runink.v1.StepService.Listen:output_type -> runink.v1.StepCall
+	2,  // 24: runink.v1.StepService.Answer:output_type -> runink.v1.StepInput
+	22, // [22:25] is the sub-list for method output_type
+	19, // [19:22] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_step_proto_init() }
@@ -1578,8 +1653,9 @@ func file_runink_v1_step_proto_init() {
 		(*StepOpen_Attach)(nil),
 		(*StepOpen_Part)(nil),
 		(*StepOpen_Terminate)(nil),
+		(*StepOpen_Signal)(nil),
 	}
-	file_runink_v1_step_proto_msgTypes[11].OneofWrappers = []any{
+	file_runink_v1_step_proto_msgTypes[12].OneofWrappers = []any{
 		(*StepOutput_Call)(nil),
 		(*StepOutput_Failure)(nil),
 		(*StepOutput_Notice)(nil),
@@ -1598,7 +1674,7 @@ func file_runink_v1_step_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_step_proto_rawDesc), len(file_runink_v1_step_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -31,7 +31,7 @@ const (
 // StepService connects a user to the inside of a running job. The first process of the job serves Open. A call from
 // outside goes through the local agent, the leader and the agent of the job's first node, which pass its messages on.
 type StepServiceClient interface {
-	// Open runs a step in a job of the caller, holds an allocation, or attaches to the job's output.
+	// Open runs a step in a job of the caller, signals one, holds an allocation, or attaches to the job's output.
 	Open(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[StepInput, StepOutput], error)
 	// Listen tells a host of the calls of Open for its jobs.
 	Listen(ctx context.Context, in *ListenForStepsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[StepCall], error)
@@ -99,7 +99,7 @@ type StepService_AnswerClient = grpc.BidiStreamingClient[StepOutput, StepInput]
 // StepService connects a user to the inside of a running job. The first process of the job serves Open. A call from
 // outside goes through the local agent, the leader and the agent of the job's first node, which pass its messages on.
 type StepServiceServer interface {
-	// Open runs a step in a job of the caller, holds an allocation, or attaches to the job's output.
+	// Open runs a step in a job of the caller, signals one, holds an allocation, or attaches to the job's output.
 	Open(grpc.BidiStreamingServer[StepInput, StepOutput]) error
 	// Listen tells a host of the calls of Open for its jobs.
 	Listen(*ListenForStepsRequest, grpc.ServerStreamingServer[StepCall]) error

@@ -14,6 +14,8 @@ import (
 // commandDir holds Slurm's commands inside a job.
 const commandDir = "/bundle/bin"
 
+const defaultPath = "/usr/local/bin:/usr/bin:/bin"
+
 // variables are the environment of a script or task. sbatch(1) and srun(1) list Slurm's under OUTPUT ENVIRONMENT VARIABLES.
 type variables map[string]string
 
@@ -60,7 +62,7 @@ func newEnvironment(l *v1.JobLaunch, started time.Time) (e environment, err erro
 
 // entering returns the variables of a program that somebody outside the job starts with env.
 func (e environment) entering(env ...[][]byte) variables {
-	v := variables{"HOME": e.User.Home, "USER": e.User.Name, "LOGNAME": e.User.Name, "PATH": "/usr/local/bin:/usr/bin:/bin"}
+	v := variables{"HOME": e.User.Home, "USER": e.User.Name, "LOGNAME": e.User.Name, "PATH": defaultPath}
 	for _, list := range env {
 		v.add(list)
 	}
@@ -153,6 +155,8 @@ func (e environment) ofStep(g *v1.StepGrant, l *v1.StepLaunch) variables {
 	switch {
 	case l.Inherit:
 		v = e.entering(e.Script.Env, l.Env)
+	case l.Outside && e.Script.Kind == job.KindAllocation:
+		v = e.entering(l.Env, e.Script.Env) // it has only those of its image
 	case l.Outside:
 		v = e.entering(l.Env)
 	default:

@@ -125,6 +125,8 @@ func (s *Server) open(ctx context.Context, first *v1.StepInput, c *sender) error
 		return s.forward(ctx, first, c)
 	case open.GetStep() != nil:
 		return s.serveStep(ctx, open.GetStep(), c)
+	case open.GetSignal() != nil:
+		return s.signalStep(open.GetSignal(), c)
 	case open.GetHold():
 		return s.serveHold(c)
 	}

@@ -27,6 +27,11 @@ type step struct {
 func (x *step) Send(m *v1.StepInput) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.send(m)
+	return nil
+}
+
+func (x *step) send(m *v1.StepInput) {
 	for share, send := range x.nodes {
 		if pmi := m.GetPmi(); pmi != nil && (uint(pmi.Rank) >= uint(len(x.grant.Tasks)) || x.grant.Tasks[pmi.Rank].Share != share) {
 			continue
@@ -35,7 +40,6 @@ func (x *step) Send(m *v1.StepInput) error {
 			delete(x.nodes, share)
 		}
 	}
-	return nil
 }
 
 func signalInput(sig syscall.Signal) *v1.StepInput {
@@ -77,15 +81,16 @@ func (s *Server) serveStep(ctx context.Context, shape *v1.StepShape, c *sender) 
 		x.nodes[share] = node.Send
 		wg.Go(func() { followNode(grant, share, node, c) })
 	}
-	if err := x.Send(launch); err != nil {
-		return err
-	}
+	// A signal that arrives while the tasks start waits for them.
+	x.mu.Lock()
+	defer s.register(x)()
+	x.send(launch)
 	if shares, _ := sharesOf(grant); shares[0] == s.env.Share {
 		p := s.startPart(grant, launch.GetLaunch(), c)
 		x.nodes[s.env.Share] = p.receive
 		wg.Go(p.wait)
 	}
-	defer s.register(x)()
+	x.mu.Unlock()
 	go passInput(withoutEcho{c, s}, x.Send)
 	wg.Wait()
 	return nil
@@ -208,13 +213,25 @@ func (s *Server) register(x *step) (remove func()) {
 
 // SignalSteps sends a signal to the tasks of all steps. Only the job's first node knows them.
 func (s *Server) SignalSteps(sig syscall.Signal) (err error) {
-	s.mu.Lock()
-	steps := slices.Collect(maps.Keys(s.steps))
-	s.mu.Unlock()
-	for _, x := range steps {
+	for _, x := range s.running() {
 		err = errors.Join(err, x.Send(signalInput(sig)))
 	}
 	return err
+}
+
+func (s *Server) running() []*step {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.steps))
+}
+
+func (s *Server) signalStep(to *v1.StepSignal, c *sender) error {
+	for _, x := range s.running() {
+		if x.grant.Number == to.Step {
+			return errors.Join(x.Send(signalInput(syscall.Signal(to.Signal))), c.Send(&v1.StepOutput{Message: &v1.StepOutput_Grant{Grant: x.grant}}))
+		}
+	}
+	return errs.E(errs.Conflict, "", "step %d.%d is not running", s.env.Job.Id, to.Step).WithHint("`sacct -j %d` lists the steps", s.env.Job.Id)
 }
 
 // servePart runs the tasks of a step that the job's first node has placed here.

@@ -148,7 +148,7 @@ func lookPath(name, searchPath, dir string) string {
 	if strings.Contains(name, "/") {
 		return name
 	}
-	for _, folder := range filepath.SplitList(searchPath) {
+	for _, folder := range filepath.SplitList(cmp.Or(searchPath, commandDir+":"+defaultPath)) {
 		if !filepath.IsAbs(folder) {
 			folder = filepath.Join(dir, folder)
 		}

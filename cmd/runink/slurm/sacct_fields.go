@@ -22,7 +22,9 @@ func accountRows(j *v1.Job) []accountRow {
 	if j.Started == nil || j.State == job.Pending {
 		return rows
 	}
-	rows = append(rows, accountRow{Job: j, batch: true})
+	if !j.Spec.Allocation {
+		rows = append(rows, accountRow{Job: j, batch: true})
+	}
 	for _, step := range j.Steps {
 		if step.Attempt == j.Restarts {
 			rows = append(rows, accountRow{Job: j, step: step})

@@ -30,14 +30,23 @@ func scancelCommand() command {
 func (p *process) scancel(ctx context.Context, o *options, args []string) error {
 	signal := value(o, "signal", parseSignal)
 	s, err := p.selection(o, args)
-	if err := cmp.Or(err, noSteps(s.refs), p.checkCluster(ctx, o)); err != nil {
+	if err := cmp.Or(err, p.checkCluster(ctx, o)); err != nil {
 		return err
+	}
+	selects := slices.ContainsFunc([]string{"account", "me", "name", "nodelist", "partition", "states", "user"}, o.has)
+	if noSteps(s.refs) != nil {
+		if selects || slices.ContainsFunc(s.refs, func(r reference) bool {
+			return len(r.indexes) > 0 || r.step == "" || strings.Trim(r.step, digits) != ""
+		}) {
+			return unsupported("this selection of steps").WithHint("name only steps, as in 12.0; `squeue -o %%A` shows the id of an element")
+		}
+		return p.signalSteps(ctx, s.refs, cmp.Or(signal, int32(syscall.SIGKILL)), o.has("quiet"))
 	}
 	req := &v1.ChangeJobRequest{Action: "cancel"}
 	if signal != 0 && signal != int32(syscall.SIGKILL) {
 		req = &v1.ChangeJobRequest{Action: "signal", Signal: signal, ToScript: o.has("batch") || o.has("full"), ToSteps: !o.has("batch") || o.has("full")}
 	}
-	if slices.ContainsFunc([]string{"account", "me", "name", "nodelist", "partition", "states", "user"}, o.has) {
+	if selects {
 		if s.refs, err = p.matching(ctx, s, req.Signal != 0); err != nil {
 			return err
 		}
@@ -78,6 +87,26 @@ func (p *process) matching(ctx context.Context, s selection, onlyRunning bool) (
 	}
 	slices.SortFunc(refs, func(a, b reference) int { return cmp.Compare(b.id, a.id) })
 	return refs, nil
+}
+
+// signalSteps reports a refusal, and continues with the next step.
+func (p *process) signalSteps(ctx context.Context, refs []reference, signal int32, quiet bool) (result error) {
+	for _, r := range refs {
+		step, err := parseUnsigned(r.step)
+		if err != nil {
+			return invalid("step %s: %w", r.step, err)
+		}
+		open := &v1.StepOpen{Job: r.id, Purpose: &v1.StepOpen_Signal{Signal: &v1.StepSignal{Step: int32(step), Signal: signal}}}
+		call, _, err := p.enter(ctx, open, func(text string) { p.notice("%s", text) })
+		if err == nil {
+			err = call.Close()
+		}
+		if err != nil && !errors.Is(err, errs.NotFound) && (!quiet || !errors.Is(err, errs.Conflict)) {
+			p.report(err)
+			result = exitCode(1)
+		}
+	}
+	return result
 }
 
 func noSteps(refs []reference) error {

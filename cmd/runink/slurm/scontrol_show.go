@@ -58,11 +58,15 @@ func (p *process) jobRecord(j *v1.Job) (r record) {
 	if s.NoRequeue {
 		requeue = 0
 	}
+	batch := 1
+	if s.Allocation {
+		batch = 0
+	}
 	r.add("JobId=%d%s JobName=%s", j.Id, array, s.Name)
 	r.add("UserId=%s(%d)", j.User, j.Uid)
 	r.add("Priority=%d Nice=%d Account=%s QOS=%s", j.Priority, s.Nice, s.Herd, cmp.Or(s.Qos, "normal"))
 	r.add("JobState=%s Reason=%s Dependency=%s", j.State, cmp.Or(j.Reason, "None"), dependencyText(j))
-	r.add("Requeue=%d Restarts=%d BatchFlag=1 ExitCode=%s", requeue, j.Restarts, exitText(j))
+	r.add("Requeue=%d Restarts=%d BatchFlag=%d ExitCode=%s", requeue, j.Restarts, batch, exitText(j))
 	r.add("RunTime=%s TimeLimit=%s", longDuration(p.elapsed(j)), limitText(s.TimeLimitSeconds, longDuration))
 	r.add("SubmitTime=%s EligibleTime=%s", p.timeText(j.Submitted, "Unknown"), p.timeText(j.Eligible, "Unknown"))
 	r.add("StartTime=%s EndTime=%s", p.timeText(expectedStart(j), "Unknown"), p.timeText(expectedEnd(j), "Unknown"))

@@ -52,7 +52,7 @@ func Policy(r service.Reader, now time.Time) (*scheduler.Policy, error) {
 		return nil, err
 	}
 	p := &scheduler.Policy{
-		Weights: site.ForScheduler(s.Priority),
+		Weights:    site.ForScheduler(s.Priority),
 		Partitions: map[string]scheduler.Class{}, QOS: map[string]scheduler.QOS{}, Borrow: map[string]scheduler.Resources{},
 	}
 	partitionClass, qosClass := classes(s.Partitions), classes(s.Qos)

@@ -31,7 +31,7 @@ func StepService() service.Definition {
 			v1.StepService_Answer_FullMethodName: nodes,
 		},
 		New: func(h *service.Host, r *runs.Manager) any {
-			return &relay{jobs: &server{h: h, runs: r}, hosts: map[string]chan *v1.StepCall{}, calls: map[callKey]*call{}}
+			return &relay{jobs: &server{h: h, runs: r}, hosts: map[string]*listener{}, calls: map[callKey]*call{}}
 		},
 	}
 }
@@ -42,9 +42,15 @@ type relay struct {
 	jobs *server
 
 	mu      sync.Mutex
-	hosts   map[string]chan *v1.StepCall // by node
-	calls   map[callKey]*call            // that wait for their host
-	deposed <-chan struct{}              // closed when this replica's last leadership has ended
+	hosts   map[string]*listener // by node
+	calls   map[callKey]*call    // that wait for their host
+	deposed <-chan struct{}      // closed when this replica's last leadership has ended
+}
+
+// listener is how a node hears of calls.
+type listener struct {
+	calls chan *v1.StepCall
+	stop  context.CancelFunc // ends the node's newest call of Listen
 }
 
 type callKey struct{ node, id string }
@@ -71,9 +77,9 @@ func (r *relay) callsOf(node string) (chan *v1.StepCall, <-chan struct{}, error)
 		return nil, nil, errNotLeading()
 	}
 	if r.hosts[node] == nil {
-		r.hosts[node] = make(chan *v1.StepCall)
+		r.hosts[node] = &listener{make(chan *v1.StepCall), func() {}}
 	}
-	return r.hosts[node], r.deposed, nil
+	return r.hosts[node].calls, r.deposed, nil
 }
 
 func errNotLeading() error {
@@ -82,15 +88,26 @@ func errNotLeading() error {
 
 // Listen implements StepService.
 func (r *relay) Listen(_ *v1.ListenForStepsRequest, out grpc.ServerStreamingServer[v1.StepCall]) error {
-	calls, deposed, err := r.callsOf(service.CallerOf(out.Context()).Node())
+	node := service.CallerOf(out.Context()).Node()
+	calls, deposed, err := r.callsOf(node)
+	if err != nil {
+		return err
+	}
+	// The stream of a host that was restarted may look alive for a while, and would swallow calls.
+	ctx, cancel := context.WithCancel(out.Context())
+	defer cancel()
+	r.mu.Lock()
+	r.hosts[node].stop()
+	r.hosts[node].stop = cancel
+	r.mu.Unlock()
 	for err == nil {
 		select {
 		case c := <-calls:
 			err = out.Send(c)
 		case <-deposed:
 			err = errNotLeading()
-		case <-out.Context().Done():
-			err = out.Context().Err()
+		case <-ctx.Done():
+			return nil
 		}
 	}
 	return err

@@ -38,6 +38,7 @@ func (s *server) Submit(ctx context.Context, req *v1.SubmitJobRequest) (*v1.Subm
 	if err != nil {
 		return nil, err
 	}
+	req.Spec.Allocation = req.GetScript().GetKind() == job.KindAllocation
 	r, err := s.admit(v, who, req.GetSpec())
 	if err != nil {
 		return nil, err

@@ -89,6 +89,14 @@ END
 		s.shell(t)(`for start in srun mpirun.mpich; do sbatch --parsable -p all -N2 -n2 --mem 256M -o $start --wrap "$start NPmpich2 -i -u 100000 -n 2 -o np.out" >id
 			await "grep '98305 bytes.*passed' $start"; scancel $(cat id); grep -c 'Integrity check passed' $start; done`, `30\n30`)
 	})
+	t.Run("Open MPI on one node and on two", func(t *testing.T) {
+		s.shell(t)(`for nodes in 1 2; do sbatch -QW -p all -N$nodes -n2 --mem 256M -o out --wrap 'mpirun.openmpi --mca mpi_yield_when_idle 1 NPopenmpi -i -u 100000 -n 2 -o np.out'
+			echo $? $(grep -c 'Integrity check passed' out) $(grep -c errno out); done`, `0 30 0\n0 30 0`)
+	})
+	t.Run("scancel reaches one step", func(t *testing.T) {
+		s.shell(t)(countSignals+`sbatch --parsable -p all -N2 -w n2 -o out --wrap 'srun ./count 2>/dev/null; echo $?; getent ahostsv4 n2 | cut -d" " -f1 | sort -u' >id; await 'ls up.0 up.1'
+			scancel -s USR1 $(cat id).0; await 'ls got.0 got.1'; scancel $(cat id).1 2>&1 | grep -c 'not running'; scancel $(cat id).0; `+jobEnded+`cat out`, `1\nCOMPLETED\|0:0\n137\n198.18.0.\d`)
+	})
 	t.Run("each signal arrives once", func(t *testing.T) {
 		s.shell(t)(countSignals+`sbatch --parsable -p all -N3 --wrap 'srun ./count' >id; await 'ls up.0 up.1 up.2'
 			scancel -s USR1 $(cat id); await 'ls got.0 got.1 got.2'; scancel $(cat id); `+jobEnded+`cat got.* | xargs`, `CANCELLED.*\n(SIGUSR1 SIGTERM ?){3}`)
@@ -102,7 +110,7 @@ END
 func (s *jobSite) fromOutside(t *testing.T) {
 	t.Run("srun outside a job", func(t *testing.T) {
 		s.shell(t)(`echo in | srun -Q -p all -N2 -w n[3-4] -l sh -c 'read x; echo $x $(uname -n); echo $SLURM_JOB_ID >id; exit 3' 2>/dev/null | sort; echo ${PIPESTATUS[1]}; `+
-			jobEnded+`sacct -nP -o jobname -j $(cat id).0; ls`, `0: in n3\n1: in n4\n3\nFAILED\|3:0\nsh\nid`)
+			jobEnded+`sacct -nP -o jobname -j $(cat id); ls`, `0: in n3\n1: in n4\n3\nFAILED\|3:0\nsh\nsh\nid`)
 	})
 	t.Run("srun with a terminal", func(t *testing.T) {
 		s.shell(t)(onTerminal+`{ echo 'stty size >size; tty >tty; touch up; sleep 999'; await 'ls up'; until test -e after; do printf '\003'; sleep 0.2; echo 'touch after'; sleep 0.2; done; echo 'exit 6'; } |
