@@ -38,6 +38,7 @@ type simAgent struct {
 	// program is what it says of its program; nil: an appliance, or an agent of the first release.
 	program  *v1.Program
 	jobs     bool // it runs batch jobs
+	gpus     []string
 	replaces chan *v1.ReplaceProgram
 
 	mu       sync.Mutex
@@ -216,7 +217,7 @@ func (a *simAgent) session(ctx context.Context) error {
 		return err
 	}
 	a.mu.Lock()
-	hello := &v1.Hello{Node: a.name, BootId: a.boot, Version: "sim", Capacity: a.cap, Program: a.program, Jobs: a.jobs}
+	hello := &v1.Hello{Node: a.name, BootId: a.boot, Version: "sim", Capacity: a.cap, Program: a.program, Jobs: a.jobs, Gpus: a.gpus}
 	for _, sl := range a.slices {
 		hello.Slices = append(hello.Slices, sl.status)
 	}

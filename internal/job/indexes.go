@@ -152,3 +152,39 @@ func (x Indexes) String() string {
 	}
 	return strings.Join(parts, ",")
 }
+
+// cut splits the range that spans i, and returns the position of the first range above i. i itself is left out.
+func (x *Indexes) cut(i int) int {
+	at, _ := slices.BinarySearchFunc(*x, i, func(r Range, i int) int { return r.Last - i })
+	if at == len(*x) || (*x)[at].First > i {
+		return at
+	}
+	r, parts := (*x)[at], Indexes{}
+	if i > r.First {
+		parts = append(parts, Range{r.First, r.First + (i-1-r.First)/r.Step*r.Step, r.Step})
+	}
+	above := at + len(parts)
+	if i < r.Last {
+		parts = append(parts, Range{r.First + ((i-r.First)/r.Step+1)*r.Step, r.Last, r.Step})
+	}
+	*x = slices.Replace(*x, at, at+1, parts...)
+	return above
+}
+
+// Remove takes an index out of the set.
+func (x *Indexes) Remove(i int) { x.cut(i) }
+
+// Add puts an index into the set. It joins the ranges beside it where they form one with it.
+func (x *Indexes) Add(i int) {
+	at := x.cut(i)
+	*x = slices.Insert(*x, at, Range{i, i, 1})
+	for _, left := range [...]int{at, at - 1} {
+		if left < 0 || left+1 >= len(*x) {
+			continue
+		}
+		a, b := (*x)[left], (*x)[left+1]
+		if gap := b.First - a.Last; (a.First == a.Last || a.Step == gap) && (b.First == b.Last || b.Step == gap) {
+			*x = slices.Replace(*x, left, left+2, Range{a.First, b.Last, gap})
+		}
+	}
+}

@@ -386,8 +386,9 @@ func (x *JobSpec) GetAllocation() bool {
 
 type JobDependency struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"` // as in Slurm
-	Job           uint64                 `protobuf:"varint,2,opt,name=job,proto3" json:"job,omitempty"`  // a job or a whole array
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`          // as in Slurm
+	Job           uint64                 `protobuf:"varint,2,opt,name=job,proto3" json:"job,omitempty"`           // a job or an array
+	Index         *int32                 `protobuf:"varint,3,opt,name=index,proto3,oneof" json:"index,omitempty"` // only this element of the array
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -432,6 +433,13 @@ func (x *JobDependency) GetKind() string {
 func (x *JobDependency) GetJob() uint64 {
 	if x != nil {
 		return x.Job
+	}
+	return 0
+}
+
+func (x *JobDependency) GetIndex() int32 {
+	if x != nil && x.Index != nil {
+		return *x.Index
 	}
 	return 0
 }
@@ -3000,11 +3008,13 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a9\n" +
 	"\vPerJobEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"b\n" +
-	"\rJobDependency\x12?\n" +
-	"\x04kind\x18\x01 \x01(\tB+\xbaH(r&R\x05afterR\bafteranyR\aafterokR\n" +
-	"afternotokR\x04kind\x12\x10\n" +
-	"\x03job\x18\x02 \x01(\x04R\x03job\"x\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x9b\x01\n" +
+	"\rJobDependency\x12J\n" +
+	"\x04kind\x18\x01 \x01(\tB6\xbaH3r1R\x05afterR\bafteranyR\aafterokR\n" +
+	"afternotokR\taftercorrR\x04kind\x12\x10\n" +
+	"\x03job\x18\x02 \x01(\x04R\x03job\x12\"\n" +
+	"\x05index\x18\x03 \x01(\x05B\a\xbaH\x04\x1a\x02(\x00H\x00R\x05index\x88\x01\x01B\b\n" +
+	"\x06_index\"x\n" +
 	"\tJobSignal\x12!\n" +
 	"\x06number\x18\x01 \x01(\x05B\t\xbaH\x06\x1a\x04\x18@(\x01R\x06number\x122\n" +
 	"\x0ebefore_seconds\x18\x02 \x01(\x03B\v\xbaH\b\"\x06\x18\xff\xff\x03(\x00R\rbeforeSeconds\x12\x14\n" +
@@ -3429,6 +3439,7 @@ func file_runink_v1_job_proto_init() {
 	file_runink_v1_agent_proto_init()
 	file_runink_v1_run_proto_init()
 	file_runink_v1_site_proto_init()
+	file_runink_v1_job_proto_msgTypes[1].OneofWrappers = []any{}
 	file_runink_v1_job_proto_msgTypes[20].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -163,12 +163,15 @@ func exitText(j *v1.Job) string {
 
 // dependencyText returns the dependencies of a job that is pending.
 func dependencyText(j *v1.Job) string {
-	if j.State != job.Pending || len(j.Spec.Dependencies) == 0 {
+	if j.State != job.Pending || len(j.Spec.Dependencies) == 0 && !j.Spec.Singleton {
 		return null
 	}
 	var parts []string
 	for _, d := range j.Spec.Dependencies {
-		parts = append(parts, d.Kind+":"+decimal(d.Job))
+		parts = append(parts, job.DependencyText(d))
+	}
+	if j.Spec.Singleton {
+		parts = append(parts, "singleton")
 	}
 	if j.Spec.AnyDependency {
 		return strings.Join(parts, "?")

@@ -35,18 +35,19 @@ func setResources(s *v1.JobSpec, o *options) {
 		return "licence/" + name, count, err
 	})
 	// As in Slurm, the counts of GPUs for the job, a node and a task describe the same GPUs. The finest one decides.
-	if total := gpusOf(s.PerJob); total > 0 && gpusOf(s.PerTask) > 0 && s.Tasks == 0 {
-		s.Tasks = int32(max(1, total/gpusOf(s.PerTask)))
-	} else if total > 0 && gpusOf(s.PerNode) > 0 && s.Nodes == 0 {
-		s.Nodes = int32(max(1, total/gpusOf(s.PerNode)))
+	total, perNode, perTask := gpusOf(s.PerJob), gpusOf(s.PerNode), gpusOf(s.PerTask)
+	derive := func(count *int32, whole, part int64) {
+		if *count == 0 && whole > 0 && part > 0 {
+			*count = int32(max(1, whole/part))
+		}
 	}
-	if gpusOf(s.PerNode) > 0 && gpusOf(s.PerTask) > 0 && s.Tasks == 0 && s.TasksPerNode == 0 {
-		s.TasksPerNode = int32(max(1, gpusOf(s.PerNode)/gpusOf(s.PerTask)))
-	}
-	if gpusOf(s.PerNode)+gpusOf(s.PerTask) > 0 {
+	derive(&s.Nodes, total, perNode)
+	derive(&s.Tasks, total, perTask)
+	derive(&s.TasksPerNode, perNode, perTask)
+	if perNode+perTask > 0 {
 		dropGPUs(s.PerJob)
 	}
-	if gpusOf(s.PerTask) > 0 {
+	if perTask > 0 {
 		dropGPUs(s.PerNode)
 	}
 }

@@ -1,6 +1,7 @@
 package slurm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -105,23 +106,26 @@ func parseDependencies(text string) (all []*v1.JobDependency, err error) {
 			kind, part, _ = strings.Cut(part, ":")
 		}
 		switch kind {
-		case "after", "afterany", "afterok", "afternotok":
+		case "after", "afterany", "afterok", "afternotok", "aftercorr":
 		case "singleton":
 			return nil, unsupported("singleton as one of several alternatives").WithHint(`use "," between the dependencies`)
-		case "aftercorr", "afterburstbuffer", "expand":
-			return nil, unsupported("the dependency " + kind).WithHint("use after, afterany, afterok or afternotok")
+		case "afterburstbuffer", "expand":
+			return nil, unsupported("the dependency " + kind).WithHint("use after, afterany, afterok, afternotok or aftercorr")
 		default:
-			return nil, errors.New("expected after, afterany, afterok or afternotok with job ids, such as afterok:12:13")
+			return nil, errors.New("expected after, afterany, afterok, afternotok or aftercorr with job ids, such as afterok:12:13")
 		}
 		for word := range strings.SplitSeq(part, ":") {
-			id, err := strconv.ParseUint(strings.TrimSuffix(word, "_*"), 10, 64)
+			number, element, isElement := strings.Cut(strings.TrimSuffix(word, "_*"), "_")
+			id, err := strconv.ParseUint(number, 10, 64)
+			d := &v1.JobDependency{Kind: kind, Job: id}
+			if index, indexErr := strconv.ParseUint(element, 10, 31); isElement {
+				d.Index, err = new(int32(index)), cmp.Or(err, indexErr)
+			}
 			switch {
 			case err == nil:
-				all = append(all, &v1.JobDependency{Kind: kind, Job: id})
+				all = append(all, d)
 			case strings.Contains(word, "+"):
 				return nil, unsupported("a delay in a dependency").WithHint("use --begin")
-			case strings.Contains(word, "_"):
-				return nil, unsupported("a dependency on one element of an array").WithHint("depend on the whole array")
 			default:
 				return nil, fmt.Errorf("%q is not a job id", word)
 			}

@@ -9,11 +9,14 @@ import (
 	"github.com/runink/runink/controlplane/service"
 )
 
+const neverSatisfied = "its dependency can never be satisfied"
+
 // dependent is one dependency that is not decided yet.
 type dependent struct {
 	Job    uint64 `json:"job"`
 	Number uint64 `json:"number"` // among the job's dependencies
 	Kind   string `json:"kind"`
+	Index  int    `json:"index,omitempty"` // of a dependency on one element
 }
 
 // tally counts the dependencies of a job. It is apart from the record, so that deciding one dependency costs the same
@@ -55,8 +58,15 @@ func (r *record) startWaiting(tx *barn.Tx) error {
 	}
 	for i, d := range r.Spec.Dependencies {
 		on, err := findAny(tx, d.Job)
-		if err == nil && !t.count(d.Kind, on) {
-			err = dependents.Put(tx, key(d.Job, r.ID, uint64(i)), dependent{r.ID, uint64(i), d.Kind})
+		if err == nil && d.Index != nil {
+			on, err = elementAsJob(tx, on, int(*d.Index), r.Submitted)
+		}
+		switch table, at := dependencyKey(r, i, d); {
+		case err != nil:
+		case d.Kind == afterCorresponding:
+			t.Needed, t.Open, err = t.Needed-1, t.Open-1, r.follow(tx, on)
+		case !t.count(d.Kind, on):
+			err = table.Put(tx, at, dependent{r.ID, uint64(i), d.Kind, int(d.GetIndex())})
 		}
 		if err != nil {
 			return err
@@ -69,7 +79,8 @@ func (r *record) stopWaiting(tx *barn.Tx) {
 	timedJobs.Delete(tx, r.timedKey())
 	tallies.Delete(tx, key(r.ID))
 	for i, d := range r.Spec.Dependencies {
-		dependents.Delete(tx, key(d.Job, r.ID, uint64(i)))
+		table, at := dependencyKey(r, i, d)
+		table.Delete(tx, at)
 	}
 }
 
@@ -88,7 +99,7 @@ func (r *record) unblock(tx *barn.Tx, now time.Time) error {
 	r.stopWaiting(tx)
 	switch {
 	case r.Blocked == reasonNever && r.Spec.KillOnInvalidDependency:
-		r.drop(now, "its dependency can never be satisfied", func(int) bool { return true })
+		r.drop(now, neverSatisfied, func(int) bool { return true })
 	case r.Blocked == "" && now.Unix() < r.Spec.Begin:
 		r.Blocked = reasonBegin
 		return timedJobs.Put(tx, r.timedKey(), r.ID)
@@ -98,7 +109,17 @@ func (r *record) unblock(tx *barn.Tx, now time.Time) error {
 
 // wakeDependents decides the dependencies on a job that has started or ended.
 func wakeDependents(tx *barn.Tx, now time.Time, on *record) error {
-	all, err := dependents.List(tx, key(on.ID))
+	if on.over() {
+		if err := eachFollower(tx, now, on, func(r *record) { r.stopFollowing(on); followers.Delete(tx, key(on.ID, r.ID)) }); err != nil {
+			return err
+		}
+	}
+	return decide(tx, now, dependents, key(on.ID), on)
+}
+
+// decide counts the dependencies below a prefix of a table, all of which are on one job or element.
+func decide(tx *barn.Tx, now time.Time, table service.Table[dependent], prefix string, on *record) error {
+	all, err := table.List(tx, prefix)
 	if err != nil {
 		return err
 	}
@@ -111,7 +132,7 @@ func wakeDependents(tx *barn.Tx, now time.Time, on *record) error {
 		if t.blocks() != reasonDependency || !t.count(d.Kind, on) {
 			continue
 		}
-		dependents.Delete(tx, key(on.ID, d.Job, d.Number))
+		table.Delete(tx, prefix+key(d.Job, d.Number))
 		if err := tallies.Put(tx, key(d.Job), t); err != nil {
 			return err
 		}

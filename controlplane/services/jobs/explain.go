@@ -103,12 +103,13 @@ func (r *record) openDependencies(v barn.View) (open []string, err error) {
 		open = append(open, fmt.Sprintf("the end of job %d, which has the same name", first))
 	}
 	for i, d := range r.Spec.Dependencies {
-		_, undecided, err := dependents.Get(v, key(d.Job, r.ID, uint64(i)))
+		table, at := dependencyKey(r, i, d)
+		_, undecided, err := table.Get(v, at)
 		if err != nil || len(open) == 10 {
 			return append(open, "and more"), err
 		}
-		if undecided {
-			open = append(open, fmt.Sprintf("%s:%d", d.Kind, d.Job))
+		if undecided || d.Kind == afterCorresponding && r.Follows != 0 {
+			open = append(open, job.DependencyText(d))
 		}
 	}
 	return open, nil

@@ -48,6 +48,9 @@ func advance(tx *barn.Tx, now time.Time, r *record) error {
 			return err
 		}
 	}
+	if r.Stranded && r.Spec.KillOnInvalidDependency {
+		r.drop(now, neverSatisfied, func(index int) bool { return !r.Ready.Has(index) })
+	}
 	begun := !r.Started && len(r.Left) == 0 && r.Waiting == 0
 	r.Started = r.Started || begun
 	if len(r.Left) == 0 && r.Active == 0 {
@@ -55,11 +58,16 @@ func advance(tx *barn.Tx, now time.Time, r *record) error {
 		secrets.Detach(tx, r.Script)
 		liveJobs.Delete(tx, key(r.ID))
 		r.stopWaiting(tx)
+		followers.Delete(tx, key(r.Follows, r.ID))
 		if err := endedJobs.Put(tx, r.endedKey(), r.ID); err != nil {
 			return err
 		}
 	}
-	if err := records.Put(tx, key(r.ID), r); err != nil || !begun && !r.over() {
+	err := records.Put(tx, key(r.ID), r)
+	if n := len(r.Dropped); err == nil && n > 0 && r.Dropped[n-1].At.Equal(now) {
+		err = elementsDropped(tx, now, r)
+	}
+	if err != nil || !begun && !r.over() {
 		return err
 	}
 	if r.over() {
@@ -75,11 +83,17 @@ func (r *record) waitsFor() string {
 	if r.HeldBy == "" && r.Spec.Throttle > 0 && r.Active >= int(r.Spec.Throttle) {
 		return reasonThrottle
 	}
-	return cmp.Or(r.HeldBy, r.Blocked, reasonResources)
+	room := reasonResources
+	if r.Follows != 0 && len(r.Ready) == 0 {
+		if room = reasonDependency; r.Stranded {
+			room = reasonNever
+		}
+	}
+	return cmp.Or(r.HeldBy, r.Blocked, room)
 }
 
 func (r *record) startTask(tx *barn.Tx, now time.Time) (err error) {
-	t := task{ID: r.ID, Index: r.Left.Take(), State: job.Pending}
+	t := task{ID: r.ID, Index: r.takeIndex(), State: job.Pending}
 	if r.isArray() {
 		if t.ID, err = nextID(tx); err != nil {
 			return err
@@ -126,6 +140,7 @@ func sliceName(position int) string {
 func (r *record) drop(now time.Time, why string, chosen func(int) bool) {
 	var gone job.Indexes
 	if gone, r.Left = r.Left.Split(chosen); len(gone) > 0 {
+		_, r.Ready = r.Ready.Split(gone.Has)
 		r.Dropped, r.Failed = append(r.Dropped, dropped{gone, now, why}), true
 	}
 }
@@ -170,7 +185,12 @@ func runChanged(tx *barn.Tx, p *runs.ProgramStatus) error {
 	if p.Run.Held {
 		r.HeldBy = cmp.Or(r.HeldBy, reasonLaunch)
 	}
-	return errors.Join(table.Put(tx, at, t), advance(tx, p.Now, r))
+	// The followers of an array hear of its last element before they hear of its end.
+	err = table.Put(tx, at, t)
+	if err == nil && r.isArray() && t.State != before.State {
+		err = elementChanged(tx, p.Now, r, t)
+	}
+	return errors.Join(err, advance(tx, p.Now, r))
 }
 
 // occupies is 1 while the task has its nodes, else 0.

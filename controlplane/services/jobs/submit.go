@@ -78,19 +78,38 @@ func (s *server) admit(v barn.View, who caller, spec *v1.JobSpec) (r *record, er
 	if r.Left, err = job.ParseIndexes(cmp.Or(spec.Array, "0")); err != nil {
 		return nil, errs.E(errs.Invalid, "", "%w", err).WithField("array")
 	}
-	for _, d := range spec.Dependencies {
-		other, err := who.find(v, d.Job)
-		if err != nil {
-			return nil, errs.Wrap("dependency", err)
-		}
-		if other.ID != d.Job {
-			return nil, errs.E(errs.Unimplemented, "dependency", "job %d is one element of an array", d.Job).WithHint("depend on the whole array, %d", other.ID)
-		}
+	if err := checkDependencies(v, who, spec); err != nil {
+		return nil, errs.Wrap("dependency", err)
 	}
 	if err := checkFolders(v, spec); err != nil {
 		return nil, err
 	}
 	return r, s.size(v, r)
+}
+
+// checkDependencies refuses dependencies on what does not exist.
+func checkDependencies(v barn.View, who caller, spec *v1.JobSpec) error {
+	follows := false
+	for _, d := range spec.Dependencies {
+		other, err := who.find(v, d.Job)
+		if err != nil {
+			return err
+		}
+		indexes, _ := job.ParseIndexes(other.Spec.Array) // none if it is no array
+		switch corresponds := d.Kind == afterCorresponding; {
+		case other.ID != d.Job:
+			return errs.E(errs.Invalid, "", "job %d is an element of array %d", d.Job, other.ID).WithHint("name it by its index, as in %d_1", other.ID)
+		case d.Index != nil && !indexes.Has(int(*d.Index)):
+			return errs.E(errs.NotFound, "", "job %d has no element %d", d.Job, *d.Index).WithHint("`sacct -j %d` lists its elements", d.Job)
+		case corresponds && (spec.Array == "" || !other.isArray()):
+			d.Kind = "afterok" // as in Slurm
+		case corresponds && (follows || spec.AnyDependency || d.Index != nil):
+			return errs.E(errs.Unimplemented, "", "aftercorr can name only one whole array, and cannot be one of several alternatives").WithHint("use afterok for the others")
+		case corresponds:
+			follows = true
+		}
+	}
+	return nil
 }
 
 // checkFolders refuses a job whose output would be lost: outside the mounts, a job can write only to its private /tmp.

@@ -56,8 +56,12 @@ type record struct {
 	Labels []string `json:"labels"`
 
 	// Left are the indexes that have no task yet. A job that is not an array has the index 0.
-	Left    job.Indexes `json:"left,omitempty"`
-	Dropped []dropped   `json:"dropped,omitempty"`
+	Left job.Indexes `json:"left,omitempty"`
+	// Follows is the array of a dependency aftercorr. Only the indexes in Ready may start, and if it is Stranded no more will.
+	Follows  uint64      `json:"follows,omitempty"`
+	Ready    job.Indexes `json:"ready,omitempty"`
+	Stranded bool        `json:"stranded,omitempty"`
+	Dropped  []dropped   `json:"dropped,omitempty"`
 	// Blocked is the reason while dependencies or the begin time keep the job back.
 	Blocked string `json:"blocked,omitempty"`
 	HeldBy  string `json:"held_by,omitempty"` // the reason while it is held

@@ -1,0 +1,278 @@
+package apiserver
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+)
+
+func (q *jobQueue) put(s *v1.Site) {
+	q.t.Helper()
+	q.must(second(v1.NewSiteServiceClient(q.operator()).Put(q.ctx(), &v1.PutSiteRequest{Site: s})))
+}
+
+func (q *jobQueue) sbatchAs(uid uint32, spec *v1.JobSpec) uint64 {
+	q.t.Helper()
+	resp, err := q.jobs.Submit(q.ctx(), jobRequest(uid, spec))
+	q.must(err)
+	return resp.Id
+}
+
+func (q *jobQueue) refuses(want string, spec *v1.JobSpec) {
+	q.t.Helper()
+	if _, err := q.jobs.Submit(q.ctx(), jobRequest(ada, spec)); err == nil || !strings.Contains(err.Error(), want) {
+		q.t.Errorf("got %v, want %q", err, want)
+	}
+}
+
+// clear cancels all jobs, and waits until they are gone.
+func (q *jobQueue) clear() {
+	q.t.Helper()
+	q.eventually("an empty queue", func() error {
+		live := slices.Concat(q.rows(ada), q.rows(eve))
+		for _, j := range live {
+			q.must(q.change(j.Uid, "cancel", cmp.Or(j.ArrayId, j.Id), ""))
+		}
+		if len(live) > 0 {
+			return fmt.Errorf("%d jobs are left", len(live))
+		}
+		return nil
+	})
+}
+
+func (q *jobQueue) explain(id uint64) *v1.ExplainJobResponse {
+	q.t.Helper()
+	e, err := q.jobs.Explain(q.ctx(), &v1.ExplainJobRequest{CallerUid: ada, Id: id})
+	q.must(err)
+	return e
+}
+
+// sub runs a part of a test on the same cluster, and empties the queue behind it.
+func (q *jobQueue) sub(t *testing.T, name string, fn func(t *testing.T)) {
+	t.Run(name, func(t *testing.T) {
+		outer := q.t
+		q.t = t
+		defer func() { q.t = outer }()
+		fn(t)
+		q.clear()
+	})
+}
+
+func TestQueueRules(t *testing.T) {
+	q := newJobQueue(t)
+	q.put(&v1.Site{
+		Qos: []*v1.QOS{
+			{Name: "normal"},
+			{Name: "one", MaxJobsPerUser: 1, MaxTimeSeconds: 600},
+			{Name: "urgent", Class: &v1.JobClass{Tier: 1}},
+			{Name: "spot", Class: &v1.JobClass{Preempt: "requeue", GraceSeconds: 1}},
+			{Name: "scrap", Class: &v1.JobClass{Preempt: "cancel"}},
+		},
+		Accounts: []*v1.JobAccount{{Name: "analytics", Qos: []string{"normal", "one", "urgent", "spot", "scrap"}}},
+		Licences: []*v1.Licence{{Name: "matlab", Count: 1}},
+	})
+	q.sub(t, "fair share", func(t *testing.T) {
+		first := q.sbatch(&v1.JobSpec{Exclusive: true})
+		q.becomes(first, "RUNNING")
+		adas, bobs := q.sbatch(&v1.JobSpec{Exclusive: true}), q.sbatchAs(bob, &v1.JobSpec{Exclusive: true})
+		q.eventually("ada's use", func() error {
+			shares, err := q.jobs.Priorities(q.ctx(), &v1.JobPrioritiesRequest{CallerUid: ada})
+			if s := shares.GetShares(); err == nil && (len(s) != 3 || s[1].Usage == 0 || s[1].Factor >= s[2].Factor) {
+				err = fmt.Errorf("the shares are %v", s)
+			}
+			return err
+		})
+		q.put(&v1.Site{Licences: []*v1.Licence{{Name: "matlab", Count: 1}}}) // any change has the leader rank the users at once
+		q.becomes(adas, "PENDING Priority")
+		if p, err := q.jobs.Priorities(q.ctx(), &v1.JobPrioritiesRequest{CallerUid: ada, Jobs: true}); err != nil || len(p.Jobs) != 2 || p.Jobs[0].FairShare >= p.Jobs[1].FairShare {
+			t.Errorf("the priorities are %v, %v", p, err)
+		}
+		q.must(q.change(ada, "cancel", first, ""))
+		q.becomes(bobs, "RUNNING")
+	})
+	q.sub(t, "backfill", func(t *testing.T) {
+		running := q.sbatch(&v1.JobSpec{TimeLimitSeconds: 1000})
+		q.becomes(running, "RUNNING")
+		wide, long := q.sbatch(&v1.JobSpec{Tasks: 2, TimeLimitSeconds: 500}), q.sbatch(&v1.JobSpec{Name: "ok", TimeLimitSeconds: 2000})
+		q.becomes(long, "PENDING Priority")
+		q.becomes(q.sbatch(&v1.JobSpec{Name: "ok", TimeLimitSeconds: 60}), "COMPLETED")
+		began := q.rows(ada, running)[0].Started.Seconds
+		q.eventually("the forecast", func() error {
+			if a, b := q.explain(wide), q.explain(long); a.ExpectedStart.GetSeconds() != began+1000 || b.ExpectedStart.GetSeconds() != began+1500 || !strings.Contains(b.Remedy, "backfilled") {
+				return fmt.Errorf("the job began at %d, and the others are explained as\n%v\n%v", began, a, b)
+			}
+			return nil
+		})
+		q.must(second(q.jobs.Change(q.ctx(), &v1.ChangeJobRequest{CallerUid: ada, Id: long, Action: "update", Update: &v1.JobUpdate{TimeLimitSeconds: proto.Int64(60)}})))
+		q.becomes(long, "COMPLETED")
+		if _, err := q.jobs.Change(q.ctx(), &v1.ChangeJobRequest{CallerUid: ada, Id: running, Action: "update", Update: &v1.JobUpdate{TimeLimitSeconds: proto.Int64(60)}}); err == nil {
+			t.Error("the time limit of a running job was changed")
+		}
+	})
+	q.sub(t, "limits", func(t *testing.T) {
+		q.refuses("QOS one allows at most 10m", &v1.JobSpec{Qos: "one", TimeLimitSeconds: 601})
+		q.refuses(`has no QOS "gold"`, &v1.JobSpec{Qos: "gold"})
+		q.refuses("2 of licence/matlab, and the cluster has 1", &v1.JobSpec{PerJob: map[string]int64{"licence/matlab": 2}})
+		holder := q.sbatch(&v1.JobSpec{Qos: "one", PerJob: map[string]int64{"licence/matlab": 1}})
+		second, licensed := q.sbatch(&v1.JobSpec{Qos: "one"}), q.sbatch(&v1.JobSpec{PerJob: map[string]int64{"licence/matlab": 1}})
+		q.becomes(second, "PENDING QOSMaxJobsPerUserLimit")
+		q.becomes(licensed, "PENDING Licenses")
+		q.must(q.change(ada, "cancel", holder, ""))
+		q.becomes(second, "RUNNING")
+		q.becomes(licensed, "RUNNING")
+	})
+	q.sub(t, "preemption", func(*testing.T) {
+		spot, scrap := q.sbatch(&v1.JobSpec{Qos: "spot"}), q.sbatch(&v1.JobSpec{Qos: "scrap"})
+		q.becomes(spot, "RUNNING")
+		q.becomes(scrap, "RUNNING")
+		q.becomes(q.sbatch(&v1.JobSpec{Name: "ok", Qos: "urgent", Tasks: 2}), "COMPLETED")
+		q.becomes(scrap, "PREEMPTED")
+		q.becomes(spot, "RUNNING+")
+	})
+	q.sub(t, "borrowing", func(*testing.T) {
+		q.herd("analytics", &v1.Resources{MilliCpu: 2000})
+		q.put(&v1.Site{Accounts: []*v1.JobAccount{{Name: "other", Borrow: &v1.Resources{MilliCpu: 1000}}}})
+		array := q.sbatchAs(eve, &v1.JobSpec{Array: "1-2"})
+		states := func(want string) {
+			q.eventually(want, func() error {
+				if rows := q.rows(eve, array); len(rows) != 2 || rows[0].State+" "+rows[1].State != want {
+					return fmt.Errorf("the array is %v", rows)
+				}
+				return nil
+			})
+		}
+		states("RUNNING RUNNING")
+		q.becomes(q.sbatch(&v1.JobSpec{}), "RUNNING")
+		states("RUNNING PENDING")
+	})
+	q.sub(t, "reservations", func(*testing.T) {
+		now := time.Now().Unix()
+		q.put(&v1.Site{Reservations: []*v1.Reservation{{Name: "course", Nodes: []string{"w1"}, Start: now + 600, End: now + 900, Users: []string{"ada"}}}})
+		long, invited := q.sbatch(&v1.JobSpec{Name: "ok", TimeLimitSeconds: 700}), q.sbatch(&v1.JobSpec{Name: "ok", Reservation: "course"})
+		q.becomes(long, "PENDING ReqNodeNotAvail")
+		q.becomes(invited, "PENDING Reservation")
+		q.becomes(q.sbatch(&v1.JobSpec{Name: "ok", TimeLimitSeconds: 60}), "COMPLETED")
+		q.put(&v1.Site{Reservations: []*v1.Reservation{{Name: "course", Nodes: []string{"w1"}, Start: now, End: now + 900, Users: []string{"ada"}}}})
+		q.becomes(invited, "COMPLETED")
+		q.becomes(long, "PENDING ReqNodeNotAvail")
+		q.put(&v1.Site{Reservations: []*v1.Reservation{{Name: "course", Nodes: []string{"w1"}, Start: now, End: time.Now().Unix() + 5, Maintenance: true}}})
+		q.becomes(long, "COMPLETED")
+	})
+	q.sub(t, "singleton", func(*testing.T) {
+		first, second := q.sbatch(&v1.JobSpec{Name: "chain"}), q.sbatch(&v1.JobSpec{Name: "chain", Singleton: true})
+		third := q.sbatch(&v1.JobSpec{Name: "chain", Singleton: true})
+		q.must(q.change(ada, "cancel", second, ""))
+		q.becomes(third, "PENDING Dependency")
+		q.must(q.change(ada, "cancel", first, ""))
+		q.becomes(third, "RUNNING")
+	})
+	q.sub(t, "elements", func(t *testing.T) {
+		held := jobRequest(ada, &v1.JobSpec{Name: "ok", Array: "1-4"})
+		held.Hold = true
+		source, err := q.jobs.Submit(q.ctx(), held)
+		q.must(err)
+		after := func(kind string, index *int32, array string) uint64 {
+			return q.sbatch(&v1.JobSpec{Name: "ok", Array: array, Dependencies: []*v1.JobDependency{{Kind: kind, Job: source.Id, Index: index}}})
+		}
+		want := func() map[uint64]string {
+			return map[uint64]string{
+				after("aftercorr", nil, "2-4"):          "2 COMPLETED; 4 COMPLETED; 3 PENDING DependencyNeverSatisfied",
+				after("afterok", proto.Int32(2), ""):    "COMPLETED",
+				after("afterok", proto.Int32(3), ""):    "PENDING DependencyNeverSatisfied",
+				after("afternotok", proto.Int32(3), ""): "COMPLETED",
+			}
+		}
+		q.refuses("has no element 9", &v1.JobSpec{Dependencies: []*v1.JobDependency{{Kind: "afterok", Job: source.Id, Index: proto.Int32(9)}}})
+		before := want()
+		q.must(q.change(ada, "cancel", source.Id, "3"))
+		q.must(q.change(ada, "release", source.Id, ""))
+		for _, all := range []func() map[uint64]string{func() map[uint64]string { return before }, want} {
+			for id, state := range all() {
+				q.eventually(state, func() error {
+					var rows []string
+					for _, j := range q.rows(ada, id) {
+						rows = append(rows, strings.TrimSpace(j.Indexes+" "+j.State+" "+j.Reason))
+					}
+					if wanted := strings.Split(state, "; "); !slices.Equal(slices.Sorted(slices.Values(rows)), slices.Sorted(slices.Values(wanted))) {
+						return fmt.Errorf("job %d is %v", id, rows)
+					}
+					return nil
+				})
+			}
+		}
+	})
+}
+
+func TestJobsOnSeveralNodes(t *testing.T) {
+	q := newJobQueue(t)
+	var mu sync.Mutex
+	gpus := map[uint64][]int32{}
+	w2 := q.testCluster.worker("w2", newLiveSet())
+	w2.cap.MilliCpu, w2.jobs, w2.gpus = 1800, true, []string{"a100", "h100"}
+	w2.work = func(ctx context.Context, as *v1.SliceAssignment) simExit {
+		l, err := v1.NewJobServiceClient(w2.api).Launch(ctx, &v1.LaunchJobRequest{Key: as.Key})
+		if err == nil && (l.Addresses[l.Share] != as.Address || len(as.JobPeers) != len(l.Addresses)-1 || l.Job.Shares[l.Share].Node != "w2") {
+			t.Errorf("w2 is given %v and %v", as, l)
+		}
+		mu.Lock()
+		gpus[l.GetJob().GetId()] = as.Gpus
+		mu.Unlock()
+		if l.GetJob().GetSpec().GetComment() == "oom" {
+			return simExit{exit: &v1.SliceExit{Reason: "oom"}}
+		}
+		<-ctx.Done()
+		return success(nil)
+	}
+	w2.start()
+	q.ready("w2")
+	q.put(&v1.Site{Partitions: []*v1.Partition{{Name: "batch", Selector: "runs-jobs", IsDefault: true, MemoryPerCpu: 64 << 20, MilliCpu: 1000}}})
+	q.must(second(v1.NewNodeServiceClient(q.operator()).Label(q.ctx(), &v1.LabelNodeRequest{Name: "w1", Set: map[string]string{"resource/fpga": "1"}})))
+	both := []string{"w1", "w2"}
+
+	q.sub(t, "refusals", func(*testing.T) {
+		q.refuses("needs 3 nodes, and partition batch has 2", &v1.JobSpec{Nodes: 3})
+		q.refuses("needs 3 CPUs on a node", &v1.JobSpec{Tasks: 5})
+		q.refuses("needs 2 nodes with 1 gpu, and partition batch has 1", &v1.JobSpec{Nodes: 2, PerNode: map[string]int64{"gpu": 1}})
+		q.refuses("and node w1 has 0 gpu", &v1.JobSpec{NodeNames: []string{"w1"}, PerNode: map[string]int64{"gpu": 1}})
+		q.refuses(`cannot have node "w2"`, &v1.JobSpec{NodeNames: []string{"w2"}, ExcludedNodes: []string{"w2"}})
+	})
+	q.sub(t, "the script decides", func(t *testing.T) {
+		id := q.sbatch(&v1.JobSpec{Name: "ok", Tasks: 3, NodeNames: both[:1]})
+		q.becomes(id, "COMPLETED")
+		if j := q.rows(ada, id)[0]; j.Cpus != 3 || len(j.Shares) != 2 || j.Shares[0].Tasks != 2 || j.Shares[1].Node != "w2" {
+			t.Errorf("the job was %v", j)
+		}
+		q.becomes(q.sbatch(&v1.JobSpec{Name: "fail", NodeNames: both}), "FAILED NonZeroExitCode")
+		q.becomes(q.sbatch(&v1.JobSpec{Comment: "oom", NodeNames: both}), "OUT_OF_MEMORY OutOfMemory")
+	})
+	q.sub(t, "named resources", func(t *testing.T) {
+		typed := q.sbatch(&v1.JobSpec{PerNode: map[string]int64{"gpu/h100": 1}})
+		q.becomes(typed, "RUNNING")
+		untyped, third := q.sbatch(&v1.JobSpec{PerTask: map[string]int64{"gpu": 1}}), q.sbatch(&v1.JobSpec{PerJob: map[string]int64{"gpu/a100": 1}})
+		q.becomes(third, "PENDING Resources")
+		q.becomes(q.sbatch(&v1.JobSpec{Name: "ok", PerNode: map[string]int64{"fpga": 1}}), "COMPLETED")
+		q.eventually("each job's GPU", func() error {
+			mu.Lock()
+			defer mu.Unlock()
+			if !slices.Equal(gpus[typed], []int32{1}) || !slices.Equal(gpus[untyped], []int32{0}) {
+				return fmt.Errorf("the jobs have %v", gpus)
+			}
+			return nil
+		})
+	})
+	q.sub(t, "a lost node", func(*testing.T) {
+		id := q.sbatch(&v1.JobSpec{NodeNames: both})
+		q.becomes(id, "RUNNING")
+		w2.reboot("w2-boot-2")
+		q.becomes(id, "RUNNING+")
+	})
+}
