@@ -3,6 +3,7 @@ package jobs
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -113,11 +114,11 @@ func (c *briefCache) read(ctx context.Context, b *barn.Barn, v barn.View) (_ *bt
 		})
 	}
 	later := map[uint64]uint64{}
-	for id, index := range c.changed {
+	for _, id := range slices.Sorted(maps.Keys(c.changed)) { // in this order, a listing reads its memory in order too
 		if err := c.load(v, id); err != nil {
 			return nil, v, err
 		}
-		if index > v.Index() {
+		if index := c.changed[id]; index > v.Index() {
 			later[id] = index
 		}
 	}

@@ -20,9 +20,9 @@ const (
 	cmdPack   = "jobs.pack"
 	cmdExpire = "jobs.expire"
 
-	packEvery = 10 * time.Second
+	packEvery = 5 * time.Second
 	// packAfter leaves the run of an ended task to whoever is following it.
-	packAfter = 30 * time.Second
+	packAfter = 10 * time.Second
 	// packLatest is when a task is packed although its block is not full.
 	packLatest = time.Hour
 
