@@ -17,7 +17,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
-	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/schedules"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/internal/errs"
@@ -270,7 +270,7 @@ func readContents(v barn.View) (b backupContents, err error) {
 		return b, err
 	}
 	b.Schedules = len(planned)
-	b.Runs, b.RunsLive = runs.Stored(v)
+	b.Runs, b.RunsLive = model.Stored(v)
 	return b, nil
 }
 

@@ -10,6 +10,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pki"
@@ -103,7 +104,7 @@ func (s *agentService) SliceGrant(ctx context.Context, req *v1.SliceGrantRequest
 	if err != nil {
 		return nil, errs.E(errs.Invalid, op, "%w", err).WithField("csr")
 	}
-	cert, ca, err := s.h.IssueSlice(pki.SliceID{Run: req.Key.Run, Slice: req.Key.Slice, Epoch: req.Key.Epoch}, runs.Submitted(v, req.Key.Run), key, sliceLife)
+	cert, ca, err := s.h.IssueSlice(pki.SliceID{Run: req.Key.Run, Slice: req.Key.Slice, Epoch: req.Key.Epoch}, model.Submitted(v, req.Key.Run), key, sliceLife)
 	if err != nil {
 		return nil, err
 	}

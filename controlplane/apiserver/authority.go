@@ -8,7 +8,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
-	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pki"
 )
@@ -50,7 +50,7 @@ func (s *server) endFormer(ctx context.Context, v barn.View, c identity.Cluster)
 		return s.host.ProposeAs(ctx, "node:"+s.host.Node, identity.CmdAuthorityRevoke, identity.FormerAuthority{Key: former}, "", nil)
 	}
 	for _, f := range c.Former {
-		if !runs.LiveBefore(v, f.Until) {
+		if !model.LiveBefore(v, f.Until) {
 			return s.host.ProposeAs(ctx, "node:"+s.host.Node, identity.CmdAuthorityForget, identity.FormerAuthority{Key: f.Key}, "", nil)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/governance"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
@@ -123,7 +124,7 @@ func lineageOf(o runs.Outcome) (json.RawMessage, error) {
 //   - an edge that is its reader's only one carried what the reader read. It stands without
 //     a row, too: an empty result was still made of what is above it;
 //   - another carried its producer's output at most, and is none if that made no row.
-func lineageEdges(edges []plan.Edge, counts map[string]runs.Count, at map[string]int) []governance.Edge {
+func lineageEdges(edges []plan.Edge, counts map[string]model.Count, at map[string]int) []governance.Edge {
 	into := map[string]int{}
 	for _, e := range edges {
 		if e.Port == "" {
@@ -172,8 +173,8 @@ func rejectedBy(edges []plan.Edge, e plan.Edge, rejected map[string]int64) int64
 
 // partsOf sums up the parts of a sink. The digest of one part is the dataset's; that of
 // several is the digest of their digests, in order.
-func partsOf(parts []runs.Part, block string) (rows int64, digest string) {
-	var all []runs.Part
+func partsOf(parts []model.Part, block string) (rows int64, digest string) {
+	var all []model.Part
 	for _, p := range parts {
 		if p.Block == block {
 			all = append(all, p)
@@ -186,7 +187,7 @@ func partsOf(parts []runs.Part, block string) (rows int64, digest string) {
 	case 1:
 		return rows, all[0].Digest
 	}
-	slices.SortFunc(all, func(a, b runs.Part) int { return cmp.Compare(a.Slice, b.Slice) })
+	slices.SortFunc(all, func(a, b model.Part) int { return cmp.Compare(a.Slice, b.Slice) })
 	var b strings.Builder
 	for _, p := range all {
 		b.WriteString(p.Digest + "\n")

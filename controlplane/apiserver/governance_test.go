@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/controlplane/governance"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -27,7 +28,7 @@ func TestLineageOfRejectedRows(t *testing.T) {
 			{From: "out", Port: "rejected", To: "bad"},
 		},
 	}
-	raw, err := lineageOf(runs.Outcome{Spec: runs.Spec{}, Plan: p, Counts: map[string]runs.Count{
+	raw, err := lineageOf(runs.Outcome{Spec: model.Spec{}, Plan: p, Counts: map[string]model.Count{
 		"a":   {In: 10, Out: 7, Rejected: map[string]int64{"decode": 1, "contract": 2}},
 		"j":   {In: 7, Out: 4, Rejected: map[string]int64{"unmatched": 3}},
 		"out": {In: 4, Out: 4},

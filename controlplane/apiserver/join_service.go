@@ -14,7 +14,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
-	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/buildinfo"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pki"
@@ -132,7 +132,7 @@ func (j *joinService) admit(ctx context.Context, name, fingerprint, ca string, k
 	if err := h.learn(); err != nil {
 		return nil, err
 	}
-	labels, err := runs.Labels(v, n.Name)
+	labels, err := model.Labels(v, n.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -207,7 +207,7 @@ func (j *joinService) Renew(ctx context.Context, req *v1.RenewRequest) (*v1.Rene
 	if err != nil {
 		return nil, err
 	}
-	labels, err := runs.Labels(v, n.Name)
+	labels, err := model.Labels(v, n.Name)
 	if err != nil {
 		return nil, err
 	}

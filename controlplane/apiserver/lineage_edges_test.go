@@ -6,7 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/runink/runink/controlplane/governance"
-	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -30,44 +30,44 @@ func TestLineageEdgesFollowRows(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name   string
-		counts map[string]runs.Count
+		counts map[string]model.Count
 		edges  []plan.Edge
 		want   []governance.Edge
 	}{
 		{
 			"nothing is rejected: no sink is above the dead letters",
-			map[string]runs.Count{"in": {In: 9, Out: 9}, "join": {In: 9, Out: 9}, "out": {In: 5, Out: 5}, "rest": {In: 4, Out: 4}},
+			map[string]model.Count{"in": {In: 9, Out: 9}, "join": {In: 9, Out: 9}, "out": {In: 5, Out: 5}, "rest": {In: 4, Out: 4}},
 			edges, stream(9, 5, 4),
 		},
 		{
 			"one sink cannot write two rows",
-			map[string]runs.Count{"in": {In: 9, Out: 9}, "join": {In: 9, Out: 9}, "out": {In: 5, Out: 3, Rejected: map[string]int64{"encode": 2}}, "rest": {In: 4, Out: 4}, "bad": {In: 2}},
+			map[string]model.Count{"in": {In: 9, Out: 9}, "join": {In: 9, Out: 9}, "out": {In: 5, Out: 3, Rejected: map[string]int64{"encode": 2}}, "rest": {In: 4, Out: 4}, "bad": {In: 2}},
 			edges, append(stream(9, 5, 4), governance.Edge{From: 2, To: 4, Rows: 2}),
 		},
 		{
 			"two ports of a join are one edge, with the rows of both",
-			map[string]runs.Count{"in": {In: 9, Out: 9}, "join": {In: 9, Out: 4, Rejected: map[string]int64{"unmatched": 3, "step": 2}}, "out": {In: 4, Out: 4}, "bad": {In: 5}},
+			map[string]model.Count{"in": {In: 9, Out: 9}, "join": {In: 9, Out: 4, Rejected: map[string]int64{"unmatched": 3, "step": 2}}, "out": {In: 4, Out: 4}, "bad": {In: 5}},
 			edges, append(stream(9, 4, 0), governance.Edge{From: 1, To: 4, Rows: 5}),
 		},
 		{
 			"kinds with no row are none",
-			map[string]runs.Count{"in": {In: 9, Out: 8, Rejected: map[string]int64{"decode": 1, "contract": 0}}, "join": {In: 8, Out: 8, Rejected: map[string]int64{"step": 0}}, "out": {In: 8}, "rest": {Rejected: map[string]int64{}}},
+			map[string]model.Count{"in": {In: 9, Out: 8, Rejected: map[string]int64{"decode": 1, "contract": 0}}, "join": {In: 8, Out: 8, Rejected: map[string]int64{"step": 0}}, "out": {In: 8}, "rest": {Rejected: map[string]int64{}}},
 			edges, append(stream(8, 8, 0), governance.Edge{From: 0, To: 4, Rows: 1}),
 		},
 		{
 			"an empty input: what is made of nothing keeps its origin",
-			map[string]runs.Count{},
+			map[string]model.Count{},
 			edges, stream(0, 0, 0),
 		},
 		{
 			"of two streams united one was empty",
-			map[string]runs.Count{"a": {In: 3, Out: 0}, "b": {In: 3, Out: 2}, "out": {In: 2}},
+			map[string]model.Count{"a": {In: 3, Out: 0}, "b": {In: 3, Out: 2}, "out": {In: 2}},
 			[]plan.Edge{{From: "a", To: "out"}, {From: "b", To: "out"}},
 			[]governance.Edge{{From: 1, To: 2, Rows: 2}},
 		},
 		{
 			"unmatched without a port of its own goes with the rejects",
-			map[string]runs.Count{"a": {Rejected: map[string]int64{"unmatched": 2, "step": 1}}},
+			map[string]model.Count{"a": {Rejected: map[string]int64{"unmatched": 2, "step": 1}}},
 			[]plan.Edge{{From: "a", Port: "rejected", To: "b"}},
 			[]governance.Edge{{From: 0, To: 1, Rows: 3}},
 		},

@@ -8,7 +8,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
-	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pki"
 	"github.com/runink/runink/internal/plan"
@@ -97,11 +97,11 @@ func (s *nodeStateService) Label(ctx context.Context, req *v1.LabelNodeRequest) 
 			return nil, errs.E(errs.Invalid, op, "%.80q=%.80q is not a label", k, v).WithField("set").
 				WithHint("up to 63 letters, digits and . _ / -, beginning and ending with a letter or digit")
 		}
-		if _, _, ok := runs.ResourceLabel(k, v); !ok && strings.HasPrefix(k, runs.LabelResource) {
+		if _, _, ok := model.ResourceLabel(k, v); !ok && strings.HasPrefix(k, model.LabelResource) {
 			return nil, errs.E(errs.Invalid, op, "%s=%s does not count a resource of the node", k, v).WithField("set").
 				WithHint("write a name of your own and a whole number, as in resource/fpga=2; nodes count cpu, memory, disk and gpu by themselves")
 		}
-		if k == runs.LabelNode {
+		if k == model.LabelNode {
 			return nil, errs.E(errs.Invalid, op, "the label %q is the node's name and cannot be set", k).WithField("set")
 		}
 	}

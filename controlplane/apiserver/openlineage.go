@@ -7,6 +7,7 @@ import (
 	"github.com/runink/runink/controlplane/governance/openlineage"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/buildinfo"
 	"github.com/runink/runink/internal/plan"
 )
@@ -41,7 +42,7 @@ func (s *governanceService) OpenLineage(ctx context.Context, req *v1.OpenLineage
 }
 
 // nameOutside gives datasets of other systems the names that their connectors know.
-func nameOutside(r *openlineage.Run, spec *runs.Spec) error {
+func nameOutside(r *openlineage.Run, spec *model.Spec) error {
 	for _, list := range [][]openlineage.Dataset{r.Inputs, r.Outputs} {
 		for i := range list {
 			d := &list[i]
@@ -84,7 +85,7 @@ func openLineageRun(cl identity.Cluster, a *runs.Account) openlineage.Run {
 	}
 	for _, s := range a.Spec.Sinks {
 		d := openlineage.Dataset{Block: s.Block, URI: s.URI}
-		if a.State.Phase == runs.RunSucceeded {
+		if a.State.Phase == model.RunSucceeded {
 			d.Stats = &openlineage.Stats{}
 			d.Stats.Rows, d.Digest = partsOf(a.Parts, s.Block)
 			for _, p := range a.Parts {

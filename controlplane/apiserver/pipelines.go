@@ -17,6 +17,8 @@ import (
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/retention"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/schedules"
 	"github.com/runink/runink/controlplane/secrets"
@@ -43,13 +45,13 @@ func Pipelines(o PipelineOptions) Extension {
 	return Extension{
 		Commands: p.commands,
 		HerdInUse: func(tx *barn.Tx, herd string) string {
-			return cmp.Or(runs.HerdInUse(tx, herd), schedules.HerdInUse(tx, herd), p.added.herdInUse(tx, herd))
+			return cmp.Or(lifecycle.HerdInUse(tx, herd), schedules.HerdInUse(tx, herd), p.added.herdInUse(tx, herd))
 		},
-		NodeRemoved: runs.NodeRemoved,
+		NodeRemoved: lifecycle.NodeRemoved,
 		NodeGone:    p.hooks().NodeGone,
-		KeepNodes:   func(backup *barn.Tx, now barn.View) error { return runs.KeepNodes(backup, now) },
+		KeepNodes:   func(backup *barn.Tx, now barn.View) error { return lifecycle.KeepNodes(backup, now) },
 		HerdUsed: func(v barn.View, herd string) (*v1.Resources, error) {
-			u, err := runs.HerdUsed(v, herd)
+			u, err := model.HerdUsed(v, herd)
 			return u.API(), err
 		},
 		Services: p.services,
@@ -115,20 +117,20 @@ func (p *pipelines) start(h *Host) error {
 	return nil
 }
 
-func oldestLineage(r runs.Reader, before time.Time, limit int) ([]string, error) {
+func oldestLineage(r model.Reader, before time.Time, limit int) ([]string, error) {
 	return governance.Oldest(r, before, limit)
 }
 
 func (p *pipelines) commands(reg *barn.Registry) {
 	artifacts.Register(reg)
 	retention.Register(reg)
-	control := runs.Register(reg, p.hooks())
+	control := lifecycle.Register(reg, p.hooks())
 	schedules.Register(reg, schedules.Hooks{HerdExists: identity.HerdExists})
 	p.added.commands(reg, control)
 }
 
-func (p *pipelines) hooks() runs.Hooks {
-	return runs.Hooks{
+func (p *pipelines) hooks() lifecycle.Hooks {
+	return lifecycle.Hooks{
 		Directory: directory(),
 		Committed: func(tx *barn.Tx, _ barn.Meta, record json.RawMessage) error {
 			var r governance.Record
@@ -159,32 +161,32 @@ func (p *pipelines) services(h *Host, r grpc.ServiceRegistrar) error {
 }
 
 // directory lets package runs read the tables of packages that it may not know.
-func directory() runs.Directory {
-	member := func(n identity.Node) runs.Member {
-		return runs.Member{
+func directory() model.Directory {
+	member := func(n identity.Node) model.Member {
+		return model.Member{
 			Name: n.Name, Role: n.Role, Worker: n.Worker(), Prefix: n.Prefix, WireGuard: n.WireGuard,
 			Addresses: n.Addresses, Fingerprint: n.Key, Joined: n.Joined,
 		}
 	}
-	return runs.Directory{
-		Node: func(r runs.Reader, name string) (runs.Member, bool, error) {
+	return model.Directory{
+		Node: func(r model.Reader, name string) (model.Member, bool, error) {
 			n, ok, err := identity.ReadNode(r, name)
 			return member(n), ok, err
 		},
-		Nodes: func(r runs.Reader) ([]runs.Member, error) {
+		Nodes: func(r model.Reader) ([]model.Member, error) {
 			all, err := identity.Nodes(r)
-			out := make([]runs.Member, len(all))
+			out := make([]model.Member, len(all))
 			for i, n := range all {
 				out[i] = member(n)
 			}
 			return out, err
 		},
-		Herd: func(r runs.Reader, name string) (scheduler.Resources, bool, error) {
+		Herd: func(r model.Reader, name string) (scheduler.Resources, bool, error) {
 			h, ok, err := identity.ReadHerd(r, name)
 			return scheduler.ResourcesOf(h.Quota()), ok, err
 		},
-		Egress: func(r runs.Reader, herd string) (egress.Rules, error) { return identity.Egress(r, herd) },
-		Secret: func(r runs.Reader, herd, path string) (int, bool, error) { return secrets.Size(r, herd, path) },
+		Egress: func(r model.Reader, herd string) (egress.Rules, error) { return identity.Egress(r, herd) },
+		Secret: func(r model.Reader, herd, path string) (int, bool, error) { return secrets.Size(r, herd, path) },
 
 		Allowance: site.Allowance, Policy: jobs.Policy, PolicyKeys: site.Prefix,
 	}

@@ -5,7 +5,8 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 )
 
 // GetLogReceiver implements ClusterService.
@@ -14,17 +15,17 @@ func (c *clusterService) GetLogReceiver(ctx context.Context, _ *v1.GetLogReceive
 	if err != nil {
 		return nil, err
 	}
-	r, err := runs.LogReceiver(v)
+	r, err := model.LogReceiver(v)
 	return &v1.LogReceiver{Address: r.Address}, err
 }
 
 // SetLogReceiver implements ClusterService.
 func (c *clusterService) SetLogReceiver(ctx context.Context, req *v1.SetLogReceiverRequest) (*v1.LogReceiver, error) {
-	r, err := runs.ReceiverOf(req.GetReceiver().GetAddress())
+	r, err := model.ReceiverOf(req.GetReceiver().GetAddress())
 	if err != nil {
 		return nil, err
 	}
-	if err := c.s.host.Propose(ctx, runs.CmdLogReceiver, r, req.GetRequestId(), nil); err != nil {
+	if err := c.s.host.Propose(ctx, lifecycle.CmdLogReceiver, r, req.GetRequestId(), nil); err != nil {
 		return nil, err
 	}
 	return &v1.LogReceiver{Address: r.Address}, nil

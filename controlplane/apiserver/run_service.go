@@ -8,6 +8,8 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -19,7 +21,7 @@ type runService struct {
 }
 
 // may checks that the caller may act on a run, by its herd.
-func (s *runService) may(ctx context.Context, r runs.Reader, id string) error {
+func (s *runService) may(ctx context.Context, r model.Reader, id string) error {
 	herd, err := s.p.runs.HerdOf(r, id)
 	if err != nil {
 		return err
@@ -99,7 +101,7 @@ func (s *runService) Delete(ctx context.Context, req *v1.DeleteRunRequest) (*v1.
 		return nil, err
 	}
 	principal := PrincipalFrom(ctx).String()
-	if _, same, done := v.Answer(ctx, runs.CmdDelete, principal, req.RequestId); done && same {
+	if _, same, done := v.Answer(ctx, lifecycle.CmdDelete, principal, req.RequestId); done && same {
 		return &v1.DeleteRunResponse{}, nil // the run is not there any more
 	}
 	if err := s.may(ctx, v, req.Id); err != nil {

@@ -9,6 +9,8 @@ import (
 	"github.com/runink/runink/controlplane/apiserver/rest"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services"
 )
@@ -42,7 +44,7 @@ func (s *serviceSet) lead(ctx context.Context, h *Host) {
 	wg.Wait()
 }
 
-func (s *serviceSet) commands(reg *barn.Registry, control runs.Control) {
+func (s *serviceSet) commands(reg *barn.Registry, control lifecycle.Control) {
 	for _, d := range s.defs {
 		if d.Commands != nil {
 			d.Commands(reg)
@@ -65,7 +67,7 @@ func (s *serviceSet) herdInUse(tx *barn.Tx, herd string) string {
 	return ""
 }
 
-func (s *serviceSet) runFailed(tx *barn.Tx, spec *runs.Spec, state *runs.State) error {
+func (s *serviceSet) runFailed(tx *barn.Tx, spec *model.Spec, state *model.State) error {
 	for _, d := range s.defs {
 		if d.RunFailed == nil {
 			continue
@@ -77,7 +79,7 @@ func (s *serviceSet) runFailed(tx *barn.Tx, spec *runs.Spec, state *runs.State) 
 	return nil
 }
 
-func (s *serviceSet) programChanged(tx *barn.Tx, p *runs.ProgramStatus) (err error) {
+func (s *serviceSet) programChanged(tx *barn.Tx, p *lifecycle.ProgramStatus) (err error) {
 	for _, d := range s.defs {
 		if err == nil && d.ProgramChanged != nil {
 			err = d.ProgramChanged(tx, p)
@@ -104,7 +106,7 @@ func restoringServices(backup *barn.Tx, now barn.View) {
 	}
 }
 
-func (s *serviceSet) runMeasured(tx *barn.Tx, m *runs.Measured) error {
+func (s *serviceSet) runMeasured(tx *barn.Tx, m *lifecycle.Measured) error {
 	for _, d := range s.defs {
 		if d.RunMeasured == nil {
 			continue

@@ -15,7 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/governance"
 	"github.com/runink/runink/controlplane/identity"
-	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/internal/seal"
 )
@@ -133,7 +133,7 @@ func isWhole(t *testing.T, v barn.View) {
 	if keys, err := identity.Keys(v); err != nil || len(keys) != 1 || keys[0].Name != "old" {
 		t.Errorf("API keys %+v, %v", keys, err)
 	}
-	if all, live := runs.Stored(v); all != 2 || live != 0 {
+	if all, live := model.Stored(v); all != 2 || live != 0 {
 		t.Errorf("%d runs, %d not over", all, live)
 	}
 	data, err := governance.Datasets(v, governance.DatasetQuery{Visible: func(string) bool { return true }})

@@ -16,7 +16,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/governance"
-	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -93,8 +93,8 @@ func copyID(i int) string { return fmt.Sprintf("%016d", i) }
 
 // copyRun stores the copies from to to-1 of a run. Copy 0 is the run itself; each further one is older and took longer.
 func copyRun(tx *barn.Tx, id string, from, to int) error {
-	var spec runs.Spec
-	var state runs.State
+	var spec model.Spec
+	var state model.State
 	storedSpec, _ := tx.Get("/run/spec/" + id)
 	storedState, _ := tx.Get("/run/state/" + id)
 	record, _, err := governance.Find(tx, id)
@@ -106,7 +106,7 @@ func copyRun(tx *barn.Tx, id string, from, to int) error {
 		spec.ID, spec.Name, spec.Submitted = copyID(i), fmt.Sprint("report-", i%1000), spec.Submitted.Add(-time.Duration(i)*time.Second)
 		state.Started = spec.Submitted
 		if i%2 == 1 {
-			state.Phase, state.Reason, state.Outputs = runs.RunFailed, "the source refused the connection", nil
+			state.Phase, state.Reason, state.Outputs = model.RunFailed, "the source refused the connection", nil
 			if i < 200 {
 				state.Reason = strings.Repeat("a long <reason> ", 256)
 			}

@@ -4,13 +4,14 @@ import (
 	"context"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
 )
 
 // Account is a run with its plan and what it has done, at any time of its life. Parts are
 // those that were published: none before the commit, or without one.
 type Account struct {
 	Outcome
-	State State
+	State model.State
 }
 
 // Account reads a run and the plan of its bundle.
@@ -18,7 +19,7 @@ type Account struct {
 // Errors: NotFound if there is no such run, or no copy of its bundle.
 func (m *Manager) Account(ctx context.Context, v barn.View, id string) (Account, error) {
 	const op = "read run"
-	spec, st, err := mustRun(v, op, id)
+	spec, st, err := model.ReadRun(v, op, id)
 	if err != nil {
 		return Account{}, err
 	}
@@ -26,7 +27,7 @@ func (m *Manager) Account(ctx context.Context, v barn.View, id string) (Account,
 	if err != nil {
 		return Account{}, err
 	}
-	all, err := sliceStates(v, id, -1)
+	all, err := model.SliceStates(v, id, -1)
 	if err != nil {
 		return Account{}, err
 	}

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/runs/runstest"
 	"github.com/runink/runink/internal/nodeclock"
 )
 
@@ -22,12 +24,12 @@ func (c *tickingClock) After(time.Duration) <-chan time.Time { return c.tick }
 func TestLeaderAsksNodesForTheTime(t *testing.T) {
 	clock := &tickingClock{now: time.Hour, tick: make(chan time.Time)}
 	heard := make(chan nodeclock.Reading, 1)
-	directory := testDirectory()
-	directory.Nodes = func(Reader) ([]Member, error) {
-		return []Member{{Name: "n1", Role: "control+worker"}, {Name: "n3", Role: "worker"}, {Name: "n6", Role: "control+worker"}}, nil
+	directory := runstest.Directory()
+	directory.Nodes = func(model.Reader) ([]model.Member, error) {
+		return []model.Member{{Name: "n1", Role: "control+worker"}, {Name: "n3", Role: "worker"}, {Name: "n6", Role: "control+worker"}}, nil
 	}
 	mgr := New(Config{
-		Barn: newMachine(t).b, Directory: directory,
+		Barn: runstest.New(t).Barn, Directory: directory,
 		Clock: clock, Node: "n1", ClusterTime: func(r nodeclock.Reading) { heard <- r },
 	})
 	tm := &term{m: mgr, ctx: t.Context()}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
 )
@@ -27,9 +29,9 @@ const commitRetry = 500 * time.Millisecond
 
 // all begins with every run that waits for its commit.
 func (c *committer) all(ctx context.Context, v barn.View) {
-	v.Range(livePrefix, func(key string, _ barn.Value) bool {
-		id := strings.TrimPrefix(key, livePrefix)
-		if val, ok := v.Get(statePrefix + id); ok {
+	v.Range(model.LivePrefix, func(key string, _ barn.Value) bool {
+		id := strings.TrimPrefix(key, model.LivePrefix)
+		if val, ok := v.Get(model.StatePrefix + id); ok {
 			c.changed(ctx, id, val.Data)
 		}
 		return true
@@ -38,15 +40,15 @@ func (c *committer) all(ctx context.Context, v barn.View) {
 
 // changed looks at a run's new state.
 func (c *committer) changed(ctx context.Context, run string, data []byte) {
-	if !bytes.Contains(data, []byte(RunCommitting)) {
+	if !bytes.Contains(data, []byte(model.RunCommitting)) {
 		return // as most are: not worth decoding
 	}
-	var st State
+	var st model.State
 	if err := json.Unmarshal(data, &st); err != nil {
 		c.t.m.log.Error("state of a run cannot be read", "run", run, "err", err)
 		return
 	}
-	if st.Phase != RunCommitting {
+	if st.Phase != model.RunCommitting {
 		return
 	}
 	c.mu.Lock()
@@ -84,21 +86,21 @@ func (m *Manager) commit(ctx context.Context, run string) error {
 	if err != nil {
 		return err
 	}
-	spec, st, err := m.tables.run(v, op, run)
+	spec, st, err := m.tables.Run(v, op, run)
 	if err != nil {
 		return err
 	}
-	if st.Phase != RunCommitting {
+	if st.Phase != model.RunCommitting {
 		return nil
 	}
-	cmd, err := manifestOf(&m.tables, v, run, &st)
+	cmd, err := lifecycle.ManifestOf(&m.tables, v, run, &st)
 	if err != nil {
 		return err
 	}
 	for _, p := range cmd.Parts {
 		if err := m.cfg.Blobs.Secure(ctx, p.Digest); err != nil {
 			if errors.Is(err, errs.NotFound) { // no copy anywhere: no retry will bring it back
-				return m.propose(ctx, Principal, CmdFail, "", true, failure{
+				return m.propose(ctx, lifecycle.Principal, lifecycle.CmdFail, "", true, lifecycle.Failure{
 					Run: run, Reason: "part " + p.Digest + " of " + p.Block + " is on no control node", Hint: "run it again",
 				}, nil)
 			}
@@ -113,12 +115,12 @@ func (m *Manager) commit(ctx context.Context, run string) error {
 	if err := fault.Hit("runs.commit.before", spec.Herd); err != nil {
 		return err
 	}
-	err = m.propose(ctx, Principal, CmdCommit, "", false, cmd, nil)
-	if e, ok := errors.AsType[*errs.Error](err); ok && e.Field == fieldPosition {
-		return m.propose(ctx, Principal, CmdFail, "", true, failure{Run: run, Reason: e.Err.Error(), Hint: e.Hint}, nil)
+	err = m.propose(ctx, lifecycle.Principal, lifecycle.CmdCommit, "", false, cmd, nil)
+	if e, ok := errors.AsType[*errs.Error](err); ok && e.Field == lifecycle.FieldPosition {
+		return m.propose(ctx, lifecycle.Principal, lifecycle.CmdFail, "", true, lifecycle.Failure{Run: run, Reason: e.Err.Error(), Hint: e.Hint}, nil)
 	}
 	if errors.Is(err, errs.Invalid) { // too large for an entry, say: no retry will make it smaller
-		return m.propose(ctx, Principal, CmdFail, "", true, failure{
+		return m.propose(ctx, lifecycle.Principal, lifecycle.CmdFail, "", true, lifecycle.Failure{
 			Run: run, Reason: "the record of its outputs cannot be written: " + err.Error(), Hint: errs.HintOf(err),
 		}, nil)
 	}
@@ -129,12 +131,12 @@ func (m *Manager) commit(ctx context.Context, run string) error {
 	return fault.Hit("runs.commit.after", spec.Herd)
 }
 
-func (m *Manager) lineage(ctx context.Context, r Reader, spec *Spec, parts []Part) (json.RawMessage, error) {
+func (m *Manager) lineage(ctx context.Context, r model.Reader, spec *model.Spec, parts []model.Part) (json.RawMessage, error) {
 	p, err := m.plan(ctx, "record lineage", spec.BundleDigest)
 	if err != nil {
 		return nil, err
 	}
-	all, err := m.tables.allSlices(r, spec.ID)
+	all, err := m.tables.AllSlices(r, spec.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -145,8 +147,8 @@ func (m *Manager) lineage(ctx context.Context, r Reader, spec *Spec, parts []Par
 const refused = "refused"
 
 // totals adds up the counts of each block over its slices.
-func totals(all []namedSlice) map[string]Count {
-	out := map[string]Count{}
+func totals(all []model.NamedSlice) map[string]model.Count {
+	out := map[string]model.Count{}
 	for _, s := range all {
 		for b, c := range s.Counts {
 			t := out[b]

@@ -2,16 +2,23 @@ package runs
 
 import (
 	"cmp"
+	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
+
 	apiv1 "github.com/runink/runink/api/runink/v1"
 )
 
-func keyOf(s *apiv1.SliceStatus) attemptKey { return attemptKey{s.Run, s.Slice, s.Epoch} }
+func keyOf(s *apiv1.SliceStatus) lifecycle.AttemptKey {
+	return lifecycle.AttemptKey{Run: s.Run, Slice: s.Slice, Epoch: s.Epoch}
+}
 
-func compareReports(a, b *sliceReport) int {
+func compareReports(a, b *lifecycle.SliceReport) int {
 	return cmp.Or(cmp.Compare(a.Run, b.Run), cmp.Compare(a.Slice, b.Slice), cmp.Compare(a.Epoch, b.Epoch))
 }
 
@@ -29,30 +36,30 @@ func toTime(t time.Time) *timestamppb.Timestamp {
 	return timestamppb.New(t)
 }
 
-func fromStatus(s *apiv1.SliceStatus) sliceReport {
-	r := sliceReport{
+func fromStatus(s *apiv1.SliceStatus) lifecycle.SliceReport {
+	r := lifecycle.SliceReport{
 		Run: s.Run, Slice: s.Slice, Epoch: s.Epoch, Phase: s.Phase, Detail: s.Detail,
 		Started: fromTime(s.Started), Ended: fromTime(s.Ended), Silent: s.Silent,
 	}
 	if e := s.Exit; e != nil {
-		r.Exit = &Exit{Reason: e.Reason, Code: e.Code, Signal: e.Signal, Message: e.Message, Hint: e.Hint, Block: e.Block, Kind: e.Kind}
-		r.Exit.Usage = Usage{e.Usage.GetUserMicros(), e.Usage.GetSystemMicros(), e.Usage.GetPeakMemory()}
+		r.Exit = &model.Exit{Reason: e.Reason, Code: e.Code, Signal: e.Signal, Message: e.Message, Hint: e.Hint, Block: e.Block, Kind: e.Kind}
+		r.Exit.Usage = model.Usage{UserMicros: e.Usage.GetUserMicros(), SystemMicros: e.Usage.GetSystemMicros(), PeakMemory: e.Usage.GetPeakMemory()}
 	}
 	for b, c := range s.Counts {
 		if r.Counts == nil {
-			r.Counts = map[string]Count{}
+			r.Counts = map[string]model.Count{}
 		}
-		r.Counts[b] = Count{In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.Why, WhyRows: c.WhyRows}
+		r.Counts[b] = model.Count{In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.Why, WhyRows: c.WhyRows}
 	}
 	for _, p := range s.Parts {
-		r.Parts = append(r.Parts, Part{Block: p.Block, Slice: s.Slice, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest})
+		r.Parts = append(r.Parts, model.Part{Block: p.Block, Slice: s.Slice, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest})
 	}
 	return r
 }
 
-func toStatus(run string, s *namedSlice) *apiv1.SliceStatus {
+func toStatus(run string, s *model.NamedSlice) *apiv1.SliceStatus {
 	out := &apiv1.SliceStatus{
-		Run: run, Slice: s.name, Epoch: s.Epoch, Phase: s.Phase, Detail: s.Detail,
+		Run: run, Slice: s.Name, Epoch: s.Epoch, Phase: s.Phase, Detail: s.Detail,
 		Started: toTime(s.Started), Ended: toTime(s.Ended), Counts: toCounts(s.Counts), Parts: toParts(s.Parts),
 		Silent: s.Silent,
 	}
@@ -62,7 +69,7 @@ func toStatus(run string, s *namedSlice) *apiv1.SliceStatus {
 	return out
 }
 
-func toCounts(in map[string]Count) map[string]*apiv1.BlockCount {
+func toCounts(in map[string]model.Count) map[string]*apiv1.BlockCount {
 	if len(in) == 0 {
 		return nil
 	}
@@ -73,7 +80,7 @@ func toCounts(in map[string]Count) map[string]*apiv1.BlockCount {
 	return out
 }
 
-func toParts(in []Part) []*apiv1.OutputPart {
+func toParts(in []model.Part) []*apiv1.OutputPart {
 	var out []*apiv1.OutputPart
 	for _, p := range in {
 		out = append(out, &apiv1.OutputPart{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest})
@@ -82,7 +89,7 @@ func toParts(in []Part) []*apiv1.OutputPart {
 }
 
 // toRun makes the run as users see it. slim leaves the slices out, for lists.
-func toRun(d *decoded, r Reader, spec *Spec, st *State, rev uint64, slim bool) (*apiv1.Run, error) {
+func toRun(d *model.Cache, r model.Reader, spec *model.Spec, st *model.State, rev uint64, slim bool) (*apiv1.Run, error) {
 	out := &apiv1.Run{
 		Id: spec.ID, Name: spec.Name, Herd: spec.Herd, Owner: spec.Owner, State: st.Phase, Reason: st.Reason, Hint: st.Hint,
 		BundleDigest: spec.BundleDigest, Params: spec.Params,
@@ -101,7 +108,7 @@ func toRun(d *decoded, r Reader, spec *Spec, st *State, rev uint64, slim bool) (
 	}
 	for i, reg := range st.Regions {
 		out.Regions = append(out.Regions, &apiv1.RunRegion{Id: int32(i), Epoch: reg.Epoch, State: reg.Phase, Retries: int32(reg.Retries)})
-		if st.Phase == RunPending && reg.Last != "" {
+		if st.Phase == model.RunPending && reg.Last != "" {
 			out.Reason = "the last attempt ended: " + reg.Last
 		}
 	}
@@ -111,17 +118,17 @@ func toRun(d *decoded, r Reader, spec *Spec, st *State, rev uint64, slim bool) (
 	if slim {
 		return out, nil
 	}
-	all, err := d.allSlices(r, spec.ID)
+	all, err := d.AllSlices(r, spec.ID)
 	if err != nil {
 		return nil, err
 	}
 	for i := range all {
 		s := &all[i]
 		reg := out.Regions[s.Region]
-		reg.Slices = append(reg.Slices, &apiv1.RunSlice{Name: s.name, Node: s.Node, Address: s.Address, Status: toStatus(spec.ID, s)})
+		reg.Slices = append(reg.Slices, &apiv1.RunSlice{Name: s.Name, Node: s.Node, Address: s.Address, Status: toStatus(spec.ID, s)})
 	}
 	if spec.Trace != nil {
-		if out.TraceUrl, err = spec.Trace.link(r); err != nil {
+		if out.TraceUrl, err = spec.Trace.Link(r); err != nil {
 			return nil, err
 		}
 	}
@@ -130,10 +137,47 @@ func toRun(d *decoded, r Reader, spec *Spec, st *State, rev uint64, slim bool) (
 	return out, err
 }
 
-// API converts to the API's message, which is nil if nothing was measured.
-func (u Usage) API() *apiv1.Usage {
-	if u == (Usage{}) {
-		return nil
+func nodeTimesOf(s *apiv1.SliceStatus) *model.NodeTimes {
+	t := s.GetTimes()
+	out := &model.NodeTimes{
+		Fetching: model.Nanos(t.GetFetching()), Fetched: model.Nanos(t.GetFetched()), FirstRow: model.Nanos(t.GetFirstRow()), Stored: model.Nanos(t.GetStored()),
+		Started: cmp.Or(model.NanosOf(fromTime(s.Started)), model.Nanos(t.GetLaunched())), Exited: model.NanosOf(fromTime(s.Ended)), Blocks: map[string]model.BlockTimes{},
 	}
-	return &apiv1.Usage{UserMicros: u.UserMicros, SystemMicros: u.SystemMicros, PeakMemory: u.PeakMemory}
+	for name, b := range t.GetBlocks() {
+		c := s.Counts[name]
+		block := model.BlockTimes{Began: model.Nanos(b.GetBegan()), Ended: model.Nanos(b.GetEnded()), In: c.GetIn(), Out: c.GetOut()}
+		for _, rows := range c.GetRejected() {
+			block.Rejected += rows
+		}
+		out.Blocks[name] = block
+	}
+	return out
+}
+
+// notEnforced says what of the isolation of a run is not kept: by the cluster, and by the
+// nodes its slices are or were on, a line each.
+func notEnforced(d *model.Cache, r model.Reader, spec *model.Spec, on []model.NamedSlice) ([]string, error) {
+	var out []string
+	for i := range spec.Slices {
+		if sl := &spec.Slices[i]; sl.SpreadWaived {
+			out = append(out, fmt.Sprintf("slice %s: no node of its own (spread=node), the cluster is one node", sl.Name))
+		}
+	}
+	var nodes []string
+	for i := range on {
+		if n := on[i].Node; n != "" && !slices.Contains(nodes, n) {
+			nodes = append(nodes, n)
+		}
+	}
+	slices.Sort(nodes)
+	for _, n := range nodes {
+		ns, _, err := d.Node(r, n)
+		if err != nil {
+			return nil, err
+		}
+		for _, what := range ns.NotEnforced {
+			out = append(out, "node "+n+": "+what)
+		}
+	}
+	return out, nil
 }

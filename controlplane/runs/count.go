@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
 )
 
 // Count returns how many runs of a herd are in each phase, and when its oldest pending run was submitted; the time is
@@ -16,17 +17,17 @@ func (m *Manager) Count(ctx context.Context, v barn.View, herd string) (byPhase 
 	if v, err = l.advance(ctx, m.cfg.Barn, v); err != nil {
 		return nil, time.Time{}, err
 	}
-	byPhase = map[string]int{RunPending: 0, RunRunning: 0, RunCommitting: 0, RunPublishing: 0, RunSucceeded: 0, RunFailed: 0, RunCancelled: 0}
+	byPhase = map[string]int{model.RunPending: 0, model.RunRunning: 0, model.RunCommitting: 0, model.RunPublishing: 0, model.RunSucceeded: 0, model.RunFailed: 0, model.RunCancelled: 0}
 	for phase := range byPhase {
 		if set := l.sets[listKey{herd, phase}]; set != nil {
 			byPhase[phase] = set.Len()
 		}
 	}
-	if byPhase[RunPending] == 0 {
+	if byPhase[model.RunPending] == 0 {
 		return byPhase, time.Time{}, nil
 	}
-	key, _ := l.sets[listKey{herd, RunPending}].Max()
-	spec, _, err := m.tables.run(v, "count runs", runOfNewest(key))
+	key, _ := l.sets[listKey{herd, model.RunPending}].Max()
+	spec, _, err := m.tables.Run(v, "count runs", runOfNewest(key))
 	if err != nil {
 		return nil, time.Time{}, err
 	}

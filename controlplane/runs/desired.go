@@ -7,6 +7,8 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/retention"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 )
 
@@ -30,17 +32,17 @@ func (s *session) desired(ctx context.Context) (*apiv1.DesiredState, error) {
 	}
 	d := &apiv1.DesiredState{Revision: v.Index()}
 	herds := map[string]scheduler.Resources{}
-	err = each(v, placedPrefix+s.node+"/", func(key string, p Placed) error {
-		_, run, name := splitPlaced(key)
-		k := attemptKey{run, name, p.Epoch}
+	err = model.Each(v, model.PlacedPrefix+s.node+"/", func(key string, p model.Placed) error {
+		_, run, name := model.SplitPlaced(key)
+		k := lifecycle.AttemptKey{Run: run, Slice: name, Epoch: p.Epoch}
 		if p.Boot != s.boot {
 			return nil // of a boot that is over; its end is being recorded
 		}
 		if p.Stop {
 			if !s.knows[k] {
 				s.addReport(&apiv1.StatusReport{Slices: []*apiv1.SliceStatus{{
-					Run: run, Slice: name, Epoch: p.Epoch, Phase: SliceExited,
-					Exit: &apiv1.SliceExit{Reason: ExitKilled, Message: "stopped before it was started"},
+					Run: run, Slice: name, Epoch: p.Epoch, Phase: model.SliceExited,
+					Exit: &apiv1.SliceExit{Reason: model.ExitKilled, Message: "stopped before it was started"},
 				}}})
 			}
 			return nil
@@ -63,7 +65,7 @@ func (s *session) desired(ctx context.Context) (*apiv1.DesiredState, error) {
 	if d.Peers, err = s.peers(v); err != nil {
 		return nil, err
 	}
-	ns, _, err := s.t.m.tables.node(v, s.node)
+	ns, _, err := s.t.m.tables.Node(v, s.node)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +73,7 @@ func (s *session) desired(ctx context.Context) (*apiv1.DesiredState, error) {
 	if err != nil {
 		return nil, err
 	}
-	receiver, err := LogReceiver(v)
+	receiver, err := model.LogReceiver(v)
 	if err != nil {
 		return nil, err
 	}
@@ -82,12 +84,12 @@ func (s *session) desired(ctx context.Context) (*apiv1.DesiredState, error) {
 	return d, nil
 }
 
-func (s *session) assignment(v barn.View, run, name string, p Placed) (*apiv1.SliceAssignment, error) {
-	spec, err := s.t.m.tables.spec(v, run)
+func (s *session) assignment(v barn.View, run, name string, p model.Placed) (*apiv1.SliceAssignment, error) {
+	spec, err := s.t.m.tables.Spec(v, run)
 	if err != nil {
 		return nil, err
 	}
-	sl := spec.slice(name)
+	sl := spec.Slice(name)
 	a := &apiv1.SliceAssignment{
 		Key:    &apiv1.SliceKey{Run: run, Slice: name, Epoch: p.Epoch},
 		Region: int32(p.Region), Herd: p.Herd, BundleDigest: spec.BundleDigest, Address: p.Address,
@@ -112,7 +114,7 @@ func (s *session) assignment(v barn.View, run, name string, p Placed) (*apiv1.Sl
 	}
 	a.List = sl.List
 	if sl.Resume && !spec.Reread {
-		st, err := s.t.m.tables.state(v, run)
+		st, err := s.t.m.tables.State(v, run)
 		if err != nil {
 			return nil, err
 		}
@@ -121,7 +123,7 @@ func (s *session) assignment(v barn.View, run, name string, p Placed) (*apiv1.Sl
 		}
 	}
 	for _, b := range sl.Listed {
-		lister, _, err := s.t.m.tables.slice(v, run, spec.lister(b).Name)
+		lister, _, err := s.t.m.tables.Slice(v, run, spec.Lister(b).Name)
 		if err != nil {
 			return nil, err
 		}
@@ -139,7 +141,7 @@ func (s *session) assignment(v barn.View, run, name string, p Placed) (*apiv1.Sl
 		default:
 			continue
 		}
-		ps, _, err := s.t.m.tables.slice(v, run, peer)
+		ps, _, err := s.t.m.tables.Slice(v, run, peer)
 		if err != nil {
 			return nil, err
 		}
@@ -149,14 +151,14 @@ func (s *session) assignment(v barn.View, run, name string, p Placed) (*apiv1.Sl
 }
 
 // forProgram adds what the slice of a batch job needs.
-func (s *session) forProgram(v barn.View, spec *Spec, p Placed, a *apiv1.SliceAssignment) error {
+func (s *session) forProgram(v barn.View, spec *model.Spec, p model.Placed, a *apiv1.SliceAssignment) error {
 	a.Job, a.Gpus = true, p.GPUs
 	for _, x := range p.Signals {
 		a.Signals = append(a.Signals, &apiv1.ProgramSignal{Seq: x.Seq, Number: x.Number, Script: x.Script, Steps: x.Steps})
 	}
 	for i := range spec.Slices {
 		if name := spec.Slices[i].Name; name != a.Key.Slice {
-			peer, _, err := s.t.m.tables.slice(v, spec.ID, name)
+			peer, _, err := s.t.m.tables.Slice(v, spec.ID, name)
 			if err != nil {
 				return err
 			}
@@ -179,7 +181,7 @@ func (s *session) allowed(v barn.View, herd string) (allowed []string, err error
 }
 
 // outside adds what connectors of the slice need.
-func (s *session) outside(v barn.View, spec *Spec, sl *SliceSpec, a *apiv1.SliceAssignment) error {
+func (s *session) outside(v barn.View, spec *model.Spec, sl *model.SliceSpec, a *apiv1.SliceAssignment) error {
 	if len(sl.Egress) > 0 {
 		allowed, err := s.allowed(v, spec.Herd)
 		if err != nil {
@@ -191,11 +193,11 @@ func (s *session) outside(v barn.View, spec *Spec, sl *SliceSpec, a *apiv1.Slice
 		return nil
 	}
 	a.Publish = sl.Publish
-	st, err := s.t.m.tables.state(v, spec.ID)
+	st, err := s.t.m.tables.State(v, spec.ID)
 	if err != nil {
 		return err
 	}
-	if st.Phase == RunPublishing && sl.Letters != "" {
+	if st.Phase == model.RunPublishing && sl.Letters != "" {
 		a.Outputs = []string{sl.Letters}
 	}
 	for _, o := range st.Outputs {
@@ -221,7 +223,7 @@ func (s *session) peers(v barn.View) ([]*apiv1.Peer, error) {
 		if m.Name == s.node {
 			continue
 		}
-		ns, _, err := s.t.m.tables.node(v, m.Name)
+		ns, _, err := s.t.m.tables.Node(v, m.Name)
 		if err != nil {
 			return nil, err
 		}

@@ -9,6 +9,8 @@ import (
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -19,21 +21,21 @@ import (
 // A key may be written again without news (a slice's counts grow): that is an event, too.
 // What is none must not depend on what the reader saw before, or a stream that was
 // interrupted would go on otherwise than one that was not.
-func Event(r Reader, e barn.Event, command string) (*apiv1.Event, error) {
+func Event(r model.Reader, e barn.Event, command string) (*apiv1.Event, error) {
 	switch key := e.Key; {
-	case strings.HasPrefix(key, nodePrefix):
-		if e.Deleted || command == CmdPlace { // which counts the node's addresses
+	case strings.HasPrefix(key, model.NodePrefix):
+		if e.Deleted || command == lifecycle.CmdPlace { // which counts the node's addresses
 			return nil, nil
 		}
-		ns, err := eventValue[NodeState](e)
-		return nodeEvent(strings.TrimPrefix(key, nodePrefix), &ns), err
-	case strings.HasPrefix(key, statePrefix):
-		st, err := eventValue[State](e)
+		ns, err := eventValue[model.NodeState](e)
+		return nodeEvent(strings.TrimPrefix(key, model.NodePrefix), &ns), err
+	case strings.HasPrefix(key, model.StatePrefix):
+		st, err := eventValue[model.State](e)
 		if err != nil {
 			return nil, err
 		}
-		id := strings.TrimPrefix(key, statePrefix)
-		spec, _, err := load[Spec](r, specPrefix+id)
+		id := strings.TrimPrefix(key, model.StatePrefix)
+		spec, _, err := model.Get[model.Spec](r, model.SpecPrefix+id)
 		out := &apiv1.Event{Kind: "run", Name: id, Herd: spec.Herd, State: st.Phase, Message: spec.Name}
 		if e.Deleted {
 			out.State = "deleted"
@@ -42,14 +44,14 @@ func Event(r Reader, e barn.Event, command string) (*apiv1.Event, error) {
 			out.Message += ": " + st.Reason
 		}
 		return out, err
-	case strings.HasPrefix(key, slicePrefix):
-		s, err := eventValue[SliceState](e)
+	case strings.HasPrefix(key, model.SlicePrefix):
+		s, err := eventValue[model.SliceState](e)
 		if err != nil {
 			return nil, err
 		}
-		name := strings.TrimPrefix(key, slicePrefix)
+		name := strings.TrimPrefix(key, model.SlicePrefix)
 		run, _, _ := strings.Cut(name, "/")
-		spec, _, err := load[Spec](r, specPrefix+run)
+		spec, _, err := model.Get[model.Spec](r, model.SpecPrefix+run)
 		out := &apiv1.Event{Kind: "slice", Name: name, Herd: spec.Herd, State: s.Phase, Message: sliceMessage(&s)}
 		if e.Deleted {
 			out.State, out.Message = "deleted", ""
@@ -70,7 +72,7 @@ func eventValue[T any](e barn.Event) (T, error) {
 	return t, nil
 }
 
-func nodeEvent(name string, ns *NodeState) *apiv1.Event {
+func nodeEvent(name string, ns *model.NodeState) *apiv1.Event {
 	out := &apiv1.Event{Kind: "node", Name: name, State: ns.State, Message: ns.Reason}
 	if ns.Draining {
 		out.State, out.Message = "draining", ns.DrainReason
@@ -85,7 +87,7 @@ func nodeEvent(name string, ns *NodeState) *apiv1.Event {
 	return out
 }
 
-func sliceMessage(s *SliceState) string {
+func sliceMessage(s *model.SliceState) string {
 	var parts []string
 	if s.Node != "" {
 		parts = append(parts, "on "+s.Node)
@@ -102,7 +104,7 @@ func sliceMessage(s *SliceState) string {
 	}
 	if x := s.Exit; x != nil {
 		parts = append(parts, x.Reason)
-		if x.Message != "" && x.Reason != ExitSuccess {
+		if x.Message != "" && x.Reason != model.ExitSuccess {
 			parts[len(parts)-1] += ": " + x.Message
 		}
 	}

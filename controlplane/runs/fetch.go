@@ -5,12 +5,13 @@ import (
 	"strings"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
 )
 
 // Fetches reports whether a node needs a blob: the bundle of a run that has a slice there, or what such a
 // slice reads.
-func (m *Manager) Fetches(r Reader, node, run, digest string) (bool, error) {
-	prefix := placedKey(node, run, "")
+func (m *Manager) Fetches(r model.Reader, node, run, digest string) (bool, error) {
+	prefix := model.PlacedKey(node, run, "")
 	var placed []string
 	r.Range(prefix, func(key string, _ barn.Value) bool {
 		placed = append(placed, strings.TrimPrefix(key, prefix))
@@ -19,7 +20,7 @@ func (m *Manager) Fetches(r Reader, node, run, digest string) (bool, error) {
 	if len(placed) == 0 {
 		return false, nil
 	}
-	spec, err := m.tables.spec(r, run)
+	spec, err := m.tables.Spec(r, run)
 	if err != nil {
 		return false, err
 	}
@@ -27,21 +28,21 @@ func (m *Manager) Fetches(r Reader, node, run, digest string) (bool, error) {
 		return true, nil
 	}
 	for _, name := range placed {
-		s := spec.slice(name)
+		s := spec.Slice(name)
 		if s == nil {
 			continue
 		}
 		if s.Publish != "" {
-			st, err := m.tables.state(r, run)
+			st, err := m.tables.State(r, run)
 			if err != nil {
 				return false, err
 			}
-			if st.output(s.Publish, digest) {
+			if st.HasOutput(s.Publish, digest) {
 				return true, nil
 			}
 		}
 		if s.Resume {
-			st, err := m.tables.state(r, run)
+			st, err := m.tables.State(r, run)
 			if err != nil {
 				return false, err
 			}
@@ -50,11 +51,11 @@ func (m *Manager) Fetches(r Reader, node, run, digest string) (bool, error) {
 			}
 		}
 		for _, b := range s.Listed {
-			lister, _, err := m.tables.slice(r, run, spec.lister(b).Name)
+			lister, _, err := m.tables.Slice(r, run, spec.Lister(b).Name)
 			if err != nil {
 				return false, err
 			}
-			if slices.ContainsFunc(lister.Parts, func(p Part) bool { return p.Digest == digest }) {
+			if slices.ContainsFunc(lister.Parts, func(p model.Part) bool { return p.Digest == digest }) {
 				return true, nil
 			}
 		}

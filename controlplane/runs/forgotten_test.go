@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
 )
 
 // TestAcknowledgementsAreNamedUntilForgotten: whatever the agent says, and in whatever order,
@@ -14,12 +15,12 @@ import (
 // for the oldest of too many.
 func TestAcknowledgementsAreNamedUntilForgotten(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := &session{recorded: map[attemptKey]bool{}}
+		s := &session{recorded: map[lifecycle.AttemptKey]bool{}}
 		forgotten := 0
 		for range rapid.IntRange(1, 30).Draw(t, "steps") {
 			if rapid.Bool().Draw(t, "acknowledge") {
 				for range rapid.IntRange(0, 50).Draw(t, "exits") {
-					k := attemptKey{Run: fmt.Sprint(s.ackedTo)}
+					k := lifecycle.AttemptKey{Run: fmt.Sprint(s.ackedTo)}
 					s.acked, s.recorded[k] = append(s.acked, k), true
 					s.ackedTo++
 				}
@@ -68,48 +69,3 @@ func TestNeighboursTellWhatConcernsWhom(t *testing.T) {
 		t.Error("a node that goes concerns all")
 	}
 }
-
-// TestSpecCacheReturnsWhatStandsThere: one run's spec is decoded once, what replaced it is
-// seen, and the cache stays small however many runs there are.
-func TestSpecCacheReturnsWhatStandsThere(t *testing.T) {
-	c, r := &decoded{}, reader{}
-	put := func(run, name string) { r[specPrefix+run] = fmt.Appendf(nil, `{"id":%q,"name":%q}`, run, name) }
-	put("a", "first")
-	one, err := c.spec(r, "a")
-	if err != nil || one.Name != "first" {
-		t.Fatal(one, err)
-	}
-	if again, err := c.spec(r, "a"); err != nil || again != one {
-		t.Errorf("decoded again: %v, %v", again, err)
-	}
-	put("a", "second") // a snapshot that came from elsewhere, say
-	if s, err := c.spec(r, "a"); err != nil || s.Name != "second" {
-		t.Error(s, err)
-	}
-	for i := range 5 * maxMemo {
-		put(fmt.Sprint(i), "x")
-		if _, err := c.spec(r, fmt.Sprint(i)); err != nil {
-			t.Fatal(err)
-		}
-		if len(c.specs.new)+len(c.specs.last) > 2*maxMemo {
-			t.Fatalf("%d are kept", len(c.specs.new)+len(c.specs.last))
-		}
-	}
-	if _, err := c.spec(r, "unknown"); err == nil {
-		t.Error("a spec of no run")
-	}
-	r[specPrefix+"damaged"] = nil
-	if _, err := c.spec(r, "damaged"); err == nil {
-		t.Error("a damaged spec")
-	}
-}
-
-// reader is a table of bytes.
-type reader map[string][]byte
-
-func (r reader) Get(key string) (barn.Value, bool) {
-	v, ok := r[key]
-	return barn.Value{Data: v}, ok
-}
-
-func (r reader) Range(string, func(string, barn.Value) bool) {}

@@ -11,6 +11,7 @@ import (
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -40,11 +41,11 @@ func (m *Manager) List(ctx context.Context, v barn.View, req *apiv1.ListRunsRequ
 	}
 	q := listQuery{listKey: key, search: strings.ToLower(req.Search), owner: req.Owner, order: req.Order, limit: limit}
 	if req.Before != "" {
-		spec, st, err := m.tables.run(v, op, req.Before)
+		spec, st, err := m.tables.Run(v, op, req.Before)
 		if err != nil {
 			return nil, err
 		}
-		q.after = listed{key: newestKey(spec), herd: spec.Herd, phase: st.Phase, name: spec.Name, took: took(st.Started, st.Ended)}
+		q.after = listed{key: model.NewestKey(spec), herd: spec.Herd, phase: st.Phase, name: spec.Name, took: took(st.Started, st.Ended)}
 	}
 	ids, v, err := m.listing.page(ctx, m.cfg.Barn, v, q)
 	if err != nil {
@@ -52,11 +53,11 @@ func (m *Manager) List(ctx context.Context, v barn.View, req *apiv1.ListRunsRequ
 	}
 	out := &apiv1.ListRunsResponse{}
 	for _, id := range ids {
-		spec, st, err := m.tables.run(v, op, id)
+		spec, st, err := m.tables.Run(v, op, id)
 		if err != nil {
 			return nil, err
 		}
-		val, _ := v.Get(statePrefix + id)
+		val, _ := v.Get(model.StatePrefix + id)
 		run, err := toRun(&m.tables, v, spec, &st, val.Rev, true)
 		if err != nil {
 			return nil, err
@@ -120,7 +121,7 @@ func (l *listing) oldest(ctx context.Context, b *barn.Barn, v barn.View, limit i
 	if v, err = l.advance(ctx, b, v); err != nil {
 		return nil, 0, v, err
 	}
-	for _, phase := range []string{RunSucceeded, RunFailed, RunCancelled} {
+	for _, phase := range []string{model.RunSucceeded, model.RunFailed, model.RunCancelled} {
 		if set := l.sets[listKey{"", phase}]; set != nil {
 			all += set.Len()
 		}
@@ -201,7 +202,7 @@ func (l *listing) read(ctx context.Context, b *barn.Barn) (barn.View, error) {
 	if err != nil {
 		return v, err
 	}
-	w, err := b.Watch(ctx, runPrefix, v.Cursor())
+	w, err := b.Watch(ctx, model.RunPrefix, v.Cursor())
 	if errors.Is(err, barn.ErrCompacted) { // a snapshot came in between
 		return l.read(ctx, b)
 	}
@@ -210,10 +211,10 @@ func (l *listing) read(ctx context.Context, b *barn.Barn) (barn.View, error) {
 	}
 	l.watcher, l.at, l.ahead = w, v.Index(), nil
 	l.runs, l.sets = map[string]listed{}, map[listKey]*btree.Set[string]{}
-	v.Range(newestPrefix, func(key string, herd barn.Value) bool {
+	v.Range(model.NewestPrefix, func(key string, herd barn.Value) bool {
 		id := runOfNewest(key)
-		state, _ := v.Get(statePrefix + id)
-		spec, _ := v.Get(specPrefix + id)
+		state, _ := v.Get(model.StatePrefix + id)
+		spec, _ := v.Get(model.SpecPrefix + id)
 		run := listed{key: key, herd: herdOfNewest(herd)}
 		run.readSpec(spec.Data)
 		run.readState(state.Data)
@@ -230,7 +231,7 @@ func (l *listing) apply(upto uint64) {
 			l.ahead = l.ahead[i:]
 			return
 		}
-		if strings.HasPrefix(e.Key, newestPrefix) {
+		if strings.HasPrefix(e.Key, model.NewestPrefix) {
 			id := runOfNewest(e.Key)
 			run := l.runs[id]
 			run.key, run.herd = e.Key, herdOfNewest(e.Value)
@@ -238,11 +239,11 @@ func (l *listing) apply(upto uint64) {
 				run.key = ""
 			}
 			l.put(id, run)
-		} else if id, ok := strings.CutPrefix(e.Key, statePrefix); ok {
+		} else if id, ok := strings.CutPrefix(e.Key, model.StatePrefix); ok {
 			run := l.runs[id]
 			run.readState(e.Value.Data)
 			l.put(id, run)
-		} else if id, ok := strings.CutPrefix(e.Key, specPrefix); ok {
+		} else if id, ok := strings.CutPrefix(e.Key, model.SpecPrefix); ok {
 			run := l.runs[id]
 			run.readSpec(e.Value.Data)
 			l.put(id, run)

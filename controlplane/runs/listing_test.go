@@ -13,6 +13,9 @@ import (
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/runs/runstest"
 )
 
 func idsOf(t testing.TB, m *Manager, b *barn.Barn, req *apiv1.ListRunsRequest, herd string) []string {
@@ -34,16 +37,16 @@ func idsOf(t testing.TB, m *Manager, b *barn.Barn, req *apiv1.ListRunsRequest, h
 
 // A run that goes on is listed however many ended after it began.
 func TestListShowsWhatGoesOn(t *testing.T) {
-	m := newMachine(t)
-	mgr := New(Config{Barn: m.b, Directory: testDirectory()})
+	m := runstest.New(t)
+	mgr := New(Config{Barn: m.Barn, Directory: runstest.Directory()})
 	submit := func(id string) {
-		m.must(t, CmdSubmit, submission{Spec{ID: id, Name: "t", Herd: "h", BundleDigest: testBundle, Regions: 1, Slices: []SliceSpec{{Name: "s"}}}})
+		m.Must(t, lifecycle.CmdSubmit, lifecycle.Submission{Spec: model.Spec{ID: id, Name: "t", Herd: "h", BundleDigest: runstest.Bundle, Regions: 1, Slices: []model.SliceSpec{{Name: "s"}}}})
 	}
 	submit("waits")
 	for i := range 101 {
 		id := fmt.Sprintf("r%03d", i)
 		submit(id)
-		m.must(t, CmdCancel, cancellation{id})
+		m.Must(t, lifecycle.CmdCancel, lifecycle.Cancellation{Run: id})
 	}
 	submit("new")
 	for _, c := range []struct {
@@ -55,19 +58,19 @@ func TestListShowsWhatGoesOn(t *testing.T) {
 		{"a page of the live ones", &apiv1.ListRunsRequest{Live: true, Limit: 1}, []string{"new"}},
 		{"the page behind it", &apiv1.ListRunsRequest{Live: true, Limit: 1, Before: "new"}, []string{"waits"}},
 		{"behind one that ended", &apiv1.ListRunsRequest{Live: true, Before: "r050"}, []string{"waits"}},
-		{"pending", &apiv1.ListRunsRequest{State: RunPending}, []string{"new", "waits"}},
-		{"live and cancelled", &apiv1.ListRunsRequest{State: RunCancelled, Live: true}, nil},
+		{"pending", &apiv1.ListRunsRequest{State: model.RunPending}, []string{"new", "waits"}},
+		{"live and cancelled", &apiv1.ListRunsRequest{State: model.RunCancelled, Live: true}, nil},
 		{"any", &apiv1.ListRunsRequest{Limit: 3}, []string{"new", "r100", "r099"}},
 		{"of a herd without runs", &apiv1.ListRunsRequest{Herd: "other"}, nil},
 	} {
-		if got := idsOf(t, mgr, m.b, c.req, ""); !slices.Equal(got, c.want) {
+		if got := idsOf(t, mgr, m.Barn, c.req, ""); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %v, not %v", c.name, got, c.want)
 		}
 	}
-	if got := idsOf(t, mgr, m.b, &apiv1.ListRunsRequest{}, ""); len(got) != 100 {
+	if got := idsOf(t, mgr, m.Barn, &apiv1.ListRunsRequest{}, ""); len(got) != 100 {
 		t.Errorf("without anything: %d runs", len(got))
 	}
-	if got := idsOf(t, mgr, m.b, &apiv1.ListRunsRequest{Live: true}, "other"); got != nil {
+	if got := idsOf(t, mgr, m.Barn, &apiv1.ListRunsRequest{Live: true}, "other"); got != nil {
 		t.Errorf("somebody of another herd sees %v", got)
 	}
 }
@@ -107,13 +110,13 @@ func TestListingEqualsTables(t *testing.T) {
 	if _, err := b.WaitLeadership(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	mgr := New(Config{Barn: b, Directory: testDirectory()})
-	phases := []string{RunPending, RunRunning, RunCommitting, RunSucceeded, RunFailed, RunCancelled}
+	mgr := New(Config{Barn: b, Directory: runstest.Directory()})
+	phases := []string{model.RunPending, model.RunRunning, model.RunCommitting, model.RunSucceeded, model.RunFailed, model.RunCancelled}
 	herds := []string{"g", "h"}
 	serial := 0
-	fewer(t, "20")
+	runstest.FewerChecks(t, "20")
 	rapid.Check(t, func(rt *rapid.T) {
-		specs := map[string]Spec{}
+		specs := map[string]model.Spec{}
 		do := func(w write) {
 			data, err := json.Marshal(w)
 			if err != nil {
@@ -125,7 +128,7 @@ func TestListingEqualsTables(t *testing.T) {
 		}
 		remove := func(id string) {
 			s := specs[id]
-			do(write{specPrefix + id: "", statePrefix + id: "", newestKey(&s): ""})
+			do(write{model.SpecPrefix + id: "", model.StatePrefix + id: "", model.NewestKey(&s): ""})
 			delete(specs, id)
 		}
 		var old barn.View // of before some changes
@@ -138,18 +141,18 @@ func TestListingEqualsTables(t *testing.T) {
 		rt.Repeat(map[string]func(*rapid.T){
 			"submit": func(rt *rapid.T) {
 				serial++
-				s := Spec{ID: fmt.Sprintf("r%05d", serial), Herd: rapid.SampledFrom(herds).Draw(rt, "herd"), Submitted: time.Unix(int64(serial/3), 0)}
+				s := model.Spec{ID: fmt.Sprintf("r%05d", serial), Herd: rapid.SampledFrom(herds).Draw(rt, "herd"), Submitted: time.Unix(int64(serial/3), 0)}
 				data, err := json.Marshal(s)
 				if err != nil {
 					rt.Fatal(err)
 				}
-				do(write{specPrefix + s.ID: string(data), statePrefix + s.ID: `{"phase":"pending"}`, newestKey(&s): `"` + s.Herd + `"`})
+				do(write{model.SpecPrefix + s.ID: string(data), model.StatePrefix + s.ID: `{"phase":"pending"}`, model.NewestKey(&s): `"` + s.Herd + `"`})
 				specs[s.ID] = s
 			},
 			"change": func(rt *rapid.T) {
 				if len(specs) > 0 {
 					id := rapid.SampledFrom(slices.Sorted(maps.Keys(specs))).Draw(rt, "run")
-					do(write{statePrefix + id: `{"phase":"` + rapid.SampledFrom(phases).Draw(rt, "phase") + `"}`})
+					do(write{model.StatePrefix + id: `{"phase":"` + rapid.SampledFrom(phases).Draw(rt, "phase") + `"}`})
 				}
 			},
 			"delete": func(rt *rapid.T) {
@@ -165,9 +168,9 @@ func TestListingEqualsTables(t *testing.T) {
 					rt.Fatal(err)
 				}
 				want := map[listKey][]string{}
-				v.Range(newestPrefix, func(key string, herd barn.Value) bool {
+				v.Range(model.NewestPrefix, func(key string, herd barn.Value) bool {
 					id := runOfNewest(key)
-					state, _ := v.Get(statePrefix + id)
+					state, _ := v.Get(model.StatePrefix + id)
 					run := listed{key: key, herd: herdOfNewest(herd), phase: phaseOf(state.Data)}
 					for _, k := range run.sets() {
 						want[k] = append(want[k], id)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodeclock"
 	"github.com/runink/runink/internal/plan"
@@ -37,7 +38,7 @@ func (c realClock) After(d time.Duration) <-chan time.Time { return time.After(d
 type Config struct {
 	Barn      *barn.Barn
 	Blobs     Blobs
-	Directory Directory
+	Directory model.Directory
 	// Lineage makes the record that Hooks.Committed stores with a commit; optional.
 	Lineage func(Outcome) (json.RawMessage, error)
 	// HerdKey returns the public key that a herd's rejected rows are sealed to, made at its
@@ -65,10 +66,10 @@ type Config struct {
 
 // Outcome is a run that is about to be committed, as lineage sees it.
 type Outcome struct {
-	Spec   Spec
+	Spec   model.Spec
 	Plan   *plan.Plan
-	Counts map[string]Count // by block, over all its slices
-	Parts  []Part
+	Counts map[string]model.Count // by block, over all its slices
+	Parts  []model.Part
 	Ended  time.Time
 }
 
@@ -78,7 +79,7 @@ type Manager struct {
 	cfg Config
 	log *slog.Logger
 
-	tables  decoded
+	tables  model.Cache
 	plans   planCache
 	listing listing
 

@@ -6,12 +6,15 @@ import (
 	"strings"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
 )
 
 // Nodes lists every admitted node, by name.
-func (m *Manager) Nodes(r Reader) ([]*apiv1.Node, error) {
+func (m *Manager) Nodes(r model.Reader) ([]*apiv1.Node, error) {
 	all, err := m.cfg.Directory.Nodes(r)
 	if err != nil {
 		return nil, err
@@ -28,7 +31,7 @@ func (m *Manager) Nodes(r Reader) ([]*apiv1.Node, error) {
 }
 
 // NodeByName returns one admitted node. NotFound if there is none.
-func (m *Manager) NodeByName(r Reader, name string) (*apiv1.Node, error) {
+func (m *Manager) NodeByName(r model.Reader, name string) (*apiv1.Node, error) {
 	mem, ok, err := m.cfg.Directory.Node(r, name)
 	if err != nil {
 		return nil, err
@@ -39,19 +42,19 @@ func (m *Manager) NodeByName(r Reader, name string) (*apiv1.Node, error) {
 	return m.node(r, mem)
 }
 
-func (m *Manager) node(r Reader, mem Member) (*apiv1.Node, error) {
-	ns, ok, err := load[NodeState](r, nodePrefix+mem.Name)
+func (m *Manager) node(r model.Reader, mem model.Member) (*apiv1.Node, error) {
+	ns, ok, err := model.Get[model.NodeState](r, model.NodePrefix+mem.Name)
 	if err != nil {
 		return nil, err
 	}
 	if !ok {
-		ns.State = NodeJoining
+		ns.State = model.NodeJoining
 	}
-	used, err := usedOn(r, mem.Name)
+	used, err := model.UsedOn(r, mem.Name)
 	if err != nil {
 		return nil, err
 	}
-	v, _ := r.Get(nodePrefix + mem.Name)
+	v, _ := r.Get(model.NodePrefix + mem.Name)
 	n := &apiv1.Node{
 		Name: mem.Name, Role: mem.Role, State: ns.State, Cordoned: ns.Draining, DrainReason: ns.DrainReason,
 		Addresses: mem.Addresses, Prefix: mem.Prefix.String(), Labels: ns.AllLabels(mem.Name),
@@ -63,10 +66,10 @@ func (m *Manager) node(r Reader, mem Member) (*apiv1.Node, error) {
 	if len(ns.Addresses) > 0 {
 		n.Addresses = ns.Addresses
 	}
-	if ns.State == NodeUnhealthy && !ns.Draining {
+	if ns.State == model.NodeUnhealthy && !ns.Draining {
 		n.DrainReason = ns.Reason
 	}
-	if ns.Draining && ns.State == NodeReady {
+	if ns.Draining && ns.State == model.NodeReady {
 		n.State = "draining"
 		if busy, err := hasSlices(r, mem.Name); err != nil {
 			return nil, err
@@ -89,7 +92,7 @@ func (m *Manager) Alive(node string) bool {
 }
 
 // tenant is the key that a node was last admitted with, and whether slices are placed on it.
-func (m *Manager) tenant(r Reader, node string) (key string, busy bool, err error) {
+func (m *Manager) tenant(r model.Reader, node string) (key string, busy bool, err error) {
 	mem, ok, err := m.cfg.Directory.Node(r, node)
 	if err != nil {
 		return "", false, err
@@ -101,15 +104,15 @@ func (m *Manager) tenant(r Reader, node string) (key string, busy bool, err erro
 	return mem.Fingerprint, busy, err
 }
 
-func hasSlices(r Reader, node string) (bool, error) {
+func hasSlices(r model.Reader, node string) (bool, error) {
 	busy := false
-	err := each(r, placedPrefix+node+"/", func(string, Placed) error { busy = true; return nil })
+	err := model.Each(r, model.PlacedPrefix+node+"/", func(string, model.Placed) error { busy = true; return nil })
 	return busy, err
 }
 
 // Drain cordons a node and moves its regions away, or (drain false) takes that back.
 func (m *Manager) Drain(ctx context.Context, principal, requestID, node string, drain bool, reason string) (*apiv1.Node, error) {
-	if err := m.propose(ctx, principal, CmdNodeDrain, requestID, false, draining{Node: node, Drain: drain, Reason: reason}, nil); err != nil {
+	if err := m.propose(ctx, principal, lifecycle.CmdNodeDrain, requestID, false, lifecycle.Draining{Node: node, Drain: drain, Reason: reason}, nil); err != nil {
 		return nil, err
 	}
 	return m.nodeNow(ctx, node)
@@ -117,7 +120,7 @@ func (m *Manager) Drain(ctx context.Context, principal, requestID, node string, 
 
 // Label sets and removes an operator's labels of a node.
 func (m *Manager) Label(ctx context.Context, principal, requestID, node string, set map[string]string, remove []string) (*apiv1.Node, error) {
-	if err := m.propose(ctx, principal, CmdNodeLabel, requestID, false, labelling{Node: node, Set: set, Remove: remove}, nil); err != nil {
+	if err := m.propose(ctx, principal, lifecycle.CmdNodeLabel, requestID, false, lifecycle.Labelling{Node: node, Set: set, Remove: remove}, nil); err != nil {
 		return nil, err
 	}
 	return m.nodeNow(ctx, node)
@@ -134,23 +137,23 @@ func (m *Manager) nodeNow(ctx context.Context, node string) (*apiv1.Node, error)
 // PlacedOn returns the run and the slice of an attempt that is placed on a node and was not told to stop.
 //
 // Errors: errs.Denied otherwise, in the same words whatever the reason.
-func PlacedOn(r Reader, node string, key *apiv1.SliceKey) (*Spec, *SliceSpec, error) {
-	p, ok, err := load[Placed](r, placedKey(node, key.GetRun(), key.GetSlice()))
+func PlacedOn(r model.Reader, node string, key *apiv1.SliceKey) (*model.Spec, *model.SliceSpec, error) {
+	p, ok, err := model.Get[model.Placed](r, model.PlacedKey(node, key.GetRun(), key.GetSlice()))
 	if err != nil {
 		return nil, nil, err
 	}
 	if !ok || p.Epoch != key.GetEpoch() || p.Stop {
 		return nil, nil, errs.E(errs.Denied, "grant slice", "slice %s of run %s at epoch %d is not placed on node %s", key.GetSlice(), key.GetRun(), key.GetEpoch(), node)
 	}
-	spec, _, err := mustRun(r, "grant slice", key.GetRun())
+	spec, _, err := model.ReadRun(r, "grant slice", key.GetRun())
 	if err != nil {
 		return nil, nil, err
 	}
-	return &spec, spec.slice(key.GetSlice()), nil
+	return &spec, spec.Slice(key.GetSlice()), nil
 }
 
 // Granted returns the herd and the secrets of an attempt that is PlacedOn a node.
-func Granted(r Reader, node string, key *apiv1.SliceKey) (herd string, secrets []string, err error) {
+func Granted(r model.Reader, node string, key *apiv1.SliceKey) (herd string, secrets []string, err error) {
 	spec, slice, err := PlacedOn(r, node, key)
 	if err != nil {
 		return "", nil, err
@@ -163,12 +166,6 @@ func Granted(r Reader, node string, key *apiv1.SliceKey) (herd string, secrets [
 	return spec.Herd, secrets, nil
 }
 
-// HerdUsed returns what the placed slices of a herd request in sum.
-func HerdUsed(r Reader, herd string) (scheduler.Resources, error) {
-	u, _, err := load[scheduler.Resources](r, herdUsedPrefix+herd)
-	return u, err
-}
-
 // Host is a node that can run programs.
 type Host struct {
 	Name   string
@@ -178,10 +175,10 @@ type Host struct {
 }
 
 // Hosts lists the nodes that can run programs, by name.
-func Hosts(r Reader) (all []Host, err error) {
-	err = each(r, nodePrefix, func(key string, ns NodeState) error {
-		name := strings.TrimPrefix(key, nodePrefix)
-		if labels := ns.AllLabels(name); scheduler.HasLabel(labels, LabelJobs) {
+func Hosts(r model.Reader) (all []Host, err error) {
+	err = model.Each(r, model.NodePrefix, func(key string, ns model.NodeState) error {
+		name := strings.TrimPrefix(key, model.NodePrefix)
+		if labels := ns.AllLabels(name); scheduler.HasLabel(labels, model.LabelJobs) {
 			all = append(all, Host{name, ns.Excluded() == "", labels, ns.Offers()})
 		}
 		return nil
@@ -189,12 +186,14 @@ func Hosts(r Reader) (all []Host, err error) {
 	return all, err
 }
 
-// LicencesInUse returns the named resources that all placed slices hold together, which includes the licences.
-func LicencesInUse(r Reader) (scheduler.Named, error) {
-	var sum scheduler.Resources
-	err := each(r, herdUsedPrefix, func(_ string, used scheduler.Resources) error {
-		sum = sum.Plus(used)
-		return nil
+// HasRunOf reports whether a slice of one of owner's runs is placed on a node.
+func (m *Manager) HasRunOf(r model.Reader, node, owner string) (found bool, err error) {
+	r.Range(model.PlacedPrefix+node+"/", func(key string, _ barn.Value) bool {
+		_, run, _ := model.SplitPlaced(key)
+		var spec *model.Spec
+		spec, err = m.tables.Spec(r, run)
+		found = err == nil && spec.Owner == owner
+		return err == nil && !found
 	})
-	return sum.Named, err
+	return found, err
 }

@@ -7,6 +7,9 @@ import (
 
 	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/runs/runstest"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
 )
@@ -14,37 +17,37 @@ import (
 // A run goes on from what the last committed one has read. Of two that read the same, the one that ends last is not
 // committed, and leaves the position as it is.
 func TestPosition(t *testing.T) {
-	m := newMachine(t)
-	if err := m.b.Raise(t.Context(), 2); err != nil {
+	m := runstest.New(t)
+	if err := m.Barn.Raise(t.Context(), 2); err != nil {
 		t.Fatal(err)
 	}
-	m.must(t, CmdNodeSession, nodeHello{Node: "a", Boot: "b", Capacity: testCapacity})
-	m.must(t, CmdNodeHealth, nodeCondition{Node: "a", Boot: "b", Healthy: true})
-	list := func(n int) Part {
-		return Part{Block: "in", Slice: "list-in", Digest: "sha256:" + fmt.Sprintf("%064d", 10+n), Bytes: 1}
+	m.Must(t, lifecycle.CmdNodeSession, lifecycle.NodeHello{Node: "a", Boot: "b", Capacity: runstest.Capacity})
+	m.Must(t, lifecycle.CmdNodeHealth, lifecycle.NodeCondition{Node: "a", Boot: "b", Healthy: true})
+	list := func(n int) model.Part {
+		return model.Part{Block: "in", Slice: "list-in", Digest: "sha256:" + fmt.Sprintf("%064d", 10+n), Bytes: 1}
 	}
 	// begin has a run list its source, and returns what it goes on from.
 	begin := func(n int) string {
 		t.Helper()
 		run := fmt.Sprint("r", n)
-		m.must(t, artifacts.CmdRegister, map[string]any{"digest": list(n).Digest, "size": 1, "herd": "h"})
-		m.must(t, CmdSubmit, submission{Spec{ID: run, Name: "p", Herd: "h", BundleDigest: testBundle, Regions: 1, Slices: []SliceSpec{{Name: "list-in", List: "in", Resume: true}}}})
-		m.must(t, CmdPlace, placing{[]placedGroup{{Run: run, Epoch: 1, Assign: []scheduler.Assignment{{Slice: "list-in", Node: "a"}}}}})
-		m.must(t, CmdStatus, statusReport{Node: "a", Boot: "b", Slices: []sliceReport{{
-			Run: run, Slice: "list-in", Epoch: 1, Phase: SliceExited, Exit: &Exit{Reason: ExitSuccess}, Parts: []Part{list(n)},
+		m.Must(t, artifacts.CmdRegister, map[string]any{"digest": list(n).Digest, "size": 1, "herd": "h"})
+		m.Must(t, lifecycle.CmdSubmit, lifecycle.Submission{Spec: model.Spec{ID: run, Name: "p", Herd: "h", BundleDigest: runstest.Bundle, Regions: 1, Slices: []model.SliceSpec{{Name: "list-in", List: "in", Resume: true}}}})
+		m.Must(t, lifecycle.CmdPlace, lifecycle.Placement{Groups: []lifecycle.PlacedGroup{{Run: run, Epoch: 1, Assign: []scheduler.Assignment{{Slice: "list-in", Node: "a"}}}}})
+		m.Must(t, lifecycle.CmdStatus, lifecycle.StatusReport{Node: "a", Boot: "b", Slices: []lifecycle.SliceReport{{
+			Run: run, Slice: "list-in", Epoch: 1, Phase: model.SliceExited, Exit: &model.Exit{Reason: model.ExitSuccess}, Parts: []model.Part{list(n)},
 		}}})
-		v, err := m.b.View(t.Context(), barn.Stale)
+		v, err := m.Barn.View(t.Context(), barn.Stale)
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, st, err := mustRun(v, "test", run)
-		if err != nil || st.Phase != RunCommitting {
+		_, st, err := model.ReadRun(v, "test", run)
+		if err != nil || st.Phase != model.RunCommitting {
 			t.Fatalf("%+v, %v", st, err)
 		}
 		return st.Last["in"].Run
 	}
 	commit := func(n int) error {
-		return m.do(CmdCommit, manifest{Run: fmt.Sprint("r", n), Epochs: []uint64{1}, Parts: []Part{list(n)}}, nil)
+		return m.Do(lifecycle.CmdCommit, lifecycle.Manifest{Run: fmt.Sprint("r", n), Epochs: []uint64{1}, Parts: []model.Part{list(n)}}, nil)
 	}
 	if first, second := begin(1), begin(2); first != "" || second != "" {
 		t.Errorf("the first runs go on from %q and %q", first, second)
@@ -53,7 +56,7 @@ func TestPosition(t *testing.T) {
 		t.Fatal(err)
 	}
 	err := commit(2)
-	if e, ok := errors.AsType[*errs.Error](err); !ok || e.Field != fieldPosition {
+	if e, ok := errors.AsType[*errs.Error](err); !ok || e.Field != lifecycle.FieldPosition {
 		t.Fatalf("another run has read the same: %v", err)
 	}
 	if from := begin(3); from != "r1" {
@@ -62,12 +65,12 @@ func TestPosition(t *testing.T) {
 	if err := commit(3); err != nil {
 		t.Fatal(err)
 	}
-	v, err := m.b.View(t.Context(), barn.Stale)
+	v, err := m.Barn.View(t.Context(), barn.Stale)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for n, want := range map[int]bool{1: false, 2: false, 3: true} {
-		if artifacts.Referred(v, list(n).Digest, positionOwner(positionPrefix+"h/p/in")) != want {
+		if artifacts.Referred(v, list(n).Digest, lifecycle.PositionOwner(model.PositionPrefix+"h/p/in")) != want {
 			t.Errorf("the position refers to the list of run %d: %t", n, !want)
 		}
 	}

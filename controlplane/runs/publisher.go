@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 )
 
 // publisher has outputs published again that could not be: sooner at first, and then every few minutes, for as
@@ -26,31 +28,11 @@ const (
 	publishPauseMax = 5 * time.Minute
 )
 
-// publication is the payload of CmdPublish.
-type publication struct {
-	Run string `json:"run"`
-}
-
-// publishAgain places the publications of a run again that failed.
-func (h Hooks) publishAgain(tx *barn.Tx, m barn.Meta, p publication) (none, error) {
-	tx.Audit(map[string]string{"run": p.Run})
-	_, st, err := mustRun(tx, "publish", p.Run)
-	if err != nil || st.Phase != RunPublishing {
-		return none{}, err
-	}
-	for i := range st.Regions {
-		if st.Regions[i].Phase == RegionWaiting {
-			st.Regions[i].Phase, st.Regions[i].Queued = RegionPending, st.stamp(m.Time)
-		}
-	}
-	return none{}, store(tx, statePrefix+p.Run, st)
-}
-
 // all begins with every run that is being published.
 func (p *publisher) all(v barn.View) {
-	v.Range(livePrefix, func(key string, _ barn.Value) bool {
-		id := strings.TrimPrefix(key, livePrefix)
-		if val, ok := v.Get(statePrefix + id); ok {
+	v.Range(model.LivePrefix, func(key string, _ barn.Value) bool {
+		id := strings.TrimPrefix(key, model.LivePrefix)
+		if val, ok := v.Get(model.StatePrefix + id); ok {
 			p.changed(id, val.Data)
 		}
 		return true
@@ -59,17 +41,17 @@ func (p *publisher) all(v barn.View) {
 
 // changed looks at a run's new state.
 func (p *publisher) changed(run string, data []byte) {
-	if !bytes.Contains(data, []byte(RunPublishing)) {
+	if !bytes.Contains(data, []byte(model.RunPublishing)) {
 		return // as most are: not worth decoding
 	}
-	var st State
-	if json.Unmarshal(data, &st) != nil || st.Phase != RunPublishing {
+	var st model.State
+	if json.Unmarshal(data, &st) != nil || st.Phase != model.RunPublishing {
 		return // the committer reports what cannot be read
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, r := range st.Regions {
-		if _, ok := p.next[run]; !ok && r.Phase == RegionWaiting {
+		if _, ok := p.next[run]; !ok && r.Phase == model.RegionWaiting {
 			pause := min(publishPause<<min(r.Retries, 10), publishPauseMax)
 			p.next[run] = p.t.m.cfg.Clock.Now() + p.t.m.scaled(pause)
 		}
@@ -99,7 +81,7 @@ func (p *publisher) run(ctx context.Context) {
 			return
 		}
 		for _, run := range p.due() {
-			if err := p.t.m.propose(ctx, Principal, CmdPublish, "", false, publication{run}, nil); err != nil && ctx.Err() == nil {
+			if err := p.t.m.propose(ctx, lifecycle.Principal, lifecycle.CmdPublish, "", false, lifecycle.Publication{Run: run}, nil); err != nil && ctx.Err() == nil {
 				p.t.m.log.Warn("outputs are not published again yet", "run", run, "err", err)
 				p.mu.Lock()
 				p.next[run] = p.t.m.cfg.Clock.Now() + p.t.m.scaled(publishPause)

@@ -4,12 +4,13 @@ import (
 	"net"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/egress"
 )
 
 // reaches says whom the slices of a run may connect to, and why. The rules are those of the herd as they are now.
-func (m *Manager) reaches(r Reader, run string) ([]*apiv1.Reach, error) {
-	spec, err := m.tables.spec(r, run)
+func (m *Manager) reaches(r model.Reader, run string) ([]*apiv1.Reach, error) {
+	spec, err := m.tables.Spec(r, run)
 	if err != nil {
 		return nil, err
 	}
@@ -17,7 +18,7 @@ func (m *Manager) reaches(r Reader, run string) ([]*apiv1.Reach, error) {
 	for _, e := range spec.Edges {
 		out = append(out, &apiv1.Reach{Slice: e.From, To: e.To, Allowed: true, Why: "the pipeline sends rows there"})
 	}
-	if !spec.connects() {
+	if !spec.Connects() {
 		return out, nil
 	}
 	rules, err := m.cfg.Directory.Egress(r, spec.Herd)

@@ -6,51 +6,54 @@ import (
 	"testing"
 
 	"github.com/runink/runink/controlplane/artifacts"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/runs/runstest"
 	"github.com/runink/runink/controlplane/scheduler"
 )
 
 // Rows that another system refuses when they are published are an output of the run, and are not among those that the
 // sink has written.
 func TestRefusedRows(t *testing.T) {
-	m := withSinks(t, []Sink{{Block: "out"}, {Block: "bad", Rejected: true}}, SliceSpec{Name: "rows"}, SliceSpec{Name: "publish-out", Region: 1, Publish: "out", Letters: "bad"})
-	if err := m.b.Raise(t.Context(), 2); err != nil {
+	m := runstest.WithSinks(t, []model.Sink{{Block: "out"}, {Block: "bad", Rejected: true}}, model.SliceSpec{Name: "rows"}, model.SliceSpec{Name: "publish-out", Region: 1, Publish: "out", Letters: "bad"})
+	if err := m.Barn.Raise(t.Context(), 2); err != nil {
 		t.Fatal(err)
 	}
-	part := func(block string, rows int64) Part {
-		p := Part{Block: block, Rows: rows, Bytes: 10 * rows, Digest: fmt.Sprintf("sha256:%063d%d", rows, len(block))}
-		m.must(t, artifacts.CmdRegister, map[string]any{"digest": p.Digest, "size": p.Bytes, "herd": "h"})
+	part := func(block string, rows int64) model.Part {
+		p := model.Part{Block: block, Rows: rows, Bytes: 10 * rows, Digest: fmt.Sprintf("sha256:%063d%d", rows, len(block))}
+		m.Must(t, artifacts.CmdRegister, map[string]any{"digest": p.Digest, "size": p.Bytes, "herd": "h"})
 		return p
 	}
-	ends := func(slice string, region int, epoch uint64, counts map[string]Count, parts ...Part) {
+	ends := func(slice string, region int, epoch uint64, counts map[string]model.Count, parts ...model.Part) {
 		t.Helper()
-		m.must(t, CmdPlace, placing{[]placedGroup{{Run: "r", Region: region, Epoch: epoch, Assign: []scheduler.Assignment{{Slice: slice, Node: "a"}}}}})
-		m.must(t, CmdStatus, statusReport{Node: "a", Boot: "b", Slices: []sliceReport{{
-			Run: "r", Slice: slice, Epoch: epoch, Phase: SliceExited, Exit: &Exit{Reason: ExitSuccess}, Counts: counts, Parts: parts,
+		m.Must(t, lifecycle.CmdPlace, lifecycle.Placement{Groups: []lifecycle.PlacedGroup{{Run: "r", Region: region, Epoch: epoch, Assign: []scheduler.Assignment{{Slice: slice, Node: "a"}}}}})
+		m.Must(t, lifecycle.CmdStatus, lifecycle.StatusReport{Node: "a", Boot: "b", Slices: []lifecycle.SliceReport{{
+			Run: "r", Slice: slice, Epoch: epoch, Phase: model.SliceExited, Exit: &model.Exit{Reason: model.ExitSuccess}, Counts: counts, Parts: parts,
 		}}})
 	}
 	written, none := part("out", 9), part("bad", 0)
 	ends("publish-out", 1, 1, nil)
-	ends("rows", 0, 1, map[string]Count{"out": {In: 9, Out: 9}}, written, none)
-	v, st := m.run(t)
-	var tables decoded
-	commit, err := manifestOf(&tables, v, "r", &st)
+	ends("rows", 0, 1, map[string]model.Count{"out": {In: 9, Out: 9}}, written, none)
+	v, st := m.Run(t)
+	var tables model.Cache
+	commit, err := lifecycle.ManifestOf(&tables, v, "r", &st)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.must(t, CmdCommit, commit)
+	m.Must(t, lifecycle.CmdCommit, commit)
 	refusedRows := part("bad", 2)
-	ends("publish-out", 1, 2, map[string]Count{"out": {Rejected: map[string]int64{refused: 2}}, "bad": {In: 2, Out: 2}}, refusedRows)
-	v, st = m.run(t)
-	if st.Phase != RunSucceeded || len(st.Outputs) != 2 || len(st.Outputs[0].Parts) != 1 {
+	ends("publish-out", 1, 2, map[string]model.Count{"out": {Rejected: map[string]int64{refused: 2}}, "bad": {In: 2, Out: 2}}, refusedRows)
+	v, st = m.Run(t)
+	if st.Phase != model.RunSucceeded || len(st.Outputs) != 2 || len(st.Outputs[0].Parts) != 1 {
 		t.Fatalf("%+v", st)
 	}
-	if i := slices.IndexFunc(st.Outputs[1].Parts, func(p Part) bool { return p.Digest == refusedRows.Digest && p.Slice == "publish-out" }); i != 1 {
+	if i := slices.IndexFunc(st.Outputs[1].Parts, func(p model.Part) bool { return p.Digest == refusedRows.Digest && p.Slice == "publish-out" }); i != 1 {
 		t.Errorf("the dead letter has the parts %+v", st.Outputs[1].Parts)
 	}
 	if !artifacts.Referred(v, refusedRows.Digest, "r") {
 		t.Error("the refused rows can be collected")
 	}
-	all, err := tables.allSlices(v, "r")
+	all, err := tables.AllSlices(v, "r")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/runink/runink/controlplane/retention"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 )
 
 // How often old runs are looked for, and how many of them one entry deletes.
@@ -16,7 +18,7 @@ const (
 
 // Retain deletes ended runs and lineage that retention keeps no longer, until ctx ends. It runs on the
 // leader. lineage names the oldest records.
-func (m *Manager) Retain(ctx context.Context, lineage func(r Reader, before time.Time, limit int) ([]string, error)) error {
+func (m *Manager) Retain(ctx context.Context, lineage func(r model.Reader, before time.Time, limit int) ([]string, error)) error {
 	var runs, records retention.Cutoff
 	for {
 		select {
@@ -30,7 +32,7 @@ func (m *Manager) Retain(ctx context.Context, lineage func(r Reader, before time
 	}
 }
 
-func (m *Manager) retainOnce(ctx context.Context, now time.Time, runs, records *retention.Cutoff, lineage func(Reader, time.Time, int) ([]string, error)) error {
+func (m *Manager) retainOnce(ctx context.Context, now time.Time, runs, records *retention.Cutoff, lineage func(model.Reader, time.Time, int) ([]string, error)) error {
 	v, err := m.stale(ctx)
 	if err != nil || v.StateVersion() < 2 { // the release before deletes nothing
 		return err
@@ -46,9 +48,9 @@ func (m *Manager) retainOnce(ctx context.Context, now time.Time, runs, records *
 		if err != nil {
 			return err
 		}
-		var done deleted
+		var done lifecycle.Deleted
 		if len(old) > 0 {
-			if err := m.propose(ctx, Principal, CmdDelete, "", true, deletion{Runs: old, Old: true}, &done); err != nil {
+			if err := m.propose(ctx, lifecycle.Principal, lifecycle.CmdDelete, "", true, lifecycle.Deletion{Runs: old, Old: true}, &done); err != nil {
 				return err
 			}
 		}
@@ -67,7 +69,7 @@ func (m *Manager) retainOnce(ctx context.Context, now time.Time, runs, records *
 		if err != nil || len(old) == 0 {
 			return err
 		}
-		if err := m.propose(ctx, Principal, CmdForget, "", true, forgetting{Runs: old}, nil); err != nil {
+		if err := m.propose(ctx, lifecycle.Principal, lifecycle.CmdForget, "", true, lifecycle.Forgetting{Runs: old}, nil); err != nil {
 			return err
 		}
 	}
@@ -91,7 +93,7 @@ func (m *Manager) oldRuns(ctx context.Context, number int64, before time.Time, a
 		if int64(all-i) > number {
 			continue
 		}
-		st, err := m.tables.state(v, id)
+		st, err := m.tables.State(v, id)
 		if err != nil {
 			return nil, err
 		}

@@ -13,33 +13,36 @@ import (
 	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/retention"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/runs/runstest"
 	"github.com/runink/runink/internal/errs"
 )
 
-func (m *machine) ended(t *testing.T, id string) {
+func ended(m *runstest.Machine, t *testing.T, id string) {
 	t.Helper()
-	m.must(t, CmdSubmit, submission{Spec{ID: id, Name: "t", Herd: "h", BundleDigest: testBundle, Regions: 1, Slices: []SliceSpec{{Name: "s"}}}})
-	m.must(t, CmdCancel, cancellation{id})
+	m.Must(t, lifecycle.CmdSubmit, lifecycle.Submission{Spec: model.Spec{ID: id, Name: "t", Herd: "h", BundleDigest: runstest.Bundle, Regions: 1, Slices: []model.SliceSpec{{Name: "s"}}}})
+	m.Must(t, lifecycle.CmdCancel, lifecycle.Cancellation{Run: id})
 }
 
 // A deleted run leaves nothing in any table, and one that is not over stays.
 func TestDeletedRunLeavesNothing(t *testing.T) {
-	m := newMachine(t)
-	if err := m.do(CmdDelete, deletion{Runs: []string{"x"}}, nil); !errors.Is(err, errs.Conflict) {
+	m := runstest.New(t)
+	if err := m.Do(lifecycle.CmdDelete, lifecycle.Deletion{Runs: []string{"x"}}, nil); !errors.Is(err, errs.Conflict) {
 		t.Errorf("before the cluster has state version 2: %v", err)
 	}
-	if err := m.b.Raise(t.Context(), 2); err != nil {
+	if err := m.Barn.Raise(t.Context(), 2); err != nil {
 		t.Fatal(err)
 	}
-	m.ended(t, "old")
-	m.must(t, CmdSubmit, submission{Spec{ID: "live", Name: "t", Herd: "h", BundleDigest: testBundle, Regions: 1, Slices: []SliceSpec{{Name: "s"}}}})
+	ended(m, t, "old")
+	m.Must(t, lifecycle.CmdSubmit, lifecycle.Submission{Spec: model.Spec{ID: "live", Name: "t", Herd: "h", BundleDigest: runstest.Bundle, Regions: 1, Slices: []model.SliceSpec{{Name: "s"}}}})
 	for id, kind := range map[string]errs.Kind{"live": errs.Conflict, "none": errs.NotFound} {
-		if err := m.do(CmdDelete, deletion{Runs: []string{id}}, nil); !errors.Is(err, kind) {
+		if err := m.Do(lifecycle.CmdDelete, lifecycle.Deletion{Runs: []string{id}}, nil); !errors.Is(err, kind) {
 			t.Errorf("deleting %s: %v", id, err)
 		}
 	}
-	m.must(t, CmdDelete, deletion{Runs: []string{"old"}})
-	v, err := m.b.View(t.Context(), barn.Stale)
+	m.Must(t, lifecycle.CmdDelete, lifecycle.Deletion{Runs: []string{"old"}})
+	v, err := m.Barn.View(t.Context(), barn.Stale)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +52,7 @@ func TestDeletedRunLeavesNothing(t *testing.T) {
 		}
 		return true
 	})
-	if !artifacts.Referred(v, testBundle, "live") {
+	if !artifacts.Referred(v, runstest.Bundle, "live") {
 		t.Error("the bundle of the other run is not referred to any more")
 	}
 }
@@ -57,21 +60,21 @@ func TestDeletedRunLeavesNothing(t *testing.T) {
 // Retention keeps the newest ended runs, deletes what is old once the clock is confirmed, and never a run
 // that goes on.
 func TestRetention(t *testing.T) {
-	m := newMachine(t)
-	if err := m.b.Raise(t.Context(), 2); err != nil {
+	m := runstest.New(t)
+	if err := m.Barn.Raise(t.Context(), 2); err != nil {
 		t.Fatal(err)
 	}
-	mgr := New(Config{Barn: m.b, Directory: testDirectory()})
-	m.must(t, CmdSubmit, submission{Spec{ID: "a-live", Name: "t", Herd: "h", BundleDigest: testBundle, Regions: 1, Slices: []SliceSpec{{Name: "s"}}}})
+	mgr := New(Config{Barn: m.Barn, Directory: runstest.Directory()})
+	m.Must(t, lifecycle.CmdSubmit, lifecycle.Submission{Spec: model.Spec{ID: "a-live", Name: "t", Herd: "h", BundleDigest: runstest.Bundle, Regions: 1, Slices: []model.SliceSpec{{Name: "s"}}}})
 	for i := range 103 {
-		m.ended(t, fmt.Sprintf("r%03d", i))
+		ended(m, t, fmt.Sprintf("r%03d", i))
 	}
 	runsKept, hour := int64(100), int64(3600)
-	m.must(t, retention.CmdSet, retention.Change{RunSeconds: &hour})
-	m.must(t, retention.CmdSet, retention.Change{Runs: &runsKept}) // the age stays
+	m.Must(t, retention.CmdSet, retention.Change{RunSeconds: &hour})
+	m.Must(t, retention.CmdSet, retention.Change{Runs: &runsKept}) // the age stays
 	var runs, records retention.Cutoff
-	lineage := func(Reader, time.Time, int) ([]string, error) { return nil, nil }
-	left := func() []string { return idsOf(t, mgr, m.b, &apiv1.ListRunsRequest{Limit: 1000}, "") }
+	lineage := func(model.Reader, time.Time, int) ([]string, error) { return nil, nil }
+	left := func() []string { return idsOf(t, mgr, m.Barn, &apiv1.ListRunsRequest{Limit: 1000}, "") }
 	now := time.Now()
 	for _, step := range []struct {
 		after time.Duration

@@ -2,14 +2,15 @@ package runs
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/base32"
-	"encoding/binary"
 	"encoding/json"
+	"io"
 	"time"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/admission"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
@@ -30,14 +31,14 @@ func (m *Manager) Submit(ctx context.Context, principal string, req *apiv1.Submi
 	if err != nil {
 		return nil, err
 	}
-	if data, same, ok := v.Answer(ctx, CmdSubmit, principal, req.RequestId); ok && !req.DryRun {
+	if data, same, ok := v.Answer(ctx, lifecycle.CmdSubmit, principal, req.RequestId); ok && !req.DryRun {
 		if !same {
 			return nil, errs.E(errs.Conflict, op, "the request id was used for another submission, of another bundle, herd, input or parameter").
 				WithField("request_id").WithHint("use a new request id for each run")
 		}
 		return m.submitted(v, data)
 	}
-	if err := stored(v, op, "bundle_digest", req.Herd, req.BundleDigest, -1); err != nil {
+	if err := admission.RequireStored(v, op, "bundle_digest", req.Herd, req.BundleDigest, -1); err != nil {
 		if _, ok, herr := m.cfg.Directory.Herd(v, req.Herd); herr == nil && !ok {
 			return nil, errs.E(errs.NotFound, op, "there is no herd %q", req.Herd).WithField("herd").
 				WithHint("`runink herd list` shows them; an operator makes one with `runink herd put %s`", req.Herd)
@@ -48,29 +49,29 @@ func (m *Manager) Submit(ctx context.Context, principal string, req *apiv1.Submi
 	if err != nil {
 		return nil, err
 	}
-	if err := (Hooks{Directory: m.cfg.Directory}).admissible(v, spec); err != nil {
+	if err := admission.Check(m.cfg.Directory, v, spec); err != nil {
 		return nil, err
 	}
 	if req.DryRun {
 		return m.onPaper(v, principal, spec)
 	}
-	if spec.ID, err = newRunID(time.Now()); err != nil {
+	if spec.ID, err = model.NewRunID(time.Now()); err != nil {
 		return nil, err
 	}
-	if spec.seals {
-		if spec.SealKey, err = m.cfg.HerdKey(ctx, Principal, spec.Herd); err != nil {
+	if spec.Seals {
+		if spec.SealKey, err = m.cfg.HerdKey(ctx, lifecycle.Principal, spec.Herd); err != nil {
 			return nil, err
 		}
 	}
-	if spec.Trace, err = newTrace(ctx, v, received); err != nil {
+	if spec.Trace, err = admission.NewTrace(ctx, v, received); err != nil {
 		return nil, err
 	}
 	var res json.RawMessage
 	version := uint16(1)
-	if spec.connects() || spec.Trace != nil {
+	if spec.Connects() || spec.Trace != nil {
 		version = 2
 	}
-	if err := m.proposeAs(ctx, version, principal, CmdSubmit, req.RequestId, false, submission{*spec}, &res); err != nil {
+	if err := m.proposeAs(ctx, version, principal, lifecycle.CmdSubmit, req.RequestId, false, lifecycle.Submission{Spec: *spec}, &res); err != nil {
 		return nil, err
 	}
 	if err := fault.Hit("runs.submit.committed", req.Herd); err != nil {
@@ -84,53 +85,48 @@ func (m *Manager) Submit(ctx context.Context, principal string, req *apiv1.Submi
 
 // submitted returns the run that a submission made.
 func (m *Manager) submitted(v barn.View, answer []byte) (*apiv1.Run, error) {
-	var res submitted
+	var res lifecycle.Submitted
 	if err := json.Unmarshal(answer, &res); err != nil {
-		return nil, errs.E(errs.Internal, "decode result of "+CmdSubmit, "%w", err)
+		return nil, errs.E(errs.Internal, "decode result of "+lifecycle.CmdSubmit, "%w", err)
 	}
 	return m.get(v, res.Run)
 }
 
 // specOf reads the bundle that a request names.
-func (m *Manager) specOf(ctx context.Context, req *apiv1.SubmitRunRequest) (*Spec, error) {
+func (m *Manager) specOf(ctx context.Context, req *apiv1.SubmitRunRequest) (*model.Spec, error) {
 	p, err := m.plan(ctx, "submit run", req.BundleDigest)
 	if err != nil {
 		return nil, err
 	}
-	s, err := newSpec(req, p)
+	s, err := admission.NewSpec(req, p)
 	if err == nil && m.cfg.OneNode {
-		s.waive()
+		admission.Waive(s)
 	}
 	return s, err
 }
 
 // onPaper says where a run would be placed now. It records nothing.
-func (m *Manager) onPaper(v barn.View, principal string, spec *Spec) (*apiv1.Run, error) {
+func (m *Manager) onPaper(v barn.View, principal string, spec *model.Spec) (*apiv1.Run, error) {
 	spec.ID, spec.Owner = "dry-run", principal
-	st := State{Phase: RunPending, Regions: make([]RegionState, spec.Regions)}
+	st := model.State{Phase: model.RunPending, Regions: make([]model.RegionState, spec.Regions)}
 	for i := range st.Regions {
-		st.Regions[i] = RegionState{Epoch: 1, Phase: RegionPending}
+		st.Regions[i] = model.RegionState{Epoch: 1, Phase: model.RegionPending}
 	}
 	t, err := m.leading("submit run")
 	if err != nil {
 		return nil, err
 	}
-	p := &placer{t: t}
-	if err := p.load(v); err != nil {
+	placed, unplaced, err := t.placement.Try(v, spec)
+	if err != nil {
 		return nil, err
 	}
-	var groups []scheduler.Group
-	for i := range st.Regions {
-		groups = append(groups, groupOf(spec, i))
-	}
-	placed, unplaced := scheduler.Place(p.st, groups)
 	out, err := toRun(&m.tables, v, spec, &st, 0, true)
 	if err != nil {
 		return nil, err
 	}
 	for _, pl := range placed {
 		r := out.Regions[pl.Region]
-		r.State = RegionPlaced
+		r.State = model.RegionPlaced
 		for _, a := range pl.Assign {
 			r.Slices = append(r.Slices, &apiv1.RunSlice{Name: a.Slice, Node: a.Node})
 		}
@@ -141,36 +137,21 @@ func (m *Manager) onPaper(v barn.View, principal string, spec *Spec) (*apiv1.Run
 	return out, nil
 }
 
-// runAlphabet is Crockford's base 32 in lower case: it sorts like the numbers it encodes.
-var runAlphabet = base32.NewEncoding("0123456789abcdefghjkmnpqrstvwxyz").WithPadding(base32.NoPadding)
-
-// newRunID draws an id of 16 characters that sorts by time: 40 bits of seconds, 40 random.
-func newRunID(now time.Time) (string, error) {
-	var b [10]byte
-	if _, err := rand.Read(b[5:]); err != nil {
-		return "", errs.E(errs.Internal, "draw run id", "%w", err)
-	}
-	var sec [8]byte
-	binary.BigEndian.PutUint64(sec[:], uint64(now.Unix()))
-	copy(b[:5], sec[3:])
-	return runAlphabet.EncodeToString(b[:]), nil
-}
-
 // HerdOf returns the herd of a run, for authorization.
-func (m *Manager) HerdOf(r Reader, id string) (string, error) {
-	s, ok, err := m.tables.specs.get(r, specPrefix+id)
+func (m *Manager) HerdOf(r model.Reader, id string) (string, error) {
+	s, ok, err := m.tables.Specs.Get(r, model.SpecPrefix+id)
 	switch {
 	case err != nil:
 		return "", err
 	case !ok:
-		return "", noRun("read run", id)
+		return "", model.NoRun("read run", id)
 	}
 	return s.Herd, nil
 }
 
 // IsDeadLetter reports whether an output of a run is a dead-letter file.
-func IsDeadLetter(r Reader, id, block string) (bool, error) {
-	s, _, err := mustRun(r, "read run", id)
+func IsDeadLetter(r model.Reader, id, block string) (bool, error) {
+	s, _, err := model.ReadRun(r, "read run", id)
 	for _, x := range s.Sinks {
 		if x.Block == block {
 			return x.Rejected, err
@@ -194,11 +175,11 @@ func (m *Manager) Show(ctx context.Context, v barn.View, id string) (*apiv1.Run,
 
 func (m *Manager) get(v barn.View, id string) (*apiv1.Run, error) {
 	const op = "read run"
-	spec, st, err := m.tables.run(v, op, id)
+	spec, st, err := m.tables.Run(v, op, id)
 	if err != nil {
 		return nil, err
 	}
-	val, _ := v.Get(statePrefix + id)
+	val, _ := v.Get(model.StatePrefix + id)
 	out, err := toRun(&m.tables, v, spec, &st, val.Rev, false)
 	if err != nil {
 		return nil, err
@@ -211,17 +192,17 @@ func (m *Manager) get(v barn.View, id string) (*apiv1.Run, error) {
 // the leader does.
 func (m *Manager) addReason(r *apiv1.Run) {
 	t, err := m.leading("read run")
-	if err != nil || r.State != RunPending && r.State != RunRunning {
+	if err != nil || r.State != model.RunPending && r.State != model.RunRunning {
 		return
 	}
-	if why, _ := t.why.summary(r.Id); why != "" {
+	if why, _ := t.placement.Summary(r.Id); why != "" {
 		r.Reason = why
 	}
 }
 
 // Cancel ends a run. Conflict if it has ended otherwise, or is being committed.
 func (m *Manager) Cancel(ctx context.Context, principal, requestID, id string) (*apiv1.Run, error) {
-	if err := m.propose(ctx, principal, CmdCancel, requestID, true, cancellation{id}, nil); err != nil {
+	if err := m.propose(ctx, principal, lifecycle.CmdCancel, requestID, true, lifecycle.Cancellation{Run: id}, nil); err != nil {
 		return nil, err
 	}
 	v, err := m.stale(ctx)
@@ -236,7 +217,7 @@ func (m *Manager) Cancel(ctx context.Context, principal, requestID, id string) (
 //
 // Errors: Conflict if it is not over.
 func (m *Manager) Delete(ctx context.Context, principal, requestID, id string) error {
-	return m.propose(ctx, principal, CmdDelete, requestID, true, deletion{Runs: []string{id}}, nil)
+	return m.propose(ctx, principal, lifecycle.CmdDelete, requestID, true, lifecycle.Deletion{Runs: []string{id}}, nil)
 }
 
 // Explain says why the pending regions of a run are not placed, as of the last placement
@@ -246,7 +227,7 @@ func (m *Manager) Explain(v barn.View, id string) (*apiv1.ExplainRunResponse, er
 	if err != nil {
 		return nil, err
 	}
-	_, st, err := mustRun(v, "explain run", id)
+	_, st, err := model.ReadRun(v, "explain run", id)
 	if err != nil {
 		return nil, err
 	}
@@ -254,7 +235,7 @@ func (m *Manager) Explain(v barn.View, id string) (*apiv1.ExplainRunResponse, er
 	if st.Reason != "" {
 		out.Summary += ": " + st.Reason
 	}
-	why, _ := t.why.of(id)
+	why := t.placement.Why(id)
 	for i, u := range why {
 		if i == 0 {
 			out.Summary = u.Summary
@@ -271,11 +252,29 @@ func (m *Manager) Explain(v barn.View, id string) (*apiv1.ExplainRunResponse, er
 	for i, r := range st.Regions {
 		switch {
 		case len(why) > 0 || st.Final():
-		case r.Phase == RegionStopping:
-			out.Summary = "region " + regionID(id, i) + " waits until every slice of its last attempt is known to be dead"
-		case r.Phase == RegionWaiting && st.Phase != RunPublishing && st.Program == nil:
-			out.Summary = "region " + regionID(id, i) + " waits until it is listed what there is to read"
+		case r.Phase == model.RegionStopping:
+			out.Summary = "region " + model.RegionID(id, i) + " waits until every slice of its last attempt is known to be dead"
+		case r.Phase == model.RegionWaiting && st.Phase != model.RunPublishing && st.Program == nil:
+			out.Summary = "region " + model.RegionID(id, i) + " waits until it is listed what there is to read"
 		}
 	}
 	return out, nil
+}
+
+// Decisions writes the last n placement decisions of this leadership (0: all that are kept),
+// oldest first, a JSON object a line: scheduler.Decision.
+//
+// Errors: Unavailable if this replica does not lead; ctx's, and w's.
+func (m *Manager) Decisions(ctx context.Context, n int, w io.Writer) error {
+	t, err := m.leading("read decisions")
+	if err != nil {
+		return err
+	}
+	enc := json.NewEncoder(w)
+	return t.placement.Decisions(n, func(d *scheduler.Decision) error {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		return errs.Wrap("write decision", enc.Encode(d))
+	})
 }

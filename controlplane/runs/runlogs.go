@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -40,7 +41,7 @@ func (m *Manager) Logs(ctx context.Context, req *apiv1.RunLogsRequest, send func
 	if err != nil {
 		return err
 	}
-	spec, _, err := mustRun(v, op, req.Id)
+	spec, _, err := model.ReadRun(v, op, req.Id)
 	if err != nil {
 		return err
 	}
@@ -93,29 +94,29 @@ func (l *runLog) copy(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		st, _, err := load[State](v, statePrefix+l.run)
+		st, _, err := model.Get[model.State](v, model.StatePrefix+l.run)
 		if err != nil {
 			return err
 		}
-		s, _, err := load[SliceState](v, sliceKey(l.run, l.slice))
+		s, _, err := model.Get[model.SliceState](v, model.SliceKey(l.run, l.slice))
 		if err != nil {
 			return err
 		}
 		if reading == 0 {
 			if reading = s.Epoch; l.all {
-				reading = s.following(0)
+				reading = s.Following(0)
 			}
 		}
-		node, former, ok := s.attempt(reading)
+		node, former, ok := s.NodeOfAttempt(reading)
 		if !ok && l.epoch == 0 { // so long ago by now that its place is forgotten (keepFormer)
-			reading, at, again = s.following(reading), 0, 0
+			reading, at, again = s.Following(reading), 0, 0
 			continue
 		}
 		if !ok {
 			return errs.E(errs.NotFound, "read logs", "slice %s had no attempt %d on a node, or it is too long ago; the newest is %d", l.slice, reading, s.Epoch).
 				WithField("epoch").WithHint("runink ps %s", l.run)
 		}
-		over := former || s.Phase == SliceExited || st.Final()
+		over := former || s.Phase == model.SliceExited || st.Final()
 		if node != "" {
 			at, err = l.read(ctx, node, reading, at, l.follow && !former)
 			away := errors.Is(err, errs.Unavailable) || errors.Is(err, errs.NotFound)
@@ -124,7 +125,7 @@ func (l *runLog) copy(ctx context.Context) error {
 				// its node well and asked again, is lost with that, or older than the node keeps.
 				again++
 				if !errors.Is(err, errs.Unavailable) || !l.t.leases.holds(node) || again > formerTries {
-					reading, at, again = s.following(reading), 0, 0
+					reading, at, again = s.Following(reading), 0, 0
 				} else if err := l.pause(ctx); err != nil {
 					return err
 				}
@@ -134,7 +135,7 @@ func (l *runLog) copy(ctx context.Context) error {
 			switch {
 			case err == nil && former:
 				return nil
-			case err == nil && over && (st.Final() || l.epoch != 0 || s.Exit != nil && s.Exit.Reason == ExitSuccess):
+			case err == nil && over && (st.Final() || l.epoch != 0 || s.Exit != nil && s.Exit.Reason == model.ExitSuccess):
 				return nil
 			case err != nil && (!l.follow || !waits || st.Final()):
 				return err

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/runink/runink/controlplane/runs/model"
+
 	apiv1 "github.com/runink/runink/api/runink/v1"
 )
 
@@ -85,7 +87,7 @@ func Sort(runs []*apiv1.Run, order string) {
 	keys := make(map[*apiv1.Run]listed, len(runs))
 	for _, r := range runs {
 		keys[r] = listed{
-			key:  newestKey(&Spec{ID: r.Id, Submitted: fromTime(r.Submitted)}),
+			key:  model.NewestKey(&model.Spec{ID: r.Id, Submitted: fromTime(r.Submitted)}),
 			herd: r.Herd, phase: r.State, name: r.Name, took: took(fromTime(r.Started), fromTime(r.Ended)),
 		}
 	}

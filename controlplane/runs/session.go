@@ -13,6 +13,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
 )
@@ -66,14 +68,14 @@ type session struct {
 
 	mu        sync.Mutex
 	outbox    outbox
-	pending   map[attemptKey]*apiv1.SliceStatus
+	pending   map[lifecycle.AttemptKey]*apiv1.SliceStatus
 	seq       uint64 // of the newest report in pending
 	healthy   *bool  // as recorded; nil: not yet
 	unhealthy string // the reason, as recorded
-	knows     map[attemptKey]bool
-	acked     []attemptKey        // not known to be forgotten by the agent
-	ackedTo   uint64              // how many were acknowledged so far, the last of acked included
-	recorded  map[attemptKey]bool // acked, as a set
+	knows     map[lifecycle.AttemptKey]bool
+	acked     []lifecycle.AttemptKey        // not known to be forgotten by the agent
+	ackedTo   uint64                        // how many were acknowledged so far, the last of acked included
+	recorded  map[lifecycle.AttemptKey]bool // acked, as a set
 }
 
 type beat struct {
@@ -121,7 +123,7 @@ func (m *Manager) Session(stream AgentStream, node, key string) error {
 	s := &session{
 		t: t, node: node, key: key, boot: hello.BootId, program: hello.Program, end: end, done: make(chan struct{}),
 		beats: make(chan beat, 1), out: make(chan struct{}, 1), report: make(chan struct{}, 1),
-		pending: map[attemptKey]*apiv1.SliceStatus{}, knows: map[attemptKey]bool{}, recorded: map[attemptKey]bool{},
+		pending: map[lifecycle.AttemptKey]*apiv1.SliceStatus{}, knows: map[lifecycle.AttemptKey]bool{}, recorded: map[lifecycle.AttemptKey]bool{},
 	}
 	defer close(s.done)
 	if err := t.attach(ctx, s); err != nil {
@@ -158,13 +160,13 @@ func (s *session) open(ctx context.Context, hello *apiv1.Hello) error {
 	if err := s.t.leases.watch(s.node, s.boot, key, busy, s.t.m.cfg.Clock.Now()); err != nil {
 		return err
 	}
-	p := nodeHello{
+	p := lifecycle.NodeHello{
 		Node: s.node, Boot: s.boot, Key: key, Version: hello.Version, Image: hello.ImageDigest,
 		Capacity: scheduler.ResourcesOf(hello.Capacity), NotEnforced: hello.NotEnforced, Failing: hello.Failing,
 		Addresses: hello.Addresses, WireGuard: hello.WireguardKey,
 	}
 	if hello.Jobs {
-		p.Labels = map[string]string{LabelJobs: "true"}
+		p.Labels = map[string]string{model.LabelJobs: "true"}
 	}
 	for _, st := range hello.Slices {
 		k := keyOf(st)
@@ -175,7 +177,7 @@ func (s *session) open(ctx context.Context, hello *apiv1.Hello) error {
 	if p.Capacity.Named = ""; len(hello.Gpus) > 0 && v.StateVersion() >= 2 {
 		version, p.GPUs = 2, hello.Gpus
 	}
-	if err := s.t.m.proposeAs(ctx, version, "node:"+s.node, CmdNodeSession, "", true, p, nil); err != nil {
+	if err := s.t.m.proposeAs(ctx, version, "node:"+s.node, lifecycle.CmdNodeSession, "", true, p, nil); err != nil {
 		return err
 	}
 	s.t.m.log.Info("session opened", "node", s.node, "boot", s.boot, "slices", len(hello.Slices))
@@ -275,7 +277,7 @@ func (s *session) acknowledge(ctx context.Context) error {
 		if !change {
 			continue
 		}
-		if err := s.t.m.propose(ctx, "node:"+s.node, CmdNodeHealth, "", true, nodeCondition{
+		if err := s.t.m.propose(ctx, "node:"+s.node, lifecycle.CmdNodeHealth, "", true, lifecycle.NodeCondition{
 			Node: s.node, Boot: s.boot, Healthy: b.msg.Healthy, Reason: b.msg.UnhealthyReason,
 		}, nil); err != nil {
 			return err
@@ -291,7 +293,7 @@ func (s *session) addReport(r *apiv1.StatusReport) {
 	s.mu.Lock()
 	for _, st := range r.Slices {
 		k := keyOf(st)
-		if old := s.pending[k]; old != nil && old.Phase == SliceExited {
+		if old := s.pending[k]; old != nil && old.Phase == model.SliceExited {
 			continue // the end is the last word, in whatever order reports come
 		}
 		s.pending[k] = st
@@ -312,7 +314,7 @@ func (s *session) flush(ctx context.Context) error {
 		}
 		s.mu.Lock()
 		all, seq := s.pending, s.seq
-		s.pending = map[attemptKey]*apiv1.SliceStatus{}
+		s.pending = map[lifecycle.AttemptKey]*apiv1.SliceStatus{}
 		s.mu.Unlock()
 		if err := s.record(ctx, all); err != nil {
 			if ctx.Err() != nil {
@@ -322,7 +324,7 @@ func (s *session) flush(ctx context.Context) error {
 		}
 		s.mu.Lock()
 		for k, st := range all {
-			if st.Phase == SliceExited && !s.recorded[k] {
+			if st.Phase == model.SliceExited && !s.recorded[k] {
 				s.acked = append(s.acked, k)
 				s.ackedTo++
 				s.recorded[k] = true
@@ -365,24 +367,24 @@ func (s *session) dropAcked(n int) {
 	s.acked = slices.Delete(s.acked, 0, n)
 }
 
-func (s *session) record(ctx context.Context, all map[attemptKey]*apiv1.SliceStatus) error {
+func (s *session) record(ctx context.Context, all map[lifecycle.AttemptKey]*apiv1.SliceStatus) error {
 	v, err := s.t.m.stale(ctx)
 	if err != nil {
 		return err
 	}
 	version := min(v.StateVersion(), 2)
-	reports := make([]sliceReport, 0, len(all))
+	reports := make([]lifecycle.SliceReport, 0, len(all))
 	for _, st := range all {
 		r := fromStatus(st)
 		r.Silent = r.Silent && version >= 2 // a replica of the release before would leave it out of its state
-		if spec, ok, err := s.t.m.tables.specs.get(v, specPrefix+st.Run); err != nil {
+		if spec, ok, err := s.t.m.tables.Specs.Get(v, model.SpecPrefix+st.Run); err != nil {
 			return err
 		} else if ok && spec.Trace != nil {
 			r.Times = nodeTimesOf(st)
 		}
 		reports = append(reports, r)
 	}
-	slices.SortFunc(reports, func(a, b sliceReport) int { return compareReports(&a, &b) })
+	slices.SortFunc(reports, func(a, b lifecycle.SliceReport) int { return compareReports(&a, &b) })
 	for len(reports) > 0 {
 		n, err := fitting(reports)
 		if err != nil {
@@ -390,7 +392,7 @@ func (s *session) record(ctx context.Context, all map[attemptKey]*apiv1.SliceSta
 		}
 		part := reports[:n]
 		reports = reports[n:]
-		if err := s.t.m.proposeAs(ctx, version, "node:"+s.node, CmdStatus, "", true, statusReport{Node: s.node, Boot: s.boot, Slices: part}, nil); err != nil {
+		if err := s.t.m.proposeAs(ctx, version, "node:"+s.node, lifecycle.CmdStatus, "", true, lifecycle.StatusReport{Node: s.node, Boot: s.boot, Slices: part}, nil); err != nil {
 			return err
 		}
 	}
@@ -398,12 +400,12 @@ func (s *session) record(ctx context.Context, all map[attemptKey]*apiv1.SliceSta
 }
 
 // fitting says how many of the first reports go into one entry, at least one.
-func fitting(reports []sliceReport) (int, error) {
+func fitting(reports []lifecycle.SliceReport) (int, error) {
 	size := 0
 	for i := range reports {
 		b, err := json.Marshal(&reports[i])
 		if err != nil {
-			return 0, errs.E(errs.Internal, "encode "+CmdStatus, "%w", err)
+			return 0, errs.E(errs.Internal, "encode "+lifecycle.CmdStatus, "%w", err)
 		}
 		if size += len(b); i == slicesPerEntry || i > 0 && size > bytesPerEntry {
 			return i, nil

@@ -17,6 +17,9 @@ import (
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/runs/runstest"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -88,7 +91,7 @@ func within[T any](t *testing.T, what string, c <-chan T) (v T) {
 // An agent that stopped reading its stream (hung, or cut off without a word) holds up neither
 // its node's next session nor the end of the leadership.
 func TestDeafAgentHoldsUpNothing(t *testing.T) {
-	mgr := New(Config{Barn: newMachine(t).b, Directory: testDirectory()})
+	mgr := New(Config{Barn: runstest.New(t).Barn, Directory: runstest.Directory()})
 	tm := &term{m: mgr, ctx: t.Context(), leases: newLeases(mgr.cfg.Timing), logs: newLogRelay(), sessions: map[string]*session{}}
 	mgr.setTerm(tm)
 
@@ -130,7 +133,7 @@ func (o overGRPC) Session(stream grpc.BidiStreamingServer[apiv1.AgentMessage, ap
 // TestDeafAgentOverGRPC is the same with gRPC's own streams: a Send that waits for room ends
 // when the handler has returned, as send relies on.
 func TestDeafAgentOverGRPC(t *testing.T) {
-	mgr := New(Config{Barn: newMachine(t).b, Directory: testDirectory()})
+	mgr := New(Config{Barn: runstest.New(t).Barn, Directory: runstest.Directory()})
 	tm := &term{m: mgr, ctx: t.Context(), leases: newLeases(mgr.cfg.Timing), logs: newLogRelay(), sessions: map[string]*session{}}
 	mgr.setTerm(tm)
 	o := overGRPC{m: mgr, over: make(chan error, 4)}
@@ -194,14 +197,14 @@ func TestDeafAgentOverGRPC(t *testing.T) {
 // that Barn refuses, for the session would end, and begin again with the same report.
 func TestReportsFitIntoEntries(t *testing.T) {
 	const each = 128 << 10
-	var long, short []sliceReport
+	var long, short []lifecycle.SliceReport
 	for range 40 {
-		long = append(long, sliceReport{Run: "r", Exit: &Exit{Message: strings.Repeat("x", each)}})
+		long = append(long, lifecycle.SliceReport{Run: "r", Exit: &model.Exit{Message: strings.Repeat("x", each)}})
 	}
 	for range 1000 {
-		short = append(short, sliceReport{Run: "r"})
+		short = append(short, lifecycle.SliceReport{Run: "r"})
 	}
-	for name, all := range map[string][]sliceReport{"long": long, "short": short, "one": long[:1]} {
+	for name, all := range map[string][]lifecycle.SliceReport{"long": long, "short": short, "one": long[:1]} {
 		t.Run(name, func(t *testing.T) {
 			for left := all; len(left) > 0; {
 				n, err := fitting(left)
@@ -226,7 +229,7 @@ func TestReportsFitIntoEntries(t *testing.T) {
 // A session that waited for its turn while another machine joined under the name is not let
 // in: its boot must not be recorded with that machine's key, nor its lease begin.
 func TestSessionOfAKeyThatWasReplaced(t *testing.T) {
-	mgr := New(Config{Barn: newMachine(t).b, Directory: testDirectory()})
+	mgr := New(Config{Barn: runstest.New(t).Barn, Directory: runstest.Directory()})
 	tm := &term{m: mgr, ctx: t.Context(), leases: newLeases(mgr.cfg.Timing), logs: newLogRelay(), sessions: map[string]*session{}}
 	mgr.setTerm(tm)
 	e := &agentEnd{began: make(chan struct{}), full: make(chan struct{})}
@@ -242,7 +245,7 @@ func TestSessionOfAKeyThatWasReplaced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if ns, ok, err := load[NodeState](v, nodePrefix+"a"); err != nil || ok && ns.Boot == "b1" {
+	if ns, ok, err := model.Get[model.NodeState](v, model.NodePrefix+"a"); err != nil || ok && ns.Boot == "b1" {
 		t.Errorf("it is recorded: %+v, %v", ns, err)
 	}
 }
@@ -263,9 +266,9 @@ func (c askedClock) After(d time.Duration) <-chan time.Time {
 // another entry of it, which is the later the more agents there are.
 func TestAcknowledgementsAreThePace(t *testing.T) {
 	clock := askedClock{asked: make(chan time.Duration), over: make(chan time.Time)}
-	mgr := New(Config{Barn: newMachine(t).b, Directory: testDirectory(), Clock: clock})
+	mgr := New(Config{Barn: runstest.New(t).Barn, Directory: runstest.Directory(), Clock: clock})
 	tm := &term{m: mgr, ctx: t.Context(), sessions: map[string]*session{}}
-	s := &session{t: tm, out: make(chan struct{}, 1), report: make(chan struct{}, 1), pending: map[attemptKey]*apiv1.SliceStatus{}}
+	s := &session{t: tm, out: make(chan struct{}, 1), report: make(chan struct{}, 1), pending: map[lifecycle.AttemptKey]*apiv1.SliceStatus{}}
 	acked := func() uint64 {
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -8,6 +8,8 @@ import (
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -15,7 +17,7 @@ import (
 //
 // Errors: NotFound (there is nothing to keep it with); Invalid; Unavailable (not yet).
 func (m *Manager) WantsLog(ctx context.Context, node string, req *apiv1.StoreLogRequest) (herd string, stored bool, err error) {
-	if _, err := storedLog(req); err != nil {
+	if _, err := lifecycle.StoredLogOf(req); err != nil {
 		return "", false, err
 	}
 	v, err := m.cfg.Barn.View(ctx, barn.Linearizable) // the node takes "no" for the last word
@@ -25,31 +27,31 @@ func (m *Manager) WantsLog(ctx context.Context, node string, req *apiv1.StoreLog
 	if v.StateVersion() < 2 {
 		return "", false, errs.E(errs.Unavailable, "store log", "a control node runs a release that stores no logs").WithHint("upgrade every control node")
 	}
-	return logWanted(v, node, req.Key.Run, req.Key.Slice, req.Key.Epoch)
+	return lifecycle.LogWanted(v, node, req.Key.Run, req.Key.Slice, req.Key.Epoch)
 }
 
 // StoreLog records a log whose blob a node has uploaded.
 func (m *Manager) StoreLog(ctx context.Context, node string, req *apiv1.StoreLogRequest) error {
-	l, err := storedLog(req)
+	l, err := lifecycle.StoredLogOf(req)
 	if err != nil {
 		return err
 	}
-	return m.propose(ctx, "node:"+node, CmdLog, "", false, logStorage{node, req.Key.Run, req.Key.Slice, req.Key.Epoch, l}, nil)
+	return m.propose(ctx, "node:"+node, lifecycle.CmdLog, "", false, lifecycle.LogStorage{Node: node, Run: req.Key.Run, Slice: req.Key.Slice, Epoch: req.Key.Epoch, Log: l}, nil)
 }
 
 // stored finds what is kept of an attempt's log apart from its node; nil: nothing yet. Of an attempt that wrote
 // nothing that is a log without streams.
-func (l *runLog) stored(ctx context.Context, epoch uint64) (*StoredLog, error) {
+func (l *runLog) stored(ctx context.Context, epoch uint64) (*lifecycle.StoredLog, error) {
 	v, err := l.t.m.stale(ctx)
 	if err != nil {
 		return nil, err
 	}
-	kept, ok, err := load[StoredLog](v, logKey(l.run, l.slice, epoch))
+	kept, ok, err := model.Get[lifecycle.StoredLog](v, lifecycle.LogKey(l.run, l.slice, epoch))
 	if err != nil || ok {
 		return &kept, err
 	}
-	s, _, err := load[SliceState](v, sliceKey(l.run, l.slice))
-	if err != nil || !s.silent(epoch) {
+	s, _, err := model.Get[model.SliceState](v, model.SliceKey(l.run, l.slice))
+	if err != nil || !s.SilentAt(epoch) {
 		return nil, err
 	}
 	return &kept, nil
@@ -85,10 +87,10 @@ func (l *runLog) read(ctx context.Context, node string, epoch uint64, at int64, 
 const storedPiece = 64 << 10
 
 // readStored hands on one stream of a stored log from offset on, and returns the offset reached.
-func (m *Manager) readStored(ctx context.Context, kept *StoredLog, stream string, offset int64, send func(*apiv1.LogChunk) error) (int64, error) {
+func (m *Manager) readStored(ctx context.Context, kept *lifecycle.StoredLog, stream string, offset int64, send func(*apiv1.LogChunk) error) (int64, error) {
 	const op = "read stored log"
 	var before int64 // in the blob
-	var s StoredStream
+	var s lifecycle.StoredStream
 	for _, s = range kept.Streams {
 		if s.Stream == stream {
 			break

@@ -12,6 +12,9 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/runs/runstest"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
 )
@@ -43,7 +46,7 @@ func TestStoredLogIsReadFromAnyOffset(t *testing.T) {
 		text = fmt.Appendln(text, i)
 	}
 	a, b := packed(t, []byte("to stdout\n")), packed(t, text)
-	kept := &StoredLog{Digest: testBundle, Streams: []StoredStream{
+	kept := &lifecycle.StoredLog{Digest: runstest.Bundle, Streams: []lifecycle.StoredStream{
 		{Stream: "stdout", Bytes: 10, Packed: int64(len(a))},
 		{Stream: "stderr", Offset: 1000, Bytes: int64(len(text)), Packed: int64(len(b))},
 	}}
@@ -83,17 +86,17 @@ func TestStoredLogIsReadFromAnyOffset(t *testing.T) {
 
 // A log is stored for an attempt that was on the node, once, and goes with its run.
 func TestStoredLogLivesWithItsRun(t *testing.T) {
-	m := withRun(t, SliceSpec{Name: "s"})
-	if err := m.b.Raise(t.Context(), 2); err != nil {
+	m := runstest.WithRun(t, model.SliceSpec{Name: "s"})
+	if err := m.Barn.Raise(t.Context(), 2); err != nil {
 		t.Fatal(err)
 	}
 	blob := func(n int) string { return "sha256:" + fmt.Sprintf("%064d", n) }
 	for n := 2; n <= 3; n++ {
-		m.must(t, artifacts.CmdRegister, map[string]any{"digest": blob(n), "size": 1, "herd": "h"})
+		m.Must(t, artifacts.CmdRegister, map[string]any{"digest": blob(n), "size": 1, "herd": "h"})
 	}
-	m.must(t, CmdPlace, placing{[]placedGroup{{Run: "r", Epoch: 1, Assign: []scheduler.Assignment{{Slice: "s", Node: "a"}}}}})
+	m.Must(t, lifecycle.CmdPlace, lifecycle.Placement{Groups: []lifecycle.PlacedGroup{{Run: "r", Epoch: 1, Assign: []scheduler.Assignment{{Slice: "s", Node: "a"}}}}})
 	log := func(node string, epoch uint64, digest string) error {
-		return m.do(CmdLog, logStorage{Node: node, Run: "r", Slice: "s", Epoch: epoch, Log: StoredLog{Digest: digest}}, nil)
+		return m.Do(lifecycle.CmdLog, lifecycle.LogStorage{Node: node, Run: "r", Slice: "s", Epoch: epoch, Log: lifecycle.StoredLog{Digest: digest}}, nil)
 	}
 	if err := log("b", 1, blob(2)); !errors.Is(err, errs.NotFound) {
 		t.Errorf("by a node that never had the slice: %v", err)
@@ -110,7 +113,7 @@ func TestStoredLogLivesWithItsRun(t *testing.T) {
 		}
 	}
 	refers := func(n int) bool {
-		v, err := m.b.View(t.Context(), barn.Stale)
+		v, err := m.Barn.View(t.Context(), barn.Stale)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -119,9 +122,9 @@ func TestStoredLogLivesWithItsRun(t *testing.T) {
 	if !refers(2) || refers(3) {
 		t.Error("the run does not refer to its log alone")
 	}
-	m.must(t, CmdCancel, cancellation{Run: "r"})
-	m.must(t, CmdStatus, statusReport{Node: "a", Boot: "b", Slices: []sliceReport{{Run: "r", Slice: "s", Epoch: 1, Phase: SliceExited, Exit: &Exit{Reason: ExitKilled}}}})
-	m.must(t, CmdDelete, deletion{Runs: []string{"r"}})
+	m.Must(t, lifecycle.CmdCancel, lifecycle.Cancellation{Run: "r"})
+	m.Must(t, lifecycle.CmdStatus, lifecycle.StatusReport{Node: "a", Boot: "b", Slices: []lifecycle.SliceReport{{Run: "r", Slice: "s", Epoch: 1, Phase: model.SliceExited, Exit: &model.Exit{Reason: model.ExitKilled}}}})
+	m.Must(t, lifecycle.CmdDelete, lifecycle.Deletion{Runs: []string{"r"}})
 	if refers(2) {
 		t.Error("the log outlives its run")
 	}

@@ -11,7 +11,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/runs/placement"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -23,25 +25,21 @@ type term struct {
 	leases *leases
 	logs   *logRelay
 	// watchers hear of what observe sees.
-	watchers watchers
-	// decisions are the scheduler's last, for whoever wants to check them.
-	decisions *decisions
+	watchers  watchers
+	placement *placement.Loop
 
 	clocks clocks
 
 	mu       sync.Mutex
 	sessions map[string]*session // by node
-
-	why      *waiting // what pending runs wait for
-	forecast forecast
 }
 
 // Lead runs the leader's loops until ctx, the leadership's, ends.
 func (m *Manager) Lead(ctx context.Context) error {
 	g, gctx := errgroup.WithContext(ctx)
 	t := &term{
-		m: m, ctx: gctx, leases: newLeases(m.cfg.Timing), decisions: newDecisions(),
-		logs: newLogRelay(), sessions: map[string]*session{}, why: newWaiting(),
+		m: m, ctx: gctx, leases: newLeases(m.cfg.Timing),
+		logs: newLogRelay(), sessions: map[string]*session{}, placement: m.newLoop(),
 	}
 	// From here on a silent node's time runs: the barrier is behind us.
 	v, err := m.stale(ctx)
@@ -51,8 +49,7 @@ func (m *Manager) Lead(ctx context.Context) error {
 	if err := t.watchNodes(v, m.cfg.Clock.Now()); err != nil {
 		return err
 	}
-	p := &placer{t: t, why: t.why, rec: t.decisions}
-	g.Go(func() error { return p.run(gctx) })
+	g.Go(func() error { return ignoreEnd(gctx, t.placement.Run(gctx)) })
 	g.Go(func() error { return t.expire(gctx) })
 	g.Go(func() error { return t.observe(gctx) })
 	g.Go(func() error { return t.askNodes(gctx) })
@@ -66,6 +63,25 @@ func (m *Manager) Lead(ctx context.Context) error {
 	return err
 }
 
+func (m *Manager) newLoop() *placement.Loop {
+	return placement.NewLoop(placement.Config{
+		Barn: m.cfg.Barn, Directory: m.cfg.Directory, Tables: &m.tables, Retry: m.scaled(time.Second), Log: m.log,
+		Propose: func(ctx context.Context, kind string, essential bool, payload, out any) error {
+			return m.propose(ctx, lifecycle.Principal, kind, "", essential, payload, out)
+		},
+	})
+}
+
+// Placement returns the placement loop. It knows of no run on a replica that does not lead, or only just began to.
+func (m *Manager) Placement() *placement.Loop {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.term == nil {
+		return m.newLoop()
+	}
+	return m.term.placement
+}
+
 func (m *Manager) setTerm(t *term) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -74,11 +90,11 @@ func (m *Manager) setTerm(t *term) {
 
 // watchNodes begins the lease of each node that may run something.
 func (t *term) watchNodes(v barn.View, now time.Duration) error {
-	return each(v, nodePrefix, func(key string, ns NodeState) error {
-		name := strings.TrimPrefix(key, nodePrefix)
+	return model.Each(v, model.NodePrefix, func(key string, ns model.NodeState) error {
+		name := strings.TrimPrefix(key, model.NodePrefix)
 		busy := false
-		v.Range(placedPrefix+name+"/", func(string, barn.Value) bool { busy = true; return false })
-		if ns.Boot == "" || ns.State == NodeLost && !busy {
+		v.Range(model.PlacedPrefix+name+"/", func(string, barn.Value) bool { busy = true; return false })
+		if ns.Boot == "" || ns.State == model.NodeLost && !busy {
 			return nil
 		}
 		t.leases.begin(name, ns.Boot, ns.Key, now)
@@ -111,24 +127,24 @@ func (t *term) giveUp(ctx context.Context, g gone) error {
 	if err != nil {
 		return err
 	}
-	ns, ok, err := load[NodeState](v, nodePrefix+g.node)
+	ns, ok, err := model.Get[model.NodeState](v, model.NodePrefix+g.node)
 	if err != nil {
 		return err
 	}
-	if ok && ns.State != NodeLost {
+	if ok && ns.State != model.NodeLost {
 		// The boot as recorded: the entry of a newer one, refused or lost on its way, has
 		// proved that the recorded one is over, too.
 		t.m.log.Warn("node lost", "node", g.node, "silent", g.silent)
-		if err := t.m.propose(ctx, Principal, CmdNodeLost, "", true, nodeGone{Node: g.node, Boot: ns.Boot, Why: "silent for longer than its lease"}, nil); err != nil {
+		if err := t.m.propose(ctx, lifecycle.Principal, lifecycle.CmdNodeLost, "", true, lifecycle.NodeGone{Node: g.node, Boot: ns.Boot, Why: "silent for longer than its lease"}, nil); err != nil {
 			return err
 		}
 		if v, err = t.m.stale(ctx); err != nil {
 			return err
 		}
-		if ns, _, err = load[NodeState](v, nodePrefix+g.node); err != nil {
+		if ns, _, err = model.Get[model.NodeState](v, model.NodePrefix+g.node); err != nil {
 			return err
 		}
-		if ns.State != NodeLost {
+		if ns.State != model.NodeLost {
 			return errs.E(errs.Conflict, "give up node", "a session of another boot came in between")
 		}
 	}
@@ -172,26 +188,26 @@ func (t *term) observe(ctx context.Context) error {
 					t.watchers.tell(run)
 				}
 				switch {
-				case strings.HasPrefix(e.Key, placedPrefix):
-					node, _, _ := splitPlaced(e.Key)
+				case strings.HasPrefix(e.Key, model.PlacedPrefix):
+					node, _, _ := model.SplitPlaced(e.Key)
 					t.touchSessions(node)
 				case strings.HasPrefix(e.Key, "/nodes/") && e.Deleted:
 					node := strings.TrimPrefix(e.Key, "/nodes/")
 					t.endSession(node, errs.E(errs.Denied, "keep session", "node %s was removed", node))
 					t.touchSessions("")
-				case strings.HasPrefix(e.Key, nodePrefix):
-					node := strings.TrimPrefix(e.Key, nodePrefix)
+				case strings.HasPrefix(e.Key, model.NodePrefix):
+					node := strings.TrimPrefix(e.Key, model.NodePrefix)
 					switch self, others := seen.changed(node, e); {
 					case others:
 						t.touchSessions("")
 					case self:
 						t.touchSessions(node)
 					}
-				case e.Key == receiverKey, strings.HasPrefix(e.Key, "/nodes/"):
+				case e.Key == model.ReceiverKey, strings.HasPrefix(e.Key, "/nodes/"):
 					t.touchSessions("")
-				case strings.HasPrefix(e.Key, statePrefix) && !e.Deleted:
-					c.changed(ctx, strings.TrimPrefix(e.Key, statePrefix), e.Value.Data)
-					p.changed(strings.TrimPrefix(e.Key, statePrefix), e.Value.Data)
+				case strings.HasPrefix(e.Key, model.StatePrefix) && !e.Deleted:
+					c.changed(ctx, strings.TrimPrefix(e.Key, model.StatePrefix), e.Value.Data)
+					p.changed(strings.TrimPrefix(e.Key, model.StatePrefix), e.Value.Data)
 				}
 			}
 		}
@@ -209,7 +225,7 @@ type neighbour struct {
 
 // changed takes over a node's state and says whose DesiredState it may change.
 func (n neighbours) changed(node string, e barn.Event) (self, others bool) {
-	var ns NodeState
+	var ns model.NodeState
 	if e.Deleted || json.Unmarshal(e.Value.Data, &ns) != nil { // whoever reads it says why
 		delete(n, node)
 		return true, true
@@ -225,99 +241,4 @@ func ignoreEnd(ctx context.Context, err error) error {
 		return nil
 	}
 	return err
-}
-
-// waiting is the scheduler's Queue, which the placement loop moves on and others ask what runs
-// wait for.
-type waiting struct {
-	mu      sync.Mutex
-	queue   *scheduler.Queue
-	policy  *scheduler.Policy // that the scheduler has
-	changed chan struct{}     // closed and replaced when what is said of some run may have changed
-}
-
-func newWaiting() *waiting {
-	return &waiting{queue: scheduler.NewQueue(), policy: &scheduler.Policy{}, changed: make(chan struct{})}
-}
-
-// reset empties the queue.
-func (w *waiting) reset() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.queue = scheduler.NewQueue()
-}
-
-func (w *waiting) add(at int64, g scheduler.Group, free bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.queue.Add(at, g, free)
-}
-
-func (w *waiting) remove(run string, region int) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.queue.Remove(run, region)
-}
-
-func (w *waiting) freed() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.queue.Freed()
-}
-
-func (w *waiting) aged(policy *scheduler.Policy) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.policy = policy
-	w.queue.Aged()
-}
-
-func (w *waiting) preemptions() []scheduler.Preemption {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.queue.Preemptions()
-}
-
-func (w *waiting) released(p scheduler.Placed) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.queue.Released(p)
-}
-
-// due reports whether a pass may place something. It tells those who wait for news of what
-// was added to what is known not to fit.
-func (w *waiting) due() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.tell()
-	return w.queue.Due()
-}
-
-// pass is the Queue's.
-func (w *waiting) pass(st *scheduler.State) (asked []scheduler.Group, placed []scheduler.Placement, unplaced []scheduler.Unplaced) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	defer w.tell()
-	return w.queue.Pass(st)
-}
-
-func (w *waiting) tell() {
-	if w.queue.News() {
-		close(w.changed)
-		w.changed = make(chan struct{})
-	}
-}
-
-// of says what the pending regions of a run wait for, as of when they were last looked at.
-func (w *waiting) of(run string) ([]scheduler.Unplaced, <-chan struct{}) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.queue.Why(run), w.changed
-}
-
-// summary is of, but no more than the first that is said, or "".
-func (w *waiting) summary(run string) (string, <-chan struct{}) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.queue.Summary(run), w.changed
 }

@@ -6,35 +6,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/controlplane/artifacts"
-	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/release"
 )
-
-// upgrading is the payload of CmdNodeUpgrade.
-type upgrading struct {
-	Node    string `json:"node"`
-	Release string `json:"release"` // digest of the archive
-}
-
-// nodeUpgrade records who had a node upgraded, and to what. The upgrade itself is no state: whoever
-// asked for it watches the node, and a node that was away does not come back to an order of last week.
-func (h Hooks) nodeUpgrade(tx *barn.Tx, _ barn.Meta, p upgrading) (none, error) {
-	const op = "upgrade node"
-	tx.Audit(map[string]string{"node": p.Node, "release": p.Release})
-	if _, err := h.admitted(tx, op, p.Node); err != nil {
-		return none{}, err
-	}
-	b, ok, err := artifacts.Lookup(tx, p.Release)
-	if err != nil {
-		return none{}, err
-	}
-	if !ok || !b.OwnedBy(release.Owner) {
-		return none{}, errs.E(errs.NotFound, op, "there is no release %s", p.Release).WithField("release").WithHint("`runink node upgrade` uploads it first")
-	}
-	return none{}, artifacts.Renew(tx, p.Release)
-}
 
 // Upgrade has the agent of a node upgrade its host, which Node.Program tells the progress of.
 //
@@ -64,7 +38,7 @@ func (m *Manager) Upgrade(ctx context.Context, principal string, req *apiv1.Upgr
 	case s.program.Fixed != "":
 		return errs.E(errs.Conflict, op, "node %s: %s", req.Name, s.program.Fixed).WithField("name")
 	}
-	if err := m.propose(ctx, principal, CmdNodeUpgrade, req.RequestId, false, upgrading{Node: req.Name, Release: req.Release}, nil); err != nil {
+	if err := m.propose(ctx, principal, lifecycle.CmdNodeUpgrade, req.RequestId, false, lifecycle.Upgrading{Node: req.Name, Release: req.Release}, nil); err != nil {
 		return err
 	}
 	s.mu.Lock()

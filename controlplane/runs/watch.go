@@ -10,6 +10,7 @@ import (
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -38,7 +39,7 @@ func (m *Manager) Watch(ctx context.Context, id string, send func(*apiv1.Run) er
 	for news := true; ; {
 		if reasons == nil {
 			var why string
-			why, reasons = t.why.summary(id)
+			why, reasons = t.placement.Summary(id)
 			news = news || why != "" && why != reason
 		}
 		v, err := m.stale(ctx)
@@ -46,7 +47,7 @@ func (m *Manager) Watch(ctx context.Context, id string, send func(*apiv1.Run) er
 			return err
 		}
 		rest := watchEvery - time.Since(sent)
-		if val, ok := v.Get(statePrefix + id); news && rest <= 0 || ok && !states[phaseOf(val.Data)] {
+		if val, ok := v.Get(model.StatePrefix + id); news && rest <= 0 || ok && !states[phaseOf(val.Data)] {
 			run, err := m.get(v, id)
 			if err != nil {
 				return err
@@ -84,7 +85,7 @@ func (m *Manager) Watch(ctx context.Context, id string, send func(*apiv1.Run) er
 }
 
 func final(state string) bool {
-	s := State{Phase: state}
+	s := model.State{Phase: state}
 	return s.Final()
 }
 
@@ -161,10 +162,10 @@ func (w *watchers) tellAll() {
 
 // changedRun is the run that an event is about, for those who watch it.
 func changedRun(e barn.Event) (run string, ok bool) {
-	if run, ok = strings.CutPrefix(e.Key, statePrefix); ok {
+	if run, ok = strings.CutPrefix(e.Key, model.StatePrefix); ok {
 		return run, true
 	}
-	if run, ok = strings.CutPrefix(e.Key, slicePrefix); ok {
+	if run, ok = strings.CutPrefix(e.Key, model.SlicePrefix); ok {
 		run, _, ok = strings.Cut(run, "/")
 	}
 	return run, ok

@@ -2,25 +2,27 @@ package runs
 
 import (
 	"encoding/json"
-	"slices"
 	"testing"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/runs/runstest"
 	"github.com/runink/runink/internal/plan"
 )
 
 // Each new state reaches who watches, and the final one ends the watch, whether its changes
 // come while it waits or were there before the observer of this term began.
 func TestWatchSeesEachState(t *testing.T) {
-	m := newMachine(t)
-	mgr := New(Config{Barn: m.b, Directory: testDirectory()})
-	mgr.plans.put(testBundle, &plan.Plan{Blocks: []plan.Block{{Name: "b"}}})
-	tm := &term{m: mgr, ctx: t.Context(), why: newWaiting()}
+	m := runstest.New(t)
+	mgr := New(Config{Barn: m.Barn, Directory: runstest.Directory()})
+	mgr.plans.put(runstest.Bundle, &plan.Plan{Blocks: []plan.Block{{Name: "b"}}})
+	tm := &term{m: mgr, ctx: t.Context(), placement: mgr.newLoop()}
 	mgr.setTerm(tm)
 	for _, id := range []string{"r", "other"} {
-		spec := Spec{ID: id, Name: "t", Herd: "h", BundleDigest: testBundle, Regions: 1, Slices: []SliceSpec{{Name: "s"}}}
-		if err := m.do(CmdSubmit, submission{spec}, nil); err != nil {
+		spec := model.Spec{ID: id, Name: "t", Herd: "h", BundleDigest: runstest.Bundle, Regions: 1, Slices: []model.SliceSpec{{Name: "s"}}}
+		if err := m.Do(lifecycle.CmdSubmit, lifecycle.Submission{Spec: spec}, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -31,15 +33,15 @@ func TestWatchSeesEachState(t *testing.T) {
 			return nil
 		})
 	}()
-	if s := <-seen; s != RunPending {
+	if s := <-seen; s != model.RunPending {
 		t.Fatalf("first %s", s)
 	}
-	if err := m.do(CmdCancel, cancellation{"r"}, nil); err != nil {
+	if err := m.Do(lifecycle.CmdCancel, lifecycle.Cancellation{Run: "r"}, nil); err != nil {
 		t.Fatal(err)
 	}
 	observed := make(chan error, 1)
 	go func() { observed <- tm.observe(t.Context()) }()
-	if s := <-seen; s != RunCancelled {
+	if s := <-seen; s != model.RunCancelled {
 		t.Fatalf("then %s", s)
 	}
 	if err := <-watched; err != nil {
@@ -51,13 +53,13 @@ func TestWatchSeesEachState(t *testing.T) {
 			return nil
 		})
 	}()
-	if s := <-seen; s != RunPending {
+	if s := <-seen; s != model.RunPending {
 		t.Fatalf("of another run first %s", s)
 	}
-	if err := m.do(CmdCancel, cancellation{"other"}, nil); err != nil {
+	if err := m.Do(lifecycle.CmdCancel, lifecycle.Cancellation{Run: "other"}, nil); err != nil {
 		t.Fatal(err)
 	}
-	if s := <-seen; s != RunCancelled {
+	if s := <-seen; s != model.RunCancelled {
 		t.Fatalf("of another run then %s", s)
 	}
 	if err := <-watched; err != nil {
@@ -100,8 +102,8 @@ func TestWatchers(t *testing.T) {
 }
 
 func TestPhaseOf(t *testing.T) {
-	for _, phase := range []string{RunPending, RunRunning, RunCommitting, RunSucceeded, RunFailed, RunCancelled} {
-		b, err := json.Marshal(State{Phase: phase, Reason: `of "phase":"failed"`, Regions: []RegionState{{Phase: RegionDone}}})
+	for _, phase := range []string{model.RunPending, model.RunRunning, model.RunCommitting, model.RunSucceeded, model.RunFailed, model.RunCancelled} {
+		b, err := json.Marshal(model.State{Phase: phase, Reason: `of "phase":"failed"`, Regions: []model.RegionState{{Phase: model.RegionDone}}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -110,8 +112,8 @@ func TestPhaseOf(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		`{"regions":[{"phase":"done"}],"phase":"running"}`: RunRunning, // of a version that writes it elsewhere
-		`{"phase":"run\u006eing"}`:                         RunRunning,
+		`{"regions":[{"phase":"done"}],"phase":"running"}`: model.RunRunning, // of a version that writes it elsewhere
+		`{"phase":"run\u006eing"}`:                         model.RunRunning,
 		`{"phase":`:                                        "",
 		``:                                                 "",
 	} {
@@ -123,26 +125,10 @@ func TestPhaseOf(t *testing.T) {
 
 func TestChangedRun(t *testing.T) {
 	for key, want := range map[string]string{
-		statePrefix + "r": "r", sliceKey("r", "s"): "r", specPrefix + "r": "", placedKey("n", "r", "s"): "", nodePrefix + "r": "",
+		model.StatePrefix + "r": "r", model.SliceKey("r", "s"): "r", model.SpecPrefix + "r": "", model.PlacedKey("n", "r", "s"): "", model.NodePrefix + "r": "",
 	} {
 		if run, ok := changedRun(barn.Event{Key: key}); run != want && ok || ok != (want != "") {
 			t.Errorf("%s: %q, %t", key, run, ok)
 		}
-	}
-}
-
-// What a caller does to a state that it got is not in the one that the next caller gets.
-func TestDecodedStatesAreTheCallersOwn(t *testing.T) {
-	d, r := &decoded{}, reader{statePrefix + "r": []byte(`{"phase":"running","regions":[{"epoch":1,"phase":"placed"}],"outputs":[{"block":"a"}]}`)}
-	for range 3 {
-		st, err := d.state(r, "r")
-		if err != nil || st.Phase != RunRunning || st.Regions[0].Phase != RegionPlaced || len(st.Outputs) != 1 || st.Outputs[0].Block != "a" {
-			t.Fatal(st, err)
-		}
-		st.Phase, st.Regions[0].Phase, st.Outputs[0].Block = RunFailed, RegionFailed, "b"
-		st.Outputs = slices.Concat(st.Outputs, st.Outputs)
-	}
-	if st, err := d.state(r, "unknown"); err != nil || st.Phase != "" {
-		t.Error(st, err)
 	}
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 )
 
 // Definition is everything that the API server needs to know of a service.
@@ -30,9 +32,9 @@ type Definition struct {
 	// Commands registers the handlers of the service's commands.
 	Commands func(*barn.Registry)
 	// RunCommands is Commands for a service whose commands also change runs.
-	RunCommands func(*barn.Registry, runs.Control)
+	RunCommands func(*barn.Registry, lifecycle.Control)
 	// ProgramChanged is called in each entry that changes the run of a program.
-	ProgramChanged func(*barn.Tx, *runs.ProgramStatus) error
+	ProgramChanged func(*barn.Tx, *lifecycle.ProgramStatus) error
 	// HerdInUse says why a herd may not be deleted, or "" if it may.
 	HerdInUse func(tx *barn.Tx, herd string) string
 	// FromBackup edits every backup before it becomes the state, also one from which a cluster is founded.
@@ -40,9 +42,9 @@ type Definition struct {
 	// Restoring edits a backup that is restored into the running cluster, to keep parts of the present state.
 	Restoring func(backup *barn.Tx, now barn.View)
 	// RunFailed is called in the entry in which a run fails.
-	RunFailed func(*barn.Tx, *runs.Spec, *runs.State) error
+	RunFailed func(*barn.Tx, *model.Spec, *model.State) error
 	// RunMeasured is called in the entry in which a traced run, or an attempt of one of its slices, ends.
-	RunMeasured func(*barn.Tx, *runs.Measured) error
+	RunMeasured func(*barn.Tx, *lifecycle.Measured) error
 }
 
 // Leader is a service that has work to do on the leader.

@@ -4,12 +4,12 @@ import (
 	"encoding/json"
 
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 )
 
 // Reader is a view of the state, or a transaction on it.
-type Reader = runs.Reader
+type Reader = model.Reader
 
 // Table is a prefix of Barn keys whose values are a T as JSON.
 type Table[T any] string

@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
 )
 
@@ -87,7 +88,7 @@ func (s *server) addNodes(v barn.View, out *list) error {
 	if err != nil {
 		return err
 	}
-	states := map[string]float64{runs.NodeJoining: 0, runs.NodeReady: 0, runs.NodeUnhealthy: 0, runs.NodeLost: 0}
+	states := map[string]float64{model.NodeJoining: 0, model.NodeReady: 0, model.NodeUnhealthy: 0, model.NodeLost: 0}
 	for _, n := range nodes {
 		states[n.GetState()]++
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
@@ -47,9 +48,9 @@ func (s *server) size(v barn.View, r *record) error {
 	if err := cmp.Or(qosErr, reservationErr, limitTime(spec, p, qos), checkResourceNames(spec)); err != nil {
 		return err
 	}
-	r.Labels = append([]string{p.Selector, runs.LabelJobs}, spec.Labels...)
+	r.Labels = append([]string{p.Selector, model.LabelJobs}, spec.Labels...)
 	for _, name := range spec.ExcludedNodes {
-		r.Labels = append(r.Labels, "!"+runs.LabelNode+"="+name)
+		r.Labels = append(r.Labels, "!"+model.LabelNode+"="+name)
 	}
 	// A job is refused only by what the nodes are at present.
 	for _, maxAge := range []time.Duration{time.Second, 0} {

@@ -6,7 +6,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
@@ -36,7 +36,7 @@ func (s *server) open(ctx context.Context, uid uint32) (barn.View, caller, error
 		return v, caller{}, err
 	}
 	who := caller{u, principalOf(u.Name)}
-	labels, err := runs.Labels(v, c.Node())
+	labels, err := model.Labels(v, c.Node())
 	if err != nil || labels[submitLabel] == "true" {
 		return v, who, err
 	}

@@ -8,7 +8,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/internal/slicechan"
@@ -64,7 +64,7 @@ func (s *server) Change(ctx context.Context, req *v1.ChangeJobRequest) (*v1.Chan
 func (c change) covers(index int) bool { return len(c.Indexes) == 0 || c.Indexes.Has(index) }
 
 // apply stores the record before it changes runs, because each change of a run reads the record again.
-func (c change) apply(tx *barn.Tx, m barn.Meta, control runs.Control) error {
+func (c change) apply(tx *barn.Tx, m barn.Meta, control lifecycle.Control) error {
 	tx.Audit(map[string]string{"job": fmt.Sprint(c.ID), "action": c.Action})
 	r, err := find(tx, c.ID)
 	if err != nil {
@@ -96,7 +96,7 @@ func (c change) apply(tx *barn.Tx, m barn.Meta, control runs.Control) error {
 		act = func(tx *barn.Tx, _ barn.Meta, run string) error { return control.Signal(tx, run, c.Signal) }
 		err = c.requireRunning(tasks)
 	default:
-		act = func(tx *barn.Tx, _ barn.Meta, run string) error { return runs.HoldProgram(tx, run, r.HeldBy) }
+		act = func(tx *barn.Tx, _ barn.Meta, run string) error { return lifecycle.HoldProgram(tx, run, r.HeldBy) }
 		err = c.setHold(r)
 	}
 	if err == nil {
@@ -147,7 +147,7 @@ func holdAll(backup *barn.Tx) error {
 		r.HeldBy = cmp.Or(r.HeldBy, reasonRestored)
 		tasks, err := activeTasks.List(backup, key(id))
 		for _, t := range tasks {
-			err = cmp.Or(err, runs.HoldProgram(backup, t.Run, r.HeldBy))
+			err = cmp.Or(err, lifecycle.HoldProgram(backup, t.Run, r.HeldBy))
 		}
 		if err := cmp.Or(err, records.Put(backup, key(id), r)); err != nil {
 			return err

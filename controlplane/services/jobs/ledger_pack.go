@@ -11,7 +11,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/retention"
-	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
 )
@@ -33,7 +33,7 @@ const (
 	expireAtOnce = 10 // blocks
 )
 
-func registerLedger(reg *barn.Registry, control runs.Control) {
+func registerLedger(reg *barn.Registry, control lifecycle.Control) {
 	reg.Handle(cmdPack, 1, service.Handler(func(tx *barn.Tx, m barn.Meta, p packing) (any, error) {
 		return nil, p.apply(tx, m, control)
 	}), barn.Since(2), barn.Unaudited())
@@ -48,7 +48,7 @@ type packing struct {
 }
 
 // apply moves rows from the queue into the ledger in one entry, so each row is in exactly one of them.
-func (p packing) apply(tx *barn.Tx, m barn.Meta, control runs.Control) error {
+func (p packing) apply(tx *barn.Tx, m barn.Meta, control lifecycle.Control) error {
 	rows, err := decodeBlock(p.Block)
 	if err != nil {
 		return err

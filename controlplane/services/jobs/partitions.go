@@ -9,6 +9,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/services/site"
 )
@@ -24,7 +25,7 @@ func (s *server) ListPartitions(ctx context.Context, req *v1.ListPartitionsReque
 	all, partitionErr := site.Partitions(v)
 	reservations, reservationErr := site.Reservations(v, now)
 	licences, licenceErr := site.Licences(v)
-	used, usedErr := runs.LicencesInUse(v)
+	used, usedErr := model.LicencesInUse(v)
 	nodes, nodeErr := s.runs.Nodes(v)
 	out := &v1.ListPartitionsResponse{Cluster: cluster.Name, Caller: who.user, Reservations: reservations, Licences: licences, LicencesUsed: map[string]int64{}}
 	for _, l := range licences {
@@ -38,7 +39,7 @@ func (s *server) ListPartitions(ctx context.Context, req *v1.ListPartitionsReque
 			}
 		}
 	}
-	nodes = slices.DeleteFunc(nodes, func(n *v1.Node) bool { return !scheduler.HasLabel(n.Labels, runs.LabelJobs) })
+	nodes = slices.DeleteFunc(nodes, func(n *v1.Node) bool { return !scheduler.HasLabel(n.Labels, model.LabelJobs) })
 	for _, p := range all {
 		out.Partitions = append(out.Partitions, &v1.PartitionNodes{Partition: p, Nodes: nodesOf(p, nodes, reserved)})
 	}

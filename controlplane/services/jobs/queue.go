@@ -11,7 +11,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/internal/job"
 )
@@ -104,7 +105,7 @@ func (r *record) startTask(tx *barn.Tx, now time.Time) (err error) {
 	}
 	r.Eligible = cmp.Or(r.Eligible, now)
 	run := r.runSpec(t.ID, now)
-	if err := runs.StartProgram(tx, run); err != nil {
+	if err := lifecycle.StartProgram(tx, run); err != nil {
 		return err
 	}
 	t.Run = run.ID
@@ -113,15 +114,15 @@ func (r *record) startTask(tx *barn.Tx, now time.Time) (err error) {
 	return activeTasks.Put(tx, key(r.ID, t.ID), t)
 }
 
-func (r *record) runSpec(task uint64, now time.Time) *runs.Spec {
-	run := &runs.Spec{
+func (r *record) runSpec(task uint64, now time.Time) *model.Spec {
+	run := &model.Spec{
 		Name: r.Spec.Name, Herd: r.Spec.Herd, Owner: principalOf(r.User), Submitted: now, Eligible: r.Eligible,
-		Program: &runs.Program{Job: r.ID, Task: task, NoRestart: r.Spec.NoRequeue}, Job: r.forScheduler(),
+		Program: &model.Program{Job: r.ID, Task: task, NoRestart: r.Spec.NoRequeue}, Job: r.forScheduler(),
 	}
 	r.eachShare(func(position int, s *share) {
-		slice := runs.SliceSpec{Name: sliceName(position), Needs: s.Needs, Labels: r.Labels, TimeSec: r.Spec.TimeLimitSeconds}
+		slice := model.SliceSpec{Name: sliceName(position), Needs: s.Needs, Labels: r.Labels, TimeSec: r.Spec.TimeLimitSeconds}
 		if position < len(r.Spec.NodeNames) {
-			slice.Labels = append(slices.Clip(r.Labels), runs.LabelNode+"="+r.Spec.NodeNames[position])
+			slice.Labels = append(slices.Clip(r.Labels), model.LabelNode+"="+r.Spec.NodeNames[position])
 		}
 		run.Slices = append(run.Slices, slice)
 	})
@@ -146,7 +147,7 @@ func (r *record) drop(now time.Time, why string, chosen func(int) bool) {
 }
 
 // runChanged follows the run of a task, in the entry that changes the run.
-func runChanged(tx *barn.Tx, p *runs.ProgramStatus) error {
+func runChanged(tx *barn.Tx, p *lifecycle.ProgramStatus) error {
 	at := key(p.Job, p.Task)
 	before, ok, err := activeTasks.Get(tx, at)
 	if err != nil || !ok {
@@ -202,7 +203,7 @@ func (t task) occupies() int64 {
 }
 
 // following returns the task as its run is. All times are the leader's.
-func (t task) following(p *runs.ProgramStatus) task {
+func (t task) following(p *lifecycle.ProgramStatus) task {
 	t.Nodes, t.Restarts = strings.Join(p.Attempt.Nodes, ","), int32(p.Attempt.Epoch-1)
 	switch {
 	case p.Stopping():
@@ -220,11 +221,11 @@ func (t task) following(p *runs.ProgramStatus) task {
 	return t
 }
 
-func endState(p *runs.ProgramStatus) string {
+func endState(p *lifecycle.ProgramStatus) string {
 	switch {
-	case p.Run.Phase == runs.RunSucceeded:
+	case p.Run.Phase == model.RunSucceeded:
 		return job.Completed
-	case p.Run.Phase == runs.RunCancelled:
+	case p.Run.Phase == model.RunCancelled:
 		return job.Cancelled
 	case p.Run.Regions[0].Preempted:
 		return job.Preempted
@@ -232,11 +233,11 @@ func endState(p *runs.ProgramStatus) string {
 		return job.Failed
 	}
 	switch p.Attempt.Exit.Reason {
-	case runs.ExitTimeLimit:
+	case model.ExitTimeLimit:
 		return job.Timeout
 	case "oom":
 		return job.OutOfMemory
-	case runs.ExitLost, runs.ExitFenced, runs.ExitKilled:
+	case model.ExitLost, model.ExitFenced, model.ExitKilled:
 		return job.NodeFail
 	}
 	return job.Failed

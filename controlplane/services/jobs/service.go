@@ -19,6 +19,8 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
@@ -59,7 +61,7 @@ func Service() service.Definition {
 	}
 }
 
-func register(reg *barn.Registry, control runs.Control) {
+func register(reg *barn.Registry, control lifecycle.Control) {
 	registerLedger(reg, control)
 	reg.Handle(cmdSubmit, 1, service.Handler(submit), barn.Since(2))
 	reg.Handle(cmdChange, 1, service.Handler(func(tx *barn.Tx, m barn.Meta, c change) (any, error) {
@@ -117,10 +119,10 @@ func (s *server) Launch(ctx context.Context, req *v1.LaunchJobRequest) (*v1.JobL
 	cluster, _, clusterErr := identity.ReadCluster(v)
 	script, _, scriptErr := s.h.Secrets.Own(v, r.Script)
 	out := &v1.JobLaunch{Job: r.taskRow(t), Script: &v1.JobScript{}, User: u, Mounts: mounts, Cluster: cluster.Name}
-	attempt, err := runs.AttemptOf(v, run.ID)
+	attempt, err := lifecycle.AttemptOf(v, run.ID)
 	if err != nil {
 		return nil, err
 	}
-	out.Addresses, out.Share = attempt.Addresses, int32(slices.IndexFunc(run.Slices, func(s runs.SliceSpec) bool { return s.Name == slice.Name }))
+	out.Addresses, out.Share = attempt.Addresses, int32(slices.IndexFunc(run.Slices, func(s model.SliceSpec) bool { return s.Name == slice.Name }))
 	return out, cmp.Or(taskErr, mountErr, clusterErr, scriptErr, proto.Unmarshal(script, out.Script))
 }

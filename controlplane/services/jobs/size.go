@@ -10,6 +10,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
 )
@@ -93,8 +94,8 @@ func (z *sizing) divide(nodes int) (all []share) {
 		counts := map[string]int64{}
 		add := func(asked map[string]int64, amount func(name string, count int64) int64) {
 			for name, count := range asked {
-				if counts[name] += amount(name, count); strings.HasPrefix(name, runs.GPU+"/") {
-					counts[runs.GPU] += amount(name, count)
+				if counts[name] += amount(name, count); strings.HasPrefix(name, model.GPU+"/") {
+					counts[model.GPU] += amount(name, count)
 				}
 			}
 		}
@@ -193,9 +194,9 @@ func (z *sizing) widen(shares []share) {
 		}
 		if z.spec.Exclusive {
 			s.CPUs = max(s.CPUs, int32(least("cpu")/z.unit))
-			counts := map[string]int64{runs.GPU: max(least(runs.GPU), s.Needs.Get(runs.GPU))}
+			counts := map[string]int64{model.GPU: max(least(model.GPU), s.Needs.Get(model.GPU))}
 			asked := s.Needs.Named.Map()
-			delete(asked, runs.GPU)
+			delete(asked, model.GPU)
 			maps.Copy(counts, asked)
 			s.Needs.MilliCPU, s.Needs.Named = int64(s.CPUs)*z.unit, scheduler.NamedOf(counts)
 		}

@@ -7,7 +7,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
@@ -87,18 +87,18 @@ func (r *record) timedKey() string { return key(uint64(r.Spec.Begin), r.ID) }
 
 // task is a job or an element of an array from the time at which it has a run. It outlives the run.
 type task struct {
-	ID       uint64     `json:"id"`
-	Index    int        `json:"index"`
-	Run      string     `json:"run"`
-	State    string     `json:"state"`
-	Message  string     `json:"message,omitempty"`
-	Nodes    string     `json:"nodes,omitempty"` // with commas between them
-	Usage    runs.Usage `json:"usage,omitzero"`
-	Code     int32      `json:"code,omitempty"`
-	Signal   int32      `json:"signal,omitempty"`
-	Restarts int32      `json:"restarts,omitempty"`
-	Started  time.Time  `json:"started,omitzero"`
-	Ended    time.Time  `json:"ended,omitzero"`
+	ID       uint64      `json:"id"`
+	Index    int         `json:"index"`
+	Run      string      `json:"run"`
+	State    string      `json:"state"`
+	Message  string      `json:"message,omitempty"`
+	Nodes    string      `json:"nodes,omitempty"` // with commas between them
+	Usage    model.Usage `json:"usage,omitzero"`
+	Code     int32       `json:"code,omitempty"`
+	Signal   int32       `json:"signal,omitempty"`
+	Restarts int32       `json:"restarts,omitempty"`
+	Started  time.Time   `json:"started,omitzero"`
+	Ended    time.Time   `json:"ended,omitzero"`
 }
 
 func noJob(id uint64) error {

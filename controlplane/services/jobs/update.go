@@ -8,7 +8,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -59,7 +59,7 @@ func (u *update) apply(tx *barn.Tx, now time.Time, r *record, tasks []task) erro
 	if u.Sized != nil {
 		r.Spec, r.CPUs, r.Memory, r.Shares, r.Labels = u.Spec, u.Sized.CPUs, u.Sized.Memory, u.Sized.Shares, u.Sized.Labels
 		for _, t := range tasks {
-			if err := runs.AmendProgram(tx, t.Run, r.runSpec(t.ID, now)); err != nil {
+			if err := lifecycle.AmendProgram(tx, t.Run, r.runSpec(t.ID, now)); err != nil {
 				return err
 			}
 		}

@@ -12,7 +12,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/placement"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/job"
@@ -20,7 +20,7 @@ import (
 
 // queueView adds to the rows of waiting jobs what only the leader's scheduler knows.
 type queueView struct {
-	queue  runs.Queue
+	queue  *placement.Loop
 	policy *scheduler.Policy
 	now    int64
 	starts map[string]int64 // by run; nil without a forecast
@@ -31,7 +31,7 @@ type queueView struct {
 }
 
 func (s *server) viewQueue(v barn.View, forecast bool) (q *queueView, err error) {
-	queue := s.runs.Queue()
+	queue := s.runs.Placement()
 	q = &queueView{queue: queue, policy: queue.Policy(), now: time.Now().Unix()}
 	if forecast {
 		q.starts, err = queue.Forecast(v, func() (map[string]int, error) { return elementsBehind(v) })

@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/egress"
@@ -97,7 +98,7 @@ func hooks() Hooks {
 }
 
 // runFailed has a run's herd told that it failed, in the words that the run shows.
-func runFailed(tx *barn.Tx, s *runs.Spec, st *runs.State) error {
+func runFailed(tx *barn.Tx, s *model.Spec, st *model.State) error {
 	if s.Program != nil { // one failing array would fill the herd's queue
 		return nil
 	}
@@ -123,7 +124,7 @@ func configOf(h *service.Host, r *runs.Manager) Config {
 			return &egress.Dialer{Herd: herd, Hosts: []string{address}, Rules: rules, Inside: inside}, err
 		},
 		Live: func(v barn.View, herds map[string]bool) (out []Run, err error) {
-			err = r.Live(v, func(s *runs.Spec, phase, quota string) {
+			err = r.Live(v, func(s *model.Spec, phase, quota string) {
 				if herds[s.Herd] && s.Program == nil {
 					out = append(out, Run{ID: s.ID, Pipeline: s.Name, Herd: s.Herd, State: phase, Submitted: s.Submitted, Quota: quota})
 				}

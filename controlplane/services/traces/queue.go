@@ -6,7 +6,8 @@ import (
 	"fmt"
 
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -64,15 +65,15 @@ func set(tx *barn.Tx, s settings) error {
 		tx.Range(queuePrefix, func(key string, _ barn.Value) bool { tx.Delete(key); return true })
 		tx.Delete(totalsKey)
 	}
-	if err := runs.SetTracing(tx, runs.Tracing{On: s.URL != "", Link: s.Link}); err != nil {
+	if err := model.SetTracing(tx, model.Tracing{On: s.URL != "", Link: s.Link}); err != nil {
 		return err
 	}
 	return updateTotals(tx, func(t *totals) { t.Dropped, t.DroppedWhy = 0, "" })
 }
 
 // enqueue runs in the entry that ends a traced run or attempt.
-func enqueue(tx *barn.Tx, m *runs.Measured) error {
-	if tracing, err := runs.ReadTracing(tx); err != nil || !tracing.On {
+func enqueue(tx *barn.Tx, m *lifecycle.Measured) error {
+	if tracing, err := model.ReadTracing(tx); err != nil || !tracing.On {
 		return err
 	}
 	data, err := json.Marshal(m)
@@ -110,7 +111,7 @@ func dequeue(tx *barn.Tx, s sent) error {
 // queued is a record with its key.
 type queued struct {
 	key string
-	runs.Measured
+	lifecycle.Measured
 }
 
 // batchBytes bounds the stored size of one request's records. Their spans take several times as much.
@@ -124,14 +125,14 @@ func oldest(v barn.View) (batch []queued, more bool, err error) {
 			return false
 		}
 		q := queued{key: key}
-		q.Measured, err = decode[runs.Measured](value.Data)
+		q.Measured, err = decode[lifecycle.Measured](value.Data)
 		batch, size = append(batch, q), size+len(value.Data)
 		return err == nil
 	})
 	return batch, more, err
 }
 
-func readTotals(r runs.Reader) (totals, error) {
+func readTotals(r model.Reader) (totals, error) {
 	if v, ok := r.Get(totalsKey); ok {
 		return decode[totals](v.Data)
 	}

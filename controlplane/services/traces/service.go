@@ -18,6 +18,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
@@ -44,7 +45,7 @@ func Service() service.Definition {
 
 // keepPresent keeps the receiver and the queue in a restore, so that no former receiver gets traces again.
 func keepPresent(backup *barn.Tx, now barn.View) {
-	for _, p := range []string{prefix, runs.TracingKey, secrets.OwnKey(receiverPath)} {
+	for _, p := range []string{prefix, model.TracingKey, secrets.OwnKey(receiverPath)} {
 		backup.Range(p, func(key string, _ barn.Value) bool { backup.Delete(key); return true })
 		now.Range(p, func(key string, v barn.Value) bool { backup.Put(key, v.Data); return true })
 	}
@@ -68,7 +69,7 @@ func (s *server) GetReceiver(ctx context.Context, _ *v1.GetTraceReceiverRequest)
 	if err != nil {
 		return nil, err
 	}
-	tracing, err := runs.ReadTracing(v)
+	tracing, err := model.ReadTracing(v)
 	if err != nil || !tracing.On {
 		return &v1.TraceReceiver{}, err
 	}
@@ -122,9 +123,9 @@ func (s *server) check(ctx context.Context, req *v1.SetTraceReceiverRequest) (re
 	if r.URL+r.CA+link == "" && len(r.Headers) == 0 {
 		return r, nil
 	}
-	if u, err := url.Parse(link); link != "" && (err != nil || !isWeb(u) || !strings.Contains(link, runs.TraceIDPlaceholder)) {
-		return r, errs.E(errs.Invalid, opSet, "%q is not an http or https URL that contains %s", link, runs.TraceIDPlaceholder).WithField("link").
-			WithHint("write it like https://jaeger.example.com/trace/%s", runs.TraceIDPlaceholder)
+	if u, err := url.Parse(link); link != "" && (err != nil || !isWeb(u) || !strings.Contains(link, model.TraceIDPlaceholder)) {
+		return r, errs.E(errs.Invalid, opSet, "%q is not an http or https URL that contains %s", link, model.TraceIDPlaceholder).WithField("link").
+			WithHint("write it like https://jaeger.example.com/trace/%s", model.TraceIDPlaceholder)
 	}
 	if err := r.normalize(); err != nil {
 		return r, err

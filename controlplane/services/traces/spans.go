@@ -12,7 +12,8 @@ import (
 	commonpb "go.opentelemetry.io/proto/otlp/common/v1"
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 
-	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -29,21 +30,21 @@ const sampled = 1
 // span describes one span of a record.
 type span struct {
 	name       string
-	start, end runs.Nanos
+	start, end model.Nanos
 	blamed     bool // it carries the error of the record, if there is one
 	attributes attributes
 }
 
 // builder collects the spans of a record.
 type builder struct {
-	*runs.Measured
+	*lifecycle.Measured
 	traceID []byte
 	common  attributes
 	spans   []*tracepb.Span
 }
 
 // spansOf converts a record to the spans that docs/traces.md describes.
-func spansOf(m *runs.Measured) ([]*tracepb.Span, error) {
+func spansOf(m *lifecycle.Measured) ([]*tracepb.Span, error) {
 	trace, traceErr := hex.DecodeString(m.Trace.ID)
 	caller, callerErr := hex.DecodeString(m.Trace.Parent)
 	if err := errors.Join(traceErr, callerErr); err != nil {
@@ -60,7 +61,7 @@ func spansOf(m *runs.Measured) ([]*tracepb.Span, error) {
 	return b.spans, nil
 }
 
-func (b *builder) run(r *runs.MeasuredRun, caller []byte) {
+func (b *builder) run(r *lifecycle.MeasuredRun, caller []byte) {
 	b.add(rootPath, caller, span{"run " + b.Pipeline, b.Trace.Received, b.Ended, true, attributes{
 		text("runink.state", b.Outcome), text("runink.owner", r.Owner),
 	}})
@@ -74,7 +75,7 @@ func (b *builder) run(r *runs.MeasuredRun, caller []byte) {
 	}
 }
 
-func (b *builder) attempt(a *runs.MeasuredAttempt) {
+func (b *builder) attempt(a *lifecycle.MeasuredAttempt) {
 	b.common = append(b.common, text("runink.slice", a.Slice), number("runink.attempt", int64(a.Epoch)), text("runink.node", a.Node))
 	path, parent := fmt.Sprintf("slice/%s/%d", a.Slice, a.Epoch), rootPath
 	if a.Publishes {

@@ -15,7 +15,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
 )
 
@@ -26,7 +27,7 @@ func newHost(t *testing.T) *service.Host {
 	register(reg)
 	reg.Handle("fill", 1, handler(func(tx *barn.Tx, records int) (err error) {
 		for range records {
-			err = errors.Join(err, enqueue(tx, &runs.Measured{Pipeline: strings.Repeat("x", 1<<20-200)}))
+			err = errors.Join(err, enqueue(tx, &lifecycle.Measured{Pipeline: strings.Repeat("x", 1<<20-200)}))
 		}
 		return err
 	}))
@@ -132,19 +133,19 @@ func TestAnswersThatAreNoSuccess(t *testing.T) {
 
 func TestSpansOfFailedAttempts(t *testing.T) {
 	for name, tt := range map[string]struct {
-		times runs.NodeTimes
+		times model.NodeTimes
 		want  []string // "!" marks an error
 	}{
-		"fetch fails":  {runs.NodeTimes{Fetching: 3, Exited: 4}, []string{"fetch!"}},
-		"launch fails": {runs.NodeTimes{Fetching: 3, Fetched: 4, Exited: 5}, []string{"fetch", "launch!"}},
-		"node is lost": {runs.NodeTimes{Fetching: 3, Fetched: 4, Started: 5}, []string{"fetch", "launch"}},
+		"fetch fails":  {model.NodeTimes{Fetching: 3, Exited: 4}, []string{"fetch!"}},
+		"launch fails": {model.NodeTimes{Fetching: 3, Fetched: 4, Exited: 5}, []string{"fetch", "launch!"}},
+		"node is lost": {model.NodeTimes{Fetching: 3, Fetched: 4, Started: 5}, []string{"fetch", "launch"}},
 		"step fails": {
-			runs.NodeTimes{Started: 5, FirstRow: 7, Exited: 8, Blocks: map[string]runs.BlockTimes{"a": {Began: 6, Ended: 7}, "b": {Began: 6, Ended: 7}}},
+			model.NodeTimes{Started: 5, FirstRow: 7, Exited: 8, Blocks: map[string]model.BlockTimes{"a": {Began: 6, Ended: 7}, "b": {Began: 6, Ended: 7}}},
 			[]string{"process!", "first row", "step a", "step b!"},
 		},
 	} {
-		spans, err := spansOf(&runs.Measured{Ended: 9, Error: "why", Attempt: &runs.MeasuredAttempt{
-			Slice: "s", FailedBlock: "b", AttemptTimes: runs.AttemptTimes{Queued: 1, Placed: 2, NodeTimes: tt.times},
+		spans, err := spansOf(&lifecycle.Measured{Ended: 9, Error: "why", Attempt: &lifecycle.MeasuredAttempt{
+			Slice: "s", FailedBlock: "b", AttemptTimes: model.AttemptTimes{Queued: 1, Placed: 2, NodeTimes: tt.times},
 		}})
 		var got []string
 		for _, s := range spans {

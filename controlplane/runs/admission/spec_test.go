@@ -1,0 +1,76 @@
+package admission
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+)
+
+// A submission is refused for what would only end its slices later, and says which field it is.
+func TestSubmissionIsChecked(t *testing.T) {
+	for name, tc := range map[string]struct {
+		memory int64
+		params map[string]string
+		field  string
+	}{
+		"fine":                  {16 << 20, map[string]string{"min": "1", "wait": "2d"}, ""},
+		"no number":             {0, map[string]string{"min": "NaN"}, "params.min"},
+		"an unknown parameter":  {0, map[string]string{"mni": "1"}, "params.mni"},
+		"more than a message":   {0, map[string]string{"wait": "1s", "text": strings.Repeat("x", 128<<10)}, "params"},
+		"less than a slice has": {4 << 20, nil, "bundle_digest"},
+		"less than nothing":     {-1 << 40, nil, "bundle_digest"},
+	} {
+		p := &plan.Plan{
+			Params: []plan.Param{{Name: "min", Type: "float", Default: "0"}, {Name: "wait", Type: "duration", Default: "1s"}, {Name: "text", Type: "string"}},
+			Slices: []plan.Slice{{Name: "s", Requires: plan.Requires{Memory: tc.memory}}}, Regions: []plan.Region{{Slices: []string{"s"}}},
+		}
+		s, err := NewSpec(&apiv1.SubmitRunRequest{Params: tc.params}, p)
+		bad, _ := errors.AsType[*errs.Error](err)
+		switch {
+		case tc.field == "" && (err != nil || s.Params["wait"] != "48h0m0s"):
+			t.Errorf("%s: %v, %v", name, s, err)
+		case tc.field != "" && (bad == nil || bad.Kind != errs.Invalid && bad.Kind != errs.Exhausted || bad.Field != tc.field || bad.Hint == ""):
+			t.Errorf("%s: %#v", name, err)
+		}
+	}
+}
+
+// An input is called what the request says, else what the source's URI does with its parameters.
+func TestInputsAreNamed(t *testing.T) {
+	p := &plan.Plan{
+		Params: []plan.Param{{Name: "day", Type: "string"}},
+		Blocks: []plan.Block{{Name: "a", Kind: plan.KindSource, URI: "file://${day}.csv"}, {Name: "b", Kind: plan.KindSource, URI: "file://${day}.csv"}},
+		Slices: []plan.Slice{{Name: "s", Blocks: []string{"a", "b"}}}, Regions: []plan.Region{{Slices: []string{"s"}}},
+	}
+	s, err := NewSpec(&apiv1.SubmitRunRequest{
+		Params: map[string]string{"day": "monday"},
+		Inputs: []*apiv1.RunInput{{Block: "a"}, {Block: "b", Uri: "file:///data/other.csv"}},
+	}, p)
+	if err != nil || s.Inputs[0].URI != "file://monday.csv" || s.Inputs[1].URI != "file:///data/other.csv" {
+		t.Errorf("%+v, %v", s, err)
+	}
+}
+
+// What a step connects to may be a parameter. Such a slice has no connector, and no memory for one.
+func TestStepsConnect(t *testing.T) {
+	p := &plan.Plan{
+		Params: []plan.Param{{Name: "api", Type: "string"}},
+		Blocks: []plan.Block{{Name: "a", Kind: plan.KindStep, Step: &plan.Step{Func: "A"}, Egress: []string{"${api}", "b.example.org:1"}}},
+		Slices: []plan.Slice{{Name: "s", Blocks: []string{"a"}}}, Regions: []plan.Region{{Slices: []string{"s"}}},
+	}
+	s, err := NewSpec(&apiv1.SubmitRunRequest{Params: map[string]string{"api": "a.example.org:443"}}, p)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if sl := s.Slices[0]; !sl.StepsConnect || !slices.Equal(sl.Egress, []string{"a.example.org:443", "b.example.org:1"}) || sl.Needs.Memory != plan.DefaultMemory {
+		t.Errorf("%+v", sl)
+	}
+	if _, err := NewSpec(&apiv1.SubmitRunRequest{Params: map[string]string{"api": "a.example.org"}}, p); !errors.Is(err, errs.Invalid) || errs.HintOf(err) == "" {
+		t.Errorf("without a port: %v", err)
+	}
+}

@@ -1,0 +1,31 @@
+package admission
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/runink/runink/controlplane/runs/model"
+)
+
+func TestWaive(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		in, want []model.SliceSpec
+	}{
+		{
+			"two slices, one wants a node of its own",
+			[]model.SliceSpec{{Name: "a"}, {Name: "b", Spread: true}},
+			[]model.SliceSpec{{Name: "a"}, {Name: "b", SpreadWaived: true}},
+		},
+		{"the only slice", []model.SliceSpec{{Name: "a", Spread: true}}, []model.SliceSpec{{Name: "a", Spread: true}}},
+		{"nobody wants one", []model.SliceSpec{{Name: "a"}, {Name: "b"}}, []model.SliceSpec{{Name: "a"}, {Name: "b"}}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := &model.Spec{Slices: c.in}
+			Waive(s)
+			if !reflect.DeepEqual(s.Slices, c.want) {
+				t.Errorf("%+v, want %+v", s.Slices, c.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,109 @@
+package lifecycle
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/errs"
+)
+
+// Manifest is the payload of CmdCommit, the CommitRun of architecture.md.
+type Manifest struct {
+	Run     string          `json:"run"`
+	Epochs  []uint64        `json:"epochs"` // of every region, in order
+	Parts   []model.Part    `json:"parts"`  // of every sink and dead letter
+	Lineage json.RawMessage `json:"lineage,omitempty"`
+}
+
+// commit publishes a run's outputs. It is refused unless the manifest names exactly the
+// attempts and parts that the run ended with. Committing twice is no error.
+func (h Hooks) commit(tx *barn.Tx, m barn.Meta, p Manifest) (none, error) {
+	const op = "commit run"
+	tx.Audit(map[string]string{"run": p.Run})
+	spec, st, err := h.tables.Run(tx, op, p.Run)
+	if err != nil {
+		return none{}, err
+	}
+	if st.Phase == model.RunSucceeded || st.Phase == model.RunPublishing {
+		return none{}, nil
+	}
+	if st.Phase != model.RunCommitting {
+		return none{}, errs.E(errs.Conflict, op, "run %s is %s", p.Run, st.Phase)
+	}
+	want, err := ManifestOf(h.tables, tx, p.Run, &st)
+	if err != nil {
+		return none{}, err
+	}
+	if !slices.Equal(want.Epochs, p.Epochs) || !slices.Equal(want.Parts, p.Parts) {
+		return none{}, errs.E(errs.Conflict, op, "the manifest is of another attempt")
+	}
+	if err := h.advance(tx, spec, &st, p.Parts); err != nil {
+		return none{}, err
+	}
+	for _, s := range spec.Sinks {
+		out := model.Output{Block: s.Block, URI: s.URI}
+		for _, part := range p.Parts {
+			if part.Block == s.Block {
+				out.Parts = append(out.Parts, part)
+			}
+		}
+		st.Outputs = append(st.Outputs, out)
+	}
+	st.Committed = st.Stamp(m.Time)
+	if err := h.publish(tx, spec, &st); err != nil {
+		return none{}, err
+	}
+	if st.Phase != model.RunPublishing {
+		st.Phase, st.Ended = model.RunSucceeded, m.Time
+		tx.Delete(model.LivePrefix + p.Run)
+		if err := h.attemptsOf(tx, m.Time, p.Run, st).traceRun(); err != nil {
+			return none{}, err
+		}
+	}
+	tx.Audit(map[string]string{"parts": fmt.Sprint(len(p.Parts))})
+	if h.Committed != nil && len(p.Lineage) > 0 {
+		if err := h.Committed(tx, m, p.Lineage); err != nil {
+			return none{}, err
+		}
+	}
+	return none{}, model.Put(tx, model.StatePrefix+p.Run, st)
+}
+
+// publish begins the publication of outputs that connectors write, if there are any: their slices run again, with
+// the outputs. From here on the run can only go forward.
+func (h Hooks) publish(tx *barn.Tx, spec *model.Spec, st *model.State) error {
+	for i := range spec.Slices {
+		sl := &spec.Slices[i]
+		if sl.Publish == "" {
+			continue
+		}
+		r := &st.Regions[sl.Region]
+		r.Epoch, r.Phase, r.Retries, r.Last = r.Epoch+1, model.RegionPending, 0, ""
+		st.Phase, r.Queued = model.RunPublishing, st.Committed
+		s, _, err := h.tables.Slice(tx, spec.ID, sl.Name)
+		if err != nil {
+			return err
+		}
+		if err := model.Put(tx, model.SliceKey(spec.ID, sl.Name), s.Again(r.Epoch)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ManifestOf lists what a run that is committing ended with: slices by name, and the parts
+// of each in the order reported.
+func ManifestOf(d *model.Cache, r model.Reader, run string, st *model.State) (Manifest, error) {
+	m := Manifest{Run: run}
+	for _, reg := range st.Regions {
+		m.Epochs = append(m.Epochs, reg.Epoch)
+	}
+	all, err := d.AllSlices(r, run)
+	for _, s := range all {
+		m.Parts = append(m.Parts, s.Parts...)
+	}
+	return m, err
+}

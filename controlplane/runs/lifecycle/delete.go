@@ -1,0 +1,107 @@
+package lifecycle
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/runink/runink/controlplane/artifacts"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/errs"
+)
+
+// Deletion is the payload of CmdDelete.
+type Deletion struct {
+	Runs []string `json:"runs"`
+	// Old: retention asks. What is not there or not over is passed over then, and lineage stays for as long
+	// as it is kept itself.
+	Old bool `json:"old,omitempty"`
+}
+
+// Deleted is its result.
+type Deleted struct {
+	Runs int `json:"runs"`
+}
+
+// deleteRuns removes ended runs with all that is kept of them. Their bundles, inputs and outputs are collected
+// when no other run refers to them.
+func (h Hooks) deleteRuns(tx *barn.Tx, _ barn.Meta, p Deletion) (Deleted, error) {
+	const op = "delete run"
+	if len(p.Runs) == 1 {
+		tx.Audit(map[string]string{"run": p.Runs[0]})
+	} else {
+		tx.Audit(map[string]string{"runs": fmt.Sprint(len(p.Runs))})
+	}
+	var out Deleted
+	for _, id := range p.Runs {
+		spec, st, err := model.ReadRun(tx, op, id)
+		switch {
+		case p.Old && (errs.KindOf(err) == errs.NotFound || err == nil && !st.Final()):
+			continue
+		case err != nil:
+			return out, err
+		case !st.Final():
+			return out, errs.E(errs.Conflict, op, "run %s is %s", id, st.Phase).WithField("id").WithHint("runink stop %s", id)
+		}
+		all, err := model.SliceStates(tx, id, -1)
+		if err != nil {
+			return out, err
+		}
+		if alive := slices.ContainsFunc(all, func(s model.NamedSlice) bool { _, ok := tx.Get(model.PlacedKey(s.Node, id, s.Name)); return ok }); alive {
+			if p.Old {
+				continue
+			}
+			return out, errs.E(errs.Conflict, op, "slices of run %s are still being ended", id).WithField("id").WithHint("try again in a moment")
+		}
+		deleteRun(tx, &spec, &st, all)
+		if err := deleteLogs(tx, id); err != nil {
+			return out, err
+		}
+		if !p.Old && h.Forget != nil {
+			if err := h.Forget(tx, id); err != nil {
+				return out, err
+			}
+		}
+		out.Runs++
+	}
+	return out, nil
+}
+
+func deleteRun(tx *barn.Tx, spec *model.Spec, st *model.State, all []model.NamedSlice) {
+	digests := []string{spec.BundleDigest}
+	for _, in := range spec.Inputs {
+		digests = append(digests, in.Digest)
+	}
+	for _, o := range st.Outputs {
+		for _, part := range o.Parts {
+			digests = append(digests, part.Digest)
+		}
+	}
+	for _, s := range all {
+		for _, part := range s.Parts {
+			digests = append(digests, part.Digest)
+		}
+		tx.Delete(model.SliceKey(spec.ID, s.Name))
+	}
+	for _, d := range digests {
+		artifacts.Unref(tx, d, spec.ID)
+	}
+	tx.Delete(model.NewestKey(spec))
+	tx.Delete(model.StatePrefix + spec.ID)
+	tx.Delete(model.SpecPrefix + spec.ID)
+}
+
+// Forgetting is the payload of CmdForget: lineage of runs that is old.
+type Forgetting struct {
+	Runs []string `json:"runs"`
+}
+
+func (h Hooks) forget(tx *barn.Tx, _ barn.Meta, p Forgetting) (none, error) {
+	tx.Audit(map[string]string{"runs": fmt.Sprint(len(p.Runs))})
+	for _, id := range p.Runs {
+		if err := h.Forget(tx, id); err != nil {
+			return none{}, err
+		}
+	}
+	return none{}, nil
+}

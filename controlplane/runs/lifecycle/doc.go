@@ -1,0 +1,10 @@
+// Package lifecycle is the state machine of runs and nodes: the commands that Barn applies on every replica, from a
+// submission through placements, reports and retries to the commit.
+//
+// It promises (ARCHITECTURE.md, "Promises"):
+//   - Recovery: a region is placed whole, by one entry that is validated again here. When one of its slices fails, all others
+//     are told to stop. Only when every one is known to be dead does the epoch grow and the region wait for a place again.
+//   - Output once: a run succeeds by one entry, CmdCommit, that names every region's epoch and the digest of every part.
+//
+// Its handlers read no clock and keep nothing in memory. It never chooses a node, and never decides that one is lost.
+package lifecycle

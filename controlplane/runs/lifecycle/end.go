@@ -1,0 +1,94 @@
+package lifecycle
+
+import (
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/errs"
+)
+
+// Cancellation is the payload of CmdCancel.
+type Cancellation struct {
+	Run string `json:"run"`
+}
+
+// cancel ends a run at somebody's wish. A run that is being committed has succeeded but
+// for the record, and one that ended stays as it is.
+func (h Hooks) cancel(tx *barn.Tx, m barn.Meta, p Cancellation) (none, error) {
+	const op = "cancel run"
+	tx.Audit(map[string]string{"run": p.Run})
+	a, err := h.openRun(tx, m, op, p.Run)
+	if err != nil {
+		return none{}, err
+	}
+	switch {
+	case a.st.Phase == model.RunCancelled:
+		return none{}, nil
+	case a.st.Final(), a.st.Phase == model.RunCommitting:
+		return none{}, errs.E(errs.Conflict, op, "run %s is %s", p.Run, a.st.Phase).WithField("id")
+	}
+	reason := "cancelled by " + m.Principal
+	if a.st.Phase == model.RunPublishing {
+		reason += " while its outputs were published; some sinks may have their rows"
+	}
+	if err := a.end(model.RunCancelled, reason, ""); err != nil {
+		return none{}, err
+	}
+	return none{}, a.save()
+}
+
+// Failure is the payload of CmdFail: the leader found that a run cannot go on (its outputs
+// are not there).
+type Failure struct {
+	Run    string `json:"run"`
+	Reason string `json:"reason"`
+	Hint   string `json:"hint,omitempty"`
+}
+
+func (h Hooks) failRun(tx *barn.Tx, m barn.Meta, p Failure) (none, error) {
+	tx.Audit(map[string]string{"run": p.Run, "reason": p.Reason})
+	a, err := h.openRun(tx, m, "fail run", p.Run)
+	if err != nil || a.st.Final() {
+		return none{}, err
+	}
+	if err := a.end(model.RunFailed, p.Reason, p.Hint); err != nil {
+		return none{}, err
+	}
+	return none{}, a.save()
+}
+
+// Eviction is the payload of CmdEvict: a region is to move.
+type Eviction struct {
+	Run    string `json:"run"`
+	Region int    `json:"region"`
+	Epoch  uint64 `json:"epoch"`
+	Why    string `json:"why"`
+}
+
+// evict stops a region's attempt so that it is placed again. It counts as nobody's failure.
+func (h Hooks) evict(tx *barn.Tx, m barn.Meta, p Eviction) (none, error) {
+	const op = "evict region"
+	tx.Audit(map[string]string{"run": p.Run, "why": p.Why})
+	a, err := h.openRun(tx, m, op, p.Run)
+	if err != nil {
+		return none{}, err
+	}
+	if a.st.Final() || p.Region >= len(a.st.Regions) {
+		return none{}, nil
+	}
+	r := &a.st.Regions[p.Region]
+	if r.Epoch != p.Epoch || r.Phase != model.RegionPlaced && r.Phase != model.RegionRunning {
+		return none{}, nil
+	}
+	r.Last, r.Moving = p.Why, true
+	if err := a.stop(p.Region); err != nil {
+		return none{}, err
+	}
+	return none{}, a.save()
+}
+
+func (h Hooks) openRun(tx *barn.Tx, m barn.Meta, op, run string) (*attempts, error) {
+	if _, _, err := model.ReadRun(tx, op, run); err != nil {
+		return nil, err
+	}
+	return h.openAttempts(tx, m.Time, run)
+}

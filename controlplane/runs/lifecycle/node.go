@@ -1,0 +1,308 @@
+package lifecycle
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/runink/runink/controlplane/artifacts"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/release"
+)
+
+// keepBoots is how many boot ids before the present one are remembered, to refuse a
+// session of them.
+const keepBoots = 8
+
+// NodeHello is the payload of CmdNodeSession: an agent's Hello.
+type NodeHello struct {
+	Node        string              `json:"node"`
+	Boot        string              `json:"boot"`
+	Key         string              `json:"key,omitempty"` // fingerprint, as admitted
+	Version     string              `json:"version,omitempty"`
+	Image       string              `json:"image,omitempty"`
+	Capacity    scheduler.Resources `json:"capacity"`
+	GPUs        []string            `json:"gpus,omitempty"` // only in version 2
+	Labels      map[string]string   `json:"labels,omitempty"`
+	NotEnforced []string            `json:"not_enforced,omitempty"`
+	Failing     []string            `json:"failing,omitempty"`
+	Addresses   []string            `json:"addresses,omitempty"`
+	WireGuard   []byte              `json:"wireguard_key,omitempty"`
+	// Known is everything the keeper still knows: running slices and unreported exits.
+	Known []AttemptKey `json:"known,omitempty"`
+}
+
+type AttemptKey struct {
+	Run   string `json:"run"`
+	Slice string `json:"slice"`
+	Epoch uint64 `json:"epoch"`
+}
+
+// nodeSession records a new session. A boot id that is new proves that nothing of an
+// earlier boot runs, for the leader let the session in only if that boot was the same
+// machine's or its lease has run out (leases.watch); in the same boot, an attempt that ran and that the keeper does not
+// know any more is over, too.
+func (h Hooks) nodeSession(tx *barn.Tx, m barn.Meta, p NodeHello) (none, error) {
+	const op = "open session"
+	tx.Audit(map[string]string{"node": p.Node, "boot": p.Boot})
+	if _, ok, err := h.Directory.Node(tx, p.Node); err != nil {
+		return none{}, err
+	} else if !ok {
+		return none{}, errs.E(errs.Denied, op, "node %s is not admitted", p.Node).WithField("node").WithHint("join it again with a new token")
+	}
+	ns, _, err := model.Get[model.NodeState](tx, model.NodePrefix+p.Node)
+	if err != nil {
+		return none{}, err
+	}
+	if slices.Contains(ns.Past, p.Boot) {
+		return none{}, errs.E(errs.Fenced, op, "boot %s of node %s is over", p.Boot, p.Node).WithField("boot_id")
+	}
+	newBoot := ns.Boot != p.Boot
+	if newBoot {
+		if ns.Boot != "" {
+			ns.Past = slices.Insert(ns.Past, 0, ns.Boot)
+			ns.Past = ns.Past[:min(len(ns.Past), keepBoots)]
+		}
+		ns.Boot = p.Boot
+	}
+	ns.Key = p.Key
+	if newBoot || ns.State != model.NodeReady {
+		ns.State, ns.Reason, ns.Changed = model.NodeJoining, "", m.Time
+	}
+	ns.Version, ns.Image, ns.Capacity, ns.GPUs, ns.AgentLabels = p.Version, p.Image, p.Capacity, p.GPUs, p.Labels
+	ns.NotEnforced, ns.Failing, ns.Addresses, ns.WireGuard = p.NotEnforced, p.Failing, p.Addresses, p.WireGuard
+	if err := model.Put(tx, model.NodePrefix+p.Node, ns); err != nil {
+		return none{}, err
+	}
+	known := map[AttemptKey]bool{}
+	for _, k := range p.Known {
+		known[k] = true
+	}
+	return none{}, h.loseSlices(tx, m, p.Node, func(run, slice string, pl model.Placed, s model.SliceState) string {
+		switch {
+		case pl.Boot != p.Boot:
+			return "the node was started again"
+		case s.Phase == model.SliceRunning && !known[AttemptKey{run, slice, pl.Epoch}]:
+			return "the node does not know it any more"
+		}
+		return ""
+	})
+}
+
+// loseSlices marks the attempts on a node as lost that why has a reason for.
+func (h Hooks) loseSlices(tx *barn.Tx, m barn.Meta, node string, why func(run, slice string, p model.Placed, s model.SliceState) string) error {
+	type lost struct{ run, slice, why string }
+	var all []lost
+	err := model.Each(tx, model.PlacedPrefix+node+"/", func(key string, p model.Placed) error {
+		_, run, slice := model.SplitPlaced(key)
+		s, _, err := model.Get[model.SliceState](tx, model.SliceKey(run, slice))
+		if err != nil {
+			return err
+		}
+		if w := why(run, slice, p, s); w != "" {
+			all = append(all, lost{run, slice, w})
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for _, l := range all { // each may change the others' regions: read afresh
+		s, ok, err := model.Get[model.SliceState](tx, model.SliceKey(l.run, l.slice))
+		if err != nil {
+			return err
+		}
+		if !ok || s.Phase == model.SliceExited || s.Phase == model.SlicePending || s.Node != node {
+			continue
+		}
+		a, err := h.openAttempts(tx, m.Time, l.run)
+		if err != nil {
+			return err
+		}
+		if err := a.exited(l.slice, s, m.Time, model.Exit{Reason: model.ExitLost, Message: l.why}, nil); err != nil {
+			return err
+		}
+		if err := a.save(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// NodeCondition is the payload of CmdNodeHealth: a session's node became able or unable
+// to run slices.
+type NodeCondition struct {
+	Node    string `json:"node"`
+	Boot    string `json:"boot"`
+	Healthy bool   `json:"healthy"`
+	Reason  string `json:"reason,omitempty"`
+}
+
+func nodeHealth(tx *barn.Tx, m barn.Meta, p NodeCondition) (none, error) {
+	const op = "set node health"
+	tx.Audit(map[string]string{"node": p.Node})
+	ns, ok, err := model.Get[model.NodeState](tx, model.NodePrefix+p.Node)
+	if err != nil {
+		return none{}, err
+	}
+	if !ok || ns.Boot != p.Boot || ns.State == model.NodeLost {
+		return none{}, errs.E(errs.Fenced, op, "the session of node %s is over", p.Node)
+	}
+	ns.State, ns.Reason, ns.Changed = model.NodeReady, "", m.Time
+	if !p.Healthy {
+		ns.State, ns.Reason = model.NodeUnhealthy, p.Reason
+	}
+	return none{}, model.Put(tx, model.NodePrefix+p.Node, ns)
+}
+
+// NodeGone is the payload of CmdNodeLost: the lease of a node's boot ran out.
+type NodeGone struct {
+	Node string `json:"node"`
+	Boot string `json:"boot"`
+	Why  string `json:"why"`
+}
+
+// nodeLost gives a node up. Everything placed there in that boot is dead by the lease.
+func (h Hooks) nodeLost(tx *barn.Tx, m barn.Meta, p NodeGone) (none, error) {
+	tx.Audit(map[string]string{"node": p.Node, "boot": p.Boot, "why": p.Why})
+	ns, ok, err := model.Get[model.NodeState](tx, model.NodePrefix+p.Node)
+	if err != nil || !ok || ns.Boot != p.Boot {
+		return none{}, err
+	}
+	ns.State, ns.Reason, ns.Changed = model.NodeLost, p.Why, m.Time
+	if err := model.Put(tx, model.NodePrefix+p.Node, ns); err != nil {
+		return none{}, err
+	}
+	return none{}, h.loseSlices(tx, m, p.Node, func(string, string, model.Placed, model.SliceState) string { return p.Why })
+}
+
+// Draining is the payload of CmdNodeDrain.
+type Draining struct {
+	Node   string `json:"node"`
+	Drain  bool   `json:"drain"`
+	Reason string `json:"reason,omitempty"`
+}
+
+func (h Hooks) nodeDrain(tx *barn.Tx, m barn.Meta, p Draining) (none, error) {
+	tx.Audit(map[string]string{"node": p.Node, "drain": fmt.Sprint(p.Drain), "reason": p.Reason})
+	ns, err := h.admitted(tx, "drain node", p.Node)
+	if err != nil {
+		return none{}, err
+	}
+	ns.Draining, ns.DrainReason, ns.Changed = p.Drain, p.Reason, m.Time
+	return none{}, model.Put(tx, model.NodePrefix+p.Node, ns)
+}
+
+// Labelling is the payload of CmdNodeLabel.
+type Labelling struct {
+	Node   string            `json:"node"`
+	Set    map[string]string `json:"set,omitempty"`
+	Remove []string          `json:"remove,omitempty"`
+}
+
+func (h Hooks) nodeLabel(tx *barn.Tx, _ barn.Meta, p Labelling) (none, error) {
+	tx.Audit(map[string]string{"node": p.Node})
+	ns, err := h.admitted(tx, "label node", p.Node)
+	if err != nil {
+		return none{}, err
+	}
+	if ns.Labels == nil {
+		ns.Labels = map[string]string{}
+	}
+	for _, k := range p.Remove {
+		delete(ns.Labels, k)
+	}
+	for k, v := range p.Set {
+		ns.Labels[k] = v
+	}
+	return none{}, model.Put(tx, model.NodePrefix+p.Node, ns)
+}
+
+// admitted loads what is known of an admitted node; one without a session yet is joining.
+func (h Hooks) admitted(r model.Reader, op, node string) (model.NodeState, error) {
+	if _, ok, err := h.Directory.Node(r, node); err != nil {
+		return model.NodeState{}, err
+	} else if !ok {
+		return model.NodeState{}, errs.E(errs.NotFound, op, "there is no node %q", node).WithField("name").WithHint("`runink node list` shows them")
+	}
+	ns, ok, err := model.Get[model.NodeState](r, model.NodePrefix+node)
+	if !ok {
+		ns.State = model.NodeJoining
+	}
+	return ns, err
+}
+
+// NodeRemoved deletes what is kept of a node that is no longer admitted. Its slices cannot
+// be trusted to be dead yet: a node with any is drained first. It is for identity's hook.
+func NodeRemoved(tx *barn.Tx, node string) error {
+	busy := false
+	tx.Range(model.PlacedPrefix+node+"/", func(string, barn.Value) bool { busy = true; return false })
+	if busy {
+		return errs.E(errs.Conflict, "remove node", "slices are placed on node %s", node).WithField("name").
+			WithHint("runink node drain %s --reason … and wait until it is drained", node)
+	}
+	tx.Delete(model.NodePrefix + node)
+	return nil
+}
+
+// HerdInUse says why a herd may not be deleted, "" if it may. It is for identity's hook.
+func HerdInUse(tx *barn.Tx, herd string) string {
+	why := ""
+	tx.Range(model.LivePrefix, func(key string, _ barn.Value) bool {
+		id := key[len(model.LivePrefix):]
+		if s, ok, err := model.Get[model.Spec](tx, model.SpecPrefix+id); err == nil && ok && s.Herd == herd {
+			why = fmt.Sprintf("run %s of it is not over", id)
+		}
+		return why == ""
+	})
+	return why
+}
+
+// NodeGone ends what is placed on a node that never comes back, and deletes what is kept of it. It is for
+// a state that is restored: while the node could still run slices, its lease has to end first.
+func (h Hooks) NodeGone(tx *barn.Tx, m barn.Meta, node, why string) error {
+	if h.tables == nil {
+		h.tables = &model.Cache{}
+	}
+	if err := h.loseSlices(tx, m, node, func(string, string, model.Placed, model.SliceState) string { return why }); err != nil {
+		return err
+	}
+	return NodeRemoved(tx, node)
+}
+
+// KeepNodes gives a state that is restored the nodes as they are now: their boots, labels, and whether they are
+// drained.
+func KeepNodes(backup *barn.Tx, now model.Reader) error {
+	return model.Each(now, model.NodePrefix, func(key string, ns model.NodeState) error {
+		if ns.State == model.NodeLost { // it may have slices in the backup, which are lost when its lease has run out
+			ns.State = model.NodeJoining
+		}
+		return model.Put(backup, key, ns)
+	})
+}
+
+// Upgrading is the payload of CmdNodeUpgrade.
+type Upgrading struct {
+	Node    string `json:"node"`
+	Release string `json:"release"` // digest of the archive
+}
+
+// nodeUpgrade records who had a node upgraded, and to what. The upgrade itself is no state: whoever
+// asked for it watches the node, and a node that was away does not come back to an order of last week.
+func (h Hooks) nodeUpgrade(tx *barn.Tx, _ barn.Meta, p Upgrading) (none, error) {
+	const op = "upgrade node"
+	tx.Audit(map[string]string{"node": p.Node, "release": p.Release})
+	if _, err := h.admitted(tx, op, p.Node); err != nil {
+		return none{}, err
+	}
+	b, ok, err := artifacts.Lookup(tx, p.Release)
+	if err != nil {
+		return none{}, err
+	}
+	if !ok || !b.OwnedBy(release.Owner) {
+		return none{}, errs.E(errs.NotFound, op, "there is no release %s", p.Release).WithField("release").WithHint("`runink node upgrade` uploads it first")
+	}
+	return none{}, artifacts.Renew(tx, p.Release)
+}

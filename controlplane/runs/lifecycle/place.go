@@ -1,0 +1,238 @@
+package lifecycle
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/internal/errs"
+)
+
+// Placement is the payload of CmdPlace: whole regions, decided on a state that may be older
+// than the one the entry meets.
+type Placement struct {
+	Groups []PlacedGroup `json:"groups"`
+}
+
+type PlacedGroup struct {
+	Run    string                 `json:"run"`
+	Region int                    `json:"region"`
+	Epoch  uint64                 `json:"epoch"`
+	Assign []scheduler.Assignment `json:"assign"`
+}
+
+// PlacementResult says for each group why it was refused, "" if it was not.
+type PlacementResult struct {
+	Refused []string `json:"refused"`
+}
+
+// place validates each group against the state as it is now, and places it whole or
+// leaves it pending. One refused group does not refuse the others.
+func (h Hooks) place(tx *barn.Tx, m barn.Meta, p Placement) (PlacementResult, error) {
+	res := PlacementResult{Refused: make([]string, len(p.Groups))}
+	used := map[string]scheduler.Resources{} // by node, with what this entry has placed
+	detail := map[string]string{}
+	open := openRuns{h: h, tx: tx, now: m.Time}
+	for i := range p.Groups {
+		g := &p.Groups[i]
+		why, err := h.placeGroup(tx, &open, g, used)
+		if err != nil {
+			return res, err
+		}
+		res.Refused[i] = why
+		key := fmt.Sprintf("%s/%d@%d", g.Run, g.Region, g.Epoch)
+		if detail[key] = "placed"; why != "" {
+			detail[key] = "refused: " + why
+		}
+	}
+	tx.Audit(detail)
+	return res, open.save()
+}
+
+func (h Hooks) placeGroup(tx *barn.Tx, open *openRuns, g *PlacedGroup, used map[string]scheduler.Resources) (string, error) {
+	spec, err := h.tables.Spec(tx, g.Run)
+	if errors.Is(err, errs.NotFound) {
+		return "the run is gone", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	a, err := open.get(g.Run)
+	if err != nil {
+		return "", err
+	}
+	if a.st.Final() || g.Region >= len(a.st.Regions) {
+		return "the run has ended", nil
+	}
+	r := &a.st.Regions[g.Region]
+	if r.Phase != model.RegionPending || r.Epoch != g.Epoch {
+		return fmt.Sprintf("the region is %s at epoch %d", r.Phase, r.Epoch), nil
+	}
+	if why := wholeRegion(spec, g); why != "" {
+		return why, nil
+	}
+	if why, err := h.fits(tx, spec, g, used); why != "" || err != nil {
+		return why, err
+	}
+	r.Phase = model.RegionPlaced
+	var times *model.AttemptTimes
+	if a.st.Traced {
+		times = &model.AttemptTimes{Queued: r.QueuedAt(spec), Placed: model.NanosOf(a.now)}
+	}
+	for _, as := range g.Assign {
+		if err := h.resume(tx, spec, &a.st, spec.Slice(as.Slice)); err != nil {
+			return "", err
+		}
+		taken, err := h.placeSlice(tx, a.now, spec, g, as, times)
+		if err != nil {
+			return "", err
+		}
+		used[as.Node] = used[as.Node].Plus(taken)
+	}
+	a.changed = true
+	return "", nil
+}
+
+// wholeRegion checks that the group names each slice of the region once.
+func wholeRegion(spec *model.Spec, g *PlacedGroup) string {
+	named := map[string]bool{}
+	for _, as := range g.Assign {
+		s := spec.Slice(as.Slice)
+		if s == nil || s.Region != g.Region || named[as.Slice] {
+			return fmt.Sprintf("slice %s does not belong there", as.Slice)
+		}
+		named[as.Slice] = true
+	}
+	for _, s := range spec.Slices {
+		if s.Region == g.Region && !named[s.Name] {
+			return fmt.Sprintf("slice %s is missing", s.Name)
+		}
+	}
+	return ""
+}
+
+// fits checks nodes, capacities, labels and the herd's quota, in the group's order.
+func (h Hooks) fits(tx *barn.Tx, spec *model.Spec, g *PlacedGroup, used map[string]scheduler.Resources) (string, error) {
+	var total scheduler.Resources
+	adds := map[string]scheduler.Resources{}
+	for _, as := range g.Assign {
+		ns, ok, err := h.tables.Node(tx, as.Node)
+		if err != nil {
+			return "", err
+		}
+		m, admitted, err := h.Directory.Node(tx, as.Node)
+		if err != nil {
+			return "", err
+		}
+		if !ok || !admitted || !m.Worker {
+			return fmt.Sprintf("node %s takes no slices", as.Node), nil
+		}
+		if why := ns.Excluded(); why != "" {
+			return fmt.Sprintf("node %s is %s", as.Node, why), nil
+		}
+		s := spec.Slice(as.Slice)
+		labels := ns.AllLabels(as.Node)
+		for _, l := range s.Labels {
+			if !scheduler.HasLabel(labels, l) {
+				return fmt.Sprintf("node %s lacks the label %s", as.Node, l), nil
+			}
+		}
+		if _, seen := used[as.Node]; !seen {
+			if used[as.Node], err = model.UsedOn(tx, as.Node); err != nil {
+				return "", err
+			}
+		}
+		adds[as.Node], total = adds[as.Node].Plus(s.Needs), total.Plus(s.Needs)
+		if d := used[as.Node].Plus(adds[as.Node]).Lacking(ns.Offers()); d != "" {
+			return fmt.Sprintf("node %s has not enough %s left", as.Node, d), nil
+		}
+	}
+	return h.withinLimits(tx, spec, total)
+}
+
+// withinLimits checks the herd's quota, and for a job the licences.
+func (h Hooks) withinLimits(tx *barn.Tx, spec *model.Spec, needs scheduler.Resources) (string, error) {
+	quota, ok, err := h.Directory.Herd(tx, spec.Herd)
+	if err != nil || !ok {
+		return "the herd is gone", err
+	}
+	if spec.Job != nil && h.Directory.Allowance != nil && (quota != scheduler.Resources{} || needs.Named != "") {
+		borrow, licences, err := h.Directory.Allowance(tx, spec.Herd)
+		used, usedErr := model.LicencesInUse(tx)
+		if err := errors.Join(err, usedErr); err != nil {
+			return "", err
+		}
+		if name := needs.LackingLicence(scheduler.Resources{Named: licences}.Minus(scheduler.Resources{Named: used})); name != "" {
+			return "the cluster has not enough " + name + " left", nil
+		}
+		quota = quota.Raised(borrow)
+	}
+	herd, err := model.HerdUsed(tx, spec.Herd)
+	if d := herd.Plus(needs).Over(quota); d != "" {
+		return fmt.Sprintf("herd %s has not enough %s left", spec.Herd, d), err
+	}
+	return "", err
+}
+
+// placeSlice gives one slice its place and its address. Addresses of a node are handed out
+// in turn, so that one is used again as late as possible: packets of a dead slice meet
+// nobody.
+func (h Hooks) placeSlice(tx *barn.Tx, now time.Time, spec *model.Spec, g *PlacedGroup, as scheduler.Assignment, times *model.AttemptTimes) (taken scheduler.Resources, err error) {
+	ns, _, err := h.tables.Node(tx, as.Node)
+	if err != nil {
+		return taken, err
+	}
+	m, _, err := h.Directory.Node(tx, as.Node)
+	if err != nil {
+		return taken, err
+	}
+	addr, err := nthAddress(m.Prefix, ns.NextAddress)
+	if err != nil {
+		return taken, errs.Wrap("place slice", err)
+	}
+	ns.NextAddress++
+	if err := model.Put(tx, model.NodePrefix+as.Node, ns); err != nil {
+		return taken, err
+	}
+	p := model.Placed{Region: g.Region, Epoch: g.Epoch, Herd: spec.Herd, Boot: ns.Boot, Address: addr.String(), Needs: spec.Slice(as.Slice).Needs}
+	if spec.Program != nil {
+		p.Program, p.Started = true, now.Unix()
+		if p.GPUs, p.Needs, err = takeGPUs(tx, as.Node, ns.GPUs, p.Needs); err != nil {
+			return taken, err
+		}
+	}
+	if err := takePlace(tx, as.Node, spec.ID, as.Slice, p); err != nil {
+		return taken, err
+	}
+	pending, _, err := h.tables.Slice(tx, spec.ID, as.Slice)
+	if err != nil {
+		return taken, err
+	}
+	return p.Needs, model.Put(tx, model.SliceKey(spec.ID, as.Slice), model.SliceState{
+		Region: g.Region, Epoch: g.Epoch, Phase: model.SliceAssigned,
+		Node: as.Node, Boot: ns.Boot, Address: p.Address, Former: pending.Former, Times: times,
+	})
+}
+
+// firstAddress leaves the low numbers of a node's /64 to the node itself.
+const (
+	firstAddress = 0x1000
+	addressRing  = 1 << 32
+)
+
+// nthAddress is the n-th address for slices in a node's /64, round and round.
+func nthAddress(prefix netip.Prefix, n uint64) (netip.Addr, error) {
+	if !prefix.Addr().Is6() || prefix.Bits() != 64 {
+		return netip.Addr{}, errs.E(errs.Internal, "choose address", "%s is no /64", prefix)
+	}
+	a := prefix.Masked().Addr().As16()
+	n = firstAddress + n%addressRing
+	for i := range 8 {
+		a[15-i] = byte(n >> (8 * i))
+	}
+	return netip.AddrFrom16(a), nil
+}

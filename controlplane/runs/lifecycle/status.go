@@ -1,0 +1,82 @@
+package lifecycle
+
+import (
+	"time"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
+)
+
+// StatusReport is the payload of CmdStatus: what one node's agent reported since the last
+// one, coalesced to the newest of each slice.
+type StatusReport struct {
+	Node   string        `json:"node"`
+	Boot   string        `json:"boot"`
+	Slices []SliceReport `json:"slices"`
+}
+
+type SliceReport struct {
+	Run     string                 `json:"run"`
+	Slice   string                 `json:"slice"`
+	Epoch   uint64                 `json:"epoch"`
+	Phase   string                 `json:"phase"`
+	Detail  string                 `json:"detail,omitempty"`
+	Started time.Time              `json:"started,omitzero"`
+	Ended   time.Time              `json:"ended,omitzero"`
+	Exit    *model.Exit            `json:"exit,omitempty"`
+	Counts  map[string]model.Count `json:"counts,omitempty"`
+	Parts   []model.Part           `json:"parts,omitempty"`
+	Silent  bool                   `json:"silent,omitempty"` // only in version 2
+	Times   *model.NodeTimes       `json:"times,omitempty"`  // only of traced runs
+}
+
+// status records a report. What is about an attempt that is not the present one on that
+// node and boot is dropped: its exit is known already, or its epoch is over.
+func (h Hooks) status(tx *barn.Tx, m barn.Meta, p StatusReport) (none, error) {
+	open := openRuns{h: h, tx: tx, now: m.Time}
+	for _, r := range p.Slices {
+		s, ok, err := h.tables.Slice(tx, r.Run, r.Slice)
+		if err != nil {
+			return none{}, err
+		}
+		if !ok || s.Epoch != r.Epoch || s.Node != p.Node || s.Boot != p.Boot || s.Phase == model.SliceExited || s.Phase == model.SlicePending {
+			continue
+		}
+		a, err := open.get(r.Run)
+		if err != nil {
+			return none{}, err
+		}
+		if err := a.report(s, r); err != nil {
+			return none{}, err
+		}
+		a.changed = true
+	}
+	return none{}, open.save()
+}
+
+// report applies one slice's news to its present attempt.
+func (a *attempts) report(s model.SliceState, r SliceReport) error {
+	s.Detail, s.Started = r.Detail, r.Started
+	if s.Times != nil && r.Times != nil {
+		s.Times = s.Times.With(*r.Times)
+	}
+	if r.Counts != nil {
+		s.Counts = r.Counts
+	}
+	if r.Phase == model.SliceExited && r.Exit != nil {
+		for i := range r.Parts {
+			r.Parts[i].Slice = r.Slice
+		}
+		s.Silent = r.Silent
+		return a.exited(r.Slice, s, r.Ended, *r.Exit, r.Parts)
+	}
+	was := s.Phase
+	s.Phase = r.Phase
+	if err := model.Put(a.tx, model.SliceKey(a.run, r.Slice), s); err != nil {
+		return err
+	}
+	if was != s.Phase {
+		return a.settle(s.Region)
+	}
+	return nil
+}

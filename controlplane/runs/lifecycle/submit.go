@@ -1,0 +1,56 @@
+package lifecycle
+
+import (
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/admission"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/errs"
+)
+
+// Submission is the payload of CmdSubmit.
+type Submission struct {
+	Spec model.Spec `json:"spec"`
+}
+
+// Submitted is its result.
+type Submitted struct {
+	Run string `json:"run"`
+}
+
+// submit records a run. What only the proposer could check (the bundle's content, the
+// parameters) it did; what may have changed since is checked here.
+func (h Hooks) submit(tx *barn.Tx, m barn.Meta, p Submission) (Submitted, error) {
+	s := &p.Spec
+	s.Submitted, s.Owner = m.Time, m.Principal
+	tx.Audit(map[string]string{"run": s.ID, "herd": s.Herd, "bundle": s.BundleDigest})
+	if err := admission.Check(h.Directory, tx, s); err != nil {
+		return Submitted{}, err
+	}
+	return Submitted{Run: s.ID}, recordRun(tx, s)
+}
+
+// recordRun writes a run that was admitted.
+func recordRun(tx *barn.Tx, s *model.Spec) error {
+	if _, ok := tx.Get(model.SpecPrefix + s.ID); ok {
+		return errs.E(errs.Internal, "submit run", "the id %s was drawn twice", s.ID).WithHint("submit it again")
+	}
+	st := model.State{Phase: model.RunPending, Regions: make([]model.RegionState, s.Regions), Traced: s.Trace != nil, Program: s.Program}
+	for i := range st.Regions {
+		st.Regions[i] = model.RegionState{Epoch: 1, Phase: model.RegionPending}
+	}
+	for _, sl := range s.Slices {
+		if len(sl.Listed) > 0 {
+			st.Regions[sl.Region].Phase = model.RegionWaiting
+		}
+		if err := model.Put(tx, model.SliceKey(s.ID, sl.Name), model.SliceState{Region: sl.Region, Epoch: 1, Phase: model.SlicePending}); err != nil {
+			return err
+		}
+	}
+	refInputs(tx, s)
+	tx.Put(model.LivePrefix+s.ID, []byte("{}"))
+	tx.Put(model.NewestKey(s), []byte(`"`+s.Herd+`"`))
+	if err := model.Put(tx, model.StatePrefix+s.ID, st); err != nil {
+		return err
+	}
+	return model.Put(tx, model.SpecPrefix+s.ID, s)
+}

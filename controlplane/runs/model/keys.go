@@ -1,0 +1,143 @@
+package model
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"strings"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/errs"
+)
+
+// Prefixes of the tables.
+const (
+	SpecPrefix     = "/run/spec/"
+	StatePrefix    = "/run/state/"
+	SlicePrefix    = "/run/slice/"
+	LivePrefix     = "/run/live/"
+	NewestPrefix   = "/run/newest/"
+	PositionPrefix = "/position/"
+	RunPrefix      = "/run/"
+	PlacedPrefix   = "/placed/"
+	HerdUsedPrefix = "/herdused/"
+	NodePrefix     = "/nodestate/"
+)
+
+// Reader is the state to read from: a barn.View or, in a handler, a *barn.Tx.
+type Reader interface {
+	Get(key string) (barn.Value, bool)
+	Range(prefix string, fn func(key string, v barn.Value) bool)
+}
+
+// NewestKey orders runs by submission, newest first.
+func NewestKey(s *Spec) string {
+	return fmt.Sprintf("%s%016x/%s", NewestPrefix, uint64(math.MaxInt64-s.Submitted.UnixNano()), s.ID)
+}
+
+// Stored counts the runs that a state has, and those of them that are not over.
+func Stored(r Reader) (all, live int) {
+	r.Range(SpecPrefix, func(string, barn.Value) bool { all++; return true })
+	r.Range(LivePrefix, func(string, barn.Value) bool { live++; return true })
+	return all, live
+}
+
+// Submitted is the log index at which a run that is not over was submitted; 0 for others.
+func Submitted(r Reader, run string) uint64 {
+	v, _ := r.Get(LivePrefix + run)
+	return v.Created
+}
+
+// LiveBefore reports whether a run is not over that was submitted before a log index.
+func LiveBefore(r Reader, index uint64) (found bool) {
+	r.Range(LivePrefix, func(_ string, v barn.Value) bool {
+		found = v.Created < index
+		return !found
+	})
+	return found
+}
+
+func SliceKey(run, slice string) string { return SlicePrefix + run + "/" + slice }
+
+func PlacedKey(node, run, slice string) string {
+	return PlacedPrefix + node + "/" + run + "/" + slice
+}
+
+// SplitPlaced is the inverse of placedKey.
+func SplitPlaced(key string) (node, run, slice string) {
+	p := strings.Split(strings.TrimPrefix(key, PlacedPrefix), "/")
+	if len(p) != 3 {
+		return "", "", ""
+	}
+	return p[0], p[1], p[2]
+}
+
+func Get[T any](r Reader, key string) (T, bool, error) {
+	var t T
+	v, ok := r.Get(key)
+	if !ok {
+		return t, false, nil
+	}
+	if err := json.Unmarshal(v.Data, &t); err != nil {
+		return t, false, errs.E(errs.Corrupt, "read table", "%w", err).WithField(key)
+	}
+	return t, true, nil
+}
+
+func Each[T any](r Reader, prefix string, fn func(key string, t T) error) error {
+	var err error
+	r.Range(prefix, func(key string, v barn.Value) bool {
+		var t T
+		if err = json.Unmarshal(v.Data, &t); err != nil {
+			err = errs.E(errs.Corrupt, "read table", "%w", err).WithField(key)
+			return false
+		}
+		err = fn(key, t)
+		return err == nil
+	})
+	return err
+}
+
+func Put(tx *barn.Tx, key string, v any) error {
+	data, err := json.Marshal(v)
+	if err != nil {
+		return errs.E(errs.Internal, "write table", "%w", err).WithField(key)
+	}
+	tx.Put(key, data)
+	return nil
+}
+
+// ReadRun loads what every command on a run needs.
+func ReadRun(r Reader, op, id string) (Spec, State, error) {
+	spec, ok, err := Get[Spec](r, SpecPrefix+id)
+	if err != nil {
+		return Spec{}, State{}, err
+	}
+	if !ok {
+		return Spec{}, State{}, NoRun(op, id)
+	}
+	st, _, err := Get[State](r, StatePrefix+id)
+	return spec, st, err
+}
+
+func NoRun(op, id string) error {
+	return errs.E(errs.NotFound, op, "there is no run %q", id).WithField("id").WithHint("`runink ps -a` shows them")
+}
+
+// SliceStates loads the slices of one region of a run (all with region -1), by name.
+func SliceStates(r Reader, run string, region int) ([]NamedSlice, error) {
+	var out []NamedSlice
+	prefix := SlicePrefix + run + "/"
+	err := Each(r, prefix, func(key string, s SliceState) error {
+		if region < 0 || s.Region == region {
+			out = append(out, NamedSlice{strings.TrimPrefix(key, prefix), s})
+		}
+		return nil
+	})
+	return out, err
+}
+
+type NamedSlice struct {
+	Name string
+	SliceState
+}

@@ -1,0 +1,144 @@
+package model
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/internal/egress"
+	"github.com/runink/runink/internal/slicechan"
+)
+
+// Member is an admitted node.
+type Member struct {
+	Name        string
+	Role        string
+	Worker      bool         // slices may be placed on it
+	Prefix      netip.Prefix // /64; its slices' addresses are of it
+	WireGuard   []byte
+	Addresses   []string
+	Fingerprint string
+	Joined      time.Time
+}
+
+// Directory reads the tables of their owners: who was admitted, and which herds there
+// are. Its functions run in handlers too and must be as deterministic as one.
+type Directory struct {
+	Node  func(r Reader, name string) (Member, bool, error)
+	Nodes func(r Reader) ([]Member, error) // by name
+	Herd  func(r Reader, name string) (quota scheduler.Resources, ok bool, err error)
+	// Egress returns what a herd's pipelines may connect to outside the cluster.
+	Egress func(r Reader, herd string) (egress.Rules, error)
+	// Secret returns the size of a secret's value, in bytes; false if there is none.
+	Secret func(r Reader, herd, path string) (size int, ok bool, err error)
+
+	// The remaining fields are about batch jobs, and optional.
+
+	// Allowance returns what a herd's jobs may borrow beyond its quota, and the licences of the cluster.
+	Allowance func(r Reader, herd string) (borrow scheduler.Resources, licences scheduler.Named, err error)
+	// Policy returns the rules for jobs. It runs on the leader only: again and again, and when a key below PolicyKeys changes.
+	Policy     func(r Reader, now time.Time) (*scheduler.Policy, error)
+	PolicyKeys string
+}
+
+// LabelNode is the label every node has: its own name.
+const LabelNode = "node"
+
+// NodeState is what is known of a node beyond its admission.
+type NodeState struct {
+	State       string              `json:"state"`
+	Reason      string              `json:"reason,omitempty"` // of unhealthy and lost
+	Boot        string              `json:"boot,omitempty"`
+	Key         string              `json:"key,omitempty"`  // fingerprint of the key that Boot's session was held with
+	Past        []string            `json:"past,omitempty"` // boots before, newest first
+	Version     string              `json:"version,omitempty"`
+	Image       string              `json:"image,omitempty"`
+	Capacity    scheduler.Resources `json:"capacity"`
+	GPUs        []string            `json:"gpus,omitempty"`         // their types, by number
+	Labels      map[string]string   `json:"labels,omitempty"`       // set by operators
+	AgentLabels map[string]string   `json:"agent_labels,omitempty"` // at most LabelJobs: operators alone say where work is placed
+	NotEnforced []string            `json:"not_enforced,omitempty"`
+	Failing     []string            `json:"failing,omitempty"` // what it does not that it was told to
+	Addresses   []string            `json:"addresses,omitempty"`
+	WireGuard   []byte              `json:"wireguard_key,omitempty"`
+	Draining    bool                `json:"draining,omitempty"`
+	DrainReason string              `json:"drain_reason,omitempty"`
+	Changed     time.Time           `json:"changed,omitzero"`
+	NextAddress uint64              `json:"next_address,omitempty"`
+}
+
+// Labels are those that operators gave a node.
+func Labels(r Reader, node string) (map[string]string, error) {
+	ns, _, err := Get[NodeState](r, NodePrefix+node)
+	return ns.Labels, err
+}
+
+// AllLabels merges what the agent said with what operators set, who win.
+func (n *NodeState) AllLabels(name string) map[string]string {
+	all := make(map[string]string, len(n.Labels)+len(n.AgentLabels)+1)
+	for k, v := range n.AgentLabels {
+		all[k] = v
+	}
+	for k, v := range n.Labels {
+		all[k] = v
+	}
+	all[LabelNode] = name
+	return all
+}
+
+// Excluded says why the node takes no new slices, "" if it does.
+func (n *NodeState) Excluded() string {
+	switch {
+	case n.State != NodeReady:
+		return n.State
+	case n.Draining:
+		return "draining"
+	}
+	return ""
+}
+
+// Placed is an attempt that may be alive on its node, and holds resources there.
+type Placed struct {
+	Region  int                 `json:"region"`
+	Epoch   uint64              `json:"epoch"`
+	Herd    string              `json:"herd"`
+	Boot    string              `json:"boot"`
+	Address string              `json:"address"`
+	Needs   scheduler.Resources `json:"needs"`
+	Stop    bool                `json:"stop,omitempty"` // it is to be killed
+
+	// The remaining fields are of programs, which a drain lets finish. Times are seconds since 1970.
+	Program bool               `json:"program,omitempty"`
+	Signals []slicechan.Signal `json:"signals,omitempty"` // the newest
+	GPUs    []int32            `json:"gpus,omitempty"`
+	Started int64              `json:"started,omitempty"`
+	Leaves  int64              `json:"leaves,omitempty"` // when it was told to stop, or will be
+}
+
+// HerdUsed returns what the placed slices of a herd request in sum.
+func HerdUsed(r Reader, herd string) (scheduler.Resources, error) {
+	u, _, err := Get[scheduler.Resources](r, HerdUsedPrefix+herd)
+	return u, err
+}
+
+// LicencesInUse returns the named resources that all placed slices hold together, which includes the licences.
+func LicencesInUse(r Reader) (scheduler.Named, error) {
+	var sum scheduler.Resources
+	err := Each(r, HerdUsedPrefix, func(_ string, used scheduler.Resources) error {
+		sum = sum.Plus(used)
+		return nil
+	})
+	return sum.Named, err
+}
+
+func UsedOn(r Reader, node string) (scheduler.Resources, error) {
+	var sum scheduler.Resources
+	err := Each(r, PlacedPrefix+node+"/", func(_ string, p Placed) error {
+		sum = sum.Plus(p.Needs)
+		return nil
+	})
+	return sum, err
+}
+
+// LabelJobs is the label of nodes whose agent can run programs. It only narrows the nodes that operators chose.
+const LabelJobs = "runs-jobs"

@@ -1,0 +1,47 @@
+package model
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/runink/runink/controlplane/scheduler"
+)
+
+const (
+	// GPU is the resource that counts a node's GPUs. Those of one type are also counted as gpu/TYPE.
+	GPU = "gpu"
+	// LabelResource begins the labels by which operators give a node further resources, as in resource/fpga=2.
+	LabelResource = "resource/"
+)
+
+// Offers returns all that the node has for slices: its capacity, its GPUs and the resources of its labels.
+func (n *NodeState) Offers() scheduler.Resources {
+	var counts map[string]int64
+	add := func(name string, count int64) {
+		if counts == nil {
+			counts = map[string]int64{}
+		}
+		counts[name] += count
+	}
+	for _, kind := range n.GPUs {
+		add(GPU, 1)
+		add(GPU+"/"+kind, 1)
+	}
+	for label, value := range n.Labels {
+		if name, count, ok := ResourceLabel(label, value); ok {
+			add(name, count)
+		}
+	}
+	return n.Capacity.Plus(scheduler.Resources{Named: scheduler.NamedOf(counts)})
+}
+
+// ResourceLabel reads a label that gives a node a resource. Names that Runink counts by itself are not such labels.
+func ResourceLabel(label, value string) (name string, count int64, ok bool) {
+	name, ok = strings.CutPrefix(label, LabelResource)
+	if kind, _, _ := strings.Cut(name, "/"); !ok || slices.Contains([]string{"", "cpu", "memory", "disk", GPU, "licence"}, kind) {
+		return "", 0, false
+	}
+	count, err := strconv.ParseInt(value, 10, 32)
+	return name, count, err == nil && count >= 0
+}

@@ -1,0 +1,2 @@
+// Package runstest gives tests a real replica of Barn with the commands of package lifecycle.
+package runstest
