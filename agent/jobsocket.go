@@ -40,7 +40,7 @@ func (a *Agent) ServeJobs(ctx context.Context, socket string) error {
 	}
 	s := grpc.NewServer(grpc.MaxRecvMsgSize(userRequestSize), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true))
 	apiv1.RegisterJobServiceServer(s, jobProxy{leader: apiv1.NewJobServiceClient(a.cfg.API), waits: make(chan struct{}, openWaits)})
-	apiv1.RegisterStepServiceServer(s, stepProxy{life: ctx, leader: apiv1.NewStepServiceClient(a.cfg.API)})
+	apiv1.RegisterStepServiceServer(s, stepProxy{life: ctx, leader: apiv1.NewStepServiceClient(a.cfg.API), calls: make(chan struct{}, openCalls)})
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	answering, stop := context.WithCancel(ctx)

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -24,14 +25,25 @@ type stepProxy struct {
 	apiv1.UnimplementedStepServiceServer
 	life   context.Context
 	leader apiv1.StepServiceClient
+	calls  chan struct{} // has a token for each call
 }
 
-// Open releases the allocation of a caller that dies. The job cannot tell that from a restart of an agent or the leader,
-// which an allocation outlasts.
+// openCalls bounds the calls of this host's users, and apart from them the calls for its jobs. All share the agent's
+// connection to the leader, which allows 1,024 streams.
+const openCalls = 256
+
+// Open releases the allocation or the session of a caller that dies. The job cannot tell that from a restart of an agent or
+// the leader, which both outlast.
 func (p stepProxy) Open(user grpc.BidiStreamingServer[apiv1.StepInput, apiv1.StepOutput]) error {
 	first, err := job.Opening(user.Recv)
 	if err != nil {
 		return apiclient.Status(err, nil)
+	}
+	select {
+	case p.calls <- struct{}{}:
+		defer func() { <-p.calls }()
+	default:
+		return apiclient.Status(errTooManyCalls(), nil)
 	}
 	first.GetOpen().CallerUid = callerUID(user.Context())
 	ctx, cancel := context.WithCancel(p.life)
@@ -41,12 +53,29 @@ func (p stepProxy) Open(user grpc.BidiStreamingServer[apiv1.StepInput, apiv1.Ste
 	if err != nil {
 		return apiclient.Status(err, nil)
 	}
-	return apiclient.Status(job.Relay(first, user, leader, func() {
+	return apiclient.Status(job.Relay(first, untilReleased{user}, leader, func() {
 		release := &apiv1.StepInput{Message: &apiv1.StepInput_Release{Release: &apiv1.JobEnd{Signal: int32(syscall.SIGHUP)}}}
-		if !first.GetOpen().GetHold() || leader.Send(release) != nil {
+		held := first.GetOpen().GetHold() || first.GetOpen().Session != ""
+		if !held || p.life.Err() != nil || leader.Send(release) != nil {
 			cancel()
 		}
 	}), nil)
+}
+
+// untilReleased drops the output for a caller that is gone, so that the call lasts until the job has heard of that.
+type untilReleased struct {
+	grpc.BidiStreamingServer[apiv1.StepInput, apiv1.StepOutput]
+}
+
+func (u untilReleased) Send(m *apiv1.StepOutput) error {
+	if u.BidiStreamingServer.Send(m) != nil {
+		<-u.Context().Done() // a failed send ends the stream
+	}
+	return nil
+}
+
+func errTooManyCalls() error {
+	return errs.E(errs.Unavailable, "", "a host carries %d calls to jobs already", openCalls).WithHint("start many steps from a script of sbatch")
 }
 
 // releaseTime is how long a call outlives its caller at most.
@@ -56,14 +85,15 @@ const releaseTime = 10 * time.Second
 func (a *Agent) answerSteps(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	leader := apiv1.NewStepServiceClient(a.cfg.API)
+	leader, open := apiv1.NewStepServiceClient(a.cfg.API), new(atomic.Int32)
 	for b := newBackoff(a.scaled(100*time.Millisecond), a.scaled(2*time.Second)); ctx.Err() == nil; {
 		calls, err := leader.Listen(ctx, &apiv1.ListenForStepsRequest{})
 		if err == nil {
 			err = job.Pass(calls.Recv, func(c *apiv1.StepCall) error {
 				b.reset()
 				wg.Go(func() {
-					if err := a.answer(ctx, leader, c); err != nil && ctx.Err() == nil {
+					defer open.Add(-1)
+					if err := a.answer(ctx, leader, c, open.Add(1) > openCalls); err != nil && ctx.Err() == nil {
 						a.cfg.Log.Warn("a call for a job was not answered", "run", c.Run, "err", err)
 					}
 				})
@@ -76,7 +106,7 @@ func (a *Agent) answerSteps(ctx context.Context) {
 	}
 }
 
-func (a *Agent) answer(ctx context.Context, leader apiv1.StepServiceClient, c *apiv1.StepCall) error {
+func (a *Agent) answer(ctx context.Context, leader apiv1.StepServiceClient, c *apiv1.StepCall, full bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	user, err := leader.Answer(ctx)
@@ -91,7 +121,11 @@ func (a *Agent) answer(ctx context.Context, leader apiv1.StepServiceClient, c *a
 		return err
 	}
 	caller := &leaderCaller{BidiStreamingClient: user}
-	if err := apiclient.FromStatus("enter the job", a.enterJob(ctx, c.Run, first, caller)); err != nil {
+	failure := errTooManyCalls()
+	if !full {
+		failure = apiclient.FromStatus("enter the job", a.enterJob(ctx, c.Run, first, caller))
+	}
+	if err := failure; err != nil {
 		f := &apiv1.StepFailure{Kind: errs.KindOf(err).String(), Message: err.Error(), Hint: errs.HintOf(err)}
 		if err := user.Send(&apiv1.StepOutput{Message: &apiv1.StepOutput_Failure{Failure: f}}); err != nil && !errors.Is(err, io.EOF) {
 			return err

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -90,7 +91,11 @@ code, and the program is killed when exec is.`,
 			if node != "" {
 				shape.NodeNames = []string{node}
 			}
-			call, _, err := jobcall.Open(c.Context(), wayToJobs(c).dial, &v1.StepOpen{Job: id, Purpose: &v1.StepOpen_Step{Step: shape}}, noticeTo(c))
+			way, open := wayToJobs(c), &v1.StepOpen{Job: id, Purpose: &v1.StepOpen_Step{Step: shape}}
+			if way.local { // only an agent can tell the job that this process has died
+				open.Session = rand.Text()
+			}
+			call, _, err := jobcall.Open(c.Context(), way.dial, open, noticeTo(c))
 			if err != nil {
 				return err
 			}

@@ -8,6 +8,9 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
+// ConfirmEvery is after how many outputs of a session the caller confirms them. The job waits for that.
+const ConfirmEvery = 16
+
 // Pass sends what recv returns until either fails. The end of the stream is no error. Neither is io.EOF from send,
 // after which the reader of that stream learns why it ended.
 func Pass[M any](recv func() (M, error), send func(M) error) error {

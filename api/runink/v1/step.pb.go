@@ -122,6 +122,8 @@ type StepInput struct {
 	//	*StepInput_Pmi
 	//	*StepInput_Release
 	Message       isStepInput_Message `protobuf_oneof:"message"`
+	Sequence      int64               `protobuf:"varint,8,opt,name=sequence,proto3" json:"sequence,omitempty"` // in a session: the number of this input, from 1; 0: it only confirms outputs
+	Received      int64               `protobuf:"varint,9,opt,name=received,proto3" json:"received,omitempty"` // in a session: how many outputs the caller has got
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -226,6 +228,20 @@ func (x *StepInput) GetRelease() *JobEnd {
 	return nil
 }
 
+func (x *StepInput) GetSequence() int64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *StepInput) GetReceived() int64 {
+	if x != nil {
+		return x.Received
+	}
+	return 0
+}
+
 type isStepInput_Message interface {
 	isStepInput_Message()
 }
@@ -255,7 +271,7 @@ type StepInput_Pmi struct {
 }
 
 type StepInput_Release struct {
-	Release *JobEnd `protobuf:"bytes,7,opt,name=release,proto3,oneof"` // ends the allocation
+	Release *JobEnd `protobuf:"bytes,7,opt,name=release,proto3,oneof"` // ends the allocation, or the session
 }
 
 func (*StepInput_Open) isStepInput_Message() {}
@@ -284,7 +300,9 @@ type StepOpen struct {
 	//	*StepOpen_Part
 	//	*StepOpen_Terminate
 	//	*StepOpen_Signal
-	Purpose       isStepOpen_Purpose `protobuf_oneof:"purpose"`
+	Purpose isStepOpen_Purpose `protobuf_oneof:"purpose"`
+	// A random name for a step that outlasts its stream. A later call with the same name continues it.
+	Session       string `protobuf:"bytes,9,opt,name=session,proto3" json:"session,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -392,6 +410,13 @@ func (x *StepOpen) GetSignal() *StepSignal {
 		}
 	}
 	return nil
+}
+
+func (x *StepOpen) GetSession() string {
+	if x != nil {
+		return x.Session
+	}
+	return ""
 }
 
 type isStepOpen_Purpose interface {
@@ -1052,6 +1077,7 @@ type StepOutput struct {
 	//	*StepOutput_Attached
 	//	*StepOutput_JobEnd
 	Message       isStepOutput_Message `protobuf_oneof:"message"`
+	Received      int64                `protobuf:"varint,12,opt,name=received,proto3" json:"received,omitempty"` // in a session: how many inputs the job has got
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1190,6 +1216,13 @@ func (x *StepOutput) GetJobEnd() *JobEnd {
 		}
 	}
 	return nil
+}
+
+func (x *StepOutput) GetReceived() int64 {
+	if x != nil {
+		return x.Received
+	}
+	return 0
 }
 
 type isStepOutput_Message interface {
@@ -1458,7 +1491,7 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\x15ListenForStepsRequest\",\n" +
 	"\bStepCall\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
-	"\x03run\x18\x02 \x01(\tR\x03run\"\xaf\x02\n" +
+	"\x03run\x18\x02 \x01(\tR\x03run\"\xe7\x02\n" +
 	"\tStepInput\x12)\n" +
 	"\x04open\x18\x01 \x01(\v2\x13.runink.v1.StepOpenH\x00R\x04open\x12/\n" +
 	"\x06launch\x18\x02 \x01(\v2\x15.runink.v1.StepLaunchH\x00R\x06launch\x12\x16\n" +
@@ -1466,8 +1499,10 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\x06signal\x18\x04 \x01(\x05H\x00R\x06signal\x121\n" +
 	"\x06resize\x18\x05 \x01(\v2\x17.runink.v1.TerminalSizeH\x00R\x06resize\x12'\n" +
 	"\x03pmi\x18\x06 \x01(\v2\x13.runink.v1.TaskDataH\x00R\x03pmi\x12-\n" +
-	"\arelease\x18\a \x01(\v2\x11.runink.v1.JobEndH\x00R\areleaseB\t\n" +
-	"\amessage\"\x9f\x02\n" +
+	"\arelease\x18\a \x01(\v2\x11.runink.v1.JobEndH\x00R\arelease\x12\x1a\n" +
+	"\bsequence\x18\b \x01(\x03R\bsequence\x12\x1a\n" +
+	"\breceived\x18\t \x01(\x03R\breceivedB\t\n" +
+	"\amessage\"\xb9\x02\n" +
 	"\bStepOpen\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x10\n" +
@@ -1477,7 +1512,8 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\x06attach\x18\x05 \x01(\x03H\x00R\x06attach\x12*\n" +
 	"\x04part\x18\x06 \x01(\v2\x14.runink.v1.StepGrantH\x00R\x04part\x12\x1e\n" +
 	"\tterminate\x18\a \x01(\bH\x00R\tterminate\x12/\n" +
-	"\x06signal\x18\b \x01(\v2\x15.runink.v1.StepSignalH\x00R\x06signalB\t\n" +
+	"\x06signal\x18\b \x01(\v2\x15.runink.v1.StepSignalH\x00R\x06signal\x12\x18\n" +
+	"\asession\x18\t \x01(\tR\asessionB\t\n" +
 	"\apurpose\"8\n" +
 	"\n" +
 	"StepSignal\x12\x12\n" +
@@ -1532,7 +1568,7 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\x06JobEnd\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x16\n" +
 	"\x06signal\x18\x02 \x01(\x05R\x06signal\x12\x1b\n" +
-	"\ttimed_out\x18\x03 \x01(\bR\btimedOut\"\xe5\x03\n" +
+	"\ttimed_out\x18\x03 \x01(\bR\btimedOut\"\x81\x04\n" +
 	"\n" +
 	"StepOutput\x12\x14\n" +
 	"\x04call\x18\x01 \x01(\tH\x00R\x04call\x122\n" +
@@ -1547,7 +1583,8 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\btask_end\x18\t \x01(\v2\x12.runink.v1.TaskEndH\x00R\ataskEnd\x121\n" +
 	"\battached\x18\n" +
 	" \x01(\v2\x13.runink.v1.AttachedH\x00R\battached\x12,\n" +
-	"\ajob_end\x18\v \x01(\v2\x11.runink.v1.JobEndH\x00R\x06jobEndB\t\n" +
+	"\ajob_end\x18\v \x01(\v2\x11.runink.v1.JobEndH\x00R\x06jobEnd\x12\x1a\n" +
+	"\breceived\x18\f \x01(\x03R\breceivedB\t\n" +
 	"\amessage\"O\n" +
 	"\vStepFailure\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +

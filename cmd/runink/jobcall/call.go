@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
 )
 
 // patience covers the start of a job, the restart of an agent and the election of a leader.
@@ -32,14 +34,22 @@ func Local(target string) Dialer {
 	}
 }
 
-// Call is one stream to a job. Only one goroutine may call Recv.
+// Call is a conversation with a job. With a session it continues on a new stream when one is lost. Only one goroutine
+// may call Recv and Close.
 type Call struct {
-	stream  grpc.BidiStreamingClient[v1.StepInput, v1.StepOutput]
+	dial    Dialer
+	open    *v1.StepOpen
+	life    context.Context
 	cancel  context.CancelFunc
-	release func() error
-	sending sync.Mutex
+	hangUp  func() error  // ends the present stream
 	taken   chan struct{} // hears that the job wants more input
 	highest int64         // of the counts of input that was taken
+
+	sending     sync.Mutex
+	stream      grpc.BidiStreamingClient[v1.StepInput, v1.StepOutput]
+	sent        int64
+	unconfirmed []*v1.StepInput
+	received    int64
 }
 
 // Transient reports whether a call may succeed later.
@@ -50,51 +60,91 @@ func Transient(err error) bool {
 // Open returns a call and the job's first answer. It passes earlier notices on, and repeats the call while the way to the
 // job is interrupted. The call lasts until Close; ctx only ends the wait for the answer.
 func Open(ctx context.Context, dial Dialer, open *v1.StepOpen, notice func(string)) (*Call, *v1.StepOutput, error) {
-	pause := 2 * time.Millisecond
-	for failing := time.Duration(0); ; failing, pause = failing+pause, min(2*pause, time.Second) {
-		conn, release, err := dial()
-		if err != nil {
-			return nil, nil, err
-		}
-		c := &Call{release: release, taken: make(chan struct{}, 1)}
-		answer, err := c.open(ctx, conn, open, notice)
+	c := &Call{dial: dial, open: open, hangUp: func() error { return nil }, taken: make(chan struct{}, 1)}
+	c.life, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	defer context.AfterFunc(ctx, c.cancel)()
+	m, err := c.reconnect()
+	if err == nil && m.Message == nil {
+		m, err = c.Recv()
+	}
+	for ; m.GetNotice() != ""; m, err = c.Recv() {
+		notice(m.GetNotice())
+	}
+	if err != nil {
+		return nil, nil, cmp.Or(c.Close(), err)
+	}
+	return c, m, nil
+}
+
+// reconnect opens streams until one answers, and returns that answer. In a session it is empty.
+func (c *Call) reconnect() (*v1.StepOutput, error) {
+	for start, pause := time.Now(), 2*time.Millisecond; ; pause = min(2*pause, time.Second) {
+		var m *v1.StepOutput
+		err := c.connect()
 		if err == nil {
-			return c, answer, nil
+			m, err = c.stream.Recv()
 		}
-		if closeErr := c.Close(); closeErr != nil || !Transient(err) || failing > patience {
-			return nil, nil, cmp.Or(closeErr, err)
+		if err = apiclient.FromStatus("reach the job", err); !Transient(err) || time.Since(start) > patience {
+			return m, err
 		}
 		select {
-		case <-ctx.Done():
-			return nil, nil, ctx.Err()
+		case <-c.life.Done():
+			return nil, c.life.Err()
 		case <-time.After(pause):
 		}
 	}
 }
 
-func (c *Call) open(ctx context.Context, conn grpc.ClientConnInterface, open *v1.StepOpen, notice func(string)) (_ *v1.StepOutput, err error) {
-	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	c.cancel = cancel
-	defer context.AfterFunc(ctx, cancel)()
-	if c.stream, err = v1.NewStepServiceClient(conn).Open(life); err != nil {
-		return nil, apiclient.FromStatus("reach the job", err)
+func (c *Call) connect() error {
+	err := c.hangUp()
+	c.hangUp = func() error { return nil }
+	if err != nil {
+		return err
 	}
-	c.Send(&v1.StepInput{Message: &v1.StepInput_Open{Open: open}})
-	for {
-		m, err := c.Recv()
-		if m.GetNotice() == "" {
-			return m, err
-		}
-		notice(m.GetNotice())
+	conn, release, err := c.dial()
+	if err != nil {
+		return err
 	}
+	c.hangUp = release
+	stream, err := v1.NewStepServiceClient(conn).Open(c.life)
+	if err != nil {
+		return err
+	}
+	c.sending.Lock()
+	defer c.sending.Unlock()
+	c.stream = stream
+	c.send(&v1.StepInput{Message: &v1.StepInput_Open{Open: c.open}})
+	for _, m := range c.unconfirmed {
+		c.send(m)
+	}
+	return nil
 }
 
 // Send sends a message. A failure ends the stream, and Recv returns its cause.
 func (c *Call) Send(m *v1.StepInput) {
 	c.sending.Lock()
 	defer c.sending.Unlock()
+	if c.open.Session != "" {
+		c.sent++
+		m.Sequence, c.unconfirmed = c.sent, append(c.unconfirmed, m)
+	}
+	c.send(m)
+}
+
+func (c *Call) send(m *v1.StepInput) {
+	m = &v1.StepInput{Message: m.Message, Sequence: m.Sequence, Received: c.received}
 	if err := c.stream.Send(m); err != nil && !errors.Is(err, io.EOF) {
 		c.cancel()
+	}
+}
+
+// confirm counts an output of a session, and forgets the inputs that the job has got.
+func (c *Call) confirm(m *v1.StepOutput) {
+	c.sending.Lock()
+	defer c.sending.Unlock()
+	c.unconfirmed = slices.DeleteFunc(c.unconfirmed, func(in *v1.StepInput) bool { return in.Sequence <= m.Received })
+	if c.received++; c.received%job.ConfirmEvery == 0 {
+		c.send(&v1.StepInput{})
 	}
 }
 
@@ -109,8 +159,17 @@ func (c *Call) Recv() (*v1.StepOutput, error) {
 		m, err := c.stream.Recv()
 		if errors.Is(err, io.EOF) {
 			return nil, io.EOF
-		} else if err != nil || m.GetInputTaken() == 0 {
-			return m, apiclient.FromStatus("reach the job", err)
+		}
+		err = apiclient.FromStatus("reach the job", err)
+		if c.open.Session != "" && Transient(err) {
+			if _, err = c.reconnect(); err == nil {
+				continue
+			}
+		} else if c.open.Session != "" && err == nil {
+			c.confirm(m)
+		}
+		if err != nil || m.GetInputTaken() == 0 {
+			return m, err
 		}
 		if m.GetInputTaken() > c.highest { // each node reports its own count
 			c.highest = m.GetInputTaken()
@@ -128,7 +187,7 @@ func (c *Call) Cancel() { c.cancel() }
 // Close ends the call. The tasks of its step are killed.
 func (c *Call) Close() error {
 	c.cancel()
-	return c.release()
+	return c.hangUp()
 }
 
 // Code returns the exit code that a shell would report.

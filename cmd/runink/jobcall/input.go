@@ -51,7 +51,7 @@ func awaitForeground(r io.Reader) {
 
 // PassInput sends pieces as fast as the job takes them, until the call has ended.
 func (c *Call) PassInput(pieces <-chan []byte) {
-	for ended := c.stream.Context().Done(); ; {
+	for ended := c.life.Done(); ; {
 		select {
 		case piece := <-pieces:
 			c.Send(&v1.StepInput{Message: &v1.StepInput_Input{Input: piece}})

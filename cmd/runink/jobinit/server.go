@@ -39,13 +39,14 @@ type Server struct {
 	over        chan struct{} // closed when end is set
 	end         *v1.JobEnd
 
-	mu    sync.Mutex
-	peers map[int32]*grpc.ClientConn
-	free  []room
-	freed chan struct{} // closed and replaced when free grows
-	next  int32         // the number of the next step
-	steps map[*step]bool
-	talk  map[*sender]bool // callers outside the job, who cannot read its error file
+	mu       sync.Mutex
+	peers    map[int32]*grpc.ClientConn
+	free     []room
+	freed    chan struct{} // closed and replaced when free grows
+	next     int32         // the number of the next step
+	steps    map[*step]bool
+	sessions map[string]*session
+	talk     map[*sender]bool // callers outside the job, who cannot read its error file
 }
 
 // NewServer returns the server of the share l.Share. The caller reaps the children.
@@ -54,7 +55,8 @@ func NewServer(l *v1.JobLaunch, children *Children, addresses []string) (*Server
 	s := &Server{
 		env: env, children: children, addresses: addresses, rpc: grpc.NewServer(),
 		told: make(chan struct{}, 1), over: make(chan struct{}), allocation: allocation{released: make(chan *v1.JobEnd, 1)},
-		peers: map[int32]*grpc.ClientConn{}, free: rooms(l.Job), freed: make(chan struct{}), steps: map[*step]bool{}, talk: map[*sender]bool{},
+		peers: map[int32]*grpc.ClientConn{}, free: rooms(l.Job), freed: make(chan struct{}), steps: map[*step]bool{},
+		talk: map[*sender]bool{}, sessions: map[string]*session{},
 	}
 	v1.RegisterStepServiceServer(s.rpc, s)
 	return s, err
@@ -123,6 +125,8 @@ func (s *Server) open(ctx context.Context, first *v1.StepInput, c *sender) error
 		return nil
 	case s.env.Share != 0:
 		return s.forward(ctx, first, c)
+	case open.GetStep() != nil && open.Session != "":
+		return s.serveSession(first, c)
 	case open.GetStep() != nil:
 		return s.serveStep(ctx, open.GetStep(), c)
 	case open.GetSignal() != nil:

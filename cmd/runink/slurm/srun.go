@@ -3,6 +3,7 @@ package slurm
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"os"
 	"path/filepath"
@@ -175,6 +176,7 @@ func (s *step) open(ctx context.Context, shape *v1.StepShape) (inside bool, err 
 		inside = !errors.Is(err, errs.NotFound)
 	}
 	if !inside {
+		open.Session = rand.Text()
 		s.call, answer, err = s.enter(ctx, open, s.inform)
 	}
 	s.grant = answer.GetGrant()

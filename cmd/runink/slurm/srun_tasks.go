@@ -79,7 +79,7 @@ func (s *step) receive(streams *streams, ended chan<- *v1.TaskEnd) error {
 		} else if errors.Is(err, io.EOF) {
 			return errs.E(errs.Unavailable, "", "the job has ended before step %s", s.fullID())
 		} else if err != nil {
-			return errs.Wrap("step "+s.fullID()+" is lost, and its tasks are killed", err)
+			return errs.E(errs.KindOf(err), "", "step %s is lost, and its tasks are killed: %w", s.fullID(), err).WithHint("`sacct -j %d` shows the state of the job", s.job)
 		}
 		rank := cmp.Or(m.GetStdout().GetRank(), m.GetStderr().GetRank(), m.GetPmi().GetRank(), m.GetTaskEnd().GetRank())
 		if uint(rank) >= uint(len(s.grant.Tasks)) {

@@ -3,6 +3,7 @@
 package processes
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -124,11 +125,21 @@ func (s *jobSite) fromOutside(t *testing.T) {
 		s.shell(t)(`salloc -H touch ran 2>err & await 'grep queued err'; grep -om1 '[0-9]*$' err >id; kill $!; wait $!; echo $?; cat err; `+jobEnded+`salloc -QH -I true; ls`,
 			`1\nsalloc: Pending job allocation \d+\nsalloc: job \d+ queued and waiting for resources\n.*has been revoked.*\nCANCELLED.*\n.*Requested nodes are busy\nerr\nid`)
 	})
-	t.Run("an allocation outlives the agent and ends with its caller", func(t *testing.T) {
+	t.Run("an allocation and its step outlive both agents", func(t *testing.T) {
 		typed := s.shell(t)
-		typed(`salloc -Q sh -c 'echo $SLURM_JOB_ID >id; until test -e go; do sleep 0.1; done' >log 2>&1 & echo $! >pid; await 'grep . id'`, "")
-		s.restartAgent(t)
-		typed(`srun --jobid $(cat id) uname -n; kill -9 $(cat pid); `+jobEnded+`touch go; cat log`, `n2\nFAILED\|0:1`)
+		typed(`numbers() { seq 300000; touch half; for ((i = 300001; ; i++)); do test -e go && break; echo $i; done; seq $i $((i + 300000)); }
+			{ numbers | tee in | salloc -Q -p all -w n3 sh -c 'echo $SLURM_JOB_ID >id; srun cat' >out; echo $? >code; } >log 2>&1 & await 'ls half'`, "")
+		for _, n := range s.hosts[:2] {
+			if err := errors.Join(n.Signal(netcluster.Agent, syscall.SIGKILL), n.Start(netcluster.Agent)); err != nil {
+				t.Fatal(err)
+			}
+			typed(`size=$(stat -c %s out); await 'test -e code || test $(stat -c %s out) -gt $((size + 200000))'`, "")
+		}
+		typed(`touch go; await 'grep . code'; cat code; cmp in out; grep -v notice log; `+jobEnded, `0\nCOMPLETED\|0:0`)
+	})
+	t.Run("a step and an allocation end with their callers", func(t *testing.T) {
+		s.shell(t)(`salloc -Q sh -c 'echo $SLURM_JOB_ID >id; until test -e go; do sleep 0.1; done' >log 2>&1 & holder=$!; disown; await 'grep . id'
+			srun --jobid $(cat id) yes | head -1; srun -Q --jobid $(cat id) uname -n; kill -9 $holder; `+jobEnded+`touch go; cat log`, `y\nn2\nFAILED\|0:1`)
 	})
 	t.Run("a cancelled srun says so", func(t *testing.T) {
 		s.shell(t)(countSignals+`srun -Q -J doomed ./count 2>err & await 'ls up.0'; scancel -n doomed; wait $!; cat err got.0`, `srun: error: \*\*\* JOB \d+ ON n2 CANCELLED AT .*\nSIGTERM`)
