@@ -160,6 +160,7 @@ func TestBatchJobs(t *testing.T) {
 	})
 	stubborn(`await '`+state+` | grep CANCELLED'; squeue -h -j $(cat id) -t R,CG`, "")
 	s.whatNodesProvide(t)
+	t.Run("the rules of the queue", s.queueRules)
 	t.Run("a job outlives its agent and a drain", func(t *testing.T) {
 		typed := s.shell(t)
 		typed(`PASSWORD=planted-in-a-job sbatch --parsable -o out --wrap 'touch up; until test -e go; do sleep 0.1; done; squeue -ho %T; echo ${SLURM_RESTART_COUNT:-first}; exit 7' >id; await 'ls up'`, "")
