@@ -1,0 +1,33 @@
+//go:build cluster
+
+package processes
+
+import "testing"
+
+// queueRules types what docs/queue.md describes. Partition rules has n4, where no other job runs meanwhile.
+func (s *jobSite) queueRules(t *testing.T) {
+	s.Type("partition", "put", "rules", "--nodes-with", "node=n4", "--memory-per-cpu", "64Mi", "--default-time", "10m")
+	s.Type("qos", "put", "normal")
+	s.Type("qos", "put", "urgent", "--tier", "1", "--max-time", "2h", "--max-per-user", "cpu=1000,gpu=2")
+	s.Type("qos", "put", "spot", "--preempt", "requeue", "--grace", "1h")
+	s.Type("job-account", "put", "lab", "--shares", "40", "--qos", "normal,urgent,spot")
+	s.Type("licence", "put", "matlab", "--count", "1")
+	s.Type("priority", "--fair-share", "5000")
+	defer s.Type("job-account", "delete", "lab")
+	sh := s.shell(t)
+	const submit = "sbatch --parsable -p rules "
+
+	// The job saves its work when it is warned, so nobody waits for the hour of grace.
+	sh(submit+`-q spot --exclusive -L matlab --open-mode append -o spot.out --wrap 'trap "echo saved; exit" TERM; echo start $SLURM_RESTART_COUNT; sleep 999 & wait' >spot
+		await 'grep start spot.out'; `+submit+`-q urgent --wait -o /dev/null --wrap true >/dev/null
+		await 'grep "start 1" spot.out'; cat spot.out; sacct -DnXP -o state,qos -j $(cat spot)`, `start\n(Terminated\n)?saved\nstart 1\nREQUEUED\|spot\nRUNNING\|spot`)
+	sh(submit+`--wrap true >next; `+submit+`-L matlab --wrap true >licensed; await 'squeue -hp rules -o %r | grep Licenses'
+		squeue -hp rules -t PD -o %r | sort; scontrol -o show licenses; await "scontrol explain $(cat next) | grep 'Expected: 2'"; scontrol explain $(cat next)`,
+		`Licenses\nResources\nLicenseName=matlab Total=1 Used=1 Free=0 .*\nWhy: +the job fits on none of \d nodes: .*\nNeeds: .*\nExpected: \S+, in \dm.*\nPriority: \d+ in tier 0 = age 0 \+ fair share 5000 (.|\n)*n4: cpu: wants .*`)
+	sh(`scontrol update JobId=$(cat next) Nice=7; sprio -h -j $(cat next) -o '%Y %F %N'; sshare -nP -o account,user,rawshares,fairshare`, `4993 5000 7\nlab\|\|40\|\n lab\|ada\|1\|1.000000`)
+
+	s.Type("reservation", "put", "firmware", "--nodes", "n[4]", "--duration", "1h", "--maintenance")
+	sh(`scancel $(cat spot); await 'squeue -hj $(cat next) -o %r | grep ReqNodeNotAvail'; sinfo -hp rules -o %t; scontrol -o show res`, `maint\nReservationName=firmware .*Flags=MAINT.*State=ACTIVE`)
+	s.Type("reservation", "delete", "firmware")
+	sh(`await 'test -z "$(squeue -hp rules)"'; sacct -nXP -o state -j $(cat next),$(cat licensed)`, `COMPLETED\nCOMPLETED`)
+}
