@@ -26,8 +26,9 @@ const ParkFor = 10 * time.Second
 // maxParked is far below the threads of a sandbox.Launcher, because each parked sandbox holds one.
 const maxParked = 8
 
-// headStart keeps the set-up of the next sandbox from slowing the start of the last slice (make bench, launch).
-const headStart = 5 * time.Millisecond
+// headStart keeps the set-up of the next sandbox from slowing the start of the last slice (make bench, launch). It is
+// 5 ms on a node, and grows with the time scale of an emulated one.
+func (k *Keeper) headStart() time.Duration { return min(k.cfg.ParkFor/2000, time.Second) }
 
 // shape is all that the set-up of a sandbox depends on. The zero value belongs to launches that cannot be set up ahead.
 type shape struct {
@@ -117,7 +118,7 @@ func (k *Keeper) parkNext(of shape, last *slice) {
 func (k *Keeper) keepParked(of shape, p *parked, last *slice) error {
 	defer p.drop()
 	select {
-	case <-time.After(headStart):
+	case <-time.After(k.headStart()):
 	case <-last.done:
 	}
 	spec := &last.spec

@@ -112,7 +112,11 @@ func launchProgram(ctx context.Context, b *bench, at launchPlace) (err error) {
 	if err := os.Chmod(folder, 0o555); err != nil {
 		return err
 	}
-	k, err := startKeeper(ctx, at.runink, dir)
+	timescale := 1
+	if at.limits { // in a virtual machine, which may be emulated
+		timescale = 10
+	}
+	k, err := startKeeper(ctx, at.runink, dir, timescale)
 	if err != nil {
 		return err
 	}

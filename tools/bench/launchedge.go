@@ -24,7 +24,7 @@ func handOver(ctx context.Context, b *bench, runink string) (err error) {
 	if err := image.GoBuild(ctx, b.root, "./tools/bench/handover", filepath.Join(bundle, "handover")); err != nil {
 		return err
 	}
-	k, err := startKeeper(ctx, runink, dir)
+	k, err := startKeeper(ctx, runink, dir, 1)
 	if err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ type benchKeeper struct {
 }
 
 // startKeeper starts the keeper of a runink program with a cgroup of its own.
-func startKeeper(ctx context.Context, runink, dir string) (*benchKeeper, error) {
+func startKeeper(ctx context.Context, runink, dir string, timescale int) (*benchKeeper, error) {
 	k := &benchKeeper{cgroup: filepath.Join(cgroupMount, fmt.Sprintf("runink-bench-%d", os.Getpid()))}
 	sock := filepath.Join(dir, "keeper.sock")
 	var err error
@@ -42,7 +42,7 @@ func startKeeper(ctx context.Context, runink, dir string) (*benchKeeper, error) 
 	if k.log, err = os.Create(filepath.Join(dir, "keeper.log")); err != nil {
 		return nil, errors.Join(err, os.RemoveAll(k.state))
 	}
-	k.cmd = exec.Command(runink, "keeper", "--unenforced", "--timescale", "1",
+	k.cmd = exec.Command(runink, "keeper", "--unenforced", "--timescale", strconv.Itoa(timescale),
 		"--socket", sock, "--state", k.state, "--cgroup-root", k.cgroup)
 	k.cmd.Stdout, k.cmd.Stderr = k.log, k.log
 	if err := k.cmd.Start(); err != nil {
