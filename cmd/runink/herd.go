@@ -9,6 +9,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/overview"
 )
 
 func newHerdCmd() *cobra.Command {
@@ -78,7 +79,7 @@ func emitHerds(c *cobra.Command, m proto.Message, herds ...*v1.Herd) error {
 		for _, h := range herds {
 			q, u := h.GetQuota(), h.GetUsed()
 			row(w, h.GetName(), bounded(cpu(u.GetMilliCpu()), cpu(q.GetMilliCpu())),
-				bounded(size(u.GetMemory()), size(q.GetMemory())), bounded(size(u.GetDisk()), size(q.GetDisk())), namedUse(u, q))
+				bounded(size(u.GetMemory()), size(q.GetMemory())), bounded(size(u.GetDisk()), size(q.GetDisk())), overview.NamedUse(u, q))
 		}
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/internal/overview"
 )
 
 func newNodeCmd() *cobra.Command {
@@ -134,6 +135,9 @@ func emitNode(c *cobra.Command, n *v1.Node) error {
 		row(w, "cpu", used(cpu(n.GetAllocated().GetMilliCpu()), cpu(n.GetCapacity().GetMilliCpu())))
 		row(w, "memory", used(size(n.GetAllocated().GetMemory()), size(n.GetCapacity().GetMemory())))
 		row(w, "disk", used(size(n.GetAllocated().GetDisk()), size(n.GetCapacity().GetDisk())))
+		if other := overview.NamedUse(n.GetAllocated(), n.GetCapacity()); other != "" {
+			row(w, "other", other)
+		}
 		row(w, "key", n.GetFingerprint())
 		row(w, "version", n.GetVersion())
 		if p := n.GetProgram(); p != nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -86,15 +85,6 @@ func resourcesText(r *v1.Resources) string {
 		}
 	}
 	return cmp.Or(strings.Join(parts, ","), "none")
-}
-
-// namedUse returns how much of each named resource is used, such as "gpu 1 of 2".
-func namedUse(used, limit *v1.Resources) string {
-	var parts []string
-	for _, name := range slices.Sorted(maps.Keys(limit.GetNamed())) {
-		parts = append(parts, fmt.Sprintf("%s %d of %d", name, used.GetNamed()[name], limit.Named[name]))
-	}
-	return strings.Join(parts, ", ")
 }
 
 func newJobAccountCmd() *cobra.Command {

@@ -42,6 +42,9 @@ func Nodes(nodes []*v1.Node) Table {
 		if d := n.GetClockAhead(); d != nil {
 			row.Problems = append(row.Problems, fmt.Sprintf("the clock is off by %s", d.AsDuration().Round(time.Second)))
 		}
+		if other := NamedUse(n.GetAllocated(), n.GetCapacity()); other != "" {
+			row.Notes = append(row.Notes, other)
+		}
 		for _, key := range slices.Sorted(maps.Keys(n.GetLabels())) {
 			row.Notes = append(row.Notes, "label "+key+"="+n.GetLabels()[key])
 		}
@@ -112,4 +115,13 @@ func Members(members []*v1.Member, now time.Time) Table {
 		t.Rows = append(t.Rows, row)
 	}
 	return t
+}
+
+// NamedUse returns how much of each named resource is used, such as "gpu 1 of 2".
+func NamedUse(used, limit *v1.Resources) string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(limit.GetNamed())) {
+		parts = append(parts, fmt.Sprintf("%s %d of %d", name, used.GetNamed()[name], limit.Named[name]))
+	}
+	return strings.Join(parts, ", ")
 }

@@ -31,15 +31,23 @@ func (p *placer) pass(ctx context.Context) (again bool, err error) {
 	if p.rec != nil {
 		p.rec.pass(time.Now(), asked, placed, unplaced)
 	}
-	for batch := range slices.Chunk(placed, groupsPerEntry) {
-		refused := false
-		refused, err = p.propose(ctx, batch, err)
-		again = again || refused || err != nil
+	for len(placed) > 0 {
+		n, refused := oneEntry(placed), false
+		refused, err = p.propose(ctx, placed[:n], err)
+		placed, again = placed[n:], again || refused || err != nil
 	}
 	if err != nil {
 		return again, err
 	}
 	return again, p.preempt(ctx, v)
+}
+
+// oneEntry returns how many of the first placements go into one entry, at least one.
+func oneEntry(placed []scheduler.Placement) (n int) {
+	for size := 0; n < min(len(placed), groupsPerEntry) && size < slicesPerEntry; n++ {
+		size += len(placed[n].Assign)
+	}
+	return n
 }
 
 // propose has the state machine place what a pass decided, and puts back what it refused.

@@ -52,6 +52,7 @@ type regionKey struct {
 // Limits of one entry, and of how fast a drain may stop work.
 const (
 	groupsPerEntry = 64
+	slicesPerEntry = 2048
 	drainAtOnce    = 4 // regions of a node being moved at a time
 )
 
@@ -93,14 +94,15 @@ func (p *placer) follow(ctx context.Context, w *barn.Watcher) error {
 		wctx, cancel := context.WithDeadline(ctx, wake)
 		evs, at, err := w.Next(wctx)
 		cancel()
-		drain = false
+		if drain = false; errors.Is(err, context.DeadlineExceeded) && !again { // the alarm; the pass must see what the last one placed
+			evs, at, err = w.Poll()
+		}
 		if err == nil {
 			drain, err = p.catchUp(ctx, evs, at, w.Poll)
 		}
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case errors.Is(err, context.DeadlineExceeded) && !again: // the alarm
 		case errors.Is(err, barn.ErrCompacted), errors.Is(err, context.DeadlineExceeded):
 			return nil
 		case err != nil:

@@ -89,6 +89,9 @@ func (r *record) divide(p *v1.Partition, reservation *v1.Reservation, all []runs
 	if r.Shares, err = z.shares(); err != nil {
 		return err
 	}
+	if nodes := nodesIn(r.Shares); nodes*len(r.Labels) > maxLabels {
+		return errs.E(errs.Invalid, "", "a job on %d nodes may exclude at most %d", nodes, maxLabels/nodes-2-len(r.Spec.Labels)).WithHint("choose the nodes with --constraint")
+	}
 	z.widen(r.Shares)
 	r.CPUs, r.Memory = 0, r.Shares[0].Needs.Memory
 	r.eachShare(func(_ int, s *share) { r.CPUs += s.CPUs })

@@ -20,6 +20,8 @@ const (
 	minMemory = 48 << 20
 	// maxNodes is the most nodes of one job, as in JobSpec. One log entry places them all.
 	maxNodes = 1024
+	// maxLabels bounds the labels of all slices of a job together. Each node that it excludes is one on each slice.
+	maxLabels = 64 * maxNodes
 )
 
 // share is what a job gets on each of Count nodes.
@@ -169,10 +171,7 @@ func (z *sizing) widen(shares []share) {
 	if !z.spec.Exclusive && z.spec.Memory >= 0 {
 		return
 	}
-	nodes := 0
-	for _, s := range shares {
-		nodes += int(s.Count)
-	}
+	nodes := nodesIn(shares)
 	rank := func(h runs.Host) (n int) {
 		for _, good := range []bool{slices.Contains(z.spec.NodeNames, h.Name), shares[0].Needs.Lacking(h.Offers) == "", h.Ready} {
 			if n *= 2; good {
@@ -201,6 +200,13 @@ func (z *sizing) widen(shares []share) {
 			s.Needs.MilliCPU, s.Needs.Named = int64(s.CPUs)*z.unit, scheduler.NamedOf(counts)
 		}
 	}
+}
+
+func nodesIn(shares []share) (nodes int) {
+	for _, s := range shares {
+		nodes += int(s.Count)
+	}
+	return nodes
 }
 
 // eachShare calls fn with the share of each node of the job, in order.
