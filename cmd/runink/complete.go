@@ -71,9 +71,9 @@ func completeArgs(c *cobra.Command, args []string, prefix string) ([]string, cob
 			return []string{"dsl", "bundle"}, cobra.ShellCompDirectiveFilterFileExt
 		}
 		return []string{"dsl"}, cobra.ShellCompDirectiveFilterFileExt
-	case name == "FILE":
+	case name == "FILE", name == "TRACE":
 		return nil, cobra.ShellCompDirectiveDefault
-	case name == "RUN", name == "RUN|HERD/URI":
+	case name == "RUN", name == "RUN|JOB", name == "RUN|HERD/URI":
 		return fromCluster(listRuns)(c, args, prefix)
 	case name == "RUN/SINK":
 		return completeSinks(c, args, prefix)

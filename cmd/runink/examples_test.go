@@ -51,6 +51,7 @@ var parsedOnly = map[string]string{
 	"RUNINK_API_KEY=rk_… runink netboot --listen 10.0.0.5 --image build/metal": "it serves a network that this host is on; TestNetworkBoot has one",
 	"runink watchdog --config /var/lib/runink/config.json":                     "it wants a host that joined; TestJoinUnderSystemd has one",
 	"runink run --cpus 2 --mem 1Gi --time 10m --nodes 2 -- ./train --epochs 3": "it wants hosts that run jobs; TestJobSteps",
+	"runink explain 4711":                                      "as above; TestBatchJobs explains a job",
 	"runink attach 42":                                         "as above",
 	"runink exec 42 -- bash":                                   "as above",
 	"runink exec 42 --node n3 -- ps -ef":                       "as above",
@@ -165,6 +166,9 @@ func TestExamplesOfHelpWork(t *testing.T) {
 	}
 	c.ok("herd", "put", "analytics", "--cpu", "8", "--memory", "8Gi")
 	c.ok("herd", "put", "empty")
+	c.ok("qos", "put", "normal")
+	c.ok("qos", "put", "urgent")
+	writeTrace(t, c.work)
 	var key struct {
 		Key    struct{ ID string }
 		Secret string
@@ -197,7 +201,7 @@ func TestExamplesOfHelpWork(t *testing.T) {
 		if strings.Contains(line, "token") {
 			id = token.ID
 		}
-		node := strings.NewReplacer("n2", "n1")
+		node := strings.NewReplacer("n2", "n1", "n[4-7]", "n1")
 		if strings.Contains(line, "token create") {
 			node = strings.NewReplacer() // it names one that is not there yet
 		}

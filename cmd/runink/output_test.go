@@ -22,6 +22,8 @@ var prose = map[string]bool{
 	"runink ui": true, "runink login": true, "runink logout": true, "runink auth provider set": true, "runink auth provider remove": true,
 	"runink auth bind": true, "runink auth unbind": true, "runink auth revoke": true,
 	"runink account delete": true, "runink mount delete": true, "runink partition delete": true, "runink user delete": true,
+	"runink job-account delete": true, "runink licence delete": true, "runink qos delete": true, "runink reservation delete": true,
+	"runink accounting": true, "runink attach": true, "runink exec": true,
 }
 
 // TestEveryCommandTakesTheThreeForms holds all commands to -o table|json|yaml.

@@ -173,7 +173,7 @@ func newReservationCmd() *cobra.Command {
 	var length time.Duration
 	c, put := siteKind{
 		name: "reservation", short: "Keep nodes for some users, or for maintenance", sample: "firmware",
-		flags: "--nodes n[4-7] --start 2030-01-15T08:00:00Z --duration 4h --maintenance", required: []string{"nodes", "duration"},
+		flags: "--nodes 'n[4-7]' --start 2030-01-15T08:00:00Z --duration 4h --maintenance", required: []string{"nodes", "duration"},
 		build: func(name string) (_ *v1.Site, err error) {
 			begin := time.Now()
 			if start != "now" {

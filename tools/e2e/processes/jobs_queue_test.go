@@ -2,7 +2,12 @@
 
 package processes
 
-import "testing"
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
 
 // queueRules types what docs/queue.md describes. Partition rules has n4, where no other job runs meanwhile.
 func (s *jobSite) queueRules(t *testing.T) {
@@ -24,6 +29,14 @@ func (s *jobSite) queueRules(t *testing.T) {
 	sh(submit+`--wrap true >next; `+submit+`-L matlab --wrap true >licensed; await 'squeue -hp rules -o %r | grep Licenses'
 		squeue -hp rules -t PD -o %r | sort; scontrol -o show licenses; await "scontrol explain $(cat next) | grep 'Expected: 2'"; scontrol explain $(cat next)`,
 		`Licenses\nResources\nLicenseName=matlab Total=1 Used=1 Free=0 .*\nWhy: +the job fits on none of \d nodes: .*\nNeeds: .*\nExpected: \S+, in \dm.*\nPriority: \d+ in tier 0 = age 0 \+ fair share 5000 (.|\n)*n4: cpu: wants .*`)
+	sh(`cp next $S/waiting`, "")
+	waiting, err := os.ReadFile(filepath.Join(s.root, "software", "waiting"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if out := s.Type("explain", strings.TrimSpace(string(waiting))); !strings.Contains(out, "n4: cpu: wants") {
+		t.Errorf("an operator is not told what the job lacks:\n%s", out)
+	}
 	sh(`scontrol update JobId=$(cat next) Nice=7; sprio -h -j $(cat next) -o '%Y %F %N'; sshare -nP -o account,user,rawshares,fairshare`, `4993 5000 7\nlab\|\|40\|\n lab\|ada\|1\|1.000000`)
 
 	s.Type("reservation", "put", "firmware", "--nodes", "n[4]", "--duration", "1h", "--maintenance")

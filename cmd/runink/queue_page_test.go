@@ -1,0 +1,51 @@
+package main
+
+import (
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// writeTrace writes the trace that the examples of `runink simulate` name.
+func writeTrace(t *testing.T, dir string) {
+	t.Helper()
+	const trace = `; MaxProcs: 4
+1 0 -1 100 3 -1 -1 3 100 -1 1 1 1 -1 -1 -1 -1 -1
+2 1 -1  50 4 -1 -1 4  50 -1 1 2 1 -1 -1 -1 -1 -1
+`
+	var packed bytes.Buffer
+	z := gzip.NewWriter(&packed)
+	_, err := z.Write([]byte(trace))
+	if err := errors.Join(err, z.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "last-year.swf.gz"), packed.Bytes(), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestCommandsOfTheQueuePage types the commands in the blocks and tables of docs/queue.md, in their order, at a cluster
+// whose only node is n1.
+func TestCommandsOfTheQueuePage(t *testing.T) {
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "queue.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	commands := regexp.MustCompile("(?m)(?:^ *|\\| `)runink ([^`\n]+)").FindAllStringSubmatch(string(page), -1)
+	if len(commands) < 10 {
+		t.Fatalf("only %d commands were found to type", len(commands))
+	}
+	c := startRealCluster(t, "600m")
+	writeTrace(t, c.work)
+	c.ok("herd", "put", "analytics")
+	c.ok("user", "put", "ada", "--uid", "2001", "--gid", "2000", "--herds", "analytics")
+	here := strings.NewReplacer("'n[4-7]'", "n1", "n4", "n1")
+	for _, command := range commands {
+		c.ok(strings.Fields(here.Replace(command[1]))...)
+	}
+}
