@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,11 +30,10 @@ func ParseIndexes(text string) (Indexes, error) {
 	if strings.HasPrefix(text, "[") && strings.HasSuffix(text, "]") {
 		text = text[1 : len(text)-1]
 	}
-	form := regexp.MustCompile(`^(\d+)(?:-(\d+)(?::(\d+))?)?$`)
 	var given Indexes
 	highest := 0
 	for part := range strings.SplitSeq(text, ",") {
-		r, err := parseRange(form, part)
+		r, err := parseRange(part)
 		if err != nil {
 			return nil, err
 		}
@@ -55,13 +53,15 @@ func ParseIndexes(text string) (Indexes, error) {
 	return in, nil
 }
 
-func parseRange(form *regexp.Regexp, text string) (Range, error) {
-	m := form.FindStringSubmatch(text)
-	if m == nil {
+func parseRange(text string) (Range, error) {
+	from, rest, isRange := strings.Cut(text, "-")
+	to, by, stepped := strings.Cut(rest, ":")
+	isNumber := func(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
+	if !isNumber(from) || isRange && !isNumber(to) || stepped && !isNumber(by) {
 		return Range{}, fmt.Errorf("%q is not an index or a range such as 1-9 or 1-9:2", text)
 	}
 	var n [3]int
-	for i, digits := range []string{m[1], cmp.Or(m[2], m[1]), cmp.Or(m[3], "1")} {
+	for i, digits := range []string{from, cmp.Or(to, from), cmp.Or(by, "1")} {
 		var err error
 		if n[i], err = strconv.Atoi(digits); err != nil || n[i] > MaxIndex {
 			return Range{}, fmt.Errorf("%s is above the highest index, %d", digits, MaxIndex)
