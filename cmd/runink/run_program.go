@@ -87,7 +87,7 @@ func (f *programFlags) spec(c *cobra.Command, herd, program string) (*v1.JobSpec
 	if f.root != "" {
 		s.Container = absolute(f.root)
 	}
-	return s, cmp.Or(memoryErr, scratchErr, dirErr)
+	return s, cmp.Or(memoryErr, scratchErr, dirErr, errs.Wrap("--root", job.CheckRoot(f.root)))
 }
 
 // script passes the caller's environment on only from a submit host. That of another machine does not fit the nodes.

@@ -146,6 +146,8 @@ var elsewhere = map[string]string{
 	"runink account delete ci --herd analytics":                                                    "TestExamplesOfHelpWork",
 	"runink cluster rotate token-key --revoke":                                                     "TestStepsConnect",
 	"runink node label n4 pool=batch submit-host=true":                                             "TestBatchJobs, with its own names",
+	"runink node label n5 pool=batch":                                                              "TestBatchJobs, with its own names",
+	"runink node label n6 pool=batch":                                                              "TestBatchJobs, with its own names",
 	"runink partition put batch --nodes-with pool=batch --default":                                 "TestBatchJobs, with its own names",
 	"runink mount put home --nfs filer:/home --at /home":                                           "TestJoinUnderSystemd, with its own names",
 	"runink mount put home --at /home":                                                             "TestBatchJobs, with its own names",

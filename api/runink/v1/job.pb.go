@@ -67,9 +67,13 @@ type JobSpec struct {
 	MaxNodes    int32            `protobuf:"varint,36,opt,name=max_nodes,json=maxNodes,proto3" json:"max_nodes,omitempty"` // it may have up to so many nodes if its tasks do not fit on fewer; 0: nodes
 	Singleton   bool             `protobuf:"varint,37,opt,name=singleton,proto3" json:"singleton,omitempty"`               // it waits until all earlier jobs of the same user and name have ended
 	// The absolute path of its root file system in a shared folder: a folder, a tar file or an OCI image. Empty: the host's.
-	Container     string `protobuf:"bytes,50,opt,name=container,proto3" json:"container,omitempty"`
-	Scratch       int64  `protobuf:"varint,51,opt,name=scratch,proto3" json:"scratch,omitempty"`       // bytes of encrypted disk at /tmp on each node
-	Allocation    bool   `protobuf:"varint,60,opt,name=allocation,proto3" json:"allocation,omitempty"` // it has no script, as a job of salloc; set by the cluster
+	Container  string `protobuf:"bytes,50,opt,name=container,proto3" json:"container,omitempty"`
+	Scratch    int64  `protobuf:"varint,51,opt,name=scratch,proto3" json:"scratch,omitempty"`       // bytes of encrypted disk at /tmp on each node
+	Allocation bool   `protobuf:"varint,60,opt,name=allocation,proto3" json:"allocation,omitempty"` // it has no script, as a job of salloc; set by the cluster
+	// Bytes for each GPU. A node on which the job has GPUs gets these instead of the partition's default.
+	MemoryPerGpu  int64 `protobuf:"varint,70,opt,name=memory_per_gpu,json=memoryPerGpu,proto3" json:"memory_per_gpu,omitempty"`
+	CpusPerGpu    int32 `protobuf:"varint,71,opt,name=cpus_per_gpu,json=cpusPerGpu,proto3" json:"cpus_per_gpu,omitempty"` // a node gives it at least so many CPUs for each GPU
+	MinCpus       int32 `protobuf:"varint,72,opt,name=min_cpus,json=minCpus,proto3" json:"min_cpus,omitempty"`            // each node gives it at least so many CPUs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -382,6 +386,27 @@ func (x *JobSpec) GetAllocation() bool {
 		return x.Allocation
 	}
 	return false
+}
+
+func (x *JobSpec) GetMemoryPerGpu() int64 {
+	if x != nil {
+		return x.MemoryPerGpu
+	}
+	return 0
+}
+
+func (x *JobSpec) GetCpusPerGpu() int32 {
+	if x != nil {
+		return x.CpusPerGpu
+	}
+	return 0
+}
+
+func (x *JobSpec) GetMinCpus() int32 {
+	if x != nil {
+		return x.MinCpus
+	}
+	return 0
 }
 
 type JobDependency struct {
@@ -2950,7 +2975,7 @@ var File_runink_v1_job_proto protoreflect.FileDescriptor
 
 const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/run.proto\x1a\x14runink/v1/site.proto\"\xb7\x0e\n" +
+	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/run.proto\x1a\x14runink/v1/site.proto\"\xc4\x0f\n" +
 	"\aJobSpec\x12\x1e\n" +
 	"\x04name\x18\x01 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x01\x18\x80\bR\x04name\x12\x12\n" +
@@ -2999,7 +3024,11 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\ascratch\x183 \x01(\x03B\x10\xbaH\r\"\v\x18\x80\x80\x80\x80\x80\x80\x80\x02(\x00R\ascratch\x12\x1e\n" +
 	"\n" +
 	"allocation\x18< \x01(\bR\n" +
-	"allocation\x1a:\n" +
+	"allocation\x124\n" +
+	"\x0ememory_per_gpu\x18F \x01(\x03B\x0e\xbaH\v\"\t\x18\x80\x80\x80\x80\x80 (\x00R\fmemoryPerGpu\x12-\n" +
+	"\fcpus_per_gpu\x18G \x01(\x05B\v\xbaH\b\x1a\x06\x18\x80\x80\x04(\x00R\n" +
+	"cpusPerGpu\x12&\n" +
+	"\bmin_cpus\x18H \x01(\x05B\v\xbaH\b\x1a\x06\x18\x80\x80\x04(\x00R\aminCpus\x1a:\n" +
 	"\fPerNodeEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a:\n" +

@@ -89,6 +89,14 @@ func (e environment) nodes() (names []string) {
 	return names
 }
 
+// firstAddress returns the address at which all tasks reach the job's first node.
+func (e environment) firstAddress() string {
+	if len(e.Job.Shares) == 1 {
+		return "127.0.0.1"
+	}
+	return "198.18.0.1"
+}
+
 // ofJob sets the variables that are the same on all nodes, and in salloc's shell.
 func (e environment) ofJob(v variables) {
 	j, spec, u := e.Job, e.Job.Spec, e.User
@@ -118,6 +126,8 @@ func (e environment) ofJob(v variables) {
 	v.set(spec.CpusPerTask > 0, spec.CpusPerTask, "SLURM_CPUS_PER_TASK")
 	v.set(spec.Memory != 0, j.Memory>>20, "SLURM_MEM_PER_NODE")
 	v.set(spec.MemoryPerCpu > 0, spec.MemoryPerCpu>>20, "SLURM_MEM_PER_CPU")
+	v.set(spec.MemoryPerGpu > 0, spec.MemoryPerGpu>>20, "SLURM_MEM_PER_GPU")
+	v.set(spec.CpusPerGpu > 0, spec.CpusPerGpu, "SLURM_CPUS_PER_GPU")
 	v.set(j.Restarts > 0, j.Restarts, "SLURM_RESTART_COUNT")
 	for name, asked := range map[string]map[string]int64{"SLURM_GPUS": spec.PerJob, "SLURM_GPUS_PER_NODE": spec.PerNode, "SLURM_GPUS_PER_TASK": spec.PerTask} {
 		v.set(job.GPUs(asked) > 0, job.GPUs(asked), name)
@@ -182,6 +192,7 @@ func (e environment) ofStep(g *v1.StepGrant, l *v1.StepLaunch) variables {
 	v.set(true, len(nodes), "SLURM_STEP_NUM_NODES", "SLURM_NNODES")
 	v.set(true, slices.Index(shares, e.Share), "SLURM_NODEID")
 	v.set(true, commas(here), "SLURM_GTIDS")
+	v.set(true, e.firstAddress(), "SLURM_LAUNCH_NODE_IPADDR", "SLURM_SRUN_COMM_HOST")
 	v.set(g.CpusPerTask > 0, g.CpusPerTask, "SLURM_CPUS_PER_TASK")
 	v.set(l.Pmi, pmiFD, "PMI_FD")
 	v.set(l.Pmi, len(g.Tasks), "PMI_SIZE")

@@ -34,6 +34,7 @@ func setResources(s *v1.JobSpec, o *options) {
 		name, count, err := parseGres(strings.Replace(item, "*", ":", 1))
 		return "licence/" + name, count, err
 	})
+	setTasksPerGPU(s, o)
 	// As in Slurm, the counts of GPUs for the job, a node and a task describe the same GPUs. The finest one decides.
 	total, perNode, perTask := gpusOf(s.PerJob), gpusOf(s.PerNode), gpusOf(s.PerTask)
 	derive := func(count *int32, whole, part int64) {
@@ -49,6 +50,42 @@ func setResources(s *v1.JobSpec, o *options) {
 	}
 	if perTask > 0 {
 		dropGPUs(s.PerNode)
+	}
+}
+
+// setTasksPerGPU derives the tasks from the GPUs, or else the GPUs from the tasks.
+func setTasksPerGPU(s *v1.JobSpec, o *options) {
+	const option = "ntasks-per-gpu"
+	each := int64(value(o, option, parseCount))
+	if each == 0 {
+		return
+	}
+	gpus, tasks := &s.PerJob, &s.Tasks
+	if gpusOf(s.PerNode) > 0 || gpusOf(s.PerJob) == 0 && s.TasksPerNode > 0 {
+		gpus, tasks = &s.PerNode, &s.TasksPerNode
+	}
+	if gpusOf(*gpus) == 0 && int64(*tasks) >= each {
+		if *gpus == nil {
+			*gpus = map[string]int64{}
+		}
+		(*gpus)["gpu"] = int64(*tasks) / each
+	}
+	switch want := each * gpusOf(*gpus); {
+	case gpusOf(s.PerTask) > 0:
+		o.fail(option, errors.New("--ntasks-per-gpu and --gpus-per-task are mutually exclusive"))
+	case want == 0:
+		o.fail(option, errors.New("the option needs --gpus, --gres or enough --ntasks"))
+	case want > maxCount:
+		o.fail(option, fmt.Errorf("a job has at most %d tasks", maxCount))
+	case *tasks != 0 && int64(*tasks) != want:
+		o.fail(option, fmt.Errorf("%d tasks are not %d for each GPU", *tasks, each))
+	default:
+		*tasks = int32(want)
+	}
+	// One task for each GPU gets that GPU for itself, if all are of one type.
+	names := slices.DeleteFunc(slices.Collect(maps.Keys(*gpus)), func(name string) bool { return !isGPU(name) })
+	if each == 1 && len(names) == 1 {
+		s.PerTask = map[string]int64{names[0]: 1}
 	}
 }
 

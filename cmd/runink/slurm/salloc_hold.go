@@ -23,9 +23,9 @@ import (
 const (
 	// allocationOptions have no meaning for a step in a job that exists.
 	allocationOptions = ` account|A= begin|b= clusters|M= comment= constraint|C= container= dependency|d= hold|H immediate|I? licenses|L= mem=
-		mem-per-cpu= nice? partition|p= qos|q= reservation= signal= tmp= `
+		cpus-per-gpu= mem-per-cpu= mem-per-gpu= mincpus= nice? partition|p= qos|q= reservation= signal= tmp= `
 	shapeOptions = ` exclude|x= exclusive? gpus|G= gpus-per-node= gpus-per-task= gres= job-name|J= nodelist|w= nodes|N= ntasks|n=
-		ntasks-per-node|tasks-per-node= quiet|Q time|t= help|h `
+		nodefile|F= ntasks-per-gpu= ntasks-per-node|tasks-per-node= quiet|Q time|t= help|h `
 )
 
 // noticeAfter is how long a job may wait before its user is told. An idle cluster starts it sooner.

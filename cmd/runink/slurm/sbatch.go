@@ -21,8 +21,8 @@ const (
 	tuningOptions = ` acctg-freq= contiguous cores-per-socket= cpu-freq= delay-boot= extra-node-info|B= gpu-bind= gpu-freq=
 		gres-flags= hint= mail-type= mail-user= mem-bind= no-kill|k? ntasks-per-core= ntasks-per-socket= oversubscribe|s prefer= priority=
 		profile= propagate? sockets-per-node= spread-job switches= threads-per-core= time-min= use-min-nodes verbose|v wckey= `
-	refusedOptions = ` bb= bbf= cluster-constraint= core-spec|S= cpus-per-gpu= deadline= gid= gpus-per-socket= mcs-label=
-		mem-per-gpu= mincpus= network= nodefile|F= ntasks-per-gpu= power= reboot thread-spec= tres-per-task= uid= `
+	refusedOptions = ` bb= bbf= cluster-constraint= core-spec|S= deadline= gid= gpus-per-socket= mcs-label=
+		network= power= reboot thread-spec= tres-per-task= uid= `
 )
 
 func sbatchCommand() command {
@@ -39,6 +39,7 @@ func sbatchCommand() command {
 				quiet|Q requeue$SBATCH_REQUEUE signal=$SBATCH_SIGNAL test-only time|t=$SBATCH_TIMELIMIT wait|W$SBATCH_WAIT wrap= help|h
 				container=$SBATCH_CONTAINER tmp=
 				exclude|x= gpus|G=$SBATCH_GPUS gpus-per-node=$SBATCH_GPUS_PER_NODE gpus-per-task=$SBATCH_GPUS_PER_TASK gres=$SBATCH_GRES
+				cpus-per-gpu=$SBATCH_CPUS_PER_GPU mem-per-gpu=$SBATCH_MEM_PER_GPU mincpus= nodefile|F= ntasks-per-gpu=
 				licenses|L= nice? qos|q=$SBATCH_QOS reservation=$SBATCH_RESERVATION`,
 			tuning:  tuningOptions + `distribution|m= get-user-env? wait-all-nodes=`,
 			refused: refusedOptions + `batch= export-file= overcommit|O`,

@@ -11,7 +11,7 @@ import (
 )
 
 const scontrolVerbs = "show job|node|partition|reservation|licenses|config|hostnames|hostlist|hostlistsorted [NAME], " +
-	"hold|release|requeue JOB..., update JobId=JOB KEY=VALUE..., or explain JOB"
+	"hold|release|requeue JOB..., update JobId=JOB KEY=VALUE..., explain JOB, or ping"
 
 func scontrolCommand() command {
 	return command{
@@ -34,6 +34,12 @@ func (p *process) scontrol(ctx context.Context, o *options, args []string) error
 		return p.show(ctx, o, args[1:])
 	case "update":
 		return p.update(ctx, args[1:])
+	case "ping":
+		site, err := p.site(ctx)
+		if err == nil {
+			fmt.Fprintf(p.stdout, "Slurmctld(primary) at %s is UP\n", site.Cluster)
+		}
+		return err
 	case "explain":
 		return p.explain(ctx, args[1:])
 	case "hold", "uhold", "release", "requeue":
@@ -68,14 +74,12 @@ func (p *process) show(ctx context.Context, o *options, args []string) error {
 	case !is("hostnames") && !is("hostlistsorted"):
 		return unsupported("scontrol show "+entity).WithHint("use %s", scontrolVerbs)
 	}
-	hosts, err := expandHosts(cmp.Or(names, p.getenv("SLURM_JOB_NODELIST")))
+	hosts, err := parseNodes(cmp.Or(names, p.getenv("SLURM_JOB_NODELIST")))
 	switch {
 	case err != nil:
 		return err
 	case len(hosts) == 0:
 		return invalid("the host list is empty").WithHint("give one, such as n[1-3]")
-	case strings.Contains(names, "/"):
-		return unsupported("a host list in a file").WithHint(`write "$(cat FILE)"`)
 	case is("hostnames"):
 		fmt.Fprintln(p.stdout, strings.Join(hosts, "\n"))
 		return nil

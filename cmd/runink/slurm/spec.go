@@ -36,6 +36,8 @@ func (p *process) jobSpec(o *options, dir string) *v1.JobSpec {
 		Scratch:          value(o, "tmp", parseMemory),
 		Singleton:        strings.Contains(strings.ToLower(o.text("dependency")), "singleton"),
 		CpusPerTask:      value(o, "cpus-per-task", parseCount),
+		CpusPerGpu:       value(o, "cpus-per-gpu", parseCount),
+		MinCpus:          value(o, "mincpus", parseCount),
 		Exclusive:        o.has("exclusive"),
 		Labels:           value(o, "constraint", parseConstraint),
 		TimeLimitSeconds: value(o, "time", parseLimit),
@@ -48,7 +50,11 @@ func (p *process) jobSpec(o *options, dir string) *v1.JobSpec {
 		KillOnInvalidDependency: o.choice("kill-on-invalid-dep", "yes", "no") == "yes",
 	}
 	if root := value(o, "container", parseText); root != "" {
+		o.fail("container", job.CheckRoot(root))
 		s.Container = absolute(dir, root)
+	}
+	if o.overrides("nodefile", "nodelist") {
+		s.NodeNames = value(o, "nodefile", readNodes)
 	}
 	nodes := value(o, "nodes", parseNodeRange)
 	s.Nodes, s.MaxNodes = nodes[0], nodes[1]
@@ -76,18 +82,21 @@ func parseFileName(text string) (string, error) {
 	return parseText(text)
 }
 
+// setMemory takes the memory option of the highest source, which may have only one.
 func setMemory(s *v1.JobSpec, o *options) {
 	const wholeNode = -1
-	perNode, perCPU := value(o, "mem", parseMemory), value(o, "mem-per-cpu", parseMemory)
-	switch {
-	case o.has("mem") && o.given["mem"].from == o.given["mem-per-cpu"].from:
-		o.fail("mem", errors.New("--mem and --mem-per-cpu are mutually exclusive"))
-	case o.overrides("mem", "mem-per-cpu"):
-		s.Memory = cmp.Or(perNode, wholeNode)
-	case o.has("mem-per-cpu") && perCPU == 0:
-		s.Memory = wholeNode
+	names := []string{"mem", "mem-per-cpu", "mem-per-gpu"}
+	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(o.given[b].from, o.given[a].from) })
+	switch name, size := names[0], value(o, names[0], parseMemory); {
+	case !o.has(name):
+	case o.given[name].from == o.given[names[1]].from:
+		o.fail(name, fmt.Errorf("--%s and --%s are mutually exclusive", name, names[1]))
+	case name == "mem" || size == 0:
+		s.Memory = cmp.Or(size, wholeNode)
+	case name == "mem-per-cpu":
+		s.MemoryPerCpu = size
 	default:
-		s.MemoryPerCpu = perCPU
+		s.MemoryPerGpu = size
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,8 +29,9 @@ func srunCommand() command {
 			built: allocationOptions + shapeOptions + `chdir|D= distribution|m= error|e= exact export=$SLURM_EXPORT_ENV input|i= jobid=
 				kill-on-bad-exit|K?$SLURM_KILL_BAD_EXIT label|l$SLURM_LABELIO mpi=$SLURM_MPI_TYPE open-mode=$SLURM_OPEN_MODE output|o= overcommit|O
 				overlap$SLURM_OVERLAP pty relative|r= unbuffered|u$SLURM_UNBUFFEREDIO wait|W= cpus-per-task|c=$SRUN_CPUS_PER_TASK`,
-			tuning: tuningOptions + `accel-bind= cpu-bind|cpu_bind= disable-status|X external-launcher msg-timeout= quit-on-interrupt slurmd-debug= whole`,
-			refused: refusedOptions + `x11? bcast? epilog= het-group= multi-prog preserve-env|E prolog= task-epilog= bcast-exclude= compress?
+			tuning: tuningOptions + `accel-bind= cpu-bind|cpu_bind= disable-status|X external-launcher msg-timeout= preserve-env|E
+				quit-on-interrupt slurmd-debug= whole`,
+			refused: refusedOptions + `x11? bcast? epilog= het-group= multi-prog prolog= task-epilog= bcast-exclude= compress?
 				no-allocate|Z resv-ports? send-libs? task-prolog= test-only`,
 		},
 	}
@@ -54,6 +56,10 @@ type step struct {
 }
 
 func (p *process) srun(ctx context.Context, o *options, args []string) error {
+	if o.text("mpi") == "list" {
+		fmt.Fprint(p.stdout, "MPI plugin types are...\n\tnone\n\tpmi2\n")
+		return nil
+	}
 	if len(args) == 0 {
 		return invalid("no command given to execute")
 	}
@@ -156,7 +162,7 @@ func (s *step) fitIntoJob(shape *v1.StepShape) {
 		}
 		return n
 	}
-	if !slices.ContainsFunc([]string{"ntasks", "nodes", "ntasks-per-node", "nodelist", "exclude", "relative"}, s.o.has) {
+	if !slices.ContainsFunc([]string{"ntasks", "nodes", "ntasks-per-node", "ntasks-per-gpu", "nodelist", "nodefile", "exclude", "relative"}, s.o.has) {
 		shape.Tasks = variable("SLURM_NTASKS")
 	}
 	shape.CpusPerTask = cmp.Or(shape.CpusPerTask, variable("SLURM_CPUS_PER_TASK"))

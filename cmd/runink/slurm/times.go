@@ -47,8 +47,16 @@ func parseTime(text string, now time.Time, future bool) (time.Time, error) {
 	if days, ok := map[string]int{"TODAY": 0, "TOMORROW": 1}[text]; ok {
 		return time.Date(year, month, today+days, 0, 0, 0, 0, now.Location()), nil
 	}
-	for _, layout := range []string{timeLayout, "2006-01-02T15:04", time.DateTime, time.DateOnly, "01/02/06", "01/02/06-15:04", "010206"} {
+	for _, layout := range []string{timeLayout, "2006-01-02T15:04", time.DateTime, time.DateOnly, "01/02/06", "01/02/06-15:04", "01/02/06-15:04:05", "01.02.06", "010206"} {
 		if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
+			return t, nil
+		}
+	}
+	for _, layout := range []string{"0102", "01/02", "01.02", "01/02-15:04", "01/02-15:04:05"} {
+		if t, err := time.ParseInLocation("2006 "+layout, strconv.Itoa(year)+" "+text, now.Location()); err == nil {
+			if future && t.Before(time.Date(year, month, today, 0, 0, 0, 0, now.Location())) {
+				t = t.AddDate(1, 0, 0)
+			}
 			return t, nil
 		}
 	}

@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
+	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -155,10 +158,33 @@ func parseConstraint(text string) (labels []string, err error) {
 
 func parseNodes(text string) ([]string, error) {
 	if strings.Contains(text, "/") {
-		return nil, unsupported("a host list in a file").WithHint(`write "$(cat FILE)"`)
+		return readNodes(text)
 	}
 	if _, err := parseText(text); err != nil {
 		return nil, err
 	}
 	return expandHosts(text)
+}
+
+// readNodes reads a file of host lists. A host may be repeated, as in the host files of MPI.
+func readNodes(file string) ([]string, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	raw, err := io.ReadAll(io.LimitReader(f, maxScript+1))
+	if err != nil {
+		return nil, err
+	}
+	text, err := parseText(strings.Join(strings.Fields(string(raw)), ","))
+	if err != nil || text == "" || len(raw) > maxScript {
+		return nil, errors.New("expected a file with the names of nodes")
+	}
+	hosts, err := expandHosts(text)
+	seen := map[string]bool{}
+	return slices.DeleteFunc(hosts, func(host string) (repeated bool) {
+		repeated, seen[host] = seen[host], true
+		return repeated
+	}), err
 }

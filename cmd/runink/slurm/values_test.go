@@ -34,7 +34,8 @@ func TestValues(t *testing.T) {
 	}, map[string]string{
 		"now": "01-15 12:00", "now+120": "01-15 12:02", "now-2days": "01-13 12:00", "16:00": "01-15 16:00", "4pm": "01-15 16:00",
 		"08:00": "01-16 08:00", "tomorrow": "01-16 00:00", "midnight": "01-16 00:00", "2030-03-01T07:30:00": "03-01 07:30",
-	}, "", "now+", "now5", "now+1year", "25:00", "2030-02-30")
+		"0301": "03-01 00:00", "03/01": "03-01 00:00", "03/01-07:30": "03-01 07:30",
+	}, "", "now+", "now5", "now+1year", "25:00", "2030-02-30", "02/30")
 	checkValues(t, func(text string) (string, error) {
 		hosts, err := expandHosts(text)
 		return strings.Join(hosts, " "), err

@@ -109,10 +109,11 @@ func (z *sizing) divide(nodes int) (all []share) {
 			}
 			return part(count)
 		})
-		cpus := min(part(tasks)*int64(max(1, spec.CpusPerTask)), 1<<20)
+		gpus := min(counts[model.GPU], 1<<20)
+		cpus := min(max(part(tasks)*int64(max(1, spec.CpusPerTask)), gpus*int64(spec.CpusPerGpu), int64(spec.MinCpus)), 1<<20)
 		s := share{Count: 1, Tasks: int32(part(tasks)), CPUs: int32(cpus), Needs: scheduler.Resources{
 			MilliCPU: cpus * z.unit, Disk: spec.Scratch, Named: scheduler.NamedOf(counts),
-			Memory: max(minMemory, cmp.Or(spec.Memory, cpus*cmp.Or(spec.MemoryPerCpu, z.partition.MemoryPerCpu))),
+			Memory: max(minMemory, cmp.Or(spec.Memory, gpus*spec.MemoryPerGpu, cpus*cmp.Or(spec.MemoryPerCpu, z.partition.MemoryPerCpu))),
 		}}
 		if n := len(all); n > 0 && all[n-1].Tasks == s.Tasks && all[n-1].Needs == s.Needs {
 			all[n-1].Count++

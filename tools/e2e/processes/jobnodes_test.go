@@ -47,6 +47,11 @@ func (s *jobSite) whatNodesProvide(t *testing.T) {
 		s.shell(t)(`sbatch -Q --gres=gpu:h100:1 -a 0-1 -o gpu%a -W --wrap '`+look+`; touch up$SLURM_ARRAY_TASK_ID; until test -e up0 -a -e up1; do sleep 0.1; done'
 			sbatch -QW -o without --wrap '`+look+`; echo none'; sort gpu0 gpu1 without`, `gpu0\ngpu1\nnone`)
 	})
+	t.Run("CPUs, memory and tasks follow the GPUs", func(t *testing.T) {
+		s.shell(t)(`sbatch -QW -o out --gres=gpu:2 --cpus-per-gpu 3 --mem-per-gpu 100M --ntasks-per-gpu 1 --wrap 'echo $SLURM_CPUS_ON_NODE $SLURM_MEM_PER_GPU
+				squeue -hj $SLURM_JOB_ID -O tres-alloc:60 | grep -o "mem=[^,]*"; srun printenv CUDA_VISIBLE_DEVICES | sort'
+			cat out; srun -Q --mincpus 4 printenv SLURM_CPUS_ON_NODE`, `6 100\nmem=200M\n0\n1\n4`)
+	})
 	t.Run("a user whom the host does not know has a name", func(t *testing.T) {
 		s.shell(t)(`sbatch -QW -o out --wrap id; cat out`, `uid=2001\(ada\) gid=2000\(ada\) groups=2000\(ada\),3000\(group3000\)`)
 	})

@@ -73,6 +73,9 @@ srun -n1 -w n4 srun -n1 -w n3 uname -n
 END
 			cat out`, `n\[2-4\] 3 6 2\(x3\) 2\(x3\)\n0: n2 1: n2 2: n3 3: n3 4: n4 5: n4\nin n3\nin n4\n5\nn3`)
 	})
+	t.Run("tasks know the address of the first node", func(t *testing.T) {
+		s.shell(t)(`for n in 1 2; do srun -Q -p all -N$n sh -c 'getent hosts $(scontrol show hostnames | head -1) | grep -c "^$SLURM_LAUNCH_NODE_IPADDR\s"'; done`, `1\n1\n1`)
+	})
 	t.Run("tasks reach each other by name and IPv4", func(t *testing.T) {
 		s.shell(t)(`cat >meet <<'END'
 import os, socket, time
