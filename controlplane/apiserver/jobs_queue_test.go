@@ -80,6 +80,12 @@ func TestQueueRules(t *testing.T) {
 		Accounts: []*v1.JobAccount{{Name: "analytics", Qos: []string{"normal", "one", "urgent", "spot", "scrap"}}},
 		Licences: []*v1.Licence{{Name: "matlab", Count: 1}},
 	})
+	q.sub(t, "a user sees the QOS of the account", func(t *testing.T) {
+		got, err := q.jobs.ListPartitions(q.ctx(), &v1.ListPartitionsRequest{CallerUid: ada})
+		if err != nil || len(got.Accounts) != 1 || len(got.Qos) != 5 || got.Qos[1].MaxTimeSeconds != 600 {
+			t.Errorf("ada sees %v, %v", got, err)
+		}
+	})
 	q.sub(t, "fair share", func(t *testing.T) {
 		first := q.sbatch(&v1.JobSpec{Exclusive: true})
 		q.becomes(first, "RUNNING")

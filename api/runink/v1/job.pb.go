@@ -2085,6 +2085,8 @@ type ListPartitionsResponse struct {
 	Reservations  []*Reservation         `protobuf:"bytes,4,rep,name=reservations,proto3" json:"reservations,omitempty"`                                                                                                // that have not ended, by name
 	Licences      []*Licence             `protobuf:"bytes,5,rep,name=licences,proto3" json:"licences,omitempty"`                                                                                                        // by name
 	LicencesUsed  map[string]int64       `protobuf:"bytes,6,rep,name=licences_used,json=licencesUsed,proto3" json:"licences_used,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // by name
+	Accounts      []*JobAccount          `protobuf:"bytes,7,rep,name=accounts,proto3" json:"accounts,omitempty"`                                                                                                        // those of the caller's herds that have rules
+	Qos           []*QOS                 `protobuf:"bytes,8,rep,name=qos,proto3" json:"qos,omitempty"`                                                                                                                  // that these accounts may name
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2157,6 +2159,20 @@ func (x *ListPartitionsResponse) GetLicences() []*Licence {
 func (x *ListPartitionsResponse) GetLicencesUsed() map[string]int64 {
 	if x != nil {
 		return x.LicencesUsed
+	}
+	return nil
+}
+
+func (x *ListPartitionsResponse) GetAccounts() []*JobAccount {
+	if x != nil {
+		return x.Accounts
+	}
+	return nil
+}
+
+func (x *ListPartitionsResponse) GetQos() []*QOS {
+	if x != nil {
+		return x.Qos
 	}
 	return nil
 }
@@ -3202,7 +3218,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x11ChangeJobResponse\"6\n" +
 	"\x15ListPartitionsRequest\x12\x1d\n" +
 	"\n" +
-	"caller_uid\x18\x01 \x01(\rR\tcallerUid\"\x9d\x03\n" +
+	"caller_uid\x18\x01 \x01(\rR\tcallerUid\"\xf2\x03\n" +
 	"\x16ListPartitionsResponse\x129\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x19.runink.v1.PartitionNodesR\n" +
@@ -3211,7 +3227,9 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x06caller\x18\x03 \x01(\v2\x0f.runink.v1.UserR\x06caller\x12:\n" +
 	"\freservations\x18\x04 \x03(\v2\x16.runink.v1.ReservationR\freservations\x12.\n" +
 	"\blicences\x18\x05 \x03(\v2\x12.runink.v1.LicenceR\blicences\x12X\n" +
-	"\rlicences_used\x18\x06 \x03(\v23.runink.v1.ListPartitionsResponse.LicencesUsedEntryR\flicencesUsed\x1a?\n" +
+	"\rlicences_used\x18\x06 \x03(\v23.runink.v1.ListPartitionsResponse.LicencesUsedEntryR\flicencesUsed\x121\n" +
+	"\baccounts\x18\a \x03(\v2\x15.runink.v1.JobAccountR\baccounts\x12 \n" +
+	"\x03qos\x18\b \x03(\v2\x0e.runink.v1.QOSR\x03qos\x1a?\n" +
 	"\x11LicencesUsedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"n\n" +
@@ -3374,10 +3392,12 @@ var file_runink_v1_job_proto_goTypes = []any{
 	(*User)(nil),                   // 45: runink.v1.User
 	(*Reservation)(nil),            // 46: runink.v1.Reservation
 	(*Licence)(nil),                // 47: runink.v1.Licence
-	(*Partition)(nil),              // 48: runink.v1.Partition
-	(*PriorityWeights)(nil),        // 49: runink.v1.PriorityWeights
-	(*PlacementReason)(nil),        // 50: runink.v1.PlacementReason
-	(*Mount)(nil),                  // 51: runink.v1.Mount
+	(*JobAccount)(nil),             // 48: runink.v1.JobAccount
+	(*QOS)(nil),                    // 49: runink.v1.QOS
+	(*Partition)(nil),              // 50: runink.v1.Partition
+	(*PriorityWeights)(nil),        // 51: runink.v1.PriorityWeights
+	(*PlacementReason)(nil),        // 52: runink.v1.PlacementReason
+	(*Mount)(nil),                  // 53: runink.v1.Mount
 }
 var file_runink_v1_job_proto_depIdxs = []int32{
 	1,  // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
@@ -3417,47 +3437,49 @@ var file_runink_v1_job_proto_depIdxs = []int32{
 	46, // 34: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
 	47, // 35: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
 	38, // 36: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	48, // 37: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
-	25, // 38: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
-	39, // 39: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
-	40, // 40: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
-	41, // 41: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
-	49, // 42: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
-	28, // 43: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
-	29, // 44: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
-	42, // 45: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
-	28, // 46: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
-	50, // 47: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
-	44, // 48: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
-	6,  // 49: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
-	3,  // 50: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
-	45, // 51: runink.v1.JobLaunch.user:type_name -> runink.v1.User
-	51, // 52: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
-	4,  // 53: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
-	9,  // 54: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
-	12, // 55: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
-	14, // 56: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
-	16, // 57: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
-	19, // 58: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
-	22, // 59: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
-	26, // 60: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
-	30, // 61: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
-	32, // 62: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
-	5,  // 63: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
-	10, // 64: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
-	13, // 65: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
-	15, // 66: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
-	18, // 67: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
-	21, // 68: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
-	23, // 69: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
-	27, // 70: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
-	31, // 71: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
-	33, // 72: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
-	63, // [63:73] is the sub-list for method output_type
-	53, // [53:63] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	48, // 37: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
+	49, // 38: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
+	50, // 39: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
+	25, // 40: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
+	39, // 41: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
+	40, // 42: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
+	41, // 43: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
+	51, // 44: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
+	28, // 45: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
+	29, // 46: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
+	42, // 47: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
+	28, // 48: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
+	52, // 49: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
+	44, // 50: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
+	6,  // 51: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
+	3,  // 52: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
+	45, // 53: runink.v1.JobLaunch.user:type_name -> runink.v1.User
+	53, // 54: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
+	4,  // 55: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
+	9,  // 56: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
+	12, // 57: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
+	14, // 58: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
+	16, // 59: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
+	19, // 60: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
+	22, // 61: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
+	26, // 62: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
+	30, // 63: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
+	32, // 64: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
+	5,  // 65: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
+	10, // 66: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
+	13, // 67: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
+	15, // 68: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
+	18, // 69: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
+	21, // 70: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
+	23, // 71: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
+	27, // 72: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
+	31, // 73: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
+	33, // 74: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
+	65, // [65:75] is the sub-list for method output_type
+	55, // [55:65] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_job_proto_init() }

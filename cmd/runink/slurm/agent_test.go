@@ -182,5 +182,8 @@ func (a *recordingAgent) ListPartitions(context.Context, *v1.ListPartitionsReque
 		{Partition: &v1.Partition{Name: "batch", IsDefault: true, MaxTimeSeconds: 2 * day, MemoryPerCpu: 1 << 30}, Nodes: nodes},
 		{Partition: &v1.Partition{Name: "debug"}, Nodes: nodes[:1]},
 		{Partition: &v1.Partition{Name: "empty"}},
+	}, Accounts: []*v1.JobAccount{{Name: "lab", Qos: []string{"short", "spot"}}}, Qos: []*v1.QOS{
+		{Name: "short", MaxTimeSeconds: hour, MaxJobsPerUser: 2, MaxPerUser: &v1.Resources{MilliCpu: 8000, Named: map[string]int64{"gpu": 4}}},
+		{Name: "spot", Class: &v1.JobClass{Preempt: "requeue", GraceSeconds: 120}},
 	}}, nil
 }

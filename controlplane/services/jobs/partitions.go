@@ -7,6 +7,7 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/runs/model"
@@ -43,7 +44,32 @@ func (s *server) ListPartitions(ctx context.Context, req *v1.ListPartitionsReque
 	for _, p := range all {
 		out.Partitions = append(out.Partitions, &v1.PartitionNodes{Partition: p, Nodes: nodesOf(p, nodes, reserved)})
 	}
-	return out, cmp.Or(clusterErr, partitionErr, reservationErr, licenceErr, usedErr, nodeErr)
+	return out, cmp.Or(clusterErr, partitionErr, reservationErr, licenceErr, usedErr, nodeErr, addAccounts(v, out))
+}
+
+// addAccounts adds the caller's accounts and their QOS.
+func addAccounts(v barn.View, out *v1.ListPartitionsResponse) error {
+	var names []string
+	for _, herd := range out.Caller.GetHerds() {
+		account, err := site.Account(v, herd)
+		if err != nil {
+			return err
+		}
+		if account != nil {
+			out.Accounts, names = append(out.Accounts, account), append(names, account.Qos...)
+		}
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		qos, err := site.QOS(v, name)
+		if err != nil {
+			return err
+		}
+		if qos != nil {
+			out.Qos = append(out.Qos, qos)
+		}
+	}
+	return nil
 }
 
 // milliPerCPU returns what one CPU of a job gets. Each node keeps a little processor time for itself. That is spread over
