@@ -24,10 +24,11 @@ const (
 )
 
 // DefaultWeights returns the weights of a new cluster. The periods are Slurm's. Slurm's weights default to 0, which would leave
-// shares and priorities without an effect until an operator finds the weights.
+// shares and priorities without an effect until an operator finds the weights. Age weighs as much as fair share, so
+// that a wide job of a heavy user comes first after a week.
 func DefaultWeights() *v1.PriorityWeights {
 	const week = 7 * 24 * 60 * 60
-	return &v1.PriorityWeights{Age: 1000, FairShare: 10000, Partition: 1000, Qos: 10000, MaxAgeSeconds: week, HalfLifeSeconds: week}
+	return &v1.PriorityWeights{Age: 10000, FairShare: 10000, Partition: 1000, Qos: 10000, MaxAgeSeconds: week, HalfLifeSeconds: week}
 }
 
 // Weights returns the weights of priorities.

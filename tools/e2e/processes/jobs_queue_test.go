@@ -17,7 +17,7 @@ func (s *jobSite) queueRules(t *testing.T) {
 	s.Type("qos", "put", "spot", "--preempt", "requeue", "--grace", "1h")
 	s.Type("job-account", "put", "lab", "--shares", "40", "--qos", "normal,urgent,spot")
 	s.Type("licence", "put", "matlab", "--count", "1")
-	s.Type("priority", "--fair-share", "5000")
+	s.Type("priority", "--fair-share", "5000", "--age", "0")
 	defer s.Type("job-account", "delete", "lab")
 	sh := s.shell(t)
 	const submit = "sbatch --parsable -p rules "
