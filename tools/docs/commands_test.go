@@ -149,7 +149,6 @@ var elsewhere = map[string]string{
 	"runink node label n5 pool=batch":                                                              "TestBatchJobs, with its own names",
 	"runink node label n6 pool=batch":                                                              "TestBatchJobs, with its own names",
 	"runink partition put batch --nodes-with pool=batch --default":                                 "TestBatchJobs, with its own names",
-	"runink mount put home --nfs filer:/home --at /home":                                           "TestJoinUnderSystemd, with its own names",
 	"runink mount put home --at /home":                                                             "TestBatchJobs, with its own names",
 	"runink import-slurm --conf /etc/slurm/slurm.conf --dump cluster.cfg --dump qos.txt --dry-run": "TestWorkflowEngines, with its own files",
 	"runink accounting --since 2030-01-01 --until 2030-02-01":                                      "TestWorkflowEngines",
@@ -165,6 +164,7 @@ var elsewhere = map[string]string{
 	"runink node list":                                                                             "TestOperatorsDay",
 	"runink node get":                                                                              "TestOperatorsDay",
 	"runink ps --all":                                                                              "TestRunCommandsAgainstAServer",
+	"runink ps":                                                                                    "TestExamplesOfHelpWork",
 	"runink ps RUN":                                                                                "TestRunCommandsAgainstAServer",
 	"runink fmt":                                                                                   "TestFmtCommand",
 	"runink plan":                                                                                  "TestPlanCommand",
@@ -186,6 +186,21 @@ var elsewhere = map[string]string{
 	"runink node forget 52:54:00:12:34:56":                             "TestNetworkBoot of tools/e2e/netboot",
 
 	"runink apikey create --herd analytics --role runner --name alice": "TestWebPageInABrowser, with its own herd",
+
+	"runink explain JOB":                   "TestBatchJobs, with its job",
+	"runink node label n4 resource/fpga=2": "TestCommandsOfTheQueuePage",
+	"runink licence put matlab --count 10": "TestCommandsOfTheQueuePage",
+
+	"runink run -- PROGRAM":      "TestJobSteps, with its program",
+	"runink attach JOB":          "TestJobSteps, with its job",
+	"runink attach 42":           "TestJobSteps, with its job",
+	"runink exec JOB -- PROGRAM": "TestJobSteps, with its job",
+	"runink exec 42 -- bash":     "TestJobSteps, with its job",
+
+	"runink run --cpus 2 --mem 1Gi --time 10m --nodes 2 -- ./train --epochs 3":                  "TestJobSteps, with its program",
+	"runink user put ada --uid 2001 --gid 2000 --herds analytics --logins user:ada@example.org": "TestJobSteps, with its login",
+	"runink herd egress allow analytics mirror.example.org:443":                                 "TestJobSteps, with its own address",
+	"runink herd egress allow analytics licences.example.org:27000":                             "TestJobSteps, with its own address",
 }
 
 // typedAtServers are pages whose blocks of commands want a server or other programs, and who
@@ -195,6 +210,7 @@ var typedAtServers = map[string]string{
 	"docs/host.md":       "TestJoinUnderSystemd of tools/e2e/systemd",
 	"docs/install.md":    "TestGoInstall and TestPackages of tools/packages",
 	"docs/observe.md":    "TestWatchingACluster of cmd/runink",
+	"docs/queue.md":      "TestCommandsOfTheQueuePage of cmd/runink",
 	tutorial:             "TestCommands itself, in their order and with what they print",
 	"docs/benchmarks.md": "TestBenchmarksPage, in a part of its own: it installs other systems",
 }
