@@ -25,6 +25,11 @@ const (
 	userRequestSize = 1 << 20
 )
 
+const (
+	socketWindow = 256 << 10
+	callWorkers  = 32
+)
+
 // ServeJobs answers the Slurm commands of local users at a socket until ctx ends. The kernel says which user calls, and
 // the leader decides whether this node may vouch for that user.
 func (a *Agent) ServeJobs(ctx context.Context, socket string) error {
@@ -38,7 +43,9 @@ func (a *Agent) ServeJobs(ctx context.Context, socket string) error {
 	if err := os.Chmod(socket, 0o666); err != nil {
 		return errors.Join(err, l.Close())
 	}
-	s := grpc.NewServer(grpc.MaxRecvMsgSize(userRequestSize), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true))
+	// A fixed window spares each call the pings by which gRPC measures a network, and workers spare it the growth of a stack.
+	s := grpc.NewServer(grpc.MaxRecvMsgSize(userRequestSize), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true),
+		grpc.StaticStreamWindowSize(socketWindow), grpc.StaticConnWindowSize(socketWindow), grpc.NumStreamWorkers(callWorkers))
 	apiv1.RegisterJobServiceServer(s, jobProxy{leader: apiv1.NewJobServiceClient(a.cfg.API), waits: make(chan struct{}, openWaits)})
 	apiv1.RegisterStepServiceServer(s, stepProxy{life: ctx, leader: apiv1.NewStepServiceClient(a.cfg.API), calls: make(chan struct{}, openCalls)})
 	var wg sync.WaitGroup

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/scheduler"
 )
 
 func (q *jobQueue) put(s *v1.Site) {
@@ -172,6 +173,37 @@ func TestQueueRules(t *testing.T) {
 		q.becomes(long, "PENDING ReqNodeNotAvail")
 		q.put(&v1.Site{Reservations: []*v1.Reservation{{Name: "course", Nodes: []string{"w1"}, Start: now, End: time.Now().Unix() + 5, Maintenance: true}}})
 		q.becomes(long, "COMPLETED")
+	})
+	q.sub(t, "backlog", func(t *testing.T) {
+		fill := q.sbatch(&v1.JobSpec{Exclusive: true, TimeLimitSeconds: 1000})
+		q.becomes(fill, "RUNNING")
+		var ids []uint64
+		for range scheduler.Window + 6 {
+			ids = append(ids, q.sbatch(&v1.JobSpec{Name: "ok", Tasks: 2, TimeLimitSeconds: 60}))
+		}
+		behind, last := ids[scheduler.Window:], ids[len(ids)-1]
+		if j := q.rows(ada, behind[0])[0]; j.Run != "" || j.Reason != "Priority" || j.Priority == 0 {
+			t.Errorf("a job behind the front is %v", j)
+		}
+		q.eventually("its expected start", func() error {
+			if e := q.explain(last); e.ExpectedStart.GetSeconds() != q.rows(ada, fill)[0].Started.Seconds+1000+60*int64(len(ids)-1) {
+				return fmt.Errorf("it is explained as %v", e)
+			}
+			return nil
+		})
+		q.must(q.change(ada, "hold", ids[0], ""))
+		q.must(q.change(ada, "cancel", behind[1], ""))
+		q.must(q.change(ada, "hold", behind[2], ""))
+		q.must(second(q.jobs.Change(q.ctx(), &v1.ChangeJobRequest{CallerUid: ada, Id: behind[3], Action: "update", Update: &v1.JobUpdate{Nice: proto.Int32(1)}})))
+		q.must(q.change(ada, "cancel", fill, ""))
+		q.becomes(last, "COMPLETED")
+		q.becomes(behind[3], "COMPLETED")
+		q.becomes(behind[1], "CANCELLED")
+		for _, id := range []uint64{ids[0], behind[2]} {
+			q.becomes(id, "PENDING JobHeldUser")
+			q.must(q.change(ada, "release", id, ""))
+			q.becomes(id, "COMPLETED")
+		}
 	})
 	q.sub(t, "singleton", func(*testing.T) {
 		first, second := q.sbatch(&v1.JobSpec{Name: "chain"}), q.sbatch(&v1.JobSpec{Name: "chain", Singleton: true})

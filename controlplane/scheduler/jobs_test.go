@@ -241,7 +241,7 @@ func TestWideJobsAndNamedNodes(t *testing.T) {
 func TestForecastCountsElementsWithoutRuns(t *testing.T) {
 	f := newFloor(&Policy{}, 2)
 	f.submit(jobGroup("array", "h", Job{Limit: 10}, 1, 1), jobGroup("after", "h", Job{Limit: 10}, 1, 2))
-	if got, want := Forecast(f.st, f.q, map[string]int{"array": 9}), (map[string]int64{"array": epoch, "after": epoch + 50}); !maps.Equal(got, want) {
+	if got, want := Forecast(f.st, f.q, map[string]Followers{"array": {Count: 3, Names: []string{"x"}}}), (map[string]int64{"array": epoch, "x": epoch, "after": epoch + 20}); !maps.Equal(got, want) {
 		t.Errorf("the jobs start at %v, want %v", got, want)
 	}
 }
@@ -366,4 +366,17 @@ func TestBackfillKeepsItsPromiseOnManyNodes(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestPassWaitsForTheRestOfAShape(t *testing.T) {
+	f := newFloor(&Policy{}, Window+1)
+	for i := range Window {
+		f.submit(jobGroup(fmt.Sprint("first", i), "h", Job{}, 1, 1))
+	}
+	f.submit(jobGroup("low", "h", Job{Nice: 1}, 1, 1))
+	if started := f.pass(); len(started) != Window || !f.q.Due() {
+		t.Fatalf("started %v", started)
+	}
+	f.submit(jobGroup("next", "h", Job{}, 1, 1))
+	f.starts(t, "next@n0")
 }

@@ -6,13 +6,18 @@ import (
 	"slices"
 )
 
+// Window is how many jobs of one shape the owner of a Queue must add. It may keep further ones outside, and add one for each
+// that is placed. So a Pass that has placed all of so many ends there and leaves the rest to the next Pass: otherwise jobs
+// of a lower priority would get the room.
+const Window = 32
+
 // Pass decides about the groups whose place may have become free, and removes those it
 // placed. asked are the groups that were looked at, in order: Place, asked for them on this
 // State, answers placed and unplaced. It does not change st.
 func (q *Queue) Pass(st *State) (asked []Group, placed []Placement, unplaced []Unplaced) {
 	w := newWork(st)
 	defer w.close()
-	nodes := q.reopen(w)
+	nodes, taken := q.reopen(w), map[*line]int{}
 	firsts := make(heads, 0, len(q.open))
 	for l := range q.open {
 		if h, ok := l.head(st); ok {
@@ -42,10 +47,17 @@ func (q *Queue) Pass(st *State) (asked []Group, placed []Placement, unplaced []U
 		case u == nil:
 			asked, placed = append(asked, g), append(placed, *p)
 			q.Remove(g.Run, g.Region)
+			if g.Job != nil && l.groups.Len() < Window {
+				taken[l]++
+			}
 			if next, ok := l.head(st); ok {
 				*h = next
 				heap.Fix(&firsts, 0)
 				continue
+			}
+			if taken[l] == Window && len(firsts) > 1 {
+				q.held, q.ending, q.stale = append(nodes, w.held...), w.preempts, true
+				return asked, placed, unplaced
 			}
 		case u.Summary != "":
 			asked, unplaced = append(asked, g), append(unplaced, *u)

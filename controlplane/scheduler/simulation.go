@@ -85,36 +85,45 @@ func (s *Simulation) release(run string) {
 	}
 }
 
+// Followers are groups like a waiting one that wait right behind it, outside the Queue.
+type Followers struct {
+	Count int
+	Names []string // under which Forecast returns their starts; optional
+}
+
 // forecastBudget bounds a Forecast, in lines looked at and groups placed. It is about a second of work.
 const forecastBudget = 300_000
 
 // Forecast returns when the waiting runs start, if all jobs use their whole time limits and nothing else is submitted. A run
-// is left out if it waits for something without a time limit, or starts too far ahead to find out. more says how many
-// further groups like a run's wait right behind it. Forecast uses up st and q.
-func Forecast(st *State, q *Queue, more map[string]int) map[string]int64 {
+// is left out if it waits for something without a time limit, or starts too far ahead to find out. more has the followers of
+// runs. Forecast uses up st and q.
+func Forecast(st *State, q *Queue, more map[string]Followers) map[string]int64 {
 	starts, budget := map[string]int64{}, forecastBudget
 	type origin struct {
-		at     int64
-		run    string
-		behind int
+		at    int64
+		run   string
+		added int // followers of the run so far
 	}
 	origins := map[string]origin{}
-	for run, n := range more {
+	for run := range more {
 		for _, w := range q.runs[run] {
-			origins[run] = origin{w.at, run, n}
+			origins[run] = origin{w.at, run, 0}
 		}
 	}
 	s := NewSimulation(st, q)
 	s.Started = func(g *Group, now int64) int64 {
 		budget--
-		o, copied := origins[g.Run]
-		if !copied || o.run == g.Run {
+		o := origins[g.Run]
+		followers := more[o.run]
+		if o.added == 0 {
 			starts[g.Run] = now
+		} else if o.added <= len(followers.Names) {
+			starts[followers.Names[o.added-1]] = now
 		}
-		if delete(origins, g.Run); o.behind > 0 && budget > 0 {
+		if delete(origins, g.Run); o.added < followers.Count && budget > 0 {
 			next := *g
-			o.behind--
-			next.Run = o.run + "+" + strconv.Itoa(o.behind)
+			o.added++
+			next.Run, next.Before = o.run+"+"+strconv.Itoa(o.added), nil
 			origins[next.Run] = o
 			q.Add(o.at, next, true)
 		}

@@ -35,7 +35,8 @@ func submitJobs(ctx context.Context, count string) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for range loops {
 		g.Go(func() error {
-			conn, err := grpc.NewClient("unix://"+job.Socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
+			conn, err := grpc.NewClient("unix://"+job.Socket, grpc.WithTransportCredentials(insecure.NewCredentials()),
+				grpc.WithStaticStreamWindowSize(1<<20), grpc.WithStaticConnWindowSize(1<<20)) // without pings that measure a network
 			if err != nil {
 				return err
 			}

@@ -98,7 +98,7 @@ type forecast struct {
 
 // Forecast is scheduler.Forecast on a copy of the queue. The result is for reading only. It is reused while the state is the
 // same, and otherwise for ten times as long as it took, so forecasts take at most a tenth of a processor.
-func (l *Loop) Forecast(v barn.View, more func() (map[string]int, error)) (map[string]int64, error) {
+func (l *Loop) Forecast(v barn.View, more func() (map[string]scheduler.Followers, error)) (map[string]int64, error) {
 	f := &l.forecast
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -260,7 +260,7 @@ func (w *briefWriter) add(r *briefRow) error {
 // complete gives the kind's row the scheduler's part of r, and adds the kind to the batch if it is new with that reason.
 func (w *briefWriter) complete(k *briefKind, r *briefRow) {
 	row := k.row
-	row.Run, row.Reason, row.Priority, row.ExpectedStart, row.Eligible = r.run, k.reason, 0, nil, nil
+	row.Id, row.Run, row.Reason, row.Priority, row.ExpectedStart, row.Eligible = r.id, r.run, k.reason, 0, nil, nil
 	if r.eligible != 0 {
 		row.Eligible = &timestamppb.Timestamp{Seconds: r.eligible}
 	}

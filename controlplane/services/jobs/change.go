@@ -144,7 +144,9 @@ func holdAll(backup *barn.Tx) error {
 		if err != nil {
 			return err
 		}
-		r.HeldBy = cmp.Or(r.HeldBy, reasonRestored)
+		backlogs.Delete(backup, r.backlogKey())
+		fronts.Delete(backup, r.Line+key(id))
+		r.HeldBy, r.Line, r.Behind = cmp.Or(r.HeldBy, reasonRestored), "", false
 		tasks, err := activeTasks.List(backup, key(id))
 		for _, t := range tasks {
 			err = cmp.Or(err, lifecycle.HoldProgram(backup, t.Run, r.HeldBy))

@@ -35,7 +35,7 @@ func (s *server) Explain(ctx context.Context, req *v1.ExplainJobRequest) (*v1.Ex
 		return nil, err
 	}
 	out := &v1.ExplainJobResponse{}
-	if row.Reason != reasonResources {
+	if row.Reason != reasonResources && !r.Behind {
 		out.Summary, out.Remedy, err = r.whyBlocked(v, row)
 		if row.Reason == reasonBegin {
 			out.ExpectedStart = &timestamppb.Timestamp{Seconds: r.Spec.Begin}
@@ -43,11 +43,18 @@ func (s *server) Explain(ctx context.Context, req *v1.ExplainJobRequest) (*v1.Ex
 		return out, err
 	}
 	q.complete(row)
-	placement, err := s.runs.Explain(v, row.Run)
+	run, before := row.Run, ""
+	if r.Behind {
+		if run, err = lastInFront(v, r.Line); err != nil {
+			return nil, err
+		}
+		before = "it waits behind older jobs of the same user and size, for which: "
+	}
+	placement, err := s.runs.Explain(v, run)
 	if err != nil {
 		return nil, err
 	}
-	out.Summary, out.Reasons, out.ExpectedStart, out.Priority = placement.Summary, placement.Reasons, row.ExpectedStart, q.parts(row)
+	out.Summary, out.Reasons, out.ExpectedStart, out.Priority = before+placement.Summary, placement.Reasons, row.ExpectedStart, q.parts(row)
 	out.Remedy = remedy(row.Reason, placement.Reasons)
 	return out, nil
 }

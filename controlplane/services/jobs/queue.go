@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/internal/job"
 )
@@ -20,6 +21,7 @@ import (
 // Slurm's reasons why a job waits.
 const (
 	reasonResources  = "Resources"
+	reasonPriority   = "Priority"
 	reasonDependency = "Dependency"
 	reasonNever      = "DependencyNeverSatisfied"
 	reasonBegin      = "BeginTime"
@@ -29,10 +31,6 @@ const (
 	reasonLaunch     = "launch failed requeued held"
 	reasonRestored   = "JobHeldAfterRestore" // Runink's own
 )
-
-// maxWaiting is how many elements of an array wait as runs. Each one that is placed makes room for the next, so the size
-// of an array costs nothing.
-const maxWaiting = 32
 
 // advance starts the tasks of a job that may start, ends the job if nothing is left of it, and stores it.
 func advance(tx *barn.Tx, now time.Time, r *record) error {
@@ -44,8 +42,19 @@ func advance(tx *barn.Tx, now time.Time, r *record) error {
 			return err
 		}
 	}
-	for len(r.Left) > 0 && r.waitsFor() == reasonResources && r.Waiting < maxWaiting {
+	if !r.isArray() && r.Line == "" && len(r.Left) > 0 && r.waitsFor() == reasonResources {
+		if err := r.enterLine(tx, now); err != nil {
+			return err
+		}
+	}
+	// Each element that is placed makes room for the next, so the size of an array costs nothing.
+	for len(r.Left) > 0 && r.waitsFor() == reasonResources && r.Waiting < scheduler.Window {
 		if err := r.startTask(tx, now); err != nil {
+			return err
+		}
+	}
+	if r.HeldBy != "" || len(r.Left)+r.Waiting == 0 {
+		if err := r.leaveLine(tx, now); err != nil {
 			return err
 		}
 	}
@@ -85,6 +94,9 @@ func (r *record) waitsFor() string {
 		return reasonThrottle
 	}
 	room := reasonResources
+	if r.Behind {
+		room = reasonPriority
+	}
 	if r.Follows != 0 && len(r.Ready) == 0 {
 		if room = reasonDependency; r.Stranded {
 			room = reasonNever

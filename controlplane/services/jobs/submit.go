@@ -21,6 +21,7 @@ import (
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/seal"
 )
 
 // maxScript bounds script, arguments and environment together, which travel in one log entry, also when they are sealed again.
@@ -133,9 +134,28 @@ func checkFolders(v barn.View, spec *v1.JobSpec) error {
 	return nil
 }
 
-func submit(tx *barn.Tx, m barn.Meta, p submission) (id uint64, err error) {
+// sealCheck is identity.MaySeal with its last success, which saves decoding the cluster's record for each submission. Only
+// the state machine uses it.
+type sealCheck struct {
+	cluster []byte
+	kek     string
+}
+
+func (c *sealCheck) allows(tx *barn.Tx, box seal.Box) error {
+	cluster := identity.ClusterRecord(tx)
+	if box.KEK == c.kek && bytes.Equal(cluster, c.cluster) {
+		return nil
+	}
+	err := identity.MaySeal(tx, box)
+	if err == nil {
+		c.cluster, c.kek = bytes.Clone(cluster), box.KEK
+	}
+	return err
+}
+
+func (c *sealCheck) submit(tx *barn.Tx, m barn.Meta, p submission) (id uint64, err error) {
 	r := p.Record
-	if err := cmp.Or(identity.RequireHerd(tx, "submit job", r.Spec.Herd), identity.MaySeal(tx, p.Script.Box)); err != nil {
+	if err := cmp.Or(identity.RequireHerd(tx, "submit job", r.Spec.Herd), c.allows(tx, p.Script.Box)); err != nil {
 		return 0, err
 	}
 	if r.ID, err = nextID(tx); err != nil {

@@ -66,6 +66,10 @@ type record struct {
 	Blocked string `json:"blocked,omitempty"`
 	HeldBy  string `json:"held_by,omitempty"` // the reason while it is held
 
+	// Line is set while a single job is in the line of its like, and Behind while it has no run there (backlog.go).
+	Line   string `json:"line,omitempty"`
+	Behind bool   `json:"behind,omitempty"`
+
 	Active  int  `json:"active,omitempty"`  // tasks that are not over
 	Waiting int  `json:"waiting,omitempty"` // active tasks without a place
 	Started bool `json:"started,omitempty"` // every index has had a place, or was cancelled

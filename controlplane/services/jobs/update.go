@@ -57,6 +57,9 @@ func (u *update) apply(tx *barn.Tx, now time.Time, r *record, tasks []task) erro
 	before := *r
 	r.Spec.Comment, r.Spec.Throttle = u.Spec.Comment, u.Spec.Throttle
 	if u.Sized != nil {
+		if err := r.leaveLine(tx, now); err != nil {
+			return err
+		}
 		r.Spec, r.CPUs, r.Memory, r.Shares, r.Labels = u.Spec, u.Sized.CPUs, u.Sized.Memory, u.Sized.Shares, u.Sized.Labels
 		for _, t := range tasks {
 			if err := lifecycle.AmendProgram(tx, t.Run, r.runSpec(t.ID, now)); err != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -34,26 +35,42 @@ func (s *server) viewQueue(v barn.View, forecast bool) (q *queueView, err error)
 	queue := s.runs.Placement()
 	q = &queueView{queue: queue, policy: queue.Policy(), now: time.Now().Unix()}
 	if forecast {
-		q.starts, err = queue.Forecast(v, func() (map[string]int, error) { return elementsBehind(v) })
+		q.starts, err = queue.Forecast(v, func() (map[string]scheduler.Followers, error) { return withoutRuns(v) })
 	}
 	return q, err
 }
 
-// elementsBehind returns, by the last waiting run of each array, how many elements follow it without a run.
-func elementsBehind(v barn.View) (map[string]int, error) {
-	more := map[string]int{}
+// withoutRuns returns the elements of arrays and the backlogs of lines, by the last run that waits before them.
+func withoutRuns(v barn.View) (map[string]scheduler.Followers, error) {
+	more := map[string]scheduler.Followers{}
 	err := eachLive(v, func(r *record) error {
+		if r.Line != "" && !r.Behind {
+			last, err := lastInFront(v, r.Line)
+			if _, listed := more[last]; listed || err != nil {
+				return err
+			}
+			ids, err := backlogs.List(v, r.Line)
+			behind := scheduler.Followers{Count: len(ids)}
+			for _, id := range ids {
+				behind.Names = append(behind.Names, forecastName(id))
+			}
+			more[last] = behind
+			return err
+		}
 		if len(r.Left) == 0 || r.waitsFor() != reasonResources {
 			return nil
 		}
 		tasks, err := activeTasks.List(v, key(r.ID))
 		if len(tasks) > 0 {
-			more[tasks[len(tasks)-1].Run] = r.Left.Count()
+			more[tasks[len(tasks)-1].Run] = scheduler.Followers{Count: r.Left.Count()}
 		}
 		return err
 	})
 	return more, err
 }
+
+// forecastName stands for a job without a run in a forecast.
+func forecastName(id uint64) string { return "job " + strconv.FormatUint(id, 10) }
 
 func eachLive(v barn.View, fn func(*record) error) (err error) {
 	eachErr := liveJobs.Each(v, "", func(id uint64) bool {
@@ -83,6 +100,11 @@ func (q *queueView) complete(row *v1.Job) {
 	if !slices.Contains([]string{reasonHeldUser, reasonHeldAdmin, reasonLaunch, reasonRestored}, row.Reason) {
 		row.Priority = max(1, q.priority(row).Sum())
 	}
+	if row.Reason == reasonPriority && q.starts != nil {
+		if start := q.starts[forecastName(row.Id)]; start > 0 {
+			row.ExpectedStart = &timestamppb.Timestamp{Seconds: start}
+		}
+	}
 	if row.Reason != reasonResources {
 		return
 	}
@@ -104,7 +126,7 @@ func reasonOf(w scheduler.Wait) string {
 	case w.Reserved:
 		return "ReqNodeNotAvail"
 	case w.Ahead:
-		return "Priority"
+		return reasonPriority
 	case w.Limit == nil:
 		return reasonResources
 	}
@@ -152,7 +174,7 @@ func (s *server) Priorities(ctx context.Context, req *v1.JobPrioritiesRequest) (
 		if len(out.Jobs) == maxPriorities {
 			return errEnough
 		}
-		if r.Waiting > 0 && r.HeldBy == "" && who.sees(r.Spec.Herd) {
+		if (r.Waiting > 0 || r.Behind) && r.HeldBy == "" && who.sees(r.Spec.Herd) {
 			out.Jobs = append(out.Jobs, q.parts(r.row("", job.Pending)))
 		}
 		return nil
