@@ -51,6 +51,7 @@ func replay(jobs []Job, cpus int64, s Settings) []int64 {
 			Slices: []scheduler.Slice{{Name: "job", Needs: scheduler.Resources{MilliCPU: 1000 * j.CPUs}}},
 		}
 		position[g.Run] = i
+		used.add(g.Herd, g.Job.User, j.Submit, 0) // a user who only waits is ranked too, ahead of those with past use
 		rank(j.Submit)
 		q.Add(j.Submit*1e9, g, true)
 		q.Aged()
@@ -61,7 +62,7 @@ func replay(jobs []Job, cpus int64, s Settings) []int64 {
 	return starts
 }
 
-// pastUse is the use of each user who has started a job.
+// pastUse is the use of each user who has submitted a job.
 type pastUse struct {
 	halfLife int64
 	byName   map[[2]string]int
