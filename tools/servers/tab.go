@@ -105,7 +105,13 @@ func (b *Tab) Is(expression string) bool {
 // Wait waits until a JavaScript expression is true.
 func (b *Tab) Wait(expression string) {
 	b.t.Helper()
-	_, err := chromedp.Run(b.ctx, chromedp.Poll[chromedp.Void](expression, chromedp.WithPollingInterval(20*time.Millisecond), chromedp.WithPollingTimeout(time.Minute)))
+	poll := chromedp.Poll[chromedp.Void](expression, chromedp.WithPollingInterval(20*time.Millisecond), chromedp.WithPollingTimeout(time.Minute))
+	_, err := chromedp.Run(b.ctx, poll)
+	// Right after a navigation, chromedp may still address the page before.
+	for end := time.Now().Add(time.Minute); err != nil && strings.Contains(err.Error(), "Cannot find context with specified id") && time.Now().Before(end); {
+		time.Sleep(20 * time.Millisecond)
+		_, err = chromedp.Run(b.ctx, poll)
+	}
 	b.must("waiting for "+expression, err)
 }
 
