@@ -164,7 +164,7 @@ var elsewhere = map[string]string{
 	"runink node list":                                                                             "TestOperatorsDay",
 	"runink node get":                                                                              "TestOperatorsDay",
 	"runink ps --all":                                                                              "TestRunCommandsAgainstAServer",
-	"runink ps":                                                                                    "TestExamplesOfHelpWork",
+	"runink ps":                                                                                    "TestLogin",
 	"runink ps RUN":                                                                                "TestRunCommandsAgainstAServer",
 	"runink fmt":                                                                                   "TestFmtCommand",
 	"runink plan":                                                                                  "TestPlanCommand",
