@@ -46,7 +46,8 @@ func (a *Agent) ServeJobs(ctx context.Context, socket string) error {
 	// A fixed window spares each call the pings by which gRPC measures a network, and workers spare it the growth of a stack.
 	s := grpc.NewServer(grpc.MaxRecvMsgSize(userRequestSize), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true),
 		grpc.StaticStreamWindowSize(socketWindow), grpc.StaticConnWindowSize(socketWindow), grpc.NumStreamWorkers(callWorkers))
-	apiv1.RegisterJobServiceServer(s, jobProxy{leader: apiv1.NewJobServiceClient(a.cfg.API), waits: make(chan struct{}, openWaits)})
+	leader := apiv1.NewJobServiceClient(a.cfg.API)
+	apiv1.RegisterJobServiceServer(s, jobProxy{leader: leader, submitter: &submitter{leader: leader}, waits: make(chan struct{}, openWaits)})
 	apiv1.RegisterStepServiceServer(s, stepProxy{life: ctx, leader: apiv1.NewStepServiceClient(a.cfg.API), calls: make(chan struct{}, openCalls)})
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -140,15 +141,16 @@ func callerUID(ctx context.Context) uint32 {
 // jobProxy passes the calls of users on. Launch is left out: it is the node's own.
 type jobProxy struct {
 	apiv1.UnimplementedJobServiceServer
-	leader apiv1.JobServiceClient
-	waits  chan struct{} // has a token for each call of Wait that may block
+	leader    apiv1.JobServiceClient
+	submitter *submitter
+	waits     chan struct{} // has a token for each call of Wait that may block
 }
 
 func passed[T any](answer T, err error) (T, error) { return answer, apiclient.Status(err, nil) }
 
 func (p jobProxy) Submit(ctx context.Context, req *apiv1.SubmitJobRequest) (*apiv1.SubmitJobResponse, error) {
 	req.CallerUid = callerUID(ctx)
-	return passed(p.leader.Submit(ctx, req))
+	return passed(p.submitter.submit(ctx, req))
 }
 
 func (p jobProxy) Change(ctx context.Context, req *apiv1.ChangeJobRequest) (*apiv1.ChangeJobResponse, error) {

@@ -205,6 +205,18 @@ func TestQueueRules(t *testing.T) {
 			q.becomes(id, "COMPLETED")
 		}
 	})
+	q.sub(t, "many at once", func(t *testing.T) {
+		jobs := []*v1.SubmitJobRequest{jobRequest(ada, &v1.JobSpec{}), jobRequest(77, &v1.JobSpec{}), jobRequest(ada, &v1.JobSpec{Tasks: 9}), jobRequest(bob, &v1.JobSpec{})}
+		for i, j := range jobs {
+			j.RequestId = fmt.Sprint("one of many ", i)
+		}
+		many, err := q.jobs.SubmitMany(q.ctx(), &v1.SubmitManyJobsRequest{Jobs: jobs})
+		q.must(err)
+		alone, err := q.jobs.Submit(q.ctx(), jobs[3])
+		if ids := many.Ids; err != nil || ids[0] == 0 || ids[1] != 0 || ids[2] != 0 || ids[3] != alone.Id || q.rows(ada, ids[3])[0].User != "bob" {
+			t.Errorf("the ids are %v, and the last job alone gets %v, %v", ids, alone, err)
+		}
+	})
 	q.sub(t, "singleton", func(*testing.T) {
 		first, second := q.sbatch(&v1.JobSpec{Name: "chain"}), q.sbatch(&v1.JobSpec{Name: "chain", Singleton: true})
 		third := q.sbatch(&v1.JobSpec{Name: "chain", Singleton: true})

@@ -348,6 +348,7 @@ func (s *server) serve(ctx context.Context, f *founding) error {
 		leader: s.host.Barn.IsLeader, peers: s.host.peers, keys: s.keys, log: s.log,
 		strangers: accept.NewShares(strangerCalls, strangerCallsEach),
 	}
+	s.host.AsRequest = r.remember
 	gs := newGRPC(finishedTLS{s.o.CertificateTime, s.o.NodeDir.Trusts}, r.unary, r.stream, s.scaled, grpc.InTapHandle(r.tap))
 	if err := s.register(gs); err != nil {
 		return err

@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/secrets"
@@ -19,6 +21,9 @@ type Host struct {
 	Node      string  // this replica's node
 	TimeScale float64 // multiplies every timeout
 	Log       *slog.Logger
+	// AsRequest returns the context that a request would have as a call of its own. Barn tells by it whether a request id is
+	// used again for the same request.
+	AsRequest func(ctx context.Context, method string, req proto.Message) (context.Context, error)
 }
 
 // View reads the state. Linearizable fails on a replica that does not lead; the router

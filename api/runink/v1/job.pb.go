@@ -752,6 +752,94 @@ func (x *SubmitJobResponse) GetId() uint64 {
 	return 0
 }
 
+type SubmitManyJobsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Jobs          []*SubmitJobRequest    `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"` // each with its own request id
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SubmitManyJobsRequest) Reset() {
+	*x = SubmitManyJobsRequest{}
+	mi := &file_runink_v1_job_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SubmitManyJobsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SubmitManyJobsRequest) ProtoMessage() {}
+
+func (x *SubmitManyJobsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SubmitManyJobsRequest.ProtoReflect.Descriptor instead.
+func (*SubmitManyJobsRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *SubmitManyJobsRequest) GetJobs() []*SubmitJobRequest {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+type SubmitManyJobsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ids           []uint64               `protobuf:"varint,1,rep,packed,name=ids,proto3" json:"ids,omitempty"` // in the order of the request; 0: not accepted, and Submit with the same request says why
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SubmitManyJobsResponse) Reset() {
+	*x = SubmitManyJobsResponse{}
+	mi := &file_runink_v1_job_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SubmitManyJobsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SubmitManyJobsResponse) ProtoMessage() {}
+
+func (x *SubmitManyJobsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SubmitManyJobsResponse.ProtoReflect.Descriptor instead.
+func (*SubmitManyJobsResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *SubmitManyJobsResponse) GetIds() []uint64 {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
 // Job is a job, one element of an array, or several elements of an array that never got an id of their own.
 type Job struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -787,7 +875,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_runink_v1_job_proto_msgTypes[6]
+	mi := &file_runink_v1_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -799,7 +887,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[6]
+	mi := &file_runink_v1_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -812,7 +900,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Job) GetId() uint64 {
@@ -1017,7 +1105,7 @@ type JobStep struct {
 
 func (x *JobStep) Reset() {
 	*x = JobStep{}
-	mi := &file_runink_v1_job_proto_msgTypes[7]
+	mi := &file_runink_v1_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1029,7 +1117,7 @@ func (x *JobStep) String() string {
 func (*JobStep) ProtoMessage() {}
 
 func (x *JobStep) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[7]
+	mi := &file_runink_v1_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1042,7 +1130,7 @@ func (x *JobStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStep.ProtoReflect.Descriptor instead.
 func (*JobStep) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *JobStep) GetNumber() uint32 {
@@ -1136,7 +1224,7 @@ type JobShare struct {
 
 func (x *JobShare) Reset() {
 	*x = JobShare{}
-	mi := &file_runink_v1_job_proto_msgTypes[8]
+	mi := &file_runink_v1_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1148,7 +1236,7 @@ func (x *JobShare) String() string {
 func (*JobShare) ProtoMessage() {}
 
 func (x *JobShare) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[8]
+	mi := &file_runink_v1_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1161,7 +1249,7 @@ func (x *JobShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobShare.ProtoReflect.Descriptor instead.
 func (*JobShare) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *JobShare) GetNode() string {
@@ -1217,7 +1305,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[9]
+	mi := &file_runink_v1_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1229,7 +1317,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[9]
+	mi := &file_runink_v1_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1242,7 +1330,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListJobsRequest) GetCallerUid() uint32 {
@@ -1318,7 +1406,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[10]
+	mi := &file_runink_v1_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1330,7 +1418,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[10]
+	mi := &file_runink_v1_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1343,7 +1431,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListJobsResponse) GetJobs() []*Job {
@@ -1376,7 +1464,7 @@ type BriefJobs struct {
 
 func (x *BriefJobs) Reset() {
 	*x = BriefJobs{}
-	mi := &file_runink_v1_job_proto_msgTypes[11]
+	mi := &file_runink_v1_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1388,7 +1476,7 @@ func (x *BriefJobs) String() string {
 func (*BriefJobs) ProtoMessage() {}
 
 func (x *BriefJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[11]
+	mi := &file_runink_v1_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1401,7 +1489,7 @@ func (x *BriefJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BriefJobs.ProtoReflect.Descriptor instead.
 func (*BriefJobs) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *BriefJobs) GetKinds() []*Job {
@@ -1464,7 +1552,7 @@ type WaitForJobRequest struct {
 
 func (x *WaitForJobRequest) Reset() {
 	*x = WaitForJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[12]
+	mi := &file_runink_v1_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1564,7 @@ func (x *WaitForJobRequest) String() string {
 func (*WaitForJobRequest) ProtoMessage() {}
 
 func (x *WaitForJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[12]
+	mi := &file_runink_v1_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1577,7 @@ func (x *WaitForJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitForJobRequest.ProtoReflect.Descriptor instead.
 func (*WaitForJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WaitForJobRequest) GetCallerUid() uint32 {
@@ -1522,7 +1610,7 @@ type WaitForJobResponse struct {
 
 func (x *WaitForJobResponse) Reset() {
 	*x = WaitForJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[13]
+	mi := &file_runink_v1_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1534,7 +1622,7 @@ func (x *WaitForJobResponse) String() string {
 func (*WaitForJobResponse) ProtoMessage() {}
 
 func (x *WaitForJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[13]
+	mi := &file_runink_v1_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1547,7 +1635,7 @@ func (x *WaitForJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitForJobResponse.ProtoReflect.Descriptor instead.
 func (*WaitForJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WaitForJobResponse) GetWorst() *Job {
@@ -1570,7 +1658,7 @@ type RecordStepRequest struct {
 
 func (x *RecordStepRequest) Reset() {
 	*x = RecordStepRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[14]
+	mi := &file_runink_v1_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1582,7 +1670,7 @@ func (x *RecordStepRequest) String() string {
 func (*RecordStepRequest) ProtoMessage() {}
 
 func (x *RecordStepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[14]
+	mi := &file_runink_v1_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1595,7 +1683,7 @@ func (x *RecordStepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordStepRequest.ProtoReflect.Descriptor instead.
 func (*RecordStepRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RecordStepRequest) GetRequestId() string {
@@ -1634,7 +1722,7 @@ type RecordStepResponse struct {
 
 func (x *RecordStepResponse) Reset() {
 	*x = RecordStepResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[15]
+	mi := &file_runink_v1_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1646,7 +1734,7 @@ func (x *RecordStepResponse) String() string {
 func (*RecordStepResponse) ProtoMessage() {}
 
 func (x *RecordStepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[15]
+	mi := &file_runink_v1_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1659,7 +1747,7 @@ func (x *RecordStepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordStepResponse.ProtoReflect.Descriptor instead.
 func (*RecordStepResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{17}
 }
 
 type ReportUsageRequest struct {
@@ -1671,7 +1759,7 @@ type ReportUsageRequest struct {
 
 func (x *ReportUsageRequest) Reset() {
 	*x = ReportUsageRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[16]
+	mi := &file_runink_v1_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1683,7 +1771,7 @@ func (x *ReportUsageRequest) String() string {
 func (*ReportUsageRequest) ProtoMessage() {}
 
 func (x *ReportUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[16]
+	mi := &file_runink_v1_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1696,7 +1784,7 @@ func (x *ReportUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportUsageRequest.ProtoReflect.Descriptor instead.
 func (*ReportUsageRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReportUsageRequest) GetJobs() []*AttemptUsage {
@@ -1716,7 +1804,7 @@ type AttemptUsage struct {
 
 func (x *AttemptUsage) Reset() {
 	*x = AttemptUsage{}
-	mi := &file_runink_v1_job_proto_msgTypes[17]
+	mi := &file_runink_v1_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1728,7 +1816,7 @@ func (x *AttemptUsage) String() string {
 func (*AttemptUsage) ProtoMessage() {}
 
 func (x *AttemptUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[17]
+	mi := &file_runink_v1_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1741,7 +1829,7 @@ func (x *AttemptUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptUsage.ProtoReflect.Descriptor instead.
 func (*AttemptUsage) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AttemptUsage) GetKey() *SliceKey {
@@ -1766,7 +1854,7 @@ type ReportUsageResponse struct {
 
 func (x *ReportUsageResponse) Reset() {
 	*x = ReportUsageResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[18]
+	mi := &file_runink_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1778,7 +1866,7 @@ func (x *ReportUsageResponse) String() string {
 func (*ReportUsageResponse) ProtoMessage() {}
 
 func (x *ReportUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[18]
+	mi := &file_runink_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1791,7 +1879,7 @@ func (x *ReportUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportUsageResponse.ProtoReflect.Descriptor instead.
 func (*ReportUsageResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 type ChangeJobRequest struct {
@@ -1813,7 +1901,7 @@ type ChangeJobRequest struct {
 
 func (x *ChangeJobRequest) Reset() {
 	*x = ChangeJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[19]
+	mi := &file_runink_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1825,7 +1913,7 @@ func (x *ChangeJobRequest) String() string {
 func (*ChangeJobRequest) ProtoMessage() {}
 
 func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[19]
+	mi := &file_runink_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1838,7 +1926,7 @@ func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobRequest.ProtoReflect.Descriptor instead.
 func (*ChangeJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ChangeJobRequest) GetRequestId() string {
@@ -1920,7 +2008,7 @@ type JobUpdate struct {
 
 func (x *JobUpdate) Reset() {
 	*x = JobUpdate{}
-	mi := &file_runink_v1_job_proto_msgTypes[20]
+	mi := &file_runink_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1932,7 +2020,7 @@ func (x *JobUpdate) String() string {
 func (*JobUpdate) ProtoMessage() {}
 
 func (x *JobUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[20]
+	mi := &file_runink_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1945,7 +2033,7 @@ func (x *JobUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobUpdate.ProtoReflect.Descriptor instead.
 func (*JobUpdate) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *JobUpdate) GetName() string {
@@ -2005,7 +2093,7 @@ type ChangeJobResponse struct {
 
 func (x *ChangeJobResponse) Reset() {
 	*x = ChangeJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[21]
+	mi := &file_runink_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2017,7 +2105,7 @@ func (x *ChangeJobResponse) String() string {
 func (*ChangeJobResponse) ProtoMessage() {}
 
 func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[21]
+	mi := &file_runink_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2030,7 +2118,7 @@ func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobResponse.ProtoReflect.Descriptor instead.
 func (*ChangeJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 type ListPartitionsRequest struct {
@@ -2042,7 +2130,7 @@ type ListPartitionsRequest struct {
 
 func (x *ListPartitionsRequest) Reset() {
 	*x = ListPartitionsRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[22]
+	mi := &file_runink_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2054,7 +2142,7 @@ func (x *ListPartitionsRequest) String() string {
 func (*ListPartitionsRequest) ProtoMessage() {}
 
 func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[22]
+	mi := &file_runink_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2067,7 +2155,7 @@ func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListPartitionsRequest) GetCallerUid() uint32 {
@@ -2093,7 +2181,7 @@ type ListPartitionsResponse struct {
 
 func (x *ListPartitionsResponse) Reset() {
 	*x = ListPartitionsResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[23]
+	mi := &file_runink_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2105,7 +2193,7 @@ func (x *ListPartitionsResponse) String() string {
 func (*ListPartitionsResponse) ProtoMessage() {}
 
 func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[23]
+	mi := &file_runink_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2118,7 +2206,7 @@ func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListPartitionsResponse) GetPartitions() []*PartitionNodes {
@@ -2187,7 +2275,7 @@ type PartitionNodes struct {
 
 func (x *PartitionNodes) Reset() {
 	*x = PartitionNodes{}
-	mi := &file_runink_v1_job_proto_msgTypes[24]
+	mi := &file_runink_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2199,7 +2287,7 @@ func (x *PartitionNodes) String() string {
 func (*PartitionNodes) ProtoMessage() {}
 
 func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[24]
+	mi := &file_runink_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2212,7 +2300,7 @@ func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionNodes.ProtoReflect.Descriptor instead.
 func (*PartitionNodes) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PartitionNodes) GetPartition() *Partition {
@@ -2249,7 +2337,7 @@ type JobNode struct {
 
 func (x *JobNode) Reset() {
 	*x = JobNode{}
-	mi := &file_runink_v1_job_proto_msgTypes[25]
+	mi := &file_runink_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2261,7 +2349,7 @@ func (x *JobNode) String() string {
 func (*JobNode) ProtoMessage() {}
 
 func (x *JobNode) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[25]
+	mi := &file_runink_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2274,7 +2362,7 @@ func (x *JobNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobNode.ProtoReflect.Descriptor instead.
 func (*JobNode) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *JobNode) GetName() string {
@@ -2371,7 +2459,7 @@ type JobPrioritiesRequest struct {
 
 func (x *JobPrioritiesRequest) Reset() {
 	*x = JobPrioritiesRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[26]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2383,7 +2471,7 @@ func (x *JobPrioritiesRequest) String() string {
 func (*JobPrioritiesRequest) ProtoMessage() {}
 
 func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[26]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2396,7 +2484,7 @@ func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesRequest.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *JobPrioritiesRequest) GetCallerUid() uint32 {
@@ -2424,7 +2512,7 @@ type JobPrioritiesResponse struct {
 
 func (x *JobPrioritiesResponse) Reset() {
 	*x = JobPrioritiesResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[27]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2436,7 +2524,7 @@ func (x *JobPrioritiesResponse) String() string {
 func (*JobPrioritiesResponse) ProtoMessage() {}
 
 func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[27]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2449,7 +2537,7 @@ func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesResponse.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *JobPrioritiesResponse) GetWeights() *PriorityWeights {
@@ -2495,7 +2583,7 @@ type JobPriority struct {
 
 func (x *JobPriority) Reset() {
 	*x = JobPriority{}
-	mi := &file_runink_v1_job_proto_msgTypes[28]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2507,7 +2595,7 @@ func (x *JobPriority) String() string {
 func (*JobPriority) ProtoMessage() {}
 
 func (x *JobPriority) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[28]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2520,7 +2608,7 @@ func (x *JobPriority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPriority.ProtoReflect.Descriptor instead.
 func (*JobPriority) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *JobPriority) GetId() uint64 {
@@ -2630,7 +2718,7 @@ type FairShare struct {
 
 func (x *FairShare) Reset() {
 	*x = FairShare{}
-	mi := &file_runink_v1_job_proto_msgTypes[29]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2642,7 +2730,7 @@ func (x *FairShare) String() string {
 func (*FairShare) ProtoMessage() {}
 
 func (x *FairShare) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[29]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2655,7 +2743,7 @@ func (x *FairShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FairShare.ProtoReflect.Descriptor instead.
 func (*FairShare) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *FairShare) GetHerd() string {
@@ -2717,7 +2805,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[30]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2729,7 +2817,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[30]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2742,7 +2830,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ExplainJobRequest) GetCallerUid() uint32 {
@@ -2772,7 +2860,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[31]
+	mi := &file_runink_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2784,7 +2872,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[31]
+	mi := &file_runink_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2797,7 +2885,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ExplainJobResponse) GetSummary() string {
@@ -2844,7 +2932,7 @@ type LaunchJobRequest struct {
 
 func (x *LaunchJobRequest) Reset() {
 	*x = LaunchJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2856,7 +2944,7 @@ func (x *LaunchJobRequest) String() string {
 func (*LaunchJobRequest) ProtoMessage() {}
 
 func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2869,7 +2957,7 @@ func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchJobRequest.ProtoReflect.Descriptor instead.
 func (*LaunchJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LaunchJobRequest) GetKey() *SliceKey {
@@ -2896,7 +2984,7 @@ type JobLaunch struct {
 
 func (x *JobLaunch) Reset() {
 	*x = JobLaunch{}
-	mi := &file_runink_v1_job_proto_msgTypes[33]
+	mi := &file_runink_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2908,7 +2996,7 @@ func (x *JobLaunch) String() string {
 func (*JobLaunch) ProtoMessage() {}
 
 func (x *JobLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[33]
+	mi := &file_runink_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2921,7 +3009,7 @@ func (x *JobLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLaunch.ProtoReflect.Descriptor instead.
 func (*JobLaunch) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *JobLaunch) GetJob() *Job {
@@ -3084,7 +3172,12 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x04hold\x18\x05 \x01(\bR\x04hold\x12\x17\n" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"#\n" +
 	"\x11SubmitJobResponse\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\"\xff\x06\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\"T\n" +
+	"\x15SubmitManyJobsRequest\x12;\n" +
+	"\x04jobs\x18\x01 \x03(\v2\x1b.runink.v1.SubmitJobRequestB\n" +
+	"\xbaH\a\x92\x01\x04\b\x01\x10@R\x04jobs\"*\n" +
+	"\x16SubmitManyJobsResponse\x12\x10\n" +
+	"\x03ids\x18\x01 \x03(\x04R\x03ids\"\xff\x06\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x19\n" +
 	"\barray_id\x18\x02 \x01(\x04R\aarrayId\x12\x18\n" +
@@ -3314,10 +3407,12 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x05share\x18\x06 \x01(\x05R\x05share\x12\x1c\n" +
 	"\taddresses\x18\a \x03(\tR\taddresses\x12\x12\n" +
 	"\x04gpus\x18\b \x03(\x05R\x04gpus\x12\x16\n" +
-	"\x06egress\x18\x14 \x03(\tR\x06egress2\xe4\x05\n" +
+	"\x06egress\x18\x14 \x03(\tR\x06egress2\xb7\x06\n" +
 	"\n" +
 	"JobService\x12C\n" +
-	"\x06Submit\x12\x1b.runink.v1.SubmitJobRequest\x1a\x1c.runink.v1.SubmitJobResponse\x12A\n" +
+	"\x06Submit\x12\x1b.runink.v1.SubmitJobRequest\x1a\x1c.runink.v1.SubmitJobResponse\x12Q\n" +
+	"\n" +
+	"SubmitMany\x12 .runink.v1.SubmitManyJobsRequest\x1a!.runink.v1.SubmitManyJobsResponse\x12A\n" +
 	"\x04List\x12\x1a.runink.v1.ListJobsRequest\x1a\x1b.runink.v1.ListJobsResponse0\x01\x12C\n" +
 	"\x04Wait\x12\x1c.runink.v1.WaitForJobRequest\x1a\x1d.runink.v1.WaitForJobResponse\x12I\n" +
 	"\n" +
@@ -3342,7 +3437,7 @@ func file_runink_v1_job_proto_rawDescGZIP() []byte {
 	return file_runink_v1_job_proto_rawDescData
 }
 
-var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_runink_v1_job_proto_goTypes = []any{
 	(*JobSpec)(nil),                // 0: runink.v1.JobSpec
 	(*JobDependency)(nil),          // 1: runink.v1.JobDependency
@@ -3350,136 +3445,141 @@ var file_runink_v1_job_proto_goTypes = []any{
 	(*JobScript)(nil),              // 3: runink.v1.JobScript
 	(*SubmitJobRequest)(nil),       // 4: runink.v1.SubmitJobRequest
 	(*SubmitJobResponse)(nil),      // 5: runink.v1.SubmitJobResponse
-	(*Job)(nil),                    // 6: runink.v1.Job
-	(*JobStep)(nil),                // 7: runink.v1.JobStep
-	(*JobShare)(nil),               // 8: runink.v1.JobShare
-	(*ListJobsRequest)(nil),        // 9: runink.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),       // 10: runink.v1.ListJobsResponse
-	(*BriefJobs)(nil),              // 11: runink.v1.BriefJobs
-	(*WaitForJobRequest)(nil),      // 12: runink.v1.WaitForJobRequest
-	(*WaitForJobResponse)(nil),     // 13: runink.v1.WaitForJobResponse
-	(*RecordStepRequest)(nil),      // 14: runink.v1.RecordStepRequest
-	(*RecordStepResponse)(nil),     // 15: runink.v1.RecordStepResponse
-	(*ReportUsageRequest)(nil),     // 16: runink.v1.ReportUsageRequest
-	(*AttemptUsage)(nil),           // 17: runink.v1.AttemptUsage
-	(*ReportUsageResponse)(nil),    // 18: runink.v1.ReportUsageResponse
-	(*ChangeJobRequest)(nil),       // 19: runink.v1.ChangeJobRequest
-	(*JobUpdate)(nil),              // 20: runink.v1.JobUpdate
-	(*ChangeJobResponse)(nil),      // 21: runink.v1.ChangeJobResponse
-	(*ListPartitionsRequest)(nil),  // 22: runink.v1.ListPartitionsRequest
-	(*ListPartitionsResponse)(nil), // 23: runink.v1.ListPartitionsResponse
-	(*PartitionNodes)(nil),         // 24: runink.v1.PartitionNodes
-	(*JobNode)(nil),                // 25: runink.v1.JobNode
-	(*JobPrioritiesRequest)(nil),   // 26: runink.v1.JobPrioritiesRequest
-	(*JobPrioritiesResponse)(nil),  // 27: runink.v1.JobPrioritiesResponse
-	(*JobPriority)(nil),            // 28: runink.v1.JobPriority
-	(*FairShare)(nil),              // 29: runink.v1.FairShare
-	(*ExplainJobRequest)(nil),      // 30: runink.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),     // 31: runink.v1.ExplainJobResponse
-	(*LaunchJobRequest)(nil),       // 32: runink.v1.LaunchJobRequest
-	(*JobLaunch)(nil),              // 33: runink.v1.JobLaunch
-	nil,                            // 34: runink.v1.JobSpec.PerNodeEntry
-	nil,                            // 35: runink.v1.JobSpec.PerTaskEntry
-	nil,                            // 36: runink.v1.JobSpec.PerJobEntry
-	nil,                            // 37: runink.v1.JobShare.NamedEntry
-	nil,                            // 38: runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	nil,                            // 39: runink.v1.JobNode.LabelsEntry
-	nil,                            // 40: runink.v1.JobNode.NamedEntry
-	nil,                            // 41: runink.v1.JobNode.AllocatedNamedEntry
-	(*timestamppb.Timestamp)(nil),  // 42: google.protobuf.Timestamp
-	(*Usage)(nil),                  // 43: runink.v1.Usage
-	(*SliceKey)(nil),               // 44: runink.v1.SliceKey
-	(*User)(nil),                   // 45: runink.v1.User
-	(*Reservation)(nil),            // 46: runink.v1.Reservation
-	(*Licence)(nil),                // 47: runink.v1.Licence
-	(*JobAccount)(nil),             // 48: runink.v1.JobAccount
-	(*QOS)(nil),                    // 49: runink.v1.QOS
-	(*Partition)(nil),              // 50: runink.v1.Partition
-	(*PriorityWeights)(nil),        // 51: runink.v1.PriorityWeights
-	(*PlacementReason)(nil),        // 52: runink.v1.PlacementReason
-	(*Mount)(nil),                  // 53: runink.v1.Mount
+	(*SubmitManyJobsRequest)(nil),  // 6: runink.v1.SubmitManyJobsRequest
+	(*SubmitManyJobsResponse)(nil), // 7: runink.v1.SubmitManyJobsResponse
+	(*Job)(nil),                    // 8: runink.v1.Job
+	(*JobStep)(nil),                // 9: runink.v1.JobStep
+	(*JobShare)(nil),               // 10: runink.v1.JobShare
+	(*ListJobsRequest)(nil),        // 11: runink.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),       // 12: runink.v1.ListJobsResponse
+	(*BriefJobs)(nil),              // 13: runink.v1.BriefJobs
+	(*WaitForJobRequest)(nil),      // 14: runink.v1.WaitForJobRequest
+	(*WaitForJobResponse)(nil),     // 15: runink.v1.WaitForJobResponse
+	(*RecordStepRequest)(nil),      // 16: runink.v1.RecordStepRequest
+	(*RecordStepResponse)(nil),     // 17: runink.v1.RecordStepResponse
+	(*ReportUsageRequest)(nil),     // 18: runink.v1.ReportUsageRequest
+	(*AttemptUsage)(nil),           // 19: runink.v1.AttemptUsage
+	(*ReportUsageResponse)(nil),    // 20: runink.v1.ReportUsageResponse
+	(*ChangeJobRequest)(nil),       // 21: runink.v1.ChangeJobRequest
+	(*JobUpdate)(nil),              // 22: runink.v1.JobUpdate
+	(*ChangeJobResponse)(nil),      // 23: runink.v1.ChangeJobResponse
+	(*ListPartitionsRequest)(nil),  // 24: runink.v1.ListPartitionsRequest
+	(*ListPartitionsResponse)(nil), // 25: runink.v1.ListPartitionsResponse
+	(*PartitionNodes)(nil),         // 26: runink.v1.PartitionNodes
+	(*JobNode)(nil),                // 27: runink.v1.JobNode
+	(*JobPrioritiesRequest)(nil),   // 28: runink.v1.JobPrioritiesRequest
+	(*JobPrioritiesResponse)(nil),  // 29: runink.v1.JobPrioritiesResponse
+	(*JobPriority)(nil),            // 30: runink.v1.JobPriority
+	(*FairShare)(nil),              // 31: runink.v1.FairShare
+	(*ExplainJobRequest)(nil),      // 32: runink.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),     // 33: runink.v1.ExplainJobResponse
+	(*LaunchJobRequest)(nil),       // 34: runink.v1.LaunchJobRequest
+	(*JobLaunch)(nil),              // 35: runink.v1.JobLaunch
+	nil,                            // 36: runink.v1.JobSpec.PerNodeEntry
+	nil,                            // 37: runink.v1.JobSpec.PerTaskEntry
+	nil,                            // 38: runink.v1.JobSpec.PerJobEntry
+	nil,                            // 39: runink.v1.JobShare.NamedEntry
+	nil,                            // 40: runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	nil,                            // 41: runink.v1.JobNode.LabelsEntry
+	nil,                            // 42: runink.v1.JobNode.NamedEntry
+	nil,                            // 43: runink.v1.JobNode.AllocatedNamedEntry
+	(*timestamppb.Timestamp)(nil),  // 44: google.protobuf.Timestamp
+	(*Usage)(nil),                  // 45: runink.v1.Usage
+	(*SliceKey)(nil),               // 46: runink.v1.SliceKey
+	(*User)(nil),                   // 47: runink.v1.User
+	(*Reservation)(nil),            // 48: runink.v1.Reservation
+	(*Licence)(nil),                // 49: runink.v1.Licence
+	(*JobAccount)(nil),             // 50: runink.v1.JobAccount
+	(*QOS)(nil),                    // 51: runink.v1.QOS
+	(*Partition)(nil),              // 52: runink.v1.Partition
+	(*PriorityWeights)(nil),        // 53: runink.v1.PriorityWeights
+	(*PlacementReason)(nil),        // 54: runink.v1.PlacementReason
+	(*Mount)(nil),                  // 55: runink.v1.Mount
 }
 var file_runink_v1_job_proto_depIdxs = []int32{
 	1,  // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
 	2,  // 1: runink.v1.JobSpec.signal:type_name -> runink.v1.JobSignal
-	34, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
-	35, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
-	36, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
+	36, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
+	37, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
+	38, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
 	0,  // 5: runink.v1.SubmitJobRequest.spec:type_name -> runink.v1.JobSpec
 	3,  // 6: runink.v1.SubmitJobRequest.script:type_name -> runink.v1.JobScript
-	0,  // 7: runink.v1.Job.spec:type_name -> runink.v1.JobSpec
-	42, // 8: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
-	42, // 9: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
-	42, // 10: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
-	8,  // 11: runink.v1.Job.shares:type_name -> runink.v1.JobShare
-	43, // 12: runink.v1.Job.usage:type_name -> runink.v1.Usage
-	42, // 13: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
-	42, // 14: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
-	7,  // 15: runink.v1.Job.steps:type_name -> runink.v1.JobStep
-	6,  // 16: runink.v1.Job.earlier_attempts:type_name -> runink.v1.Job
-	42, // 17: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
-	42, // 18: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
-	43, // 19: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
-	37, // 20: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
-	42, // 21: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
-	42, // 22: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
-	6,  // 23: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
-	11, // 24: runink.v1.ListJobsResponse.brief:type_name -> runink.v1.BriefJobs
-	6,  // 25: runink.v1.BriefJobs.kinds:type_name -> runink.v1.Job
-	6,  // 26: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
-	7,  // 27: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
-	17, // 28: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
-	44, // 29: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
-	43, // 30: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
-	20, // 31: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
-	24, // 32: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
-	45, // 33: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
-	46, // 34: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
-	47, // 35: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
-	38, // 36: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	48, // 37: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
-	49, // 38: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
-	50, // 39: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
-	25, // 40: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
-	39, // 41: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
-	40, // 42: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
-	41, // 43: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
-	51, // 44: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
-	28, // 45: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
-	29, // 46: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
-	42, // 47: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
-	28, // 48: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
-	52, // 49: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
-	44, // 50: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
-	6,  // 51: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
-	3,  // 52: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
-	45, // 53: runink.v1.JobLaunch.user:type_name -> runink.v1.User
-	53, // 54: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
-	4,  // 55: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
-	9,  // 56: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
-	12, // 57: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
-	14, // 58: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
-	16, // 59: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
-	19, // 60: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
-	22, // 61: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
-	26, // 62: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
-	30, // 63: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
-	32, // 64: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
-	5,  // 65: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
-	10, // 66: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
-	13, // 67: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
-	15, // 68: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
-	18, // 69: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
-	21, // 70: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
-	23, // 71: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
-	27, // 72: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
-	31, // 73: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
-	33, // 74: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
-	65, // [65:75] is the sub-list for method output_type
-	55, // [55:65] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	4,  // 7: runink.v1.SubmitManyJobsRequest.jobs:type_name -> runink.v1.SubmitJobRequest
+	0,  // 8: runink.v1.Job.spec:type_name -> runink.v1.JobSpec
+	44, // 9: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
+	44, // 10: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
+	44, // 11: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
+	10, // 12: runink.v1.Job.shares:type_name -> runink.v1.JobShare
+	45, // 13: runink.v1.Job.usage:type_name -> runink.v1.Usage
+	44, // 14: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
+	44, // 15: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
+	9,  // 16: runink.v1.Job.steps:type_name -> runink.v1.JobStep
+	8,  // 17: runink.v1.Job.earlier_attempts:type_name -> runink.v1.Job
+	44, // 18: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
+	44, // 19: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
+	45, // 20: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
+	39, // 21: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
+	44, // 22: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
+	44, // 23: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
+	8,  // 24: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
+	13, // 25: runink.v1.ListJobsResponse.brief:type_name -> runink.v1.BriefJobs
+	8,  // 26: runink.v1.BriefJobs.kinds:type_name -> runink.v1.Job
+	8,  // 27: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
+	9,  // 28: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
+	19, // 29: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
+	46, // 30: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
+	45, // 31: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
+	22, // 32: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
+	26, // 33: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
+	47, // 34: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
+	48, // 35: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
+	49, // 36: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
+	40, // 37: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	50, // 38: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
+	51, // 39: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
+	52, // 40: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
+	27, // 41: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
+	41, // 42: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
+	42, // 43: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
+	43, // 44: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
+	53, // 45: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
+	30, // 46: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
+	31, // 47: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
+	44, // 48: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
+	30, // 49: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
+	54, // 50: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
+	46, // 51: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
+	8,  // 52: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
+	3,  // 53: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
+	47, // 54: runink.v1.JobLaunch.user:type_name -> runink.v1.User
+	55, // 55: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
+	4,  // 56: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
+	6,  // 57: runink.v1.JobService.SubmitMany:input_type -> runink.v1.SubmitManyJobsRequest
+	11, // 58: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
+	14, // 59: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
+	16, // 60: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
+	18, // 61: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
+	21, // 62: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
+	24, // 63: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
+	28, // 64: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
+	32, // 65: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
+	34, // 66: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
+	5,  // 67: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
+	7,  // 68: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
+	12, // 69: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
+	15, // 70: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
+	17, // 71: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
+	20, // 72: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
+	23, // 73: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
+	25, // 74: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
+	29, // 75: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
+	33, // 76: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
+	35, // 77: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
+	67, // [67:78] is the sub-list for method output_type
+	56, // [56:67] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_job_proto_init() }
@@ -3491,14 +3591,14 @@ func file_runink_v1_job_proto_init() {
 	file_runink_v1_run_proto_init()
 	file_runink_v1_site_proto_init()
 	file_runink_v1_job_proto_msgTypes[1].OneofWrappers = []any{}
-	file_runink_v1_job_proto_msgTypes[20].OneofWrappers = []any{}
+	file_runink_v1_job_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_job_proto_rawDesc), len(file_runink_v1_job_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   42,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -20,6 +20,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	JobService_Submit_FullMethodName         = "/runink.v1.JobService/Submit"
+	JobService_SubmitMany_FullMethodName     = "/runink.v1.JobService/SubmitMany"
 	JobService_List_FullMethodName           = "/runink.v1.JobService/List"
 	JobService_Wait_FullMethodName           = "/runink.v1.JobService/Wait"
 	JobService_RecordStep_FullMethodName     = "/runink.v1.JobService/RecordStep"
@@ -40,6 +41,8 @@ const (
 type JobServiceClient interface {
 	// Submit queues a job, or refuses one that could never run. A caller who is not a node needs a user with its login.
 	Submit(ctx context.Context, in *SubmitJobRequest, opts ...grpc.CallOption) (*SubmitJobResponse, error)
+	// SubmitMany is Submit for several jobs, with which an agent passes on a burst. Each job is accepted or refused by itself.
+	SubmitMany(ctx context.Context, in *SubmitManyJobsRequest, opts ...grpc.CallOption) (*SubmitManyJobsResponse, error)
 	// List returns the jobs of the caller's herds. Older jobs that have ended come first, and the others follow by id.
 	List(ctx context.Context, in *ListJobsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListJobsResponse], error)
 	// Wait returns when a job or a whole array has ended, or when the given time has passed.
@@ -72,6 +75,16 @@ func (c *jobServiceClient) Submit(ctx context.Context, in *SubmitJobRequest, opt
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SubmitJobResponse)
 	err := c.cc.Invoke(ctx, JobService_Submit_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *jobServiceClient) SubmitMany(ctx context.Context, in *SubmitManyJobsRequest, opts ...grpc.CallOption) (*SubmitManyJobsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SubmitManyJobsResponse)
+	err := c.cc.Invoke(ctx, JobService_SubmitMany_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -186,6 +199,8 @@ func (c *jobServiceClient) Launch(ctx context.Context, in *LaunchJobRequest, opt
 type JobServiceServer interface {
 	// Submit queues a job, or refuses one that could never run. A caller who is not a node needs a user with its login.
 	Submit(context.Context, *SubmitJobRequest) (*SubmitJobResponse, error)
+	// SubmitMany is Submit for several jobs, with which an agent passes on a burst. Each job is accepted or refused by itself.
+	SubmitMany(context.Context, *SubmitManyJobsRequest) (*SubmitManyJobsResponse, error)
 	// List returns the jobs of the caller's herds. Older jobs that have ended come first, and the others follow by id.
 	List(*ListJobsRequest, grpc.ServerStreamingServer[ListJobsResponse]) error
 	// Wait returns when a job or a whole array has ended, or when the given time has passed.
@@ -216,6 +231,9 @@ type UnimplementedJobServiceServer struct{}
 
 func (UnimplementedJobServiceServer) Submit(context.Context, *SubmitJobRequest) (*SubmitJobResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Submit not implemented")
+}
+func (UnimplementedJobServiceServer) SubmitMany(context.Context, *SubmitManyJobsRequest) (*SubmitManyJobsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SubmitMany not implemented")
 }
 func (UnimplementedJobServiceServer) List(*ListJobsRequest, grpc.ServerStreamingServer[ListJobsResponse]) error {
 	return status.Error(codes.Unimplemented, "method List not implemented")
@@ -279,6 +297,24 @@ func _JobService_Submit_Handler(srv interface{}, ctx context.Context, dec func(i
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(JobServiceServer).Submit(ctx, req.(*SubmitJobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _JobService_SubmitMany_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SubmitManyJobsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JobServiceServer).SubmitMany(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: JobService_SubmitMany_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JobServiceServer).SubmitMany(ctx, req.(*SubmitManyJobsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -448,6 +484,10 @@ var JobService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Submit",
 			Handler:    _JobService_Submit_Handler,
+		},
+		{
+			MethodName: "SubmitMany",
+			Handler:    _JobService_SubmitMany_Handler,
 		},
 		{
 			MethodName: "Wait",

@@ -41,6 +41,7 @@ func Service() service.Definition {
 		REST: v1.RegisterJobServiceHandler,
 		Rules: map[string]service.Rule{
 			v1.JobService_Submit_FullMethodName:         usersRule(),
+			v1.JobService_SubmitMany_FullMethodName:     nodes,
 			v1.JobService_Launch_FullMethodName:         nodes,
 			v1.JobService_RecordStep_FullMethodName:     nodes,
 			v1.JobService_ReportUsage_FullMethodName:    nodes,

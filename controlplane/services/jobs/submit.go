@@ -10,6 +10,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -39,6 +40,41 @@ func (s *server) Submit(ctx context.Context, req *v1.SubmitJobRequest) (*v1.Subm
 	if err != nil {
 		return nil, err
 	}
+	return s.submitAs(ctx, v, who, req)
+}
+
+// SubmitMany implements JobService. The jobs are proposed side by side, so they share a write to the disk.
+func (s *server) SubmitMany(ctx context.Context, req *v1.SubmitManyJobsRequest) (*v1.SubmitManyJobsResponse, error) {
+	type opened struct {
+		v   barn.View
+		who caller
+		err error
+	}
+	users, out := map[uint32]opened{}, &v1.SubmitManyJobsResponse{Ids: make([]uint64, len(req.GetJobs()))}
+	var wg sync.WaitGroup
+	for i, j := range req.GetJobs() {
+		u, known := users[j.CallerUid]
+		if !known {
+			u.v, u.who, u.err = s.openAsUser(ctx, j.CallerUid)
+			users[j.CallerUid] = u
+		}
+		if u.err != nil {
+			continue
+		}
+		wg.Go(func() {
+			// The caller repeats a job without an id by Submit, which returns the error.
+			if ctx, err := s.h.AsRequest(ctx, v1.JobService_Submit_FullMethodName, j); err == nil {
+				if resp, err := s.submitAs(ctx, u.v, u.who, j); err == nil {
+					out.Ids[i] = resp.Id
+				}
+			}
+		})
+	}
+	wg.Wait()
+	return out, nil
+}
+
+func (s *server) submitAs(ctx context.Context, v barn.View, who caller, req *v1.SubmitJobRequest) (*v1.SubmitJobResponse, error) {
 	req.Spec.Allocation = req.GetScript().GetKind() == job.KindAllocation
 	r, err := s.admit(v, who, req.GetSpec())
 	if err != nil {
