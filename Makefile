@@ -81,7 +81,7 @@ tools/servers/oidcprovider/node_modules tools/typecheck/node_modules: %/node_mod
 build: ## build bin/runink, the engines of slices and the developers' programs
 	@mkdir -p bin
 	$(GOBUILD) -o bin/ ./cmd/...
-	tools/packages/slurm-links.sh bin/slurm ../runink-job
+	tools/packages/slurm-links.sh bin/slurm ..
 	$(GOBUILD) -o bin/runink-image ./tools/image
 	$(GOBUILD) -o bin/qemu-cluster ./tools/qemucluster
 	$(GOBUILD) -o bin/testall ./tools/testall

@@ -150,7 +150,7 @@ func (j *jobTools) folder(agentDir, engine string) (string, error) {
 		return "", err
 	}
 	for _, name := range job.Commands() {
-		if err := os.Symlink("../"+job.InitName, filepath.Join(dir, "bin", name)); err != nil && !errors.Is(err, os.ErrExist) {
+		if err := provideCommand(filepath.Join(dir, "bin"), name, engine); err != nil {
 			return "", err
 		}
 	}

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
-	"path/filepath"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -33,21 +31,21 @@ const (
 // ServeJobs answers the Slurm commands of local users at a socket until ctx ends. The kernel says which user calls, and
 // the leader decides whether this node may vouch for that user.
 func (a *Agent) ServeJobs(ctx context.Context, socket string) error {
-	if err := errors.Join(publicFolder(filepath.Dir(socket)), os.RemoveAll(socket)); err != nil {
-		return err
-	}
-	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: socket})
+	l, err := listenForUsers(socket)
 	if err != nil {
 		return err
-	}
-	if err := os.Chmod(socket, 0o666); err != nil {
-		return errors.Join(err, l.Close())
 	}
 	// A fixed window spares each call the pings by which gRPC measures a network, and workers spare it the growth of a stack.
 	s := grpc.NewServer(grpc.MaxRecvMsgSize(userRequestSize), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true),
 		grpc.StaticStreamWindowSize(socketWindow), grpc.StaticConnWindowSize(socketWindow), grpc.NumStreamWorkers(callWorkers))
 	leader := apiv1.NewJobServiceClient(a.cfg.API)
-	apiv1.RegisterJobServiceServer(s, jobProxy{leader: leader, submitter: &submitter{leader: leader}, waits: make(chan struct{}, openWaits)})
+	jobs := jobProxy{leader: leader, submitter: &submitter{leader: leader}, waits: make(chan struct{}, openWaits)}
+	stopPlain, err := servePlain(ctx, socket, jobs)
+	if err != nil {
+		return errors.Join(err, l.Close())
+	}
+	defer stopPlain()
+	apiv1.RegisterJobServiceServer(s, jobs)
 	apiv1.RegisterStepServiceServer(s, stepProxy{life: ctx, leader: apiv1.NewStepServiceClient(a.cfg.API), calls: make(chan struct{}, openCalls)})
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -55,7 +53,7 @@ func (a *Agent) ServeJobs(ctx context.Context, socket string) error {
 	defer stop()
 	wg.Go(func() { a.answerSteps(answering) })
 	defer context.AfterFunc(ctx, s.Stop)()
-	if err := s.Serve(&userListener{UnixListener: l, open: map[userAddr]int{}}); ctx.Err() == nil {
+	if err := s.Serve(l); ctx.Err() == nil {
 		return errs.Wrap("serve "+socket, err)
 	}
 	return nil

@@ -19,6 +19,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/notation"
 )
 
 // programFlags are the flags of `runink run -- PROGRAM`.
@@ -87,7 +88,7 @@ func (f *programFlags) spec(c *cobra.Command, herd, program string) (*v1.JobSpec
 	if f.root != "" {
 		s.Container = absolute(f.root)
 	}
-	return s, cmp.Or(memoryErr, scratchErr, dirErr, errs.Wrap("--root", job.CheckRoot(f.root)))
+	return s, cmp.Or(memoryErr, scratchErr, dirErr, errs.Wrap("--root", notation.CheckRoot(f.root)))
 }
 
 // script passes the caller's environment on only from a submit host. That of another machine does not fit the nodes.

@@ -17,7 +17,7 @@ import (
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/notation"
 )
 
 func wholeSeconds(d time.Duration) int64 { return int64(math.Ceil(d.Seconds())) }
@@ -182,7 +182,7 @@ func newReservationCmd() *cobra.Command {
 				}
 			}
 			r.Name, r.Start, r.End = name, begin.Unix(), begin.Unix()+wholeSeconds(length)
-			r.Nodes, err = job.ExpandHosts(nodes)
+			r.Nodes, err = notation.ExpandHosts(nodes)
 			return &v1.Site{Reservations: []*v1.Reservation{r}}, err
 		},
 		only: func(s *v1.Site) *v1.Site { return &v1.Site{Reservations: s.Reservations} },
@@ -193,7 +193,7 @@ func newReservationCmd() *cobra.Command {
 				if r.Maintenance {
 					who = append(who, "maintenance")
 				}
-				row(w, r.Name, job.CompressHosts(r.Nodes), time.Unix(r.Start, 0).Format(time.RFC3339), time.Unix(r.End, 0).Format(time.RFC3339), strings.Join(who, ","))
+				row(w, r.Name, notation.CompressHosts(r.Nodes), time.Unix(r.Start, 0).Format(time.RFC3339), time.Unix(r.End, 0).Format(time.RFC3339), strings.Join(who, ","))
 			}
 		},
 	}.commands()

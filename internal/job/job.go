@@ -1,8 +1,12 @@
 // Package job holds the rules of batch jobs that the Slurm commands, the agent, a job's first process and the control
-// plane share: states, array indexes, file name patterns and well-known paths.
+// plane share: states, file name patterns and well-known paths.
 package job
 
-import "time"
+import (
+	"time"
+
+	"github.com/runink/runink/internal/job/plain"
+)
 
 // States of a job, in Slurm's words.
 const (
@@ -20,13 +24,16 @@ const (
 
 const (
 	// Socket is where a host's agent serves JobService to local users. Jobs see its folder at the same path.
-	Socket = "/run/runink-jobs/socket"
+	Socket = plain.AgentSocket
 
 	// InitName is the name under which the runink program is the first process of a job.
 	InitName = "job-init"
 
 	// Program is a small program beside the engines that answers to InitName and to the names of Commands.
 	Program = "runink-job"
+
+	// Sbatch is a still smaller program beside the engines that is only sbatch.
+	Sbatch = "runink-sbatch"
 
 	// KillWait is the time between SIGTERM and SIGKILL when a job is ended. It is Slurm's default.
 	KillWait = 30 * time.Second

@@ -95,9 +95,10 @@ func jobsInside(ctx context.Context, arg string, out io.Writer) (err error) {
 		return err
 	}
 	home := filepath.Join(j.Dir, "home")
-	const furnish = `set -e; mkdir -m 777 home; mkdir bin; cp "$1" bin/program; cp "$2" bin/bench; shift 2; for name; do ln -s program "bin/$name"; done`
-	program := filepath.Join(filepath.Dir(j.Bin), job.Program)
-	if _, err := spend(ctx, j.Dir, nil, append([]string{"sh", "-c", furnish, "sh", program, fmt.Sprintf("/proc/%d/exe", os.Getpid())}, job.Commands()...)...); err != nil {
+	const furnish = `set -e; mkdir -m 777 home; mkdir bin; cp "$1" bin/program; cp "$2" bin/sbatch; cp "$3" bin/bench; shift 3
+		for name; do [ "$name" = sbatch ] || ln -s program "bin/$name"; done`
+	program, sbatch := filepath.Join(filepath.Dir(j.Bin), job.Program), filepath.Join(filepath.Dir(j.Bin), job.Sbatch)
+	if _, err := spend(ctx, j.Dir, nil, append([]string{"sh", "-c", furnish, "sh", program, sbatch, fmt.Sprintf("/proc/%d/exe", os.Getpid())}, job.Commands()...)...); err != nil {
 		return err
 	}
 	cluster, err := netcluster.New(ctx, netcluster.Config{Dir: filepath.Join(j.Dir, "cluster"), Program: netcluster.Program(j.Bin), Nodes: 1, Workers: 1, Disk: netcluster.InDir})

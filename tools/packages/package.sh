@@ -22,9 +22,9 @@ mkdir -p "$out" "$root"/{DEBIAN,usr/bin,usr/lib/runink} \
 # Unlike those of `make build`, these programs know their version: that of the tag or commit.
 compile() { go build -tags=grpcnotrace -trimpath -buildvcs=true -ldflags '-s -w -buildid=' -o "$@"; }
 compile "$root/usr/bin/" ./cmd/runink
-compile "$root/usr/lib/runink/" ./cmd/runink-engine ./cmd/runink-engine-net ./cmd/runink-job ./cmd/runink-connect-*
+compile "$root/usr/lib/runink/" ./cmd/runink-engine ./cmd/runink-engine-net ./cmd/runink-job ./cmd/runink-sbatch ./cmd/runink-connect-*
 # These names stay out of /usr/bin, so that Slurm can be installed too.
-tools/packages/slurm-links.sh "$root/usr/lib/runink/slurm" ../runink-job
+tools/packages/slurm-links.sh "$root/usr/lib/runink/slurm" ..
 
 runink=$root/usr/bin/runink
 "$runink" man "$share/man/man1"

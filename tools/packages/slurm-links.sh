@@ -1,8 +1,9 @@
 #!/bin/sh
-# Usage: slurm-links.sh FOLDER PROGRAM
-# Fill FOLDER with Slurm's command names as links to PROGRAM, a path relative to FOLDER.
+# Usage: slurm-links.sh FOLDER PROGRAMS
+# Fill FOLDER with Slurm's command names as links to the programs in PROGRAMS, a path relative to FOLDER.
 set -eu
 mkdir -p "$1"
-for name in sacct sacctmgr salloc sbatch scancel scontrol sinfo sprio squeue srun sshare sstat; do
-  ln -sf "$2" "$1/$name"
+for name in sacct sacctmgr salloc scancel scontrol sinfo sprio squeue srun sshare sstat; do
+  ln -sf "$2/runink-job" "$1/$name"
 done
+ln -sf "$2/runink-sbatch" "$1/sbatch"

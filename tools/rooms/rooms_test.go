@@ -171,6 +171,15 @@ func TestEngineLinksNoNetwork(t *testing.T) {
 	}
 }
 
+// The initialization of gRPC and the API takes longer than all the rest of sbatch.
+func TestSbatchLinksNoAPI(t *testing.T) {
+	for _, p := range list(t, filepath.Join("..", ".."), "-deps", "./cmd/runink-sbatch") {
+		if p.ImportPath == "net/http" || strings.HasPrefix(p.ImportPath, "google.golang.org/") {
+			t.Errorf("runink-sbatch links %s", p.ImportPath)
+		}
+	}
+}
+
 // Nodes have no files of time zones, so the program that runs schedules has them built in. Slices need none.
 func TestZonesAreInOneProgram(t *testing.T) {
 	for program, want := range map[string]bool{"runink": true, "runink-engine": false, "runink-engine-net": false} {

@@ -9,6 +9,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/notation"
 )
 
 // commandDir holds Slurm's commands inside a job.
@@ -115,10 +116,10 @@ func (e environment) ofJob(v variables) {
 	v.set(true, u.Uid, "SLURM_JOB_UID")
 	v.set(true, u.Gid, "SLURM_JOB_GID")
 	v.set(true, e.Cluster, "SLURM_CLUSTER_NAME")
-	v.set(true, job.CompressHosts(e.nodes()), "SLURM_JOB_NODELIST", "SLURM_NODELIST")
+	v.set(true, notation.CompressHosts(e.nodes()), "SLURM_JOB_NODELIST", "SLURM_NODELIST")
 	v.set(true, len(j.Shares), "SLURM_JOB_NUM_NODES", "SLURM_NNODES")
-	v.set(true, job.CompressCounts(cpus), "SLURM_JOB_CPUS_PER_NODE")
-	v.set(true, job.CompressCounts(tasks), "SLURM_TASKS_PER_NODE")
+	v.set(true, notation.CompressCounts(cpus), "SLURM_JOB_CPUS_PER_NODE")
+	v.set(true, notation.CompressCounts(tasks), "SLURM_TASKS_PER_NODE")
 	v.set(true, e.started.Unix(), "SLURM_JOB_START_TIME")
 	v.set(spec.TimeLimitSeconds > 0, e.started.Unix()+spec.TimeLimitSeconds, "SLURM_JOB_END_TIME")
 	v.set(spec.Tasks > 0 || spec.TasksPerNode > 0, total, "SLURM_NTASKS", "SLURM_NPROCS")
@@ -187,8 +188,8 @@ func (e environment) ofStep(g *v1.StepGrant, l *v1.StepLaunch) variables {
 	v.set(l.Dir != "", l.Dir, "PWD")
 	v.set(true, g.Number, "SLURM_STEP_ID", "SLURM_STEPID")
 	v.set(true, len(g.Tasks), "SLURM_NTASKS", "SLURM_NPROCS", "SLURM_STEP_NUM_TASKS")
-	v.set(true, job.CompressCounts(counts), "SLURM_TASKS_PER_NODE", "SLURM_STEP_TASKS_PER_NODE")
-	v.set(true, job.CompressHosts(nodes), "SLURM_STEP_NODELIST")
+	v.set(true, notation.CompressCounts(counts), "SLURM_TASKS_PER_NODE", "SLURM_STEP_TASKS_PER_NODE")
+	v.set(true, notation.CompressHosts(nodes), "SLURM_STEP_NODELIST")
 	v.set(true, len(nodes), "SLURM_STEP_NUM_NODES", "SLURM_NNODES")
 	v.set(true, slices.Index(shares, e.Share), "SLURM_NODEID")
 	v.set(true, commas(here), "SLURM_GTIDS")

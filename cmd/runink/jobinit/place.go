@@ -9,6 +9,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/notation"
 )
 
 // maxTasks bounds the memory that a step can ask for.
@@ -90,14 +91,14 @@ func (r *request) chooseNodes() error {
 	}
 	named := int32(len(r.NodeNames))
 	if len(r.allowed) < int(named) {
-		return invalid("the step cannot have all of %s", job.CompressHosts(r.NodeNames)).WithHint("the job runs on %s", job.CompressHosts(all))
+		return invalid("the step cannot have all of %s", notation.CompressHosts(r.NodeNames)).WithHint("the job runs on %s", notation.CompressHosts(all))
 	}
 	r.allowed, r.Nodes = append(r.allowed, others...), cmp.Or(r.Nodes, named)
 	if r.Nodes < named {
 		return invalid("the step names %d nodes and asks for %d", named, r.Nodes).WithHint("make --nodes and --nodelist agree")
 	}
 	if len(r.allowed) < max(1, int(r.Nodes)) {
-		return invalid("Only allocated %d nodes asked for %d", len(r.allowed), max(1, r.Nodes)).WithHint("the job runs on %s", job.CompressHosts(all))
+		return invalid("Only allocated %d nodes asked for %d", len(r.allowed), max(1, r.Nodes)).WithHint("the job runs on %s", notation.CompressHosts(all))
 	}
 	return nil
 }

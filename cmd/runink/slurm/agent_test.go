@@ -18,7 +18,10 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/plain"
+	"github.com/runink/runink/internal/job/plainserver"
 )
 
 func noon() time.Time { return time.Date(2030, 1, 15, 12, 0, 0, 0, time.UTC) }
@@ -46,26 +49,34 @@ func startAgent(t *testing.T, a *recordingAgent) *recordingAgent {
 	v1.RegisterJobServiceServer(s, a)
 	go s.Serve(l)
 	t.Cleanup(s.Stop)
+	forSbatch, err := net.Listen("unix", plain.Beside(a.socket))
+	if err != nil {
+		t.Fatal(err)
+	}
+	go plainserver.Server{Jobs: a, MaxSize: 1 << 20}.Serve(t.Context(), forSbatch)
 	return a
 }
 
 // typed prepares a command line of user ada. The line may begin with variables.
 func typed(t *testing.T, line, stdin string, stdout, stderr io.Writer) (*process, []string) {
-	words, err := splitWords(line)
+	words, err := cmdline.SplitWords(line)
 	if err != nil {
 		t.Fatal(err)
 	}
 	at := slices.IndexFunc(words, func(w string) bool { return !strings.Contains(w, "=") })
 	return &process{
-		name: words[at], env: slices.Clone(words[:at]), uid: 2001, now: noon(),
-		stdin: strings.NewReader(stdin), stdout: bufio.NewWriter(stdout), rawStdout: stdout, rawStderr: stderr, stderr: stderr,
+		Process: &cmdline.Process{
+			Name: words[at], Env: slices.Clone(words[:at]), Now: noon(),
+			Stdin: strings.NewReader(stdin), Stdout: bufio.NewWriter(stdout), Stderr: stderr,
+		},
+		uid: 2001, rawStdout: stdout, rawStderr: stderr,
 	}, words[at+1:]
 }
 
 func (a *recordingAgent) run(t *testing.T, line, stdin string) (stdout, stderr string, code int) {
 	var out, errOut strings.Builder
 	p, args := typed(t, line, stdin, &out, &errOut)
-	p.socket = a.socket
+	p.Socket = a.socket
 	code = p.main(t.Context(), args)
 	return out.String(), errOut.String(), code
 }
@@ -132,18 +143,18 @@ func ago(seconds int64) *timestamppb.Timestamp {
 }
 
 func sampleJobs() []*v1.Job {
-	sweep := &v1.JobSpec{Name: "my-very-long-sweep", Throttle: 2, TimeLimitSeconds: 7 * minute, Comment: "two words"}
+	sweep := &v1.JobSpec{Name: "my-very-long-sweep", Throttle: 2, TimeLimitSeconds: 7 * cmdline.Minute, Comment: "two words"}
 	jobs := []*v1.Job{
-		{Id: 1, Spec: &v1.JobSpec{Name: "old"}, State: job.Completed, Started: ago(2 * day), Ended: ago(day - 5)},
-		{Id: 2, Spec: &v1.JobSpec{Name: "slow"}, State: job.Timeout, Reason: "TimeLimit", ExitSignal: 15, Started: ago(2 * hour), Ended: ago(hour)},
+		{Id: 1, Spec: &v1.JobSpec{Name: "old"}, State: job.Completed, Started: ago(2 * cmdline.Day), Ended: ago(cmdline.Day - 5)},
+		{Id: 2, Spec: &v1.JobSpec{Name: "slow"}, State: job.Timeout, Reason: "TimeLimit", ExitSignal: 15, Started: ago(2 * cmdline.Hour), Ended: ago(cmdline.Hour)},
 		{Id: 3, Spec: &v1.JobSpec{Name: "big"}, State: job.OutOfMemory, Reason: "OutOfMemory", Started: ago(70), Ended: ago(60)},
 		{Id: 5, ArrayId: 4, Indexes: "1", Spec: sweep, State: job.Failed, Reason: "NonZeroExitCode", ExitCode: 4, Started: ago(90), Ended: ago(80)},
 		{Id: 6, ArrayId: 4, Indexes: "2", Spec: sweep, State: job.Running, Started: ago(61)},
 		{Id: 4, ArrayId: 4, Indexes: "3-6", Spec: sweep, State: job.Pending, Reason: "JobArrayTaskLimit"},
-		{Id: 10, User: "bob", Uid: 2002, Spec: &v1.JobSpec{Name: "\x1b[2J\n7 R\u202e"}, State: job.Running, Started: ago(day + 1)},
+		{Id: 10, User: "bob", Uid: 2002, Spec: &v1.JobSpec{Name: "\x1b[2J\n7 R\u202e"}, State: job.Running, Started: ago(cmdline.Day + 1)},
 	}
 	for _, j := range jobs {
-		j.Spec.Herd, j.Spec.Partition, j.Spec.WorkDir, j.Cpus, j.Memory, j.Submitted = "lab", "batch", "/home/work", 2, 1536<<20, ago(2*day)
+		j.Spec.Herd, j.Spec.Partition, j.Spec.WorkDir, j.Cpus, j.Memory, j.Submitted = "lab", "batch", "/home/work", 2, 1536<<20, ago(2*cmdline.Day)
 		if j.User == "" {
 			j.User, j.Uid = "ada", 2001
 		}
@@ -156,14 +167,14 @@ func sampleJobs() []*v1.Job {
 	wide.Spec.Qos, wide.Spec.PerNode, wide.Spec.PerJob = "long", map[string]int64{"gpu/h100": 2}, map[string]int64{"licence/matlab": 1}
 	wide.Shares = []*v1.JobShare{{Node: "n1", Cpus: 1, Memory: wide.Memory, Named: gpus}, {Node: "n2", Cpus: 1, Memory: wide.Memory, Named: gpus}}
 	wide.Restarts, wide.Usage = 1, &v1.Usage{UserMicros: 3700e6, SystemMicros: 2500e3, PeakMemory: 900 << 20}
-	wide.EarlierAttempts = []*v1.Job{{State: job.Requeued, Node: "n3", Started: ago(3 * hour), Ended: ago(3*hour - 20)}}
+	wide.EarlierAttempts = []*v1.Job{{State: job.Requeued, Node: "n3", Started: ago(3 * cmdline.Hour), Ended: ago(3*cmdline.Hour - 20)}}
 	wide.Steps = []*v1.JobStep{
-		{Name: "prepare", Tasks: 1, Cpus: 1, Started: ago(3 * hour), Ended: ago(3*hour - 5)},
-		{Attempt: 1, Name: "solve", Tasks: 2, Cpus: 2, Shares: []uint32{0, 1}, Started: ago(2 * hour), Ended: ago(2*hour - 40), ExitCode: 3, Usage: &v1.Usage{UserMicros: 70e6, PeakMemory: 5 << 20}},
-		{Attempt: 1, Number: 1, Name: "plot", Tasks: 1, Cpus: 1, Shares: []uint32{1}, Started: ago(hour + 30)},
+		{Name: "prepare", Tasks: 1, Cpus: 1, Started: ago(3 * cmdline.Hour), Ended: ago(3*cmdline.Hour - 5)},
+		{Attempt: 1, Name: "solve", Tasks: 2, Cpus: 2, Shares: []uint32{0, 1}, Started: ago(2 * cmdline.Hour), Ended: ago(2*cmdline.Hour - 40), ExitCode: 3, Usage: &v1.Usage{UserMicros: 70e6, PeakMemory: 5 << 20}},
+		{Attempt: 1, Number: 1, Name: "plot", Tasks: 1, Cpus: 1, Shares: []uint32{1}, Started: ago(cmdline.Hour + 30)},
 	}
 	jobs[4].Usage = &v1.Usage{UserMicros: 59e6, PeakMemory: 100 << 20}
-	jobs[5].Priority, jobs[5].ExpectedStart = 1200, ago(-hour)
+	jobs[5].Priority, jobs[5].ExpectedStart = 1200, ago(-cmdline.Hour)
 	return jobs
 }
 
@@ -179,11 +190,11 @@ func (a *recordingAgent) ListPartitions(context.Context, *v1.ListPartitionsReque
 		n.Cpus, n.Memory, n.Labels = 4, 8<<30, map[string]string{"node": n.Name, "pool": "batch"}
 	}
 	return &v1.ListPartitionsResponse{Cluster: "prod", Caller: &v1.User{Name: "ada", Herds: []string{"lab", "course"}}, Partitions: []*v1.PartitionNodes{
-		{Partition: &v1.Partition{Name: "batch", IsDefault: true, MaxTimeSeconds: 2 * day, MemoryPerCpu: 1 << 30}, Nodes: nodes},
+		{Partition: &v1.Partition{Name: "batch", IsDefault: true, MaxTimeSeconds: 2 * cmdline.Day, MemoryPerCpu: 1 << 30}, Nodes: nodes},
 		{Partition: &v1.Partition{Name: "debug"}, Nodes: nodes[:1]},
 		{Partition: &v1.Partition{Name: "empty"}},
 	}, Accounts: []*v1.JobAccount{{Name: "lab", Qos: []string{"short", "spot"}}}, Qos: []*v1.QOS{
-		{Name: "short", MaxTimeSeconds: hour, MaxJobsPerUser: 2, MaxPerUser: &v1.Resources{MilliCpu: 8000, Named: map[string]int64{"gpu": 4}}},
+		{Name: "short", MaxTimeSeconds: cmdline.Hour, MaxJobsPerUser: 2, MaxPerUser: &v1.Resources{MilliCpu: 8000, Named: map[string]int64{"gpu": 4}}},
 		{Name: "spot", Class: &v1.JobClass{Preempt: "requeue", GraceSeconds: 120}},
 	}}, nil
 }

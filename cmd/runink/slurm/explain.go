@@ -7,6 +7,7 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 )
 
 // shownReasons bounds the nodes in an explanation. Its summary counts all of them.
@@ -17,7 +18,7 @@ func PrintExplanation(w io.Writer, e *v1.ExplainJobResponse, now time.Time) {
 	fmt.Fprintf(w, "Why:      %s\nNeeds:    %s\n", printable(e.Summary), e.Remedy)
 	if e.ExpectedStart != nil {
 		at := e.ExpectedStart.AsTime().In(now.Location())
-		fmt.Fprintf(w, "Expected: %s, in %s\n", at.Format(timeLayout), max(0, at.Sub(now)).Round(time.Second))
+		fmt.Fprintf(w, "Expected: %s, in %s\n", at.Format(cmdline.TimeLayout), max(0, at.Sub(now)).Round(time.Second))
 	} else if e.Priority != nil {
 		fmt.Fprintln(w, "Expected: unknown; it waits for work without a time limit, for a change by an operator, or behind too many jobs")
 	}

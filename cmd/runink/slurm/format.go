@@ -6,16 +6,18 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 )
 
 // readWidth reads [.][WIDTH] and returns the rest.
 func (c *column[T]) readWidth(text string) (string, error) {
 	text, c.right = strings.CutPrefix(strings.TrimPrefix(text, "-"), ".")
 	text, c.fit = strings.CutPrefix(text, "#")
-	number, rest := cutNumber(text)
+	number, rest := cmdline.CutNumber(text)
 	width, err := strconv.ParseUint(cmp.Or(number, "0"), 10, 16)
 	if c.width = int(width); err != nil {
-		return "", invalid("the width %s is too large", number)
+		return "", cmdline.Invalid("the width %s is too large", number)
 	}
 	return rest, nil
 }
@@ -26,7 +28,7 @@ func byLetter[T any](fields []field[T], text string) (field[T], error) {
 			return f, nil
 		}
 	}
-	return field[T]{}, unsupported(fmt.Sprintf("the field %q", text)).WithHint("--helpformat lists the fields")
+	return field[T]{}, cmdline.Unsupported(fmt.Sprintf("the field %q", text)).WithHint("--helpformat lists the fields")
 }
 
 // byName finds a field by its name in any case, or else the first that begins so.
@@ -54,7 +56,7 @@ func parseFormat[T any](fields []field[T], format string) (columns []column[T], 
 	}
 	parts := strings.Split(format, "%")
 	if len(parts) == 1 {
-		return nil, invalid("the format %q has no field", format).WithHint("write fields with %%, or give their names to --Format")
+		return nil, cmdline.Invalid("the format %q has no field", format).WithHint("write fields with %%, or give their names to --Format")
 	}
 	for _, part := range parts[1:] {
 		var c column[T]
@@ -73,10 +75,10 @@ func parseFormat[T any](fields []field[T], format string) (columns []column[T], 
 
 // chooseColumns applies --Format, such as "jobid:.10,name", or --format, or else the default format.
 func chooseColumns[T any](o *options, fields []field[T], format string) (columns []column[T], err error) {
-	if !o.overrides("Format", "format") {
-		return parseFormat(fields, cmp.Or(o.text("format"), format))
+	if !o.Overrides("Format", "format") {
+		return parseFormat(fields, cmp.Or(o.Text("format"), format))
 	}
-	for item := range strings.SplitSeq(strings.TrimSuffix(o.text("Format"), ","), ",") {
+	for item := range strings.SplitSeq(strings.TrimSuffix(o.Text("Format"), ","), ",") {
 		c := column[T]{width: 20}
 		name, width, sized := strings.Cut(item, ":")
 		if c.field, err = byName(fields, name); err == nil && sized {

@@ -11,7 +11,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/notation"
 )
 
 // null is Slurm's word for a text that is not set.
@@ -42,7 +44,7 @@ func (p *process) elapsed(j *v1.Job) int64 {
 	if j.Started == nil || j.State == job.Pending {
 		return 0
 	}
-	return max(0, cmp.Or(j.Ended.GetSeconds(), p.now.Unix())-j.Started.Seconds)
+	return max(0, cmp.Or(j.Ended.GetSeconds(), p.Now.Unix())-j.Started.Seconds)
 }
 
 // expectedStart returns when a job started, the scheduler's estimate, or the job's begin time if it waits for that.
@@ -65,17 +67,17 @@ func (p *process) timeText(t *timestamppb.Timestamp, unset string) string {
 	switch {
 	case t == nil:
 		return unset
-	case p.getenv("SLURM_TIME_FORMAT") == "%s":
+	case p.Getenv("SLURM_TIME_FORMAT") == "%s":
 		return decimal(t.Seconds)
 	}
-	return time.Unix(t.Seconds, 0).In(p.now.Location()).Format(timeLayout)
+	return time.Unix(t.Seconds, 0).In(p.Now.Location()).Format(cmdline.TimeLayout)
 }
 
 // longDuration returns [D-]HH:MM:SS.
 func longDuration(seconds int64) string {
-	text := fmt.Sprintf("%02d:%02d:%02d", seconds%day/hour, seconds%hour/minute, seconds%minute)
-	if seconds >= day {
-		return decimal(seconds/day) + "-" + text
+	text := fmt.Sprintf("%02d:%02d:%02d", seconds%cmdline.Day/cmdline.Hour, seconds%cmdline.Hour/cmdline.Minute, seconds%cmdline.Minute)
+	if seconds >= cmdline.Day {
+		return decimal(seconds/cmdline.Day) + "-" + text
 	}
 	return text
 }
@@ -103,8 +105,8 @@ func memoryText(bytes int64) string {
 
 // memoryFormat applies --noconvert and --units.
 func memoryFormat(o *options) func(int64) string {
-	unit := strings.ToUpper(o.choice("units", "k", "m", "g", "t"))
-	if unit == "" && !o.has("noconvert") {
+	unit := strings.ToUpper(o.Choice("units", "k", "m", "g", "t"))
+	if unit == "" && !o.Has("noconvert") {
 		return memoryText
 	}
 	unit = cmp.Or(unit, "M")
@@ -118,7 +120,7 @@ func nodeList(j *v1.Job) string {
 	if len(j.Shares) <= 1 {
 		return j.Node
 	}
-	return compressHosts(job.Nodes(j))
+	return notation.CompressHosts(job.Nodes(j))
 }
 
 func nodeCount(j *v1.Job) int { return max(1, len(j.Shares)) }

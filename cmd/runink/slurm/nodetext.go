@@ -2,10 +2,13 @@ package slurm
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
+	"github.com/runink/runink/internal/job/notation"
 )
 
 const nodeReady = "ready"
@@ -63,5 +66,30 @@ func nodeNames(group *v1.PartitionNodes) string {
 		names = append(names, n.Name)
 	}
 	slices.SortFunc(names, compareNatural)
-	return compressHosts(names)
+	return notation.CompressHosts(names)
+}
+
+// gresText returns the resources of a node as sinfo prints them, such as fpga:1,gpu:h100:2.
+func gresText(named map[string]int64) string {
+	typed := cmdline.CountGPUs(named) - named["gpu"]
+	shown := map[string]int64{}
+	for name, count := range named {
+		if (name != "gpu" || count > typed) && !strings.HasPrefix(name, "licence/") {
+			shown[name] = count
+		}
+	}
+	if len(shown) == 0 {
+		return null
+	}
+	return strings.ReplaceAll(requestText(shown), "gres:", "")
+}
+
+// namedText returns the resources of a node as the end of a TRES list, such as ",gres/gpu=2".
+func namedText(named map[string]int64) (text string) {
+	for _, name := range slices.Sorted(maps.Keys(named)) {
+		if !strings.HasPrefix(name, "licence/") {
+			text += "," + resourceName(name) + "=" + decimal(named[name])
+		}
+	}
+	return text
 }

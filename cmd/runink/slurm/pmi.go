@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 )
 
 // longestPMIValue is the longest value of the store.
@@ -93,7 +94,7 @@ func (s *pmiServer) answer(rank int32, line string) (string, error) {
 	switch words["cmd"] {
 	case "init":
 		if words["pmi_version"] != "1" {
-			return "", unsupported("PMI version " + words["pmi_version"])
+			return "", cmdline.Unsupported("PMI version " + words["pmi_version"])
 		}
 		s.active[rank].Store(true)
 		return "response_to_init pmi_version=1 pmi_subversion=1 rc=0", nil
@@ -119,5 +120,5 @@ func (s *pmiServer) answer(rank int32, line string) (string, error) {
 	case "abort":
 		return "", errors.New("a task has called MPI_Abort with code " + words["exitcode"])
 	}
-	return "", unsupported(fmt.Sprintf("the PMI request %.40q", line))
+	return "", cmdline.Unsupported(fmt.Sprintf("the PMI request %.40q", line))
 }

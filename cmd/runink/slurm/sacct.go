@@ -10,19 +10,21 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/notation"
 )
 
 func sacctCommand() command {
 	return command{
 		usage: "[OPTION]...\nList jobs, including those that have ended. Example: sacct -j 12 -o JobID,State,Elapsed",
 		run:   (*process).sacct,
-		options: syntax{
-			built: `account|accounts|A= allclusters|L allocations|X allusers|a array brief|b clusters|cluster|M= delimiter= duplicates|D endtime|E=
+		options: cmdline.Syntax{
+			Built: `account|accounts|A= allclusters|L allocations|X allusers|a array brief|b clusters|cluster|M= delimiter= duplicates|D endtime|E=
 				format|fields|o=$SACCT_FORMAT helpformat|e jobs|j= local long|l name= noconvert nodelist|N= noheader|n parsable|p parsable2|P
 				partition|r= qos|q= starttime|S= states|state|s= units= user|uid|u= help|h`,
-			tuning: `use-local-uid verbose|v whole-hetjob?`,
-			refused: `associations|x= batch-script|B completion|c constraints|C= env-vars federation file|f= flags|F= group|gid|g= json?
+			Tuning: `use-local-uid verbose|v whole-hetjob?`,
+			Refused: `associations|x= batch-script|B completion|c constraints|C= env-vars federation file|f= flags|F= group|gid|g= json?
 				ncpus|I= nnodes|i= reason|R= timelimit-max|K= timelimit-min|k= truncate|T wckeys|W= yaml?`,
 		},
 	}
@@ -30,19 +32,19 @@ func sacctCommand() command {
 
 func (p *process) sacct(ctx context.Context, o *options, args []string) error {
 	fields, widths := p.accountFields(o)
-	if o.has("helpformat") {
+	if o.Has("helpformat") {
 		printFields(p, fields)
 		return nil
 	}
 	format := "JobID,JobName,Partition,Account,AllocCPUS,State,ExitCode"
-	if o.has("brief") {
+	if o.Has("brief") {
 		format = "JobID,State,ExitCode"
-	} else if o.has("long") {
+	} else if o.Has("long") {
 		format = "JobID,JobIDRaw,JobName,Partition,MaxRSS,TotalCPU,NTasks,AllocCPUS,Elapsed,State,ExitCode,ReqMem,ReqTRES,AllocTRES"
 	}
 	columns, formatErr := accountColumns(o, fields, widths, format)
 	s, err := p.selection(o, nil)
-	if err := cmp.Or(noArguments(args), formatErr, err, p.checkCluster(ctx, o)); err != nil {
+	if err := cmp.Or(noArguments(args), formatErr, err, p.CheckCluster(ctx, o)); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(columns, func(c column[accountRow]) bool { return c.name == "Cluster" }) {
@@ -50,14 +52,14 @@ func (p *process) sacct(ctx context.Context, o *options, args []string) error {
 		if err != nil {
 			return err
 		}
-		p.cluster = site.Cluster
+		p.Cluster = site.Cluster
 	}
-	if len(s.refs) == 0 && !o.has("user") && !o.has("allusers") {
+	if len(s.refs) == 0 && !o.Has("user") && !o.Has("allusers") {
 		s.users = []string{decimal(p.uid)}
 	}
 	s.details = true
 	jobs, err := p.accountedJobs(ctx, o, s)
-	if err == nil && o.has("array") {
+	if err == nil && o.Has("array") {
 		jobs, err = expandArrays(jobs)
 	}
 	if err != nil {
@@ -65,9 +67,9 @@ func (p *process) sacct(ctx context.Context, o *options, args []string) error {
 	}
 	var rows []accountRow
 	for _, j := range jobs {
-		for _, attempt := range attempts(j, o.has("duplicates")) {
+		for _, attempt := range attempts(j, o.Has("duplicates")) {
 			for _, r := range accountRows(attempt) {
-				if (r.isJob() || !o.has("allocations")) && !s.excludes(attempt) && s.hasLine(r) {
+				if (r.isJob() || !o.Has("allocations")) && !s.excludes(attempt) && s.hasLine(r) {
 					rows = append(rows, r)
 				}
 			}
@@ -94,31 +96,31 @@ func (s selection) hasLine(r accountRow) bool {
 
 // accountedJobs returns the jobs of sacct's period, which begins at midnight unless ids are given.
 func (p *process) accountedJobs(ctx context.Context, o *options, s selection) ([]*v1.Job, error) {
-	parse := func(text string) (time.Time, error) { return parseTime(text, p.now, false) }
-	if s.until = value(o, "endtime", parse); o.has("endtime") {
+	parse := func(text string) (time.Time, error) { return cmdline.ParseTime(text, p.Now, false) }
+	if s.until = cmdline.Value(o, "endtime", parse); o.Has("endtime") {
 		s.until = s.until.Add(time.Second - 1) // times are shown in whole seconds
 	}
-	if s.since = value(o, "starttime", parse); len(s.refs) == 0 && !o.has("starttime") {
-		s.since = time.Date(p.now.Year(), p.now.Month(), p.now.Day(), 0, 0, 0, 0, p.now.Location())
+	if s.since = cmdline.Value(o, "starttime", parse); len(s.refs) == 0 && !o.Has("starttime") {
+		s.since = time.Date(p.Now.Year(), p.Now.Month(), p.Now.Day(), 0, 0, 0, 0, p.Now.Location())
 	}
-	if o.has("endtime") && s.until.Before(s.since) {
-		o.fail("endtime", invalid("it is before the start time, %s", s.since.Format(timeLayout)).WithHint("give an earlier --starttime"))
+	if o.Has("endtime") && s.until.Before(s.since) {
+		o.Fail("endtime", cmdline.Invalid("it is before the start time, %s", s.since.Format(cmdline.TimeLayout)).WithHint("give an earlier --starttime"))
 	}
-	if o.err != nil {
-		return nil, o.err
+	if o.Err != nil {
+		return nil, o.Err
 	}
 	jobs, err := p.fetch(ctx, s)
 	slices.SortStableFunc(jobs, func(a, b *v1.Job) int {
 		return cmp.Or(cmp.Compare(cmp.Or(a.ArrayId, a.Id), cmp.Or(b.ArrayId, b.Id)), compareNatural(a.Indexes, b.Indexes))
 	})
 	return slices.DeleteFunc(jobs, func(j *v1.Job) bool {
-		return j.Ended != nil && j.Ended.Seconds < s.since.Unix() || o.has("endtime") && j.Submitted.GetSeconds() > s.until.Unix()
+		return j.Ended != nil && j.Ended.Seconds < s.since.Unix() || o.Has("endtime") && j.Submitted.GetSeconds() > s.until.Unix()
 	}), err
 }
 
 // accountColumns reads a format such as JobID,State%30. A negative width aligns to the left.
 func accountColumns[T any](o *options, fields []field[T], widths map[string]int, format string) (columns []column[T], err error) {
-	for _, item := range splitList(cmp.Or(strings.Join(o.all["format"], ","), format)) {
+	for _, item := range notation.SplitList(cmp.Or(strings.Join(o.All("format"), ","), format)) {
 		name, size, _ := strings.Cut(item, "%")
 		if strings.EqualFold(name, "all") {
 			for _, f := range fields {
@@ -134,7 +136,7 @@ func accountColumns[T any](o *options, fields []field[T], widths map[string]int,
 		}
 		width, err := strconv.ParseInt(cmp.Or(size, decimal(widths[f.name])), 10, 16)
 		if err != nil {
-			return nil, invalid("--format: %q is not a width", size)
+			return nil, cmdline.Invalid("--format: %q is not a width", size)
 		}
 		columns = append(columns, column[T]{field: f, width: int(max(width, -width)), right: width > 0})
 	}
@@ -143,9 +145,9 @@ func accountColumns[T any](o *options, fields []field[T], widths map[string]int,
 
 func printAccounts[T any](p *process, o *options, columns []column[T], rows []T) {
 	noticeUnrecorded(p, columns)
-	separator, parsable := " ", o.has("parsable") || o.has("parsable2")
+	separator, parsable := " ", o.Has("parsable") || o.Has("parsable2")
 	if parsable {
-		separator = cmp.Or(o.text("delimiter"), "|")
+		separator = cmp.Or(o.Text("delimiter"), "|")
 	}
 	line := func(mark string, text func(column[T]) string) {
 		cells := make([]string, len(columns), len(columns)+1)
@@ -154,12 +156,12 @@ func printAccounts[T any](p *process, o *options, columns []column[T], rows []T)
 				cells[i] = c.pad(cells[i], mark)
 			}
 		}
-		if !o.overrides("parsable2", "parsable") {
+		if !o.Overrides("parsable2", "parsable") {
 			cells = append(cells, "")
 		}
-		fmt.Fprintln(p.stdout, strings.Join(cells, separator))
+		fmt.Fprintln(p.Stdout, strings.Join(cells, separator))
 	}
-	if !o.has("noheader") {
+	if !o.Has("noheader") {
 		line("", func(c column[T]) string { return c.name })
 		if !parsable {
 			line("", func(c column[T]) string { return strings.Repeat("-", c.width) })

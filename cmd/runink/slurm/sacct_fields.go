@@ -6,7 +6,9 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/notation"
 )
 
 // accountRow is the line of a job, of its script, which Slurm calls the step batch, or of a step of srun.
@@ -129,10 +131,10 @@ func (r accountRow) cpuMicros() int64 {
 // cpuText returns MM:SS.mmm below an hour, as Slurm does.
 func cpuText(micros int64) string {
 	seconds := micros / 1e6
-	if micros == 0 || seconds >= hour {
+	if micros == 0 || seconds >= cmdline.Hour {
 		return longDuration(seconds)
 	}
-	return fmt.Sprintf("%02d:%02d.%03d", seconds/minute, seconds%minute, micros%1e6/1e3)
+	return fmt.Sprintf("%02d:%02d.%03d", seconds/cmdline.Minute, seconds%cmdline.Minute, micros%1e6/1e3)
 }
 
 // accountFields returns the fields of sacct and sstat with their default widths.
@@ -151,14 +153,14 @@ func (p *process) accountFields(o *options) (fields []field[accountRow], widths 
 			return text(r)
 		})
 	}
-	minutes := func(seconds int64) string { return decimal(seconds / minute) }
+	minutes := func(seconds int64) string { return decimal(seconds / cmdline.Minute) }
 	add("JobID", -12, func(r accountRow) string { return jobID(r.Job) + r.suffix() })
 	add("JobIDRaw", -12, func(r accountRow) string { return decimal(r.Id) + r.suffix() })
 	add("JobName", 10, func(r accountRow) string { return of(r, r.Spec.Name, "batch", r.step.GetName()) })
 	addForJob("User", 9, func(r accountRow) string { return r.User })
 	addForJob("UID", 6, func(r accountRow) string { return decimal(r.Uid) })
 	add("Account", 10, func(r accountRow) string { return r.Spec.Herd })
-	add("Cluster", 10, func(accountRow) string { return p.cluster })
+	add("Cluster", 10, func(accountRow) string { return p.Cluster })
 	addForJob("Partition", 10, func(r accountRow) string { return r.Spec.Partition })
 	addForJob("QOS", 10, func(r accountRow) string { return r.Spec.Qos })
 	addForJob("Reservation", 20, func(r accountRow) string { return r.Spec.Reservation })
@@ -189,7 +191,7 @@ func (p *process) accountFields(o *options) (fields []field[accountRow], widths 
 	add("NNodes ReqNodes AllocNodes", 8, func(r accountRow) string { return decimal(of(r, nodeCount(r.Job), 1, len(r.stepNodes()))) })
 	add("NTasks", 8, func(r accountRow) string { return of(r, "", "1", decimal(r.step.GetTasks())) })
 	add("NodeList", 15, func(r accountRow) string {
-		return cmp.Or(of(r, nodeList(r.Job), r.Node, compressHosts(r.stepNodes())), "None assigned")
+		return cmp.Or(of(r, nodeList(r.Job), r.Node, notation.CompressHosts(r.stepNodes())), "None assigned")
 	})
 	addForJob("ReqMem", 10, func(r accountRow) string { return memory(job.Total(r.Job).Memory) })
 	addForJob("ReqTRES", 10, func(r accountRow) string { return resourceText(r.Job, memory) })
@@ -209,11 +211,11 @@ func (p *process) accountFields(o *options) (fields []field[accountRow], widths 
 	})
 	add("MaxRSS", 10, func(r accountRow) string {
 		switch peak := r.used().GetPeakMemory(); {
-		case peak == 0 || r.isJob() && !o.has("allocations"): // scripts expect it on the lines of steps
+		case peak == 0 || r.isJob() && !o.Has("allocations"): // scripts expect it on the lines of steps
 			return ""
-		case o.has("units"):
+		case o.Has("units"):
 			return memory(peak)
-		case o.has("noconvert"):
+		case o.Has("noconvert"):
 			return decimal(peak)
 		default:
 			return decimal(peak>>10) + "K"

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
+	"github.com/runink/runink/internal/job/notation"
 )
 
 const sacctmgrVerbs = "list user|associations [NAME] [withassoc] [format=FIELD,...], or list qos [NAME] [format=FIELD,...]"
@@ -16,7 +18,7 @@ func sacctmgrCommand() command {
 	return command{
 		usage:   "[OPTION]... " + sacctmgrVerbs + "\nList your accounts. Example: sacctmgr -n -s list user $USER format=account%20",
 		run:     (*process).sacctmgr,
-		options: syntax{built: `associations|s noheader|n parsable|p parsable2|P readonly|r help|h`, tuning: `immediate|i quiet|Q verbose|v`, refused: `json? yaml?`},
+		options: cmdline.Syntax{Built: `associations|s noheader|n parsable|p parsable2|P readonly|r help|h`, Tuning: `immediate|i quiet|Q verbose|v`, Refused: `json? yaml?`},
 	}
 }
 
@@ -26,7 +28,7 @@ func (p *process) sacctmgr(ctx context.Context, o *options, args []string) error
 		return at < len(args) && len(args[at]) >= 2 && strings.HasPrefix(word, strings.ToLower(args[at]))
 	}
 	if !is(0, "list") && !is(0, "show") || !is(1, "users") && !is(1, "associations") && !is(1, "qos") {
-		return unsupported("sacctmgr "+strings.Join(args[:min(2, len(args))], " ")).
+		return cmdline.Unsupported("sacctmgr "+strings.Join(args[:min(2, len(args))], " ")).
 			WithHint("use %s; operators change users and accounts with `runink user` and `runink herd`", sacctmgrVerbs)
 	}
 	site, err := p.site(ctx)
@@ -41,7 +43,7 @@ func (p *process) sacctmgr(ctx context.Context, o *options, args []string) error
 		qos[a.Name] = a.Qos
 	}
 	qosOf := func(r accountRow) string { return cmp.Or(strings.Join(qos[r.Spec.Herd], ","), "normal") }
-	me, each, format := site.Caller, o.has("associations") || is(1, "associations"), ""
+	me, each, format := site.Caller, o.Has("associations") || is(1, "associations"), ""
 	for _, arg := range args[2:] {
 		switch key, value, assigns := strings.Cut(arg, "="); {
 		case strings.EqualFold(arg, "where"):
@@ -51,9 +53,9 @@ func (p *process) sacctmgr(ctx context.Context, o *options, args []string) error
 			format = value
 		case assigns && strings.EqualFold(key, "cluster") && value == site.Cluster:
 		case assigns && !slices.Contains([]string{"user", "users", "name", "names"}, strings.ToLower(key)):
-			return unsupported("the condition "+arg).WithHint("use %s", sacctmgrVerbs)
+			return cmdline.Unsupported("the condition "+arg).WithHint("use %s", sacctmgrVerbs)
 		case cmp.Or(value, key) != me.GetName():
-			return unsupported("the accounts of other users in sacctmgr").WithHint("operators list them with `runink user list`")
+			return cmdline.Unsupported("the accounts of other users in sacctmgr").WithHint("operators list them with `runink user list`")
 		}
 	}
 	fields := []field[accountRow]{
@@ -68,7 +70,7 @@ func (p *process) sacctmgr(ctx context.Context, o *options, args []string) error
 	widths := map[string]int{"Cluster": 10, "User": 10, "Account": 10, "DefaultAccount": 14, "Partition": 10, "QOS": 20, "DefaultQOS": 10}
 	columns, err := accountColumns(o, fields, widths, cmp.Or(format, "Cluster,User,Account,DefaultAccount"))
 	if err != nil {
-		return invalid("%w", err).WithHint("format=all shows the fields")
+		return cmdline.Invalid("%w", err).WithHint("format=all shows the fields")
 	}
 	var rows []accountRow
 	for i, herd := range me.GetHerds() {
@@ -89,9 +91,9 @@ func (p *process) listQOS(o *options, all []*v1.QOS, args []string) error {
 		case assigns && strings.EqualFold(key, "format"):
 			format = value
 		case assigns && !strings.EqualFold(key, "name") && !strings.EqualFold(key, "names"):
-			return unsupported("the condition "+arg).WithHint("use %s", sacctmgrVerbs)
+			return cmdline.Unsupported("the condition "+arg).WithHint("use %s", sacctmgrVerbs)
 		default:
-			all = slices.DeleteFunc(all, func(q *v1.QOS) bool { return !slices.Contains(splitList(cmp.Or(value, key)), q.Name) })
+			all = slices.DeleteFunc(all, func(q *v1.QOS) bool { return !slices.Contains(notation.SplitList(cmp.Or(value, key)), q.Name) })
 		}
 	}
 	ifSet := func(n int64, text func(int64) string) string {
@@ -121,7 +123,7 @@ func (p *process) listQOS(o *options, all []*v1.QOS, args []string) error {
 	widths := map[string]int{"Name": 10, "Priority": 10, "GraceTime": 10, "PreemptMode": 11, "GrpTRES": 20, "MaxWall": 11, "MaxTRESPU": 20, "MaxJobsPU": 9}
 	columns, err := accountColumns(o, fields, widths, strings.ReplaceAll(strings.ToLower(format), "peruser", "pu"))
 	if err != nil {
-		return invalid("%w", err).WithHint("format=all shows the fields")
+		return cmdline.Invalid("%w", err).WithHint("format=all shows the fields")
 	}
 	printAccounts(p, o, columns, all)
 	return nil

@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/runink/runink/cmd/runink/jobcall"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -20,11 +21,11 @@ func sallocCommand() command {
 	return command{
 		usage: "[OPTION]... [PROGRAM [ARGUMENT]...]\nAllocate nodes while a program or shell runs here. Example: salloc -N 2 -t 30",
 		run:   (*process).salloc, usageCode: 255,
-		options: syntax{
-			inOrder: true,
-			built:   allocationOptions + shapeOptions + `chdir|D= cpus-per-task|c= kill-command|K?`,
-			tuning:  tuningOptions + `bell distribution|m= no-bell wait-all-nodes=`,
-			refused: refusedOptions + `x11? no-shell overcommit|O`,
+		options: cmdline.Syntax{
+			InOrder: true,
+			Built:   allocationOptions + shapeOptions + `chdir|D= cpus-per-task|c= kill-command|K?`,
+			Tuning:  cmdline.TuningOptions + `bell distribution|m= no-bell wait-all-nodes=`,
+			Refused: cmdline.RefusedOptions + `x11? no-shell overcommit|O`,
 		},
 	}
 }
@@ -35,14 +36,14 @@ func (p *process) salloc(ctx context.Context, o *options, args []string) error {
 		return errs.Wrap("find the current folder", err)
 	}
 	spec, onRevocation := p.jobSpec(o, dir), syscall.SIGTERM
-	if o.text("kill-command") != "" {
-		onRevocation = syscall.Signal(value(o, "kill-command", parseSignal))
+	if o.Text("kill-command") != "" {
+		onRevocation = syscall.Signal(cmdline.Value(o, "kill-command", cmdline.ParseSignal))
 	}
-	if o.err != nil {
-		return o.err
+	if o.Err != nil {
+		return o.Err
 	}
 	if len(args) == 0 {
-		args, spec.Name = []string{cmp.Or(p.getenv("SHELL"), "/bin/sh")}, cmp.Or(spec.Name, "interactive")
+		args, spec.Name = []string{cmp.Or(p.Getenv("SHELL"), "/bin/sh")}, cmp.Or(spec.Name, "interactive")
 	}
 	spec.Name = cmp.Or(spec.Name, stepName(args))
 	cmd := exec.Command(args[0], args[1:]...)
@@ -54,12 +55,12 @@ func (p *process) salloc(ctx context.Context, o *options, args []string) error {
 		return err
 	}
 	a.say("Granted job allocation %d", a.id)
-	cmd.Env = slices.Clone(p.env)
-	if p.getenv("SLURM_JOB_ID") != "" { // the variables of the surrounding job do not describe this one
+	cmd.Env = slices.Clone(p.Env)
+	if p.Getenv("SLURM_JOB_ID") != "" { // the variables of the surrounding job do not describe this one
 		cmd.Env = slices.DeleteFunc(cmd.Env, func(e string) bool { return strings.HasPrefix(e, "SLURM_") })
 	}
 	cmd.Env = append(slices.Concat(cmd.Env, a.variables), "SLURM_SUBMIT_DIR="+a.submitDir, "SLURM_SUBMIT_HOST="+a.submitHost)
-	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = spec.WorkDir, p.stdin, p.rawStdout, p.rawStderr
+	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = spec.WorkDir, p.Stdin, p.rawStdout, p.rawStderr
 	err = a.runCommand(cmd, onRevocation)
 	a.say("Relinquishing job allocation %d", a.id)
 	return a.release(ctx, err)
@@ -77,7 +78,7 @@ func (a *allocation) runCommand(cmd *exec.Cmd, onRevocation syscall.Signal) erro
 	go func() { ended <- cmd.Wait() }()
 	pass := func(sig os.Signal) {
 		if err := cmd.Process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
-			a.report(err)
+			a.Report(err)
 		}
 	}
 	for revoked := a.over; ; {
@@ -88,14 +89,14 @@ func (a *allocation) runCommand(cmd *exec.Cmd, onRevocation syscall.Signal) erro
 			}
 		case <-revoked:
 			revoked = nil
-			fmt.Fprintf(a.stderr, "%s: Job allocation %d has been revoked.\n", a.name, a.id)
-			if a.o.has("kill-command") {
+			fmt.Fprintf(a.Stderr, "%s: Job allocation %d has been revoked.\n", a.Name, a.id)
+			if a.o.Has("kill-command") {
 				pass(onRevocation)
 			}
 		case err := <-ended:
 			if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 				status := exit.Sys().(syscall.WaitStatus)
-				return exitCode(jobcall.Code(int32(status.ExitStatus()), int32(max(0, status.Signal()))))
+				return cmdline.ExitCode(jobcall.Code(int32(status.ExitStatus()), int32(max(0, status.Signal()))))
 			}
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/jobcall"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
 )
@@ -46,17 +47,17 @@ type allocation struct {
 
 // enter calls a job through the host's agent.
 func (p *process) enter(ctx context.Context, open *v1.StepOpen, notice func(string)) (*jobcall.Call, *v1.StepOutput, error) {
-	if _, err := os.Stat(p.socket); err != nil {
+	if _, err := os.Stat(p.Socket); err != nil {
 		if _, err := p.site(ctx); err != nil { // it waits for the agent, or says why there is none
 			return nil, nil, err
 		}
 	}
-	return jobcall.Open(ctx, jobcall.Local("unix://"+p.socket), open, notice)
+	return jobcall.Open(ctx, jobcall.Local("unix://"+p.Socket), open, notice)
 }
 
 func (a *allocation) say(format string, args ...any) {
-	if !a.o.has("quiet") {
-		fmt.Fprintf(a.stderr, "%s: %s\n", a.name, fmt.Sprintf(format, args...))
+	if !a.o.Has("quiet") {
+		fmt.Fprintf(a.Stderr, "%s: %s\n", a.Name, fmt.Sprintf(format, args...))
 	}
 }
 
@@ -64,21 +65,21 @@ func (a *allocation) say(format string, args ...any) {
 func (p *process) allocate(ctx context.Context, o *options, spec *v1.JobSpec) (_ *allocation, err error) {
 	a := &allocation{process: p, o: o, end: make(chan *v1.JobEnd, 1), over: make(chan struct{})}
 	within := time.Duration(0)
-	if o.has("immediate") {
+	if o.Has("immediate") {
 		within = noticeAfter
 	}
-	if o.text("immediate") != "" {
-		within = max(within, time.Duration(value(o, "immediate", parseUnsigned))*time.Second)
+	if o.Text("immediate") != "" {
+		within = max(within, time.Duration(cmdline.Value(o, "immediate", parseUnsigned))*time.Second)
 	}
 	var dirErr, hostErr error
 	a.submitDir, dirErr = syscall.Getwd()
 	a.submitHost, hostErr = os.Hostname()
-	if err := cmp.Or(o.err, dirErr, hostErr, p.checkCluster(ctx, o)); err != nil {
+	if err := cmp.Or(o.Err, dirErr, hostErr, p.CheckCluster(ctx, o)); err != nil {
 		return nil, err
 	}
 	spec = proto.CloneOf(spec)
 	spec.Input, spec.Output, spec.Error, spec.NoRequeue = "", os.DevNull, "", true
-	req := &v1.SubmitJobRequest{RequestId: rand.Text(), Spec: spec, Script: &v1.JobScript{Kind: job.KindAllocation, Umask: 0o022}, Hold: o.has("hold")}
+	req := &v1.SubmitJobRequest{RequestId: rand.Text(), Spec: spec, Script: &v1.JobScript{Kind: job.KindAllocation, Umask: 0o022}, Hold: o.Has("hold")}
 	waiting, stop := signal.NotifyContext(ctx, syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM)
 	defer stop()
 	if err := p.call(ctx, func(ctx context.Context, c v1.JobServiceClient) error {
@@ -102,10 +103,10 @@ func (p *process) allocate(ctx context.Context, o *options, spec *v1.JobSpec) (_
 // await waits for the start of the job, however long the cluster is away, and begins to hold it.
 func (a *allocation) await(ctx context.Context, within time.Duration) (*jobcall.Call, error) {
 	told := false
-	for start, pause := time.Now(), backoff(0); ; {
+	for start, pause := time.Now(), cmdline.Backoff(0); ; {
 		jobs, err := a.list(ctx, &v1.ListJobsRequest{Ids: []uint64{a.id}})
 		switch {
-		case transient(err):
+		case cmdline.Transient(err):
 		case err != nil:
 			return nil, err
 		case len(jobs) == 0:
@@ -114,7 +115,7 @@ func (a *allocation) await(ctx context.Context, within time.Duration) (*jobcall.
 			return nil, fmt.Errorf("job allocation %d has been revoked: %s", a.id, cmp.Or(jobs[0].Message, jobs[0].State))
 		case jobs[0].State == job.Running:
 			call, err := a.open(ctx)
-			if errors.Is(err, errs.Conflict) || errors.Is(err, errs.Exhausted) || transient(err) {
+			if errors.Is(err, errs.Conflict) || errors.Is(err, errs.Exhausted) || cmdline.Transient(err) {
 				break // it has ended already, or its node still prepares it
 			}
 			if told && err == nil {
@@ -124,12 +125,12 @@ func (a *allocation) await(ctx context.Context, within time.Duration) (*jobcall.
 		case within > 0 && time.Since(start) > within:
 			return nil, errs.E(errs.Exhausted, "Unable to allocate resources", "Requested nodes are busy")
 		case !told && time.Since(start) > noticeAfter:
-			if told = true; a.name == "salloc" {
+			if told = true; a.Name == "salloc" {
 				a.say("Pending job allocation %d", a.id)
 			}
 			a.say("job %d queued and waiting for resources", a.id)
 		}
-		if err := pause.wait(ctx); err != nil {
+		if err := pause.Wait(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -147,7 +148,7 @@ func (a *allocation) open(ctx context.Context) (*jobcall.Call, error) {
 func (a *allocation) hold(ctx context.Context, call *jobcall.Call) {
 	defer close(a.over)
 	for {
-		if a.lost = a.follow(call); !transient(a.lost) {
+		if a.lost = a.follow(call); !cmdline.Transient(a.lost) {
 			return
 		}
 		if call, a.lost = a.open(ctx); a.lost != nil {
@@ -162,8 +163,8 @@ func (a *allocation) follow(call *jobcall.Call) error {
 	go func() {
 		m, err := call.Recv()
 		for ; err == nil && m.GetJobEnd() == nil; m, err = call.Recv() {
-			if a.name == "salloc" { // srun hears it with its step
-				a.report(errors.New(m.GetNotice()))
+			if a.Name == "salloc" { // srun hears it with its step
+				a.Report(errors.New(m.GetNotice()))
 			}
 		}
 		ended <- err
@@ -180,14 +181,14 @@ func (a *allocation) follow(call *jobcall.Call) error {
 
 // release ends the job with the result of the command, and returns that result.
 func (a *allocation) release(ctx context.Context, result error) error {
-	code, plain := errors.AsType[exitCode](result)
+	code, plain := errors.AsType[cmdline.ExitCode](result)
 	if !plain && result != nil {
 		code = 1
 	}
 	a.end <- &v1.JobEnd{Code: int32(code)}
 	if <-a.over; a.lost != nil && !errors.Is(a.lost, errs.Conflict) {
 		if err := a.cancel(ctx); err != nil {
-			a.report(errs.Wrap(fmt.Sprint("release job ", a.id), err))
+			a.Report(errs.Wrap(fmt.Sprint("release job ", a.id), err))
 		}
 	}
 	return result

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
 )
@@ -18,43 +19,43 @@ func scancelCommand() command {
 	return command{
 		usage: "[OPTION]... [JOB[_INDEX]]...\nCancel jobs, or send them a signal. Example: scancel 12 13_4",
 		run:   (*process).scancel,
-		options: syntax{
-			built: `account|A=$SCANCEL_ACCOUNT batch|b clusters|cluster|M= full|f me name|jobname|n=$SCANCEL_NAME nodelist|w=
+		options: cmdline.Syntax{
+			Built: `account|A=$SCANCEL_ACCOUNT batch|b clusters|cluster|M= full|f me name|jobname|n=$SCANCEL_NAME nodelist|w=
 				partition|p=$SCANCEL_PARTITION quiet|Q signal|s= states|state|t=$SCANCEL_STATE user|u=$SCANCEL_USER help`,
-			tuning:  `ctld hurry|H verbose|v`,
-			refused: `interactive|i$SCANCEL_INTERACTIVE qos|q=$SCANCEL_QOS reservation|R= sibling= wckey=$SCANCEL_WCKEY`,
+			Tuning:  `ctld hurry|H verbose|v`,
+			Refused: `interactive|i$SCANCEL_INTERACTIVE qos|q=$SCANCEL_QOS reservation|R= sibling= wckey=$SCANCEL_WCKEY`,
 		},
 	}
 }
 
 func (p *process) scancel(ctx context.Context, o *options, args []string) error {
-	signal := value(o, "signal", parseSignal)
+	signal := cmdline.Value(o, "signal", cmdline.ParseSignal)
 	s, err := p.selection(o, args)
-	if err := cmp.Or(err, p.checkCluster(ctx, o)); err != nil {
+	if err := cmp.Or(err, p.CheckCluster(ctx, o)); err != nil {
 		return err
 	}
-	selects := slices.ContainsFunc([]string{"account", "me", "name", "nodelist", "partition", "states", "user"}, o.has)
+	selects := slices.ContainsFunc([]string{"account", "me", "name", "nodelist", "partition", "states", "user"}, o.Has)
 	if noSteps(s.refs) != nil {
 		if selects || slices.ContainsFunc(s.refs, func(r reference) bool {
-			return len(r.indexes) > 0 || r.step == "" || strings.Trim(r.step, digits) != ""
+			return len(r.indexes) > 0 || r.step == "" || strings.Trim(r.step, cmdline.Digits) != ""
 		}) {
-			return unsupported("this selection of steps").WithHint("name only steps, as in 12.0; `squeue -o %%A` shows the id of an element")
+			return cmdline.Unsupported("this selection of steps").WithHint("name only steps, as in 12.0; `squeue -o %%A` shows the id of an element")
 		}
-		return p.signalSteps(ctx, s.refs, cmp.Or(signal, int32(syscall.SIGKILL)), o.has("quiet"))
+		return p.signalSteps(ctx, s.refs, cmp.Or(signal, int32(syscall.SIGKILL)), o.Has("quiet"))
 	}
 	req := &v1.ChangeJobRequest{Action: "cancel"}
 	if signal != 0 && signal != int32(syscall.SIGKILL) {
-		req = &v1.ChangeJobRequest{Action: "signal", Signal: signal, ToScript: o.has("batch") || o.has("full"), ToSteps: !o.has("batch") || o.has("full")}
+		req = &v1.ChangeJobRequest{Action: "signal", Signal: signal, ToScript: o.Has("batch") || o.Has("full"), ToSteps: !o.Has("batch") || o.Has("full")}
 	}
 	if selects {
 		if s.refs, err = p.matching(ctx, s, req.Signal != 0); err != nil {
 			return err
 		}
 	} else if len(s.refs) == 0 {
-		return invalid("No job identification provided").WithHint("name job ids, or select jobs with --me, --name or --state")
+		return cmdline.Invalid("No job identification provided").WithHint("name job ids, or select jobs with --me, --name or --state")
 	}
 	return p.change(ctx, req, s.refs, func(err error) bool {
-		return errors.Is(err, errs.NotFound) || o.has("quiet") && errors.Is(err, errs.Conflict)
+		return errors.Is(err, errs.NotFound) || o.Has("quiet") && errors.Is(err, errs.Conflict)
 	})
 }
 
@@ -94,16 +95,16 @@ func (p *process) signalSteps(ctx context.Context, refs []reference, signal int3
 	for _, r := range refs {
 		step, err := parseUnsigned(r.step)
 		if err != nil {
-			return invalid("step %s: %w", r.step, err)
+			return cmdline.Invalid("step %s: %w", r.step, err)
 		}
 		open := &v1.StepOpen{Job: r.id, Purpose: &v1.StepOpen_Signal{Signal: &v1.StepSignal{Step: int32(step), Signal: signal}}}
-		call, _, err := p.enter(ctx, open, func(text string) { p.notice("%s", text) })
+		call, _, err := p.enter(ctx, open, func(text string) { p.Notice("%s", text) })
 		if err == nil {
 			err = call.Close()
 		}
 		if err != nil && !errors.Is(err, errs.NotFound) && (!quiet || !errors.Is(err, errs.Conflict)) {
-			p.report(err)
-			result = exitCode(1)
+			p.Report(err)
+			result = cmdline.ExitCode(1)
 		}
 	}
 	return result
@@ -111,7 +112,7 @@ func (p *process) signalSteps(ctx context.Context, refs []reference, signal int3
 
 func noSteps(refs []reference) error {
 	if slices.ContainsFunc(refs, func(r reference) bool { return r.step != "" }) {
-		return unsupported("changes to a single step").WithHint("name the whole job")
+		return cmdline.Unsupported("changes to a single step").WithHint("name the whole job")
 	}
 	return nil
 }
@@ -125,12 +126,12 @@ func (p *process) change(ctx context.Context, req *v1.ChangeJobRequest, refs []r
 			_, answer = c.Change(ctx, req)
 			return answer
 		})
-		if err != nil && answer == nil || transient(err) {
+		if err != nil && answer == nil || cmdline.Transient(err) {
 			return err // the cluster was not reached
 		}
 		if err != nil && !harmless(err) {
-			p.report(err)
-			result = exitCode(1)
+			p.Report(err)
+			result = cmdline.ExitCode(1)
 		}
 	}
 	return result

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
+	"github.com/runink/runink/internal/job/notation"
 )
 
 const scontrolVerbs = "show job|node|partition|reservation|licenses|config|hostnames|hostlist|hostlistsorted [NAME], " +
@@ -17,16 +19,16 @@ func scontrolCommand() command {
 	return command{
 		usage:   "[OPTION]... COMMAND\nCommands: " + scontrolVerbs + "\nExample: scontrol show job 12",
 		run:     (*process).scontrol,
-		options: syntax{built: `all|a clusters|cluster|M= hide local oneliner|o help|h`, tuning: `details|d future quiet|Q verbose|v`, refused: `federation json? sibling uid|u= yaml?`},
+		options: cmdline.Syntax{Built: `all|a clusters|cluster|M= hide local oneliner|o help|h`, Tuning: `details|d future quiet|Q verbose|v`, Refused: `federation json? sibling uid|u= yaml?`},
 	}
 }
 
 func (p *process) scontrol(ctx context.Context, o *options, args []string) error {
-	if err := p.checkCluster(ctx, o); err != nil {
+	if err := p.CheckCluster(ctx, o); err != nil {
 		return err
 	}
 	if len(args) == 0 {
-		return unsupported("scontrol without a command").WithHint("use %s", scontrolVerbs)
+		return cmdline.Unsupported("scontrol without a command").WithHint("use %s", scontrolVerbs)
 	}
 	verb := strings.ToLower(args[0])
 	switch verb {
@@ -37,7 +39,7 @@ func (p *process) scontrol(ctx context.Context, o *options, args []string) error
 	case "ping":
 		site, err := p.site(ctx)
 		if err == nil {
-			fmt.Fprintf(p.stdout, "Slurmctld(primary) at %s is UP\n", site.Cluster)
+			fmt.Fprintf(p.Stdout, "Slurmctld(primary) at %s is UP\n", site.Cluster)
 		}
 		return err
 	case "explain":
@@ -48,11 +50,11 @@ func (p *process) scontrol(ctx context.Context, o *options, args []string) error
 			return err
 		}
 		if len(refs) == 0 {
-			return invalid("%s needs a job id", verb)
+			return cmdline.Invalid("%s needs a job id", verb)
 		}
 		return p.change(ctx, &v1.ChangeJobRequest{Action: strings.TrimPrefix(verb, "u")}, refs, func(error) bool { return false })
 	}
-	return unsupported("scontrol "+verb).WithHint("use %s", scontrolVerbs)
+	return cmdline.Unsupported("scontrol "+verb).WithHint("use %s", scontrolVerbs)
 }
 
 func (p *process) show(ctx context.Context, o *options, args []string) error {
@@ -72,20 +74,20 @@ func (p *process) show(ctx context.Context, o *options, args []string) error {
 	case is("config"):
 		return p.showConfig(ctx)
 	case !is("hostnames") && !is("hostlistsorted"):
-		return unsupported("scontrol show "+entity).WithHint("use %s", scontrolVerbs)
+		return cmdline.Unsupported("scontrol show "+entity).WithHint("use %s", scontrolVerbs)
 	}
-	hosts, err := parseNodes(cmp.Or(names, p.getenv("SLURM_JOB_NODELIST")))
+	hosts, err := cmdline.ParseNodes(cmp.Or(names, p.Getenv("SLURM_JOB_NODELIST")))
 	switch {
 	case err != nil:
 		return err
 	case len(hosts) == 0:
-		return invalid("the host list is empty").WithHint("give one, such as n[1-3]")
+		return cmdline.Invalid("the host list is empty").WithHint("give one, such as n[1-3]")
 	case is("hostnames"):
-		fmt.Fprintln(p.stdout, strings.Join(hosts, "\n"))
+		fmt.Fprintln(p.Stdout, strings.Join(hosts, "\n"))
 		return nil
 	case !is("hostlist"):
 		slices.SortFunc(hosts, compareNatural)
 	}
-	fmt.Fprintln(p.stdout, compressHosts(hosts))
+	fmt.Fprintln(p.Stdout, notation.CompressHosts(hosts))
 	return nil
 }

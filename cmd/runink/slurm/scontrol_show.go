@@ -8,7 +8,9 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/notation"
 )
 
 // record holds the lines of Key=Value pairs that describe one thing.
@@ -25,10 +27,10 @@ func (r *record) addIfSet(key, text string) {
 }
 
 func (p *process) printRecord(o *options, r record) {
-	if o.has("oneliner") {
-		fmt.Fprintln(p.stdout, strings.Join(r, " "))
+	if o.Has("oneliner") {
+		fmt.Fprintln(p.Stdout, strings.Join(r, " "))
 	} else {
-		fmt.Fprint(p.stdout, strings.Join(r, "\n   "), "\n\n")
+		fmt.Fprint(p.Stdout, strings.Join(r, "\n   "), "\n\n")
 	}
 }
 
@@ -37,12 +39,12 @@ func (p *process) showJobs(ctx context.Context, o *options, ids string) error {
 	if err != nil {
 		return err
 	}
-	jobs, err := p.recentJobs(ctx, selection{refs: refs, since: p.now.Add(-minJobAge)})
+	jobs, err := p.recentJobs(ctx, selection{refs: refs, since: p.Now.Add(-minJobAge)})
 	if err != nil {
 		return err
 	}
 	if len(jobs) == 0 {
-		fmt.Fprintln(p.stdout, "No jobs in the system")
+		fmt.Fprintln(p.Stdout, "No jobs in the system")
 	}
 	for _, j := range jobs {
 		p.printRecord(o, p.jobRecord(j))
@@ -71,7 +73,7 @@ func (p *process) jobRecord(j *v1.Job) (r record) {
 	r.add("SubmitTime=%s EligibleTime=%s", p.timeText(j.Submitted, "Unknown"), p.timeText(j.Eligible, "Unknown"))
 	r.add("StartTime=%s EndTime=%s", p.timeText(expectedStart(j), "Unknown"), p.timeText(expectedEnd(j), "Unknown"))
 	r.add("Partition=%s", s.Partition)
-	r.add("ReqNodeList=%s ExcNodeList=%s", cmp.Or(compressHosts(s.NodeNames), null), cmp.Or(compressHosts(s.ExcludedNodes), null))
+	r.add("ReqNodeList=%s ExcNodeList=%s", cmp.Or(notation.CompressHosts(s.NodeNames), null), cmp.Or(notation.CompressHosts(s.ExcludedNodes), null))
 	r.add("NodeList=%s", cmp.Or(nodeList(j), null))
 	r.addIfSet("BatchHost", j.Node)
 	r.add("NumNodes=%d NumCPUs=%d NumTasks=%d CPUs/Task=%d", nodeCount(j), j.Cpus, max(1, s.Tasks, job.Total(j).Tasks), max(1, s.CpusPerTask))
@@ -101,7 +103,7 @@ func (p *process) jobRecord(j *v1.Job) (r record) {
 }
 
 func (p *process) showNodes(ctx context.Context, o *options, list string) error {
-	names, listErr := expandHosts(list)
+	names, listErr := notation.ExpandHosts(list)
 	site, err := p.site(ctx)
 	if err := cmp.Or(listErr, err); err != nil {
 		return err
@@ -113,7 +115,7 @@ func (p *process) showNodes(ctx context.Context, o *options, list string) error 
 				names = append(names, n.Name)
 			}
 			// Partitions may count CPUs differently. A job sees the count of its own.
-			if nodes[n.Name] == nil || part.Partition.Name == p.getenv("SLURM_JOB_PARTITION") {
+			if nodes[n.Name] == nil || part.Partition.Name == p.Getenv("SLURM_JOB_PARTITION") {
 				nodes[n.Name] = n
 			}
 			partitions[n.Name] = append(partitions[n.Name], part.Partition.Name)
@@ -122,7 +124,7 @@ func (p *process) showNodes(ctx context.Context, o *options, list string) error 
 	for _, name := range names {
 		n := nodes[name]
 		if n == nil {
-			return invalid("Node %s not found", name).WithHint("`sinfo -N` lists the nodes")
+			return cmdline.Invalid("Node %s not found", name).WithHint("`sinfo -N` lists the nodes")
 		}
 		var r record
 		r.add("NodeName=%s", name)
@@ -148,7 +150,7 @@ func (p *process) showPartitions(ctx context.Context, o *options, name string) e
 	}
 	named := slices.DeleteFunc(site.Partitions, func(x *v1.PartitionNodes) bool { return name != "" && x.Partition.Name != name })
 	if name != "" && len(named) == 0 {
-		return invalid("Partition %s not found", name).WithHint("`sinfo` lists the partitions")
+		return cmdline.Invalid("Partition %s not found", name).WithHint("`sinfo` lists the partitions")
 	}
 	for _, x := range named {
 		cpus, isDefault := 0, "NO"
@@ -163,7 +165,7 @@ func (p *process) showPartitions(ctx context.Context, o *options, name string) e
 		part, class := x.Partition, x.Partition.Class
 		r.add("AllowAccounts=%s Default=%s", cmp.Or(strings.Join(part.Herds, ","), "ALL"), isDefault)
 		r.add("DefaultTime=%s GraceTime=%d", strings.Replace(limitText(part.DefaultTimeSeconds, longDuration), "UNLIMITED", "NONE", 1), class.GetGraceSeconds())
-		r.add("MaxNodes=%d MaxTime=%s", cmp.Or(part.MaxNodes, maxNodes), limitText(part.MaxTimeSeconds, longDuration))
+		r.add("MaxNodes=%d MaxTime=%s", cmp.Or(part.MaxNodes, cmdline.MaxNodes), limitText(part.MaxTimeSeconds, longDuration))
 		r.add("Nodes=%s", cmp.Or(nodeNames(x), null))
 		r.add("PriorityJobFactor=%d PriorityTier=%d PreemptMode=%s", class.GetPriority(), class.GetTier(), strings.ToUpper(cmp.Or(class.GetPreempt(), "off")))
 		r.add("State=%s TotalCPUs=%d TotalNodes=%d", strings.ToUpper(availability(x)), cpus, len(x.Nodes))

@@ -10,6 +10,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
+	"github.com/runink/runink/internal/job/notation"
 )
 
 func (p *process) showReservations(ctx context.Context, o *options, name string) error {
@@ -19,14 +21,14 @@ func (p *process) showReservations(ctx context.Context, o *options, name string)
 	}
 	named := slices.DeleteFunc(site.Reservations, func(x *v1.Reservation) bool { return name != "" && x.Name != name })
 	if name != "" && len(named) == 0 {
-		return invalid("Reservation %s not found", name).WithHint("`scontrol show reservations` lists them")
+		return cmdline.Invalid("Reservation %s not found", name).WithHint("`scontrol show reservations` lists them")
 	} else if len(named) == 0 {
-		fmt.Fprintln(p.stdout, "No reservations in the system")
+		fmt.Fprintln(p.Stdout, "No reservations in the system")
 	}
 	at := func(seconds int64) string { return p.timeText(&timestamppb.Timestamp{Seconds: seconds}, "") }
 	for _, x := range named {
 		state, flags := "INACTIVE", "SPEC_NODES"
-		if x.Start <= p.now.Unix() {
+		if x.Start <= p.Now.Unix() {
 			state = "ACTIVE"
 		}
 		if x.Maintenance {
@@ -34,7 +36,7 @@ func (p *process) showReservations(ctx context.Context, o *options, name string)
 		}
 		var r record
 		r.add("ReservationName=%s StartTime=%s EndTime=%s Duration=%s", x.Name, at(x.Start), at(x.End), longDuration(x.End-x.Start))
-		r.add("Nodes=%s NodeCnt=%d Flags=%s", compressHosts(x.Nodes), len(x.Nodes), flags)
+		r.add("Nodes=%s NodeCnt=%d Flags=%s", notation.CompressHosts(x.Nodes), len(x.Nodes), flags)
 		r.add("Users=%s Accounts=%s State=%s", cmp.Or(strings.Join(x.Users, ","), null), cmp.Or(strings.Join(x.Herds, ","), null), state)
 		p.printRecord(o, r)
 	}
@@ -47,7 +49,7 @@ func (p *process) showLicences(ctx context.Context, o *options, name string) err
 		return err
 	}
 	if len(site.Licences) == 0 {
-		fmt.Fprintln(p.stdout, "No licenses configured in Slurm.")
+		fmt.Fprintln(p.Stdout, "No licenses configured in Slurm.")
 	}
 	for _, l := range site.Licences {
 		if used := site.LicencesUsed[l.Name]; name == "" || l.Name == name {
@@ -64,7 +66,7 @@ func (p *process) showLicences(ctx context.Context, o *options, name string) err
 func (p *process) explain(ctx context.Context, args []string) error {
 	refs, err := parseReferences(strings.Join(args, ","))
 	if err == nil && len(refs) != 1 {
-		err = invalid("explain needs one job id")
+		err = cmdline.Invalid("explain needs one job id")
 	}
 	if err != nil {
 		return err
@@ -72,7 +74,7 @@ func (p *process) explain(ctx context.Context, args []string) error {
 	return p.call(ctx, func(ctx context.Context, c v1.JobServiceClient) error {
 		e, err := c.Explain(ctx, &v1.ExplainJobRequest{Id: refs[0].id})
 		if err == nil {
-			PrintExplanation(p.stdout, e, p.now)
+			PrintExplanation(p.Stdout, e, p.Now)
 		}
 		return err
 	})

@@ -11,7 +11,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/notation"
 )
 
 // reference names a job, some elements of an array, or a step: 12, 12_3, 12_[1-3], 12.batch.
@@ -22,7 +24,7 @@ type reference struct {
 }
 
 func parseReferences(lists ...string) (refs []reference, err error) {
-	for _, item := range splitList(strings.Join(lists, ",")) {
+	for _, item := range notation.SplitList(strings.Join(lists, ",")) {
 		text, step, _ := strings.Cut(item, ".")
 		id, indexes, isElement := strings.Cut(strings.TrimSuffix(text, "_*"), "_")
 		r := reference{step: step}
@@ -31,7 +33,7 @@ func parseReferences(lists ...string) (refs []reference, err error) {
 			r.indexes, err = job.ParseIndexes(indexes)
 		}
 		if err != nil || r.id == 0 {
-			return nil, invalid("Invalid job id %q", item).WithHint("write it as 12, 12_3 or 12_[1-3]")
+			return nil, cmdline.Invalid("Invalid job id %q", item).WithHint("write it as 12, 12_3 or 12_[1-3]")
 		}
 		refs = append(refs, r)
 	}
@@ -53,27 +55,27 @@ type selection struct {
 // selection reads the options that squeue, sacct and scancel share.
 func (p *process) selection(o *options, ids []string) (s selection, err error) {
 	s = selection{
-		users: o.list("user"), names: o.list("name"), accounts: o.list("account"), partitions: o.list("partition"),
-		nodes: value(o, "nodelist", expandHosts), qos: o.list("qos"), reservations: o.list("reservation"),
+		users: o.List("user"), names: o.List("name"), accounts: o.List("account"), partitions: o.List("partition"),
+		nodes: cmdline.Value(o, "nodelist", notation.ExpandHosts), qos: o.List("qos"), reservations: o.List("reservation"),
 	}
 	// An unset shell variable must not turn "scancel -u $USER -n $NAME" into all jobs of the user.
 	for _, name := range []string{"user", "name", "account", "partition", "nodelist", "states", "qos", "reservation", "jobs"} {
-		if o.has(name) && len(splitList(o.text(name))) == 0 && (name != "jobs" || len(ids) == 0) {
-			o.fail(name, invalid("the value is empty"))
+		if o.Has(name) && len(notation.SplitList(o.Text(name))) == 0 && (name != "jobs" || len(ids) == 0) {
+			o.Fail(name, cmdline.Invalid("the value is empty"))
 		}
 	}
-	if o.has("me") {
+	if o.Has("me") {
 		s.users = []string{decimal(p.uid)}
 	}
-	s.states, err = parseStates(o.list("states"))
-	o.fail("states", err)
-	if s.refs, err = parseReferences(slices.Concat(o.all["jobs"], ids)...); err != nil {
+	s.states, err = parseStates(o.List("states"))
+	o.Fail("states", err)
+	if s.refs, err = parseReferences(slices.Concat(o.All("jobs"), ids)...); err != nil {
 		return s, err
 	}
 	if len(ids) > 0 && len(s.refs) == 0 {
-		return s, invalid("the job id is empty")
+		return s, cmdline.Invalid("the job id is empty")
 	}
-	return s, o.err
+	return s, o.Err
 }
 
 func allows(list []string, values ...string) bool {
@@ -180,7 +182,7 @@ func parseStates(words []string) (states []string, err error) {
 			}
 		}
 		if len(states) == before {
-			return nil, invalid("%q is not a job state", word).WithHint("use all, or some of PD, R, CG, CD, F, CA, TO, OOM and NF")
+			return nil, cmdline.Invalid("%q is not a job state", word).WithHint("use all, or some of PD, R, CG, CD, F, CA, TO, OOM and NF")
 		}
 	}
 	return states, nil

@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/notation"
 )
 
 // showConfig prints the lines of `scontrol show config` that have a meaning in Runink.
@@ -13,7 +15,7 @@ func (p *process) showConfig(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(p.stdout, "Configuration data as of", p.now.Format(timeLayout))
+	fmt.Fprintln(p.Stdout, "Configuration data as of", p.Now.Format(cmdline.TimeLayout))
 	for _, line := range [][2]string{
 		// Toil pauses for the longer of these two between its polls, and fails without them. Runink has neither.
 		{"AcctGatherNodeFreq", "0 sec"},
@@ -21,12 +23,12 @@ func (p *process) showConfig(ctx context.Context) error {
 		{"JobAcctGatherFrequency", decimal(int(job.UsageEvery.Seconds()))},
 		{"JobRequeue", "1"},
 		{"KillWait", decimal(int(job.KillWait.Seconds())) + " sec"},
-		{"MaxArraySize", decimal(job.MaxIndex + 1)},
+		{"MaxArraySize", decimal(notation.MaxIndex + 1)},
 		{"MinJobAge", decimal(int(minJobAge.Seconds())) + " sec"},
 		{"SchedulerTimeSlice", "1 sec"},
 		{"SLURM_VERSION", "22.05.8"},
 	} {
-		fmt.Fprintf(p.stdout, "%-23s = %s\n", line[0], line[1])
+		fmt.Fprintf(p.Stdout, "%-23s = %s\n", line[0], line[1])
 	}
 	return nil
 }

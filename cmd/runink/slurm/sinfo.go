@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
+	"github.com/runink/runink/internal/job/notation"
 )
 
 // nodeGroup is a row of sinfo: nodes that are equal in all columns but the sums.
@@ -21,24 +23,24 @@ func sinfoCommand() command {
 	return command{
 		usage: "[OPTION]...\nList partitions and nodes. Example: sinfo -N -l",
 		run:   (*process).sinfo,
-		options: syntax{
-			built: `all|a clusters|cluster|M= dead|d exact|e Format|O= format|o=$SINFO_FORMAT helpformat hide list-reasons|R local long|l noconvert
+		options: cmdline.Syntax{
+			Built: `all|a clusters|cluster|M= dead|d exact|e Format|O= format|o=$SINFO_FORMAT helpformat hide list-reasons|R local long|l noconvert
 				Node|N nodes|n= noheader|h partition|p=$SINFO_PARTITION responding|r sort|S=$SINFO_SORT states|t= summarize|s help`,
-			tuning:  `verbose|v`,
-			refused: `federation iterate|i= json? reservation|T yaml?`,
+			Tuning:  `verbose|v`,
+			Refused: `federation iterate|i= json? reservation|T yaml?`,
 		},
 	}
 }
 
 func (p *process) sinfo(ctx context.Context, o *options, args []string) error {
 	fields := nodeFields()
-	if o.has("helpformat") {
+	if o.Has("helpformat") {
 		printFields(p, fields)
 		return nil
 	}
 	wanted := nodeFilter(o)
 	columns, err := chooseColumns(o, fields, sinfoFormat(o))
-	if err := cmp.Or(noArguments(args), err, o.err, p.checkCluster(ctx, o)); err != nil {
+	if err := cmp.Or(noArguments(args), err, o.Err, p.CheckCluster(ctx, o)); err != nil {
 		return err
 	}
 	site, err := p.site(ctx)
@@ -47,10 +49,10 @@ func (p *process) sinfo(ctx context.Context, o *options, args []string) error {
 	}
 	var rows []nodeGroup
 	for _, x := range site.Partitions {
-		if !allows(o.list("partition"), x.Partition.Name) {
+		if !allows(o.List("partition"), x.Partition.Name) {
 			continue
 		}
-		if len(x.Nodes) == 0 && !slices.ContainsFunc([]string{"Node", "list-reasons", "nodes", "states", "dead"}, o.has) {
+		if len(x.Nodes) == 0 && !slices.ContainsFunc([]string{"Node", "list-reasons", "nodes", "states", "dead"}, o.Has) {
 			rows = append(rows, x)
 		}
 		for _, n := range x.Nodes {
@@ -60,10 +62,10 @@ func (p *process) sinfo(ctx context.Context, o *options, args []string) error {
 		}
 	}
 	order := "N"
-	if !o.has("Node") {
+	if !o.Has("Node") {
 		rows, order = groupNodes(rows, columns), "R,t"
 	}
-	if err := sortRows(rows, fields, cmp.Or(o.text("sort"), order)); err != nil {
+	if err := sortRows(rows, fields, cmp.Or(o.Text("sort"), order)); err != nil {
 		return err
 	}
 	printTable(p, o, columns, rows)
@@ -72,15 +74,15 @@ func (p *process) sinfo(ctx context.Context, o *options, args []string) error {
 
 func sinfoFormat(o *options) string {
 	switch {
-	case o.has("summarize"):
+	case o.Has("summarize"):
 		return "%#P %.5a %.10l %.16F %N"
-	case o.has("list-reasons"):
+	case o.Has("list-reasons"):
 		return "%#E %N"
-	case o.has("Node") && o.has("long"):
+	case o.Has("Node") && o.Has("long"):
 		return "%#N %.6D %.#P %.11T %.4c %.#m %#f %E"
-	case o.has("Node"):
+	case o.Has("Node"):
 		return "%#N %.6D %.#P %6t"
-	case o.has("long"):
+	case o.Has("long"):
 		return "%#P %.5a %.10l %.10s %.6D %.11T %N"
 	}
 	return "%#P %.5a %.10l %.6D %.6t %N"
@@ -88,15 +90,15 @@ func sinfoFormat(o *options) string {
 
 func nodeFilter(o *options) func(*v1.JobNode) bool {
 	const known = "all idle mix mixed alloc allocated drain drained drng draining down comp completing resv reserved maint plnd planned fail unk unknown"
-	names, states := value(o, "nodes", expandHosts), splitList(strings.ToLower(o.text("states")))
+	names, states := cmdline.Value(o, "nodes", notation.ExpandHosts), notation.SplitList(strings.ToLower(o.Text("states")))
 	for _, state := range states {
 		if !slices.Contains(strings.Fields(known), state) {
-			o.fail("states", invalid("expected some of idle, mix, alloc, drain, drng, resv, maint and down"))
+			o.Fail("states", cmdline.Invalid("expected some of idle, mix, alloc, drain, drng, resv, maint and down"))
 		}
 	}
 	return func(n *v1.JobNode) bool {
 		s, lost := stateOf(n), n.State == "lost"
-		if o.has("dead") && !lost || o.has("responding") && lost || o.has("list-reasons") && n.State == nodeReady {
+		if o.Has("dead") && !lost || o.Has("responding") && lost || o.Has("list-reasons") && n.State == nodeReady {
 			return false
 		}
 		return allows(names, n.Name) && allows(states, append(strings.Split(strings.ToLower(s.flags), "+"), s.short, s.long, "all")...)
@@ -176,7 +178,7 @@ func nodeFields() []field[nodeGroup] {
 		{'L', "DefaultTime", "DEFAULTTIME", func(g nodeGroup) string {
 			return strings.Replace(limitText(g.Partition.DefaultTimeSeconds, shortDuration), "UNLIMITED", "n/a", 1)
 		}, nil},
-		{'s', "Size", "JOB_SIZE", func(g nodeGroup) string { return "1-" + decimal(cmp.Or(g.Partition.MaxNodes, maxNodes)) }, nil},
+		{'s', "Size", "JOB_SIZE", func(g nodeGroup) string { return "1-" + decimal(cmp.Or(g.Partition.MaxNodes, cmdline.MaxNodes)) }, nil},
 		{'D', "Nodes", "NODES", func(g nodeGroup) string { return decimal(len(g.Nodes)) }, nil},
 		{'A', "NodeAI", "NODES(A/I)", func(g nodeGroup) string { u := usageOf(g, 1); return decimal(u.allocated) + "/" + decimal(u.idle) }, nil},
 		{'F', "NodeAIOT", "NODES(A/I/O/T)", func(g nodeGroup) string { return usageOf(g, 1).String() }, nil},

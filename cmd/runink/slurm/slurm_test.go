@@ -117,8 +117,8 @@ func TestScriptArgumentsAndExport(t *testing.T) {
 func TestOptionNamesAreUnique(t *testing.T) {
 	for command, c := range commands() {
 		seen := map[string]bool{}
-		for _, opt := range c.options.table() {
-			for _, name := range opt.names {
+		for _, names := range c.options.Names() {
+			for _, name := range names {
 				if seen[name] {
 					t.Errorf("%s has %q twice", command, name)
 				}
@@ -129,7 +129,7 @@ func TestOptionNamesAreUnique(t *testing.T) {
 }
 
 func TestEveryCommandGetsALink(t *testing.T) {
-	out, err := exec.Command("sh", "-c", `../../../tools/packages/slurm-links.sh "$0" ../runink && ls "$0"`, t.TempDir()).CombinedOutput()
+	out, err := exec.Command("sh", "-c", `../../../tools/packages/slurm-links.sh "$0" .. && ls "$0"`, t.TempDir()).CombinedOutput()
 	if err != nil || !slices.Equal(strings.Fields(string(out)), job.Commands()) {
 		t.Errorf("%v\n%s", err, out)
 	}

@@ -8,16 +8,17 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 )
 
 func sprioCommand() command {
 	return command{
 		usage: "[OPTION]...\nList the parts of the priorities of waiting jobs. Example: sprio -l",
 		run:   (*process).sprio,
-		options: syntax{
-			built:   `clusters|cluster|M= format|o=$SPRIO_FORMAT helpformat jobs|j= local long|l noheader|h norm|n partition|p= sort|S= user|u= weights|w help`,
-			tuning:  `verbose|v`,
-			refused: `federation sibling`,
+		options: cmdline.Syntax{
+			Built:   `clusters|cluster|M= format|o=$SPRIO_FORMAT helpformat jobs|j= local long|l noheader|h norm|n partition|p= sort|S= user|u= weights|w help`,
+			Tuning:  `verbose|v`,
+			Refused: `federation sibling`,
 		},
 	}
 }
@@ -31,24 +32,24 @@ func (p *process) priorities(ctx context.Context, jobs bool) (answer *v1.JobPrio
 }
 
 func (p *process) sprio(ctx context.Context, o *options, args []string) error {
-	if err := cmp.Or(noArguments(args), p.checkCluster(ctx, o)); err != nil {
+	if err := cmp.Or(noArguments(args), p.CheckCluster(ctx, o)); err != nil {
 		return err
 	}
-	answer, err := p.priorities(ctx, !o.has("weights"))
+	answer, err := p.priorities(ctx, !o.Has("weights"))
 	if err != nil {
 		return err
 	}
 	w := answer.Weights
 	fields := priorityFields(w)
-	if o.has("helpformat") {
+	if o.Has("helpformat") {
 		printFields(p, fields)
 		return nil
 	}
 	format := "%.15i %9r %.10Y %.10S %.10A %.10F %.10J %.10P %.10Q"
 	switch {
-	case o.has("norm"):
+	case o.Has("norm"):
 		format = "%.15i %9r %.10Y %.10a %.10f %.10j %.10p %.10q"
-	case o.has("long"):
+	case o.Has("long"):
 		format = "%.15i %9r %.8u %.8o %.10Y %.10S %.10A %.10F %.10J %.10P %.8n %.10Q %.11N %.5t"
 	}
 	columns, err := chooseColumns(o, fields, format)
@@ -56,15 +57,15 @@ func (p *process) sprio(ctx context.Context, o *options, args []string) error {
 		return err
 	}
 	rows := slices.DeleteFunc(answer.Jobs, func(j *v1.JobPriority) bool {
-		return !allows(o.list("jobs"), decimal(j.Id)) || !allows(o.list("user"), j.User) || !allows(o.list("partition"), j.PartitionName)
+		return !allows(o.List("jobs"), decimal(j.Id)) || !allows(o.List("user"), j.User) || !allows(o.List("partition"), j.PartitionName)
 	})
-	if o.has("weights") {
+	if o.Has("weights") {
 		rows = []*v1.JobPriority{{Age: int64(w.Age), FairShare: int64(w.FairShare), Size: int64(w.Size), Partition: int64(w.Partition), Qos: int64(w.Qos)}}
 	}
-	if err := sortRows(rows, fields, cmp.Or(o.text("sort"), "i")); err != nil {
+	if err := sortRows(rows, fields, cmp.Or(o.Text("sort"), "i")); err != nil {
 		return err
 	}
-	delete(o.given, "long") // sprio prints no date above its table
+	o.Forget("long") // sprio prints no date above its table
 	printTable(p, o, columns, rows)
 	return nil
 }

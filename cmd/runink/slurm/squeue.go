@@ -11,7 +11,9 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/notation"
 )
 
 // minJobAge is how long squeue and scontrol show a job after its end. Wait loops depend on the error that follows.
@@ -21,46 +23,46 @@ func squeueCommand() command {
 	return command{
 		usage: "[OPTION]...\nList the jobs that are pending or running. Example: squeue --me",
 		run:   (*process).squeue,
-		options: syntax{
-			built: `account|accounts|A=$SQUEUE_ACCOUNT all|a array|r$SQUEUE_ARRAY clusters|cluster|M= Format|O=$SQUEUE_FORMAT2
+		options: cmdline.Syntax{
+			Built: `account|accounts|A=$SQUEUE_ACCOUNT all|a array|r$SQUEUE_ARRAY clusters|cluster|M= Format|O=$SQUEUE_FORMAT2
 				format|o=$SQUEUE_FORMAT helpformat hide jobs|j? local long|l me name|names|n=$SQUEUE_NAMES noconvert nodelist|nodes|w= noheader|h
 				partition|partitions|p=$SQUEUE_PARTITION qos|q=$SQUEUE_QOS reservation|R= sort|S=$SQUEUE_SORT start
 				states|t=$SQUEUE_STATES user|users|u=$SQUEUE_USERS help`,
-			tuning:  `array-unique priority|P verbose|v`,
-			refused: `federation iterate|i= json? licenses|L= sibling steps|s? yaml?`,
+			Tuning:  `array-unique priority|P verbose|v`,
+			Refused: `federation iterate|i= json? licenses|L= sibling steps|s? yaml?`,
 		},
 	}
 }
 
 func (p *process) squeue(ctx context.Context, o *options, args []string) error {
 	fields := p.queueFields(memoryFormat(o))
-	if o.has("helpformat") {
+	if o.Has("helpformat") {
 		printFields(p, fields)
 		return nil
 	}
 	format, states := "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R", []string{job.Pending, job.Running, job.Completing}
 	order := "P,t,-p"
-	if o.has("start") {
+	if o.Has("start") {
 		format, states, order = "%.18i %.9P %.8j %.8u %.2t %.19S %.6D %20Y %R", []string{job.Pending}, "S"
-	} else if o.has("long") {
+	} else if o.Has("long") {
 		format = "%.18i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R"
 	}
 	columns, formatErr := chooseColumns(o, fields, format)
 	s, err := p.selection(o, args)
-	if err := cmp.Or(formatErr, err, p.checkCluster(ctx, o)); err != nil {
+	if err := cmp.Or(formatErr, err, p.CheckCluster(ctx, o)); err != nil {
 		return err
 	}
-	s.forecast = o.has("start")
-	if o.has("states") {
-		s.since = p.now.Add(-minJobAge)
+	s.forecast = o.Has("start")
+	if o.Has("states") {
+		s.since = p.Now.Add(-minJobAge)
 	} else {
 		s.states = states
 	}
-	if order = cmp.Or(o.text("sort"), order); len(s.refs) == 0 && !o.has("array") && briefIsEnough(columns, order) {
+	if order = cmp.Or(o.Text("sort"), order); len(s.refs) == 0 && !o.Has("array") && briefIsEnough(columns, order) {
 		return p.squeueBriefly(ctx, o, s, fields, columns, order)
 	}
 	jobs, err := p.recentJobs(ctx, s)
-	if err == nil && o.has("array") {
+	if err == nil && o.Has("array") {
 		jobs, err = expandArrays(jobs)
 	}
 	if err := cmp.Or(err, sortRows(jobs, fields, order)); err != nil {
@@ -73,9 +75,9 @@ func (p *process) squeue(ctx context.Context, o *options, args []string) error {
 // recentJobs returns the selected jobs that Slurm's controller would still know. A single id must be one of them.
 func (p *process) recentJobs(ctx context.Context, s selection) ([]*v1.Job, error) {
 	jobs, err := p.fetch(ctx, s)
-	jobs = slices.DeleteFunc(jobs, func(j *v1.Job) bool { return j.Ended != nil && p.now.Sub(j.Ended.AsTime()) > minJobAge })
+	jobs = slices.DeleteFunc(jobs, func(j *v1.Job) bool { return j.Ended != nil && p.Now.Sub(j.Ended.AsTime()) > minJobAge })
 	if err == nil && len(s.refs) == 1 && len(jobs) == 0 {
-		return nil, invalid("Invalid job id specified").WithHint("`sacct -j %d` shows a job that has ended", s.refs[0].id)
+		return nil, cmdline.Invalid("Invalid job id specified").WithHint("`sacct -j %d` shows a job that has ended", s.refs[0].id)
 	}
 	return slices.DeleteFunc(jobs, s.excludes), err
 }
@@ -127,8 +129,8 @@ func (p *process) queueFields(memory func(int64) string) []field[*v1.Job] {
 		{0, "tres-per-task", "TRES_PER_TASK", func(j *v1.Job) string { return requestText(j.Spec.PerTask) }, nil},
 		{0, "tres-per-job", "TRES_PER_JOB", func(j *v1.Job) string { return requestText(j.Spec.PerJob) }, nil},
 		{'W', "Licenses", "LICENSES", licenceText, nil},
-		{'n', "ReqNodes", "REQ_NODES", func(j *v1.Job) string { return compressHosts(j.Spec.NodeNames) }, nil},
-		{'x', "ExcNodes", "EXC_NODES", func(j *v1.Job) string { return compressHosts(j.Spec.ExcludedNodes) }, nil},
+		{'n', "ReqNodes", "REQ_NODES", func(j *v1.Job) string { return notation.CompressHosts(j.Spec.NodeNames) }, nil},
+		{'x', "ExcNodes", "EXC_NODES", func(j *v1.Job) string { return notation.CompressHosts(j.Spec.ExcludedNodes) }, nil},
 		{'q', "QOS", "QOS", func(j *v1.Job) string { return cmp.Or(j.Spec.Qos, null) }, nil},
 		{'v', "Reservation", "RESERVATION", func(j *v1.Job) string { return cmp.Or(j.Spec.Reservation, null) }, nil},
 		{'y', "Nice", "NICE", func(j *v1.Job) string { return decimal(j.Spec.Nice) }, nil},

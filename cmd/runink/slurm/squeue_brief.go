@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job/notation"
 )
 
 // The letters of the fields that BriefJobs can fill. Those of a kind are formatted and sorted once for all its jobs.
@@ -81,7 +82,7 @@ func (p *process) squeueBriefly(ctx context.Context, o *options, s selection, fi
 			}
 		}
 		line = append(line, '\n')
-		p.stdout.Write(line)
+		p.Stdout.Write(line)
 		line = line[:0]
 	}
 	return nil
@@ -116,7 +117,7 @@ func queueRows(batches []*v1.ListJobsResponse, s selection) (kinds []*queueKind,
 // sortQueue is sortRows for these rows. Rows that are equal in all keys are in the order of their jobs' ids.
 func sortQueue(kinds []*queueKind, rows []queueRow, fields []field[*v1.Job], order string) error {
 	var keys []func(a, b *queueRow) int
-	for _, key := range splitList(order) {
+	for _, key := range notation.SplitList(order) {
 		f, err := byLetter(fields, strings.TrimLeft(key, "+-"))
 		if err != nil {
 			return fmt.Errorf("--sort: %w", err)

@@ -16,6 +16,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/jobcall"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
 )
@@ -24,14 +25,14 @@ func srunCommand() command {
 	return command{
 		usage: "[OPTION]... PROGRAM [ARGUMENT]...\nRun tasks in a job, or in a new allocation. Example: srun -n 4 --label hostname",
 		run:   (*process).srun, usageCode: 255,
-		options: syntax{
-			inOrder: true,
-			built: allocationOptions + shapeOptions + `chdir|D= distribution|m= error|e= exact export=$SLURM_EXPORT_ENV input|i= jobid=
+		options: cmdline.Syntax{
+			InOrder: true,
+			Built: allocationOptions + shapeOptions + `chdir|D= distribution|m= error|e= exact export=$SLURM_EXPORT_ENV input|i= jobid=
 				kill-on-bad-exit|K?$SLURM_KILL_BAD_EXIT label|l$SLURM_LABELIO mpi=$SLURM_MPI_TYPE open-mode=$SLURM_OPEN_MODE output|o= overcommit|O
 				overlap$SLURM_OVERLAP pty relative|r= unbuffered|u$SLURM_UNBUFFEREDIO wait|W= cpus-per-task|c=$SRUN_CPUS_PER_TASK`,
-			tuning: tuningOptions + `accel-bind= cpu-bind|cpu_bind= disable-status|X external-launcher msg-timeout= preserve-env|E
+			Tuning: cmdline.TuningOptions + `accel-bind= cpu-bind|cpu_bind= disable-status|X external-launcher msg-timeout= preserve-env|E
 				quit-on-interrupt slurmd-debug= whole`,
-			refused: refusedOptions + `x11? bcast? epilog= het-group= multi-prog prolog= task-epilog= bcast-exclude= compress?
+			Refused: cmdline.RefusedOptions + `x11? bcast? epilog= het-group= multi-prog prolog= task-epilog= bcast-exclude= compress?
 				no-allocate|Z resv-ports? send-libs? task-prolog= test-only`,
 		},
 	}
@@ -42,7 +43,7 @@ type step struct {
 	*process
 	o    *options
 	argv []string
-	vars environment
+	vars cmdline.Environment
 	spec *v1.JobSpec // of its options
 	job  uint64
 
@@ -56,12 +57,12 @@ type step struct {
 }
 
 func (p *process) srun(ctx context.Context, o *options, args []string) error {
-	if o.text("mpi") == "list" {
-		fmt.Fprint(p.stdout, "MPI plugin types are...\n\tnone\n\tpmi2\n")
+	if o.Text("mpi") == "list" {
+		fmt.Fprint(p.Stdout, "MPI plugin types are...\n\tnone\n\tpmi2\n")
 		return nil
 	}
 	if len(args) == 0 {
-		return invalid("no command given to execute")
+		return cmdline.Invalid("no command given to execute")
 	}
 	s, shape, err := p.newStep(o, args)
 	if err != nil {
@@ -73,7 +74,7 @@ func (p *process) srun(ctx context.Context, o *options, args []string) error {
 	}
 	// The job gets the shape, and its layout is the step's default.
 	s.spec.Name, s.limit = cmp.Or(s.spec.Name, stepName(args)), 0
-	if shape = (&v1.StepShape{Cyclic: shape.Cyclic, Relative: shape.Relative}); o.has("overcommit") {
+	if shape = (&v1.StepShape{Cyclic: shape.Cyclic, Relative: shape.Relative}); o.Has("overcommit") {
 		shape.Overcommit, shape.Tasks, shape.TasksPerNode = true, s.spec.Tasks, s.spec.TasksPerNode
 		s.spec.Tasks, s.spec.TasksPerNode = 0, 0
 	}
@@ -102,76 +103,75 @@ func (p *process) newStep(o *options, args []string) (*step, *v1.StepShape, erro
 	if err != nil {
 		return nil, nil, errs.Wrap("find the current folder", err)
 	}
-	if mode := o.given["open-mode"]; len(mode.text) == 1 { // as sbatch exports it
-		mode.text = map[string]string{"a": "append", "t": "truncate"}[mode.text]
-		o.given["open-mode"] = mode
+	if mode := o.Text("open-mode"); len(mode) == 1 { // as sbatch exports it
+		o.Rewrite("open-mode", map[string]string{"a": "append", "t": "truncate"}[mode])
 	}
 	s := &step{
-		process: p, o: o, argv: args, vars: p.exported(o), spec: p.jobSpec(o, dir), job: value(o, "jobid", parseID),
-		killOnFailure: o.has("kill-on-bad-exit") && o.choice("kill-on-bad-exit", "", "0", "1") != "0",
-		afterFirst:    time.Duration(value(o, "wait", parseUnsigned)) * time.Second,
+		process: p, o: o, argv: args, vars: p.Exported(o), spec: p.jobSpec(o, dir), job: cmdline.Value(o, "jobid", parseID),
+		killOnFailure: o.Has("kill-on-bad-exit") && o.Choice("kill-on-bad-exit", "", "0", "1") != "0",
+		afterFirst:    time.Duration(cmdline.Value(o, "wait", parseUnsigned)) * time.Second,
 	}
-	s.limit = time.Duration(min(s.spec.TimeLimitSeconds, 3650*day)) * time.Second
-	if text := p.getenv("SLURM_JOB_ID"); s.job == 0 && text != "" {
+	s.limit = time.Duration(min(s.spec.TimeLimitSeconds, 3650*cmdline.Day)) * time.Second
+	if text := p.Getenv("SLURM_JOB_ID"); s.job == 0 && text != "" {
 		if s.job, err = parseID(text); err != nil {
-			return nil, nil, invalid("SLURM_JOB_ID: %w", err)
+			return nil, nil, cmdline.Invalid("SLURM_JOB_ID: %w", err)
 		}
 	}
-	if o.has("job-name") {
+	if o.Has("job-name") {
 		s.vars["SLURM_JOB_NAME"] = s.spec.Name
 	}
-	value(o, "chdir", os.Stat)
-	if mpi := o.text("mpi"); !slices.Contains([]string{"", "none", "pmi2"}, mpi) {
-		o.fail("mpi", unsupported("this MPI interface").WithHint("use pmi2 or none, or start the program with mpirun"))
+	cmdline.Value(o, "chdir", os.Stat)
+	if mpi := o.Text("mpi"); !slices.Contains([]string{"", "none", "pmi2"}, mpi) {
+		o.Fail("mpi", cmdline.Unsupported("this MPI interface").WithHint("use pmi2 or none, or start the program with mpirun"))
 	}
 	// What follows the colon is the order within a node, which needs binding.
-	order, _, _ := strings.Cut(strings.ReplaceAll(o.text("distribution"), ",", ":"), ":")
+	order, _, _ := strings.Cut(strings.ReplaceAll(o.Text("distribution"), ",", ":"), ":")
 	if !slices.Contains([]string{"", "*", "block", "cyclic"}, order) {
-		o.fail("distribution", unsupported("this distribution").WithHint("use block or cyclic"))
+		o.Fail("distribution", cmdline.Unsupported("this distribution").WithHint("use block or cyclic"))
 	}
 	shape := &v1.StepShape{
 		Tasks: s.spec.Tasks, Nodes: s.spec.Nodes, TasksPerNode: s.spec.TasksPerNode, CpusPerTask: s.spec.CpusPerTask,
-		NodeNames: s.spec.NodeNames, ExcludedNodes: s.spec.ExcludedNodes, Relative: int32(value(o, "relative", parseUnsigned)),
-		Cyclic: order == "cyclic", Overlap: o.has("overlap"), Overcommit: o.has("overcommit"),
+		NodeNames: s.spec.NodeNames, ExcludedNodes: s.spec.ExcludedNodes, Relative: int32(cmdline.Value(o, "relative", parseUnsigned)),
+		Cyclic: order == "cyclic", Overlap: o.Has("overlap"), Overcommit: o.Has("overcommit"),
 		GpusPerTask: job.GPUs(s.spec.PerTask), GpusPerNode: job.GPUs(s.spec.PerNode), Gpus: job.GPUs(s.spec.PerJob),
 	}
-	return s, shape, o.err
+	return s, shape, o.Err
 }
 
 // fitIntoJob takes what the options leave open from the job's variables, which a script may have changed.
 func (s *step) fitIntoJob(shape *v1.StepShape) {
 	var ignored []string
-	for _, opt := range (syntax{built: allocationOptions}).table() {
-		if s.o.has(opt.names[0]) {
-			ignored = append(ignored, "--"+opt.names[0])
+	for _, names := range (cmdline.Syntax{Built: allocationOptions}).Names() {
+		if s.o.Has(names[0]) {
+			ignored = append(ignored, "--"+names[0])
 		}
 	}
 	if len(ignored) > 0 {
-		s.notice("a step in a job ignores %s", strings.Join(ignored, ", "))
+		s.Notice("a step in a job ignores %s", strings.Join(ignored, ", "))
 	}
 	if s.outside() {
 		return
 	}
 	variable := func(name string) int32 {
-		n, err := parseCount(cmp.Or(s.getenv(name), "1"))
+		n, err := cmdline.ParseCount(cmp.Or(s.Getenv(name), "1"))
 		if err != nil {
-			s.notice("%s is ignored: %v", name, err)
+			s.Notice("%s is ignored: %v", name, err)
 		}
-		if err != nil || s.getenv(name) == "" {
+		if err != nil || s.Getenv(name) == "" {
 			return 0
 		}
 		return n
 	}
-	if !slices.ContainsFunc([]string{"ntasks", "nodes", "ntasks-per-node", "ntasks-per-gpu", "nodelist", "nodefile", "exclude", "relative"}, s.o.has) {
+	if !slices.ContainsFunc([]string{"ntasks", "nodes", "ntasks-per-node", "ntasks-per-gpu", "nodelist", "nodefile", "exclude", "relative"}, s.o.Has) {
 		shape.Tasks = variable("SLURM_NTASKS")
 	}
 	shape.CpusPerTask = cmp.Or(shape.CpusPerTask, variable("SLURM_CPUS_PER_TASK"))
 	// A step inside a step would wait for the CPUs of its own parent.
-	shape.Overlap = shape.Overlap || s.getenv("SLURM_STEP_ID") != ""
+	shape.Overlap = shape.Overlap || s.Getenv("SLURM_STEP_ID") != ""
 }
 
 // outside reports whether srun's environment lacks the variables of the step's job.
-func (s *step) outside() bool { return s.getenv("SLURM_JOB_ID") != decimal(s.job) }
+func (s *step) outside() bool { return s.Getenv("SLURM_JOB_ID") != decimal(s.job) }
 
 // open asks the first process of the job that srun runs in. For any other job it asks the host's agent.
 func (s *step) open(ctx context.Context, shape *v1.StepShape) (inside bool, err error) {
@@ -190,8 +190,8 @@ func (s *step) open(ctx context.Context, shape *v1.StepShape) (inside bool, err 
 }
 
 func (s *step) inform(text string) {
-	if !s.o.has("quiet") {
-		s.notice("%s", text)
+	if !s.o.Has("quiet") {
+		s.Notice("%s", text)
 	}
 }
 
@@ -212,11 +212,11 @@ func (s *step) run(ctx context.Context, shape *v1.StepShape) error {
 	umask := syscall.Umask(0o077)
 	syscall.Umask(umask)
 	launch := &v1.StepLaunch{
-		Args: asBytes(s.argv), Env: asBytes(s.vars.list()), Outside: !inside, Dir: s.spec.WorkDir, Umask: uint32(umask), Stack: stack.Cur,
-		Inputs: streams.inputs, Pmi: s.o.text("mpi") != "none",
+		Args: cmdline.AsBytes(s.argv), Env: cmdline.AsBytes(s.vars.List()), Outside: !inside, Dir: s.spec.WorkDir, Umask: uint32(umask), Stack: stack.Cur,
+		Inputs: streams.inputs, Pmi: s.o.Text("mpi") != "none",
 	}
-	if s.o.has("pty") {
-		launch.Terminal = jobcall.Size(jobcall.Terminal(s.stdin))
+	if s.o.Has("pty") {
+		launch.Terminal = jobcall.Size(jobcall.Terminal(s.Stdin))
 	}
 	if launch.Pmi {
 		s.pmi = newPMIServer(s.fullID(), s.grant.Tasks)

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 	"github.com/runink/runink/internal/job"
 )
 
@@ -29,7 +30,7 @@ type streams struct {
 
 // openStreams opens the outputs of all tasks, so that a wrong name starts none.
 func (s *step) openStreams() (*streams, error) {
-	of := environment{}
+	of := cmdline.Environment{}
 	for _, e := range s.grant.Variables {
 		name, value, _ := strings.Cut(e, "=")
 		of[name] = value
@@ -38,13 +39,13 @@ func (s *step) openStreams() (*streams, error) {
 		'j': decimal(s.job), 'J': s.fullID(), 'A': cmp.Or(of["SLURM_ARRAY_JOB_ID"], decimal(s.job)), 'a': of["SLURM_ARRAY_TASK_ID"],
 		'x': cmp.Or(s.spec.Name, of["SLURM_JOB_NAME"]), 'u': of["SLURM_JOB_USER"], 's': decimal(s.grant.Number),
 	}}
-	input := s.o.text("input")
-	if s.o.has("pty") {
+	input := s.o.Text("input")
+	if s.o.Has("pty") {
 		input = "0"
 	}
 	for rank := range s.grant.Tasks {
-		stdout, outErr := x.create(s.o.text("output"), rank, s.rawStdout)
-		stderr, err := x.create(cmp.Or(s.o.text("error"), s.o.text("output")), rank, s.rawStderr)
+		stdout, outErr := x.create(s.o.Text("output"), rank, s.rawStdout)
+		stderr, err := x.create(cmp.Or(s.o.Text("error"), s.o.Text("output")), rank, s.rawStderr)
 		if err := cmp.Or(outErr, err); err != nil {
 			return x, err
 		}
@@ -78,12 +79,12 @@ func (x *streams) fileName(pattern string, rank int) string {
 	switch {
 	case pattern == "" || strings.EqualFold(pattern, "all") || pattern == decimal(rank):
 		return ""
-	case strings.EqualFold(pattern, "none") || strings.Trim(pattern, digits) == "":
+	case strings.EqualFold(pattern, "none") || strings.Trim(pattern, cmdline.Digits) == "":
 		return os.DevNull
 	}
 	t := x.grant.Tasks[rank]
 	x.values['N'], x.values['n'], x.values['t'] = t.Node, decimal(t.Share), decimal(rank)
-	return absolute(x.spec.WorkDir, job.Expand(pattern, x.values))
+	return cmdline.Absolute(x.spec.WorkDir, job.Expand(pattern, x.values))
 }
 
 func (x *streams) create(pattern string, rank int, own io.Writer) (io.Writer, error) {
@@ -111,9 +112,9 @@ func (x *streams) create(pattern string, rank int, own io.Writer) (io.Writer, er
 // byLine keeps the lines of several tasks apart, and labels them if asked to.
 func (x *streams) byLine(w io.Writer, rank int) io.Writer {
 	switch {
-	case x.o.has("label"):
+	case x.o.Has("label"):
 		return &lineWriter{to: w, label: fmt.Sprintf("%*d: ", len(decimal(len(x.grant.Tasks)-1)), rank)}
-	case len(x.grant.Tasks) == 1 || x.o.has("pty") || x.o.has("unbuffered"):
+	case len(x.grant.Tasks) == 1 || x.o.Has("pty") || x.o.Has("unbuffered"):
 		return w
 	}
 	return &lineWriter{to: w}

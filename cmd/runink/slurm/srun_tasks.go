@@ -18,6 +18,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/jobcall"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
 )
@@ -36,14 +37,14 @@ func (s *step) runTasks(ctx context.Context, launch *v1.StepLaunch, streams *str
 
 	var terminal *os.File
 	if launch.Terminal != nil {
-		terminal = jobcall.Terminal(s.stdin)
+		terminal = jobcall.Terminal(s.Stdin)
 	}
 	restore, err := s.call.ShareTerminal(terminal)
 	if err != nil {
 		return err
 	}
 	if slices.Contains(launch.Inputs, "") {
-		go s.call.PassInput(jobcall.Read(s.stdin, s.report))
+		go s.call.PassInput(jobcall.Read(s.Stdin, s.Report))
 	}
 	ended, failed := make(chan *v1.TaskEnd), make(chan error, 1)
 	go func() { failed <- s.receive(streams, ended) }()
@@ -91,7 +92,7 @@ func (s *step) receive(streams *streams, ended chan<- *v1.TaskEnd) error {
 		case *v1.StepOutput_Stderr:
 			streams.write(streams.stderrs, m.Stderr)
 		case *v1.StepOutput_Notice:
-			s.report(errors.New(m.Notice))
+			s.Report(errors.New(m.Notice))
 		case *v1.StepOutput_Pmi:
 			s.pmi.serve(rank, string(m.Pmi.Data), func(rank int32, line string) {
 				s.call.Send(&v1.StepInput{Message: &v1.StepInput_Pmi{Pmi: &v1.TaskData{Rank: rank, Data: []byte(line)}}})
@@ -107,7 +108,7 @@ func (s *step) receive(streams *streams, ended chan<- *v1.TaskEnd) error {
 }
 
 // supervise passes signals on until the step is over.
-func (s *step) supervise(record *v1.JobStep, ended <-chan *v1.TaskEnd, over <-chan error, signals <-chan os.Signal) (highest exitCode, _ error) {
+func (s *step) supervise(record *v1.JobStep, ended <-chan *v1.TaskEnd, over <-chan error, signals <-chan os.Signal) (highest cmdline.ExitCode, _ error) {
 	var limit, stragglers, kill <-chan time.Time
 	var aborts <-chan pmiAbort
 	if s.limit > 0 {
@@ -119,7 +120,7 @@ func (s *step) supervise(record *v1.JobStep, ended <-chan *v1.TaskEnd, over <-ch
 	running := len(s.grant.Tasks)
 	terminate := func(why string) {
 		if kill == nil && running > 0 {
-			s.report(fmt.Errorf("terminating step %s: %s", s.fullID(), why))
+			s.Report(fmt.Errorf("terminating step %s: %s", s.fullID(), why))
 			s.call.Signal(int(syscall.SIGTERM))
 			kill = time.After(job.KillWait)
 		}
@@ -163,14 +164,14 @@ func account(step *v1.JobStep, t *v1.TaskEnd) {
 }
 
 // reportEnd returns the exit code of a task, and says why it is not 0.
-func (s *step) reportEnd(t *v1.TaskEnd) exitCode {
+func (s *step) reportEnd(t *v1.TaskEnd) cmdline.ExitCode {
 	why := fmt.Sprint("Exited with exit code ", t.Code)
 	if t.Signal != 0 {
 		why = syscall.Signal(t.Signal).String()
 	}
-	code := exitCode(jobcall.Code(t.Code, t.Signal))
-	if code != 0 && (!s.o.has("pty") || t.Error != "") { // a shell exits with the code of its last command
-		s.report(fmt.Errorf("%s: task %d: %s", s.grant.Tasks[t.Rank].Node, t.Rank, cmp.Or(t.Error, why)))
+	code := cmdline.ExitCode(jobcall.Code(t.Code, t.Signal))
+	if code != 0 && (!s.o.Has("pty") || t.Error != "") { // a shell exits with the code of its last command
+		s.Report(fmt.Errorf("%s: task %d: %s", s.grant.Tasks[t.Rank].Node, t.Rank, cmp.Or(t.Error, why)))
 	}
 	return code
 }

@@ -67,7 +67,7 @@ func enterJob(t *testing.T, tasks ...int32) func(options, script, stdin string) 
 			return "", -1
 		}
 		p, args := typed(t, "PATH=/usr/bin:/bin SLURM_JOB_ID=7 srun "+options, stdin, out, out)
-		p.steps, p.socket = addresses[len(addresses)-1], agent.socket
+		p.steps, p.Socket = addresses[len(addresses)-1], agent.socket
 		code := p.main(t.Context(), append(args, "bash", "-c", script))
 		text, err := os.ReadFile(out.Name())
 		if err := errors.Join(err, out.Close()); err != nil {

@@ -7,41 +7,42 @@ import (
 	"slices"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 )
 
 func sshareCommand() command {
 	return command{
 		usage: "[OPTION]...\nList the shares and the past use of accounts and users. Example: sshare -a",
 		run:   (*process).sshare,
-		options: syntax{
-			built:   `accounts|A= all|a clusters|cluster|M= format|o= helpformat|e long|l noheader|n parsable|p parsable2|P users|u= Users|U help|h`,
-			tuning:  `verbose|v`,
-			refused: `json? partition|m yaml?`,
+		options: cmdline.Syntax{
+			Built:   `accounts|A= all|a clusters|cluster|M= format|o= helpformat|e long|l noheader|n parsable|p parsable2|P users|u= Users|U help|h`,
+			Tuning:  `verbose|v`,
+			Refused: `json? partition|m yaml?`,
 		},
 	}
 }
 
 func (p *process) sshare(ctx context.Context, o *options, args []string) error {
 	fields := shareFields()
-	if o.has("helpformat") {
+	if o.Has("helpformat") {
 		printFields(p, fields)
 		return nil
 	}
 	format := "Account,User,RawShares,NormShares,RawUsage,EffectvUsage,FairShare"
-	if o.has("long") {
+	if o.Has("long") {
 		format += ",LevelFS"
 	}
 	widths := map[string]int{"Account": -20, "User": 10, "RawShares": 10, "NormShares": 11, "RawUsage": 11, "EffectvUsage": 13, "FairShare": 10, "LevelFS": 10}
 	columns, err := accountColumns(o, fields, widths, format)
-	if err := cmp.Or(noArguments(args), err, p.checkCluster(ctx, o)); err != nil {
+	if err := cmp.Or(noArguments(args), err, p.CheckCluster(ctx, o)); err != nil {
 		return err
 	}
 	answer, err := p.priorities(ctx, false)
 	if err != nil {
 		return err
 	}
-	users := o.list("users")
-	if !o.has("all") && len(users) == 0 {
+	users := o.List("users")
+	if !o.Has("all") && len(users) == 0 {
 		site, err := p.site(ctx)
 		if err != nil {
 			return err
@@ -49,7 +50,7 @@ func (p *process) sshare(ctx context.Context, o *options, args []string) error {
 		users = []string{site.Caller.GetName()}
 	}
 	rows := slices.DeleteFunc(answer.Shares, func(s *v1.FairShare) bool {
-		return !allows(o.list("accounts"), s.Herd) || s.User == "" && o.has("Users") || s.User != "" && !allows(users, s.User)
+		return !allows(o.List("accounts"), s.Herd) || s.User == "" && o.Has("Users") || s.User != "" && !allows(users, s.User)
 	})
 	printAccounts(p, o, columns, rows)
 	return nil

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 	"github.com/runink/runink/internal/job"
 )
 
@@ -15,10 +16,10 @@ func sstatCommand() command {
 	return command{
 		usage: "[OPTION]... -j JOB\nShow what running jobs have used so far. Example: sstat -j 12 -o JobID,MaxRSS,AveCPU",
 		run:   (*process).sstat,
-		options: syntax{
-			built:   `allsteps|a format|fields|o= helpformat|e jobs|j= noconvert noheader|n parsable|p parsable2|P units= help|h`,
-			tuning:  `verbose|v`,
-			refused: `pidformat|i`,
+		options: cmdline.Syntax{
+			Built:   `allsteps|a format|fields|o= helpformat|e jobs|j= noconvert noheader|n parsable|p parsable2|P units= help|h`,
+			Tuning:  `verbose|v`,
+			Refused: `pidformat|i`,
 		},
 	}
 }
@@ -26,7 +27,7 @@ func sstatCommand() command {
 // sstat prints the line batch of each job. That line has the use of the whole job, because nodes do not measure running steps.
 func (p *process) sstat(ctx context.Context, o *options, args []string) error {
 	fields, widths := p.accountFields(o)
-	if o.has("helpformat") {
+	if o.Has("helpformat") {
 		printFields(p, fields)
 		return nil
 	}
@@ -36,9 +37,9 @@ func (p *process) sstat(ctx context.Context, o *options, args []string) error {
 	case err != nil:
 		return err
 	case len(s.refs) == 0:
-		return invalid("no job is given").WithHint("name a running job with -j")
+		return cmdline.Invalid("no job is given").WithHint("name a running job with -j")
 	case slices.ContainsFunc(s.refs, func(r reference) bool { return r.step != "" && r.step != "batch" }):
-		return unsupported("sstat for one step of srun").WithHint("name the job; its line includes all its steps")
+		return cmdline.Unsupported("sstat for one step of srun").WithHint("name the job; its line includes all its steps")
 	}
 	s.details = true
 	jobs, err := p.fetch(ctx, s)
@@ -51,13 +52,13 @@ func (p *process) sstat(ctx context.Context, o *options, args []string) error {
 			continue
 		}
 		if j.Usage == nil {
-			p.notice("the node of job %s has not reported its use yet", jobID(j))
+			p.Notice("the node of job %s has not reported its use yet", jobID(j))
 		}
 		j.Steps = nil
 		rows = append(rows, accountRow{Job: j, batch: true})
 	}
 	if len(rows) == 0 {
-		return invalid("no steps running for job %d", s.refs[0].id).WithHint("`sacct -j %d` shows a job that waits or has ended", s.refs[0].id)
+		return cmdline.Invalid("no steps running for job %d", s.refs[0].id).WithHint("`sacct -j %d` shows a job that waits or has ended", s.refs[0].id)
 	}
 	printAccounts(p, o, columns, rows)
 	return nil
@@ -65,7 +66,7 @@ func (p *process) sstat(ctx context.Context, o *options, args []string) error {
 
 // recordStep tells the accounting that a step of srun has started or ended. A failure does not harm the step.
 func (p *process) recordStep(ctx context.Context, id uint64, step *v1.JobStep) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), quietFor)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cmdline.QuietFor)
 	defer cancel()
 	const longestName = 64
 	if name := []rune(strings.ToValidUTF8(step.Name, "?")); len(name) > 0 {
@@ -76,6 +77,6 @@ func (p *process) recordStep(ctx context.Context, id uint64, step *v1.JobStep) {
 		_, err := c.RecordStep(ctx, &v1.RecordStepRequest{RequestId: request, Id: id, Step: step})
 		return err
 	}); err != nil {
-		p.notice("sacct will lack a part of step %d.%d: %v", id, step.Number, err)
+		p.Notice("sacct will lack a part of step %d.%d: %v", id, step.Number, err)
 	}
 }

@@ -7,6 +7,9 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
+	"github.com/runink/runink/internal/job/notation"
 )
 
 // field is something that a command can print about a row.
@@ -91,7 +94,7 @@ func (f field[T]) compare(a, b T) int {
 
 // sortRows applies keys such as "P,-t".
 func sortRows[T any](rows []T, fields []field[T], keys string) error {
-	for _, key := range slices.Backward(splitList(keys)) {
+	for _, key := range slices.Backward(notation.SplitList(keys)) {
 		f, err := byLetter(fields, strings.TrimLeft(key, "+-#"))
 		if err != nil {
 			return fmt.Errorf("--sort: %w", err)
@@ -109,8 +112,8 @@ func sortRows[T any](rows []T, fields []field[T], keys string) error {
 // compareNatural orders n9 before n10.
 func compareNatural(a, b string) int {
 	for a != b && a != "" && b != "" {
-		x, _ := cutNumber(a)
-		y, _ := cutNumber(b)
+		x, _ := cmdline.CutNumber(a)
+		y, _ := cmdline.CutNumber(b)
 		if x == "" || y == "" {
 			x, y = a[:1], b[:1]
 		}
@@ -130,7 +133,7 @@ func noticeUnrecorded[T any](p *process, columns []column[T]) {
 		}
 	}
 	if len(names) > 0 {
-		p.notice("these columns are empty, because Runink does not record them: %s", strings.Join(names, ", "))
+		p.Notice("these columns are empty, because Runink does not record them: %s", strings.Join(names, ", "))
 	}
 }
 
@@ -144,13 +147,13 @@ func printTable[T any](p *process, o *options, columns []column[T], rows []T) {
 	}
 	line := func(text func(column[T]) string) {
 		for _, c := range columns {
-			p.stdout.Write(c.appendCell(p.stdout.AvailableBuffer(), text(c)))
+			p.Stdout.Write(c.appendCell(p.Stdout.AvailableBuffer(), text(c)))
 		}
-		p.stdout.WriteByte('\n')
+		p.Stdout.WriteByte('\n')
 	}
-	if !o.has("noheader") {
-		if o.has("long") {
-			fmt.Fprintln(p.stdout, p.now.Format("Mon Jan 02 15:04:05 2006"))
+	if !o.Has("noheader") {
+		if o.Has("long") {
+			fmt.Fprintln(p.Stdout, p.Now.Format("Mon Jan 02 15:04:05 2006"))
 		}
 		line(func(c column[T]) string { return c.header })
 	}
@@ -163,9 +166,9 @@ func printTable[T any](p *process, o *options, columns []column[T], rows []T) {
 func printFields[T any](p *process, fields []field[T]) {
 	for _, f := range fields {
 		if f.text != nil && f.letter != 0 {
-			fmt.Fprintf(p.stdout, "%-16s %%%c\n", f.name, f.letter)
+			fmt.Fprintf(p.Stdout, "%-16s %%%c\n", f.name, f.letter)
 		} else if f.text != nil {
-			fmt.Fprintln(p.stdout, f.name)
+			fmt.Fprintln(p.Stdout, f.name)
 		}
 	}
 }

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 	"unicode"
+
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
+	"github.com/runink/runink/internal/job/notation"
 )
 
 func checkValues[T comparable](t *testing.T, parse func(string) (T, error), good map[string]T, bad ...string) {
@@ -23,13 +26,13 @@ func checkValues[T comparable](t *testing.T, parse func(string) (T, error), good
 }
 
 func TestValues(t *testing.T) {
-	checkValues(t, parseLimit, map[string]int64{
-		"5": 300, "10:30": 660, "48:00:00": 2 * day, "1-2": day + 2*hour, "0-00:05": 300, "1-0:0:1": day + 60, "0": 0, "UNLIMITED": 0,
+	checkValues(t, cmdline.ParseLimit, map[string]int64{
+		"5": 300, "10:30": 660, "48:00:00": 2 * cmdline.Day, "1-2": cmdline.Day + 2*cmdline.Hour, "0-00:05": 300, "1-0:0:1": cmdline.Day + 60, "0": 0, "UNLIMITED": 0,
 	}, "", "abc", "1:2:3:4", "1-", "-5", "1.5", "99999999999")
-	checkValues(t, parseMemory, map[string]int64{"50": 50 << 20, "4gb": 4 << 30, "1T": 1 << 40, "1K": 1 << 20, "0": 0}, "", "1.5G", "G", "-1", "9999999999T")
-	checkValues(t, parseSignal, map[string]int32{"usr1": 10, "SIGTERM": 15, "12": 12}, "", "0", "65", "NOPE")
+	checkValues(t, cmdline.ParseMemory, map[string]int64{"50": 50 << 20, "4gb": 4 << 30, "1T": 1 << 40, "1K": 1 << 20, "0": 0}, "", "1.5G", "G", "-1", "9999999999T")
+	checkValues(t, cmdline.ParseSignal, map[string]int32{"usr1": 10, "SIGTERM": 15, "12": 12}, "", "0", "65", "NOPE")
 	checkValues(t, func(text string) (string, error) {
-		at, err := parseTime(text, noon(), true)
+		at, err := cmdline.ParseTime(text, noon(), true)
 		return at.Format("01-02 15:04"), err
 	}, map[string]string{
 		"now": "01-15 12:00", "now+120": "01-15 12:02", "now-2days": "01-13 12:00", "16:00": "01-15 16:00", "4pm": "01-15 16:00",
@@ -37,26 +40,10 @@ func TestValues(t *testing.T) {
 		"0301": "03-01 00:00", "03/01": "03-01 00:00", "03/01-07:30": "03-01 07:30",
 	}, "", "now+", "now5", "now+1year", "25:00", "2030-02-30", "02/30")
 	checkValues(t, func(text string) (string, error) {
-		hosts, err := expandHosts(text)
+		hosts, err := notation.ExpandHosts(text)
 		return strings.Join(hosts, " "), err
 	}, map[string]string{"n[1-2,7],a": "n1 n2 n7 a", "n[09-10]-ib": "n09-ib n10-ib", "r[1-2]n[1-2]": "r1n1 r1n2 r2n1 r2n2"},
 		"n[1", "n1]", "n[]", "n[3-1]", "n[1-999][1-999]")
-}
-
-func FuzzScript(f *testing.F) {
-	f.Add("#!/bin/sh\n#SBATCH -J 'a b' -t1-2:3 --mem=4G -a 1-9:2%3 -d afterok:1?after:2 # remark\ntrue\n")
-	f.Add("#!/bin/sh\n#SBATCH --signal B:USR1@5 -b now+1hour -w n[1] -C a&b --export=A,B=1 -HN1-2 -n2\n")
-	f.Fuzz(func(t *testing.T, script string) {
-		p, _ := typed(t, "sbatch", script, io.Discard, io.Discard)
-		req, err := p.submission(newOptions(sbatchCommand().options), nil)
-		if err != nil {
-			return
-		}
-		s, text := req.Spec, string(req.Script.Text)
-		if !strings.HasPrefix(text, "#!") || strings.Contains(text, "\r\n") || s.Name == "" || s.Memory < -1 || s.TimeLimitSeconds < 0 || s.Begin < 0 {
-			t.Errorf("submitted %v", req)
-		}
-	})
 }
 
 func FuzzListsAndFormats(f *testing.F) {
@@ -64,8 +51,8 @@ func FuzzListsAndFormats(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if hosts, err := expandHosts(text); err == nil {
-			if again, err := expandHosts(compressHosts(hosts)); err != nil || !slices.Equal(again, hosts) {
+		if hosts, err := notation.ExpandHosts(text); err == nil {
+			if again, err := notation.ExpandHosts(notation.CompressHosts(hosts)); err != nil || !slices.Equal(again, hosts) {
 				t.Errorf("%q became %q (%v)", hosts, again, err)
 			}
 		}
@@ -77,9 +64,9 @@ func FuzzListsAndFormats(f *testing.F) {
 			printTable(p, &options{}, columns, sampleJobs())
 		}
 		// Without an agent, each of these must end in an error and not in a panic.
-		p.socket = "testdata/absent/socket"
+		p.Socket = "testdata/absent/socket"
 		for _, call := range [][]string{{"squeue", "-O"}, {"sacct", "-o"}, {"sacct", "-j"}, {"sacct", "-S"}} {
-			if p.name = call[0]; p.main(t.Context(), []string{call[1], text}) != 1 {
+			if p.Name = call[0]; p.main(t.Context(), []string{call[1], text}) != 1 {
 				t.Errorf("%v %q did not fail", call, text)
 			}
 		}

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/cmd/runink/slurm"
-	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
+	"github.com/runink/runink/internal/job/notation"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -48,12 +48,12 @@ type nodes struct {
 }
 
 func (n *nodes) expand(s setting) (names []string) {
-	for _, item := range job.SplitList(s.value) {
+	for _, item := range notation.SplitList(s.value) {
 		if set, ok := n.sets[item]; ok {
 			names = append(names, set...)
 		} else if strings.EqualFold(item, "all") {
 			names = append(names, n.all...)
-		} else if hosts, err := job.ExpandHosts(item); err != nil {
+		} else if hosts, err := notation.ExpandHosts(item); err != nil {
 			n.fail(s.errorf("%.80s: %w", s.String(), err))
 		} else {
 			names = append(names, hosts...)
@@ -77,10 +77,10 @@ func (n *nodes) takeNodes() {
 			}
 		}
 		if len(here) > 0 {
-			n.took(e[0], "labels for %s", job.CompressHosts(here))
+			n.took(e[0], "labels for %s", notation.CompressHosts(here))
 		}
 		if len(missing) > 0 {
-			n.left(e[0], "the cluster has no node %s; import again after they have joined", job.CompressHosts(missing))
+			n.left(e[0], "the cluster has no node %s; import again after they have joined", notation.CompressHosts(missing))
 		}
 		for _, s := range e[1:] {
 			switch {
@@ -158,7 +158,7 @@ func (n *nodes) takePartition(e entry) {
 	p.Selector, p.Class = "partition-"+p.Name, &v1.JobClass{Priority: 1, Tier: 1}
 	p.IsDefault, p.Down, p.Herds, p.MaxNodes, p.MaxTimeSeconds, p.DefaultTimeSeconds = false, false, nil, 0, 0, 0
 	if s := n.global("DefMemPerCPU"); s.key != "" {
-		p.MemoryPerCpu = cmp.Or(n.read(s, slurm.ParseMemory), p.MemoryPerCpu)
+		p.MemoryPerCpu = cmp.Or(n.read(s, cmdline.ParseMemory), p.MemoryPerCpu)
 	}
 	if s := n.global("PreemptMode"); s.key != "" && n.preemptsByPartition() && !slices.ContainsFunc(e, func(s setting) bool { return s.is("PreemptMode") }) {
 		e = append(e, s)
@@ -195,7 +195,7 @@ func (n *nodes) takePartitionSetting(p *v1.Partition, s setting) bool {
 	case s.is("MaxNodes"):
 		p.MaxNodes = int32(n.count(s))
 	case s.is("DefMemPerCPU"):
-		p.MemoryPerCpu = cmp.Or(n.read(s, slurm.ParseMemory), p.MemoryPerCpu)
+		p.MemoryPerCpu = cmp.Or(n.read(s, cmdline.ParseMemory), p.MemoryPerCpu)
 	case s.is("Priority"):
 		p.Class.Tier, p.Class.Priority = n.count(s), n.count(s)
 	case s.is("PriorityTier"):

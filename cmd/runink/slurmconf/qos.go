@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/cmd/runink/slurm"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 )
 
 func (im *importer) takeQOS() {
@@ -71,7 +71,7 @@ func (im *importer) resources(s setting) (taken *v1.Resources) {
 		case strings.EqualFold(name, "cpu"):
 			r.MilliCpu = 1000 * im.count(amount)
 		case strings.EqualFold(name, "mem"):
-			r.Memory = im.read(amount, slurm.ParseMemory)
+			r.Memory = im.read(amount, cmdline.ParseMemory)
 		case isGres:
 			r.Named[strings.Replace(gres, ":", "/", 1)] = im.count(amount)
 		case isLicence:

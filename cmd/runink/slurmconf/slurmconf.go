@@ -18,7 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/cmd/runink/slurm"
+	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 )
 
 // Files names what is read. Conf or Dumps may be empty.
@@ -133,7 +133,7 @@ func (im *importer) count(s setting) int64 {
 	})
 }
 
-func (im *importer) limit(s setting) int64 { return im.read(s, slurm.ParseLimit) }
+func (im *importer) limit(s setting) int64 { return im.read(s, cmdline.ParseLimit) }
 
 // seconds reads a number of seconds, or HH:MM:SS.
 func (im *importer) seconds(s setting) (sum int64) {

@@ -95,7 +95,7 @@ type build struct{ from, to, overlay string }
 
 func (b build) run(ctx context.Context) error {
 	// The engines first: the program is there when all is.
-	for _, name := range []string{"runink-engine", "runink-engine-net", "runink-job", "runink"} {
+	for _, name := range []string{"runink-engine", "runink-engine-net", "runink-job", "runink-sbatch", "runink"} {
 		if _, err := os.Stat(filepath.Join(b.from, "cmd", name)); errors.Is(err, os.ErrNotExist) {
 			continue // it is newer than this release
 		}

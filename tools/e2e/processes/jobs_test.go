@@ -46,8 +46,9 @@ func newJobSite(ctx context.Context, t *testing.T) *jobSite {
 	root, err := os.MkdirTemp("/tmp", "runink-jobs-") // unlike t.TempDir, other users can reach it
 	t.Cleanup(func() { must(errors.Join(c.Close(), os.RemoveAll(root))) })
 	must(err)
-	const furnish = `set -e; cp -r testdata/jobs "$1/software"; cd "$1"; mkdir home private software/bin; cp "$2-job" software/runink; shift 2
-		for name; do ln -s ../runink "software/bin/$name"; done; chmod -R a+rX .; chmod a+w software`
+	const furnish = `set -e; cp -r testdata/jobs "$1/software"; cd "$1"; mkdir home private software/bin; cp "$2-job" software/runink
+		cp "$2-sbatch" software/bin/sbatch; shift 2
+		for name; do [ "$name" = sbatch ] || ln -s ../runink "software/bin/$name"; done; chmod -R a+rX .; chmod a+w software`
 	if out, err := exec.CommandContext(ctx, "sh", append([]string{"-c", furnish, "sh", root, string(program)}, job.Commands()...)...).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

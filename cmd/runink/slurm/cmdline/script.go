@@ -1,4 +1,4 @@
-package slurm
+package cmdline
 
 import (
 	"bytes"
@@ -12,7 +12,7 @@ import (
 const maxScript = 1 << 20
 
 // readScript returns a batch script in a form that Linux can start.
-func (p *process) readScript(name string, r io.Reader) ([]byte, error) {
+func (p *Process) readScript(name string, r io.Reader) ([]byte, error) {
 	raw, err := io.ReadAll(io.LimitReader(r, maxScript+1))
 	if err != nil {
 		return nil, err
@@ -23,31 +23,31 @@ func (p *process) readScript(name string, r io.Reader) ([]byte, error) {
 	}
 	switch {
 	case len(bytes.TrimSpace(text)) == 0:
-		return nil, invalid("%s: the batch script is empty", name)
+		return nil, Invalid("%s: the batch script is empty", name)
 	case bytes.Contains(text, []byte{0}):
-		return nil, invalid("%s: the batch script contains a NUL byte", name).WithHint("save a script as UTF-8, not UTF-16; submit a program with --wrap")
+		return nil, Invalid("%s: the batch script contains a NUL byte", name).WithHint("save a script as UTF-8, not UTF-16; submit a program with --wrap")
 	case !bytes.HasPrefix(text, []byte("#!")):
-		return nil, invalid("%s:1: the batch script does not begin with #!", name).WithHint("make its first line #!/bin/sh, or name another interpreter")
+		return nil, Invalid("%s:1: the batch script does not begin with #!", name).WithHint("make its first line #!/bin/sh, or name another interpreter")
 	case len(raw) > maxScript:
-		return nil, invalid("%s: the batch script is too large", name).WithHint("move data from the script into a file")
+		return nil, Invalid("%s: the batch script is too large", name).WithHint("move data from the script into a file")
 	case !bytes.Equal(text, raw):
-		p.notice("%s has DOS or Mac line breaks or a byte order mark; the job runs a converted copy", name)
+		p.Notice("%s has DOS or Mac line breaks or a byte order mark; the job runs a converted copy", name)
 	}
 	if at := bytes.Index(text, []byte("\r\n")); at >= 0 {
-		return nil, invalid("%s:%d: the batch script mixes DOS and UNIX line breaks", name, 1+bytes.Count(text[:at], []byte("\n"))).
+		return nil, Invalid("%s:%d: the batch script mixes DOS and UNIX line breaks", name, 1+bytes.Count(text[:at], []byte("\n"))).
 			WithHint("convert it with dos2unix")
 	}
 	return text, nil
 }
 
 // readDirectives adds the options of the #SBATCH lines before the script's first command.
-func (p *process) readDirectives(o *options, name, script string) error {
+func (p *Process) readDirectives(o *Options, name, script string) error {
 	header, foreign := true, false
 	for i, line := range strings.Split(script, "\n") {
 		text, isDirective := strings.CutPrefix(line, "#SBATCH")
 		switch trimmed := strings.TrimSpace(line); {
 		case isDirective && !header:
-			p.notice("%s:%d: #SBATCH lines after the first command are ignored, as in Slurm", name, i+1)
+			p.Notice("%s:%d: #SBATCH lines after the first command are ignored, as in Slurm", name, i+1)
 			return nil
 		case isDirective:
 			if err := o.parseDirective(text, fmt.Sprintf("%s:%d: ", name, i+1)); err != nil {
@@ -56,10 +56,10 @@ func (p *process) readDirectives(o *options, name, script string) error {
 		case !header && strings.HasPrefix(line, "#!"):
 			return nil // the directives that follow belong to a script in a here-document
 		case header && strings.HasPrefix(trimmed, "#SBATCH"):
-			p.notice("%s:%d: an indented #SBATCH line is ignored, as in Slurm", name, i+1)
-		case header && !foreign && !o.has("ignore-pbs") && (strings.HasPrefix(line, "#PBS") || strings.HasPrefix(line, "#BSUB")):
+			p.Notice("%s:%d: an indented #SBATCH line is ignored, as in Slurm", name, i+1)
+		case header && !foreign && !o.Has("ignore-pbs") && (strings.HasPrefix(line, "#PBS") || strings.HasPrefix(line, "#BSUB")):
 			foreign = true
-			p.notice("%s:%d: Runink ignores #PBS and #BSUB lines", name, i+1)
+			p.Notice("%s:%d: Runink ignores #PBS and #BSUB lines", name, i+1)
 		case trimmed != "" && trimmed[0] != '#':
 			header = false
 		}
@@ -67,23 +67,23 @@ func (p *process) readDirectives(o *options, name, script string) error {
 	return nil
 }
 
-func (o *options) parseDirective(text, place string) error {
-	words, err := splitWords(text)
+func (o *Options) parseDirective(text, place string) error {
+	words, err := SplitWords(text)
 	if err != nil {
-		return usageError{invalid("%s%w", place, err)}
+		return usageError{Invalid("%s%w", place, err)}
 	}
 	rest, err := o.parse(words, directive, place)
 	switch {
 	case len(rest) == 0:
 		return err
 	case rest[0] == "hetjob" || rest[0] == "packjob":
-		return fmt.Errorf("%s%w", place, unsupported("heterogeneous jobs"))
+		return fmt.Errorf("%s%w", place, Unsupported("heterogeneous jobs"))
 	}
-	return usageError{invalid("%s%+q is not an option", place, rest[0]).WithHint("quote a value that has spaces, and begin a remark with #")}
+	return usageError{Invalid("%s%+q is not an option", place, rest[0]).WithHint("quote a value that has spaces, and begin a remark with #")}
 }
 
-// splitWords splits a directive at blanks. Quotes and backslashes group, and an unquoted # ends the line.
-func splitWords(line string) (words []string, err error) {
+// SplitWords splits a directive at blanks. Quotes and backslashes group, and an unquoted # ends the line.
+func SplitWords(line string) (words []string, err error) {
 	var word []byte
 	var quote byte
 	inWord := false

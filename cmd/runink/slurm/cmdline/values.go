@@ -1,4 +1,4 @@
-package slurm
+package cmdline
 
 import (
 	"cmp"
@@ -13,29 +13,33 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job/notation"
+	"github.com/runink/runink/internal/job/plain"
 )
 
+// The characters and the bounds of numbers.
 const (
-	digits   = "0123456789"
+	Digits   = "0123456789"
 	maxCount = 65536 // of tasks and CPUs, as in JobSpec
-	maxNodes = 1024
+	MaxNodes = 1024
 )
 
-// cutNumber splits a text after its leading digits.
-func cutNumber(text string) (number, rest string) {
-	rest = strings.TrimLeft(text, digits)
+// CutNumber splits a text after its leading digits.
+func CutNumber(text string) (number, rest string) {
+	rest = strings.TrimLeft(text, Digits)
 	return text[:len(text)-len(rest)], rest
 }
 
-func parseText(text string) (string, error) {
+// ParseText accepts UTF-8.
+func ParseText(text string) (string, error) {
 	if !utf8.ValidString(text) {
 		return "", errors.New("the text is not UTF-8")
 	}
 	return text, nil
 }
 
-func parseCount(text string) (int32, error) {
+// ParseCount reads a number of tasks or CPUs.
+func ParseCount(text string) (int32, error) {
 	n, err := strconv.ParseInt(text, 10, 32)
 	if err != nil || n < 1 || n > maxCount {
 		return 0, fmt.Errorf("expected a number from 1 to %d", maxCount)
@@ -46,18 +50,18 @@ func parseCount(text string) (int32, error) {
 // parseNodeRange reads MIN or MIN-MAX. MAX is 0 if it is not given.
 func parseNodeRange(text string) (bounds [2]int32, err error) {
 	least, most, isRange := strings.Cut(text, "-")
-	if bounds[0], err = parseCount(least); err == nil && isRange {
-		bounds[1], err = parseCount(most)
+	if bounds[0], err = ParseCount(least); err == nil && isRange {
+		bounds[1], err = ParseCount(most)
 	}
-	if err == nil && (bounds[0] > maxNodes || isRange && bounds[1] < bounds[0]) {
-		err = fmt.Errorf("expected up to %d nodes, or an ascending range such as 2-4", maxNodes)
+	if err == nil && (bounds[0] > MaxNodes || isRange && bounds[1] < bounds[0]) {
+		err = fmt.Errorf("expected up to %d nodes, or an ascending range such as 2-4", MaxNodes)
 	}
 	return bounds, err
 }
 
-// parseMemory returns bytes, rounded up to whole MiB.
-func parseMemory(text string) (int64, error) {
-	number, unit := cutNumber(strings.ToUpper(text))
+// ParseMemory returns bytes, rounded up to whole MiB.
+func ParseMemory(text string) (int64, error) {
+	number, unit := CutNumber(strings.ToUpper(text))
 	shift, known := map[string]int{"": 20, "K": 10, "KB": 10, "M": 20, "MB": 20, "G": 30, "GB": 30, "T": 40, "TB": 40}[unit]
 	n, err := strconv.ParseInt(number, 10, 64)
 	if err != nil || !known || n > 1<<(60-shift) {
@@ -66,7 +70,8 @@ func parseMemory(text string) (int64, error) {
 	return (n<<shift + 1<<20 - 1) >> 20 << 20, nil
 }
 
-func parseSignal(text string) (int32, error) {
+// ParseSignal reads the name or number of a signal.
+func ParseSignal(text string) (int32, error) {
 	n, err := strconv.Atoi(text)
 	if err != nil {
 		n = int(unix.SignalNum("SIG" + strings.TrimPrefix(strings.ToUpper(text), "SIG")))
@@ -78,10 +83,10 @@ func parseSignal(text string) (int32, error) {
 }
 
 // parseWarning reads [B:]SIGNAL[@SECONDS].
-func parseWarning(text string) (w *v1.JobSignal, err error) {
-	w = &v1.JobSignal{BeforeSeconds: 60}
+func parseWarning(text string) (w *plain.Signal, err error) {
+	w = &plain.Signal{BeforeSeconds: 60}
 	if text, w.Batch = strings.CutPrefix(strings.ToUpper(text), "B:"); strings.HasPrefix(text, "R:") {
-		return nil, unsupported("reservations")
+		return nil, Unsupported("reservations")
 	}
 	name, seconds, timed := strings.Cut(text, "@")
 	if timed {
@@ -91,12 +96,12 @@ func parseWarning(text string) (w *v1.JobSignal, err error) {
 		}
 		w.BeforeSeconds = int64(n)
 	}
-	w.Number, err = parseSignal(name)
+	w.Number, err = ParseSignal(name)
 	return w, err
 }
 
 // parseDependencies reads KIND:ID[:ID…] lists, joined by either commas or question marks.
-func parseDependencies(text string) (all []*v1.JobDependency, err error) {
+func parseDependencies(text string) (all []*plain.Dependency, err error) {
 	if strings.Contains(text, ",") && strings.Contains(text, "?") {
 		return nil, errors.New(`use either "," or "?" between dependencies`)
 	}
@@ -105,22 +110,22 @@ func parseDependencies(text string) (all []*v1.JobDependency, err error) {
 		if part == "singleton" && !strings.Contains(text, "?") {
 			continue // JobSpec.singleton
 		}
-		if number, _ := cutNumber(part); number == "" {
+		if number, _ := CutNumber(part); number == "" {
 			kind, part, _ = strings.Cut(part, ":")
 		}
 		switch kind {
 		case "after", "afterany", "afterok", "afternotok", "aftercorr":
 		case "singleton":
-			return nil, unsupported("singleton as one of several alternatives").WithHint(`use "," between the dependencies`)
+			return nil, Unsupported("singleton as one of several alternatives").WithHint(`use "," between the dependencies`)
 		case "afterburstbuffer", "expand":
-			return nil, unsupported("the dependency " + kind).WithHint("use after, afterany, afterok, afternotok or aftercorr")
+			return nil, Unsupported("the dependency " + kind).WithHint("use after, afterany, afterok, afternotok or aftercorr")
 		default:
 			return nil, errors.New("expected after, afterany, afterok, afternotok or aftercorr with job ids, such as afterok:12:13")
 		}
 		for word := range strings.SplitSeq(part, ":") {
 			number, element, isElement := strings.Cut(strings.TrimSuffix(word, "_*"), "_")
 			id, err := strconv.ParseUint(number, 10, 64)
-			d := &v1.JobDependency{Kind: kind, Job: id}
+			d := &plain.Dependency{Kind: kind, Job: id}
 			if index, indexErr := strconv.ParseUint(element, 10, 31); isElement {
 				d.Index, err = new(int32(index)), cmp.Or(err, indexErr)
 			}
@@ -128,7 +133,7 @@ func parseDependencies(text string) (all []*v1.JobDependency, err error) {
 			case err == nil:
 				all = append(all, d)
 			case strings.Contains(word, "+"):
-				return nil, unsupported("a delay in a dependency").WithHint("use --begin")
+				return nil, Unsupported("a delay in a dependency").WithHint("use --begin")
 			default:
 				return nil, fmt.Errorf("%q is not a job id", word)
 			}
@@ -148,22 +153,23 @@ func parseConstraint(text string) (labels []string, err error) {
 			return nil, errors.New("put alternatives in parentheses, as in (a|b)&c")
 		}
 		if strings.ContainsAny(inner, "[]()*") || !grouped && inner != term {
-			return nil, unsupported("brackets, nested parentheses or counts in a constraint").WithHint("write a&b, a|b or (a|b)&c")
+			return nil, Unsupported("brackets, nested parentheses or counts in a constraint").WithHint("write a&b, a|b or (a|b)&c")
 		}
 		labels = append(labels, inner)
 	}
-	_, err = parseText(text)
+	_, err = ParseText(text)
 	return labels, err
 }
 
-func parseNodes(text string) ([]string, error) {
+// ParseNodes reads a host list, or a file of them if the text is a path.
+func ParseNodes(text string) ([]string, error) {
 	if strings.Contains(text, "/") {
 		return readNodes(text)
 	}
-	if _, err := parseText(text); err != nil {
+	if _, err := ParseText(text); err != nil {
 		return nil, err
 	}
-	return expandHosts(text)
+	return notation.ExpandHosts(text)
 }
 
 // readNodes reads a file of host lists. A host may be repeated, as in the host files of MPI.
@@ -177,14 +183,23 @@ func readNodes(file string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := parseText(strings.Join(strings.Fields(string(raw)), ","))
+	text, err := ParseText(strings.Join(strings.Fields(string(raw)), ","))
 	if err != nil || text == "" || len(raw) > maxScript {
 		return nil, errors.New("expected a file with the names of nodes")
 	}
-	hosts, err := expandHosts(text)
+	hosts, err := notation.ExpandHosts(text)
 	seen := map[string]bool{}
 	return slices.DeleteFunc(hosts, func(host string) (repeated bool) {
 		repeated, seen[host] = seen[host], true
 		return repeated
 	}), err
+}
+
+// ParseNice reads a number that is not negative. Only Slurm's operators may give a negative nice value.
+func ParseNice(text string) (int32, error) {
+	n, err := strconv.ParseUint(cmp.Or(text, "100"), 10, 31)
+	if err != nil {
+		return 0, errors.New("expected a whole number that is not negative")
+	}
+	return int32(n), nil
 }

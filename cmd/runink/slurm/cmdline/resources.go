@@ -1,4 +1,4 @@
-package slurm
+package cmdline
 
 import (
 	"errors"
@@ -8,15 +8,15 @@ import (
 	"strconv"
 	"strings"
 
-	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job/plain"
 )
 
 // setResources translates the options that ask for named resources.
-func setResources(s *v1.JobSpec, o *options) {
+func setResources(s *plain.Spec, o *Options) {
 	add := func(to *map[string]int64, option string, parse func(string) (string, int64, error)) {
-		for _, item := range o.list(option) {
+		for _, item := range o.List(option) {
 			name, count, err := parse(item)
-			if o.fail(option, err); err != nil || count == 0 {
+			if o.Fail(option, err); err != nil || count == 0 {
 				continue
 			}
 			if *to == nil {
@@ -36,7 +36,7 @@ func setResources(s *v1.JobSpec, o *options) {
 	})
 	setTasksPerGPU(s, o)
 	// As in Slurm, the counts of GPUs for the job, a node and a task describe the same GPUs. The finest one decides.
-	total, perNode, perTask := gpusOf(s.PerJob), gpusOf(s.PerNode), gpusOf(s.PerTask)
+	total, perNode, perTask := CountGPUs(s.PerJob), CountGPUs(s.PerNode), CountGPUs(s.PerTask)
 	derive := func(count *int32, whole, part int64) {
 		if *count == 0 && whole > 0 && part > 0 {
 			*count = int32(max(1, whole/part))
@@ -54,31 +54,31 @@ func setResources(s *v1.JobSpec, o *options) {
 }
 
 // setTasksPerGPU derives the tasks from the GPUs, or else the GPUs from the tasks.
-func setTasksPerGPU(s *v1.JobSpec, o *options) {
+func setTasksPerGPU(s *plain.Spec, o *Options) {
 	const option = "ntasks-per-gpu"
-	each := int64(value(o, option, parseCount))
+	each := int64(Value(o, option, ParseCount))
 	if each == 0 {
 		return
 	}
 	gpus, tasks := &s.PerJob, &s.Tasks
-	if gpusOf(s.PerNode) > 0 || gpusOf(s.PerJob) == 0 && s.TasksPerNode > 0 {
+	if CountGPUs(s.PerNode) > 0 || CountGPUs(s.PerJob) == 0 && s.TasksPerNode > 0 {
 		gpus, tasks = &s.PerNode, &s.TasksPerNode
 	}
-	if gpusOf(*gpus) == 0 && int64(*tasks) >= each {
+	if CountGPUs(*gpus) == 0 && int64(*tasks) >= each {
 		if *gpus == nil {
 			*gpus = map[string]int64{}
 		}
 		(*gpus)["gpu"] = int64(*tasks) / each
 	}
-	switch want := each * gpusOf(*gpus); {
-	case gpusOf(s.PerTask) > 0:
-		o.fail(option, errors.New("--ntasks-per-gpu and --gpus-per-task are mutually exclusive"))
+	switch want := each * CountGPUs(*gpus); {
+	case CountGPUs(s.PerTask) > 0:
+		o.Fail(option, errors.New("--ntasks-per-gpu and --gpus-per-task are mutually exclusive"))
 	case want == 0:
-		o.fail(option, errors.New("the option needs --gpus, --gres or enough --ntasks"))
+		o.Fail(option, errors.New("the option needs --gpus, --gres or enough --ntasks"))
 	case want > maxCount:
-		o.fail(option, fmt.Errorf("a job has at most %d tasks", maxCount))
+		o.Fail(option, fmt.Errorf("a job has at most %d tasks", maxCount))
 	case *tasks != 0 && int64(*tasks) != want:
-		o.fail(option, fmt.Errorf("%d tasks are not %d for each GPU", *tasks, each))
+		o.Fail(option, fmt.Errorf("%d tasks are not %d for each GPU", *tasks, each))
 	default:
 		*tasks = int32(want)
 	}
@@ -91,7 +91,8 @@ func setTasksPerGPU(s *v1.JobSpec, o *options) {
 
 func isGPU(name string) bool { return name == "gpu" || strings.HasPrefix(name, "gpu/") }
 
-func gpusOf(counts map[string]int64) (sum int64) {
+// CountGPUs adds up the GPUs of all types.
+func CountGPUs(counts map[string]int64) (sum int64) {
 	for name, count := range counts {
 		if isGPU(name) {
 			sum += count
@@ -112,7 +113,7 @@ func dropGPUs(counts map[string]int64) {
 func parseGres(text string) (name string, count int64, err error) {
 	parts := strings.Split(strings.TrimPrefix(strings.TrimPrefix(text, "gres:"), "gres/"), ":")
 	count = 1
-	if last := parts[len(parts)-1]; len(parts) > 1 && strings.Trim(last, digits) == "" {
+	if last := parts[len(parts)-1]; len(parts) > 1 && strings.Trim(last, Digits) == "" {
 		if count, err = strconv.ParseInt(last, 10, 20); err != nil {
 			return "", 0, fmt.Errorf("%q is not a count", last)
 		}
@@ -124,31 +125,6 @@ func parseGres(text string) (name string, count int64, err error) {
 	if len(parts) > 2 || parts[0] == "" {
 		return "", 0, errors.New("expected a name, perhaps a type, and a count, such as gpu:2 or gpu:h100:2")
 	}
-	name, err = parseText(strings.Join(parts, "/"))
+	name, err = ParseText(strings.Join(parts, "/"))
 	return name, count, err
-}
-
-// gresText returns the resources of a node as sinfo prints them, such as fpga:1,gpu:h100:2.
-func gresText(named map[string]int64) string {
-	typed := gpusOf(named) - named["gpu"]
-	shown := map[string]int64{}
-	for name, count := range named {
-		if (name != "gpu" || count > typed) && !strings.HasPrefix(name, "licence/") {
-			shown[name] = count
-		}
-	}
-	if len(shown) == 0 {
-		return null
-	}
-	return strings.ReplaceAll(requestText(shown), "gres:", "")
-}
-
-// namedText returns the resources of a node as the end of a TRES list, such as ",gres/gpu=2".
-func namedText(named map[string]int64) (text string) {
-	for _, name := range slices.Sorted(maps.Keys(named)) {
-		if !strings.HasPrefix(name, "licence/") {
-			text += "," + resourceName(name) + "=" + decimal(named[name])
-		}
-	}
-	return text
 }

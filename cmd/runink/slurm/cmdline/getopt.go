@@ -1,4 +1,4 @@
-package slurm
+package cmdline
 
 import (
 	"fmt"
@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// syntax lists the options of a command, separated by white space. Each is written as its long name, then other long
+// Syntax lists the options of a command, separated by white space. Each is written as its long name, then other long
 // names and letters after "|", then "=" if it takes a value or "?" if it may take one, then "$" and the variable that sets it.
-type syntax struct {
-	built   string
-	tuning  string // accepted with a notice
-	refused string
-	inOrder bool // options end at the first argument, which is a program with options of its own
+type Syntax struct {
+	Built   string
+	Tuning  string // accepted with a notice
+	Refused string
+	InOrder bool // options end at the first argument, which is a program with options of its own
 }
 
 type support int
@@ -30,8 +30,8 @@ type option struct {
 	support  support
 }
 
-func (s syntax) table() (table []option) {
-	for level, list := range []string{built: s.built + " usage version|V", tuning: s.tuning, refused: s.refused} {
+func (s Syntax) table() (table []option) {
+	for level, list := range []string{built: s.Built + " usage version|V", tuning: s.Tuning, refused: s.Refused} {
 		for word := range strings.FieldsSeq(list) {
 			word, variable, _ := strings.Cut(word, "$")
 			names := strings.TrimRight(word, "=?")
@@ -41,8 +41,16 @@ func (s syntax) table() (table []option) {
 	return table
 }
 
+// Names returns the names of each option. The first is its long name.
+func (s Syntax) Names() (names [][]string) {
+	for _, opt := range s.table() {
+		names = append(names, opt.names)
+	}
+	return names
+}
+
 // parse reads options as getopt_long(3) does, and returns the other arguments. place begins each error.
-func (o *options) parse(args []string, from source, place string) (rest []string, err error) {
+func (o *Options) parse(args []string, from source, place string) (rest []string, err error) {
 	at := setting{from: from, place: place}
 	for len(args) > 0 && err == nil {
 		switch word := args[0]; {
@@ -59,12 +67,12 @@ func (o *options) parse(args []string, from source, place string) (rest []string
 		}
 	}
 	if err != nil {
-		return nil, usageError{invalid("%s%w", place, err).WithHint("--help lists the options")}
+		return nil, usageError{Invalid("%s%w", place, err).WithHint("--help lists the options")}
 	}
 	return rest, nil
 }
 
-func (o *options) parseLong(word string, args []string, at setting) ([]string, error) {
+func (o *Options) parseLong(word string, args []string, at setting) ([]string, error) {
 	name, value, attached := strings.Cut(word, "=")
 	opt, err := o.findLong(name)
 	if err != nil {
@@ -77,7 +85,7 @@ func (o *options) parseLong(word string, args []string, at setting) ([]string, e
 	return o.take(opt, attached, args, at)
 }
 
-func (o *options) parseShort(letters string, args []string, at setting) ([]string, error) {
+func (o *Options) parseShort(letters string, args []string, at setting) ([]string, error) {
 	for i, letter := range letters {
 		n := slices.IndexFunc(o.table, func(opt option) bool { return slices.Contains(opt.names, string(letter)) })
 		if n < 0 {
@@ -93,7 +101,7 @@ func (o *options) parseShort(letters string, args []string, at setting) ([]strin
 }
 
 // take sets an option, with the next argument as its value if it needs one.
-func (o *options) take(opt option, attached bool, args []string, at setting) ([]string, error) {
+func (o *Options) take(opt option, attached bool, args []string, at setting) ([]string, error) {
 	if opt.value == "=" && !attached {
 		if len(args) == 0 {
 			return nil, fmt.Errorf("option '--%s' requires an argument", opt.names[0])
@@ -105,7 +113,7 @@ func (o *options) take(opt option, attached bool, args []string, at setting) ([]
 }
 
 // findLong returns the option of that name, or the only one that begins so.
-func (o *options) findLong(name string) (found option, err error) {
+func (o *Options) findLong(name string) (found option, err error) {
 	var candidates []string
 	for _, opt := range o.table {
 		if len(name) > 1 && slices.Contains(opt.names, name) {
@@ -124,7 +132,7 @@ func (o *options) findLong(name string) (found option, err error) {
 }
 
 // help lists the options that are built.
-func (o *options) help() string {
+func (o *Options) help() string {
 	var out strings.Builder
 	out.WriteString("\nOptions, with the meaning that they have in Slurm:\n")
 	for _, opt := range o.table {

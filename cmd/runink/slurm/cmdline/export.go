@@ -1,4 +1,4 @@
-package slurm
+package cmdline
 
 import (
 	"errors"
@@ -6,10 +6,11 @@ import (
 	"strings"
 )
 
-// environment holds the variables of a job or task.
-type environment map[string]string
+// Environment holds the variables of a job or task.
+type Environment map[string]string
 
-func (e environment) list() (out []string) {
+// List returns NAME=VALUE for each variable, in order.
+func (e Environment) List() (out []string) {
 	for name, value := range e {
 		out = append(out, name+"="+value)
 	}
@@ -17,20 +18,20 @@ func (e environment) list() (out []string) {
 	return out
 }
 
-// exported returns the variables that --export passes on. Slurm's own always pass.
-func (p *process) exported(o *options) environment {
-	items, err := splitExport(o.text("export"))
-	o.fail("export", err)
-	all := !o.has("export") || slices.ContainsFunc(items, func(item string) bool { return strings.EqualFold(item, "ALL") })
-	env := environment{}
-	for _, e := range p.env {
+// Exported returns the variables that --export passes on. Slurm's own always pass.
+func (p *Process) Exported(o *Options) Environment {
+	items, err := splitExport(o.Text("export"))
+	o.Fail("export", err)
+	all := !o.Has("export") || slices.ContainsFunc(items, func(item string) bool { return strings.EqualFold(item, "ALL") })
+	env := Environment{}
+	for _, e := range p.Env {
 		if name, value, ok := strings.Cut(e, "="); ok && (all || strings.HasPrefix(name, "SLURM") || slices.Contains(items, name)) {
 			env[name] = value
 		}
 	}
 	for _, item := range items {
 		if name, value, ok := strings.Cut(item, "="); ok && name == "" {
-			o.fail("export", errors.New("a variable has no name"))
+			o.Fail("export", errors.New("a variable has no name"))
 		} else if ok {
 			env[name] = value
 		}

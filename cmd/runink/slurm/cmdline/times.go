@@ -1,4 +1,4 @@
-package slurm
+package cmdline
 
 import (
 	"errors"
@@ -7,23 +7,24 @@ import (
 	"time"
 )
 
+// Slurm's form of a time, and lengths of time in seconds.
 const (
-	timeLayout = "2006-01-02T15:04:05"
-	minute     = 60
-	hour       = 60 * minute
-	day        = 24 * hour
+	TimeLayout = "2006-01-02T15:04:05"
+	Minute     = 60
+	Hour       = 60 * Minute
+	Day        = 24 * Hour
 )
 
-// parseLimit returns a time limit in seconds, rounded up to minutes. 0 means no limit.
-func parseLimit(text string) (int64, error) {
+// ParseLimit returns a time limit in seconds, rounded up to minutes. 0 means no limit.
+func ParseLimit(text string) (int64, error) {
 	if strings.EqualFold(text, "infinite") || strings.EqualFold(text, "unlimited") || text == "-1" {
 		return 0, nil
 	}
-	parts, units := strings.Split(text, ":"), []int64{minute, 1}
+	parts, units := strings.Split(text, ":"), []int64{Minute, 1}
 	if days, clock, ok := strings.Cut(text, "-"); ok {
-		parts, units = append([]string{days}, strings.Split(clock, ":")...), []int64{day, hour, minute, 1}
+		parts, units = append([]string{days}, strings.Split(clock, ":")...), []int64{Day, Hour, Minute, 1}
 	} else if len(parts) == 3 {
-		units = []int64{hour, minute, 1}
+		units = []int64{Hour, Minute, 1}
 	}
 	var seconds int64
 	for i, part := range parts {
@@ -33,11 +34,11 @@ func parseLimit(text string) (int64, error) {
 		}
 		seconds += int64(n) * units[i]
 	}
-	return (seconds + minute - 1) / minute * minute, nil
+	return (seconds + Minute - 1) / Minute * Minute, nil
 }
 
-// parseTime reads a point in time. A time of day is today's, or the next such time if future is set.
-func parseTime(text string, now time.Time, future bool) (time.Time, error) {
+// ParseTime reads a point in time. A time of day is today's, or the next such time if future is set.
+func ParseTime(text string, now time.Time, future bool) (time.Time, error) {
 	text = strings.ToUpper(text)
 	year, month, today := now.Date()
 	if offset, ok := strings.CutPrefix(text, "NOW"); ok {
@@ -47,7 +48,7 @@ func parseTime(text string, now time.Time, future bool) (time.Time, error) {
 	if days, ok := map[string]int{"TODAY": 0, "TOMORROW": 1}[text]; ok {
 		return time.Date(year, month, today+days, 0, 0, 0, 0, now.Location()), nil
 	}
-	for _, layout := range []string{timeLayout, "2006-01-02T15:04", time.DateTime, time.DateOnly, "01/02/06", "01/02/06-15:04", "01/02/06-15:04:05", "01.02.06", "010206"} {
+	for _, layout := range []string{TimeLayout, "2006-01-02T15:04", time.DateTime, time.DateOnly, "01/02/06", "01/02/06-15:04", "01/02/06-15:04:05", "01.02.06", "010206"} {
 		if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
 			return t, nil
 		}
@@ -78,9 +79,9 @@ func parseOffset(text string) (int64, error) {
 	if text == "" {
 		return 0, nil
 	}
-	number, unit := cutNumber(text[1:])
+	number, unit := CutNumber(text[1:])
 	n, err := strconv.ParseInt(text[:1]+number, 10, 32)
-	seconds := map[string]int64{"": 1, "SECOND": 1, "MINUTE": minute, "HOUR": hour, "DAY": day, "WEEK": 7 * day}[strings.TrimSuffix(unit, "S")]
+	seconds := map[string]int64{"": 1, "SECOND": 1, "MINUTE": Minute, "HOUR": Hour, "DAY": Day, "WEEK": 7 * Day}[strings.TrimSuffix(unit, "S")]
 	if err != nil || seconds == 0 || text[0] != '+' && text[0] != '-' {
 		return 0, errors.New("expected now+N or now-N with seconds, minutes, hours, days or weeks")
 	}

@@ -1,0 +1,41 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"sync"
+
+	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job/plain"
+	"github.com/runink/runink/internal/job/plainserver"
+)
+
+// servePlain answers sbatch beside the socket of JobService, with the same limits, until stop is called.
+func servePlain(ctx context.Context, socket string, jobs apiv1.JobServiceServer) (stop func(), err error) {
+	l, err := listenForUsers(plain.Beside(socket))
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() { plainserver.Server{Jobs: jobs, MaxSize: userRequestSize}.Serve(ctx, l) })
+	return func() { cancel(); wg.Wait() }, nil
+}
+
+// listenForUsers makes a socket that every local user can connect to.
+func listenForUsers(socket string) (*userListener, error) {
+	if err := errors.Join(publicFolder(filepath.Dir(socket)), os.RemoveAll(socket)); err != nil {
+		return nil, err
+	}
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: socket})
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Chmod(socket, 0o666); err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	return &userListener{UnixListener: l, open: map[userAddr]int{}}, nil
+}

@@ -1,0 +1,145 @@
+package cmdline
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/internal/errs"
+)
+
+// source is where an option was given. A higher source overrides a lower one.
+type source int
+
+const (
+	directive source = iota + 1
+	variable
+	commandLine
+)
+
+// setting is one use of an option.
+type setting struct {
+	text     string
+	from     source
+	place    string // such as "job.sh:3: "; empty on the command line
+	order    int
+	reviewed bool
+}
+
+// Options holds the options of one call of a command, by their long names.
+type Options struct {
+	table   []option
+	inOrder bool
+	given   map[string]setting
+	all     map[string][]string // the values of all uses in the highest source
+	uses    int
+	Err     error // the first wrong value
+}
+
+func newOptions(s Syntax) *Options {
+	return &Options{table: s.table(), inOrder: s.InOrder, given: map[string]setting{}, all: map[string][]string{}}
+}
+
+func (o *Options) set(opt option, s setting) {
+	name := opt.names[0]
+	if before := o.given[name].from; s.from < before {
+		return
+	} else if s.from > before {
+		delete(o.all, name)
+	}
+	o.uses++
+	s.order = o.uses
+	o.given[name], o.all[name] = s, append(o.all[name], s.text)
+}
+
+func (o *Options) readEnvironment(getenv func(string) string) {
+	for _, opt := range o.table {
+		if opt.variable == "" {
+			continue
+		}
+		text := getenv(opt.variable)
+		if off := opt.value != "=" && (text == "0" || text == "no"); text != "" && !off {
+			o.set(opt, setting{text: text, from: variable, place: opt.variable + ": "})
+		}
+	}
+}
+
+// review refuses the options that are not built, and gives one notice for new options that have no effect.
+func (o *Options) review(notice func(string, ...any)) error {
+	var ignored []string
+	for _, opt := range o.table {
+		name := opt.names[0]
+		switch s, ok := o.given[name]; {
+		case ok && opt.support == refused:
+			return fmt.Errorf("%s%w", s.place, Unsupported("--"+name).WithHint("remove the option; --help lists the supported ones"))
+		case ok && opt.support == tuning && !s.reviewed:
+			s.reviewed = true
+			o.given[name], ignored = s, append(ignored, "--"+name)
+		}
+	}
+	if len(ignored) > 0 {
+		notice("Runink ignores %s", strings.Join(ignored, ", "))
+	}
+	return nil
+}
+
+// Has reports whether an option was given.
+func (o *Options) Has(name string) bool { return o.given[name].from != 0 }
+
+// Text returns the value of an option as it was given.
+func (o *Options) Text(name string) string { return o.given[name].text }
+
+// List returns the comma-separated values of all uses of an option.
+func (o *Options) List(name string) []string {
+	return strings.FieldsFunc(strings.Join(o.all[name], ","), func(r rune) bool { return r == ',' })
+}
+
+// Overrides reports whether option a was given, and counts rather than its opposite b.
+func (o *Options) Overrides(a, b string) bool {
+	x, y := o.given[a], o.given[b]
+	return x.from > y.from || x.from == y.from && x.order > y.order
+}
+
+// Fail records what is wrong with the value of an option, unless an earlier value was wrong.
+func (o *Options) Fail(name string, err error) {
+	if err == nil || o.Err != nil {
+		return
+	}
+	o.Err = fmt.Errorf("%s--%s=%.80s: %w", o.given[name].place, name, o.Text(name), err)
+	if !errors.Is(err, errs.Unimplemented) {
+		o.Err = usageError{o.Err}
+	}
+}
+
+// Choice returns the value of an option in lower case. It must be one of the words.
+func (o *Options) Choice(name string, words ...string) string {
+	text := strings.ToLower(o.Text(name))
+	if o.Has(name) && !slices.Contains(words, text) {
+		o.Fail(name, fmt.Errorf("expected one of %q", words))
+	}
+	return text
+}
+
+// Value parses an option. It returns the zero value if the option was not given, and records an error in o.Err.
+func Value[T any](o *Options, name string, parse func(string) (T, error)) (v T) {
+	if o.Has(name) {
+		var err error
+		v, err = parse(o.Text(name))
+		o.Fail(name, err)
+	}
+	return v
+}
+
+// All returns the values of all uses of an option.
+func (o *Options) All(name string) []string { return o.all[name] }
+
+// Forget removes an option.
+func (o *Options) Forget(name string) { delete(o.given, name) }
+
+// Rewrite replaces the value of an option that was given.
+func (o *Options) Rewrite(name, text string) {
+	s := o.given[name]
+	s.text = text
+	o.given[name] = s
+}

@@ -1,0 +1,182 @@
+package cmdline
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"time"
+	"unicode/utf8"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job/plain"
+)
+
+// Options that sbatch, srun and salloc treat alike.
+const (
+	TuningOptions = ` acctg-freq= contiguous cores-per-socket= cpu-freq= delay-boot= extra-node-info|B= gpu-bind= gpu-freq=
+		gres-flags= hint= mail-type= mail-user= mem-bind= no-kill|k? ntasks-per-core= ntasks-per-socket= oversubscribe|s prefer= priority=
+		profile= propagate? sockets-per-node= spread-job switches= threads-per-core= time-min= use-min-nodes verbose|v wckey= `
+	RefusedOptions = ` bb= bbf= cluster-constraint= core-spec|S= deadline= gid= gpus-per-socket= mcs-label=
+		network= power= reboot thread-spec= tres-per-task= uid= `
+)
+
+// Sbatch returns the command sbatch.
+func Sbatch() Command {
+	return Command{
+		Usage: "[OPTION]... [SCRIPT [ARGUMENT]...]\nSubmit a batch script. Example: sbatch -c 2 --mem=1G -t 10 job.sh",
+		Run:   (*Process).sbatch, UsageCode: 255,
+		Options: Syntax{
+			InOrder: true,
+			Built: `account|A=$SBATCH_ACCOUNT array|a=$SBATCH_ARRAY_INX begin|b= chdir|workdir|D= clusters|cluster|M=$SBATCH_CLUSTERS comment=
+				constraint|C=$SBATCH_CONSTRAINT cpus-per-task|c= dependency|d= error|e=$SBATCH_ERROR exclusive?$SBATCH_EXCLUSIVE
+				export=$SBATCH_EXPORT hold|H ignore-pbs$SBATCH_IGNORE_PBS input|i=$SBATCH_INPUT job-name|J=$SBATCH_JOB_NAME kill-on-invalid-dep=
+				mem=$SBATCH_MEM_PER_NODE mem-per-cpu=$SBATCH_MEM_PER_CPU no-requeue$SBATCH_NO_REQUEUE nodelist|w= nodes|N= ntasks|n=
+				ntasks-per-node|tasks-per-node= open-mode=$SBATCH_OPEN_MODE output|o=$SBATCH_OUTPUT parsable partition|p=$SBATCH_PARTITION
+				quiet|Q requeue$SBATCH_REQUEUE signal=$SBATCH_SIGNAL test-only time|t=$SBATCH_TIMELIMIT wait|W$SBATCH_WAIT wrap= help|h
+				container=$SBATCH_CONTAINER tmp=
+				exclude|x= gpus|G=$SBATCH_GPUS gpus-per-node=$SBATCH_GPUS_PER_NODE gpus-per-task=$SBATCH_GPUS_PER_TASK gres=$SBATCH_GRES
+				cpus-per-gpu=$SBATCH_CPUS_PER_GPU mem-per-gpu=$SBATCH_MEM_PER_GPU mincpus= nodefile|F= ntasks-per-gpu=
+				licenses|L= nice? qos|q=$SBATCH_QOS reservation=$SBATCH_RESERVATION`,
+			Tuning:  TuningOptions + `distribution|m= get-user-env? wait-all-nodes=`,
+			Refused: RefusedOptions + `batch= export-file= overcommit|O`,
+		},
+	}
+}
+
+func (p *Process) sbatch(ctx context.Context, o *Options, args []string) error {
+	req, err := p.submission(o, args)
+	if err != nil {
+		return err
+	}
+	if err := p.CheckCluster(ctx, o); err != nil {
+		return err
+	}
+	answer, err := p.ask(ctx, plain.Request{Submit: req})
+	switch {
+	case err != nil:
+		return errs.Wrap("Batch job submission failed", err)
+	case req.DryRun:
+		fmt.Fprintln(p.Stderr, "sbatch: the job would be accepted; Runink does not estimate its start time")
+		return nil
+	case o.Has("parsable") && p.Cluster != "":
+		fmt.Fprintf(p.Stdout, "%d;%s\n", answer.ID, p.Cluster)
+	case o.Has("parsable"):
+		fmt.Fprintln(p.Stdout, answer.ID)
+	case o.Has("quiet"):
+	case p.Cluster != "":
+		fmt.Fprintln(p.Stdout, "Submitted batch job", answer.ID, "on cluster", p.Cluster)
+	default:
+		fmt.Fprintln(p.Stdout, "Submitted batch job", answer.ID)
+	}
+	if err := p.Stdout.Flush(); err != nil || !o.Has("wait") {
+		return err
+	}
+	return p.waitFor(ctx, answer.ID)
+}
+
+// submission builds the request from the script, the options and the state of this process.
+func (p *Process) submission(o *Options, args []string) (*plain.Submission, error) {
+	name, text, err := p.loadScript(o, args)
+	if err != nil {
+		return nil, err
+	}
+	dir, dirErr := syscall.Getwd() // without symbolic links, which a job may not see
+	host, hostErr := os.Hostname()
+	if err := cmp.Or(o.review(p.Notice), errs.Wrap("find the current folder", dirErr), hostErr); err != nil {
+		return nil, err
+	}
+	spec, env := p.JobSpec(o, dir), p.Exported(o)
+	spec.Name = cmp.Or(spec.Name, filepath.Base(name))
+	env["SLURM_SUBMIT_DIR"], env["SLURM_SUBMIT_HOST"] = dir, host
+	if delete(env, "SLURM_NTASKS_PER_NODE"); o.Has("ntasks-per-node") {
+		env["SLURM_NTASKS_PER_NODE"] = o.Text("ntasks-per-node")
+	}
+	if delete(env, "SLURM_OPEN_MODE"); spec.Append {
+		env["SLURM_OPEN_MODE"] = "a" // for srun
+	}
+	umask := syscall.Umask(0o077)
+	syscall.Umask(umask)
+	script := &plain.Script{Text: text, Env: AsBytes(env.List()), Umask: uint32(umask)}
+	if len(args) > 0 {
+		spec.Command, script.Args = Absolute(dir, name), AsBytes(args[1:])
+	}
+	for _, path := range []string{spec.WorkDir, spec.Command, spec.Container} {
+		if !utf8.ValidString(path) { // JSON would alter it
+			return nil, cmp.Or[error](o.Err, Invalid("the path %q is not UTF-8", path).WithHint("rename the file or folder"))
+		}
+	}
+	return &plain.Submission{RequestID: rand.Text(), Spec: spec, Script: script, Hold: o.Has("hold"), DryRun: o.Has("test-only")}, o.Err
+}
+
+// loadScript reads the script and its directives. The name is its path, or Slurm's job name for a script without one.
+func (p *Process) loadScript(o *Options, args []string) (name string, text []byte, err error) {
+	name, place, in := "sbatch", "standard input", p.Stdin
+	switch {
+	case o.Has("wrap") && len(args) > 0:
+		return "", nil, Invalid("script arguments are not permitted with --wrap").WithHint("put the whole command in quotes")
+	case o.Has("wrap"):
+		return "wrap", []byte("#!/bin/sh\n" + o.Text("wrap") + "\n"), nil
+	case len(args) > 0:
+		f, err := os.Open(args[0])
+		if err != nil {
+			if onPath, lookErr := exec.LookPath(args[0]); lookErr == nil {
+				f, err = os.Open(onPath)
+			}
+		}
+		if err != nil {
+			return "", nil, err
+		}
+		defer f.Close()
+		name, place, in = f.Name(), f.Name(), f
+	}
+	if text, err = p.readScript(place, in); err == nil {
+		err = p.readDirectives(o, place, string(text))
+	}
+	if o.Has("wrap") {
+		o.Fail("wrap", Invalid("the option is for the command line only"))
+	}
+	return name, text, err
+}
+
+// waitFor waits until a job or array has ended, however long the cluster is away, and returns its highest exit code.
+func (p *Process) waitFor(ctx context.Context, id uint64) error {
+	req := plain.Request{Wait: &plain.Wait{ID: id, Seconds: int32(Patience / 2 / time.Second)}}
+	for pause := Backoff(0); ; {
+		start := time.Now()
+		switch answer, err := p.askOnce(ctx, req); {
+		case err != nil && !Transient(err):
+			return err
+		case answer.End != nil:
+			if answer.End.Notice != "" {
+				p.Notice("%s", answer.End.Notice)
+			}
+			return ExitCode(answer.End.Code)
+		case time.Since(start) > time.Second:
+			continue
+		}
+		if err := pause.Wait(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// Absolute returns the path of a file whose name may be relative to dir.
+func Absolute(dir, name string) string {
+	if filepath.IsAbs(name) {
+		return filepath.Clean(name)
+	}
+	return filepath.Join(dir, name)
+}
+
+// AsBytes converts texts that need not be UTF-8.
+func AsBytes(texts []string) (out [][]byte) {
+	for _, text := range texts {
+		out = append(out, []byte(text))
+	}
+	return out
+}

@@ -1,0 +1,190 @@
+package notation
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// MaxIndex is the highest index of an array.
+const MaxIndex = 1_000_000
+
+// Range holds the indexes First, First+Step, …, Last.
+type Range struct {
+	First int `json:"first"`
+	Last  int `json:"last"`
+	Step  int `json:"step"`
+}
+
+// Indexes is a set of array indexes as ascending ranges that do not overlap.
+type Indexes []Range
+
+// maxNamed bounds the work of ParseIndexes for a text that names the same indexes again and again.
+const maxNamed = 4 * MaxIndex
+
+// ParseIndexes reads a list such as 1,3-5,10-20:2, with or without brackets.
+func ParseIndexes(text string) (Indexes, error) {
+	if strings.HasPrefix(text, "[") && strings.HasSuffix(text, "]") {
+		text = text[1 : len(text)-1]
+	}
+	var given Indexes
+	highest := 0
+	for part := range strings.SplitSeq(text, ",") {
+		r, err := parseRange(part)
+		if err != nil {
+			return nil, err
+		}
+		given, highest = append(given, r), max(highest, r.Last)
+	}
+	if len(given) == 1 {
+		return given, nil
+	}
+	if given.Count() > maxNamed {
+		return nil, fmt.Errorf("the ranges overlap and name more than %d indexes", maxNamed)
+	}
+	named := make([]bool, highest+1)
+	for i := range given.All() {
+		named[i] = true
+	}
+	in, _ := Indexes{{0, highest, 1}}.Split(func(i int) bool { return named[i] })
+	return in, nil
+}
+
+func parseRange(text string) (Range, error) {
+	from, rest, isRange := strings.Cut(text, "-")
+	to, by, stepped := strings.Cut(rest, ":")
+	isNumber := func(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
+	if !isNumber(from) || isRange && !isNumber(to) || stepped && !isNumber(by) {
+		return Range{}, fmt.Errorf("%q is not an index or a range such as 1-9 or 1-9:2", text)
+	}
+	var n [3]int
+	for i, digits := range []string{from, cmp.Or(to, from), cmp.Or(by, "1")} {
+		var err error
+		if n[i], err = strconv.Atoi(digits); err != nil || n[i] > MaxIndex {
+			return Range{}, fmt.Errorf("%s is above the highest index, %d", digits, MaxIndex)
+		}
+	}
+	first, last, step := n[0], n[1], n[2]
+	if last < first || step == 0 {
+		return Range{}, fmt.Errorf("the range %s does not ascend", text)
+	}
+	return Range{first, last - (last-first)%step, step}, nil
+}
+
+// All yields the indexes in order.
+func (x Indexes) All() iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for _, r := range x {
+			for i := r.First; i <= r.Last; i += r.Step {
+				if !yield(i) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Count returns how many indexes there are.
+func (x Indexes) Count() int {
+	n := 0
+	for _, r := range x {
+		n += (r.Last-r.First)/r.Step + 1
+	}
+	return n
+}
+
+// Has reports whether i is in the set.
+func (x Indexes) Has(i int) bool {
+	at, _ := slices.BinarySearchFunc(x, i, func(r Range, i int) int { return r.Last - i })
+	return at < len(x) && i >= x[at].First && (i-x[at].First)%x[at].Step == 0
+}
+
+// Split returns the indexes for which keep is true, and the others.
+func (x Indexes) Split(keep func(int) bool) (kept, others Indexes) {
+	for i := range x.All() {
+		if keep(i) {
+			kept = kept.with(i)
+		} else {
+			others = others.with(i)
+		}
+	}
+	return kept, others
+}
+
+// with adds an index above all others. A step other than 1 needs three indexes, so that 1,3-5 keeps that form.
+func (x Indexes) with(i int) Indexes {
+	n := len(x)
+	switch {
+	case n > 0 && x[n-1].Last+x[n-1].Step == i:
+		x[n-1].Last = i
+		return x
+	case n > 1 && x[n-2:].Count() == 2 && i-x[n-1].First == x[n-1].First-x[n-2].First:
+		return append(x[:n-2], Range{x[n-2].First, i, i - x[n-1].First})
+	}
+	return append(x, Range{i, i, 1})
+}
+
+// Take removes the lowest index and returns it. The set must not be empty.
+func (x *Indexes) Take() int {
+	r := &(*x)[0]
+	i := r.First
+	if r.First += r.Step; r.First > r.Last {
+		*x = (*x)[1:]
+	}
+	return i
+}
+
+// String returns the form that ParseIndexes reads.
+func (x Indexes) String() string {
+	parts := make([]string, len(x))
+	for i, r := range x {
+		switch {
+		case r.First == r.Last:
+			parts[i] = strconv.Itoa(r.First)
+		case r.Step == 1:
+			parts[i] = fmt.Sprintf("%d-%d", r.First, r.Last)
+		default:
+			parts[i] = fmt.Sprintf("%d-%d:%d", r.First, r.Last, r.Step)
+		}
+	}
+	return strings.Join(parts, ",")
+}
+
+// cut splits the range that spans i, and returns the position of the first range above i. i itself is left out.
+func (x *Indexes) cut(i int) int {
+	at, _ := slices.BinarySearchFunc(*x, i, func(r Range, i int) int { return r.Last - i })
+	if at == len(*x) || (*x)[at].First > i {
+		return at
+	}
+	r, parts := (*x)[at], Indexes{}
+	if i > r.First {
+		parts = append(parts, Range{r.First, r.First + (i-1-r.First)/r.Step*r.Step, r.Step})
+	}
+	above := at + len(parts)
+	if i < r.Last {
+		parts = append(parts, Range{r.First + ((i-r.First)/r.Step+1)*r.Step, r.Last, r.Step})
+	}
+	*x = slices.Replace(*x, at, at+1, parts...)
+	return above
+}
+
+// Remove takes an index out of the set.
+func (x *Indexes) Remove(i int) { x.cut(i) }
+
+// Add puts an index into the set. It joins the ranges beside it where they form one with it.
+func (x *Indexes) Add(i int) {
+	at := x.cut(i)
+	*x = slices.Insert(*x, at, Range{i, i, 1})
+	for _, left := range [...]int{at, at - 1} {
+		if left < 0 || left+1 >= len(*x) {
+			continue
+		}
+		a, b := (*x)[left], (*x)[left+1]
+		if gap := b.First - a.Last; (a.First == a.Last || a.Step == gap) && (b.First == b.Last || b.Step == gap) {
+			*x = slices.Replace(*x, left, left+2, Range{a.First, b.Last, gap})
+		}
+	}
+}

@@ -1,0 +1,130 @@
+// Package plainserver answers the requests of package plain with the methods of a JobService.
+package plainserver
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/peer"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/plain"
+)
+
+// sendTime is how long a caller may take to send its request.
+const sendTime = time.Minute
+
+// Server passes requests to Jobs. As with gRPC, the context of a call has the connection's remote address as its peer.
+type Server struct {
+	Jobs    v1.JobServiceServer
+	MaxSize int // of a submission, encoded as protobuf
+}
+
+// Serve answers until ctx ends, and closes the listener.
+func (s Server) Serve(ctx context.Context, l net.Listener) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	context.AfterFunc(ctx, func() { l.Close() })
+	for {
+		switch conn, err := l.Accept(); {
+		case err == nil:
+			wg.Go(func() { s.serve(ctx, conn) })
+		case errors.Is(err, net.ErrClosed):
+			return
+		default: // descriptors or memory are short, and callers wait in the backlog
+			time.Sleep(50 * time.Millisecond)
+		}
+	}
+}
+
+func (s Server) serve(ctx context.Context, conn net.Conn) {
+	defer conn.Close()
+	ctx, cancel := context.WithCancel(peer.NewContext(ctx, &peer.Peer{Addr: conn.RemoteAddr()}))
+	defer cancel()
+	context.AfterFunc(ctx, func() { conn.Close() })
+	late := time.AfterFunc(sendTime, cancel)
+	req, err := s.read(conn)
+	late.Stop()
+	var answer plain.Answer
+	if err == nil {
+		go func() { // ends the call when the caller leaves
+			defer cancel()
+			io.CopyN(io.Discard, conn, 2) // a line break may follow the request
+		}()
+		answer, err = s.answer(ctx, req)
+	}
+	if err := apiclient.FromStatus("ask the agent", err); err != nil {
+		answer.Error = &plain.Error{Kind: errs.KindOf(err).String(), Message: err.Error(), Hint: errs.HintOf(err)}
+	}
+	if ctx.Err() == nil { // a caller without an answer asks again
+		json.NewEncoder(conn).Encode(answer)
+	}
+}
+
+// request leaves the submission to protojson.
+type request struct {
+	plain.Request
+	Submit json.RawMessage `json:"submit"`
+}
+
+func (s Server) read(conn net.Conn) (req request, err error) {
+	in := &io.LimitedReader{R: conn, N: 2 * int64(s.MaxSize)} // JSON has bytes in base64
+	switch err := json.NewDecoder(in).Decode(&req); {
+	case err == nil:
+		return req, nil
+	case in.N == 0:
+		return req, s.tooLarge()
+	default:
+		return req, errs.E(errs.Invalid, "read the request", "%w", err)
+	}
+}
+
+func (s Server) tooLarge() error {
+	return errs.E(errs.Exhausted, "", "the script, its arguments and the environment are larger than %d bytes", s.MaxSize).
+		WithHint("move data into a file, or pass fewer variables with --export")
+}
+
+func (s Server) answer(ctx context.Context, req request) (plain.Answer, error) {
+	switch {
+	case req.Submit != nil:
+		var submission v1.SubmitJobRequest
+		if err := protojson.Unmarshal(req.Submit, &submission); err != nil {
+			return plain.Answer{}, errs.E(errs.Invalid, "read the request", "%w", err).WithHint("use the sbatch of the agent's release")
+		}
+		if proto.Size(&submission) > s.MaxSize {
+			return plain.Answer{}, s.tooLarge()
+		}
+		got, err := s.Jobs.Submit(ctx, &submission)
+		return plain.Answer{ID: got.GetId()}, err
+	case req.Wait != nil:
+		got, err := s.Jobs.Wait(ctx, &v1.WaitForJobRequest{Id: req.Wait.ID, Seconds: req.Wait.Seconds})
+		return plain.Answer{End: endOf(got.GetWorst())}, err
+	case req.Cluster:
+		got, err := s.Jobs.ListPartitions(ctx, &v1.ListPartitionsRequest{})
+		return plain.Answer{Cluster: got.GetCluster()}, err
+	}
+	return plain.Answer{}, errs.E(errs.Invalid, "read the request", "expected submit, wait or cluster")
+}
+
+func endOf(j *v1.Job) *plain.End {
+	if j == nil {
+		return nil
+	}
+	end := &plain.End{Code: int(job.WaitCode(j))}
+	if j.State != job.Completed && j.ExitCode == 0 {
+		end.Notice = fmt.Sprintf("job %d ended as %s: %s", j.Id, j.State, cmp.Or(j.Message, j.Reason))
+	}
+	return end
+}
