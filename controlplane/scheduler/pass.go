@@ -18,6 +18,9 @@ func (q *Queue) Pass(st *State) (asked []Group, placed []Placement, unplaced []U
 	w := newWork(st)
 	defer w.close()
 	nodes, taken := q.reopen(w), map[*line]int{}
+	if len(nodes) > narrow { // about as many will be placed
+		asked, placed = make([]Group, 0, 2*len(nodes)), make([]Placement, 0, 2*len(nodes))
+	}
 	firsts := make(heads, 0, len(q.open))
 	for l := range q.open {
 		if h, ok := l.head(st); ok {
@@ -106,14 +109,14 @@ func (q *Queue) reopen(w *work) []*node {
 	if len(q.ended)+len(q.held)+q.jobs == 0 {
 		return nil
 	}
-	runs, nodes := map[string]bool{}, map[*node]bool{}
+	runs, some := map[string]bool{}, make([]*node, 0, len(q.ended)+len(q.held))
 	for _, p := range q.ended {
-		if nodes[w.st.nodes[p.Node]] = true; p.Job == nil {
-			runs[p.Run] = true
+		if some = append(some, w.st.nodes[p.node]); !p.job {
+			runs[p.run] = true
 		}
 	}
 	for _, n := range q.held {
-		nodes[w.st.nodes[n.Name]] = true
+		some = append(some, w.st.nodes[n.Name])
 	}
 	q.ended = q.ended[:0]
 	for _, l := range q.shapes {
@@ -124,14 +127,9 @@ func (q *Queue) reopen(w *work) []*node {
 		l.near = !(l.gaveUp || l.refused.limited || l.bound && runs[first.group.Run])
 		q.open[l] = struct{}{}
 	}
-	some := make([]*node, 0, len(nodes))
-	for n := range nodes {
-		if n != nil && n.Excluded == "" {
-			some = append(some, n)
-		}
-	}
+	some = slices.DeleteFunc(some, func(n *node) bool { return n == nil || n.Excluded != "" })
 	slices.SortFunc(some, func(a, b *node) int { return a.position - b.position })
-	return some
+	return slices.Compact(some)
 }
 
 // ask says where a group can go that is asked for because of what was given back on nodes: there,

@@ -30,13 +30,18 @@ type Queue struct {
 	runs   map[string][]*waiting // by run, regions ascending
 	shapes map[string]*line
 	open   map[*line]struct{} // lines whose first group may find a place
-	ended  []Placed           // released since the last Pass
+	ended  []released         // released since the last Pass
 	held   []*node            // kept for waiting jobs by the last Pass
 	stale  bool               // the holds of the last Pass may be out of date
 	aged   bool               // since the last Pass
 	jobs   int                // lines of jobs
 	ending []Preemption       // decided by the last Pass
 	news   bool               // what is said of a group changed, see News
+}
+
+type released struct {
+	run, node string
+	job       bool
 }
 
 type waiting struct {
@@ -149,7 +154,7 @@ func (q *Queue) Preemptions() []Preemption { return q.ending }
 // the reasons of the rest stay as they were.
 func (q *Queue) Released(p Placed) {
 	if len(q.shapes) > len(q.open) {
-		q.ended = append(q.ended, p)
+		q.ended = append(q.ended, released{p.Run, p.Node, p.Job != nil})
 	}
 }
 

@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"cmp"
-	"hash/crc32"
 	"slices"
 	"strings"
 
@@ -63,7 +62,7 @@ func lessOrder(a, b orderKey) bool {
 	return a.node.Name < b.node.Name
 }
 
-// ends is a slice of a job in the order of the ends. Thousands may end in the same second, so a checksum of the run's name
+// ends is a slice of a job in the order of the ends. Thousands may end in the same second, so a hash of the run's name
 // orders them without a look at the slices.
 type ends struct {
 	at  int64
@@ -71,11 +70,20 @@ type ends struct {
 	*slot
 }
 
-func endsOf(s *slot) ends { return ends{s.ends(), crc32.ChecksumIEEE([]byte(s.Run)), s} }
+func endsOf(s *slot) ends {
+	tie := uint32(0)
+	for i := range len(s.Run) {
+		tie = 31*tie + uint32(s.Run[i])
+	}
+	return ends{s.ends(), tie, s}
+}
 
 func compareEnds(a, b ends) int {
-	if a.at != b.at || a.tie != b.tie {
-		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.tie, b.tie))
+	if a.at != b.at {
+		return cmp.Compare(a.at, b.at)
+	}
+	if a.tie != b.tie || a.slot == b.slot {
+		return cmp.Compare(a.tie, b.tie)
 	}
 	return cmp.Or(strings.Compare(a.Run, b.Run), strings.Compare(a.Slice.Name, b.Slice.Name))
 }

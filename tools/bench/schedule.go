@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"time"
 
 	"github.com/runink/runink/controlplane/scheduler"
@@ -34,7 +35,7 @@ func schedule(ctx context.Context, b *bench) error {
 			if err != nil {
 				return err
 			}
-			jobRate, err := drainJobs(nodes, pending)
+			jobRate, err := drainJobs(nodes, min(pending, 100*nodes))
 			if err != nil {
 				return err
 			}
@@ -52,7 +53,7 @@ func schedule(ctx context.Context, b *bench) error {
 		b.add(Result{Name: name + "/queue/event", Value: median(events), Unit: "ms", Note: "a pass of the queue; " + ended})
 		b.add(Result{Name: name + "/queue/event/p99", Value: quantile(events, 0.99), Unit: "ms", Note: "a pass of the queue; " + ended})
 		b.add(Result{Name: name + "/queue/submit", Value: median(free), Unit: "µs", Note: "one region more in that queue, and a pass"})
-		b.add(Result{Name: name + "/jobs", Value: median(jobs), Unit: "placements/s", Note: fmt.Sprintf("%d batch jobs of 20 users wait, with priorities and backfill; jobs end by simulated time", pending)})
+		b.add(Result{Name: name + "/jobs", Value: median(jobs), Unit: "placements/s", Note: fmt.Sprintf("%d batch jobs of 20 users wait, with priorities and backfill; jobs end by simulated time", min(pending, 100*nodes))})
 		line.points = append(line.points, point{float64(nodes), median(rates)})
 		fromQueue.points = append(fromQueue.points, point{float64(nodes), median(queued)})
 		whole.points = append(whole.points, point{float64(nodes), median(waits)})
@@ -261,6 +262,7 @@ func drainJobs(nodes, pending int) (float64, error) {
 		placed += len(g.Slices)
 		return now + g.Job.Limit - int64(placed)*104729%(g.Job.Limit/2)
 	}
+	runtime.GC() // what filling the queue left behind
 	begin := time.Now()
 	for q.Len() > 0 {
 		if !s.Step(scheduler.Never) && q.Len() > 0 {
