@@ -27,18 +27,19 @@ var turns = [][]string{
 		"TestLeaderPowerCutDuringRun/seed 3",
 	},
 	{
-		"TestNetworkBoot", "TestDamagedMedium", "TestDisturbedMachines", "TestRunsBySchedule", "TestJobsOnBadDays",
-		"TestLeaderPowerCutDuringRun/seed 1",
+		"TestISO", "TestPackages", "TestCtrlCLeavesNothingBehind", "TestThirtyExitsWhileAgentsAndServersDie",
+		"TestLeaderPowerCutDuringRun/seed 4",
 	},
 	{
-		"TestJoinUnderSystemd", "TestGoInstall", "TestRotateAuthority", "TestDrainMovesWork", "TestShopOnTheCluster",
-		"TestReproducible", "TestWorkflowEngines",
+		"TestJoinUnderSystemd", "TestGoInstall", "TestRotateAuthority", "TestDrainMovesWork", "TestReproducible",
 		"TestLeaderPowerCutDuringRun/seed 2",
 	},
 	{
-		"TestISO", "TestPackages", "TestCtrlCLeavesNothingBehind", "TestThirtyExitsWhileAgentsAndServersDie",
-		"TestBadDaysOfTheQueue",
-		"TestLeaderPowerCutDuringRun/seed 4",
+		"TestNetworkBoot", "TestDamagedMedium", "TestDisturbedMachines",
+		"TestLeaderPowerCutDuringRun/seed 1",
+	},
+	{
+		"TestRunsBySchedule", "TestShopOnTheCluster", "TestJobsOnBadDays", "TestWorkflowEngines", "TestBadDaysOfTheQueue",
 	},
 }
 
