@@ -28,7 +28,7 @@ func (s *jobSite) queueRules(t *testing.T) {
 		await 'grep "start 1" spot.out'; cat spot.out; sacct -DnXP -o state,qos -j $(cat spot)`, `start\n(Terminated\n)?saved\nstart 1\nREQUEUED\|spot\nRUNNING\|spot`)
 	sh(submit+`--wrap true >next; `+submit+`-L matlab --wrap true >licensed; await 'squeue -hp rules -o %r | grep Licenses'
 		squeue -hp rules -t PD -o %r | sort; scontrol -o show licenses; await "scontrol explain $(cat next) | grep 'Expected: 2'"; scontrol explain $(cat next)`,
-		`Licenses\nResources\nLicenseName=matlab Total=1 Used=1 Free=0 .*\nWhy: +the job fits on none of \d nodes: .*\nNeeds: .*\nExpected: \S+, in \dm.*\nPriority: \d+ in tier 0 = age 0 \+ fair share 5000 (.|\n)*n4: cpu: wants .*`)
+		`Licenses\nResources\nLicenseName=matlab Total=1 Used=1 Free=0 .*\nWhy: +the job fits on none of \d nodes: .*\nNeeds: .*\nExpected: \S+, in \d+m.*\nPriority: \d+ in tier 0 = age 0 \+ fair share 5000 (.|\n)*n4: cpu: wants .*`)
 	sh(`cp next $S/waiting`, "")
 	waiting, err := os.ReadFile(filepath.Join(s.root, "software", "waiting"))
 	if err != nil {

@@ -164,7 +164,7 @@ func TestBatchJobs(t *testing.T) {
 	t.Run("the rules of the queue", s.queueRules)
 	t.Run("a job outlives its agent and a drain", func(t *testing.T) {
 		typed := s.shell(t)
-		typed(`PASSWORD=planted-in-a-job sbatch --parsable -o out --wrap 'touch up; until test -e go; do sleep 0.1; done; squeue -ho %T; echo ${SLURM_RESTART_COUNT:-first}; exit 7' >id; await 'ls up'`, "")
+		typed(`PASSWORD=planted-in-a-job sbatch --parsable -o out --wrap 'touch up; until test -e go; do sleep 0.1; done; squeue -ho %T -j $SLURM_JOB_ID; echo ${SLURM_RESTART_COUNT:-first}; exit 7' >id; await 'ls up'`, "")
 		s.Type("node", "drain", s.host.Name, "--reason", "new disk")
 		s.restartAgent(t)
 		if out := s.Type("ps"); !strings.Contains(out, "wrap") {
