@@ -1,0 +1,103 @@
+package llmhost
+
+import (
+	"fmt"
+	"math"
+	"math/bits"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/runink/runink/internal/errs"
+)
+
+// Tokens is the unit of an amount that is not money.
+const Tokens = "tokens"
+
+// Amount is a number of tokens, or billionths of a currency.
+type Amount struct {
+	N    int64  `json:"n"`
+	Unit string `json:"unit"` // Tokens, or a currency such as USD
+}
+
+var amountForm = regexp.MustCompile(`^(\d{1,15}) tokens$|^(\d{1,9})(?:\.(\d{1,9}))? ([A-Z]{3})$`)
+
+// ParseAmount reads "200000 tokens" or "0.15 USD".
+func ParseAmount(text string) (Amount, error) {
+	m := amountForm.FindStringSubmatch(text)
+	if m == nil {
+		return Amount{}, fmt.Errorf(`%q is not an amount such as "5 USD" or "200000 tokens"`, text)
+	}
+	digits, unit := m[1], Tokens
+	if digits == "" {
+		digits, unit = m[2]+(m[3] + "000000000")[:9], m[4]
+	}
+	n, err := strconv.ParseInt(digits, 10, 64)
+	return Amount{n, unit}, err
+}
+
+// ParseBudget reads an amount above zero.
+func ParseBudget(text string) (Amount, error) {
+	a, err := ParseAmount(text)
+	if err == nil && a.N == 0 {
+		err = fmt.Errorf("a budget of %s allows no request", text)
+	}
+	return a, err
+}
+
+// String returns the form that ParseAmount reads.
+func (a Amount) String() string {
+	if a.Unit == Tokens {
+		return fmt.Sprintf("%d tokens", a.N)
+	}
+	return strings.TrimSuffix(strings.TrimRight(fmt.Sprintf("%d.%09d", a.N/1e9, a.N%1e9), "0"), ".") + " " + a.Unit
+}
+
+// Price is what a million tokens of a model cost, in billionths of Currency. The zero Price is no price.
+type Price struct {
+	Input    int64  `json:"input"`
+	Output   int64  `json:"output"`
+	Currency string `json:"currency"`
+}
+
+var priceForm = regexp.MustCompile(`^(\S+)=([\d.]+)/([\d.]+) ([A-Z]{3})$`)
+
+// ParsePrices reads texts of the form "MODEL=INPUT/OUTPUT CURRENCY", and returns the prices by model.
+func ParsePrices(texts []string) (map[string]Price, error) {
+	prices := map[string]Price{}
+	for _, text := range texts {
+		bad := errs.E(errs.Invalid, "", "%q is not a price", text).
+			WithHint(`give the cost of a million input and output tokens, as in "gpt-4o-mini=0.15/0.60 USD"`)
+		m := priceForm.FindStringSubmatch(strings.TrimSpace(text))
+		if m == nil {
+			return nil, bad
+		}
+		in, err1 := ParseAmount(m[2] + " " + m[4])
+		out, err2 := ParseAmount(m[3] + " " + m[4])
+		if err1 != nil || err2 != nil {
+			return nil, bad
+		}
+		if _, twice := prices[m[1]]; twice {
+			return nil, errs.E(errs.Invalid, "", "model %s has two prices", m[1]).WithHint("remove one of them")
+		}
+		prices[m[1]] = Price{in.N, out.N, m[4]}
+	}
+	return prices, nil
+}
+
+// Cost returns the cost of a request in billionths of the currency, rounded up.
+func (p Price) Cost(input, output int64) int64 {
+	return perMillion(input, p.Input) + perMillion(output, p.Output)
+}
+
+// most keeps sums of costs from overflowing. It is above every budget.
+const most = math.MaxInt64 / 8
+
+func perMillion(tokens, price int64) int64 {
+	hi, lo := bits.Mul64(uint64(tokens), uint64(price))
+	if hi >= 1e6 {
+		return most
+	}
+	n, rest := bits.Div64(hi, lo, 1e6)
+	return int64(min(n, most) + min(rest, 1))
+}
