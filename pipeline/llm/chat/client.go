@@ -1,0 +1,172 @@
+package chat
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"maps"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/llmhost"
+	"github.com/runink/runink/pipeline/llm"
+)
+
+// client makes single requests: https://platform.openai.com/docs/api-reference/chat.
+type client struct {
+	http         *http.Client
+	task         *llm.Task
+	name         string // provider:model
+	url, key     string
+	instructions string
+	timeout      time.Duration
+	job          bool
+
+	mu      sync.Mutex
+	options map[string]any // the request without its messages; replaced, never changed
+}
+
+type message struct {
+	Role    string `json:"role"`
+	Content string `json:"content"`
+}
+
+type usage struct {
+	Input  int64 `json:"prompt_tokens"`
+	Output int64 `json:"completion_tokens"`
+}
+
+type request struct {
+	body    []byte
+	options map[string]any
+	most    usage
+}
+
+// response is what is known of a request, also of one that failed.
+type response struct {
+	reply  *reply
+	header http.Header
+	usage  usage // as the provider reports it, else the most that it may charge
+}
+
+// templateTokens allows for the text that a server's chat template puts around the messages.
+const templateTokens = 128
+
+func newClient(p *llmhost.Provider, key string, t *llm.Task, setup llm.Setup) (*client, error) {
+	scheme, _, err := p.Endpoint()
+	if err != nil {
+		return nil, err
+	}
+	c := &client{
+		task: t, name: t.Provider + ":" + t.Model, url: strings.TrimSuffix(p.URL, "/") + "/chat/completions", key: key,
+		instructions: t.Instructions(), job: scheme == llmhost.JobScheme,
+		timeout: cmp.Or(p.Timeout, clock(max(setup.TimeScale, 1)).of(llmhost.DefaultTimeout)),
+		options: map[string]any{
+			"model": t.Model, "max_tokens": t.MaxTokens, "temperature": 0, "logprobs": true,
+			"response_format": map[string]any{
+				"type": "json_schema", "json_schema": map[string]any{"name": "answer", "strict": true, "schema": llm.Schema(t.Output)},
+			},
+		},
+	}
+	if strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r > '~' }) {
+		return nil, errs.E(errs.Invalid, "ask "+c.name, "the key has a character that is not printable ASCII").
+			WithHint("store only the key itself, on one line")
+	}
+	if p.Stream {
+		c.options["stream"], c.options["stream_options"] = true, map[string]any{"include_usage": true}
+	}
+	transport := &http.Transport{MaxIdleConnsPerHost: maxRequests, IdleConnTimeout: time.Minute, ForceAttemptHTTP2: true}
+	switch {
+	case setup.Dial != nil:
+		transport.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return setup.Dial(ctx, network, llmhost.ProviderAddress(p.Name))
+		}
+	case c.job:
+		return nil, errs.E(errs.Invalid, "ask "+c.name, "only a run on a cluster can reach a batch job").
+			WithHint("start the server on this machine, and give its http URL")
+	default:
+		transport.Proxy = http.ProxyFromEnvironment
+	}
+	if c.job {
+		c.url = "http" + c.url[len(llmhost.JobScheme):]
+	}
+	if p.CA != "" {
+		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
+		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(p.CA)) {
+			return nil, errs.E(errs.Invalid, "ask "+c.name, "the provider's certificate authority is not PEM")
+		}
+	}
+	// A redirect would send rows to an address that nobody has named.
+	c.http = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	return c, nil
+}
+
+// request encodes a conversation. No tokenizer makes more tokens of a text than it has bytes, which bounds the input.
+func (c *client) request(messages []message) (*request, error) {
+	c.mu.Lock()
+	options := c.options
+	c.mu.Unlock()
+	all := maps.Clone(options)
+	all["messages"] = messages
+	body, err := json.Marshal(all)
+	return &request{body, options, usage{int64(len(body)) + templateTokens, int64(c.task.MaxTokens)}}, errs.Wrap("encode request", err)
+}
+
+// do sends a request.
+//
+// Errors: *failure if another try or another row may do better.
+func (c *client) do(ctx context.Context, r *request) (res response, err error) {
+	limited, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	var connected atomic.Bool
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
+	req, err := http.NewRequestWithContext(httptrace.WithClientTrace(limited, trace), http.MethodPost, c.url, bytes.NewReader(r.body))
+	if err != nil {
+		return res, errs.E(errs.Invalid, "ask "+c.name, "%w", err)
+	}
+	req.Header.Set("Content-Type", "application/json")
+	if c.key != "" {
+		req.Header.Set("Authorization", "Bearer "+c.key)
+	}
+	resp, err := c.http.Do(req)
+	if err == nil {
+		defer resp.Body.Close()
+		res.header = resp.Header
+		if resp.StatusCode != http.StatusOK {
+			if resp.StatusCode == http.StatusBadGateway || resp.StatusCode == http.StatusGatewayTimeout {
+				res.usage = r.most // the model behind the gateway may have answered
+			}
+			return res, c.refusal(resp, r)
+		}
+		var done *completion
+		if done, err = c.read(resp); err == nil {
+			res.reply, res.usage = done.reply(c.task.Label), done.usageOr(r.most)
+			return res, nil
+		}
+	}
+	if connected.Load() {
+		res.usage = r.most
+	}
+	_, known := errors.AsType[*failure](err)
+	switch {
+	case ctx.Err() != nil:
+		return res, context.Cause(ctx)
+	case !connected.Load():
+		return res, c.unreachable(err)
+	case limited.Err() != nil:
+		return res, &failure{kind: timedOut, what: "no complete answer came within " + c.timeout.String()}
+	case known:
+		return res, err
+	}
+	return res, &failure{kind: broken, what: "the connection ended before the answer did", said: c.scrub(err.Error())}
+}

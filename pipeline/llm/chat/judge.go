@@ -1,0 +1,125 @@
+package chat
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"strings"
+
+	"github.com/runink/runink/internal/annotation"
+	"github.com/runink/runink/pipeline/llm"
+	"github.com/runink/runink/sdk"
+)
+
+// reply is what a model said. It is the value of a cache entry, so a bad answer is not paid for twice either.
+type reply struct {
+	Text        string   `json:"text,omitempty"`
+	Probability *float64 `json:"probability,omitempty"` // of the label's tokens
+	Refused     bool     `json:"refused,omitempty"`
+	TooLong     bool     `json:"too_long,omitempty"`
+	Repaired    bool     `json:"repaired,omitempty"` // it is the second answer
+}
+
+// The rules that a dead letter can name.
+const (
+	ruleRefused  = "llm_refused"
+	ruleTooLong  = "llm_too_long"
+	ruleJSON     = "llm_json"
+	ruleProvider = "llm_provider"
+)
+
+func reject(rule, format string, args ...any) *sdk.RowError {
+	return &sdk.RowError{Rule: rule, Err: fmt.Errorf(format, args...)}
+}
+
+// judge makes a row's result of a reply, and reports whether the model is to be asked for a repair.
+func (s *step) judge(r *reply) (res llm.Result, repairable bool) {
+	switch {
+	case r == nil:
+		return res, false
+	case r.Refused:
+		return llm.Result{Err: reject(ruleRefused, "the model refused to answer")}, false
+	case r.TooLong:
+		return llm.Result{Err: reject(ruleTooLong, "the answer did not end within %d tokens", s.task.MaxTokens)}, false
+	}
+	object := unfenced(r.Text)
+	var fields map[string]json.RawMessage
+	if json.Unmarshal([]byte(object), &fields) != nil || fields == nil {
+		return llm.Result{Err: reject(ruleJSON, "the answer is not a JSON object")}, !r.Repaired
+	}
+	if err := s.task.Check([]byte(object)); err != nil {
+		return llm.Result{Err: fmt.Errorf("the answer breaks the contract: %w", err)}, !r.Repaired
+	}
+	res.Answer = json.RawMessage(object)
+	var stated *float64
+	if r.Probability != nil {
+		res.Confidence, res.Origin = r.Probability, annotation.FromLogprobs
+	} else if json.Unmarshal(fields[llm.StatedField], &stated) == nil && stated != nil && *stated >= 0 && *stated <= 1 {
+		res.Confidence, res.Origin = stated, annotation.Stated
+	}
+	return res, false
+}
+
+// unfenced removes the Markdown fence that models put around JSON when their server does not enforce a schema.
+func unfenced(text string) string {
+	text = strings.TrimSpace(text)
+	if inner, ok := strings.CutPrefix(text, "```"); ok && strings.HasSuffix(inner, "```") {
+		return strings.TrimSpace(strings.TrimPrefix(strings.TrimSuffix(inner, "```"), "json"))
+	}
+	return text
+}
+
+// token is an element of logprobs.content.
+type token struct {
+	Text    string   `json:"token"`
+	Bytes   []byte   `json:"bytes"` // Text is lossy if the token ends inside a character
+	Logprob *float64 `json:"logprob"`
+}
+
+// probability multiplies the probabilities of the tokens that spell a field's value. It returns nil unless the tokens
+// spell exactly the text up to the end of that value.
+func probability(text string, tokens []token, field string) *float64 {
+	from, to, ok := valueSpan(text, field)
+	if !ok {
+		return nil
+	}
+	at, sum := 0, 0.0
+	for _, t := range tokens {
+		piece := t.Text
+		if len(t.Bytes) > 0 {
+			piece = string(t.Bytes)
+		}
+		if !strings.HasPrefix(text[at:], piece) || t.Logprob == nil {
+			return nil
+		}
+		if at += len(piece); at > from {
+			sum += *t.Logprob
+		}
+		if at >= to {
+			return new(math.Exp(min(sum, 0)))
+		}
+	}
+	return nil
+}
+
+// valueSpan returns the offsets of a field's value in the text of an object. The opening quote of a string is left out.
+// The closing one is not, because it tells "bill" from "billing".
+func valueSpan(text, field string) (from, to int, ok bool) {
+	object := unfenced(text)
+	d := json.NewDecoder(strings.NewReader(object))
+	if open, err := d.Token(); err != nil || open != json.Delim('{') {
+		return 0, 0, false
+	}
+	for d.More() {
+		name, err := d.Token()
+		var value json.RawMessage
+		if err != nil || d.Decode(&value) != nil {
+			return 0, 0, false
+		}
+		if name == field { // the last one counts, as it does for a decoder
+			to = strings.Index(text, object) + int(d.InputOffset())
+			from, ok = to-len(strings.TrimPrefix(string(value), `"`)), true
+		}
+	}
+	return from, to, ok
+}

@@ -1,0 +1,96 @@
+package chat
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/llmhost"
+	"github.com/runink/runink/pipeline/llm"
+)
+
+// local is the host of a run on the user's machine. Its providers are in variables.
+type local struct {
+	cache
+	getenv   func(string) string
+	recorded bool // the cache is a file of recorded answers
+	replays  bool // and no request is sent
+
+	mu      sync.Mutex
+	ledgers map[string]*llmhost.Ledger // by block
+}
+
+func newLocal(getenv func(string) string) (host, error) {
+	l := &local{getenv: getenv, ledgers: map[string]*llmhost.Ledger{}}
+	var err error
+	if file := cmp.Or(getenv(llm.RecordVariable), getenv(llm.ReplayVariable)); file != "" {
+		l.recorded, l.replays = true, getenv(llm.RecordVariable) == ""
+		l.cache, err = openRecording(file)
+	} else {
+		l.cache, err = openFolder(getenv)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return l, nil
+}
+
+// openAI is the provider that also takes the variables of OpenAI's own clients.
+const openAI = "openai"
+
+func variable(provider, setting string) string {
+	return "RUNINK_LLM_" + strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(provider)) + "_" + setting
+}
+
+func keyVariable(provider string) string {
+	if provider == openAI {
+		return "OPENAI_API_KEY"
+	}
+	return variable(provider, "KEY")
+}
+
+func (l *local) provider(_ context.Context, name string) (_ *llmhost.Provider, key string, err error) {
+	get := func(setting string) string { return l.getenv(variable(name, setting)) }
+	bad := func(setting, want string) error {
+		return errs.E(errs.Invalid, "", "%s is %q, which is not %s", variable(name, setting), get(setting), want)
+	}
+	p := &llmhost.Provider{Name: name, URL: get("URL")}
+	key = get("KEY")
+	if name == openAI && p.URL == "" { // OpenAI's key goes only where OpenAI's clients would send it
+		p.URL, key = cmp.Or(l.getenv("OPENAI_BASE_URL"), "https://api.openai.com/v1"), cmp.Or(key, l.getenv(keyVariable(name)))
+	}
+	if p.URL == "" {
+		return nil, "", errs.E(errs.NotFound, "", "provider %s has no address on this machine", name).
+			WithHint("set %s to the server's URL, such as http://127.0.0.1:8080/v1", variable(name, "URL"))
+	}
+	if text := get("PRICES"); text != "" {
+		if p.Prices, err = llmhost.ParsePrices(strings.Split(text, ",")); err != nil {
+			return nil, "", errs.Wrap("read "+variable(name, "PRICES"), err)
+		}
+	}
+	if p.Timeout, err = time.ParseDuration(cmp.Or(get("TIMEOUT"), "0")); err != nil || p.Timeout < 0 {
+		return nil, "", bad("TIMEOUT", "a duration such as 90s")
+	}
+	if p.Stream, err = strconv.ParseBool(cmp.Or(get("STREAM"), "false")); err != nil {
+		return nil, "", bad("STREAM", "true or false")
+	}
+	return p, key, nil
+}
+
+func (l *local) hold(_ context.Context, c llmhost.Claim) (llmhost.Grant, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.ledgers[c.Block] == nil {
+		l.ledgers[c.Block] = &llmhost.Ledger{}
+	}
+	return l.ledgers[c.Block].Hold("", 0, c), nil
+}
+
+func (*local) priceHint(provider, model string) string {
+	return fmt.Sprintf("set the price with %s='%s=0.15/0.60 USD'", variable(provider, "PRICES"), model)
+}
