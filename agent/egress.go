@@ -22,6 +22,7 @@ func (t *attempt) egress(as *apiv1.SliceAssignment) (*os.File, error) {
 	for _, r := range as.Egress.Allowed {
 		d.Rules = append(d.Rules, egress.Rule(r))
 	}
+	d.Own = t.llmDialer(as.Key, *d)
 	t.a.wg.Go(func() {
 		egress.Serve(t.a.life, node, d, func(err error) { t.log.Warn("connection refused", "err", err) })
 	})

@@ -71,6 +71,9 @@ func (p Principal) String() string {
 // IsNode reports whether the caller is a node, of either role.
 func (p Principal) IsNode() bool { return p.Role == NodeRole || p.Role == ControlRole }
 
+// IsOperator implements service.Caller.
+func (p Principal) IsOperator() bool { return p.Role == OperatorRole }
+
 // InHerd reports whether the principal may act in a herd as far as herds go: an API key in
 // its own, a person where a group has a role, everybody else in any.
 func (p Principal) InHerd(herd string) bool {

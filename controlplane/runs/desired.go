@@ -182,12 +182,12 @@ func (s *session) allowed(v barn.View, herd string) (allowed []string, err error
 
 // outside adds what connectors of the slice need.
 func (s *session) outside(v barn.View, spec *model.Spec, sl *model.SliceSpec, a *apiv1.SliceAssignment) error {
-	if len(sl.Egress) > 0 {
+	if len(sl.Egress)+len(sl.Providers) > 0 {
 		allowed, err := s.allowed(v, spec.Herd)
 		if err != nil {
 			return err
 		}
-		a.Egress = &apiv1.Egress{Hosts: sl.Egress, Steps: sl.StepsConnect, Allowed: allowed}
+		a.Egress = &apiv1.Egress{Hosts: sl.Egress, Steps: sl.StepsConnect || len(sl.Egress) == 0, Allowed: allowed}
 	}
 	if sl.Publish == "" {
 		return nil

@@ -8,6 +8,8 @@ type Caller interface {
 	String() string
 	// Node returns the name of the calling node, or "" if the caller is not a node.
 	Node() string
+	// IsOperator reports whether the caller has the role Operator.
+	IsOperator() bool
 	// InHerd reports whether the caller may make this call in a herd.
 	InHerd(herd string) bool
 	// Listed returns the herds that a list shows: the requested herd, else all herds of the caller. An empty name in
@@ -34,5 +36,6 @@ type nobody struct{}
 
 func (nobody) String() string         { return Anonymous.String() }
 func (nobody) Node() string           { return "" }
+func (nobody) IsOperator() bool       { return false }
 func (nobody) InHerd(string) bool     { return false }
 func (nobody) Listed(string) []string { return nil }

@@ -32,6 +32,8 @@ type Dialer struct {
 	Inside func(netip.Addr) bool
 	// Through has another process connect, whose network is the machine's; nil: this one does.
 	Through *Relay
+	// Own makes the connections to addresses that the node itself answers, and reports false for all others. It may be nil.
+	Own func(ctx context.Context, address string) (net.Conn, bool, error)
 	// Lookup finds the addresses of a name; nil: the machine's resolver.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 }
@@ -41,6 +43,11 @@ type Dialer struct {
 // Errors: Denied where the pipeline or the herd does not allow it, with the command that would.
 func (d *Dialer) Dial(ctx context.Context, address string) (net.Conn, error) {
 	const op = "connect"
+	if d.Own != nil {
+		if c, ok, err := d.Own(ctx, address); ok {
+			return c, err
+		}
+	}
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, errs.E(errs.Invalid, op, "%w", err)

@@ -29,6 +29,21 @@ func Pair() (node *net.UnixConn, slice *os.File, err error) {
 	return node, slice, nil
 }
 
+// Pipe makes the two ends of a connection within this process, for Dialer.Own.
+func Pipe() (a, b *net.UnixConn, err error) {
+	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return nil, nil, os.NewSyscallError("socketpair", err)
+	}
+	if a, err = conn(fds[0]); err != nil {
+		return nil, nil, errors.Join(err, unix.Close(fds[1]))
+	}
+	if b, err = conn(fds[1]); err != nil {
+		return nil, nil, errors.Join(err, a.Close())
+	}
+	return a, b, nil
+}
+
 // conn takes over a descriptor.
 func conn(fd int) (*net.UnixConn, error) {
 	f := os.NewFile(uintptr(fd), "egress")

@@ -2,9 +2,11 @@ package llmhost
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"math/bits"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -83,6 +85,16 @@ func ParsePrices(texts []string) (map[string]Price, error) {
 		prices[m[1]] = Price{in.N, out.N, m[4]}
 	}
 	return prices, nil
+}
+
+// FormatPrices is the inverse of ParsePrices.
+func FormatPrices(prices map[string]Price) (texts []string) {
+	for _, model := range slices.Sorted(maps.Keys(prices)) {
+		p := prices[model]
+		input, _, _ := strings.Cut(Amount{p.Input, p.Currency}.String(), " ")
+		texts = append(texts, model+"="+input+"/"+Amount{p.Output, p.Currency}.String())
+	}
+	return texts
 }
 
 // Cost returns the cost of a request in billionths of the currency, rounded up.

@@ -21,7 +21,9 @@ const (
 func ProviderAddress(name string) string { return name + providerSuffix }
 
 // ProviderOf is the inverse of ProviderAddress.
-func ProviderOf(address string) (name string, ok bool) { return strings.CutSuffix(address, providerSuffix) }
+func ProviderOf(address string) (name string, ok bool) {
+	return strings.CutSuffix(address, providerSuffix)
+}
 
 // MaxMessage bounds a Request and a Response as JSON, in bytes.
 const MaxMessage = 3 << 20

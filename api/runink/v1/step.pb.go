@@ -121,6 +121,7 @@ type StepInput struct {
 	//	*StepInput_Resize
 	//	*StepInput_Pmi
 	//	*StepInput_Release
+	//	*StepInput_Provider
 	Message       isStepInput_Message `protobuf_oneof:"message"`
 	Sequence      int64               `protobuf:"varint,8,opt,name=sequence,proto3" json:"sequence,omitempty"` // in a session: the number of this input, from 1; 0: it only confirms outputs
 	Received      int64               `protobuf:"varint,9,opt,name=received,proto3" json:"received,omitempty"` // in a session: how many outputs the caller has got
@@ -228,6 +229,15 @@ func (x *StepInput) GetRelease() *JobEnd {
 	return nil
 }
 
+func (x *StepInput) GetProvider() *LLMRouteRequest {
+	if x != nil {
+		if x, ok := x.Message.(*StepInput_Provider); ok {
+			return x.Provider
+		}
+	}
+	return nil
+}
+
 func (x *StepInput) GetSequence() int64 {
 	if x != nil {
 		return x.Sequence
@@ -274,6 +284,10 @@ type StepInput_Release struct {
 	Release *JobEnd `protobuf:"bytes,7,opt,name=release,proto3,oneof"` // ends the allocation, or the session
 }
 
+type StepInput_Provider struct {
+	Provider *LLMRouteRequest `protobuf:"bytes,10,opt,name=provider,proto3,oneof"` // whom a call of Connect is for
+}
+
 func (*StepInput_Open) isStepInput_Message() {}
 
 func (*StepInput_Launch) isStepInput_Message() {}
@@ -288,6 +302,8 @@ func (*StepInput_Pmi) isStepInput_Message() {}
 
 func (*StepInput_Release) isStepInput_Message() {}
 
+func (*StepInput_Provider) isStepInput_Message() {}
+
 type StepOpen struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	CallerUid uint32                 `protobuf:"varint,1,opt,name=caller_uid,json=callerUid,proto3" json:"caller_uid,omitempty"` // set by the agent
@@ -300,6 +316,7 @@ type StepOpen struct {
 	//	*StepOpen_Part
 	//	*StepOpen_Terminate
 	//	*StepOpen_Signal
+	//	*StepOpen_Port
 	Purpose isStepOpen_Purpose `protobuf_oneof:"purpose"`
 	// A random name for a step that outlasts its stream. A later call with the same name continues it.
 	Session       string `protobuf:"bytes,9,opt,name=session,proto3" json:"session,omitempty"`
@@ -412,6 +429,15 @@ func (x *StepOpen) GetSignal() *StepSignal {
 	return nil
 }
 
+func (x *StepOpen) GetPort() uint32 {
+	if x != nil {
+		if x, ok := x.Purpose.(*StepOpen_Port); ok {
+			return x.Port
+		}
+	}
+	return 0
+}
+
 func (x *StepOpen) GetSession() string {
 	if x != nil {
 		return x.Session
@@ -447,6 +473,10 @@ type StepOpen_Signal struct {
 	Signal *StepSignal `protobuf:"bytes,8,opt,name=signal,proto3,oneof"` // signal the tasks of one step; the answer is its grant
 }
 
+type StepOpen_Port struct {
+	Port uint32 `protobuf:"varint,10,opt,name=port,proto3,oneof"` // connect to this TCP port in the job; input and stdout carry the bytes
+}
+
 func (*StepOpen_Step) isStepOpen_Purpose() {}
 
 func (*StepOpen_Hold) isStepOpen_Purpose() {}
@@ -458,6 +488,8 @@ func (*StepOpen_Part) isStepOpen_Purpose() {}
 func (*StepOpen_Terminate) isStepOpen_Purpose() {}
 
 func (*StepOpen_Signal) isStepOpen_Purpose() {}
+
+func (*StepOpen_Port) isStepOpen_Purpose() {}
 
 type StepSignal struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1487,11 +1519,11 @@ var File_runink_v1_step_proto protoreflect.FileDescriptor
 
 const file_runink_v1_step_proto_rawDesc = "" +
 	"\n" +
-	"\x14runink/v1/step.proto\x12\trunink.v1\x1a\x15runink/v1/agent.proto\"\x17\n" +
+	"\x14runink/v1/step.proto\x12\trunink.v1\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/llm.proto\"\x17\n" +
 	"\x15ListenForStepsRequest\",\n" +
 	"\bStepCall\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
-	"\x03run\x18\x02 \x01(\tR\x03run\"\xe7\x02\n" +
+	"\x03run\x18\x02 \x01(\tR\x03run\"\xa1\x03\n" +
 	"\tStepInput\x12)\n" +
 	"\x04open\x18\x01 \x01(\v2\x13.runink.v1.StepOpenH\x00R\x04open\x12/\n" +
 	"\x06launch\x18\x02 \x01(\v2\x15.runink.v1.StepLaunchH\x00R\x06launch\x12\x16\n" +
@@ -1499,10 +1531,12 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\x06signal\x18\x04 \x01(\x05H\x00R\x06signal\x121\n" +
 	"\x06resize\x18\x05 \x01(\v2\x17.runink.v1.TerminalSizeH\x00R\x06resize\x12'\n" +
 	"\x03pmi\x18\x06 \x01(\v2\x13.runink.v1.TaskDataH\x00R\x03pmi\x12-\n" +
-	"\arelease\x18\a \x01(\v2\x11.runink.v1.JobEndH\x00R\arelease\x12\x1a\n" +
+	"\arelease\x18\a \x01(\v2\x11.runink.v1.JobEndH\x00R\arelease\x128\n" +
+	"\bprovider\x18\n" +
+	" \x01(\v2\x1a.runink.v1.LLMRouteRequestH\x00R\bprovider\x12\x1a\n" +
 	"\bsequence\x18\b \x01(\x03R\bsequence\x12\x1a\n" +
 	"\breceived\x18\t \x01(\x03R\breceivedB\t\n" +
-	"\amessage\"\xb9\x02\n" +
+	"\amessage\"\xcf\x02\n" +
 	"\bStepOpen\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x10\n" +
@@ -1512,7 +1546,9 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\x06attach\x18\x05 \x01(\x03H\x00R\x06attach\x12*\n" +
 	"\x04part\x18\x06 \x01(\v2\x14.runink.v1.StepGrantH\x00R\x04part\x12\x1e\n" +
 	"\tterminate\x18\a \x01(\bH\x00R\tterminate\x12/\n" +
-	"\x06signal\x18\b \x01(\v2\x15.runink.v1.StepSignalH\x00R\x06signal\x12\x18\n" +
+	"\x06signal\x18\b \x01(\v2\x15.runink.v1.StepSignalH\x00R\x06signal\x12\x14\n" +
+	"\x04port\x18\n" +
+	" \x01(\rH\x00R\x04port\x12\x18\n" +
 	"\asession\x18\t \x01(\tR\asessionB\t\n" +
 	"\apurpose\"8\n" +
 	"\n" +
@@ -1598,11 +1634,12 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\x05usage\x18\x05 \x01(\v2\x10.runink.v1.UsageR\x05usage\">\n" +
 	"\bAttached\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x1a\n" +
-	"\bterminal\x18\x02 \x01(\bR\bterminal2\xc4\x01\n" +
+	"\bterminal\x18\x02 \x01(\bR\bterminal2\x80\x02\n" +
 	"\vStepService\x127\n" +
 	"\x04Open\x12\x14.runink.v1.StepInput\x1a\x15.runink.v1.StepOutput(\x010\x01\x12A\n" +
 	"\x06Listen\x12 .runink.v1.ListenForStepsRequest\x1a\x13.runink.v1.StepCall0\x01\x129\n" +
-	"\x06Answer\x12\x15.runink.v1.StepOutput\x1a\x14.runink.v1.StepInput(\x010\x01B1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
+	"\x06Answer\x12\x15.runink.v1.StepOutput\x1a\x14.runink.v1.StepInput(\x010\x01\x12:\n" +
+	"\aConnect\x12\x14.runink.v1.StepInput\x1a\x15.runink.v1.StepOutput(\x010\x01B1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
 var (
 	file_runink_v1_step_proto_rawDescOnce sync.Once
@@ -1634,7 +1671,8 @@ var file_runink_v1_step_proto_goTypes = []any{
 	(*StepFailure)(nil),           // 13: runink.v1.StepFailure
 	(*TaskEnd)(nil),               // 14: runink.v1.TaskEnd
 	(*Attached)(nil),              // 15: runink.v1.Attached
-	(*Usage)(nil),                 // 16: runink.v1.Usage
+	(*LLMRouteRequest)(nil),       // 16: runink.v1.LLMRouteRequest
+	(*Usage)(nil),                 // 17: runink.v1.Usage
 }
 var file_runink_v1_step_proto_depIdxs = []int32{
 	3,  // 0: runink.v1.StepInput.open:type_name -> runink.v1.StepOpen
@@ -1642,31 +1680,34 @@ var file_runink_v1_step_proto_depIdxs = []int32{
 	9,  // 2: runink.v1.StepInput.resize:type_name -> runink.v1.TerminalSize
 	10, // 3: runink.v1.StepInput.pmi:type_name -> runink.v1.TaskData
 	11, // 4: runink.v1.StepInput.release:type_name -> runink.v1.JobEnd
-	5,  // 5: runink.v1.StepOpen.step:type_name -> runink.v1.StepShape
-	6,  // 6: runink.v1.StepOpen.part:type_name -> runink.v1.StepGrant
-	4,  // 7: runink.v1.StepOpen.signal:type_name -> runink.v1.StepSignal
-	7,  // 8: runink.v1.StepGrant.tasks:type_name -> runink.v1.StepTask
-	9,  // 9: runink.v1.StepLaunch.terminal:type_name -> runink.v1.TerminalSize
-	13, // 10: runink.v1.StepOutput.failure:type_name -> runink.v1.StepFailure
-	6,  // 11: runink.v1.StepOutput.grant:type_name -> runink.v1.StepGrant
-	10, // 12: runink.v1.StepOutput.stdout:type_name -> runink.v1.TaskData
-	10, // 13: runink.v1.StepOutput.stderr:type_name -> runink.v1.TaskData
-	10, // 14: runink.v1.StepOutput.pmi:type_name -> runink.v1.TaskData
-	14, // 15: runink.v1.StepOutput.task_end:type_name -> runink.v1.TaskEnd
-	15, // 16: runink.v1.StepOutput.attached:type_name -> runink.v1.Attached
-	11, // 17: runink.v1.StepOutput.job_end:type_name -> runink.v1.JobEnd
-	16, // 18: runink.v1.TaskEnd.usage:type_name -> runink.v1.Usage
-	2,  // 19: runink.v1.StepService.Open:input_type -> runink.v1.StepInput
-	0,  // 20: runink.v1.StepService.Listen:input_type -> runink.v1.ListenForStepsRequest
-	12, // 21: runink.v1.StepService.Answer:input_type -> runink.v1.StepOutput
-	12, // 22: runink.v1.StepService.Open:output_type -> runink.v1.StepOutput
-	1,  // 23: runink.v1.StepService.Listen:output_type -> runink.v1.StepCall
-	2,  // 24: runink.v1.StepService.Answer:output_type -> runink.v1.StepInput
-	22, // [22:25] is the sub-list for method output_type
-	19, // [19:22] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	16, // 5: runink.v1.StepInput.provider:type_name -> runink.v1.LLMRouteRequest
+	5,  // 6: runink.v1.StepOpen.step:type_name -> runink.v1.StepShape
+	6,  // 7: runink.v1.StepOpen.part:type_name -> runink.v1.StepGrant
+	4,  // 8: runink.v1.StepOpen.signal:type_name -> runink.v1.StepSignal
+	7,  // 9: runink.v1.StepGrant.tasks:type_name -> runink.v1.StepTask
+	9,  // 10: runink.v1.StepLaunch.terminal:type_name -> runink.v1.TerminalSize
+	13, // 11: runink.v1.StepOutput.failure:type_name -> runink.v1.StepFailure
+	6,  // 12: runink.v1.StepOutput.grant:type_name -> runink.v1.StepGrant
+	10, // 13: runink.v1.StepOutput.stdout:type_name -> runink.v1.TaskData
+	10, // 14: runink.v1.StepOutput.stderr:type_name -> runink.v1.TaskData
+	10, // 15: runink.v1.StepOutput.pmi:type_name -> runink.v1.TaskData
+	14, // 16: runink.v1.StepOutput.task_end:type_name -> runink.v1.TaskEnd
+	15, // 17: runink.v1.StepOutput.attached:type_name -> runink.v1.Attached
+	11, // 18: runink.v1.StepOutput.job_end:type_name -> runink.v1.JobEnd
+	17, // 19: runink.v1.TaskEnd.usage:type_name -> runink.v1.Usage
+	2,  // 20: runink.v1.StepService.Open:input_type -> runink.v1.StepInput
+	0,  // 21: runink.v1.StepService.Listen:input_type -> runink.v1.ListenForStepsRequest
+	12, // 22: runink.v1.StepService.Answer:input_type -> runink.v1.StepOutput
+	2,  // 23: runink.v1.StepService.Connect:input_type -> runink.v1.StepInput
+	12, // 24: runink.v1.StepService.Open:output_type -> runink.v1.StepOutput
+	1,  // 25: runink.v1.StepService.Listen:output_type -> runink.v1.StepCall
+	2,  // 26: runink.v1.StepService.Answer:output_type -> runink.v1.StepInput
+	12, // 27: runink.v1.StepService.Connect:output_type -> runink.v1.StepOutput
+	24, // [24:28] is the sub-list for method output_type
+	20, // [20:24] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_step_proto_init() }
@@ -1675,6 +1716,7 @@ func file_runink_v1_step_proto_init() {
 		return
 	}
 	file_runink_v1_agent_proto_init()
+	file_runink_v1_llm_proto_init()
 	file_runink_v1_step_proto_msgTypes[2].OneofWrappers = []any{
 		(*StepInput_Open)(nil),
 		(*StepInput_Launch)(nil),
@@ -1683,6 +1725,7 @@ func file_runink_v1_step_proto_init() {
 		(*StepInput_Resize)(nil),
 		(*StepInput_Pmi)(nil),
 		(*StepInput_Release)(nil),
+		(*StepInput_Provider)(nil),
 	}
 	file_runink_v1_step_proto_msgTypes[3].OneofWrappers = []any{
 		(*StepOpen_Step)(nil),
@@ -1691,6 +1734,7 @@ func file_runink_v1_step_proto_init() {
 		(*StepOpen_Part)(nil),
 		(*StepOpen_Terminate)(nil),
 		(*StepOpen_Signal)(nil),
+		(*StepOpen_Port)(nil),
 	}
 	file_runink_v1_step_proto_msgTypes[12].OneofWrappers = []any{
 		(*StepOutput_Call)(nil),

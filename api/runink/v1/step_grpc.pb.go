@@ -19,9 +19,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	StepService_Open_FullMethodName   = "/runink.v1.StepService/Open"
-	StepService_Listen_FullMethodName = "/runink.v1.StepService/Listen"
-	StepService_Answer_FullMethodName = "/runink.v1.StepService/Answer"
+	StepService_Open_FullMethodName    = "/runink.v1.StepService/Open"
+	StepService_Listen_FullMethodName  = "/runink.v1.StepService/Listen"
+	StepService_Answer_FullMethodName  = "/runink.v1.StepService/Answer"
+	StepService_Connect_FullMethodName = "/runink.v1.StepService/Connect"
 )
 
 // StepServiceClient is the client API for StepService service.
@@ -37,6 +38,8 @@ type StepServiceClient interface {
 	Listen(ctx context.Context, in *ListenForStepsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[StepCall], error)
 	// Answer carries one call of Open between the leader and the host. Its first message names the call.
 	Answer(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[StepOutput, StepInput], error)
+	// Connect carries a connection of an @llm step to the batch job that is its provider. Its first message is provider.
+	Connect(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[StepInput, StepOutput], error)
 }
 
 type stepServiceClient struct {
@@ -92,6 +95,19 @@ func (c *stepServiceClient) Answer(ctx context.Context, opts ...grpc.CallOption)
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type StepService_AnswerClient = grpc.BidiStreamingClient[StepOutput, StepInput]
 
+func (c *stepServiceClient) Connect(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[StepInput, StepOutput], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &StepService_ServiceDesc.Streams[3], StepService_Connect_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[StepInput, StepOutput]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type StepService_ConnectClient = grpc.BidiStreamingClient[StepInput, StepOutput]
+
 // StepServiceServer is the server API for StepService service.
 // All implementations must embed UnimplementedStepServiceServer
 // for forward compatibility.
@@ -105,6 +121,8 @@ type StepServiceServer interface {
 	Listen(*ListenForStepsRequest, grpc.ServerStreamingServer[StepCall]) error
 	// Answer carries one call of Open between the leader and the host. Its first message names the call.
 	Answer(grpc.BidiStreamingServer[StepOutput, StepInput]) error
+	// Connect carries a connection of an @llm step to the batch job that is its provider. Its first message is provider.
+	Connect(grpc.BidiStreamingServer[StepInput, StepOutput]) error
 	mustEmbedUnimplementedStepServiceServer()
 }
 
@@ -123,6 +141,9 @@ func (UnimplementedStepServiceServer) Listen(*ListenForStepsRequest, grpc.Server
 }
 func (UnimplementedStepServiceServer) Answer(grpc.BidiStreamingServer[StepOutput, StepInput]) error {
 	return status.Error(codes.Unimplemented, "method Answer not implemented")
+}
+func (UnimplementedStepServiceServer) Connect(grpc.BidiStreamingServer[StepInput, StepOutput]) error {
+	return status.Error(codes.Unimplemented, "method Connect not implemented")
 }
 func (UnimplementedStepServiceServer) mustEmbedUnimplementedStepServiceServer() {}
 func (UnimplementedStepServiceServer) testEmbeddedByValue()                     {}
@@ -170,6 +191,13 @@ func _StepService_Answer_Handler(srv interface{}, stream grpc.ServerStream) erro
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type StepService_AnswerServer = grpc.BidiStreamingServer[StepOutput, StepInput]
 
+func _StepService_Connect_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(StepServiceServer).Connect(&grpc.GenericServerStream[StepInput, StepOutput]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type StepService_ConnectServer = grpc.BidiStreamingServer[StepInput, StepOutput]
+
 // StepService_ServiceDesc is the grpc.ServiceDesc for StepService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -192,6 +220,12 @@ var StepService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Answer",
 			Handler:       _StepService_Answer_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "Connect",
+			Handler:       _StepService_Connect_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
 		},

@@ -78,6 +78,8 @@ type SliceSpec struct {
 	// Audiences are the systems for which the slice gets tokens, in the name of its step TokenStep.
 	Audiences []string `json:"audiences,omitempty"`
 	TokenStep string   `json:"token_step,omitempty"`
+	// Providers are those of its @llm steps, by block.
+	Providers map[string]string `json:"providers,omitempty"`
 	// Publish is the sink whose output the slice makes visible, after the commit. Before, it runs once to see whether
 	// the other system would take rows.
 	Publish string `json:"publish,omitempty"`
@@ -109,7 +111,7 @@ type EdgeSpec struct {
 // Connects reports whether a slice has a connector, or steps that connect or have tokens.
 func (s *Spec) Connects() bool {
 	return slices.ContainsFunc(s.Slices, func(sl SliceSpec) bool {
-		return len(sl.Egress)+len(sl.Audiences) > 0 || sl.Publish != "" || sl.List != ""
+		return len(sl.Egress)+len(sl.Audiences)+len(sl.Providers) > 0 || sl.Publish != "" || sl.List != ""
 	})
 }
 

@@ -26,9 +26,10 @@ func StepService() service.Definition {
 	return service.Definition{
 		Desc: &v1.StepService_ServiceDesc,
 		Rules: map[string]service.Rule{
-			v1.StepService_Open_FullMethodName:   usersRule(),
-			v1.StepService_Listen_FullMethodName: nodes,
-			v1.StepService_Answer_FullMethodName: nodes,
+			v1.StepService_Open_FullMethodName:    usersRule(),
+			v1.StepService_Listen_FullMethodName:  nodes,
+			v1.StepService_Answer_FullMethodName:  nodes,
+			v1.StepService_Connect_FullMethodName: nodes,
 		},
 		New: func(h *service.Host, r *runs.Manager) any {
 			return &relay{jobs: &server{h: h, runs: r}, hosts: map[string]*listener{}, calls: map[callKey]*call{}}

@@ -175,4 +175,6 @@ func describe(u llm.Usage) string {
 	return text
 }
 
-func isPassing(err error) bool { return errors.Is(err, errs.Unavailable) || errors.Is(err, errs.Timeout) }
+func isPassing(err error) bool {
+	return errors.Is(err, errs.Unavailable) || errors.Is(err, errs.Timeout)
+}

@@ -1,0 +1,94 @@
+package agent
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"strconv"
+	"sync"
+
+	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
+)
+
+// A step reaches a model that runs as a batch job through its agent, the leader and the job's agent. The job needs no
+// network link for that, and no other slice can reach its port.
+
+// dialModelJob is the step's side.
+func (t *attempt) dialModelJob(ctx context.Context, req *apiv1.LLMRouteRequest) (_ net.Conn, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer func() {
+		if err != nil {
+			cancel()
+		}
+	}()
+	leader, err := apiv1.NewStepServiceClient(t.a.cfg.API).Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := leader.Send(&apiv1.StepInput{Message: &apiv1.StepInput_Provider{Provider: req}}); err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	if _, err := leader.Recv(); err != nil {
+		return nil, apiclient.FromStatus("connect to the job", err)
+	}
+	return t.served(func(own *net.UnixConn) error {
+		var wg sync.WaitGroup
+		var up error
+		wg.Go(func() {
+			defer cancel()
+			up = job.Pass(pieces(own), func(data []byte) error {
+				return leader.Send(&apiv1.StepInput{Message: &apiv1.StepInput_Input{Input: data}})
+			})
+		})
+		down := job.Pass(leader.Recv, func(m *apiv1.StepOutput) error {
+			_, err := own.Write(m.GetStdout().GetData())
+			return err
+		})
+		own.Close()
+		wg.Wait()
+		return errors.Join(down, up)
+	})
+}
+
+// connectPort is the job's side. Its first, empty message says that the server has accepted the connection.
+func (a *Agent) connectPort(ctx context.Context, pidfd *os.File, port uint32, caller job.Caller) error {
+	server, err := dialInSlice(ctx, pidfd, "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(int(port))))
+	if err != nil {
+		return errs.E(errs.Unavailable, "", "the job does not listen on port %d: %w", port, err)
+	}
+	defer server.Close()
+	send := func(data []byte) error {
+		return caller.Send(&apiv1.StepOutput{Message: &apiv1.StepOutput_Stdout{Stdout: &apiv1.TaskData{Data: data}}})
+	}
+	if err := send(nil); err != nil {
+		return err
+	}
+	a.wg.Go(func() { // ends with the call
+		defer server.Close()
+		if err := job.Pass(caller.Recv, func(m *apiv1.StepInput) error {
+			_, err := server.Write(m.GetInput())
+			return err
+		}); err != nil {
+			a.cfg.Log.Debug("a connection to a job has ended", "err", err)
+		}
+	})
+	if err := job.Pass(pieces(server), send); !errors.Is(err, net.ErrClosed) {
+		return err
+	}
+	return nil
+}
+
+// pieces returns a function that reads the next bytes of a connection.
+func pieces(c net.Conn) func() ([]byte, error) {
+	buf := make([]byte, 32<<10)
+	return func() ([]byte, error) {
+		n, err := c.Read(buf)
+		return bytes.Clone(buf[:n]), err
+	}
+}

@@ -1,0 +1,138 @@
+package llm
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/llmhost"
+)
+
+const (
+	cachePrefix = "/llm/cache/"
+
+	answers service.Table[answer] = cachePrefix + "answer/" // by HERD/NAME
+	ages    service.Table[string] = cachePrefix + "age/"    // the names, by HERD/TIME/NAME
+	sizes   service.Table[int64]  = cachePrefix + "size/"   // by HERD
+)
+
+// answer is an entry of the cache. Its name and subjects are keyed digests.
+type answer struct {
+	Name     string           `json:"name"`
+	Sealed   []byte           `json:"sealed,omitempty"`
+	Subjects llmhost.Subjects `json:"subjects,omitempty"`
+	Time     time.Time        `json:"time,omitzero"`
+}
+
+// size estimates the bytes of the answer's two keys and values.
+func (a *answer) size() int64 { return int64(256 + len(a.Sealed)*4/3 + 32*len(a.Subjects)) }
+
+func (a *answer) ageKey(herd string) string {
+	return fmt.Sprintf("%s/%016x/%s", herd, a.Time.Unix(), a.Name)
+}
+
+// storing is the payload of cmdStore. An answer without a value only adds subjects to one that is there.
+type storing struct {
+	Herd    string   `json:"herd"`
+	Limit   int64    `json:"limit"`
+	Answers []answer `json:"answers"`
+}
+
+type dropping struct {
+	Herd  string   `json:"herd"`
+	Names []string `json:"names"`
+}
+
+// herdCache changes the cache of one herd in a transaction.
+type herdCache struct {
+	tx   *barn.Tx
+	herd string
+	size int64
+}
+
+func changeCache(tx *barn.Tx, herd string, change func(*herdCache) error) (err error) {
+	c := &herdCache{tx: tx, herd: herd}
+	if c.size, _, err = sizes.Get(tx, herd); err != nil {
+		return err
+	}
+	if err := change(c); err != nil {
+		return err
+	}
+	if c.size == 0 {
+		sizes.Delete(tx, herd)
+		return nil
+	}
+	return sizes.Put(tx, herd, c.size)
+}
+
+// take removes an answer and returns it.
+func (c *herdCache) take(name string) (answer, error) {
+	a, ok, err := answers.Get(c.tx, c.herd+"/"+name)
+	if ok && err == nil {
+		answers.Delete(c.tx, c.herd+"/"+name)
+		ages.Delete(c.tx, a.ageKey(c.herd))
+		c.size -= a.size()
+	}
+	return a, err
+}
+
+func (c *herdCache) merge(add answer, now time.Time) error {
+	a, err := c.take(add.Name)
+	if len(add.Sealed) > 0 {
+		a.Name, a.Sealed, a.Time = add.Name, add.Sealed, now
+	}
+	if err != nil || len(a.Sealed) == 0 {
+		return err
+	}
+	a.Subjects, _ = a.Subjects.With(add.Subjects)
+	c.size += a.size()
+	if err := ages.Put(c.tx, a.ageKey(c.herd), a.Name); err != nil {
+		return err
+	}
+	return answers.Put(c.tx, c.herd+"/"+a.Name, a)
+}
+
+// trim removes the oldest answers until the rest is within the limit.
+func (c *herdCache) trim(limit int64) error {
+	for c.size > limit {
+		oldest := ""
+		if err := ages.Each(c.tx, c.herd+"/", func(name string) bool { oldest = name; return false }); err != nil {
+			return err
+		}
+		if a, err := c.take(oldest); err != nil || a.Name == "" {
+			return err
+		}
+	}
+	return nil
+}
+
+func storeAnswers(tx *barn.Tx, m barn.Meta, p storing) (any, error) {
+	return nil, changeCache(tx, p.Herd, func(c *herdCache) error {
+		for _, a := range p.Answers {
+			if err := c.merge(a, m.Time); err != nil {
+				return err
+			}
+		}
+		return c.trim(p.Limit)
+	})
+}
+
+func dropAnswers(tx *barn.Tx, _ barn.Meta, p dropping) (any, error) {
+	return nil, changeCache(tx, p.Herd, func(c *herdCache) error {
+		for _, name := range p.Names {
+			if _, err := c.take(name); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func dropCache(backup *barn.Tx) error {
+	backup.Range(cachePrefix, func(key string, _ barn.Value) bool {
+		backup.Delete(key)
+		return true
+	})
+	return nil
+}

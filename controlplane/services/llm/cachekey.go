@@ -1,0 +1,77 @@
+package llm
+
+import (
+	"context"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/seal"
+)
+
+// keyPath is the cluster's own secret from which the keys of each herd's cache are derived.
+const keyPath = "llm/cache-key"
+
+// cacheKey protects the cache of one herd. Digests are keyed, so that a copy of the disk does not confirm a guessed row
+// or subject.
+type cacheKey struct {
+	aead  cipher.AEAD
+	names []byte
+}
+
+// readKey returns nil if the cluster has cached no answer yet.
+func readKey(h *service.Host, v barn.View, herd string) (*cacheKey, error) {
+	const op = "read the key of cached answers"
+	secret, ok, err := h.Secrets.Own(v, keyPath)
+	if err != nil || !ok {
+		return nil, err
+	}
+	root, err := seal.KEKFromBytes(secret)
+	if err != nil {
+		return nil, errs.Wrap(op, err)
+	}
+	block, err := aes.NewCipher(root.Derive("llm answers", herd))
+	if err != nil {
+		return nil, errs.Wrap(op, err)
+	}
+	aead, err := cipher.NewGCMWithRandomNonce(block)
+	return &cacheKey{aead, root.Derive("llm names", herd)}, errs.Wrap(op, err)
+}
+
+// key is readKey, but creates the secret at its first use.
+func (s *server) key(ctx context.Context, v barn.View, herd string) (*cacheKey, error) {
+	if k, err := readKey(s.h, v, herd); err != nil || k != nil {
+		return k, err
+	}
+	s.makingKey.Lock()
+	defer s.makingKey.Unlock()
+	for {
+		v, err := s.h.View(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE)
+		if err != nil {
+			return nil, err
+		}
+		if k, err := readKey(s.h, v, herd); err != nil || k != nil {
+			return k, err
+		}
+		root, err := seal.NewKEK()
+		if err != nil {
+			return nil, err
+		}
+		if _, err := s.h.Secrets.Put(ctx, principal, "", secrets.Cluster, keyPath, root.Bytes()); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (k *cacheKey) digest(text string) string {
+	mac := hmac.New(sha256.New, k.names)
+	mac.Write([]byte(text))
+	return hex.EncodeToString(mac.Sum(nil)[:14])
+}

@@ -1,0 +1,5 @@
+LLMService/PutProvider: [admin, operator]
+LLMService/ListProviders: [viewer, runner, admin, operator]
+LLMService/DeleteProvider: [admin, operator]
+LLMService/Call: [node, control]
+LLMService/Route: [node, control]
