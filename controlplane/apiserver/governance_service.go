@@ -76,9 +76,6 @@ func lineageOf(o runs.Outcome) (json.RawMessage, error) {
 	rec := governance.Record{Run: o.Spec.ID, Herd: o.Spec.Herd, Name: o.Spec.Name, Code: o.Plan.CodeDigest, Time: o.Ended.UTC()}
 	at := map[string]int{}
 	for _, b := range o.Plan.Blocks {
-		if b.Kind == plan.KindAnnotations {
-			continue // they are about datasets, and are none
-		}
 		c := o.Counts[b.Name]
 		n := governance.Node{Kind: governance.KindStep, Name: b.Name, Rows: c.Out, Rejected: c.Rejected}
 		schema := b.Out
