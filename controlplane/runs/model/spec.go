@@ -24,7 +24,8 @@ type Spec struct {
 	Slices       []SliceSpec       `json:"slices"`              // in the plan's order
 	Edges        []EdgeSpec        `json:"edges,omitempty"`
 	Regions      int               `json:"regions"`
-	Reread       bool              `json:"reread,omitempty"` // also what earlier runs have read
+	Reread       bool              `json:"reread,omitempty"`  // also what earlier runs have read
+	Quality      bool              `json:"quality,omitempty"` // the plan has quality rules
 	Submitted    time.Time         `json:"submitted"`
 	// SealKey is the public key that rejected rows are sealed to; nil where the plan has no
 	// dead-letter file.
