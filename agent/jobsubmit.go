@@ -17,13 +17,20 @@ const (
 	batchTime  = 20 * time.Second
 )
 
+// Up to maxCalls calls are under way at once, if each further one has at least worthACall jobs. The leader then admits
+// one batch while it syncs another to its disk (make bench, jobs/submissions).
+const (
+	maxCalls   = 2
+	worthACall = 8
+)
+
 // submitter passes submissions on to the leader. One that finds a call under way waits, and goes with all others
 // that have gathered meanwhile. So a single submission never waits, and a burst costs few calls.
 type submitter struct {
 	leader apiv1.JobServiceClient
 
 	mu       sync.Mutex
-	calling  bool
+	calls    int // under way
 	gathered []*gatheredJob
 }
 
@@ -36,12 +43,8 @@ type gatheredJob struct {
 func (s *submitter) submit(ctx context.Context, req *apiv1.SubmitJobRequest) (*apiv1.SubmitJobResponse, error) {
 	own := &gatheredJob{req: req, turn: make(chan []*gatheredJob, 1)}
 	s.mu.Lock()
-	if !s.calling {
-		s.calling = true
-		own.turn <- []*gatheredJob{own}
-	} else {
-		s.gathered = append(s.gathered, own)
-	}
+	s.gathered = append(s.gathered, own)
+	s.call()
 	s.mu.Unlock()
 	// The wait does not end with ctx, because others may depend on this caller. Each call before it ends within batchTime.
 	switch batch := <-own.turn; {
@@ -77,18 +80,24 @@ func (s *submitter) send(ctx context.Context, batch []*gatheredJob) {
 	}
 }
 
-// next ends a call, and lets the first of the gathered submissions make the next one.
+// next ends a call.
 func (s *submitter) next() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.calls--
+	s.call()
+}
+
+// call lets the first of the gathered submissions make a call, if it is time for one. The caller locks.
+func (s *submitter) call() {
+	if len(s.gathered) == 0 || s.calls >= maxCalls || s.calls > 0 && len(s.gathered) < worthACall {
+		return
+	}
 	n := 0
 	for size := 0; n < min(len(s.gathered), batchJobs) && size < batchBytes; n++ {
 		size += proto.Size(s.gathered[n].req)
 	}
-	if n == 0 {
-		s.calling = false
-		return
-	}
+	s.calls++
 	s.gathered[0].turn <- s.gathered[:n:n]
 	s.gathered = s.gathered[n:]
 }

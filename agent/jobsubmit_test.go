@@ -54,8 +54,8 @@ func TestSubmissionsOfABurstShareCalls(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		if calls := leader.calls.Load(); calls > 1+2+10 || s.calling {
-			t.Errorf("the leader got %d calls, and one counts as under way: %t", calls, s.calling)
+		if calls := leader.calls.Load(); calls > maxCalls+2+10 || s.calls != 0 {
+			t.Errorf("the leader got %d calls, and %d count as under way", calls, s.calls)
 		}
 	})
 }

@@ -174,7 +174,7 @@ func (f *fsm) publish(touched []string, entries int) {
 
 // apply runs one command. It returns the transaction for its events and touched keys.
 func (f *fsm) apply(l *raft.Log) (applyResult, *Tx) {
-	tx := &Tx{kv: f.kv, index: l.Index}
+	tx := &Tx{kv: f.kv, index: l.Index, undo: make([]undo, 0, 4)}
 	c, err := decodeCommand(l.Data)
 	if err != nil {
 		f.fail(errs.Wrap(fmt.Sprintf("apply entry %d", l.Index), err))

@@ -62,15 +62,20 @@ func (m *keymap) Get(key string) (Value, bool) {
 	return m.stored.get(key)
 }
 
-// Set sets the value of a key.
-func (m *keymap) Set(key string, v Value) {
-	old, had := m.set(key, v)
-	if m.stored != nil {
-		had = had && !old.isRemoved() || !had && m.stored.has(key)
+// Set sets the value of a key, and returns the value that it had.
+func (m *keymap) Set(key string, v Value) (old Value, had bool) {
+	old, had = m.set(key, v)
+	switch {
+	case m.stored == nil:
+	case had:
+		had = !old.isRemoved()
+	default:
+		old, had = m.stored.get(key)
 	}
 	if !had {
 		m.keys++
 	}
+	return old, had
 }
 
 func (m *keymap) set(key string, v Value) (old Value, had bool) {

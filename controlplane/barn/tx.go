@@ -25,6 +25,7 @@ type undo struct {
 	key string
 	old Value
 	had bool
+	now Value // what the write left
 }
 
 // Index is the log index of the command.
@@ -97,19 +98,19 @@ func checkKey(key string) {
 
 func (tx *Tx) put(key string, data []byte) {
 	v := Value{Data: data, Rev: tx.index, Created: tx.index}
-	old, had := tx.kv.Get(key)
+	old, had := tx.kv.Set(key, v)
 	if had {
 		v.Created = old.Created
+		tx.kv.set(key, v)
 	}
-	tx.kv.Set(key, v)
-	tx.undo = append(tx.undo, undo{key, old, had})
+	tx.undo = append(tx.undo, undo{key, old, had, v})
 	tx.gen++
 }
 
 func (tx *Tx) remove(key string) {
 	old, had := tx.kv.Delete(key)
 	if had {
-		tx.undo = append(tx.undo, undo{key, old, true})
+		tx.undo = append(tx.undo, undo{key, old, true, removed})
 		tx.gen++
 	}
 }
@@ -130,22 +131,24 @@ func (tx *Tx) rollback() {
 // appendEvents appends the visible keys that changed, each once, in the order of first write. A
 // key made and removed by the same command did not change.
 func (tx *Tx) appendEvents(evs []Event) []Event {
-	var seen map[string]struct{}
+	var last map[string]int // the last write of each key that has no event yet
 	if len(tx.undo) > 1 {
-		seen = make(map[string]struct{}, len(tx.undo))
+		last = make(map[string]int, len(tx.undo))
+		for i, u := range tx.undo {
+			last[u.key] = i
+		}
 	}
 	first := len(evs)
 	for _, u := range tx.undo {
-		if _, dup := seen[u.key]; dup || isInternal(u.key) {
+		at, due := last[u.key]
+		if !due && last != nil || isInternal(u.key) {
 			continue
 		}
-		if seen != nil {
-			seen[u.key] = struct{}{}
-		}
+		delete(last, u.key)
 		e := Event{Key: u.key, Cursor: Cursor{Index: tx.index, Seq: uint32(len(evs) - first)}, Time: tx.time}
-		now, has := tx.kv.Get(u.key)
+		now := tx.undo[at].now
 		switch {
-		case has:
+		case !now.isRemoved():
 			e.Value = now
 		case u.had:
 			e.Value, e.Deleted = Value{Rev: tx.index}, true

@@ -49,6 +49,11 @@ func (h *Host) ProposeAs(ctx context.Context, principal, kind string, payload an
 	if err != nil {
 		return errs.E(errs.Internal, "encode "+kind, "%w", err)
 	}
+	return h.ProposeEncoded(ctx, principal, kind, data, requestID, out)
+}
+
+// ProposeEncoded is ProposeAs for a payload that has a form of its own.
+func (h *Host) ProposeEncoded(ctx context.Context, principal, kind string, data []byte, requestID string, out any) error {
 	res, err := h.Barn.Propose(ctx, barn.Command{
 		Kind: kind, Version: 1, Payload: data, Principal: principal, RequestID: requestID, Time: time.Now(),
 	})

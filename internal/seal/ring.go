@@ -57,7 +57,7 @@ func LoadRing(path string) (*Ring, error) {
 		if err != nil || len(b) != keySize {
 			return nil, errs.E(errs.Corrupt, op, "line %d is not %d bytes in hexadecimal", len(r.keys)+1, keySize).At(path)
 		}
-		r.keys = append(r.keys, KEK{b})
+		r.keys = append(r.keys, kekOf(b))
 	}
 	if len(r.keys) == 0 {
 		return nil, errs.E(errs.Corrupt, op, "the file is empty").At(path)

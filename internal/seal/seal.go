@@ -30,7 +30,16 @@ import (
 const keySize = 32
 
 // KEK is a key-encryption key. Its zero value seals nothing.
-type KEK struct{ key []byte }
+type KEK struct {
+	key []byte
+	id  string
+}
+
+func kekOf(key []byte) KEK {
+	m := hmac.New(sha256.New, key)
+	m.Write([]byte("runink key-encryption key id"))
+	return KEK{key, hex.EncodeToString(m.Sum(nil)[:8])}
+}
 
 // Box is a sealed value.
 type Box struct {
@@ -45,7 +54,7 @@ func NewKEK() (KEK, error) {
 	if _, err := rand.Read(k); err != nil {
 		return KEK{}, errs.E(errs.Internal, "make key-encryption key", "%w", err)
 	}
-	return KEK{k}, nil
+	return kekOf(k), nil
 }
 
 // KEKFromBytes takes 32 bytes as they travel to a control node.
@@ -53,18 +62,14 @@ func KEKFromBytes(b []byte) (KEK, error) {
 	if len(b) != keySize {
 		return KEK{}, errs.E(errs.Invalid, "read key-encryption key", "it has %d bytes, not %d", len(b), keySize)
 	}
-	return KEK{append([]byte(nil), b...)}, nil
+	return kekOf(append([]byte(nil), b...)), nil
 }
 
 // Bytes is the key itself.
 func (k KEK) Bytes() []byte { return append([]byte(nil), k.key...) }
 
 // ID names the key without telling anything about it.
-func (k KEK) ID() string {
-	m := hmac.New(sha256.New, k.key)
-	m.Write([]byte("runink key-encryption key id"))
-	return hex.EncodeToString(m.Sum(nil)[:8])
-}
+func (k KEK) ID() string { return k.id }
 
 // Derive makes 32 bytes that only holders of the key can make, the same for the same
 // parts. It is how a retried request gets the credential of its first attempt.
@@ -96,7 +101,7 @@ func RecoveryKEK(s string) (KEK, error) {
 	if sum := sha256.Sum256(b[:keySize]); string(sum[:3]) != string(b[keySize:]) {
 		return KEK{}, errs.E(errs.Invalid, op, "its checksum is wrong").WithHint("a character was mistyped")
 	}
-	return KEK{b[:keySize]}, nil
+	return kekOf(b[:keySize]), nil
 }
 
 // Seal seals plain under a new data key, bound to context: the parts that say what the

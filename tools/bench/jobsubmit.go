@@ -2,9 +2,9 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"os"
+	"runtime"
 	"strconv"
 
 	"golang.org/x/sync/errgroup"
@@ -12,7 +12,9 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/heap"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/plain"
 )
 
 // submitCommand makes this program a workflow engine that keeps its connections to the host's agent open.
@@ -24,6 +26,9 @@ func submitJobs(ctx context.Context, count string) error {
 	if err != nil {
 		return err
 	}
+	// The client shares the processors with what is measured, so it neither spins on a second one nor collects often.
+	runtime.GOMAXPROCS(1)
+	defer heap.Floor(heap.Agent)()
 	dir, err := os.Getwd()
 	if err != nil {
 		return err
@@ -43,7 +48,7 @@ func submitJobs(ctx context.Context, count string) error {
 			defer conn.Close()
 			for i := 1; err == nil && i <= n; i++ {
 				spec := &v1.JobSpec{Name: fmt.Sprint("job", i), WorkDir: dir, Output: "/dev/null"}
-				_, err = v1.NewJobServiceClient(conn).Submit(ctx, &v1.SubmitJobRequest{RequestId: rand.Text(), Spec: spec, Script: script})
+				_, err = v1.NewJobServiceClient(conn).Submit(ctx, &v1.SubmitJobRequest{RequestId: plain.NewID(), Spec: spec, Script: script})
 			}
 			return err
 		})

@@ -9,7 +9,6 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
@@ -37,13 +36,15 @@ func (c *hostCache) get(v barn.View, maxAge time.Duration) (hosts []runs.Host, e
 }
 
 // size decides what each task of a job gets, and refuses more than its partition, QOS, reservation or herd could ever give.
-func (s *server) size(v barn.View, r *record) error {
-	spec := r.Spec
-	p, err := partitionOf(v, spec)
+func (s *server) size(view *siteView, r *record) error {
+	spec, v := r.Spec, view.View
+	p, partitionErr := partitionOf(view, spec)
+	herd, err := view.herd(spec.Herd)
+	err = cmp.Or(partitionErr, err)
 	if err != nil {
 		return err
 	}
-	qos, qosErr := qosOf(v, spec)
+	qos, qosErr := qosOf(v, herd.account, spec)
 	reservation, reservationErr := reservationOf(v, r)
 	if err := cmp.Or(qosErr, reservationErr, limitTime(spec, p, qos), checkResourceNames(spec)); err != nil {
 		return err
@@ -59,7 +60,7 @@ func (s *server) size(v barn.View, r *record) error {
 			return err
 		}
 		if err = r.divide(p, reservation, hosts); err == nil {
-			return r.checkLimits(v, qos)
+			return r.checkLimits(herd, qos)
 		}
 	}
 	return err
@@ -98,20 +99,15 @@ func (r *record) divide(p *v1.Partition, reservation *v1.Reservation, all []runs
 	return nil
 }
 
-func (r *record) checkLimits(v barn.View, qos *v1.QOS) error {
-	herd, _, herdErr := identity.ReadHerd(v, r.Spec.Herd)
-	borrow, licences, err := site.Allowance(v, r.Spec.Herd)
-	if err := cmp.Or(herdErr, err); err != nil {
-		return err
-	}
-	needs := r.needs()
+func (r *record) checkLimits(herd *herdRules, qos *v1.QOS) error {
+	needs, licences := r.needs(), herd.licences
 	if name := needs.LackingLicence(scheduler.Resources{Named: licences}); name != "" {
 		return errs.E(errs.Invalid, "", "the job needs %d of %s, and the cluster has %d", needs.Get(name), name, licences.Get(name)).
 			WithHint("`scontrol show licenses` lists the licences")
 	}
-	if name := needs.Over(scheduler.ResourcesOf(herd.Quota()).Raised(borrow)); name != "" {
-		return errs.E(errs.Exhausted, "", "the job needs more %s than the whole quota of account %s", name, herd.Name).
-			WithHint("ask for less, or have an operator raise the quota with `runink herd put %s`", herd.Name)
+	if name := needs.Over(herd.most); name != "" {
+		return errs.E(errs.Exhausted, "", "the job needs more %s than the whole quota of account %s", name, r.Spec.Herd).
+			WithHint("ask for less, or have an operator raise the quota with `runink herd put %s`", r.Spec.Herd)
 	}
 	needs.MilliCPU = 1000 * int64(r.CPUs)
 	if name := cmp.Or(needs.Over(scheduler.ResourcesOf(qos.GetMaxPerUser())), needs.Over(scheduler.ResourcesOf(qos.GetMaxTotal()))); name != "" {
@@ -121,8 +117,8 @@ func (r *record) checkLimits(v barn.View, qos *v1.QOS) error {
 }
 
 // partitionOf returns the partition of a job.
-func partitionOf(v barn.View, spec *v1.JobSpec) (*v1.Partition, error) {
-	all, err := site.Partitions(v)
+func partitionOf(v *siteView, spec *v1.JobSpec) (*v1.Partition, error) {
+	all, err := v.partitions()
 	if err != nil {
 		return nil, err
 	}
@@ -141,12 +137,9 @@ func partitionOf(v barn.View, spec *v1.JobSpec) (*v1.Partition, error) {
 }
 
 // qosOf returns the QOS of a job, or nil. As in Slurm, "normal" is what every account has if nobody defined it.
-func qosOf(v barn.View, spec *v1.JobSpec) (*v1.QOS, error) {
-	account, err := site.Account(v, spec.Herd)
+func qosOf(v barn.View, account *v1.JobAccount, spec *v1.JobSpec) (*v1.QOS, error) {
 	allowed := account.GetQos()
 	switch {
-	case err != nil:
-		return nil, err
 	case len(allowed) == 0 && (spec.Qos == "" || spec.Qos == "normal"):
 		spec.Qos = ""
 		return nil, nil

@@ -72,7 +72,12 @@ func (r *record) startWaiting(tx *barn.Tx) error {
 			return err
 		}
 	}
-	return errors.Join(tallies.Put(tx, key(r.ID), t), namesakes.Put(tx, r.nameKey()+key(r.ID), r.ID))
+	if len(r.Spec.Dependencies) > 0 || r.Spec.Singleton {
+		if err := tallies.Put(tx, key(r.ID), t); err != nil {
+			return err
+		}
+	}
+	return namesakes.Put(tx, r.nameKey()+key(r.ID), r.ID)
 }
 
 func (r *record) stopWaiting(tx *barn.Tx) {

@@ -64,7 +64,7 @@ func Service() service.Definition {
 
 func register(reg *barn.Registry, control lifecycle.Control) {
 	registerLedger(reg, control)
-	reg.Handle(cmdSubmit, 1, service.Handler(new(sealCheck).submit), barn.Since(2))
+	reg.Handle(cmdSubmit, 1, new(sealCheck).submit, barn.Since(2))
 	reg.Handle(cmdChange, 1, service.Handler(func(tx *barn.Tx, m barn.Meta, c change) (any, error) {
 		return nil, c.apply(tx, m, control)
 	}), barn.Since(2))

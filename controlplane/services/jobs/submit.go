@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -19,20 +19,14 @@ import (
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
-	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/plain"
 	"github.com/runink/runink/internal/seal"
 )
 
 // maxScript bounds script, arguments and environment together, which travel in one log entry, also when they are sealed again.
 const maxScript = 256 << 10
-
-type submission struct {
-	Record *record            `json:"record"`
-	Script secrets.Attachment `json:"script"`
-	Via    string             `json:"via"` // the node or the login that vouched for the user
-}
 
 // Submit implements JobService.
 func (s *server) Submit(ctx context.Context, req *v1.SubmitJobRequest) (*v1.SubmitJobResponse, error) {
@@ -40,41 +34,57 @@ func (s *server) Submit(ctx context.Context, req *v1.SubmitJobRequest) (*v1.Subm
 	if err != nil {
 		return nil, err
 	}
-	return s.submitAs(ctx, v, who, req)
+	out := &v1.SubmitJobResponse{}
+	payload, err := s.prepare(ctx, readSite(v), who, req)
+	if err != nil || req.GetDryRun() {
+		return out, err
+	}
+	return out, s.h.ProposeEncoded(ctx, who.principal, cmdSubmit, payload, req.GetRequestId(), &out.Id)
 }
 
 // SubmitMany implements JobService. The jobs are proposed side by side, so they share a write to the disk.
 func (s *server) SubmitMany(ctx context.Context, req *v1.SubmitManyJobsRequest) (*v1.SubmitManyJobsResponse, error) {
 	type opened struct {
-		v   barn.View
+		v   *siteView
 		who caller
 		err error
 	}
 	users, out := map[uint32]opened{}, &v1.SubmitManyJobsResponse{Ids: make([]uint64, len(req.GetJobs()))}
-	var wg sync.WaitGroup
+	var proposals []func()
 	for i, j := range req.GetJobs() {
 		u, known := users[j.CallerUid]
 		if !known {
-			u.v, u.who, u.err = s.openAsUser(ctx, j.CallerUid)
+			var v barn.View
+			v, u.who, u.err = s.openAsUser(ctx, j.CallerUid)
+			u.v = readSite(v)
 			users[j.CallerUid] = u
 		}
-		if u.err != nil {
+		// The caller repeats a job without an id by Submit, which returns the error.
+		if u.err != nil || j.GetDryRun() {
 			continue
 		}
-		wg.Go(func() {
-			// The caller repeats a job without an id by Submit, which returns the error.
-			if ctx, err := s.h.AsRequest(ctx, v1.JobService_Submit_FullMethodName, j); err == nil {
-				if resp, err := s.submitAs(ctx, u.v, u.who, j); err == nil {
-					out.Ids[i] = resp.Id
+		ctx, err := s.h.AsRequest(ctx, v1.JobService_Submit_FullMethodName, j)
+		if err != nil {
+			continue
+		}
+		if payload, err := s.prepare(ctx, u.v, u.who, j); err == nil {
+			proposals = append(proposals, func() {
+				if s.h.ProposeEncoded(ctx, u.who.principal, cmdSubmit, payload, j.GetRequestId(), &out.Ids[i]) != nil {
+					out.Ids[i] = 0
 				}
-			}
-		})
+			})
+		}
+	}
+	var wg sync.WaitGroup
+	for _, propose := range proposals {
+		wg.Go(propose)
 	}
 	wg.Wait()
 	return out, nil
 }
 
-func (s *server) submitAs(ctx context.Context, v barn.View, who caller, req *v1.SubmitJobRequest) (*v1.SubmitJobResponse, error) {
+// prepare admits a job and returns the payload that submits it.
+func (s *server) prepare(ctx context.Context, v *siteView, who caller, req *v1.SubmitJobRequest) ([]byte, error) {
 	req.Spec.Allocation = req.GetScript().GetKind() == job.KindAllocation
 	r, err := s.admit(v, who, req.GetSpec())
 	if err != nil {
@@ -91,22 +101,19 @@ func (s *server) submitAs(ctx context.Context, v barn.View, who caller, req *v1.
 	case len(script) > maxScript:
 		return nil, errs.E(errs.Invalid, "", "script and environment have %d bytes, and the limit is %d", len(script), maxScript).
 			WithHint("move data from the script into a file")
-	case req.GetDryRun():
-		return &v1.SubmitJobResponse{}, nil
 	case req.GetHold():
 		r.HeldBy = reasonHeldUser
 	}
-	r.Script = "jobs/" + strings.ToLower(rand.Text())
-	sealed, err := s.h.Secrets.Seal(v, r.Script, script)
+	r.Script = "jobs/" + plain.NewID()
+	sealed, err := s.h.Secrets.Seal(v.View, r.Script, script)
 	if err != nil {
 		return nil, err
 	}
-	out := &v1.SubmitJobResponse{}
-	return out, s.h.ProposeAs(ctx, who.principal, cmdSubmit, submission{r, sealed, service.CallerOf(ctx).String()}, req.GetRequestId(), &out.Id)
+	return submission{r, sealed, service.CallerOf(ctx).String()}.encode()
 }
 
 // admit completes what a user asks for, and refuses a job that could never run.
-func (s *server) admit(v barn.View, who caller, spec *v1.JobSpec) (r *record, err error) {
+func (s *server) admit(v *siteView, who caller, spec *v1.JobSpec) (r *record, err error) {
 	u := who.user
 	if spec.Herd = cmp.Or(spec.Herd, u.Herds[0]); !who.sees(spec.Herd) {
 		return nil, errs.E(errs.Denied, "", "user %s has no account %q", u.Name, spec.Herd).WithHint("use one of: %s", strings.Join(u.Herds, ", "))
@@ -115,7 +122,7 @@ func (s *server) admit(v barn.View, who caller, spec *v1.JobSpec) (r *record, er
 	if r.Left, err = job.ParseIndexes(cmp.Or(spec.Array, "0")); err != nil {
 		return nil, errs.E(errs.Invalid, "", "%w", err).WithField("array")
 	}
-	if err := checkDependencies(v, who, spec); err != nil {
+	if err := checkDependencies(v.View, who, spec); err != nil {
 		return nil, errs.Wrap("dependency", err)
 	}
 	if err := checkFolders(v, spec); err != nil {
@@ -150,11 +157,12 @@ func checkDependencies(v barn.View, who caller, spec *v1.JobSpec) error {
 }
 
 // checkFolders refuses a job whose output would be lost: outside the mounts, a job can write only to its private /tmp.
-func checkFolders(v barn.View, spec *v1.JobSpec) error {
-	mounts, err := site.Mounts(v, spec.Herd)
+func checkFolders(v *siteView, spec *v1.JobSpec) error {
+	herd, err := v.herd(spec.Herd)
 	if err != nil {
 		return err
 	}
+	mounts := herd.mounts
 	_, stdout, stderr := job.Files(&v1.Job{Spec: spec})
 	for _, name := range []string{spec.WorkDir, stdout, stderr, cmp.Or(spec.Container, "/dev/null")} {
 		inside := func(m *v1.Mount) bool { return strings.HasPrefix(path.Clean(name)+"/", m.Path+"/") }
@@ -189,18 +197,22 @@ func (c *sealCheck) allows(tx *barn.Tx, box seal.Box) error {
 	return err
 }
 
-func (c *sealCheck) submit(tx *barn.Tx, m barn.Meta, p submission) (id uint64, err error) {
+func (c *sealCheck) submit(tx *barn.Tx, m barn.Meta, payload []byte) (id []byte, err error) {
+	p, err := decodeSubmission(payload)
+	if err != nil {
+		return nil, err
+	}
 	r := p.Record
 	if err := cmp.Or(identity.RequireHerd(tx, "submit job", r.Spec.Herd), c.allows(tx, p.Script.Box)); err != nil {
-		return 0, err
+		return nil, err
 	}
 	if r.ID, err = nextID(tx); err != nil {
-		return 0, err
+		return nil, err
 	}
 	r.Submitted = m.Time
 	tx.Audit(map[string]string{"job": fmt.Sprint(r.ID), "herd": r.Spec.Herd, "via": p.Via})
 	if err := errors.Join(secrets.Attach(tx, m, p.Script), liveJobs.Put(tx, key(r.ID), r.ID), r.startWaiting(tx)); err != nil {
-		return 0, err
+		return nil, err
 	}
-	return r.ID, advance(tx, m.Time, r)
+	return strconv.AppendUint(nil, r.ID, 10), advance(tx, m.Time, r)
 }

@@ -1,6 +1,8 @@
 package jobs
 
 import (
+	"encoding/binary"
+	"encoding/hex"
 	"fmt"
 	"math"
 	"time"
@@ -29,11 +31,14 @@ const (
 	timedJobs service.Table[uint64] = "/job/begin/" // by begin time and job
 )
 
-func key(numbers ...uint64) (text string) {
+func key(numbers ...uint64) string {
+	text := make([]byte, 0, 64)
 	for _, n := range numbers {
-		text += fmt.Sprintf("%016x/", n)
+		var raw [8]byte
+		binary.BigEndian.PutUint64(raw[:], n)
+		text = append(hex.AppendEncode(text, raw[:]), '/')
 	}
-	return text
+	return string(text)
 }
 
 // record is one submission: a job, or an array of any size.

@@ -35,7 +35,7 @@ func (s *server) prepareUpdate(v barn.View, r *record, u *v1.JobUpdate) (*update
 		return &update{Spec: spec}, nil
 	}
 	sized := &record{User: r.User, UID: r.UID, Spec: spec}
-	return &update{spec, sized}, s.size(v, sized)
+	return &update{spec, sized}, s.size(readSite(v), sized)
 }
 
 func set[T any](field, value *T) bool {

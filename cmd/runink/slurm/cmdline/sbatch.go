@@ -3,7 +3,6 @@ package cmdline
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"fmt"
 	"os"
 	"os/exec"
@@ -110,7 +109,7 @@ func (p *Process) submission(o *Options, args []string) (*plain.Submission, erro
 			return nil, cmp.Or[error](o.Err, Invalid("the path %q is not UTF-8", path).WithHint("rename the file or folder"))
 		}
 	}
-	return &plain.Submission{RequestID: rand.Text(), Spec: spec, Script: script, Hold: o.Has("hold"), DryRun: o.Has("test-only")}, o.Err
+	return &plain.Submission{RequestID: plain.NewID(), Spec: spec, Script: script, Hold: o.Has("hold"), DryRun: o.Has("test-only")}, o.Err
 }
 
 // loadScript reads the script and its directives. The name is its path, or Slurm's job name for a script without one.

@@ -1,0 +1,47 @@
+package jobs
+
+import (
+	"cmp"
+	"sync"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/controlplane/services/site"
+)
+
+// siteView is a view that decodes the rules of admission once, for all the submissions of a call. It is not safe for
+// concurrent use.
+type siteView struct {
+	barn.View
+	partitions func() ([]*v1.Partition, error)
+	herds      map[string]*herdRules
+}
+
+// herdRules is what admission needs to know of a herd.
+type herdRules struct {
+	mounts   []*v1.Mount
+	account  *v1.JobAccount
+	most     scheduler.Resources // its quota and what it may borrow
+	licences scheduler.Named
+}
+
+func readSite(v barn.View) *siteView {
+	return &siteView{v, sync.OnceValues(func() ([]*v1.Partition, error) { return site.Partitions(v) }), map[string]*herdRules{}}
+}
+
+func (v *siteView) herd(name string) (*herdRules, error) {
+	if h := v.herds[name]; h != nil {
+		return h, nil
+	}
+	herd, _, herdErr := identity.ReadHerd(v.View, name)
+	mounts, mountsErr := site.Mounts(v, name)
+	account, accountErr := site.Account(v, name)
+	borrow, licences, err := site.Allowance(v, name)
+	if err := cmp.Or(herdErr, mountsErr, accountErr, err); err != nil {
+		return nil, err
+	}
+	v.herds[name] = &herdRules{mounts, account, scheduler.ResourcesOf(herd.Quota()).Raised(borrow), licences}
+	return v.herds[name], nil
+}
