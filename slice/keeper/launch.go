@@ -116,7 +116,7 @@ func (k *Keeper) noOlder(spec *LaunchSpec, epoch uint64) {
 
 // build makes everything a slice needs and executes the bundle in it. What it made before an
 // error is in s, for undo.
-func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) error {
+func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) (err error) {
 	edges, err := k.edgeEnds(s)
 	if err != nil {
 		return err
@@ -127,7 +127,7 @@ func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) error {
 		return err
 	}
 	shape := k.shapeOf(spec, 1+len(files)+len(edges))
-	p, ends := k.unpark(s, shape)
+	p, ends, blank := k.unpark(s, shape)
 	if p == nil {
 		if ends, err = newStreams(); err != nil {
 			return err
@@ -149,7 +149,16 @@ func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) error {
 	s.started, s.startedBoot = time.Now(), Boottime()
 	rec := s.record()
 	k.mu.Unlock()
-	k.watchers.Go(func() { k.watch(s) })
+	put := k.records.put
+	if box.Parked { // All that can wait comes after the start. The watcher replaces the record, so it comes last.
+		put = blank.fill
+		defer func() {
+			err = errors.Join(err, k.records.adopt(blank, spec.ID))
+			k.watchers.Go(func() { k.watch(s) })
+		}()
+	} else {
+		k.watchers.Go(func() { k.watch(s) })
+	}
 
 	if len(spec.Spec) > 0 {
 		if _, err := s.channel.Write(spec.Spec); err != nil {
@@ -158,7 +167,7 @@ func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) error {
 		}
 	}
 	// Before anything of the bundle runs, so that even a keeper that dies now reports it.
-	if err := k.records.put(rec); err != nil {
+	if err := put(rec); err != nil {
 		p.Abandon()
 		return fmt.Errorf("record: %w", err)
 	}

@@ -15,14 +15,19 @@ import (
 // maxFDs is the kernel's SCM_MAX_FD (unix(7)).
 const maxFDs = plan.MaxSliceFiles
 
+// smallPacket fits the smallest send buffer that a socket can have.
+const smallPacket = 2 << 10
+
 // writePacket sends b and fds as one packet.
 func writePacket(c *net.UnixConn, b []byte, fds []int) error {
 	if len(fds) > maxFDs {
 		return fmt.Errorf("%d descriptors exceed %d", len(fds), maxFDs)
 	}
 	// The kernel refuses a packet larger than the send buffer; it doubles what it is given.
-	if err := c.SetWriteBuffer(MaxPacket); err != nil {
-		return err
+	if len(b) > smallPacket {
+		if err := c.SetWriteBuffer(MaxPacket); err != nil {
+			return err
+		}
 	}
 	var oob []byte
 	if len(fds) > 0 {

@@ -49,6 +49,7 @@ type parked struct {
 	group   *cgroup.Group
 	process *sandbox.Process
 	ends    streams
+	record  blank
 }
 
 // shapeOf leaves out launches that bring their own network, secrets or mounts.
@@ -68,21 +69,21 @@ func (k *Keeper) shapeOf(l *LaunchSpec, files int) shape {
 }
 
 // unpark gives a slice the parked sandbox of its shape, with its users and cgroup. It returns nil if none is ready.
-func (k *Keeper) unpark(s *slice, of shape) (*sandbox.Process, streams) {
+func (k *Keeper) unpark(s *slice, of shape) (*sandbox.Process, streams, blank) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	p := k.parked[of]
 	if p == nil || p.process == nil {
-		return nil, streams{}
+		return nil, streams{}, blank{}
 	}
 	defer p.drop()
 	if p.ctx.Err() != nil || p.process.Ended() {
-		return nil, streams{}
+		return nil, streams{}, blank{}
 	}
 	delete(k.parked, of)
 	k.ids.put(s.base, sandbox.IDs)
 	s.base, s.uid, s.group = p.base, p.base+1, p.group
-	return p.process, p.ends
+	return p.process, p.ends, p.record
 }
 
 // parkNext notes a launch, and begins the set-up for the next one if its shape was launched shortly before. The caller
@@ -123,7 +124,8 @@ func (k *Keeper) keepParked(of shape, p *parked, last *slice) error {
 	}
 	spec := &last.spec
 	var process *sandbox.Process
-	group, err := k.newGroup(spec, "parked@"+strconv.Itoa(p.base))
+	name := "parked@" + strconv.Itoa(p.base)
+	group, err := k.newGroup(spec, name)
 	if err = cmp.Or(err, p.ctx.Err()); err == nil {
 		box := k.sandboxOf(spec, p.base)
 		box.Parked = true
@@ -135,9 +137,13 @@ func (k *Keeper) keepParked(of shape, p *parked, last *slice) error {
 	if err == nil {
 		ends, err = newStreams()
 	}
+	var record blank
+	if err == nil {
+		record, err = k.records.blank(name)
+	}
 	if err == nil {
 		k.mu.Lock()
-		p.group, p.process, p.ends = group, process, ends
+		p.group, p.process, p.ends, p.record = group, process, ends, record
 		k.mu.Unlock()
 		<-p.ctx.Done()
 	} else if p.ctx.Err() == nil {
@@ -154,10 +160,10 @@ func (k *Keeper) keepParked(of shape, p *parked, last *slice) error {
 		return nil
 	}
 	ends.close()
-	err = nil
+	err = record.discard()
 	if process != nil {
 		process.Abandon()
-		err = process.Destroy()
+		err = errors.Join(err, process.Destroy())
 	}
 	if group != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)

@@ -57,6 +57,28 @@ func (r records) put(rec *record) error {
 	return nil
 }
 
+// blank is an empty file that was opened ahead, in which a launch records its slice with one system call.
+type blank struct{ *os.File }
+
+func (r records) blank(name string) (blank, error) {
+	f, err := os.OpenFile(filepath.Join(r.dir, name+".json"), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	return blank{f}, err
+}
+
+func (b blank) fill(rec *record) error { return json.NewEncoder(b).Encode(rec) }
+
+// adopt gives a blank that was filled the name of its slice's record.
+func (r records) adopt(b blank, id string) error {
+	return errors.Join(os.Rename(b.Name(), r.path(id)), b.Close())
+}
+
+func (b blank) discard() error {
+	if b.File == nil {
+		return nil
+	}
+	return errors.Join(os.Remove(b.Name()), b.Close())
+}
+
 func (r records) remove(id string) error {
 	err := os.Remove(r.path(id))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -76,9 +98,18 @@ func (r records) load() ([]*record, error) {
 		if err != nil {
 			return nil, err
 		}
+		if len(b) == 0 { // a blank
+			if err := os.Remove(n); err != nil {
+				return nil, err
+			}
+			continue
+		}
 		rec := &record{}
 		if err := json.Unmarshal(b, rec); err != nil || rec.Slice.ID == "" {
 			return nil, errs.E(errs.Corrupt, "", "record %s: %w", n, err).WithHint("remove the file")
+		}
+		if err := os.Rename(n, r.path(rec.Slice.ID)); err != nil { // a blank that was not adopted has another name
+			return nil, err
 		}
 		out = append(out, rec)
 	}

@@ -73,7 +73,7 @@ func (p *Process) Resume(s *Spec, timeout time.Duration) error {
 	}
 	b := newBuilder(s, &program{reportTo: parkedControl})
 	b.do("receive the descriptors", unix.SYS_FCNTL, num(len(fds)), num(unix.F_GETFD)) // the last one has arrived
-	b.execute(parkedControl)
+	b.execute()
 	b.results = make([]uintptr, len(b.calls))
 	p.program.next, p.program = b.program, b.program
 

@@ -32,6 +32,9 @@ type program struct {
 	alive   []any // what the calls' arguments point to
 	// next follows the last call. It is set while the child waits in that call.
 	next *program
+	// lastStep is a call right before execve whose result is not 0. A report by the control socket in its place would
+	// wake the keeper on the way to the first instruction.
+	lastStep value
 
 	// On the heap as all of the program is: a goroutine's stack may move, and whoever holds an
 	// address as a number, as the kernel does, is not told.
@@ -124,9 +127,9 @@ func (p *program) texts(list []string) value {
 	return p.pointer(unsafe.Pointer(&at[0]))
 }
 
-// What the child answers: begun when it exists, which Start takes; ready right before it
-// executes the bundle; then, or instead, failed, the number of the call and its errno. After
-// ready alone, the end of the stream means that the bundle runs.
+// What the child answers: begun when it exists, which Start takes; ready when it is parked; or
+// failed, the number of the call and its errno. The end of the stream after program.lastStep
+// means that the bundle runs.
 const (
 	begun  = 'B'
 	ready  = 'R'
@@ -141,7 +144,7 @@ func (p *program) answer(b []byte) error {
 	if started {
 		b = b[1:]
 	}
-	if started && len(b) == 0 {
+	if at := p.lastStep.from; len(b) == 0 && (started || at != 0 && p.results[at-1] != 0) {
 		return nil
 	}
 	if len(b) == 0 {

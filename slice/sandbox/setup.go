@@ -64,18 +64,17 @@ func compile(s *Spec, fds []uintptr, bundle int, filter []unix.SockFilter) *prog
 	if s.Parked {
 		b.park()
 	} else {
-		b.execute(b.control())
+		b.execute()
 	}
 	b.results = make([]uintptr, len(b.calls))
 	return b.program
 }
 
 // execute takes the slice's identity and executes the bundle.
-func (b *builder) execute(control int) {
+func (b *builder) execute() {
 	b.identity()
 	b.section = ""
-	b.do("report", unix.SYS_WRITE, num(control), b.bytes([]byte{ready}), num(1))
-	b.exactly(1)
+	b.lastStep = b.do("note the end of the set-up", unix.SYS_GETPID)
 	b.do("execute "+b.s.Args[0], unix.SYS_EXECVE, b.text(b.s.Args[0]), b.texts(b.s.Args), b.texts(b.s.Env))
 }
 
