@@ -127,11 +127,13 @@ func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) (err error)
 		return err
 	}
 	shape := k.shapeOf(spec, 1+len(files)+len(edges))
-	p, ends, blank := k.unpark(s, shape)
-	if p == nil {
-		if ends, err = newStreams(); err != nil {
-			return err
-		}
+	var p *sandbox.Process
+	var ends streams
+	ahead := k.unpark(s, shape)
+	if ahead != nil {
+		p, ends = ahead.process, ahead.ends
+	} else if ends, err = newStreams(); err != nil {
+		return err
 	}
 	defer closeAll(ends.inner[:])
 	s.channel, s.stdout, s.stderr = ends.outer[0], ends.outer[1], ends.outer[2]
@@ -151,9 +153,10 @@ func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) (err error)
 	k.mu.Unlock()
 	put := k.records.put
 	if box.Parked { // All that can wait comes after the start. The watcher replaces the record, so it comes last.
-		put = blank.fill
+		put = ahead.record.fill
 		defer func() {
-			err = errors.Join(err, k.records.adopt(blank, spec.ID))
+			ahead.drop()
+			err = errors.Join(err, k.records.adopt(ahead.record, spec.ID))
 			k.watchers.Go(func() { k.watch(s) })
 		}()
 	} else {

@@ -69,21 +69,22 @@ func (k *Keeper) shapeOf(l *LaunchSpec, files int) shape {
 }
 
 // unpark gives a slice the parked sandbox of its shape, with its users and cgroup. It returns nil if none is ready.
-func (k *Keeper) unpark(s *slice, of shape) (*sandbox.Process, streams, blank) {
+// The caller drops it when the slice has started, because that wakes its goroutine.
+func (k *Keeper) unpark(s *slice, of shape) *parked {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	p := k.parked[of]
 	if p == nil || p.process == nil {
-		return nil, streams{}, blank{}
+		return nil
 	}
-	defer p.drop()
 	if p.ctx.Err() != nil || p.process.Ended() {
-		return nil, streams{}, blank{}
+		p.drop()
+		return nil
 	}
 	delete(k.parked, of)
 	k.ids.put(s.base, sandbox.IDs)
 	s.base, s.uid, s.group = p.base, p.base+1, p.group
-	return p.process, p.ends, p.record
+	return p
 }
 
 // parkNext notes a launch, and begins the set-up for the next one if its shape was launched shortly before. The caller

@@ -78,13 +78,16 @@ func (p *Process) Resume(s *Spec, timeout time.Duration) error {
 	p.program.next, p.program = b.program, b.program
 
 	control, err := rawFD(p.control)
-	if err := errors.Join(err, p.control.SetDeadline(time.Now().Add(timeout))); err != nil {
+	if err != nil {
 		return err
 	}
 	err = unix.Sendmsg(int(control), []byte{0}, unix.UnixRights(fds...), nil, unix.MSG_NOSIGNAL)
 	runtime.KeepAlive(s)
 	if err != nil && err != unix.EPIPE {
 		return fmt.Errorf("resume the sandbox: %w", err)
+	}
+	if err := p.control.SetDeadline(time.Now().Add(timeout)); err != nil {
+		return err
 	}
 	return p.executed()
 }
