@@ -96,13 +96,13 @@ func (a *asker) send(ctx context.Context, messages []message, pause time.Duratio
 	if err != nil {
 		return nil, err
 	}
-	likely := req.most.Input/4 + req.most.Output // as OpenAI estimates it for its limits
-	if err := a.limiter.acquire(ctx, likely); err != nil {
+	p, err := a.limiter.acquire(ctx, req.most.Input/4+req.most.Output) // as OpenAI estimates it for its limits
+	if err != nil {
 		return nil, err
 	}
 	reserved := a.budget.of(req.most, a.price)
 	if err := a.budget.reserve(ctx, reserved); err != nil {
-		a.limiter.release(unknown, nil, 0, 0)
+		a.limiter.release(p, unknown, nil, 0)
 		return nil, err
 	}
 	began := time.Now()
@@ -124,7 +124,7 @@ func (a *asker) send(ctx context.Context, messages []message, pause time.Duratio
 	} else if err == nil && time.Since(began) < a.client.timeout/8 { // a server that queues refuses nothing, but gets slow
 		v = taken
 	}
-	a.limiter.release(v, res.header, likely, wait)
+	a.limiter.release(p, v, res.header, wait)
 	return res.reply, err
 }
 

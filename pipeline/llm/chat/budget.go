@@ -23,6 +23,7 @@ type budget struct {
 	turn chan struct{} // has a token while somebody reserves or releases
 	seq  uint64
 	held int64
+	end  *budgetEnd // no request follows it, because the failing run would drop its answer
 
 	mu            sync.Mutex
 	spent, flying int64
@@ -88,7 +89,7 @@ func (b *budget) reserve(ctx context.Context, n int64) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	for began := time.Now(); ; {
+	for began := time.Now(); b.end == nil; {
 		spent, flying, settled := b.state()
 		need := spent + flying + n
 		var g llmhost.Grant
@@ -115,9 +116,10 @@ func (b *budget) reserve(ctx context.Context, n int64) error {
 				return err
 			}
 		default:
-			return &budgetEnd{b.limit, llmhost.Amount{N: spent + g.Others, Unit: b.limit.Unit}, llmhost.Amount{N: n, Unit: b.limit.Unit}}
+			b.end = &budgetEnd{b.limit, llmhost.Amount{N: spent + g.Others, Unit: b.limit.Unit}, llmhost.Amount{N: n, Unit: b.limit.Unit}}
 		}
 	}
+	return b.end
 }
 
 // settle replaces a reservation by what the request has cost.

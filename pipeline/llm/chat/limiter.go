@@ -3,7 +3,6 @@ package chat
 import (
 	"context"
 	"net/http"
-	"strconv"
 	"sync"
 	"time"
 )
@@ -39,28 +38,25 @@ type limiter struct {
 	requests, tokens allowance
 }
 
-// allowance is what the provider's headers say is left until a time.
-type allowance struct {
-	left  int64
-	until time.Time
-}
+// permit is how many requests and tokens had been sent when a request was, including itself.
+type permit struct{ requests, tokens int64 }
 
 func newLimiter() *limiter {
 	return &limiter{turn: make(chan struct{}, 1), changed: make(chan struct{}, 1), limit: firstRequests, raise: firstRequests, rounds: 1}
 }
 
 // acquire returns when a request of about that many tokens may be sent. The caller then calls release.
-func (l *limiter) acquire(ctx context.Context, tokens int64) error {
+func (l *limiter) acquire(ctx context.Context, tokens int64) (permit, error) {
 	select {
 	case l.turn <- struct{}{}:
 		defer func() { <-l.turn }()
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return permit{}, context.Cause(ctx)
 	}
 	for ctx.Err() == nil {
-		ok, wait := l.try(tokens)
-		if ok {
-			return nil
+		p, wait := l.try(tokens)
+		if p != (permit{}) {
+			return p, nil
 		}
 		var timer <-chan time.Time
 		if wait > 0 {
@@ -72,26 +68,21 @@ func (l *limiter) acquire(ctx context.Context, tokens int64) error {
 		case <-ctx.Done():
 		}
 	}
-	return context.Cause(ctx)
+	return permit{}, context.Cause(ctx)
 }
 
-func (l *limiter) try(tokens int64) (ok bool, wait time.Duration) {
+func (l *limiter) try(tokens int64) (p permit, wait time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	wait = time.Until(l.pausedUntil)
-	if l.requests.left < 1 {
-		wait = max(wait, time.Until(l.requests.until))
-	}
-	if l.tokens.left < tokens {
-		wait = max(wait, time.Until(l.tokens.until))
-	}
-	if wait > 0 || l.flying >= l.limit {
-		return false, wait
+	wait = max(time.Until(l.pausedUntil), l.requests.wait(1), l.tokens.wait(tokens))
+	n := int64(l.flying + 1)
+	if wait > 0 || l.flying >= l.limit || l.flying > 0 && !(l.requests.fits(n) && l.tokens.fits(n*tokens)) {
+		return p, wait
 	}
 	l.flying++
-	l.requests.left--
-	l.tokens.left -= tokens
-	return true, 0
+	l.requests.sent++
+	l.tokens.sent += tokens
+	return permit{l.requests.sent, l.tokens.sent}, 0
 }
 
 // verdict is what the end of a request says about the provider's capacity.
@@ -105,13 +96,12 @@ const (
 )
 
 // release ends a request. h is the response's header, or nil. pause stops all requests for that long.
-func (l *limiter) release(v verdict, h http.Header, tokens int64, pause time.Duration) {
+func (l *limiter) release(p permit, v verdict, h http.Header, pause time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.flying--
-	// The provider may not have counted the other requests under way yet.
-	l.requests.read(h, "Requests", int64(l.flying))
-	l.tokens.read(h, "Tokens", int64(l.flying)*tokens)
+	l.requests.read(h, "Requests", p.requests)
+	l.tokens.read(h, "Tokens", p.tokens)
 	if until := time.Now().Add(pause); until.After(l.pausedUntil) {
 		l.pausedUntil = until
 	}
@@ -146,35 +136,6 @@ func (l *limiter) shrink(to int) {
 		l.rounds = min(2*l.rounds, maxRounds)
 	}
 	l.limit, l.raise, l.wins, l.raised = max(1, min(l.limit, to)), 1, 0, false
-}
-
-// read takes OpenAI's headers x-ratelimit-remaining-KIND and x-ratelimit-reset-KIND.
-func (a *allowance) read(h http.Header, kind string, underWay int64) {
-	left, err := strconv.ParseInt(h.Get("X-Ratelimit-Remaining-"+kind), 10, 64)
-	if reset := parseWait(h.Get("X-Ratelimit-Reset-" + kind)); err == nil && left >= 0 && reset > 0 {
-		*a = allowance{left - underWay, time.Now().Add(min(reset, patience))}
-	}
-}
-
-// retryAfter returns the pause that a response asks for, or 0.
-func retryAfter(h http.Header) time.Duration {
-	if wait := parseWait(h.Get("Retry-After-Ms") + "ms"); wait > 0 {
-		return wait
-	}
-	return parseWait(h.Get("Retry-After"))
-}
-
-// parseWait reads seconds, a date (RFC 9110, 10.2.3) or a duration such as 6m0s. It returns 0 for anything else.
-func parseWait(text string) time.Duration {
-	if date, err := http.ParseTime(text); err == nil {
-		return max(time.Until(date), 0)
-	}
-	for _, unit := range []string{"", "s"} {
-		if wait, err := time.ParseDuration(text + unit); err == nil {
-			return max(wait, 0)
-		}
-	}
-	return 0
 }
 
 // alone reports whether the limit has dropped to one request at a time.

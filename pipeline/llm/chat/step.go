@@ -102,8 +102,8 @@ func (s *step) Ask(ctx context.Context, rows []llm.Row) ([]llm.Result, error) {
 				if i >= int64(len(rows)) {
 					return
 				}
-				// An answer that was paid for is stored even if another row has failed the run.
-				keep := func(r *reply) error { return s.writer.write(ctx, entries[i], r) }
+				// An answer that was paid for is stored even if the run is failing.
+				keep := func(r *reply) error { return s.writer.write(context.WithoutCancel(ctx), entries[i], r) }
 				var err error
 				if results[i], err = s.answer(asking, entries[i].Key, records[i], found[i], keep); err != nil {
 					fail(err)

@@ -1,0 +1,81 @@
+package llmhost
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestBudgetsAndPrices(t *testing.T) {
+	for text, want := range map[string]Amount{"5 USD": {5e9, "USD"}, "0.015 EUR": {15e6, "EUR"}, "100 USD": {1e11, "USD"}, "2000 tokens": {2000, Tokens}} {
+		if got, err := ParseBudget(text); got != want || err != nil || got.String() != text {
+			t.Errorf("%q: got %v, %v", text, got, err)
+		}
+	}
+	for _, text := range []string{"", "5", "$5", "-5 USD", "0 USD", "1.5 tokens", "5 usd", "1e3 USD", "9999999999 USD"} {
+		if got, err := ParseBudget(text); err == nil {
+			t.Errorf("%q was read as %v", text, got)
+		}
+	}
+	texts := []string{"free=0/0 EUR", "llama3:8b=0.15/0.6 USD"}
+	prices, err := ParsePrices(texts)
+	if got := FormatPrices(prices); err != nil || !slices.Equal(got, texts) {
+		t.Errorf("got %q, %v", got, err)
+	}
+	if got := prices["llama3:8b"].Cost(1000, 10); got != 156_000 {
+		t.Errorf("1000 and 10 tokens cost %d", got)
+	}
+	if tiny, huge := (Price{Input: 1}).Cost(1, 0), (Price{Input: 1e18, Output: 1e18}).Cost(1<<32, 1<<32); tiny != 1 || huge < 1e18 {
+		t.Errorf("costs are rounded down or overflow: %d, %d", tiny, huge)
+	}
+	for _, bad := range [][]string{{"m=1 USD"}, {"m=1/2"}, {"m=1.2.3/2 USD"}, {"m=1/2 USD", "m=1/3 USD"}} {
+		if _, err := ParsePrices(bad); err == nil {
+			t.Errorf("%q was accepted", bad)
+		}
+	}
+}
+
+func TestLedger(t *testing.T) {
+	var l Ledger
+	for _, c := range []struct {
+		name, slice string
+		epoch       uint64
+		claim       Claim
+		want        Grant
+	}{
+		{"the first gets what it wants", "a", 1, Claim{Seq: 2, Need: 30, Want: 60}, Grant{Held: 60}},
+		{"a late claim changes nothing", "a", 1, Claim{Seq: 1, Need: 10, Want: 10}, Grant{Held: 60}},
+		{"a copy gets what is left", "b", 1, Claim{Seq: 1, Need: 30, Want: 60}, Grant{40, 60, true}},
+		{"or only keeps what it uses", "b", 1, Claim{Seq: 2, Spent: 10, Keep: 10, Need: 50, Want: 50}, Grant{10, 60, true}},
+		{"a dead attempt keeps its share", "a", 2, Claim{Seq: 1, Need: 31, Want: 31}, Grant{0, 70, false}},
+		{"the rest can be spent", "a", 2, Claim{Seq: 2, Need: 30, Want: 31}, Grant{30, 70, false}},
+	} {
+		c.claim.Limit = 100
+		if got := l.Hold(c.slice, c.epoch, c.claim); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", c.name, got, c.want)
+		}
+	}
+}
+
+func TestAnAnswerOfManySubjectsBelongsToAll(t *testing.T) {
+	var s Subjects
+	for i := range 1000 {
+		if s, _ = s.With(Subjects{fmt.Sprint(i)}); len(s) > maxSubjects || !s.Has("0") || !s.Has(fmt.Sprint(i)) || i < maxSubjects && s.Has("x") {
+			t.Fatalf("after %d subjects the list is %q", i+1, s)
+		}
+	}
+}
+
+func TestEndpoint(t *testing.T) {
+	for url, want := range map[string]string{
+		"https://llm.example/v1": "llm.example:443", "http://[::1]:8080": "[::1]:8080", "job://llama:8080/v1": "llama:8080",
+		"job://llama/v1": "", "llm.example/v1": "", "ftp://llm.example": "", "https://me:hunter2@llm.example": "",
+		"https://llm.example/?key=hunter2": "", "http://llm.example:70000": "",
+	} {
+		_, got, err := (&Provider{Name: "p", URL: url}).Endpoint()
+		if got != want || (err != nil) != (want == "") || err != nil && strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: got %q, %v", url, got, err)
+		}
+	}
+}
