@@ -23,7 +23,8 @@ type Context struct {
 	audiences []string // that token may be asked for
 	token     func(audience string) (string, error)
 
-	metrics metrics
+	metrics  *metrics
+	annotate func(Annotation) error
 }
 
 // NewContext makes a context. The engine calls it; tests of steps may.
@@ -33,7 +34,7 @@ func NewContext(ctx context.Context, log *slog.Logger, params, secrets map[strin
 	}
 	return &Context{
 		Context: ctx, log: log, params: params, secrets: secrets,
-		metrics: metrics{counters: map[string]*Counter{}, histograms: map[string]*Histogram{}},
+		metrics: &metrics{counters: map[string]*Counter{}, histograms: map[string]*Histogram{}},
 	}
 }
 

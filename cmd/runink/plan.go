@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/quality"
+	"github.com/runink/runink/pipeline/llm"
 )
 
 func newPlanCmd() *cobra.Command {
@@ -86,6 +88,7 @@ func printPlan(w io.Writer, p *plan.Plan) error {
 		if len(b.Egress) > 0 {
 			fmt.Fprintf(w, "%s %s connects to %s\n", b.Kind, b.Name, strings.Join(b.Egress, ", "))
 		}
+		printMeaning(w, &b)
 		if b.Outside == nil {
 			continue
 		}
@@ -121,11 +124,33 @@ func printPlan(w io.Writer, p *plan.Plan) error {
 	return t.Flush()
 }
 
+// printMeaning says what a block sends to a model, masks, and holds its rows to.
+func printMeaning(w io.Writer, b *plan.Block) {
+	if b.Asks() {
+		l := b.Step.LLM
+		fmt.Fprintf(w, "step %s sends %s to %s:%s, with the prompt %s (%s) and %s\n", b.Name, strings.Join(l.Input, ", "), l.Provider, l.Model,
+			l.PromptFile, llm.PromptReference(l.Prompt), cmp.Or(l.Budget, "no")+" budget")
+		if len(l.AllowPII) > 0 {
+			fmt.Fprintf(w, "step %s may send personal data: %s\n", b.Name, strings.Join(l.AllowPII, ", "))
+		}
+	}
+	if b.Mask {
+		fmt.Fprintf(w, "sink %s masks its pii columns\n", b.Name)
+	}
+	for _, q := range b.Quality {
+		otherwise := "the run gets a warning"
+		if q.Blocks {
+			otherwise = "nothing is published"
+		}
+		fmt.Fprintf(w, "rule %s of %s must be %s, or %s\n", q.Name, b.Name, quality.Expected(q.Operator, q.Limits, q.Unit), otherwise)
+	}
+}
+
 // secretForm says how a step reads a secret.
 func secretForm(x plan.Secret) string {
 	switch {
 	case x.Auth:
-		return "for its connector"
+		return "for its connector or model"
 	case x.Env != "":
 		return "as variable " + x.Env
 	case x.File != "":
@@ -214,7 +239,7 @@ func blockReads(p *plan.Plan, b plan.Block) string {
 		}
 		in = append(in, s)
 	}
-	if b.Kind == plan.KindSink || b.Kind == plan.KindDLQ {
+	if b.Kind.Output() {
 		in = append(in, "into "+b.URI)
 	}
 	return strings.Join(in, ", ")

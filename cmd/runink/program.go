@@ -71,7 +71,7 @@ func (f *programFiles) exited(op string, p *plan.Plan, err error) error {
 func clearLocal(p *plan.Plan, pid int, files map[string]string) error {
 	err := runtime.ClearSecrets(pid)
 	for _, b := range p.Blocks {
-		if b.Kind != plan.KindSink && b.Kind != plan.KindDLQ {
+		if !b.Kind.Output() {
 			continue
 		}
 		s := &engine.FileSink{Path: files[b.Name]}

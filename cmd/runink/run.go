@@ -131,6 +131,9 @@ func runRemote(c *cobra.Command, api *apiclient.Client, file string, f runFlags)
 	if err != nil {
 		return err
 	}
+	for _, w := range run.GetWarnings() {
+		fmt.Fprintln(c.ErrOrStderr(), "warning:", w)
+	}
 	if f.idFile != "" && !f.dryRun {
 		if err := fsx.WriteFileAtomic(f.idFile, []byte(run.Id+"\n"), 0o644); err != nil {
 			return errs.E(errs.Invalid, "run", "run %s was submitted, but: %w", run.Id, err).WithField("--id-file")
@@ -272,7 +275,7 @@ func sourceFiles(p *plan.Plan, dir string, params, given map[string]string, here
 		}
 		s := source{block: b.Name, path: path}
 		if ok {
-			s.uri = datasetURI(dir, path)
+			s.uri = engine.DatasetURI(dir, path)
 		}
 		if b.How().Partitions {
 			s.name = func(path string) string { return engine.PartitionName(dir, path) }
@@ -285,16 +288,6 @@ func sourceFiles(p *plan.Plan, dir string, params, given map[string]string, here
 		return nil, noSource(p, k)
 	}
 	return out, nil
-}
-
-// datasetURI names a file as a pipeline in dir would: relative where it is below.
-func datasetURI(dir, path string) string {
-	if root, err := filepath.Abs(dir); err == nil {
-		if rel, err := filepath.Rel(root, path); err == nil && filepath.IsLocal(rel) {
-			path = rel
-		}
-	}
-	return "file://" + strings.ToValidUTF8(filepath.ToSlash(path), "\ufffd")
 }
 
 func noSource(p *plan.Plan, name string) error {

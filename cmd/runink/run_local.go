@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,13 +16,17 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/quality"
 	"github.com/runink/runink/pipeline/builder"
 	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/pipeline/gomod"
+	"github.com/runink/runink/pipeline/llm"
+	"github.com/runink/runink/pipeline/llm/chat"
 	"github.com/runink/runink/sdk"
 )
 
@@ -91,19 +96,28 @@ func runLocal(c *cobra.Command, file string, f runFlags) error {
 	} else {
 		res, err = localEngine(c, seen, r.Dir, params, inputs, secrets, kept)
 	}
-	if err != nil {
+	if stopped, ok := errors.AsType[*engine.QualityError](err); ok {
+		res = stopped.Result
+	}
+	if res == nil {
 		return err
 	}
-	return printLocal(c, res)
+	return cmp.Or(err, printLocal(c, p, res))
 }
 
 func localEngine(c *cobra.Command, p *plan.Plan, dir string, params, inputs map[string]string, secrets map[string][]byte, kept *connect.Kept) (*engine.LocalResult, error) {
 	log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
 	outside := &connect.Outside{Plan: p, Secrets: texts(secrets), Log: c.ErrOrStderr(), Kept: kept}
+	models := chat.New(llm.Setup{Secrets: texts(secrets), Note: noteTo(c.ErrOrStderr())})
 	res, err := engine.RunLocal(c.Context(), p, dir, params, stock.New(p), engine.LocalOptions{
-		Inputs: inputs, Log: log, Note: engine.NoteTo(c.ErrOrStderr()), Outside: outside,
+		Inputs: inputs, Log: log, Note: engine.NoteTo(c.ErrOrStderr()), Outside: outside, Models: models,
 	})
-	return res, errors.Join(err, outside.Close())
+	return res, errors.Join(err, outside.Close(), models.Close())
+}
+
+// noteTo writes what a step that asks a model has to say.
+func noteTo(w io.Writer) func(block, text string) {
+	return func(block, text string) { fmt.Fprintf(w, "%s: %s\n", block, text) }
 }
 
 // withConnectors is an environment in which a program finds this one's connectors.
@@ -179,7 +193,11 @@ func localProgram(c *cobra.Command, p *plan.Plan, dir, shown string, params, inp
 		return nil, errs.E(errs.Internal, op, "%w", errors.Join(err, rerr))
 	}
 	if _, ok := errors.AsType[*exec.ExitError](err); ok && c.Context().Err() == nil && len(out) > 0 {
-		return nil, errLocalFailed // it said why
+		var res *engine.LocalResult // of a run that a quality rule has stopped
+		if err := json.Unmarshal(out, &res); err != nil {
+			return nil, errs.E(errs.Internal, op, "its result: %w", err)
+		}
+		return res, errLocalFailed // it said why
 	}
 	res := &engine.LocalResult{}
 	switch {
@@ -204,6 +222,7 @@ type localResult struct {
 	Counts  map[string]localCount   `json:"counts"` // by block
 	Outputs []localOutput           `json:"outputs"`
 	Metrics map[string][]sdk.Metric `json:"metrics,omitempty"` // by slice
+	Quality []quality.Result        `json:"quality,omitempty"`
 }
 
 type localCount struct {
@@ -222,29 +241,32 @@ type localOutput struct {
 	Bytes int64  `json:"bytes"`
 }
 
-func printLocal(c *cobra.Command, res *engine.LocalResult) error {
-	out := localResult{Counts: map[string]localCount{}, Metrics: res.Metrics}
+func printLocal(c *cobra.Command, p *plan.Plan, res *engine.LocalResult) error {
+	out := localResult{Counts: map[string]localCount{}, Metrics: res.Metrics, Quality: res.Quality}
 	shown := map[string]*v1.BlockCount{} // what reads files, and what rejected rows
 	for name, n := range res.Counts {
 		out.Counts[name] = localCount{In: n.In, Out: n.Out, Rejected: n.Rejected, Bytes: n.Bytes, Why: n.Why, WhyRows: n.WhyRows}
-		written := slices.ContainsFunc(res.Outputs, func(o engine.LocalOutput) bool { return o.Block == name })
-		if n.Bytes > 0 && !written || len(n.Rejected) > 0 {
+		if n.Bytes > 0 && !p.Find(name).Kind.Output() || len(n.Rejected) > 0 {
 			shown[name] = &v1.BlockCount{In: n.In, Out: n.Out, Rejected: n.Rejected, Why: n.Why, WhyRows: n.WhyRows}
 		}
 	}
 	for _, o := range res.Outputs {
 		out.Outputs = append(out.Outputs, localOutput{Block: o.Block, File: o.Path, Rows: o.Rows, Bytes: o.Bytes})
 	}
-	if slices.ContainsFunc(out.Outputs, func(o localOutput) bool { return o.File == engine.StdoutPath }) {
+	if slices.ContainsFunc(out.Outputs, func(o localOutput) bool { return o.File == engine.StdoutPath }) ||
+		slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return b.Kind.Output() && b.URI == "-" }) {
 		c.SetOut(c.ErrOrStderr()) // standard output has rows
 	}
 	return emitJSON(c, out, func(w io.Writer) {
-		row(w, "OUTPUT", "ROWS", "SIZE", "FILE")
-		for _, o := range out.Outputs {
-			row(w, o.Block, o.Rows, size(o.Bytes), o.File)
+		if len(out.Outputs) > 0 {
+			row(w, "OUTPUT", "ROWS", "SIZE", "FILE")
+			for _, o := range out.Outputs {
+				row(w, o.Block, o.Rows, size(o.Bytes), o.File)
+			}
+			fmt.Fprintln(w)
 		}
-		fmt.Fprintln(w)
 		printCounts(w, shown)
+		printQuality(w, runs.QualityOf(res.Quality))
 		printMetrics(w, res.Metrics)
 	})
 }

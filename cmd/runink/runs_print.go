@@ -10,6 +10,7 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/quality"
 )
 
 // printRun shows one run: where its slices are, and what they have done.
@@ -42,6 +43,7 @@ func printRun(w io.Writer, r *v1.Run) {
 		fmt.Fprintln(w)
 		printCounts(w, r.Counts)
 	}
+	printQuality(w, r.Quality)
 	if len(r.Outputs) > 0 {
 		fmt.Fprintln(w)
 		printOutputs(w, r)
@@ -58,6 +60,24 @@ func printCounts(w io.Writer, counts map[string]*v1.BlockCount) {
 			why += fmt.Sprintf(" (%d)", c.WhyRows)
 		}
 		row(w, b, c.In, c.Out, rejections(c), why)
+	}
+}
+
+// printQuality shows the results of quality rules, if there are any.
+func printQuality(w io.Writer, results []*v1.QualityResult) {
+	if len(results) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
+	row(w, "RULE", "BLOCK", "RESULT", "MEASURED", "MUST BE", "PLACE")
+	for _, r := range results {
+		verdict := "passed"
+		if !r.Passed && r.Severity == quality.Block {
+			verdict = "failed"
+		} else if !r.Passed {
+			verdict = "warning"
+		}
+		row(w, r.Name, r.Block, verdict, quality.Amount(r.Value, r.Unit), quality.Expected(r.Operator, r.Limits, r.Unit), r.Place)
 	}
 }
 

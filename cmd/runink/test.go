@@ -21,19 +21,26 @@ import (
 	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/pipeline/gomod"
 	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/llm"
+	"github.com/runink/runink/pipeline/llm/chat"
 )
 
 func newTestCmd() *cobra.Command {
 	var params map[string]string
+	var record bool
 	c := &cobra.Command{
 		Use:   "test FILE.dsl|FOLDER…",
 		Short: "Run the Examples of a pipeline",
 		Long: `Test runs every row of the Examples tables: each is a run of its own of one step, with
 the code that runs in a cluster. It reads no source and writes no sink.
 
+An @llm step gets the answers that are recorded in testdata/NAME.answers.jsonl beside
+NAME.dsl, and no request is sent. With --record, the provider is asked and that file is written.
+
 Exit status 1 says that an example failed.`,
 		Example: `  runink test flights.dsl
-  runink test . --param min_delay=20`,
+  runink test . --param min_delay=20
+  runink test tickets.dsl --record`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			form, err := c.Flags().GetString("output")
@@ -42,7 +49,7 @@ Exit status 1 says that an example failed.`,
 			}
 			results := []exampleResult{}
 			err = inFolder(args, func(file string) error {
-				r, err := testFile(c.Context(), c.ErrOrStderr(), file, params)
+				r, err := testFile(c.Context(), c.ErrOrStderr(), file, params, record)
 				results = append(results, r...)
 				return err
 			})
@@ -59,6 +66,7 @@ Exit status 1 says that an example failed.`,
 	}
 	addOutputFlag(c)
 	c.Flags().StringToStringVar(&params, "param", nil, "a parameter of the pipeline, name=value")
+	c.Flags().BoolVar(&record, "record", false, "ask the providers of @llm steps, and record their answers")
 	return c
 }
 
@@ -93,7 +101,7 @@ func reportExamples(c *cobra.Command, results []exampleResult, show bool) error 
 }
 
 // testFile runs the examples of all scenarios of a file.
-func testFile(ctx context.Context, stderr io.Writer, file string, params map[string]string) ([]exampleResult, error) {
+func testFile(ctx context.Context, stderr io.Writer, file string, params map[string]string, record bool) ([]exampleResult, error) {
 	r, err := compileFile(ctx, stderr, file)
 	if err != nil {
 		return nil, err
@@ -103,13 +111,13 @@ func testFile(ctx context.Context, stderr io.Writer, file string, params map[str
 		if len(r.Examples[i]) == 0 {
 			continue
 		}
-		run := runExamples
+		var results []engine.ExampleResult
+		answers := answersOf(r.Dir, p, record)
 		if p.Native {
-			run = func(ctx context.Context, p *plan.Plan, params map[string]string, list []engine.Example) ([]engine.ExampleResult, error) {
-				return runNativeExamples(ctx, stderr, p, r.Dir, filepath.Dir(file), params, list)
-			}
+			results, err = runNativeExamples(ctx, stderr, p, r.Dir, filepath.Dir(file), params, answers, r.Examples[i])
+		} else {
+			results, err = runExamples(ctx, stderr, p, params, answers, r.Examples[i])
 		}
-		results, err := run(ctx, p, params, r.Examples[i])
 		if err != nil {
 			return nil, err
 		}
@@ -123,12 +131,28 @@ func testFile(ctx context.Context, stderr io.Writer, file string, params map[str
 	return out, nil
 }
 
-func runExamples(ctx context.Context, p *plan.Plan, params map[string]string, list []engine.Example) ([]engine.ExampleResult, error) {
-	return engine.RunExamples(ctx, p, params, stock.New(p), list)
+// answersOf returns the variables that have @llm steps replay a pipeline's recorded answers, or record them.
+func answersOf(dir string, p *plan.Plan, record bool) map[string]string {
+	file := filepath.Join(dir, "testdata", strings.TrimSuffix(p.Source, filepath.Ext(p.Source))+".answers.jsonl")
+	if record {
+		return map[string]string{llm.RecordVariable: file, llm.ReplayVariable: ""}
+	}
+	return map[string]string{llm.RecordVariable: "", llm.ReplayVariable: file}
+}
+
+func runExamples(ctx context.Context, stderr io.Writer, p *plan.Plan, params, answers map[string]string, list []engine.Example) ([]engine.ExampleResult, error) {
+	models := chat.New(llm.Setup{Note: noteTo(stderr), Getenv: func(name string) string {
+		if value, ok := answers[name]; ok {
+			return value
+		}
+		return os.Getenv(name)
+	}})
+	results, err := engine.RunExamples(ctx, p, params, stock.New(p), models, list)
+	return results, errors.Join(err, models.Close())
 }
 
 // runNativeExamples builds the program of a bundle and has it run the examples.
-func runNativeExamples(ctx context.Context, stderr io.Writer, p *plan.Plan, dir, shown string, params map[string]string, list []engine.Example) ([]engine.ExampleResult, error) {
+func runNativeExamples(ctx context.Context, stderr io.Writer, p *plan.Plan, dir, shown string, params, answers map[string]string, list []engine.Example) ([]engine.ExampleResult, error) {
 	const op = "test"
 	// A parameter that is wrong is told in the terms of this command, before the build.
 	if _, err := engine.Resolve(p, params); err != nil {
@@ -165,6 +189,10 @@ func runNativeExamples(ctx context.Context, stderr io.Writer, p *plan.Plan, dir,
 	}
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir, cmd.Stdin, cmd.ExtraFiles = dir, bytes.NewReader(in), []*os.File{files.results, files.running}
+	cmd.Env = cmd.Environ()
+	for name, value := range answers {
+		cmd.Env = append(cmd.Env, name+"="+value)
+	}
 	var words bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &words, &words
 	err = cmd.Run()

@@ -97,6 +97,13 @@ func (m *Manager) commit(ctx context.Context, run string) error {
 	if err != nil {
 		return err
 	}
+	if cmd.Quality, err = m.judge(ctx, v, spec); errors.Is(err, errs.Invalid) {
+		return m.propose(ctx, lifecycle.Principal, lifecycle.CmdFail, "", true, lifecycle.Failure{
+			Run: run, Reason: err.Error(), Hint: errs.HintOf(err), Quality: cmd.Quality,
+		}, nil)
+	} else if err != nil {
+		return err
+	}
 	for _, p := range cmd.Parts {
 		if err := m.cfg.Blobs.Secure(ctx, p.Digest); err != nil {
 			if errors.Is(err, errs.NotFound) { // no copy anywhere: no retry will bring it back
@@ -108,7 +115,7 @@ func (m *Manager) commit(ctx context.Context, run string) error {
 		}
 	}
 	if m.cfg.Lineage != nil {
-		if cmd.Lineage, err = m.lineage(ctx, v, spec, cmd.Parts); err != nil {
+		if cmd.Lineage, err = m.lineage(ctx, v, spec, &cmd); err != nil {
 			return errs.Wrap(op, err)
 		}
 	}
@@ -131,7 +138,7 @@ func (m *Manager) commit(ctx context.Context, run string) error {
 	return fault.Hit("runs.commit.after", spec.Herd)
 }
 
-func (m *Manager) lineage(ctx context.Context, r model.Reader, spec *model.Spec, parts []model.Part) (json.RawMessage, error) {
+func (m *Manager) lineage(ctx context.Context, r model.Reader, spec *model.Spec, cmd *lifecycle.Manifest) (json.RawMessage, error) {
 	p, err := m.plan(ctx, "record lineage", spec.BundleDigest)
 	if err != nil {
 		return nil, err
@@ -140,7 +147,7 @@ func (m *Manager) lineage(ctx context.Context, r model.Reader, spec *model.Spec,
 	if err != nil {
 		return nil, err
 	}
-	return m.cfg.Lineage(Outcome{Spec: *spec, Plan: p, Counts: totals(all), Parts: parts, Ended: time.Now()})
+	return m.cfg.Lineage(Outcome{Spec: *spec, Plan: p, Counts: totals(all), Parts: cmd.Parts, Quality: cmd.Quality, Ended: time.Now()})
 }
 
 // refused is the kind of the rows that another system has refused when they were published (sdk.KindRefused).

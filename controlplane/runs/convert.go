@@ -49,7 +49,7 @@ func fromStatus(s *apiv1.SliceStatus) lifecycle.SliceReport {
 		if r.Counts == nil {
 			r.Counts = map[string]model.Count{}
 		}
-		r.Counts[b] = model.Count{In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.Why, WhyRows: c.WhyRows}
+		r.Counts[b] = model.Count{In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.Why, WhyRows: c.WhyRows, Measures: c.Measures}
 	}
 	for _, p := range s.Parts {
 		r.Parts = append(r.Parts, model.Part{Block: p.Block, Slice: s.Slice, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest})
@@ -94,6 +94,7 @@ func toRun(d *model.Cache, r model.Reader, spec *model.Spec, st *model.State, re
 		Id: spec.ID, Name: spec.Name, Herd: spec.Herd, Owner: spec.Owner, State: st.Phase, Reason: st.Reason, Hint: st.Hint,
 		BundleDigest: spec.BundleDigest, Params: spec.Params,
 		Submitted: toTime(spec.Submitted), Started: toTime(st.Started), Ended: toTime(st.Ended), Revision: rev,
+		Quality: QualityOf(st.Quality),
 	}
 	for _, in := range spec.Inputs {
 		out.Inputs = append(out.Inputs, &apiv1.RunInput{Block: in.Block, Digest: in.Digest, Size: in.Size, File: in.File, Uri: in.URI})

@@ -40,6 +40,13 @@ func graphOf(p *plan.Plan) []*apiv1.RunBlock {
 		}
 		byName[b.Name] = out[i]
 	}
+	if at := slices.IndexFunc(p.Blocks, func(b plan.Block) bool { return b.Kind == plan.KindAnnotations }); at >= 0 {
+		for _, b := range p.Blocks {
+			if b.Annotates != nil {
+				out[at].Reads = append(out[at].Reads, b.Name)
+			}
+		}
+	}
 	for _, e := range p.Edges {
 		// Several edges join the same blocks where a slice has copies, or a step takes rows and rejected rows.
 		if to := byName[e.To]; to != nil && !slices.Contains(to.Reads, e.From) {

@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodeclock"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/quality"
 )
 
 // Blobs is what a Manager needs of the artifact store.
@@ -66,11 +67,12 @@ type Config struct {
 
 // Outcome is a run that is about to be committed, as lineage sees it.
 type Outcome struct {
-	Spec   model.Spec
-	Plan   *plan.Plan
-	Counts map[string]model.Count // by block, over all its slices
-	Parts  []model.Part
-	Ended  time.Time
+	Spec    model.Spec
+	Plan    *plan.Plan
+	Counts  map[string]model.Count // by block, over all its slices
+	Parts   []model.Part
+	Quality []quality.Result
+	Ended   time.Time
 }
 
 // Manager serves runs and agents on one replica. What needs the leader (sessions, the

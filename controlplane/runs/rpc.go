@@ -68,7 +68,7 @@ func (m *Manager) Submit(ctx context.Context, principal string, req *apiv1.Submi
 	}
 	var res json.RawMessage
 	version := uint16(1)
-	if spec.Connects() || spec.Trace != nil {
+	if spec.Connects() || spec.Trace != nil || spec.Quality {
 		version = 2
 	}
 	if err := m.proposeAs(ctx, version, principal, lifecycle.CmdSubmit, req.RequestId, false, lifecycle.Submission{Spec: *spec}, &res); err != nil {

@@ -30,7 +30,7 @@ func Scheme(uri string) string {
 	return scheme
 }
 
-// Auth is the path of the secret that the block's connector gets, "" without one.
+// Auth is the path of the secret that the block's connector or language model gets, "" without one.
 func (b *Block) Auth() string {
 	for _, s := range b.Secrets {
 		if s.Auth {

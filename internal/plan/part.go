@@ -120,7 +120,7 @@ func (c *cutter) cut(region int) (part *Plan, ok bool) {
 		s.Affinity = Affinity{}
 		part.Slices = append(part.Slices, s)
 	}
-	need := map[string]bool{}
+	need, answers := map[string]bool{}, map[string]bool{}
 	for _, i := range c.edges[region] {
 		part.Edges = append(part.Edges, p.Edges[i])
 		need[p.Edges[i].Schema] = true
@@ -132,8 +132,11 @@ func (c *cutter) cut(region int) (part *Plan, ok bool) {
 			// It does not say what it takes; that may come from another region.
 			b.In = c.written[b.Name]
 		}
-		for _, s := range append([]string{b.Contract, b.Out}, b.In...) {
+		for _, s := range b.Schemas() {
 			need[s] = true
+		}
+		if b.Asks() {
+			answers[b.Step.LLM.Answer] = true
 		}
 		part.Blocks = append(part.Blocks, b)
 		part.Part.Blocks = append(part.Part.Blocks, i)
@@ -144,8 +147,10 @@ func (c *cutter) cut(region int) (part *Plan, ok bool) {
 			continue // "": no schema
 		}
 		s.Doc, s.Fields = "", slices.Clone(s.Fields)
-		for i := range s.Fields {
-			s.Fields[i].Doc = ""
+		if !answers[name] { // a model reads what the fields of its answer mean
+			for i := range s.Fields {
+				s.Fields[i].Doc = ""
+			}
 		}
 		part.Schemas[name] = s
 	}
@@ -169,7 +174,7 @@ func (p *Plan) ValidatePart() error {
 
 // partsMagic starts a file of parts: an index of lines "SLICE OFFSET LENGTH", an empty line,
 // and the parts (form), at offsets from there.
-const partsMagic = "runink parts 2\n"
+const partsMagic = "runink parts 3\n"
 
 // Bounds of what is read, in bytes.
 const (
@@ -183,7 +188,7 @@ const (
 // PartsFile is the name of that file, beside plan.json where a bundle is unpacked. Each form
 // has a name of its own: the program of a bundle that an earlier release built finds no file
 // that it knows, and reads plan.json.
-const PartsFile = "parts-2"
+const PartsFile = "parts-3"
 
 // Parts is a file of the parts of a valid plan, by slice, for ReadPart. A slice that has none
 // runs from the whole plan. The same plan gives the same bytes.

@@ -249,6 +249,9 @@ func (f *form) block(b *Block) {
 	f.strs(&b.Egress)
 	f.strs(&b.Audiences)
 	formOpt(f, &b.Metrics, (*form).metrics)
+	formOpt(f, &b.Annotates, (*form).annotates)
+	formList(f, &b.Quality, (*form).quality)
+	f.bool(&b.Mask)
 }
 
 func (f *form) metrics(m *Metrics) {
@@ -297,6 +300,7 @@ func (f *form) step(s *Step) {
 	f.int64(&s.N)
 	f.float(&s.Fraction)
 	f.int64(&s.Seed)
+	formOpt(f, &s.LLM, (*form).llm)
 }
 
 func (f *form) named(n *Named) {

@@ -22,7 +22,7 @@ import (
 //
 //	1  the first release
 //	2  sources say how their files are written, contracts what a missing value means; steps and
-//	   formats beside those of version 1
+//	   formats beside those of version 1; language models, annotations, quality rules and masks
 const Version = 2
 
 // Plan is one compiled scenario.
@@ -125,6 +125,9 @@ const (
 	KindSink    BlockKind = "sink"
 	KindDLQ     BlockKind = "dlq"
 	KindDiscard BlockKind = "discard"
+	// KindAnnotations is the output that the compiler adds to a plan whose steps annotate. It has no edges: it runs in
+	// the slices of those steps.
+	KindAnnotations BlockKind = "annotations"
 )
 
 // StepKind says how a step is called; it decides ports and code generation.
@@ -149,6 +152,7 @@ const (
 	StepCast      StepKind = "cast"     // cast(x="int64", …)
 	StepExplode   StepKind = "explode"  // explode(field=)
 	StepSample    StepKind = "sample"   // sample(n=) or sample(fraction=)
+	StepLLM       StepKind = "llm"      // the head @llm
 )
 
 // Block is one node of the graph.
@@ -196,6 +200,13 @@ type Block struct {
 	Audiences []string `json:"audiences,omitempty"`
 	// Metrics is where the node scrapes the step's program; nil: nowhere.
 	Metrics *Metrics `json:"metrics,omitempty"`
+
+	// Annotates is set on a step that writes annotations.
+	Annotates *Annotates `json:"annotates,omitempty"`
+	// Quality are the rules about the block's output.
+	Quality []Quality `json:"quality,omitempty"`
+	// Mask is true of a sink that masks its pii columns.
+	Mask bool `json:"mask,omitempty"`
 }
 
 // MaxAudiences bounds Block.Audiences, and so the tokens that one slice has the leader sign.
@@ -234,7 +245,7 @@ type Secret struct {
 	Path string `json:"path"`
 	Env  string `json:"env,omitempty"`  // the environment variable that carries it
 	File string `json:"file,omitempty"` // the name of the file that holds it, in the slice's folder of secrets
-	Auth bool   `json:"auth,omitempty"` // the block's connector gets it, and nobody else
+	Auth bool   `json:"auth,omitempty"` // the block's connector or language model gets it, and nobody else
 	Pos  Pos    `json:"pos,omitzero"`
 }
 
@@ -260,6 +271,8 @@ type Step struct {
 
 	Fraction float64 `json:"fraction,omitempty"` // sample without N: above 0, at most 1
 	Seed     int64   `json:"seed,omitempty"`     // sample
+
+	LLM *LLM `json:"llm,omitempty"`
 }
 
 // Gathers reports whether the step must have seen every row before it puts out its first.

@@ -34,6 +34,10 @@ func (p *Plan) SeenFrom(dir string) *Plan {
 	for i := range c.Blocks {
 		move(&c.Blocks[i].Pos)
 		c.Blocks[i].Secrets = secrets(c.Blocks[i].Secrets)
+		c.Blocks[i].Quality = slices.Clone(c.Blocks[i].Quality)
+		for n := range c.Blocks[i].Quality {
+			move(&c.Blocks[i].Quality[n].Pos)
+		}
 	}
 	for i := range c.Slices {
 		c.Slices[i].Secrets = secrets(c.Slices[i].Secrets)

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -102,13 +103,13 @@ func (p *Plan) validate() error {
 }
 
 func (p *Plan) validateBlock(b *Block, dlqs map[string]bool) error {
-	for _, s := range append([]string{b.Contract, b.Out}, b.In...) {
+	for _, s := range b.Schemas() {
 		if _, ok := p.Schemas[s]; s != "" && !ok {
 			return fmt.Errorf("no schema %q", s)
 		}
 	}
 	switch b.Kind {
-	case KindSource, KindSink, KindDLQ:
+	case KindSource, KindSink, KindDLQ, KindAnnotations:
 		if b.URI == "" {
 			return fmt.Errorf("a %s without a URI", b.Kind)
 		}
@@ -126,7 +127,7 @@ func (p *Plan) validateBlock(b *Block, dlqs map[string]bool) error {
 	default:
 		return fmt.Errorf("unknown kind %q", b.Kind)
 	}
-	if err := validateSecrets(b.Secrets); err != nil {
+	if err := cmp.Or(validateSecrets(b.Secrets), p.validateAnnotates(b), p.validateQuality(b)); err != nil {
 		return err
 	}
 	if b.Metrics != nil {
@@ -217,7 +218,7 @@ func (p *Plan) validateSlices(order map[string]int) (map[string][]string, error)
 				named[x.use()] = true
 			}
 			switch x := &p.Blocks[i]; {
-			case len(x.Egress) > 0:
+			case len(x.Egress) > 0 || x.Asks():
 				connects = b
 			case x.Kind == KindSource && x.Outside != nil:
 				reads = b
@@ -302,4 +303,7 @@ func (p *Plan) validateEdge(i int, e Edge, order map[string]int, sliceOf map[str
 }
 
 // Shared reports whether a block of this kind may run in every slice that feeds it.
-func (k BlockKind) Shared() bool { return k == KindSink || k == KindDLQ || k == KindDiscard }
+func (k BlockKind) Shared() bool { return k.Output() || k == KindDiscard }
+
+// Output reports whether a block of this kind writes an output of the run.
+func (k BlockKind) Output() bool { return k == KindSink || k == KindDLQ || k == KindAnnotations }

@@ -13,6 +13,9 @@ func (p *Plan) Stamp() {
 		if b.Outside != nil || b.Reading != nil || b.MaxRejected != "" || b.Special() || b.Whole() || len(b.Egress)+len(b.Audiences) > 0 || b.Metrics != nil || b.Kind == KindSource && HasWildcard(b.URI) {
 			p.Version = 2
 		}
+		if b.Annotates != nil || len(b.Quality) > 0 || b.Mask {
+			p.Version = 2
+		}
 		// The first release has joins in Go only.
 		if st := b.Step; st != nil && (!slices.Contains(firstSteps, st.Kind) || st.Kind == StepJoin && st.Func == "") {
 			p.Version = 2

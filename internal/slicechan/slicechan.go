@@ -156,6 +156,7 @@ type Count struct {
 	Bytes    int64            `json:"bytes,omitempty"`    // sources: read; sinks: written
 	Why      string           `json:"why,omitempty"`      // the most frequent reason of rejection
 	WhyRows  int64            `json:"why_rows,omitempty"` // rows rejected for it
+	Measures []int64          `json:"measures,omitempty"` // by quality rule of the block; see quality.Count
 }
 
 // Progress is sent at most a few times a second; only the newest matters.

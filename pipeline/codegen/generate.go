@@ -218,6 +218,7 @@ var imports = map[string]string{
 	"engine":   module + "pipeline/engine",
 	"runtime":  module + "pipeline/runtime",
 	"grpcedge": module + "pipeline/edge/grpcedge",
+	"chat":     module + "pipeline/llm/chat",
 	"text":     module + "pipeline/format/text",
 	"ops":      module + "pipeline/expr/ops",
 	"sdk":      module + "sdk",
@@ -307,6 +308,9 @@ func (g *gen) mainFile(w *writer) error {
 	w.p("Build: build,")
 	if slices.ContainsFunc(g.p.Edges, func(e plan.Edge) bool { return e.Remote }) {
 		w.p("Network: grpcedge.Network{},")
+	}
+	if g.p.Asks() {
+		w.p("Models: chat.New,")
 	}
 	w.p("}))\n}")
 	return nil

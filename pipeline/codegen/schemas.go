@@ -46,7 +46,7 @@ func (g *gen) schemasFile(w *writer) error {
 			g.writeCSV(w, s)
 		}
 		for _, b := range g.p.Blocks {
-			if b.Contract == s.Name {
+			if b.Contract == s.Name || b.Asks() && b.Step.LLM.Answer == s.Name {
 				if err := g.contract(w, s); err != nil {
 					return err
 				}

@@ -22,6 +22,9 @@ func (g *gen) block(w, decls *writer, b *plan.Block) error {
 		}
 		w.p("t.Checks[%q] = func() engine.Checker { return engine.CheckerOf(check%s())() }", b.Name, s.id)
 	}
+	if err := g.measures(w, b); err != nil {
+		return err
+	}
 	switch b.Kind {
 	case plan.KindSource:
 		return g.source(w, b)
@@ -38,6 +41,7 @@ func (g *gen) sink(w *writer, b *plan.Block) error {
 	if s == nil {
 		return errs.E(errs.Invalid, "write sink", "no schema for its input")
 	}
+	g.mask(w, b, s)
 	switch f := formats.Find(b.Format); {
 	case f == nil:
 		return errs.E(errs.Unimplemented, "write sink", "format %q", b.Format)
@@ -133,18 +137,14 @@ func (g *gen) step(w, decls *writer, b *plan.Block) error {
 	}
 	switch st.Kind {
 	case plan.StepMap:
+		if b.Annotates != nil {
+			return g.annotating(w, b, in, out)
+		}
 		w.p("t.Steps[%q] = engine.Map(type%s, type%s, func(row *%s, out *%s) (err error) {", b.Name, in.id, out.id, in.typ, out.typ)
-		if st.Pointers {
-			w.p("in := *row // other readers see the row, too")
-		}
-		g.at(w, b)
-		if st.Pointers {
-			w.p("return %s&in, out)", call)
-		} else {
-			w.p("*out, err = %s*row)", call)
-			w.p("return err")
-		}
-		w.p("%s\n})", endLine)
+		g.callMap(w, b, call)
+		w.p("})")
+	case plan.StepLLM:
+		return g.ask(w, b, in, out)
 	case plan.StepPred:
 		w.p("t.Steps[%q] = engine.FilterTo(type%s, type%s, func() func(row *%s) (bool, error) {", b.Name, in.id, out.id, in.typ)
 		w.p("return func(row *%s) (bool, error) {", in.typ)
@@ -180,6 +180,21 @@ func (g *gen) step(w, decls *writer, b *plan.Block) error {
 		return errs.E(errs.Unimplemented, "generate code", "a %s step", st.Kind)
 	}
 	return nil
+}
+
+// callMap writes the body of a function that calls a map step. call ends before the row.
+func (g *gen) callMap(w *writer, b *plan.Block, call string) {
+	if b.Step.Pointers {
+		w.p("in := *row // other readers see the row, too")
+	}
+	g.at(w, b)
+	if b.Step.Pointers {
+		w.p("return %s&in, out)", call)
+	} else {
+		w.p("*out, err = %s*row)", call)
+		w.p("return err")
+	}
+	w.p("%s", endLine)
 }
 
 func (g *gen) filter(w *writer, b *plan.Block, in, out *schema) error {

@@ -18,7 +18,7 @@ func (s *scenario) plan() *plan.Plan {
 		p.Edges[i].ID = i
 	}
 	for _, b := range s.ordered() {
-		for _, sc := range []*schema{b.in, b.rightIn, b.out} {
+		for _, sc := range []*schema{b.in, b.rightIn, b.out, b.answer, b.annotated} {
 			if sc != nil {
 				p.Schemas[sc.Name] = sc.Schema
 			}
@@ -38,6 +38,7 @@ func (s *scenario) plan() *plan.Plan {
 		p.Native = p.Native || b.Step != nil && b.Step.Func != ""
 		p.Blocks = append(p.Blocks, b.Block)
 	}
+	s.annotationOutput(p)
 	p.Stamp()
 	return p
 }

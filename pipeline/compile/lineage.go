@@ -9,7 +9,7 @@ import (
 // lineage fills the column lineage of every step.
 func (s *scenario) lineage() {
 	for _, b := range s.ordered() {
-		if b.out == nil || b.Step == nil {
+		if b.out == nil || b.Step == nil || b.counts {
 			continue
 		}
 		switch {

@@ -40,9 +40,34 @@ func (s *scenario) odcs(v lang.Value) *schema {
 			}
 		}
 	}
+	if err == nil {
+		sc.rules, err = odcsRules(file, data, name)
+	}
 	if err != nil {
 		s.diags.Add(lang.CodeContract, v.Pos, v.Width(), "contract %s: %v", v.Text, err).WithHint("%s", orElse(errs.HintOf(err), "the contract is held to Open Data Contract Standard 3.1"))
 		return nil
 	}
 	return s.keep(sc)
+}
+
+// odcsRules returns the quality rules of a contract as the @quality that mean the same.
+func odcsRules(file string, data []byte, name string) ([]*lang.Annotation, error) {
+	rules, err := odcs.Rules(data, name)
+	var out []*lang.Annotation
+	for _, r := range rules {
+		at := plan.Pos{File: file, Line: r.Line, Col: r.Col}
+		a := &lang.Annotation{Name: "quality", Pos: at, Args: []lang.Arg{{KeyPos: at, Value: lang.Value{Text: r.Metric, Pos: at}}}}
+		for _, arg := range r.Args {
+			v := lang.Value{Kind: lang.ValueList, Pos: plan.Pos{File: file, Line: arg.Line, Col: arg.Col}}
+			for _, text := range arg.Values {
+				v.List = append(v.List, lang.Value{Text: text, Pos: v.Pos})
+			}
+			if len(v.List) == 1 {
+				v = v.List[0]
+			}
+			a.Args = append(a.Args, lang.Arg{Key: arg.Key, KeyPos: v.Pos, Value: v})
+		}
+		out = append(out, a)
+	}
+	return out, err
 }

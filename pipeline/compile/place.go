@@ -140,6 +140,8 @@ func (s *scenario) nameOf(b *lang.Block) string {
 	switch {
 	case a == nil:
 		return ""
+	case b.Head.Name == "llm":
+		return b.Head.Name
 	case b.Head.Name == "step":
 		return a.Value.Text
 	}
@@ -153,6 +155,7 @@ func (b *block) shared() bool { return b.Kind.Shared() && !b.own }
 func (s *scenario) same(a, b *block) bool {
 	return withDefaults(a.Requires).equal(withDefaults(b.Requires)) && reflect.DeepEqual(a.Affinity, b.Affinity) && slices.Equal(a.Egress, b.Egress) &&
 		reflect.DeepEqual(a.Metrics, b.Metrics) &&
+		!a.asks() && !b.asks() && // no other block may use its key or its connections
 		len(a.Audiences)+len(b.Audiences) == 0 && // a token names one step
 		slices.EqualFunc(s.apart(a), s.apart(b), func(x, y plan.Secret) bool { return compareSecrets(x, y) == 0 })
 }
@@ -265,7 +268,7 @@ func (s *scenario) makeSlices(find func(*block) *block) {
 		for n := range max(b.copies, 1) {
 			sl := &s.slices[i+n]
 			for _, x := range b.Secrets { // a sink's connector runs in the slice that publishes
-				if x.Auth && b.Kind == plan.KindSource && !slices.ContainsFunc(sl.Secrets, func(y plan.Secret) bool { return compareSecrets(x, y) == 0 }) {
+				if x.Auth && b.Kind != plan.KindSink && !slices.ContainsFunc(sl.Secrets, func(y plan.Secret) bool { return compareSecrets(x, y) == 0 }) {
 					sl.Secrets = append(sl.Secrets, x)
 				}
 			}

@@ -18,6 +18,9 @@ func (s *scenario) routing() {
 		s.covered(b)
 	}
 	for _, b := range s.blocks {
+		if b.counts { // it has its edges
+			continue
+		}
 		for _, st := range b.inputs {
 			s.edge(st, b, 0)
 		}
@@ -36,6 +39,9 @@ func (s *scenario) covered(b *block) {
 	}
 	var conditions []string
 	for _, r := range readers {
+		if r.counts {
+			continue // it takes no row anywhere
+		}
 		if r.when == "" || r.right == b.stream {
 			return
 		}
@@ -44,7 +50,10 @@ func (s *scenario) covered(b *block) {
 		}
 		conditions = append(conditions, r.when)
 	}
-	last := readers[len(readers)-1]
+	if len(conditions) == 0 {
+		return // only rules refer to the stream
+	}
+	last := readers[len(conditions)-1]
 	s.diags.Add(lang.CodeRouting, last.whenPos.Pos, last.whenPos.Width(), "rows of stream %q that no condition takes have nowhere to go", b.Name).
 		Note("its readers take: %s", strings.Join(conditions, "; ")).
 		WithHint(`add a reader with when="otherwise"`)

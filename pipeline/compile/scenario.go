@@ -66,6 +66,11 @@ type block struct {
 	refusesSeldom    bool // and a pipeline need not say what becomes of them
 	binding          *binding
 	fromFields       map[string][]ref // lineage of output fields; nil value: unknown
+
+	answer        *schema            // of an @llm step: its output contract
+	annotated     *schema            // see plan.Annotates.Reads
+	contractRules []*lang.Annotation // the quality rules of its contracts
+	counts        bool               // the compiler has added it for a quality rule
 }
 
 // stream is the output of a source or step.
@@ -115,6 +120,7 @@ func (s *scenario) resolve() {
 	s.unreadSecrets()
 	s.unusedEgress()
 	s.unusedTokens()
+	s.quality()
 	s.routing()
 	s.failures()
 	s.resolveExamples()
@@ -198,7 +204,9 @@ func contains(list []string, s string) bool {
 func (s *scenario) collect() {
 	for i, ab := range s.ast.Blocks {
 		b := &block{ast: ab, index: i}
-		b.Kind = plan.BlockKind(ab.Head.Name)
+		if b.Kind = plan.BlockKind(ab.Head.Name); b.asks() {
+			b.Kind = plan.KindStep
+		}
 		switch b.Kind {
 		case plan.KindSource, plan.KindStep, plan.KindSink, plan.KindDLQ:
 		default:
@@ -233,6 +241,8 @@ func (s *scenario) name(b *block) {
 		}
 	case arg == nil: // reported
 		b.Name = fmt.Sprintf("%s-%d", b.Kind, b.index)
+	case b.asks():
+		b.Name = head.Name
 	case b.Kind == plan.KindStep:
 		b.Name, pos, width = arg.Value.Text, arg.Value.At(0), len(arg.Value.Text)
 	case arg.Value.Text == "-":
@@ -273,7 +283,7 @@ func (b *block) broken() bool {
 // rejects is then unknown. Why that is was reported.
 func (b *block) unbound() bool {
 	fn := b.ast.Head.Positional(0)
-	return b.Kind == plan.KindStep && b.binding == nil && fn != nil && isUpper(fn.Value.Text)
+	return b.Kind == plan.KindStep && b.binding == nil && fn != nil && isUpper(fn.Value.Text) && !b.asks()
 }
 
 // stem is the last part of a URI's path without its suffixes.
@@ -299,6 +309,7 @@ func isBlockName(s string) bool {
 func (s *scenario) uri(b *block, v lang.Value) {
 	b.URI = v.Text
 	s.params.check(s.diags, v)
+	s.reservedURI(b, v)
 	bad := func(format string, args ...any) *lang.Diagnostic {
 		return s.diags.Add(lang.CodeURI, v.At(0), max(len(v.Text), 1), format, args...)
 	}
@@ -412,7 +423,7 @@ func withoutParams(s string) string {
 
 // modifiers reads what stands beside the head, merged with the sections' defaults.
 func (s *scenario) modifiers(b *block) {
-	for _, name := range []string{"contract", "dlq", "requires", "affinity", "parallel"} {
+	for _, name := range []string{"contract", "dlq", "requires", "affinity", "parallel", "annotate"} {
 		if m := b.ast.Mod(name); len(m) > 1 {
 			s.diags.Add(lang.CodeArgs, m[1].Pos, m[1].Width(), "@%s twice in a block", name).
 				Note("the first is at %s", m[0].Pos).WithHint("remove one of them")

@@ -22,6 +22,8 @@ import (
 type schema struct {
 	plan.Schema
 	typ *types.Named
+	// rules are the quality rules of a contract's file.
+	rules []*lang.Annotation
 }
 
 func (s *schema) field(name string) *plan.Field {

@@ -20,6 +20,11 @@ func (s *scenario) secretsOf(b *block) {
 			continue // reported
 		}
 		switch {
+		case b.asks():
+			if as := m.Arg("as"); as == nil || as.Value.Text != "auth" || len(b.Secrets) > 0 {
+				s.diags.Add(lang.CodeValue, m.Pos, m.Width(), "an @llm step takes one secret, the key of its provider").WithHint(`write @secret(%q, as="auth") once`, arg.Value.Text)
+				continue
+			}
 		case b.Outside != nil:
 			if as := m.Arg("as"); as == nil || as.Value.Text != "auth" {
 				s.diags.Add(lang.CodeValue, m.Pos, m.Width(), "@secret on a @%s is for its connector", b.Kind).WithHint(`write @secret(%q, as="auth")`, arg.Value.Text)
@@ -72,11 +77,11 @@ func (s *scenario) secret(b *block, m *lang.Annotation, path lang.Value) (plan.S
 	name, isEnv := strings.CutPrefix(v.Text, "env:")
 	at := func(skip int) (plan.Pos, int) { return v.At(skip), max(len(v.Text)-skip, 1) }
 	switch {
-	case v.Text == "auth" && b.Outside != nil:
+	case v.Text == "auth" && (b.Outside != nil || b.asks()):
 		x.Auth = true
 	case v.Text == "auth":
 		pos, width := at(0)
-		s.diags.Add(lang.CodeValue, pos, width, `as="auth" is for a source or sink with a connector`).WithHint("a step gets its secret by ctx.Secret, as=\"env:%s\" or as=\"file\"", variable(x.Path))
+		s.diags.Add(lang.CodeValue, pos, width, `as="auth" is for an @llm step, or a source or sink with a connector`).WithHint("a step gets its secret by ctx.Secret, as=\"env:%s\" or as=\"file\"", variable(x.Path))
 		return x, false
 	case v.Text == "file":
 		if x.File = plan.SecretFileName(x.Path); len(x.File) > plan.MaxSecretFile {

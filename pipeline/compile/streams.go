@@ -13,6 +13,7 @@ import (
 // wire connects a block to what it reads, types it, and returns the current stream for
 // the blocks below.
 func (s *scenario) wire(b *block, current *stream, sources *int) *stream {
+	defer s.goAnnotates(b)
 	switch b.Kind {
 	case plan.KindSource:
 		s.source(b)
@@ -33,6 +34,7 @@ func (s *scenario) wire(b *block, current *stream, sources *int) *stream {
 		b.in = s.united(b)
 		if b.in != nil {
 			s.namesFiles(b)
+			s.mask(b)
 		}
 		s.condition(b)
 		for _, st := range b.inputs {
@@ -70,9 +72,17 @@ func (s *scenario) contract(b *block, a *lang.Annotation) *schema {
 	if arg == nil {
 		return nil
 	}
-	v := arg.Value
+	return s.contractNamed(b, arg.Value)
+}
+
+// contractNamed finds a contract, and gives the block its quality rules.
+func (s *scenario) contractNamed(b *block, v lang.Value) *schema {
 	if isODCS(v.Text) {
-		return s.odcs(v)
+		sc := s.odcs(v)
+		if sc != nil {
+			b.contractRules = append(b.contractRules, sc.rules...)
+		}
+		return sc
 	}
 	pkgName, typeName, ok := strings.Cut(v.Text, ".")
 	if !ok || !isIdent(pkgName) || !isIdent(typeName) {
@@ -221,7 +231,10 @@ func (s *scenario) united(b *block) *schema {
 	if first == nil {
 		return nil
 	}
-	return first.schema
+	if len(b.inputs) == 1 || b.isUnion() {
+		return first.schema
+	}
+	return marked(first.schema, b.Name+".input", b.sameNamed)
 }
 
 // condition reads when=.
@@ -268,14 +281,18 @@ func (s *scenario) step(b *block) {
 	upstream := s.united(b)
 	b.in = upstream
 	s.condition(b)
-	if !isUpper(arg.Value.Text) {
-		s.builtin(b, arg.Value)
-	} else {
+	switch {
+	case b.asks():
+		s.llm(b)
+	case isUpper(arg.Value.Text):
 		s.goStep(b, upstream)
+	default:
+		s.builtin(b, arg.Value)
 	}
 	if c := b.ast.Mod("contract"); len(c) > 0 {
 		s.outputContract(b, c[0])
 	}
+	s.followPII(b)
 	b.stream.schema = b.out
 }
 
@@ -366,22 +383,30 @@ func (s *scenario) join(b *block, upstream *schema, right *stream) {
 		return
 	}
 	for _, v := range on.Value.Elems() {
-		left, rest, ok := strings.Cut(v.Text, "=")
-		if !ok {
-			rest = left // on="id": the same name on both sides
+		var from *stream
+		if len(b.inputs) > 0 {
+			from = b.inputs[0]
 		}
-		lf := s.joinField(b, v, 0, left, upstream, b.inputs)
-		at := len(left) + 1
-		if !ok {
-			at = 0
-		}
-		rf := s.joinField(b, v, at, rest, schemaOf(right), []*stream{right})
-		if lf != nil && rf != nil && lf.Type != rf.Type {
-			s.diags.Add(lang.CodeType, v.At(0), len(v.Text), "on: %q is %s and %q is %s", left, article(lf.Type), rest, article(rf.Type)).
-				WithHint("nothing converts silently; give both the same type in their contracts, or convert one by the step cast")
-		}
-		b.Step.On = append(b.Step.On, plan.JoinOn{Left: strings.TrimSpace(left), Right: strings.TrimSpace(rest)})
+		pair, _ := s.equality(b, v, upstream, from, right)
+		b.Step.On = append(b.Step.On, pair)
 	}
+}
+
+// equality reads one element of on=. sound is false if a field was not found, or the two differ in type.
+func (s *scenario) equality(b *block, v lang.Value, upstream *schema, from, right *stream) (pair plan.JoinOn, sound bool) {
+	left, rest, ok := strings.Cut(v.Text, "=")
+	at := len(left) + 1
+	if !ok {
+		rest, at = left, 0 // on="id": the same name on both sides
+	}
+	lf := s.joinField(b, v, 0, left, upstream, from)
+	rf := s.joinField(b, v, at, rest, schemaOf(right), right)
+	found := lf != nil && rf != nil
+	if found && lf.Type != rf.Type {
+		s.diags.Add(lang.CodeType, v.At(0), len(v.Text), "on: %q is %s and %q is %s", left, article(lf.Type), rest, article(rf.Type)).
+			WithHint("nothing converts silently; give both the same type in their contracts, or convert one by the step cast")
+	}
+	return plan.JoinOn{Left: strings.TrimSpace(left), Right: strings.TrimSpace(rest)}, found && lf.Type == rf.Type
 }
 
 func schemaOf(st *stream) *schema {
@@ -391,15 +416,15 @@ func schemaOf(st *stream) *schema {
 	return st.schema
 }
 
-func (s *scenario) joinField(b *block, v lang.Value, at int, name string, sc *schema, from []*stream) *plan.Field {
-	if sc == nil || len(from) == 0 || from[0] == nil {
+func (s *scenario) joinField(b *block, v lang.Value, at int, name string, sc *schema, from *stream) *plan.Field {
+	if sc == nil || from == nil {
 		return nil
 	}
 	at += len(name) - len(strings.TrimLeft(name, " "))
 	name = strings.TrimSpace(name)
 	f := sc.field(name)
 	if f == nil {
-		s.missing(v.At(at), max(len(name), 1), b.Name, name, sc, from[0].block.Name)
+		s.missing(v.At(at), max(len(name), 1), b.Name, name, sc, from.block.Name)
 	}
 	return f
 }

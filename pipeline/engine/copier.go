@@ -1,6 +1,10 @@
 package engine
 
-import "github.com/runink/runink/internal/plan"
+import (
+	"slices"
+
+	"github.com/runink/runink/internal/plan"
+)
 
 // Written finds, at the start of a text, the records that a sink writes as they stand there. It returns their size in bytes
 // and their number. Workers call it concurrently.
@@ -16,11 +20,11 @@ type copier struct {
 
 // copiesTo returns the sink that gets all rows of a source as they are, nil if there is none.
 func (r *Run) copiesTo(b *block) *block {
-	if len(b.out) != 1 || b.cond || b.Contract != "" && r.table.Checks[b.Name] != nil {
+	if len(b.out) != 1 || b.cond || slices.ContainsFunc(b.Quality, plan.Quality.ReadsRows) || b.Contract != "" && r.table.Checks[b.Name] != nil {
 		return nil
 	}
 	e := b.out[0]
-	if e.to == nil || e.cut != nil || e.to.Kind != plan.KindSink || r.sendProj[e.idx] != nil || r.readProj[e.idx] != nil {
+	if e.to == nil || e.cut != nil || e.to.Kind != plan.KindSink || r.masks[e.to.idx] != nil || r.sendProj[e.idx] != nil || r.readProj[e.idx] != nil {
 		return nil
 	}
 	return e.to

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/quality"
 	"github.com/runink/runink/sdk"
 )
 
@@ -17,6 +19,8 @@ type Count struct {
 	// Why is the most frequent reason of rejection, and WhyRows how many rows had it.
 	Why     string
 	WhyRows int64
+	// Measures are those of the block's quality rules in one slice (quality.Count). Merge leaves them out.
+	Measures []int64 `json:",omitempty"`
 }
 
 var rejectKinds = [...]string{sdk.KindDecode, sdk.KindEncode, sdk.KindContract, sdk.KindStep, sdk.KindUnmatched}
@@ -34,6 +38,7 @@ func kindIndex(kind string) int {
 type delta struct {
 	in, out, bytes int64
 	rejected       [len(rejectKinds)]int64
+	measures       []int64 // by quality rule; nil before the first row
 }
 
 // counters holds the totals; chunks add to them when they are committed, so that a total
@@ -41,6 +46,7 @@ type delta struct {
 type counters struct {
 	mu    sync.Mutex
 	names []string
+	rules [][]plan.Quality // by block
 	sums  []delta
 	why   map[reason]int64
 
@@ -67,6 +73,12 @@ func (c *counters) add(ds []delta, why map[reason]int64, began time.Time) {
 		s.bytes += d.bytes
 		for k, n := range d.rejected {
 			s.rejected[k] += n
+		}
+		if d.measures != nil && s.measures == nil {
+			s.measures = make([]int64, len(d.measures))
+		}
+		for k, n := range d.measures {
+			s.measures[k] = quality.Add(&c.rules[i][k], s.measures[k], n)
 		}
 	}
 }
@@ -102,6 +114,10 @@ func (c *counters) of(b *block) Count {
 func (c *counters) count(i int) Count {
 	s := &c.sums[i]
 	n := Count{In: s.in, Out: s.out, Bytes: s.bytes}
+	if rules := len(c.rules[i]); rules > 0 {
+		n.Measures = make([]int64, rules)
+		copy(n.Measures, s.measures)
+	}
 	for k, v := range s.rejected {
 		if v != 0 {
 			if n.Rejected == nil {
@@ -123,6 +139,7 @@ func (c Count) because(why string, rows int64) Count {
 
 // Merge adds the counts of another slice that ran some of the same blocks.
 func (c Count) Merge(o Count) Count {
+	c.Measures = nil
 	c.In += o.In
 	c.Out += o.Out
 	c.Bytes += o.Bytes

@@ -7,12 +7,15 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
+	"github.com/runink/runink/pipeline/llm"
 	"github.com/runink/runink/sdk"
 )
 
 // Env is what stages may ask of the run: its parameters, typed, and the context for steps.
 type Env struct {
 	Ctx *sdk.Context
+	// Models serves the @llm steps; nil: they fail.
+	Models llm.Models
 	// Slice is the only slice whose blocks will run; empty: all may. A builder may leave out
 	// what the others need.
 	Slice  string

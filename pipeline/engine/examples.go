@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
+	"github.com/runink/runink/pipeline/llm"
 	"github.com/runink/runink/sdk"
 )
 
@@ -40,8 +41,8 @@ type ExampleResult struct {
 }
 
 // RunExamples runs each example by itself, with the stages of the table. An error means
-// that they could not be run; a failed comparison is in its result.
-func RunExamples(ctx context.Context, p *plan.Plan, params map[string]string, build Builder, list []Example) ([]ExampleResult, error) {
+// that they could not be run; a failed comparison is in its result. models may be nil where no step asks one.
+func RunExamples(ctx context.Context, p *plan.Plan, params map[string]string, build Builder, models llm.Models, list []Example) ([]ExampleResult, error) {
 	text, err := Resolve(p, params)
 	if err != nil {
 		return nil, err
@@ -50,6 +51,7 @@ func RunExamples(ctx context.Context, p *plan.Plan, params map[string]string, bu
 	if err != nil {
 		return nil, err
 	}
+	env.Models = models
 	table, err := build(env)
 	if err != nil {
 		return nil, err

@@ -34,6 +34,16 @@ func FilePath(uri, dir string) (string, error) {
 	return filepath.Join(dir, path), nil
 }
 
+// DatasetURI names a file as a pipeline in dir would: relative where it is below.
+func DatasetURI(dir, path string) string {
+	if root, err := filepath.Abs(dir); err == nil {
+		if rel, err := filepath.Rel(root, path); err == nil && filepath.IsLocal(rel) {
+			path = rel
+		}
+	}
+	return "file://" + strings.ToValidUTF8(filepath.ToSlash(path), "\ufffd")
+}
+
 // LocalFiles names the files of a local run by block: those of sources as inputs gives them
 // or their URIs do, those of sinks and dlqs. text holds every parameter of the plan (Resolve).
 //
@@ -46,9 +56,7 @@ func LocalFiles(p *plan.Plan, dir string, text, inputs map[string]string) (map[s
 	var read, written []localFile
 	for i := range p.Blocks {
 		b := &p.Blocks[i]
-		switch b.Kind {
-		case plan.KindSource, plan.KindSink, plan.KindDLQ:
-		default:
+		if b.Kind != plan.KindSource && !b.Kind.Output() {
 			continue
 		}
 		if served(b, inputs) {

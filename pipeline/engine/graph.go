@@ -58,6 +58,8 @@ type graph struct {
 	edges  []*edge
 	trunks []trunk // in the order in which they run
 	exits  []exitSpec
+	// annotations is the output of annotations, nil in a slice without one.
+	annotations *block
 }
 
 // exitSpec says what an exit is; run.go makes it.
@@ -90,6 +92,9 @@ func newGraph(p *plan.Plan, slice string) (*graph, error) {
 			nb := &block{Block: b, idx: len(g.blocks), exit: -1, late: -1}
 			g.blocks = append(g.blocks, nb)
 			g.byName[b.Name] = nb
+			if b.Kind == plan.KindAnnotations {
+				g.annotations = nb
+			}
 		}
 	}
 	raw := rejecting(p)
@@ -236,7 +241,7 @@ func (g *graph) makeExits() {
 	}
 	for _, b := range g.blocks {
 		switch {
-		case b.Kind == plan.KindSink, b.Kind == plan.KindDLQ:
+		case b.Kind.Output():
 			b.exit = add(exitSpec{block: b})
 		case isAggregate(b):
 			b.exit = add(exitSpec{block: b})

@@ -15,7 +15,9 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/quality"
 	"github.com/runink/runink/internal/running"
+	"github.com/runink/runink/pipeline/llm"
 	"github.com/runink/runink/pipeline/scratch"
 	"github.com/runink/runink/sdk"
 )
@@ -34,6 +36,8 @@ type LocalOptions struct {
 	Progress    func(map[string]Count) // called once, at the end; nil is allowed
 	// Outside serves the blocks with a connector; nil where the plan has none.
 	Outside Outside
+	// Models serves the @llm steps; nil where the plan has none.
+	Models llm.Models
 	// Stdout is what a sink to standard output writes to; nil: os.Stdout.
 	Stdout io.Writer
 	// Running is as in Job.
@@ -60,13 +64,14 @@ type LocalResult struct {
 	Counts  map[string]Count
 	Outputs []LocalOutput           // sinks and dlqs in plan order
 	Metrics map[string][]sdk.Metric // of Go steps, by slice
+	Quality []quality.Result
 }
 
 // RunLocal runs a whole plan in this process. Every slice runs as it does in a cluster,
 // with its edges as queues in memory, so the result is the same. file:// URIs are
 // relative to dir. Outputs appear together after every slice has ended well; a run that
 // fails leaves what was there before. One that would overwrite what it reads is refused
-// (LocalFiles).
+// (LocalFiles). A run that breaks a blocking quality rule fails with a *QualityError.
 func RunLocal(ctx context.Context, p *plan.Plan, dir string, params map[string]string, build Builder, opt LocalOptions) (*LocalResult, error) {
 	if err := p.Validate(); err != nil {
 		return nil, errs.E(errs.Invalid, "run locally", "plan: %w", err)
@@ -117,7 +122,7 @@ func (l *local) run(ctx context.Context) (*LocalResult, error) {
 		switch b.Kind {
 		case plan.KindDLQ:
 			mode = FileModeDLQ
-		case plan.KindSink:
+		case plan.KindSink, plan.KindAnnotations:
 		default:
 			continue
 		}
@@ -151,10 +156,14 @@ func (l *local) run(ctx context.Context) (*LocalResult, error) {
 			l.pipes[e.ID] = s
 		}
 	}
-	files := map[string]string{}
+	files, datasets := map[string]string{}, map[string]string{}
 	for _, b := range l.plan.Blocks {
-		if b.Kind == plan.KindSource {
-			files[b.Name] = filepath.Base(paths[b.Name])
+		if b.Kind != plan.KindSource {
+			continue
+		}
+		files[b.Name] = filepath.Base(paths[b.Name])
+		if path, given, _ := blockPath(&b, l.dir, l.text, l.opt.Inputs); given { // LocalFiles has reported errors
+			datasets[b.Name] = DatasetURI(l.dir, path)
 		}
 	}
 	var runs []*Run
@@ -169,7 +178,7 @@ func (l *local) run(ctx context.Context) (*LocalResult, error) {
 		}
 		job := Job{
 			Plan: l.plan, Slice: s.Name, Run: "local", Epoch: 1, Table: table, Env: env,
-			Workers: l.opt.Workers, Memory: l.opt.Memory, Scratch: scratch.Folder(l.opt.TempDir), Files: files, Running: l.opt.Running, NoDigests: true,
+			Workers: l.opt.Workers, Memory: l.opt.Memory, Scratch: scratch.Folder(l.opt.TempDir), Files: files, Datasets: datasets, Running: l.opt.Running, NoDigests: true,
 			Inputs: map[string]Source{}, Outputs: map[string]io.Writer{}, Send: map[int]Sender{}, Receive: map[int]Receiver{},
 		}
 		if l.opt.Note != nil {
@@ -232,6 +241,9 @@ func (l *local) run(ctx context.Context) (*LocalResult, error) {
 			parts[p.Block] = sum
 		}
 	}
+	if err := judgeQuality(l.plan, outs, res); err != nil {
+		return nil, err
+	}
 	for name, s := range l.sinks {
 		if s, ok := s.(*outsideSink); ok {
 			s.rows = parts[name].Rows
@@ -280,6 +292,7 @@ func (l *local) tableOf(ctx context.Context, s *plan.Slice) (*Env, *Table, error
 	if err != nil {
 		return nil, nil, err
 	}
+	env.Models = l.opt.Models
 	addresses, err := env.Egress(s)
 	if err != nil {
 		return nil, nil, err

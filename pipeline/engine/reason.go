@@ -31,6 +31,8 @@ func (w *worker) because(b *block, r *sdk.Reject) reason {
 		text = r.Field + " is missing"
 	case r.Kind == sdk.KindContract:
 		text = fmt.Sprintf("%s breaks %s", r.Field, r.Rule)
+	case b.Asks() && (r.Rule != "" || w.r.job.Quiet):
+		text = unanswered(r)
 	case r.Kind == sdk.KindStep && w.r.job.Quiet && (b.Step == nil || b.Step.Func != "" || !speaksFreely(b, r)):
 		text = "the step refused the row"
 	case r.Err != nil && r.Kind == sdk.KindStep:

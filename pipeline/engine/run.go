@@ -55,6 +55,12 @@ type Job struct {
 	// names the block.
 	Files map[string]string
 
+	// Datasets are the URIs of the sources that read something else than the plan says, by block.
+	Datasets map[string]string
+
+	// Mask has every sink mask its pii columns, as if it said so itself.
+	Mask bool
+
 	// NoDigests leaves Part.Digest empty, where nobody compares the parts with it.
 	NoDigests bool
 
@@ -84,6 +90,8 @@ type Run struct {
 	sendProj, readProj []Projector
 	edgeType, readType []Type
 
+	masks []Projector // by block; nil for one that masks nothing
+
 	blockNumber map[string]int // index in the whole plan
 	piece       int            // rows that go through the steps at once
 
@@ -102,18 +110,22 @@ func New(job Job) (*Run, error) {
 	if job.Workers <= 0 {
 		job.Workers = runtime.GOMAXPROCS(0)
 	}
+	if slices.ContainsFunc(g.blocks, func(b *block) bool { return b.Asks() }) {
+		job.Workers = max(job.Workers, askingWorkers)
+	}
 	r := &Run{
 		job: job, g: g, table: job.Table,
 		blockNumber: map[string]int{}, builds: map[string]Build{}, totals: map[string]Total{}, types: map[string]Type{}, spools: map[*edge]*spool{},
 		sendProj: make([]Projector, len(g.edges)), readProj: make([]Projector, len(g.edges)),
-		edgeType: make([]Type, len(g.edges)), readType: make([]Type, len(g.edges)),
+		edgeType: make([]Type, len(g.edges)), readType: make([]Type, len(g.edges)), masks: make([]Projector, len(g.blocks)),
 	}
 	for i := range job.Plan.Blocks {
 		r.blockNumber[job.Plan.Blocks[i].Name] = job.Plan.Number(i)
 	}
 	for _, b := range g.blocks {
 		r.counts.names = append(r.counts.names, b.Name)
-		if err := r.checkBlock(b); err != nil {
+		r.counts.rules = append(r.counts.rules, b.Quality)
+		if err := cmp.Or(r.checkBlock(b), r.checkMeasures(b)); err != nil {
 			return nil, r.blockError(b, err)
 		}
 	}
@@ -151,6 +163,8 @@ func (r *Run) checkBlock(b *block) error {
 			r.builds[b.Name] = s.Build(r.room())
 		case Aggregator:
 			r.totals[b.Name] = s.Total(r.room())
+		case asker:
+			return s.open()
 		case Stage:
 		default:
 			return errs.E(errs.Unimplemented, "prepare slice", "step of type %T", s)
@@ -159,6 +173,7 @@ func (r *Run) checkBlock(b *block) error {
 		if r.table.Sinks[b.Name] == nil {
 			return errNoStage(b)
 		}
+		return r.bindMask(b)
 	}
 	return nil
 }

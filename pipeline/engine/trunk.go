@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -122,10 +123,13 @@ func (r *Run) runTrunk(ctx context.Context, t *trunk, number int) (err error) {
 		}
 		return c, true
 	}
+	asking, stopAsking := context.WithCancelCause(ctx)
+	defer stopAsking(nil)
 	var wg sync.WaitGroup
 	for range r.job.Workers {
 		wg.Go(func() {
 			w := newWorker(r, output)
+			w.asking = asking
 			for {
 				c, ok := take()
 				if !ok {
@@ -141,7 +145,14 @@ func (r *Run) runTrunk(ctx context.Context, t *trunk, number int) (err error) {
 					w.res.prepare()
 					return nil
 				})
+				failure := w.res.err // done gives the result away
+				if failure != nil && asking.Err() != nil && w.cur != nil && w.cur.Asks() {
+					w.res.err = context.Cause(asking) // the failure that has cut this chunk off
+				}
 				ord.done(w.res)
+				if failure = cmp.Or(failure, ord.failed()); failure != nil {
+					stopAsking(failure)
+				}
 			}
 		})
 	}

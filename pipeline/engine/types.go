@@ -183,6 +183,8 @@ type Table struct {
 	Conds    map[int]func() Cond       // by edge with a condition
 	Projects map[[2]string]Projector   // by schema from and to
 	Sinks    map[string]Encoder        // by sink block
+	Measures map[RuleOf]func() Measure // by quality rule that reads rows
+	Masks    map[string]Projector      // by sink that has pii columns: to rows of the same type
 }
 
 // NewTable returns a table with empty maps.
@@ -190,7 +192,8 @@ func NewTable() *Table {
 	return &Table{
 		Types: map[string]Type{}, Sources: map[string]Decoder{}, Steps: map[string]Step{},
 		Checks: map[string]func() Checker{}, Conds: map[int]func() Cond{},
-		Projects: map[[2]string]Projector{}, Sinks: map[string]Encoder{},
+		Projects: map[[2]string]Projector{}, Sinks: map[string]Encoder{}, Measures: map[RuleOf]func() Measure{},
+		Masks: map[string]Projector{},
 	}
 }
 

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -53,6 +54,8 @@ type inst struct {
 	rest   []bool
 	taken  []Batch // by reader
 	misses Batch
+	// measures are by quality rule; nil for a rule that reads no rows.
+	measures []Measure
 }
 
 // worker carries one chunk at a time through a trunk. It belongs to one goroutine.
@@ -64,6 +67,8 @@ type worker struct {
 	cur   *block // for the message of a panic
 	note  *running.Worker
 	held  *held
+	// asking ends when any chunk of the trunk fails, so that no more requests are paid for.
+	asking context.Context
 	// original appends a row of the source as JSON, by its offset; nil where rows have bytes of
 	// their own, or no place in a source.
 	original func(dst []byte, row int64) []byte
@@ -188,6 +193,9 @@ func (w *worker) emit(b *block, in *inst, out Batch) error {
 	w.delta(b).out += int64(out.Len())
 	if out.Len() == 0 {
 		return nil
+	}
+	if len(b.Quality) > 0 {
+		w.measure(b, in, out)
 	}
 	if !b.cond {
 		for _, e := range b.out {
@@ -341,14 +349,26 @@ func (w *worker) deliver(e *edge, rows Batch) error {
 		return w.hold(b, join, rows)
 	}
 	inherit(in.out, rows)
-	if err := w.noted(b, func() error { return in.run.Run(rows, in.out) }); err != nil {
+	if err := w.noted(b, func() error { return w.call(in, rows) }); err != nil {
 		w.panicked(b, err, n)
 		return err
+	}
+	if a, ok := in.run.(annotator); ok {
+		if err := w.annotate(b, rows.Meta(), a.annotated()); err != nil {
+			return err
+		}
 	}
 	if joins {
 		return w.joined(b, in, join, rows)
 	}
 	return w.emit(b, in, in.out)
+}
+
+func (w *worker) call(in *inst, rows Batch) error {
+	if a, ok := in.run.(askRunner); ok {
+		return a.ask(w.asking, rows, in.out)
+	}
+	return in.run.Run(rows, in.out)
 }
 
 // joined carries on what a join made of rows.
@@ -371,6 +391,9 @@ func (w *worker) noted(b *block, call func() error) error {
 }
 
 func (w *worker) write(b *block, rows Batch) error {
+	if w.r.masks[b.idx] != nil {
+		rows = w.masked(b, rows)
+	}
 	x := w.r.exits[b.exit].(*fileExit)
 	s := w.slot(b.exit).(*byteSlot)
 	at := len(s.buf)
@@ -501,6 +524,9 @@ func (w *worker) deadLetter(b *block, to []*edge, m *sdk.Head, r *sdk.Reject) er
 // words, which its author chose, and what quotes nothing of the row. What is said of a field
 // that cannot be read or written, and a conversion of an expression, quote the cell.
 func speaksFreely(b *block, r *sdk.Reject) bool {
+	if b.Asks() {
+		return false // it may quote the answer, and that the row
+	}
 	if r.Kind == sdk.KindStep {
 		return b.Step != nil && b.Step.Func != "" || !errors.Is(r.Err, ops.ErrConvert)
 	}

@@ -19,7 +19,7 @@ import (
 var update = flag.Bool("update", false, "write the generated files")
 
 // embedded are the packages that a generated program may import, and what they import.
-var embedded = []string{"./pipeline/edge/...", "./pipeline/engine/...", "./pipeline/expr/...", "./pipeline/format/...", "./pipeline/runtime/..."}
+var embedded = []string{"./pipeline/edge/...", "./pipeline/engine/...", "./pipeline/expr/...", "./pipeline/format/...", "./pipeline/llm", "./pipeline/llm/chat", "./pipeline/runtime/..."}
 
 // TestModules holds pipeline/go.mod.txt and go.sum.txt to what the embedded packages
 // need, and the embedded file systems to all packages they import.

@@ -35,6 +35,7 @@ const (
 	CodeExamples  Code = "E215" // a wrong Examples table
 	CodeURI       Code = "E216" // a wrong address of a source or sink
 	CodeSize      Code = "E217" // more than a cluster takes, see docs/limits.md
+	CodePII       Code = "E218" // personal data that would leave, or cannot be masked
 
 	CodeGo       Code = "E301" // a Go package that does not build
 	CodeGoModule Code = "E302" // no Go module or no Go toolchain

@@ -176,7 +176,7 @@ func (g *grouper) headless(run []*Annotation) {
 			return // the unknown one may have been the head
 		}
 	}
-	d := g.diags.Add(CodeBlock, run[0].Pos, run[0].Width(), "a block needs a head: @source, @step, @sink or @dlq")
+	d := g.diags.Add(CodeBlock, run[0].Pos, run[0].Width(), "a block needs a head: @source, @step, @llm, @sink or @dlq")
 	for _, a := range run {
 		if vocabulary[a.Name].section {
 			d.WithHint("@%s above Feature: or Scenario: must stand directly above it, without a blank line", a.Name)

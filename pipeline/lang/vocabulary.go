@@ -35,10 +35,11 @@ type spec struct {
 }
 
 var (
-	nameKey    = Key{"name", "The name by which others refer to the block. Without it, the name of the function or file is taken"}
-	fromKey    = Key{"from", "The streams that the block reads, `from=orders` or `from=[a, b]`. Without it, it reads the nearest step above"}
-	whenKey    = Key{"when", "A condition: only rows for which it is true come here. `otherwise` takes the rows that no sibling took"}
-	onErrorKey = Key{"on_error", "What becomes of rejected rows: `dlq` (default), `fail` or `skip`"}
+	nameKey      = Key{"name", "The name by which others refer to the block. Without it, the name of the function or file is taken"}
+	fromKey      = Key{"from", "The streams that the block reads, `from=orders` or `from=[a, b]`. Without it, it reads the nearest step above"}
+	whenKey      = Key{"when", "A condition: only rows for which it is true come here. `otherwise` takes the rows that no sibling took"}
+	onErrorKey   = Key{"on_error", "What becomes of rejected rows: `dlq` (default), `fail` or `skip`"}
+	annotatedKey = Key{"key", "The columns by which an annotation names its record. Without it, the record's position does"}
 )
 
 // vocabulary is every annotation of the language.
@@ -83,6 +84,7 @@ var vocabulary = map[string]*spec{
 			nameKey, fromKey, whenKey, onErrorKey,
 			{"format", "The [format](#formats), if the file's name does not tell it"},
 			{"delimiter", "What separates the fields of CSV, as for a source"},
+			{"mask", "`true`: the sink masks its pii columns ([dsl.md](dsl.md#personal-data))"},
 		},
 		later: []string{"nonfinite"},
 	},
@@ -92,7 +94,55 @@ var vocabulary = map[string]*spec{
 		keys: []Key{nameKey, {"from", "Whose rejected rows it takes: `\"X\"`, `\"X.rejected\"` or `\"X.unmatched\"`"}},
 	},
 	"discard": {head: true, block: true},
-	"llm":     {head: true, block: true, open: true},
+	"llm": {
+		doc:  "Asks a language model about each row, adds the answer to the row and records it as an annotation ([dsl.md](dsl.md#steps-that-ask-a-language-model))",
+		head: true, block: true, built: true, pos: []Key{{"model", "`PROVIDER:MODEL`, such as `openai:gpt-4o-mini`"}},
+		keys: []Key{
+			{"prompt", "The file with the instructions, relative to the .dsl. `{{column}}` in it refers to a column of `input`"},
+			{"input", "The columns that are sent to the model"},
+			{"output", "The contract of an answer, as for `@contract`. Its columns are added to the row"},
+			annotatedKey,
+			{"annotation_type", "The type of the annotations. Without it, `classification`"},
+			{"allow_pii", "The pii columns of `input` that may be sent"},
+			{"budget", "The most that the step may use: `\"5 USD\"` or `\"200000 tokens\"`"},
+			{"max_tokens", "The most tokens of one answer. Without it, 256"},
+			{"confidence", "The name of the column for the confidence. Without it, `confidence`"},
+			{"label", "The field of an answer that the confidence is about. Without it, the first"},
+			{"name", "The name by which others refer to the block. Without it, `llm`"},
+			fromKey, whenKey, onErrorKey,
+		},
+	},
+	"annotate": {
+		doc:   "Lets a Go step record annotations, by `ctx.Annotate` ([dsl.md](dsl.md#annotations-of-go-steps))",
+		block: true, built: true, keys: []Key{annotatedKey},
+	},
+	"quality": {
+		doc:   "A rule about all rows of a source or step ([quality.md](quality.md))",
+		block: true, built: true,
+		pos: []Key{{"metric", "`nullValues`, `missingValues`, `invalidValues`, `duplicateValues`, `rowCount`, `range`, `freshness`, `reference` or `expression`"}},
+		keys: []Key{
+			{"column", "The column that is judged; for `duplicateValues` also a list"},
+			{"missingValues", "The values that count as missing, beside null"},
+			{"validValues", "For `invalidValues`: the values that are allowed"},
+			{"pattern", "For `invalidValues`: a regular expression that a text must match"},
+			{"min", "For `range`: the lowest value that is allowed"},
+			{"max", "For `range`: the highest value that is allowed"},
+			{"with", "For `reference`: the stream that must have the values"},
+			{"on", "For `reference`: the columns that are compared, as for a join"},
+			{"holds", "For `expression`: the condition that each row must meet"},
+			{plan.MustBe, "The measured value must equal this. Without an operator, it must be 0"},
+			{plan.MustNotBe, "The measured value must differ from this"},
+			{plan.MustBeGreaterThan, "The measured value must be above this"},
+			{plan.MustBeGreaterOrEqualTo, "The measured value must be at least this"},
+			{plan.MustBeLessThan, "The measured value must be below this"},
+			{plan.MustBeLessOrEqualTo, "The measured value must be at most this"},
+			{plan.MustBeBetween, "`[LOW, HIGH]`: the measured value must be above the first and below the second"},
+			{plan.MustNotBeBetween, "The opposite of `mustBeBetween`"},
+			{"unit", "`rows` (default), or `percent` of the stream's rows"},
+			{"severity", "`block` (default): a run that breaks the rule fails and publishes nothing. `warn`: it is only reported"},
+			{"name", "The name of the rule in results. Without it, the metric and the columns"},
+		},
+	},
 	"contract": {
 		doc:   "Holds the rows of a source or step to a contract",
 		block: true, built: true, pos: []Key{{"type", "A Go struct, `contracts.Sale`, or a file of the Open Data Contract Standard, `contracts/sale.odcs.yaml`"}}, keys: []Key{onErrorKey},
@@ -124,7 +174,7 @@ var vocabulary = map[string]*spec{
 		},
 	},
 	"herd":   {doc: "The herd that the pipeline belongs to, whose quota and secrets it uses", blockLater: true, section: true, built: true, pos: []Key{{"name", "The name of the herd"}}},
-	"secret": {doc: "Gives a Go step, or a source or sink with a connector, a secret of the herd", block: true, built: true, pos: []Key{{"path", "The path of the secret, such as `warehouse/password`"}}, keys: []Key{{"as", "`env:NAME` for a variable of the environment, `file`, or `auth` for a connector. Without it, the step asks for the secret by `ctx.Secret`"}}},
+	"secret": {doc: "Gives a Go step, an `@llm` step, or a source or sink with a connector, a secret of the herd", block: true, built: true, pos: []Key{{"path", "The path of the secret, such as `warehouse/password`"}}, keys: []Key{{"as", "`env:NAME` for a variable of the environment, `file`, or `auth` for a connector or a language model. Without it, the step asks for the secret by `ctx.Secret`"}}},
 	"egress": {doc: "Lets a Go step connect to a host outside the cluster, by `ctx.Dial` ([dsl.md](dsl.md#connections-of-steps))", block: true, built: true, pos: []Key{{"address", "`HOST:PORT`, such as `api.example.org:443`"}}},
 	"owner":  {doc: "Who answers for the pipeline", section: true, built: true, pos: []Key{{"mail", "An address of mail"}}},
 	"module": {doc: "The layer that the pipeline belongs to", section: true, built: true, pos: []Key{{"layer", "Its name"}}},
@@ -156,7 +206,6 @@ var vocabulary = map[string]*spec{
 	"retry":      {section: true, block: true, open: true},
 	"window":     {section: true, block: true, open: true},
 	"checkpoint": {section: true, block: true, open: true},
-	"quality":    {block: true, open: true},
 }
 
 // AnnotationDoc describes an annotation that is built.

@@ -4,6 +4,7 @@
 package odcs
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/pii"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -27,31 +29,70 @@ type document struct {
 }
 
 type object struct {
-	Name         string     `yaml:"name"`
-	PhysicalName string     `yaml:"physicalName,omitempty"`
-	Properties   []property `yaml:"properties"`
-	Quality      []any      `yaml:"quality,omitempty"`
+	Name         string      `yaml:"name"`
+	PhysicalName string      `yaml:"physicalName,omitempty"`
+	Properties   []property  `yaml:"properties"`
+	Quality      []yaml.Node `yaml:"quality,omitempty"`
 }
 
 type property struct {
-	Name         string         `yaml:"name,omitempty"`
-	PhysicalName string         `yaml:"physicalName,omitempty"`
-	LogicalType  string         `yaml:"logicalType"`
-	PhysicalType string         `yaml:"physicalType,omitempty"`
-	Items        *property      `yaml:"items,omitempty"`
-	Options      map[string]any `yaml:"logicalTypeOptions,omitempty"`
-	Required     bool           `yaml:"required,omitempty"`
-	Unique       bool           `yaml:"unique,omitempty"`
-	Quality      []any          `yaml:"quality,omitempty"`
-	Description  string         `yaml:"description,omitempty"`
+	Name         string           `yaml:"name,omitempty"`
+	PhysicalName string           `yaml:"physicalName,omitempty"`
+	LogicalType  string           `yaml:"logicalType"`
+	PhysicalType string           `yaml:"physicalType,omitempty"`
+	Items        *property        `yaml:"items,omitempty"`
+	Options      map[string]any   `yaml:"logicalTypeOptions,omitempty"`
+	Required     bool             `yaml:"required,omitempty"`
+	Unique       yaml.Node        `yaml:"unique,omitempty"`
+	Quality      []yaml.Node      `yaml:"quality,omitempty"`
+	Description  string           `yaml:"description,omitempty"`
+	Tags         []string         `yaml:"tags,omitempty"`
+	Custom       []customProperty `yaml:"customProperties,omitempty"`
+}
+
+type customProperty struct {
+	Property string `yaml:"property"`
+	Value    any    `yaml:"value"`
+}
+
+// column is the name that the property has in the data.
+func (p *property) column() string { return cmp.Or(p.PhysicalName, p.Name) }
+
+// personal reads the marks of personal data, for which the standard has no keys: the tag pii, and the custom properties
+// pii and mask.
+func (p *property) personal(f *plan.Field) error {
+	if slices.ContainsFunc(p.Tags, func(tag string) bool { return strings.EqualFold(tag, "pii") }) {
+		f.PII = "personal"
+	}
+	for _, c := range p.Custom {
+		switch value := fmt.Sprint(c.Value); {
+		case c.Property == "pii" && (value == "true" || c.Value == nil || value == ""):
+			f.PII = "personal"
+		case c.Property == "pii" && value != "false":
+			f.PII = value
+		case c.Property == "mask" && !slices.Contains([]string{pii.Hash, pii.Redact, pii.Tokenize}, value):
+			return fmt.Errorf("its mask is %q, and the masks are hash, redact and tokenize", value)
+		case c.Property == "mask":
+			f.Mask = value
+		}
+	}
+	return nil
 }
 
 const op = "read contract"
 
 // Read returns the columns of a schema of a contract, by its name; "" is the only one. What a
 // contract asks of its values and this version cannot check is an error: a rule that nobody
-// enforces would be trusted.
+// enforces would be trusted. Rules returns its quality rules.
 func Read(data []byte, name string) ([]plan.Field, error) {
+	o, err := find(data, name)
+	if err != nil {
+		return nil, err
+	}
+	return o.fields()
+}
+
+func find(data []byte, name string) (*object, error) {
 	var d document
 	if err := yaml.Unmarshal(data, &d); err != nil {
 		return nil, errs.E(errs.Invalid, op, "%w", err).WithHint("a contract is YAML as the Open Data Contract Standard 3.1 has it")
@@ -65,7 +106,7 @@ func Read(data []byte, name string) ([]plan.Field, error) {
 		if o.Name != name && (name != "" || len(d.Schema) != 1) {
 			continue
 		}
-		return o.fields()
+		return &o, nil
 	}
 	return nil, errs.E(errs.NotFound, op, "no schema %q", name).WithHint("name one behind #: %s", strings.Join(names, ", "))
 }
@@ -73,9 +114,6 @@ func Read(data []byte, name string) ([]plan.Field, error) {
 func (o *object) fields() ([]plan.Field, error) {
 	if len(o.Properties) == 0 {
 		return nil, errs.E(errs.Invalid, op, "schema %s has no properties", o.Name).WithHint("each column is one of its properties")
-	}
-	if len(o.Quality) > 0 {
-		return nil, errs.E(errs.Unimplemented, op, "quality of schema %s is not built", o.Name).WithHint("remove it: no rule of it would be checked")
 	}
 	var out []plan.Field
 	for _, p := range o.Properties {
@@ -133,17 +171,12 @@ func (p *property) field() (plan.Field, error) {
 	if err != nil {
 		return f, err
 	}
-	f.Name, f.Doc, f.Nullable = p.Name, p.Description, !p.Required
-	if p.PhysicalName != "" {
-		f.Name = p.PhysicalName
-	}
-	switch {
-	case f.Name == "":
+	f.Name, f.Doc, f.Nullable = p.column(), p.Description, !p.Required
+	if f.Name == "" {
 		return f, fmt.Errorf("it has no name")
-	case p.Unique:
-		return f, fmt.Errorf("unique is not built")
-	case len(p.Quality) > 0:
-		return f, fmt.Errorf("quality is not built")
+	}
+	if err := p.personal(&f); err != nil {
+		return f, err
 	}
 	if p.Required {
 		f.Rules = append(f.Rules, plan.Rule{Name: "required"})

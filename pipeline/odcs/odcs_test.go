@@ -90,7 +90,6 @@ func TestReadRefuses(t *testing.T) {
 	for text, want := range map[string]string{
 		"kind: Pod": "kind",
 		"\t":        "read contract",
-		contract("logicalType: string, unique: true"):                           "unique",
 		contract("logicalType: time"):                                           "logicalType",
 		contract("logicalType: number, physicalType: 'decimal(38,2)'"):          "18 digits",
 		contract("logicalType: string, logicalTypeOptions: {maxLength: 3}"):     "maxLength",

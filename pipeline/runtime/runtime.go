@@ -180,6 +180,9 @@ func (b Bundle) command(ctx context.Context, name string, args []string) error {
 			Note: engine.NoteTo(os.Stderr), Stdout: os.NewFile(uintptr(*stdout), "stdout"),
 		})
 		if err = errors.Join(err, outside.Close(), delivered.remove()); err != nil {
+			if stopped, ok := errors.AsType[*engine.QualityError](err); ok {
+				return errors.Join(err, json.NewEncoder(results).Encode(stopped.Result))
+			}
 			return errors.Join(err, json.NewEncoder(results).Encode(nil))
 		}
 		return json.NewEncoder(results).Encode(res)
@@ -194,7 +197,7 @@ func (b Bundle) command(ctx context.Context, name string, args []string) error {
 				n = len(list)
 			}
 			note.Enter(list[0].Block)
-			some, err := engine.RunExamples(ctx, p, params, build, list[:n])
+			some, err := engine.RunExamples(ctx, p, params, build, nil, list[:n])
 			if err != nil {
 				return errors.Join(err, json.NewEncoder(results).Encode(nil))
 			}

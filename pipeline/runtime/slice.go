@@ -325,7 +325,7 @@ func (s *slice) reportProgress(r *engine.Run, steps *sdk.Context) (stop func()) 
 func wireCounts(counts map[string]engine.Count) map[string]slicechan.Count {
 	m := make(map[string]slicechan.Count, len(counts))
 	for name, c := range counts {
-		m[name] = slicechan.Count{In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.Why, WhyRows: c.WhyRows}
+		m[name] = slicechan.Count{In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.Why, WhyRows: c.WhyRows, Measures: c.Measures}
 	}
 	return m
 }

@@ -919,6 +919,7 @@ type BlockCount struct {
 	Bytes         int64                  `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`                                                                                 // of a source: read; of a sink: written
 	Why           string                 `protobuf:"bytes,5,opt,name=why,proto3" json:"why,omitempty"`                                                                                      // the most frequent reason of rejection
 	WhyRows       int64                  `protobuf:"varint,6,opt,name=why_rows,json=whyRows,proto3" json:"why_rows,omitempty"`                                                              // rows rejected for it
+	Measures      []int64                `protobuf:"varint,7,rep,packed,name=measures,proto3" json:"measures,omitempty"`                                                                    // one for each quality rule of the block; only in reports of agents
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -993,6 +994,13 @@ func (x *BlockCount) GetWhyRows() int64 {
 		return x.WhyRows
 	}
 	return 0
+}
+
+func (x *BlockCount) GetMeasures() []int64 {
+	if x != nil {
+		return x.Measures
+	}
+	return nil
 }
 
 type OutputPart struct {
@@ -2869,7 +2877,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"userMicros\x12#\n" +
 	"\rsystem_micros\x18\x02 \x01(\x03R\fsystemMicros\x12\x1f\n" +
 	"\vpeak_memory\x18\x03 \x01(\x03R\n" +
-	"peakMemory\"\xef\x01\n" +
+	"peakMemory\"\x8b\x02\n" +
 	"\n" +
 	"BlockCount\x12\x0e\n" +
 	"\x02in\x18\x01 \x01(\x03R\x02in\x12\x10\n" +
@@ -2877,7 +2885,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\brejected\x18\x03 \x03(\v2#.runink.v1.BlockCount.RejectedEntryR\brejected\x12\x14\n" +
 	"\x05bytes\x18\x04 \x01(\x03R\x05bytes\x12\x10\n" +
 	"\x03why\x18\x05 \x01(\tR\x03why\x12\x19\n" +
-	"\bwhy_rows\x18\x06 \x01(\x03R\awhyRows\x1a;\n" +
+	"\bwhy_rows\x18\x06 \x01(\x03R\awhyRows\x12\x1a\n" +
+	"\bmeasures\x18\a \x03(\x03R\bmeasures\x1a;\n" +
 	"\rRejectedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"d\n" +

@@ -45,9 +45,12 @@ type Run struct {
 	NotEnforced  []string               `protobuf:"bytes,18,rep,name=not_enforced,json=notEnforced,proto3" json:"not_enforced,omitempty"`                                              // promises of isolation this run does not have, one sentence each; not in lists
 	// The pipeline's graph, in its order: sources first. Get and Watch have it, as long as a control node that answers
 	// has the bundle.
-	Blocks        []*RunBlock `protobuf:"bytes,19,rep,name=blocks,proto3" json:"blocks,omitempty"`
-	TraceId       string      `protobuf:"bytes,20,opt,name=trace_id,json=traceId,proto3" json:"trace_id,omitempty"`    // hexadecimal; empty: the run is not traced
-	TraceUrl      string      `protobuf:"bytes,21,opt,name=trace_url,json=traceUrl,proto3" json:"trace_url,omitempty"` // of the trace in the tracing backend, if an operator has set a pattern; not in lists
+	Blocks   []*RunBlock `protobuf:"bytes,19,rep,name=blocks,proto3" json:"blocks,omitempty"`
+	TraceId  string      `protobuf:"bytes,20,opt,name=trace_id,json=traceId,proto3" json:"trace_id,omitempty"`    // hexadecimal; empty: the run is not traced
+	TraceUrl string      `protobuf:"bytes,21,opt,name=trace_url,json=traceUrl,proto3" json:"trace_url,omitempty"` // of the trace in the tracing backend, if an operator has set a pattern; not in lists
+	// The results of the pipeline's quality rules, once all rows were read. A run that a rule has stopped has them too.
+	Quality       []*QualityResult `protobuf:"bytes,22,rep,name=quality,proto3" json:"quality,omitempty"`
+	Warnings      []string         `protobuf:"bytes,40,rep,name=warnings,proto3" json:"warnings,omitempty"` // only in the answer to Submit: breaking schema changes and deprecated sources
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -229,11 +232,159 @@ func (x *Run) GetTraceUrl() string {
 	return ""
 }
 
+func (x *Run) GetQuality() []*QualityResult {
+	if x != nil {
+		return x.Quality
+	}
+	return nil
+}
+
+func (x *Run) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+// QualityResult is the verdict on one quality rule in one run.
+type QualityResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Block string                 `protobuf:"bytes,1,opt,name=block,proto3" json:"block,omitempty"` // the source or step whose rows the rule judges
+	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`   // of the rule, unique in its block
+	// nullValues missingValues invalidValues duplicateValues rowCount range freshness reference expression
+	Metric        string    `protobuf:"bytes,3,opt,name=metric,proto3" json:"metric,omitempty"`
+	Columns       []string  `protobuf:"bytes,4,rep,name=columns,proto3" json:"columns,omitempty"`         // that the rule reads
+	Severity      string    `protobuf:"bytes,5,opt,name=severity,proto3" json:"severity,omitempty"`       // warn or block
+	Passed        bool      `protobuf:"varint,6,opt,name=passed,proto3" json:"passed,omitempty"`          // the value is within the limits
+	Value         *float64  `protobuf:"fixed64,7,opt,name=value,proto3,oneof" json:"value,omitempty"`     // what was measured; absent for the freshness of no rows
+	Unit          string    `protobuf:"bytes,8,opt,name=unit,proto3" json:"unit,omitempty"`               // of value and limits: rows, percent or seconds
+	Operator      string    `protobuf:"bytes,9,opt,name=operator,proto3" json:"operator,omitempty"`       // as the Open Data Contract Standard names it, such as mustBeLessThan
+	Limits        []float64 `protobuf:"fixed64,10,rep,packed,name=limits,proto3" json:"limits,omitempty"` // one, or two for mustBeBetween and mustNotBeBetween
+	Rows          int64     `protobuf:"varint,11,opt,name=rows,proto3" json:"rows,omitempty"`             // of the whole stream
+	Place         string    `protobuf:"bytes,12,opt,name=place,proto3" json:"place,omitempty"`            // of the rule, FILE:LINE:COLUMN
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QualityResult) Reset() {
+	*x = QualityResult{}
+	mi := &file_runink_v1_run_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QualityResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QualityResult) ProtoMessage() {}
+
+func (x *QualityResult) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_run_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QualityResult.ProtoReflect.Descriptor instead.
+func (*QualityResult) Descriptor() ([]byte, []int) {
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *QualityResult) GetBlock() string {
+	if x != nil {
+		return x.Block
+	}
+	return ""
+}
+
+func (x *QualityResult) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *QualityResult) GetMetric() string {
+	if x != nil {
+		return x.Metric
+	}
+	return ""
+}
+
+func (x *QualityResult) GetColumns() []string {
+	if x != nil {
+		return x.Columns
+	}
+	return nil
+}
+
+func (x *QualityResult) GetSeverity() string {
+	if x != nil {
+		return x.Severity
+	}
+	return ""
+}
+
+func (x *QualityResult) GetPassed() bool {
+	if x != nil {
+		return x.Passed
+	}
+	return false
+}
+
+func (x *QualityResult) GetValue() float64 {
+	if x != nil && x.Value != nil {
+		return *x.Value
+	}
+	return 0
+}
+
+func (x *QualityResult) GetUnit() string {
+	if x != nil {
+		return x.Unit
+	}
+	return ""
+}
+
+func (x *QualityResult) GetOperator() string {
+	if x != nil {
+		return x.Operator
+	}
+	return ""
+}
+
+func (x *QualityResult) GetLimits() []float64 {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+func (x *QualityResult) GetRows() int64 {
+	if x != nil {
+		return x.Rows
+	}
+	return 0
+}
+
+func (x *QualityResult) GetPlace() string {
+	if x != nil {
+		return x.Place
+	}
+	return ""
+}
+
 // RunBlock is a source, a step or a sink of the pipeline.
 type RunBlock struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                // as in Run.counts
-	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`                // source step sink dlq discard
+	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`                // source step sink dlq discard annotations
 	Reads         []string               `protobuf:"bytes,3,rep,name=reads,proto3" json:"reads,omitempty"`              // names of the blocks whose rows it gets, also of those that they rejected
 	Resumes       bool                   `protobuf:"varint,4,opt,name=resumes,proto3" json:"resumes,omitempty"`         // a source of which a run reads only what no earlier run of the pipeline has read
 	Format        string                 `protobuf:"bytes,5,opt,name=format,proto3" json:"format,omitempty"`            // of a sink's file, such as csv or parquet
@@ -247,7 +398,7 @@ type RunBlock struct {
 
 func (x *RunBlock) Reset() {
 	*x = RunBlock{}
-	mi := &file_runink_v1_run_proto_msgTypes[1]
+	mi := &file_runink_v1_run_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -259,7 +410,7 @@ func (x *RunBlock) String() string {
 func (*RunBlock) ProtoMessage() {}
 
 func (x *RunBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[1]
+	mi := &file_runink_v1_run_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -272,7 +423,7 @@ func (x *RunBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunBlock.ProtoReflect.Descriptor instead.
 func (*RunBlock) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{1}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *RunBlock) GetName() string {
@@ -352,7 +503,7 @@ type RunInput struct {
 
 func (x *RunInput) Reset() {
 	*x = RunInput{}
-	mi := &file_runink_v1_run_proto_msgTypes[2]
+	mi := &file_runink_v1_run_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -364,7 +515,7 @@ func (x *RunInput) String() string {
 func (*RunInput) ProtoMessage() {}
 
 func (x *RunInput) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[2]
+	mi := &file_runink_v1_run_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -377,7 +528,7 @@ func (x *RunInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunInput.ProtoReflect.Descriptor instead.
 func (*RunInput) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{2}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *RunInput) GetBlock() string {
@@ -428,7 +579,7 @@ type RunRegion struct {
 
 func (x *RunRegion) Reset() {
 	*x = RunRegion{}
-	mi := &file_runink_v1_run_proto_msgTypes[3]
+	mi := &file_runink_v1_run_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -440,7 +591,7 @@ func (x *RunRegion) String() string {
 func (*RunRegion) ProtoMessage() {}
 
 func (x *RunRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[3]
+	mi := &file_runink_v1_run_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -453,7 +604,7 @@ func (x *RunRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRegion.ProtoReflect.Descriptor instead.
 func (*RunRegion) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{3}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *RunRegion) GetId() int32 {
@@ -503,7 +654,7 @@ type RunSlice struct {
 
 func (x *RunSlice) Reset() {
 	*x = RunSlice{}
-	mi := &file_runink_v1_run_proto_msgTypes[4]
+	mi := &file_runink_v1_run_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -515,7 +666,7 @@ func (x *RunSlice) String() string {
 func (*RunSlice) ProtoMessage() {}
 
 func (x *RunSlice) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[4]
+	mi := &file_runink_v1_run_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -528,7 +679,7 @@ func (x *RunSlice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSlice.ProtoReflect.Descriptor instead.
 func (*RunSlice) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RunSlice) GetName() string {
@@ -572,7 +723,7 @@ type RunOutput struct {
 
 func (x *RunOutput) Reset() {
 	*x = RunOutput{}
-	mi := &file_runink_v1_run_proto_msgTypes[5]
+	mi := &file_runink_v1_run_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -584,7 +735,7 @@ func (x *RunOutput) String() string {
 func (*RunOutput) ProtoMessage() {}
 
 func (x *RunOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[5]
+	mi := &file_runink_v1_run_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -597,7 +748,7 @@ func (x *RunOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunOutput.ProtoReflect.Descriptor instead.
 func (*RunOutput) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RunOutput) GetBlock() string {
@@ -653,7 +804,7 @@ type SubmitRunRequest struct {
 
 func (x *SubmitRunRequest) Reset() {
 	*x = SubmitRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[6]
+	mi := &file_runink_v1_run_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -665,7 +816,7 @@ func (x *SubmitRunRequest) String() string {
 func (*SubmitRunRequest) ProtoMessage() {}
 
 func (x *SubmitRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[6]
+	mi := &file_runink_v1_run_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -678,7 +829,7 @@ func (x *SubmitRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRunRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SubmitRunRequest) GetRequestId() string {
@@ -741,7 +892,7 @@ type DeleteRunRequest struct {
 
 func (x *DeleteRunRequest) Reset() {
 	*x = DeleteRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[7]
+	mi := &file_runink_v1_run_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -753,7 +904,7 @@ func (x *DeleteRunRequest) String() string {
 func (*DeleteRunRequest) ProtoMessage() {}
 
 func (x *DeleteRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[7]
+	mi := &file_runink_v1_run_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -766,7 +917,7 @@ func (x *DeleteRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRunRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DeleteRunRequest) GetId() string {
@@ -791,7 +942,7 @@ type DeleteRunResponse struct {
 
 func (x *DeleteRunResponse) Reset() {
 	*x = DeleteRunResponse{}
-	mi := &file_runink_v1_run_proto_msgTypes[8]
+	mi := &file_runink_v1_run_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -803,7 +954,7 @@ func (x *DeleteRunResponse) String() string {
 func (*DeleteRunResponse) ProtoMessage() {}
 
 func (x *DeleteRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[8]
+	mi := &file_runink_v1_run_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -816,7 +967,7 @@ func (x *DeleteRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRunResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRunResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{9}
 }
 
 type GetRunRequest struct {
@@ -829,7 +980,7 @@ type GetRunRequest struct {
 
 func (x *GetRunRequest) Reset() {
 	*x = GetRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[9]
+	mi := &file_runink_v1_run_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -841,7 +992,7 @@ func (x *GetRunRequest) String() string {
 func (*GetRunRequest) ProtoMessage() {}
 
 func (x *GetRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[9]
+	mi := &file_runink_v1_run_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -854,7 +1005,7 @@ func (x *GetRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRunRequest.ProtoReflect.Descriptor instead.
 func (*GetRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetRunRequest) GetId() string {
@@ -891,7 +1042,7 @@ type ListRunsRequest struct {
 
 func (x *ListRunsRequest) Reset() {
 	*x = ListRunsRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[10]
+	mi := &file_runink_v1_run_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -903,7 +1054,7 @@ func (x *ListRunsRequest) String() string {
 func (*ListRunsRequest) ProtoMessage() {}
 
 func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[10]
+	mi := &file_runink_v1_run_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -916,7 +1067,7 @@ func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsRequest.ProtoReflect.Descriptor instead.
 func (*ListRunsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListRunsRequest) GetHerd() string {
@@ -991,7 +1142,7 @@ type ListRunsResponse struct {
 
 func (x *ListRunsResponse) Reset() {
 	*x = ListRunsResponse{}
-	mi := &file_runink_v1_run_proto_msgTypes[11]
+	mi := &file_runink_v1_run_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1003,7 +1154,7 @@ func (x *ListRunsResponse) String() string {
 func (*ListRunsResponse) ProtoMessage() {}
 
 func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[11]
+	mi := &file_runink_v1_run_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1016,7 +1167,7 @@ func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsResponse.ProtoReflect.Descriptor instead.
 func (*ListRunsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListRunsResponse) GetRuns() []*Run {
@@ -1035,7 +1186,7 @@ type WatchRunRequest struct {
 
 func (x *WatchRunRequest) Reset() {
 	*x = WatchRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[12]
+	mi := &file_runink_v1_run_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1047,7 +1198,7 @@ func (x *WatchRunRequest) String() string {
 func (*WatchRunRequest) ProtoMessage() {}
 
 func (x *WatchRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[12]
+	mi := &file_runink_v1_run_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1060,7 +1211,7 @@ func (x *WatchRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRunRequest.ProtoReflect.Descriptor instead.
 func (*WatchRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WatchRunRequest) GetId() string {
@@ -1081,7 +1232,7 @@ type CancelRunRequest struct {
 
 func (x *CancelRunRequest) Reset() {
 	*x = CancelRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[13]
+	mi := &file_runink_v1_run_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1093,7 +1244,7 @@ func (x *CancelRunRequest) String() string {
 func (*CancelRunRequest) ProtoMessage() {}
 
 func (x *CancelRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[13]
+	mi := &file_runink_v1_run_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1106,7 +1257,7 @@ func (x *CancelRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRunRequest.ProtoReflect.Descriptor instead.
 func (*CancelRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CancelRunRequest) GetRequestId() string {
@@ -1132,7 +1283,7 @@ type ExplainRunRequest struct {
 
 func (x *ExplainRunRequest) Reset() {
 	*x = ExplainRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[14]
+	mi := &file_runink_v1_run_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1144,7 +1295,7 @@ func (x *ExplainRunRequest) String() string {
 func (*ExplainRunRequest) ProtoMessage() {}
 
 func (x *ExplainRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[14]
+	mi := &file_runink_v1_run_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1157,7 +1308,7 @@ func (x *ExplainRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRunRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ExplainRunRequest) GetId() string {
@@ -1178,7 +1329,7 @@ type ExplainRunResponse struct {
 
 func (x *ExplainRunResponse) Reset() {
 	*x = ExplainRunResponse{}
-	mi := &file_runink_v1_run_proto_msgTypes[15]
+	mi := &file_runink_v1_run_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1190,7 +1341,7 @@ func (x *ExplainRunResponse) String() string {
 func (*ExplainRunResponse) ProtoMessage() {}
 
 func (x *ExplainRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[15]
+	mi := &file_runink_v1_run_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1203,7 +1354,7 @@ func (x *ExplainRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRunResponse.ProtoReflect.Descriptor instead.
 func (*ExplainRunResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ExplainRunResponse) GetSummary() string {
@@ -1241,7 +1392,7 @@ type Reach struct {
 
 func (x *Reach) Reset() {
 	*x = Reach{}
-	mi := &file_runink_v1_run_proto_msgTypes[16]
+	mi := &file_runink_v1_run_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1253,7 +1404,7 @@ func (x *Reach) String() string {
 func (*Reach) ProtoMessage() {}
 
 func (x *Reach) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[16]
+	mi := &file_runink_v1_run_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1266,7 +1417,7 @@ func (x *Reach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reach.ProtoReflect.Descriptor instead.
 func (*Reach) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Reach) GetSlice() string {
@@ -1317,7 +1468,7 @@ type PlacementReason struct {
 
 func (x *PlacementReason) Reset() {
 	*x = PlacementReason{}
-	mi := &file_runink_v1_run_proto_msgTypes[17]
+	mi := &file_runink_v1_run_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1329,7 +1480,7 @@ func (x *PlacementReason) String() string {
 func (*PlacementReason) ProtoMessage() {}
 
 func (x *PlacementReason) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[17]
+	mi := &file_runink_v1_run_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1342,7 +1493,7 @@ func (x *PlacementReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementReason.ProtoReflect.Descriptor instead.
 func (*PlacementReason) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PlacementReason) GetSlice() string {
@@ -1398,7 +1549,7 @@ type RunLogsRequest struct {
 
 func (x *RunLogsRequest) Reset() {
 	*x = RunLogsRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[18]
+	mi := &file_runink_v1_run_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1410,7 +1561,7 @@ func (x *RunLogsRequest) String() string {
 func (*RunLogsRequest) ProtoMessage() {}
 
 func (x *RunLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[18]
+	mi := &file_runink_v1_run_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1423,7 +1574,7 @@ func (x *RunLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunLogsRequest.ProtoReflect.Descriptor instead.
 func (*RunLogsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RunLogsRequest) GetId() string {
@@ -1481,7 +1632,7 @@ type RunLogChunk struct {
 
 func (x *RunLogChunk) Reset() {
 	*x = RunLogChunk{}
-	mi := &file_runink_v1_run_proto_msgTypes[19]
+	mi := &file_runink_v1_run_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1493,7 +1644,7 @@ func (x *RunLogChunk) String() string {
 func (*RunLogChunk) ProtoMessage() {}
 
 func (x *RunLogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[19]
+	mi := &file_runink_v1_run_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1506,7 +1657,7 @@ func (x *RunLogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunLogChunk.ProtoReflect.Descriptor instead.
 func (*RunLogChunk) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RunLogChunk) GetSlice() string {
@@ -1548,7 +1699,7 @@ var File_runink_v1_run_proto protoreflect.FileDescriptor
 
 const file_runink_v1_run_proto_rawDesc = "" +
 	"\n" +
-	"\x13runink/v1/run.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x16runink/v1/common.proto\"\x82\a\n" +
+	"\x13runink/v1/run.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x16runink/v1/common.proto\"\xd2\a\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1571,13 +1722,30 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\fnot_enforced\x18\x12 \x03(\tR\vnotEnforced\x12+\n" +
 	"\x06blocks\x18\x13 \x03(\v2\x13.runink.v1.RunBlockR\x06blocks\x12\x19\n" +
 	"\btrace_id\x18\x14 \x01(\tR\atraceId\x12\x1b\n" +
-	"\ttrace_url\x18\x15 \x01(\tR\btraceUrl\x1a9\n" +
+	"\ttrace_url\x18\x15 \x01(\tR\btraceUrl\x122\n" +
+	"\aquality\x18\x16 \x03(\v2\x18.runink.v1.QualityResultR\aquality\x12\x1a\n" +
+	"\bwarnings\x18( \x03(\tR\bwarnings\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aP\n" +
 	"\vCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
-	"\x05value\x18\x02 \x01(\v2\x15.runink.v1.BlockCountR\x05value:\x028\x01\"\xfa\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x15.runink.v1.BlockCountR\x05value:\x028\x01\"\xb6\x02\n" +
+	"\rQualityResult\x12\x14\n" +
+	"\x05block\x18\x01 \x01(\tR\x05block\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
+	"\x06metric\x18\x03 \x01(\tR\x06metric\x12\x18\n" +
+	"\acolumns\x18\x04 \x03(\tR\acolumns\x12\x1a\n" +
+	"\bseverity\x18\x05 \x01(\tR\bseverity\x12\x16\n" +
+	"\x06passed\x18\x06 \x01(\bR\x06passed\x12\x19\n" +
+	"\x05value\x18\a \x01(\x01H\x00R\x05value\x88\x01\x01\x12\x12\n" +
+	"\x04unit\x18\b \x01(\tR\x04unit\x12\x1a\n" +
+	"\boperator\x18\t \x01(\tR\boperator\x12\x16\n" +
+	"\x06limits\x18\n" +
+	" \x03(\x01R\x06limits\x12\x12\n" +
+	"\x04rows\x18\v \x01(\x03R\x04rows\x12\x14\n" +
+	"\x05place\x18\f \x01(\tR\x05placeB\b\n" +
+	"\x06_value\"\xfa\x01\n" +
 	"\bRunBlock\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +
@@ -1709,81 +1877,83 @@ func file_runink_v1_run_proto_rawDescGZIP() []byte {
 	return file_runink_v1_run_proto_rawDescData
 }
 
-var file_runink_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_runink_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_runink_v1_run_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: runink.v1.Run
-	(*RunBlock)(nil),              // 1: runink.v1.RunBlock
-	(*RunInput)(nil),              // 2: runink.v1.RunInput
-	(*RunRegion)(nil),             // 3: runink.v1.RunRegion
-	(*RunSlice)(nil),              // 4: runink.v1.RunSlice
-	(*RunOutput)(nil),             // 5: runink.v1.RunOutput
-	(*SubmitRunRequest)(nil),      // 6: runink.v1.SubmitRunRequest
-	(*DeleteRunRequest)(nil),      // 7: runink.v1.DeleteRunRequest
-	(*DeleteRunResponse)(nil),     // 8: runink.v1.DeleteRunResponse
-	(*GetRunRequest)(nil),         // 9: runink.v1.GetRunRequest
-	(*ListRunsRequest)(nil),       // 10: runink.v1.ListRunsRequest
-	(*ListRunsResponse)(nil),      // 11: runink.v1.ListRunsResponse
-	(*WatchRunRequest)(nil),       // 12: runink.v1.WatchRunRequest
-	(*CancelRunRequest)(nil),      // 13: runink.v1.CancelRunRequest
-	(*ExplainRunRequest)(nil),     // 14: runink.v1.ExplainRunRequest
-	(*ExplainRunResponse)(nil),    // 15: runink.v1.ExplainRunResponse
-	(*Reach)(nil),                 // 16: runink.v1.Reach
-	(*PlacementReason)(nil),       // 17: runink.v1.PlacementReason
-	(*RunLogsRequest)(nil),        // 18: runink.v1.RunLogsRequest
-	(*RunLogChunk)(nil),           // 19: runink.v1.RunLogChunk
-	nil,                           // 20: runink.v1.Run.ParamsEntry
-	nil,                           // 21: runink.v1.Run.CountsEntry
-	nil,                           // 22: runink.v1.SubmitRunRequest.ParamsEntry
-	nil,                           // 23: runink.v1.RunLogsRequest.FromEntry
-	(*timestamppb.Timestamp)(nil), // 24: google.protobuf.Timestamp
-	(*SliceStatus)(nil),           // 25: runink.v1.SliceStatus
-	(*OutputPart)(nil),            // 26: runink.v1.OutputPart
-	(Consistency)(0),              // 27: runink.v1.Consistency
-	(*BlockCount)(nil),            // 28: runink.v1.BlockCount
+	(*QualityResult)(nil),         // 1: runink.v1.QualityResult
+	(*RunBlock)(nil),              // 2: runink.v1.RunBlock
+	(*RunInput)(nil),              // 3: runink.v1.RunInput
+	(*RunRegion)(nil),             // 4: runink.v1.RunRegion
+	(*RunSlice)(nil),              // 5: runink.v1.RunSlice
+	(*RunOutput)(nil),             // 6: runink.v1.RunOutput
+	(*SubmitRunRequest)(nil),      // 7: runink.v1.SubmitRunRequest
+	(*DeleteRunRequest)(nil),      // 8: runink.v1.DeleteRunRequest
+	(*DeleteRunResponse)(nil),     // 9: runink.v1.DeleteRunResponse
+	(*GetRunRequest)(nil),         // 10: runink.v1.GetRunRequest
+	(*ListRunsRequest)(nil),       // 11: runink.v1.ListRunsRequest
+	(*ListRunsResponse)(nil),      // 12: runink.v1.ListRunsResponse
+	(*WatchRunRequest)(nil),       // 13: runink.v1.WatchRunRequest
+	(*CancelRunRequest)(nil),      // 14: runink.v1.CancelRunRequest
+	(*ExplainRunRequest)(nil),     // 15: runink.v1.ExplainRunRequest
+	(*ExplainRunResponse)(nil),    // 16: runink.v1.ExplainRunResponse
+	(*Reach)(nil),                 // 17: runink.v1.Reach
+	(*PlacementReason)(nil),       // 18: runink.v1.PlacementReason
+	(*RunLogsRequest)(nil),        // 19: runink.v1.RunLogsRequest
+	(*RunLogChunk)(nil),           // 20: runink.v1.RunLogChunk
+	nil,                           // 21: runink.v1.Run.ParamsEntry
+	nil,                           // 22: runink.v1.Run.CountsEntry
+	nil,                           // 23: runink.v1.SubmitRunRequest.ParamsEntry
+	nil,                           // 24: runink.v1.RunLogsRequest.FromEntry
+	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
+	(*SliceStatus)(nil),           // 26: runink.v1.SliceStatus
+	(*OutputPart)(nil),            // 27: runink.v1.OutputPart
+	(Consistency)(0),              // 28: runink.v1.Consistency
+	(*BlockCount)(nil),            // 29: runink.v1.BlockCount
 }
 var file_runink_v1_run_proto_depIdxs = []int32{
-	20, // 0: runink.v1.Run.params:type_name -> runink.v1.Run.ParamsEntry
-	2,  // 1: runink.v1.Run.inputs:type_name -> runink.v1.RunInput
-	3,  // 2: runink.v1.Run.regions:type_name -> runink.v1.RunRegion
-	5,  // 3: runink.v1.Run.outputs:type_name -> runink.v1.RunOutput
-	24, // 4: runink.v1.Run.submitted:type_name -> google.protobuf.Timestamp
-	24, // 5: runink.v1.Run.started:type_name -> google.protobuf.Timestamp
-	24, // 6: runink.v1.Run.ended:type_name -> google.protobuf.Timestamp
-	21, // 7: runink.v1.Run.counts:type_name -> runink.v1.Run.CountsEntry
-	1,  // 8: runink.v1.Run.blocks:type_name -> runink.v1.RunBlock
-	4,  // 9: runink.v1.RunRegion.slices:type_name -> runink.v1.RunSlice
-	25, // 10: runink.v1.RunSlice.status:type_name -> runink.v1.SliceStatus
-	26, // 11: runink.v1.RunOutput.parts:type_name -> runink.v1.OutputPart
-	22, // 12: runink.v1.SubmitRunRequest.params:type_name -> runink.v1.SubmitRunRequest.ParamsEntry
-	2,  // 13: runink.v1.SubmitRunRequest.inputs:type_name -> runink.v1.RunInput
-	27, // 14: runink.v1.GetRunRequest.consistency:type_name -> runink.v1.Consistency
-	27, // 15: runink.v1.ListRunsRequest.consistency:type_name -> runink.v1.Consistency
-	0,  // 16: runink.v1.ListRunsResponse.runs:type_name -> runink.v1.Run
-	17, // 17: runink.v1.ExplainRunResponse.reasons:type_name -> runink.v1.PlacementReason
-	16, // 18: runink.v1.ExplainRunResponse.reaches:type_name -> runink.v1.Reach
-	23, // 19: runink.v1.RunLogsRequest.from:type_name -> runink.v1.RunLogsRequest.FromEntry
-	28, // 20: runink.v1.Run.CountsEntry.value:type_name -> runink.v1.BlockCount
-	6,  // 21: runink.v1.RunService.Submit:input_type -> runink.v1.SubmitRunRequest
-	9,  // 22: runink.v1.RunService.Get:input_type -> runink.v1.GetRunRequest
-	10, // 23: runink.v1.RunService.List:input_type -> runink.v1.ListRunsRequest
-	12, // 24: runink.v1.RunService.Watch:input_type -> runink.v1.WatchRunRequest
-	13, // 25: runink.v1.RunService.Cancel:input_type -> runink.v1.CancelRunRequest
-	7,  // 26: runink.v1.RunService.Delete:input_type -> runink.v1.DeleteRunRequest
-	14, // 27: runink.v1.RunService.Explain:input_type -> runink.v1.ExplainRunRequest
-	18, // 28: runink.v1.RunService.Logs:input_type -> runink.v1.RunLogsRequest
-	0,  // 29: runink.v1.RunService.Submit:output_type -> runink.v1.Run
-	0,  // 30: runink.v1.RunService.Get:output_type -> runink.v1.Run
-	11, // 31: runink.v1.RunService.List:output_type -> runink.v1.ListRunsResponse
-	0,  // 32: runink.v1.RunService.Watch:output_type -> runink.v1.Run
-	0,  // 33: runink.v1.RunService.Cancel:output_type -> runink.v1.Run
-	8,  // 34: runink.v1.RunService.Delete:output_type -> runink.v1.DeleteRunResponse
-	15, // 35: runink.v1.RunService.Explain:output_type -> runink.v1.ExplainRunResponse
-	19, // 36: runink.v1.RunService.Logs:output_type -> runink.v1.RunLogChunk
-	29, // [29:37] is the sub-list for method output_type
-	21, // [21:29] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	21, // 0: runink.v1.Run.params:type_name -> runink.v1.Run.ParamsEntry
+	3,  // 1: runink.v1.Run.inputs:type_name -> runink.v1.RunInput
+	4,  // 2: runink.v1.Run.regions:type_name -> runink.v1.RunRegion
+	6,  // 3: runink.v1.Run.outputs:type_name -> runink.v1.RunOutput
+	25, // 4: runink.v1.Run.submitted:type_name -> google.protobuf.Timestamp
+	25, // 5: runink.v1.Run.started:type_name -> google.protobuf.Timestamp
+	25, // 6: runink.v1.Run.ended:type_name -> google.protobuf.Timestamp
+	22, // 7: runink.v1.Run.counts:type_name -> runink.v1.Run.CountsEntry
+	2,  // 8: runink.v1.Run.blocks:type_name -> runink.v1.RunBlock
+	1,  // 9: runink.v1.Run.quality:type_name -> runink.v1.QualityResult
+	5,  // 10: runink.v1.RunRegion.slices:type_name -> runink.v1.RunSlice
+	26, // 11: runink.v1.RunSlice.status:type_name -> runink.v1.SliceStatus
+	27, // 12: runink.v1.RunOutput.parts:type_name -> runink.v1.OutputPart
+	23, // 13: runink.v1.SubmitRunRequest.params:type_name -> runink.v1.SubmitRunRequest.ParamsEntry
+	3,  // 14: runink.v1.SubmitRunRequest.inputs:type_name -> runink.v1.RunInput
+	28, // 15: runink.v1.GetRunRequest.consistency:type_name -> runink.v1.Consistency
+	28, // 16: runink.v1.ListRunsRequest.consistency:type_name -> runink.v1.Consistency
+	0,  // 17: runink.v1.ListRunsResponse.runs:type_name -> runink.v1.Run
+	18, // 18: runink.v1.ExplainRunResponse.reasons:type_name -> runink.v1.PlacementReason
+	17, // 19: runink.v1.ExplainRunResponse.reaches:type_name -> runink.v1.Reach
+	24, // 20: runink.v1.RunLogsRequest.from:type_name -> runink.v1.RunLogsRequest.FromEntry
+	29, // 21: runink.v1.Run.CountsEntry.value:type_name -> runink.v1.BlockCount
+	7,  // 22: runink.v1.RunService.Submit:input_type -> runink.v1.SubmitRunRequest
+	10, // 23: runink.v1.RunService.Get:input_type -> runink.v1.GetRunRequest
+	11, // 24: runink.v1.RunService.List:input_type -> runink.v1.ListRunsRequest
+	13, // 25: runink.v1.RunService.Watch:input_type -> runink.v1.WatchRunRequest
+	14, // 26: runink.v1.RunService.Cancel:input_type -> runink.v1.CancelRunRequest
+	8,  // 27: runink.v1.RunService.Delete:input_type -> runink.v1.DeleteRunRequest
+	15, // 28: runink.v1.RunService.Explain:input_type -> runink.v1.ExplainRunRequest
+	19, // 29: runink.v1.RunService.Logs:input_type -> runink.v1.RunLogsRequest
+	0,  // 30: runink.v1.RunService.Submit:output_type -> runink.v1.Run
+	0,  // 31: runink.v1.RunService.Get:output_type -> runink.v1.Run
+	12, // 32: runink.v1.RunService.List:output_type -> runink.v1.ListRunsResponse
+	0,  // 33: runink.v1.RunService.Watch:output_type -> runink.v1.Run
+	0,  // 34: runink.v1.RunService.Cancel:output_type -> runink.v1.Run
+	9,  // 35: runink.v1.RunService.Delete:output_type -> runink.v1.DeleteRunResponse
+	16, // 36: runink.v1.RunService.Explain:output_type -> runink.v1.ExplainRunResponse
+	20, // 37: runink.v1.RunService.Logs:output_type -> runink.v1.RunLogChunk
+	30, // [30:38] is the sub-list for method output_type
+	22, // [22:30] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_run_proto_init() }
@@ -1793,13 +1963,14 @@ func file_runink_v1_run_proto_init() {
 	}
 	file_runink_v1_agent_proto_init()
 	file_runink_v1_common_proto_init()
+	file_runink_v1_run_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_run_proto_rawDesc), len(file_runink_v1_run_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

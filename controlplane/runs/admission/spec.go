@@ -42,7 +42,7 @@ func NewSpec(req *apiv1.SubmitRunRequest, p *plan.Plan) (*model.Spec, error) {
 	}
 	s := &model.Spec{
 		Name: p.Name, Herd: req.Herd, BundleDigest: req.BundleDigest, CodeDigest: p.CodeDigest,
-		Params: params, Regions: len(p.Regions), Reread: req.Reread,
+		Params: params, Regions: len(p.Regions), Reread: req.Reread, Quality: p.HasQuality(),
 	}
 	if len(p.Slices) == 0 {
 		return nil, errs.E(errs.Invalid, op, "the bundle's plan has no slices").WithField("bundle_digest")
@@ -120,7 +120,7 @@ func addBlocks(s *model.Spec, p *plan.Plan, inputs []*apiv1.RunInput) error {
 				uri = in.Uri
 			}
 			s.Inputs = append(s.Inputs, model.Input{Block: b.Name, Digest: in.Digest, Size: in.Size, File: in.File, URI: uri})
-		case plan.KindSink, plan.KindDLQ:
+		case plan.KindSink, plan.KindDLQ, plan.KindAnnotations:
 			if b.Outside == nil && !strings.HasPrefix(uri, "file://") {
 				return errs.E(errs.Unimplemented, op, "sink %s writes %s; a cluster writes file:// outputs only", b.Name, uri).WithField("bundle_digest")
 			}
@@ -153,6 +153,12 @@ func connected(s *model.Spec, spec *model.SliceSpec, p *plan.Plan, sl *plan.Slic
 				return errs.E(errs.Invalid, "submit run", "block %s: %w", name, err).WithField("params")
 			}
 			spec.Audiences, spec.TokenStep = append(spec.Audiences, audience), name
+		}
+		if b.Asks() {
+			if spec.Providers == nil {
+				spec.Providers = map[string]string{}
+			}
+			spec.Providers[name] = b.Step.LLM.Provider
 		}
 		if len(b.Egress) > 0 {
 			spec.StepsConnect = true
@@ -223,7 +229,7 @@ func sliceSpec(sl *plan.Slice, kinds map[string]plan.BlockKind) model.SliceSpec 
 		switch kinds[b] {
 		case plan.KindSource:
 			out.Sources = append(out.Sources, b)
-		case plan.KindSink, plan.KindDLQ:
+		case plan.KindSink, plan.KindDLQ, plan.KindAnnotations:
 			out.Sinks = append(out.Sinks, b)
 		}
 	}

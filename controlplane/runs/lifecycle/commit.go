@@ -8,14 +8,16 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/quality"
 )
 
 // Manifest is the payload of CmdCommit, the CommitRun of architecture.md.
 type Manifest struct {
-	Run     string          `json:"run"`
-	Epochs  []uint64        `json:"epochs"` // of every region, in order
-	Parts   []model.Part    `json:"parts"`  // of every sink and dead letter
-	Lineage json.RawMessage `json:"lineage,omitempty"`
+	Run     string           `json:"run"`
+	Epochs  []uint64         `json:"epochs"` // of every region, in order
+	Parts   []model.Part     `json:"parts"`  // of every sink and dead letter
+	Lineage json.RawMessage  `json:"lineage,omitempty"`
+	Quality []quality.Result `json:"quality,omitempty"`
 }
 
 // commit publishes a run's outputs. It is refused unless the manifest names exactly the
@@ -52,7 +54,7 @@ func (h Hooks) commit(tx *barn.Tx, m barn.Meta, p Manifest) (none, error) {
 		}
 		st.Outputs = append(st.Outputs, out)
 	}
-	st.Committed = st.Stamp(m.Time)
+	st.Committed, st.Quality = st.Stamp(m.Time), p.Quality
 	if err := h.publish(tx, spec, &st); err != nil {
 		return none{}, err
 	}

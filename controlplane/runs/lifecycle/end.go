@@ -4,6 +4,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/quality"
 )
 
 // Cancellation is the payload of CmdCancel.
@@ -37,11 +38,12 @@ func (h Hooks) cancel(tx *barn.Tx, m barn.Meta, p Cancellation) (none, error) {
 }
 
 // Failure is the payload of CmdFail: the leader found that a run cannot go on (its outputs
-// are not there).
+// are not there, or it breaks a blocking quality rule).
 type Failure struct {
-	Run    string `json:"run"`
-	Reason string `json:"reason"`
-	Hint   string `json:"hint,omitempty"`
+	Run     string           `json:"run"`
+	Reason  string           `json:"reason"`
+	Hint    string           `json:"hint,omitempty"`
+	Quality []quality.Result `json:"quality,omitempty"`
 }
 
 func (h Hooks) failRun(tx *barn.Tx, m barn.Meta, p Failure) (none, error) {
@@ -50,6 +52,7 @@ func (h Hooks) failRun(tx *barn.Tx, m barn.Meta, p Failure) (none, error) {
 	if err != nil || a.st.Final() {
 		return none{}, err
 	}
+	a.st.Quality = p.Quality
 	if err := a.end(model.RunFailed, p.Reason, p.Hint); err != nil {
 		return none{}, err
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/quality"
 )
 
 // Phases of a run.
@@ -62,8 +63,10 @@ type State struct {
 	Hint    string        `json:"hint,omitempty"`
 	Regions []RegionState `json:"regions"`
 	Outputs []Output      `json:"outputs,omitempty"` // after the commit
-	Program *Program      `json:"program,omitempty"` // as in the Spec
-	Held    bool          `json:"held,omitempty"`    // no further attempt of the program starts
+	// Quality has the results of the rules, from the commit on or from the failure that they caused.
+	Quality []quality.Result `json:"quality,omitempty"`
+	Program *Program         `json:"program,omitempty"` // as in the Spec
+	Held    bool             `json:"held,omitempty"`    // no further attempt of the program starts
 	// Last is, by source, what earlier runs had read when this one began.
 	Last    map[string]Position `json:"last,omitempty"`
 	Started time.Time           `json:"started,omitzero"`
@@ -204,6 +207,7 @@ type Count struct {
 	Bytes    int64            `json:"bytes,omitempty"`
 	Why      string           `json:"why,omitempty"`
 	WhyRows  int64            `json:"why_rows,omitempty"`
+	Measures []int64          `json:"measures,omitempty"` // by quality rule of the block; only in state version 2
 }
 
 // Part is one staged output, stored on a majority of the control nodes.

@@ -201,7 +201,7 @@ Examples: aggregate
 	if r.Diags.HasErrors() {
 		t.Fatal(r.Diags.Render())
 	}
-	got, err := engine.RunExamples(t.Context(), r.Plans[0], nil, dynamic.New(r.Plans[0]), r.Examples[0])
+	got, err := engine.RunExamples(t.Context(), r.Plans[0], nil, dynamic.New(r.Plans[0]), nil, r.Examples[0])
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -104,9 +104,8 @@ func (b *tableBuilder) needed(own map[string]bool) map[string]bool {
 		if !own[blk.Name] {
 			continue
 		}
-		names[blk.Contract], names[blk.Out] = true, true
-		for _, in := range blk.In {
-			names[in] = true
+		for _, name := range blk.Schemas() {
+			names[name] = true
 		}
 		if blk.Kind == plan.KindSink {
 			names[b.sinkSchema(blk)] = true
@@ -129,6 +128,9 @@ func (b *tableBuilder) block(blk *plan.Block) error {
 	if c := b.schemas[blk.Contract]; c != nil && slices.ContainsFunc(c.fields, func(f field) bool { return f.check != nil }) {
 		b.t.Checks[blk.Name] = engine.CheckerOf(c.check)
 	}
+	if err := b.measures(blk); err != nil {
+		return err
+	}
 	switch blk.Kind {
 	case plan.KindSource:
 		return b.source(blk)
@@ -150,6 +152,9 @@ func (b *tableBuilder) sink(blk *plan.Block) error {
 	s := b.schemas[name]
 	if s == nil {
 		return errs.E(errs.Invalid, "write sink", "no schema for its input")
+	}
+	if mask := s.mask(); mask != nil {
+		b.t.Masks[blk.Name] = mask
 	}
 	e := &engine.EncoderOf[Row]{Row: b.types[name], Put: s.jsonLine}
 	switch f := b.format(blk); {
@@ -209,6 +214,8 @@ func (b *tableBuilder) step(blk *plan.Block) error {
 		return b.rename(blk, in, out, from, to)
 	case plan.StepDistinct:
 		return b.distinct(blk, in, from, to)
+	case plan.StepLLM:
+		b.ask(blk, in, out, from, to)
 	case plan.StepJoin:
 		if st.Func == "" {
 			return b.join(blk, in, out, from, to)

@@ -32,7 +32,7 @@ Feature: later
     @step("aggregate", name="agg", from="f", key="origin", n="sum(delay)")
     Then six
 
-    @llm(model="m")
+    @step("limit", n=1)
     Then seven
 
     @discard("why")

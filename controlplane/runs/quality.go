@@ -1,0 +1,49 @@
+package runs
+
+import (
+	"context"
+	"time"
+
+	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/quality"
+)
+
+// judge returns the results of a run's quality rules. An error of kind Invalid says that the run must not be committed;
+// the results come with it.
+func (m *Manager) judge(ctx context.Context, r model.Reader, spec *model.Spec) ([]quality.Result, error) {
+	if !spec.Quality {
+		return nil, nil
+	}
+	p, err := m.plan(ctx, "judge quality", spec.BundleDigest)
+	if err != nil {
+		return nil, err
+	}
+	all, err := m.tables.AllSlices(r, spec.ID)
+	if err != nil {
+		return nil, err
+	}
+	counts := map[string][]quality.Count{}
+	for _, s := range all {
+		for block, c := range s.Counts {
+			counts[block] = append(counts[block], quality.Count{In: c.In, Out: c.Out, Measures: c.Measures})
+		}
+	}
+	results, err := quality.Judge(p, counts, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	return results, quality.Verdict(results)
+}
+
+// QualityOf returns results in the form of the API.
+func QualityOf(results []quality.Result) []*apiv1.QualityResult {
+	var out []*apiv1.QualityResult
+	for _, r := range results {
+		out = append(out, &apiv1.QualityResult{
+			Block: r.Block, Name: r.Name, Metric: r.Metric, Columns: r.Columns, Severity: r.Severity, Passed: r.Passed,
+			Value: r.Value, Unit: r.Unit, Operator: r.Operator, Limits: r.Limits, Rows: r.Rows, Place: r.Place,
+		})
+	}
+	return out
+}

@@ -1,0 +1,105 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+)
+
+// The metrics of quality rules. The first five are those of the Open Data Contract Standard 3.1.
+const (
+	MetricNull       = "nullValues"
+	MetricMissing    = "missingValues"
+	MetricInvalid    = "invalidValues"
+	MetricDuplicate  = "duplicateValues"
+	MetricRowCount   = "rowCount"
+	MetricRange      = "range"
+	MetricFreshness  = "freshness"
+	MetricReference  = "reference"
+	MetricExpression = "expression"
+)
+
+// The operators of quality rules, as that standard names them.
+const (
+	MustBe                 = "mustBe"
+	MustNotBe              = "mustNotBe"
+	MustBeGreaterThan      = "mustBeGreaterThan"
+	MustBeGreaterOrEqualTo = "mustBeGreaterOrEqualTo"
+	MustBeLessThan         = "mustBeLessThan"
+	MustBeLessOrEqualTo    = "mustBeLessOrEqualTo"
+	MustBeBetween          = "mustBeBetween"
+	MustNotBeBetween       = "mustNotBeBetween"
+)
+
+// The units of measured values.
+const (
+	UnitRows    = "rows"
+	UnitPercent = "percent"
+	UnitSeconds = "seconds"
+)
+
+// Operators lists the operators of quality rules.
+func Operators() []string {
+	return []string{MustBe, MustNotBe, MustBeGreaterThan, MustBeGreaterOrEqualTo, MustBeLessThan, MustBeLessOrEqualTo, MustBeBetween, MustNotBeBetween}
+}
+
+// Limits returns how many numbers an operator takes.
+func Limits(operator string) int {
+	if operator == MustBeBetween || operator == MustNotBeBetween {
+		return 2
+	}
+	return 1
+}
+
+// Quality is a rule about all rows that a block puts out.
+type Quality struct {
+	Name    string   `json:"name"` // unique in the block
+	Metric  string   `json:"metric"`
+	Columns []string `json:"columns,omitempty"`
+	// Holds is a condition. The rule counts the rows for which it is false or cannot be evaluated.
+	Holds string `json:"holds,omitempty"`
+	// Counter is the step that the compiler has added for a rule that must remember rows.
+	Counter string `json:"counter,omitempty"`
+
+	Operator string    `json:"operator"`
+	Limits   []float64 `json:"limits"`
+	Unit     string    `json:"unit"`
+	// Blocks is true if a run that breaks the rule publishes nothing.
+	Blocks bool `json:"blocks,omitempty"`
+	Pos    Pos  `json:"pos"`
+}
+
+// ReadsRows reports whether the engine measures the rule. The others follow from the counts of blocks.
+func (q Quality) ReadsRows() bool { return q.Holds != "" || q.Metric == MetricFreshness }
+
+// HasQuality reports whether the plan has a quality rule.
+func (p *Plan) HasQuality() bool {
+	return slices.ContainsFunc(p.Blocks, func(b Block) bool { return len(b.Quality) > 0 })
+}
+
+func (p *Plan) validateQuality(b *Block) error {
+	for _, q := range b.Quality {
+		switch {
+		case b.Out == "":
+			return fmt.Errorf("rule %q has no rows to judge", q.Name)
+		case !slices.Contains(Operators(), q.Operator) || len(q.Limits) != Limits(q.Operator):
+			return fmt.Errorf("rule %q has the operator %q with %d limits", q.Name, q.Operator, len(q.Limits))
+		case q.Counter != "" && p.Part == nil && p.Find(q.Counter) == nil:
+			return fmt.Errorf("rule %q names an unknown block %q", q.Name, q.Counter)
+		case q.Metric == MetricFreshness && !slices.ContainsFunc(p.Schemas[b.Out].Fields, func(f Field) bool {
+			return f.Type == "time" && slices.Equal(q.Columns, []string{f.Name})
+		}):
+			return fmt.Errorf("rule %q needs one column of times", q.Name)
+		}
+	}
+	return nil
+}
+
+func (f *form) quality(q *Quality) {
+	for _, s := range []*string{&q.Name, &q.Metric, &q.Holds, &q.Counter, &q.Operator, &q.Unit} {
+		f.str(s)
+	}
+	f.strs(&q.Columns)
+	formList(f, &q.Limits, (*form).float)
+	f.bool(&q.Blocks)
+	f.pos(&q.Pos)
+}

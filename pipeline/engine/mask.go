@@ -1,0 +1,38 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/pii"
+	"github.com/runink/runink/internal/plan"
+)
+
+// Masked returns the text that a sink writes for a value of a pii column. A slice has no key, so tokenize redacts.
+func Masked(how, value string) string { return pii.Mask(how, nil, value) }
+
+// bindMask finds out whether a sink masks.
+func (r *Run) bindMask(b *block) error {
+	fields := r.g.plan.Schemas[SinkSchema(r.g.plan, b.Block)].Fields
+	if !b.Mask && !r.job.Mask || !slices.ContainsFunc(fields, func(f plan.Field) bool { return f.PII != "" }) {
+		return nil
+	}
+	if err := plan.CheckMask(fields); err != nil {
+		return errs.E(errs.Invalid, "mask personal data", "%w", err).WithHint("%s", plan.MaskHint)
+	}
+	if r.masks[b.idx] = r.table.Masks[b.Name]; r.masks[b.idx] == nil {
+		return errNoStage(b)
+	}
+	return nil
+}
+
+// masked returns a sink's rows with masks. They are copies, because other readers of the stream get the same rows.
+func (w *worker) masked(b *block, rows Batch) Batch {
+	in := w.inst(b)
+	if in.out == nil {
+		in.out = w.r.table.Sinks[b.Name].Type().New()
+	}
+	inherit(in.out, rows)
+	w.r.masks[b.idx](in.out, rows)
+	return in.out
+}
