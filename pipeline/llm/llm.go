@@ -64,6 +64,8 @@ type Result struct {
 	Confidence *float64
 	Origin     string
 	Cached     bool
+	// InputTokens, OutputTokens and Cost are those of the answer and its repair when they were asked for, also if it is cached.
+	InputTokens, OutputTokens, Cost int64
 	// Err makes the row a dead letter. It is an *sdk.RowError, or wraps the error of Task.Check.
 	Err error
 }

@@ -151,6 +151,7 @@ func (c *client) do(ctx context.Context, r *request) (res response, err error) {
 		var done *completion
 		if done, err = c.read(resp); err == nil {
 			res.reply, res.usage = done.reply(c.task.Label), done.usageOr(r.most)
+			res.reply.Usage = res.usage
 			return res, nil
 		}
 	}

@@ -128,7 +128,9 @@ func (w *world) runIn(s *session, rows []llm.Row) (_ []llm.Result, _ llm.Usage, 
 	return results, st.Usage(), err
 }
 
-func (w *world) run(rows []llm.Row) ([]llm.Result, llm.Usage, error) { return w.runIn(w.session(), rows) }
+func (w *world) run(rows []llm.Row) ([]llm.Result, llm.Usage, error) {
+	return w.runIn(w.session(), rows)
+}
 
 // succeed runs the task and demands an answer for every row.
 func (w *world) succeed(rows []llm.Row) ([]llm.Result, llm.Usage) {

@@ -18,6 +18,7 @@ type reply struct {
 	Refused     bool     `json:"refused,omitempty"`
 	TooLong     bool     `json:"too_long,omitempty"`
 	Repaired    bool     `json:"repaired,omitempty"` // it is the second answer
+	Usage       usage    `json:"usage"`              // of both answers
 }
 
 // The rules that a dead letter can name.

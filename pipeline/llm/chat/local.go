@@ -54,15 +54,22 @@ func keyVariable(provider string) string {
 	return variable(provider, "KEY")
 }
 
-func (l *local) provider(_ context.Context, name string) (_ *llmhost.Provider, key string, err error) {
-	get := func(setting string) string { return l.getenv(variable(name, setting)) }
+func (l *local) provider(_ context.Context, name string) (*llmhost.Provider, string, error) {
+	return LocalProvider(l.getenv, name)
+}
+
+// LocalProvider returns a provider and its key as the variables of this machine give them.
+//
+// Errors: NotFound if they give no address.
+func LocalProvider(getenv func(string) string, name string) (_ *llmhost.Provider, key string, err error) {
+	get := func(setting string) string { return getenv(variable(name, setting)) }
 	bad := func(setting, want string) error {
 		return errs.E(errs.Invalid, "", "%s is %q, which is not %s", variable(name, setting), get(setting), want)
 	}
 	p := &llmhost.Provider{Name: name, URL: get("URL")}
 	key = get("KEY")
 	if name == openAI && p.URL == "" { // OpenAI's key goes only where OpenAI's clients would send it
-		p.URL, key = cmp.Or(l.getenv("OPENAI_BASE_URL"), "https://api.openai.com/v1"), cmp.Or(key, l.getenv(keyVariable(name)))
+		p.URL, key = cmp.Or(getenv("OPENAI_BASE_URL"), "https://api.openai.com/v1"), cmp.Or(key, getenv(keyVariable(name)))
 	}
 	if p.URL == "" {
 		return nil, "", errs.E(errs.NotFound, "", "provider %s has no address on this machine", name).

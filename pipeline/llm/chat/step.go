@@ -150,6 +150,9 @@ func (s *step) answer(ctx context.Context, key, record string, cached []byte, ke
 			res, _ = s.judge(r)
 		}
 	}
+	if r != nil && s.asker != nil {
+		res.InputTokens, res.OutputTokens, res.Cost = r.Usage.Input, r.Usage.Output, s.asker.price.Cost(r.Usage.Input, r.Usage.Output)
+	}
 	s.rows.Add(1)
 	if res.Cached = free; free {
 		s.cached.Add(1)
@@ -211,10 +214,11 @@ func (s *step) converse(ctx context.Context, record string, r *reply, keep func(
 	messages = append(messages, message{"assistant", r.Text}, message{
 		"user", "That answer was rejected. Answer again, with one JSON object that satisfies the schema. The reason was: " + llm.Quote(res.Err.Error()),
 	})
+	first := r.Usage
 	if r, err = s.asker.ask(ctx, messages); err != nil {
 		return nil, err
 	}
-	r.Repaired = true
+	r.Repaired, r.Usage = true, usage{first.Input + r.Usage.Input, first.Output + r.Usage.Output}
 	return r, keep(r)
 }
 

@@ -151,7 +151,7 @@ func TestLocalProviders(t *testing.T) {
 		{"bad price", "x", map[string]string{"RUNINK_LLM_X_URL": here, "RUNINK_LLM_X_PRICES": "m=1 USD"}, "", "", "RUNINK_LLM_X_PRICES"},
 		{"bad timeout", "x", map[string]string{"RUNINK_LLM_X_URL": here, "RUNINK_LLM_X_TIMEOUT": "soon"}, "", "", "RUNINK_LLM_X_TIMEOUT"},
 	} {
-		p, key, err := (&local{getenv: func(name string) string { return c.env[name] }}).provider(t.Context(), c.provider)
+		p, key, err := LocalProvider(func(name string) string { return c.env[name] }, c.provider)
 		if err != nil && (c.err == "" || !strings.Contains(err.Error(), c.err)) || err == nil && (p.URL != c.url || key != c.key) {
 			t.Errorf("%s: got %+v, key %q, %v", c.name, p, key, err)
 		}
