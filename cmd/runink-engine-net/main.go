@@ -1,6 +1,6 @@
-// Command runink-engine-net is runink-engine with edges between nodes and with every format of files. To
+// Command runink-engine-net is runink-engine with edges between nodes, every format of files and @llm steps. To
 // start it takes longer, so a node runs with it only slices that have such an edge, and plans that
-// have such a file.
+// have such a file or step.
 package main
 
 import (
@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/internal/firstrows"
 	"github.com/runink/runink/pipeline/edge/grpcedge"
 	"github.com/runink/runink/pipeline/engine/stock"
+	"github.com/runink/runink/pipeline/llm/chat"
 	"github.com/runink/runink/pipeline/runtime"
 )
 
@@ -21,5 +22,5 @@ func main() {
 		}
 		return
 	}
-	os.Exit(runtime.Main(runtime.Bundle{For: stock.New, Network: grpcedge.Network{}}))
+	os.Exit(runtime.Main(runtime.Bundle{For: stock.New, Network: grpcedge.Network{}, Models: chat.New}))
 }

@@ -38,6 +38,7 @@ import (
 	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/edge"
 	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/llm"
 )
 
 // Bundle is what a binary was built with.
@@ -51,6 +52,8 @@ type Bundle struct {
 	For   func(*plan.Plan) engine.Builder
 	// Network opens edges between nodes; nil where the plan can have none.
 	Network edge.Network
+	// Models serves @llm steps; nil where the plan can have none.
+	Models func(llm.Setup) llm.Session
 }
 
 // Exit statuses.
@@ -141,7 +144,7 @@ func (b Bundle) command(ctx context.Context, name string, args []string) error {
 		}
 		log := slog.New(slog.NewJSONHandler(os.Stderr, nil))
 		load := func(slice string) (*plan.Plan, engine.Builder, error) { return b.part(*planFile, slice) }
-		return Slice(ctx, Config{Load: load, Network: b.Network, Log: log}, slicechan.NewConn(f))
+		return Slice(ctx, Config{Load: load, Network: b.Network, Models: b.Models, Log: log}, slicechan.NewConn(f))
 	}
 	p, build, err := b.load(*planFile)
 	if err != nil {
@@ -173,13 +176,14 @@ func (b Bundle) command(ctx context.Context, name string, args []string) error {
 			return err
 		}
 		outside := &connect.Outside{Plan: p, Secrets: delivered.values, Log: os.Stderr}
+		models := b.localModels(delivered.values)
 		res, err := engine.RunLocal(ctx, p, *dir, params, build, engine.LocalOptions{
-			Outside: outside,
+			Outside: outside, Models: models,
 			Running: steps, Secrets: delivered.values, SecretFiles: delivered.files,
 			Workers: *workers, Inputs: inputs, Log: slog.New(slog.NewTextHandler(os.Stderr, nil)),
 			Note: engine.NoteTo(os.Stderr), Stdout: os.NewFile(uintptr(*stdout), "stdout"),
 		})
-		if err = errors.Join(err, outside.Close(), delivered.remove()); err != nil {
+		if err = errors.Join(err, models.Close(), outside.Close(), delivered.remove()); err != nil {
 			if stopped, ok := errors.AsType[*engine.QualityError](err); ok {
 				return errors.Join(err, json.NewEncoder(results).Encode(stopped.Result))
 			}
@@ -191,19 +195,19 @@ func (b Bundle) command(ctx context.Context, name string, args []string) error {
 		if err := json.NewDecoder(os.Stdin).Decode(&list); err != nil {
 			return errs.E(errs.Invalid, "read examples", "%w", err)
 		}
-		note, res := steps.Worker(), []engine.ExampleResult{}
+		note, res, models := steps.Worker(), []engine.ExampleResult{}, b.localModels(nil)
 		for n := 0; len(list) > 0; list = list[n:] {
 			if n = slices.IndexFunc(list, func(x engine.Example) bool { return x.Block != list[0].Block }); n < 0 {
 				n = len(list)
 			}
 			note.Enter(list[0].Block)
-			some, err := engine.RunExamples(ctx, p, params, build, nil, list[:n])
+			some, err := engine.RunExamples(ctx, p, params, build, models, list[:n])
 			if err != nil {
-				return errors.Join(err, json.NewEncoder(results).Encode(nil))
+				return errors.Join(err, models.Close(), json.NewEncoder(results).Encode(nil))
 			}
 			res = append(res, some...)
 		}
-		return json.NewEncoder(results).Encode(res)
+		return errors.Join(models.Close(), json.NewEncoder(results).Encode(res))
 	case "plan":
 		return json.NewEncoder(results).Encode(p)
 	}

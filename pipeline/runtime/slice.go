@@ -21,6 +21,7 @@ import (
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/pipeline/edge"
 	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/llm"
 	"github.com/runink/runink/pipeline/scratch"
 	"github.com/runink/runink/sdk"
 )
@@ -36,7 +37,8 @@ const connectTimeout = 2 * time.Minute
 type Config struct {
 	// Load returns the plan, or the part of it that holds the slice, and the plan's builder.
 	Load    func(slice string) (*plan.Plan, engine.Builder, error)
-	Network edge.Network // nil where this program opens no edge between nodes
+	Network edge.Network                // nil where this program opens no edge between nodes
+	Models  func(llm.Setup) llm.Session // nil where it asks no model
 	Log     *slog.Logger
 	// KeepLimits leaves GOMAXPROCS and the memory limit of the process alone, for tests
 	// that run several slices in one.
@@ -199,6 +201,12 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 	if err := s.offerTokens(ctx, env, refuse); err != nil {
 		return nil, err
 	}
+	models, err := s.models()
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, models.Close()) }()
+	env.Models = models
 	if err := s.connect(env, refuse); err != nil {
 		return nil, err
 	}

@@ -1,0 +1,65 @@
+package runtime
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/llm"
+	"github.com/runink/runink/sdk/connector"
+)
+
+// noModels is the session of a program that cannot ask a model, or of a slice that does not.
+type noModels struct{}
+
+// Open implements llm.Models.
+func (noModels) Open(context.Context, llm.Task) (llm.Step, error) {
+	return nil, errs.E(errs.Unimplemented, "ask a model", "this program cannot connect to language models").WithHint("upgrade the cluster's nodes to one version")
+}
+
+// Close implements llm.Session.
+func (noModels) Close() error { return nil }
+
+// localModels serves the @llm steps of a run on a laptop.
+func (b Bundle) localModels(secrets map[string]string) llm.Session {
+	if b.Models == nil {
+		return noModels{}
+	}
+	return b.Models(llm.Setup{Secrets: secrets, Note: func(block, text string) { fmt.Fprintf(os.Stderr, "%s: %s\n", block, text) }})
+}
+
+// models serves the @llm step of the slice, through the node.
+func (s *slice) models() (llm.Session, error) {
+	at := slices.IndexFunc(s.plan.Slices, func(sl plan.Slice) bool { return sl.Name == s.spec.Slice })
+	if s.cfg.Models == nil || s.spec.Egress == 0 || at < 0 ||
+		!slices.ContainsFunc(s.plan.Slices[at].Blocks, func(name string) bool { return s.plan.Find(name).Asks() }) {
+		return noModels{}, nil
+	}
+	dial, err := dialByCopy(s.spec.Egress)
+	if err != nil {
+		return nil, errs.E(errs.Internal, "connect to the node", "%w", err)
+	}
+	setup := llm.Setup{
+		Secrets: map[string]string{}, Dial: dial, TimeScale: s.spec.TimeScale,
+		Note: func(block, text string) { s.log.Info(text, "block", block) },
+	}
+	for path, value := range s.spec.Auth {
+		setup.Secrets[path] = string(value)
+	}
+	return s.cfg.Models(setup), nil
+}
+
+// dialByCopy leaves the descriptor itself to the slice's connectors.
+func dialByCopy(fd int) (func(context.Context, string, string) (net.Conn, error), error) {
+	own, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
+	if err != nil {
+		return nil, err
+	}
+	return connector.Through(own)
+}
