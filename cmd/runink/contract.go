@@ -15,10 +15,10 @@ import (
 func newContractCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "contract",
-		Short:   "Make contracts, which say what the rows of a file hold",
+		Short:   "Make and compare contracts, which say what the rows of a file hold",
 		Example: "  runink contract infer sales.csv",
 	}
-	c.AddCommand(newContractInferCmd())
+	c.AddCommand(newContractInferCmd(), newContractDiffCmd())
 	return c
 }
 

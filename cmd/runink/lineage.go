@@ -23,7 +23,8 @@ func newLineageCmd() *cobra.Command {
 		Short: "Show what was made of what",
 		Long: `Lineage shows the datasets and steps that a run or a dataset came from (--up), what became
 of it (--down), or both. Without an argument it lists the datasets. Runs are joined by
-the digest of the data: what one read is linked to whoever wrote exactly that. With a
+the digest of the data: what one read is linked to whoever wrote exactly that. Data in
+other systems, and the jobs of other tools, are joined by the dataset's name. With a
 dataset, --column follows one of its columns through steps and runs.
 
 With -o openlineage it prints the events of a run as OpenLineage 2-0-2 has them, one JSON
@@ -81,6 +82,7 @@ object a line: START, and COMPLETE, FAIL or ABORT once it has ended.`,
 		}),
 	}
 	addClientFlags(c)
+	c.AddCommand(newLineagePostCmd(), newLineageEndpointCmd())
 	addOutputFlag(c, formOpenLineage)
 	c.Flags().BoolVar(&up, "up", false, "only what it came from")
 	c.Flags().BoolVar(&down, "down", false, "only what became of it")
@@ -132,14 +134,14 @@ func newLineageTree(l *v1.LineageResponse, down bool) *lineageTree {
 	entered := map[string]bool{}
 	for _, n := range l.Nodes {
 		t.nodes[n.Id] = n
-		if n.Kind == "step" {
+		if n.Kind != "dataset" && n.Run != "" {
 			t.runs[n.Id] = []string{n.Run}
 		}
 	}
 	for _, e := range l.Edges {
 		// A dataset is known by its content: several runs may have made it, and its node may
 		// name one that read it.
-		if from := t.nodes[e.From]; from != nil && from.Kind == "step" && !slices.Contains(t.runs[e.To], from.Run) {
+		if from := t.nodes[e.From]; from != nil && from.Kind != "dataset" && from.Run != "" && !slices.Contains(t.runs[e.To], from.Run) {
 			t.runs[e.To] = append(t.runs[e.To], from.Run)
 		}
 		from, to := e.To, e.From
@@ -177,8 +179,8 @@ func (t *lineageTree) node(w io.Writer, id, first, rest string, rows int64, runs
 		return
 	}
 	line := first + n.Name
-	if n.Kind == "step" {
-		line += " (step)"
+	if n.Kind != "dataset" {
+		line += " (" + strings.Join(slices.DeleteFunc([]string{n.Kind, n.Tool, n.State}, func(s string) bool { return s == "" }), ", ") + ")"
 	}
 	if n.Column != "" {
 		line += ", column " + n.Column
@@ -189,7 +191,9 @@ func (t *lineageTree) node(w io.Writer, id, first, rest string, rows int64, runs
 	if rows < 0 {
 		rows = n.Rows
 	}
-	line += fmt.Sprintf("  %d rows", rows)
+	if rows > 0 || n.Kind != "job" && n.Run != "" { // other tools need not count rows
+		line += fmt.Sprintf("  %d rows", rows)
+	}
 	if n.Contract != "" {
 		line += ", " + n.Contract
 	}
@@ -204,6 +208,7 @@ func (t *lineageTree) node(w io.Writer, id, first, rest string, rows int64, runs
 	if len(runs) > 0 {
 		line += "  run " + strings.Join(runs, ", ")
 	}
+	line = string(harmless(nil, []byte(line), ""))
 	if t.seen[id] && len(t.next[id]) > 0 {
 		fmt.Fprintln(w, line+"  (as above)")
 		return
@@ -218,7 +223,7 @@ func (t *lineageTree) node(w io.Writer, id, first, rest string, rows int64, runs
 		to, by := e.From, t.runs[e.From]
 		if t.down {
 			to, by = e.To, t.runs[e.To]
-			if n.Kind == "step" {
+			if n.Kind != "dataset" {
 				by = t.runs[id]
 			}
 		}

@@ -1,13 +1,9 @@
 package apiserver
 
 import (
-	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -15,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/governance"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/services/openlineage"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
@@ -70,12 +67,29 @@ func (s *governanceService) ListDatasets(ctx context.Context, req *v1.ListDatase
 	return out, nil
 }
 
+// OpenLineage implements GovernanceService.
+func (s *governanceService) OpenLineage(ctx context.Context, req *v1.OpenLineageRequest) (*v1.OpenLineageResponse, error) {
+	v, err := s.h.View(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE)
+	if err != nil {
+		return nil, err
+	}
+	herd, err := s.p.runs.HerdOf(v, req.GetRun())
+	if err != nil {
+		return nil, err
+	}
+	if err := RequireHerd(ctx, herd, "run \""+req.GetRun()+"\""); err != nil {
+		return nil, err
+	}
+	events, err := openlineage.Events(ctx, v, s.p.runs, req.GetRun())
+	return &v1.OpenLineageResponse{Events: events}, err
+}
+
 // lineageOf makes the record of a run that is about to be committed: sources and sinks are
 // datasets, everything else a step.
 func lineageOf(o runs.Outcome) (json.RawMessage, error) {
 	rec := governance.Record{Run: o.Spec.ID, Herd: o.Spec.Herd, Name: o.Spec.Name, Code: o.Plan.CodeDigest, Time: o.Ended.UTC()}
 	at := map[string]int{}
-	for _, b := range o.Plan.Blocks {
+	for _, b := range governance.Blocks(o.Plan) {
 		c := o.Counts[b.Name]
 		n := governance.Node{Kind: governance.KindStep, Name: b.Name, Rows: c.Out, Rejected: c.Rejected}
 		schema := b.Out
@@ -98,7 +112,7 @@ func lineageOf(o runs.Outcome) (json.RawMessage, error) {
 			for _, s := range o.Spec.Sinks {
 				if s.Block == b.Name {
 					n.Kind, n.Name, n.Written = governance.KindDataset, s.URI, true
-					n.Rows, n.Digest = partsOf(o.Parts, b.Name)
+					n.Rows, n.Digest = openlineage.ContentOf(o.Parts, b.Name)
 				}
 			}
 			if schema == "" && len(b.In) > 0 {
@@ -169,29 +183,4 @@ func rejectedBy(edges []plan.Edge, e plan.Edge, rejected map[string]int64) int64
 		}
 	}
 	return n
-}
-
-// partsOf sums up the parts of a sink. The digest of one part is the dataset's; that of
-// several is the digest of their digests, in order.
-func partsOf(parts []model.Part, block string) (rows int64, digest string) {
-	var all []model.Part
-	for _, p := range parts {
-		if p.Block == block {
-			all = append(all, p)
-			rows += p.Rows
-		}
-	}
-	switch len(all) {
-	case 0:
-		return 0, ""
-	case 1:
-		return rows, all[0].Digest
-	}
-	slices.SortFunc(all, func(a, b model.Part) int { return cmp.Compare(a.Slice, b.Slice) })
-	var b strings.Builder
-	for _, p := range all {
-		b.WriteString(p.Digest + "\n")
-	}
-	sum := sha256.Sum256([]byte(b.String()))
-	return rows, "sha256:" + hex.EncodeToString(sum[:])
 }

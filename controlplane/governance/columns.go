@@ -82,12 +82,14 @@ func (w *walk) columnGraph() (*columnGraph, error) {
 			continue
 		case err != nil:
 			return nil, err
-		case len(p.Blocks) != len(rec.Nodes):
-			return nil, errs.E(errs.Corrupt, "read lineage", "run %s has %d blocks, and its lineage has %d", rec.Run, len(p.Blocks), len(rec.Nodes))
+		}
+		blocks := Blocks(p)
+		if len(blocks) != len(rec.Nodes) {
+			return nil, errs.E(errs.Corrupt, "read lineage", "run %s has %d blocks, and its lineage has %d", rec.Run, len(blocks), len(rec.Nodes))
 		}
 		ids := map[string]string{}
-		for i := range p.Blocks {
-			ids[p.Blocks[i].Name] = w.id(rec, &rec.Nodes[i])
+		for i, b := range blocks {
+			ids[b.Name] = w.id(rec, &rec.Nodes[i])
 		}
 		g.addPlan(p, ids)
 	}
@@ -96,6 +98,7 @@ func (w *walk) columnGraph() (*columnGraph, error) {
 			g.linkByName(e.From, e.To)
 		}
 	}
+	w.addJobs(g)
 	return g, nil
 }
 
@@ -107,8 +110,8 @@ func (g *columnGraph) addPlan(p *plan.Plan, ids map[string]string) {
 			inputs[e.To] = appendNew(inputs[e.To], ids[e.From])
 		}
 	}
-	for i := range p.Blocks {
-		b, id := &p.Blocks[i], ids[p.Blocks[i].Name]
+	for _, b := range Blocks(p) {
+		id := ids[b.Name]
 		schema, _ := p.SchemaOf(b)
 		for _, f := range schema.Fields {
 			g.names[id] = appendNew(g.names[id], f.Name)

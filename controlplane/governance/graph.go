@@ -48,13 +48,17 @@ func Walk(r Reader, q Query) (*apiv1.LineageResponse, error) {
 	if q.Depth == 0 {
 		q.Depth = defaultDepth
 	}
-	w := &walk{r: r, q: q, out: &apiv1.LineageResponse{}, nodes: map[string]bool{}, edges: map[[2]string]bool{}, seen: map[string]bool{}}
+	w := &walk{
+		r: r, q: q, out: &apiv1.LineageResponse{}, nodes: map[string]bool{}, edges: map[[2]string]bool{}, seen: map[visitKey]bool{},
+		records: map[string]*Record{}, jobs: map[string]*jobInGraph{}, merged: map[string]string{},
+	}
 	var err error
 	if q.Run != "" {
 		err = w.fromRun()
 	} else {
 		err = w.fromDataset()
 	}
+	w.joinSame()
 	if err == nil && columns {
 		err = w.columns()
 	}
@@ -67,8 +71,31 @@ type walk struct {
 	out   *apiv1.LineageResponse
 	nodes map[string]bool
 	edges map[[2]string]bool
-	seen  map[string]bool // run + node + direction
-	runs  []*Record       // that have a node in the answer
+	seen  map[visitKey]bool
+	runs  []*Record // that have a node in the answer
+
+	records map[string]*Record     // by run; nil: it has none
+	jobs    map[string]*jobInGraph // by key
+	same    [][2]string            // nodes that stand for one dataset: the written one, then the read one
+	merged  map[string]string      // nodes that gave way to others
+}
+
+// visitKey is a step of the walk: into a run, or across a dataset.
+type visitKey struct {
+	run, name, digest string
+	up, pipelines     bool
+}
+
+// record returns the record of a run, or nil if the run has none.
+func (w *walk) record(run string) (*Record, error) {
+	if rec, ok := w.records[run]; ok {
+		return rec, nil
+	}
+	rec, ok, err := Find(w.r, run)
+	if w.records[run] = nil; ok && err == nil {
+		w.records[run] = &rec
+	}
+	return w.records[run], err
 }
 
 func (w *walk) fromRun() error {
@@ -90,9 +117,9 @@ func (w *walk) fromRun() error {
 
 func (w *walk) fromDataset() error {
 	const op = "read lineage"
-	herd, _, _ := strings.Cut(w.q.Dataset, "/")
+	herd, uri, _ := strings.Cut(w.q.Dataset, "/")
 	missing := errs.E(errs.NotFound, op, "there is no dataset %q", w.q.Dataset).WithField("dataset").
-		WithHint("datasets are named <herd>/<uri>, as `runink lineage` without arguments lists them")
+		WithHint("datasets are named <herd>/<uri>, as `runink catalog search` lists them")
 	if !w.q.Visible(herd) {
 		return missing
 	}
@@ -111,58 +138,86 @@ func (w *walk) fromDataset() error {
 		}
 		run := key[strings.LastIndexByte(key, '/')+1:]
 		if u.Written && w.q.Up || !u.Written && w.q.Down {
-			err = w.visit(run, u.Digest, u.Written, 1)
+			err = w.visit(run, uri, u.Digest, u.Written, 1)
 			return err == nil
 		}
 		// The other end is not asked for, but the dataset itself is there.
 		err = w.only(run, u)
 		return err == nil
 	})
-	if err == nil && n == 0 {
+	if err != nil {
+		return err
+	}
+	if n == 0 && !w.hasUsers(w.q.Dataset) {
 		return missing
+	}
+	return w.fromName(n > 0)
+}
+
+func (w *walk) hasUsers(dataset string) (found bool) {
+	w.r.Range(UserPrefix+escaped(dataset)+"/", func(string, barn.Value) bool { found = true; return false })
+	return found
+}
+
+// fromName follows the root dataset by its name. own says whether pipelines have used that name.
+func (w *walk) fromName(own bool) (err error) {
+	var root string
+	if i := slices.IndexFunc(w.out.Nodes, func(n *apiv1.LineageNode) bool { return n.Kind == KindDataset && n.Name == w.q.Dataset }); i >= 0 {
+		root = w.out.Nodes[i].Id
+	} else {
+		root = w.named(w.q.Dataset, 0)
+	}
+	for _, up := range []bool{true, false} {
+		switch {
+		case err != nil || up && !w.q.Up || !up && !w.q.Down:
+		case own:
+			err = w.fromOwn(root, w.q.Dataset, up, 0)
+		default:
+			err = w.across(root, w.q.Dataset, up, 0, true)
+		}
 	}
 	return err
 }
 
 // only adds the dataset node of a use, without its run.
 func (w *walk) only(run string, u use) error {
-	rec, ok, err := Find(w.r, run)
-	if err != nil || !ok {
+	rec, err := w.record(run)
+	if rec == nil {
 		return err
 	}
 	keep := make([]bool, len(rec.Nodes))
 	for i, n := range rec.Nodes {
 		keep[i] = n.Kind == KindDataset && n.Written == u.Written && DatasetID(rec.Herd, n.Name) == w.q.Dataset
 	}
-	w.add(&rec, keep)
+	w.add(rec, keep)
 	if w.q.Down && u.Written || w.q.Up && !u.Written {
-		return w.onward(&rec, keep, 1)
+		return w.onward(rec, keep, 1)
 	}
 	return nil
 }
 
 // visit adds what of a run lies above (up) or below a dataset of it, and goes on from
-// there.
-func (w *walk) visit(run, digest string, up bool, depth int) error {
-	key := run + "/" + digest
-	if up {
-		key += "/up"
+// there. The dataset is known by its digest, or by its URI if it has none.
+func (w *walk) visit(run, uri, digest string, up bool, depth int) error {
+	key := visitKey{run: run, digest: digest, up: up}
+	if digest == "" {
+		key.name = uri
 	}
 	if w.seen[key] {
 		return nil
 	}
 	w.seen[key] = true
-	rec, ok, err := Find(w.r, run)
-	if err != nil || !ok || !w.q.Visible(rec.Herd) {
+	rec, err := w.record(run)
+	if rec == nil || !w.q.Visible(rec.Herd) {
 		return err
 	}
 	keep := make([]bool, len(rec.Nodes))
 	for i, n := range rec.Nodes {
-		keep[i] = n.Kind == KindDataset && n.Written == up && n.Digest == digest
+		keep[i] = n.Kind == KindDataset && n.Written == up && n.Digest == digest && (digest != "" || n.Name == uri)
 	}
 	rec.spread(keep, up)
-	w.add(&rec, keep)
-	return w.onward(&rec, keep, depth)
+	w.add(rec, keep)
+	return w.onward(rec, keep, depth)
 }
 
 // spread marks what leads to the marked nodes (up), or follows from them.
@@ -182,14 +237,20 @@ func (r *Record) spread(keep []bool, up bool) {
 }
 
 // onward follows the datasets among the kept nodes to the runs that wrote or read the same
-// content.
+// content, and to those that use the same name.
 func (w *walk) onward(rec *Record, keep []bool, depth int) error {
 	for i, n := range rec.Nodes {
-		if !keep[i] || n.Kind != KindDataset || n.Digest == "" {
+		if !keep[i] || n.Kind != KindDataset {
 			continue
 		}
 		up := !n.Written
 		if up && !w.q.Up || !up && !w.q.Down {
+			continue
+		}
+		if err := w.fromOwn(w.id(rec, &n), DatasetID(rec.Herd, n.Name), up, depth); err != nil {
+			return err
+		}
+		if n.Digest == "" {
 			continue
 		}
 		var runs []string
@@ -206,7 +267,7 @@ func (w *walk) onward(rec *Record, keep []bool, depth int) error {
 				w.out.Truncated = true
 				return nil
 			}
-			if err := w.visit(run, n.Digest, up, depth+1); err != nil {
+			if err := w.visit(run, n.Name, n.Digest, up, depth+1); err != nil {
 				return err
 			}
 			if err := w.join(rec, &n, run); err != nil {
@@ -219,8 +280,8 @@ func (w *walk) onward(rec *Record, keep []bool, depth int) error {
 
 // join adds an edge where the same content has another name in the other run.
 func (w *walk) join(rec *Record, n *Node, run string) error {
-	other, ok, err := Find(w.r, run)
-	if err != nil || !ok {
+	other, err := w.record(run)
+	if other == nil {
 		return err
 	}
 	for i := range other.Nodes {
@@ -228,7 +289,7 @@ func (w *walk) join(rec *Record, n *Node, run string) error {
 		if o.Kind != KindDataset || o.Digest != n.Digest || o.Written == n.Written {
 			continue
 		}
-		from, to := w.id(&other, o), w.id(rec, n)
+		from, to := w.id(other, o), w.id(rec, n)
 		if n.Written {
 			from, to = to, from
 		}
@@ -245,7 +306,7 @@ func (w *walk) id(r *Record, n *Node) string {
 		if n.Digest != "" {
 			id += "@" + n.Digest
 		}
-		return id
+		return w.kept(id)
 	}
 	return "step:" + r.Run + "/" + n.Name
 }

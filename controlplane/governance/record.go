@@ -10,10 +10,13 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 )
 
+// RecordPrefix is the table of Record, by run.
+const RecordPrefix = "/lineage/run/"
+
 const (
-	recordPrefix  = "/lineage/run/"
 	datasetPrefix = "/lineage/dataset/"
 	usePrefix     = "/lineage/use/"
 	dataPrefix    = "/lineage/data/"
@@ -41,6 +44,17 @@ type Record struct {
 	// Nodes are in the order of the plan; edges name them by index.
 	Nodes []Node `json:"nodes"`
 	Edges []Edge `json:"edges"`
+}
+
+// Blocks returns the blocks of a plan that are the nodes of its runs' records. Annotations are about datasets, and are not a
+// dataset themselves.
+func Blocks(p *plan.Plan) (blocks []*plan.Block) {
+	for i := range p.Blocks {
+		if p.Blocks[i].Kind != plan.KindAnnotations {
+			blocks = append(blocks, &p.Blocks[i])
+		}
+	}
+	return blocks
 }
 
 // Node is a dataset the run read or wrote, or one of its steps.
@@ -86,7 +100,7 @@ func Store(tx *barn.Tx, r Record) error {
 	if err := r.check(); err != nil {
 		return err
 	}
-	if err := put(tx, recordPrefix+r.Run, r); err != nil {
+	if err := put(tx, RecordPrefix+r.Run, r); err != nil {
 		return err
 	}
 	newest := newestFirst(r.Time)
@@ -114,7 +128,7 @@ func Forget(tx *barn.Tx, run string) error {
 	if err != nil || !ok {
 		return err
 	}
-	tx.Delete(recordPrefix + run)
+	tx.Delete(RecordPrefix + run)
 	newest := newestFirst(r.Time)
 	for _, n := range r.Nodes {
 		if n.Kind != KindDataset {
@@ -137,7 +151,7 @@ func Forget(tx *barn.Tx, run string) error {
 func Oldest(r Reader, before time.Time, limit int) ([]string, error) {
 	var out []string
 	var err error
-	r.Range(recordPrefix, func(key string, v barn.Value) bool {
+	r.Range(RecordPrefix, func(key string, v barn.Value) bool {
 		var rec struct {
 			Time time.Time `json:"time"`
 		}
@@ -148,7 +162,7 @@ func Oldest(r Reader, before time.Time, limit int) ([]string, error) {
 		if !rec.Time.Before(before) {
 			return false
 		}
-		out = append(out, strings.TrimPrefix(key, recordPrefix))
+		out = append(out, strings.TrimPrefix(key, RecordPrefix))
 		return len(out) < limit
 	})
 	return out, err
@@ -211,7 +225,7 @@ func put(tx *barn.Tx, key string, v any) error {
 // Find returns the record of a run; false if it has none (yet).
 func Find(r Reader, run string) (Record, bool, error) {
 	var rec Record
-	v, ok := r.Get(recordPrefix + run)
+	v, ok := r.Get(RecordPrefix + run)
 	if !ok {
 		return rec, false, nil
 	}

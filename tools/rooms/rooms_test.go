@@ -40,7 +40,7 @@ var matrix = []rule{
 	{"controlplane/schedules", []string{"api", "internal", "controlplane/barn", "controlplane/artifacts"}},
 	{"controlplane/service", []string{"api", "internal", "controlplane/barn", "controlplane/identity", "controlplane/secrets", "controlplane/runs"}},
 	{"controlplane/address", []string{"api", "internal", "controlplane/barn", "controlplane/identity", "controlplane/secrets", "controlplane/service"}},
-	{"controlplane/services", []string{"api", "internal", "controlplane/barn", "controlplane/identity", "controlplane/secrets", "controlplane/runs", "controlplane/service", "controlplane/address", "controlplane/scheduler", "controlplane/retention"}},
+	{"controlplane/services", []string{"api", "internal", "controlplane/barn", "controlplane/identity", "controlplane/secrets", "controlplane/runs", "controlplane/service", "controlplane/address", "controlplane/scheduler", "controlplane/retention", "controlplane/governance"}},
 	{"controlplane/runs/model", []string{"api", "internal", "controlplane/barn", "controlplane/scheduler"}},
 	{"controlplane/runs/admission", []string{"api", "internal", "controlplane/scheduler", "controlplane/artifacts", "controlplane/runs/model"}},
 	{"controlplane/runs/lifecycle", []string{"api", "internal", "controlplane/barn", "controlplane/scheduler", "controlplane/artifacts", "controlplane/runs/model", "controlplane/runs/admission"}},

@@ -229,7 +229,7 @@ func (*LineageRequest_Dataset) isLineageRequest_Root() {}
 type LineageNode struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Id             string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`                                                                                         // within this answer: what edges name
-	Kind           string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`                                                                                     // dataset step run
+	Kind           string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`                                                                                     // dataset, step, or job: the run of another tool
 	Name           string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`                                                                                     // of a dataset "<herd>/<uri>", else the block's
 	Run            string                 `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`                                                                                       // id of the run it is of
 	Rows           int64                  `protobuf:"varint,5,opt,name=rows,proto3" json:"rows,omitempty"`                                                                                    // that came of it
@@ -242,7 +242,9 @@ type LineageNode struct {
 	Column         string                 `protobuf:"bytes,12,opt,name=column,proto3" json:"column,omitempty"`                                                                                // if the request names a column: the column of this dataset or step
 	// The compiler could not read from the step's code which columns this one is made of. The way up ends here. The
 	// way down includes the column, because it may depend on any column that the step reads.
-	OriginUnknown bool `protobuf:"varint,13,opt,name=origin_unknown,json=originUnknown,proto3" json:"origin_unknown,omitempty"`
+	OriginUnknown bool   `protobuf:"varint,13,opt,name=origin_unknown,json=originUnknown,proto3" json:"origin_unknown,omitempty"`
+	Tool          string `protobuf:"bytes,14,opt,name=tool,proto3" json:"tool,omitempty"`   // of a job, such as AIRFLOW; may be empty
+	State         string `protobuf:"bytes,15,opt,name=state,proto3" json:"state,omitempty"` // of a job: running, succeeded, failed or cancelled; empty: only its definition is known
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -366,6 +368,20 @@ func (x *LineageNode) GetOriginUnknown() bool {
 		return x.OriginUnknown
 	}
 	return false
+}
+
+func (x *LineageNode) GetTool() string {
+	if x != nil {
+		return x.Tool
+	}
+	return ""
+}
+
+func (x *LineageNode) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
 }
 
 type LineageEdge struct {
@@ -633,7 +649,7 @@ const file_runink_v1_governance_proto_rawDesc = "" +
 	"\x05depth\x18\x04 \x01(\x05B\t\xbaH\x06\x1a\x04\x18\x14(\x00R\x05depth\x12\x16\n" +
 	"\x06column\x18\x05 \x01(\tR\x06column\x12!\n" +
 	"\flist_columns\x18\x06 \x01(\bR\vlistColumnsB\x06\n" +
-	"\x04root\"\xe0\x03\n" +
+	"\x04root\"\x8a\x04\n" +
 	"\vLineageNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
@@ -650,7 +666,9 @@ const file_runink_v1_governance_proto_rawDesc = "" +
 	" \x03(\v2$.runink.v1.LineageNode.RejectedEntryR\brejected\x12.\n" +
 	"\x04time\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x16\n" +
 	"\x06column\x18\f \x01(\tR\x06column\x12%\n" +
-	"\x0eorigin_unknown\x18\r \x01(\bR\roriginUnknown\x1a;\n" +
+	"\x0eorigin_unknown\x18\r \x01(\bR\roriginUnknown\x12\x12\n" +
+	"\x04tool\x18\x0e \x01(\tR\x04tool\x12\x14\n" +
+	"\x05state\x18\x0f \x01(\tR\x05state\x1a;\n" +
 	"\rRejectedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"E\n" +

@@ -79,6 +79,7 @@ func New(ctx context.Context, cc *grpc.ClientConn, l Limits, log *slog.Logger, m
 	g.all = http.NewServeMux()
 	g.all.HandleFunc("PUT "+UploadPath, g.upload)
 	g.all.HandleFunc("PUT "+RestorePath, g.restore)
+	g.all.HandleFunc("POST "+LineagePath, g.postLineage)
 	g.all.HandleFunc("GET /openapi.json", document)
 	g.all.HandleFunc("/", g.generated)
 	return g, nil

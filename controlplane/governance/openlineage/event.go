@@ -12,6 +12,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/quality"
 )
 
 // Run is what the events tell.
@@ -29,6 +30,7 @@ type Run struct {
 	Plan      *plan.Plan
 	Inputs    []Dataset // in the order of the plan
 	Outputs   []Dataset
+	Quality   []quality.Result
 }
 
 // Dataset is what a source read or a sink wrote.
@@ -128,7 +130,10 @@ type dataset struct {
 // name is the URI without "file://": catalogues take a name with a scheme apart, and would find a host in it.
 func (d *Dataset) name() string { return cmp.Or(d.Name, strings.TrimPrefix(d.URI, "file://")) }
 
-func (r *Run) namespace() string { return "runink://" + r.Cluster + "/" + r.Herd }
+// Namespace returns that of a herd's pipelines and files.
+func Namespace(cluster, herd string) string { return "runink://" + cluster + "/" + herd }
+
+func (r *Run) namespace() string { return Namespace(r.Cluster, r.Herd) }
 
 // runID is a UUID of version 7 (RFC 9562, section 5.7): the time is that of the submission,
 // and what else is random there is a digest of the run's id in its cluster.
@@ -160,6 +165,12 @@ func (r *Run) event(typ string, at time.Time, final bool) event {
 		if final && d.Stats != nil {
 			x.InputFacets = map[string]any{"inputStatistics": statsFacet(inputStats, *d.Stats)}
 		}
+		if q := r.qualityFacet(d.Block); final && q != nil {
+			if x.InputFacets == nil {
+				x.InputFacets = map[string]any{}
+			}
+			x.InputFacets["dataQualityAssertions"] = q
+		}
 		e.Inputs = append(e.Inputs, x)
 	}
 	for _, d := range r.Outputs {
@@ -169,6 +180,9 @@ func (r *Run) event(typ string, at time.Time, final bool) event {
 		}
 		if final && d.Stats != nil {
 			x.OutputFacets = map[string]any{"outputStatistics": statsFacet(outputStats, *d.Stats)}
+		}
+		if q := r.qualityFacet(d.Block); final && q != nil {
+			x.Facets["dataQualityAssertions"] = q
 		}
 		e.Outputs = append(e.Outputs, x)
 	}

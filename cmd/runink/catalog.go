@@ -1,0 +1,222 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/dataset"
+)
+
+func newCatalogCmd() *cobra.Command {
+	c := &cobra.Command{
+		Use: "catalog", Short: "Find datasets and say what they mean",
+		Long: `The catalog lists the datasets that runs have read or written, and those that other tools have reported.
+It knows their columns and schema versions. People add owners, descriptions, tags and glossary terms.
+A dataset is named HERD/URI.`,
+		Example: "  runink catalog search customer email",
+	}
+	addClientFlags(c)
+	c.AddCommand(newCatalogSearchCmd(), newCatalogGetCmd(), newCatalogSetCmd(), newCatalogQualityCmd(), newCatalogImportCmd(), newCatalogExportCmd(),
+		newCatalogDeleteCmd(), newCatalogTermCmd())
+	return c
+}
+
+func newCatalogSearchCmd() *cobra.Command {
+	req := &v1.SearchCatalogRequest{}
+	c := &cobra.Command{
+		Use: "search [WORD...]", Short: "Find datasets by names, columns, descriptions and tags", Args: cobra.ArbitraryArgs,
+		Long: `Search lists the datasets that contain every word, best match first. A part of a word is enough, in any case.
+Without words it lists all datasets of the herds that you may view.`,
+		Example: "  runink catalog search customer email\n  runink catalog search --pii --herd analytics",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			req.Query = strings.Join(args, " ")
+			found, err := v1.NewCatalogServiceClient(api).Search(c.Context(), req)
+			if err != nil {
+				return err
+			}
+			return emit(c, found, func(w io.Writer) {
+				row(w, "DATASET", "OWNER", "TAGS", "MATCHING COLUMNS", "DESCRIPTION")
+				for _, d := range found.GetDatasets() {
+					text, _, _ := strings.Cut(d.GetDescription(), "\n")
+					if d.GetDeprecated() != "" {
+						text = strings.TrimSpace("(deprecated) " + text)
+					}
+					row(w, d.GetName(), d.GetOwner(), commas(d.GetTags()), commas(d.GetMatchedColumns()), text)
+				}
+				if next := int(req.GetOffset()) + len(found.GetDatasets()); next < int(found.GetTotal()) {
+					fmt.Fprintf(w, "%d datasets match; --offset %d shows the next ones\n", found.GetTotal(), next)
+				}
+			})
+		}),
+	}
+	f := c.Flags()
+	f.StringVar(&req.Herd, "herd", "", "only datasets of this herd")
+	f.StringVar(&req.Tag, "tag", "", "only datasets that have this tag, or a column with it")
+	f.StringVar(&req.Term, "term", "", "only datasets that have this glossary term, or a column with it")
+	f.StringVar(&req.Owner, "owner", "", "only datasets of this owner")
+	f.BoolVar(&req.Pii, "pii", false, "only datasets with a column that is marked pii")
+	f.Int32Var(&req.Limit, "limit", 0, "how many datasets to show, at most 1000 (default 50)")
+	f.Int32Var(&req.Offset, "offset", 0, "how many matches to skip")
+	addOutputFlag(c)
+	return c
+}
+
+func commas(list []string) string { return strings.Join(list, ", ") }
+
+func newCatalogGetCmd() *cobra.Command {
+	req := &v1.GetCatalogRequest{}
+	c := &cobra.Command{
+		Use: "get HERD/URI", Short: "Show a dataset with its columns, versions, writers and readers", Args: exactArgs(1, "one dataset, HERD/URI"),
+		Example: "  runink catalog get analytics/file://out/orders.csv",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			req.Name = args[0]
+			d, err := v1.NewCatalogServiceClient(api).Get(c.Context(), req)
+			if err != nil {
+				return err
+			}
+			return emit(c, d, func(w io.Writer) { printDataset(w, d) })
+		}),
+	}
+	c.Flags().Int32Var(&req.Version, "version", 0, "show the columns of this schema version (default: the current one)")
+	addOutputFlag(c)
+	return c
+}
+
+func printDataset(w io.Writer, d *v1.CatalogDataset) {
+	row(w, "dataset", d.GetName())
+	for _, line := range [][2]string{
+		{"deprecated", d.GetDeprecated()},
+		{"owner", d.GetOwner()},
+		{"description", strings.Join(strings.Fields(d.GetDescription()), " ")},
+		{"tags", commas(d.GetTags())},
+		{"terms", commas(d.GetTerms())},
+		{"last seen", when(d.GetSeen())},
+	} {
+		if line[1] != "" {
+			row(w, line[0], line[1])
+		}
+	}
+	head := func(i int, titles ...any) {
+		if i == 0 {
+			fmt.Fprintln(w)
+			row(w, titles...)
+		}
+	}
+	for i, c := range d.GetColumns() {
+		head(i, "COLUMN", "TYPE", "PII", "TAGS", "TERMS", "DESCRIPTION")
+		typ := c.GetType()
+		if c.GetNullable() && typ != "" {
+			typ += ", nullable"
+		}
+		row(w, c.GetName(), typ, c.GetPii(), commas(c.GetTags()), commas(c.GetTerms()), strings.Join(strings.Fields(c.GetDescription()), " "))
+	}
+	for i, v := range d.GetVersions() {
+		head(i, "VERSION", "SINCE", "CHANGE", "CONTRACT", "REPORTED BY")
+		number := fmt.Sprint(v.GetVersion())
+		if v.GetVersion() == d.GetVersion() {
+			number += " (shown)"
+		}
+		row(w, number, when(v.GetTime()), v.GetVerdict(), v.GetContract(), v.GetOrigin())
+	}
+	for _, part := range []struct {
+		title string
+		users []*v1.CatalogUser
+	}{{"WRITTEN BY", d.GetWriters()}, {"READ BY", d.GetReaders()}} {
+		for i, u := range part.users {
+			head(i, part.title, "LAST RUN", "TIME")
+			row(w, u.GetKind()+" "+u.GetName(), u.GetRun(), when(u.GetTime()))
+		}
+	}
+	for i, t := range d.GetGlossary() {
+		head(i, "TERM", "DEFINITION")
+		row(w, t.GetName(), t.GetDefinition())
+	}
+}
+
+func newCatalogSetCmd() *cobra.Command {
+	edit := &v1.CatalogEdit{}
+	c := &cobra.Command{
+		Use: "set HERD/URI", Short: "Set the owner, description, tags, terms or deprecation of a dataset", Args: exactArgs(1, "one dataset, HERD/URI"),
+		Long: `Set changes what the flags name, and leaves the rest as it is. An empty text removes a value.
+With --column, the description, tags and terms are those of that column.`,
+		Example: `  runink catalog set analytics/file://out/orders.csv --owner sales-data --description "Paid orders" --tag gold
+  runink catalog set analytics/file://out/orders.csv --column total --term "net revenue"
+  runink catalog set analytics/file://out/orders.csv --deprecated "Use out/orders_v2.csv."`,
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			given := func(flag string) *string {
+				if f := c.Flags().Lookup(flag); f.Changed {
+					return new(f.Value.String())
+				}
+				return nil
+			}
+			edit.Description = given("description")
+			req := &v1.SetCatalogRequest{Name: args[0], Owner: given("owner"), Deprecated: given("deprecated"), Edits: []*v1.CatalogEdit{edit}}
+			switch whole := req.Owner != nil || req.Deprecated != nil; {
+			case whole && edit.Column != "":
+				return badUsage(c, "--owner and --deprecated apply to the whole dataset, so they cannot be given with --column")
+			case !whole && edit.Description == nil && len(edit.AddTags)+len(edit.RemoveTags)+len(edit.AddTerms)+len(edit.RemoveTerms) == 0:
+				return badUsage(c, "no flag says what to change")
+			}
+			d, err := v1.NewCatalogServiceClient(api).Set(c.Context(), req)
+			if err != nil {
+				return err
+			}
+			return emit(c, d, func(w io.Writer) { printDataset(w, d) })
+		}),
+	}
+	f := c.Flags()
+	f.String("owner", "", "the person or team to ask about the dataset")
+	f.String("description", "", "what the dataset or column holds")
+	f.String("deprecated", "", "why the dataset should not be used any more; pipelines that read it get this text as a warning")
+	f.StringVar(&edit.Column, "column", "", "describe the column `NAME`")
+	f.StringSliceVar(&edit.AddTags, "tag", nil, "tags to add")
+	f.StringSliceVar(&edit.RemoveTags, "remove-tag", nil, "tags to remove")
+	f.StringSliceVar(&edit.AddTerms, "term", nil, "glossary terms to add")
+	f.StringSliceVar(&edit.RemoveTerms, "remove-term", nil, "glossary terms to remove")
+	addOutputFlag(c)
+	return c
+}
+
+func newCatalogQualityCmd() *cobra.Command {
+	req := &v1.CatalogQualityRequest{}
+	c := &cobra.Command{
+		Use: "quality HERD/URI", Short: "Show the results of a dataset's quality rules, newest first", Args: exactArgs(1, "one dataset, HERD/URI"),
+		Example: "  runink catalog quality analytics/file://out/orders.csv",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			req.Name = args[0]
+			q, err := v1.NewCatalogServiceClient(api).Quality(c.Context(), req)
+			if err != nil {
+				return err
+			}
+			return emit(c, q, func(w io.Writer) {
+				row(w, "TIME", "CHECKED BY", "RUN", "RULE", "COLUMN", "RESULT", "MEASURED", "EXPECTED")
+				for _, r := range q.GetRuns() {
+					for _, a := range r.GetAssertions() {
+						row(w, when(r.GetBy().GetTime()), r.GetBy().GetName(), r.GetBy().GetRun(), a.GetRule(), a.GetColumn(), dataset.Result(a), a.GetActual(), a.GetExpected())
+					}
+				}
+			})
+		}),
+	}
+	c.Flags().Int32Var(&req.Limit, "limit", 0, "how many runs to show, at most 100 (default 20)")
+	addOutputFlag(c)
+	return c
+}
+
+func newCatalogDeleteCmd() *cobra.Command {
+	return &cobra.Command{
+		Use: "delete HERD/URI", Short: "Remove a dataset from the catalog", Args: exactArgs(1, "one dataset, HERD/URI"),
+		Long: `Delete removes a dataset's descriptions, versions, writers and readers from the catalog. It deletes no data and
+no run. The next run that uses the dataset adds it again.`,
+		Example: "  runink catalog delete analytics/file://out/orders.csv",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			_, err := v1.NewCatalogServiceClient(api).Delete(c.Context(), &v1.DeleteCatalogRequest{Name: args[0]})
+			return err
+		}),
+	}
+}

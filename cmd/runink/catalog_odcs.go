@@ -1,0 +1,102 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/dataset"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/odcs"
+)
+
+// readODCS reads the schema that FILE or FILE#SCHEMA names.
+func readODCS(arg string) (odcs.Dataset, error) {
+	file, schema, _ := strings.Cut(arg, "#")
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return odcs.Dataset{}, errs.E(errs.Invalid, "read contract", "%w", err).WithHint("name a file of the Open Data Contract Standard")
+	}
+	var d odcs.Dataset
+	all, err := odcs.Describe(data)
+	if err == nil {
+		d, err = odcs.Choose(all, schema)
+	}
+	if e, ok := errors.AsType[*errs.Error](err); ok {
+		return d, e.At(file)
+	}
+	return d, err
+}
+
+func newCatalogImportCmd() *cobra.Command {
+	var name string
+	c := &cobra.Command{
+		Use: "import FILE[#SCHEMA]", Short: "Describe a dataset by a file of the Open Data Contract Standard", Args: exactArgs(1, "one FILE"),
+		Long: `Import reads the columns, descriptions, owner, tags, terms and status of a contract in the Open Data Contract
+Standard 3.1 into the catalog. It adds the dataset if that is new. A contract with several schemas needs FILE#SCHEMA.
+A file that "runink catalog export" wrote names its dataset; other files need --dataset.`,
+		Example: "  runink catalog import contracts/orders.odcs.yaml --dataset analytics/s3://lake/orders",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			d, err := readODCS(args[0])
+			if err != nil {
+				return err
+			}
+			if d.Name = cmp.Or(name, d.Name); d.Name == "" {
+				return errs.E(errs.Invalid, c.CommandPath(), "the contract does not name its dataset").WithField("--dataset").WithHint("add --dataset HERD/URI")
+			}
+			a := d.About
+			res, err := v1.NewCatalogServiceClient(api).Import(c.Context(), &v1.ImportCatalogRequest{Contract: filepath.Base(args[0]), Dataset: &v1.CatalogDataset{
+				Name: d.Name, Owner: a.Owner, Description: a.Description, Tags: a.Tags, Terms: a.Terms, Deprecated: a.Deprecated,
+				Columns: dataset.Columns(d.Fields, a.Columns),
+			}})
+			if err != nil {
+				return err
+			}
+			return emit(c, res, func(w io.Writer) {
+				row(w, fmt.Sprintf("%s is imported, at schema version %d", res.GetDataset().GetName(), res.GetDataset().GetVersion()))
+				if len(res.GetImpact().GetChanges()) > 0 {
+					printImpact(w, res.GetImpact())
+				}
+			})
+		}),
+	}
+	c.Flags().StringVar(&name, "dataset", "", "the dataset, `HERD/URI`")
+	addOutputFlag(c)
+	return c
+}
+
+func newCatalogExportCmd() *cobra.Command {
+	req := &v1.GetCatalogRequest{}
+	c := &cobra.Command{
+		Use: "export HERD/URI", Short: "Print a dataset as a contract of the Open Data Contract Standard 3.1", Args: exactArgs(1, "one dataset, HERD/URI"),
+		Example: "  runink catalog export analytics/s3://lake/orders | tee orders.odcs.yaml",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			req.Name = args[0]
+			d, err := v1.NewCatalogServiceClient(api).Get(c.Context(), req)
+			if err != nil {
+				return err
+			}
+			out := odcs.Dataset{Schema: path.Base(d.GetName()), Name: d.GetName(), About: plan.About{
+				Owner: d.GetOwner(), Deprecated: d.GetDeprecated(), Meaning: plan.Meaning{Description: d.GetDescription(), Tags: d.GetTags(), Terms: d.GetTerms()},
+			}}
+			out.Fields, out.About.Columns = dataset.Fields(d.GetColumns())
+			text, err := odcs.Export(out, int(d.GetVersion()), dataset.OwnType)
+			if err == nil {
+				_, err = c.OutOrStdout().Write(text)
+			}
+			return err
+		}),
+	}
+	c.Flags().Int32Var(&req.Version, "version", 0, "export the columns of this schema version (default: the current one)")
+	return c
+}

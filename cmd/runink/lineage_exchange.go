@@ -1,0 +1,118 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+)
+
+func newLineageEndpointCmd() *cobra.Command {
+	req := &v1.SetLineageEndpointRequest{}
+	c := &cobra.Command{
+		Use: "endpoint HERD", Short: "Show or set the OpenLineage endpoint that gets the events of a herd's runs", Args: exactArgs(1, "one HERD"),
+		Long: `Without flags, the command shows the endpoint and the state of the delivery. With --to it replaces all settings.
+The herd's allow-list must have the endpoint. While the endpoint is away, runs go on and their events are sent later.`,
+		Example: `  runink herd egress allow analytics marquez.example.com:5000
+  runink lineage endpoint analytics --to http://marquez.example.com:5000
+  runink lineage endpoint analytics --to none`,
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			files, err := flagFiles(c, "ca")
+			if err != nil {
+				return err
+			}
+			req.Herd, req.Ca = args[0], files["ca"]
+			client, more := v1.NewOpenLineageServiceClient(api), req.Ca != "" || req.Secret != "" || req.History
+			var e *v1.LineageEndpoint
+			switch {
+			case req.Url == "" && !more && !c.Flags().Changed("to"):
+				e, err = client.GetEndpoint(c.Context(), &v1.GetLineageEndpointRequest{Herd: req.Herd})
+			case req.Url == "":
+				return errs.E(errs.Invalid, c.CommandPath(), "the endpoint is missing").WithField("--to").WithHint("give all settings together with --to URL")
+			case req.Url == "none" && !more:
+				req.Url = ""
+				fallthrough
+			default:
+				e, err = client.SetEndpoint(c.Context(), req)
+			}
+			if err != nil {
+				return err
+			}
+			return emit(c, e, func(w io.Writer) { printLineageEndpoint(w, e) })
+		}),
+	}
+	f := c.Flags()
+	f.StringVar(&req.Url, "to", "", "`URL` of the endpoint, with /api/v1/lineage as the default path; none: stop sending")
+	f.StringVar(&req.Secret, "secret", "", "`PATH` of the herd's secret that is sent as bearer token")
+	f.String("ca", "", "PEM `FILE` with the root that signed the endpoint's certificate (default: the public roots)")
+	f.BoolVar(&req.History, "history", false, "also send the runs that the cluster has recorded before")
+	addOutputFlag(c)
+	return c
+}
+
+func printLineageEndpoint(w io.Writer, e *v1.LineageEndpoint) {
+	row(w, "events are sent to", cmp.Or(e.GetUrl(), "none"))
+	if e.GetUrl() == "" {
+		return
+	}
+	for _, line := range [][2]string{
+		{"token in secret", e.GetSecret()},
+		{"events delivered", fmt.Sprint(e.GetDelivered())},
+		{"last delivery", when(e.GetLastDelivery())},
+		{"events dropped", fmt.Sprint(e.GetDropped())},
+		{"last loss", e.GetDroppedWhy()},
+		{"last attempt failed", e.GetProblem()},
+		{"next step", e.GetHint()},
+	} {
+		if line[1] != "" {
+			row(w, line[0], line[1])
+		}
+	}
+}
+
+func newLineagePostCmd() *cobra.Command {
+	var herd string
+	c := &cobra.Command{
+		Use: "post FILE", Short: "Add the OpenLineage events in a file to the lineage and the catalog", Args: exactArgs(1, "one FILE, or - for standard input"),
+		Long: `Post reads events as OpenLineage's file transport writes them, one JSON object after the other. It stops at the
+first event that is refused. Posting a file again does no harm.`,
+		Example: "  runink lineage post events.jsonl --herd analytics",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			in := c.InOrStdin()
+			if args[0] != "-" {
+				f, err := os.Open(args[0])
+				if err != nil {
+					return errs.E(errs.Invalid, c.CommandPath(), "%w", err).WithHint("name a file with OpenLineage events")
+				}
+				defer f.Close()
+				in = f
+			}
+			for events, n := json.NewDecoder(in), 0; ; n++ {
+				var event json.RawMessage
+				err := events.Decode(&event)
+				if errors.Is(err, io.EOF) {
+					_, err = fmt.Fprintf(c.OutOrStdout(), "%s posted\n", plural(n, "event"))
+					return err
+				}
+				if err != nil {
+					err = errs.E(errs.Invalid, "", "it is not JSON: %w", err).WithHint("correct the file, and post it again")
+				} else {
+					_, err = v1.NewOpenLineageServiceClient(api).Post(c.Context(), &v1.PostLineageRequest{Herd: herd, Event: event})
+				}
+				if err != nil {
+					return errs.Wrap(fmt.Sprintf("post event %d of %s", n+1, args[0]), err)
+				}
+			}
+		}),
+	}
+	c.Flags().StringVar(&herd, "herd", "", "herd that the events belong to (default: that of the API key)")
+	return c
+}

@@ -1,0 +1,138 @@
+package governance
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/runink/runink/controlplane/barn"
+)
+
+// JobRunPrefix is the table of JobRun.
+const JobRunPrefix = "/lineage/job/"
+
+// States of a JobRun. It has none if only the job's definition is known.
+const (
+	JobRunning   = "running"
+	JobSucceeded = "succeeded"
+	JobFailed    = "failed"
+	JobCancelled = "cancelled"
+)
+
+// JobRun is what the events of another tool have said about one run of a job.
+type JobRun struct {
+	Herd    string       `json:"herd"`
+	Job     string       `json:"job"` // "<namespace>/<name>"
+	ID      string       `json:"id,omitempty"`
+	Tool    string       `json:"tool,omitempty"`
+	State   string       `json:"state,omitempty"`
+	Time    time.Time    `json:"time"` // of the newest event
+	Inputs  []JobDataset `json:"inputs,omitempty"`
+	Outputs []JobDataset `json:"outputs,omitempty"`
+}
+
+// JobDataset is a dataset that a job read or wrote.
+type JobDataset struct {
+	URI     string    `json:"uri"`
+	Time    time.Time `json:"time"` // of the newest event that named it
+	Rows    int64     `json:"rows,omitempty"`
+	Columns []string  `json:"columns,omitempty"`
+	// Of an output: From has the input columns that each column is made of, and Using those that decide about its rows.
+	From  map[string][]JobColumn `json:"from,omitempty"`
+	Using []JobColumn            `json:"using,omitempty"`
+}
+
+// JobColumn is a column of a job's input.
+type JobColumn struct {
+	URI  string `json:"uri"`
+	Name string `json:"name"`
+}
+
+// StoreJobRun adds what one event says to its run. The result does not depend on the order of a run's events.
+func StoreJobRun(tx *barn.Tx, event JobRun) error {
+	key := JobRunPrefix + Hash(event.Herd, event.Job, event.ID)
+	run, ok, err := get[JobRun](tx, key)
+	if err != nil {
+		return err
+	}
+	if !ok || event.ID == "" && !event.Time.Before(run.Time) { // a definition is whole
+		run = JobRun{Herd: event.Herd, Job: event.Job, ID: event.ID}
+	} else if event.ID == "" {
+		return nil
+	}
+	run.merge(&event)
+	if err := put(tx, key, run); err != nil {
+		return err
+	}
+	u := User{Kind: KindJob, Name: run.Job, Run: run.ID, Time: run.Time, Done: run.State == JobSucceeded, RunKey: key}
+	for _, d := range run.Outputs {
+		if err := PutUser(tx, DatasetID(run.Herd, d.URI), true, u); err != nil {
+			return err
+		}
+	}
+	for _, d := range run.Inputs {
+		u.Columns = run.reads(d.URI)
+		if err := PutUser(tx, DatasetID(run.Herd, d.URI), false, u); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *JobRun) merge(e *JobRun) {
+	// Spark may report a failure after COMPLETE, so the worst end counts.
+	states := []string{"", JobRunning, JobSucceeded, JobCancelled, JobFailed}
+	if slices.Index(states, e.State) > slices.Index(states, r.State) {
+		r.State = e.State
+	}
+	if e.Time.After(r.Time) {
+		r.Time = e.Time
+	}
+	r.Tool = cmp.Or(r.Tool, e.Tool)
+	r.Inputs, r.Outputs = mergeDatasets(r.Inputs, e.Inputs), mergeDatasets(r.Outputs, e.Outputs)
+}
+
+// mergeDatasets keeps the list sorted by URI. Of two reports on a dataset, the older one only fills gaps.
+func mergeDatasets(list, more []JobDataset) []JobDataset {
+	for _, d := range more {
+		i, found := slices.BinarySearchFunc(list, d.URI, func(d JobDataset, uri string) int { return strings.Compare(d.URI, uri) })
+		if !found {
+			list = slices.Insert(list, i, d)
+			continue
+		}
+		older := list[i]
+		if d.Time.Before(older.Time) {
+			d, older = older, d
+		}
+		d.Rows = cmp.Or(d.Rows, older.Rows)
+		if len(d.Columns) == 0 {
+			d.Columns = older.Columns
+		}
+		if len(d.From) == 0 {
+			d.From, d.Using = older.From, older.Using
+		}
+		list[i] = d
+	}
+	return list
+}
+
+// reads returns the columns that the run reads of an input, or nil if that is unknown.
+func (r *JobRun) reads(uri string) (names []string) {
+	for _, out := range r.Outputs {
+		if len(out.From) == 0 {
+			return nil
+		}
+		columns := slices.Clone(out.Using)
+		for _, from := range out.From {
+			columns = append(columns, from...)
+		}
+		for _, c := range columns {
+			if c.URI == uri {
+				names = append(names, c.Name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

@@ -1,0 +1,198 @@
+package catalog
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/governance"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/dataset"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/spell"
+)
+
+const (
+	cmdLearn  = "catalog.learn"
+	cmdSet    = "catalog.set"
+	cmdImport = "catalog.import"
+	cmdDelete = "catalog.delete"
+	cmdTerm   = "catalog.term"
+	cmdExpire = "catalog.expire"
+
+	opSet    = "describe dataset"
+	opImport = "import contract"
+	opDelete = "delete dataset"
+	opTerm   = "define term"
+)
+
+// since is the state version that has the catalog.
+const since = 2
+
+type none struct{}
+
+func register(reg *barn.Registry) {
+	reg.Handle(cmdLearn, 1, service.Handler(learn), barn.Since(since), barn.Unaudited())
+	reg.Handle(cmdSet, 1, service.Handler(set), barn.Since(since))
+	reg.Handle(cmdImport, 1, service.Handler(importContract), barn.Since(since))
+	reg.Handle(cmdDelete, 1, service.Handler(deleteDataset), barn.Since(since))
+	reg.Handle(cmdTerm, 1, service.Handler(setTerm), barn.Since(since))
+	reg.Handle(cmdExpire, 1, service.Handler(expire), barn.Since(since), barn.Unaudited())
+}
+
+// change is the payload of cmdSet. What is nil stays as it is.
+type change struct {
+	Name       string  `json:"name"`
+	Owner      *string `json:"owner,omitempty"`
+	Deprecated *string `json:"deprecated,omitempty"`
+	Edits      []edit  `json:"edits,omitempty"`
+}
+
+type edit struct {
+	Column      string   `json:"column,omitempty"`
+	Description *string  `json:"description,omitempty"`
+	AddTags     []string `json:"add_tags,omitempty"`
+	RemoveTags  []string `json:"remove_tags,omitempty"`
+	AddTerms    []string `json:"add_terms,omitempty"`
+	RemoveTerms []string `json:"remove_terms,omitempty"`
+}
+
+func (d *edit) apply(m plan.Meaning) plan.Meaning {
+	return plan.Meaning{
+		Description: or(d.Description, m.Description),
+		Tags:        edited(m.Tags, d.AddTags, d.RemoveTags), Terms: edited(m.Terms, d.AddTerms, d.RemoveTerms),
+	}
+}
+
+func or(text *string, otherwise string) string {
+	if text == nil {
+		return otherwise
+	}
+	return strings.TrimSpace(*text)
+}
+
+func set(tx *barn.Tx, _ barn.Meta, c change) (none, error) {
+	tx.Audit(map[string]string{"dataset": c.Name})
+	e, err := mustFind(tx, opSet, c.Name)
+	if err != nil {
+		return none{}, err
+	}
+	// Only the change is checked: a contract or another tool may have declared what a person could not write.
+	written := plan.About{Owner: or(c.Owner, ""), Deprecated: or(c.Deprecated, "")}
+	e.About.Owner, e.About.Deprecated = or(c.Owner, e.About.Owner), or(c.Deprecated, e.About.Deprecated)
+	for _, d := range c.Edits {
+		if d.Column == "" {
+			e.About.Meaning, written.Meaning = d.apply(e.About.Meaning), d.apply(written.Meaning)
+			continue
+		}
+		if err := e.hasColumn(d.Column); err != nil {
+			return none{}, err
+		}
+		setColumn(&e.About, d.Column, d.apply(e.About.Columns[d.Column]))
+		setColumn(&written, d.Column, d.apply(written.Columns[d.Column]))
+	}
+	if err := checkAbout(opSet, written); err != nil {
+		return none{}, err
+	}
+	return none{}, e.curate(tx, opSet)
+}
+
+func (e *entry) hasColumn(name string) error {
+	var names []string
+	for _, f := range e.Current.Fields {
+		names = append(names, f.Name)
+	}
+	if slices.Contains(names, name) {
+		return nil
+	}
+	err := errs.E(errs.NotFound, opSet, "dataset %q has no column %q", e.name(), name).WithField("column")
+	if near := spell.Nearest(name, names); near != "" {
+		return err.WithHint("did you mean %q?", near)
+	}
+	return err.WithHint("`runink catalog get` shows its columns")
+}
+
+// curate stores an entry that a person has changed.
+func (e *entry) curate(tx *barn.Tx, op string) error {
+	data, err := json.Marshal(e.About)
+	if err != nil {
+		return errs.E(errs.Internal, op, "%w", err)
+	}
+	if len(data) > maxEntry {
+		return errs.E(errs.Exhausted, op, "the descriptions, tags and terms of the dataset would have %d bytes, and the limit is %d", len(data), maxEntry).
+			WithHint("shorten some of them")
+	}
+	e.Curated = true
+	return entries.Put(tx, e.key(), *e)
+}
+
+// importContract applies all that a contract says, also over edits. Its columns become a version only if they differ from
+// the current ones by more than their descriptions.
+func importContract(tx *barn.Tx, m barn.Meta, r Report) (none, error) {
+	tx.Audit(map[string]string{"dataset": governance.DatasetID(r.Herd, r.URI), "contract": r.Contract})
+	if err := NeedHerd(tx, opImport, r.Herd); err != nil {
+		return none{}, err
+	}
+	if err := checkAbout(opImport, r.About); err != nil {
+		return none{}, err
+	}
+	e, err := open(tx, r.Herd, r.URI, m.Time)
+	if err != nil {
+		return none{}, err
+	}
+	r.Time, r.Reporter, r.Written = m.Time, "import by "+m.Principal, true
+	if len(r.Fields) > 0 && dataset.Worst(dataset.Diff(e.Current.Fields, r.Fields)) > dataset.Wording {
+		if err := e.addVersion(tx, &r, false); err != nil {
+			return none{}, err
+		}
+	}
+	e.About, e.Imported = applyChanges(applyChanges(e.About, e.Imported, r.About), plan.About{}, r.About), r.About
+	return none{}, e.curate(tx, opImport)
+}
+
+// NeedHerd fails in a handler if a herd does not exist.
+func NeedHerd(tx *barn.Tx, op, herd string) error {
+	if identity.HerdExists(tx, herd) {
+		return nil
+	}
+	return errs.E(errs.NotFound, op, "there is no herd %q", herd).WithField("herd").WithHint("`runink herd list` shows the herds")
+}
+
+func deleteDataset(tx *barn.Tx, _ barn.Meta, name string) (none, error) {
+	tx.Audit(map[string]string{"dataset": name})
+	e, err := mustFind(tx, opDelete, name)
+	if err == nil {
+		remove(tx, e.key())
+	}
+	return none{}, err
+}
+
+// remove deletes an entry and what belongs to it.
+func remove(tx *barn.Tx, key string) {
+	entries.Delete(tx, key)
+	for _, table := range []string{string(versions), string(checks), governance.UserPrefix} {
+		tx.Range(table+key+"/", func(key string, _ barn.Value) bool { tx.Delete(key); return true })
+	}
+}
+
+func setTerm(tx *barn.Tx, _ barn.Meta, t term) (none, error) {
+	tx.Audit(map[string]string{"herd": t.Herd, "term": t.Name})
+	for _, err := range []error{NeedHerd(tx, opTerm, t.Herd), checkLabels(opTerm, "name", t.Name), checkText(opTerm, "definition", t.Definition)} {
+		if err != nil {
+			return none{}, err
+		}
+	}
+	key := t.Herd + "/" + t.Name
+	if t.Definition != "" {
+		return none{}, terms.Put(tx, key, t)
+	}
+	if _, ok := tx.Get(string(terms) + key); !ok {
+		return none{}, errs.E(errs.NotFound, opTerm, "the glossary of herd %s has no term %q", t.Herd, t.Name).WithField("name").
+			WithHint("`runink catalog term list` shows the terms")
+	}
+	terms.Delete(tx, key)
+	return none{}, nil
+}

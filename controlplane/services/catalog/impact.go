@@ -1,0 +1,158 @@
+package catalog
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/governance"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/dataset"
+	"github.com/runink/runink/internal/plan"
+)
+
+// Check implements CatalogService.
+func (s *Server) Check(ctx context.Context, req *v1.CheckCatalogRequest) (*v1.CheckCatalogResponse, error) {
+	v, err := s.Fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	impacts, err := impactsOf(v, req)
+	return &v1.CheckCatalogResponse{Impacts: impacts}, err
+}
+
+// Warnings says what a run that was just submitted will break, and which of its sources are deprecated.
+func (s *Server) Warnings(ctx context.Context, run *v1.Run) ([]string, error) {
+	p, err := s.runs.Plan(ctx, run.GetBundleDigest())
+	if err != nil {
+		return nil, err
+	}
+	v, err := s.host.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return nil, err
+	}
+	// Catching up takes a Raft entry. A pipeline that is submitted again unchanged does not wait for one.
+	last, _, err := pipelines.Get(v, pipelineKey(run.GetHerd(), p.Name))
+	if err == nil && last.Bundle != run.GetBundleDigest() {
+		v, err = s.Fresh(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	impacts, err := impactsOf(v, dataset.CheckRequest(run.GetHerd(), p, run.GetParams()))
+	return dataset.Warnings(impacts), err
+}
+
+func impactsOf(r service.Reader, req *v1.CheckCatalogRequest) (impacts []*v1.CatalogImpact, err error) {
+	last, _, err := pipelines.Get(r, pipelineKey(req.GetHerd(), req.GetPipeline()))
+	if err != nil {
+		return nil, err
+	}
+	for _, port := range req.GetPorts() {
+		e, ok, err := find(r, governance.DatasetID(req.GetHerd(), port.GetUri()))
+		if uri := last.datasets(port.GetWritten())[port.GetTemplate()]; err == nil && !ok && uri != "" {
+			e, ok, err = find(r, governance.DatasetID(req.GetHerd(), uri))
+		}
+		if err != nil {
+			return nil, err
+		}
+		if !ok {
+			continue
+		}
+		im, err := e.impactOf(r, req.GetPipeline(), port)
+		if err != nil {
+			return nil, err
+		}
+		im.Block, im.Written, im.Dataset, im.Deprecated = port.GetBlock(), port.GetWritten(), e.name(), e.About.Deprecated
+		impacts = append(impacts, im)
+	}
+	return impacts, nil
+}
+
+func (e *entry) impactOf(r service.Reader, pipeline string, port *v1.CatalogPort) (*v1.CatalogImpact, error) {
+	fields, _ := dataset.Fields(port.GetColumns())
+	before, _ := dataset.Fields(port.GetBefore())
+	switch {
+	case port.GetWritten() && len(before) > 0:
+		return e.writing(r, pipeline, before, fields)
+	case port.GetWritten() && len(e.Current.Fields) > 0:
+		return e.writing(r, pipeline, e.Current.Fields, fields)
+	case !port.GetWritten() && e.Written:
+		return dataset.Impact(e.unreadable(fields)), nil
+	}
+	return dataset.Impact(nil), nil
+}
+
+// unreadable lists the columns that a source expects and the dataset lacks. Types and rules are left out: a source converts
+// values, and rejects the rows that break its rules, as its author meant it to.
+func (e *entry) unreadable(expected []plan.Field) (changes []dataset.Change) {
+	for _, f := range expected {
+		if !f.Optional && !slices.ContainsFunc(e.Current.Fields, func(has plan.Field) bool { return strings.EqualFold(has.Name, f.Name) }) {
+			changes = append(changes, dataset.Change{Column: f.Name, Verdict: dataset.Breaking, Text: "column " + f.Name + " is missing"})
+		}
+	}
+	return changes
+}
+
+// writing compares two lists of the dataset's columns and finds the readers, apart from the writer, that break.
+func (e *entry) writing(r service.Reader, writer string, before, after []plan.Field) (*v1.CatalogImpact, error) {
+	changes := dataset.Diff(before, after)
+	im := dataset.Impact(changes)
+	im.Written, im.Dataset = true, e.name()
+	broken := breaking(changes)
+	if len(broken) == 0 {
+		return im, nil
+	}
+	readers, err := governance.Users(r, e.name(), false)
+	if err != nil {
+		return nil, err
+	}
+	for _, u := range readers {
+		columns, breaks := breaksAt(&u, broken, after)
+		if !breaks || len(im.Broken) == maxUsers {
+			continue
+		}
+		if u.Kind == governance.KindPipeline {
+			last, _, err := pipelines.Get(r, pipelineKey(e.Herd, u.Name))
+			if err != nil {
+				return nil, err
+			}
+			if u.Name == writer || last.Read[u.Template] == "" { // the pipeline has lost that source since
+				continue
+			}
+		}
+		user := userOf(&u)
+		user.Columns = columns
+		im.Broken = append(im.Broken, user)
+	}
+	return im, nil
+}
+
+// breaking lists the columns with a breaking change.
+func breaking(changes []dataset.Change) (columns []string) {
+	for _, c := range changes {
+		if c.Verdict == dataset.Breaking && !slices.Contains(columns, c.Column) {
+			columns = append(columns, c.Column)
+		}
+	}
+	return columns
+}
+
+// breaksAt returns those of the broken columns that a reader reads. A pipeline whose contract accepts the new column does
+// not break. A reader whose columns are unknown may break.
+func breaksAt(u *governance.User, broken []string, after []plan.Field) (columns []string, breaks bool) {
+	read := u.Columns
+	if len(u.Fields) > 0 {
+		read = breaking(dataset.Diff(u.Fields, after))
+	} else if len(read) == 0 {
+		return nil, true
+	}
+	for _, name := range broken {
+		if slices.ContainsFunc(read, func(r string) bool { return strings.EqualFold(r, name) }) {
+			columns = append(columns, name)
+		}
+	}
+	return columns, len(columns) > 0
+}

@@ -1,0 +1,118 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/governance"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/dataset"
+	"github.com/runink/runink/internal/errs"
+)
+
+const (
+	opQuality   = "read quality results"
+	defaultRuns = 20
+	// How many pipelines are looked at, and how many runs of each for every result that is asked for.
+	maxPipelines  = 10
+	runsPerResult = 5
+)
+
+// Quality implements CatalogService.
+func (s *Server) Quality(ctx context.Context, req *v1.CatalogQualityRequest) (*v1.CatalogQualityResponse, error) {
+	v, err := s.stateFor(ctx, opQuality, req.GetName())
+	if err != nil {
+		return nil, err
+	}
+	e, err := mustFind(v, opQuality, req.GetName())
+	if err != nil {
+		return nil, err
+	}
+	limit := cmp.Or(int(req.GetLimit()), defaultRuns)
+	var found []*v1.CatalogQualityRun
+	err = checks.Each(v, e.key()+"/", func(c check) bool {
+		found = append(found, qualityRun(&v1.CatalogUser{Kind: governance.KindJob, Name: c.Job, Run: c.Run, Time: timestamppb.New(c.Time)}, c.Assertions))
+		return len(found) < limit
+	})
+	if err != nil {
+		return nil, err
+	}
+	own, err := s.ownResults(ctx, v, &e, limit)
+	found = append(found, own...)
+	slices.SortStableFunc(found, func(a, b *v1.CatalogQualityRun) int { return b.By.Time.AsTime().Compare(a.By.Time.AsTime()) })
+	return &v1.CatalogQualityResponse{Runs: found[:min(limit, len(found))]}, err
+}
+
+// ownResults reads the results of the pipelines that use a dataset from their newest runs. A run that a rule has stopped has
+// no lineage, so its results are nowhere else.
+func (s *Server) ownResults(ctx context.Context, v barn.View, e *entry, limit int) (found []*v1.CatalogQualityRun, err error) {
+	seen := map[string]bool{}
+	for _, written := range []bool{true, false} {
+		users, err := governance.Users(v, e.name(), written)
+		if err != nil {
+			return nil, err
+		}
+		for _, u := range users {
+			if u.Kind != governance.KindPipeline || seen[u.Name] || len(seen) == maxPipelines {
+				continue
+			}
+			seen[u.Name] = true
+			list, err := s.runs.List(ctx, v, &v1.ListRunsRequest{Search: u.Name, Limit: int32(runsPerResult * limit)}, e.Herd)
+			if err != nil {
+				return nil, err
+			}
+			for _, run := range list.GetRuns() {
+				if run.GetName() != u.Name || len(run.GetQuality()) == 0 {
+					continue
+				}
+				assertions, err := s.assertionsOf(ctx, v, run.GetId(), &u, written)
+				if err != nil && !errors.Is(err, errs.NotFound) { // the list may be ahead of the view
+					return nil, err
+				}
+				if len(assertions) > 0 {
+					found = append(found, qualityRun(&v1.CatalogUser{Kind: u.Kind, Name: u.Name, Run: run.GetId(), Time: cmp.Or(run.GetEnded(), run.GetSubmitted())}, assertions))
+				}
+			}
+		}
+	}
+	return found, nil
+}
+
+// assertionsOf returns a run's results for the dataset of a user. A URI with parameters also counts with other values, so
+// that the daily files of one sink have one history.
+func (s *Server) assertionsOf(ctx context.Context, v barn.View, run string, u *governance.User, written bool) ([]dataset.Assertion, error) {
+	a, err := s.runs.Account(ctx, v, run)
+	if err != nil {
+		return nil, err
+	}
+	ports := a.Spec.Sinks
+	if !written {
+		ports = slices.Clone(a.Spec.Connected)
+		for _, in := range a.Spec.Inputs {
+			ports = append(ports, model.Sink{Block: in.Block, URI: in.URI})
+		}
+	}
+	for _, port := range ports {
+		if b := a.Plan.Find(port.Block); b != nil && (port.URI == u.URI || b.URI == u.Template && strings.Contains(b.URI, "${")) {
+			return dataset.Assertions(a.Plan, port.Block, a.State.Quality), nil
+		}
+	}
+	return nil, nil
+}
+
+func qualityRun(by *v1.CatalogUser, assertions []dataset.Assertion) *v1.CatalogQualityRun {
+	out := &v1.CatalogQualityRun{By: by}
+	for _, a := range assertions {
+		out.Assertions = append(out.Assertions, &v1.CatalogAssertion{
+			Rule: a.Rule, Column: a.Column, Passed: a.Passed, Blocking: a.Blocking, Expected: a.Expected, Actual: a.Actual,
+		})
+	}
+	return out
+}

@@ -1,0 +1,201 @@
+package openlineage
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/governance"
+	ol "github.com/runink/runink/controlplane/governance/openlineage"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/catalog"
+	"github.com/runink/runink/internal/dataset"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+)
+
+// posting is the payload of cmdPost: what one event says, in Runink's terms.
+type posting struct {
+	Herd    string             `json:"herd"`
+	Run     *governance.JobRun `json:"run,omitempty"`
+	Reports []catalog.Report   `json:"reports,omitempty"`
+	Checks  []checked          `json:"checks,omitempty"`
+
+	own string // the namespace in which the herd's files are sent to other tools
+}
+
+type checked struct {
+	URI        string              `json:"uri"`
+	Assertions []dataset.Assertion `json:"assertions"`
+}
+
+// Post implements OpenLineageService.
+func (s *server) Post(ctx context.Context, req *v1.PostLineageRequest) (*v1.PostLineageResponse, error) {
+	herd := req.GetHerd()
+	if herds := service.CallerOf(ctx).Listed(""); herd == "" && len(herds) == 1 {
+		herd = herds[0]
+	}
+	if herd == "" {
+		return nil, errs.E(errs.Invalid, opPost, "the event belongs to no herd").WithField("herd").WithHint("use an API key of a herd, or add ?herd=NAME to the URL")
+	}
+	e, err := parse(req.GetEvent())
+	if err != nil {
+		return nil, err
+	}
+	v, err := s.host.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return nil, err
+	}
+	cluster, _, err := identity.ReadCluster(v)
+	if err != nil {
+		return nil, err
+	}
+	p := &posting{Herd: herd, own: ol.Namespace(cluster.Name, herd)}
+	if e.Job != nil && e.Job.Namespace == p.own { // the cluster's own event, which a proxy has sent back
+		return &v1.PostLineageResponse{}, nil
+	}
+	if err := p.read(e, time.Now()); err != nil {
+		return nil, err
+	}
+	return &v1.PostLineageResponse{}, s.host.Propose(ctx, cmdPost, p, "", nil)
+}
+
+func post(tx *barn.Tx, _ barn.Meta, p posting) (none, error) {
+	err := catalog.NeedHerd(tx, opPost, p.Herd)
+	if err == nil && p.Run != nil {
+		err = governance.StoreJobRun(tx, *p.Run)
+	}
+	for _, r := range p.Reports {
+		err = cmp.Or(err, catalog.Observe(tx, r))
+	}
+	for _, c := range p.Checks {
+		err = cmp.Or(err, catalog.Checked(tx, p.Run, c.URI, c.Assertions))
+	}
+	return none{}, err
+}
+
+func (p *posting) uri(n named) string {
+	if n.Namespace == p.own {
+		return "file://" + n.Name
+	}
+	return dataset.URI(n.Namespace, n.Name)
+}
+
+func (p *posting) read(e *event, now time.Time) error {
+	at, err := e.time(now)
+	if err != nil {
+		return err
+	}
+	if e.Job == nil {
+		p.Reports = []catalog.Report{p.report(e.Dataset, "a dataset event", at, true)}
+		return nil
+	}
+	run := &governance.JobRun{Herd: p.Herd, Job: e.Job.Namespace + "/" + e.Job.Name, Tool: e.Job.Facets.JobType.Integration, Time: at}
+	if p.Run = run; e.Run != nil {
+		run.ID, run.State, run.Tool = e.Run.RunID, states[e.EventType], cmp.Or(run.Tool, e.Run.Facets.Engine.Name)
+	}
+	for i := range e.Inputs {
+		run.Inputs = append(run.Inputs, p.add(&e.Inputs[i], false))
+	}
+	for i := range e.Outputs {
+		d := p.add(&e.Outputs[i], true)
+		p.addColumnLineage(&d, &e.Outputs[i].Facets)
+		run.Outputs = append(run.Outputs, d)
+	}
+	return nil
+}
+
+// add takes a dataset of the run into the posting.
+func (p *posting) add(d *eventDataset, written bool) governance.JobDataset {
+	r := p.report(d, governance.KindJob+" "+p.Run.Job, p.Run.Time, written)
+	p.Reports = append(p.Reports, r)
+	out := governance.JobDataset{URI: r.URI, Time: r.Time}
+	for _, f := range r.Fields {
+		out.Columns = append(out.Columns, f.Name)
+	}
+	var assertions []dataset.Assertion
+	for _, f := range []*facets{&d.InputFacets, &d.OutputFacets, &d.Facets} {
+		out.Rows = cmp.Or(out.Rows, f.InputStatistics.RowCount, f.OutputStatistics.RowCount, f.DataQualityMetrics.RowCount)
+		for _, a := range f.DataQualityAssertions.Assertions {
+			x := dataset.Assertion{
+				Rule: cmp.Or(a.Name, a.Assertion), Metric: a.Assertion, Column: a.Column, Passed: a.Success, Blocking: !strings.HasPrefix(strings.ToLower(a.Severity), "warn"),
+				Expected: string(a.Expected), Actual: string(a.Actual),
+			}
+			if !slices.Contains(assertions, x) { // dbt sends them in two groups
+				assertions = append(assertions, x)
+			}
+		}
+	}
+	if len(assertions) > 0 {
+		p.Checks = append(p.Checks, checked{r.URI, assertions})
+	}
+	return out
+}
+
+func (p *posting) report(d *eventDataset, reporter string, at time.Time, written bool) catalog.Report {
+	r := catalog.Report{Herd: p.Herd, URI: p.uri(d.named), Time: at, Reporter: reporter, Written: written, Fields: flatten("", d.Facets.Schema.Fields)}
+	r.About.Description = d.Facets.Documentation.Description
+	if owners := d.Facets.Ownership.Owners; len(owners) > 0 {
+		r.About.Owner = owners[0].Name
+	}
+	for _, t := range d.Facets.Tags.Tags {
+		tag := t.Key
+		if t.Value != "" && t.Value != "true" {
+			tag += "=" + string(t.Value)
+		}
+		i := slices.IndexFunc(r.Fields, func(f plan.Field) bool { return f.Name == t.Field })
+		switch {
+		case t.Field == "":
+			r.About.Tags = append(r.About.Tags, tag)
+		case i >= 0 && strings.EqualFold(t.Key, "pii") && t.Value != "false":
+			r.Fields[i].PII = cmp.Or(strings.TrimPrefix(tag[len(t.Key):], "="), "personal")
+		default:
+			if r.About.Columns == nil {
+				r.About.Columns = map[string]plan.Meaning{}
+			}
+			r.About.Columns[t.Field] = plan.Meaning{Tags: append(r.About.Columns[t.Field].Tags, tag)}
+		}
+	}
+	return r
+}
+
+// flatten names the fields of a struct like address.city. OpenLineage does not say whether a value may be missing.
+func flatten(prefix string, fields []schemaField) (out []plan.Field) {
+	for _, f := range fields {
+		if f.Name == "" || len(prefix)+len(f.Name) > dataset.MaxURI {
+			continue
+		}
+		out = append(out, plan.Field{Name: prefix + f.Name, Type: f.Type, Doc: f.Description, Nullable: true})
+		out = append(out, flatten(prefix+f.Name+".", f.Fields)...)
+	}
+	return out
+}
+
+func (p *posting) addColumnLineage(d *governance.JobDataset, f *facets) {
+	using := map[governance.JobColumn]bool{}
+	for _, in := range f.ColumnLineage.Dataset {
+		using[governance.JobColumn{URI: p.uri(in.named), Name: in.Field}] = true
+	}
+	d.From = map[string][]governance.JobColumn{}
+	for name, origin := range f.ColumnLineage.Fields {
+		d.From[name] = []governance.JobColumn{}
+		for _, in := range origin.InputFields {
+			c := governance.JobColumn{URI: p.uri(in.named), Name: in.Field}
+			direct := func(t struct{ Type string }) bool { return t.Type != "INDIRECT" }
+			if len(in.Transformations) == 0 || slices.ContainsFunc(in.Transformations, direct) {
+				d.From[name] = append(d.From[name], c)
+			} else {
+				using[c] = true
+			}
+		}
+	}
+	d.Using = slices.SortedFunc(maps.Keys(using), func(a, b governance.JobColumn) int {
+		return cmp.Or(cmp.Compare(a.URI, b.URI), cmp.Compare(a.Name, b.Name))
+	})
+}

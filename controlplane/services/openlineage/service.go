@@ -1,0 +1,97 @@
+// Package openlineage exchanges OpenLineage events with other tools.
+//
+// An event that is posted becomes one Raft entry, which adds it to the lineage and the catalog of a herd. Events may be
+// repeated and may arrive in any order.
+//
+// The events of a herd's own runs are sent to the herd's endpoint. There is no queue: the endpoint's record in Barn, below
+// /openlineage/endpoint/, has the log index up to which the runs have been delivered, and the leader sends the runs that
+// changed later. So no run waits for the endpoint, and neither an outage nor a change of leader loses an event as long as
+// the cluster keeps the run. An event may arrive twice.
+package openlineage
+
+import (
+	"context"
+	"sync"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+)
+
+const (
+	cmdPost = "openlineage.post"
+	cmdSet  = "openlineage.set"
+	cmdSent = "openlineage.sent"
+)
+
+type none struct{}
+
+// Service defines OpenLineageService.
+func Service() service.Definition {
+	admins := service.Rule{Allow: service.AtLeast(service.Admin), Herd: service.InRequest}
+	return service.Definition{
+		Desc: &v1.OpenLineageService_ServiceDesc,
+		REST: v1.RegisterOpenLineageServiceHandler,
+		Rules: map[string]service.Rule{
+			v1.OpenLineageService_Post_FullMethodName:        {Allow: service.AtLeast(service.Runner), Herd: service.InRequest},
+			v1.OpenLineageService_SetEndpoint_FullMethodName: admins,
+			v1.OpenLineageService_GetEndpoint_FullMethodName: admins,
+		},
+		New: func(h *service.Host, r *runs.Manager) any { return &server{host: h, runs: r} },
+		Commands: func(reg *barn.Registry) {
+			reg.Handle(cmdPost, 1, service.Handler(post), barn.Since(2), barn.Unaudited())
+			reg.Handle(cmdSet, 1, service.Handler(set), barn.Since(2))
+			reg.Handle(cmdSent, 1, service.Handler(advance), barn.Since(2), barn.Unaudited())
+		},
+		HerdInUse: func(tx *barn.Tx, herd string) string {
+			if _, ok := tx.Get(string(endpoints) + herd); ok {
+				return "it has an OpenLineage endpoint (`runink lineage endpoint " + herd + " --to none`)"
+			}
+			return ""
+		},
+	}
+}
+
+// server answers OpenLineageService and, on the leader, sends the events of runs.
+type server struct {
+	v1.UnimplementedOpenLineageServiceServer
+	host *service.Host
+	runs *runs.Manager
+
+	problems sync.Map // the error of the last attempt, by the log index at which the endpoint was set
+}
+
+// SetEndpoint implements OpenLineageService.
+func (s *server) SetEndpoint(ctx context.Context, req *v1.SetLineageEndpointRequest) (*v1.LineageEndpoint, error) {
+	c := setting{endpoint: endpoint{Herd: req.GetHerd(), URL: req.GetUrl(), Secret: req.GetSecret(), CA: req.GetCa()}, History: req.GetHistory()}
+	if c != (setting{endpoint: endpoint{Herd: c.Herd}}) {
+		if err := c.normalize(); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.host.Propose(ctx, cmdSet, c, req.GetRequestId(), nil); err != nil {
+		return nil, err
+	}
+	return s.GetEndpoint(ctx, &v1.GetLineageEndpointRequest{Herd: req.GetHerd()})
+}
+
+// GetEndpoint implements OpenLineageService.
+func (s *server) GetEndpoint(ctx context.Context, req *v1.GetLineageEndpointRequest) (*v1.LineageEndpoint, error) {
+	v, err := s.host.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	e, _, err := endpoints.Get(v, req.GetHerd())
+	out := &v1.LineageEndpoint{Herd: req.GetHerd(), Url: e.URL, Secret: e.Secret, Delivered: e.Delivered, Dropped: e.Dropped, DroppedWhy: e.DroppedWhy}
+	if !e.LastDelivery.IsZero() {
+		out.LastDelivery = timestamppb.New(e.LastDelivery)
+	}
+	if p, ok := s.problems.Load(e.Set); ok {
+		out.Problem, out.Hint = p.(error).Error(), errs.HintOf(p.(error))
+	}
+	return out, err
+}

@@ -1,0 +1,3 @@
+OpenLineageService/Post: [runner, admin, operator]
+OpenLineageService/SetEndpoint: [admin, operator]
+OpenLineageService/GetEndpoint: [admin, operator]

@@ -1,0 +1,113 @@
+package dataset
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/plan"
+)
+
+// Columns converts fields for the API. A description in meanings replaces that of the field.
+func Columns(fields []plan.Field, meanings map[string]plan.Meaning) (out []*v1.CatalogColumn) {
+	for _, f := range fields {
+		m := meanings[f.Name]
+		c := &v1.CatalogColumn{
+			Name: f.Name, Type: f.Type, Nullable: f.Nullable, Optional: f.Optional, Layout: f.Layout, Epoch: f.Epoch, DefaultValue: f.Default,
+			Pii: f.PII, Mask: f.Mask, Description: cmp.Or(m.Description, f.Doc), Tags: m.Tags, Terms: m.Terms,
+		}
+		for _, r := range f.Rules {
+			c.Rules = append(c.Rules, &v1.CatalogRule{Name: r.Name, Args: r.Args})
+		}
+		out = append(out, c)
+	}
+	return out
+}
+
+// Fields is the inverse of Columns.
+func Fields(columns []*v1.CatalogColumn) (fields []plan.Field, meanings map[string]plan.Meaning) {
+	meanings = map[string]plan.Meaning{}
+	for _, c := range columns {
+		f := plan.Field{
+			Name: c.GetName(), Type: c.GetType(), Nullable: c.GetNullable(), Optional: c.GetOptional(), Layout: c.GetLayout(), Epoch: c.GetEpoch(),
+			Default: c.DefaultValue, PII: c.GetPii(), Mask: c.GetMask(), Doc: c.GetDescription(),
+		}
+		for _, r := range c.GetRules() {
+			f.Rules = append(f.Rules, plan.Rule{Name: r.GetName(), Args: r.GetArgs()})
+		}
+		fields = append(fields, f)
+		meanings[f.Name] = plan.Meaning{Description: f.Doc, Tags: c.GetTags(), Terms: c.GetTerms()}
+	}
+	return fields, meanings
+}
+
+// Impact returns the changes with their verdict, for the API.
+func Impact(changes []Change) *v1.CatalogImpact {
+	out := &v1.CatalogImpact{Verdict: Worst(changes).String()}
+	for _, c := range changes {
+		out.Changes = append(out.Changes, &v1.CatalogChange{Column: c.Column, Verdict: c.Verdict.String(), Text: c.Text})
+	}
+	return out
+}
+
+// CheckRequest asks the catalog what a run of a plan would change.
+func CheckRequest(herd string, p *plan.Plan, params map[string]string) *v1.CheckCatalogRequest {
+	req := &v1.CheckCatalogRequest{Herd: herd, Pipeline: p.Name}
+	for _, port := range Ports(p, params) {
+		req.Ports = append(req.Ports, &v1.CatalogPort{
+			Block: port.Block.Name, Uri: port.URI, Template: port.Block.URI, Written: port.Written, Columns: Columns(port.Schema.Fields, nil),
+		})
+	}
+	return req
+}
+
+// Warnings describes the breaking changes and the deprecated sources among the impacts, in one sentence each.
+func Warnings(impacts []*v1.CatalogImpact) (out []string) {
+	for _, im := range impacts {
+		if im.GetDeprecated() != "" && !im.GetWritten() {
+			out = append(out, fmt.Sprintf("source %s reads %s, which is deprecated: %s", im.GetBlock(), im.GetDataset(), im.GetDeprecated()))
+		}
+		if im.GetVerdict() != Breaking.String() {
+			continue
+		}
+		var changes, readers []string
+		for _, c := range im.GetChanges() {
+			if c.GetVerdict() == Breaking.String() {
+				changes = append(changes, c.GetText())
+			}
+		}
+		if !im.GetWritten() {
+			out = append(out, fmt.Sprintf("source %s may not be able to read %s. Compared with the source's contract, %s", im.GetBlock(), im.GetDataset(), strings.Join(changes, "; ")))
+			continue
+		}
+		for _, u := range im.GetBroken() {
+			readers = append(readers, Broken(u))
+		}
+		who := "No known reader breaks"
+		if len(readers) > 0 {
+			who = "This breaks " + strings.Join(readers, ", ")
+		}
+		out = append(out, fmt.Sprintf("sink %s makes a breaking change to %s: %s. %s", im.GetBlock(), im.GetDataset(), strings.Join(changes, "; "), who))
+	}
+	return out
+}
+
+// Broken names a reader and the columns at which it breaks.
+func Broken(u *v1.CatalogUser) string {
+	if len(u.GetColumns()) == 0 {
+		return fmt.Sprintf("%s %s (possibly: it does not report which columns it reads)", u.GetKind(), u.GetName())
+	}
+	return fmt.Sprintf("%s %s (reads %s)", u.GetKind(), u.GetName(), strings.Join(u.GetColumns(), ", "))
+}
+
+// Result names the outcome of a quality rule: passed, warned or failed.
+func Result(a *v1.CatalogAssertion) string {
+	switch {
+	case a.GetPassed():
+		return "passed"
+	case a.GetBlocking():
+		return "failed"
+	}
+	return "warned"
+}

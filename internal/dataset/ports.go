@@ -1,0 +1,55 @@
+package dataset
+
+import (
+	"strings"
+
+	"github.com/runink/runink/internal/plan"
+)
+
+// Port is a source or sink of a pipeline.
+type Port struct {
+	Block   *plan.Block
+	Written bool
+	// URI is the catalog's. It is empty if it depends on a parameter without a value.
+	URI    string
+	Schema plan.Schema // without fields for dead letters
+}
+
+// PortOf describes a source, a sink or a dead-letter file. params are the values of the run's parameters; others have
+// their defaults.
+func PortOf(p *plan.Plan, b *plan.Block, params map[string]string) Port {
+	uri := b.URI
+	if o := b.Outside; o != nil && o.Namespace != "" && o.Name != "" {
+		uri = URI(o.Namespace, o.Name)
+	}
+	known := true
+	for _, param := range p.Params {
+		value, given := params[param.Name]
+		if !given {
+			value = param.Default
+		}
+		ref := "${" + param.Name + "}"
+		known = known && (given || !param.Required || !strings.Contains(uri, ref))
+		uri = strings.ReplaceAll(uri, ref, value)
+	}
+	if !known {
+		uri = ""
+	}
+	port := Port{Block: b, Written: b.Kind != plan.KindSource, URI: uri}
+	if b.Kind != plan.KindDLQ {
+		port.Schema, _ = p.SchemaOf(b)
+	}
+	return port
+}
+
+// Ports lists the sources and sinks of a plan that have columns.
+func Ports(p *plan.Plan, params map[string]string) (ports []Port) {
+	for i := range p.Blocks {
+		if b := &p.Blocks[i]; b.Kind == plan.KindSource || b.Kind == plan.KindSink {
+			if port := PortOf(p, b, params); len(port.Schema.Fields) > 0 {
+				ports = append(ports, port)
+			}
+		}
+	}
+	return ports
+}

@@ -1,0 +1,50 @@
+package dataset
+
+import (
+	"slices"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/quality"
+)
+
+// Assertion is the result of one quality rule on a dataset.
+type Assertion struct {
+	Rule     string `json:"rule"`
+	Metric   string `json:"metric,omitempty"`
+	Column   string `json:"column,omitempty"`
+	Passed   bool   `json:"passed,omitempty"`
+	Blocking bool   `json:"blocking,omitempty"`
+	Expected string `json:"expected,omitempty"`
+	Actual   string `json:"actual,omitempty"`
+}
+
+// Assertions returns those of a run's results that concern a source or sink: the rules of a source itself, and all rules on
+// the way to a sink.
+func Assertions(p *plan.Plan, block string, results []quality.Result) (out []Assertion) {
+	if len(results) == 0 {
+		return nil
+	}
+	upstream := map[string]bool{block: true}
+	for queue := []string{block}; len(queue) > 0; queue = queue[1:] {
+		for _, e := range p.Edges {
+			if e.To == queue[0] && e.Port == "" && !upstream[e.From] {
+				upstream[e.From], queue = true, append(queue, e.From)
+			}
+		}
+	}
+	schema, _ := p.SchemaOf(p.Find(block))
+	for _, r := range results {
+		if !upstream[r.Block] {
+			continue
+		}
+		a := Assertion{
+			Rule: r.Block + ": " + r.Name, Metric: r.Metric, Passed: r.Passed, Blocking: r.Severity == quality.Block,
+			Expected: quality.Expected(r.Operator, r.Limits, r.Unit), Actual: quality.Amount(r.Value, r.Unit),
+		}
+		if len(r.Columns) == 1 && slices.ContainsFunc(schema.Fields, func(f plan.Field) bool { return f.Name == r.Columns[0] }) {
+			a.Column = r.Columns[0]
+		}
+		out = append(out, a)
+	}
+	return out
+}

@@ -1,0 +1,134 @@
+package dataset
+
+import (
+	"cmp"
+	"math/big"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/runink/runink/internal/plan"
+)
+
+var (
+	integerType = regexp.MustCompile(`^(u?)int(8|16|32|64)?$`)
+	exactType   = regexp.MustCompile(`^(?:decimal|numeric|number)\(\s*\d+\s*,\s*(\d+)\s*\)$`)
+)
+
+// OwnType translates the types of SQL databases and Spark that other tools report. Other names are returned as they are.
+func OwnType(typ string) string {
+	typ = strings.ToLower(typ)
+	if m := exactType.FindStringSubmatch(typ); m != nil {
+		return "decimal(" + m[1] + ")"
+	}
+	base, _, _ := strings.Cut(typ, "(")
+	switch base {
+	case "text", "varchar", "char", "character varying", "character":
+		return "string"
+	case "bigint", "long":
+		return "int64"
+	case "integer", "int4":
+		return "int32"
+	case "smallint", "short", "int2":
+		return "int16"
+	case "double", "double precision", "float8":
+		return "float64"
+	case "real", "float", "float4":
+		return "float32"
+	case "boolean":
+		return "bool"
+	case "date", "datetime", "timestamp", "timestamptz", "timestamp with time zone", "timestamp without time zone":
+		return "time"
+	case "jsonb":
+		return "json"
+	}
+	return typ
+}
+
+// magnitude returns the number of bits of an integer type's largest value.
+func magnitude(typ string) (bits int, signed, ok bool) {
+	m := integerType.FindStringSubmatch(typ)
+	if m == nil {
+		return 0, false, false
+	}
+	bits, err := strconv.Atoi(cmp.Or(m[2], "64"))
+	if signed = m[1] == ""; signed {
+		bits--
+	}
+	return bits, signed, err == nil
+}
+
+// fits reports whether every value of a type is also a value of the type into. An empty type is unknown, and fits.
+func fits(typ, into string) bool {
+	typ, into = OwnType(typ), OwnType(into)
+	if typ == into || typ == "" || into == "" {
+		return true
+	}
+	if bits, signed, ok := magnitude(typ); ok {
+		if room, hasSign, ok := magnitude(into); ok {
+			return bits <= room && (hasSign || !signed)
+		}
+		return into == "float64" && bits <= 53
+	}
+	return typ == "float32" && into == "float64"
+}
+
+// ruleNames lists the rules with arguments that either column has.
+func ruleNames(a, b *plan.Field) (names []string) {
+	for _, r := range slices.Concat(a.Rules, b.Rules) {
+		if len(r.Args) > 0 && !slices.Contains(names, r.Name) {
+			names = append(names, r.Name)
+		}
+	}
+	return names
+}
+
+func ruleArgs(f *plan.Field, name string) (args []string) {
+	for _, r := range f.Rules {
+		if r.Name == name {
+			args = append(args, r.Args...)
+		}
+	}
+	return args
+}
+
+// tighter reports whether a rule with the arguments now admits only values that it admitted with the arguments old.
+func tighter(f *plan.Field, rule string, now, old []string) bool {
+	if len(old) == 0 || len(now) == 0 {
+		return len(old) == 0
+	}
+	switch rule {
+	case "enum":
+		return !slices.ContainsFunc(now, func(v string) bool { return !slices.Contains(old, v) })
+	case "min":
+		order, ok := compare(f.Type, now[0], old[0])
+		return ok && order >= 0
+	case "max":
+		order, ok := compare(f.Type, now[0], old[0])
+		return ok && order <= 0
+	}
+	return false
+}
+
+// compare orders two limits of a column. It reports false if one of them is not a value of the type.
+func compare(typ, a, b string) (order int, ok bool) {
+	switch typ {
+	case "duration":
+		x, errX := time.ParseDuration(a)
+		y, errY := time.ParseDuration(b)
+		return cmp.Compare(x, y), errX == nil && errY == nil
+	case "time":
+		x, errX := time.Parse(time.RFC3339Nano, a)
+		y, errY := time.Parse(time.RFC3339Nano, b)
+		return x.Compare(y), errX == nil && errY == nil
+	}
+	const bits = 128 // tells all 64-bit integers and decimals apart
+	x, _, errX := big.ParseFloat(a, 10, bits, big.ToNearestEven)
+	y, _, errY := big.ParseFloat(b, 10, bits, big.ToNearestEven)
+	if errX != nil || errY != nil {
+		return 0, false
+	}
+	return x.Cmp(y), true
+}
