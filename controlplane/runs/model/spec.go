@@ -26,6 +26,7 @@ type Spec struct {
 	Regions      int               `json:"regions"`
 	Reread       bool              `json:"reread,omitempty"`  // also what earlier runs have read
 	Quality      bool              `json:"quality,omitempty"` // the plan has quality rules
+	Mask         bool              `json:"mask,omitempty"`    // its herd has the sinks mask their pii columns
 	Submitted    time.Time         `json:"submitted"`
 	// SealKey is the public key that rejected rows are sealed to; nil where the plan has no
 	// dead-letter file.
