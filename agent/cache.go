@@ -345,7 +345,7 @@ func (c *cache) addMain(dir string, p *plan.Plan) error {
 	if err := copyEngine(engine, filepath.Join(dir, mainFile)); err != nil {
 		return err
 	}
-	if engine != c.engine || !slices.ContainsFunc(p.Edges, func(e plan.Edge) bool { return e.Remote }) {
+	if engine != c.engine || !p.Asks() && !slices.ContainsFunc(p.Edges, func(e plan.Edge) bool { return e.Remote }) {
 		return nil
 	}
 	return copyEngine(nodecfg.NetEngine(c.engine), filepath.Join(dir, mainNetFile))

@@ -88,7 +88,8 @@ func (t *attempt) prepareAndLaunch(ctx context.Context, as *apiv1.SliceAssignmen
 	if ls.Limits.FileBytes, err = t.fileLimit(as.GetLimits().GetDisk()); err != nil {
 		return nil, err
 	}
-	if ls.Args[0], err = program(bundle, leavesNode(as, t.a.cfg.Node)); err != nil {
+	// Of the built-in steps only @llm connects, and only the larger engine has its client.
+	if ls.Args[0], err = program(bundle, leavesNode(as, t.a.cfg.Node) || as.GetEgress().GetSteps()); err != nil {
 		return nil, err
 	}
 	if err = t.edges(as, spec, ls, len(files)); err != nil {

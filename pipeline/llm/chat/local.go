@@ -43,6 +43,9 @@ func newLocal(getenv func(string) string) (host, error) {
 // openAI is the provider that also takes the variables of OpenAI's own clients.
 const openAI = "openai"
 
+// OpenAIURL is that provider's address if no variable gives one.
+const OpenAIURL = "https://api.openai.com/v1"
+
 func variable(provider, setting string) string {
 	return "RUNINK_LLM_" + strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(provider)) + "_" + setting
 }
@@ -69,7 +72,7 @@ func LocalProvider(getenv func(string) string, name string) (_ *llmhost.Provider
 	p := &llmhost.Provider{Name: name, URL: get("URL")}
 	key = get("KEY")
 	if name == openAI && p.URL == "" { // OpenAI's key goes only where OpenAI's clients would send it
-		p.URL, key = cmp.Or(getenv("OPENAI_BASE_URL"), "https://api.openai.com/v1"), cmp.Or(key, getenv(keyVariable(name)))
+		p.URL, key = cmp.Or(getenv("OPENAI_BASE_URL"), OpenAIURL), cmp.Or(key, getenv(keyVariable(name)))
 	}
 	if p.URL == "" {
 		return nil, "", errs.E(errs.NotFound, "", "provider %s has no address on this machine", name).

@@ -194,8 +194,7 @@ func (s *step) share(ctx context.Context, key string, ask func() (*reply, error)
 // converse asks the question unless r is its reply already, and then asks for one repair if the reply needs it.
 func (s *step) converse(ctx context.Context, record string, r *reply, keep func(*reply) error) (_ *reply, err error) {
 	if s.asker == nil {
-		return nil, errs.E(errs.NotFound, "", "no answer is recorded for this row, prompt and model").
-			WithHint("record the answers with `runink test --record`")
+		return nil, errs.E(errs.NotFound, "", "no answer is recorded for this row, prompt and model; record it with `runink test --record`")
 	}
 	messages := []message{{"system", s.asker.client.instructions}, {"user", record}}
 	if r == nil {
