@@ -65,6 +65,9 @@ func (d *devCluster) run(file, herd string, once bool) (err error) {
 		return interrupted(ctx, err)
 	}
 	if file != "" {
+		if err := d.putProviders(ctx, file, herd); err != nil {
+			return interrupted(ctx, err)
+		}
 		err := d.print(ctx, "run", file, "--herd", herd, "--wait")
 		if once || ctx.Err() != nil {
 			return interrupted(ctx, err)

@@ -28,7 +28,7 @@ func newLLMCmd() *cobra.Command {
 	}
 	addClientFlags(provider)
 	provider.AddCommand(newProviderPutCmd(), newProviderListCmd(), newProviderDeleteCmd())
-	c.AddCommand(provider)
+	c.AddCommand(provider, newLLMEvalCmd())
 	return c
 }
 

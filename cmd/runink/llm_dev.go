@@ -1,0 +1,69 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"strings"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/llmhost"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/llm/chat"
+)
+
+// putProviders gives the cluster of `runink dev` the providers and keys that a local run of the pipeline would use.
+func (d *devCluster) putProviders(ctx context.Context, file, herd string) error {
+	r, err := compileForCluster(ctx, io.Discard, file)
+	if err != nil {
+		return err
+	}
+	for _, p := range r.Plans {
+		for i := range p.Blocks {
+			if b := &p.Blocks[i]; b.Asks() {
+				if err := d.putProvider(ctx, b, herd); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func (d *devCluster) putProvider(ctx context.Context, b *plan.Block, herd string) error {
+	p, key, err := chat.LocalProvider(os.Getenv, b.Step.LLM.Provider)
+	if errors.Is(err, errs.NotFound) || err == nil && p.URL == chat.OpenAIURL && key == "" {
+		return nil // a cluster that was kept may have it, and otherwise the run says what is missing
+	}
+	if err != nil {
+		return err
+	}
+	_, address, err := p.Endpoint()
+	if err != nil {
+		return err
+	}
+	put := []string{"llm", "provider", "put", p.Name, "--herd", herd, "--url", p.URL, "--request-timeout", p.Timeout.String(), fmt.Sprint("--stream=", p.Stream)}
+	for _, price := range llmhost.FormatPrices(p.Prices) {
+		put = append(put, "--price", price)
+	}
+	if _, err := d.typed(ctx, put...); err != nil {
+		return err
+	}
+	if port, ok := strings.CutPrefix(address, "localhost:"); ok { // no name opens an address of the machine
+		if _, err := d.typed(ctx, "herd", "egress", "allow", herd, net.JoinHostPort("127.0.0.1", port), net.JoinHostPort("::1", port)); err != nil {
+			return err
+		}
+	}
+	fmt.Fprintf(d.c.ErrOrStderr(), "provider %s of herd %s is %s\n", p.Name, herd, p.URL)
+	if key == "" || b.Auth() == "" {
+		return nil
+	}
+	root := newRootCmd()
+	root.SetArgs([]string{"secret", "put", "--herd", herd, b.Auth()})
+	root.SetIn(strings.NewReader(key))
+	root.SetOut(d.c.ErrOrStderr())
+	return root.ExecuteContext(ctx)
+}

@@ -1,0 +1,157 @@
+package eval
+
+import (
+	"bytes"
+	"encoding/csv"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/pii"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/llm"
+)
+
+// Labelled is a question with its right answer.
+type Labelled struct {
+	llm.Row
+	Line int
+	Want map[string]any // by field of the output contract
+}
+
+type record = map[string]json.RawMessage
+
+// Read returns the rows of a .csv or .jsonl file. inputs has the types of the task's input columns.
+func Read(file string, t *llm.Task, inputs []plan.Field) (rows []Labelled, _ error) {
+	const op = "read labelled rows"
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return nil, errs.E(errs.NotFound, op, "%w", err)
+	}
+	data = bytes.TrimPrefix(data, []byte("\uFEFF"))
+	add := func(line int, r record) error {
+		row, err := label(r, t)
+		row.Line = line
+		rows = append(rows, row)
+		return err
+	}
+	var line int
+	switch filepath.Ext(file) {
+	case ".csv":
+		line, err = readCSV(data, slices.Concat(inputs, t.Output), add)
+	case ".jsonl":
+		line, err = readLines(data, add)
+	default:
+		return nil, errs.E(errs.Invalid, op, "the name of %s ends neither in .csv nor in .jsonl", file)
+	}
+	if err == nil && len(rows) == 0 {
+		line, err = 1, errors.New("the file has no row")
+	}
+	if err != nil {
+		return nil, errs.E(errs.Invalid, op, "%w", err).At(fmt.Sprintf("%s:%d", file, line)).
+			WithHint("each row needs the columns %s, and the right answer in a column of the output contract, such as %s", strings.Join(t.Inputs, ", "), t.Output[0].Name)
+	}
+	return rows, nil
+}
+
+func label(r record, t *llm.Task) (Labelled, error) {
+	row := Labelled{Want: map[string]any{}}
+	for _, name := range t.Inputs {
+		if r[name] == nil {
+			return row, fmt.Errorf("the row has no column %s", name)
+		}
+		row.Values = append(row.Values, r[name])
+	}
+	for _, value := range r { // nothing says which columns are personal, so each one can be forgotten
+		text := string(value)
+		if value[0] == '"' {
+			if err := json.Unmarshal(value, &text); err != nil {
+				return row, err
+			}
+		}
+		row.Subjects = append(row.Subjects, pii.Subject(text))
+	}
+	for _, f := range t.Output {
+		if r[f.Name] == nil || f.Name == llm.StatedField {
+			continue
+		}
+		var want any
+		if err := json.Unmarshal(r[f.Name], &want); err != nil {
+			return row, err
+		}
+		if !f.Nullable && (want == nil || want == "") {
+			return row, fmt.Errorf("the label in column %s is empty", f.Name)
+		}
+		row.Want[f.Name] = want
+	}
+	if len(row.Want) == 0 {
+		return row, errors.New("the row has no label")
+	}
+	return row, nil
+}
+
+// readLines and readCSV return the line of their error.
+func readLines(data []byte, add func(int, record) error) (int, error) {
+	for i, text := range bytes.Split(data, []byte("\n")) {
+		if len(bytes.TrimSpace(text)) == 0 {
+			continue
+		}
+		var r record
+		if json.Unmarshal(text, &r) != nil {
+			return i + 1, errors.New("the line is not a JSON object")
+		}
+		if err := add(i+1, r); err != nil {
+			return i + 1, err
+		}
+	}
+	return 0, nil
+}
+
+func readCSV(data []byte, fields []plan.Field, add func(int, record) error) (int, error) {
+	in := csv.NewReader(bytes.NewReader(data))
+	var header []string
+	for {
+		cells, err := in.Read()
+		if bad, ok := errors.AsType[*csv.ParseError](err); ok {
+			return bad.Line, bad.Err
+		} else if errors.Is(err, io.EOF) {
+			return 0, nil
+		} else if err != nil {
+			return 1, err
+		}
+		if header == nil {
+			header = cells
+			continue
+		}
+		line, _ := in.FieldPos(0)
+		r := record{}
+		for i, name := range header {
+			f := plan.Field{Type: "string"}
+			if at := slices.IndexFunc(fields, func(f plan.Field) bool { return f.Name == name }); at >= 0 {
+				f = fields[at]
+			}
+			if r[name] = cellValue(cells[i], f); !json.Valid(r[name]) {
+				return line, fmt.Errorf("column %s is not of type %s", name, f.Type)
+			}
+		}
+		if err := add(line, r); err != nil {
+			return line, err
+		}
+	}
+}
+
+func cellValue(cell string, f plan.Field) json.RawMessage {
+	switch {
+	case cell == "" && f.Nullable:
+		return json.RawMessage("null")
+	case f.Type == "string" || f.Type == "time" || f.Type == "duration":
+		return json.RawMessage(llm.Quote(cell))
+	}
+	return json.RawMessage(cell)
+}
