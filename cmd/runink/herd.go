@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -18,7 +19,7 @@ func newHerdCmd() *cobra.Command {
 		Example: "  runink herd put analytics --cpu 4 --memory 8Gi",
 	}
 	addClientFlags(c)
-	c.AddCommand(newHerdPutCmd(), newHerdGetCmd(), newHerdListCmd(), newHerdDeleteCmd(), newHerdEgressCmd())
+	c.AddCommand(newHerdPutCmd(), newHerdGetCmd(), newHerdListCmd(), newHerdDeleteCmd(), newHerdEgressCmd(), newHerdMaskCmd())
 	return c
 }
 
@@ -80,6 +81,11 @@ func emitHerds(c *cobra.Command, m proto.Message, herds ...*v1.Herd) error {
 			q, u := h.GetQuota(), h.GetUsed()
 			row(w, h.GetName(), bounded(cpu(u.GetMilliCpu()), cpu(q.GetMilliCpu())),
 				bounded(size(u.GetMemory()), size(q.GetMemory())), bounded(size(u.GetDisk()), size(q.GetDisk())), overview.NamedUse(u, q))
+		}
+		for _, h := range herds {
+			if h.GetMasks() {
+				fmt.Fprintf(w, "the sinks of herd %s mask personal data\n", h.GetName())
+			}
 		}
 	})
 }

@@ -72,7 +72,7 @@ func (s *herdService) get(ctx context.Context, name string) (*v1.Herd, error) {
 }
 
 func (s *herdService) message(v barn.View, h identity.Herd) (*v1.Herd, error) {
-	out := &v1.Herd{Name: h.Name, Revision: h.Revision, Quota: h.Quota()}
+	out := &v1.Herd{Name: h.Name, Revision: h.Revision, Quota: h.Quota(), Masks: identity.Masks(v, h.Name)}
 	rules, err := identity.Egress(v, h.Name)
 	if err != nil {
 		return nil, err
@@ -130,6 +130,14 @@ func (s *herdService) Egress(ctx context.Context, req *v1.HerdEgressRequest) (*v
 		change.Deny = append(change.Deny, egress.Rule(r))
 	}
 	if err := s.h.Propose(ctx, identity.CmdHerdEgress, change, req.GetRequestId(), nil); err != nil {
+		return nil, err
+	}
+	return s.get(ctx, req.GetHerd())
+}
+
+// Mask implements HerdService.
+func (s *herdService) Mask(ctx context.Context, req *v1.HerdMaskRequest) (*v1.Herd, error) {
+	if err := s.h.Propose(ctx, identity.CmdHerdMask, identity.HerdMask{Herd: req.GetHerd(), On: req.GetOn()}, req.GetRequestId(), nil); err != nil {
 		return nil, err
 	}
 	return s.get(ctx, req.GetHerd())

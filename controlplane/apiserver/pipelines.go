@@ -185,6 +185,7 @@ func directory() model.Directory {
 			h, ok, err := identity.ReadHerd(r, name)
 			return scheduler.ResourcesOf(h.Quota()), ok, err
 		},
+		Masks:  func(r model.Reader, herd string) bool { return identity.Masks(r, herd) },
 		Egress: func(r model.Reader, herd string) (egress.Rules, error) { return identity.Egress(r, herd) },
 		Secret: func(r model.Reader, herd, path string) (int, bool, error) { return secrets.Size(r, herd, path) },
 

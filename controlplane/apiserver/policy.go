@@ -105,6 +105,7 @@ func ownRules() map[string]rule {
 		v1.HerdService_List_FullMethodName:   {known, leader, inHandler},
 		v1.HerdService_Delete_FullMethodName: {operator, leader, noHerd},
 		v1.HerdService_Egress_FullMethodName: {admin, leader, inRequest},
+		v1.HerdService_Mask_FullMethodName:   {admin, leader, inRequest},
 
 		v1.IdentityService_WhoAmI_FullMethodName:         {everybody, leader, noHerd},
 		v1.IdentityService_CanI_FullMethodName:           {everybody, leader, noHerd},

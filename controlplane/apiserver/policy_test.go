@@ -71,6 +71,7 @@ var may = map[string]string{
 	"HerdService/Get":                   "vrmnco",
 	"HerdService/List":                  "vrmnco",
 	"HerdService/Delete":                "o",
+	"HerdService/Mask":                  "mo",
 	"HerdService/Egress":                "mo",
 	"IdentityService/WhoAmI":            "avrmncob",
 	"IdentityService/CanI":              "avrmncob",

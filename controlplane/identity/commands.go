@@ -21,6 +21,7 @@ const (
 	CmdMachineForget    = "identity.machine_forget"
 	CmdMachineBoot      = "identity.machine_boot"
 	CmdHerdPut          = "identity.herd_put"
+	CmdHerdMask         = "identity.herd_mask"
 	CmdHerdEgress       = "identity.herd_egress"
 	CmdHerdDelete       = "identity.herd_delete"
 	CmdKeyCreate        = "identity.key_create"
@@ -72,6 +73,7 @@ func Register(reg *barn.Registry, o Options) {
 	reg.Handle(CmdMachineBoot, 1, handler(machineBoot))
 	reg.Handle(CmdHerdPut, 1, handler(herdPut))
 	reg.Handle(CmdHerdDelete, 1, handler(o.herdDelete))
+	reg.Handle(CmdHerdMask, 1, handler(herdMask), barn.Since(2))
 	reg.Handle(CmdHerdEgress, 1, handler(herdEgress), barn.Since(2))
 	reg.Handle(CmdKeyCreate, 1, handler(keyCreate))
 	reg.Handle(CmdKeyRevoke, 1, handler(keyRevoke))

@@ -68,6 +68,7 @@ func (o Options) herdDelete(tx *barn.Tx, m barn.Meta, p HerdDelete) (struct{}, e
 	}
 	tx.Delete(herdPrefix + p.Name)
 	tx.Delete(egressPrefix + p.Name)
+	tx.Delete(maskPrefix + p.Name)
 	return struct{}{}, errors.Join(unbind(tx, p.Name), dropOrphanedAccounts(tx))
 }
 

@@ -11,7 +11,7 @@ import (
 
 // rights are the tables that say who may do what. A restore into a living cluster leaves them as they
 // are: what was revoked since the backup stays revoked.
-var rights = []string{clusterKey, nodePrefix, revPrefix, tokenPrefix, keyPrefix, accountPrefix, operatorPrefix, machinePrefix, pendingPrefix, egressPrefix, sessionPrefix, loginPrefix}
+var rights = []string{clusterKey, nodePrefix, revPrefix, tokenPrefix, keyPrefix, accountPrefix, operatorPrefix, machinePrefix, pendingPrefix, egressPrefix, maskPrefix, sessionPrefix, loginPrefix}
 
 // A NodeGone ends what is placed on a node, and deletes what its owner keeps about it.
 type NodeGone func(tx *barn.Tx, m barn.Meta, node, why string) error
@@ -50,12 +50,14 @@ func KeepRights(backup *barn.Tx, now Reader, m barn.Meta, gone NodeGone) error {
 		now.Range(prefix, func(k string, v barn.Value) bool { backup.Put(k, v.Data); return true })
 	}
 	// Keys, allow-lists and roles of herds that came after the backup would be good for a later herd of that name.
-	backup.Range(egressPrefix, func(k string, _ barn.Value) bool {
-		if _, ok := backup.Get(herdPrefix + strings.TrimPrefix(k, egressPrefix)); !ok {
-			backup.Delete(k)
-		}
-		return true
-	})
+	for _, prefix := range []string{egressPrefix, maskPrefix} {
+		backup.Range(prefix, func(k string, _ barn.Value) bool {
+			if _, ok := backup.Get(herdPrefix + strings.TrimPrefix(k, prefix)); !ok {
+				backup.Delete(k)
+			}
+			return true
+		})
+	}
 	if err := errors.Join(unbindAbsent(backup), dropOrphanedAccounts(backup)); err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/quality"
 )
@@ -29,7 +30,11 @@ func (m *Manager) judge(ctx context.Context, r model.Reader, spec *model.Spec) (
 			counts[block] = append(counts[block], quality.Count{In: c.In, Out: c.Out, Measures: c.Measures})
 		}
 	}
-	results, err := quality.Judge(p, counts, time.Now())
+	earlier, err := lifecycle.HistoryOf(r, spec)
+	if err != nil {
+		return nil, err
+	}
+	results, err := quality.Judge(p, counts, earlier, time.Now())
 	if err != nil {
 		return nil, err
 	}

@@ -45,7 +45,7 @@ func (m *Manager) Submit(ctx context.Context, principal string, req *apiv1.Submi
 		}
 		return nil, err
 	}
-	spec, err := m.specOf(ctx, req)
+	spec, err := m.specOf(ctx, v, req)
 	if err != nil {
 		return nil, err
 	}
@@ -93,12 +93,15 @@ func (m *Manager) submitted(v barn.View, answer []byte) (*apiv1.Run, error) {
 }
 
 // specOf reads the bundle that a request names.
-func (m *Manager) specOf(ctx context.Context, req *apiv1.SubmitRunRequest) (*model.Spec, error) {
+func (m *Manager) specOf(ctx context.Context, v barn.View, req *apiv1.SubmitRunRequest) (*model.Spec, error) {
 	p, err := m.plan(ctx, "submit run", req.BundleDigest)
 	if err != nil {
 		return nil, err
 	}
 	s, err := admission.NewSpec(req, p)
+	if masks := m.cfg.Directory.Masks; err == nil && masks != nil && masks(v, req.Herd) {
+		err = admission.Mask(s, p)
+	}
 	if err == nil && m.cfg.OneNode {
 		admission.Waive(s)
 	}

@@ -1,6 +1,9 @@
 package plan
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // MaskHint is the next step after an error of CheckMask.
 const MaskHint = "before the sink, cast that column to string, or leave it out with select"
@@ -13,4 +16,10 @@ func CheckMask(fields []Field) error {
 		}
 	}
 	return nil
+}
+
+// WritesPII reports whether a block is a sink with a pii column.
+func (p *Plan) WritesPII(b *Block) bool {
+	s, _ := p.SchemaOf(b)
+	return b.Kind == KindSink && slices.ContainsFunc(s.Fields, func(f Field) bool { return f.PII != "" })
 }

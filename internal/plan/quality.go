@@ -16,7 +16,11 @@ const (
 	MetricFreshness  = "freshness"
 	MetricReference  = "reference"
 	MetricExpression = "expression"
+	MetricChange     = "rowCountChange"
 )
+
+// MaxComparedRuns bounds Quality.Runs.
+const MaxComparedRuns = 30
 
 // The operators of quality rules, as that standard names them.
 const (
@@ -59,6 +63,8 @@ type Quality struct {
 	Holds string `json:"holds,omitempty"`
 	// Counter is the step that the compiler has added for a rule that must remember rows.
 	Counter string `json:"counter,omitempty"`
+	// Runs is with how many earlier runs MetricChange compares.
+	Runs int `json:"runs,omitempty"`
 
 	Operator string    `json:"operator"`
 	Limits   []float64 `json:"limits"`
@@ -83,6 +89,8 @@ func (p *Plan) validateQuality(b *Block) error {
 			return fmt.Errorf("rule %q has no rows to judge", q.Name)
 		case !slices.Contains(Operators(), q.Operator) || len(q.Limits) != Limits(q.Operator):
 			return fmt.Errorf("rule %q has the operator %q with %d limits", q.Name, q.Operator, len(q.Limits))
+		case q.Metric == MetricChange && (q.Runs < 1 || q.Runs > MaxComparedRuns):
+			return fmt.Errorf("rule %q compares with %d runs", q.Name, q.Runs)
 		case q.Counter != "" && p.Part == nil && p.Find(q.Counter) == nil:
 			return fmt.Errorf("rule %q names an unknown block %q", q.Name, q.Counter)
 		case q.Metric == MetricFreshness && !slices.ContainsFunc(p.Schemas[b.Out].Fields, func(f Field) bool {
@@ -100,6 +108,7 @@ func (f *form) quality(q *Quality) {
 	}
 	f.strs(&q.Columns)
 	formList(f, &q.Limits, (*form).float)
+	f.int(&q.Runs)
 	f.bool(&q.Blocks)
 	f.pos(&q.Pos)
 }

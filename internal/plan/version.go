@@ -13,7 +13,8 @@ func (p *Plan) Stamp() {
 		if b.Outside != nil || b.Reading != nil || b.MaxRejected != "" || b.Special() || b.Whole() || len(b.Egress)+len(b.Audiences) > 0 || b.Metrics != nil || b.Kind == KindSource && HasWildcard(b.URI) {
 			p.Version = 2
 		}
-		if b.Annotates != nil || len(b.Quality) > 0 || b.Mask {
+		// A herd can ask any sink for masks, and the first release would write in clear.
+		if b.Annotates != nil || len(b.Quality) > 0 || p.WritesPII(b) {
 			p.Version = 2
 		}
 		// The first release has joins in Go only.

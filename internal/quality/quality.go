@@ -28,7 +28,7 @@ type Result struct {
 	Columns  []string `json:"columns,omitempty"`
 	Severity string   `json:"severity"`
 	Passed   bool     `json:"passed"`
-	// Value is in Unit. It is nil if there was nothing to measure: the freshness of no rows.
+	// Value is in Unit. It is nil if there was nothing to measure: the freshness of no rows, or the change in a first run.
 	Value    *float64  `json:"value,omitempty"`
 	Unit     string    `json:"unit"`
 	Operator string    `json:"operator"`
@@ -60,7 +60,7 @@ func Add(q *plan.Quality, a, b int64) int64 {
 
 // Judge returns the results of all rules, in the order of the plan. counts has, by block, the count of each slice that
 // ran it. The error says that a measure is missing, so that no rule passes unmeasured.
-func Judge(p *plan.Plan, counts map[string][]Count, now time.Time) ([]Result, error) {
+func Judge(p *plan.Plan, counts map[string][]Count, earlier History, now time.Time) ([]Result, error) {
 	var out []Result
 	for i := range p.Blocks {
 		b := &p.Blocks[i]
@@ -78,8 +78,14 @@ func Judge(p *plan.Plan, counts map[string][]Count, now time.Time) ([]Result, er
 				return nil, errs.E(errs.Invalid, "judge quality", "no slice has reported the measure of rule %s of %s", q.Name, b.Name).
 					At(r.Place).WithHint("upgrade the cluster's nodes to one version")
 			}
-			r.Value = value(q, measure, r.Rows, now)
-			r.Passed = r.Value != nil && holds(*r.Value, q.Operator, q.Limits)
+			if q.Metric == plan.MetricChange { // the first run has nothing to differ from
+				r.Value, r.Passed = change(r.Rows, last(earlier[b.Name], q.Runs)), true
+			} else {
+				r.Value = value(q, measure, r.Rows, now)
+			}
+			if r.Value != nil {
+				r.Passed = holds(*r.Value, q.Operator, q.Limits)
+			}
 			out = append(out, r)
 		}
 	}
@@ -105,7 +111,7 @@ func sum(all []Count) (total Count) {
 func measured(b *plan.Block, n int, counts map[string][]Count) (measure int64, ok bool) {
 	q, own := &b.Quality[n], counts[b.Name]
 	switch counter := counts[q.Counter]; {
-	case q.Metric == plan.MetricRowCount:
+	case q.Metric == plan.MetricRowCount || q.Metric == plan.MetricChange:
 		return sum(own).Out, len(own) > 0
 	case q.Metric == plan.MetricDuplicate: // its counter puts out one row for each key
 		return sum(counter).In - sum(counter).Out, len(counter) > 0

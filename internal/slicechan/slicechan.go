@@ -98,6 +98,9 @@ type Spec struct {
 	// List is the source of which the slice lists what there is to read, into its output.
 	List string `json:"list,omitempty"`
 
+	// Mask has every sink mask its pii columns.
+	Mask bool `json:"mask,omitempty"`
+
 	// SealKey is the public key that the original bytes of rejected rows are sealed to
 	// (package seal), for herd and run. A slice that writes rejected rows without one fails.
 	SealKey []byte `json:"seal_key,omitempty"`

@@ -1,14 +1,12 @@
 package codegen
 
 import (
-	"slices"
-
 	"github.com/runink/runink/internal/plan"
 )
 
 // mask writes what masks the pii columns of a sink. Each such sink has it, because its herd may ask for masks.
 func (g *gen) mask(w *writer, b *plan.Block, s *schema) {
-	if !slices.ContainsFunc(s.fields, func(f field) bool { return f.PII != "" }) || plan.CheckMask(s.Fields) != nil {
+	if !g.p.WritesPII(b) || plan.CheckMask(s.Fields) != nil {
 		return
 	}
 	w.p("t.Masks[%q] = engine.ProjectorOf(func(row, out *%s) {", b.Name, s.typ)

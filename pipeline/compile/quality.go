@@ -28,6 +28,7 @@ func metrics() []metric {
 		{plan.MetricInvalid, []string{"column", "validValues", "pattern"}, (*scenario).invalidValues},
 		{plan.MetricDuplicate, []string{"column"}, (*scenario).duplicateValues},
 		{plan.MetricRowCount, nil, nil},
+		{plan.MetricChange, []string{"runs"}, (*scenario).change},
 		{plan.MetricRange, []string{"column", "min", "max"}, (*scenario).outOfRange},
 		{plan.MetricFreshness, []string{"column"}, (*scenario).freshness},
 		{plan.MetricReference, []string{"with", "on"}, (*scenario).unmatchedValues},
@@ -120,6 +121,8 @@ func (s *scenario) unit(r *ruleOf) {
 		units = []string{plan.UnitSeconds}
 	case plan.MetricRowCount:
 		units = units[:1]
+	case plan.MetricChange:
+		units = units[1:]
 	}
 	r.Unit = units[0]
 	if a := r.ast.Arg("unit"); a != nil && contains(units, a.Value.Text) {
@@ -149,6 +152,8 @@ func (s *scenario) operator(r *ruleOf) {
 	case r.Operator != "":
 	case r.Metric == plan.MetricRowCount:
 		s.ruleNeeds(r, "an operator", "mustBeGreaterThan=0")
+	case r.Metric == plan.MetricChange:
+		s.ruleNeeds(r, "an operator", "mustBeBetween=[-20, 50]")
 	case r.Metric == plan.MetricFreshness:
 		s.ruleNeeds(r, "an operator", "mustBeLessThan=24h")
 	default:
@@ -176,6 +181,16 @@ func (s *scenario) limits(r *ruleOf, list lang.Value) {
 		s.badValue(list, "%s takes one number", r.Operator).WithHint("write %s=10", r.Operator)
 	case want == 2 && (len(r.Limits) != 2 || r.Limits[0] >= r.Limits[1]):
 		s.badValue(list, "%s takes two numbers, the smaller one first", r.Operator).WithHint("write %s=[100, 200]", r.Operator)
+	}
+}
+
+func (s *scenario) change(r *ruleOf) {
+	r.Runs = 1
+	if a := r.ast.Arg("runs"); a != nil {
+		var err error
+		if r.Runs, err = strconv.Atoi(a.Value.Text); err != nil || r.Runs < 1 || r.Runs > plan.MaxComparedRuns {
+			s.badValue(a.Value, "runs is a number from 1 to %d, not %q", plan.MaxComparedRuns, a.Value.Text).WithHint("write runs=7 to compare with the mean of the last seven")
+		}
 	}
 }
 

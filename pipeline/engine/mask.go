@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"slices"
-
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pii"
 	"github.com/runink/runink/internal/plan"
@@ -13,11 +11,11 @@ func Masked(how, value string) string { return pii.Mask(how, nil, value) }
 
 // bindMask finds out whether a sink masks.
 func (r *Run) bindMask(b *block) error {
-	fields := r.g.plan.Schemas[SinkSchema(r.g.plan, b.Block)].Fields
-	if !b.Mask && !r.job.Mask || !slices.ContainsFunc(fields, func(f plan.Field) bool { return f.PII != "" }) {
+	if !b.Mask && !r.job.Mask || !r.g.plan.WritesPII(b.Block) {
 		return nil
 	}
-	if err := plan.CheckMask(fields); err != nil {
+	schema, _ := r.g.plan.SchemaOf(b.Block)
+	if err := plan.CheckMask(schema.Fields); err != nil {
 		return errs.E(errs.Invalid, "mask personal data", "%w", err).WithHint("%s", plan.MaskHint)
 	}
 	if r.masks[b.idx] = r.table.Masks[b.Name]; r.masks[b.idx] == nil {

@@ -101,7 +101,7 @@ func judgeQuality(p *plan.Plan, outs []*Outcome, res *LocalResult) (err error) {
 			counts[name] = append(counts[name], quality.Count{In: c.In, Out: c.Out, Measures: c.Measures})
 		}
 	}
-	if res.Quality, err = quality.Judge(p, counts, time.Now()); err != nil {
+	if res.Quality, err = quality.Judge(p, counts, nil, time.Now()); err != nil {
 		return err
 	}
 	if err := quality.Verdict(res.Quality); err != nil {

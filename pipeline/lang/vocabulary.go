@@ -119,7 +119,7 @@ var vocabulary = map[string]*spec{
 	"quality": {
 		doc:   "A rule about all rows of a source or step ([quality.md](quality.md))",
 		block: true, built: true,
-		pos: []Key{{"metric", "`nullValues`, `missingValues`, `invalidValues`, `duplicateValues`, `rowCount`, `range`, `freshness`, `reference` or `expression`"}},
+		pos: []Key{{"metric", "`nullValues`, `missingValues`, `invalidValues`, `duplicateValues`, `rowCount`, `rowCountChange`, `range`, `freshness`, `reference` or `expression`"}},
 		keys: []Key{
 			{"column", "The column that is judged; for `duplicateValues` also a list"},
 			{"missingValues", "The values that count as missing, beside null"},
@@ -129,6 +129,7 @@ var vocabulary = map[string]*spec{
 			{"max", "For `range`: the highest value that is allowed"},
 			{"with", "For `reference`: the stream that must have the values"},
 			{"on", "For `reference`: the columns that are compared, as for a join"},
+			{"runs", "For `rowCountChange`: with the mean of how many successful runs it compares. Without it, 1"},
 			{"holds", "For `expression`: the condition that each row must meet"},
 			{plan.MustBe, "The measured value must equal this. Without an operator, it must be 0"},
 			{plan.MustNotBe, "The measured value must differ from this"},

@@ -93,7 +93,7 @@ func (o *object) readKeys(r *Rule, keys, arguments map[string]yaml.Node, column 
 	add := func(key string, values ...string) {
 		r.Args = append(r.Args, Arg{Line: r.Line, Col: r.Col, Key: key, Values: values})
 	}
-	if column != "" && r.Metric != plan.MetricRowCount && r.Metric != plan.MetricExpression && r.Metric != plan.MetricReference {
+	if column != "" && !slices.Contains([]string{plan.MetricRowCount, plan.MetricChange, plan.MetricExpression, plan.MetricReference}, r.Metric) {
 		add("column", column)
 	}
 	if name := keys["name"].Value; name != "" {

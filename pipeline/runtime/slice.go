@@ -229,7 +229,7 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 	job := engine.Job{
 		Plan: s.plan, Slice: s.spec.Slice, Run: s.spec.Run, Epoch: s.spec.Epoch, Table: table, Env: env,
 		Seal:  sealer,
-		Quiet: true,
+		Quiet: true, Mask: s.spec.Mask,
 		Note: func(source, what string) {
 			s.log.Info("the file of a source is no plain case", "source", source, "found", what)
 		},

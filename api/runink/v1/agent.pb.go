@@ -7,12 +7,13 @@
 package runinkv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 const (
@@ -1718,6 +1719,7 @@ type SliceAssignment struct {
 	Gpus    []int32          `protobuf:"varint,21,rep,packed,name=gpus,proto3" json:"gpus,omitempty"` // the numbers of the node's GPUs that the job has, ascending
 	// The addresses of the job's slices on other nodes. They and this slice reach each other on all ports.
 	JobPeers      []string `protobuf:"bytes,22,rep,name=job_peers,json=jobPeers,proto3" json:"job_peers,omitempty"`
+	Mask          bool     `protobuf:"varint,23,opt,name=mask,proto3" json:"mask,omitempty"` // the herd has every sink mask its pii columns
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1897,6 +1899,13 @@ func (x *SliceAssignment) GetJobPeers() []string {
 		return x.JobPeers
 	}
 	return nil
+}
+
+func (x *SliceAssignment) GetMask() bool {
+	if x != nil {
+		return x.Mask
+	}
+	return false
 }
 
 type ProgramSignal struct {
@@ -2938,7 +2947,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
 	"\rwireguard_key\x18\x02 \x01(\fR\fwireguardKey\x12\x1c\n" +
 	"\taddresses\x18\x03 \x03(\tR\taddresses\x12\x16\n" +
-	"\x06prefix\x18\x04 \x01(\tR\x06prefix\"\xc4\x06\n" +
+	"\x06prefix\x18\x04 \x01(\tR\x06prefix\"\xd8\x06\n" +
 	"\x0fSliceAssignment\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\x05R\x06region\x12\x12\n" +
@@ -2962,7 +2971,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x03job\x18\x13 \x01(\bR\x03job\x122\n" +
 	"\asignals\x18\x14 \x03(\v2\x18.runink.v1.ProgramSignalR\asignals\x12\x12\n" +
 	"\x04gpus\x18\x15 \x03(\x05R\x04gpus\x12\x1b\n" +
-	"\tjob_peers\x18\x16 \x03(\tR\bjobPeers\x1a9\n" +
+	"\tjob_peers\x18\x16 \x03(\tR\bjobPeers\x12\x12\n" +
+	"\x04mask\x18\x17 \x01(\bR\x04mask\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\f\x10\r\"g\n" +
@@ -3053,52 +3063,55 @@ func file_runink_v1_agent_proto_rawDescGZIP() []byte {
 	return file_runink_v1_agent_proto_rawDescData
 }
 
-var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
-var file_runink_v1_agent_proto_goTypes = []any{
-	(*AgentMessage)(nil),          // 0: runink.v1.AgentMessage
-	(*Forgotten)(nil),             // 1: runink.v1.Forgotten
-	(*Hello)(nil),                 // 2: runink.v1.Hello
-	(*Heartbeat)(nil),             // 3: runink.v1.Heartbeat
-	(*StatusReport)(nil),          // 4: runink.v1.StatusReport
-	(*SliceStatus)(nil),           // 5: runink.v1.SliceStatus
-	(*SliceTimes)(nil),            // 6: runink.v1.SliceTimes
-	(*BlockTime)(nil),             // 7: runink.v1.BlockTime
-	(*SliceExit)(nil),             // 8: runink.v1.SliceExit
-	(*Usage)(nil),                 // 9: runink.v1.Usage
-	(*BlockCount)(nil),            // 10: runink.v1.BlockCount
-	(*OutputPart)(nil),            // 11: runink.v1.OutputPart
-	(*ControllerMessage)(nil),     // 12: runink.v1.ControllerMessage
-	(*ReplaceProgram)(nil),        // 13: runink.v1.ReplaceProgram
-	(*Welcome)(nil),               // 14: runink.v1.Welcome
-	(*HeartbeatAck)(nil),          // 15: runink.v1.HeartbeatAck
-	(*StatusAck)(nil),             // 16: runink.v1.StatusAck
-	(*DesiredState)(nil),          // 17: runink.v1.DesiredState
-	(*SliceKey)(nil),              // 18: runink.v1.SliceKey
-	(*Peer)(nil),                  // 19: runink.v1.Peer
-	(*SliceAssignment)(nil),       // 20: runink.v1.SliceAssignment
-	(*ProgramSignal)(nil),         // 21: runink.v1.ProgramSignal
-	(*Egress)(nil),                // 22: runink.v1.Egress
-	(*SecretUse)(nil),             // 23: runink.v1.SecretUse
-	(*InputFile)(nil),             // 24: runink.v1.InputFile
-	(*EdgeEnd)(nil),               // 25: runink.v1.EdgeEnd
-	(*SliceGrantRequest)(nil),     // 26: runink.v1.SliceGrantRequest
-	(*SliceGrantResponse)(nil),    // 27: runink.v1.SliceGrantResponse
-	(*LogRequest)(nil),            // 28: runink.v1.LogRequest
-	(*LogChunk)(nil),              // 29: runink.v1.LogChunk
-	(*PushLogResponse)(nil),       // 30: runink.v1.PushLogResponse
-	(*LogRefusal)(nil),            // 31: runink.v1.LogRefusal
-	(*StoreLogRequest)(nil),       // 32: runink.v1.StoreLogRequest
-	(*StoredStream)(nil),          // 33: runink.v1.StoredStream
-	(*StoreLogResponse)(nil),      // 34: runink.v1.StoreLogResponse
-	nil,                           // 35: runink.v1.SliceStatus.CountsEntry
-	nil,                           // 36: runink.v1.SliceTimes.BlocksEntry
-	nil,                           // 37: runink.v1.BlockCount.RejectedEntry
-	nil,                           // 38: runink.v1.SliceAssignment.ParamsEntry
-	nil,                           // 39: runink.v1.SliceGrantResponse.SecretsEntry
-	(*Resources)(nil),             // 40: runink.v1.Resources
-	(*Program)(nil),               // 41: runink.v1.Program
-	(*timestamppb.Timestamp)(nil), // 42: google.protobuf.Timestamp
-}
+var (
+	file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+	file_runink_v1_agent_proto_goTypes  = []any{
+		(*AgentMessage)(nil),          // 0: runink.v1.AgentMessage
+		(*Forgotten)(nil),             // 1: runink.v1.Forgotten
+		(*Hello)(nil),                 // 2: runink.v1.Hello
+		(*Heartbeat)(nil),             // 3: runink.v1.Heartbeat
+		(*StatusReport)(nil),          // 4: runink.v1.StatusReport
+		(*SliceStatus)(nil),           // 5: runink.v1.SliceStatus
+		(*SliceTimes)(nil),            // 6: runink.v1.SliceTimes
+		(*BlockTime)(nil),             // 7: runink.v1.BlockTime
+		(*SliceExit)(nil),             // 8: runink.v1.SliceExit
+		(*Usage)(nil),                 // 9: runink.v1.Usage
+		(*BlockCount)(nil),            // 10: runink.v1.BlockCount
+		(*OutputPart)(nil),            // 11: runink.v1.OutputPart
+		(*ControllerMessage)(nil),     // 12: runink.v1.ControllerMessage
+		(*ReplaceProgram)(nil),        // 13: runink.v1.ReplaceProgram
+		(*Welcome)(nil),               // 14: runink.v1.Welcome
+		(*HeartbeatAck)(nil),          // 15: runink.v1.HeartbeatAck
+		(*StatusAck)(nil),             // 16: runink.v1.StatusAck
+		(*DesiredState)(nil),          // 17: runink.v1.DesiredState
+		(*SliceKey)(nil),              // 18: runink.v1.SliceKey
+		(*Peer)(nil),                  // 19: runink.v1.Peer
+		(*SliceAssignment)(nil),       // 20: runink.v1.SliceAssignment
+		(*ProgramSignal)(nil),         // 21: runink.v1.ProgramSignal
+		(*Egress)(nil),                // 22: runink.v1.Egress
+		(*SecretUse)(nil),             // 23: runink.v1.SecretUse
+		(*InputFile)(nil),             // 24: runink.v1.InputFile
+		(*EdgeEnd)(nil),               // 25: runink.v1.EdgeEnd
+		(*SliceGrantRequest)(nil),     // 26: runink.v1.SliceGrantRequest
+		(*SliceGrantResponse)(nil),    // 27: runink.v1.SliceGrantResponse
+		(*LogRequest)(nil),            // 28: runink.v1.LogRequest
+		(*LogChunk)(nil),              // 29: runink.v1.LogChunk
+		(*PushLogResponse)(nil),       // 30: runink.v1.PushLogResponse
+		(*LogRefusal)(nil),            // 31: runink.v1.LogRefusal
+		(*StoreLogRequest)(nil),       // 32: runink.v1.StoreLogRequest
+		(*StoredStream)(nil),          // 33: runink.v1.StoredStream
+		(*StoreLogResponse)(nil),      // 34: runink.v1.StoreLogResponse
+		nil,                           // 35: runink.v1.SliceStatus.CountsEntry
+		nil,                           // 36: runink.v1.SliceTimes.BlocksEntry
+		nil,                           // 37: runink.v1.BlockCount.RejectedEntry
+		nil,                           // 38: runink.v1.SliceAssignment.ParamsEntry
+		nil,                           // 39: runink.v1.SliceGrantResponse.SecretsEntry
+		(*Resources)(nil),             // 40: runink.v1.Resources
+		(*Program)(nil),               // 41: runink.v1.Program
+		(*timestamppb.Timestamp)(nil), // 42: google.protobuf.Timestamp
+	}
+)
+
 var file_runink_v1_agent_proto_depIdxs = []int32{
 	2,  // 0: runink.v1.AgentMessage.hello:type_name -> runink.v1.Hello
 	3,  // 1: runink.v1.AgentMessage.heartbeat:type_name -> runink.v1.Heartbeat

@@ -7,13 +7,14 @@
 package runinkv1
 
 import (
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
+
 	_ "buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go/buf/validate"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
 )
 
 const (
@@ -22,6 +23,67 @@ const (
 	// Verify that runtime/protoimpl is sufficiently up-to-date.
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
+
+type HerdMaskRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The same id has the same answer, and no second effect.
+	RequestId     string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Herd          string `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"` // the herd
+	On            bool   `protobuf:"varint,3,opt,name=on,proto3" json:"on,omitempty"`    // false: only sinks with mask=true mask
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HerdMaskRequest) Reset() {
+	*x = HerdMaskRequest{}
+	mi := &file_runink_v1_identity_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HerdMaskRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HerdMaskRequest) ProtoMessage() {}
+
+func (x *HerdMaskRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_identity_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HerdMaskRequest.ProtoReflect.Descriptor instead.
+func (*HerdMaskRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *HerdMaskRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *HerdMaskRequest) GetHerd() string {
+	if x != nil {
+		return x.Herd
+	}
+	return ""
+}
+
+func (x *HerdMaskRequest) GetOn() bool {
+	if x != nil {
+		return x.On
+	}
+	return false
+}
 
 type HerdEgressRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -37,7 +99,7 @@ type HerdEgressRequest struct {
 
 func (x *HerdEgressRequest) Reset() {
 	*x = HerdEgressRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[0]
+	mi := &file_runink_v1_identity_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -49,7 +111,7 @@ func (x *HerdEgressRequest) String() string {
 func (*HerdEgressRequest) ProtoMessage() {}
 
 func (x *HerdEgressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[0]
+	mi := &file_runink_v1_identity_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -62,7 +124,7 @@ func (x *HerdEgressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HerdEgressRequest.ProtoReflect.Descriptor instead.
 func (*HerdEgressRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{0}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *HerdEgressRequest) GetRequestId() string {
@@ -101,13 +163,14 @@ type Herd struct {
 	Used          *Resources `protobuf:"bytes,3,opt,name=used,proto3" json:"used,omitempty"`          // by slices that are placed
 	Revision      uint64     `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"` // grows with each change
 	Egress        []string   `protobuf:"bytes,5,rep,name=egress,proto3" json:"egress,omitempty"`      // what its pipelines may connect to outside the cluster, sorted
+	Masks         bool       `protobuf:"varint,6,opt,name=masks,proto3" json:"masks,omitempty"`       // every sink masks its pii columns; only Mask changes it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Herd) Reset() {
 	*x = Herd{}
-	mi := &file_runink_v1_identity_proto_msgTypes[1]
+	mi := &file_runink_v1_identity_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -119,7 +182,7 @@ func (x *Herd) String() string {
 func (*Herd) ProtoMessage() {}
 
 func (x *Herd) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[1]
+	mi := &file_runink_v1_identity_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -132,7 +195,7 @@ func (x *Herd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Herd.ProtoReflect.Descriptor instead.
 func (*Herd) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{1}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Herd) GetName() string {
@@ -170,6 +233,13 @@ func (x *Herd) GetEgress() []string {
 	return nil
 }
 
+func (x *Herd) GetMasks() bool {
+	if x != nil {
+		return x.Masks
+	}
+	return false
+}
+
 type PutHerdRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The same id has the same answer, and no second effect.
@@ -181,7 +251,7 @@ type PutHerdRequest struct {
 
 func (x *PutHerdRequest) Reset() {
 	*x = PutHerdRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[2]
+	mi := &file_runink_v1_identity_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -193,7 +263,7 @@ func (x *PutHerdRequest) String() string {
 func (*PutHerdRequest) ProtoMessage() {}
 
 func (x *PutHerdRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[2]
+	mi := &file_runink_v1_identity_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -206,7 +276,7 @@ func (x *PutHerdRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutHerdRequest.ProtoReflect.Descriptor instead.
 func (*PutHerdRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{2}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *PutHerdRequest) GetRequestId() string {
@@ -232,7 +302,7 @@ type GetHerdRequest struct {
 
 func (x *GetHerdRequest) Reset() {
 	*x = GetHerdRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[3]
+	mi := &file_runink_v1_identity_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -244,7 +314,7 @@ func (x *GetHerdRequest) String() string {
 func (*GetHerdRequest) ProtoMessage() {}
 
 func (x *GetHerdRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[3]
+	mi := &file_runink_v1_identity_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -257,7 +327,7 @@ func (x *GetHerdRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHerdRequest.ProtoReflect.Descriptor instead.
 func (*GetHerdRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{3}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GetHerdRequest) GetName() string {
@@ -275,7 +345,7 @@ type ListHerdsRequest struct {
 
 func (x *ListHerdsRequest) Reset() {
 	*x = ListHerdsRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[4]
+	mi := &file_runink_v1_identity_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -287,7 +357,7 @@ func (x *ListHerdsRequest) String() string {
 func (*ListHerdsRequest) ProtoMessage() {}
 
 func (x *ListHerdsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[4]
+	mi := &file_runink_v1_identity_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -300,7 +370,7 @@ func (x *ListHerdsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHerdsRequest.ProtoReflect.Descriptor instead.
 func (*ListHerdsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{5}
 }
 
 type ListHerdsResponse struct {
@@ -312,7 +382,7 @@ type ListHerdsResponse struct {
 
 func (x *ListHerdsResponse) Reset() {
 	*x = ListHerdsResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[5]
+	mi := &file_runink_v1_identity_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -324,7 +394,7 @@ func (x *ListHerdsResponse) String() string {
 func (*ListHerdsResponse) ProtoMessage() {}
 
 func (x *ListHerdsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[5]
+	mi := &file_runink_v1_identity_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -337,7 +407,7 @@ func (x *ListHerdsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHerdsResponse.ProtoReflect.Descriptor instead.
 func (*ListHerdsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListHerdsResponse) GetHerds() []*Herd {
@@ -358,7 +428,7 @@ type DeleteHerdRequest struct {
 
 func (x *DeleteHerdRequest) Reset() {
 	*x = DeleteHerdRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[6]
+	mi := &file_runink_v1_identity_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -370,7 +440,7 @@ func (x *DeleteHerdRequest) String() string {
 func (*DeleteHerdRequest) ProtoMessage() {}
 
 func (x *DeleteHerdRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[6]
+	mi := &file_runink_v1_identity_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -383,7 +453,7 @@ func (x *DeleteHerdRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteHerdRequest.ProtoReflect.Descriptor instead.
 func (*DeleteHerdRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DeleteHerdRequest) GetRequestId() string {
@@ -408,7 +478,7 @@ type DeleteHerdResponse struct {
 
 func (x *DeleteHerdResponse) Reset() {
 	*x = DeleteHerdResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[7]
+	mi := &file_runink_v1_identity_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -420,7 +490,7 @@ func (x *DeleteHerdResponse) String() string {
 func (*DeleteHerdResponse) ProtoMessage() {}
 
 func (x *DeleteHerdResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[7]
+	mi := &file_runink_v1_identity_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -433,7 +503,7 @@ func (x *DeleteHerdResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteHerdResponse.ProtoReflect.Descriptor instead.
 func (*DeleteHerdResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{8}
 }
 
 type Operator struct {
@@ -450,7 +520,7 @@ type Operator struct {
 
 func (x *Operator) Reset() {
 	*x = Operator{}
-	mi := &file_runink_v1_identity_proto_msgTypes[8]
+	mi := &file_runink_v1_identity_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -462,7 +532,7 @@ func (x *Operator) String() string {
 func (*Operator) ProtoMessage() {}
 
 func (x *Operator) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[8]
+	mi := &file_runink_v1_identity_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -475,7 +545,7 @@ func (x *Operator) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operator.ProtoReflect.Descriptor instead.
 func (*Operator) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Operator) GetName() string {
@@ -528,7 +598,7 @@ type ListOperatorsRequest struct {
 
 func (x *ListOperatorsRequest) Reset() {
 	*x = ListOperatorsRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[9]
+	mi := &file_runink_v1_identity_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -540,7 +610,7 @@ func (x *ListOperatorsRequest) String() string {
 func (*ListOperatorsRequest) ProtoMessage() {}
 
 func (x *ListOperatorsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[9]
+	mi := &file_runink_v1_identity_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -553,7 +623,7 @@ func (x *ListOperatorsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOperatorsRequest.ProtoReflect.Descriptor instead.
 func (*ListOperatorsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{10}
 }
 
 type ListOperatorsResponse struct {
@@ -565,7 +635,7 @@ type ListOperatorsResponse struct {
 
 func (x *ListOperatorsResponse) Reset() {
 	*x = ListOperatorsResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[10]
+	mi := &file_runink_v1_identity_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -577,7 +647,7 @@ func (x *ListOperatorsResponse) String() string {
 func (*ListOperatorsResponse) ProtoMessage() {}
 
 func (x *ListOperatorsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[10]
+	mi := &file_runink_v1_identity_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -590,7 +660,7 @@ func (x *ListOperatorsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOperatorsResponse.ProtoReflect.Descriptor instead.
 func (*ListOperatorsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListOperatorsResponse) GetOperators() []*Operator {
@@ -613,7 +683,7 @@ type PutOperatorRequest struct {
 
 func (x *PutOperatorRequest) Reset() {
 	*x = PutOperatorRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[11]
+	mi := &file_runink_v1_identity_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -625,7 +695,7 @@ func (x *PutOperatorRequest) String() string {
 func (*PutOperatorRequest) ProtoMessage() {}
 
 func (x *PutOperatorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[11]
+	mi := &file_runink_v1_identity_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -638,7 +708,7 @@ func (x *PutOperatorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutOperatorRequest.ProtoReflect.Descriptor instead.
 func (*PutOperatorRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PutOperatorRequest) GetRequestId() string {
@@ -680,7 +750,7 @@ type RevokeOperatorRequest struct {
 
 func (x *RevokeOperatorRequest) Reset() {
 	*x = RevokeOperatorRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[12]
+	mi := &file_runink_v1_identity_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -692,7 +762,7 @@ func (x *RevokeOperatorRequest) String() string {
 func (*RevokeOperatorRequest) ProtoMessage() {}
 
 func (x *RevokeOperatorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[12]
+	mi := &file_runink_v1_identity_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -705,7 +775,7 @@ func (x *RevokeOperatorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeOperatorRequest.ProtoReflect.Descriptor instead.
 func (*RevokeOperatorRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RevokeOperatorRequest) GetRequestId() string {
@@ -730,7 +800,7 @@ type WhoAmIRequest struct {
 
 func (x *WhoAmIRequest) Reset() {
 	*x = WhoAmIRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[13]
+	mi := &file_runink_v1_identity_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -742,7 +812,7 @@ func (x *WhoAmIRequest) String() string {
 func (*WhoAmIRequest) ProtoMessage() {}
 
 func (x *WhoAmIRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[13]
+	mi := &file_runink_v1_identity_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -755,7 +825,7 @@ func (x *WhoAmIRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhoAmIRequest.ProtoReflect.Descriptor instead.
 func (*WhoAmIRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{14}
 }
 
 type WhoAmIResponse struct {
@@ -771,7 +841,7 @@ type WhoAmIResponse struct {
 
 func (x *WhoAmIResponse) Reset() {
 	*x = WhoAmIResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[14]
+	mi := &file_runink_v1_identity_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -783,7 +853,7 @@ func (x *WhoAmIResponse) String() string {
 func (*WhoAmIResponse) ProtoMessage() {}
 
 func (x *WhoAmIResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[14]
+	mi := &file_runink_v1_identity_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -796,7 +866,7 @@ func (x *WhoAmIResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhoAmIResponse.ProtoReflect.Descriptor instead.
 func (*WhoAmIResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WhoAmIResponse) GetPrincipal() string {
@@ -844,7 +914,7 @@ type CanIRequest struct {
 
 func (x *CanIRequest) Reset() {
 	*x = CanIRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[15]
+	mi := &file_runink_v1_identity_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -856,7 +926,7 @@ func (x *CanIRequest) String() string {
 func (*CanIRequest) ProtoMessage() {}
 
 func (x *CanIRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[15]
+	mi := &file_runink_v1_identity_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -869,7 +939,7 @@ func (x *CanIRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanIRequest.ProtoReflect.Descriptor instead.
 func (*CanIRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CanIRequest) GetMethod() string {
@@ -896,7 +966,7 @@ type CanIResponse struct {
 
 func (x *CanIResponse) Reset() {
 	*x = CanIResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[16]
+	mi := &file_runink_v1_identity_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -908,7 +978,7 @@ func (x *CanIResponse) String() string {
 func (*CanIResponse) ProtoMessage() {}
 
 func (x *CanIResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[16]
+	mi := &file_runink_v1_identity_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -921,7 +991,7 @@ func (x *CanIResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanIResponse.ProtoReflect.Descriptor instead.
 func (*CanIResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CanIResponse) GetAllowed() bool {
@@ -948,7 +1018,7 @@ type WhoCanRequest struct {
 
 func (x *WhoCanRequest) Reset() {
 	*x = WhoCanRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[17]
+	mi := &file_runink_v1_identity_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -960,7 +1030,7 @@ func (x *WhoCanRequest) String() string {
 func (*WhoCanRequest) ProtoMessage() {}
 
 func (x *WhoCanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[17]
+	mi := &file_runink_v1_identity_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -973,7 +1043,7 @@ func (x *WhoCanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhoCanRequest.ProtoReflect.Descriptor instead.
 func (*WhoCanRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WhoCanRequest) GetMethod() string {
@@ -1001,7 +1071,7 @@ type WhoCanResponse struct {
 
 func (x *WhoCanResponse) Reset() {
 	*x = WhoCanResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[18]
+	mi := &file_runink_v1_identity_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1013,7 +1083,7 @@ func (x *WhoCanResponse) String() string {
 func (*WhoCanResponse) ProtoMessage() {}
 
 func (x *WhoCanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[18]
+	mi := &file_runink_v1_identity_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1026,7 +1096,7 @@ func (x *WhoCanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhoCanResponse.ProtoReflect.Descriptor instead.
 func (*WhoCanResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WhoCanResponse) GetMethod() string {
@@ -1062,7 +1132,7 @@ type RoleHolder struct {
 
 func (x *RoleHolder) Reset() {
 	*x = RoleHolder{}
-	mi := &file_runink_v1_identity_proto_msgTypes[19]
+	mi := &file_runink_v1_identity_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1074,7 +1144,7 @@ func (x *RoleHolder) String() string {
 func (*RoleHolder) ProtoMessage() {}
 
 func (x *RoleHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[19]
+	mi := &file_runink_v1_identity_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1087,7 +1157,7 @@ func (x *RoleHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoleHolder.ProtoReflect.Descriptor instead.
 func (*RoleHolder) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RoleHolder) GetKind() string {
@@ -1134,7 +1204,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_runink_v1_identity_proto_msgTypes[20]
+	mi := &file_runink_v1_identity_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1146,7 +1216,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[20]
+	mi := &file_runink_v1_identity_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1159,7 +1229,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Key) GetId() string {
@@ -1234,7 +1304,7 @@ type CreateKeyRequest struct {
 
 func (x *CreateKeyRequest) Reset() {
 	*x = CreateKeyRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[21]
+	mi := &file_runink_v1_identity_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1246,7 +1316,7 @@ func (x *CreateKeyRequest) String() string {
 func (*CreateKeyRequest) ProtoMessage() {}
 
 func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[21]
+	mi := &file_runink_v1_identity_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1259,7 +1329,7 @@ func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CreateKeyRequest) GetRequestId() string {
@@ -1314,7 +1384,7 @@ type CreateKeyResponse struct {
 
 func (x *CreateKeyResponse) Reset() {
 	*x = CreateKeyResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[22]
+	mi := &file_runink_v1_identity_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1326,7 +1396,7 @@ func (x *CreateKeyResponse) String() string {
 func (*CreateKeyResponse) ProtoMessage() {}
 
 func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[22]
+	mi := &file_runink_v1_identity_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1339,7 +1409,7 @@ func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CreateKeyResponse) GetKey() *Key {
@@ -1365,7 +1435,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[23]
+	mi := &file_runink_v1_identity_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1377,7 +1447,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[23]
+	mi := &file_runink_v1_identity_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1390,7 +1460,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListKeysRequest) GetHerd() string {
@@ -1409,7 +1479,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[24]
+	mi := &file_runink_v1_identity_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1421,7 +1491,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[24]
+	mi := &file_runink_v1_identity_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1434,7 +1504,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -1455,7 +1525,7 @@ type RevokeKeyRequest struct {
 
 func (x *RevokeKeyRequest) Reset() {
 	*x = RevokeKeyRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[25]
+	mi := &file_runink_v1_identity_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1467,7 +1537,7 @@ func (x *RevokeKeyRequest) String() string {
 func (*RevokeKeyRequest) ProtoMessage() {}
 
 func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[25]
+	mi := &file_runink_v1_identity_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1480,7 +1550,7 @@ func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyRequest.ProtoReflect.Descriptor instead.
 func (*RevokeKeyRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RevokeKeyRequest) GetRequestId() string {
@@ -1505,7 +1575,7 @@ type RevokeKeyResponse struct {
 
 func (x *RevokeKeyResponse) Reset() {
 	*x = RevokeKeyResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[26]
+	mi := &file_runink_v1_identity_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1517,7 +1587,7 @@ func (x *RevokeKeyResponse) String() string {
 func (*RevokeKeyResponse) ProtoMessage() {}
 
 func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[26]
+	mi := &file_runink_v1_identity_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1530,7 +1600,7 @@ func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyResponse.ProtoReflect.Descriptor instead.
 func (*RevokeKeyResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{27}
 }
 
 type Secret struct {
@@ -1545,7 +1615,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_runink_v1_identity_proto_msgTypes[27]
+	mi := &file_runink_v1_identity_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1557,7 +1627,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[27]
+	mi := &file_runink_v1_identity_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1570,7 +1640,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Secret) GetHerd() string {
@@ -1615,7 +1685,7 @@ type PutSecretRequest struct {
 
 func (x *PutSecretRequest) Reset() {
 	*x = PutSecretRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[28]
+	mi := &file_runink_v1_identity_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1627,7 +1697,7 @@ func (x *PutSecretRequest) String() string {
 func (*PutSecretRequest) ProtoMessage() {}
 
 func (x *PutSecretRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[28]
+	mi := &file_runink_v1_identity_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1640,7 +1710,7 @@ func (x *PutSecretRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSecretRequest.ProtoReflect.Descriptor instead.
 func (*PutSecretRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PutSecretRequest) GetRequestId() string {
@@ -1680,7 +1750,7 @@ type ListSecretsRequest struct {
 
 func (x *ListSecretsRequest) Reset() {
 	*x = ListSecretsRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[29]
+	mi := &file_runink_v1_identity_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1692,7 +1762,7 @@ func (x *ListSecretsRequest) String() string {
 func (*ListSecretsRequest) ProtoMessage() {}
 
 func (x *ListSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[29]
+	mi := &file_runink_v1_identity_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1705,7 +1775,7 @@ func (x *ListSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ListSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListSecretsRequest) GetHerd() string {
@@ -1724,7 +1794,7 @@ type ListSecretsResponse struct {
 
 func (x *ListSecretsResponse) Reset() {
 	*x = ListSecretsResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[30]
+	mi := &file_runink_v1_identity_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1736,7 +1806,7 @@ func (x *ListSecretsResponse) String() string {
 func (*ListSecretsResponse) ProtoMessage() {}
 
 func (x *ListSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[30]
+	mi := &file_runink_v1_identity_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1749,7 +1819,7 @@ func (x *ListSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ListSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListSecretsResponse) GetSecrets() []*Secret {
@@ -1771,7 +1841,7 @@ type DeleteSecretRequest struct {
 
 func (x *DeleteSecretRequest) Reset() {
 	*x = DeleteSecretRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[31]
+	mi := &file_runink_v1_identity_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1783,7 +1853,7 @@ func (x *DeleteSecretRequest) String() string {
 func (*DeleteSecretRequest) ProtoMessage() {}
 
 func (x *DeleteSecretRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[31]
+	mi := &file_runink_v1_identity_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1796,7 +1866,7 @@ func (x *DeleteSecretRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSecretRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSecretRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DeleteSecretRequest) GetRequestId() string {
@@ -1828,7 +1898,7 @@ type DeleteSecretResponse struct {
 
 func (x *DeleteSecretResponse) Reset() {
 	*x = DeleteSecretResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[32]
+	mi := &file_runink_v1_identity_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1840,7 +1910,7 @@ func (x *DeleteSecretResponse) String() string {
 func (*DeleteSecretResponse) ProtoMessage() {}
 
 func (x *DeleteSecretResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[32]
+	mi := &file_runink_v1_identity_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1853,7 +1923,7 @@ func (x *DeleteSecretResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSecretResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSecretResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{33}
 }
 
 type AuditEntry struct {
@@ -1871,7 +1941,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_runink_v1_identity_proto_msgTypes[33]
+	mi := &file_runink_v1_identity_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1883,7 +1953,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[33]
+	mi := &file_runink_v1_identity_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1896,7 +1966,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AuditEntry) GetIndex() uint64 {
@@ -1963,7 +2033,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_runink_v1_identity_proto_msgTypes[34]
+	mi := &file_runink_v1_identity_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1975,7 +2045,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[34]
+	mi := &file_runink_v1_identity_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1988,7 +2058,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{34}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListAuditRequest) GetAfter() uint64 {
@@ -2035,7 +2105,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_runink_v1_identity_proto_msgTypes[35]
+	mi := &file_runink_v1_identity_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2047,7 +2117,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_identity_proto_msgTypes[35]
+	mi := &file_runink_v1_identity_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2060,7 +2130,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_identity_proto_rawDescGZIP(), []int{35}
+	return file_runink_v1_identity_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -2074,19 +2144,25 @@ var File_runink_v1_identity_proto protoreflect.FileDescriptor
 
 const file_runink_v1_identity_proto_rawDesc = "" +
 	"\n" +
-	"\x18runink/v1/identity.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16runink/v1/common.proto\"\x98\x01\n" +
+	"\x18runink/v1/identity.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16runink/v1/common.proto\"f\n" +
+	"\x0fHerdMaskRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
+	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x0e\n" +
+	"\x02on\x18\x03 \x01(\bR\x02on\"\x98\x01\n" +
 	"\x11HerdEgressRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
 	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x1f\n" +
 	"\x05allow\x18\x03 \x03(\tB\t\xbaH\x06\x92\x01\x03\x10\x80\x02R\x05allow\x12\x1d\n" +
-	"\x04deny\x18\x04 \x03(\tB\t\xbaH\x06\x92\x01\x03\x10\x80\x02R\x04deny\"\xd1\x01\n" +
+	"\x04deny\x18\x04 \x03(\tB\t\xbaH\x06\x92\x01\x03\x10\x80\x02R\x04deny\"\xe7\x01\n" +
 	"\x04Herd\x12?\n" +
 	"\x04name\x18\x01 \x01(\tB+\xbaH(r&2$^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$R\x04name\x12*\n" +
 	"\x05quota\x18\x02 \x01(\v2\x14.runink.v1.ResourcesR\x05quota\x12(\n" +
 	"\x04used\x18\x03 \x01(\v2\x14.runink.v1.ResourcesR\x04used\x12\x1a\n" +
 	"\brevision\x18\x04 \x01(\x04R\brevision\x12\x16\n" +
-	"\x06egress\x18\x05 \x03(\tR\x06egress\"e\n" +
+	"\x06egress\x18\x05 \x03(\tR\x06egress\x12\x14\n" +
+	"\x05masks\x18\x06 \x01(\bR\x05masks\"e\n" +
 	"\x0ePutHerdRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12+\n" +
@@ -2223,13 +2299,14 @@ const file_runink_v1_identity_proto_rawDesc = "" +
 	"\fnewest_first\x18\x04 \x01(\bR\vnewestFirst\x12\x16\n" +
 	"\x06before\x18\x05 \x01(\x04R\x06before\"D\n" +
 	"\x11ListAuditResponse\x12/\n" +
-	"\aentries\x18\x01 \x03(\v2\x15.runink.v1.AuditEntryR\aentries2\xb6\x02\n" +
+	"\aentries\x18\x01 \x03(\v2\x15.runink.v1.AuditEntryR\aentries2\xeb\x02\n" +
 	"\vHerdService\x121\n" +
 	"\x03Put\x12\x19.runink.v1.PutHerdRequest\x1a\x0f.runink.v1.Herd\x121\n" +
 	"\x03Get\x12\x19.runink.v1.GetHerdRequest\x1a\x0f.runink.v1.Herd\x12A\n" +
 	"\x04List\x12\x1b.runink.v1.ListHerdsRequest\x1a\x1c.runink.v1.ListHerdsResponse\x12E\n" +
 	"\x06Delete\x12\x1c.runink.v1.DeleteHerdRequest\x1a\x1d.runink.v1.DeleteHerdResponse\x127\n" +
-	"\x06Egress\x12\x1c.runink.v1.HerdEgressRequest\x1a\x0f.runink.v1.Herd2\xfd\x04\n" +
+	"\x06Egress\x12\x1c.runink.v1.HerdEgressRequest\x1a\x0f.runink.v1.Herd\x123\n" +
+	"\x04Mask\x12\x1a.runink.v1.HerdMaskRequest\x1a\x0f.runink.v1.Herd2\xfd\x04\n" +
 	"\x0fIdentityService\x12=\n" +
 	"\x06WhoAmI\x12\x18.runink.v1.WhoAmIRequest\x1a\x19.runink.v1.WhoAmIResponse\x127\n" +
 	"\x04CanI\x12\x16.runink.v1.CanIRequest\x1a\x17.runink.v1.CanIResponse\x12=\n" +
@@ -2259,107 +2336,113 @@ func file_runink_v1_identity_proto_rawDescGZIP() []byte {
 	return file_runink_v1_identity_proto_rawDescData
 }
 
-var file_runink_v1_identity_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
-var file_runink_v1_identity_proto_goTypes = []any{
-	(*HerdEgressRequest)(nil),     // 0: runink.v1.HerdEgressRequest
-	(*Herd)(nil),                  // 1: runink.v1.Herd
-	(*PutHerdRequest)(nil),        // 2: runink.v1.PutHerdRequest
-	(*GetHerdRequest)(nil),        // 3: runink.v1.GetHerdRequest
-	(*ListHerdsRequest)(nil),      // 4: runink.v1.ListHerdsRequest
-	(*ListHerdsResponse)(nil),     // 5: runink.v1.ListHerdsResponse
-	(*DeleteHerdRequest)(nil),     // 6: runink.v1.DeleteHerdRequest
-	(*DeleteHerdResponse)(nil),    // 7: runink.v1.DeleteHerdResponse
-	(*Operator)(nil),              // 8: runink.v1.Operator
-	(*ListOperatorsRequest)(nil),  // 9: runink.v1.ListOperatorsRequest
-	(*ListOperatorsResponse)(nil), // 10: runink.v1.ListOperatorsResponse
-	(*PutOperatorRequest)(nil),    // 11: runink.v1.PutOperatorRequest
-	(*RevokeOperatorRequest)(nil), // 12: runink.v1.RevokeOperatorRequest
-	(*WhoAmIRequest)(nil),         // 13: runink.v1.WhoAmIRequest
-	(*WhoAmIResponse)(nil),        // 14: runink.v1.WhoAmIResponse
-	(*CanIRequest)(nil),           // 15: runink.v1.CanIRequest
-	(*CanIResponse)(nil),          // 16: runink.v1.CanIResponse
-	(*WhoCanRequest)(nil),         // 17: runink.v1.WhoCanRequest
-	(*WhoCanResponse)(nil),        // 18: runink.v1.WhoCanResponse
-	(*RoleHolder)(nil),            // 19: runink.v1.RoleHolder
-	(*Key)(nil),                   // 20: runink.v1.Key
-	(*CreateKeyRequest)(nil),      // 21: runink.v1.CreateKeyRequest
-	(*CreateKeyResponse)(nil),     // 22: runink.v1.CreateKeyResponse
-	(*ListKeysRequest)(nil),       // 23: runink.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),      // 24: runink.v1.ListKeysResponse
-	(*RevokeKeyRequest)(nil),      // 25: runink.v1.RevokeKeyRequest
-	(*RevokeKeyResponse)(nil),     // 26: runink.v1.RevokeKeyResponse
-	(*Secret)(nil),                // 27: runink.v1.Secret
-	(*PutSecretRequest)(nil),      // 28: runink.v1.PutSecretRequest
-	(*ListSecretsRequest)(nil),    // 29: runink.v1.ListSecretsRequest
-	(*ListSecretsResponse)(nil),   // 30: runink.v1.ListSecretsResponse
-	(*DeleteSecretRequest)(nil),   // 31: runink.v1.DeleteSecretRequest
-	(*DeleteSecretResponse)(nil),  // 32: runink.v1.DeleteSecretResponse
-	(*AuditEntry)(nil),            // 33: runink.v1.AuditEntry
-	(*ListAuditRequest)(nil),      // 34: runink.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),     // 35: runink.v1.ListAuditResponse
-	nil,                           // 36: runink.v1.WhoAmIResponse.RolesEntry
-	nil,                           // 37: runink.v1.AuditEntry.DetailEntry
-	(*Resources)(nil),             // 38: runink.v1.Resources
-	(*timestamppb.Timestamp)(nil), // 39: google.protobuf.Timestamp
-}
+var (
+	file_runink_v1_identity_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+	file_runink_v1_identity_proto_goTypes  = []any{
+		(*HerdMaskRequest)(nil),       // 0: runink.v1.HerdMaskRequest
+		(*HerdEgressRequest)(nil),     // 1: runink.v1.HerdEgressRequest
+		(*Herd)(nil),                  // 2: runink.v1.Herd
+		(*PutHerdRequest)(nil),        // 3: runink.v1.PutHerdRequest
+		(*GetHerdRequest)(nil),        // 4: runink.v1.GetHerdRequest
+		(*ListHerdsRequest)(nil),      // 5: runink.v1.ListHerdsRequest
+		(*ListHerdsResponse)(nil),     // 6: runink.v1.ListHerdsResponse
+		(*DeleteHerdRequest)(nil),     // 7: runink.v1.DeleteHerdRequest
+		(*DeleteHerdResponse)(nil),    // 8: runink.v1.DeleteHerdResponse
+		(*Operator)(nil),              // 9: runink.v1.Operator
+		(*ListOperatorsRequest)(nil),  // 10: runink.v1.ListOperatorsRequest
+		(*ListOperatorsResponse)(nil), // 11: runink.v1.ListOperatorsResponse
+		(*PutOperatorRequest)(nil),    // 12: runink.v1.PutOperatorRequest
+		(*RevokeOperatorRequest)(nil), // 13: runink.v1.RevokeOperatorRequest
+		(*WhoAmIRequest)(nil),         // 14: runink.v1.WhoAmIRequest
+		(*WhoAmIResponse)(nil),        // 15: runink.v1.WhoAmIResponse
+		(*CanIRequest)(nil),           // 16: runink.v1.CanIRequest
+		(*CanIResponse)(nil),          // 17: runink.v1.CanIResponse
+		(*WhoCanRequest)(nil),         // 18: runink.v1.WhoCanRequest
+		(*WhoCanResponse)(nil),        // 19: runink.v1.WhoCanResponse
+		(*RoleHolder)(nil),            // 20: runink.v1.RoleHolder
+		(*Key)(nil),                   // 21: runink.v1.Key
+		(*CreateKeyRequest)(nil),      // 22: runink.v1.CreateKeyRequest
+		(*CreateKeyResponse)(nil),     // 23: runink.v1.CreateKeyResponse
+		(*ListKeysRequest)(nil),       // 24: runink.v1.ListKeysRequest
+		(*ListKeysResponse)(nil),      // 25: runink.v1.ListKeysResponse
+		(*RevokeKeyRequest)(nil),      // 26: runink.v1.RevokeKeyRequest
+		(*RevokeKeyResponse)(nil),     // 27: runink.v1.RevokeKeyResponse
+		(*Secret)(nil),                // 28: runink.v1.Secret
+		(*PutSecretRequest)(nil),      // 29: runink.v1.PutSecretRequest
+		(*ListSecretsRequest)(nil),    // 30: runink.v1.ListSecretsRequest
+		(*ListSecretsResponse)(nil),   // 31: runink.v1.ListSecretsResponse
+		(*DeleteSecretRequest)(nil),   // 32: runink.v1.DeleteSecretRequest
+		(*DeleteSecretResponse)(nil),  // 33: runink.v1.DeleteSecretResponse
+		(*AuditEntry)(nil),            // 34: runink.v1.AuditEntry
+		(*ListAuditRequest)(nil),      // 35: runink.v1.ListAuditRequest
+		(*ListAuditResponse)(nil),     // 36: runink.v1.ListAuditResponse
+		nil,                           // 37: runink.v1.WhoAmIResponse.RolesEntry
+		nil,                           // 38: runink.v1.AuditEntry.DetailEntry
+		(*Resources)(nil),             // 39: runink.v1.Resources
+		(*timestamppb.Timestamp)(nil), // 40: google.protobuf.Timestamp
+	}
+)
+
 var file_runink_v1_identity_proto_depIdxs = []int32{
-	38, // 0: runink.v1.Herd.quota:type_name -> runink.v1.Resources
-	38, // 1: runink.v1.Herd.used:type_name -> runink.v1.Resources
-	1,  // 2: runink.v1.PutHerdRequest.herd:type_name -> runink.v1.Herd
-	1,  // 3: runink.v1.ListHerdsResponse.herds:type_name -> runink.v1.Herd
-	39, // 4: runink.v1.Operator.expires:type_name -> google.protobuf.Timestamp
-	39, // 5: runink.v1.Operator.added:type_name -> google.protobuf.Timestamp
-	8,  // 6: runink.v1.ListOperatorsResponse.operators:type_name -> runink.v1.Operator
-	39, // 7: runink.v1.PutOperatorRequest.expires:type_name -> google.protobuf.Timestamp
-	36, // 8: runink.v1.WhoAmIResponse.roles:type_name -> runink.v1.WhoAmIResponse.RolesEntry
-	19, // 9: runink.v1.WhoCanResponse.holders:type_name -> runink.v1.RoleHolder
-	39, // 10: runink.v1.Key.expires:type_name -> google.protobuf.Timestamp
-	39, // 11: runink.v1.Key.created:type_name -> google.protobuf.Timestamp
-	20, // 12: runink.v1.CreateKeyResponse.key:type_name -> runink.v1.Key
-	20, // 13: runink.v1.ListKeysResponse.keys:type_name -> runink.v1.Key
-	39, // 14: runink.v1.Secret.updated:type_name -> google.protobuf.Timestamp
-	27, // 15: runink.v1.ListSecretsResponse.secrets:type_name -> runink.v1.Secret
-	39, // 16: runink.v1.AuditEntry.time:type_name -> google.protobuf.Timestamp
-	37, // 17: runink.v1.AuditEntry.detail:type_name -> runink.v1.AuditEntry.DetailEntry
-	33, // 18: runink.v1.ListAuditResponse.entries:type_name -> runink.v1.AuditEntry
-	2,  // 19: runink.v1.HerdService.Put:input_type -> runink.v1.PutHerdRequest
-	3,  // 20: runink.v1.HerdService.Get:input_type -> runink.v1.GetHerdRequest
-	4,  // 21: runink.v1.HerdService.List:input_type -> runink.v1.ListHerdsRequest
-	6,  // 22: runink.v1.HerdService.Delete:input_type -> runink.v1.DeleteHerdRequest
-	0,  // 23: runink.v1.HerdService.Egress:input_type -> runink.v1.HerdEgressRequest
-	13, // 24: runink.v1.IdentityService.WhoAmI:input_type -> runink.v1.WhoAmIRequest
-	15, // 25: runink.v1.IdentityService.CanI:input_type -> runink.v1.CanIRequest
-	17, // 26: runink.v1.IdentityService.WhoCan:input_type -> runink.v1.WhoCanRequest
-	21, // 27: runink.v1.IdentityService.CreateKey:input_type -> runink.v1.CreateKeyRequest
-	23, // 28: runink.v1.IdentityService.ListKeys:input_type -> runink.v1.ListKeysRequest
-	25, // 29: runink.v1.IdentityService.RevokeKey:input_type -> runink.v1.RevokeKeyRequest
-	9,  // 30: runink.v1.IdentityService.ListOperators:input_type -> runink.v1.ListOperatorsRequest
-	11, // 31: runink.v1.IdentityService.PutOperator:input_type -> runink.v1.PutOperatorRequest
-	12, // 32: runink.v1.IdentityService.RevokeOperator:input_type -> runink.v1.RevokeOperatorRequest
-	28, // 33: runink.v1.SecretService.Put:input_type -> runink.v1.PutSecretRequest
-	29, // 34: runink.v1.SecretService.List:input_type -> runink.v1.ListSecretsRequest
-	31, // 35: runink.v1.SecretService.Delete:input_type -> runink.v1.DeleteSecretRequest
-	34, // 36: runink.v1.AuditService.List:input_type -> runink.v1.ListAuditRequest
-	1,  // 37: runink.v1.HerdService.Put:output_type -> runink.v1.Herd
-	1,  // 38: runink.v1.HerdService.Get:output_type -> runink.v1.Herd
-	5,  // 39: runink.v1.HerdService.List:output_type -> runink.v1.ListHerdsResponse
-	7,  // 40: runink.v1.HerdService.Delete:output_type -> runink.v1.DeleteHerdResponse
-	1,  // 41: runink.v1.HerdService.Egress:output_type -> runink.v1.Herd
-	14, // 42: runink.v1.IdentityService.WhoAmI:output_type -> runink.v1.WhoAmIResponse
-	16, // 43: runink.v1.IdentityService.CanI:output_type -> runink.v1.CanIResponse
-	18, // 44: runink.v1.IdentityService.WhoCan:output_type -> runink.v1.WhoCanResponse
-	22, // 45: runink.v1.IdentityService.CreateKey:output_type -> runink.v1.CreateKeyResponse
-	24, // 46: runink.v1.IdentityService.ListKeys:output_type -> runink.v1.ListKeysResponse
-	26, // 47: runink.v1.IdentityService.RevokeKey:output_type -> runink.v1.RevokeKeyResponse
-	10, // 48: runink.v1.IdentityService.ListOperators:output_type -> runink.v1.ListOperatorsResponse
-	8,  // 49: runink.v1.IdentityService.PutOperator:output_type -> runink.v1.Operator
-	8,  // 50: runink.v1.IdentityService.RevokeOperator:output_type -> runink.v1.Operator
-	27, // 51: runink.v1.SecretService.Put:output_type -> runink.v1.Secret
-	30, // 52: runink.v1.SecretService.List:output_type -> runink.v1.ListSecretsResponse
-	32, // 53: runink.v1.SecretService.Delete:output_type -> runink.v1.DeleteSecretResponse
-	35, // 54: runink.v1.AuditService.List:output_type -> runink.v1.ListAuditResponse
-	37, // [37:55] is the sub-list for method output_type
-	19, // [19:37] is the sub-list for method input_type
+	39, // 0: runink.v1.Herd.quota:type_name -> runink.v1.Resources
+	39, // 1: runink.v1.Herd.used:type_name -> runink.v1.Resources
+	2,  // 2: runink.v1.PutHerdRequest.herd:type_name -> runink.v1.Herd
+	2,  // 3: runink.v1.ListHerdsResponse.herds:type_name -> runink.v1.Herd
+	40, // 4: runink.v1.Operator.expires:type_name -> google.protobuf.Timestamp
+	40, // 5: runink.v1.Operator.added:type_name -> google.protobuf.Timestamp
+	9,  // 6: runink.v1.ListOperatorsResponse.operators:type_name -> runink.v1.Operator
+	40, // 7: runink.v1.PutOperatorRequest.expires:type_name -> google.protobuf.Timestamp
+	37, // 8: runink.v1.WhoAmIResponse.roles:type_name -> runink.v1.WhoAmIResponse.RolesEntry
+	20, // 9: runink.v1.WhoCanResponse.holders:type_name -> runink.v1.RoleHolder
+	40, // 10: runink.v1.Key.expires:type_name -> google.protobuf.Timestamp
+	40, // 11: runink.v1.Key.created:type_name -> google.protobuf.Timestamp
+	21, // 12: runink.v1.CreateKeyResponse.key:type_name -> runink.v1.Key
+	21, // 13: runink.v1.ListKeysResponse.keys:type_name -> runink.v1.Key
+	40, // 14: runink.v1.Secret.updated:type_name -> google.protobuf.Timestamp
+	28, // 15: runink.v1.ListSecretsResponse.secrets:type_name -> runink.v1.Secret
+	40, // 16: runink.v1.AuditEntry.time:type_name -> google.protobuf.Timestamp
+	38, // 17: runink.v1.AuditEntry.detail:type_name -> runink.v1.AuditEntry.DetailEntry
+	34, // 18: runink.v1.ListAuditResponse.entries:type_name -> runink.v1.AuditEntry
+	3,  // 19: runink.v1.HerdService.Put:input_type -> runink.v1.PutHerdRequest
+	4,  // 20: runink.v1.HerdService.Get:input_type -> runink.v1.GetHerdRequest
+	5,  // 21: runink.v1.HerdService.List:input_type -> runink.v1.ListHerdsRequest
+	7,  // 22: runink.v1.HerdService.Delete:input_type -> runink.v1.DeleteHerdRequest
+	1,  // 23: runink.v1.HerdService.Egress:input_type -> runink.v1.HerdEgressRequest
+	0,  // 24: runink.v1.HerdService.Mask:input_type -> runink.v1.HerdMaskRequest
+	14, // 25: runink.v1.IdentityService.WhoAmI:input_type -> runink.v1.WhoAmIRequest
+	16, // 26: runink.v1.IdentityService.CanI:input_type -> runink.v1.CanIRequest
+	18, // 27: runink.v1.IdentityService.WhoCan:input_type -> runink.v1.WhoCanRequest
+	22, // 28: runink.v1.IdentityService.CreateKey:input_type -> runink.v1.CreateKeyRequest
+	24, // 29: runink.v1.IdentityService.ListKeys:input_type -> runink.v1.ListKeysRequest
+	26, // 30: runink.v1.IdentityService.RevokeKey:input_type -> runink.v1.RevokeKeyRequest
+	10, // 31: runink.v1.IdentityService.ListOperators:input_type -> runink.v1.ListOperatorsRequest
+	12, // 32: runink.v1.IdentityService.PutOperator:input_type -> runink.v1.PutOperatorRequest
+	13, // 33: runink.v1.IdentityService.RevokeOperator:input_type -> runink.v1.RevokeOperatorRequest
+	29, // 34: runink.v1.SecretService.Put:input_type -> runink.v1.PutSecretRequest
+	30, // 35: runink.v1.SecretService.List:input_type -> runink.v1.ListSecretsRequest
+	32, // 36: runink.v1.SecretService.Delete:input_type -> runink.v1.DeleteSecretRequest
+	35, // 37: runink.v1.AuditService.List:input_type -> runink.v1.ListAuditRequest
+	2,  // 38: runink.v1.HerdService.Put:output_type -> runink.v1.Herd
+	2,  // 39: runink.v1.HerdService.Get:output_type -> runink.v1.Herd
+	6,  // 40: runink.v1.HerdService.List:output_type -> runink.v1.ListHerdsResponse
+	8,  // 41: runink.v1.HerdService.Delete:output_type -> runink.v1.DeleteHerdResponse
+	2,  // 42: runink.v1.HerdService.Egress:output_type -> runink.v1.Herd
+	2,  // 43: runink.v1.HerdService.Mask:output_type -> runink.v1.Herd
+	15, // 44: runink.v1.IdentityService.WhoAmI:output_type -> runink.v1.WhoAmIResponse
+	17, // 45: runink.v1.IdentityService.CanI:output_type -> runink.v1.CanIResponse
+	19, // 46: runink.v1.IdentityService.WhoCan:output_type -> runink.v1.WhoCanResponse
+	23, // 47: runink.v1.IdentityService.CreateKey:output_type -> runink.v1.CreateKeyResponse
+	25, // 48: runink.v1.IdentityService.ListKeys:output_type -> runink.v1.ListKeysResponse
+	27, // 49: runink.v1.IdentityService.RevokeKey:output_type -> runink.v1.RevokeKeyResponse
+	11, // 50: runink.v1.IdentityService.ListOperators:output_type -> runink.v1.ListOperatorsResponse
+	9,  // 51: runink.v1.IdentityService.PutOperator:output_type -> runink.v1.Operator
+	9,  // 52: runink.v1.IdentityService.RevokeOperator:output_type -> runink.v1.Operator
+	28, // 53: runink.v1.SecretService.Put:output_type -> runink.v1.Secret
+	31, // 54: runink.v1.SecretService.List:output_type -> runink.v1.ListSecretsResponse
+	33, // 55: runink.v1.SecretService.Delete:output_type -> runink.v1.DeleteSecretResponse
+	36, // 56: runink.v1.AuditService.List:output_type -> runink.v1.ListAuditResponse
+	38, // [38:57] is the sub-list for method output_type
+	19, // [19:38] is the sub-list for method input_type
 	19, // [19:19] is the sub-list for extension type_name
 	19, // [19:19] is the sub-list for extension extendee
 	0,  // [0:19] is the sub-list for field type_name
@@ -2377,7 +2460,7 @@ func file_runink_v1_identity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_identity_proto_rawDesc), len(file_runink_v1_identity_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   38,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

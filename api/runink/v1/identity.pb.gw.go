@@ -247,6 +247,51 @@ func local_request_HerdService_Egress_0(ctx context.Context, marshaler runtime.M
 	return msg, metadata, err
 }
 
+func request_HerdService_Mask_0(ctx context.Context, marshaler runtime.Marshaler, client HerdServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq HerdMaskRequest
+		metadata runtime.ServerMetadata
+		err      error
+	)
+	if err := marshaler.NewDecoder(req.Body).Decode(&protoReq); err != nil && !errors.Is(err, io.EOF) {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	val, ok := pathParams["herd"]
+	if !ok {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "missing parameter %s", "herd")
+	}
+	protoReq.Herd, err = runtime.String(val)
+	if err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "herd", err)
+	}
+	if req.Body != nil {
+		_, _ = io.Copy(io.Discard, req.Body)
+	}
+	msg, err := client.Mask(ctx, &protoReq, grpc.Header(&metadata.HeaderMD), grpc.Trailer(&metadata.TrailerMD))
+	return msg, metadata, err
+}
+
+func local_request_HerdService_Mask_0(ctx context.Context, marshaler runtime.Marshaler, server HerdServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq HerdMaskRequest
+		metadata runtime.ServerMetadata
+		err      error
+	)
+	if err := marshaler.NewDecoder(req.Body).Decode(&protoReq); err != nil && !errors.Is(err, io.EOF) {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	val, ok := pathParams["herd"]
+	if !ok {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "missing parameter %s", "herd")
+	}
+	protoReq.Herd, err = runtime.String(val)
+	if err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "herd", err)
+	}
+	msg, err := server.Mask(ctx, &protoReq)
+	return msg, metadata, err
+}
+
 func request_IdentityService_WhoAmI_0(ctx context.Context, marshaler runtime.Marshaler, client IdentityServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq WhoAmIRequest
@@ -900,6 +945,26 @@ func RegisterHerdServiceHandlerServer(ctx context.Context, mux *runtime.ServeMux
 		}
 		forward_HerdService_Egress_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
+	mux.Handle(http.MethodPost, pattern_HerdService_Mask_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		var stream runtime.ServerTransportStream
+		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/runink.v1.HerdService/Mask", runtime.WithHTTPPathPattern("/v1/herds/{herd}/mask"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := local_request_HerdService_Mask_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_HerdService_Mask_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
 
 	return nil
 }
@@ -1315,6 +1380,23 @@ func RegisterHerdServiceHandlerClient(ctx context.Context, mux *runtime.ServeMux
 		}
 		forward_HerdService_Egress_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
+	mux.Handle(http.MethodPost, pattern_HerdService_Mask_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/runink.v1.HerdService/Mask", runtime.WithHTTPPathPattern("/v1/herds/{herd}/mask"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := request_HerdService_Mask_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_HerdService_Mask_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
 	return nil
 }
 
@@ -1324,6 +1406,7 @@ var (
 	pattern_HerdService_List_0   = runtime.MustPattern(runtime.NewPatternWithOptions(1, []int{2, 0, 2, 1}, []string{"v1", "herds"}, "", runtime.WithStrictDeepWildcard()))
 	pattern_HerdService_Delete_0 = runtime.MustPattern(runtime.NewPatternWithOptions(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2}, []string{"v1", "herds", "name"}, "", runtime.WithStrictDeepWildcard()))
 	pattern_HerdService_Egress_0 = runtime.MustPattern(runtime.NewPatternWithOptions(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3}, []string{"v1", "herds", "herd", "egress"}, "", runtime.WithStrictDeepWildcard()))
+	pattern_HerdService_Mask_0   = runtime.MustPattern(runtime.NewPatternWithOptions(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3}, []string{"v1", "herds", "herd", "mask"}, "", runtime.WithStrictDeepWildcard()))
 )
 
 var (
@@ -1332,6 +1415,7 @@ var (
 	forward_HerdService_List_0   = runtime.ForwardResponseMessage
 	forward_HerdService_Delete_0 = runtime.ForwardResponseMessage
 	forward_HerdService_Egress_0 = runtime.ForwardResponseMessage
+	forward_HerdService_Mask_0   = runtime.ForwardResponseMessage
 )
 
 // RegisterIdentityServiceHandlerFromEndpoint is same as RegisterIdentityServiceHandler but
@@ -1708,10 +1792,6 @@ func RegisterAuditServiceHandlerClient(ctx context.Context, mux *runtime.ServeMu
 	return nil
 }
 
-var (
-	pattern_AuditService_List_0 = runtime.MustPattern(runtime.NewPatternWithOptions(1, []int{2, 0, 2, 1}, []string{"v1", "audit"}, "", runtime.WithStrictDeepWildcard()))
-)
+var pattern_AuditService_List_0 = runtime.MustPattern(runtime.NewPatternWithOptions(1, []int{2, 0, 2, 1}, []string{"v1", "audit"}, "", runtime.WithStrictDeepWildcard()))
 
-var (
-	forward_AuditService_List_0 = runtime.ForwardResponseMessage
-)
+var forward_AuditService_List_0 = runtime.ForwardResponseMessage

@@ -8,6 +8,7 @@ package runinkv1
 
 import (
 	context "context"
+
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -24,6 +25,7 @@ const (
 	HerdService_List_FullMethodName   = "/runink.v1.HerdService/List"
 	HerdService_Delete_FullMethodName = "/runink.v1.HerdService/Delete"
 	HerdService_Egress_FullMethodName = "/runink.v1.HerdService/Egress"
+	HerdService_Mask_FullMethodName   = "/runink.v1.HerdService/Mask"
 )
 
 // HerdServiceClient is the client API for HerdService service.
@@ -42,6 +44,8 @@ type HerdServiceClient interface {
 	Delete(ctx context.Context, in *DeleteHerdRequest, opts ...grpc.CallOption) (*DeleteHerdResponse, error)
 	// Egress changes what the herd's pipelines may connect to outside the cluster.
 	Egress(ctx context.Context, in *HerdEgressRequest, opts ...grpc.CallOption) (*Herd, error)
+	// Mask says whether every sink of the herd masks its pii columns, in runs that are submitted afterwards.
+	Mask(ctx context.Context, in *HerdMaskRequest, opts ...grpc.CallOption) (*Herd, error)
 }
 
 type herdServiceClient struct {
@@ -102,6 +106,16 @@ func (c *herdServiceClient) Egress(ctx context.Context, in *HerdEgressRequest, o
 	return out, nil
 }
 
+func (c *herdServiceClient) Mask(ctx context.Context, in *HerdMaskRequest, opts ...grpc.CallOption) (*Herd, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Herd)
+	err := c.cc.Invoke(ctx, HerdService_Mask_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // HerdServiceServer is the server API for HerdService service.
 // All implementations must embed UnimplementedHerdServiceServer
 // for forward compatibility.
@@ -118,6 +132,8 @@ type HerdServiceServer interface {
 	Delete(context.Context, *DeleteHerdRequest) (*DeleteHerdResponse, error)
 	// Egress changes what the herd's pipelines may connect to outside the cluster.
 	Egress(context.Context, *HerdEgressRequest) (*Herd, error)
+	// Mask says whether every sink of the herd masks its pii columns, in runs that are submitted afterwards.
+	Mask(context.Context, *HerdMaskRequest) (*Herd, error)
 	mustEmbedUnimplementedHerdServiceServer()
 }
 
@@ -131,17 +147,25 @@ type UnimplementedHerdServiceServer struct{}
 func (UnimplementedHerdServiceServer) Put(context.Context, *PutHerdRequest) (*Herd, error) {
 	return nil, status.Error(codes.Unimplemented, "method Put not implemented")
 }
+
 func (UnimplementedHerdServiceServer) Get(context.Context, *GetHerdRequest) (*Herd, error) {
 	return nil, status.Error(codes.Unimplemented, "method Get not implemented")
 }
+
 func (UnimplementedHerdServiceServer) List(context.Context, *ListHerdsRequest) (*ListHerdsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method List not implemented")
 }
+
 func (UnimplementedHerdServiceServer) Delete(context.Context, *DeleteHerdRequest) (*DeleteHerdResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Delete not implemented")
 }
+
 func (UnimplementedHerdServiceServer) Egress(context.Context, *HerdEgressRequest) (*Herd, error) {
 	return nil, status.Error(codes.Unimplemented, "method Egress not implemented")
+}
+
+func (UnimplementedHerdServiceServer) Mask(context.Context, *HerdMaskRequest) (*Herd, error) {
+	return nil, status.Error(codes.Unimplemented, "method Mask not implemented")
 }
 func (UnimplementedHerdServiceServer) mustEmbedUnimplementedHerdServiceServer() {}
 func (UnimplementedHerdServiceServer) testEmbeddedByValue()                     {}
@@ -254,6 +278,24 @@ func _HerdService_Egress_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _HerdService_Mask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(HerdMaskRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HerdServiceServer).Mask(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HerdService_Mask_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HerdServiceServer).Mask(ctx, req.(*HerdMaskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // HerdService_ServiceDesc is the grpc.ServiceDesc for HerdService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -280,6 +322,10 @@ var HerdService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Egress",
 			Handler:    _HerdService_Egress_Handler,
+		},
+		{
+			MethodName: "Mask",
+			Handler:    _HerdService_Mask_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},
@@ -459,27 +505,35 @@ type UnimplementedIdentityServiceServer struct{}
 func (UnimplementedIdentityServiceServer) WhoAmI(context.Context, *WhoAmIRequest) (*WhoAmIResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method WhoAmI not implemented")
 }
+
 func (UnimplementedIdentityServiceServer) CanI(context.Context, *CanIRequest) (*CanIResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CanI not implemented")
 }
+
 func (UnimplementedIdentityServiceServer) WhoCan(context.Context, *WhoCanRequest) (*WhoCanResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method WhoCan not implemented")
 }
+
 func (UnimplementedIdentityServiceServer) CreateKey(context.Context, *CreateKeyRequest) (*CreateKeyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateKey not implemented")
 }
+
 func (UnimplementedIdentityServiceServer) ListKeys(context.Context, *ListKeysRequest) (*ListKeysResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListKeys not implemented")
 }
+
 func (UnimplementedIdentityServiceServer) RevokeKey(context.Context, *RevokeKeyRequest) (*RevokeKeyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RevokeKey not implemented")
 }
+
 func (UnimplementedIdentityServiceServer) ListOperators(context.Context, *ListOperatorsRequest) (*ListOperatorsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListOperators not implemented")
 }
+
 func (UnimplementedIdentityServiceServer) PutOperator(context.Context, *PutOperatorRequest) (*Operator, error) {
 	return nil, status.Error(codes.Unimplemented, "method PutOperator not implemented")
 }
+
 func (UnimplementedIdentityServiceServer) RevokeOperator(context.Context, *RevokeOperatorRequest) (*Operator, error) {
 	return nil, status.Error(codes.Unimplemented, "method RevokeOperator not implemented")
 }
@@ -797,9 +851,11 @@ type UnimplementedSecretServiceServer struct{}
 func (UnimplementedSecretServiceServer) Put(context.Context, *PutSecretRequest) (*Secret, error) {
 	return nil, status.Error(codes.Unimplemented, "method Put not implemented")
 }
+
 func (UnimplementedSecretServiceServer) List(context.Context, *ListSecretsRequest) (*ListSecretsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method List not implemented")
 }
+
 func (UnimplementedSecretServiceServer) Delete(context.Context, *DeleteSecretRequest) (*DeleteSecretResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Delete not implemented")
 }

@@ -93,6 +93,9 @@ http:
     - selector: runink.v1.HerdService.Egress
       post: /v1/herds/{herd}/egress
       body: "*"
+    - selector: runink.v1.HerdService.Mask
+      post: /v1/herds/{herd}/mask
+      body: "*"
 
     - selector: runink.v1.IdentityService.WhoAmI
       get: /v1/whoami

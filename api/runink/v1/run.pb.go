@@ -7,13 +7,14 @@
 package runinkv1
 
 import (
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
+
 	_ "buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go/buf/validate"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
 )
 
 const (
@@ -251,12 +252,12 @@ type QualityResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Block string                 `protobuf:"bytes,1,opt,name=block,proto3" json:"block,omitempty"` // the source or step whose rows the rule judges
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`   // of the rule, unique in its block
-	// nullValues missingValues invalidValues duplicateValues rowCount range freshness reference expression
+	// nullValues missingValues invalidValues duplicateValues rowCount rowCountChange range freshness reference expression
 	Metric        string    `protobuf:"bytes,3,opt,name=metric,proto3" json:"metric,omitempty"`
 	Columns       []string  `protobuf:"bytes,4,rep,name=columns,proto3" json:"columns,omitempty"`         // that the rule reads
 	Severity      string    `protobuf:"bytes,5,opt,name=severity,proto3" json:"severity,omitempty"`       // warn or block
 	Passed        bool      `protobuf:"varint,6,opt,name=passed,proto3" json:"passed,omitempty"`          // the value is within the limits
-	Value         *float64  `protobuf:"fixed64,7,opt,name=value,proto3,oneof" json:"value,omitempty"`     // what was measured; absent for the freshness of no rows
+	Value         *float64  `protobuf:"fixed64,7,opt,name=value,proto3,oneof" json:"value,omitempty"`     // what was measured; absent for the freshness of no rows, and for the change in a first run
 	Unit          string    `protobuf:"bytes,8,opt,name=unit,proto3" json:"unit,omitempty"`               // of value and limits: rows, percent or seconds
 	Operator      string    `protobuf:"bytes,9,opt,name=operator,proto3" json:"operator,omitempty"`       // as the Open Data Contract Standard names it, such as mustBeLessThan
 	Limits        []float64 `protobuf:"fixed64,10,rep,packed,name=limits,proto3" json:"limits,omitempty"` // one, or two for mustBeBetween and mustNotBeBetween
@@ -1877,39 +1878,42 @@ func file_runink_v1_run_proto_rawDescGZIP() []byte {
 	return file_runink_v1_run_proto_rawDescData
 }
 
-var file_runink_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
-var file_runink_v1_run_proto_goTypes = []any{
-	(*Run)(nil),                   // 0: runink.v1.Run
-	(*QualityResult)(nil),         // 1: runink.v1.QualityResult
-	(*RunBlock)(nil),              // 2: runink.v1.RunBlock
-	(*RunInput)(nil),              // 3: runink.v1.RunInput
-	(*RunRegion)(nil),             // 4: runink.v1.RunRegion
-	(*RunSlice)(nil),              // 5: runink.v1.RunSlice
-	(*RunOutput)(nil),             // 6: runink.v1.RunOutput
-	(*SubmitRunRequest)(nil),      // 7: runink.v1.SubmitRunRequest
-	(*DeleteRunRequest)(nil),      // 8: runink.v1.DeleteRunRequest
-	(*DeleteRunResponse)(nil),     // 9: runink.v1.DeleteRunResponse
-	(*GetRunRequest)(nil),         // 10: runink.v1.GetRunRequest
-	(*ListRunsRequest)(nil),       // 11: runink.v1.ListRunsRequest
-	(*ListRunsResponse)(nil),      // 12: runink.v1.ListRunsResponse
-	(*WatchRunRequest)(nil),       // 13: runink.v1.WatchRunRequest
-	(*CancelRunRequest)(nil),      // 14: runink.v1.CancelRunRequest
-	(*ExplainRunRequest)(nil),     // 15: runink.v1.ExplainRunRequest
-	(*ExplainRunResponse)(nil),    // 16: runink.v1.ExplainRunResponse
-	(*Reach)(nil),                 // 17: runink.v1.Reach
-	(*PlacementReason)(nil),       // 18: runink.v1.PlacementReason
-	(*RunLogsRequest)(nil),        // 19: runink.v1.RunLogsRequest
-	(*RunLogChunk)(nil),           // 20: runink.v1.RunLogChunk
-	nil,                           // 21: runink.v1.Run.ParamsEntry
-	nil,                           // 22: runink.v1.Run.CountsEntry
-	nil,                           // 23: runink.v1.SubmitRunRequest.ParamsEntry
-	nil,                           // 24: runink.v1.RunLogsRequest.FromEntry
-	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
-	(*SliceStatus)(nil),           // 26: runink.v1.SliceStatus
-	(*OutputPart)(nil),            // 27: runink.v1.OutputPart
-	(Consistency)(0),              // 28: runink.v1.Consistency
-	(*BlockCount)(nil),            // 29: runink.v1.BlockCount
-}
+var (
+	file_runink_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+	file_runink_v1_run_proto_goTypes  = []any{
+		(*Run)(nil),                   // 0: runink.v1.Run
+		(*QualityResult)(nil),         // 1: runink.v1.QualityResult
+		(*RunBlock)(nil),              // 2: runink.v1.RunBlock
+		(*RunInput)(nil),              // 3: runink.v1.RunInput
+		(*RunRegion)(nil),             // 4: runink.v1.RunRegion
+		(*RunSlice)(nil),              // 5: runink.v1.RunSlice
+		(*RunOutput)(nil),             // 6: runink.v1.RunOutput
+		(*SubmitRunRequest)(nil),      // 7: runink.v1.SubmitRunRequest
+		(*DeleteRunRequest)(nil),      // 8: runink.v1.DeleteRunRequest
+		(*DeleteRunResponse)(nil),     // 9: runink.v1.DeleteRunResponse
+		(*GetRunRequest)(nil),         // 10: runink.v1.GetRunRequest
+		(*ListRunsRequest)(nil),       // 11: runink.v1.ListRunsRequest
+		(*ListRunsResponse)(nil),      // 12: runink.v1.ListRunsResponse
+		(*WatchRunRequest)(nil),       // 13: runink.v1.WatchRunRequest
+		(*CancelRunRequest)(nil),      // 14: runink.v1.CancelRunRequest
+		(*ExplainRunRequest)(nil),     // 15: runink.v1.ExplainRunRequest
+		(*ExplainRunResponse)(nil),    // 16: runink.v1.ExplainRunResponse
+		(*Reach)(nil),                 // 17: runink.v1.Reach
+		(*PlacementReason)(nil),       // 18: runink.v1.PlacementReason
+		(*RunLogsRequest)(nil),        // 19: runink.v1.RunLogsRequest
+		(*RunLogChunk)(nil),           // 20: runink.v1.RunLogChunk
+		nil,                           // 21: runink.v1.Run.ParamsEntry
+		nil,                           // 22: runink.v1.Run.CountsEntry
+		nil,                           // 23: runink.v1.SubmitRunRequest.ParamsEntry
+		nil,                           // 24: runink.v1.RunLogsRequest.FromEntry
+		(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
+		(*SliceStatus)(nil),           // 26: runink.v1.SliceStatus
+		(*OutputPart)(nil),            // 27: runink.v1.OutputPart
+		Consistency(0),                // 28: runink.v1.Consistency
+		(*BlockCount)(nil),            // 29: runink.v1.BlockCount
+	}
+)
+
 var file_runink_v1_run_proto_depIdxs = []int32{
 	21, // 0: runink.v1.Run.params:type_name -> runink.v1.Run.ParamsEntry
 	3,  // 1: runink.v1.Run.inputs:type_name -> runink.v1.RunInput

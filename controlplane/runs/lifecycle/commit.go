@@ -45,6 +45,9 @@ func (h Hooks) commit(tx *barn.Tx, m barn.Meta, p Manifest) (none, error) {
 	if err := h.advance(tx, spec, &st, p.Parts); err != nil {
 		return none{}, err
 	}
+	if err := remember(tx, spec, p.Quality); err != nil {
+		return none{}, err
+	}
 	for _, s := range spec.Sinks {
 		out := model.Output{Block: s.Block, URI: s.URI}
 		for _, part := range p.Parts {

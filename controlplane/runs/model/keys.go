@@ -18,6 +18,7 @@ const (
 	LivePrefix     = "/run/live/"
 	NewestPrefix   = "/run/newest/"
 	PositionPrefix = "/position/"
+	RowCountPrefix = "/rowcounts/"
 	RunPrefix      = "/run/"
 	PlacedPrefix   = "/placed/"
 	HerdUsedPrefix = "/herdused/"

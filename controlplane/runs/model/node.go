@@ -29,6 +29,8 @@ type Directory struct {
 	Herd  func(r Reader, name string) (quota scheduler.Resources, ok bool, err error)
 	// Egress returns what a herd's pipelines may connect to outside the cluster.
 	Egress func(r Reader, herd string) (egress.Rules, error)
+	// Masks reports whether every sink of a herd masks its pii columns; optional.
+	Masks func(r Reader, herd string) bool
 	// Secret returns the size of a secret's value, in bytes; false if there is none.
 	Secret func(r Reader, herd, path string) (size int, ok bool, err error)
 

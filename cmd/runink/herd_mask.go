@@ -1,0 +1,30 @@
+package main
+
+import (
+	"github.com/spf13/cobra"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+)
+
+func newHerdMaskCmd() *cobra.Command {
+	c := &cobra.Command{
+		Use: "mask HERD on|off", Short: "Have all sinks of a herd mask personal data", Args: exactArgs(2, "HERD and on or off"),
+		Long: "With on, every sink of the herd masks its pii columns, as if it had mask=true. This applies to runs that are " +
+			"submitted afterwards. A pipeline with a pii column that cannot be masked is refused.",
+		Example: "  runink herd mask analytics on",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			if args[1] != "on" && args[1] != "off" {
+				return errs.E(errs.Invalid, "change masks", "%q is neither on nor off", args[1]).WithHint("runink herd mask %s on", args[0])
+			}
+			h, err := v1.NewHerdServiceClient(api).Mask(c.Context(), &v1.HerdMaskRequest{Herd: args[0], On: args[1] == "on"})
+			if err != nil {
+				return err
+			}
+			return emitHerds(c, h, h)
+		}),
+	}
+	addOutputFlag(c)
+	return c
+}

@@ -1,0 +1,31 @@
+package lifecycle
+
+import (
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/quality"
+)
+
+func historyKey(s *model.Spec) string { return model.RowCountPrefix + s.Herd + "/" + s.Name }
+
+// HistoryOf returns the row counts of the pipeline's last runs that were committed.
+func HistoryOf(r model.Reader, s *model.Spec) (quality.History, error) {
+	h, _, err := model.Get[quality.History](r, historyKey(s))
+	return h, err
+}
+
+// remember adds a run that is committed to the history of its pipeline.
+func remember(tx *barn.Tx, s *model.Spec, results []quality.Result) error {
+	if len(results) == 0 {
+		return nil
+	}
+	h, err := HistoryOf(tx, s)
+	if err != nil {
+		return err
+	}
+	if h = h.With(results); len(h) == 0 {
+		tx.Delete(historyKey(s))
+		return nil
+	}
+	return model.Put(tx, historyKey(s), h)
+}
