@@ -35,6 +35,7 @@ rows go. It runs nothing.`,
 			if err != nil {
 				return err
 			}
+			warnOfChanges(c, r.Plans)
 			if form != "table" {
 				return writeJSON(c, form, r.Plans)
 			}
@@ -50,6 +51,7 @@ rows go. It runs nothing.`,
 		},
 	}
 	addOutputFlag(c)
+	addCatalogFlags(c)
 	return c
 }
 

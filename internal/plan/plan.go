@@ -87,6 +87,7 @@ type Schema struct {
 	GoType   string  `json:"go_type,omitempty"` // "example.com/flights/contracts.Flight", empty for built-in output
 	Fields   []Field `json:"fields"`
 	Pos      Pos     `json:"pos,omitzero"`
+	About    *About  `json:"about,omitempty"` // from a contract's file, for the catalog
 }
 
 // Field is one column.

@@ -43,6 +43,9 @@ func (s *scenario) odcs(v lang.Value) *schema {
 	if err == nil {
 		sc.rules, err = odcsRules(file, data, name)
 	}
+	if err == nil {
+		sc.About, err = odcs.About(data, name)
+	}
 	if err != nil {
 		s.diags.Add(lang.CodeContract, v.Pos, v.Width(), "contract %s: %v", v.Text, err).WithHint("%s", orElse(errs.HintOf(err), "the contract is held to Open Data Contract Standard 3.1"))
 		return nil
