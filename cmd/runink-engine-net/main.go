@@ -8,19 +8,26 @@ import (
 	"os"
 
 	"github.com/runink/runink/internal/firstrows"
+	"github.com/runink/runink/internal/rewrite"
 	"github.com/runink/runink/pipeline/edge/grpcedge"
 	"github.com/runink/runink/pipeline/engine/stock"
 	"github.com/runink/runink/pipeline/llm/chat"
+	"github.com/runink/runink/pipeline/rewriter"
 	"github.com/runink/runink/pipeline/runtime"
 )
 
 func main() {
-	if len(os.Args) == 3 && os.Args[1] == firstrows.Command {
-		if err := firstrows.Answer(os.Args[2], lookAtRows); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
-		}
-		return
+	var err error
+	switch {
+	case len(os.Args) == 3 && os.Args[1] == firstrows.Command:
+		err = firstrows.Answer(os.Args[2], lookAtRows)
+	case len(os.Args) == 2 && os.Args[1] == rewrite.Command:
+		err = rewrite.Answer(rewriter.Rewrite)
+	default:
+		os.Exit(runtime.Main(runtime.Bundle{For: stock.New, Network: grpcedge.Network{}, Models: chat.New}))
 	}
-	os.Exit(runtime.Main(runtime.Bundle{For: stock.New, Network: grpcedge.Network{}, Models: chat.New}))
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
 }

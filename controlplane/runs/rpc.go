@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"slices"
 	"time"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
@@ -12,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/internal/annotation"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
 )
@@ -68,7 +70,7 @@ func (m *Manager) Submit(ctx context.Context, principal string, req *apiv1.Submi
 	}
 	var res json.RawMessage
 	version := uint16(1)
-	if spec.Connects() || spec.Trace != nil || spec.Quality {
+	if spec.Connects() || spec.Trace != nil || spec.Quality || slices.ContainsFunc(spec.Sinks, isAnnotations) {
 		version = 2
 	}
 	if err := m.proposeAs(ctx, version, principal, lifecycle.CmdSubmit, req.RequestId, false, lifecycle.Submission{Spec: *spec}, &res); err != nil {
@@ -91,6 +93,8 @@ func (m *Manager) submitted(v barn.View, answer []byte) (*apiv1.Run, error) {
 	}
 	return m.get(v, res.Run)
 }
+
+func isAnnotations(s model.Sink) bool { return s.URI == annotation.OutputURI }
 
 // specOf reads the bundle that a request names.
 func (m *Manager) specOf(ctx context.Context, v barn.View, req *apiv1.SubmitRunRequest) (*model.Spec, error) {

@@ -60,7 +60,7 @@ func Read(ctx context.Context, engine string, file *os.File, req Request) (t Tab
 // Answer is the engine's side. It gives up its privileges before look reads the file.
 func Answer(arg string, look func(Request, *io.SectionReader) (Table, error)) error {
 	var req Request
-	if err := errors.Join(json.Unmarshal([]byte(arg), &req), limit()); err != nil {
+	if err := errors.Join(json.Unmarshal([]byte(arg), &req), Confine()); err != nil {
 		return err
 	}
 	t, err := look(req, io.NewSectionReader(os.Stdin, req.Offset, req.Size))
@@ -82,7 +82,8 @@ func Answer(arg string, look func(Request, *io.SectionReader) (Table, error)) er
 	return json.NewEncoder(os.Stdout).Encode(t)
 }
 
-func limit() error {
+// Confine bounds the memory of this process and gives up its privileges.
+func Confine() error {
 	groups, err := os.ReadFile("/proc/self/setgroups")
 	err = errors.Join(err, os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0),
 		syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: maxMemory, Max: maxMemory}))

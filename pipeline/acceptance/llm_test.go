@@ -141,6 +141,22 @@ func TestLLMStep(t *testing.T) {
 	}
 }
 
+func TestLabelsOfAnODCSContract(t *testing.T) {
+	server := llmtest.Start(t, func(w http.ResponseWriter, r *llmtest.Request) {
+		r.Answer(w, llmtest.Label("topic", r.Field("body"), 1)...)
+	})
+	dir := ticketFolder(t, "1,a@example.org,login\n2,b@example.org,weather\n")
+	write(t, dir, "topic.odcs.yaml", `{apiVersion: v3.1.0, kind: DataContract, schema: [{name: topic, properties: [
+  {name: topic, logicalType: string, required: true, quality: [{metric: invalidValues, arguments: {validValues: [billing, login]}, mustBe: 0}]}]}]}`)
+	res, err := label(t, dir, strings.NewReplacer(" KEYS", "", "contracts.Topic", "topic.odcs.yaml").Replace(labelling), server)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if c, format := res.Counts["llm"], server.Requests()[0].ResponseFormat; c.Out != 1 || c.WhyRows != 1 || !bytes.Contains(format, []byte(`"enum":["billing","login"]`)) {
+		t.Errorf("counts %+v, response format %s", c, format)
+	}
+}
+
 // The first row is answered only after the second one was asked, so a step that asks one by one never ends.
 func TestLLMStepKeepsTheOrder(t *testing.T) {
 	const rows = 300

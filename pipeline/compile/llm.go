@@ -12,6 +12,7 @@ import (
 
 	"github.com/runink/runink/internal/llmhost"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/llm"
 )
@@ -48,6 +49,7 @@ func (s *scenario) llm(b *block) {
 	if output == nil {
 		s.need(b, "output=", `output="contracts.Topic" or output="contracts/topic.odcs.yaml", the contract of an answer`)
 	} else if b.answer = s.contractNamed(b, output.Value); b.answer != nil {
+		s.answerRules(b)
 		l.Answer = b.answer.Name
 	}
 	if b.in == nil || input == nil {
@@ -59,6 +61,49 @@ func (s *scenario) llm(b *block) {
 	if b.answer != nil {
 		s.answered(b, output.Value)
 	}
+}
+
+// answerRules makes rules about each answer of the output contract's quality rules that allow no invalid value. That is how
+// an ODCS file lists labels. The model is then told the labels, and a wrong one is repaired or rejected alone.
+func (s *scenario) answerRules(b *block) {
+	own := *b.answer
+	own.Name, own.Fields = b.Name+".answer", slices.Clone(own.Fields)
+	had := len(b.contractRules)
+	b.contractRules = slices.DeleteFunc(b.contractRules, func(a *lang.Annotation) bool {
+		f, rules := own.field(argText(a, "column")), strictRules(a)
+		if f == nil || len(rules) == 0 || slices.ContainsFunc(rules, func(r plan.Rule) bool {
+			_, err := rule.Parse(f, r)
+			return err != nil // it is reported as a quality rule
+		}) {
+			return false
+		}
+		f.Rules = slices.Concat(f.Rules, rules)
+		return true
+	})
+	if len(b.contractRules) < had {
+		b.answer = own.seal()
+	}
+}
+
+// strictRules returns the contract rules that mean the same as a quality rule, if there are any.
+func strictRules(a *lang.Annotation) (rules []plan.Rule) {
+	if a.Positional(0).Value.Text != plan.MetricInvalid || argText(a, plan.MustBe) != "0" || a.Arg("severity") != nil {
+		return nil
+	}
+	if values := a.Arg("validValues"); values != nil {
+		rules = append(rules, plan.Rule{Name: "enum", Args: values.Value.Strings()})
+	}
+	if pattern := argText(a, "pattern"); pattern != "" {
+		rules = append(rules, plan.Rule{Name: "pattern", Args: []string{pattern}})
+	}
+	return rules
+}
+
+func argText(a *lang.Annotation, key string) string {
+	if arg := a.Arg(key); arg != nil {
+		return arg.Value.Text
+	}
+	return ""
 }
 
 func (s *scenario) badValue(v lang.Value, format string, args ...any) *lang.Diagnostic {

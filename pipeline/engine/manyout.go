@@ -361,7 +361,7 @@ func (m *manyFiles) compressed(piece []byte) ([]byte, error) {
 		return piece, nil
 	}
 	var b bytes.Buffer
-	w, err := compress(m.compression, &b)
+	w, err := Compress(m.compression, &b)
 	if err != nil {
 		return nil, err
 	}

@@ -37,7 +37,7 @@ func pack(b *plan.Block, enc Encoder, w io.Writer) (io.WriteCloser, error) {
 	}
 	_, many := enc.(*manyFiles) // which compresses each file
 	if c := b.How().Compression; c != "" && !many {
-		packed, err := compress(c, w)
+		packed, err := Compress(c, w)
 		if err != nil {
 			return nil, err
 		}
@@ -58,8 +58,8 @@ func pack(b *plan.Block, enc Encoder, w io.Writer) (io.WriteCloser, error) {
 	return p, nil
 }
 
-// compress makes what compresses a file. The same input gives the same bytes.
-func compress(how string, w io.Writer) (io.WriteCloser, error) {
+// Compress makes what compresses a file. The same input gives the same bytes.
+func Compress(how string, w io.Writer) (io.WriteCloser, error) {
 	const op = "compress output"
 	switch how {
 	case "gzip":

@@ -55,7 +55,7 @@ type Job struct {
 	// names the block.
 	Files map[string]string
 
-	// Datasets are the URIs of the sources that read something else than the plan says, by block.
+	// Datasets are the URIs of what sources read, by block. Without one, the plan says it.
 	Datasets map[string]string
 
 	// Mask has every sink mask its pii columns, as if it said so itself.

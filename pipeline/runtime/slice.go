@@ -339,7 +339,7 @@ func wireCounts(counts map[string]engine.Count) map[string]slicechan.Count {
 }
 
 func (s *slice) openFiles(job *engine.Job) error {
-	s.outputs = map[string]*os.File{}
+	s.outputs, job.Datasets = map[string]*os.File{}, map[string]string{}
 	for _, f := range s.spec.Inputs {
 		if f.Listing {
 			continue
@@ -348,6 +348,7 @@ func (s *slice) openFiles(job *engine.Job) error {
 		if err != nil {
 			return err
 		}
+		job.Datasets[f.Block] = f.URI
 		if job.Inputs[f.Block], err = engine.InputSource(file, f.Size); err != nil {
 			return err
 		}

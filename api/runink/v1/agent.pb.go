@@ -7,13 +7,12 @@
 package runinkv1
 
 import (
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
-
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
@@ -2113,6 +2112,7 @@ type InputFile struct {
 	Size          int64                  `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
 	Rows          int64                  `protobuf:"varint,4,opt,name=rows,proto3" json:"rows,omitempty"`       // of an output that is published
 	Listing       bool                   `protobuf:"varint,5,opt,name=listing,proto3" json:"listing,omitempty"` // it is the list of what there is to read of the source
+	Uri           string                 `protobuf:"bytes,6,opt,name=uri,proto3" json:"uri,omitempty"`          // of a source: what lineage and annotations call the file
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2180,6 +2180,13 @@ func (x *InputFile) GetListing() bool {
 		return x.Listing
 	}
 	return false
+}
+
+func (x *InputFile) GetUri() string {
+	if x != nil {
+		return x.Uri
+	}
+	return ""
 }
 
 type EdgeEnd struct {
@@ -2989,13 +2996,14 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +
 	"\x03env\x18\x02 \x01(\tR\x03env\x12\x12\n" +
 	"\x04file\x18\x03 \x01(\tR\x04file\x12\x12\n" +
-	"\x04auth\x18\x04 \x01(\bR\x04auth\"{\n" +
+	"\x04auth\x18\x04 \x01(\bR\x04auth\"\x8d\x01\n" +
 	"\tInputFile\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x03R\x04size\x12\x12\n" +
 	"\x04rows\x18\x04 \x01(\x03R\x04rows\x12\x18\n" +
-	"\alisting\x18\x05 \x01(\bR\alisting\"\x8a\x01\n" +
+	"\alisting\x18\x05 \x01(\bR\alisting\x12\x10\n" +
+	"\x03uri\x18\x06 \x01(\tR\x03uri\"\x8a\x01\n" +
 	"\aEdgeEnd\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x05R\x02id\x12\x10\n" +
 	"\x03out\x18\x02 \x01(\bR\x03out\x12\x1d\n" +
@@ -3063,55 +3071,52 @@ func file_runink_v1_agent_proto_rawDescGZIP() []byte {
 	return file_runink_v1_agent_proto_rawDescData
 }
 
-var (
-	file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
-	file_runink_v1_agent_proto_goTypes  = []any{
-		(*AgentMessage)(nil),          // 0: runink.v1.AgentMessage
-		(*Forgotten)(nil),             // 1: runink.v1.Forgotten
-		(*Hello)(nil),                 // 2: runink.v1.Hello
-		(*Heartbeat)(nil),             // 3: runink.v1.Heartbeat
-		(*StatusReport)(nil),          // 4: runink.v1.StatusReport
-		(*SliceStatus)(nil),           // 5: runink.v1.SliceStatus
-		(*SliceTimes)(nil),            // 6: runink.v1.SliceTimes
-		(*BlockTime)(nil),             // 7: runink.v1.BlockTime
-		(*SliceExit)(nil),             // 8: runink.v1.SliceExit
-		(*Usage)(nil),                 // 9: runink.v1.Usage
-		(*BlockCount)(nil),            // 10: runink.v1.BlockCount
-		(*OutputPart)(nil),            // 11: runink.v1.OutputPart
-		(*ControllerMessage)(nil),     // 12: runink.v1.ControllerMessage
-		(*ReplaceProgram)(nil),        // 13: runink.v1.ReplaceProgram
-		(*Welcome)(nil),               // 14: runink.v1.Welcome
-		(*HeartbeatAck)(nil),          // 15: runink.v1.HeartbeatAck
-		(*StatusAck)(nil),             // 16: runink.v1.StatusAck
-		(*DesiredState)(nil),          // 17: runink.v1.DesiredState
-		(*SliceKey)(nil),              // 18: runink.v1.SliceKey
-		(*Peer)(nil),                  // 19: runink.v1.Peer
-		(*SliceAssignment)(nil),       // 20: runink.v1.SliceAssignment
-		(*ProgramSignal)(nil),         // 21: runink.v1.ProgramSignal
-		(*Egress)(nil),                // 22: runink.v1.Egress
-		(*SecretUse)(nil),             // 23: runink.v1.SecretUse
-		(*InputFile)(nil),             // 24: runink.v1.InputFile
-		(*EdgeEnd)(nil),               // 25: runink.v1.EdgeEnd
-		(*SliceGrantRequest)(nil),     // 26: runink.v1.SliceGrantRequest
-		(*SliceGrantResponse)(nil),    // 27: runink.v1.SliceGrantResponse
-		(*LogRequest)(nil),            // 28: runink.v1.LogRequest
-		(*LogChunk)(nil),              // 29: runink.v1.LogChunk
-		(*PushLogResponse)(nil),       // 30: runink.v1.PushLogResponse
-		(*LogRefusal)(nil),            // 31: runink.v1.LogRefusal
-		(*StoreLogRequest)(nil),       // 32: runink.v1.StoreLogRequest
-		(*StoredStream)(nil),          // 33: runink.v1.StoredStream
-		(*StoreLogResponse)(nil),      // 34: runink.v1.StoreLogResponse
-		nil,                           // 35: runink.v1.SliceStatus.CountsEntry
-		nil,                           // 36: runink.v1.SliceTimes.BlocksEntry
-		nil,                           // 37: runink.v1.BlockCount.RejectedEntry
-		nil,                           // 38: runink.v1.SliceAssignment.ParamsEntry
-		nil,                           // 39: runink.v1.SliceGrantResponse.SecretsEntry
-		(*Resources)(nil),             // 40: runink.v1.Resources
-		(*Program)(nil),               // 41: runink.v1.Program
-		(*timestamppb.Timestamp)(nil), // 42: google.protobuf.Timestamp
-	}
-)
-
+var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_runink_v1_agent_proto_goTypes = []any{
+	(*AgentMessage)(nil),          // 0: runink.v1.AgentMessage
+	(*Forgotten)(nil),             // 1: runink.v1.Forgotten
+	(*Hello)(nil),                 // 2: runink.v1.Hello
+	(*Heartbeat)(nil),             // 3: runink.v1.Heartbeat
+	(*StatusReport)(nil),          // 4: runink.v1.StatusReport
+	(*SliceStatus)(nil),           // 5: runink.v1.SliceStatus
+	(*SliceTimes)(nil),            // 6: runink.v1.SliceTimes
+	(*BlockTime)(nil),             // 7: runink.v1.BlockTime
+	(*SliceExit)(nil),             // 8: runink.v1.SliceExit
+	(*Usage)(nil),                 // 9: runink.v1.Usage
+	(*BlockCount)(nil),            // 10: runink.v1.BlockCount
+	(*OutputPart)(nil),            // 11: runink.v1.OutputPart
+	(*ControllerMessage)(nil),     // 12: runink.v1.ControllerMessage
+	(*ReplaceProgram)(nil),        // 13: runink.v1.ReplaceProgram
+	(*Welcome)(nil),               // 14: runink.v1.Welcome
+	(*HeartbeatAck)(nil),          // 15: runink.v1.HeartbeatAck
+	(*StatusAck)(nil),             // 16: runink.v1.StatusAck
+	(*DesiredState)(nil),          // 17: runink.v1.DesiredState
+	(*SliceKey)(nil),              // 18: runink.v1.SliceKey
+	(*Peer)(nil),                  // 19: runink.v1.Peer
+	(*SliceAssignment)(nil),       // 20: runink.v1.SliceAssignment
+	(*ProgramSignal)(nil),         // 21: runink.v1.ProgramSignal
+	(*Egress)(nil),                // 22: runink.v1.Egress
+	(*SecretUse)(nil),             // 23: runink.v1.SecretUse
+	(*InputFile)(nil),             // 24: runink.v1.InputFile
+	(*EdgeEnd)(nil),               // 25: runink.v1.EdgeEnd
+	(*SliceGrantRequest)(nil),     // 26: runink.v1.SliceGrantRequest
+	(*SliceGrantResponse)(nil),    // 27: runink.v1.SliceGrantResponse
+	(*LogRequest)(nil),            // 28: runink.v1.LogRequest
+	(*LogChunk)(nil),              // 29: runink.v1.LogChunk
+	(*PushLogResponse)(nil),       // 30: runink.v1.PushLogResponse
+	(*LogRefusal)(nil),            // 31: runink.v1.LogRefusal
+	(*StoreLogRequest)(nil),       // 32: runink.v1.StoreLogRequest
+	(*StoredStream)(nil),          // 33: runink.v1.StoredStream
+	(*StoreLogResponse)(nil),      // 34: runink.v1.StoreLogResponse
+	nil,                           // 35: runink.v1.SliceStatus.CountsEntry
+	nil,                           // 36: runink.v1.SliceTimes.BlocksEntry
+	nil,                           // 37: runink.v1.BlockCount.RejectedEntry
+	nil,                           // 38: runink.v1.SliceAssignment.ParamsEntry
+	nil,                           // 39: runink.v1.SliceGrantResponse.SecretsEntry
+	(*Resources)(nil),             // 40: runink.v1.Resources
+	(*Program)(nil),               // 41: runink.v1.Program
+	(*timestamppb.Timestamp)(nil), // 42: google.protobuf.Timestamp
+}
 var file_runink_v1_agent_proto_depIdxs = []int32{
 	2,  // 0: runink.v1.AgentMessage.hello:type_name -> runink.v1.Hello
 	3,  // 1: runink.v1.AgentMessage.heartbeat:type_name -> runink.v1.Heartbeat

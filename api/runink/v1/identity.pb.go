@@ -7,14 +7,13 @@
 package runinkv1
 
 import (
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
-
 	_ "buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go/buf/validate"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
@@ -2336,53 +2335,50 @@ func file_runink_v1_identity_proto_rawDescGZIP() []byte {
 	return file_runink_v1_identity_proto_rawDescData
 }
 
-var (
-	file_runink_v1_identity_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
-	file_runink_v1_identity_proto_goTypes  = []any{
-		(*HerdMaskRequest)(nil),       // 0: runink.v1.HerdMaskRequest
-		(*HerdEgressRequest)(nil),     // 1: runink.v1.HerdEgressRequest
-		(*Herd)(nil),                  // 2: runink.v1.Herd
-		(*PutHerdRequest)(nil),        // 3: runink.v1.PutHerdRequest
-		(*GetHerdRequest)(nil),        // 4: runink.v1.GetHerdRequest
-		(*ListHerdsRequest)(nil),      // 5: runink.v1.ListHerdsRequest
-		(*ListHerdsResponse)(nil),     // 6: runink.v1.ListHerdsResponse
-		(*DeleteHerdRequest)(nil),     // 7: runink.v1.DeleteHerdRequest
-		(*DeleteHerdResponse)(nil),    // 8: runink.v1.DeleteHerdResponse
-		(*Operator)(nil),              // 9: runink.v1.Operator
-		(*ListOperatorsRequest)(nil),  // 10: runink.v1.ListOperatorsRequest
-		(*ListOperatorsResponse)(nil), // 11: runink.v1.ListOperatorsResponse
-		(*PutOperatorRequest)(nil),    // 12: runink.v1.PutOperatorRequest
-		(*RevokeOperatorRequest)(nil), // 13: runink.v1.RevokeOperatorRequest
-		(*WhoAmIRequest)(nil),         // 14: runink.v1.WhoAmIRequest
-		(*WhoAmIResponse)(nil),        // 15: runink.v1.WhoAmIResponse
-		(*CanIRequest)(nil),           // 16: runink.v1.CanIRequest
-		(*CanIResponse)(nil),          // 17: runink.v1.CanIResponse
-		(*WhoCanRequest)(nil),         // 18: runink.v1.WhoCanRequest
-		(*WhoCanResponse)(nil),        // 19: runink.v1.WhoCanResponse
-		(*RoleHolder)(nil),            // 20: runink.v1.RoleHolder
-		(*Key)(nil),                   // 21: runink.v1.Key
-		(*CreateKeyRequest)(nil),      // 22: runink.v1.CreateKeyRequest
-		(*CreateKeyResponse)(nil),     // 23: runink.v1.CreateKeyResponse
-		(*ListKeysRequest)(nil),       // 24: runink.v1.ListKeysRequest
-		(*ListKeysResponse)(nil),      // 25: runink.v1.ListKeysResponse
-		(*RevokeKeyRequest)(nil),      // 26: runink.v1.RevokeKeyRequest
-		(*RevokeKeyResponse)(nil),     // 27: runink.v1.RevokeKeyResponse
-		(*Secret)(nil),                // 28: runink.v1.Secret
-		(*PutSecretRequest)(nil),      // 29: runink.v1.PutSecretRequest
-		(*ListSecretsRequest)(nil),    // 30: runink.v1.ListSecretsRequest
-		(*ListSecretsResponse)(nil),   // 31: runink.v1.ListSecretsResponse
-		(*DeleteSecretRequest)(nil),   // 32: runink.v1.DeleteSecretRequest
-		(*DeleteSecretResponse)(nil),  // 33: runink.v1.DeleteSecretResponse
-		(*AuditEntry)(nil),            // 34: runink.v1.AuditEntry
-		(*ListAuditRequest)(nil),      // 35: runink.v1.ListAuditRequest
-		(*ListAuditResponse)(nil),     // 36: runink.v1.ListAuditResponse
-		nil,                           // 37: runink.v1.WhoAmIResponse.RolesEntry
-		nil,                           // 38: runink.v1.AuditEntry.DetailEntry
-		(*Resources)(nil),             // 39: runink.v1.Resources
-		(*timestamppb.Timestamp)(nil), // 40: google.protobuf.Timestamp
-	}
-)
-
+var file_runink_v1_identity_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_runink_v1_identity_proto_goTypes = []any{
+	(*HerdMaskRequest)(nil),       // 0: runink.v1.HerdMaskRequest
+	(*HerdEgressRequest)(nil),     // 1: runink.v1.HerdEgressRequest
+	(*Herd)(nil),                  // 2: runink.v1.Herd
+	(*PutHerdRequest)(nil),        // 3: runink.v1.PutHerdRequest
+	(*GetHerdRequest)(nil),        // 4: runink.v1.GetHerdRequest
+	(*ListHerdsRequest)(nil),      // 5: runink.v1.ListHerdsRequest
+	(*ListHerdsResponse)(nil),     // 6: runink.v1.ListHerdsResponse
+	(*DeleteHerdRequest)(nil),     // 7: runink.v1.DeleteHerdRequest
+	(*DeleteHerdResponse)(nil),    // 8: runink.v1.DeleteHerdResponse
+	(*Operator)(nil),              // 9: runink.v1.Operator
+	(*ListOperatorsRequest)(nil),  // 10: runink.v1.ListOperatorsRequest
+	(*ListOperatorsResponse)(nil), // 11: runink.v1.ListOperatorsResponse
+	(*PutOperatorRequest)(nil),    // 12: runink.v1.PutOperatorRequest
+	(*RevokeOperatorRequest)(nil), // 13: runink.v1.RevokeOperatorRequest
+	(*WhoAmIRequest)(nil),         // 14: runink.v1.WhoAmIRequest
+	(*WhoAmIResponse)(nil),        // 15: runink.v1.WhoAmIResponse
+	(*CanIRequest)(nil),           // 16: runink.v1.CanIRequest
+	(*CanIResponse)(nil),          // 17: runink.v1.CanIResponse
+	(*WhoCanRequest)(nil),         // 18: runink.v1.WhoCanRequest
+	(*WhoCanResponse)(nil),        // 19: runink.v1.WhoCanResponse
+	(*RoleHolder)(nil),            // 20: runink.v1.RoleHolder
+	(*Key)(nil),                   // 21: runink.v1.Key
+	(*CreateKeyRequest)(nil),      // 22: runink.v1.CreateKeyRequest
+	(*CreateKeyResponse)(nil),     // 23: runink.v1.CreateKeyResponse
+	(*ListKeysRequest)(nil),       // 24: runink.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),      // 25: runink.v1.ListKeysResponse
+	(*RevokeKeyRequest)(nil),      // 26: runink.v1.RevokeKeyRequest
+	(*RevokeKeyResponse)(nil),     // 27: runink.v1.RevokeKeyResponse
+	(*Secret)(nil),                // 28: runink.v1.Secret
+	(*PutSecretRequest)(nil),      // 29: runink.v1.PutSecretRequest
+	(*ListSecretsRequest)(nil),    // 30: runink.v1.ListSecretsRequest
+	(*ListSecretsResponse)(nil),   // 31: runink.v1.ListSecretsResponse
+	(*DeleteSecretRequest)(nil),   // 32: runink.v1.DeleteSecretRequest
+	(*DeleteSecretResponse)(nil),  // 33: runink.v1.DeleteSecretResponse
+	(*AuditEntry)(nil),            // 34: runink.v1.AuditEntry
+	(*ListAuditRequest)(nil),      // 35: runink.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),     // 36: runink.v1.ListAuditResponse
+	nil,                           // 37: runink.v1.WhoAmIResponse.RolesEntry
+	nil,                           // 38: runink.v1.AuditEntry.DetailEntry
+	(*Resources)(nil),             // 39: runink.v1.Resources
+	(*timestamppb.Timestamp)(nil), // 40: google.protobuf.Timestamp
+}
 var file_runink_v1_identity_proto_depIdxs = []int32{
 	39, // 0: runink.v1.Herd.quota:type_name -> runink.v1.Resources
 	39, // 1: runink.v1.Herd.used:type_name -> runink.v1.Resources

@@ -1792,6 +1792,10 @@ func RegisterAuditServiceHandlerClient(ctx context.Context, mux *runtime.ServeMu
 	return nil
 }
 
-var pattern_AuditService_List_0 = runtime.MustPattern(runtime.NewPatternWithOptions(1, []int{2, 0, 2, 1}, []string{"v1", "audit"}, "", runtime.WithStrictDeepWildcard()))
+var (
+	pattern_AuditService_List_0 = runtime.MustPattern(runtime.NewPatternWithOptions(1, []int{2, 0, 2, 1}, []string{"v1", "audit"}, "", runtime.WithStrictDeepWildcard()))
+)
 
-var forward_AuditService_List_0 = runtime.ForwardResponseMessage
+var (
+	forward_AuditService_List_0 = runtime.ForwardResponseMessage
+)

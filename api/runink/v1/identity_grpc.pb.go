@@ -8,7 +8,6 @@ package runinkv1
 
 import (
 	context "context"
-
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -147,23 +146,18 @@ type UnimplementedHerdServiceServer struct{}
 func (UnimplementedHerdServiceServer) Put(context.Context, *PutHerdRequest) (*Herd, error) {
 	return nil, status.Error(codes.Unimplemented, "method Put not implemented")
 }
-
 func (UnimplementedHerdServiceServer) Get(context.Context, *GetHerdRequest) (*Herd, error) {
 	return nil, status.Error(codes.Unimplemented, "method Get not implemented")
 }
-
 func (UnimplementedHerdServiceServer) List(context.Context, *ListHerdsRequest) (*ListHerdsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method List not implemented")
 }
-
 func (UnimplementedHerdServiceServer) Delete(context.Context, *DeleteHerdRequest) (*DeleteHerdResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Delete not implemented")
 }
-
 func (UnimplementedHerdServiceServer) Egress(context.Context, *HerdEgressRequest) (*Herd, error) {
 	return nil, status.Error(codes.Unimplemented, "method Egress not implemented")
 }
-
 func (UnimplementedHerdServiceServer) Mask(context.Context, *HerdMaskRequest) (*Herd, error) {
 	return nil, status.Error(codes.Unimplemented, "method Mask not implemented")
 }
@@ -505,35 +499,27 @@ type UnimplementedIdentityServiceServer struct{}
 func (UnimplementedIdentityServiceServer) WhoAmI(context.Context, *WhoAmIRequest) (*WhoAmIResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method WhoAmI not implemented")
 }
-
 func (UnimplementedIdentityServiceServer) CanI(context.Context, *CanIRequest) (*CanIResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CanI not implemented")
 }
-
 func (UnimplementedIdentityServiceServer) WhoCan(context.Context, *WhoCanRequest) (*WhoCanResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method WhoCan not implemented")
 }
-
 func (UnimplementedIdentityServiceServer) CreateKey(context.Context, *CreateKeyRequest) (*CreateKeyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateKey not implemented")
 }
-
 func (UnimplementedIdentityServiceServer) ListKeys(context.Context, *ListKeysRequest) (*ListKeysResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListKeys not implemented")
 }
-
 func (UnimplementedIdentityServiceServer) RevokeKey(context.Context, *RevokeKeyRequest) (*RevokeKeyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RevokeKey not implemented")
 }
-
 func (UnimplementedIdentityServiceServer) ListOperators(context.Context, *ListOperatorsRequest) (*ListOperatorsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListOperators not implemented")
 }
-
 func (UnimplementedIdentityServiceServer) PutOperator(context.Context, *PutOperatorRequest) (*Operator, error) {
 	return nil, status.Error(codes.Unimplemented, "method PutOperator not implemented")
 }
-
 func (UnimplementedIdentityServiceServer) RevokeOperator(context.Context, *RevokeOperatorRequest) (*Operator, error) {
 	return nil, status.Error(codes.Unimplemented, "method RevokeOperator not implemented")
 }
@@ -851,11 +837,9 @@ type UnimplementedSecretServiceServer struct{}
 func (UnimplementedSecretServiceServer) Put(context.Context, *PutSecretRequest) (*Secret, error) {
 	return nil, status.Error(codes.Unimplemented, "method Put not implemented")
 }
-
 func (UnimplementedSecretServiceServer) List(context.Context, *ListSecretsRequest) (*ListSecretsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method List not implemented")
 }
-
 func (UnimplementedSecretServiceServer) Delete(context.Context, *DeleteSecretRequest) (*DeleteSecretResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Delete not implemented")
 }

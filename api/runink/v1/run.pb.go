@@ -7,14 +7,13 @@
 package runinkv1
 
 import (
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
-
 	_ "buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go/buf/validate"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
@@ -1878,42 +1877,39 @@ func file_runink_v1_run_proto_rawDescGZIP() []byte {
 	return file_runink_v1_run_proto_rawDescData
 }
 
-var (
-	file_runink_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
-	file_runink_v1_run_proto_goTypes  = []any{
-		(*Run)(nil),                   // 0: runink.v1.Run
-		(*QualityResult)(nil),         // 1: runink.v1.QualityResult
-		(*RunBlock)(nil),              // 2: runink.v1.RunBlock
-		(*RunInput)(nil),              // 3: runink.v1.RunInput
-		(*RunRegion)(nil),             // 4: runink.v1.RunRegion
-		(*RunSlice)(nil),              // 5: runink.v1.RunSlice
-		(*RunOutput)(nil),             // 6: runink.v1.RunOutput
-		(*SubmitRunRequest)(nil),      // 7: runink.v1.SubmitRunRequest
-		(*DeleteRunRequest)(nil),      // 8: runink.v1.DeleteRunRequest
-		(*DeleteRunResponse)(nil),     // 9: runink.v1.DeleteRunResponse
-		(*GetRunRequest)(nil),         // 10: runink.v1.GetRunRequest
-		(*ListRunsRequest)(nil),       // 11: runink.v1.ListRunsRequest
-		(*ListRunsResponse)(nil),      // 12: runink.v1.ListRunsResponse
-		(*WatchRunRequest)(nil),       // 13: runink.v1.WatchRunRequest
-		(*CancelRunRequest)(nil),      // 14: runink.v1.CancelRunRequest
-		(*ExplainRunRequest)(nil),     // 15: runink.v1.ExplainRunRequest
-		(*ExplainRunResponse)(nil),    // 16: runink.v1.ExplainRunResponse
-		(*Reach)(nil),                 // 17: runink.v1.Reach
-		(*PlacementReason)(nil),       // 18: runink.v1.PlacementReason
-		(*RunLogsRequest)(nil),        // 19: runink.v1.RunLogsRequest
-		(*RunLogChunk)(nil),           // 20: runink.v1.RunLogChunk
-		nil,                           // 21: runink.v1.Run.ParamsEntry
-		nil,                           // 22: runink.v1.Run.CountsEntry
-		nil,                           // 23: runink.v1.SubmitRunRequest.ParamsEntry
-		nil,                           // 24: runink.v1.RunLogsRequest.FromEntry
-		(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
-		(*SliceStatus)(nil),           // 26: runink.v1.SliceStatus
-		(*OutputPart)(nil),            // 27: runink.v1.OutputPart
-		Consistency(0),                // 28: runink.v1.Consistency
-		(*BlockCount)(nil),            // 29: runink.v1.BlockCount
-	}
-)
-
+var file_runink_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_runink_v1_run_proto_goTypes = []any{
+	(*Run)(nil),                   // 0: runink.v1.Run
+	(*QualityResult)(nil),         // 1: runink.v1.QualityResult
+	(*RunBlock)(nil),              // 2: runink.v1.RunBlock
+	(*RunInput)(nil),              // 3: runink.v1.RunInput
+	(*RunRegion)(nil),             // 4: runink.v1.RunRegion
+	(*RunSlice)(nil),              // 5: runink.v1.RunSlice
+	(*RunOutput)(nil),             // 6: runink.v1.RunOutput
+	(*SubmitRunRequest)(nil),      // 7: runink.v1.SubmitRunRequest
+	(*DeleteRunRequest)(nil),      // 8: runink.v1.DeleteRunRequest
+	(*DeleteRunResponse)(nil),     // 9: runink.v1.DeleteRunResponse
+	(*GetRunRequest)(nil),         // 10: runink.v1.GetRunRequest
+	(*ListRunsRequest)(nil),       // 11: runink.v1.ListRunsRequest
+	(*ListRunsResponse)(nil),      // 12: runink.v1.ListRunsResponse
+	(*WatchRunRequest)(nil),       // 13: runink.v1.WatchRunRequest
+	(*CancelRunRequest)(nil),      // 14: runink.v1.CancelRunRequest
+	(*ExplainRunRequest)(nil),     // 15: runink.v1.ExplainRunRequest
+	(*ExplainRunResponse)(nil),    // 16: runink.v1.ExplainRunResponse
+	(*Reach)(nil),                 // 17: runink.v1.Reach
+	(*PlacementReason)(nil),       // 18: runink.v1.PlacementReason
+	(*RunLogsRequest)(nil),        // 19: runink.v1.RunLogsRequest
+	(*RunLogChunk)(nil),           // 20: runink.v1.RunLogChunk
+	nil,                           // 21: runink.v1.Run.ParamsEntry
+	nil,                           // 22: runink.v1.Run.CountsEntry
+	nil,                           // 23: runink.v1.SubmitRunRequest.ParamsEntry
+	nil,                           // 24: runink.v1.RunLogsRequest.FromEntry
+	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
+	(*SliceStatus)(nil),           // 26: runink.v1.SliceStatus
+	(*OutputPart)(nil),            // 27: runink.v1.OutputPart
+	(Consistency)(0),              // 28: runink.v1.Consistency
+	(*BlockCount)(nil),            // 29: runink.v1.BlockCount
+}
 var file_runink_v1_run_proto_depIdxs = []int32{
 	21, // 0: runink.v1.Run.params:type_name -> runink.v1.Run.ParamsEntry
 	3,  // 1: runink.v1.Run.inputs:type_name -> runink.v1.RunInput

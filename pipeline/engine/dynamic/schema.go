@@ -34,6 +34,15 @@ func newSchema(ps plan.Schema) (*schema, error) {
 	return s, nil
 }
 
+// TypeOf returns the type of rows with these fields.
+func TypeOf(fields []plan.Field) (*engine.RowType[Row], error) {
+	s, err := newSchema(plan.Schema{Fields: fields})
+	if err != nil {
+		return nil, err
+	}
+	return s.rowType(), nil
+}
+
 func (s *schema) rowType() *engine.RowType[Row] {
 	return &engine.RowType[Row]{
 		Schema: s.Name, Digest: engine.SchemaHash(&s.Schema),

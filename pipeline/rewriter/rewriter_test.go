@@ -1,0 +1,217 @@
+package rewriter_test
+
+import (
+	"archive/tar"
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/internal/pii"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/rewrite"
+	"github.com/runink/runink/pipeline/compile"
+	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/engine/stock"
+	"github.com/runink/runink/pipeline/rewriter"
+)
+
+const contracts = `apiVersion: v3.1.0
+kind: DataContract
+schema:
+  - name: Person
+    properties:
+      - {name: id, logicalType: integer, required: true}
+      - {name: email, logicalType: string, required: true, customProperties: [{property: pii, value: email}, {property: mask, value: hash}]}
+      - {name: phone, logicalType: integer, tags: [pii]}
+      - &note {name: note, logicalType: string}
+      - &price {name: price, logicalType: number, physicalType: "decimal(9,2)", required: true}
+      - &tags {name: tags, logicalType: array, items: {logicalType: string}}
+      - &seen {name: seen, logicalType: timestamp}
+      - &day {name: day, logicalType: date, required: true}
+      - &score {name: score, logicalType: number}
+  - name: Masked
+    properties:
+      - {name: id, logicalType: integer, required: true}
+      - {name: email, logicalType: string, required: true}
+      - {name: phone, logicalType: string}
+      - *note
+      - *price
+      - *tags
+      - *seen
+      - *day
+      - *score
+`
+
+type person struct {
+	id          int
+	email       string
+	phone, note any
+}
+
+var people = []person{
+	{1, "ann@example.org", 4711, "two\nlines, \"quoted\""},
+	{2, "Bob@Example.org", nil, ""},
+	{3, "cy@example.org", 4712, nil},
+	{4, "ann@example.org", nil, "ends with a quote\""},
+	{5, "dee@example.org", 4713, " "},
+}
+
+// part runs a pipeline that writes rows to a file, and returns the sink's part as a slice writes it.
+func part(t *testing.T, file, contract string, rows []person) ([]byte, rewrite.Request) {
+	t.Helper()
+	var in bytes.Buffer
+	for _, p := range rows {
+		row := map[string]any{
+			"id": p.id, "email": p.email, "phone": p.phone, "note": p.note, "price": 12.5, "tags": []string{"a,b", ""},
+			"seen": "2024-05-01T10:00:00.25Z", "day": "2024-05-01", "score": 0.1,
+		}
+		if err := json.NewEncoder(&in).Encode(row); err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir := t.TempDir()
+	for name, text := range map[string]string{"c.yaml": contracts, "in.jsonl": in.String()} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	dsl := fmt.Sprintf("@source(\"file://in.jsonl\", on_error=fail) @contract(\"c.yaml#%s\")\n\n@sink(\"file://%s\", name=out, on_error=fail)\n", contract, file)
+	r, err := compile.Source(t.Context(), dir, "p.dsl", []byte(dsl))
+	if err != nil || r.Diags.HasErrors() {
+		t.Fatal(err, r.Diags.Render())
+	}
+	p := r.Plans[0]
+	return write(t, p, filepath.Join(dir, "in.jsonl")), rewrite.Of(p, p.Find("out"), "file://"+file)
+}
+
+func write(t *testing.T, p *plan.Plan, input string) []byte {
+	t.Helper()
+	env, err := engine.NewEnv(p, nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	table, err := stock.New(p)(env)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out bytes.Buffer
+	run, err := engine.New(engine.Job{
+		Plan: p, Slice: p.Slices[0].Name, Table: table, Env: env,
+		Inputs: map[string]engine.Source{"in": &engine.FileSource{Path: input}}, Outputs: map[string]io.Writer{"out": &out},
+	})
+	if err == nil {
+		_, err = run.Run(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out.Bytes()
+}
+
+func rewritten(req rewrite.Request, part []byte) ([]byte, rewrite.Result, error) {
+	var out bytes.Buffer
+	res, err := rewriter.Rewrite(req, io.NewSectionReader(bytes.NewReader(part), 0, int64(len(part))), &out)
+	return out.Bytes(), res, err
+}
+
+// The copy has the bytes that the sink would have written, had it got only the remaining rows, or masked ones.
+func TestCopyEqualsWhatASinkWrites(t *testing.T) {
+	var masked []person
+	for _, p := range people {
+		if p.email = pii.Mask(pii.Hash, nil, p.email); p.phone != nil {
+			p.phone = pii.Redacted
+		}
+		masked = append(masked, p)
+	}
+	for _, file := range []string{"o.csv", "o.tsv", "o.csv.gz", "o.jsonl", "o.jsonl.zst", "o.json", "o.parquet", "o.avro", "o.arrow", "{day}.csv", "{id}.parquet", "{day}.json.gz"} {
+		t.Run(file, func(t *testing.T) {
+			whole, base := part(t, file, "Person", people)
+			for name, c := range map[string]struct {
+				change   func(*rewrite.Request)
+				contract string
+				want     []person
+				dropped  int64
+			}{
+				"masks":      {func(r *rewrite.Request) { r.Mask = true }, "Masked", masked, 0},
+				"first rows": {func(r *rewrite.Request) { r.Mask, r.MaxRows = true, 2 }, "Masked", masked[:2], 0},
+				"subjects": {func(r *rewrite.Request) {
+					r.Subjects = []string{pii.Subject("bob@example.org"), pii.Subject("4712"), pii.Subject("5"), pii.Subject("12.50")}
+					r.Columns = []string{"id"}
+				}, "Person", []person{people[0], people[3]}, 3},
+				"everybody": {func(r *rewrite.Request) { r.Subjects, r.Columns = []string{pii.Subject("2024-05-01")}, []string{"day"} }, "Person", nil, 5},
+			} {
+				req := base
+				c.change(&req)
+				got, res, err := rewritten(req, whole)
+				if want := (rewrite.Result{Kept: int64(len(c.want)), Dropped: c.dropped}); err != nil || res != want {
+					t.Fatalf("%s: %+v, %v; want %+v", name, res, err, want)
+				}
+				if want, _ := part(t, file, c.contract, c.want); !bytes.Equal(got, want) {
+					t.Errorf("%s:\n got %q\nwant %q", name, got, want)
+				}
+			}
+		})
+	}
+}
+
+func TestNamesOfFilesAreMaskedAndForgotten(t *testing.T) {
+	whole, req := part(t, "by/{email}.csv", "Person", people)
+	names := func(req rewrite.Request) (all []string) {
+		got, _, err := rewritten(req, whole)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for archive := tar.NewReader(bytes.NewReader(got)); ; {
+			h, err := archive.Next()
+			if err != nil {
+				return all
+			}
+			all = append(all, h.Name)
+		}
+	}
+	req.Subjects = []string{pii.Subject("ann@example.org")}
+	if got := fmt.Sprint(names(req)); got != "[by/Bob@Example.org.csv by/cy@example.org.csv by/dee@example.org.csv]" {
+		t.Error(got)
+	}
+	req.Subjects, req.Mask = nil, true
+	if got := fmt.Sprint(names(req)); got != "[by/masked-1.csv by/masked-2.csv by/masked-3.csv by/masked-4.csv]" {
+		t.Error(got)
+	}
+}
+
+func TestFileInSeveralPieces(t *testing.T) {
+	file, req := part(t, "o.parquet", "Person", people)
+	var archive bytes.Buffer
+	w := tar.NewWriter(&archive)
+	for _, piece := range [][]byte{file[:7], file[7 : len(file)-3], file[len(file)-3:]} {
+		if err := w.WriteHeader(&tar.Header{Name: "x.parquet", Size: int64(len(piece))}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := w.Write(piece); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	req.Sink.Files = []string{"day"}
+	if got, res, err := rewritten(req, archive.Bytes()); err != nil || res.Kept != 5 || !bytes.Contains(got, file) {
+		t.Errorf("%+v, %v", res, err)
+	}
+}
+
+func TestDamagedPartIsNotCopied(t *testing.T) {
+	for file, damage := range map[string]string{"o.csv": "9,ann@example.org\n", "o.jsonl": `{"mail":"ann@example.org"}` + "\n", "o.tsv": "\"ann@example.org\n"} {
+		whole, req := part(t, file, "Person", people)
+		req.Mask = true
+		got, _, err := rewritten(req, append(whole, damage...))
+		if err == nil || strings.Contains(err.Error()+string(got), "ann@") {
+			t.Errorf("%s: %v, with %q", file, err, got)
+		}
+	}
+}

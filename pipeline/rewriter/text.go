@@ -1,0 +1,171 @@
+package rewriter
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io"
+	"strings"
+
+	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/format/csv"
+	"github.com/runink/runink/pipeline/format/jsonl"
+)
+
+// csvRecord has the fields of a record as they are written. An empty one is null.
+type csvRecord struct {
+	fields [][]byte
+	sep    byte
+}
+
+func (r *csvRecord) text(i int) (string, bool, error) {
+	f := r.fields[i]
+	if len(f) >= 2 && f[0] == '"' {
+		return strings.ReplaceAll(string(f[1:len(f)-1]), `""`, `"`), true, nil
+	}
+	return string(f), len(f) > 0, nil
+}
+
+func (r *csvRecord) set(i int, text string) { r.fields[i] = csv.AppendString(nil, text, r.sep) }
+
+// read reads the next record. A sink quotes every field that has a quote, so a record ends at the first line end after
+// an even number of them. (encoding/csv does not tell null from an empty text.)
+func (r *csvRecord) read(in *bufio.Reader) error {
+	var record []byte
+	for quotes := 0; record == nil || quotes%2 == 1; {
+		line, err := in.ReadBytes('\n')
+		if errors.Is(err, io.EOF) && len(record)+len(line) > 0 {
+			return io.ErrUnexpectedEOF
+		} else if err != nil {
+			return err
+		}
+		record, quotes = append(record, line...), quotes+bytes.Count(line, []byte{'"'})
+	}
+	r.fields = r.fields[:0]
+	from, quoted := 0, false
+	for i, b := range record {
+		if quoted = quoted != (b == '"'); !quoted && (b == r.sep || i == len(record)-1) {
+			r.fields, from = append(r.fields, record[from:i]), i+1
+		}
+	}
+	return nil
+}
+
+func (c *copying) csv(in *bufio.Reader, out io.Writer) error {
+	r := &csvRecord{sep: engine.Separator(&c.Sink)}
+	for header := true; !c.enough(); header = false {
+		if err := r.read(in); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if len(r.fields) != len(c.Fields) {
+			return c.misfit()
+		}
+		if !header {
+			if keep, err := c.judge(r); err != nil {
+				return err
+			} else if !keep {
+				continue
+			}
+		}
+		if _, err := out.Write(append(bytes.Join(r.fields, []byte{r.sep}), '\n')); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// jsonRecord has the values of an object as they are written. A nil one is null.
+type jsonRecord [][]byte
+
+func (r jsonRecord) text(i int) (string, bool, error) { return textOf(r[i]) }
+
+func (r jsonRecord) set(i int, text string) { r[i] = jsonl.AppendString(nil, text) }
+
+func textOf(value []byte) (text string, ok bool, err error) {
+	if len(value) > 0 && value[0] == '"' {
+		err = json.Unmarshal(value, &text)
+		return text, true, err
+	}
+	return string(value), value != nil, nil
+}
+
+// object copies one object as a line.
+func (c *copying) object(scanner *jsonl.Scanner, line []byte, out io.Writer) error {
+	scanner.Reset(line, 0, nil)
+	scanner.NextLine()
+	r := make(jsonRecord, 0, len(c.Fields))
+	for scanner.NextKey() {
+		if len(r) == len(c.Fields) || string(scanner.Key()) != c.Fields[len(r)].Name {
+			return c.misfit()
+		}
+		r = append(r, scanner.Raw())
+	}
+	if _, err := scanner.EndLine(); err != nil || len(r) != len(c.Fields) {
+		return c.misfit()
+	}
+	keep, err := c.judge(r)
+	if err != nil || !keep {
+		return err
+	}
+	if len(c.masked) > 0 {
+		line = c.encode(r)
+	}
+	_, err = out.Write(append(line, '\n'))
+	return err
+}
+
+func (c *copying) encode(r jsonRecord) []byte {
+	line := []byte{'{'}
+	for i, value := range r {
+		if i > 0 {
+			line = append(line, ',')
+		}
+		if value == nil {
+			value = []byte("null")
+		}
+		line = append(append(jsonl.AppendString(line, c.Fields[i].Name), ':'), value...)
+	}
+	return append(line, '}')
+}
+
+func (c *copying) lines(in *bufio.Reader, out io.Writer) error {
+	for scanner := jsonl.NewScanner(nil); !c.enough(); {
+		line, err := in.ReadBytes('\n')
+		if errors.Is(err, io.EOF) && len(line) == 0 {
+			return nil
+		} else if errors.Is(err, io.EOF) {
+			return io.ErrUnexpectedEOF
+		} else if err != nil {
+			return err
+		}
+		if err := c.object(scanner, line[:len(line)-1], out); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *copying) array(in *bufio.Reader, out io.Writer) error {
+	d, w, scanner := json.NewDecoder(in), jsonl.Array.Lines.Write(out), jsonl.NewScanner(nil)
+	if open, err := d.Token(); err != nil || open != json.Delim('[') {
+		return c.misfit()
+	}
+	for !c.enough() && d.More() {
+		var object json.RawMessage
+		if d.Decode(&object) != nil {
+			return c.misfit()
+		}
+		if err := c.object(scanner, object, w); err != nil {
+			return err
+		}
+	}
+	if !c.enough() {
+		if end, err := d.Token(); err != nil || end != json.Delim(']') {
+			return io.ErrUnexpectedEOF
+		}
+	}
+	return w.Close()
+}
