@@ -61,7 +61,7 @@ func (t *attempt) prepareAndLaunch(ctx context.Context, as *apiv1.SliceAssignmen
 		}
 		files = append(files, f)
 		spec.Inputs = append(spec.Inputs, slicechan.File{
-			Block: in.Block, FD: slicechan.FirstFD + len(files) - 1, Size: in.Size, Rows: in.Rows, Digest: in.Digest, Listing: in.Listing,
+			Block: in.Block, FD: slicechan.FirstFD + len(files) - 1, Size: in.Size, Rows: in.Rows, Digest: in.Digest, Listing: in.Listing, URI: in.Uri,
 		})
 	}
 	t.times.fetched.mark()
@@ -176,7 +176,7 @@ func (t *attempt) spec(as *apiv1.SliceAssignment) *slicechan.Spec {
 		Run: as.Key.Run, Slice: as.Key.Slice, Epoch: as.Key.Epoch, Region: int(as.Region),
 		Herd: as.Herd, Node: t.a.cfg.Node, Params: as.Params,
 		MilliCPU: as.GetLimits().GetMilliCpu(), Memory: engineMemory(as), TimeScale: t.a.cfg.TimeScale,
-		SealKey: as.SealKey, Publish: as.Publish, List: as.List,
+		SealKey: as.SealKey, Publish: as.Publish, List: as.List, Mask: as.Mask,
 	}
 }
 
