@@ -1,0 +1,126 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/runink/runink/pipeline/llm/llmtest"
+)
+
+const llmPipeline = `Feature: Topics
+  Scenario: Topics
+    @source("file://tickets.jsonl", on_error=fail)
+
+    @llm("bench:model", prompt="prompt.md", input=[body], output="topic.odcs.yaml", budget="100000000 tokens", on_error=fail)
+
+    @sink("file://labelled.jsonl", on_error=fail)
+`
+
+const llmContract = `{apiVersion: v3.1.0, kind: DataContract, id: topic, version: 1.0.0, status: active,
+  schema: [{name: topic, properties: [{name: topic, logicalType: string, required: true}]}]}`
+
+// slotServer answers in 100 to 300 ms, and with 429 if all its slots are taken. The step is not told their number.
+type slotServer struct {
+	slots int
+
+	mu                       sync.Mutex
+	taken, answered, refused int
+	first, last              time.Time
+	busy                     time.Duration
+}
+
+func (s *slotServer) serve(w http.ResponseWriter, r *llmtest.Request) {
+	began := time.Now()
+	s.mu.Lock()
+	if s.taken == s.slots {
+		s.refused++
+		s.mu.Unlock()
+		llmtest.Refuse(w, http.StatusTooManyRequests, "all slots are taken")
+		return
+	}
+	if s.taken++; s.first.IsZero() {
+		s.first = began
+	}
+	s.mu.Unlock()
+	time.Sleep(100*time.Millisecond + rand.N(200*time.Millisecond))
+	s.mu.Lock()
+	s.last = time.Now()
+	s.taken, s.answered, s.busy = s.taken-1, s.answered+1, s.busy+s.last.Sub(began)
+	s.mu.Unlock()
+	r.Answer(w, llmtest.Label("topic", "billing", 0.9)...)
+}
+
+// llmSteps measures how busy an @llm step with a budget and a cache keeps a server, from the first request to the last answer.
+func llmSteps(ctx context.Context, b *bench) (err error) {
+	c, err := startCluster(ctx, b)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, c.stop()) }()
+	local := func(pipeline, url string) error {
+		dir := filepath.Dir(pipeline)
+		env := []string{"RUNINK_LLM_BENCH_URL=" + url, "RUNINK_LLM_CACHE=" + filepath.Join(dir, "cache")}
+		_, err := spend(ctx, dir, env, filepath.Join(b.root, "bin", "runink"), "run", "--local", pipeline)
+		return err
+	}
+	onCluster := func(pipeline, url string) error {
+		_, err := c.cli.Run(ctx, "llm", "provider", "put", "bench", "--herd", systemHerd, "--url", url)
+		if err == nil {
+			_, err = c.cli.Run(ctx, "run", pipeline, "--herd", systemHerd, "--wait")
+		}
+		return err
+	}
+	for _, slots := range pick(b, []int{8, 64}, []int{8}) {
+		if err := keepBusy(b, "local", slots, local); err != nil {
+			return err
+		}
+		if err := keepBusy(b, "cluster", slots, onCluster); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func keepBusy(b *bench, where string, slots int, run func(pipeline, url string) error) error {
+	dir, err := os.MkdirTemp(b.dir, "llm-")
+	if err != nil {
+		return err
+	}
+	rows := slots * pick(b, 150, 5)
+	var tickets strings.Builder
+	for i := range rows {
+		fmt.Fprintf(&tickets, `{"body":"ticket %d of %s"}`+"\n", i, filepath.Base(dir))
+	}
+	for name, text := range map[string]string{
+		"topics.dsl": llmPipeline, "topic.odcs.yaml": llmContract, "prompt.md": "Name the topic of {{body}}.", "tickets.jsonl": tickets.String(),
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
+			return err
+		}
+	}
+	b.logf("%d rows for %d slots, %s", rows, slots, where)
+	s := &slotServer{slots: slots}
+	server := httptest.NewServer(llmtest.Handler(s.serve))
+	err = run(filepath.Join(dir, "topics.dsl"), server.URL+"/v1")
+	server.Close()
+	if err != nil {
+		return err
+	}
+	if s.answered != rows {
+		return fmt.Errorf("the server answered %d requests for %d rows", s.answered, rows)
+	}
+	b.add(Result{
+		Name: fmt.Sprintf("llm/busy/%s/%d", where, slots), Unit: "%", Value: 100 * s.busy.Seconds() / s.last.Sub(s.first).Seconds() / float64(slots),
+		Note: fmt.Sprintf("%d slots, %d rows, %d requests refused with 429", slots, rows, s.refused),
+	})
+	return nil
+}
