@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc"
 
 	runinkv1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/service"
@@ -69,7 +68,6 @@ type Host struct {
 	// BlobDir is where this control node keeps content-addressed blobs.
 	BlobDir string
 
-	blobs  *artifacts.Store // set by Pipelines before the first call
 	issuer *issuer
 	peers  *peers
 }

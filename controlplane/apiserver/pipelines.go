@@ -105,7 +105,7 @@ func (p *pipelines) start(h *Host) error {
 	if err != nil {
 		return err
 	}
-	p.blobs, h.blobs = blobs, blobs
+	p.blobs, h.Blobs = blobs, blobs
 	p.runs = runs.New(runs.Config{
 		Barn: h.Barn, Blobs: blobs, Directory: directory(), Lineage: lineageOf, HerdKey: h.Secrets.HerdKey,
 		Timing: p.o.Timing, TimeScale: h.TimeScale, OneNode: p.o.OneNode, Clock: p.o.Clock, Log: h.Log,
@@ -139,6 +139,7 @@ func (p *pipelines) hooks() lifecycle.Hooks {
 			}
 			return governance.Store(tx, r)
 		},
+		Stored:   p.added.runCommitted,
 		Failed:   p.added.runFailed,
 		Measured: p.added.runMeasured,
 		Program:  p.added.programChanged,

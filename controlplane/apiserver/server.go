@@ -230,7 +230,7 @@ func (s *server) member(ctx context.Context, m pki.Member, f *founding) error {
 	defer ps.close()
 	s.member0 = m
 	s.host = &Host{
-		Host:    service.Host{Barn: b, Secrets: secrets.New(b, s.keys), Node: m.Node, TimeScale: s.o.Config.TimeScale, Log: s.log},
+		Host:    service.Host{Barn: b, Secrets: secrets.New(b, s.keys), Node: m.Node, Engine: s.o.Engine, TimeScale: s.o.Config.TimeScale, Log: s.log},
 		BlobDir: s.o.BlobDir, ClockConfirmed: s.o.ClockConfirmed, ClusterTime: s.o.ClusterTime, issuer: iss, peers: ps,
 	}
 	if m.Founding {

@@ -79,6 +79,15 @@ func (s *serviceSet) runFailed(tx *barn.Tx, spec *model.Spec, state *model.State
 	return nil
 }
 
+func (s *serviceSet) runCommitted(tx *barn.Tx, m barn.Meta, spec *model.Spec, outputs []model.Output) (err error) {
+	for _, d := range s.defs {
+		if err == nil && d.RunCommitted != nil && tx.StateVersion() >= 2 {
+			err = d.RunCommitted(tx, m, spec, outputs)
+		}
+	}
+	return err
+}
+
 func (s *serviceSet) programChanged(tx *barn.Tx, p *lifecycle.ProgramStatus) (err error) {
 	for _, d := range s.defs {
 		if err == nil && d.ProgramChanged != nil {

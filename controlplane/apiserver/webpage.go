@@ -32,7 +32,7 @@ func (s *server) webPage(ctx context.Context, memory memoryListener) http.Handle
 func (s *server) firstRows() func(context.Context, string, firstrows.Request) (firstrows.Table, error) {
 	turn := make(chan struct{}, 1)
 	return func(ctx context.Context, digest string, req firstrows.Request) (firstrows.Table, error) {
-		f, _, err := s.host.blobs.OpenAt(ctx, digest, 0, false)
+		f, _, err := s.host.Blobs.OpenAt(ctx, digest, 0, false)
 		if err != nil {
 			return firstrows.Table{}, err
 		}

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/internal/errs"
@@ -18,6 +19,8 @@ import (
 type Host struct {
 	Barn      *barn.Barn
 	Secrets   *secrets.Store
+	Blobs     *artifacts.Store
+	Engine    string  // the path of the stock engine with all formats of files
 	Node      string  // this replica's node
 	TimeScale float64 // multiplies every timeout
 	Log       *slog.Logger

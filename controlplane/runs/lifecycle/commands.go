@@ -42,6 +42,9 @@ type Hooks struct {
 	// Config.Lineage made of the run before it was proposed.
 	Committed func(tx *barn.Tx, m barn.Meta, record json.RawMessage) error
 
+	// Stored is told of a run's outputs in the entry that commits them; optional.
+	Stored func(tx *barn.Tx, m barn.Meta, s *model.Spec, outputs []model.Output) error
+
 	// Failed is told of a run in the entry in which it fails; optional.
 	Failed func(tx *barn.Tx, s *model.Spec, st *model.State) error
 
