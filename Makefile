@@ -129,6 +129,11 @@ qemu-down: ## end the cluster that qemu-cluster left up
 example-shop: setup $(if $(filter 0,$(NODES)),build,image) ## run examples/shop with S3, PostgreSQL and Kafka, here and on NODES=3 machines; NODES=0: only here
 	@exec bin/qemu-cluster shop -nodes $(NODES)
 
+.PHONY: example-tickets
+example-tickets: build ## run examples/tickets: a model labels support tickets on a cluster of one node
+	@$(GOBUILD) -o bin/example-tickets ./tools/exampletickets
+	@exec bin/example-tickets
+
 # For `make dev`: ARGS=--once ends it after the example (or -once), --keep DIR keeps its data;
 # `bin/runink dev --help` lists the rest.
 ARGS ?=

@@ -164,6 +164,9 @@ func (a *Agent) enterJob(ctx context.Context, run string, first *apiv1.StepInput
 	if pidfd == nil {
 		return errs.E(errs.Unavailable, "", "the job does not run on node %s at present", a.cfg.Node)
 	}
+	if port := first.GetOpen().GetPort(); port != 0 {
+		return a.connectPort(ctx, pidfd, port, caller)
+	}
 	conn, err := grpc.NewClient("passthrough:///"+job.LocalSteps, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
 			return dialInSlice(ctx, pidfd, "tcp", address)

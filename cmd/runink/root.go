@@ -14,6 +14,7 @@ import (
 const (
 	groupPipeline = "pipeline"
 	groupRun      = "run"
+	groupMeaning  = "meaning"
 	groupCluster  = "cluster"
 )
 
@@ -35,6 +36,7 @@ here, then submit it to a cluster:
 	root.AddGroup(
 		&cobra.Group{ID: groupPipeline, Title: "Write and try pipelines:"},
 		&cobra.Group{ID: groupRun, Title: "Run and watch:"},
+		&cobra.Group{ID: groupMeaning, Title: "Find, label and protect data:"},
 		&cobra.Group{ID: groupCluster, Title: "Operate a cluster:"},
 	)
 	add := func(group string, cmds ...*cobra.Command) {
@@ -44,7 +46,8 @@ here, then submit it to a cluster:
 		}
 	}
 	add(groupPipeline, newShowCmd(), newInitCmd(), newContractCmd(), newCheckCmd(), newFmtCmd(), newPlanCmd(), newTestCmd(), newBuildCmd())
-	add(groupRun, newRunCmd(), newScheduleCmd(), newNotifyCmd(), newPsCmd(), newWatchCmd(), newAttachCmd(), newExecCmd(), newExplainCmd(), newStopCmd(), newDeleteCmd(), newLogsCmd(), newArtifactCmd(), newLineageCmd(), newEventsCmd())
+	add(groupRun, newRunCmd(), newScheduleCmd(), newNotifyCmd(), newPsCmd(), newWatchCmd(), newAttachCmd(), newExecCmd(), newExplainCmd(), newStopCmd(), newDeleteCmd(), newLogsCmd(), newArtifactCmd(), newEventsCmd())
+	add(groupMeaning, newCatalogCmd(), newLineageCmd(), newAnnotationsCmd(), newLLMCmd())
 	add(groupCluster, newDevCmd(), newClusterCmd(), newContextCmd(), newUICmd(), newTopCmd(), newLoginCmd(), newLogoutCmd(), newAuthCmd(), newNodeCmd(), newTokenCmd(), newInstallCmd())
 	add(groupCluster, nodecmd.Hosts()...)
 	add(groupCluster, newUserCmd(), newMountCmd(), newPartitionCmd(), newJobAccountCmd(), newQOSCmd(), newLicenceCmd(), newReservationCmd(), newPriorityCmd(), newImportSlurmCmd(), newSimulateCmd())

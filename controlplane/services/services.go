@@ -5,9 +5,13 @@ package services
 import (
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/accounts"
+	"github.com/runink/runink/controlplane/services/annotations"
+	"github.com/runink/runink/controlplane/services/catalog"
 	"github.com/runink/runink/controlplane/services/gauges"
 	"github.com/runink/runink/controlplane/services/jobs"
+	"github.com/runink/runink/controlplane/services/llm"
 	"github.com/runink/runink/controlplane/services/notices"
+	"github.com/runink/runink/controlplane/services/openlineage"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/controlplane/services/slicetokens"
 	"github.com/runink/runink/controlplane/services/traces"
@@ -17,10 +21,14 @@ import (
 func All() []service.Definition {
 	return []service.Definition{
 		accounts.Service(),
+		annotations.Service(),
+		catalog.Service(),
 		gauges.Service(),
 		jobs.Service(),
 		jobs.StepService(),
+		llm.Service(),
 		notices.Service(),
+		openlineage.Service(),
 		site.Service(),
 		slicetokens.Service(),
 		traces.Service(),

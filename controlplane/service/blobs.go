@@ -1,0 +1,43 @@
+package service
+
+import (
+	"bufio"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"io"
+
+	"github.com/runink/runink/controlplane/artifacts"
+	"github.com/runink/runink/internal/errs"
+)
+
+// WriteBlob stores what write writes for a herd, on a majority of the control nodes. The blob is collected unless a command
+// refers to it soon.
+func (h *Host) WriteBlob(ctx context.Context, herd string, write func(io.Writer) error) (digest string, size int64, err error) {
+	f, err := h.Blobs.Scratch()
+	if err != nil {
+		return "", 0, err
+	}
+	defer f.Close()
+	sum := sha256.New()
+	w := bufio.NewWriter(io.MultiWriter(f, sum))
+	if err := write(w); err != nil {
+		return "", 0, err
+	}
+	flushErr := w.Flush()
+	size, err = f.Seek(0, io.SeekCurrent)
+	if err := errors.Join(flushErr, err); err != nil {
+		return "", 0, errs.E(errs.Exhausted, "write a blob", "%w", err)
+	}
+	digest = "sha256:" + hex.EncodeToString(sum.Sum(nil))
+	in, chunk := io.NewSectionReader(f, 0, size), make([]byte, min(size+1, artifacts.ChunkSize))
+	_, err = h.Blobs.Upload(ctx, CallerOf(ctx).String(), herd, digest, size, 0, func() ([]byte, error) {
+		n, err := in.Read(chunk)
+		if n > 0 {
+			err = nil
+		}
+		return chunk[:n], err
+	})
+	return digest, size, err
+}

@@ -1,0 +1,270 @@
+package annotations
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/annotation"
+)
+
+// schema has few indexes, because a query finds its batches by their summaries and reads them by the primary key.
+// annotation_value is json and not jsonb, which would reorder keys and refuse \u0000.
+const schema = `
+CREATE TABLE IF NOT EXISTS runink_annotation_batches (
+	batch bigint PRIMARY KEY, herd text NOT NULL, run text NOT NULL, pipeline text NOT NULL, author text NOT NULL,
+	digest text NOT NULL, labels text[], first timestamptz, last timestamptz, lowest float8, highest float8);
+CREATE INDEX IF NOT EXISTS runink_annotation_batches_run ON runink_annotation_batches (run);
+CREATE TABLE IF NOT EXISTS runink_annotations (
+	batch bigint NOT NULL, line bigint NOT NULL, "timestamp" timestamptz NOT NULL, confidence_score float8,
+	confidence_origin text NOT NULL, annotation_type text NOT NULL, annotation_value json NOT NULL, source_model text NOT NULL,
+	prompt_reference text NOT NULL, step text NOT NULL, kind text NOT NULL, dataset text NOT NULL, "column" text NOT NULL,
+	record text NOT NULL, subjects text[] NOT NULL, PRIMARY KEY (batch, line));
+CREATE INDEX IF NOT EXISTS runink_annotations_record ON runink_annotations (hashtext(record), batch, line)`
+
+// prepare makes the tables. It returns batch if the database has it, and else 0.
+func (p *postgres) prepare(ctx context.Context, batch int64) (has int64, err error) {
+	err = p.with(ctx, func(conn *pgconn.PgConn) error {
+		if err := conn.Exec(ctx, schema).Close(); err != nil {
+			return err
+		}
+		var q statement
+		found := q.run(ctx, conn, "SELECT FROM runink_annotation_batches WHERE batch = "+q.arg(batch)).Read()
+		if found.CommandTag.RowsAffected() > 0 {
+			has = batch
+		}
+		return found.Err
+	})
+	return has, err
+}
+
+// statement gathers the conditions of a query and its arguments.
+type statement struct {
+	args [][]byte
+}
+
+func (q *statement) arg(value any) string {
+	q.args = append(q.args, appendText(make([]byte, 0, 32), value))
+	return "$" + strconv.Itoa(len(q.args))
+}
+
+func (q *statement) run(ctx context.Context, conn *pgconn.PgConn, sql string) *pgconn.ResultReader {
+	return conn.ExecParams(ctx, sql, q.args, nil, nil, nil)
+}
+
+var arrayEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
+
+// appendText appends a value in PostgreSQL's text format.
+func appendText(dst []byte, value any) []byte {
+	switch v := value.(type) {
+	case time.Time:
+		return v.UTC().AppendFormat(dst, "2006-01-02 15:04:05.999999Z")
+	case []string:
+		dst = append(dst, '{')
+		for i, s := range v {
+			if i > 0 {
+				dst = append(dst, ',')
+			}
+			dst = append(append(append(dst, '"'), arrayEscapes.Replace(s)...), '"')
+		}
+		return append(dst, '}')
+	}
+	return fmt.Append(dst, value)
+}
+
+// where returns the conditions of a filter on the batches b and on the annotations a.
+func (q *statement) where(f *filter) (onBatch, onRow string) {
+	b, a := []string{"true"}, []string{"a.batch = b.batch"}
+	add := func(to *[]string, wanted bool, condition string, value any) {
+		if wanted {
+			*to = append(*to, strings.ReplaceAll(condition, "?", q.arg(value)))
+		}
+	}
+	add(&b, !slices.Contains(f.herds, ""), "b.herd = ANY(?)", f.herds)
+	add(&b, f.run != "", "b.run = ?", f.run)
+	add(&b, f.id.batch != 0, "b.batch = ?", f.id.batch)
+	add(&b, f.after.batch != 0, "b.batch >= ?", f.after.batch)
+	add(&b, f.labels() != nil, "(b.labels IS NULL OR b.labels @> ?)", f.labels())
+	add(&a, f.id.line != 0, "a.line = ?", f.id.line)
+	if f.after.line != 0 {
+		a = append(a, "a.line > CASE b.batch WHEN "+q.arg(f.after.batch)+" THEN "+q.arg(f.after.line)+"::bigint ELSE 0 END")
+	}
+	for _, c := range [][2]string{
+		{"annotation_type", f.typ},
+		{"source_model", f.model},
+		{"prompt_reference", f.prompt},
+		{"kind", string(f.ref.Kind)},
+		{"dataset", f.ref.Dataset},
+		{`"column"`, f.ref.Column},
+	} {
+		add(&a, c[1] != "", "a."+c[0]+" = ?", c[1])
+	}
+	add(&a, f.ref.Record != "", "hashtext(a.record) = hashtext(?) AND a.record = ?", f.ref.Record)
+	add(&a, f.subject != "", "? = ANY(a.subjects)", f.subject)
+	add(&b, !f.since.IsZero(), "b.last >= ?", f.since)
+	add(&a, !f.since.IsZero(), `a."timestamp" >= ?`, f.since)
+	add(&b, !f.until.IsZero(), "b.first < ?", f.until)
+	add(&a, !f.until.IsZero(), `a."timestamp" < ?`, f.until)
+	if f.least != nil {
+		add(&b, true, "b.highest >= ?", *f.least)
+		add(&a, true, "a.confidence_score >= ?", *f.least)
+	}
+	if f.below != nil {
+		add(&b, true, "b.lowest < ?", *f.below)
+		add(&a, true, "a.confidence_score < ?", *f.below)
+	}
+	return strings.Join(b, " AND "), strings.Join(a, " AND ")
+}
+
+const selected = `SELECT b.herd, b.run, b.pipeline, b.author, a.confidence_origin, a.annotation_type, a.source_model, a.prompt_reference,
+	a.step, a.dataset, a."column", a.record, a.kind, a.annotation_value, b.batch, a.line,
+	(extract(epoch FROM a."timestamp") * 1000000)::bigint, a.confidence_score`
+
+// each is store.each without the batches in except.
+func (p *postgres) each(ctx context.Context, f *filter, except []int64, limit int, fn func(*row) bool) error {
+	var q statement
+	onBatch, onRow := q.where(f)
+	if len(except) > 0 {
+		onBatch += " AND b.batch <> ALL(" + q.arg(strings.NewReplacer("[", "{", "]", "}", " ", ",").Replace(fmt.Sprint(except))) + ")"
+	}
+	// The subqueries make the planner take the batches in order and stop at the limit. A record has an index of its own.
+	from := fmt.Sprintf(`(SELECT * FROM runink_annotation_batches b WHERE %s ORDER BY batch OFFSET 0) b,
+		LATERAL (SELECT * FROM runink_annotations a WHERE %s ORDER BY line LIMIT %d) a`, onBatch, onRow, limit)
+	if f.ref.Record != "" {
+		from = "runink_annotation_batches b, runink_annotations a WHERE " + onBatch + " AND " + onRow
+	}
+	return p.with(ctx, func(conn *pgconn.PgConn) (err error) {
+		rows := q.run(ctx, conn, fmt.Sprintf("%s FROM %s ORDER BY b.batch, a.line LIMIT %d", selected, from, limit))
+		for more := true; more && rows.NextRow(); {
+			var r *row
+			r, err = scan(rows.Values())
+			more = err == nil && fn(r)
+		}
+		_, endErr := rows.Close()
+		return errors.Join(err, endErr)
+	})
+}
+
+// scan reads the columns of selected.
+func scan(values [][]byte) (*row, error) {
+	r := &row{of: &batch{}}
+	texts := []*string{
+		&r.of.Herd, &r.of.Run, &r.of.Pipeline, &r.of.Author, &r.ConfidenceOrigin, &r.Type, &r.SourceModel, &r.Prompt,
+		&r.Step, &r.Ref.Dataset, &r.Ref.Column, &r.Ref.Record,
+	}
+	for i, s := range texts {
+		*s = string(values[i])
+	}
+	values = values[len(texts):]
+	r.Ref.Kind, r.Value = annotation.Kind(values[0]), slices.Clone(values[1])
+	var micros int64
+	var err error
+	for i, n := range []*int64{&r.of.ID, &r.line, &micros} {
+		if *n, err = strconv.ParseInt(string(values[2+i]), 10, 64); err != nil {
+			return nil, err
+		}
+	}
+	if r.Time = time.UnixMicro(micros).UTC(); values[5] != nil {
+		r.Confidence = new(float64)
+		*r.Confidence, err = strconv.ParseFloat(string(values[5]), 64)
+	}
+	return r, err
+}
+
+func (p *postgres) remove(ctx context.Context, f *filter) (removed int64, err error) {
+	var q statement
+	onBatch, onRow := q.where(f)
+	err = p.with(ctx, func(conn *pgconn.PgConn) error {
+		tag, err := q.run(ctx, conn, "DELETE FROM runink_annotations a USING runink_annotation_batches b WHERE "+onBatch+" AND "+onRow).Close()
+		removed = tag.RowsAffected()
+		return err
+	})
+	return removed, err
+}
+
+// copyIn stores a batch in one transaction. It leaves a batch alone that is there with the same content, because rows
+// may have been deleted from it since. The upsert also makes two leaders that move one batch take turns.
+func (p *postgres) copyIn(ctx context.Context, h *service.Host, b *batch) error {
+	return p.with(ctx, func(conn *pgconn.PgConn) error {
+		if err := conn.Exec(ctx, "BEGIN").Close(); err != nil {
+			return err
+		}
+		var q statement
+		claim, err := q.run(ctx, conn, fmt.Sprintf(`INSERT INTO runink_annotation_batches AS b VALUES (%s, %s, %s, %s, %s, %s)
+			ON CONFLICT (batch) DO UPDATE SET digest = excluded.digest WHERE b.digest <> excluded.digest`,
+			q.arg(b.ID), q.arg(b.Herd), q.arg(b.Run), q.arg(withoutNUL(b.Pipeline)), q.arg(withoutNUL(b.Author)), q.arg(b.Digest))).Close()
+		if err == nil && claim.RowsAffected() > 0 {
+			err = copyRows(ctx, conn, h, b)
+		}
+		if err != nil {
+			return err
+		}
+		return conn.Exec(ctx, "COMMIT").Close()
+	})
+}
+
+func copyRows(ctx context.Context, conn *pgconn.PgConn, h *service.Host, b *batch) error {
+	if err := conn.Exec(ctx, fmt.Sprint("DELETE FROM runink_annotations WHERE batch = ", b.ID)).Close(); err != nil {
+		return err
+	}
+	s := newSummary()
+	in, out := io.Pipe()
+	read := make(chan struct{})
+	go func() {
+		defer close(read)
+		w := bufio.NewWriterSize(out, 64<<10)
+		_, err := readBatch(ctx, h, b, func(r *row, _ []byte) bool {
+			if r == nil {
+				return true
+			}
+			s.add(r)
+			return writeRow(w, r) == nil // Flush returns the error again.
+		})
+		out.CloseWithError(errors.Join(err, w.Flush()))
+	}()
+	_, err := conn.CopyFrom(ctx, in, "COPY runink_annotations FROM STDIN")
+	in.CloseWithError(io.ErrClosedPipe)
+	if <-read; err != nil {
+		return err
+	}
+	var q statement
+	labels := "NULL"
+	if !s.many {
+		labels = q.arg(s.labels)
+	}
+	_, err = q.run(ctx, conn, fmt.Sprintf("UPDATE runink_annotation_batches SET (labels, first, last, lowest, highest) = (%s, %s, %s, %s, %s) WHERE batch = %s",
+		labels, q.arg(s.first), q.arg(s.last), q.arg(s.lowest), q.arg(s.highest), q.arg(b.ID))).Close()
+	return err
+}
+
+var copyEscapes = strings.NewReplacer(`\`, `\\`, "\t", `\t`, "\n", `\n`, "\r", `\r`)
+
+// writeRow writes a line in the text format of COPY.
+func writeRow(w *bufio.Writer, r *row) error {
+	var confidence any = `\N`
+	if r.Confidence != nil {
+		confidence = *r.Confidence
+	}
+	line := w.AvailableBuffer()
+	for _, value := range []any{r.of.ID, r.line, r.Time, confidence} {
+		line = append(appendText(line, value), '\t')
+	}
+	for _, text := range []string{
+		r.ConfidenceOrigin, r.Type, string(r.Value), r.SourceModel, r.Prompt, r.Step, string(r.Ref.Kind), r.Ref.Dataset, r.Ref.Column,
+		r.Ref.Record, string(appendText(nil, r.Subjects)),
+	} {
+		line = append(append(line, copyEscapes.Replace(text)...), '\t')
+	}
+	line[len(line)-1] = '\n'
+	_, err := w.Write(line)
+	return err
+}

@@ -1,0 +1,220 @@
+// Package annotations stores and searches what models, steps and people say about data.
+//
+// Annotations arrive in batches: a part of a run's annotations output, or one call of Add. A batch is a blob on a majority
+// of the control nodes, with a record in Barn that the run's commit writes. That is the embedded store. If an operator has
+// named a PostgreSQL database, the leader moves the batches there, oldest first. A query reads the embedded store and then
+// the database, so an annotation is visible from its commit on, and no run waits for the database.
+package annotations
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+)
+
+const (
+	defaultPage = 100
+	pageBytes   = 2 << 20 // a page ends with the annotation that passes this size
+)
+
+// Service defines AnnotationService.
+func Service() service.Definition {
+	inHerd := func(least service.Role) service.Rule {
+		return service.Rule{Allow: service.AtLeast(least), Herd: service.InRequest}
+	}
+	operators := service.Rule{Allow: service.AtLeast(service.Operator)}
+	return service.Definition{
+		Desc: &v1.AnnotationService_ServiceDesc,
+		REST: v1.RegisterAnnotationServiceHandler,
+		Rules: map[string]service.Rule{
+			v1.AnnotationService_List_FullMethodName:     inHerd(service.Viewer),
+			v1.AnnotationService_Add_FullMethodName:      inHerd(service.Runner),
+			v1.AnnotationService_Delete_FullMethodName:   inHerd(service.Admin),
+			v1.AnnotationService_SetStore_FullMethodName: operators,
+			v1.AnnotationService_GetStore_FullMethodName: operators,
+		},
+		New:          func(h *service.Host, r *runs.Manager) any { return newServer(h, r) },
+		Commands:     register,
+		RunCommitted: indexRun,
+		HerdInUse:    herdInUse,
+		Restoring:    keepDatabase,
+	}
+}
+
+// store is a place where annotations are kept.
+type store interface {
+	// each calls fn for the annotations that match, in the order of their ids, until it returns false or has had limit.
+	each(ctx context.Context, f *filter, limit int, fn func(*row) bool) error
+	// remove deletes the annotations that match, and returns their number.
+	remove(ctx context.Context, f *filter) (int64, error)
+}
+
+type server struct {
+	v1.UnimplementedAnnotationServiceServer
+	h    *service.Host
+	runs *runs.Manager
+
+	summaries summaryCache
+	problem   atomic.Pointer[error] // of the last move
+
+	mu       sync.Mutex
+	database *postgres // of the setting's revision, or nil
+	revision uint64
+}
+
+func newServer(h *service.Host, r *runs.Manager) *server { return &server{h: h, runs: r} }
+
+// stores returns the stores in the order of their annotations' ids.
+func (s *server) stores(v barn.View) ([]store, error) {
+	stores := []store{embedded{s.h, v, &s.summaries}}
+	db, err := s.postgres(v)
+	if db != nil {
+		stores = append(stores, behind{db, v})
+	}
+	return stores, err
+}
+
+// List implements AnnotationService.
+func (s *server) List(ctx context.Context, req *v1.ListAnnotationsRequest) (*v1.ListAnnotationsResponse, error) {
+	f, err := filterOf(service.CallerOf(ctx).Listed(req.GetHerd()), req.GetFilter())
+	if err != nil {
+		return nil, err
+	}
+	if token := req.GetPageToken(); token != "" {
+		if f.after, err = parseID("page_token", token); err != nil {
+			return nil, err
+		}
+	}
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	stores, err := s.stores(v)
+	if err != nil {
+		return nil, err
+	}
+	out, room, size := &v1.ListAnnotationsResponse{}, int(req.GetPageSize()), 0
+	if room == 0 {
+		room = defaultPage
+	}
+	for _, in := range stores {
+		err := in.each(ctx, f, room+1, func(r *row) bool {
+			if room == 0 || size > pageBytes {
+				out.NextPageToken = out.Annotations[len(out.Annotations)-1].Id
+				return false
+			}
+			out.Annotations = append(out.Annotations, r.api())
+			room, size = room-1, size+len(r.Value)+len(r.Ref.Record)+len(r.Ref.Dataset)
+			return true
+		})
+		if err != nil || out.NextPageToken != "" {
+			return out, errs.Wrap("list annotations", err)
+		}
+	}
+	return out, nil
+}
+
+// Add implements AnnotationService.
+func (s *server) Add(ctx context.Context, req *v1.AddAnnotationsRequest) (*v1.AddAnnotationsResponse, error) {
+	const op = "add annotations"
+	b := batch{Herd: req.GetHerd(), Run: req.GetRun(), Author: service.CallerOf(ctx).String(), Rows: int64(len(req.GetAnnotations()))}
+	if b.Run != "" {
+		v, err := s.h.Barn.View(ctx, barn.Linearizable)
+		if err != nil {
+			return nil, err
+		}
+		run, err := s.runs.Get(v, b.Run)
+		if err != nil && errs.KindOf(err) != errs.NotFound {
+			return nil, err
+		}
+		if run.GetHerd() != b.Herd {
+			return nil, errs.E(errs.NotFound, op, "herd %s has no run %.80q", b.Herd, b.Run).WithField("run").WithHint("`runink ps --all` lists the runs")
+		}
+		b.Pipeline = run.GetName()
+	}
+	var lines bytes.Buffer
+	now := time.Now()
+	for i, given := range req.GetAnnotations() {
+		a, err := fromAPI(given, b.Run, now)
+		if err == nil {
+			err = json.NewEncoder(&lines).Encode(a)
+		}
+		if err != nil {
+			return nil, errs.E(errs.Invalid, op, "%w", err).WithField(fmt.Sprintf("annotations[%d]", i))
+		}
+	}
+	var err error
+	b.Digest, _, err = s.h.WriteBlob(ctx, b.Herd, func(w io.Writer) error {
+		_, err := lines.WriteTo(w)
+		return err
+	})
+	if err != nil {
+		return nil, errs.Wrap(op, err)
+	}
+	if err := s.h.Propose(ctx, cmdAdd, b, req.GetRequestId(), &b.ID); err != nil {
+		return nil, err
+	}
+	out := &v1.AddAnnotationsResponse{}
+	for line := range b.Rows {
+		out.Ids = append(out.Ids, rowID{b.ID, line + 1}.String())
+	}
+	return out, nil
+}
+
+// Delete implements AnnotationService.
+func (s *server) Delete(ctx context.Context, req *v1.DeleteAnnotationsRequest) (*v1.DeleteAnnotationsResponse, error) {
+	const op = "delete annotations"
+	f, err := filterOf([]string{req.GetHerd()}, req.GetFilter())
+	if err != nil {
+		return nil, err
+	}
+	if f.selectsAll() != req.GetAll() {
+		return nil, errs.E(errs.Invalid, op, "the request needs either a filter or all").WithField("filter").WithHint("name an id, a run, a dataset or a type")
+	}
+	// The audit record comes first. It answers with the newest batch, so a repeated request spares what was added since.
+	if err := s.h.Propose(ctx, cmdDelete, deletion{req.GetHerd(), strings.TrimSpace(req.GetFilter().String())}, req.GetRequestId(), &f.after.batch); err != nil {
+		return nil, err
+	}
+	n, err := s.remove(ctx, f)
+	return &v1.DeleteAnnotationsResponse{Deleted: n}, errs.Wrap(op, err)
+}
+
+// remove takes the embedded store first, because a batch may move from there to the database meanwhile.
+func (s *server) remove(ctx context.Context, f *filter) (int64, error) {
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return 0, err
+	}
+	n, err := embedded{s.h, v, &s.summaries}.remove(ctx, f)
+	if err != nil {
+		return n, err
+	}
+	if v, err = s.h.Barn.View(ctx, barn.Linearizable); err != nil {
+		return n, err
+	}
+	db, err := s.postgres(v)
+	if db == nil {
+		return n, err
+	}
+	more, err := db.remove(ctx, f)
+	return n + more, err
+}
+
+// Forget deletes the annotations of a herd that list a subject, and returns their number. It runs on the leader.
+func Forget(ctx context.Context, h *service.Host, herd, subject string) (int64, error) {
+	s := newServer(h, nil)
+	defer s.disconnect()
+	return s.remove(ctx, &filter{herds: []string{herd}, subject: subject})
+}

@@ -1,0 +1,5 @@
+AnnotationService/List: [viewer, runner, admin, operator]
+AnnotationService/Add: [runner, admin, operator]
+AnnotationService/Delete: [admin, operator]
+AnnotationService/SetStore: [operator]
+AnnotationService/GetStore: [operator]
