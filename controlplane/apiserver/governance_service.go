@@ -27,7 +27,7 @@ func (s *governanceService) Lineage(ctx context.Context, req *v1.LineageRequest)
 	if req.GetRun() == "" && req.GetDataset() == "" {
 		return nil, errs.E(errs.Invalid, "read lineage", "neither a run nor a dataset is named").WithField("root")
 	}
-	v, err := s.h.View(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE)
+	v, err := s.p.catalog().Fresh(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -30,7 +30,11 @@ func (s *runService) may(ctx context.Context, r model.Reader, id string) error {
 }
 
 func (s *runService) Submit(ctx context.Context, req *v1.SubmitRunRequest) (*v1.Run, error) {
-	return s.p.runs.Submit(ctx, PrincipalFrom(ctx).String(), req)
+	run, err := s.p.runs.Submit(ctx, PrincipalFrom(ctx).String(), req)
+	if err == nil {
+		s.p.warn(ctx, run)
+	}
+	return run, err
 }
 
 func (s *runService) Get(ctx context.Context, req *v1.GetRunRequest) (*v1.Run, error) {

@@ -57,6 +57,12 @@ func withManyRuns(t *testing.T) (*browser, [][2]string) {
 	original = c.succeeded(c.submit(slicesPlan(1, plan.Requires{}, plan.Affinity{})).Id).Id
 	state := <-leads
 	for from := 0; from < manyRuns; from += batch {
+		if from == manyRuns-batch { // what the catalog writes must not push the last events out
+			c.eventually("the catalog has the datasets", func() error {
+				_, err := v1.NewCatalogServiceClient(c.operator()).Get(c.ctx(), &v1.GetCatalogRequest{Name: fmt.Sprintf("analytics/file://out/%d.jsonl", from-2)})
+				return err
+			})
+		}
 		if _, err := state.Propose(c.ctx(), barn.Command{Kind: "test.copy", Version: 1, Payload: fmt.Append(nil, from), Time: time.Now()}); err != nil {
 			t.Fatal(err)
 		}

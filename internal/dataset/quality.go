@@ -9,13 +9,14 @@ import (
 
 // Assertion is the result of one quality rule on a dataset.
 type Assertion struct {
-	Rule     string `json:"rule"`
-	Metric   string `json:"metric,omitempty"`
-	Column   string `json:"column,omitempty"`
-	Passed   bool   `json:"passed,omitempty"`
-	Blocking bool   `json:"blocking,omitempty"`
-	Expected string `json:"expected,omitempty"`
-	Actual   string `json:"actual,omitempty"`
+	Rule     string   `json:"rule"`
+	Metric   string   `json:"metric,omitempty"`
+	Column   string   `json:"column,omitempty"`
+	Passed   bool     `json:"passed,omitempty"`
+	Blocking bool     `json:"blocking,omitempty"`
+	Expected string   `json:"expected,omitempty"`
+	Actual   string   `json:"actual,omitempty"`
+	Value    *float64 `json:"value,omitempty"` // Actual as a number
 }
 
 // Assertions returns those of a run's results that concern a source or sink: the rules of a source itself, and all rules on
@@ -39,7 +40,7 @@ func Assertions(p *plan.Plan, block string, results []quality.Result) (out []Ass
 		}
 		a := Assertion{
 			Rule: r.Block + ": " + r.Name, Metric: r.Metric, Passed: r.Passed, Blocking: r.Severity == quality.Block,
-			Expected: quality.Expected(r.Operator, r.Limits, r.Unit), Actual: quality.Amount(r.Value, r.Unit),
+			Expected: quality.Expected(r.Operator, r.Limits, r.Unit), Actual: quality.Amount(r.Value, r.Unit), Value: r.Value,
 		}
 		if len(r.Columns) == 1 && slices.ContainsFunc(schema.Fields, func(f plan.Field) bool { return f.Name == r.Columns[0] }) {
 			a.Column = r.Columns[0]

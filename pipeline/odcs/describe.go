@@ -155,14 +155,17 @@ func Choose(all []Dataset, name string) (Dataset, error) {
 	return Dataset{}, errs.E(errs.NotFound, op, "the contract has no schema %q", name).WithHint("name one behind #: %s", strings.Join(names, ", "))
 }
 
-// About returns what a contract that Read has accepted says about the meaning of a schema.
+// About returns what a contract that Read has accepted says about the meaning of a schema, or nil if it says nothing.
 func About(data []byte, name string) (*plan.About, error) {
 	all, err := Describe(data)
 	if err != nil {
 		return nil, err
 	}
 	d, err := Choose(all, name)
-	return &d.About, err
+	if a := d.About; err != nil || a.Owner+a.Deprecated+a.Description == "" && len(a.Tags)+len(a.Terms)+len(a.Columns) == 0 {
+		return nil, err
+	}
+	return &d.About, nil
 }
 
 // column is what a property says about its values.

@@ -1670,12 +1670,13 @@ func (x *CatalogQualityRun) GetAssertions() []*CatalogAssertion {
 
 type CatalogAssertion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Rule          string                 `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`          // its name
-	Column        string                 `protobuf:"bytes,2,opt,name=column,proto3" json:"column,omitempty"`      // empty: the whole dataset
-	Passed        bool                   `protobuf:"varint,3,opt,name=passed,proto3" json:"passed,omitempty"`     // the rule held
-	Blocking      bool                   `protobuf:"varint,4,opt,name=blocking,proto3" json:"blocking,omitempty"` // a failure stops the run
-	Expected      string                 `protobuf:"bytes,5,opt,name=expected,proto3" json:"expected,omitempty"`  // what the rule asks for; may be empty
-	Actual        string                 `protobuf:"bytes,6,opt,name=actual,proto3" json:"actual,omitempty"`      // what was measured; may be empty
+	Rule          string                 `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`           // its name
+	Column        string                 `protobuf:"bytes,2,opt,name=column,proto3" json:"column,omitempty"`       // empty: the whole dataset
+	Passed        bool                   `protobuf:"varint,3,opt,name=passed,proto3" json:"passed,omitempty"`      // the rule held
+	Blocking      bool                   `protobuf:"varint,4,opt,name=blocking,proto3" json:"blocking,omitempty"`  // a failure stops the run
+	Expected      string                 `protobuf:"bytes,5,opt,name=expected,proto3" json:"expected,omitempty"`   // what the rule asks for; may be empty
+	Actual        string                 `protobuf:"bytes,6,opt,name=actual,proto3" json:"actual,omitempty"`       // what was measured; may be empty
+	Value         *float64               `protobuf:"fixed64,7,opt,name=value,proto3,oneof" json:"value,omitempty"` // the measurement as a number
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1750,6 +1751,13 @@ func (x *CatalogAssertion) GetActual() string {
 		return x.Actual
 	}
 	return ""
+}
+
+func (x *CatalogAssertion) GetValue() float64 {
+	if x != nil && x.Value != nil {
+		return *x.Value
+	}
+	return 0
 }
 
 type SetCatalogTermRequest struct {
@@ -2060,14 +2068,16 @@ const file_runink_v1_catalog_proto_rawDesc = "" +
 	"\x02by\x18\x01 \x01(\v2\x16.runink.v1.CatalogUserR\x02by\x12;\n" +
 	"\n" +
 	"assertions\x18\x02 \x03(\v2\x1b.runink.v1.CatalogAssertionR\n" +
-	"assertions\"\xa6\x01\n" +
+	"assertions\"\xcb\x01\n" +
 	"\x10CatalogAssertion\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x16\n" +
 	"\x06column\x18\x02 \x01(\tR\x06column\x12\x16\n" +
 	"\x06passed\x18\x03 \x01(\bR\x06passed\x12\x1a\n" +
 	"\bblocking\x18\x04 \x01(\bR\bblocking\x12\x1a\n" +
 	"\bexpected\x18\x05 \x01(\tR\bexpected\x12\x16\n" +
-	"\x06actual\x18\x06 \x01(\tR\x06actual\"\x90\x01\n" +
+	"\x06actual\x18\x06 \x01(\tR\x06actual\x12\x19\n" +
+	"\x05value\x18\a \x01(\x01H\x00R\x05value\x88\x01\x01B\b\n" +
+	"\x06_value\"\x90\x01\n" +
 	"\x15SetCatalogTermRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
@@ -2192,6 +2202,7 @@ func file_runink_v1_catalog_proto_init() {
 	file_runink_v1_catalog_proto_msgTypes[1].OneofWrappers = []any{}
 	file_runink_v1_catalog_proto_msgTypes[9].OneofWrappers = []any{}
 	file_runink_v1_catalog_proto_msgTypes[10].OneofWrappers = []any{}
+	file_runink_v1_catalog_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -1,8 +1,8 @@
 package ui
 
 import (
-	"cmp"
 	"net/http"
+	"strconv"
 	"strings"
 
 	g "maragu.dev/gomponents"
@@ -19,60 +19,57 @@ func datasetPage(name, column string) string {
 // datasetURI removes the herd from the name of a dataset.
 func datasetURI(name string) string { return name[strings.IndexByte(name, '/')+1:] }
 
+// listDatasets searches the catalog. The parameter after counts the matches on earlier pages.
 func (p *Pages) listDatasets(w http.ResponseWriter, r *http.Request, s *session) error {
 	at, f := addressOf(r), s.frame("Datasets")
-	list, err := p.governance.ListDatasets(s.ctx, &v1.ListDatasetsRequest{
-		Search: strings.TrimSpace(at.Get("q")), Herd: at.Get("herd"), After: at.Get("after"), Limit: pageSize + 1,
+	after, err := strconv.ParseUint("0"+at.Get("after"), 10, 31)
+	if err != nil {
+		return errs.E(errs.Invalid, "", "%q is not a number of datasets", at.Get("after")).WithHint("open /ui/datasets")
+	}
+	found, err := p.catalog.Search(s.ctx, &v1.SearchCatalogRequest{
+		Query: at.Get("q"), Herd: at.Get("herd"), Tag: at.Get("tag"), Term: at.Get("term"), Owner: at.Get("owner"), Pii: at.Get("pii") != "",
+		Offset: int32(after), Limit: pageSize,
 	})
 	if err != nil {
 		return err
 	}
-	page, last := firstPage(list.GetDatasets(), (*v1.LineageNode).GetName)
-	p.show(w, http.StatusOK, f, h.H1(g.Text("Datasets")), at.filter(at.field("Name", "q"), f.herdChoice(at.Get("herd"))), datasetTable(page), at.pages(last))
+	next := ""
+	if end := int(after) + pageSize; end < int(found.GetTotal()) {
+		next = strconv.Itoa(end)
+	}
+	p.show(w, http.StatusOK, f, h.H1(g.Text("Datasets")),
+		at.filter(at.field("Words", "q"), at.field("Tag", "tag"), at.field("Term", "term"), at.field("Owner", "owner"), f.herdChoice(at.Get("herd")),
+			at.checkbox("Personal data", "pii", "yes")),
+		datasetTable(found.GetDatasets()), g.If(found.GetTotal() > pageSize, quiet(count(int64(found.GetTotal()))+" datasets match.")), at.pages(next))
 	return nil
 }
 
-func datasetTable(list []*v1.LineageNode) g.Node {
+func datasetTable(list []*v1.CatalogDataset) g.Node {
 	if len(list) == 0 {
-		return h.P(g.Text("No dataset was found. A dataset is listed after a successful run has read or written it."))
+		return h.P(g.Text("No dataset was found. A dataset is listed after a successful run has read or written it, or another tool has reported it."))
 	}
-	return table([]string{"Dataset|rest", "Herd", "Rows|number", "Last run|wide"}, g.Map(list, func(d *v1.LineageNode) g.Node {
+	return table([]string{"Dataset|rest", "Herd", "Owner|wide", "Tags|wide", "Last seen|wide"}, g.Map(list, func(d *v1.CatalogDataset) g.Node {
 		herd, uri, _ := strings.Cut(d.GetName(), "/")
-		return h.Tr(cell("text", h.A(h.Href(datasetPage(d.GetName(), "")), g.Text(uri))), cell("", g.Text(herd)), number(d.GetRows()),
-			cell("wide", h.A(h.Href(runPage(d.GetRun())), when(d.GetTime()))))
+		columns := d.GetMatchedColumns()
+		return h.Tr(
+			cell("text", h.A(h.Href(datasetPage(d.GetName(), "")), g.Text(uri)), marks(d),
+				g.If(d.GetDescription() != "", h.Div(h.Class("why"), g.Text(short(d.GetDescription(), 200)))),
+				g.If(len(columns) > 0, h.Div(h.Class("why"), g.Text("Matching columns: "+short(strings.Join(columns, ", "), 200))))),
+			cell("", g.Text(herd)), cell("text wide", orDash(d.GetOwner())), cell("text wide", labels("tag", d.GetTags()[:min(len(d.GetTags()), 5)])), cell("wide", when(d.GetSeen())))
 	}))
 }
 
-// showDataset shows the lineage of a dataset or of one of its columns.
-func (p *Pages) showDataset(w http.ResponseWriter, r *http.Request, s *session) error {
-	name, column := r.URL.Query().Get("dataset"), r.URL.Query().Get("column")
-	if name == "" {
-		return errs.E(errs.Invalid, "", "the address names no dataset").WithHint("choose one at /ui/datasets")
+// marks are what somebody must know before using a dataset.
+func marks(d *v1.CatalogDataset) g.Node {
+	return g.Group{
+		g.If(d.GetDeprecated() != "", g.Group{g.Text(" "), stateAs("deprecated", "failed")}),
+		g.If(d.GetPii(), g.Group{g.Text(" "), stateAs("personal data", "pending")}),
 	}
-	up, down, err := p.lineage(s, &v1.LineageRequest{Root: &v1.LineageRequest_Dataset{Dataset: name}, Column: column, ListColumns: true})
-	if err != nil {
-		return err
-	}
-	herd, title, _ := strings.Cut(name, "/")
-	if column != "" {
-		title = "Column " + column + " of " + title
-	}
-	tree := func(l *v1.LineageResponse, down bool, empty string) g.Node {
-		t := newLineageTree(l, down)
-		root := lineageKey{name: name, column: column}
-		if len(t.next[root]) == 0 {
-			return quiet(empty)
-		}
-		return t.list([]lineageKey{root})
-	}
-	p.show(w, http.StatusOK, s.frame(title),
-		h.P(h.Class("path"), h.A(h.Href("/ui/datasets"), g.Text("Datasets")), g.Text(" / "), h.A(h.Href(link("/ui/datasets", "herd", herd)), g.Text(herd))),
-		h.H1(g.Text(title)),
-		g.If(len(up.GetColumns()) > 0, h.Nav(h.Class("columns"), h.Aria("label", "Columns"), g.Map(append([]string{""}, up.GetColumns()...), func(c string) g.Node {
-			return h.A(h.Class("button"), h.Href(datasetPage(name, c)), g.If(c == column, h.Aria("current", "page")), g.Text(cmp.Or(c, "All columns")))
-		}))),
-		h.Section(h.ID("up"), h.H2(g.Text("Upstream: where it comes from")), tree(up, false, "No run is known to have written it.")),
-		h.Section(h.ID("down"), h.H2(g.Text("Downstream: what is made from it")), tree(down, true, "Nothing is known to be made from it.")),
-		lineageGaps(up, down))
-	return nil
+}
+
+// labels are tags or terms. Each leads to the datasets that have it.
+func labels(kind string, names []string) g.Node {
+	return g.Map(names, func(name string) g.Node {
+		return g.Group{h.A(h.Class("label "+kind), h.Href(link("/ui/datasets", kind, name)), g.Text(name)), g.Text(" ")}
+	})
 }

@@ -3,6 +3,7 @@ package ui
 import (
 	"net/http"
 	"slices"
+	"strings"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
@@ -73,7 +74,7 @@ func newLineageTree(l *v1.LineageResponse, down bool) *lineageTree {
 		if down {
 			from, to = to, from
 		}
-		if !slices.Contains(t.next[from], to) {
+		if from != to && !slices.Contains(t.next[from], to) {
 			t.next[from], t.entered[to] = append(t.next[from], to), true
 		}
 	}
@@ -108,7 +109,14 @@ func (t *lineageTree) list(keys []lineageKey) g.Node {
 
 func lineageItem(n *v1.LineageNode) g.Node {
 	name, details := h.A(h.Href(datasetPage(n.GetName(), n.GetColumn())), g.Text(datasetURI(n.GetName()))), g.Group{g.Text("· " + rowCount(n.GetRows()))}
-	if n.GetKind() == "step" {
+	if n.GetRows() == 0 && (n.GetRun() == "" || n.GetKind() == "job") { // other tools need not count rows
+		details = nil
+	}
+	switch n.GetKind() {
+	case "job":
+		name = g.Text(strings.TrimSpace(n.GetTool() + " job " + n.GetName()))
+		details = append(details, g.If(n.GetState() != "", g.Group{g.Text(" "), state(n.GetState())}), g.Text(" "), when(n.GetTime()))
+	case "step":
 		name = g.Text("step " + n.GetName())
 		details = append(details, g.Text(", run "), h.A(h.Class("id"), h.Href(runPage(n.GetRun())), g.Text(n.GetRun())))
 	}

@@ -34,22 +34,24 @@ type Options struct {
 
 // Pages serves /ui/. Safe for concurrent use.
 type Pages struct {
-	o          Options
-	runs       v1.RunServiceClient
-	who        v1.IdentityServiceClient
-	blobs      v1.ArtifactServiceClient
-	nodes      v1.NodeServiceClient
-	cluster    v1.ClusterServiceClient
-	governance v1.GovernanceServiceClient
-	herds      v1.HerdServiceClient
-	happened   v1.EventServiceClient
-	audit      v1.AuditServiceClient
-	mux        *http.ServeMux
-	cross      *http.CrossOriginProtection
-	views      *views
-	ways       []loginWay
-	login      v1.LoginServiceClient
-	feeds      feeds
+	o           Options
+	runs        v1.RunServiceClient
+	who         v1.IdentityServiceClient
+	blobs       v1.ArtifactServiceClient
+	nodes       v1.NodeServiceClient
+	cluster     v1.ClusterServiceClient
+	governance  v1.GovernanceServiceClient
+	catalog     v1.CatalogServiceClient
+	annotations v1.AnnotationServiceClient
+	herds       v1.HerdServiceClient
+	happened    v1.EventServiceClient
+	audit       v1.AuditServiceClient
+	mux         *http.ServeMux
+	cross       *http.CrossOriginProtection
+	views       *views
+	ways        []loginWay
+	login       v1.LoginServiceClient
+	feeds       feeds
 }
 
 // New makes the pages.
@@ -64,8 +66,8 @@ func New(o Options) (*Pages, error) {
 	p := &Pages{
 		o: o, runs: v1.NewRunServiceClient(api), who: v1.NewIdentityServiceClient(api), login: v1.NewLoginServiceClient(api), blobs: v1.NewArtifactServiceClient(api),
 		nodes: v1.NewNodeServiceClient(api), cluster: v1.NewClusterServiceClient(api),
-		governance: v1.NewGovernanceServiceClient(api), herds: v1.NewHerdServiceClient(api),
-		happened: v1.NewEventServiceClient(api), audit: v1.NewAuditServiceClient(api),
+		governance: v1.NewGovernanceServiceClient(api), catalog: v1.NewCatalogServiceClient(api), herds: v1.NewHerdServiceClient(api),
+		annotations: v1.NewAnnotationServiceClient(api), happened: v1.NewEventServiceClient(api), audit: v1.NewAuditServiceClient(api),
 		mux: http.NewServeMux(), cross: http.NewCrossOriginProtection(), views: views,
 	}
 	p.mux.HandleFunc("GET /ui/static/{name}", p.static)
@@ -77,6 +79,9 @@ func New(o Options) (*Pages, error) {
 	p.mux.HandleFunc("GET /ui/{$}", p.member(p.listRuns))
 	p.mux.HandleFunc("GET /ui/search", p.member(p.search))
 	p.mux.HandleFunc("GET /ui/datasets", p.member(p.listDatasets))
+	p.mux.HandleFunc("GET /ui/datasets/edit", p.member(p.askEdit))
+	p.mux.HandleFunc("POST /ui/datasets/edit", p.member(p.saveEdit))
+	p.mux.HandleFunc("GET /ui/annotations", p.member(p.listAnnotations))
 	p.mux.HandleFunc("GET /ui/lineage", p.member(p.showDataset))
 	p.mux.HandleFunc("GET /ui/certificates", p.member(p.listCertificates))
 	p.mux.HandleFunc("GET /ui/nodes", p.member(p.listNodes))
@@ -113,7 +118,7 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src
 const mostForm = 512 << 10
 
 // patience is how many RPCs a page makes at most, one after the other.
-const patience = 6
+const patience = 7
 
 // ServeHTTP implements http.Handler.
 func (p *Pages) ServeHTTP(w http.ResponseWriter, r *http.Request) {

@@ -36,6 +36,7 @@ func (v *runView) live() g.Node {
 			return h.Section(h.Class("wide"), h.ID("graph"), h.H2(g.Text("Pipeline")), h.Div(h.Class("scroll"), v.Graph.svg()))
 		}),
 		g.Iff(len(v.Blocks) > 0, v.rows),
+		g.Iff(len(v.GetQuality()) > 0, v.quality),
 		g.Iff(len(v.GetOutputs()) > 0, v.outputs),
 		section("slices", "Slices", []string{"Slice", "State", "Node", "Region|number wide", "Attempt|number", "Message|wide rest"}, g.Map(v.Slices, sliceRow.html)),
 		g.Iff(len(v.GetInputs()) > 0, v.inputs),
@@ -63,6 +64,7 @@ func (v *runView) title() g.Node {
 		h.Span(
 			h.Class("actions"), button("/logs", "Logs"),
 			g.If(len(v.GetOutputs()) > 0, button("/lineage", "Lineage")),
+			g.If(len(v.GetOutputs()) > 0, g.Group{h.A(h.Class("button"), h.Href(link("/ui/annotations", "herd", v.GetHerd(), "run", v.GetId())), g.Text("Annotations")), g.Text(" ")}),
 			g.If(v.May.Submit && v.GetBundleDigest() != "", button("/again", "Run again…")), // a batch job has no bundle
 			g.If(v.May.Cancel, h.Details(h.Class("confirm"), h.Summary(h.Class("button"), g.Text("Cancel…")), h.Form(h.Method("post"), h.Action(at+"/cancel"),
 				h.P(g.Text("This stops every slice of the run. Its outputs are not kept.")), h.Button(h.Class("danger"), g.Text("Cancel the run"))))),
@@ -103,7 +105,7 @@ func (v *runView) rows() g.Node {
 func (v *runView) outputs() g.Node {
 	return section("outputs", "Outputs", []string{"Output", "Address|wide rest", "Rows|number", "Size|number"}, g.Map(v.GetOutputs(), func(o *v1.RunOutput) g.Node {
 		return h.Tr(rowHead(h.A(h.Href("/ui/runs/"+v.GetId()+"/outputs/"+url.PathEscape(o.GetBlock())), g.Text(o.GetBlock())), h.Div(h.Class("narrow"), g.Text(o.GetUri()))),
-			cell("text wide", g.Text(o.GetUri())), number(o.GetRows()), cell("number", g.Text(overview.Size(o.GetBytes()))))
+			cell("text wide", h.A(h.Href(datasetPage(v.GetHerd()+"/"+o.GetUri(), "")), g.Text(o.GetUri()))), number(o.GetRows()), cell("number", g.Text(overview.Size(o.GetBytes()))))
 	}))
 }
 

@@ -15,7 +15,7 @@ import (
 // mostFound is how many results of each kind a search shows before it links to the whole list.
 const mostFound = 10
 
-// search finds runs, datasets and herds by a part of their name. The ID of a run leads straight to the run.
+// search finds runs and herds by a part of their name, and datasets in the catalog. The ID of a run leads straight to the run.
 func (p *Pages) search(w http.ResponseWriter, r *http.Request, s *session) error {
 	text := strings.TrimSpace(r.URL.Query().Get("q"))
 	list, err := p.runs.List(s.ctx, &v1.ListRunsRequest{Search: text, Limit: mostFound + 1})
@@ -26,7 +26,7 @@ func (p *Pages) search(w http.ResponseWriter, r *http.Request, s *session) error
 		http.Redirect(w, r, runPage(text), http.StatusSeeOther)
 		return nil
 	}
-	datasets, err := p.governance.ListDatasets(s.ctx, &v1.ListDatasetsRequest{Search: text, Limit: mostFound + 1})
+	datasets, err := p.catalog.Search(s.ctx, &v1.SearchCatalogRequest{Query: text, Limit: mostFound + 1})
 	if err != nil {
 		return err
 	}

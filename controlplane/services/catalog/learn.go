@@ -149,6 +149,9 @@ func (u *use) describe(p *plan.Plan, port dataset.Port) {
 		u.URI = port.URI
 	}
 	u.User.Template, u.Contract, u.Fields = port.Block.URI, port.Schema.Name, port.Schema.Fields
+	if port.Schema.About != nil {
+		u.About = *port.Schema.About
+	}
 	if u.About.Description == "" {
 		u.About.Description = strings.TrimSpace(port.Schema.Doc)
 	}

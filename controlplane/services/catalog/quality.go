@@ -111,7 +111,7 @@ func qualityRun(by *v1.CatalogUser, assertions []dataset.Assertion) *v1.CatalogQ
 	out := &v1.CatalogQualityRun{By: by}
 	for _, a := range assertions {
 		out.Assertions = append(out.Assertions, &v1.CatalogAssertion{
-			Rule: a.Rule, Column: a.Column, Passed: a.Passed, Blocking: a.Blocking, Expected: a.Expected, Actual: a.Actual,
+			Rule: a.Rule, Column: a.Column, Passed: a.Passed, Blocking: a.Blocking, Expected: a.Expected, Actual: a.Actual, Value: a.Value,
 		})
 	}
 	return out

@@ -14,7 +14,10 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-const eventFile = "OpenLineage.json"
+const (
+	eventFile = "OpenLineage.json"
+	ignored   = "ignored" // in place of a schema's $id
+)
 
 // schemas is the folder with the specification. The error is fs.ErrNotExist where it is not.
 func schemas() (string, error) {
@@ -41,8 +44,8 @@ func schemas() (string, error) {
 // Validate says what is wrong with an event, or with a facet of it; nil if nothing is. A
 // facet that says of itself that it is of a schema must be valid under that one, and the
 // schema's version must be the one of its file here. The error is fs.ErrNotExist where the
-// schemas are not there.
-func Validate(event string) error {
+// schemas are not there. The facets that unknown names, by their schemas, are left alone.
+func Validate(event string, unknown ...string) error {
 	spec, err := schemas()
 	if err != nil {
 		return err
@@ -74,6 +77,9 @@ func Validate(event string) error {
 			ids[f.Name()] = id
 		}
 	}
+	for _, name := range unknown {
+		ids[name+".json"] = ignored
+	}
 	doc, err := jsonschema.UnmarshalJSON(strings.NewReader(event))
 	if err != nil {
 		return err
@@ -103,7 +109,9 @@ func facets(c *jsonschema.Compiler, ids map[string]string, at string, v any) err
 	case map[string]any:
 		if url, ok := v["_schemaURL"].(string); ok {
 			id, name, _ := strings.Cut(url, "#/$defs/")
-			if want := ids[name+".json"]; want == "" || id != want {
+			if want := ids[name+".json"]; want == ignored {
+				return nil
+			} else if want == "" || id != want {
 				return fmt.Errorf("%s: its schema is said to be %s; there is %q", at, url, want)
 			}
 			// As the file has it: the facet under its own key.

@@ -1,0 +1,42 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestContractDiffOfFiles(t *testing.T) {
+	t.Setenv(envConfig, filepath.Join(t.TempDir(), "none.json"))
+	dir := t.TempDir()
+	const head = "apiVersion: v3.1.0\nkind: DataContract\nschema:\n  - name: orders\n    properties:\n      - {name: id, logicalType: integer, required: true"
+	for name, text := range map[string]string{
+		"old.yaml": head + "}\n", "worded.yaml": head + ", description: The key}\n", "wider.yaml": head + "}\n      - {name: note, logicalType: string}\n",
+		"broken.yaml": head,
+		"old.go":      "package contracts\n\ntype Order struct {\n\tID int64 `json:\"id\"`\n}\n",
+		"new.go":      "package contracts\n\ntype Order struct {\n\tID string `json:\"id\"`\n}\n",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, x := range []struct {
+		old, new, want string
+		status         int
+	}{
+		{"old.yaml", "worded.yaml#orders", "wording\n", exitOK},
+		{"old.yaml", "wider.yaml", "compatible\n  compatible  column note is added\n", exitOK},
+		{"wider.yaml", "old.yaml", "breaking\n  breaking  column note is removed\n", exitFailed},
+		{"old.yaml", "old.go", "same\n", exitOK},
+		{"old.go#Order", "new.go", "column id changes its type from int64 to string", exitFailed},
+		{"old.yaml", "broken.yaml", "broken.yaml", exitUsage},
+		{"old.yaml", "old.yaml#refunds", "name one behind #: orders", exitNotFound},
+		{"old.yaml", "orders.csv", "is not a FILE.yaml", exitUsage},
+	} {
+		out, stderr, status := runink(t, "", "contract", "diff", filepath.Join(dir, x.old), filepath.Join(dir, x.new))
+		if status != x.status || !strings.Contains(out+stderr, x.want) {
+			t.Errorf("%+v: status %d\n%s%s", x, status, out, stderr)
+		}
+	}
+}

@@ -1,0 +1,27 @@
+package apiserver
+
+import (
+	"context"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/services/catalog"
+)
+
+// catalog returns the replica's catalog, which lineage and submissions consult.
+func (p *pipelines) catalog() *catalog.Server {
+	for _, s := range p.added.servers {
+		if c, ok := s.(*catalog.Server); ok {
+			return c
+		}
+	}
+	panic("apiserver: the catalog is not in the list of services")
+}
+
+// warn adds the catalog's warnings to a run that was just submitted. The run exists, so an error is only a warning, too.
+func (p *pipelines) warn(ctx context.Context, run *v1.Run) {
+	warnings, err := p.catalog().Warnings(ctx, run)
+	if err != nil {
+		warnings = []string{"the run was not checked for breaking changes: " + err.Error()}
+	}
+	run.Warnings = warnings
+}

@@ -1,0 +1,286 @@
+package apiserver
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/apiserver/rest"
+	"github.com/runink/runink/controlplane/governance/openlineage/openlineagetest"
+	"github.com/runink/runink/internal/dataset"
+	"github.com/runink/runink/internal/plan"
+)
+
+// shopEvents are shaped like those of Airflow, dbt and Spark. Airflow loads a table, dbt makes a model of it and tests that,
+// and Spark sums the model up in the file "revenue" of herd analytics.
+func shopEvents(t *testing.T) []string {
+	t.Helper()
+	data, err := os.ReadFile("testdata/openlineage/shop.jsonl")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Split(strings.TrimSpace(string(data)), "\n")
+}
+
+// postEvent returns the status and the text of the answer. The body has no length, as with Java's client.
+func (r *restClient) postEvent(query, event string, header ...string) (int, string) {
+	r.c.t.Helper()
+	resp, err := r.send(http.MethodPost, rest.LineagePath+query, io.MultiReader(strings.NewReader(event)), header...)
+	if err != nil {
+		r.c.t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	if err != nil {
+		r.c.t.Fatal(err)
+	}
+	return resp.StatusCode, string(text)
+}
+
+func gzipped(t *testing.T, text string) string {
+	var b bytes.Buffer
+	w := gzip.NewWriter(&b)
+	if _, err := io.WriteString(w, text); errors.Join(err, w.Close()) != nil {
+		t.Fatal(err)
+	}
+	return b.String()
+}
+
+// edges lists the edges of a dataset's lineage by the last parts of their nodes' names, sorted.
+func (c *testCluster) edges(name, column, direction string) string {
+	c.t.Helper()
+	l, err := v1.NewGovernanceServiceClient(c.operator()).Lineage(c.ctx(), &v1.LineageRequest{Root: &v1.LineageRequest_Dataset{Dataset: name}, Column: column, Direction: direction})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	names := map[string]string{}
+	for _, n := range l.Nodes {
+		names[n.Id] = n.Name[strings.LastIndex(n.Name, "/")+1:]
+		if n.Kind == "job" {
+			names[n.Id] = n.Tool + ":" + n.State
+		}
+		if n.Column != "" {
+			names[n.Id] += "#" + n.Column + map[bool]string{true: "?"}[n.OriginUnknown]
+		}
+	}
+	var out []string
+	for _, e := range l.Edges {
+		out = append(out, names[e.From]+" > "+names[e.To])
+	}
+	slices.Sort(out)
+	return strings.Join(out, "\n")
+}
+
+func sorted(lines ...string) string { return strings.Join(slices.Sorted(slices.Values(lines)), "\n") }
+
+const shopDB = "/postgres://db.example.com:5432/shop."
+
+func TestEventsOfOtherToolsJoinTheGraph(t *testing.T) {
+	c := oneNode(t)
+	c.writeOutputs()
+	c.succeeded(c.submit(copying("report", "file://revenue", "file://report", "revenue")).Id)
+	api := c.rest(credential{key: c.key("analytics", "runner")}, c.nodes["n1"].addr)
+	for _, e := range shopEvents(t) {
+		if status, text := api.postEvent("", gzipped(t, e), "Content-Encoding", "gzip"); status != http.StatusCreated {
+			t.Fatalf("%d %s", status, text)
+		}
+	}
+	chain := []string{
+		"orders.csv > AIRFLOW:succeeded", "AIRFLOW:succeeded > shop.public.orders", "shop.public.orders > DBT:succeeded", "DBT:succeeded > shop.marts.paid",
+		"shop.marts.paid > SPARK:succeeded", "SPARK:succeeded > revenue", "revenue > report",
+	}
+	columns := []string{
+		"shop.public.orders#price > DBT:succeeded#total", "DBT:succeeded#total > shop.marts.paid#total", "shop.marts.paid#total > SPARK:succeeded#revenue",
+		"SPARK:succeeded#revenue > revenue#revenue", "revenue#revenue > report#revenue",
+	}
+	for _, x := range [][4]string{
+		{"analytics/file://report", "", "up", sorted(chain...)},
+		{"analytics/gs://inbox/orders.csv", "", "down", sorted(append(chain, "shop.marts.paid > DBT:failed")...)},
+		{"analytics/file://report", "revenue", "up", sorted(append(columns, "AIRFLOW:succeeded#price? > shop.public.orders#price")...)},
+		{"analytics" + shopDB + "public.orders", "price", "down", sorted(columns...)},
+	} {
+		if got := c.edges(x[0], x[1], x[2]); got != x[3] {
+			t.Errorf("%q:\n%s\nwant\n%s", x[:3], got, x[3])
+		}
+	}
+	if d := c.dataset("analytics" + shopDB + "marts.paid"); d.Owner != "team:finance" || d.Description != "Orders that are paid" || d.Columns[1].Description != "Price without tax" {
+		t.Errorf("dbt's model is %v", d)
+	}
+	q, err := c.catalog().Quality(c.ctx(), &v1.CatalogQualityRequest{Name: "analytics" + shopDB + "marts.paid"})
+	if err != nil || len(q.Runs) != 1 || len(q.Runs[0].Assertions) != 2 || dataset.Result(q.Runs[0].Assertions[0]) != "failed" {
+		t.Errorf("dbt's tests: %v, %v", q, err)
+	}
+	res, err := c.catalog().Check(c.ctx(), &v1.CheckCatalogRequest{Herd: "analytics", Ports: []*v1.CatalogPort{
+		{Uri: shopDB[1:] + "marts.paid", Written: true, Columns: []*v1.CatalogColumn{{Name: "total", Type: "numeric"}}},
+		{Uri: shopDB[1:] + "public.orders", Written: true, Columns: []*v1.CatalogColumn{{Name: "id", Type: "int32"}, {Name: "price", Type: "numeric"}}},
+	}})
+	if got := dataset.Warnings(res.GetImpacts()); err != nil || len(got) != 2 || !strings.Contains(got[0], "_command (reads id), job dbt/shop.marts.paid.test (possibly") || !strings.HasSuffix(got[1], "No known reader breaks") {
+		t.Errorf("%q, %v", got, err)
+	}
+
+	before := c.searched(c.catalog(), &v1.SearchCatalogRequest{})
+	good := strings.ReplaceAll(shopEvents(t)[1], "orders.csv", "new.csv")
+	for want, event := range map[string]string{
+		"not JSON, at byte":   good[:200],
+		`"eventTime"`:         strings.Replace(good, "2026-03-01T", "yesterday ", 1),
+		`"eventType"`:         strings.Replace(good, "COMPLETE", "DONE", 1),
+		`"outputs[0].name"`:   strings.Replace(good, "shop.public.orders", "", 1),
+		"number is not allow": strings.Replace(good, `"gs://inbox"`, "7", 1),
+		"gzip data is damage": gzipped(t, good)[:100],
+		"larger than 16 MiB":  gzipped(t, strings.Repeat(" ", 17<<20)+good),
+		"names no job":        "{}",
+	} {
+		if status, text := api.postEvent("", event); status != http.StatusBadRequest || !strings.Contains(text, want) {
+			t.Errorf("want %s, got %d %s", want, status, text)
+		}
+	}
+	viewer, _ := c.rest(credential{key: c.key("analytics", "viewer")}, c.nodes["n1"].addr).postEvent("", good)
+	foreign, _ := api.postEvent("?herd=other", good)
+	if after := c.searched(c.catalog(), &v1.SearchCatalogRequest{}); viewer != http.StatusForbidden || foreign != http.StatusForbidden || after != before {
+		t.Errorf("a viewer gets %d, another herd %d, and the datasets are %s", viewer, foreign, after)
+	}
+}
+
+// Each herd gets the events of two days twice, in an order of its own.
+func TestRepeatedAndLateEventsAreHarmless(t *testing.T) {
+	c := oneNode(t)
+	events := shopEvents(t)
+	for _, e := range shopEvents(t) {
+		events = append(events, strings.NewReplacer("2026-03-01", "2026-03-02", "a39", "b39", `"mail"`, `"email"`, "are paid", "are settled").Replace(e))
+	}
+	api, random := c.rest(credential{cert: c.operatorCertificate}, c.nodes["n1"].addr), rand.New(rand.NewPCG(1, 2))
+	var want string
+	for i := range 4 {
+		herd := fmt.Sprint("h", i)
+		c.herd(herd, &v1.Resources{})
+		for _, e := range events {
+			if status, text := api.postEvent("?herd="+herd, e); status != http.StatusCreated {
+				t.Fatalf("%d %s", status, text)
+			}
+		}
+		orders, paid := c.dataset(herd+shopDB+"public.orders"), c.dataset(herd+shopDB+"marts.paid")
+		q, err := c.catalog().Quality(c.ctx(), &v1.CatalogQualityRequest{Name: paid.Name})
+		got := fmt.Sprint(c.edges(paid.Name, "", ""), c.edges(paid.Name, "total", ""), orders.Columns, paid.Description, paid.Writers, paid.Readers, q, err)
+		if i == 0 {
+			want, events = got, append(events, events...)
+		} else if got != want {
+			t.Errorf("order %d gives\n%s\nwant\n%s", i, got, want)
+		}
+		random.Shuffle(len(events), func(i, j int) { events[i], events[j] = events[j], events[i] })
+	}
+	if !strings.Contains(want, "email") || !strings.Contains(want, "settled") {
+		t.Errorf("the second day does not count: %s", want)
+	}
+}
+
+// endpoint records the events that it accepts.
+type endpoint struct {
+	mu      sync.Mutex
+	status  int
+	refused string // a pipeline
+	events  []string
+	seen    []string // "pipeline TYPE"
+}
+
+func (e *endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	var event struct {
+		EventType string
+		Job       struct{ Name string }
+	}
+	data, err := io.ReadAll(r.Body)
+	switch {
+	case r.Header.Get("Authorization") != "Bearer sesame" || r.URL.Path != rest.LineagePath:
+		w.WriteHeader(http.StatusUnauthorized)
+	case err != nil || json.Unmarshal(data, &event) != nil || event.Job.Name == e.refused:
+		w.WriteHeader(http.StatusUnprocessableEntity)
+	case e.status != http.StatusCreated:
+		w.WriteHeader(e.status)
+	default:
+		e.events, e.seen = append(e.events, string(data)), append(e.seen, event.Job.Name+" "+event.EventType)
+	}
+}
+
+// Events that an endpoint did not accept are sent by the next leader. An event that it refuses for good holds nothing back.
+func TestEventsAreSentAfterAChangeOfLeader(t *testing.T) {
+	c := threeNodes(t)
+	c.writeOutputs()
+	to := &endpoint{status: http.StatusServiceUnavailable, refused: "refused"}
+	server := httptest.NewServer(to)
+	defer server.Close()
+	api, req := v1.NewOpenLineageServiceClient(c.operator()), func() *v1.SetLineageEndpointRequest {
+		return &v1.SetLineageEndpointRequest{Herd: "analytics", Url: server.URL, Secret: "token"}
+	}
+	if _, err := api.SetEndpoint(c.ctx(), req()); err == nil || !strings.Contains(err.Error(), "may not connect") {
+		t.Errorf("an endpoint outside the allow-list: %v", err)
+	}
+	c.succeeded(c.submit(copying("earlier", "file://raw", "file://orders", "id")).Id)
+	_, allow := v1.NewHerdServiceClient(c.operator()).Egress(c.ctx(), &v1.HerdEgressRequest{Herd: "analytics", Allow: []string{server.Listener.Addr().String()}})
+	_, put := v1.NewSecretServiceClient(c.operator()).Put(c.ctx(), &v1.PutSecretRequest{Herd: "analytics", Path: "token", Value: []byte("sesame\n")})
+	if _, err := api.SetEndpoint(c.ctx(), req()); errors.Join(allow, put, err) != nil {
+		t.Fatal(allow, put, err)
+	}
+	stopped := copying("stopped", "file://raw", "file://orders", "id")
+	stopped.Blocks[0].Quality = []plan.Quality{{Name: "enough", Metric: plan.MetricRowCount, Operator: plan.MustBeGreaterThan, Limits: []float64{5}, Unit: plan.UnitRows, Blocks: true}}
+	for _, p := range []*plan.Plan{copying("clean", "file://raw", "file://orders", "id"), copying("refused", "file://raw", "file://orders", "id"), stopped} {
+		c.await(c.submit(p).Id, "over", func(r *v1.Run) bool { return r.GetEnded() != nil })
+	}
+	shows := func(what string, is func(*v1.LineageEndpoint) bool) {
+		c.eventually(what, func() error {
+			e, err := api.GetEndpoint(c.ctx(), &v1.GetLineageEndpointRequest{Herd: "analytics"})
+			if err == nil && !is(e) {
+				err = fmt.Errorf("%v", e)
+			}
+			return err
+		})
+	}
+	shows("the outage is shown", func(e *v1.LineageEndpoint) bool { return strings.Contains(e.Problem, "503") && e.Hint != "" })
+	c.leader().stop(t)
+	to.mu.Lock()
+	to.status = http.StatusCreated
+	to.mu.Unlock()
+	shows("all is sent", func(e *v1.LineageEndpoint) bool {
+		to.mu.Lock()
+		defer to.mu.Unlock()
+		return slices.Contains(to.seen, "stopped FAIL") && e.Delivered >= 4 && e.Dropped >= 2 && e.Problem == "" && strings.Contains(e.DroppedWhy, "422")
+	})
+	to.mu.Lock()
+	defer to.mu.Unlock()
+	var first []string // a further election may repeat events
+	for _, s := range to.seen {
+		if !slices.Contains(first, s) {
+			first = append(first, s)
+		}
+	}
+	if got := strings.Join(first, ", "); got != "clean START, clean COMPLETE, stopped START, stopped FAIL" {
+		t.Errorf("the endpoint got %s", got)
+	}
+	if failed := to.events[slices.Index(to.seen, "stopped FAIL")]; strings.Count(failed, `"assertion":"rowCount","name":"in: enough","success":false,"severity":"error"`) != 2 {
+		t.Errorf("the input and the output lack the rule's result: %s", failed)
+	}
+	t.Run("by the official schemas", func(t *testing.T) {
+		for _, e := range slices.Concat(to.events, shopEvents(t)) {
+			// The schemas at hand do not include that of dbt's documentation.
+			err := openlineagetest.Validate(e, "DocumentationDatasetFacet")
+			if errors.Is(err, fs.ErrNotExist) {
+				t.Skipf("the events were not held against OpenLineage's schemas: %v", err)
+			} else if err != nil {
+				t.Errorf("%v\n%s", err, e)
+			}
+		}
+	})
+}

@@ -1,0 +1,88 @@
+package ui
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
+)
+
+// listAnnotations shows the annotations of a run or a dataset, or all that the reader may see.
+func (p *Pages) listAnnotations(w http.ResponseWriter, r *http.Request, s *session) error {
+	at, f := addressOf(r), s.frame("Annotations")
+	filter := &v1.AnnotationFilter{Run: at.Get("run"), AnnotationType: at.Get("type"), SourceModel: at.Get("model"), AnnotatedDataRef: &v1.AnnotatedData{Dataset: at.Get("dataset")}}
+	if text := at.Get("below"); text != "" {
+		below, err := strconv.ParseFloat(text, 64)
+		if err != nil {
+			return errs.E(errs.Invalid, "", "%q is not a confidence", text).WithHint("give a number from 0 to 1, such as 0.8")
+		}
+		filter.BelowConfidence = &below
+	}
+	list, err := p.annotations.List(s.ctx, &v1.ListAnnotationsRequest{Herd: at.Get("herd"), Filter: filter, PageSize: pageSize, PageToken: at.Get("after")})
+	if err != nil {
+		return err
+	}
+	content := quiet("No annotation matches. The annotations of a run appear when the run has succeeded.")
+	if len(list.GetAnnotations()) > 0 || list.GetNextPageToken() != "" {
+		content = annotationTable(list.GetAnnotations())
+	}
+	p.show(w, http.StatusOK, f, g.If(filter.Run != "", above(filter.Run, g.Text("Annotations"))), h.H1(g.Text("Annotations")),
+		at.filter(at.field("Run", "run"), at.field("Dataset", "dataset"), at.field("Type", "type"), at.field("Model", "model"), at.field("Confidence below", "below"),
+			f.herdChoice(at.Get("herd"))),
+		content, at.pages(list.GetNextPageToken()))
+	return nil
+}
+
+// annotationsOf is the part of a dataset's page with its newest annotations. Their store may be away while the rest of the page
+// is known.
+func (p *Pages) annotationsOf(s *session, name string, d *v1.CatalogDataset) g.Node {
+	herd, uri, _ := strings.Cut(name, "/")
+	// Annotations name a dataset as the pipeline did.
+	users := slices.Concat(d.GetWriters(), d.GetReaders())
+	if !slices.ContainsFunc(users, func(u *v1.CatalogUser) bool { return u.GetUri() == uri }) {
+		if i := slices.IndexFunc(users, func(u *v1.CatalogUser) bool { return u.GetUri() != "" }); i >= 0 {
+			uri = users[i].GetUri()
+		}
+	}
+	list, err := p.annotations.List(s.ctx, &v1.ListAnnotationsRequest{
+		Herd: herd, Filter: &v1.AnnotationFilter{AnnotatedDataRef: &v1.AnnotatedData{Dataset: uri}}, PageSize: mostFound,
+	})
+	var content g.Node
+	switch {
+	case err != nil:
+		content = h.Div(h.Class("note failed"), reason(problemOf(err)))
+	case len(list.GetAnnotations()) == 0 && list.GetNextPageToken() == "":
+		return nil
+	default:
+		content = g.Group{annotationTable(list.GetAnnotations()), h.P(h.A(h.Href(link("/ui/annotations", "herd", herd, "dataset", uri)), g.Text("All annotations")))}
+	}
+	return h.Section(h.ID("annotations"), h.H2(g.Text("Annotations")), content)
+}
+
+func annotationTable(list []*v1.Annotation) g.Node {
+	return table([]string{"About", "Type", "Value|rest", "Confidence|number", "Made by|wide", "Time|wide"}, g.Map(list, func(a *v1.Annotation) g.Node {
+		ref, confidence := a.GetAnnotatedDataRef(), ""
+		if a.ConfidenceScore != nil {
+			confidence = strconv.FormatFloat(a.GetConfidenceScore(), 'f', 3, 64)
+		}
+		detail := func(text string, more ...g.Node) g.Node {
+			return g.If(text != "", h.Div(h.Class("why"), g.Text(text), g.Group(more)))
+		}
+		return h.Tr(
+			cell("text", g.Text(strings.Join(strings.Fields(ref.GetKind()+" "+ref.GetRecord()+" "+ref.GetColumn()), " ")),
+				g.If(ref.GetDataset() != "", h.Div(h.Class("why"), h.A(h.Href(datasetPage(a.GetHerd()+"/"+ref.GetDataset(), "")), g.Text(ref.GetDataset()))))),
+			cell("", g.Text(a.GetAnnotationType())),
+			cell("text", h.Code(g.Text(short(a.GetAnnotationValue(), 500))), g.If(a.GetSourceModel() != "", g.Group{g.Text(" "), stateAs("model-labelled", "running")})),
+			cell("number", orDash(confidence), detail(a.GetConfidenceOrigin())),
+			cell("text wide", g.Text(cmp.Or(a.GetSourceModel(), a.GetAuthor(), "step "+a.GetStep())),
+				g.If(a.GetPromptReference() != "", detail("prompt "+short(a.GetPromptReference(), 20), h.Title(a.GetPromptReference())))),
+			cell("wide", when(a.GetTimestamp()), g.If(a.GetRun() != "", h.Div(h.A(h.Class("id"), h.Href(runPage(a.GetRun())), g.Text(a.GetRun()))))))
+	}))
+}

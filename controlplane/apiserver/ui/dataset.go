@@ -1,0 +1,142 @@
+package ui
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
+)
+
+// datasetView is a dataset's page. A dataset that was only imported has no lineage, and one that was deleted from the catalog
+// has nothing else.
+type datasetView struct {
+	name, column string
+	entry        *v1.CatalogDataset
+	up, down     *v1.LineageResponse
+	quality      []*v1.CatalogQualityRun
+	annotations  g.Node
+	mayEdit      bool
+}
+
+// showDataset shows a dataset with its lineage, or the lineage of one of its columns.
+func (p *Pages) showDataset(w http.ResponseWriter, r *http.Request, s *session) (err error) {
+	q := r.URL.Query()
+	v := &datasetView{name: q.Get("dataset"), column: q.Get("column")}
+	version, err := strconv.ParseUint("0"+q.Get("version"), 10, 31)
+	if v.name == "" || err != nil {
+		return errs.E(errs.Invalid, "", "the address names no dataset, or no valid version").WithHint("choose a dataset at /ui/datasets")
+	}
+	if v.column == "" {
+		if err := p.describeDataset(s, v, int32(version)); err != nil {
+			return err
+		}
+	}
+	v.up, v.down, err = p.lineage(s, &v1.LineageRequest{Root: &v1.LineageRequest_Dataset{Dataset: v.name}, Column: v.column, ListColumns: true})
+	if err != nil && (v.entry == nil || !errors.Is(err, errs.NotFound)) {
+		return err
+	}
+	p.show(w, http.StatusOK, s.frame(v.title()), v.html())
+	return nil
+}
+
+func (p *Pages) describeDataset(s *session, v *datasetView, version int32) (err error) {
+	v.entry, err = p.catalog.Get(s.ctx, &v1.GetCatalogRequest{Name: v.name, Version: version})
+	if errors.Is(err, errs.NotFound) && version == 0 {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	results, err := p.catalog.Quality(s.ctx, &v1.CatalogQualityRequest{Name: v.name})
+	if err != nil {
+		return err
+	}
+	v.annotations = p.annotationsOf(s, v.name, v.entry)
+	can, err := p.mayEdit(s, v.name)
+	v.quality, v.mayEdit = results.GetRuns(), can.GetAllowed()
+	return err
+}
+
+func (v *datasetView) title() string {
+	if v.column != "" {
+		return "Column " + v.column + " of " + datasetURI(v.name)
+	}
+	return datasetURI(v.name)
+}
+
+func aboveDataset(name string, here ...g.Node) g.Node {
+	herd, _, _ := strings.Cut(name, "/")
+	return h.P(h.Class("path"), h.A(h.Href("/ui/datasets"), g.Text("Datasets")), g.Text(" / "), h.A(h.Href(link("/ui/datasets", "herd", herd)), g.Text(herd)),
+		g.If(len(here) > 0, g.Group{g.Text(" / "), h.A(h.Href(datasetPage(name, "")), g.Text(datasetURI(name))), g.Text(" / "), g.Group(here)}))
+}
+
+func (v *datasetView) html() g.Node {
+	tree := func(l *v1.LineageResponse, down bool, empty string) g.Node {
+		t := newLineageTree(l, down)
+		root := lineageKey{name: v.name, column: v.column}
+		if len(t.next[root]) == 0 {
+			return quiet(empty)
+		}
+		return t.list([]lineageKey{root})
+	}
+	return g.Group{
+		aboveDataset(v.name),
+		h.Div(h.Class("title"), h.H1(g.Text(v.title())), marks(v.entry), h.Span(h.Class("actions"),
+			g.If(v.mayEdit, h.A(h.Class("button"), h.Href(editPage(v.name)), g.Text("Edit…"))))),
+		g.Iff(v.entry != nil, v.about),
+		g.If(len(v.entry.GetColumns()) == 0 && len(v.up.GetColumns()) > 0, h.Nav(h.Class("columns"), h.Aria("label", "Columns"),
+			g.Map(append([]string{""}, v.up.GetColumns()...), func(c string) g.Node {
+				return h.A(h.Class("button"), h.Href(datasetPage(v.name, c)), g.If(c == v.column, h.Aria("current", "page")), g.Text(cmp.Or(c, "All columns")))
+			}))),
+		g.Iff(len(v.entry.GetColumns()) > 0, v.columns),
+		g.Iff(len(v.quality) > 0, func() g.Node { return qualityOverTime(v.quality) }),
+		h.Section(h.ID("up"), h.H2(g.Text("Upstream: where it comes from")), tree(v.up, false, "No run is known to have written it.")),
+		h.Section(h.ID("down"), h.H2(g.Text("Downstream: what is made from it")), tree(v.down, true, "Nothing is known to be made from it.")),
+		lineageGaps(v.up, v.down),
+		v.annotations,
+		g.Iff(len(v.entry.GetVersions()) > 0, v.versions),
+		g.If(len(v.entry.GetGlossary()) > 0, section("glossary", "Glossary", []string{"Term", "Definition|rest"}, g.Map(v.entry.GetGlossary(), func(t *v1.CatalogTerm) g.Node {
+			return h.Tr(cell("text", labels("term", []string{t.GetName()})), cell("text prose", g.Text(t.GetDefinition())))
+		}))),
+	}
+}
+
+func (v *datasetView) about() g.Node {
+	d := v.entry
+	return g.Group{
+		g.If(d.GetDeprecated() != "", h.Section(h.Class("note failed"), h.ID("deprecated"), h.H2(g.Text("This dataset is deprecated")), h.P(g.Text(d.GetDeprecated())))),
+		g.If(d.GetDescription() != "", h.P(h.Class("prose"), h.ID("description"), g.Text(d.GetDescription()))),
+		h.Dl(h.Class("facts"), h.ID("facts"), fact("Owner", orDash(d.GetOwner())), fact("Last seen", when(d.GetSeen())),
+			g.If(len(d.GetTags()) > 0, fact("Tags", labels("tag", d.GetTags()))), g.If(len(d.GetTerms()) > 0, fact("Terms", labels("term", d.GetTerms())))),
+	}
+}
+
+func (v *datasetView) columns() g.Node {
+	title := "Columns of version " + strconv.Itoa(int(v.entry.GetVersion()))
+	return section("columns", title, []string{"Column", "Type", "Description|rest"}, g.Map(v.entry.GetColumns(), func(c *v1.CatalogColumn) g.Node {
+		name := g.Text(c.GetName())
+		if slices.Contains(v.up.GetColumns(), c.GetName()) {
+			name = h.A(h.Href(datasetPage(v.name, c.GetName())), name)
+		}
+		return h.Tr(rowHead(name), cell("", orDash(c.GetType()), g.If(c.GetNullable() && c.GetType() != "", h.Div(h.Class("why"), g.Text("nullable")))),
+			cell("text", g.If(c.GetPii() != "", g.Group{stateAs("pii: "+c.GetPii(), "pending"), g.Text(" ")}),
+				h.Span(h.Class("prose"), g.Text(c.GetDescription()+" ")), labels("tag", c.GetTags()), labels("term", c.GetTerms())))
+	}))
+}
+
+func (v *datasetView) versions() g.Node {
+	return section("versions", "Schema versions", []string{"Version", "Change", "Since", "Contract|wide", "Reported by|wide rest"}, g.Map(v.entry.GetVersions(), func(x *v1.CatalogVersion) g.Node {
+		number := strconv.Itoa(int(x.GetVersion()))
+		class := map[string]string{"breaking": "failed", "compatible": "succeeded"}[x.GetVerdict()]
+		return h.Tr(rowHead(h.A(h.Href(link("/ui/lineage", "dataset", v.name, "version", number)), g.Text(number))),
+			cell("", stateAs(cmp.Or(x.GetVerdict(), "first"), class)), cell("", when(x.GetTime())), cell("text wide", orDash(x.GetContract())), cell("text wide", g.Text(x.GetOrigin())))
+	}))
+}

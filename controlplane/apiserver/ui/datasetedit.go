@@ -1,0 +1,138 @@
+package ui
+
+import (
+	"crypto/rand"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
+)
+
+func editPage(name string) string { return link("/ui/datasets/edit", "dataset", name) }
+
+// datasetForm holds each field twice: as typed, and under the prefix "was." as the page first showed it. Only what differs
+// is sent, so two people who edit different fields at the same time do not undo each other.
+type datasetForm struct {
+	url.Values
+	name string
+}
+
+func (p *Pages) mayEdit(s *session, name string) (*v1.CanIResponse, error) {
+	herd, _, _ := strings.Cut(name, "/")
+	return p.who.CanI(s.ctx, &v1.CanIRequest{Method: "CatalogService/Set", Herd: herd})
+}
+
+// askEdit shows the form. It is only for those who may send it.
+func (p *Pages) askEdit(w http.ResponseWriter, r *http.Request, s *session) error {
+	f := datasetForm{url.Values{"request": {"web-page-" + rand.Text()}}, r.URL.Query().Get("dataset")}
+	d, err := p.catalog.Get(s.ctx, &v1.GetCatalogRequest{Name: f.name})
+	if err != nil {
+		return err
+	}
+	if can, err := p.mayEdit(s, f.name); err != nil {
+		return err
+	} else if !can.GetAllowed() {
+		return errs.E(errs.Denied, "", "%s", can.GetReason()).WithHint("ask an admin of the herd for the role runner")
+	}
+	f.show("owner", d.GetOwner())
+	f.show("deprecated", d.GetDeprecated())
+	f.showMeaning("", d.GetDescription(), d.GetTags(), d.GetTerms())
+	for _, c := range d.GetColumns() {
+		f.Add("column", c.GetName())
+		f.showMeaning(c.GetName(), c.GetDescription(), c.GetTags(), c.GetTerms())
+	}
+	p.show(w, http.StatusOK, s.frame("Edit "+datasetURI(f.name)), f.html(nil))
+	return nil
+}
+
+func (f datasetForm) show(field, value string) {
+	f.Set(field, value)
+	f.Set("was."+field, value)
+}
+
+func (f datasetForm) showMeaning(column, description string, tags, terms []string) {
+	f.show("description."+column, description)
+	f.show("tags."+column, strings.Join(tags, ", "))
+	f.show("terms."+column, strings.Join(terms, ", "))
+}
+
+// saveEdit sends what has changed. If that is refused, the form is shown again, as it was sent.
+func (p *Pages) saveEdit(w http.ResponseWriter, r *http.Request, s *session) error {
+	f := datasetForm{r.PostForm, r.URL.Query().Get("dataset")}
+	req := &v1.SetCatalogRequest{RequestId: f.Get("request"), Name: f.name, Owner: f.changed("owner"), Deprecated: f.changed("deprecated")}
+	for _, column := range append([]string{""}, f.Values["column"]...) {
+		e := &v1.CatalogEdit{Column: column, Description: f.changed("description." + column)}
+		e.AddTags, e.RemoveTags = f.changedLabels("tags." + column)
+		e.AddTerms, e.RemoveTerms = f.changedLabels("terms." + column)
+		if e.Description != nil || len(e.AddTags)+len(e.RemoveTags)+len(e.AddTerms)+len(e.RemoveTerms) > 0 {
+			req.Edits = append(req.Edits, e)
+		}
+	}
+	_, err := p.catalog.Set(s.ctx, req)
+	switch errs.KindOf(err) {
+	case errs.Unauthenticated, errs.Denied:
+		return err
+	}
+	if err == nil {
+		http.Redirect(w, r, datasetPage(f.name, ""), http.StatusSeeOther)
+		return nil
+	}
+	f.Set("request", "web-page-"+rand.Text()) // the same edit twice does no harm
+	p.show(w, statusOf(err), s.frame("Edit "+datasetURI(f.name)), f.html(problemOf(err)))
+	return nil
+}
+
+func (f datasetForm) changed(field string) *string {
+	if text := unixLines(f.Get(field)); text != unixLines(f.Get("was."+field)) {
+		return &text
+	}
+	return nil
+}
+
+func (f datasetForm) changedLabels(field string) (add, remove []string) {
+	list := func(text string) (names []string) {
+		for name := range strings.SplitSeq(text, ",") {
+			if name = strings.TrimSpace(name); name != "" {
+				names = append(names, name)
+			}
+		}
+		return names
+	}
+	without := func(a, b []string) []string {
+		return slices.DeleteFunc(slices.Clone(a), func(s string) bool { return slices.Contains(b, s) })
+	}
+	is, was := list(f.Get(field)), list(f.Get("was."+field))
+	return without(is, was), without(was, is)
+}
+
+func (f datasetForm) html(refused *problem) g.Node {
+	hidden := func(name, value string) g.Node { return h.Input(h.Type("hidden"), h.Name(name), h.Value(value)) }
+	line := func(field string, more ...g.Node) g.Node {
+		return g.Group{h.Input(h.Name(field), h.Value(f.Get(field)), h.AutoComplete("off"), g.Group(more)), hidden("was."+field, f.Get("was."+field))}
+	}
+	lines := func(field, rows string, more ...g.Node) g.Node { // browsers leave the first line break out
+		return g.Group{h.Textarea(h.Name(field), h.Rows(rows), g.Group(more), g.Text("\n"+f.Get(field))), hidden("was."+field, f.Get("was."+field))}
+	}
+	return g.Group{
+		aboveDataset(f.name, g.Text("Edit")), h.H1(g.Text("Edit " + datasetURI(f.name))),
+		g.Iff(refused != nil, func() g.Node { return h.Div(h.Class("note failed"), h.Role("alert"), reason(refused)) }),
+		h.Form(h.Class("edit"), h.Method("post"), h.Action(editPage(f.name)), hidden("request", f.Get("request")),
+			h.Div(h.Class("fields"),
+				h.Label(g.Text("Owner\n"), line("owner")),
+				h.Label(g.Text("Description\n"), lines("description.", "4")),
+				h.Label(g.Text("Tags, separated by commas\n"), line("tags.")),
+				h.Label(g.Text("Glossary terms, separated by commas\n"), line("terms.")),
+				h.Label(g.Text("Deprecation: why not to use it, and what to use instead\n"), lines("deprecated", "2"))),
+			g.If(f.Has("column"), table([]string{"Column", "Description|rest", "Tags", "Terms"}, g.Map(f.Values["column"], func(c string) g.Node {
+				return h.Tr(rowHead(g.Text(c), hidden("column", c)), cell("", lines("description."+c, "1", h.Aria("label", "Description of "+c))),
+					cell("", line("tags."+c, h.Aria("label", "Tags of "+c))), cell("", line("terms."+c, h.Aria("label", "Terms of "+c))))
+			}))),
+			h.P(h.Button(h.Class("main"), g.Text("Save")), g.Text(" "), h.A(h.Class("button"), h.Href(datasetPage(f.name, "")), g.Text("Back")))),
+	}
+}

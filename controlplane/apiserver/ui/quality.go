@@ -1,0 +1,89 @@
+package ui
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/dataset"
+	"github.com/runink/runink/internal/quality"
+)
+
+func resultClass(a *v1.CatalogAssertion) string {
+	return map[string]string{"passed": "succeeded", "warned": "pending", "failed": "failed"}[dataset.Result(a)]
+}
+
+func result(a *v1.CatalogAssertion) g.Node { return stateAs(dataset.Result(a), resultClass(a)) }
+
+// quality shows the results of a run's rules.
+func (v *runView) quality() g.Node {
+	return section("quality", "Quality", []string{"Rule", "Result", "Measured", "Expected|wide rest"}, g.Map(v.GetQuality(), func(r *v1.QualityResult) g.Node {
+		return h.Tr(cell("text", g.Text(r.GetBlock()+": "+r.GetName())), cell("", result(&v1.CatalogAssertion{Passed: r.GetPassed(), Blocking: r.GetSeverity() == quality.Block})),
+			cell("number", g.Text(quality.Amount(r.Value, r.GetUnit()))), cell("text wide", g.Text(quality.Expected(r.GetOperator(), r.GetLimits(), r.GetUnit()))))
+	}))
+}
+
+// measurement is one result of a rule.
+type measurement struct {
+	*v1.CatalogAssertion
+	by *v1.CatalogUser
+}
+
+// qualityOverTime shows each rule with its newest result and its history. The runs are given newest first.
+func qualityOverTime(runs []*v1.CatalogQualityRun) g.Node {
+	type rule struct{ by, name, column string }
+	var rules []rule
+	history := map[rule][]measurement{}
+	for _, run := range runs {
+		for _, a := range run.GetAssertions() {
+			r := rule{run.GetBy().GetName(), a.GetRule(), a.GetColumn()}
+			if history[r] == nil {
+				rules = append(rules, r)
+			}
+			history[r] = append(history[r], measurement{a, run.GetBy()})
+		}
+	}
+	return section("quality", "Quality", []string{"Rule|rest", "Last result", "Measured|number wide", "Expected|number wide", "History, oldest first"}, g.Map(rules, func(r rule) g.Node {
+		last, name := history[r][0], r.name
+		if !strings.Contains(name, r.column) {
+			name += " (" + r.column + ")"
+		}
+		return h.Tr(cell("text", g.Text(name), h.Div(h.Class("why"), g.Text(last.by.GetKind()+" "+r.by))), cell("", result(last.CatalogAssertion)),
+			cell("number wide", orDash(last.GetActual())), cell("number wide", orDash(last.GetExpected())), cell("", bars(history[r])))
+	}))
+}
+
+// bars draws one bar for each run, as high as its value. A run that broke the rule also has a dot, so colour is not needed to see it.
+func bars(newestFirst []measurement) g.Node {
+	const step, height, least = 9, 26.0, 3.0
+	all := slices.Clone(newestFirst)
+	slices.Reverse(all)
+	largest, broken := 0.0, 0
+	for _, m := range all {
+		largest = max(largest, math.Abs(m.GetValue()))
+	}
+	var shapes g.Group
+	for i, m := range all {
+		tall := least + (height-least)*math.Abs(m.GetValue())/cmp.Or(largest, 1)
+		if m.Value == nil {
+			tall = height / 2
+		}
+		shape := g.Group{
+			g.El("title", g.Text(strings.TrimSuffix(moment(m.by.GetTime()).Text+": "+dataset.Result(m.CatalogAssertion)+", "+m.GetActual(), ", "))),
+			g.El("path", g.Attr("d", fmt.Sprintf("M%d %.0fh7v-%.0fh-7z", i*step, height, tall))),
+		}
+		if !m.GetPassed() {
+			broken, shape = broken+1, append(shape, g.El("path", g.Attr("d", fmt.Sprintf("M%d %.0fh5v4h-5z", i*step+1, height+2))))
+		}
+		shapes = append(shapes, g.El("g", h.Class(resultClass(m.CatalogAssertion)), shape))
+	}
+	return h.SVG(h.Class("bars"), h.Role("img"), h.Aria("label", fmt.Sprintf("%d of %d runs broke the rule", broken, len(all))),
+		h.Width(strconv.Itoa(len(all)*step)), h.Height(strconv.Itoa(height+6)), shapes)
+}

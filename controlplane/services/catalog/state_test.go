@@ -1,0 +1,114 @@
+package catalog
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/governance"
+	"github.com/runink/runink/internal/plan"
+)
+
+// inEntry runs fn as the handler of a command.
+func inEntry(t *testing.T, fn func(tx *barn.Tx, must func(error))) {
+	t.Helper()
+	reg := &barn.Registry{}
+	reg.Handle("test", 1, func(tx *barn.Tx, _ barn.Meta, _ []byte) ([]byte, error) {
+		fn(tx, func(err error) {
+			if err != nil {
+				t.Error(err)
+			}
+		})
+		return nil, nil
+	})
+	addr, transport := raft.NewInmemTransport("")
+	b, err := barn.Open(t.Context(), barn.Config{ID: "n1", Dir: t.TempDir(), Registry: reg, Transport: barn.Transport{Custom: transport}, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Close()
+	if err = b.Bootstrap([]barn.Member{{ID: "n1", Addr: string(addr), Voter: true}}); err == nil {
+		_, err = b.WaitLeadership(t.Context())
+	}
+	if err == nil {
+		_, err = b.Propose(t.Context(), barn.Command{Kind: "test", Version: 1})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func day(n int) time.Time { return time.Date(2026, 1, n, 0, 0, 0, 0, time.UTC) }
+
+func TestVersionsByContent(t *testing.T) {
+	t.Parallel()
+	inEntry(t, func(tx *barn.Tx, must func(error)) {
+		report := func(who string, at int, column string) entry {
+			must(Observe(tx, Report{Herd: "h", URI: "u", Time: day(at), Reporter: who, Written: who == "writer", Fields: []plan.Field{{Name: column}}}))
+			e, err := mustFind(tx, "", "h/u")
+			must(err)
+			return e
+		}
+		for _, x := range []struct {
+			why, who      string
+			at            int
+			column        string
+			current, last int32
+		}{
+			{"the first reader describes it", "reader", 5, "a", 1, 1},
+			{"a second reader does not", "other", 6, "b", 1, 1},
+			{"a writer does, also an earlier one", "writer", 3, "c", 2, 2},
+			{"then no reader does", "reader", 7, "d", 2, 2},
+			{"a late report is only history", "writer", 2, "e", 2, 3},
+			{"known columns keep their number", "writer", 8, "a", 1, 3},
+		} {
+			if e := report(x.who, x.at, x.column); e.Current.Number != x.current || e.Versions != x.last {
+				t.Errorf("%s: version %d of %d", x.why, e.Current.Number, e.Versions)
+			}
+		}
+		for i := range 2 * maxVersions {
+			report("writer", 9, fmt.Sprint(i))
+		}
+		if kept, err := versions.List(tx, ""); err != nil || len(kept) != maxVersions-1 {
+			t.Errorf("%d earlier versions are kept: %v", len(kept), err)
+		}
+	})
+}
+
+// Retention keeps what people have described, and the run of a job for as long as a dataset refers to it.
+func TestExpiry(t *testing.T) {
+	t.Parallel()
+	inEntry(t, func(tx *barn.Tx, must func(error)) {
+		for _, x := range []struct {
+			uri string
+			at  int
+		}{{"old", 1}, {"described", 1}, {"new", 11}, {"new", 12}} {
+			must(Observe(tx, Report{Herd: "h", URI: x.uri, Time: day(x.at)}))
+			must(governance.StoreJobRun(tx, governance.JobRun{Herd: "h", Job: "j", ID: fmt.Sprint(x), Time: day(x.at), Outputs: []governance.JobDataset{{URI: x.uri}}}))
+		}
+		_, err := set(tx, barn.Meta{}, change{Name: "h/described", Owner: new("sales")})
+		must(err)
+		left := func(index uint64) string {
+			keys, err := expired(tx, day(10), day(20))
+			must(err)
+			_, err = expire(tx, barn.Meta{}, expiry{keys, index})
+			must(err)
+			var names []string
+			must(entries.Each(tx, "", func(e entry) bool { names = append(names, e.URI); return true }))
+			runs := 0
+			tx.Range(governance.JobRunPrefix, func(string, barn.Value) bool { runs++; return true })
+			return fmt.Sprintf("%s, %d runs", strings.Join(names, " "), runs)
+		}
+		if got := left(tx.Index() - 1); got != "described new old, 4 runs" {
+			t.Errorf("of keys that were written after they were listed, these are left: %s", got)
+		}
+		if got := left(tx.Index()); got != "described new, 1 runs" {
+			t.Errorf("these are left: %s", got)
+		}
+	})
+}
