@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -57,6 +58,8 @@ func newArtifactGetCmd() *cobra.Command {
 checked against the digest that the run's commit names; a file appears only when it is
 complete. With --bundle it fetches what the run ran: the file can be submitted again.
 
+A viewer gets an output with its pii columns masked, and a note that says so.
+
 A spreadsheet runs a cell of a CSV file that begins with = + - or @ as a formula, whoever wrote its
 text. With --spreadsheet such cells get an apostrophe before them; numbers stay.`,
 		Example: `  runink artifact get 1hkz3v0c8q2m4x7a/late | head
@@ -97,9 +100,9 @@ text. With --spreadsheet such cells get an apostrophe before them; numbers stay.
 			}
 			return fetchTo(c, file, func(w io.Writer) error {
 				if spreadsheet {
-					return fetchForSpreadsheet(c.Context(), api, r, out, w)
+					return fetchForSpreadsheet(c.Context(), api, r, out, noteMasks(c), w)
 				}
-				return fetchOutput(c.Context(), api, r, out, w)
+				return fetchOutput(c.Context(), api, r, out, noteMasks(c), w)
 			})
 		}),
 	}
@@ -143,15 +146,26 @@ func fetchFiles(c *cobra.Command, api *apiclient.Client, run *v1.Run, out *v1.Ru
 		return errs.E(errs.Exhausted, op, "%w", err).WithHint("set TMPDIR to a folder that can be written")
 	}
 	defer func() { err = errors.Join(err, os.Remove(f.Name())) }()
-	if err := fetchOutput(c.Context(), api, run, out, f); err != nil {
+	if err := fetchOutput(c.Context(), api, run, out, noteMasks(c), f); err != nil {
 		return errors.Join(err, f.Close())
 	}
 	return engine.Unpack(c.Context(), f, dir, out.Uri)
 }
 
+// noteMasks returns what tells the user, once, that columns are masked.
+func noteMasks(c *cobra.Command) func(columns []string) {
+	told := false
+	return func(columns []string) {
+		if !told {
+			fmt.Fprintf(c.ErrOrStderr(), "note: personal data is masked: %s. Runners and admins of the herd get it as it is.\n", strings.Join(columns, ", "))
+		}
+		told = true
+	}
+}
+
 // fetchOutput writes the parts of an output one after the other. Each CSV part has a
 // header; they are one file with one header.
-func fetchOutput(ctx context.Context, api *apiclient.Client, run *v1.Run, out *v1.RunOutput, w io.Writer) error {
+func fetchOutput(ctx context.Context, api *apiclient.Client, run *v1.Run, out *v1.RunOutput, masked func([]string), w io.Writer) error {
 	var csv *oneHeader
 	if len(out.Parts) > 1 {
 		sink, err := sinkBlock(ctx, api, run, out.Block)
@@ -164,7 +178,7 @@ func fetchOutput(ctx context.Context, api *apiclient.Client, run *v1.Run, out *v
 		}
 	}
 	for _, p := range out.Parts {
-		if err := fetchBlob(ctx, api, run.Id, p.Digest, w); err != nil {
+		if err := fetchPart(ctx, api, run.Id, p.Digest, masked, w); err != nil {
 			return err
 		}
 		if csv == nil {
@@ -178,7 +192,7 @@ func fetchOutput(ctx context.Context, api *apiclient.Client, run *v1.Run, out *v
 }
 
 // fetchForSpreadsheet is fetchOutput for a program that would run cells as formulas.
-func fetchForSpreadsheet(ctx context.Context, api *apiclient.Client, run *v1.Run, out *v1.RunOutput, w io.Writer) error {
+func fetchForSpreadsheet(ctx context.Context, api *apiclient.Client, run *v1.Run, out *v1.RunOutput, masked func([]string), w io.Writer) error {
 	sink, err := sinkBlock(ctx, api, run, out.Block)
 	if err != nil {
 		return err
@@ -188,7 +202,7 @@ func fetchForSpreadsheet(ctx context.Context, api *apiclient.Client, run *v1.Run
 			WithHint("leave out --spreadsheet, and import the cells as text")
 	}
 	s := csv.NewSpreadsheet(w, engine.Separator(sink))
-	if err := fetchOutput(ctx, api, run, out, s); err != nil {
+	if err := fetchOutput(ctx, api, run, out, masked, s); err != nil {
 		return err
 	}
 	return s.Close()
@@ -233,16 +247,27 @@ func readFetched(fetch func(io.Writer) error, read func(io.Reader) error) error 
 // fetchBlob writes one blob, going on elsewhere where a control node fails, and checks its
 // digest.
 func fetchBlob(ctx context.Context, api *apiclient.Client, run, digest string, w io.Writer) error {
-	sum := sha256.New()
+	return fetchPart(ctx, api, run, digest, nil, w)
+}
+
+// fetchPart is fetchBlob that also takes a masked copy, if masked is not nil. It tells masked the columns then. A copy has
+// no digest to check.
+func fetchPart(ctx context.Context, api *apiclient.Client, run, digest string, masked func(columns []string), w io.Writer) error {
+	sum, copied := sha256.New(), false
 	var at int64
 	for broken := 0; ; {
-		s, err := v1.NewArtifactServiceClient(api).Download(ctx, &v1.DownloadBlobRequest{Digest: digest, Offset: at, Run: run})
+		s, err := v1.NewArtifactServiceClient(api).Download(ctx, &v1.DownloadBlobRequest{Digest: digest, Offset: at, Run: run, AcceptMasked: masked != nil})
 		for err == nil {
 			var m *v1.DownloadBlobResponse
 			if m, err = s.Recv(); err != nil {
 				break
 			}
-			broken = 0
+			if at > 0 && copied != (len(m.MaskedColumns) > 0) {
+				return errs.E(errs.Conflict, "get artifact", "your role in the herd has changed during the download").WithHint("fetch it again")
+			}
+			if broken, copied = 0, len(m.MaskedColumns) > 0; copied && masked != nil {
+				masked(m.MaskedColumns)
+			}
 			sum.Write(m.Data)
 			at += int64(len(m.Data))
 			if _, err := w.Write(m.Data); err != nil {
@@ -259,7 +284,7 @@ func fetchBlob(ctx context.Context, api *apiclient.Client, run, digest string, w
 			return err
 		}
 	}
-	if got := "sha256:" + hex.EncodeToString(sum.Sum(nil)); got != digest {
+	if got := "sha256:" + hex.EncodeToString(sum.Sum(nil)); got != digest && !copied {
 		return errs.E(errs.Corrupt, "get artifact", "the content has digest %s, the commit names %s", got, digest).WithHint("fetch it again")
 	}
 	return nil

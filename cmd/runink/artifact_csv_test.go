@@ -96,7 +96,7 @@ func TestArtifactOfTwoParts(t *testing.T) {
 		for _, p := range tc.parts {
 			out.Parts = append(out.Parts, &v1.OutputPart{Digest: store([]byte(p)), Bytes: int64(len(p))})
 		}
-		err := fetchOutput(t.Context(), api, &v1.Run{BundleDigest: store(ran.Bytes())}, out, &b)
+		err := fetchOutput(t.Context(), api, &v1.Run{BundleDigest: store(ran.Bytes())}, out, nil, &b)
 		if !errors.Is(err, tc.kind) || b.String() != tc.want {
 			t.Errorf("%s: %q, %v", tc.name, b.String(), err)
 		}
@@ -108,7 +108,7 @@ func TestArtifactOfTwoParts(t *testing.T) {
 	}
 	run := &v1.Run{BundleDigest: store(ran.Bytes())}
 	out := &v1.RunOutput{Block: "s", Uri: "file://o.csv", Parts: []*v1.OutputPart{{Digest: store([]byte("a,b\n=1+1,-2\n"))}, {Digest: store([]byte("a,b\nx,@y\n"))}}}
-	if err := fetchForSpreadsheet(t.Context(), api, run, out, &b); err != nil || b.String() != "a,b\n'=1+1,-2\nx,'@y\n" {
+	if err := fetchForSpreadsheet(t.Context(), api, run, out, nil, &b); err != nil || b.String() != "a,b\n'=1+1,-2\nx,'@y\n" {
 		t.Errorf("for a spreadsheet: %q, %v", b.String(), err)
 	}
 	ran.Reset()
@@ -116,7 +116,7 @@ func TestArtifactOfTwoParts(t *testing.T) {
 		t.Fatal(err)
 	}
 	run.BundleDigest = store(ran.Bytes())
-	if err := fetchForSpreadsheet(t.Context(), api, run, out, &b); !errors.Is(err, errs.Invalid) || errs.HintOf(err) == "" {
+	if err := fetchForSpreadsheet(t.Context(), api, run, out, nil, &b); !errors.Is(err, errs.Invalid) || errs.HintOf(err) == "" {
 		t.Errorf("of JSON for a spreadsheet: %v", err)
 	}
 }

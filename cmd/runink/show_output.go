@@ -44,7 +44,7 @@ func lookAtOutput(c *cobra.Command, name string, rows int) (*infer.Table, error)
 		return nil, errs.E(errs.Invalid, "show", "%s is many files", name).WithHint("fetch them into a folder: runink artifact get %s -o DIR", name)
 	}
 	var t *infer.Table
-	err = readFetched(func(w io.Writer) error { return fetchOutput(c.Context(), api, run, out, w) },
+	err = readFetched(func(w io.Writer) error { return fetchOutput(c.Context(), api, run, out, noteMasks(c), w) },
 		func(r io.Reader) (err error) {
 			t, err = infer.Read(r, infer.FormatOf(out.Uri), plan.Reading{}, rows)
 			return err

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
-	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/release"
 )
@@ -21,11 +22,14 @@ import (
 //
 // Who may read a blob: operators and control nodes any; an API key one that was stored for its herd,
 // or that a run of its herd refers to; any other node what its slices need, and releases. Its digest alone is no
-// right to a blob. What a caller may not read does not exist for it.
+// right to a blob. What a caller may not read does not exist for it. Viewers get less: see artifact_mask.go.
 type artifactService struct {
 	v1.UnimplementedArtifactServiceServer
 	h *Host
 	p *pipelines
+
+	once sync.Once
+	masking chan struct{} // holds a token for each masked copy that is being made
 }
 
 func (s *artifactService) Stat(ctx context.Context, req *v1.StatBlobRequest) (*v1.StatBlobResponse, error) {
@@ -149,8 +153,12 @@ func (s *artifactService) Replicate(stream grpc.ClientStreamingServer[v1.UploadB
 func (s *artifactService) Download(req *v1.DownloadBlobRequest, stream grpc.ServerStreamingServer[v1.DownloadBlobResponse]) error {
 	const op = "download blob"
 	ctx := stream.Context()
-	if err := s.readable(ctx, req); err != nil {
+	hidden, err := s.readable(ctx, req)
+	if err != nil {
 		return err
+	}
+	if len(hidden.Columns) > 0 {
+		return s.sendMasked(req, hidden, stream)
 	}
 	r, size, err := s.p.blobs.OpenAt(ctx, req.Digest, req.Offset, req.Local && PrincipalFrom(ctx).Role == ControlRole)
 	if err != nil {
@@ -178,56 +186,52 @@ func (s *artifactService) Download(req *v1.DownloadBlobRequest, stream grpc.Serv
 // may read a blob, before the time scale. What the leader answered a moment ago may not have arrived.
 const followerLag = 2 * time.Second
 
-// readable refuses what the caller may not read.
-func (s *artifactService) readable(ctx context.Context, req *v1.DownloadBlobRequest) error {
+// readable refuses what the caller may not read. It returns the personal data that the caller may not see.
+func (s *artifactService) readable(ctx context.Context, req *v1.DownloadBlobRequest) (hidden runs.Personal, err error) {
 	const op = "download blob"
 	p := PrincipalFrom(ctx)
 	if p.Role == OperatorRole || p.Role == ControlRole {
-		return nil
+		return hidden, nil
 	}
 	for until := time.Now().Add(time.Duration(float64(followerLag) * s.h.TimeScale)); ; wait(ctx, 10*time.Millisecond) {
 		leads := s.h.Barn.IsLeader() // asked before the look
 		v, err := s.h.Barn.View(ctx, barn.Stale)
 		if err != nil {
-			return err
+			return hidden, err
 		}
-		ok, err := s.mayRead(v, p, req)
+		hidden, ok, err := s.mayRead(ctx, v, p, req)
 		if err == nil && !ok && leads {
 			// It may have been replaced without having heard of it, and a node gives a slice up for "no".
 			if v, err = s.h.Barn.View(ctx, barn.Linearizable); err == nil {
-				ok, err = s.mayRead(v, p, req)
+				hidden, ok, err = s.mayRead(ctx, v, p, req)
 			}
 		}
 		if err != nil || ok {
-			return err
+			return hidden, err
 		}
 		switch {
 		case ctx.Err() != nil:
-			return ctx.Err()
+			return hidden, ctx.Err()
 		case !leads && time.Now().Before(until):
 		case !leads && p.IsNode():
-			return errs.E(errs.Unavailable, op, "this control node knows of no slice on %s that needs blob %s", p, req.Digest).WithHint("ask the control node that leads")
+			return hidden, errs.E(errs.Unavailable, op, "this control node knows of no slice on %s that needs blob %s", p, req.Digest).WithHint("ask the control node that leads")
 		default:
-			return errs.E(errs.NotFound, op, "there is no blob %s", req.Digest)
+			return hidden, errs.E(errs.NotFound, op, "there is no blob %s", req.Digest)
 		}
 	}
 }
 
-// mayRead reports whether an API key or a node may read a blob.
-func (s *artifactService) mayRead(v barn.View, p Principal, req *v1.DownloadBlobRequest) (bool, error) {
+// mayRead reports whether a user or a node may read a blob.
+func (s *artifactService) mayRead(ctx context.Context, v barn.View, p Principal, req *v1.DownloadBlobRequest) (hidden runs.Personal, ok bool, err error) {
 	b, ok, err := artifacts.Lookup(v, req.Digest)
 	switch {
 	case err != nil || !ok:
-		return false, err
-	case p.IsNode() && b.OwnedBy(release.Owner):
-		return true, nil
-	case p.IsNode():
-		return s.p.runs.Fetches(v, p.Name, req.Run, req.Digest)
-	case slices.ContainsFunc(p.herds(), b.OwnedBy):
-		return true, nil
-	case !artifacts.Referred(v, req.Digest, req.Run):
-		return false, nil
+		return hidden, false, err
+	case !p.IsNode():
+		return s.userMayRead(ctx, v, p, b, req.Run)
+	case b.OwnedBy(release.Owner):
+		return hidden, true, nil
 	}
-	herd, err := s.p.runs.HerdOf(v, req.Run)
-	return p.InHerd(herd), err
+	ok, err = s.p.runs.Fetches(v, p.Name, req.Run, req.Digest)
+	return hidden, ok, err
 }

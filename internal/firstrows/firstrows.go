@@ -15,6 +15,8 @@ import (
 	"strings"
 	"syscall"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/runink/runink/internal/confine"
 )
 
@@ -31,6 +33,8 @@ type Request struct {
 	Format               string
 	Offset, Size         int64
 	Rows, Columns, Width int // Width is in characters of a cell
+	// Content is the file, where it is no stored blob.
+	Content []byte `json:"-"`
 }
 
 // Table is the answer. A nil cell is a missing value.
@@ -55,6 +59,19 @@ func Read(ctx context.Context, engine string, file *os.File, req Request) (t Tab
 		return t, err
 	}
 	return t, json.Unmarshal(out, &t)
+}
+
+// InMemory returns a file with that content.
+func InMemory(content []byte) (*os.File, error) {
+	fd, err := unix.MemfdCreate("rows", unix.MFD_CLOEXEC)
+	if err != nil {
+		return nil, err
+	}
+	f := os.NewFile(uintptr(fd), "rows")
+	if _, err := f.Write(content); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
 }
 
 // Answer is the engine's side. It gives up its privileges before look reads the file.

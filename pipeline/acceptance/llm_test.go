@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -134,7 +133,7 @@ func TestLLMStep(t *testing.T) {
 		Type: "classification", Value: json.RawMessage(`{"topic":"login"}`), SourceModel: "test:small", Step: "llm",
 		Confidence: new(0.5), ConfidenceOrigin: annotation.FromLogprobs, Prompt: llm.PromptReference(ticketPrompt), Time: all[1].Time,
 		Ref:      annotation.Ref{Kind: annotation.OnRecord, Dataset: "file://tickets.csv", Record: "id=2"},
-		Subjects: slices.Sorted(slices.Values([]string{pii.Subject("2"), pii.Subject("b@example.org")})),
+		Subjects: []string{pii.Subject("b@example.org")},
 	}
 	if diff := cmp.Diff(want, all[1]); diff != "" {
 		t.Error(diff)

@@ -65,11 +65,11 @@ func newRecordNames(p *plan.Plan, b *plan.Block) recordNames {
 	return recordNames{b, p.Schemas[b.Annotates.Reads].Fields}
 }
 
-// subjects returns pii.Subject of the row's key and pii columns.
-func (n recordNames) subjects(c cells) []string {
+// subjects returns pii.Subject of the row's pii columns, and of the columns also.
+func (n recordNames) subjects(c cells, also []string) []string {
 	var out []string
 	for _, f := range n.fields {
-		if text, _ := c.text(f.Name); text != "" && (f.PII != "" || slices.Contains(n.block.Annotates.Key, f.Name)) {
+		if text, _ := c.text(f.Name); text != "" && (f.PII != "" || slices.Contains(also, f.Name)) {
 			out = append(out, pii.Subject(text))
 		}
 	}
@@ -102,7 +102,7 @@ func (n recordNames) key(c cells) string {
 
 // about completes an annotation with the row that it was made of.
 func (n recordNames) about(a annotation.Annotation, c cells, origin sdk.Origin) remark {
-	a.Step, a.Subjects = n.block.Name, n.subjects(c)
+	a.Step, a.Subjects = n.block.Name, n.subjects(c, nil)
 	if a.Ref.Kind == annotation.OnRecord {
 		a.Ref.Record = n.key(c)
 	}

@@ -157,7 +157,7 @@ func (a *asking[In, Read, Answer, Out]) ask(ctx context.Context, from, to Batch)
 		if rows[i], unread[i] = read(&in.Rows[i]); unread[i] != nil {
 			continue
 		}
-		q := llm.Row{Subjects: names.subjects(rows[i])}
+		q := llm.Row{Subjects: names.subjects(rows[i], b.Annotates.Key)}
 		for _, column := range l.Input {
 			q.Values = append(q.Values, rows[i].byName[column])
 		}

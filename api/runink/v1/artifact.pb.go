@@ -378,11 +378,14 @@ func (x *UploadBlobResponse) GetCopies() int32 {
 }
 
 type DownloadBlobRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Digest        string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`  // sha256:<hex>
-	Offset        int64                  `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"` // of the first byte to send
-	Local         bool                   `protobuf:"varint,3,opt,name=local,proto3" json:"local,omitempty"`   // do not pull; for control nodes
-	Run           string                 `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`        // the run it belongs to, for authorization of users
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Digest string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`  // sha256:<hex>
+	Offset int64                  `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"` // of the first byte to send
+	Local  bool                   `protobuf:"varint,3,opt,name=local,proto3" json:"local,omitempty"`   // do not pull; for control nodes
+	Run    string                 `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`        // the run it belongs to, for authorization of users
+	// A viewer takes a masked copy of an output with pii columns. Without this, such an output is refused to a viewer.
+	AcceptMasked  bool  `protobuf:"varint,5,opt,name=accept_masked,json=acceptMasked,proto3" json:"accept_masked,omitempty"`
+	MaxRows       int64 `protobuf:"varint,6,opt,name=max_rows,json=maxRows,proto3" json:"max_rows,omitempty"` // of a masked copy; 0: all
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -445,10 +448,26 @@ func (x *DownloadBlobRequest) GetRun() string {
 	return ""
 }
 
+func (x *DownloadBlobRequest) GetAcceptMasked() bool {
+	if x != nil {
+		return x.AcceptMasked
+	}
+	return false
+}
+
+func (x *DownloadBlobRequest) GetMaxRows() int64 {
+	if x != nil {
+		return x.MaxRows
+	}
+	return 0
+}
+
 type DownloadBlobResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`  // the next bytes
-	Size          int64                  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"` // whole blob, in the first message
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Data  []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`  // the next bytes
+	Size  int64                  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"` // whole blob, in the first message; 0 for a masked copy
+	// Not empty: the bytes are those of a copy in which these columns are masked, so they have another digest.
+	MaskedColumns []string `protobuf:"bytes,3,rep,name=masked_columns,json=maskedColumns,proto3" json:"masked_columns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -497,6 +516,13 @@ func (x *DownloadBlobResponse) GetSize() int64 {
 	return 0
 }
 
+func (x *DownloadBlobResponse) GetMaskedColumns() []string {
+	if x != nil {
+		return x.MaskedColumns
+	}
+	return nil
+}
+
 var File_runink_v1_artifact_proto protoreflect.FileDescriptor
 
 const file_runink_v1_artifact_proto_rawDesc = "" +
@@ -524,15 +550,18 @@ const file_runink_v1_artifact_proto_rawDesc = "" +
 	"\x12UploadBlobResponse\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x16\n" +
-	"\x06copies\x18\x03 \x01(\x05R\x06copies\"\x94\x01\n" +
+	"\x06copies\x18\x03 \x01(\x05R\x06copies\"\xdd\x01\n" +
 	"\x13DownloadBlobRequest\x124\n" +
 	"\x06digest\x18\x01 \x01(\tB\x1c\xbaH\x19r\x172\x15^sha256:[0-9a-f]{64}$R\x06digest\x12\x1f\n" +
 	"\x06offset\x18\x02 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x06offset\x12\x14\n" +
 	"\x05local\x18\x03 \x01(\bR\x05local\x12\x10\n" +
-	"\x03run\x18\x04 \x01(\tR\x03run\">\n" +
+	"\x03run\x18\x04 \x01(\tR\x03run\x12#\n" +
+	"\raccept_masked\x18\x05 \x01(\bR\facceptMasked\x12\"\n" +
+	"\bmax_rows\x18\x06 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\amaxRows\"e\n" +
 	"\x14DownloadBlobResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x12\n" +
-	"\x04size\x18\x02 \x01(\x03R\x04size2\x89\x03\n" +
+	"\x04size\x18\x02 \x01(\x03R\x04size\x12%\n" +
+	"\x0emasked_columns\x18\x03 \x03(\tR\rmaskedColumns2\x89\x03\n" +
 	"\x0fArtifactService\x12?\n" +
 	"\x04Stat\x12\x1a.runink.v1.StatBlobRequest\x1a\x1b.runink.v1.StatBlobResponse\x12G\n" +
 	"\x06Upload\x12\x1c.runink.v1.UploadBlobRequest\x1a\x1d.runink.v1.UploadBlobResponse(\x01\x12M\n" +

@@ -80,8 +80,10 @@ func (p *Pages) firstRows(ctx context.Context, run *v1.Run, o *v1.RunOutput, sin
 		if part.GetRows() == 0 {
 			continue
 		}
-		head, err := p.head(ctx, run.GetId(), part)
-		if err != nil {
+		head, err := p.head(ctx, run.GetId(), part, &s)
+		if errors.Is(err, errs.Denied) {
+			return h.P(g.Text("The rows hold personal data. Runners and admins of the herd can see them.")), nil
+		} else if err != nil {
 			return nil, err
 		}
 		before := len(s.rows)
@@ -103,6 +105,7 @@ func (p *Pages) firstRows(ctx context.Context, run *v1.Run, o *v1.RunOutput, sin
 		s.html(func(c string) g.Node {
 			return h.A(h.Href(datasetPage(run.GetHerd()+"/"+o.GetUri(), c)), h.Title("Lineage of this column"), g.Text(c))
 		}),
+		g.If(len(s.masked) > 0, quiet("Personal data is masked, also in downloads: "+strings.Join(s.masked, ", ")+". Runners and admins of the herd see it.")),
 		g.If(sink.GetPartitioned(), quiet("These are rows of the first of many files. Fetch all files with `runink artifact get "+name+" -o DIR`.")),
 		g.If(sink.GetConnector(), quiet("These are the rows that the run sent. Show what the other system holds with `runink show ADDRESS`.")),
 	}, nil
@@ -111,6 +114,10 @@ func (p *Pages) firstRows(ctx context.Context, run *v1.Run, o *v1.RunOutput, sin
 // sampleOf adds rows of a part that begins with head. A part of a partitioned output is a tar archive.
 func (p *Pages) sampleOf(ctx context.Context, s *sample, sink *v1.RunBlock, part *v1.OutputPart, head []byte) error {
 	req := firstrows.Request{Format: sink.GetFormat(), Size: part.GetBytes(), Rows: sampleRows - len(s.rows), Columns: sampleColumns + 1, Width: sampleCell + 1}
+	digest := part.GetDigest()
+	if len(s.masked) > 0 { // head is a whole file of the first rows, and the stored one must not be read
+		digest, req.Content, req.Size = "", append([]byte{}, head...), int64(len(head))
+	}
 	if sink.GetPartitioned() {
 		r := bytes.NewReader(head)
 		first, err := tar.NewReader(r).Next()
@@ -120,12 +127,12 @@ func (p *Pages) sampleOf(ctx context.Context, s *sample, sink *v1.RunBlock, part
 		req.Offset, req.Size = r.Size()-int64(r.Len()), first.Size
 		head = head[req.Offset:][:min(first.Size, int64(r.Len()))]
 	}
-	if sink.GetKind() == "dlq" || isText(req.Format) {
+	if sink.GetKind() != "sink" || isText(req.Format) {
 		return s.read(sink, head[:min(len(head), sampleBytes)])
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.o.Call)
 	defer cancel()
-	t, err := p.o.FirstRows(ctx, part.GetDigest(), req)
+	t, err := p.o.FirstRows(ctx, digest, req)
 	s.add(t)
 	return err
 }
@@ -133,13 +140,14 @@ func (p *Pages) sampleOf(ctx context.Context, s *sample, sink *v1.RunBlock, part
 // headBytes leaves room for the header of an archive before sampleBytes of its first file.
 const headBytes = sampleBytes + 16<<10
 
-// head reads the first bytes of a part.
-func (p *Pages) head(ctx context.Context, run string, part *v1.OutputPart) ([]byte, error) {
+// head reads the first bytes of a part, and notes in s which columns are masked.
+func (p *Pages) head(ctx context.Context, run string, part *v1.OutputPart, s *sample) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.o.Call)
 	defer cancel() // and with it the rest of the stream
 	var b bytes.Buffer
-	err := p.download(ctx, run, part, func(data []byte) error {
-		b.Write(data)
+	err := p.download(ctx, run, part, sampleRows, func(m *v1.DownloadBlobResponse) error {
+		s.masked = m.GetMaskedColumns()
+		b.Write(m.GetData())
 		if b.Len() >= headBytes {
 			return io.EOF
 		}
@@ -148,13 +156,14 @@ func (p *Pages) head(ctx context.Context, run string, part *v1.OutputPart) ([]by
 	return b.Bytes()[:min(b.Len(), headBytes)], err
 }
 
-// download hands the bytes of a part to each, until that returns io.EOF.
-func (p *Pages) download(ctx context.Context, run string, part *v1.OutputPart, each func([]byte) error) error {
-	s, err := p.blobs.Download(ctx, &v1.DownloadBlobRequest{Digest: part.GetDigest(), Run: run})
+// download hands the bytes of a part to each, until that returns io.EOF. A viewer may get a masked copy, which then has
+// at most so many rows; 0 is all.
+func (p *Pages) download(ctx context.Context, run string, part *v1.OutputPart, rows int64, each func(*v1.DownloadBlobResponse) error) error {
+	s, err := p.blobs.Download(ctx, &v1.DownloadBlobRequest{Digest: part.GetDigest(), Run: run, AcceptMasked: true, MaxRows: rows})
 	for err == nil {
 		var m *v1.DownloadBlobResponse
 		if m, err = s.Recv(); err == nil {
-			err = each(m.GetData())
+			err = each(m)
 		}
 	}
 	if errors.Is(err, io.EOF) {
@@ -176,18 +185,23 @@ func (p *Pages) sendPart(w http.ResponseWriter, r *http.Request, s *session) err
 	part := o.GetParts()[n-1]
 	rc := http.NewResponseController(w)
 	began := false
-	err = p.download(s.ctx, run.GetId(), part, func(data []byte) error {
+	err = p.download(s.ctx, run.GetId(), part, 0, func(m *v1.DownloadBlobResponse) error {
 		if !began {
 			began = true
 			h := w.Header()
 			h.Set("Content-Type", "application/octet-stream")
-			h.Set("Content-Length", strconv.FormatInt(part.GetBytes(), 10))
-			h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": fileName(o, n)}))
+			name := fileName(o, n)
+			if len(m.GetMaskedColumns()) > 0 {
+				name = "masked-" + name
+			} else {
+				h.Set("Content-Length", strconv.FormatInt(part.GetBytes(), 10))
+			}
+			h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
 		}
 		if err := rc.SetWriteDeadline(time.Now().Add(p.o.Write)); err != nil {
 			return errs.E(errs.Internal, "send the output", "%w", err)
 		}
-		_, err := w.Write(data)
+		_, err := w.Write(m.GetData())
 		return err
 	})
 	if err != nil && began {

@@ -33,6 +33,7 @@ const (
 type sample struct {
 	columns []string
 	rows    []map[string]string // a missing value has no key
+	masked  []string            // the columns that the server has masked
 }
 
 // isText reports whether the page reads a format itself. Options.FirstRows reads the others.

@@ -69,6 +69,11 @@ func (h Hooks) commit(tx *barn.Tx, m barn.Meta, p Manifest) (none, error) {
 		}
 	}
 	tx.Audit(map[string]string{"parts": fmt.Sprint(len(p.Parts))})
+	if h.Stored != nil {
+		if err := h.Stored(tx, m, spec, st.Outputs); err != nil {
+			return none{}, err
+		}
+	}
 	if h.Committed != nil && len(p.Lineage) > 0 {
 		if err := h.Committed(tx, m, p.Lineage); err != nil {
 			return none{}, err

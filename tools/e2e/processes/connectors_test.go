@@ -190,12 +190,16 @@ func TestLakeToWarehouse(t *testing.T) {
 	t.Setenv("AWS_ENDPOINT_URL", store.Endpoint)
 	u.Type("run", "--local", load, "--param", "part=0") // 0.parquet is another object then
 	t.Setenv("AWS_ENDPOINT_URL", "http://"+lake.address)
+	u.stoppedByARule(pipeline, 2)
+	has(orders/2, "7475000.00") // and the next run reads the object again
 	later := strings.TrimSpace(u.Type("run", pipeline, "--herd", "sales"))
 	u.Type("watch", later)
 	has(orders/2+1, "7475060.50")
 	u.partitions(2*orders/3 + 2)
 	u.refused(later)
 	u.folders()
+	u.rowCountChange()
+	u.masks()
 	u.searchDisks(db.Password)
 	if out := u.Type("netpol", "explain", id); !strings.Contains(out, warehouse.address) || strings.Contains(out, "egress allow") {
 		t.Errorf("whom the run may connect to:\n%s", out)

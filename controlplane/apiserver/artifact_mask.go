@@ -1,0 +1,129 @@
+package apiserver
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/artifacts"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/rewrite"
+)
+
+// Every byte of stored data that a user gets, by command, page or REST, passes Download. So the rule for personal data
+// stands here alone: a viewer gets a blob only by way of a run, whose plan says which columns are personal.
+
+// seesPersonal reports whether a user may read the personal data of a herd. A runner may, because a pipeline can copy it.
+func (p Principal) seesPersonal(herd string) bool {
+	role := p.Role
+	if p.person != nil && p.person.roles != nil {
+		role = p.person.roles[herd]
+	}
+	return p.InHerd(herd) && slices.Contains([]Role{Runner, Admin, OperatorRole}, role)
+}
+
+// maxReferrers bounds how many runs are looked at for a request that names none.
+const maxReferrers = 100
+
+// userMayRead reports whether a user may read a blob, and what of it has to be kept from that user.
+func (s *artifactService) userMayRead(ctx context.Context, v barn.View, p Principal, b artifacts.Blob, run string) (hidden runs.Personal, ok bool, err error) {
+	if slices.ContainsFunc(p.herds(), func(herd string) bool { return b.OwnedBy(herd) && p.seesPersonal(herd) }) {
+		return hidden, true, nil
+	}
+	referrers := []string{run}
+	if !artifacts.Referred(v, b.Digest, run) {
+		if !slices.ContainsFunc(p.herds(), b.OwnedBy) {
+			return hidden, false, nil
+		}
+		referrers = artifacts.Referrers(v, b.Digest)
+	}
+	for _, run := range referrers[max(len(referrers)-maxReferrers, 0):] {
+		herd, err := s.p.runs.HerdOf(v, run)
+		switch {
+		case errors.Is(err, errs.NotFound): // a schedule or another owner that is no run
+			continue
+		case err != nil:
+			return hidden, false, err
+		case p.seesPersonal(herd):
+			return runs.Personal{}, true, nil
+		case !p.InHerd(herd):
+			continue
+		}
+		personal, known, err := s.p.runs.PersonalIn(ctx, v, run, b.Digest)
+		if err != nil || known && len(personal.Columns) == 0 {
+			return personal, err == nil, err
+		}
+		if known && hidden.Masked == nil {
+			hidden, ok = personal, true
+		}
+	}
+	return hidden, ok, nil
+}
+
+// maxMasking is how many masked copies a control node makes at once. Each is a process.
+const maxMasking = 4
+
+// sendMasked answers a user who may not see the personal data of a blob.
+func (s *artifactService) sendMasked(req *v1.DownloadBlobRequest, hidden runs.Personal, stream grpc.ServerStreamingServer[v1.DownloadBlobResponse]) error {
+	const op = "download blob"
+	ctx := stream.Context()
+	if hidden.Masked == nil || !req.AcceptMasked {
+		hint := "a runner or an admin of the herd can fetch it"
+		if hidden.Masked != nil {
+			hint = "ask for the masked form with accept_masked=true; " + hint + " as it is"
+		}
+		return errs.E(errs.Denied, op, "%s holds personal data (%s), which a viewer may not read", hidden.What, strings.Join(hidden.Columns, ", ")).WithHint("%s", hint)
+	}
+	part, _, err := s.p.blobs.OpenAt(ctx, req.Digest, 0, false)
+	if err != nil {
+		return err
+	}
+	defer part.Close()
+	s.once.Do(func() { s.masking = make(chan struct{}, maxMasking) })
+	select {
+	case s.masking <- struct{}{}:
+		defer func() { <-s.masking }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	hidden.Masked.MaxRows = req.MaxRows
+	sender := &maskedSender{stream: stream, skip: req.Offset, columns: hidden.Columns}
+	w := bufio.NewWriterSize(sender, artifacts.ChunkSize)
+	if _, err := rewrite.Run(ctx, s.h.Engine, part, *hidden.Masked, w); err != nil {
+		return err
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	return sender.send(nil) // the copy may be empty, and the caller must learn that it is one
+}
+
+// maskedSender sends a copy from an offset on. Copies of a blob are equal, so a download can go on at another node.
+type maskedSender struct {
+	stream  grpc.ServerStreamingServer[v1.DownloadBlobResponse]
+	skip    int64
+	columns []string
+}
+
+// Write implements io.Writer.
+func (s *maskedSender) Write(p []byte) (int, error) {
+	skipped := min(s.skip, int64(len(p)))
+	s.skip -= skipped
+	for chunk := range slices.Chunk(p[skipped:], artifacts.ChunkSize) {
+		if err := s.send(chunk); err != nil {
+			return 0, err
+		}
+	}
+	return len(p), nil
+}
+
+func (s *maskedSender) send(data []byte) error {
+	return s.stream.Send(&v1.DownloadBlobResponse{Data: data, MaskedColumns: s.columns})
+}

@@ -1,0 +1,201 @@
+//go:build cluster
+
+package processes
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/cookiejar"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/runink/runink/tools/operator"
+)
+
+// planted is the personal data that no viewer may find.
+const planted = "ann.planted"
+
+const peopleContract = `{apiVersion: v3.1.0, kind: DataContract, schema: [{name: people, properties: [
+  {name: id, logicalType: integer, required: true},
+  {name: email, logicalType: string, required: true, tags: [pii]},
+  {name: city, logicalType: string}]}]}
+`
+
+const peoplePipeline = `@source("file://people.csv") @contract("people.odcs.yaml")
+
+@step("derive", contact="'mailto:' + email")
+
+@sink("file://out.csv", name=text)
+
+@sink("file://out.parquet", name=binary)
+
+@sink("file://by/{email}.avro", name=many)
+
+@step("select", fields=[id, city])
+
+@sink("file://cities.csv")
+
+@dlq("file://bad.jsonl")
+`
+
+// stored is what `ps -o json` says of a run's blobs.
+type stored struct {
+	Inputs  []struct{ Digest string }
+	Outputs []struct {
+		Block string
+		Parts []struct{ Digest string }
+	}
+}
+
+// masks plants a value, and looks for it in all that a viewer gets by command, page and REST.
+func (u *warehouseUser) masks() {
+	t := u.t
+	u.write("people.odcs.yaml", peopleContract)
+	u.write("people.csv", "id,email,city\n1,"+planted+"@example.org,Oslo\nx,"+planted+"@example.org,Bergen\n")
+	pipeline := u.write("people.dsl", peoplePipeline)
+	id, _ := u.judge(pipeline)
+	var run stored
+	if err := u.c.CLI.JSON(t.Context(), &run, "ps", id); err != nil {
+		t.Fatal(err)
+	}
+	viewer, runner := u.newReader("viewer"), u.newReader("runner")
+	for _, o := range run.Outputs {
+		personal := o.Block != "cities" && o.Block != "bad"
+		blob := "/v1/blobs/" + o.Parts[0].Digest
+		for way, get := range map[string]func(*reader) string{
+			"artifact get": func(r *reader) string { return r.fetch(id + "/" + o.Block) },
+			"the page":     func(r *reader) string { return r.get("/ui/runs/" + id + "/outputs/" + o.Block) },
+			"its download": func(r *reader) string { return r.get("/ui/runs/" + id + "/outputs/" + o.Block + "/1") },
+			"REST":         func(r *reader) string { return r.get(blob + "?accept_masked=true") },
+		} {
+			got := get(viewer)
+			if strings.Contains(got, planted) || o.Block != "bad" && !strings.Contains(got, "Oslo") || personal && !strings.Contains(got, "***") {
+				t.Errorf("%s of %s, as a viewer: %.3000q", way, o.Block, got)
+			}
+			if got := get(runner); strings.Contains(got, planted) != personal {
+				t.Errorf("%s of %s, as a runner: %.3000q", way, o.Block, got)
+			}
+		}
+		if got := viewer.get(blob + "?run=" + id); strings.HasPrefix(got, "403") != personal {
+			t.Errorf("the stored bytes of %s, as a viewer: %q", o.Block, got)
+		}
+	}
+	input := "/v1/blobs/" + run.Inputs[0].Digest + "?accept_masked=true"
+	if got := viewer.get(input); !strings.HasPrefix(got, "403") || !strings.Contains(runner.get(input), planted) {
+		t.Errorf("the input, as a viewer: %q", got)
+	}
+	if got := viewer.command("show", id+"/text"); strings.Contains(got, planted) || !strings.Contains(got, "personal data is masked: email, contact") {
+		t.Errorf("show, as a viewer: %s", got)
+	}
+	if got := viewer.command("ps", id, "-o", "json") + viewer.command("logs", id) + viewer.command("lineage", id, "-o", "json"); strings.Contains(got, planted) {
+		t.Errorf("the run, as a viewer: %s", got)
+	}
+
+	u.Type("herd", "mask", "sales", "on")
+	u.Type("herd", "put", "sales") // a new quota leaves the masks on
+	id, _ = u.judge(pipeline)
+	if got := u.Type("artifact", "get", id+"/text"); got != "id,email,city,contact\n1,***,Oslo,***\n" {
+		t.Errorf("a sink of a herd that masks wrote %q", got)
+	}
+	u.write("people.odcs.yaml", strings.Replace(peopleContract, "integer,", "integer, tags: [pii],", 1))
+	if _, err := u.c.CLI.Run(t.Context(), "run", pipeline, "--herd", "sales"); err == nil || !strings.Contains(err.Error(), `the pii column "id" cannot be masked`) {
+		t.Errorf("a column that cannot be masked: %v", err)
+	}
+	u.Type("herd", "mask", "sales", "off")
+}
+
+// reader is the holder of an API key, with a command line and a browser.
+type reader struct {
+	u       *warehouseUser
+	cli     operator.CLI
+	key     string
+	browser *http.Client
+	address string
+}
+
+func (u *warehouseUser) newReader(role string) *reader {
+	t := u.t
+	r := &reader{u: u, cli: *u.c.CLI, address: "https://" + net.JoinHostPort(u.c.Nodes[0].Address.String(), "7460")}
+	r.key = regexp.MustCompile(`rk_\S+`).FindString(u.Type("apikey", "create", "--herd", "sales", "--role", role))
+	r.cli.Env = append([]string{"RUNINK_API_KEY=" + r.key}, r.cli.Env...)
+	roots, err := filepath.Glob(filepath.Join(filepath.Dir(r.cli.Config), "*", "root.crt"))
+	if err != nil || len(roots) != 1 {
+		t.Fatalf("the cluster's root is in %q: %v", roots, err)
+	}
+	root, err := os.ReadFile(roots[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	trusted := x509.NewCertPool()
+	trusted.AppendCertsFromPEM(root)
+	jar, err := cookiejar.New(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.browser = &http.Client{Jar: jar, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: trusted, ServerName: u.c.Nodes[0].Name}}}
+	t.Cleanup(r.browser.CloseIdleConnections)
+	if got := r.read(r.browser.PostForm(r.address+"/ui/login", url.Values{"key": {r.key}})); !strings.HasPrefix(got, "200") {
+		t.Fatalf("login: %s", got)
+	}
+	return r
+}
+
+// get returns the status and the body of an answer.
+func (r *reader) get(path string) string {
+	req, err := http.NewRequestWithContext(r.u.t.Context(), http.MethodGet, r.address+path, nil)
+	if err != nil {
+		r.u.t.Fatal(err)
+	}
+	if strings.HasPrefix(path, "/v1/") {
+		req.Header.Set("Authorization", "Bearer "+r.key)
+	}
+	return r.read(r.browser.Do(req))
+}
+
+func (r *reader) read(answer *http.Response, err error) string {
+	if err != nil {
+		r.u.t.Fatal(err)
+	}
+	defer answer.Body.Close()
+	body, err := io.ReadAll(answer.Body)
+	if err != nil {
+		r.u.t.Fatal(err)
+	}
+	return fmt.Sprint(answer.StatusCode, " ", string(body))
+}
+
+// command returns all that a command prints.
+func (r *reader) command(args ...string) string {
+	out, err := r.cli.Cmd(r.u.t.Context(), args...).CombinedOutput()
+	if err != nil {
+		r.u.t.Errorf("runink %s: %v\n%s", strings.Join(args, " "), err, out)
+	}
+	return string(out)
+}
+
+// fetch returns the names and bytes of the files of an output.
+func (r *reader) fetch(output string) string {
+	dir := r.u.t.TempDir()
+	r.command("artifact", "get", output, "-o", filepath.Join(dir, "out"))
+	var all bytes.Buffer
+	err := filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		content, err := os.ReadFile(path)
+		all.WriteString(path + "\n" + string(content))
+		return err
+	})
+	if err != nil {
+		r.u.t.Fatal(err)
+	}
+	return all.String()
+}
