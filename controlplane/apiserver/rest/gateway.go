@@ -133,6 +133,10 @@ func announce(ctx context.Context, w http.ResponseWriter, m proto.Message) error
 	if !ok || x == nil || x.began || x.form != natural && x.form != plain {
 		return nil
 	}
+	if columns := b.GetMaskedColumns(); len(columns) > 0 { // the length of a copy is not known beforehand
+		w.Header().Set("Runink-Masked-Columns", strconv.Itoa(len(columns)))
+		return nil
+	}
 	var offset int64
 	if s := x.r.URL.Query().Get("offset"); s != "" {
 		n, err := strconv.ParseInt(s, 10, 64)
