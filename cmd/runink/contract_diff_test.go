@@ -31,7 +31,7 @@ func TestContractDiffOfFiles(t *testing.T) {
 		{"old.yaml", "old.go", "same\n", exitOK},
 		{"old.go#Order", "new.go", "column id changes its type from int64 to string", exitFailed},
 		{"old.yaml", "broken.yaml", "broken.yaml", exitUsage},
-		{"old.yaml", "old.yaml#refunds", "name one behind #: orders", exitNotFound},
+		{"old.yaml", "old.yaml#refunds", `no schema "refunds"`, exitNotFound},
 		{"old.yaml", "orders.csv", "is not a FILE.yaml", exitUsage},
 	} {
 		out, stderr, status := runink(t, "", "contract", "diff", filepath.Join(dir, x.old), filepath.Join(dir, x.new))

@@ -46,7 +46,7 @@ func TestCatalogAsItsUsersSeeIt(t *testing.T) {
 	}
 	shows := func(want string, args ...string) {
 		t.Helper()
-		cmd := d.cli().Command(d.ctx, args...)
+		cmd := d.cli().Cmd(d.ctx, args...)
 		out, err := cmd.CombinedOutput()
 		if text := strings.Join(strings.Fields(string(out)), " ") + " " + cmd.ProcessState.String(); !regexp.MustCompile(want).MatchString(text) {
 			t.Errorf("runink %s: %v\n%s\nwant %s", strings.Join(args, " "), err, out, want)
@@ -82,7 +82,7 @@ func TestCatalogAsItsUsersSeeIt(t *testing.T) {
 		"run": {"runId": "r"}, "job": {"namespace": "spark", "name": "revenue"}, "inputs": [{"namespace": "file", "name": "out/orders.csv"}],
 		"outputs": [{"namespace": "s3://lake", "name": "revenue"}]}`))
 	shows(`dev/s3://lake/revenue .*spark/revenue \(job, succeeded\).*out/orders.csv .*raw.csv`, "lineage", "--up", "dev/s3://lake/revenue")
-	d.typed("annotations", "add", "--herd", "dev", "--dataset", "file://out/orders.csv", "--record", "id=1", "--type", "topic", "--value", markup, "--model", "local:small", "--confidence", "0.75")
+	d.typed("annotations", "add", markup, "--herd", "dev", "--dataset", "file://out/orders.csv", "--record", "id=1", "--type", "topic", "--model", "local:small", "--confidence", "0.75")
 
 	page := "https://" + d.address() + "/ui/"
 	b := servers.Browse(t, d.ctx)
