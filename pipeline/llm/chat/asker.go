@@ -96,10 +96,11 @@ func (a *asker) send(ctx context.Context, messages []message, pause time.Duratio
 	if err != nil {
 		return nil, err
 	}
-	p, err := a.limiter.acquire(ctx, req.most.Input/4+req.most.Output) // as OpenAI estimates it for its limits
+	p, err := a.limiter.acquire(ctx, int64(len(req.body)/4+a.client.task.MaxTokens)) // as OpenAI estimates it for its limits
 	if err != nil {
 		return nil, err
 	}
+	req.most = a.client.bound(req)
 	reserved := a.budget.of(req.most, a.price)
 	if err := a.budget.reserve(ctx, reserved); err != nil {
 		a.limiter.release(p, unknown, nil, 0)

@@ -64,6 +64,14 @@ func TestRequestsOfUnknownCostCountInFull(t *testing.T) {
 	}
 }
 
+func TestBudgetLearnsOfAProviderThatCountsMore(t *testing.T) {
+	inWorld(t, raw(`{"choices":[{"message":{"content":"{\"topic\":\"login\"}"}}],"usage":{"prompt_tokens":3000,"completion_tokens":3}}`), func(t *testing.T, w *world) {
+		w.task.Budget = "50000 tokens"
+		_, _, err := w.run(tickets(100))
+		wantError(t, err, errs.Exhausted, "the next request could cost 33")
+	})
+}
+
 func TestMoneyNeedsAPrice(t *testing.T) {
 	for _, prices := range []string{"", "small=1/1 EUR"} {
 		inWorld(t, billing, func(t *testing.T, w *world) {

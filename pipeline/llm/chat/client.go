@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"math"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -33,6 +34,7 @@ type client struct {
 	job          bool
 
 	mu      sync.Mutex
+	perByte float64        // the most input tokens that the provider has counted for a byte, and at least 1
 	options map[string]any // the request without its messages; replaced, never changed
 }
 
@@ -49,7 +51,7 @@ type usage struct {
 type request struct {
 	body    []byte
 	options map[string]any
-	most    usage
+	most    usage // what was reserved for it
 }
 
 // response is what is known of a request, also of one that failed.
@@ -69,10 +71,11 @@ func newClient(p *llmhost.Provider, key string, t *llm.Task, setup llm.Setup) (*
 	}
 	c := &client{
 		task: t, name: t.Provider + ":" + t.Model, url: strings.TrimSuffix(p.URL, "/") + "/chat/completions", key: key,
-		instructions: t.Instructions(), job: scheme == llmhost.JobScheme,
+		instructions: t.Instructions(), perByte: 1, job: scheme == llmhost.JobScheme,
 		timeout: cmp.Or(p.Timeout, clock(max(setup.TimeScale, 1)).of(llmhost.DefaultTimeout)),
 		options: map[string]any{
 			"model": t.Model, "max_tokens": t.MaxTokens, "temperature": 0, "logprobs": true,
+			"top_logprobs": 1, // llama.cpp sends 20 without this, and no probabilities with 0
 			"response_format": map[string]any{
 				"type": "json_schema", "json_schema": map[string]any{"name": "answer", "strict": true, "schema": llm.Schema(t.Output)},
 			},
@@ -111,7 +114,7 @@ func newClient(p *llmhost.Provider, key string, t *llm.Task, setup llm.Setup) (*
 	return c, nil
 }
 
-// request encodes a conversation. No tokenizer makes more tokens of a text than it has bytes, which bounds the input.
+// request encodes a conversation.
 func (c *client) request(messages []message) (*request, error) {
 	c.mu.Lock()
 	options := c.options
@@ -119,7 +122,23 @@ func (c *client) request(messages []message) (*request, error) {
 	all := maps.Clone(options)
 	all["messages"] = messages
 	body, err := json.Marshal(all)
-	return &request{body, options, usage{int64(len(body)) + templateTokens, int64(c.task.MaxTokens)}}, errs.Wrap("encode request", err)
+	return &request{body: body, options: options}, errs.Wrap("encode request", err)
+}
+
+// bound returns the most tokens that a request can take. A token has at least one byte.
+func (c *client) bound(r *request) usage {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return usage{int64(math.Ceil(float64(len(r.body))*c.perByte)) + templateTokens, int64(c.task.MaxTokens)}
+}
+
+// learn raises later reservations if a provider has counted more than one, as a gateway does that adds a prompt of its own.
+func (c *client) learn(r *request, counted usage) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if counted.Input > r.most.Input {
+		c.perByte = max(c.perByte, float64(counted.Input)/float64(len(r.body)))
+	}
 }
 
 // do sends a request.
@@ -152,6 +171,7 @@ func (c *client) do(ctx context.Context, r *request) (res response, err error) {
 		if done, err = c.read(resp); err == nil {
 			res.reply, res.usage = done.reply(c.task.Label), done.usageOr(r.most)
 			res.reply.Usage = res.usage
+			c.learn(r, res.usage)
 			return res, nil
 		}
 	}

@@ -119,7 +119,7 @@ var unsupported = regexp.MustCompile(`(?i)unsupported|not support|unknown|unreco
 // adapt takes an option that the provider does not know out of later requests, and reports whether it found one. The
 // limit on an answer's length is renamed and never dropped, because the budget depends on it.
 func (c *client) adapt(sent map[string]any, said string) bool {
-	for _, name := range []string{"max_tokens", "temperature", "logprobs", "stream_options", "response_format"} {
+	for _, name := range []string{"max_tokens", "temperature", "top_logprobs", "logprobs", "stream_options", "response_format"} {
 		if sent[name] == nil || !strings.Contains(said, name) || !unsupported.MatchString(said) {
 			continue
 		}
@@ -127,8 +127,11 @@ func (c *client) adapt(sent map[string]any, said string) bool {
 		defer c.mu.Unlock()
 		c.options = maps.Clone(c.options)
 		delete(c.options, name)
-		if name == "max_tokens" {
+		switch name {
+		case "max_tokens":
 			c.options["max_completion_tokens"] = c.task.MaxTokens
+		case "logprobs":
+			delete(c.options, "top_logprobs")
 		}
 		return true
 	}

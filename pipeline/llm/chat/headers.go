@@ -8,10 +8,10 @@ import (
 
 // allowance follows one of a provider's limits, of requests or of tokens, by OpenAI's headers x-ratelimit-*.
 type allowance struct {
-	sent  int64 // in all
-	upTo  int64 // how far sent may go before until
-	until time.Time
-	size  int64 // of the whole limit; 0: unknown
+	sent, ended int64 // in all
+	upTo        int64 // how far sent may go before until
+	until       time.Time
+	size        int64 // of the whole limit; 0: unknown
 }
 
 // wait returns how long a request that counts n has to wait.
@@ -25,9 +25,18 @@ func (a *allowance) wait(n int64) time.Duration {
 // fits reports whether the whole limit has room for requests under way that count n together.
 func (a *allowance) fits(n int64) bool { return a.size <= 0 || n <= a.size }
 
-// read takes the headers of a request that had brought the total to sent. Responses overtake each other, so within one
-// period the lowest figure holds.
-func (a *allowance) read(h http.Header, kind string, sent int64) {
+// part is what one request counts, and what had ended when it was sent.
+type part struct{ own, ended int64 }
+
+func (a *allowance) take(n int64) part {
+	a.sent += n
+	return part{n, a.ended}
+}
+
+// read takes the headers of a response. Requests overtake each other, so the provider's figure is sure to include only
+// this one and those that had ended before it.
+func (a *allowance) read(h http.Header, kind string, p part) {
+	a.ended += p.own
 	if size, err := strconv.ParseInt(h.Get("X-Ratelimit-Limit-"+kind), 10, 64); err == nil {
 		a.size = size
 	}
@@ -36,10 +45,7 @@ func (a *allowance) read(h http.Header, kind string, sent int64) {
 	if err != nil || reset == 0 {
 		return
 	}
-	if upTo := sent + int64(left); upTo < a.upTo || time.Now().After(a.until) {
-		a.upTo = upTo
-	}
-	a.until = time.Now().Add(min(reset, patience))
+	a.upTo, a.until = p.ended+p.own+int64(left), time.Now().Add(min(reset, patience))
 }
 
 // retryAfter returns the pause that a response asks for, or 0.

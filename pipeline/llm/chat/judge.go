@@ -77,36 +77,45 @@ type token struct {
 	Logprob *float64 `json:"logprob"`
 }
 
+func (t token) spelling() string {
+	if len(t.Bytes) > 0 {
+		return string(t.Bytes)
+	}
+	return t.Text
+}
+
 // probability multiplies the probabilities of the tokens that spell a field's value. It returns nil unless the tokens
-// spell exactly the text up to the end of that value.
+// spell the answer. They may spell more: llama.cpp takes fences and reasoning out of the text, and not out of the tokens.
 func probability(text string, tokens []token, field string) *float64 {
-	from, to, ok := valueSpan(text, field)
-	if !ok {
+	var spelled strings.Builder
+	for _, t := range tokens {
+		spelled.WriteString(t.spelling())
+	}
+	object := unfenced(text)
+	start := strings.LastIndex(spelled.String(), object)
+	from, to, ok := valueSpan(object, field)
+	if !ok || start < 0 {
 		return nil
 	}
-	at, sum := 0, 0.0
+	at, sum := -start, 0.0
 	for _, t := range tokens {
-		piece := t.Text
-		if len(t.Bytes) > 0 {
-			piece = string(t.Bytes)
+		if at >= to {
+			break
 		}
-		if !strings.HasPrefix(text[at:], piece) || t.Logprob == nil {
+		if at += len(t.spelling()); at <= from {
+			continue
+		}
+		if t.Logprob == nil {
 			return nil
 		}
-		if at += len(piece); at > from {
-			sum += *t.Logprob
-		}
-		if at >= to {
-			return new(math.Exp(min(sum, 0)))
-		}
+		sum += *t.Logprob
 	}
-	return nil
+	return new(math.Exp(min(sum, 0)))
 }
 
 // valueSpan returns the offsets of a field's value in the text of an object. The opening quote of a string is left out.
 // The closing one is not, because it tells "bill" from "billing".
-func valueSpan(text, field string) (from, to int, ok bool) {
-	object := unfenced(text)
+func valueSpan(object, field string) (from, to int, ok bool) {
 	d := json.NewDecoder(strings.NewReader(object))
 	if open, err := d.Token(); err != nil || open != json.Delim('{') {
 		return 0, 0, false
@@ -118,7 +127,7 @@ func valueSpan(text, field string) (from, to int, ok bool) {
 			return 0, 0, false
 		}
 		if name == field { // the last one counts, as it does for a decoder
-			to = strings.Index(text, object) + int(d.InputOffset())
+			to = int(d.InputOffset())
 			from, ok = to-len(strings.TrimPrefix(string(value), `"`)), true
 		}
 	}

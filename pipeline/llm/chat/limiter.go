@@ -38,8 +38,8 @@ type limiter struct {
 	requests, tokens allowance
 }
 
-// permit is how many requests and tokens had been sent when a request was, including itself.
-type permit struct{ requests, tokens int64 }
+// permit is a request's part of the two allowances.
+type permit struct{ requests, tokens part }
 
 func newLimiter() *limiter {
 	return &limiter{turn: make(chan struct{}, 1), changed: make(chan struct{}, 1), limit: firstRequests, raise: firstRequests, rounds: 1}
@@ -80,9 +80,7 @@ func (l *limiter) try(tokens int64) (p permit, wait time.Duration) {
 		return p, wait
 	}
 	l.flying++
-	l.requests.sent++
-	l.tokens.sent += tokens
-	return permit{l.requests.sent, l.tokens.sent}, 0
+	return permit{l.requests.take(1), l.tokens.take(tokens)}, 0
 }
 
 // verdict is what the end of a request says about the provider's capacity.

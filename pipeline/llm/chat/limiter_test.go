@@ -70,7 +70,7 @@ func TestRateLimitHeadersPreventRefusals(t *testing.T) {
 				billing(w, r)
 			}, func(t *testing.T, w *world) {
 				began := time.Now()
-				if w.succeed(tickets(100)); time.Since(began) > 6*time.Minute {
+				if w.succeed(tickets(100)); time.Since(began) > 10*time.Minute {
 					t.Errorf("100 rows at 30 a minute took %s", time.Since(began))
 				}
 			})

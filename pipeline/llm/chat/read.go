@@ -16,7 +16,7 @@ import (
 // probability with it, and in a stream a chunk of its own.
 const (
 	textPerToken = 32
-	wirePerToken = 1 << 10
+	wirePerToken = 2 << 10
 	wireSlack    = 64 << 10
 	// maxText leaves room in a cache entry for JSON's escapes.
 	maxText = llmhost.MaxValue / 8

@@ -54,12 +54,23 @@ func TestConfidence(t *testing.T) {
 	}
 }
 
+func TestTokensMaySpellMoreThanTheAnswer(t *testing.T) {
+	const answer = `{"topic":"bug"}`
+	tokens := []token{{Text: "<think>" + answer + "?</think>```json {", Logprob: new(-9.0)}, {Text: `"topic":"`, Logprob: new(-9.0)}, {Bytes: []byte(`bug"}`), Logprob: new(-1.0)}, {Text: "```"}}
+	if p := probability(answer, tokens, "topic"); p == nil || *p != math.Exp(-1) {
+		t.Errorf("the probability is %v", p)
+	}
+	if p := probability(`{"topic":"login"}`, tokens, "topic"); p != nil {
+		t.Errorf("the tokens of another answer give %v", *p)
+	}
+}
+
 func FuzzProbability(f *testing.F) {
 	f.Add(`{"topic": "login"}`, `{"topic": "`, `login"}`)
 	f.Add("```json\n{\"topic\":1}```", "other", "text")
 	f.Fuzz(func(t *testing.T, text, a, b string) {
 		p := probability(text, []token{{Text: a, Logprob: new(-0.5)}, {Text: b, Logprob: new(-0.1)}}, "topic")
-		if p != nil && (*p <= 0 || *p > 1 || !strings.HasPrefix(text, a)) {
+		if p != nil && (*p <= 0 || *p > 1 || !strings.Contains(a+b, unfenced(text))) {
 			t.Errorf("the probability is %v", *p)
 		}
 	})
