@@ -16,10 +16,6 @@ import (
 	"github.com/runink/runink/internal/seal"
 )
 
-// maxRejectedLine bounds a line of a dead-letter file, in bytes: a record of the largest size
-// that the engine reads, quoted, sealed and in base64.
-const maxRejectedLine = 192 << 20
-
 // rejectedChunk is how much is sent at once, in bytes.
 const rejectedChunk = 256 << 10
 
@@ -98,8 +94,8 @@ func unsealLines(r io.Reader, o *seal.RowOpener, send func([]byte) error) error 
 	}
 	for {
 		piece, err := in.ReadSlice('\n')
-		if line = append(line, piece...); len(line) > maxRejectedLine {
-			return errs.E(errs.Corrupt, "read dead-letter file", "a line of more than %d bytes", maxRejectedLine)
+		if line = append(line, piece...); len(line) > deadletter.MaxLine {
+			return errs.E(errs.Corrupt, "read dead-letter file", "a line of more than %d bytes", deadletter.MaxLine)
 		}
 		if errors.Is(err, bufio.ErrBufferFull) {
 			continue

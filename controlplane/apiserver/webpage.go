@@ -3,6 +3,7 @@ package apiserver
 import (
 	"context"
 	"net/http"
+	"os"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
@@ -31,8 +32,13 @@ func (s *server) webPage(ctx context.Context, memory memoryListener) http.Handle
 // firstRows returns what reads binary outputs for the page, with one process at a time.
 func (s *server) firstRows() func(context.Context, string, firstrows.Request) (firstrows.Table, error) {
 	turn := make(chan struct{}, 1)
-	return func(ctx context.Context, digest string, req firstrows.Request) (firstrows.Table, error) {
-		f, _, err := s.host.Blobs.OpenAt(ctx, digest, 0, false)
+	return func(ctx context.Context, digest string, req firstrows.Request) (_ firstrows.Table, err error) {
+		var f *os.File
+		if req.Content != nil {
+			f, err = firstrows.InMemory(req.Content)
+		} else {
+			f, _, err = s.host.Blobs.OpenAt(ctx, digest, 0, false)
+		}
 		if err != nil {
 			return firstrows.Table{}, err
 		}

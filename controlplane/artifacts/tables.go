@@ -109,3 +109,10 @@ func Referred(r Reader, digest, run string) bool {
 	_, ok := r.Get(refPrefix + digest + "/" + run)
 	return ok
 }
+
+// Drop collects a blob without the grace period if nothing refers to it, so that nobody can ask for it by its digest.
+func Drop(tx *barn.Tx, digest string) {
+	if !referred(tx, digest) {
+		tx.Delete(blobPrefix + digest)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"github.com/runink/runink/controlplane/services/accounts"
 	"github.com/runink/runink/controlplane/services/annotations"
 	"github.com/runink/runink/controlplane/services/catalog"
+	"github.com/runink/runink/controlplane/services/forgetting"
 	"github.com/runink/runink/controlplane/services/gauges"
 	"github.com/runink/runink/controlplane/services/jobs"
 	"github.com/runink/runink/controlplane/services/llm"
@@ -23,6 +24,7 @@ func All() []service.Definition {
 		accounts.Service(),
 		annotations.Service(),
 		catalog.Service(),
+		forgetting.Service(),
 		gauges.Service(),
 		jobs.Service(),
 		jobs.StepService(),

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -47,7 +48,7 @@ type Annotation struct {
 	Ref    Ref       `json:"annotated_data_ref"`
 	// Step is the block of the pipeline that made the annotation.
 	Step string `json:"step,omitempty"`
-	// Subjects are pii.Subject of the record's key and pii columns. Forgetting a subject deletes the annotations that
+	// Subjects are pii.Subject of the record's pii columns. Forgetting a subject deletes the annotations that
 	// list it.
 	Subjects []string `json:"subjects,omitempty"`
 }
@@ -99,4 +100,22 @@ func (r Ref) check() error {
 		return fmt.Errorf("annotated_data_ref of a %s has %s", r.Kind, needs)
 	}
 	return nil
+}
+
+var (
+	escapeKey   = strings.NewReplacer("%", "%25", ",", "%2C")
+	unescapeKey = strings.NewReplacer("%25", "%", "%2C", ",")
+)
+
+// KeyPart returns a column and its value as they stand between the commas of Ref.Record.
+func KeyPart(column, value string) string { return column + "=" + escapeKey.Replace(value) }
+
+// KeyValues returns the values in Ref.Record.
+func (r Ref) KeyValues() (values []string) {
+	for part := range strings.SplitSeq(r.Record, ",") {
+		if _, value, _ := strings.Cut(part, "="); value != "" {
+			values = append(values, unescapeKey.Replace(value))
+		}
+	}
+	return values
 }

@@ -16,6 +16,9 @@ import (
 	"github.com/runink/runink/internal/seal"
 )
 
+// MaxLine bounds a line, in bytes: a record of the largest size that the engine reads, quoted, sealed and in base64.
+const MaxLine = 192 << 20
+
 // Row is one rejected row.
 type Row struct {
 	Kind     string

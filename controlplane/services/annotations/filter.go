@@ -15,7 +15,7 @@ type filter struct {
 	herds []string // "" among them stands for every herd
 	after rowID
 	terms
-	subject string
+	subject *Subject
 }
 
 // terms are the parts of a filter that a caller gives.
@@ -72,7 +72,7 @@ func (f *filter) takes(r *row) bool {
 		!r.Time.Before(f.since) && (f.until.IsZero() || r.Time.Before(f.until)) &&
 		(f.least == nil || r.Confidence != nil && *r.Confidence >= *f.least) &&
 		(f.below == nil || r.Confidence != nil && *r.Confidence < *f.below) &&
-		(f.subject == "" || slices.Contains(r.Subjects, f.subject))
+		(f.subject == nil || f.subject.In(&r.Annotation))
 }
 
 // summary says what a batch may hold, so that most queries need not read it.

@@ -109,7 +109,9 @@ func (q *statement) where(f *filter) (onBatch, onRow string) {
 		add(&a, c[1] != "", "a."+c[0]+" = ?", c[1])
 	}
 	add(&a, f.ref.Record != "", "hashtext(a.record) = hashtext(?) AND a.record = ?", f.ref.Record)
-	add(&a, f.subject != "", "? = ANY(a.subjects)", f.subject)
+	if f.subject != nil {
+		a = append(a, "(a.subjects && "+q.arg(f.subject.Names)+" OR string_to_array(a.record, ',') && "+q.arg(f.subject.Keys)+")")
+	}
 	add(&b, !f.since.IsZero(), "b.last >= ?", f.since)
 	add(&a, !f.since.IsZero(), `a."timestamp" >= ?`, f.since)
 	add(&b, !f.until.IsZero(), "b.first < ?", f.until)

@@ -107,9 +107,10 @@ func fromAPI(given *v1.Annotation, run string, now time.Time) (*annotation.Annot
 	if a.Ref.Kind == annotation.OnRun && run == "" {
 		return nil, errors.New("an annotation of a run needs the request's field run")
 	}
-	for part := range strings.SplitSeq(a.Ref.Record, ",") {
-		if _, value, ok := strings.Cut(part, "="); ok && value != "" {
-			a.Subjects = append(a.Subjects, pii.Subject(strings.NewReplacer("%2C", ",", "%25", "%").Replace(value)))
+	// No contract says which of the key's columns are personal. A number is left out, because many datasets count from 1.
+	for _, value := range a.Ref.KeyValues() {
+		if strings.Trim(value, "0123456789") != "" {
+			a.Subjects = append(a.Subjects, pii.Subject(value))
 		}
 	}
 	return a, a.Check()

@@ -211,10 +211,3 @@ func (s *server) remove(ctx context.Context, f *filter) (int64, error) {
 	more, err := db.remove(ctx, f)
 	return n + more, err
 }
-
-// Forget deletes the annotations of a herd that list a subject, and returns their number. It runs on the leader.
-func Forget(ctx context.Context, h *service.Host, herd, subject string) (int64, error) {
-	s := newServer(h, nil)
-	defer s.disconnect()
-	return s.remove(ctx, &filter{herds: []string{herd}, subject: subject})
-}

@@ -150,6 +150,7 @@ func replace(tx *barn.Tx, _ barn.Meta, c change) (bool, error) {
 	if b == nil {
 		return false, err
 	}
+	artifacts.Drop(tx, b.Digest)
 	if b.Digest, b.Rows = c.Digest, c.Rows; c.Rows > 0 {
 		artifacts.Ref(tx, b.Digest, b.owner())
 		err = requireBlob(tx, b.Digest)

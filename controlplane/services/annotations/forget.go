@@ -1,0 +1,43 @@
+package annotations
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/annotation"
+)
+
+// Subject selects the annotations about somebody.
+type Subject struct {
+	Names []string // values of pii.Subject
+	Keys  []string // values of annotation.KeyPart
+}
+
+// In reports whether an annotation is about the subject.
+func (s *Subject) In(a *annotation.Annotation) bool {
+	return slices.ContainsFunc(a.Subjects, func(name string) bool { return slices.Contains(s.Names, name) }) ||
+		slices.ContainsFunc(s.Keys, func(key string) bool { return strings.Contains(","+a.Ref.Record+",", ","+key+",") })
+}
+
+// Forget deletes a herd's annotations about a subject, or only counts them, and returns their number. It runs on the leader.
+func Forget(ctx context.Context, h *service.Host, herd string, subject *Subject, onlyCount bool) (n int64, err error) {
+	s, f := newServer(h, nil), &filter{herds: []string{herd}, subject: subject}
+	defer s.disconnect()
+	if !onlyCount {
+		return s.remove(ctx, f)
+	}
+	v, err := h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return 0, err
+	}
+	stores, err := s.stores(v)
+	for _, in := range stores {
+		if err == nil {
+			err = in.each(ctx, f, 1<<30, func(*row) bool { n++; return true })
+		}
+	}
+	return n, err
+}

@@ -1,0 +1,2 @@
+ForgettingService/Forget: [admin, operator]
+ForgettingService/List: [admin, operator]
