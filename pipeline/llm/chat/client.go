@@ -88,7 +88,8 @@ func newClient(p *llmhost.Provider, key string, t *llm.Task, setup llm.Setup) (*
 	if p.Stream {
 		c.options["stream"], c.options["stream_options"] = true, map[string]any{"include_usage": true}
 	}
-	transport := &http.Transport{MaxIdleConnsPerHost: maxRequests, IdleConnTimeout: time.Minute, ForceAttemptHTTP2: true}
+	// Without a limit, slow handshakes make the transport open more connections than a node allows a slice.
+	transport := &http.Transport{MaxConnsPerHost: maxRequests, MaxIdleConnsPerHost: maxRequests, IdleConnTimeout: time.Minute, ForceAttemptHTTP2: true}
 	switch {
 	case setup.Dial != nil:
 		transport.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {

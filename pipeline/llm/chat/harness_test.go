@@ -10,8 +10,10 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/llm"
@@ -27,8 +29,10 @@ type world struct {
 	env  map[string]string
 	task llm.Task
 
-	conns  chan net.Conn
-	closed chan struct{}
+	conns    chan net.Conn
+	closed   chan struct{}
+	dials    atomic.Int64
+	slowDial time.Duration // of all connections but the first few
 
 	mu       sync.Mutex
 	requests []*llmtest.Request
@@ -93,6 +97,9 @@ func (w *world) Close() error   { close(w.closed); return nil }
 func (w *world) Addr() net.Addr { return &net.TCPAddr{} }
 
 func (w *world) dial(context.Context, string, string) (net.Conn, error) {
+	if w.dials.Add(1) > firstRequests {
+		time.Sleep(w.slowDial)
+	}
 	client, server := net.Pipe()
 	select {
 	case w.conns <- server:
@@ -122,7 +129,8 @@ func (w *world) runIn(s *session, rows []llm.Row) (_ []llm.Result, _ llm.Usage, 
 		return nil, llm.Usage{}, err
 	}
 	if a := st.(*step).asker; a != nil {
-		a.client.http.Transport = &http.Transport{DialContext: w.dial, MaxIdleConnsPerHost: maxRequests}
+		transport := a.client.http.Transport.(*http.Transport)
+		transport.DialContext, transport.Proxy = w.dial, nil
 	}
 	results, err := st.Ask(w.t.Context(), rows)
 	return results, st.Usage(), err

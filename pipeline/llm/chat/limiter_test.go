@@ -45,6 +45,16 @@ func TestSlotsAreKeptBusy(t *testing.T) {
 	}
 }
 
+func TestSlowHandshakesOpenNoMoreConnections(t *testing.T) {
+	inWorld(t, charging(new(atomic.Int64)), func(t *testing.T, w *world) {
+		w.env[CacheVariable], w.slowDial = "off", 100*time.Second
+		if w.succeed(tickets(400)); w.dials.Load() > maxRequests {
+			t.Errorf("%d connections were opened", w.dials.Load())
+		}
+		time.Sleep(w.slowDial)
+	})
+}
+
 func TestRateLimitHeadersPreventRefusals(t *testing.T) {
 	for _, kind := range []string{"Requests", "Tokens"} {
 		t.Run(kind, func(t *testing.T) {

@@ -1,0 +1,303 @@
+//go:build cluster
+
+package processes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/pipeline/llm/llmtest"
+	"github.com/runink/runink/tools/netcluster"
+)
+
+const (
+	topicsPipeline = `@herd("lab")
+Feature: Topics
+
+  @param("budget", type=string, default="1 USD")
+  Scenario: Topics
+
+    @source("file://tickets.jsonl", name="tickets") @affinity(label="pool=batch")
+
+    @llm("local:small", prompt="prompt.md", input=[body], output="topic.odcs.yaml", key=[id], budget="${budget}", name="topics")
+    @secret("llm/key", as="auth") @affinity(label="pool=batch")
+
+    @sink("file://labelled.jsonl")
+
+    @dlq("file://rejected.jsonl")
+`
+	topicContract = `{apiVersion: v3.1.0, kind: DataContract, id: topic, version: 1.0.0, status: active,
+  schema: [{name: topic, properties: [{name: topic, logicalType: string, required: true}]}]}`
+	providerKey = "sk-of-the-test-4711"
+)
+
+// provider answers as many requests as it has credit for. Others wait until their caller is gone.
+type provider struct {
+	mu     sync.Mutex
+	credit int
+	paid   []string // the bodies that were answered
+	tokens int
+}
+
+func (p *provider) serve(w http.ResponseWriter, r *llmtest.Request) {
+	if r.HTTP.Header.Get("Authorization") != "Bearer "+providerKey {
+		llmtest.Refuse(w, http.StatusUnauthorized, "wrong key: "+r.HTTP.Header.Get("Authorization"))
+		return
+	}
+	p.mu.Lock()
+	answers := p.credit > 0
+	if answers {
+		p.credit, p.paid, p.tokens = p.credit-1, append(p.paid, r.Field("body")), p.tokens+r.InputTokens()+3
+	}
+	p.mu.Unlock()
+	if !answers {
+		<-r.HTTP.Context().Done()
+		return
+	}
+	r.Answer(w, llmtest.Label("topic", "about "+r.Field("body"), 0.75)...)
+}
+
+// give sets the credit, and returns what was paid for since the last call.
+func (p *provider) give(credit int) (bodies []string, tokens int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	bodies, tokens = p.paid, p.tokens
+	p.credit, p.paid, p.tokens = credit, nil, 0
+	return bodies, tokens
+}
+
+func (p *provider) spent() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.credit == 0
+}
+
+type topicsSite struct {
+	*jobSite
+	ctx      context.Context
+	pipeline string
+	provider *provider
+}
+
+func TestLanguageModels(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancel()
+	s := &topicsSite{jobSite: newJobSite(ctx, t), ctx: ctx, provider: &provider{credit: 1000}}
+	s.dir = t.TempDir()
+	s.write("prompt.md", "Name the topic of {{body}}.")
+	s.write("topic.odcs.yaml", topicContract)
+	s.pipeline = s.write("topics.dsl", topicsPipeline)
+	l, err := net.Listen("tcp", netcluster.Operator+":0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server, ended := &http.Server{Handler: llmtest.Handler(s.provider.serve)}, make(chan error, 1)
+	go func() { ended <- server.Serve(l) }()
+	defer func() {
+		if err := errors.Join(server.Close(), <-ended); !errors.Is(err, http.ErrServerClosed) {
+			t.Error(err)
+		}
+	}()
+
+	s.tickets(numbered("first", 20))
+	s.Type("secret", "put", "--herd", "lab", "llm/key", "--file", s.write("key", "sk-wrong-0815"))
+	s.refused("runink llm provider put local --herd lab")
+	url := "http://" + l.Addr().String() + "/v1"
+	s.Type("llm", "provider", "put", "local", "--herd", "lab", "--url", url)
+	s.refused("has no price in USD")
+	s.Type("llm", "provider", "put", "local", "--herd", "lab", "--url", url, "--price", "small=1/2 USD")
+	if said := s.refused("does not accept the key"); strings.Contains(said, "sk-wrong") {
+		t.Errorf("the error has the key: %s", said)
+	}
+	s.Type("secret", "put", "--herd", "lab", "llm/key", "--file", s.write("key", providerKey))
+
+	s.twentyLabels()
+	s.budgetEnds()
+	s.modelAsJob()
+	s.Type("llm", "provider", "put", "local", "--herd", "lab", "--url", url, "--price", "small=1/2 USD")
+	s.nodeIsLost()
+	s.searchDisks(providerKey)
+	s.Type("llm", "provider", "delete", "local", "--herd", "lab")
+	if out := s.Type("llm", "provider", "list"); strings.Contains(out, "local") {
+		t.Errorf("the provider is still there:\n%s", out)
+	}
+}
+
+func numbered(word string, n int) (bodies []string) {
+	for i := range n {
+		bodies = append(bodies, fmt.Sprint(word, " ", i))
+	}
+	return bodies
+}
+
+func (s *topicsSite) tickets(bodies []string) {
+	var text strings.Builder
+	for i, body := range bodies {
+		fmt.Fprintf(&text, `{"id":%d,"body":%q}`+"\n", i, body)
+	}
+	s.write("tickets.jsonl", text.String())
+}
+
+func (s *topicsSite) run(args ...string) (id string, err error) {
+	file := filepath.Join(s.dir, "id")
+	out, err := s.c.CLI.Run(s.ctx, append([]string{"run", s.pipeline, "--id-file", file}, args...)...)
+	if err != nil {
+		return "", fmt.Errorf("%w\n%s", err, out)
+	}
+	text, err := os.ReadFile(file)
+	return strings.TrimSpace(string(text)), err
+}
+
+func (s *topicsSite) succeeds(args ...string) string {
+	s.t.Helper()
+	id, err := s.run(args...)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return id
+}
+
+func (s *topicsSite) refused(why string, args ...string) string {
+	s.t.Helper()
+	_, err := s.run(append(args, "--wait")...)
+	if err == nil || !strings.Contains(err.Error(), why) {
+		s.t.Fatalf("the run did not fail with %q: %v", why, err)
+	}
+	return err.Error()
+}
+
+func (s *topicsSite) paidFor(what string, want []string) {
+	s.t.Helper()
+	if got, _ := s.provider.give(1000); !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
+		s.t.Errorf("%s paid for %q, want %q", what, got, want)
+	}
+}
+
+func (s *topicsSite) twentyLabels() {
+	id := s.succeeds("--wait")
+	s.paidFor("the first run", numbered("first", 20))
+	var page struct {
+		Annotations []struct {
+			Type       string                  `json:"annotation_type"`
+			Value      string                  `json:"annotation_value"`
+			Model      string                  `json:"source_model"`
+			Confidence float64                 `json:"confidence_score"`
+			Origin     string                  `json:"confidence_origin"`
+			Prompt     string                  `json:"prompt_reference"`
+			Time       time.Time               `json:"timestamp"`
+			Ref        struct{ Record string } `json:"annotated_data_ref"`
+		}
+	}
+	if err := s.c.CLI.JSON(s.ctx, &page, "annotations", "--herd", "lab", "--run", id); err != nil || len(page.Annotations) != 20 {
+		s.t.Fatalf("the run has %d annotations: %v", len(page.Annotations), err)
+	}
+	for _, a := range page.Annotations {
+		if a.Type != "classification" || a.Model != "local:small" || a.Origin != "logprobs" || fmt.Sprintf("%.3f", a.Confidence) != "0.750" || a.Time.IsZero() ||
+			!strings.HasPrefix(a.Prompt, "sha256:") || !strings.Contains(a.Value, `"about first `+strings.TrimPrefix(a.Ref.Record, "id=")+`"`) {
+			s.t.Errorf("the annotation of %s is %+v", a.Ref.Record, a)
+		}
+	}
+	s.succeeds("--wait")
+	s.paidFor("the second run", nil)
+}
+
+func (s *topicsSite) budgetEnds() {
+	all := numbered("dear", 60)
+	s.tickets(all)
+	said := s.refused("budget of 4000 tokens has ended", "--param", "budget=4000 tokens")
+	paid, tokens := s.provider.give(1000)
+	if tokens > 4000 || len(paid) == 0 || !strings.Contains(said, fmt.Sprintf("as far as %d rows", len(paid))) {
+		s.t.Errorf("%d rows cost %d tokens, and the run says: %s", len(paid), tokens, said)
+	}
+	// The run has no output, so only the cache has these answers.
+	s.searchDisks("about " + paid[0])
+	s.succeeds("--wait")
+	s.paidFor("the run after it", slices.DeleteFunc(all, func(body string) bool { return slices.Contains(paid, body) }))
+}
+
+func (s *topicsSite) nodeIsLost() {
+	all := numbered("lost", 20)
+	s.tickets(all)
+	s.provider.give(10)
+	id := s.succeeds()
+	s.until("ten answers", func() error {
+		if !s.provider.spent() {
+			return errors.New("the provider has credit left")
+		}
+		return nil
+	})
+	paid, _ := s.provider.give(0)
+	s.tickets(paid)
+	s.until("the answers in the cache", func() error { // this budget allows no request
+		_, err := s.run("--wait", "--param", "budget=1 tokens")
+		return err
+	})
+	if err := s.host.PowerOff(); err != nil {
+		s.t.Fatal(err)
+	}
+	s.provider.give(1000)
+	if err := s.host.Boot(s.ctx); err != nil {
+		s.t.Fatal(err)
+	}
+	s.Type("watch", id)
+	if rows := strings.Count(s.Type("artifact", "get", id+"/labelled"), `"topic":"about lost`); rows != 20 {
+		s.t.Errorf("the run labelled %d rows:\n%s", rows, s.state(id))
+	}
+	s.paidFor("the second attempt", slices.DeleteFunc(all, func(body string) bool { return slices.Contains(paid, body) }))
+}
+
+func (s *topicsSite) until(what string, done func() error) {
+	s.t.Helper()
+	if err := s.c.Until(s.ctx, what, done); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// modelServer listens only when the file go is there, as a server does that loads its model first.
+const modelServer = `import http.server, json, os, time
+class Model(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    def do_POST(self):
+        body = json.loads(json.loads(self.rfile.read(int(self.headers["Content-Length"])))["messages"][1]["content"])["body"]
+        topic = "%d bytes on %s with GPU %s" % (len(body), os.environ["SLURMD_NODENAME"], os.environ.get("CUDA_VISIBLE_DEVICES"))
+        out = json.dumps({"choices": [{"message": {"content": json.dumps({"topic": topic})}, "finish_reason": "stop"}]}).encode()
+        self.send_response(200); self.send_header("Content-Length", len(out)); self.end_headers(); self.wfile.write(out)
+while not os.path.exists("go"): time.sleep(0.05)
+http.server.ThreadingHTTPServer(("127.0.0.1", 8080), Model).serve_forever()
+`
+
+func (s *topicsSite) modelAsJob() {
+	s.Type("llm", "provider", "put", "local", "--herd", "lab", "--url", "job://model:8080/v1", "--price", "small=0/0 USD")
+	s.tickets(append(numbered("job", 9), strings.Repeat("long", 50_000)))
+	s.refused("herd lab has no job named model")
+	if out, err := exec.Command("install", string(s.host.Program), s.root+"/software/bin/runink").CombinedOutput(); err != nil {
+		s.t.Fatalf("%v\n%s", err, out)
+	}
+	typed := s.shell(s.t)
+	typed("cat >model.py <<'END'\n"+modelServer+"END\nrunink run --herd lab --name model --gpus 1 -- python3 model.py 2>/dev/null", `\d+`)
+	id := s.succeeds()
+	s.until("the step waits for the server", func() error {
+		if out, err := s.c.CLI.Run(s.ctx, "logs", id); err != nil || !strings.Contains(out, "does not listen on port 8080") {
+			return fmt.Errorf("the log is %q: %w", out, err)
+		}
+		return nil
+	})
+	typed("touch go", "")
+	s.Type("watch", id)
+	out := s.Type("artifact", "get", id+"/labelled")
+	if strings.Count(out, `"topic":"5 bytes on n2 with GPU 0"`) != 9 || !strings.Contains(out, `"topic":"200000 bytes on n2`) {
+		s.t.Errorf("the job's labels are\n%.2000s", out)
+	}
+	typed("scancel -n model", "")
+}

@@ -1,0 +1,85 @@
+//go:build cluster
+
+package processes
+
+import (
+	"encoding/json"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/pipeline/llm/llmtest"
+)
+
+// The example shows what its README says, and also works with another server.
+func TestTicketsExample(t *testing.T) {
+	const example = "../../../examples/tickets"
+	program, err := Build(t.Context(), "", false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := output(t.Context(), "", "go", "run", "../../exampletickets", "-example", example, "-runink", string(program))
+	if err != nil {
+		t.Fatal(err, out)
+	}
+	for pattern, want := range map[string]int{
+		`2 examples passed`:                                 1,
+		`local:tickets +81.2% +13 +3 +0 `:                   1,
+		`model-labelled-tickets.jsonl +18 +\S+ +1\n`:        1,
+		`id=1\d\d .*classification .*local:tickets`:         20,
+		`(?m)^\{"id":1(10|18),.*"confidence":0\.[0-6]`:      2,
+		`unsure +topics +failed +83`:                        1,
+		`model-labelled-tickets.jsonl +support@example.org`: 1,
+		`└─ support/file://data/tickets.csv +20 rows`:       1,
+	} {
+		if got := len(regexp.MustCompile(pattern).FindAllString(out, -1)); got != want {
+			t.Errorf("%q matches %d times, want %d", pattern, got, want)
+		}
+	}
+	if t.Failed() {
+		t.Fatal(out)
+	}
+
+	// This model is right about a quarter of the rows, and only if the prompt explains the topics.
+	server := llmtest.Start(t, func(w http.ResponseWriter, r *llmtest.Request) {
+		if strings.Contains(string(r.Body), "@example.org") {
+			t.Errorf("the model got a mail address: %s", r.Body)
+		}
+		topic := "other"
+		if strings.Contains(r.Messages[0].Content, "refunds and prices") {
+			topic = "billing"
+		}
+		r.Answer(w, llmtest.Label("topic", topic, 0.9)...)
+	})
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(example)); err != nil {
+		t.Fatal(err)
+	}
+	typed := func(line string) []byte {
+		t.Helper()
+		cmd, said := exec.CommandContext(t.Context(), string(program), strings.Fields(line)...), &strings.Builder{}
+		cmd.Dir, cmd.Stderr = dir, said
+		url := strings.Replace(server.URL, "127.0.0.1", "localhost", 1)
+		cmd.Env = append(os.Environ(), "RUNINK_LLM_LOCAL_URL="+url, "RUNINK_LLM_CACHE="+filepath.Join(dir, "cache"))
+		out, err := cmd.Output()
+		if err != nil {
+			t.Fatalf("runink %s: %v\n%s%s", line, err, out, said)
+		}
+		return out
+	}
+	typed("run --local tickets.dsl")
+	typed("run --local tickets.dsl")
+	typed("dev --once tickets.dsl")
+	if n := len(server.Requests()); n != 40 {
+		t.Errorf("two local runs and one on a cluster sent %d requests for 20 rows", n)
+	}
+	var scores []struct{ Right, Failed int }
+	err = json.Unmarshal(typed("llm eval tickets.dsl --rows data/held-out.csv --prompt prompts/topic.md --prompt prompts/short.md -o json"), &scores)
+	if err != nil || len(scores) != 2 || scores[0].Right != 4 || scores[0].Failed != 0 || scores[1].Failed != 16 {
+		t.Errorf("the scores are %+v: %v", scores, err)
+	}
+}
