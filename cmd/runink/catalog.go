@@ -213,7 +213,7 @@ func newCatalogDeleteCmd() *cobra.Command {
 		Use: "delete HERD/URI", Short: "Remove a dataset from the catalog", Args: exactArgs(1, "one dataset, HERD/URI"),
 		Long: `Delete removes a dataset's descriptions, versions, writers and readers from the catalog. It deletes no data and
 no run. The next run that uses the dataset adds it again.`,
-		Example: "  runink catalog delete analytics/file://out/orders.csv",
+		Example: "  runink catalog delete analytics/file://out/unused.csv",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
 			_, err := v1.NewCatalogServiceClient(api).Delete(c.Context(), &v1.DeleteCatalogRequest{Name: args[0]})
 			return err

@@ -45,7 +45,7 @@ func newCatalogImportCmd() *cobra.Command {
 		Long: `Import reads the columns, descriptions, owner, tags, terms and status of a contract in the Open Data Contract
 Standard 3.1 into the catalog. It adds the dataset if that is new. A contract with several schemas needs FILE#SCHEMA.
 A file that "runink catalog export" wrote names its dataset; other files need --dataset.`,
-		Example: "  runink catalog import contracts/orders.odcs.yaml --dataset analytics/s3://lake/orders",
+		Example: "  runink catalog import orders.odcs.yaml --dataset analytics/file://out/orders.csv",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
 			d, err := readODCS(args[0])
 			if err != nil {
@@ -79,7 +79,7 @@ func newCatalogExportCmd() *cobra.Command {
 	req := &v1.GetCatalogRequest{}
 	c := &cobra.Command{
 		Use: "export HERD/URI", Short: "Print a dataset as a contract of the Open Data Contract Standard 3.1", Args: exactArgs(1, "one dataset, HERD/URI"),
-		Example: "  runink catalog export analytics/s3://lake/orders | tee orders.odcs.yaml",
+		Example: "  runink catalog export analytics/file://out/orders.csv | tee exported.odcs.yaml",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
 			req.Name = args[0]
 			d, err := v1.NewCatalogServiceClient(api).Get(c.Context(), req)

@@ -30,9 +30,9 @@ compatible, wording (only descriptions differ) or same. The exit code is 1 for a
 OLD and NEW are files of the Open Data Contract Standard (FILE.yaml[#SCHEMA]), Go contracts (FILE.go[#TYPE]) or
 datasets of the catalog (HERD/URI[#VERSION]). If one of them is a dataset, or with --dataset, diff also lists
 the pipelines and jobs that would break. With one FILE.dsl it compares all sources and sinks with the catalog.`,
-		Example: `  runink contract diff old/orders.odcs.yaml contracts/orders.odcs.yaml
-  runink contract diff analytics/s3://lake/orders contracts/order.go#Order
-  runink contract diff orders.dsl`,
+		Example: `  runink contract diff orders-old.odcs.yaml orders.odcs.yaml
+  runink contract diff analytics/file://out/orders.csv orders/order.go#Order
+  runink contract diff flights.dsl`,
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) == 2 || len(args) == 1 && filepath.Ext(args[0]) == ".dsl" {
 				return nil

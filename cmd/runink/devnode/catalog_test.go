@@ -98,7 +98,7 @@ func TestCatalogAsItsUsersSeeIt(t *testing.T) {
 	b.See("#quality", "warned")
 	b.See("#versions", "breaking")
 	b.See("#down", "job spark/revenue")
-	b.See("#annotations", "model-labelled")
+	b.See("#annotations", markup+" model-labelled")
 	b.Look("dataset")
 	b.Enter("#annotations p a", "")
 	b.See("table", "0.750")

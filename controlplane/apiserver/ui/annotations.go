@@ -2,6 +2,7 @@ package ui
 
 import (
 	"cmp"
+	"encoding/json"
 	"net/http"
 	"slices"
 	"strconv"
@@ -66,6 +67,15 @@ func (p *Pages) annotationsOf(s *session, name string, d *v1.CatalogDataset) g.N
 	return h.Section(h.ID("annotations"), h.H2(g.Text("Annotations")), content)
 }
 
+// annotationValue shows a JSON string as its text, and other values as JSON.
+func annotationValue(value string) g.Node {
+	var text string
+	if strings.HasPrefix(value, `"`) && json.Unmarshal([]byte(value), &text) == nil {
+		return g.Text(short(text, 500))
+	}
+	return h.Code(g.Text(short(value, 500)))
+}
+
 func annotationTable(list []*v1.Annotation) g.Node {
 	return table([]string{"About", "Type", "Value|rest", "Confidence|number", "Made by|wide", "Time|wide"}, g.Map(list, func(a *v1.Annotation) g.Node {
 		ref, confidence := a.GetAnnotatedDataRef(), ""
@@ -79,7 +89,7 @@ func annotationTable(list []*v1.Annotation) g.Node {
 			cell("text", g.Text(strings.Join(strings.Fields(ref.GetKind()+" "+ref.GetRecord()+" "+ref.GetColumn()), " ")),
 				g.If(ref.GetDataset() != "", h.Div(h.Class("why"), h.A(h.Href(datasetPage(a.GetHerd()+"/"+ref.GetDataset(), "")), g.Text(ref.GetDataset()))))),
 			cell("", g.Text(a.GetAnnotationType())),
-			cell("text", h.Code(g.Text(short(a.GetAnnotationValue(), 500))), g.If(a.GetSourceModel() != "", g.Group{g.Text(" "), stateAs("model-labelled", "running")})),
+			cell("text", annotationValue(a.GetAnnotationValue()), g.If(a.GetSourceModel() != "", g.Group{g.Text(" "), stateAs("model-labelled", "running")})),
 			cell("number", orDash(confidence), detail(a.GetConfidenceOrigin())),
 			cell("text wide", g.Text(cmp.Or(a.GetSourceModel(), a.GetAuthor(), "step "+a.GetStep())),
 				g.If(a.GetPromptReference() != "", detail("prompt "+short(a.GetPromptReference(), 20), h.Title(a.GetPromptReference())))),

@@ -115,8 +115,20 @@ func (v *datasetView) about() g.Node {
 		g.If(d.GetDeprecated() != "", h.Section(h.Class("note failed"), h.ID("deprecated"), h.H2(g.Text("This dataset is deprecated")), h.P(g.Text(d.GetDeprecated())))),
 		g.If(d.GetDescription() != "", h.P(h.Class("prose"), h.ID("description"), g.Text(d.GetDescription()))),
 		h.Dl(h.Class("facts"), h.ID("facts"), fact("Owner", orDash(d.GetOwner())), fact("Last seen", when(d.GetSeen())),
-			g.If(len(d.GetTags()) > 0, fact("Tags", labels("tag", d.GetTags()))), g.If(len(d.GetTerms()) > 0, fact("Terms", labels("term", d.GetTerms())))),
+			g.If(len(d.GetTags()) > 0, fact("Tags", labels("tag", d.GetTags()))), g.If(len(d.GetTerms()) > 0, fact("Terms", labels("term", d.GetTerms()))),
+			users("Written by", d.GetWriters()), users("Read by", d.GetReaders())),
 	}
+}
+
+// users names the newest writers or readers. A pipeline leads to its last run with the dataset.
+func users(title string, all []*v1.CatalogUser) g.Node {
+	return g.If(len(all) > 0, fact(title, g.Map(all[:min(len(all), mostFound)], func(u *v1.CatalogUser) g.Node {
+		name := g.Text(u.GetKind() + " " + u.GetName())
+		if u.GetKind() == "pipeline" {
+			name = h.A(h.Href(runPage(u.GetRun())), name)
+		}
+		return h.Div(name)
+	}), g.If(len(all) > mostFound, h.Div(h.Class("quiet"), g.Textf("and %d more", len(all)-mostFound)))))
 }
 
 func (v *datasetView) columns() g.Node {
@@ -126,7 +138,7 @@ func (v *datasetView) columns() g.Node {
 		if slices.Contains(v.up.GetColumns(), c.GetName()) {
 			name = h.A(h.Href(datasetPage(v.name, c.GetName())), name)
 		}
-		return h.Tr(rowHead(name), cell("", orDash(c.GetType()), g.If(c.GetNullable() && c.GetType() != "", h.Div(h.Class("why"), g.Text("nullable")))),
+		return h.Tr(rowHead(name), cell("", orDash(c.GetType()), g.If(c.GetNullable() && c.GetType() != "", h.Div(h.Class("quiet"), g.Text("nullable")))),
 			cell("text", g.If(c.GetPii() != "", g.Group{stateAs("pii: "+c.GetPii(), "pending"), g.Text(" ")}),
 				h.Span(h.Class("prose"), g.Text(c.GetDescription()+" ")), labels("tag", c.GetTags()), labels("term", c.GetTerms())))
 	}))
@@ -137,6 +149,6 @@ func (v *datasetView) versions() g.Node {
 		number := strconv.Itoa(int(x.GetVersion()))
 		class := map[string]string{"breaking": "failed", "compatible": "succeeded"}[x.GetVerdict()]
 		return h.Tr(rowHead(h.A(h.Href(link("/ui/lineage", "dataset", v.name, "version", number)), g.Text(number))),
-			cell("", stateAs(cmp.Or(x.GetVerdict(), "first"), class)), cell("", when(x.GetTime())), cell("text wide", orDash(x.GetContract())), cell("text wide", g.Text(x.GetOrigin())))
+			cell("", stateAs(cmp.Or(x.GetVerdict(), "first"), class)), cell("", when(x.GetTime())), cell("wide", orDash(short(x.GetContract(), 40))), cell("text wide", g.Text(x.GetOrigin())))
 	}))
 }

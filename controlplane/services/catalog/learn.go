@@ -152,9 +152,6 @@ func (u *use) describe(p *plan.Plan, port dataset.Port) {
 	if port.Schema.About != nil {
 		u.About = *port.Schema.About
 	}
-	if u.About.Description == "" {
-		u.About.Description = strings.TrimSpace(port.Schema.Doc)
-	}
 	if u.About.Owner == "" && u.Written {
 		u.About.Owner = p.Owner
 	}
