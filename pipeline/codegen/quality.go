@@ -9,16 +9,15 @@ func (g *gen) measures(w *writer, b *plan.Block) error {
 		if !q.ReadsRows() {
 			continue
 		}
-		const rule = "t.Measures[engine.RuleOf{Block: %q, Index: %d}] = engine."
 		if q.Metric != plan.MetricFreshness {
-			w.p(rule+"Violations(", b.Name, i)
-			if err := g.predicate(w, q.Holds, s); err != nil {
+			w.p("t.Measures[engine.RuleOf{Block: %q, Index: %d}] = func() engine.Measure {", b.Name, i)
+			if err := g.violations(w, q.Holds, s); err != nil {
 				return err
 			}
-			w.p(")")
+			w.p("}")
 			continue
 		}
-		w.p(rule+"Newest(func(row *%s) (time.Time, bool) {", b.Name, i, s.typ)
+		w.p("t.Measures[engine.RuleOf{Block: %q, Index: %d}] = engine.Newest(func(row *%s) (time.Time, bool) {", b.Name, i, s.typ)
 		if f := s.find(q.Columns[0]); f.Nullable {
 			w.p("if row.%s == nil { return time.Time{}, false }\nreturn *row.%s, true", f.goid, f.goid)
 		} else {
@@ -26,5 +25,23 @@ func (g *gen) measures(w *writer, b *plan.Block) error {
 		}
 		w.p("})")
 	}
+	return nil
+}
+
+// violations writes what engine.Violations does, with the condition inside the loop: a call for each row would cost more
+// than most conditions do.
+func (g *gen) violations(w *writer, holds string, s *schema) error {
+	code, err := g.condition(holds, s)
+	if err != nil {
+		return err
+	}
+	for _, l := range code.Setup {
+		w.p("%s", l)
+	}
+	w.p("return func(b engine.Batch) (n int64) {")
+	w.p("rows := b.(*sdk.Batch[%s]).Rows", s.typ)
+	w.p("for i := range rows {\nvar err error\nrow := &rows[i]\n_ = row")
+	w.p("if ok := %s; !ok || err != nil { n++ }", code.Expr)
+	w.p("}\nreturn n\n}")
 	return nil
 }

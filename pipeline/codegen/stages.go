@@ -93,16 +93,24 @@ func (g *gen) parse(src string, s *schema) (*expr.Node, error) {
 	return n, nil
 }
 
+// condition returns the code of a condition about row.
+func (g *gen) condition(src string, s *schema) (code expr.GoSource, err error) {
+	n, err := g.parse(src, s)
+	if err != nil {
+		return code, err
+	}
+	if n.Kind != expr.Bool {
+		return code, errs.E(errs.Invalid, "read expression", "%q is no condition", src)
+	}
+	return n.Go(&namer{g: g, s: s}), nil
+}
+
 // predicate writes a function that makes the evaluator of a condition for one worker.
 func (g *gen) predicate(w *writer, src string, s *schema) error {
-	n, err := g.parse(src, s)
+	code, err := g.condition(src, s)
 	if err != nil {
 		return err
 	}
-	if n.Kind != expr.Bool {
-		return errs.E(errs.Invalid, "read expression", "%q is no condition", src)
-	}
-	code := n.Go(&namer{g: g, s: s})
 	w.p("func() func(row *%s) (bool, error) {", s.typ)
 	for _, l := range code.Setup {
 		w.p("%s", l)

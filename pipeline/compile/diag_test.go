@@ -129,7 +129,7 @@ func TestDiagnostics(t *testing.T) {
 		lang.CodeLine, lang.CodeUnclosed, lang.CodeString, lang.CodeArgs, lang.CodeTable, lang.CodeAnnotation,
 		lang.CodeKey, lang.CodeValue, lang.CodeBlock, lang.CodeMisplaced, lang.CodeStream, lang.CodeAmbiguous, lang.CodeStep,
 		lang.CodeField, lang.CodeType, lang.CodeSignature, lang.CodeRouting, lang.CodeFailure, lang.CodeExpr, lang.CodeDuplicate,
-		lang.CodeParam, lang.CodeContract, lang.CodeSchema, lang.CodePlacement, lang.CodeExamples, lang.CodeURI, lang.CodeGo, lang.CodeNotBuilt,
+		lang.CodeParam, lang.CodeContract, lang.CodeSchema, lang.CodePlacement, lang.CodeExamples, lang.CodeURI, lang.CodeGo, lang.CodeNotBuilt, lang.CodePII,
 	} {
 		if !codes[c] {
 			t.Errorf("no file shows %s", c)

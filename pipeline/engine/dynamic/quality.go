@@ -26,7 +26,11 @@ func (b *tableBuilder) measures(blk *plan.Block) error {
 			if n.Kind != expr.Bool {
 				return errs.E(errs.Invalid, "read rule "+q.Name, "%q is no condition", q.Holds)
 			}
-			b.t.Measures[rule] = engine.Violations(b.predicate(s, n))
+			if test, ok := s.columnTest(n); ok {
+				b.t.Measures[rule] = func() engine.Measure { return test.violations }
+			} else {
+				b.t.Measures[rule] = engine.Violations(b.predicate(s, n))
+			}
 		}
 	}
 	return nil
