@@ -84,7 +84,7 @@ var vocabulary = map[string]*spec{
 			nameKey, fromKey, whenKey, onErrorKey,
 			{"format", "The [format](#formats), if the file's name does not tell it"},
 			{"delimiter", "What separates the fields of CSV, as for a source"},
-			{"mask", "`true`: the sink masks its pii columns ([dsl.md](dsl.md#personal-data))"},
+			{"mask", "`true`: the sink masks its pii columns ([protection.md](protection.md#what-sinks-write))"},
 		},
 		later: []string{"nonfinite"},
 	},

@@ -1,0 +1,3 @@
+package docs
+
+func init() { elsewhere["runink herd mask analytics on"] = "TestLakeToWarehouse, with its own herd" }
