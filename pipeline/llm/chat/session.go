@@ -93,7 +93,7 @@ func (s *session) Open(ctx context.Context, t llm.Task) (_ llm.Step, err error) 
 		}
 	}
 	t.MaxTokens, t.Label = cmp.Or(t.MaxTokens, llm.DefaultMaxTokens), cmp.Or(t.Label, t.Output[0].Name)
-	st := &step{task: t, cache: s.host, writer: &writer{cache: s.host}, flights: map[string]*flight{}}
+	st := &step{task: t, cache: s.host, writer: &writer{cache: s.host}, flights: map[string]*flight{}, underWay: make(chan struct{}, maxRows)}
 	place := ""
 	l, _ := s.host.(*local)
 	if l == nil || !l.replays {

@@ -25,6 +25,7 @@ type step struct {
 	writer *writer
 	asker  *asker // nil if answers are only replayed
 
+	underWay             chan struct{} // has a token for each row
 	rows, cached, failed atomic.Int64
 
 	mu      sync.Mutex
@@ -41,9 +42,8 @@ type flight struct {
 // maxFlights bounds the finished flights that are kept for rows that missed the cache a moment too early.
 const maxFlights = 4096
 
-// workers is how many rows of one call are under way. They outnumber the requests, because some wait for the cache or
-// for a retry.
-const workers = 2 * maxRequests
+// maxRows bounds the rows under way. They outnumber the requests, because some wait for the cache or for a retry.
+const maxRows = 2 * maxRequests
 
 // scopeOf digests everything beside the row that an answer depends on.
 func scopeOf(t *llm.Task, url string) ([]byte, error) {
@@ -93,21 +93,15 @@ func (s *step) Ask(ctx context.Context, rows []llm.Row) ([]llm.Result, error) {
 	asking, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	results := make([]llm.Result, len(rows))
-	var next atomic.Int64
 	var wg sync.WaitGroup
-	for range min(workers, len(rows)) {
+	for i := 0; i < len(rows) && s.admit(asking); i++ {
 		wg.Go(func() {
-			for asking.Err() == nil {
-				i := next.Add(1) - 1
-				if i >= int64(len(rows)) {
-					return
-				}
-				// An answer that was paid for is stored even if the run is failing.
-				keep := func(r *reply) error { return s.writer.write(context.WithoutCancel(ctx), entries[i], r) }
-				var err error
-				if results[i], err = s.answer(asking, entries[i].Key, records[i], found[i], keep); err != nil {
-					fail(err)
-				}
+			defer func() { <-s.underWay }()
+			// An answer that was paid for is stored even if the run is failing.
+			keep := func(r *reply) error { return s.writer.write(context.WithoutCancel(ctx), entries[i], r) }
+			var err error
+			if results[i], err = s.answer(asking, entries[i].Key, records[i], found[i], keep); err != nil {
+				fail(err)
 			}
 		})
 	}
@@ -125,6 +119,19 @@ func (s *step) Ask(ctx context.Context, rows []llm.Row) ([]llm.Result, error) {
 		return nil, err
 	}
 	return results, nil
+}
+
+// admit waits until one more row may be under way. It returns false if ctx ends first.
+func (s *step) admit(ctx context.Context) bool {
+	if ctx.Err() != nil {
+		return false
+	}
+	select {
+	case s.underWay <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // answer returns the result of one row. cached is what the cache has for it, and keep stores a reply there.
