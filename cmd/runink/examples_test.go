@@ -32,6 +32,8 @@ var parsedOnly = map[string]string{
 	"runink cluster address https://runink.example.com:7460 --cert chain.pem --key key.pem":                                         "TestClusterAddress and TestAddressWithFiles, with their own files",
 	"runink cluster address https://runink.example.com --acme https://ca.example.com/directory --accept-terms":                      "TestClusterAddress, with its own authority",
 	"runink import-slurm --conf /etc/slurm/slurm.conf --dump cluster.cfg --dump qos.txt --dry-run":                                  "TestWorkflowEngines, with its own files",
+	"runink lineage endpoint analytics --to http://marquez.example.com:5000":                                                        "TestEventsAreSentAfterAChangeOfLeader, with its own endpoint",
+
 	"runink ui":                         "it does not end; TestPagesOfOperatorsInABrowser",
 	"runink ui --listen 127.0.0.1:8080": "as above",
 	"runink login":                      "it waits for a browser; TestLogin has one",
@@ -181,6 +183,7 @@ func TestExamplesOfHelpWork(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	prepareCatalog(t, c)
 	run := regexp.MustCompile(`[0-9a-z]{16}`).FindString(c.ok("run", "flights.dsl"))
 	for !strings.Contains(c.ok("explain", run), "no node") { // then there is a decision to replay
 		time.Sleep(20 * time.Millisecond) // a poll, not an assertion

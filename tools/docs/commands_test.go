@@ -207,6 +207,8 @@ var elsewhere = map[string]string{
 // types them instead.
 var typedAtServers = map[string]string{
 	"docs/api.md":        "TestTheCurlOfTheTextWorks of cmd/runink",
+	"docs/catalog.md":    "TestExamplesOfHelpWork of cmd/runink, by TestCommandsOfTheCatalogPages",
+	"docs/lineage.md":    "TestExamplesOfHelpWork of cmd/runink, by TestCommandsOfTheCatalogPages",
 	"docs/host.md":       "TestJoinUnderSystemd of tools/e2e/systemd",
 	"docs/install.md":    "TestGoInstall and TestPackages of tools/packages",
 	"docs/observe.md":    "TestWatchingACluster of cmd/runink",

@@ -1,0 +1,271 @@
+package apiserver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/annotation"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/tools/servers"
+)
+
+// annotator uses a cluster's annotations, and remembers what it must have, the newest batch first.
+type annotator struct {
+	*testCluster
+	api  v1.AnnotationServiceClient
+	want []*v1.Annotation
+	rand *rand.Rand
+}
+
+func pickOne[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
+
+var annotationEpoch = time.Date(2024, 5, 1, 0, 0, 0, 0, time.UTC)
+
+func (a *annotator) someTime() *timestamppb.Timestamp {
+	return timestamppb.New(annotationEpoch.Add(time.Duration(a.rand.IntN(6)) * 1001 * time.Microsecond))
+}
+
+// someData has the characters that COPY and arrays of PostgreSQL treat specially.
+func (a *annotator) someData() *v1.AnnotatedData {
+	dataset := pickOne(a.rand, "file://a.csv", `s3://b/"{x}",\N`)
+	return pickOne(a.rand, &v1.AnnotatedData{Kind: "dataset", Dataset: dataset}, &v1.AnnotatedData{Kind: "column", Dataset: dataset, Column: "größe\t1"},
+		&v1.AnnotatedData{Kind: "record", Dataset: dataset, Record: pickOne(a.rand, "id=1", "id=2", "name=O'Neil\n")})
+}
+
+func (a *annotator) add(herd string, n int) {
+	a.t.Helper()
+	req := &v1.AddAnnotationsRequest{Herd: herd}
+	for range n {
+		x := &v1.Annotation{
+			AnnotationType: pickOne(a.rand, "topic", "note"), SourceModel: pickOne(a.rand, "", "p:small", "p:large"), PromptReference: pickOne(a.rand, "", "sha256:1"),
+			AnnotationValue: pickOne(a.rand, `"a\u0000\\b"`, `{"z":9007199254740993,"a":[]}`, "null"), Timestamp: a.someTime(), AnnotatedDataRef: a.someData(),
+			ConfidenceScore: pickOne(a.rand, nil, new(0.0), new(0.1+0.2), new(0.7), new(1.0)),
+		}
+		req.Annotations = append(req.Annotations, x)
+	}
+	resp, err := a.api.Add(a.ctx(), req)
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	for i, x := range req.Annotations {
+		if x.Id, x.Herd = resp.Ids[i], herd; x.ConfidenceScore != nil {
+			x.ConfidenceOrigin = "stated"
+		}
+	}
+	a.want = append(req.Annotations, a.want...)
+}
+
+func (a *annotator) list(herd string, f *v1.AnnotationFilter, pageSize int32) (all []*v1.Annotation, err error) {
+	req := &v1.ListAnnotationsRequest{Herd: herd, Filter: f, PageSize: pageSize}
+	for {
+		page, err := a.api.List(a.ctx(), req)
+		if all, req.PageToken = append(all, page.GetAnnotations()...), page.GetNextPageToken(); req.PageToken == "" {
+			return all, err
+		}
+	}
+}
+
+// someFilter returns a filter, and what it means.
+func (a *annotator) someFilter() (*v1.AnnotationFilter, func(*v1.Annotation) bool) {
+	f, like, at, level := &v1.AnnotationFilter{}, pickOne(a.rand, a.want...), a.someTime(), pickOne(a.rand, 0, 0.1+0.2, 0.7, 1)
+	ref := like.AnnotatedDataRef
+	var conditions []func(*v1.Annotation) bool
+	for range a.rand.IntN(3) {
+		var holds func(x *v1.Annotation) bool
+		switch a.rand.IntN(9) {
+		case 0:
+			f.Id, holds = like.Id, func(x *v1.Annotation) bool { return x.Id == like.Id }
+		case 1:
+			f.AnnotationType, holds = like.AnnotationType, func(x *v1.Annotation) bool { return x.AnnotationType == like.AnnotationType }
+		case 2:
+			f.SourceModel, holds = "p:small", func(x *v1.Annotation) bool { return x.SourceModel == "p:small" }
+		case 3:
+			f.PromptReference, holds = "sha256:1", func(x *v1.Annotation) bool { return x.PromptReference != "" }
+		case 4:
+			f.AnnotatedDataRef, holds = ref, func(x *v1.Annotation) bool { return proto.Equal(x.AnnotatedDataRef, ref) }
+		case 5:
+			f.Since, holds = at, func(x *v1.Annotation) bool { return !x.Timestamp.AsTime().Before(at.AsTime()) }
+		case 6:
+			f.Until, holds = at, func(x *v1.Annotation) bool { return x.Timestamp.AsTime().Before(at.AsTime()) }
+		case 7:
+			f.MinConfidence, holds = &level, func(x *v1.Annotation) bool { return x.ConfidenceScore != nil && *x.ConfidenceScore >= level }
+		default:
+			f.BelowConfidence, holds = &level, func(x *v1.Annotation) bool { return x.ConfidenceScore != nil && *x.ConfidenceScore < level }
+		}
+		conditions = append(conditions, holds)
+	}
+	return f, func(x *v1.Annotation) bool {
+		return !slices.ContainsFunc(conditions, func(holds func(*v1.Annotation) bool) bool { return !holds(x) })
+	}
+}
+
+// compare holds random queries against what was added.
+func (a *annotator) compare(queries int) {
+	a.t.Helper()
+	for range queries {
+		herd := pickOne(a.rand, "", "analytics", "other")
+		f, takes := a.someFilter()
+		want := slices.DeleteFunc(slices.Clone(a.want), func(x *v1.Annotation) bool { return herd != "" && x.Herd != herd || !takes(x) })
+		got, err := a.list(herd, f, pickOne[int32](a.rand, 0, 7, 20))
+		if err != nil || len(got) != len(want) {
+			a.t.Fatalf("herd %q, filter %v: %d annotations, want %d: %v", herd, f, len(got), len(want), err)
+		}
+		for i, x := range got {
+			if x.Author == "" == (x.Run == "") {
+				a.t.Fatalf("%v has both or neither of author and run", x)
+			}
+			if x.Author = ""; !proto.Equal(x, want[i]) {
+				a.t.Fatalf("herd %q, filter %v:\ngot  %v\nwant %v", herd, f, x, want[i])
+			}
+		}
+	}
+}
+
+// commitRun has a run write two annotations and a line that is none. They must not show before its commit.
+func (a *annotator) commitRun() {
+	a.t.Helper()
+	const line = `{"annotation_type":"topic","annotation_value":"billing","source_model":"p:small","timestamp":"2024-05-01T00:00:00.0000009Z",` +
+		`"step":"ask","annotated_data_ref":{"kind":"record","dataset":"file://in.jsonl","record":"id=%s"}}` + "\n"
+	release := make(chan struct{})
+	agent := a.worker("w1", newLiveSet())
+	agent.work = block(release, success(map[string]string{"out": fmt.Sprintf(line+"no JSON\n"+line, "8", `\u0000`)}))
+	agent.start()
+	p := slicesPlan(1, plan.Requires{}, plan.Affinity{})
+	p.Blocks[1].URI = annotation.OutputURI
+	run := a.running(a.submit(p).Id)
+	if early, err := a.list("", &v1.AnnotationFilter{Run: run.Id}, 0); err != nil || len(early) > 0 {
+		a.t.Fatalf("before the commit the run has %v, %v", early, err)
+	}
+	close(release)
+	a.succeeded(run.Id)
+	got, err := a.list("", &v1.AnnotationFilter{Run: run.Id}, 0)
+	if err != nil || len(got) != 3 || got[0].Step != "ask" || got[0].Pipeline != "test" || !got[0].Timestamp.AsTime().Equal(annotationEpoch) ||
+		got[1].AnnotationType != "unreadable" || got[2].AnnotatedDataRef.Record != "id=%00" {
+		a.t.Fatalf("after the commit the run has %v, %v", got, err)
+	}
+	a.want = append(got, a.want...)
+	a.eventually("run deleted", func() error {
+		_, err := a.runs().Delete(a.ctx(), &v1.DeleteRunRequest{Id: run.Id})
+		return err
+	})
+}
+
+func (a *annotator) deleteSome() {
+	a.t.Helper()
+	for _, f := range []*v1.AnnotationFilter{{Id: a.want[0].Id}, {SourceModel: "p:large"}} {
+		before := len(a.want)
+		a.want = slices.DeleteFunc(a.want, func(x *v1.Annotation) bool {
+			return x.Herd == "analytics" && (x.Id == f.Id || f.Id == "" && x.SourceModel == f.SourceModel)
+		})
+		if resp, err := a.api.Delete(a.ctx(), &v1.DeleteAnnotationsRequest{Herd: "analytics", Filter: f}); err != nil || resp.Deleted != int64(before-len(a.want)) {
+			a.t.Fatalf("deleting %v removed %v, want %d: %v", f, resp, before-len(a.want), err)
+		}
+	}
+}
+
+func (a *annotator) awaitStore(what string, ok func(*v1.AnnotationStore) bool) {
+	a.t.Helper()
+	a.eventually(what, func() error {
+		s, err := a.api.GetStore(a.ctx(), &v1.GetAnnotationStoreRequest{})
+		if err == nil && !ok(s) {
+			err = fmt.Errorf("the store is %v", s)
+		}
+		return err
+	})
+}
+
+func (a *annotator) awaitMove() {
+	a.t.Helper()
+	a.awaitStore("moved", func(s *v1.AnnotationStore) bool { return s.Url == "" || s.Embedded == 0 && s.Problem == "" })
+}
+
+// exercise is the test of both stores.
+func (a *annotator) exercise() {
+	for _, n := range []int{30, 1, 12} {
+		a.add("other", n)
+		a.add("analytics", n)
+	}
+	a.commitRun()
+	a.compare(30) // with a database, some batches have not moved yet
+	a.awaitMove()
+	a.compare(100)
+	a.add("analytics", 1)
+	a.deleteSome()
+	a.leader().stop(a.t)
+	a.awaitMove()
+	a.compare(30)
+}
+
+func newAnnotator(t *testing.T) *annotator {
+	c := threeNodes(t)
+	c.herd("other", &v1.Resources{})
+	return &annotator{testCluster: c, api: v1.NewAnnotationServiceClient(c.operator()), rand: rand.New(rand.NewPCG(1, 2))}
+}
+
+func TestAnnotationsEmbedded(t *testing.T) {
+	a := newAnnotator(t)
+	a.exercise()
+	for name, req := range map[string]*v1.Annotation{
+		"is not JSON":           {AnnotationType: "note", AnnotationValue: "text", AnnotatedDataRef: a.someData()},
+		"between 0 and 1":       {AnnotationType: "note", AnnotationValue: "1", AnnotatedDataRef: a.someData(), ConfidenceScore: new(70.0)},
+		"the record's key":      {AnnotationType: "note", AnnotationValue: "1", AnnotatedDataRef: &v1.AnnotatedData{Kind: "record", Dataset: "d"}},
+		"needs the request's f": {AnnotationType: "note", AnnotationValue: "1", AnnotatedDataRef: &v1.AnnotatedData{Kind: "run"}},
+	} {
+		_, err := a.api.Add(a.ctx(), &v1.AddAnnotationsRequest{Herd: "analytics", Annotations: []*v1.Annotation{a.want[len(a.want)-1], req}})
+		if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), name) || fieldOf(err) != "annotations[1]" {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if _, err := a.api.Delete(a.ctx(), &v1.DeleteAnnotationsRequest{Herd: "analytics"}); !errors.Is(err, errs.Invalid) {
+		t.Errorf("a deletion without a filter: %v", err)
+	}
+	a.compare(10)
+}
+
+func TestAnnotationsInPostgres(t *testing.T) {
+	db := servers.StartPostgres(t)
+	a := newAnnotator(t)
+	ca, err := os.ReadFile(db.Certificate)
+	if err != nil {
+		t.Fatal(err)
+	}
+	url := "postgres://" + db.User + "@" + db.Address + "/postgres"
+	set := func(ctx context.Context, req *v1.SetAnnotationStoreRequest, want string) {
+		t.Helper()
+		if _, err := a.api.SetStore(ctx, req); (err == nil) != (want == "") || err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), db.Password)) {
+			t.Fatalf("%s: %v, want %q", req.Url, err, want)
+		}
+	}
+	a.add("analytics", 5) // before there is a database
+	set(a.ctx(), &v1.SetAnnotationStoreRequest{Url: url, Password: db.Password}, "certificate")
+	set(a.ctx(), &v1.SetAnnotationStoreRequest{Url: url, Password: "wrong", Ca: string(ca)}, "password authentication failed")
+	set(a.ctx(), &v1.SetAnnotationStoreRequest{Url: strings.Replace(url, "@", ":"+db.Password+"@", 1)}, "holds a password")
+	set(a.ctx(), &v1.SetAnnotationStoreRequest{Url: url, Password: db.Password, Ca: string(ca)}, "")
+	a.exercise()
+
+	db.Stop(t)
+	a.add("other", 3)
+	a.awaitStore("the problem shown", func(s *v1.AnnotationStore) bool { return s.Embedded == 3 && s.Problem != "" })
+	if _, err := a.list("", nil, 0); err == nil || !strings.Contains(err.Error(), "PostgreSQL") {
+		t.Errorf("a query without the database gives %v", err)
+	}
+	db.Restart(t)
+	a.awaitMove()
+	a.compare(10)
+
+	set(a.ctx(), &v1.SetAnnotationStoreRequest{}, "lacks annotations")
+	set(a.ctx(), &v1.SetAnnotationStoreRequest{Url: url + "?sslmode=require", Password: db.Password}, "")
+	a.compare(10)
+}
