@@ -17,6 +17,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/runink/runink/tools/netcluster"
 	"github.com/runink/runink/tools/operator"
 )
 
@@ -66,7 +67,7 @@ func (u *warehouseUser) masks() {
 	if err := u.c.CLI.JSON(t.Context(), &run, "ps", id); err != nil {
 		t.Fatal(err)
 	}
-	viewer, runner := u.newReader("viewer"), u.newReader("runner")
+	viewer, runner := u.newReader("viewer", u.node(id)), u.newReader("runner", u.node(id))
 	for _, o := range run.Outputs {
 		personal := o.Block != "cities" && o.Block != "bad"
 		blob := "/v1/blobs/" + o.Parts[0].Digest
@@ -121,9 +122,9 @@ type reader struct {
 	address string
 }
 
-func (u *warehouseUser) newReader(role string) *reader {
+func (u *warehouseUser) newReader(role string, at *netcluster.Node) *reader {
 	t := u.t
-	r := &reader{u: u, cli: *u.c.CLI, address: "https://" + net.JoinHostPort(u.c.Nodes[0].Address.String(), "7460")}
+	r := &reader{u: u, cli: *u.c.CLI, address: "https://" + net.JoinHostPort(at.Address.String(), "7460")}
 	r.key = regexp.MustCompile(`rk_\S+`).FindString(u.Type("apikey", "create", "--herd", "sales", "--role", role))
 	r.cli.Env = append([]string{"RUNINK_API_KEY=" + r.key}, r.cli.Env...)
 	roots, err := filepath.Glob(filepath.Join(filepath.Dir(r.cli.Config), "*", "root.crt"))
@@ -140,7 +141,7 @@ func (u *warehouseUser) newReader(role string) *reader {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.browser = &http.Client{Jar: jar, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: trusted, ServerName: u.c.Nodes[0].Name}}}
+	r.browser = &http.Client{Jar: jar, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: trusted, ServerName: at.Name}}}
 	t.Cleanup(r.browser.CloseIdleConnections)
 	if got := r.read(r.browser.PostForm(r.address+"/ui/login", url.Values{"key": {r.key}})); !strings.HasPrefix(got, "200") {
 		t.Fatalf("login: %s", got)

@@ -39,7 +39,7 @@ func (u *warehouseUser) stoppedByARule(pipeline string, rows float64) {
 		u.t.Fatal(err)
 	}
 	defer u.write(filepath.Base(pipeline), string(text))
-	const rules = "\n" + `@quality("expression", holds="amount < 0", name="refunds") @quality("duplicateValues", column=id)` + "\n"
+	const rules = "\n" + `@quality("expression", holds="amount < 0", name="refunds") @quality("rowCount", mustBeGreaterThan=0)` + "\n"
 	id, run := u.judge(u.write(filepath.Base(pipeline), strings.Replace(string(text), "\n", rules, 1)))
 	reason := fmt.Sprintf("rule refunds of orders (large.dsl:2:1) measured %v rows, and it must be 0 rows", rows)
 	if !strings.Contains(run.Reason, reason) || len(run.Outputs) > 0 || len(run.Quality) != 2 || run.Quality[0].Passed || !run.Quality[1].Passed {
