@@ -102,7 +102,11 @@ func (s Systemd) Install(ctx context.Context, units []Unit) (did []string, err e
 	if err := s.Run(ctx, append([]string{"start", "--no-block"}, startNames()...)...); err != nil {
 		return nil, errs.Wrap(op, err)
 	}
-	if len(stale) > 0 {
+	more, err := s.spareLinks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if did = append(did, more...); len(stale) > 0 {
 		did = append(did, fmt.Sprintf("what runs is as before: systemctl restart %s (of the keeper: ends the slices of this node)", strings.Join(stale, " ")))
 	}
 	return did, nil
@@ -113,6 +117,9 @@ func (s Systemd) Install(ctx context.Context, units []Unit) (did []string, err e
 // was nothing.
 func (s Systemd) Remove(ctx context.Context) (did []string, err error) {
 	const op = "remove units"
+	if did, err = s.removeNetworkFile(); err != nil {
+		return nil, err
+	}
 	var there []string
 	for _, name := range []string{TrialUnit, AgentUnit, KeeperUnit, WatchdogUnit, SliceUnit} {
 		switch _, err := os.Lstat(filepath.Join(s.Dir, name)); {
@@ -136,7 +143,7 @@ func (s Systemd) Remove(ctx context.Context) (did []string, err error) {
 		did = append(did, "stopped and removed "+name)
 	}
 	if len(there) == 0 {
-		return nil, nil
+		return did, nil
 	}
 	if err := fsx.SyncDir(s.Dir); err != nil {
 		return did, errs.E(errs.Unavailable, op, "%w", err)
