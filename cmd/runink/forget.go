@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/annotation"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pii"
@@ -26,7 +28,7 @@ lines of standard input, which keeps them out of the shell's history.
 
 The cluster keeps a record of each request, without the values. The command names what it cannot change, such as rows that a run
 has published to another system. It ends with an error if a run was not over or could not be read.`,
-		Example: "  runink forget ann@example.com --herd support --reference DSR-1042\n  runink forget 4711 --column customer_id --herd support --dry-run\n  runink forget --list",
+		Example: "  runink forget ann@example.com --herd analytics --reference DSR-1042\n  runink forget 4711 --column customer_id --herd analytics --dry-run\n  runink forget --list",
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if req.Values = args; len(args) == 1 && args[0] == "-" {
 				text, err := io.ReadAll(c.InOrStdin())
@@ -45,7 +47,7 @@ has published to another system. It ends with an error if a run was not over or 
 			case local && req.DryRun:
 				return badUsage(c, "--local has no dry run")
 			case local:
-				return forgetLocally(c, req.Values)
+				return forgetLocally(c, req)
 			case req.Herd == "":
 				return badUsage(c, "name the herd with --herd")
 			}
@@ -115,8 +117,13 @@ func printForgettings(w io.Writer, all ...*v1.Forgetting) {
 	}
 }
 
-func forgetLocally(c *cobra.Command, values []string) error {
-	record := &v1.Forgetting{State: "complete"}
+func forgetLocally(c *cobra.Command, req *v1.ForgetRequest) error {
+	record, values := &v1.Forgetting{State: "complete"}, slices.Clone(req.Values)
+	for _, column := range req.Columns {
+		for _, value := range req.Values {
+			values = append(values, annotation.KeyPart(column, value))
+		}
+	}
 	for _, value := range values {
 		n, err := chat.ForgetLocal(pii.Subject(value))
 		if err != nil {

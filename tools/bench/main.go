@@ -50,6 +50,8 @@ func groups() []group {
 		{"jobs", "sbatch and squeue of an ordinary user, beside Slurm", "ours: namespaces and seccomp, limits as this host allows; Slurm: none", batchJobs},
 		{"accounting", "memory and queries of a control node with a long history of jobs", "none: plain processes on loopback", accounting},
 		{"catalog", "search among many datasets, and lineage of a dataset with many runs", "none: plain processes on loopback", catalogGroup},
+		{"annotations", "queries among ten million annotations in PostgreSQL", "none: plain processes on loopback", annotationsGroup},
+		{"quality", "what quality rules add to the time of a pipeline", "none: plain processes", qualityRules},
 		{"pages", "live pages of one run on a cluster of one node", "", pages},
 		{"llm", "how busy an @llm step keeps a server with a fixed number of slots", "none: a simulated model on loopback", llmSteps},
 		{"logs", "forwarding logs, beside an OpenTelemetry collector", "none: plain processes on loopback", logs},

@@ -206,15 +206,17 @@ var elsewhere = map[string]string{
 // typedAtServers are pages whose blocks of commands want a server or other programs, and who
 // types them instead.
 var typedAtServers = map[string]string{
-	"docs/api.md":        "TestTheCurlOfTheTextWorks of cmd/runink",
-	"docs/catalog.md":    "TestExamplesOfHelpWork of cmd/runink, by TestCommandsOfTheCatalogPages",
-	"docs/lineage.md":    "TestExamplesOfHelpWork of cmd/runink, by TestCommandsOfTheCatalogPages",
-	"docs/host.md":       "TestJoinUnderSystemd of tools/e2e/systemd",
-	"docs/install.md":    "TestGoInstall and TestPackages of tools/packages",
-	"docs/observe.md":    "TestWatchingACluster of cmd/runink",
-	"docs/queue.md":      "TestCommandsOfTheQueuePage of cmd/runink",
-	tutorial:             "TestCommands itself, in their order and with what they print",
-	"docs/benchmarks.md": "TestBenchmarksPage, in a part of its own: it installs other systems",
+	"docs/api.md":         "TestTheCurlOfTheTextWorks of cmd/runink",
+	"docs/catalog.md":     "TestExamplesOfHelpWork of cmd/runink, by TestCommandsOfTheCatalogPages",
+	"docs/lineage.md":     "TestExamplesOfHelpWork of cmd/runink, by TestCommandsOfTheCatalogPages",
+	"docs/annotations.md": "TestExamplesOfHelpWork of cmd/runink, by TestCommandsOfTheCatalogPages",
+	"docs/protection.md":  "TestExamplesOfHelpWork of cmd/runink, by TestCommandsOfTheCatalogPages",
+	"docs/host.md":        "TestJoinUnderSystemd of tools/e2e/systemd",
+	"docs/install.md":     "TestGoInstall and TestPackages of tools/packages",
+	"docs/observe.md":     "TestWatchingACluster of cmd/runink",
+	"docs/queue.md":       "TestCommandsOfTheQueuePage of cmd/runink",
+	tutorial:              "TestCommands itself, in their order and with what they print",
+	"docs/benchmarks.md":  "TestBenchmarksPage, in a part of its own: it installs other systems",
 }
 
 // command is what a reader would type.

@@ -139,7 +139,7 @@ func (s *server) Forget(req *v1.ForgetRequest, stream grpc.ServerStreamingServer
 	if err = w.allRuns(ctx); err == nil {
 		w.record.Annotations, err = annotations.Forget(ctx, s.h, req.GetHerd(), &who.Subject, w.dry)
 	}
-	for _, name := range who.Names {
+	for _, name := range who.cached() {
 		if err == nil && !w.dry {
 			var n int
 			n, err = llm.Forget(ctx, s.h, req.GetHerd(), name)

@@ -40,6 +40,15 @@ func subjectOf(req *v1.ForgetRequest) (*subject, error) {
 	return s, nil
 }
 
+// cached returns the names by which the cache of answers knows the subject.
+func (s *subject) cached() []string {
+	names := slices.Clone(s.Names)
+	for _, key := range s.Keys {
+		names = append(names, pii.Subject(key))
+	}
+	return names
+}
+
 // inAnnotation judges a line of a run's annotations.
 func (s *subject) inAnnotation(line []byte) (bool, error) {
 	var a annotation.Annotation

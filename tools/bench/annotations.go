@@ -1,0 +1,174 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/freeport"
+	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/tools/operator"
+	"github.com/runink/runink/tools/servers"
+)
+
+// annotationsGroup measures queries of annotations in PostgreSQL, through the API.
+func annotationsGroup(ctx context.Context, b *bench) error {
+	return servers.Run(b.log, func(o servers.Owner) (err error) {
+		db := servers.StartPostgres(o)
+		c, err := startServer(ctx, b)
+		if err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, c.stop()) }()
+		a := &annotationBench{
+			api: v1.NewAnnotationServiceClient(c.api), random: rand.New(rand.NewPCG(1, 2)),
+			rows: pick(b, 10_000, 200), added: 10, batches: pick(b, 1000, 20), begin: time.Now().Add(-time.Hour),
+		}
+		if _, err := c.cli.Run(ctx, "herd", "put", systemHerd); err != nil {
+			return err
+		}
+		if err := a.fill(ctx, b, db); err != nil {
+			return err
+		}
+		return a.measure(ctx, b)
+	})
+}
+
+// startServer founds a cluster of one control node without an agent. Unlike that of `runink dev`, it reaches loopback.
+func startServer(ctx context.Context, b *bench) (c *benchCluster, err error) {
+	dir, bin := filepath.Join(b.dir, "server"), filepath.Join(b.root, "bin", "runink")
+	c = &benchCluster{cli: &operator.CLI{Bin: bin, Config: filepath.Join(dir, "operator", "config.json")}}
+	address, err := freeport.Loopback()
+	if err := errors.Join(err, os.MkdirAll(filepath.Join(dir, "status"), 0o700)); err != nil {
+		return nil, err
+	}
+	var pins struct{ CA, Operator string }
+	if err := c.cli.JSON(ctx, &pins, "cluster", "init", "bench", "--reach", "n1="+address); err != nil {
+		return nil, err
+	}
+	c.cmd = exec.Command(bin, "server", "--cluster", "bench", "--node", "n1", "--role", "control", "--ca", pins.CA, "--operator", pins.Operator,
+		"--state-dir", filepath.Join(dir, "state"), "--status-dir", filepath.Join(dir, "status"), "--net", filepath.Join(dir, "none"),
+		"--advertise", "127.0.0.1", "--listen", address, "--raft-listen", "127.0.0.1:0")
+	var said lines
+	c.cmd.Stderr = &said
+	if err := c.cmd.Start(); err != nil {
+		return nil, err
+	}
+	err = errors.New("the server shows no fingerprint")
+	for end := time.Now().Add(time.Minute); time.Now().Before(end) && ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
+		if st, statusErr := nodecfg.ReadStatus(filepath.Join(dir, "status"), "server"); statusErr == nil && st.Detail[nodecfg.DetailFingerprint] != "" {
+			_, err = c.cli.Run(ctx, "cluster", "bootstrap", "--node", "n1", "--address", address, "--fingerprint", st.Detail[nodecfg.DetailFingerprint])
+			break
+		}
+	}
+	if err == nil {
+		err = c.connect()
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("%w\n%s", err, said.String()), c.stop())
+	}
+	return c, nil
+}
+
+// annotationBench has batches of so many rows. The first ones are added through the API, and the database copies them.
+type annotationBench struct {
+	api                  v1.AnnotationServiceClient
+	random               *rand.Rand
+	rows, added, batches int
+	begin                time.Time
+}
+
+func annotatedDataset(batch int) string { return fmt.Sprintf("s3://lake/tickets-%d.parquet", batch%10) }
+
+// copyBatches makes older batches of the ten that were added: each of another run, an hour earlier, and of other records.
+const copyBatches = `
+UPDATE runink_annotation_batches SET run = 'run0';
+CREATE TEMPORARY TABLE added AS SELECT * FROM runink_annotations;
+INSERT INTO runink_annotation_batches SELECT batch + n * 3600000000000, herd, 'run' || n, pipeline, author, digest, labels,
+	first - n * interval '1 hour', last - n * interval '1 hour', lowest, highest FROM runink_annotation_batches, generate_series(1, %[1]d) n;
+INSERT INTO runink_annotations SELECT batch + n * 3600000000000, line, "timestamp" - n * interval '1 hour', confidence_score, confidence_origin,
+	annotation_type, annotation_value, source_model, prompt_reference, step, kind, dataset, "column", record || '-' || n, subjects
+	FROM generate_series(1, %[1]d) n, LATERAL (SELECT * FROM added WHERE n > 0 OFFSET 0) a;
+ANALYZE`
+
+func (a *annotationBench) fill(ctx context.Context, b *bench, db *servers.Postgres) error {
+	url := "postgres://" + db.User + "@" + db.Address + "/postgres?sslmode=require"
+	if _, err := a.api.SetStore(ctx, &v1.SetAnnotationStoreRequest{Url: url, Password: db.Password}); err != nil {
+		return err
+	}
+	for batch := range a.added {
+		req := &v1.AddAnnotationsRequest{Herd: systemHerd}
+		for i := range a.rows {
+			req.Annotations = append(req.Annotations, &v1.Annotation{
+				AnnotationType: []string{"classification", "summary", "entities"}[batch%3], SourceModel: fmt.Sprint("local:model", batch%4),
+				AnnotationValue: fmt.Sprintf(`{"topic":"topic %d"}`, a.random.IntN(20)), ConfidenceScore: new(1 - a.random.Float64()*a.random.Float64()),
+				PromptReference: fmt.Sprintf("sha256:%064d", batch%5), Timestamp: timestamppb.New(a.begin.Add(time.Duration(i) * time.Millisecond)),
+				AnnotatedDataRef: &v1.AnnotatedData{Kind: "record", Dataset: annotatedDataset(batch), Record: fmt.Sprint("id=", batch*a.rows+i)},
+			})
+		}
+		if _, err := a.api.Add(ctx, req); err != nil {
+			return err
+		}
+	}
+	for waiting := true; waiting; time.Sleep(100 * time.Millisecond) {
+		s, err := a.api.GetStore(ctx, &v1.GetAnnotationStoreRequest{})
+		if err != nil || s.Problem != "" {
+			return errors.Join(err, errors.New(s.GetProblem()))
+		}
+		waiting = s.Embedded > 0
+	}
+	b.logf("   copying to %d annotations", a.rows*a.batches)
+	conn, err := pgx.Connect(ctx, url+"&password="+db.Password)
+	if err != nil {
+		return err
+	}
+	_, err = conn.Exec(ctx, fmt.Sprintf(copyBatches, a.batches/a.added-1))
+	return errors.Join(err, conn.Close(ctx))
+}
+
+func (a *annotationBench) measure(ctx context.Context, b *bench) error {
+	older := func() int { return 1 + a.random.IntN(a.batches/a.added-1) }
+	run := func() string { return fmt.Sprint("run", older()) }
+	for _, q := range []struct {
+		name   string
+		filter func() *v1.AnnotationFilter
+	}{
+		{"newest", func() *v1.AnnotationFilter { return nil }},
+		{"run", func() *v1.AnnotationFilter { return &v1.AnnotationFilter{Run: run()} }},
+		{"type-and-model", func() *v1.AnnotationFilter {
+			return &v1.AnnotationFilter{AnnotationType: "summary", SourceModel: "local:model3"}
+		}},
+		{"record", func() *v1.AnnotationFilter {
+			id := a.random.IntN(a.added * a.rows)
+			return &v1.AnnotationFilter{AnnotatedDataRef: &v1.AnnotatedData{Dataset: annotatedDataset(id / a.rows), Record: fmt.Sprint("id=", id, "-", older())}}
+		}},
+		{"dataset-and-time", func() *v1.AnnotationFilter {
+			since := a.begin.Add(-time.Duration(older()) * time.Hour)
+			ref := &v1.AnnotatedData{Dataset: annotatedDataset(a.random.IntN(a.added))}
+			return &v1.AnnotationFilter{AnnotatedDataRef: ref, Since: timestamppb.New(since), Until: timestamppb.New(since.Add(time.Hour))}
+		}},
+		{"low-confidence", func() *v1.AnnotationFilter { return &v1.AnnotationFilter{Run: run(), BelowConfidence: new(0.2)} }},
+	} {
+		var took []float64
+		for range b.repeats(101, 3) {
+			req := &v1.ListAnnotationsRequest{Herd: systemHerd, Filter: q.filter()}
+			begin := time.Now()
+			resp, err := a.api.List(ctx, req)
+			if took = append(took, time.Since(begin).Seconds()*1e3); err != nil || len(resp.Annotations) == 0 {
+				return errors.Join(fmt.Errorf("the query %v finds nothing", req), err)
+			}
+		}
+		note := fmt.Sprintf("first page of 100 among %d annotations in PostgreSQL; median, at most %s ms", a.rows*a.batches, number(quantile(took, 1)))
+		b.add(Result{Name: "annotations/" + q.name, Value: median(took), Unit: "ms", Note: note})
+	}
+	return nil
+}

@@ -1,0 +1,132 @@
+//go:build cluster
+
+package processes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/pipeline/llm/llmtest"
+	"github.com/runink/runink/tools/netcluster"
+)
+
+const (
+	forgetPipeline = `@herd("support")
+Feature: Topics
+  Scenario: Topics
+    @source("file://tickets.csv", name="tickets") @contract("ticket.odcs.yaml")
+
+    @llm("local:small", prompt="prompt.md", input=[body], output="topic.odcs.yaml", key=[id], name="topics")
+    @secret("llm/key", as="auth")
+
+    @sink("file://labelled.csv.gz", name="text")
+
+    @sink("file://labelled.parquet", name="columns", from="topics")
+
+    @dlq("file://rejected.jsonl", name="rejected")
+`
+	ticketContract = `{apiVersion: v3.1.0, kind: DataContract, id: ticket, version: 1.0.0, status: active, schema: [{name: ticket, properties: [
+  {name: id, logicalType: integer, required: true}, {name: email, logicalType: string, tags: [pii]}, {name: body, logicalType: string}]}]}`
+	// Ann has two good rows and a rejected one. The address of Joann ends with hers.
+	ticketsOfAnn = "id,email,body\n1,Ann@Example.org,first\n2,joann@example.org,second\n3,ann@example.org,third\n4,,fourth\n" +
+		"x,ANN@example.org,fifth\ny,joann@example.org,sixth\n"
+)
+
+// TestForgetting looks for a person in every place that `runink forget` promises to reach.
+func TestForgetting(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancel()
+	program, err := Build(ctx, "", false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := netcluster.New(ctx, netcluster.Config{Dir: t.TempDir(), Program: program, Nodes: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := net.Listen("tcp", netcluster.Operator+":0")
+	if err != nil {
+		t.Fatal(errors.Join(err, c.Close()))
+	}
+	s := &topicsSite{jobSite: &jobSite{warehouseUser: &warehouseUser{t: t, c: c, dir: t.TempDir()}}, ctx: ctx, provider: &provider{credit: 1000}}
+	server, ended := &http.Server{Handler: llmtest.Handler(s.provider.serve)}, make(chan error, 1)
+	go func() { ended <- server.Serve(l) }()
+	defer func() {
+		if err := errors.Join(c.Close(), server.Close()); err != nil || !errors.Is(<-ended, http.ErrServerClosed) {
+			t.Error("the cluster or the provider did not end well:", err)
+		}
+	}()
+	for name, text := range map[string]string{"prompt.md": "Name the topic of {{body}}.", "topic.odcs.yaml": topicContract, "ticket.odcs.yaml": ticketContract, "tickets.csv": ticketsOfAnn} {
+		s.write(name, text)
+	}
+	s.pipeline = s.write("topics.dsl", forgetPipeline)
+	s.Type("herd", "put", "support")
+	s.Type("secret", "put", "--herd", "support", "llm/key", "--file", s.write("key", providerKey))
+	s.Type("llm", "provider", "put", "local", "--herd", "support", "--url", "http://"+l.Addr().String()+"/v1")
+	runs := []string{s.succeeds("--wait"), s.succeeds("--wait")}
+	s.paidFor("the first runs", []string{"first", "second", "third", "fourth"})
+	s.Type("annotations", "add", "asked to be called", "--herd", "support", "--dataset", "file://crm.csv", "--record", "email=ann@example.org")
+
+	// left returns the bodies that each place of a run still has.
+	left := func(run string) (all string) {
+		t.Helper()
+		for _, args := range [][]string{
+			{"show", run + "/text"}, {"show", run + "/columns"}, {"artifact", "get", run + "/rejected", "--open"},
+			{"annotations", "--run", run}, {"artifact", "get", run + "/annotations"},
+		} {
+			out := s.Type(args...)
+			for i, body := range []string{"first", "second", "third", "fourth", "fifth", "sixth"} {
+				if strings.Contains(out, body) {
+					all += fmt.Sprint(i + 1)
+				}
+			}
+			all += " "
+		}
+		return all
+	}
+	expect := func(when, want string) {
+		t.Helper()
+		for _, run := range runs {
+			if got := left(run); got != want {
+				t.Errorf("%s, run %s has the rows %q, want %q", when, run, got, want)
+			}
+		}
+	}
+	forget := func(want string, args ...string) {
+		t.Helper()
+		if out := strings.Join(strings.Fields(s.Type(append([]string{"forget", "--herd", "support"}, args...)...)), " "); !strings.Contains(out, want) {
+			t.Errorf("forget %q says %q, want %q", args, out, want)
+		}
+	}
+	forget("output rows 8, dead letters 2, annotations 5", "ann@example.org", "--dry-run")
+	forget("complete 0 0 0", "4") // a key is no subject
+	expect("before", "1234 1234 56 1234 1234 ")
+	forget("DSR-1042 complete 8 2 5 2", "ann@example.org", "--reference", "DSR-1042")
+	expect("without Ann", "24 24 6 24 24 ")
+	forget("complete 0 0 0 0", "ann@example.org")
+	forget("complete 4 0 2 1", "4", "--column", "id")
+	expect("without ticket 4", "2 2 6 2 2 ")
+	s.succeeds("--wait")
+	s.paidFor("a run after that", []string{"first", "third", "fourth"})
+
+	s.provider.give(0)
+	s.write("tickets.csv", "id,email,body\n7,ann@example.org,seventh\n")
+	waiting := s.succeeds()
+	if out, err := c.CLI.Run(ctx, "forget", "ann@example.org", "--herd", "support"); err == nil || !strings.Contains(err.Error(), waiting) {
+		t.Errorf("a run that is not over is not named: %v\n%s", err, out)
+	}
+	s.Type("stop", waiting)
+	records := s.Type("forget", "--list")
+	if strings.Count(records, " complete") != 4 || strings.Count(records, "incomplete") != 1 {
+		t.Errorf("the records are:\n%s", records)
+	}
+	if said := records + s.Type("audit", "-o", "json") + s.Type("events", "-o", "json"); strings.Contains(said, "ann@") || !strings.Contains(said, "forgetting.record") {
+		t.Errorf("records, audit log and events name the subject, or lack the request:\n%s", said)
+	}
+}
