@@ -24,7 +24,7 @@ func newLLMCmd() *cobra.Command {
 	provider := &cobra.Command{
 		Use: "provider", Short: "Set the servers that a herd's @llm steps ask",
 		Long:    "A provider belongs to a herd. The herd's @llm steps may connect to its address without an entry in the allow-list.",
-		Example: "  runink llm provider put openai --herd support --url https://api.openai.com/v1",
+		Example: "  runink llm provider put gateway --herd analytics --url https://llm.example.org/v1",
 	}
 	addClientFlags(provider)
 	provider.AddCommand(newProviderPutCmd(), newProviderListCmd(), newProviderDeleteCmd())
@@ -48,8 +48,8 @@ func newProviderPutCmd() *cobra.Command {
 		Long: `Put replaces all settings of the provider. The key is not among them: a step gets it with @secret(PATH, as="auth").
 
 A model needs a price only if a step has a budget in money. Only an operator can give a URL whose host is an IP address.`,
-		Example: `  runink llm provider put openai --herd support --url https://api.openai.com/v1 --price 'gpt-4o-mini=0.15/0.60 USD'
-  runink llm provider put local --herd support --url job://llama:8080/v1`,
+		Example: `  runink llm provider put gateway --herd analytics --url https://llm.example.org/v1 --price 'gpt-4o-mini=0.15/0.60 USD'
+  runink llm provider put local --herd analytics --url job://llama:8080/v1`,
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) (err error) {
 			if err := needProviderHerd(c, req.Herd); err != nil {
 				return err
@@ -88,7 +88,7 @@ func printProviders(w io.Writer, providers ...*v1.LLMProvider) {
 func newProviderListCmd() *cobra.Command {
 	req := &v1.ListLLMProvidersRequest{}
 	c := &cobra.Command{
-		Use: "list", Short: "List providers and their prices", Args: cobra.NoArgs, Example: "  runink llm provider list --herd support",
+		Use: "list", Short: "List providers and their prices", Args: cobra.NoArgs, Example: "  runink llm provider list --herd analytics",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
 			resp, err := v1.NewLLMServiceClient(api).ListProviders(c.Context(), req)
 			if err != nil {
@@ -105,7 +105,7 @@ func newProviderListCmd() *cobra.Command {
 func newProviderDeleteCmd() *cobra.Command {
 	req := &v1.DeleteLLMProviderRequest{}
 	c := &cobra.Command{
-		Use: "delete NAME", Short: "Remove a provider", Args: exactArgs(1, "one NAME"), Example: "  runink llm provider delete openai --herd support",
+		Use: "delete NAME", Short: "Remove a provider", Args: exactArgs(1, "one NAME"), Example: "  runink llm provider delete gateway --herd analytics",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
 			if err := needProviderHerd(c, req.Herd); err != nil {
 				return err

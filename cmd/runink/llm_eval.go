@@ -40,7 +40,7 @@ The rows are CSV or JSON lines. They have the step's input columns, and at least
 the right answer. Only the input columns are sent. An answer is right if all those columns match; a row without a
 usable answer counts as wrong. Tokens and cost are those of all answers, also of cached ones.`,
 		Example: `  runink llm eval tickets.dsl --rows labelled.csv --prompt prompts/topic.md --prompt prompts/short.md
-  runink llm eval tickets.dsl --rows labelled.csv --model openai:gpt-4o-mini --model local:qwen3 -o json`,
+  runink llm eval tickets.dsl --rows labelled.csv --model local:small --model local:large -o json`,
 		RunE: func(c *cobra.Command, args []string) error { return runEval(c, args[0], &f) },
 	}
 	fl := c.Flags()

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -16,28 +17,56 @@ import (
 	"time"
 )
 
-func main() {
-	s := &show{out: os.Stdout}
-	flag.StringVar(&s.example, "example", "examples/tickets", "the example's folder")
-	flag.StringVar(&s.runink, "runink", "bin/runink", "the program runink")
-	address := flag.String("serve", "", "only serve the model, at this `HOST:PORT`")
-	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	var err error
-	if *address != "" {
-		err = withModel(s.example, *address, func(url string) error {
-			fmt.Printf("export %s=%s\n", urlVariable, url)
-			<-ctx.Done()
-			return nil
-		})
-	} else {
-		err = s.run(ctx)
+const usage = `example-tickets runs examples/tickets on a cluster of one node, or only serves its model.
+
+Examples:
+  example-tickets
+  example-tickets -serve 127.0.0.1:8080
+
+Flags:
+`
+
+// parse returns the show and the address of -serve.
+func parse(args []string, help io.Writer) (s *show, address string, rest []string, err error) {
+	s = &show{out: os.Stdout}
+	fs := flag.NewFlagSet("example-tickets", flag.ContinueOnError)
+	fs.SetOutput(help)
+	fs.Usage = func() {
+		fmt.Fprint(help, usage)
+		fs.PrintDefaults()
 	}
-	if err != nil {
+	fs.StringVar(&s.example, "example", "examples/tickets", "the example's folder")
+	fs.StringVar(&s.runink, "runink", "bin/runink", "the program runink")
+	fs.StringVar(&address, "serve", "", "only serve the model, at this `HOST:PORT`")
+	err = fs.Parse(args)
+	return s, address, fs.Args(), err
+}
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx)
+	stop()
+	if err != nil && !errors.Is(err, flag.ErrHelp) {
 		fmt.Fprintln(os.Stderr, "error:", err)
 		os.Exit(1)
 	}
+}
+
+func run(ctx context.Context) error {
+	s, address, rest, err := parse(os.Args[1:], os.Stderr)
+	switch {
+	case err != nil:
+		return err
+	case len(rest) > 0:
+		return fmt.Errorf("%q is not a flag; see -help", rest[0])
+	case address == "":
+		return s.run(ctx)
+	}
+	return withModel(s.example, address, func(url string) error {
+		fmt.Printf("export %s=%s\n", urlVariable, url)
+		<-ctx.Done()
+		return nil
+	})
 }
 
 // urlVariable gives the address of the example's provider, local.
