@@ -144,9 +144,9 @@ func newCatalogSetCmd() *cobra.Command {
 		Use: "set HERD/URI", Short: "Set the owner, description, tags, terms or deprecation of a dataset", Args: exactArgs(1, "one dataset, HERD/URI"),
 		Long: `Set changes what the flags name, and leaves the rest as it is. An empty text removes a value.
 With --column, the description, tags and terms are those of that column.`,
-		Example: `  runink catalog set analytics/file://out/orders.csv --owner sales-data --description "Paid orders" --tag gold
-  runink catalog set analytics/file://out/orders.csv --column total --term "net revenue"
-  runink catalog set analytics/file://out/orders.csv --deprecated "Use out/orders_v2.csv."`,
+		Example: `  runink catalog set analytics/file://out/orders.csv --owner sales-data --description 'Paid orders' --tag gold
+  runink catalog set analytics/file://out/orders.csv --column total --term 'net revenue'
+  runink catalog set analytics/file://out/orders.csv --deprecated 'Use out/orders_v2.csv.'`,
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
 			given := func(flag string) *string {
 				if f := c.Flags().Lookup(flag); f.Changed {

@@ -14,7 +14,7 @@ func newCatalogTermCmd() *cobra.Command {
 	c := &cobra.Command{Use: "term", Short: "Keep the glossary of a herd", Example: "  runink catalog term list"}
 	put := &cobra.Command{
 		Use: "put HERD TERM DEFINITION", Short: "Define a term of a herd's glossary", Args: exactArgs(3, "a HERD, a TERM and its DEFINITION"),
-		Example: `  runink catalog term put analytics "net revenue" "Revenue after refunds, without tax"`,
+		Example: `  runink catalog term put analytics 'net revenue' 'Revenue after refunds, without tax'`,
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
 			if strings.TrimSpace(args[2]) == "" {
 				return badUsage(c, "the definition is empty")
@@ -25,7 +25,7 @@ func newCatalogTermCmd() *cobra.Command {
 	}
 	remove := &cobra.Command{
 		Use: "delete HERD TERM", Short: "Remove a definition; datasets keep the term", Args: exactArgs(2, "a HERD and a TERM"),
-		Example: `  runink catalog term delete analytics "net revenue"`,
+		Example: `  runink catalog term delete analytics 'net revenue'`,
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
 			_, err := v1.NewCatalogServiceClient(api).SetTerm(c.Context(), &v1.SetCatalogTermRequest{Herd: args[0], Name: args[1]})
 			return err

@@ -34,7 +34,7 @@ func prepareCatalog(t *testing.T, c *realCluster) {
 // The commands on these pages are examples of --help, which TestExamplesOfHelpWork types.
 func TestCommandsOfTheCatalogPages(t *testing.T) {
 	examples := examplesOfHelp()
-	for _, page := range []string{"catalog.md", "lineage.md"} {
+	for _, page := range []string{"catalog.md", "lineage.md", "annotations.md", "protection.md"} {
 		text, err := os.ReadFile(filepath.Join("..", "..", "docs", page))
 		if err != nil {
 			t.Fatal(err)

@@ -284,3 +284,41 @@ func TestEventsAreSentAfterAChangeOfLeader(t *testing.T) {
 		}
 	})
 }
+
+// Pipelines and other tools have URIs of their own for one table.
+func TestTablesAreJoinedByName(t *testing.T) {
+	c := oneNode(t)
+	c.writeOutputs()
+	table := func(name string) *plan.Outside {
+		return &plan.Outside{Namespace: "postgres://db.example.com:5432", Name: "shop." + name}
+	}
+	load, report := copying("load", "file://raw", "postgres://loader@db.example.com/orders", "id", "price"), copying("report", "postgres://db.example.com/paid", "file://report", "total")
+	load.Blocks[1].Outside, report.Blocks[0].Outside = table("public.orders"), table("marts.paid")
+	c.succeeded(c.submit(load).Id)
+	req := c.request(report)
+	req.Inputs = nil
+	run, err := c.runs().Submit(c.ctx(), req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.succeeded(run.Id)
+	api := c.rest(credential{key: c.key("analytics", "runner")}, c.nodes["n1"].addr)
+	for _, e := range shopEvents(t)[2:4] { // dbt's model
+		if status, text := api.postEvent("", e); status != http.StatusCreated {
+			t.Fatalf("%d %s", status, text)
+		}
+	}
+	for _, x := range [][4]string{
+		{"analytics/file://report", "", "up", sorted("raw > orders", "orders > shop.public.orders", "shop.public.orders > DBT:succeeded", "DBT:succeeded > paid", "paid > report")},
+		{"analytics/file://raw", "price", "down", sorted(
+			"raw#price > orders#price", "orders#price > DBT:succeeded#total", "DBT:succeeded#total > shop.marts.paid#total", "shop.marts.paid#total > paid#total", "paid#total > report#total")},
+		{"analytics" + shopDB + "public.orders", "price", "up", sorted("raw#price > orders#price", "orders#price > shop.public.orders#price")},
+	} {
+		if got := c.edges(x[0], x[1], x[2]); got != x[3] {
+			t.Errorf("%q:\n%s\nwant\n%s", x[:3], got, x[3])
+		}
+	}
+	if d := c.dataset("analytics/postgres://loader@db.example.com/orders"); d.Name != "analytics"+shopDB+"public.orders" || len(d.Writers) != 1 || len(d.Readers) != 1 {
+		t.Errorf("by the pipeline's URI: %v", d)
+	}
+}

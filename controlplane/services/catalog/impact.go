@@ -36,7 +36,8 @@ func (s *Server) Warnings(ctx context.Context, run *v1.Run) ([]string, error) {
 	// Catching up takes a Raft entry. A pipeline that is submitted again unchanged does not wait for one.
 	last, _, err := pipelines.Get(v, pipelineKey(run.GetHerd(), p.Name))
 	if err == nil && last.Bundle != run.GetBundleDigest() {
-		v, err = s.Fresh(ctx)
+		s.catchUp(ctx)
+		v, err = s.host.Barn.View(ctx, barn.Stale)
 	}
 	if err != nil {
 		return nil, err

@@ -113,9 +113,12 @@ func (s *Server) study(ctx context.Context, v barn.View, run string, l *lesson) 
 	var p *plan.Plan
 	spec, ok, err := model.Get[model.Spec](v, model.SpecPrefix+run)
 	if ok && err == nil {
-		p, err = s.runs.Plan(ctx, spec.BundleDigest)
+		if p, err = s.runs.Plan(ctx, spec.BundleDigest); Lost(err) {
+			s.host.Log.Debug("the catalog learns no columns from a run", "run", run, "err", err)
+			err = nil
+		}
 	}
-	if err != nil && !errors.Is(err, errs.NotFound) {
+	if err != nil {
 		return err
 	}
 	var blocks []*plan.Block
@@ -142,6 +145,11 @@ func (s *Server) study(ctx context.Context, v barn.View, run string, l *lesson) 
 	}
 	l.Pipelines[pipelineKey(rec.Herd, rec.Name)] = last
 	return nil
+}
+
+// Lost reports whether an error about a run's bundle will stay, so that waiting for the bundle would hold back all later runs.
+func Lost(err error) bool {
+	return errors.Is(err, errs.NotFound) || errors.Is(err, errs.Invalid) || errors.Is(err, errs.Corrupt) || errors.Is(err, errs.Unimplemented)
 }
 
 func (u *use) describe(p *plan.Plan, port dataset.Port) {
@@ -202,8 +210,7 @@ func (s *Server) propose(ctx context.Context, l lesson) error {
 		delete(rest.Pipelines, key)
 	default:
 		s.host.Log.Warn("a dataset or pipeline is left out of the catalog, because it is too large", "bytes", len(payload), "limit", learnBytes)
-		rest = lesson{Index: l.Index}
-		return s.propose(ctx, rest)
+		return s.propose(ctx, lesson{Index: l.Index})
 	}
 	if err := s.propose(ctx, first); err != nil {
 		return err

@@ -19,6 +19,8 @@ const (
 	principal = "system:catalog"
 	// learnEvery collects the runs of this time into one Raft entry.
 	learnEvery = time.Second
+	// catchUpTime is how long a caller waits for a bundle whose control nodes are away.
+	catchUpTime = 10 * time.Second
 )
 
 // Service defines CatalogService.
@@ -95,10 +97,16 @@ func (s *Server) learnAll(ctx context.Context) (err error) {
 // Fresh returns the state with the runs that have succeeded until now in the catalog. While a long history is being read
 // after an upgrade, or while nothing can be written, the newest runs are missing.
 func (s *Server) Fresh(ctx context.Context) (barn.View, error) {
-	if _, err := s.learnBatch(ctx); err != nil && ctx.Err() == nil {
+	s.catchUp(ctx)
+	return s.host.Barn.View(ctx, barn.Linearizable)
+}
+
+func (s *Server) catchUp(ctx context.Context) {
+	limited, cancel := context.WithTimeout(ctx, catchUpTime)
+	defer cancel()
+	if _, err := s.learnBatch(limited); err != nil && ctx.Err() == nil {
 		s.host.Log.Warn("the catalog lacks the newest runs", "err", err)
 	}
-	return s.host.Barn.View(ctx, barn.Linearizable)
 }
 
 func sortedKeys[T any](m map[string]T) []string { return slices.Sorted(maps.Keys(m)) }

@@ -10,7 +10,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/governance"
 	"github.com/runink/runink/controlplane/runs/model"
-	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/controlplane/services/catalog"
 )
 
 const (
@@ -146,8 +146,8 @@ func (d *sender) send(ctx context.Context, v barn.View, run string) error {
 		return err
 	}
 	events, err := Events(ctx, v, d.runs, run)
-	if errors.Is(err, errs.NotFound) {
-		d.done.Dropped, d.done.DroppedWhy = d.done.Dropped+1, "the bundle of run "+run+" is deleted"
+	if catalog.Lost(err) {
+		d.done.Dropped, d.done.DroppedWhy = d.done.Dropped+1, "run "+run+": "+err.Error()
 		return nil
 	}
 	if err != nil {
