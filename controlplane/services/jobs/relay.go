@@ -5,12 +5,14 @@ import (
 	"crypto/rand"
 	"errors"
 	"io"
+	"strconv"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
@@ -137,7 +139,7 @@ func (r *relay) Open(user grpc.BidiStreamingServer[v1.StepInput, v1.StepOutput])
 	return err
 }
 
-// running returns a job that the caller owns and that has its nodes.
+// running returns a job that the caller owns and that has its nodes, after the audit log has recorded the entry.
 //
 // Errors: Exhausted while it waits, and Conflict after its end.
 func (s *server) running(ctx context.Context, open *v1.StepOpen) (*v1.Job, error) {
@@ -157,7 +159,7 @@ func (s *server) running(ctx context.Context, open *v1.StepOpen) (*v1.Job, error
 		return nil, err
 	}
 	if active && t.State != job.Pending {
-		return r.taskRow(t), nil
+		return r.taskRow(t), s.auditEntry(ctx, who.principal, r.Spec.Herd, open)
 	}
 	ended, known, err := endedTasks.Get(v, key(r.ID, open.Job))
 	switch {
@@ -169,6 +171,27 @@ func (s *server) running(ctx context.Context, open *v1.StepOpen) (*v1.Job, error
 		return nil, errs.E(errs.Conflict, "", "job %d has ended as %s: %s", open.Job, ended.State, ended.Message).WithHint("`sacct -j %d` shows more", open.Job)
 	}
 	return nil, errs.E(errs.Conflict, "", "job %d has ended", open.Job).WithHint("`sacct -j %d` shows how", open.Job)
+}
+
+// auditEntry records a call that gives its caller access to the inside of a job.
+func (s *server) auditEntry(ctx context.Context, principal, herd string, open *v1.StepOpen) error {
+	record := map[string]string{"job": strconv.FormatUint(open.Job, 10), "herd": herd}
+	switch open.Purpose.(type) {
+	case *v1.StepOpen_Step:
+		record["purpose"] = "step"
+	case *v1.StepOpen_Attach:
+		record["purpose"] = "attach"
+	case *v1.StepOpen_Port:
+		record["purpose"] = "port"
+	default:
+		return nil
+	}
+	return s.h.ProposeAs(ctx, principal, cmdEnter, record, "", nil)
+}
+
+func recordEntry(tx *barn.Tx, _ barn.Meta, record map[string]string) (any, error) {
+	tx.Audit(record)
+	return nil, nil
 }
 
 // connect has the first node of a job call Answer. That call lasts until ctx ends.

@@ -29,6 +29,7 @@ import (
 const (
 	cmdSubmit = "jobs.submit"
 	cmdChange = "jobs.change"
+	cmdEnter  = "jobs.enter"
 	cmdBegin  = "jobs.begin"
 )
 
@@ -65,6 +66,7 @@ func Service() service.Definition {
 func register(reg *barn.Registry, control lifecycle.Control) {
 	registerLedger(reg, control)
 	reg.Handle(cmdSubmit, 1, new(sealCheck).submit, barn.Since(2))
+	reg.Handle(cmdEnter, 1, service.Handler(recordEntry), barn.Since(2))
 	reg.Handle(cmdChange, 1, service.Handler(func(tx *barn.Tx, m barn.Meta, c change) (any, error) {
 		return nil, c.apply(tx, m, control)
 	}), barn.Since(2))

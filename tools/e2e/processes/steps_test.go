@@ -170,6 +170,10 @@ func (s *jobSite) withRuninkCommands(t *testing.T) {
 			t.Errorf("another user enters the job: %v\n%s", err, out)
 		}
 		typed(`echo 'exit 7' | runink attach $(cat id) >screen; echo $?; grep -c 42 screen; runink exec x -- true 2>&1 | grep -c 'not the number'`, `7\n1\n1`)
+		log := s.Type("audit", "--action", "jobs.enter")
+		if !strings.Contains(log, "purpose=step") || !strings.Contains(log, "purpose=attach") || !strings.Contains(log, "ada") || strings.Contains(log, "bob") {
+			t.Errorf("the audit log of entries into jobs is\n%s", log)
+		}
 	})
 	t.Run("runink run by login", func(t *testing.T) {
 		run := []string{"run", "--wait", "--chdir", s.root + "/home", "--log", "/dev/null", "--", "sh", "-c", `test $(id -u) = 2001 -a -z "$RUNINK_NETCLUSTER"`}
