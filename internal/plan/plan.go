@@ -154,6 +154,8 @@ const (
 	StepExplode   StepKind = "explode"  // explode(field=)
 	StepSample    StepKind = "sample"   // sample(n=) or sample(fraction=)
 	StepLLM       StepKind = "llm"      // the head @llm
+	// StepCountKeys serves a quality rule. Its count of rows out is the number of different rows, and nothing reads it.
+	StepCountKeys StepKind = "count-keys"
 )
 
 // Block is one node of the graph.
@@ -279,7 +281,7 @@ type Step struct {
 // Gathers reports whether the step must have seen every row before it puts out its first.
 func (s *Step) Gathers() bool {
 	switch s.Kind {
-	case StepAggregate, StepSort, StepLimit, StepDistinct:
+	case StepAggregate, StepSort, StepLimit, StepDistinct, StepCountKeys:
 		return true
 	case StepSample:
 		return s.N > 0

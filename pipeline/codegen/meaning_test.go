@@ -49,7 +49,8 @@ const ticketPipeline = `@source("file://tickets.jsonl") @contract("contracts.Tic
 @quality("expression", holds="closed > opened", severity=warn)
 @quality("freshness", column=opened, mustBeGreaterThan=1d)
 @quality("freshness", column=closed, mustBeGreaterThan=1d)
-@quality("duplicateValues", column=[name, age], severity=warn)
+@quality("duplicateValues", column=[name, age, closed], severity=warn)
+@quality("duplicateValues", column=[id, email], mustBeLessThan=1, name=none)
 @quality("reference", with=tickets, on="closed=opened", severity=warn)
 
 @sink("file://out/tickets.csv", name=masked, mask=true)
@@ -105,8 +106,8 @@ func TestGeneratedMeaningEqualsDynamic(t *testing.T) {
 		for _, q := range res.Quality {
 			if q.Unit == "seconds" { // they grow with the clock
 				all[q.Name] = fmt.Sprintf("%.0f years", (*q.Value-*res.Quality[4].Value)/365/86400)
-			} else if all[q.Name] = fmt.Sprint(*q.Value); *q.Value == 0 {
-				t.Errorf("rule %s has measured nothing", q.Name)
+			} else if all[q.Name] = fmt.Sprint(*q.Value); (*q.Value == 0) != (q.Name == "none") {
+				t.Errorf("rule %s has measured %v", q.Name, *q.Value)
 			}
 		}
 		return all

@@ -38,8 +38,8 @@ func (g *gen) violations(w *writer, holds string, s *schema) error {
 	for _, l := range code.Setup {
 		w.p("%s", l)
 	}
-	w.p("return func(b engine.Batch) (n int64) {")
-	w.p("rows := b.(*sdk.Batch[%s]).Rows", s.typ)
+	w.p("return func(b engine.Batch, from, to int) (n int64) {")
+	w.p("rows := b.(*sdk.Batch[%s]).Rows[from:to]", s.typ)
 	w.p("for i := range rows {\nvar err error\nrow := &rows[i]\n_ = row")
 	w.p("if ok := %s; !ok || err != nil { n++ }", code.Expr)
 	w.p("}\nreturn n\n}")

@@ -151,6 +151,8 @@ func (g *gen) step(w, decls *writer, b *plan.Block) error {
 		w.p("t.Steps[%q] = engine.Map(type%s, type%s, func(row *%s, out *%s) (err error) {", b.Name, in.id, out.id, in.typ, out.typ)
 		g.callMap(w, b, call)
 		w.p("})")
+	case plan.StepCountKeys:
+		w.p("t.Steps[%q] = engine.CountKeys(env, type%s)", b.Name, in.id)
 	case plan.StepLLM:
 		return g.ask(w, b, in, out)
 	case plan.StepPred:

@@ -15,17 +15,10 @@ func (s *scenario) duplicateValues(r *ruleOf) {
 		return
 	}
 	from := s.withoutNulls(r)
-	c := s.counter(r, "duplicates", &plan.Step{Kind: plan.StepAggregate, Key: r.Columns}, from)
-	c.out = only(from.schema, c.Name, r.Columns)
-	count := "rows"
-	for c.out.field(count) != nil {
-		count += "_"
-	}
-	c.out.Fields = append(c.out.Fields, plan.Field{Name: count, Type: "int64"})
-	c.Step.Exprs = []plan.Named{{Name: count, Expr: "count()", Type: "int64"}}
-	c.out.seal()
-	r.Counter = c.Name
-	s.edge(from, c, 0)
+	c := s.counter(r, "duplicates", &plan.Step{Kind: plan.StepCountKeys}, from)
+	c.in = only(from.schema, c.Name, r.Columns)
+	c.out, r.Counter = c.in, c.Name
+	s.edges = append(s.edges, plan.Edge{From: from.block.Name, To: c.Name, Schema: c.in.Name})
 }
 
 func (s *scenario) unmatchedValues(r *ruleOf) {

@@ -9,15 +9,15 @@ import (
 	"github.com/runink/runink/sdk"
 )
 
-// Measure returns what a batch adds to the measure of a quality rule (quality.Count).
-type Measure func(b Batch) int64
+// Measure returns what the rows from..to (exclusive) of a batch add to the measure of a quality rule (quality.Count).
+type Measure func(b Batch, from, to int) int64
 
 // Violations makes the Measure that counts the rows for which a condition is false or cannot be evaluated.
 func Violations[T any](make func() func(row *T) (bool, error)) func() Measure {
 	return func() Measure {
 		holds := make()
-		return func(b Batch) (n int64) {
-			rows := b.(*sdk.Batch[T]).Rows
+		return func(b Batch, from, to int) (n int64) {
+			rows := b.(*sdk.Batch[T]).Rows[from:to]
 			for i := range rows {
 				if ok, err := holds(&rows[i]); !ok || err != nil {
 					n++
@@ -31,8 +31,8 @@ func Violations[T any](make func() func(row *T) (bool, error)) func() Measure {
 // Newest makes the Measure of freshness. of returns false for a row without a time.
 func Newest[T any](of func(row *T) (time.Time, bool)) func() Measure {
 	return func() Measure {
-		return func(b Batch) (newest int64) {
-			rows := b.(*sdk.Batch[T]).Rows
+		return func(b Batch, from, to int) (newest int64) {
+			rows := b.(*sdk.Batch[T]).Rows[from:to]
 			for i := range rows {
 				if t, ok := of(&rows[i]); ok {
 					newest = max(newest, quality.Moment(t))
@@ -59,6 +59,9 @@ func (r *Run) checkMeasures(b *block) error {
 	return nil
 }
 
+// measuredRows is how many rows all rules look at in turn. So few stay in the first cache of a processor.
+const measuredRows = 128
+
 // measure has the quality rules of a block look at its output.
 func (w *worker) measure(b *block, in *inst, out Batch) {
 	d := w.delta(b)
@@ -73,9 +76,11 @@ func (w *worker) measure(b *block, in *inst, out Batch) {
 			}
 		}
 	}
-	for i, m := range in.measures {
-		if m != nil {
-			d.measures[i] = quality.Add(&b.Quality[i], d.measures[i], m(out))
+	for from, rows := 0, out.Len(); from < rows; from += measuredRows {
+		for i, m := range in.measures {
+			if m != nil {
+				d.measures[i] = quality.Add(&b.Quality[i], d.measures[i], m(out, from, min(from+measuredRows, rows)))
+			}
 		}
 	}
 }

@@ -202,6 +202,11 @@ func (t *totalRoot) close() error { return nil }
 
 func (t *totalRoot) load(w *worker, c chunk) error {
 	w.cur = t.b
+	if total, ok := t.total.(counted); ok {
+		n, err := total.count()
+		w.delta(t.b).out += n
+		return err
+	}
 	in := w.inst(t.b)
 	in.out.Reset()
 	m := in.out.Meta()

@@ -10,7 +10,7 @@ import (
 )
 
 // columnTest is a condition that compares one column with constants, as most quality rules do. One loop counts the rows
-// that break it. Closures would cost a tenth of a simple pipeline's time (make bench, group quality).
+// that break it. It saves several calls of closures for each row.
 type columnTest struct {
 	s          *schema
 	at         int // -1 before the first comparison
@@ -118,8 +118,8 @@ func (t *columnTest) addFloat(op expr.Op, c float64) bool {
 }
 
 // violations implements engine.Measure.
-func (t *columnTest) violations(b engine.Batch) int64 {
-	rows := b.(*sdk.Batch[Row]).Rows
+func (t *columnTest) violations(b engine.Batch, from, to int) int64 {
+	rows := b.(*sdk.Batch[Row]).Rows[from:to]
 	var broken, nulls int64
 	switch at := t.at; {
 	case t.only != nil || t.never != nil:

@@ -39,8 +39,8 @@ func TestColumnTestEqualsClosures(t *testing.T) {
 		}
 		closures := engine.Violations((&tableBuilder{}).predicate(s, n))()
 		for _, row := range rows {
-			if b := (&sdk.Batch[Row]{Rows: []Row{row}}); ok && test.violations(b) != closures(b) {
-				t.Errorf("%s of %v: %d violations, and closures count %d", src, row, test.violations(b), closures(b))
+			if b := (&sdk.Batch[Row]{Rows: []Row{row}}); ok && test.violations(b, 0, 1) != closures(b, 0, 1) {
+				t.Errorf("%s of %v: %d violations, and closures count %d", src, row, test.violations(b, 0, 1), closures(b, 0, 1))
 			}
 		}
 	}

@@ -214,6 +214,8 @@ func (b *tableBuilder) step(blk *plan.Block) error {
 		return b.rename(blk, in, out, from, to)
 	case plan.StepDistinct:
 		return b.distinct(blk, in, from, to)
+	case plan.StepCountKeys:
+		b.t.Steps[blk.Name] = engine.CountKeys(b.env, from)
 	case plan.StepLLM:
 		b.ask(blk, in, out, from, to)
 	case plan.StepJoin:
