@@ -65,20 +65,21 @@ func newRecordNames(p *plan.Plan, b *plan.Block) recordNames {
 	return recordNames{b, p.Schemas[b.Annotates.Reads].Fields}
 }
 
-// subjects returns pii.Subject of the row's pii columns, and of the columns also.
-func (n recordNames) subjects(c cells, also []string) []string {
+// subjects returns pii.Subject of the row's pii columns, and of annotation.KeyPart of the columns keys.
+func (n recordNames) subjects(c cells, keys []string) []string {
 	var out []string
 	for _, f := range n.fields {
-		if text, _ := c.text(f.Name); text != "" && (f.PII != "" || slices.Contains(also, f.Name)) {
+		text, _ := c.text(f.Name)
+		if text != "" && f.PII != "" {
 			out = append(out, pii.Subject(text))
+		}
+		if text != "" && slices.Contains(keys, f.Name) {
+			out = append(out, pii.Subject(annotation.KeyPart(f.Name, text)))
 		}
 	}
 	slices.Sort(out)
 	return slices.Compact(out)
 }
-
-// keyEscapes keeps two different keys from having one name.
-var keyEscapes = []string{"%", "%25", ",", "%2C"}
 
 // key returns the name of a row such as "day=2024-05-01,shop=4", or "" if the step has no key. A null is its column's
 // name alone.
@@ -86,16 +87,13 @@ func (n recordNames) key(c cells) string {
 	var parts []string
 	for _, name := range n.block.Annotates.Key {
 		text, ok := c.text(name)
-		switch {
-		case !ok:
-			parts = append(parts, name)
-			continue
-		case slices.ContainsFunc(n.fields, func(f plan.Field) bool { return f.Name == name && f.PII != "" }):
+		if slices.ContainsFunc(n.fields, func(f plan.Field) bool { return f.Name == name && f.PII != "" }) {
 			text = pii.Subject(text)
-		case strings.ContainsAny(text, "%,"):
-			text = strings.NewReplacer(keyEscapes...).Replace(text)
 		}
-		parts = append(parts, name+"="+text)
+		if ok {
+			name = annotation.KeyPart(name, text)
+		}
+		parts = append(parts, name)
 	}
 	return strings.Join(parts, ",")
 }
