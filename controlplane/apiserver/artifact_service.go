@@ -28,7 +28,7 @@ type artifactService struct {
 	h *Host
 	p *pipelines
 
-	once sync.Once
+	once    sync.Once
 	masking chan struct{} // holds a token for each masked copy that is being made
 }
 

@@ -146,7 +146,7 @@ func (c *cutter) cut(region int) (part *Plan, ok bool) {
 		if !ok {
 			continue // "": no schema
 		}
-		s.Doc, s.Fields = "", slices.Clone(s.Fields)
+		s.Doc, s.About, s.Fields = "", nil, slices.Clone(s.Fields)
 		if !answers[name] { // a model reads what the fields of its answer mean
 			for i := range s.Fields {
 				s.Fields[i].Doc = ""

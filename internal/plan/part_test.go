@@ -58,6 +58,10 @@ func TestFormKeepsEveryField(t *testing.T) {
 		t.Fatalf("%v, %d bytes are left", r.err, len(r.in))
 	}
 	p.Columns, p.Schedule = nil, nil // which no part has
+	for name, s := range p.Schemas {
+		s.About = nil
+		p.Schemas[name] = s
+	}
 	if !reflect.DeepEqual(got, p) {
 		t.Errorf("got\n%+v\nwant\n%+v", got, p)
 	}

@@ -119,7 +119,7 @@ type File struct {
 	Size   int64  `json:"size,omitempty"`   // inputs
 	Rows   int64  `json:"rows,omitempty"`   // inputs that are published
 	Digest string `json:"digest,omitempty"` // inputs, "sha256:…"
-	URI string `json:"uri,omitempty"` // inputs: what annotations call the file
+	URI    string `json:"uri,omitempty"`    // inputs: what annotations call the file
 	// Listing: the file has no rows, but the list of what there is to read of the source.
 	Listing bool `json:"listing,omitempty"`
 }

@@ -88,9 +88,9 @@ func TestReadRefuses(t *testing.T) {
 		return "apiVersion: v3.1.0\nkind: DataContract\nid: a\nversion: 1.0.0\nstatus: active\nschema:\n  - name: s\n    properties:\n      - {name: a, " + property + "}\n"
 	}
 	for text, want := range map[string]string{
-		"kind: Pod": "kind",
-		"\t":        "read contract",
-		contract("logicalType: time"):                                           "logicalType",
+		"kind: Pod":                   "kind",
+		"\t":                          "read contract",
+		contract("logicalType: time"): "logicalType",
 		contract("logicalType: number, physicalType: 'decimal(38,2)'"):          "18 digits",
 		contract("logicalType: string, logicalTypeOptions: {maxLength: 3}"):     "maxLength",
 		contract("logicalType: date, logicalTypeOptions: {format: EEE, d MMM}"): "read contract",

@@ -159,6 +159,9 @@ func connected(s *model.Spec, spec *model.SliceSpec, p *plan.Plan, sl *plan.Slic
 				spec.Providers = map[string]string{}
 			}
 			spec.Providers[name] = b.Step.LLM.Provider
+			if sl.Requires.Memory == 0 { // its connections need as much as a connector
+				spec.Needs.Memory += plan.ConnectorMemory
+			}
 		}
 		if len(b.Egress) > 0 {
 			spec.StepsConnect = true
