@@ -1,12 +1,14 @@
 package catalog
 
 import (
+	"bytes"
 	"cmp"
 	"hash/maphash"
 	"iter"
 	"slices"
 	"strings"
 	"unicode"
+	"unique"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 )
@@ -18,35 +20,45 @@ import (
 type index struct {
 	docs    []doc
 	numbers map[string]uint32 // of the live docs, by key
-	words   []string
-	posts   [][]posting // by word
+	text    []byte            // the distinct words, each followed by a space
+	ends    []int             // of the words in text
+	posts   [][]posting       // by word
 	wordAt  map[string]int
 	seed    maphash.Seed
+	// weights has the weight of the best of some places: four bits for a part of a word, then four for the whole word.
+	weights [1 << (2 * placeBits)]uint16
 }
 
 // doc is what a search needs of a dataset.
 type doc struct {
-	key, herd, name, owner string
-	tags, terms            []string // also those of columns
-	pii, dead              bool
-	sum                    uint64 // of all that is indexed
+	key, name, owner string
+	herd             unique.Handle[string]
+	tags, terms      []string // also those of columns
+	pii, dead        bool
+	sum              uint64 // of all that is indexed
 }
 
-// posting is a doc's number, and in its lowest bits the weight of the best place in which it has the word.
+// posting is a doc's number. Its lowest bits are the places in which the doc has the word.
 type posting uint32
 
-const weightBits = 4
-
-// Weights of the places of a word.
+// The places of a word.
 const (
-	inText   = 1
-	inColumn = 3
-	inLabel  = 5
-	inName   = 8
+	inText posting = 1 << iota
+	inColumn
+	inLabel
+	inName
+
+	placeBits = iota
 )
 
 func newIndex() *index {
-	return &index{numbers: map[string]uint32{}, wordAt: map[string]int{}, seed: maphash.MakeSeed()}
+	x := &index{numbers: map[string]uint32{}, wordAt: map[string]int{}, seed: maphash.MakeSeed()}
+	for places := range x.weights {
+		for bit, weight := range []uint16{1, 3, 5, 8, 2, 6, 10, 16} { // a whole word counts twice
+			x.weights[places] = max(x.weights[places], weight*uint16(places>>bit&1))
+		}
+	}
+	return x
 }
 
 // wordsOf splits a text into its runs of letters and digits, in lower case.
@@ -54,7 +66,7 @@ func wordsOf(text string) iter.Seq[string] {
 	return strings.FieldsFuncSeq(strings.ToLower(text), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsNumber(r) && !unicode.IsMark(r) })
 }
 
-// texts yields all that is searched of an entry, with its weight.
+// texts yields all that is searched of an entry, with its place.
 func (e *entry) texts(yield func(string, posting)) {
 	yield(e.URI, inName)
 	yield(e.Herd, inText)
@@ -90,12 +102,12 @@ func (x *index) put(key string, e *entry) {
 	}
 	x.delete(key)
 	n := uint32(len(x.docs))
-	d := doc{key: key, herd: e.Herd, name: e.name(), owner: e.About.Owner, pii: e.hasPII(), sum: h.Sum64()}
+	d := doc{key: key, herd: unique.Make(e.Herd), name: e.name(), owner: e.About.Owner, pii: e.hasPII(), sum: h.Sum64()}
 	d.tags, d.terms = e.labels()
 	x.docs, x.numbers[key] = append(x.docs, d), n
-	e.texts(func(text string, weight posting) {
+	e.texts(func(text string, place posting) {
 		for word := range wordsOf(text) {
-			x.post(word, posting(n)<<weightBits|weight)
+			x.post(word, posting(n)<<placeBits|place)
 		}
 	})
 }
@@ -103,12 +115,12 @@ func (x *index) put(key string, e *entry) {
 func (x *index) post(word string, p posting) {
 	at, ok := x.wordAt[word]
 	if !ok {
-		word, at = strings.Clone(word), len(x.words)
-		x.wordAt[word], x.words, x.posts = at, append(x.words, word), append(x.posts, nil)
+		at, x.text = len(x.ends), append(append(x.text, word...), ' ')
+		x.wordAt[strings.Clone(word)], x.ends, x.posts = at, append(x.ends, len(x.text)-1), append(x.posts, nil)
 	}
 	list := x.posts[at]
-	if last := len(list) - 1; last >= 0 && list[last]>>weightBits == p>>weightBits {
-		list[last] = max(list[last], p)
+	if last := len(list) - 1; last >= 0 && list[last]>>placeBits == p>>placeBits {
+		list[last] |= p
 		return
 	}
 	x.posts[at] = append(list, p)
@@ -124,32 +136,43 @@ func (x *index) delete(key string) {
 // worn reports whether most of the index is about datasets that have changed since.
 func (x *index) worn() bool { return len(x.docs) > 2*len(x.numbers)+1024 }
 
-// scores returns for each doc how well it matches all words of a query: 0 if it lacks one of them.
-func (x *index) scores(query []string) []int32 {
-	total, best := make([]int32, len(x.docs)), make([]posting, len(x.docs))
-	for i := range total {
-		total[i] = 1
+// containing yields the numbers of the words that contain a part, and whether the part is the whole word.
+func (x *index) containing(part string) iter.Seq2[int, bool] {
+	return func(yield func(int, bool) bool) {
+		wanted := []byte(part)
+		for word, from := 0, 0; ; word++ {
+			i := bytes.Index(x.text[from:], wanted)
+			if i < 0 {
+				return
+			}
+			for x.ends[word] <= from+i {
+				word++
+			}
+			whole := (from+i == 0 || x.text[from+i-1] == ' ') && x.ends[word] == from+i+len(part)
+			if from = x.ends[word]; !yield(word, whole) {
+				return
+			}
+		}
 	}
+}
+
+// scores returns for each doc how well it matches all words of a query: 0 if it lacks one of them.
+func (x *index) scores(query []string) []uint16 {
+	total, best := slices.Repeat([]uint16{1}, len(x.docs)), make([]uint8, len(x.docs))
 	for _, part := range query {
+		// A place sets one bit, so that the inner loop has no branch.
 		clear(best)
-		for at, word := range x.words {
-			if !strings.Contains(word, part) {
-				continue
+		for word, whole := range x.containing(part) {
+			shift := 0
+			if whole {
+				shift = placeBits
 			}
-			factor := posting(1)
-			if word == part {
-				factor = 2
-			}
-			for _, p := range x.posts[at] {
-				best[p>>weightBits] = max(best[p>>weightBits], p&(1<<weightBits-1)*factor)
+			for _, p := range x.posts[word] {
+				best[p>>placeBits] |= uint8(p&(1<<placeBits-1)) << shift
 			}
 		}
 		for i, b := range best {
-			if b == 0 {
-				total[i] = 0
-			} else if total[i] > 0 {
-				total[i] += int32(b)
-			}
+			total[i] = (total[i] + x.weights[b]) * uint16(min(1, total[i], uint16(b)))
 		}
 	}
 	return total
@@ -159,7 +182,7 @@ func (d *doc) passes(req *v1.SearchCatalogRequest) bool {
 	has := func(list []string, wanted string) bool {
 		return wanted == "" || slices.ContainsFunc(list, func(s string) bool { return strings.EqualFold(s, wanted) })
 	}
-	return !d.dead && (req.Herd == "" || d.herd == req.Herd) && (d.pii || !req.Pii) && (req.Owner == "" || strings.EqualFold(d.owner, req.Owner)) &&
+	return !d.dead && (d.pii || !req.Pii) && (req.Owner == "" || strings.EqualFold(d.owner, req.Owner)) &&
 		has(d.tags, req.Tag) && has(d.terms, req.Term)
 }
 
@@ -173,9 +196,18 @@ func (x *index) search(req *v1.SearchCatalogRequest, query []string, visible fun
 		return strings.Compare(x.docs[a].name, x.docs[b].name)
 	}
 	var top []int
-	cut := false // top was cut to the best n, and has the worst of them at n-1
+	cut := false                   // top was cut to the best n, and has the worst of them at n-1
+	var herd unique.Handle[string] // of the doc before
+	shown := false
 	for i := range x.docs {
-		if d := &x.docs[i]; scores[i] == 0 || !d.passes(req) || !visible(d.herd) {
+		d := &x.docs[i]
+		if scores[i] == 0 || !d.passes(req) {
+			continue
+		}
+		if d.herd != herd {
+			herd, shown = d.herd, cmp.Or(req.Herd, d.herd.Value()) == d.herd.Value() && visible(d.herd.Value())
+		}
+		if !shown {
 			continue
 		}
 		if total++; cut && order(i, top[n-1]) > 0 {
