@@ -40,6 +40,7 @@ var turns = [][]string{
 	},
 	{
 		"TestRunsBySchedule", "TestShopOnTheCluster", "TestJobsOnBadDays", "TestWorkflowEngines", "TestBadDaysOfTheQueue",
+		"TestComingFromSlurm",
 	},
 }
 

@@ -31,15 +31,16 @@ var root = filepath.Join("..", "..", "..")
 // debian is the machine under systemd.
 const debian = "n2"
 
-// site is a cluster of one appliance, and the Debian machine.
+// site is a cluster of one appliance, and Debian machines.
 type site struct {
 	*harness.Cluster
-	sh  *shell
-	dir string
+	sh     *shell // of the first Debian machine
+	shells map[string]*shell
+	dir    string
 }
 
-// site boots both at once.
-func newSite(ctx context.Context, t *testing.T) *site {
+// newSite boots all at once. software is a script that fills the hosts' /usr/local, which is its working folder.
+func newSite(ctx context.Context, t *testing.T, memory int64, software string, hosts ...string) *site {
 	t.Helper()
 	bin, err := filepath.Abs(filepath.Join(root, "bin", "runink"))
 	if err != nil {
@@ -57,11 +58,15 @@ func newSite(ctx context.Context, t *testing.T) *site {
 	}
 	begin := time.Now()
 	say := func(s string) { fmt.Printf("[%5.1f s] %s\n", time.Since(begin).Seconds(), s) }
-	c, err := harness.New(ctx, harness.Config{Dir: dir, Bin: bin, Image: appliance, Nodes: 1, Spare: 1, Progress: say})
+	c, err := harness.New(ctx, harness.Config{Dir: dir, Bin: bin, Image: appliance, Nodes: 1, Spare: 5, Memory: memory, Progress: say})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &site{c, newShell(), dir}
+	s := &site{Cluster: c, shells: map[string]*shell{}, dir: dir}
+	for _, name := range hosts {
+		s.shells[name] = newShell()
+	}
+	s.sh = s.shells[hosts[0]]
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(c.Describe(80))
@@ -82,7 +87,13 @@ func newSite(ctx context.Context, t *testing.T) *site {
 			return err
 		}
 		say("debian: its root file system is there")
-		return s.powerOn(gctx, guest, bin)
+		err = s.makePayload(gctx, bin, software)
+		for _, name := range hosts {
+			if err == nil {
+				err = s.powerOn(gctx, guest, name)
+			}
+		}
+		return err
 	})
 	if err := g.Wait(); err != nil {
 		t.Fatal(err)
@@ -90,13 +101,8 @@ func newSite(ctx context.Context, t *testing.T) *site {
 	return s
 }
 
-// powerOn gives the Debian machine its disks: a copy of the root, the programs, and an empty
-// one for the node's state, which one test freezes.
-func (s *site) powerOn(ctx context.Context, g *Guest, bin string) error {
-	disk := func(name string) string { return filepath.Join(s.dir, name+".ext4") }
-	if err := run(ctx, "cp", "--sparse=always", g.Root, disk("root")); err != nil {
-		return err
-	}
+// makePayload makes the disk with the programs.
+func (s *site) makePayload(ctx context.Context, bin, software string) error {
 	payload := filepath.Join(s.dir, "payload")
 	if err := os.MkdirAll(filepath.Join(payload, "bin"), 0o755); err != nil {
 		return err
@@ -112,24 +118,36 @@ func (s *site) powerOn(ctx context.Context, g *Guest, bin string) error {
 	if err := os.WriteFile(filepath.Join(payload, "lib", "guest"), []byte(script), 0o644); err != nil {
 		return err
 	}
-	if err := MakeExt4(ctx, disk("payload"), "payload", payload, 1<<30); err != nil {
+	if err := run(ctx, "sh", "-ec", `cd "$1"; BIN=$2; `+software, "sh", payload, filepath.Dir(bin)); err != nil {
 		return err
 	}
+	return MakeExt4(ctx, payload+".ext4", "payload", payload, 1<<30)
+}
+
+// powerOn gives a Debian machine its disks: copies of the root and the programs, and an empty
+// one for the node's state, which one test freezes.
+func (s *site) powerOn(ctx context.Context, g *Guest, host string) error {
+	disk := func(name string) string { return filepath.Join(s.dir, host+"-"+name+".ext4") }
+	for from, name := range map[string]string{g.Root: "root", filepath.Join(s.dir, "payload.ext4"): "payload"} {
+		if err := run(ctx, "cp", "--sparse=always", from, disk(name)); err != nil {
+			return err
+		}
+	}
 	empty := filepath.Join(s.dir, "empty")
-	if err := os.Mkdir(empty, 0o755); err != nil {
+	if err := os.MkdirAll(empty, 0o755); err != nil {
 		return err
 	}
 	if err := MakeExt4(ctx, disk("state"), "state", empty, 512<<20); err != nil {
 		return err
 	}
-	m := s.Machine(debian)
+	m := s.Machine(host)
 	err := m.Configure(func(cfg *qemu.MachineConfig) {
 		cfg.Kernel, cfg.Initrd, cfg.Cmdline = g.Kernel, g.Initrd, Cmdline
 		cfg.Disks = nil
 		for _, name := range []string{"root", "payload", "state"} {
 			cfg.Disks = append(cfg.Disks, qemu.Disk{Path: disk(name), Serial: name})
 		}
-		cfg.Channels = map[string]func(net.Conn){Port: s.sh.serve}
+		cfg.Channels = map[string]func(net.Conn){Port: s.shells[host].serve}
 	})
 	if err == nil {
 		_, err = m.PowerOn(ctx)
@@ -158,7 +176,7 @@ func copyFile(from, to string) error {
 func TestJoinUnderSystemd(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
-	s := newSite(ctx, t)
+	s := newSite(ctx, t, 0, "", debian)
 	boot := s.sh.up(ctx, t)
 	if _, err := s.CLI.Run(ctx, "herd", "put", "hosts"); err != nil {
 		t.Fatal(err)
@@ -188,9 +206,9 @@ func TestJoinUnderSystemd(t *testing.T) {
 }
 
 // command is the one command, with a token of its own.
-func (s *site) command(ctx context.Context, t *testing.T) string {
+func (s *site) command(ctx context.Context, t *testing.T, host string) string {
 	t.Helper()
-	line, err := s.CLI.Run(ctx, "token", "create", "-q", "--node", debian, "--role", "worker")
+	line, err := s.CLI.Run(ctx, "token", "create", "-q", "--node", host, "--role", "worker")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -208,12 +226,12 @@ func (s *site) command(ctx context.Context, t *testing.T) string {
 }
 
 // traces lists what a node leaves on a host.
-const traces = `find /etc/systemd/system -name 'runink*'; ls -A /var/lib/runink | grep -v '^lost+found$'; ls -d /run/runink /run/runink-jobs 2>/dev/null; nft list tables; ls /sys/class/net | grep -E '^(wg-runink|rk-)'; true`
+const traces = `find /etc/systemd -name '*runink*'; ls -A /var/lib/runink | grep -v '^lost+found$'; ls -d /run/runink /run/runink-jobs 2>/dev/null; nft list tables; ls /sys/class/net | grep -E '^(wg-runink|rk-)'; true`
 
 func refused(ctx context.Context, t *testing.T, s *site) {
 	// In a mount namespace whose /sys/fs/cgroup is as a host of cgroup v1 has it.
 	const v1 = `mount -t tmpfs none /sys/fs/cgroup && mkdir /sys/fs/cgroup/systemd && mount -t cgroup -o none,name=systemd none /sys/fs/cgroup/systemd && `
-	status, out := s.sh.try(ctx, t, "unshare --mount bash -c '"+v1+s.command(ctx, t)+"'")
+	status, out := s.sh.try(ctx, t, "unshare --mount bash -c '"+v1+s.command(ctx, t, debian)+"'")
 	if status != 5 || !strings.Contains(out, "this host has cgroup v1") || !strings.Contains(out, "hint: boot with systemd.unified_cgroup_hierarchy=1") {
 		t.Errorf("status %d\n%s", status, out)
 	}
@@ -255,7 +273,7 @@ const fencing = "fencing past the keeper"
 
 func join(ctx context.Context, t *testing.T, s *site) {
 	// What a second join has to remember: without it its units would be changed ones.
-	out := s.sh.run(ctx, t, s.command(ctx, t)+" --advertise="+s.Addr(debian).String())
+	out := s.sh.run(ctx, t, s.command(ctx, t, debian)+" --advertise="+s.Addr(debian).String())
 	for _, want := range []string{
 		"node n2 is a member of cluster demo", "wrote /etc/systemd/system/runink-keeper.service", "not enforced: a machine of its own", "node n2 is ready",
 	} {
