@@ -36,6 +36,7 @@ has published to another system. It ends with an error if a run was not over or 
 					return errs.Wrap("read the values", err)
 				}
 				req.Values = strings.FieldsFunc(strings.TrimPrefix(string(text), "\uFEFF"), func(r rune) bool { return r == '\n' || r == '\r' })
+				req.Values = slices.DeleteFunc(req.Values, func(line string) bool { return strings.TrimSpace(line) == "" })
 			}
 			switch {
 			case list != (len(req.Values) == 0):

@@ -132,6 +132,9 @@ func (s *server) Forget(req *v1.ForgetRequest, stream grpc.ServerStreamingServer
 	}
 	w := &sweep{server: s, subject: who, dry: req.GetDryRun(), send: stream.Send, whole: true}
 	w.record = &v1.Forgetting{Herd: req.GetHerd(), By: service.CallerOf(ctx).String(), Reference: req.GetReference(), Columns: req.GetColumns(), State: incomplete}
+	if err := w.checkColumns(ctx); err != nil {
+		return err
+	}
 	if err := w.keepRecord(ctx); err != nil {
 		return err
 	}

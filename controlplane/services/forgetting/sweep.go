@@ -33,17 +33,20 @@ type sweep struct {
 // copier writes a part without the subject's rows. The same part gives the same copy.
 type copier func(part *os.File, out io.Writer) (rewrite.Result, error)
 
+func runIDs(v barn.View) (ids []string) {
+	v.Range(model.SpecPrefix, func(key string, _ barn.Value) bool {
+		ids = append(ids, strings.TrimPrefix(key, model.SpecPrefix))
+		return true
+	})
+	return ids
+}
+
 func (w *sweep) allRuns(ctx context.Context) error {
 	v, err := w.h.Barn.View(ctx, barn.Linearizable)
 	if err != nil {
 		return err
 	}
-	var ids []string
-	v.Range(model.SpecPrefix, func(key string, _ barn.Value) bool {
-		ids = append(ids, strings.TrimPrefix(key, model.SpecPrefix))
-		return true
-	})
-	for _, id := range ids {
+	for _, id := range runIDs(v) {
 		err := w.run(ctx, id)
 		if kind := errs.KindOf(err); err != nil && ctx.Err() == nil && kind != errs.Unavailable && kind != errs.Timeout {
 			// One run that cannot be read must not keep the subject in all others.

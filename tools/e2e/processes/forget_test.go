@@ -106,6 +106,11 @@ func TestForgetting(t *testing.T) {
 	}
 	forget("output rows 8, dead letters 2, annotations 5", "ann@example.org", "--dry-run")
 	forget("complete 0 0 0", "4") // a key is no subject
+	if out, err := c.CLI.Run(ctx, "forget", "y", "--herd", "support", "--column", "ID"); err == nil || !strings.Contains(err.Error(), `has a column "ID"`) {
+		t.Errorf("a misspelt column is not refused: %v\n%s", err, out)
+	}
+	s.Type("annotations", "add", "a customer", "--herd", "support", "--dataset", "file://crm.csv", "--record", "customer=9")
+	forget("annotations 1", "9", "--column", "customer", "--dry-run") // only an annotation has this column
 	expect("before", "1234 1234 56 1234 1234 ")
 	forget("DSR-1042 complete 8 2 5 2", "ann@example.org", "--reference", "DSR-1042")
 	expect("without Ann", "24 24 6 24 24 ")

@@ -1,0 +1,61 @@
+package forgetting
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/services/annotations"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+)
+
+// checkColumns refuses a column that nothing in the herd has. A misspelt one would leave the person's rows where they
+// are, delete the dead letters of others in which the value stands, and be recorded as complete.
+func (w *sweep) checkColumns(ctx context.Context) error {
+	if len(w.columns) == 0 {
+		return nil
+	}
+	v, err := w.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return err
+	}
+	unknown, seen := slices.Clone(w.columns), map[string]bool{}
+	for _, id := range runIDs(v) {
+		spec, _, err := model.ReadRun(v, op, id)
+		if err == nil && (spec.Herd != w.record.Herd || spec.Program != nil || seen[spec.BundleDigest]) {
+			continue
+		}
+		var p *plan.Plan
+		if err == nil {
+			p, err = w.runs.Plan(ctx, spec.BundleDigest)
+		}
+		if err != nil { // This run may have the column. The sweep reports why it cannot be read.
+			return ctx.Err()
+		}
+		seen[spec.BundleDigest] = true
+		for _, schema := range p.Schemas {
+			for _, f := range schema.Fields {
+				unknown = slices.DeleteFunc(unknown, func(column string) bool { return column == f.Name })
+			}
+		}
+		if len(unknown) == 0 {
+			return nil
+		}
+	}
+	if len(seen) == 0 { // Annotations and cached answers outlive their runs, and nothing lists their columns.
+		return nil
+	}
+	for _, column := range unknown {
+		keys := slices.DeleteFunc(slices.Clone(w.Keys), func(key string) bool { return !strings.HasPrefix(key, column+"=") })
+		if n, err := annotations.Forget(ctx, w.h, w.record.Herd, &annotations.Subject{Keys: keys}, true); err != nil {
+			return errs.Wrap(op, err)
+		} else if n == 0 {
+			return errs.E(errs.NotFound, op, "no run of herd %s has a column %.80q, and no annotation has the value in it", w.record.Herd, column).
+				WithField("columns").WithHint("nothing was deleted; check the spelling and the case, which `runink catalog get` shows")
+		}
+	}
+	return nil
+}
