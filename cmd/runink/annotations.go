@@ -15,6 +15,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan/rule"
 )
 
 func newAnnotationsCmd() *cobra.Command {
@@ -28,6 +29,9 @@ A label that a model made is model-labelled, and names the model, the prompt and
 		Example: "  runink annotations --run 1hkz3v0c8q2m4x7a\n  runink annotations --type classification --confidence-below 0.7 --since 24h -o json",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) (err error) {
 			if req.Filter, err = selection.filter(c); err != nil {
+				return err
+			}
+			if err := splitDataset(c, req.Filter.AnnotatedDataRef, &req.Herd); err != nil {
 				return err
 			}
 			if limit < 0 {
@@ -60,6 +64,9 @@ A label that a model made is model-labelled, and names the model, the prompt and
 	return c
 }
 
+// shownDigits is how much of a prompt's digest the table has.
+const shownDigits = 12
+
 func printAnnotations(w io.Writer, all []*v1.Annotation) {
 	row(w, "ID", "ABOUT", "TYPE", "VALUE", "BY", "CONFIDENCE", "PROMPT", "TIME", "RUN")
 	for _, a := range all {
@@ -71,15 +78,28 @@ func printAnnotations(w io.Writer, all []*v1.Annotation) {
 			confidence = strconv.FormatFloat(*a.ConfidenceScore, 'f', 3, 64) + " (" + a.ConfidenceOrigin + ")"
 		}
 		about := strings.Join(strings.Fields(cmp.Or(ref.GetDataset(), "the run")+" "+ref.GetRecord()+" "+ref.GetColumn()), " ")
-		row(w, a.Id, about, a.AnnotationType, a.AnnotationValue, by, confidence, fmt.Sprintf("%.19s", a.PromptReference), when(a.Timestamp), a.Run)
+		row(w, a.Id, about, a.AnnotationType, a.AnnotationValue, by, confidence, fmt.Sprintf("%.*s", len("sha256:")+shownDigits, a.PromptReference), when(a.Timestamp), a.Run)
 	}
 }
 
 // addDataFlags adds the flags that name the data which an annotation is about.
 func addDataFlags(c *cobra.Command, ref *v1.AnnotatedData) {
-	c.Flags().StringVar(&ref.Dataset, "dataset", "", "about the dataset with this URI")
+	c.Flags().StringVar(&ref.Dataset, "dataset", "", "about the dataset with this URI, or HERD/URI as the catalog names it")
 	c.Flags().StringVar(&ref.Column, "column", "", "about this column")
 	c.Flags().StringVar(&ref.Record, "record", "", "about the record with this key, such as id=17")
+}
+
+// splitDataset takes the herd off a dataset that is named as in the catalog, because an annotation has only the URI.
+func splitDataset(c *cobra.Command, ref *v1.AnnotatedData, herd *string) error {
+	named, uri, _ := strings.Cut(ref.Dataset, "/")
+	switch {
+	case strings.Contains(named, ":") || !strings.Contains(uri, "://"):
+		return nil
+	case *herd != "" && *herd != named:
+		return badUsage(c, "--dataset is of herd %s, and --herd names %s", named, *herd)
+	}
+	*herd, ref.Dataset = named, uri
+	return nil
 }
 
 // annotationFlags are the flags that select annotations.
@@ -106,6 +126,10 @@ func (a *annotationFlags) add(c *cobra.Command) {
 }
 
 func (a *annotationFlags) filter(c *cobra.Command) (_ *v1.AnnotationFilter, err error) {
+	if p := a.given.PromptReference; strings.HasPrefix(p, "sha256:") && len(p) == len("sha256:")+shownDigits {
+		return nil, errs.E(errs.Invalid, c.CommandPath(), "%s is only the beginning of a digest", p).WithField("--prompt").
+			WithHint("`runink annotations -o json` shows the whole digest as prompt_reference")
+	}
 	if c.Flags().Changed("confidence-min") {
 		a.given.MinConfidence = &a.least
 	}
@@ -122,7 +146,7 @@ func pointInTime(c *cobra.Command, flag, text string) (*timestamppb.Timestamp, e
 	if text == "" {
 		return nil, nil
 	}
-	if d, err := time.ParseDuration(text); err == nil {
+	if d, err := rule.Duration(text); err == nil {
 		return timestamppb.New(time.Now().Add(-d)), nil
 	}
 	for _, layout := range []string{time.RFC3339, time.DateTime, time.DateOnly} {
@@ -130,7 +154,7 @@ func pointInTime(c *cobra.Command, flag, text string) (*timestamppb.Timestamp, e
 			return timestamppb.New(t), nil
 		}
 	}
-	return nil, errs.E(errs.Invalid, c.CommandPath(), "%q is no date, time or duration", text).WithField(flag).WithHint("write 2024-05-01, 2024-05-01T08:00:00Z or 24h")
+	return nil, errs.E(errs.Invalid, c.CommandPath(), "%q is no date, time or duration", text).WithField(flag).WithHint("write 2024-05-01, 2024-05-01T08:00:00Z, 24h or 7d")
 }
 
 func newAnnotationsAddCmd() *cobra.Command {
@@ -144,6 +168,9 @@ func newAnnotationsAddCmd() *cobra.Command {
 		Example: `  runink annotations add "prices are in cents" --herd analytics --dataset file://sales.csv --column price
   runink annotations add billing --herd analytics --type review --dataset file://tickets.csv --record id=17`,
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			if err := splitDataset(c, ref, &req.Herd); err != nil {
+				return err
+			}
 			switch {
 			case ref.Record != "":
 				ref.Kind = "record"
@@ -204,6 +231,9 @@ func newAnnotationsDeleteCmd() *cobra.Command {
 		Example: "  runink annotations delete --herd analytics --run 1hkz3v0c8q2m4x7a",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) (err error) {
 			if req.Filter, err = selection.filter(c); err != nil {
+				return err
+			}
+			if err := splitDataset(c, req.Filter.AnnotatedDataRef, &req.Herd); err != nil {
 				return err
 			}
 			resp, err := v1.NewAnnotationServiceClient(api).Delete(c.Context(), req)

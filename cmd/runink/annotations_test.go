@@ -1,0 +1,42 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+)
+
+func TestAnnotationsTakeTheCatalogsNames(t *testing.T) {
+	for _, tc := range []struct{ herd, dataset, want string }{
+		{"", "shop/file://out/a.csv", "shop file://out/a.csv"},
+		{"shop", "shop/s3://lake/a", "shop s3://lake/a"},
+		{"shop", "file://out/a.csv", "shop file://out/a.csv"},
+		{"", "https://example.org/?from=s3://lake", " https://example.org/?from=s3://lake"},
+		{"", "out/a.csv", " out/a.csv"},
+		{"lab", "shop/file://out/a.csv", "--dataset is of herd shop, and --herd names lab"},
+	} {
+		ref, herd := &v1.AnnotatedData{Dataset: tc.dataset}, tc.herd
+		err := splitDataset(&cobra.Command{}, ref, &herd)
+		if got := herd + " " + ref.Dataset; err == nil && got != tc.want || err != nil && !strings.HasSuffix(err.Error(), tc.want) {
+			t.Errorf("%q in herd %q: got %q and %v, want %q", tc.dataset, tc.herd, got, err, tc.want)
+		}
+	}
+}
+
+func TestAnnotationsFilterByWhatPeopleType(t *testing.T) {
+	var flags annotationFlags
+	c := &cobra.Command{}
+	flags.add(c)
+	flags.since = "7d"
+	if f, err := flags.filter(c); err != nil || time.Since(f.Since.AsTime()).Round(time.Hour) != 7*24*time.Hour {
+		t.Errorf("--since 7d: got %v and %v", f, err)
+	}
+	flags.given.PromptReference = "sha256:9bc65039d2f8"
+	if _, err := flags.filter(c); err == nil || !strings.Contains(err.Error(), "only the beginning of a digest") {
+		t.Errorf("the digest as the table shows it: got %v", err)
+	}
+}
