@@ -17,7 +17,7 @@ func read(t *testing.T, name, text string) (llm.Task, []Labelled, error) {
 	t.Helper()
 	task := llm.Task{
 		Provider: "test", Model: "m", Prompt: "Name the topic.", Inputs: []string{"body", "stars"},
-		Output: []plan.Field{{Name: "topic", Type: "string"}, {Name: "why", Type: "string"}}, Check: func([]byte) error { return nil },
+		Output: []plan.Field{{Name: "topic", Type: "string", Rules: []plan.Rule{{Name: "enum", Args: []string{"bug", "login", "billing"}}}}, {Name: "why", Type: "string"}}, Check: func([]byte) error { return nil },
 	}
 	file := filepath.Join(t.TempDir(), name)
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
@@ -41,6 +41,7 @@ func TestScore(t *testing.T) {
 	env := map[string]string{"RUNINK_LLM_TEST_URL": server.URL, "RUNINK_LLM_TEST_PRICES": "m=0/1000000 USD", chat.CacheVariable: t.TempDir()}
 	for name, text := range map[string]string{
 		"a.csv": "body,stars,topic\nbug,5,bug\nlogin,5,bug\nmute,5,bug\nbilling,5,billing\n",
+		"B.CSV": "Body; Stars;Topic\r\nbug;5;bug\r\nlogin;5;bug\r\nmute;5;bug\r\nbilling;5;billing\r\n",
 		"a.jsonl": `
 			{"body":"bug","stars":5,"topic":"bug"}
 			{"body":"login","stars":5,"topic":"bug"}
@@ -70,6 +71,7 @@ func TestBadRows(t *testing.T) {
 		{"a.csv", "body,stars,topic\nx,5,\n", "topic is empty"},
 		{"a.csv", "body,stars,topic\nx,five,bug\n", "stars is not of type int"},
 		{"a.csv", "body,stars,topic\nx,5,bug\nx,5\n", "a.csv:3"},
+		{"a.csv", "body,stars,topic\nx,5,Bug\n", `"Bug" in column topic is none of the contract's values: bug, login, billing`},
 		{"a.jsonl", "\n[]\n", "a.jsonl:2"},
 		{"a.txt", "", "neither"},
 	} {

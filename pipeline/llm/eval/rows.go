@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pii"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/llm"
 )
 
@@ -42,7 +43,7 @@ func Read(file string, t *llm.Task, inputs []plan.Field) (rows []Labelled, _ err
 		return err
 	}
 	var line int
-	switch filepath.Ext(file) {
+	switch strings.ToLower(filepath.Ext(file)) {
 	case ".csv":
 		line, err = readCSV(data, slices.Concat(inputs, t.Output), add)
 	case ".jsonl":
@@ -88,6 +89,11 @@ func label(r record, t *llm.Task) (Labelled, error) {
 		if !f.Nullable && (want == nil || want == "") {
 			return row, fmt.Errorf("the label in column %s is empty", f.Name)
 		}
+		for _, rule := range f.Rules { // No answer can be such a label, so the score would be too low.
+			if text, ok := want.(string); ok && rule.Name == "enum" && !slices.Contains(rule.Args, text) {
+				return row, fmt.Errorf("the label %.80q in column %s is none of the contract's values: %s", text, f.Name, strings.Join(rule.Args, ", "))
+			}
+		}
 		row.Want[f.Name] = want
 	}
 	if len(row.Want) == 0 {
@@ -115,6 +121,7 @@ func readLines(data []byte, add func(int, record) error) (int, error) {
 
 func readCSV(data []byte, fields []plan.Field, add func(int, record) error) (int, error) {
 	in := csv.NewReader(bytes.NewReader(data))
+	in.Comma = separator(data)
 	var header []string
 	for {
 		cells, err := in.Read()
@@ -127,6 +134,12 @@ func readCSV(data []byte, fields []plan.Field, add func(int, record) error) (int
 		}
 		if header == nil {
 			header = cells
+			for i, name := range header { // A source accepts these spellings too.
+				at := slices.IndexFunc(fields, func(f plan.Field) bool { return format.Words(f.Name) == format.Words(name) })
+				if at >= 0 && !slices.Contains(header, fields[at].Name) {
+					header[i] = fields[at].Name
+				}
+			}
 			continue
 		}
 		line, _ := in.FieldPos(0)
@@ -144,6 +157,14 @@ func readCSV(data []byte, fields []plan.Field, add func(int, record) error) (int
 			return line, err
 		}
 	}
+}
+
+// separator returns the usual separator that the first line has most often.
+func separator(data []byte) rune {
+	first, _, _ := bytes.Cut(bytes.TrimSpace(data), []byte("\n"))
+	return slices.MaxFunc([]rune(",;\t|"), func(a, b rune) int {
+		return bytes.Count(first, []byte{byte(a)}) - bytes.Count(first, []byte{byte(b)})
+	})
 }
 
 func cellValue(cell string, f plan.Field) json.RawMessage {
