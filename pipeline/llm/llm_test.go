@@ -65,3 +65,10 @@ func TestSchemaJudgesAnswers(t *testing.T) {
 		}
 	}
 }
+
+func TestLineEndsDoNotChangeAPrompt(t *testing.T) {
+	unix, windows := Task{Prompt: "Read it.\nJudge it.\n"}, Task{Prompt: "Read it.\r\nJudge it.\r\n"}
+	if unix.Instructions() != windows.Instructions() || PromptReference(unix.Prompt) != PromptReference(windows.Prompt) {
+		t.Errorf("the prompts differ: %q and %q", unix.Instructions(), windows.Instructions())
+	}
+}

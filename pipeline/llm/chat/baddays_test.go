@@ -122,9 +122,9 @@ func TestTheRunHasABadDay(t *testing.T) {
 		says string
 		most int // requests
 	}{
-		{"wrong key", status(401, "Incorrect API key provided: "+testKey), errs.Unauthenticated, "does not accept the key", 2 * firstRequests},
+		{"wrong key", status(401, "Incorrect API key provided: "+testKey), errs.Denied, "does not accept the key", 2 * firstRequests},
 		{"unknown model", status(404, "no such model"), errs.Invalid, "404", 2 * firstRequests},
-		{"no credit", status(429, "insufficient_quota"), errs.Exhausted, "no credit", 2 * firstRequests},
+		{"no credit", status(429, "insufficient_quota"), errs.Denied, "no credit", 2 * firstRequests},
 		{"every request is bad", status(400, "bad schema near ticket 1, key "+testKey), errs.Invalid, "400", 2 * firstRequests},
 		{"redirect", func(w http.ResponseWriter, r *llmtest.Request) {
 			http.Redirect(w, r.HTTP, "/v1/chat/completions", http.StatusTemporaryRedirect)

@@ -43,8 +43,9 @@ func (e *budgetEnd) Error() string {
 	return fmt.Sprintf("the budget of %s has ended: %s are used, and the next request could cost %s", e.limit, e.used, e.next)
 }
 
+// after is Denied and not Exhausted, because a cluster tries a slice again after the latter.
 func (e *budgetEnd) after(u llm.Usage) error {
-	return errs.E(errs.Exhausted, "", "%s. The step came as far as %s", e, describe(u)).
+	return errs.E(errs.Denied, "", "%s. The step came as far as %s", e, describe(u)).
 		WithHint("run again, with a larger budget if need be: the answers so far are cached and cost nothing")
 }
 

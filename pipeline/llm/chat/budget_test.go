@@ -32,7 +32,7 @@ func TestBudgetEndsInTheMiddle(t *testing.T) {
 				w.task.Budget, w.env["RUNINK_LLM_TEST_PRICES"] = budget, "other=9/9 USD, small=2/2 USD"
 				_, usage, err := w.run(tickets(100))
 				paid := w.asked()
-				wantError(t, err, errs.Exhausted, "budget of "+budget, fmt.Sprintf("as far as %d rows", paid))
+				wantError(t, err, errs.Denied, "budget of "+budget, fmt.Sprintf("as far as %d rows", paid))
 				if got := charged.Load(); got > 5000 || got < 3500 || usage.Cost != got*2000 {
 					t.Errorf("the provider charged %d of 5000 tokens, and the step counted %+v", got, usage)
 				}
@@ -55,7 +55,7 @@ func TestRequestsOfUnknownCostCountInFull(t *testing.T) {
 			inWorld(t, serve, func(t *testing.T, w *world) {
 				w.task.Budget = "5000 tokens"
 				_, _, err := w.run(tickets(100))
-				wantError(t, err, errs.Exhausted)
+				wantError(t, err, errs.Denied)
 				if most := w.asked() * (len(w.requests[0].Body) + 256); most > 5000 {
 					t.Errorf("%d requests may have cost %d tokens", w.asked(), most)
 				}
@@ -68,7 +68,7 @@ func TestBudgetLearnsOfAProviderThatCountsMore(t *testing.T) {
 	inWorld(t, raw(`{"choices":[{"message":{"content":"{\"topic\":\"login\"}"}}],"usage":{"prompt_tokens":3000,"completion_tokens":3}}`), func(t *testing.T, w *world) {
 		w.task.Budget = "50000 tokens"
 		_, _, err := w.run(tickets(100))
-		wantError(t, err, errs.Exhausted, "the next request could cost 33")
+		wantError(t, err, errs.Denied, "the next request could cost 33")
 	})
 }
 

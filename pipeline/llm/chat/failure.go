@@ -67,7 +67,7 @@ func (c *client) unreachable(err error) error {
 // tooMuch matches how OpenAI, Azure, vLLM and llama.cpp refuse the content of one request.
 var tooMuch = regexp.MustCompile(`context[ _](length|size|window)|content_filter|content_policy`)
 
-// refusal interprets a status other than 200.
+// refusal interprets a status other than 200. What another attempt cannot change has a kind that a cluster does not try again.
 func (c *client) refusal(resp *http.Response, r *request) error {
 	op, status := "ask "+c.name, resp.StatusCode
 	f := &failure{what: strings.TrimSpace(fmt.Sprintf("the provider answered %d %s", status, http.StatusText(status))), retryAfter: retryAfter(resp.Header)}
@@ -76,7 +76,7 @@ func (c *client) refusal(resp *http.Response, r *request) error {
 		if c.key == "" {
 			why = "the step has no key"
 		}
-		return errs.E(errs.Unauthenticated, op, "%s: %s", f, why).
+		return errs.E(errs.Denied, op, "%s: %s", f, why).
 			WithHint(`give the step the provider's key with @secret(PATH, as="auth"); a local run also reads %s`, keyVariable(c.task.Provider))
 	}
 	raw, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
@@ -87,7 +87,7 @@ func (c *client) refusal(resp *http.Response, r *request) error {
 	f.said = c.scrub(messageOf(raw))
 	switch {
 	case status == http.StatusPaymentRequired || status == http.StatusTooManyRequests && strings.Contains(body, "insufficient_quota"):
-		return errs.E(errs.Exhausted, op, "%s: the account has no credit left", f).WithHint("raise the account's limit at the provider, and run again")
+		return errs.E(errs.Denied, op, "%s: the account has no credit left", f).WithHint("raise the account's limit at the provider, and run again")
 	case status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable || status == 529: // Anthropic's "overloaded"
 		f.kind, f.said = busy, ""
 	case status >= 500 || status == http.StatusRequestTimeout:

@@ -47,7 +47,7 @@ const maxRows = 2 * maxRequests
 
 // scopeOf digests everything beside the row that an answer depends on.
 func scopeOf(t *llm.Task, url string) ([]byte, error) {
-	parts := []any{url, t.Provider, t.Model, t.Prompt, t.Label, t.MaxTokens, llm.Schema(t.Output)}
+	parts := []any{url, t.Provider, t.Model, llm.PlainLines(t.Prompt), t.Label, t.MaxTokens, llm.Schema(t.Output)}
 	for _, f := range t.Output {
 		parts = append(parts, f.Rules) // the schema lacks some, and they decide about a repair
 	}

@@ -217,7 +217,7 @@ func (s *topicsSite) budgetEnds() {
 	s.tickets(all)
 	said := s.refused("budget of 4000 tokens has ended", "--param", "budget=4000 tokens")
 	paid, tokens := s.provider.give(1000)
-	if tokens > 4000 || len(paid) == 0 || !strings.Contains(said, fmt.Sprintf("as far as %d rows", len(paid))) {
+	if tokens > 4000 || len(paid) == 0 || !strings.Contains(said, fmt.Sprintf("as far as %d rows (0 from the cache", len(paid))) {
 		s.t.Errorf("%d rows cost %d tokens, and the run says: %s", len(paid), tokens, said)
 	}
 	// The run has no output, so only the cache has these answers.
