@@ -165,7 +165,7 @@ func newAnnotationsAddCmd() *cobra.Command {
 	var isJSON bool
 	c := &cobra.Command{
 		Use: "add VALUE", Short: "Annotate a dataset, column, record or run", Args: exactArgs(1, "one VALUE"),
-		Example: `  runink annotations add "prices are in cents" --herd analytics --dataset file://sales.csv --column price
+		Example: `  runink annotations add 'prices are in cents' --herd analytics --dataset file://sales.csv --column price
   runink annotations add billing --herd analytics --type review --dataset file://tickets.csv --record id=17`,
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
 			if err := splitDataset(c, ref, &req.Herd); err != nil {
@@ -258,7 +258,7 @@ func newAnnotationsStoreCmd() *cobra.Command {
 		Use: "store [URL|embedded]", Short: "Show or choose where annotations are kept", Args: cobra.MaximumNArgs(1),
 		Long: `Annotations are kept on the control nodes. With the URL of a PostgreSQL database, the cluster makes two tables there and
 moves all annotations into them. The URL may have the parameters sslmode (default verify-full) and search_path.`,
-		Example: "  runink annotations store\n  runink annotations store postgres://runink@db.example.com/meaning --password-stdin --ca db-ca.pem <password.txt",
+		Example: "  runink annotations store\n  runink annotations store postgres://runink@db.example.com/meaning --password-stdin --ca db-ca.pem < password.txt",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) (err error) {
 			client := v1.NewAnnotationServiceClient(api)
 			var s *v1.AnnotationStore

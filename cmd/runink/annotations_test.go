@@ -40,3 +40,11 @@ func TestAnnotationsFilterByWhatPeopleType(t *testing.T) {
 		t.Errorf("the digest as the table shows it: got %v", err)
 	}
 }
+
+func init() {
+	for line := range strings.Lines(newForgetCmd().Example) {
+		if !strings.Contains(line, "--list") {
+			parsedOnly[strings.TrimSpace(line)] = "it wants runs that are over; TestForgetting"
+		}
+	}
+}

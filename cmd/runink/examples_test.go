@@ -34,7 +34,7 @@ var parsedOnly = map[string]string{
 	"runink import-slurm --conf /etc/slurm/slurm.conf --dump cluster.cfg --dump qos.txt --dry-run":                                  "TestWorkflowEngines, with its own files",
 	"runink lineage endpoint analytics --to http://marquez.example.com:5000":                                                        "TestEventsAreSentAfterAChangeOfLeader, with its own endpoint",
 
-	"runink annotations store postgres://runink@db.example.com/meaning --password-stdin --ca db-ca.pem <password.txt": "TestAnnotationsInPostgres, with its own database",
+	"runink annotations store postgres://runink@db.example.com/meaning --password-stdin --ca db-ca.pem < password.txt": "TestAnnotationsInPostgres, with its own database",
 
 	"runink ui":                         "it does not end; TestPagesOfOperatorsInABrowser",
 	"runink ui --listen 127.0.0.1:8080": "as above",
