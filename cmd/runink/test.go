@@ -40,7 +40,7 @@ NAME.dsl, and no request is sent. With --record, the provider is asked and that 
 Exit status 1 says that an example failed.`,
 		Example: `  runink test flights.dsl
   runink test . --param min_delay=20
-  runink test tickets.dsl --record`,
+  runink test . --record`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			form, err := c.Flags().GetString("output")
