@@ -10,7 +10,6 @@ func init() {
 	for line := range strings.Lines(newLLMEvalCmd().Example) {
 		parsedOnly[strings.TrimSpace(line)] = "it wants a model; TestTicketsExample"
 	}
-	parsedOnly["runink test tickets.dsl --record"] = "it wants a model; meaning_test.go records answers"
 }
 
 func TestEvalRefusesBadInputBeforeItAsks(t *testing.T) {
