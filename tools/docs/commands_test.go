@@ -184,6 +184,7 @@ var elsewhere = map[string]string{
 	"runink node admit 52:54:00:12:34:56 --node n7 --install /dev/sda": "TestNetworkBoot of tools/e2e/netboot",
 	"runink node admit --install":                                      "TestMachineInstalls",
 	"runink node forget 52:54:00:12:34:56":                             "TestNetworkBoot of tools/e2e/netboot",
+	"runink forget":                                                    "TestForgetting, with its values",
 
 	"runink apikey create --herd analytics --role runner --name alice": "TestWebPageInABrowser, with its own herd",
 

@@ -77,8 +77,11 @@ func TestForgetting(t *testing.T) {
 	left := func(run string) (all string) {
 		t.Helper()
 		for _, args := range [][]string{
-			{"show", run + "/text"}, {"show", run + "/columns"}, {"artifact", "get", run + "/rejected", "--open"},
-			{"annotations", "--run", run}, {"artifact", "get", run + "/annotations"},
+			{"show", run + "/text"},
+			{"show", run + "/columns"},
+			{"artifact", "get", run + "/rejected", "--open"},
+			{"annotations", "--run", run},
+			{"artifact", "get", run + "/annotations"},
 		} {
 			out := s.Type(args...)
 			for i, body := range []string{"first", "second", "third", "fourth", "fifth", "sixth"} {
