@@ -46,6 +46,7 @@ func (a *Agent) ServeJobs(ctx context.Context, socket string) error {
 	}
 	defer stopPlain()
 	apiv1.RegisterJobServiceServer(s, jobs)
+	apiv1.RegisterJobStreamServiceServer(s, jobStream{jobs: jobs})
 	apiv1.RegisterStepServiceServer(s, stepProxy{life: ctx, leader: apiv1.NewStepServiceClient(a.cfg.API), calls: make(chan struct{}, openCalls)})
 	var wg sync.WaitGroup
 	defer wg.Wait()

@@ -2,9 +2,12 @@ package agent
 
 import (
 	"context"
+	"errors"
+	"io"
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
@@ -100,4 +103,29 @@ func (s *submitter) call() {
 	s.calls++
 	s.gathered[0].turn <- s.gathered[:n:n]
 	s.gathered = s.gathered[n:]
+}
+
+// jobStream takes submissions on one stream, which spares each the headers of a call.
+type jobStream struct {
+	apiv1.UnimplementedJobStreamServiceServer
+	jobs apiv1.JobServiceServer
+}
+
+// Submit implements JobStreamService.
+func (s jobStream) Submit(stream grpc.BidiStreamingServer[apiv1.SubmitJobRequest, apiv1.SubmitJobResponse]) error {
+	for {
+		req, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		resp, err := s.jobs.Submit(stream.Context(), req)
+		if err != nil {
+			return err
+		}
+		if err := stream.Send(resp); err != nil {
+			return err
+		}
+	}
 }

@@ -3,6 +3,8 @@ package agent
 import (
 	"context"
 	"errors"
+	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -10,6 +12,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/peer"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 )
@@ -56,6 +59,40 @@ func TestSubmissionsOfABurstShareCalls(t *testing.T) {
 		wg.Wait()
 		if calls := leader.calls.Load(); calls > maxCalls+2+10 || s.calls != 0 {
 			t.Errorf("the leader got %d calls, and %d count as under way", calls, s.calls)
+		}
+	})
+}
+
+// series is a stream of so many submissions.
+type series struct {
+	grpc.BidiStreamingServer[apiv1.SubmitJobRequest, apiv1.SubmitJobResponse]
+	ctx      context.Context
+	left     int
+	accepted []uint64
+}
+
+func (s *series) Context() context.Context { return s.ctx }
+
+func (s *series) Recv() (*apiv1.SubmitJobRequest, error) {
+	if s.left--; s.left < 0 {
+		return nil, io.EOF
+	}
+	return &apiv1.SubmitJobRequest{CallerUid: 99}, nil
+}
+
+func (s *series) Send(resp *apiv1.SubmitJobResponse) error {
+	s.accepted = append(s.accepted, resp.Id)
+	return nil
+}
+
+func TestStreamSubmitsAsTheUserOfItsConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for user, want := range map[userAddr][]uint64{7: {7, 7, 7}, 10: nil} { // The leader refuses user 10.
+			s := &series{ctx: peer.NewContext(t.Context(), &peer.Peer{Addr: user}), left: 3}
+			err := jobStream{jobs: jobProxy{submitter: &submitter{leader: &slowLeader{}}}}.Submit(s)
+			if !slices.Equal(s.accepted, want) || (err != nil) != (want == nil) {
+				t.Errorf("user %d gets the ids %v, and %v", user, s.accepted, err)
+			}
 		}
 	})
 }

@@ -296,7 +296,7 @@ func TestModel(t *testing.T) {
 					}
 				}
 				seen = len(m.events)
-				got, pos, _, ok := f.ring.after(w.pos, "a", w.epoch, 1<<20)
+				got, pos, ok := f.ring.after(w.pos, "a", w.epoch, 1<<20)
 				if !ok {
 					rt.Fatal("compacted")
 				}
@@ -400,7 +400,7 @@ func TestInternalKeysAreInvisible(t *testing.T) {
 	if _, ok := f.view().Get(requestKey("tester", "r1")); ok {
 		t.Error("Get shows an internal key")
 	}
-	evs, _, _, _ := f.ring.after(Cursor{}, "", 0, 100)
+	evs, _, _ := f.ring.after(Cursor{}, "", 0, 100)
 	for _, e := range evs {
 		if isInternal(e.Key) {
 			t.Errorf("event for %q", e.Key)

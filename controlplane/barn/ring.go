@@ -20,7 +20,16 @@ type ring struct {
 	floor   Cursor // nothing at or below it is kept; a cursor below it is compacted
 	top     Cursor // everything up to here was appended
 	epoch   uint64 // grows when a snapshot replaces the state
-	changed chan struct{}
+
+	sleepers map[*sleeper]struct{}
+}
+
+// sleeper is a watcher that waits. Only an event with its prefix wakes it, because a server has many watchers, and most
+// entries concern few of them.
+type sleeper struct {
+	prefix string
+	wake   chan struct{}
+	passed Cursor // set before wake is closed: no event up to here has the prefix
 }
 
 // ringEvents and ringBytes bound the ring; the second also bounds what it keeps alive.
@@ -34,7 +43,7 @@ func newRing(applied uint64) *ring {
 	if applied == 0 { // nothing ever happened, so nothing was missed
 		at = Cursor{}
 	}
-	return &ring{evs: make([]Event, 0, 1024), floor: at, top: at, changed: make(chan struct{})}
+	return &ring{evs: make([]Event, 0, 1024), floor: at, top: at, sleepers: map[*sleeper]struct{}{}}
 }
 
 func (r *ring) at(i int) *Event { return &r.evs[(r.first+i)%len(r.evs)] }
@@ -59,9 +68,44 @@ func (r *ring) append(evs []Event, index uint64) {
 		r.n++
 		r.bytes += len(e.Value.Data)
 	}
+	for s := range r.sleepers {
+		for i := range evs {
+			if strings.HasPrefix(evs[i].Key, s.prefix) {
+				r.wake(s)
+				break
+			}
+		}
+	}
 	r.top = Cursor{Index: index, Seq: endOfEntry}
-	close(r.changed)
-	r.changed = make(chan struct{})
+}
+
+// sleep registers a watcher that has read up to pos. It returns nil if the ring has changed since.
+func (r *ring) sleep(pos Cursor, prefix string, epoch uint64) *sleeper {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if epoch != r.epoch || pos.Before(r.top) {
+		return nil
+	}
+	s := &sleeper{prefix: prefix, wake: make(chan struct{})}
+	r.sleepers[s] = struct{}{}
+	return s
+}
+
+// wake ends a sleep. The caller locks.
+func (r *ring) wake(s *sleeper) {
+	s.passed = r.top
+	close(s.wake)
+	delete(r.sleepers, s)
+}
+
+// leave ends a sleep unless it has ended, and returns how far the sleeper has missed nothing.
+func (r *ring) leave(s *sleeper) Cursor {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, asleep := r.sleepers[s]; asleep {
+		r.wake(s)
+	}
+	return s.passed
 }
 
 // unroll makes the oldest event the first of a slice that may grow.
@@ -87,12 +131,13 @@ func (r *ring) evict() {
 func (r *ring) reset(index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	for s := range r.sleepers {
+		r.wake(s)
+	}
 	at := Cursor{Index: index, Seq: endOfEntry}
 	r.evs, r.first, r.n, r.bytes = r.evs[:0:0], 0, 0, 0
 	r.floor, r.top = at, at
 	r.epoch++
-	close(r.changed)
-	r.changed = make(chan struct{})
 }
 
 func (r *ring) accepts(c Cursor) (epoch uint64, ok bool) {
@@ -108,13 +153,13 @@ func (r *ring) oldest() (Cursor, uint64) {
 	return r.floor, r.epoch
 }
 
-// after returns up to limit events of prefix behind pos, the position reached, and a
-// channel that is closed when there is more. ok is false if pos is compacted.
-func (r *ring) after(pos Cursor, prefix string, epoch uint64, limit int) (evs []Event, next Cursor, changed <-chan struct{}, ok bool) {
+// after returns up to limit events of prefix behind pos, and the position reached.
+// ok is false if pos is compacted.
+func (r *ring) after(pos Cursor, prefix string, epoch uint64, limit int) (evs []Event, next Cursor, ok bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	if epoch != r.epoch || pos.Before(r.floor) {
-		return nil, pos, nil, false
+		return nil, pos, false
 	}
 	i := sort.Search(r.n, func(i int) bool { return pos.Before(r.at(i).Cursor) })
 	for ; i < r.n; i++ {
@@ -122,14 +167,17 @@ func (r *ring) after(pos Cursor, prefix string, epoch uint64, limit int) (evs []
 		if !strings.HasPrefix(e.Key, prefix) {
 			continue
 		}
+		if evs == nil {
+			evs = make([]Event, 0, min(limit, r.n-i, 128))
+		}
 		evs = append(evs, *e)
 		if len(evs) == limit {
-			return evs, e.Cursor, r.changed, true
+			return evs, e.Cursor, true
 		}
 	}
 	next = r.top
 	if next.Before(pos) { // the cursor came from a replica that is ahead of this one
 		next = pos
 	}
-	return evs, next, r.changed, true
+	return evs, next, true
 }

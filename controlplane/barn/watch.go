@@ -102,7 +102,7 @@ func (w *Watcher) Cursor() Cursor { return w.pos }
 //
 // Errors: as Next, but for ctx's.
 func (w *Watcher) Poll() ([]Event, Cursor, error) {
-	evs, pos, _, ok := w.ring.after(w.pos, w.prefix, w.epoch, eventBatch)
+	evs, pos, ok := w.ring.after(w.pos, w.prefix, w.epoch, eventBatch)
 	if !ok {
 		return nil, w.pos, compacted()
 	}
@@ -117,20 +117,26 @@ func (w *Watcher) Poll() ([]Event, Cursor, error) {
 // replaced the state; errs.Unavailable with ErrClosed.
 func (w *Watcher) Next(ctx context.Context) ([]Event, Cursor, error) {
 	for {
-		evs, pos, changed, ok := w.ring.after(w.pos, w.prefix, w.epoch, eventBatch)
-		if !ok {
-			return nil, w.pos, compacted()
+		evs, pos, err := w.Poll()
+		if err != nil || len(evs) > 0 {
+			return evs, pos, err
 		}
-		w.pos = pos
-		if len(evs) > 0 {
-			return evs, pos, nil
+		s := w.ring.sleep(pos, w.prefix, w.epoch)
+		if s == nil {
+			continue
 		}
 		select {
-		case <-changed:
+		case <-s.wake:
 		case <-ctx.Done():
-			return nil, w.pos, ctx.Err()
+			err = ctx.Err()
 		case <-w.done:
-			return nil, w.pos, closedError("watch")
+			err = closedError("watch")
+		}
+		if passed := w.ring.leave(s); w.pos.Before(passed) {
+			w.pos = passed
+		}
+		if err != nil {
+			return nil, w.pos, err
 		}
 	}
 }

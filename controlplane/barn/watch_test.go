@@ -155,7 +155,7 @@ func TestRing(t *testing.T) {
 				from = all[rapid.IntRange(0, len(all)-1).Draw(rt, "from")].Cursor
 			}
 			_, ok := r.accepts(from)
-			evs, _, _, ok2 := r.after(from, "1", 0, 1<<30)
+			evs, _, ok2 := r.after(from, "1", 0, 1<<30)
 			oldest := len(kept) == len(all) || !from.Before(all[len(all)-r.n-1].Cursor)
 			if ok != ok2 || ok != oldest {
 				rt.Fatalf("cursor %s: accepted %v, read %v, want %v", from, ok, ok2, oldest)
@@ -213,4 +213,28 @@ func FuzzParseCursor(f *testing.F) {
 			t.Fatalf("%q: %v became %v, %v", s, c, back, err)
 		}
 	})
+}
+
+func TestSleeperIsWokenByItsPrefixOnly(t *testing.T) {
+	r := newRing(0)
+	put := func(index uint64, key string) { r.append([]Event{{Key: key, Cursor: Cursor{Index: index}}}, index) }
+	s := r.sleep(Cursor{}, "a", 0)
+	const others = ringEvents + 10 // The ring forgets the position at which the sleep began.
+	for i := range uint64(others) {
+		put(i+1, "b")
+	}
+	select {
+	case <-s.wake:
+		t.Fatal("an event with another prefix woke the sleeper")
+	default:
+	}
+	put(others+1, "a")
+	<-s.wake
+	passed := r.leave(s)
+	if evs, _, ok := r.after(passed, "a", 0, 10); !ok || len(evs) != 1 {
+		t.Errorf("behind %v the sleeper finds %v, and its position is kept: %t", passed, evs, ok)
+	}
+	if r.sleep(passed, "a", 0) != nil {
+		t.Error("a watcher may sleep although it has not read everything")
+	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -20,7 +21,7 @@ import (
 // submitCommand makes this program a workflow engine that keeps its connections to the host's agent open.
 const submitCommand = "submit-jobs"
 
-// submitJobs submits so many jobs over each connection, with the content that sbatch would send.
+// submitJobs submits so many jobs over each connection, with the content that sbatch would send. It waits for each answer.
 func submitJobs(ctx context.Context, count string) error {
 	n, err := strconv.Atoi(count)
 	if err != nil {
@@ -46,9 +47,12 @@ func submitJobs(ctx context.Context, count string) error {
 				return err
 			}
 			defer conn.Close()
+			stream, err := v1.NewJobStreamServiceClient(conn).Submit(ctx)
 			for i := 1; err == nil && i <= n; i++ {
 				spec := &v1.JobSpec{Name: fmt.Sprint("job", i), WorkDir: dir, Output: "/dev/null"}
-				_, err = v1.NewJobServiceClient(conn).Submit(ctx, &v1.SubmitJobRequest{RequestId: plain.NewID(), Spec: spec, Script: script})
+				sendErr := stream.Send(&v1.SubmitJobRequest{RequestId: plain.NewID(), Spec: spec, Script: script})
+				_, err = stream.Recv() // which has the reason if the stream has ended
+				err = cmp.Or(err, sendErr)
 			}
 			return err
 		})

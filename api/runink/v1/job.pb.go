@@ -3423,7 +3423,9 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"Priorities\x12\x1f.runink.v1.JobPrioritiesRequest\x1a .runink.v1.JobPrioritiesResponse\x12F\n" +
 	"\aExplain\x12\x1c.runink.v1.ExplainJobRequest\x1a\x1d.runink.v1.ExplainJobResponse\x12;\n" +
-	"\x06Launch\x12\x1b.runink.v1.LaunchJobRequest\x1a\x14.runink.v1.JobLaunchB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
+	"\x06Launch\x12\x1b.runink.v1.LaunchJobRequest\x1a\x14.runink.v1.JobLaunch2[\n" +
+	"\x10JobStreamService\x12G\n" +
+	"\x06Submit\x12\x1b.runink.v1.SubmitJobRequest\x1a\x1c.runink.v1.SubmitJobResponse(\x010\x01B1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
 var (
 	file_runink_v1_job_proto_rawDescOnce sync.Once
@@ -3564,19 +3566,21 @@ var file_runink_v1_job_proto_depIdxs = []int32{
 	28, // 64: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
 	32, // 65: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
 	34, // 66: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
-	5,  // 67: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
-	7,  // 68: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
-	12, // 69: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
-	15, // 70: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
-	17, // 71: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
-	20, // 72: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
-	23, // 73: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
-	25, // 74: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
-	29, // 75: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
-	33, // 76: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
-	35, // 77: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
-	67, // [67:78] is the sub-list for method output_type
-	56, // [56:67] is the sub-list for method input_type
+	4,  // 67: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
+	5,  // 68: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
+	7,  // 69: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
+	12, // 70: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
+	15, // 71: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
+	17, // 72: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
+	20, // 73: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
+	23, // 74: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
+	25, // 75: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
+	29, // 76: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
+	33, // 77: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
+	35, // 78: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
+	5,  // 79: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
+	68, // [68:80] is the sub-list for method output_type
+	56, // [56:68] is the sub-list for method input_type
 	56, // [56:56] is the sub-list for extension type_name
 	56, // [56:56] is the sub-list for extension extendee
 	0,  // [0:56] is the sub-list for field type_name
@@ -3600,7 +3604,7 @@ func file_runink_v1_job_proto_init() {
 			NumEnums:      0,
 			NumMessages:   44,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_runink_v1_job_proto_goTypes,
 		DependencyIndexes: file_runink_v1_job_proto_depIdxs,

@@ -531,3 +531,107 @@ var JobService_ServiceDesc = grpc.ServiceDesc{
 	},
 	Metadata: "runink/v1/job.proto",
 }
+
+const (
+	JobStreamService_Submit_FullMethodName = "/runink.v1.JobStreamService/Submit"
+)
+
+// JobStreamServiceClient is the client API for JobStreamService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// JobStreamService is served by the agents of submit hosts, at their socket for users, and not by control nodes.
+type JobStreamServiceClient interface {
+	// Submit is JobService.Submit for a program that submits many jobs. It answers each request before it reads the next
+	// one, and ends with the first error.
+	Submit(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SubmitJobRequest, SubmitJobResponse], error)
+}
+
+type jobStreamServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewJobStreamServiceClient(cc grpc.ClientConnInterface) JobStreamServiceClient {
+	return &jobStreamServiceClient{cc}
+}
+
+func (c *jobStreamServiceClient) Submit(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SubmitJobRequest, SubmitJobResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &JobStreamService_ServiceDesc.Streams[0], JobStreamService_Submit_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[SubmitJobRequest, SubmitJobResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type JobStreamService_SubmitClient = grpc.BidiStreamingClient[SubmitJobRequest, SubmitJobResponse]
+
+// JobStreamServiceServer is the server API for JobStreamService service.
+// All implementations must embed UnimplementedJobStreamServiceServer
+// for forward compatibility.
+//
+// JobStreamService is served by the agents of submit hosts, at their socket for users, and not by control nodes.
+type JobStreamServiceServer interface {
+	// Submit is JobService.Submit for a program that submits many jobs. It answers each request before it reads the next
+	// one, and ends with the first error.
+	Submit(grpc.BidiStreamingServer[SubmitJobRequest, SubmitJobResponse]) error
+	mustEmbedUnimplementedJobStreamServiceServer()
+}
+
+// UnimplementedJobStreamServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedJobStreamServiceServer struct{}
+
+func (UnimplementedJobStreamServiceServer) Submit(grpc.BidiStreamingServer[SubmitJobRequest, SubmitJobResponse]) error {
+	return status.Error(codes.Unimplemented, "method Submit not implemented")
+}
+func (UnimplementedJobStreamServiceServer) mustEmbedUnimplementedJobStreamServiceServer() {}
+func (UnimplementedJobStreamServiceServer) testEmbeddedByValue()                          {}
+
+// UnsafeJobStreamServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to JobStreamServiceServer will
+// result in compilation errors.
+type UnsafeJobStreamServiceServer interface {
+	mustEmbedUnimplementedJobStreamServiceServer()
+}
+
+func RegisterJobStreamServiceServer(s grpc.ServiceRegistrar, srv JobStreamServiceServer) {
+	// If the following call panics, it indicates UnimplementedJobStreamServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&JobStreamService_ServiceDesc, srv)
+}
+
+func _JobStreamService_Submit_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(JobStreamServiceServer).Submit(&grpc.GenericServerStream[SubmitJobRequest, SubmitJobResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type JobStreamService_SubmitServer = grpc.BidiStreamingServer[SubmitJobRequest, SubmitJobResponse]
+
+// JobStreamService_ServiceDesc is the grpc.ServiceDesc for JobStreamService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var JobStreamService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "runink.v1.JobStreamService",
+	HandlerType: (*JobStreamServiceServer)(nil),
+	Methods:     []grpc.MethodDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "Submit",
+			Handler:       _JobStreamService_Submit_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+	},
+	Metadata: "runink/v1/job.proto",
+}
