@@ -98,6 +98,9 @@ func methodsOf() map[string]protoreflect.MethodDescriptor {
 	protoregistry.GlobalFiles.RangeFilesByPackage("runink.v1", func(f protoreflect.FileDescriptor) bool {
 		for i := range f.Services().Len() {
 			s := f.Services().Get(i)
+			if string(s.FullName()) == v1.JobStreamService_ServiceDesc.ServiceName { // which only agents serve
+				continue
+			}
 			for j := range s.Methods().Len() {
 				m := s.Methods().Get(j)
 				out["/"+string(s.FullName())+"/"+string(m.Name())] = m
