@@ -255,7 +255,7 @@ func (p *placer) applyIn(v barn.View, e barn.Event) (drain bool, err error) {
 			delete(p.waits, k)
 			return false, p.wait(v, k, epoch)
 		}
-	case strings.HasPrefix(key, model.StatePrefix) && p.why != nil:
+	case strings.HasPrefix(key, model.StatePrefix) && p.why != nil && !e.Deleted: // only a run that has ended is deleted
 		var st model.State
 		if err := json.Unmarshal(e.Value.Data, &st); err != nil {
 			return false, errs.E(errs.Corrupt, "read table", "%w", err).WithField(key)

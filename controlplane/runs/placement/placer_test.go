@@ -156,3 +156,11 @@ func TestSteadyChangesDoNotKeepFromPlacing(t *testing.T) {
 		t.Errorf("it took over what happened up to %v of %v: %v", at, until, err)
 	}
 }
+
+// An error here would end all loops of the leader, and with them the sessions of the agents.
+func TestDeletedRunIsNoError(t *testing.T) {
+	p := &placer{cfg: &Config{}, why: &waiting{}}
+	if _, err := p.applyIn(barn.View{}, barn.Event{Key: model.StatePrefix + "run", Deleted: true}); err != nil {
+		t.Error(err)
+	}
+}
