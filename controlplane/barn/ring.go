@@ -12,14 +12,14 @@ import (
 // need a queue of its own; here it reads at its own pace and learns, if it falls behind,
 // that it did. Watchers cost nothing until they ask.
 type ring struct {
-	mu      sync.RWMutex
-	evs     []Event // circular, len is the capacity
-	first   int     // of the oldest
-	n       int
-	bytes   int    // of the values held
-	floor   Cursor // nothing at or below it is kept; a cursor below it is compacted
-	top     Cursor // everything up to here was appended
-	epoch   uint64 // grows when a snapshot replaces the state
+	mu    sync.RWMutex
+	evs   []Event // circular, len is the capacity
+	first int     // of the oldest
+	n     int
+	bytes int    // of the values held
+	floor Cursor // nothing at or below it is kept; a cursor below it is compacted
+	top   Cursor // everything up to here was appended
+	epoch uint64 // grows when a snapshot replaces the state
 
 	sleepers map[*sleeper]struct{}
 }
