@@ -30,7 +30,7 @@ func addCompletions(c *cobra.Command) {
 	for _, sub := range c.Commands() {
 		addCompletions(sub)
 	}
-	if c.ValidArgsFunction == nil && !c.HasSubCommands() {
+	if name, _ := placeholder(c, 0); c.ValidArgsFunction == nil && (!c.HasSubCommands() || name == "RUN|HERD/URI") { // lineage has both
 		c.ValidArgsFunction = completeArgs
 	}
 	for _, f := range []struct {
@@ -48,6 +48,9 @@ func addCompletions(c *cobra.Command) {
 	} {
 		if c.LocalFlags().Lookup(f.name) == nil && c.PersistentFlags().Lookup(f.name) == nil {
 			continue
+		}
+		if f.name == "kind" && c.Flags().Lookup("record") != nil {
+			f.of = fixed("dataset", "column", "record", "run")
 		}
 		if f.name == "role" {
 			f.of = fixed("control", "worker", "control+worker")
