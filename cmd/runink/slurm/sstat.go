@@ -9,6 +9,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/slurm/cmdline"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
 )
 
@@ -76,7 +77,7 @@ func (p *process) recordStep(ctx context.Context, id uint64, step *v1.JobStep) {
 	if err := p.call(ctx, func(ctx context.Context, c v1.JobServiceClient) error {
 		_, err := c.RecordStep(ctx, &v1.RecordStepRequest{RequestId: request, Id: id, Step: step})
 		return err
-	}); err != nil {
+	}); err != nil && (step.Ended == nil || errs.KindOf(err) != errs.Conflict) { // If the job has ended first, sacct shows its end for the step.
 		p.Notice("sacct will lack a part of step %d.%d: %v", id, step.Number, err)
 	}
 }
