@@ -6,12 +6,10 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"time"
 
@@ -24,10 +22,9 @@ import (
 )
 
 const (
-	opSend        = "send OpenLineage event"
-	postTimeout   = 20 * time.Second
-	maxAnswer     = 4 << 10
-	maxRetryAfter = 600 // seconds
+	opSend      = "send OpenLineage event"
+	postTimeout = 20 * time.Second
+	maxAnswer   = 4 << 10
 	// Each read of a secret is an audit record, so the token is kept for this long unless a request fails.
 	tokenAge = 10 * time.Minute
 )
@@ -126,39 +123,16 @@ func (c *client) post(ctx context.Context, v barn.View, run, event string) error
 	return errors.Join(c.refused(resp, body), err)
 }
 
-// refusal is an answer whose status is not 2xx.
-type refusal struct {
-	status     int
-	message    string
-	retryAfter time.Duration
-}
-
-func (r *refusal) Error() string {
-	s := fmt.Sprintf("the endpoint answered %d %s", r.status, http.StatusText(r.status))
-	if r.message != "" {
-		s += fmt.Sprintf(": %.300q", r.message)
-	}
-	return s
-}
-
-// ofContent reports whether the endpoint would refuse the same event again.
-func (r *refusal) ofContent() bool {
-	return r.status == http.StatusBadRequest || r.status == http.StatusRequestEntityTooLarge || r.status == http.StatusUnprocessableEntity
-}
-
 func (c *client) refused(resp *http.Response, body []byte) error {
-	r := &refusal{status: resp.StatusCode, message: string(bytes.TrimSpace(body))}
+	r := service.RefusalOf("endpoint", resp, body)
 	if c.token != "" {
-		r.message = strings.ReplaceAll(r.message, c.token, "…")
-	}
-	if seconds, err := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, 64); err == nil {
-		r.retryAfter = time.Duration(min(seconds, maxRetryAfter)) * time.Second
+		r.Message = strings.ReplaceAll(r.Message, c.token, "…")
 	}
 	hint := "check that the URL is the endpoint for events, which usually ends in /api/v1/lineage"
 	switch {
-	case r.status == http.StatusUnauthorized || r.status == http.StatusForbidden:
+	case r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden:
 		c.tokenRead, hint = time.Time{}, "store a valid token in the secret that --secret names"
-	case r.status == http.StatusTooManyRequests || r.status >= http.StatusInternalServerError:
+	case r.Status == http.StatusTooManyRequests || r.Status >= http.StatusInternalServerError:
 		hint = "check the endpoint's health and quota"
 	}
 	return errs.E(errs.Unavailable, opSend, "%w", r).WithHint("%s", hint)

@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/governance"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/catalog"
 )
 
@@ -100,8 +101,8 @@ func (d *sender) run(ctx context.Context) {
 			if _, known := d.problems.Swap(d.done.Set, err); !known && ctx.Err() == nil {
 				d.host.Log.Warn("OpenLineage events are not delivered and will be sent again", "herd", d.done.Herd, "err", err)
 			}
-			if r, ok := errors.AsType[*refusal](err); ok {
-				asked = r.retryAfter
+			if r, ok := errors.AsType[*service.Refusal](err); ok {
+				asked = r.RetryAfter
 			}
 		}
 		if !pause(ctx, max(wait, asked)) {
@@ -155,11 +156,11 @@ func (d *sender) send(ctx context.Context, v barn.View, run string) error {
 	}
 	for ; d.sent[run] < len(events); d.sent[run]++ {
 		err := d.client.post(ctx, v, run, events[d.sent[run]])
-		r, refused := errors.AsType[*refusal](err)
+		r, refused := errors.AsType[*service.Refusal](err)
 		switch {
 		case err == nil:
 			d.done.Delivered++
-		case refused && r.ofContent():
+		case refused && r.OfContent():
 			d.done.Dropped, d.done.DroppedWhy = d.done.Dropped+1, "run "+run+": "+r.Error()
 		default:
 			return err

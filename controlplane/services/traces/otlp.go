@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"strconv"
 	"strings"
 	"time"
 
@@ -30,7 +29,6 @@ const (
 	protobufType  = "application/x-protobuf"
 	exportTimeout = 10 * time.Second
 	maxAnswer     = 64 << 10
-	maxRetryAfter = 600 // seconds
 
 	endpointHint = "check that the URL is the receiver's OTLP/HTTP endpoint for traces, usually port 4318 and a path that ends in /v1/traces"
 )
@@ -132,40 +130,17 @@ func unreachable(err error) error {
 	return e.WithHint("check that the receiver is up, that the control nodes can reach it, and that its port speaks OTLP over HTTP, not gRPC")
 }
 
-// refusal is an answer whose status is not 2xx.
-type refusal struct {
-	status     int
-	message    string
-	retryAfter time.Duration
-}
-
-func (r *refusal) Error() string {
-	s := fmt.Sprintf("the receiver answered %d %s", r.status, http.StatusText(r.status))
-	if r.message != "" {
-		s += fmt.Sprintf(": %.300q", r.message)
-	}
-	return s
-}
-
-// ofContent reports whether the receiver would refuse the same spans again.
-func (r *refusal) ofContent() bool {
-	return r.status == http.StatusBadRequest || r.status == http.StatusRequestEntityTooLarge || r.status == http.StatusUnprocessableEntity
-}
-
 func refusalOf(resp *http.Response, body []byte) error {
-	r := &refusal{status: resp.StatusCode, message: string(bytes.TrimSpace(body))}
+	r := service.RefusalOf("receiver", resp, body)
 	var status statuspb.Status
 	if resp.Header.Get("Content-Type") == protobufType && proto.Unmarshal(body, &status) == nil {
-		r.message = status.GetMessage()
-	}
-	if seconds, err := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, 64); err == nil {
-		r.retryAfter = time.Duration(min(seconds, maxRetryAfter)) * time.Second
+		r.Message = status.GetMessage()
 	}
 	hint := endpointHint
 	switch {
-	case r.status == http.StatusUnauthorized || r.status == http.StatusForbidden:
+	case r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden:
 		hint = "give valid credentials with --headers"
-	case r.status == http.StatusTooManyRequests || r.status >= http.StatusInternalServerError:
+	case r.Status == http.StatusTooManyRequests || r.Status >= http.StatusInternalServerError:
 		hint = "check the receiver's health and quota"
 	}
 	return errs.E(errs.Unavailable, "", "%w", r).WithHint("%s", hint)

@@ -35,8 +35,8 @@ func (s *server) Lead(ctx context.Context) error {
 				s.host.Log.Warn("traces are not delivered and stay queued", "err", err)
 			}
 			pause = min(2*pause, longestPause)
-			if r, ok := errors.AsType[*refusal](err); ok {
-				asked = r.retryAfter
+			if r, ok := errors.AsType[*service.Refusal](err); ok {
+				asked = r.RetryAfter
 			}
 		}
 		select {
@@ -110,10 +110,10 @@ func (d *sender) deliver(ctx context.Context, batch []queued) (err error) {
 		spans, done.Keys = append(spans, some...), append(done.Keys, batch[i].key)
 	}
 	done.Why, err = d.exporter.export(ctx, spans)
-	r, refused := errors.AsType[*refusal](err)
+	r, refused := errors.AsType[*service.Refusal](err)
 	switch half := len(batch) / 2; {
 	case err == nil:
-	case !refused || !r.ofContent():
+	case !refused || !r.OfContent():
 		return err
 	case half > 0:
 		if err := d.deliver(ctx, batch[:half]); err != nil {

@@ -124,7 +124,7 @@ func TestAnswersThatAreNoSuccess(t *testing.T) {
 			if err = e.test(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("got %v", err)
 			}
-			if r, ok := errors.AsType[*refusal](err); ok && (r.retryAfter != answer.pause || r.ofContent()) {
+			if r, ok := errors.AsType[*service.Refusal](err); ok && (r.RetryAfter != answer.pause || r.OfContent()) {
 				t.Errorf("the refusal is %#v", r)
 			}
 		})
