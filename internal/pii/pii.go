@@ -2,7 +2,6 @@
 package pii
 
 import (
-	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
 	"strings"
@@ -21,18 +20,13 @@ const Redacted = "***"
 // Mask returns the text that replaces a value.
 //
 // Hash gives the SHA-256 in hexadecimal. It matches the hashes of other systems, but whoever can guess the value can
-// confirm the guess. Tokenize gives an HMAC under key, which prevents that. Without a key it redacts.
-func Mask(how string, key []byte, value string) string {
-	switch {
-	case how == Hash:
-		sum := sha256.Sum256([]byte(value))
-		return hex.EncodeToString(sum[:])
-	case how == Tokenize && len(key) > 0:
-		mac := hmac.New(sha256.New, key)
-		mac.Write([]byte(value))
-		return "tok_" + hex.EncodeToString(mac.Sum(nil)[:16])
+// confirm the guess. Tokens are not built, so Tokenize redacts.
+func Mask(how, value string) string {
+	if how != Hash {
+		return Redacted
 	}
-	return Redacted
+	sum := sha256.Sum256([]byte(value))
+	return hex.EncodeToString(sum[:])
 }
 
 // Subject returns the name under which annotations and cached answers remember a value, so that they can be found

@@ -7,7 +7,7 @@ import (
 )
 
 // Masked returns the text that a sink writes for a value of a pii column. A slice has no key, so tokenize redacts.
-func Masked(how, value string) string { return pii.Mask(how, nil, value) }
+func Masked(how, value string) string { return pii.Mask(how, value) }
 
 // bindMask finds out whether a sink masks.
 func (r *Run) bindMask(b *block) error {
