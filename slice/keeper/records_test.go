@@ -1,0 +1,31 @@
+package keeper
+
+import (
+	"errors"
+	"os"
+	"testing"
+)
+
+// A keeper may die while a sandbox is parked, or after it has recorded a launch in a blank and before the blank has its name.
+func TestRecordsOfParkedSandboxesSurviveTheKeeper(t *testing.T) {
+	r := records{dir: t.TempDir()}
+	unused, unusedErr := r.blank("parked@1")
+	launched, err := r.blank("parked@2")
+	if err := errors.Join(unusedErr, err); err != nil {
+		t.Fatal(err)
+	}
+	id := Key("run", "slice", 1)
+	if err := errors.Join(launched.fill(&record{Slice: Slice{ID: id}}), launched.Close(), unused.Close()); err != nil {
+		t.Fatal(err)
+	}
+	found, err := r.load()
+	if err != nil || len(found) != 1 || found[0].Slice.ID != id {
+		t.Fatalf("the next keeper finds %v, %v", found, err)
+	}
+	if err := r.remove(id); err != nil {
+		t.Fatal(err)
+	}
+	if left, err := os.ReadDir(r.dir); err != nil || len(left) > 0 {
+		t.Errorf("after the slice is acknowledged, the folder has %v, %v", left, err)
+	}
+}
