@@ -30,7 +30,7 @@ func addCompletions(c *cobra.Command) {
 	for _, sub := range c.Commands() {
 		addCompletions(sub)
 	}
-	if name, _ := placeholder(c, 0); c.ValidArgsFunction == nil && (!c.HasSubCommands() || name == "RUN|HERD/URI") { // lineage has both
+	if first, _ := placeholder(c, 0); c.ValidArgsFunction == nil && (!c.HasSubCommands() || first != "") {
 		c.ValidArgsFunction = completeArgs
 	}
 	for _, f := range []struct {
