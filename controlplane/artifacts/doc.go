@@ -16,7 +16,7 @@
 //     that after membership grew each one can serve each blob.
 //   - A blob that a run refers to is not collected. What nothing refers to is, once it is
 //     older than a grace period by the leader's monotonic clock alone; the command that
-//     forgets it looks again, in the entry.
+//     forgets it looks again, in the entry. Drop forgets a blob without that period.
 //   - A disk that is nearly full refuses uploads with errs.Exhausted and changes nothing.
 //
 // It never interprets a blob, except that ReadPlan finds plan.json in a bundle. It

@@ -77,8 +77,8 @@ func (f *filter) takes(r *row) bool {
 
 // summary says what a batch may hold, so that most queries need not read it.
 type summary struct {
-	labels          []string // see labelsOf; nil if there are more than maxLabels
-	many            bool
+	labels          []string // see labelsOf
+	many            bool     // there are more than maxLabels, and labels is nil
 	first, last     time.Time
 	lowest, highest float64 // of the confidences; lowest is above highest if there are none
 }
@@ -87,7 +87,7 @@ const maxLabels = 64
 
 func newSummary() *summary { return &summary{lowest: 2, highest: -1} }
 
-// labelsOf returns the values that few rows of a batch differ in, each behind a letter for its field.
+// labelsOf returns the fields that most rows of a batch have in common. Each value begins with a letter for its field.
 func labelsOf(typ, model, prompt string, ref annotation.Ref) (labels []string) {
 	for i, value := range [...]string{typ, model, prompt, string(ref.Kind), ref.Dataset, ref.Column} {
 		if value != "" {

@@ -48,7 +48,7 @@ func (s *server) disconnect() {
 	s.database, s.revision = nil, 0
 }
 
-// behind is the database without the batches that a view still lists as embedded. Those are the newest ones.
+// behind is the database without the batches that a view still lists as embedded, so that none is listed twice.
 type behind struct {
 	*postgres
 	v barn.View

@@ -138,7 +138,7 @@ func (s *server) Forget(req *v1.ForgetRequest, stream grpc.ServerStreamingServer
 	if err := w.keepRecord(ctx); err != nil {
 		return err
 	}
-	// The runs come first. A run that commits later is then reported as not over, and none falls between the steps.
+	// Runs are searched before annotations. In the other order, a run could commit in between and keep its annotations.
 	if err = w.allRuns(ctx); err == nil {
 		w.record.Annotations, err = annotations.Forget(ctx, s.h, req.GetHerd(), &who.Subject, w.dry)
 	}
