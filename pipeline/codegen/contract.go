@@ -2,7 +2,6 @@ package codegen
 
 import (
 	"fmt"
-	"regexp/syntax"
 	"slices"
 	"strconv"
 	"strings"
@@ -68,11 +67,8 @@ func brokenRule(f *field, r plan.Rule, v string, setup *[]string) (string, error
 	}
 	switch r.Name {
 	case "pattern":
-		if cond, ok := fixedPattern(r.Args[0], v); ok {
-			return "!(" + cond + ")", nil
-		}
 		name := fmt.Sprintf("re%d", len(*setup))
-		*setup = append(*setup, fmt.Sprintf("%s := regexp.MustCompile(%s)", name, strconv.Quote(r.Args[0])))
+		*setup = append(*setup, fmt.Sprintf("%s := ops.MustMatcher(%s)", name, strconv.Quote(r.Args[0])))
 		return "!" + name + ".MatchString(" + v + ")", nil
 	case "enum":
 		var alts []string
@@ -129,90 +125,4 @@ func bound(f *field, name string, arg any, v string) string {
 		return widen(f, v) + " < " + lit
 	}
 	return widen(f, v) + " > " + lit
-}
-
-// maxFixed bounds the straight code of a pattern.
-const maxFixed = 32
-
-// fixedPattern makes a condition for a pattern that is a fixed number of ASCII
-// characters or classes between ^ and $, such as ^[A-Z]{3}$.
-func fixedPattern(pattern, v string) (string, bool) {
-	re, err := syntax.Parse(pattern, syntax.Perl)
-	if err != nil {
-		return "", false
-	}
-	parts, ok := flatten(re)
-	if !ok || len(parts) < 2 || parts[0].Op != syntax.OpBeginText || parts[len(parts)-1].Op != syntax.OpEndText {
-		return "", false
-	}
-	parts = parts[1 : len(parts)-1]
-	if len(parts) > maxFixed {
-		return "", false
-	}
-	conds := []string{fmt.Sprintf("len(%s) == %d", v, len(parts))}
-	for i, p := range parts {
-		if p.Op != syntax.OpCharClass {
-			return "", false
-		}
-		var alts []string
-		c := fmt.Sprintf("%s[%d]", v, i)
-		for k := 0; k < len(p.Rune); k += 2 {
-			lo, hi := p.Rune[k], p.Rune[k+1]
-			switch {
-			case hi >= 0x80:
-				return "", false
-			case lo == hi:
-				alts = append(alts, fmt.Sprintf("%s == %q", c, lo))
-			default:
-				alts = append(alts, fmt.Sprintf("%s >= %q && %s <= %q", c, lo, c, hi))
-			}
-		}
-		if len(alts) == 0 {
-			return "", false
-		}
-		conds = append(conds, "("+strings.Join(alts, " || ")+")")
-	}
-	return strings.Join(conds, " && "), true
-}
-
-// flatten lists the parts of a concatenation, with literals and counted repeats unrolled
-// into classes of one character each.
-func flatten(re *syntax.Regexp) ([]*syntax.Regexp, bool) {
-	switch re.Op {
-	case syntax.OpConcat:
-		var all []*syntax.Regexp
-		for _, s := range re.Sub {
-			parts, ok := flatten(s)
-			if !ok {
-				return nil, false
-			}
-			all = append(all, parts...)
-		}
-		return all, true
-	case syntax.OpLiteral:
-		if re.Flags&syntax.FoldCase != 0 {
-			return nil, false
-		}
-		var all []*syntax.Regexp
-		for _, r := range re.Rune {
-			all = append(all, &syntax.Regexp{Op: syntax.OpCharClass, Rune: []rune{r, r}})
-		}
-		return all, true
-	case syntax.OpRepeat:
-		if re.Min != re.Max || re.Min > maxFixed {
-			return nil, false
-		}
-		part, ok := flatten(re.Sub[0])
-		if !ok {
-			return nil, false
-		}
-		var all []*syntax.Regexp
-		for range re.Min {
-			all = append(all, part...)
-		}
-		return all, true
-	case syntax.OpCharClass, syntax.OpBeginText, syntax.OpEndText:
-		return []*syntax.Regexp{re}, true
-	}
-	return nil, false
 }

@@ -106,7 +106,7 @@ func (g *goGen) expr(n *Node) string {
 		return g.names.Param(n.Name)
 	case OpConst:
 		if n.Kind == Pattern {
-			return g.pattern(n.Text)
+			return g.pattern("regexp.MustCompile", n.Text)
 		}
 		return constant(n)
 	case OpIf:
@@ -127,7 +127,7 @@ func (g *goGen) expr(n *Node) string {
 		}
 		return "(" + g.pointer(n.Args[0]) + " == nil)"
 	case OpMatch:
-		return g.pattern(n.Text) + ".MatchString(" + g.expr(n.Args[0]) + ")"
+		return g.pattern("ops.MustMatcher", n.Text) + ".MatchString(" + g.expr(n.Args[0]) + ")"
 	case OpIn:
 		return g.in(n)
 	case OpCall:
@@ -247,10 +247,10 @@ func (g *goGen) call(n *Node, args []string) string {
 	return n.Form.Go + "(" + strings.Join(args, ", ") + ")"
 }
 
-// pattern returns the variable of a regular expression.
-func (g *goGen) pattern(text string) string {
+// pattern returns the variable of a regular expression that a function has compiled.
+func (g *goGen) pattern(compile, text string) string {
 	re := g.names.Fresh()
-	g.out.Setup = append(g.out.Setup, fmt.Sprintf("%s := regexp.MustCompile(%s)", re, strconv.Quote(text)))
+	g.out.Setup = append(g.out.Setup, fmt.Sprintf("%s := %s(%s)", re, compile, strconv.Quote(text)))
 	return re
 }
 

@@ -2,7 +2,6 @@ package dynamic
 
 import (
 	"math"
-	"regexp"
 	"strings"
 	"time"
 
@@ -121,7 +120,7 @@ func (c *compiler) bool(n *expr.Node) boolFn {
 	case expr.OpIsNull:
 		return c.isNull(n.Args[0])
 	case expr.OpMatch:
-		re, a := regexp.MustCompile(n.Text), c.text(n.Args[0])
+		re, a := ops.MustMatcher(n.Text), c.text(n.Args[0])
 		return func(s *scope) bool { return re.MatchString(a(s)) }
 	case expr.OpIn:
 		return c.in(n)

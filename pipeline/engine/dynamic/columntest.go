@@ -6,6 +6,7 @@ import (
 
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/sdk"
 )
 
@@ -20,6 +21,7 @@ type columnTest struct {
 	lowFloat, highFloat float64  // the same of a float
 	only                []string // nil: any text
 	never               []string
+	pattern             *ops.Matcher // nil: any text
 }
 
 // columnTest returns the test that means the same as a condition, if there is one.
@@ -52,6 +54,9 @@ func (t *columnTest) add(n *expr.Node) bool {
 		return false
 	case n.Op == expr.OpIsNull:
 		return negated
+	case n.Op == expr.OpMatch && !negated && t.pattern == nil:
+		t.pattern = ops.MustMatcher(n.Text)
+		return true
 	case len(n.Args) < 2 || slices.ContainsFunc(n.Args[1:], func(c *expr.Node) bool { return c.Op != expr.OpConst || c.Kind != n.Args[0].Kind }):
 		return false
 	}
@@ -122,11 +127,11 @@ func (t *columnTest) violations(b engine.Batch, from, to int) int64 {
 	rows := b.(*sdk.Batch[Row]).Rows[from:to]
 	var broken, nulls int64
 	switch at := t.at; {
-	case t.only != nil || t.never != nil:
+	case t.only != nil || t.never != nil || t.pattern != nil:
 		for _, r := range rows {
 			if v := &r[at]; v.Null {
 				nulls++
-			} else if t.only != nil && !slices.Contains(t.only, v.S) || slices.Contains(t.never, v.S) {
+			} else if t.only != nil && !slices.Contains(t.only, v.S) || slices.Contains(t.never, v.S) || t.pattern != nil && !t.pattern.MatchString(v.S) {
 				broken++
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/ops"
 )
 
 // compileRules makes the check of a field's rules. Whether a field that cannot be null was
@@ -63,7 +64,8 @@ func compileRule(f *field, r plan.Rule) (func(*Value) string, error) {
 	case "required":
 		return nil, nil
 	case "pattern":
-		return broken(func(v *Value) bool { return parsed.Pattern.MatchString(v.S) }), nil
+		m := ops.MustMatcher(parsed.Pattern.String())
+		return broken(func(v *Value) bool { return m.MatchString(v.S) }), nil
 	case "enum":
 		if f.kind == expr.String {
 			return broken(func(v *Value) bool { return slices.Contains(r.Args, v.S) }), nil
