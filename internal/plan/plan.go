@@ -154,7 +154,8 @@ const (
 	StepExplode   StepKind = "explode"  // explode(field=)
 	StepSample    StepKind = "sample"   // sample(n=) or sample(fraction=)
 	StepLLM       StepKind = "llm"      // the head @llm
-	// StepCountKeys serves a quality rule. Its count of rows out is the number of different rows, and nothing reads it.
+	// StepCountKeys serves a quality rule. It counts as its output the rows whose Key an earlier row has or, with two inputs,
+	// the rows that have no partner by On. It leaves out keys with a null, and nothing reads it.
 	StepCountKeys StepKind = "count-keys"
 )
 
@@ -263,7 +264,7 @@ type Step struct {
 	Where  string   `json:"where,omitempty"`  // filter; see Named for what an expression is
 	Fields []string `json:"fields,omitempty"` // select; explode: one
 	Exprs  []Named  `json:"exprs,omitempty"`  // derive: field = expression; aggregate: field = call; rename: new = old; cast: field = itself; join: field = that of the right side
-	Key    []string `json:"key,omitempty"`    // aggregate, distinct
+	Key    []string `json:"key,omitempty"`    // aggregate, distinct, count-keys
 
 	With     string   `json:"with,omitempty"` // join: stream of the right side
 	On       []JoinOn `json:"on,omitempty"`

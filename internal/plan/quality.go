@@ -82,7 +82,39 @@ func (p *Plan) HasQuality() bool {
 	return slices.ContainsFunc(p.Blocks, func(b Block) bool { return len(b.Quality) > 0 })
 }
 
+// CountsKeys reports whether the block is a step of the kind StepCountKeys.
+func (b *Block) CountsKeys() bool { return b.Step != nil && b.Step.Kind == StepCountKeys }
+
+// KeyOf returns the columns that a step of the kind StepCountKeys reads of an input.
+func (s *Step) KeyOf(input int) []string {
+	columns := slices.Clone(s.Key)
+	for _, on := range s.On {
+		columns = append(columns, [2]string{on.Left, on.Right}[input])
+	}
+	return columns
+}
+
+// validateKeys checks the inputs of a step that counts keys.
+func (p *Plan) validateKeys(b *Block) error {
+	if len(b.In) != 1+min(len(b.Step.On), 1) || len(b.Step.KeyOf(0)) == 0 {
+		return fmt.Errorf("a step that counts keys needs one input and a key, or two inputs and a condition")
+	}
+	for i, schema := range b.In {
+		for _, name := range b.Step.KeyOf(i) {
+			if !slices.ContainsFunc(p.Schemas[schema].Fields, func(f Field) bool { return f.Name == name }) {
+				return fmt.Errorf("schema %q lacks the key %q", schema, name)
+			}
+		}
+	}
+	return nil
+}
+
 func (p *Plan) validateQuality(b *Block) error {
+	if b.CountsKeys() {
+		if err := p.validateKeys(b); err != nil {
+			return err
+		}
+	}
 	for _, q := range b.Quality {
 		switch {
 		case b.Out == "":

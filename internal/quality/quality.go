@@ -113,9 +113,7 @@ func measured(b *plan.Block, n int, counts map[string][]Count) (measure int64, o
 	switch counter := counts[q.Counter]; {
 	case q.Metric == plan.MetricRowCount || q.Metric == plan.MetricChange:
 		return sum(own).Out, len(own) > 0
-	case q.Metric == plan.MetricDuplicate: // its counter counts one row out for each key
-		return sum(counter).In - sum(counter).Out, len(counter) > 0
-	case q.Metric == plan.MetricReference: // its counter puts out the rows without a match
+	case q.Counter != "":
 		return sum(counter).Out, len(counter) > 0
 	}
 	for _, c := range own {

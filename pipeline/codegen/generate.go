@@ -216,6 +216,7 @@ func (w *writer) p(format string, args ...any) {
 // imports are what generated code may use, by the name it uses.
 var imports = map[string]string{
 	"engine":   module + "pipeline/engine",
+	"keycount": module + "pipeline/engine/keycount",
 	"runtime":  module + "pipeline/runtime",
 	"grpcedge": module + "pipeline/edge/grpcedge",
 	"chat":     module + "pipeline/llm/chat",
@@ -349,6 +350,7 @@ func (g *gen) stagesFile(w *writer) error {
 		if err := g.cond(w, e); err != nil {
 			return err
 		}
+		g.keys(w, e)
 		for _, pair := range engine.EdgeProjections(g.p, e) {
 			if done[pair] {
 				continue

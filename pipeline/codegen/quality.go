@@ -1,6 +1,10 @@
 package codegen
 
-import "github.com/runink/runink/internal/plan"
+import (
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/expr"
+)
 
 // measures writes what the quality rules of a block measure.
 func (g *gen) measures(w *writer, b *plan.Block) error {
@@ -44,4 +48,34 @@ func (g *gen) violations(w *writer, holds string, s *schema) error {
 	w.p("if ok := %s; !ok || err != nil { n++ }", code.Expr)
 	w.p("}\nreturn n\n}")
 	return nil
+}
+
+// keys writes the hashers of an edge that leads to a step that counts keys.
+func (g *gen) keys(w *writer, e *plan.Edge) {
+	columns, schemas := engine.EdgeKeys(g.p, e)
+	for _, name := range schemas {
+		s := g.schemas[name]
+		w.p("t.Keys[engine.KeysOf{Edge: %d, Schema: %q}] = func(dst []keycount.Hash, columns []keycount.Column, b engine.Batch, from, to int) []keycount.Hash {", e.ID, name)
+		w.p("c, rows := (*[%d]keycount.Column)(columns), b.(*sdk.Batch[%s]).Rows[from:to]", len(columns), s.typ)
+		w.p("for i := range rows {\nrow, h := &rows[i], keycount.Hash{}")
+		for i, column := range columns {
+			f := s.find(column)
+			v := rvalue(s, "row", f)
+			if f.Nullable {
+				w.p("if row.%s == nil { continue }", f.goid)
+				v = goType(f.Type) + "(*row." + f.goid + ")"
+			}
+			switch f.kind {
+			case expr.String, expr.JSON:
+				w.p("h = h.Text(&c[%d], string(%s))", i, v)
+			case expr.Time:
+				w.p("h = h.Time(&c[%d], %s)", i, v)
+			case expr.Bool:
+				w.p("h = h.Bool(&c[%d], %s)", i, v)
+			default:
+				w.p("h = h.Int(&c[%d], uint64(%s))", i, v)
+			}
+		}
+		w.p("dst = append(dst, h)\n}\nreturn dst\n}")
+	}
 }

@@ -152,7 +152,7 @@ func (g *gen) step(w, decls *writer, b *plan.Block) error {
 		g.callMap(w, b, call)
 		w.p("})")
 	case plan.StepCountKeys:
-		w.p("t.Steps[%q] = engine.CountKeys(env, type%s)", b.Name, in.id)
+		w.p("t.Steps[%q] = engine.CountKeys(type%s)", b.Name, in.id)
 	case plan.StepLLM:
 		return g.ask(w, b, in, out)
 	case plan.StepPred:

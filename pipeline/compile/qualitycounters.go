@@ -14,8 +14,8 @@ func (s *scenario) duplicateValues(r *ruleOf) {
 	if !s.ruleColumns(r) || !s.areKeys(r, r.block.out, r.Columns) {
 		return
 	}
-	from := s.withoutNulls(r)
-	c := s.counter(r, "duplicates", &plan.Step{Kind: plan.StepCountKeys}, from)
+	from := r.block.stream
+	c := s.counter(r, "duplicates", &plan.Step{Kind: plan.StepCountKeys, Key: r.Columns}, from)
 	c.in = only(from.schema, c.Name, r.Columns)
 	c.out, r.Counter = c.in, c.Name
 	s.edges = append(s.edges, plan.Edge{From: from.block.Name, To: c.Name, Schema: c.in.Name})
@@ -32,7 +32,7 @@ func (s *scenario) unmatchedValues(r *ruleOf) {
 	if schemaOf(right) == nil {
 		return
 	}
-	step := &plan.Step{Kind: plan.StepJoin, JoinKind: "anti", With: right.block.Name}
+	step := &plan.Step{Kind: plan.StepCountKeys, With: right.block.Name}
 	var theirs []string
 	for _, v := range on.Value.Elems() {
 		pair, ok := s.equality(r.block, v, r.block.out, r.block.stream, right)
@@ -44,7 +44,7 @@ func (s *scenario) unmatchedValues(r *ruleOf) {
 	if !s.areKeys(r, r.block.out, r.Columns) {
 		return
 	}
-	from := s.withoutNulls(r)
+	from := r.block.stream
 	c := s.counter(r, "unmatched", step, from)
 	c.in, c.right, c.rightIn = only(from.schema, c.Name, r.Columns), right, only(right.schema, c.Name+".known", theirs)
 	c.out, r.Counter = c.in, c.Name
@@ -63,22 +63,6 @@ func (s *scenario) areKeys(r *ruleOf, sc *schema, columns []string) bool {
 		}
 	}
 	return true
-}
-
-// withoutNulls returns the stream of the rows that have a value in all columns of a rule. It is a filter, because a
-// condition on the edge would take rows away from a reader with when="otherwise".
-func (s *scenario) withoutNulls(r *ruleOf) *stream {
-	var tests []string
-	for _, name := range r.Columns {
-		tests = append(tests, notNull(r.block.out.field(name))...)
-	}
-	if len(tests) == 0 {
-		return r.block.stream
-	}
-	c := s.counter(r, "values", &plan.Step{Kind: plan.StepFilter, Where: strings.Join(tests, " and ")}, r.block.stream)
-	c.out = c.in
-	s.edge(r.block.stream, c, 0)
-	return &stream{block: c, schema: c.out}
 }
 
 // counter adds a step that serves a rule. It asks for what the rule's block asks for, so that the two are fused.

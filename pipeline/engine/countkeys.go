@@ -1,240 +1,118 @@
 package engine
 
 import (
-	"encoding/binary"
-	"hash/maphash"
-	"math/bits"
-	"unsafe"
+	"context"
+	"io"
+	"runtime"
+	"strings"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/scratch"
-	"github.com/runink/runink/sdk/frame"
+	"github.com/runink/runink/pipeline/engine/keycount"
 )
 
-// countKeys is the step that counts the different rows of a stream, for the rule duplicateValues. It counts them as its
-// output and makes none.
-//
-// It keeps a hash of 128 bits for each row, under random seeds, so that two of 10^12 different rows are taken for equal
-// with a probability below 10^-14. An aggregate would keep the rows, and took four times as long (make bench, group quality).
-type countKeys struct {
-	typ    Type
-	fields []plan.Field
-	seeds  [2]maphash.Seed
-}
+// CountKeys makes the step of a block of the kind plan.StepCountKeys. The engine does its work, with the Table's Keys.
+func CountKeys(typ Type) Step { return countKeys{typ} }
 
-// CountKeys makes that step for a block of the kind plan.StepCountKeys. Its rows have no nulls.
-func CountKeys(env *Env, typ Type) Aggregator {
-	return &countKeys{typ, env.plan.Schemas[typ.Name()].Fields, [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}}
-}
+type countKeys struct{ typ Type }
 
 // In implements Step.
-func (s *countKeys) In() Type { return s.typ }
+func (s countKeys) In() Type { return s.typ }
 
 // Out implements Step.
-func (s *countKeys) Out() Type { return s.typ }
+func (s countKeys) Out() Type { return s.typ }
 
-type keyHash [2]uint64
+// KeyHasher appends the hash of the key of each row from..to (exclusive), and leaves out keys with a null.
+type KeyHasher func(dst []keycount.Hash, columns []keycount.Column, b Batch, from, to int) []keycount.Hash
 
-const keyHashSize = 16
-
-func hashBytes(h []keyHash) []byte {
-	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(h))), len(h)*keyHashSize)
+// KeysOf names a KeyHasher in a Table: by an edge that leads to a step that counts keys, and the schema of the rows.
+type KeysOf struct {
+	Edge   int
+	Schema string
 }
 
-// Partial implements Aggregator.
-func (s *countKeys) Partial() Partial { return &keyHashes{countKeys: s} }
-
-// keyHashes are those of one chunk.
-type keyHashes struct {
-	*countKeys
-	hashes       []keyHash
-	columns, key []byte
+// EdgeKeys returns the columns of the key if an edge leads to a step that counts keys, and the schemas in which its rows can
+// arrive: as they were emitted, and as they travel to another slice.
+func EdgeKeys(p *plan.Plan, e *plan.Edge) (columns, schemas []string) {
+	b := p.Find(e.To)
+	if b == nil || !b.CountsKeys() {
+		return nil, nil
+	}
+	schemas = []string{e.Schema}
+	if from := EmitSchema(p, e); from != "" {
+		schemas = append(schemas, from)
+	}
+	return b.Step.KeyOf(e.Input), schemas
 }
 
-func (p *keyHashes) Reset() { p.hashes = p.hashes[:0] }
-
-func (p *keyHashes) Add(b Batch) error {
-	p.columns = p.typ.Encode(p.columns[:0], b)
-	cols := frame.NewCols(p.columns, uint32(b.Len()))
-	type column struct {
-		width      int // 0: texts
-		lens, data []byte
+// bindKeys finds the KeyHasher of an edge. Rows from a block in the same trunk are hashed as they are, because a projection
+// would cost more than the hash.
+func (r *Run) bindKeys(e *edge) error {
+	of := KeysOf{e.ID, e.Schema}
+	if e.from != nil && e.cut == nil {
+		of.Schema, r.sendProj[e.idx] = r.types[e.From].Name(), nil
 	}
-	var all []column
-	for _, f := range p.fields {
-		if f.Nullable {
-			cols.Fixed(1)
-		}
-		for _, width := range widthsOf(f.Type) {
-			c := column{width: width}
-			if width == 0 {
-				c.lens, c.data = cols.Strings()
-			} else {
-				c.data = cols.Fixed(width)
-			}
-			all = append(all, c)
-		}
-	}
-	if err := cols.Close(); err != nil {
-		return errs.E(errs.Internal, "count keys", "%w", err)
-	}
-	for row := range b.Len() {
-		key := p.key[:0]
-		for i := range all {
-			c := &all[i]
-			n := c.width
-			if n == 0 {
-				n = frame.Len(c.lens, row)
-				key = binary.LittleEndian.AppendUint32(key, uint32(n))
-			}
-			key, c.data = append(key, c.data[:n]...), c.data[n:]
-		}
-		p.key, p.hashes = key, append(p.hashes, keyHash{maphash.Bytes(p.seeds[0], key), maphash.Bytes(p.seeds[1], key) | 1})
+	if r.keys[e.idx] = r.table.Keys[of]; r.keys[e.idx] == nil {
+		return errNoStage(e.to)
 	}
 	return nil
 }
 
-// widthsOf returns the bytes a row of each column that package frame has for a type. 0 stands for texts.
-func widthsOf(typ string) []int {
-	_, list := plan.Element(typ)
-	switch {
-	case list || typ == "string" || typ == "json":
-		return []int{0}
-	case typ == "time":
-		return []int{8, 4}
-	case typ == "bool" || typ == "int8" || typ == "uint8":
-		return []int{1}
-	case typ == "int16" || typ == "uint16":
-		return []int{2}
-	case typ == "int32" || typ == "uint32" || typ == "float32":
-		return []int{4}
+// keyExit takes the keys of a step that counts them. It is also the root of the trunk that has the result.
+type keyExit struct {
+	b       *block
+	columns []keycount.Column
+	counter keycount.Counter
+	counted bool
+}
+
+func (r *Run) newKeyExit(b *block) *keyExit {
+	room := keycount.Room{Disk: r.job.Scratch, Workers: min(r.job.Workers, runtime.GOMAXPROCS(0)), Kept: 2 * defaultRoom, Tables: defaultRoom}
+	if memory := r.room().Memory; memory > 0 { // Kept is small, because the garbage collector does not count it
+		room.Kept, room.Tables = memory/8, memory/2
 	}
-	return []int{8}
-}
-
-// keyBuckets divides the hashes, so that the table of one bucket fits a processor's cache for longer.
-const keyBuckets = 256
-
-// keyTotal has all hashes. Each bucket fills one page in memory, and keeps its full pages there too, or on disk.
-type keyTotal struct {
-	space     scratch.Space // nil: there is no disk
-	memory    int64         // for full pages, and again for the table that counts
-	page      int           // hashes
-	held      int64
-	file      scratch.File
-	fileSize  int64
-	byLeading [keyBuckets]keyBucket
-}
-
-type keyBucket struct {
-	open   []keyHash
-	full   [][]keyHash
-	onDisk []int64 // offsets of pages
-}
-
-// Total implements Aggregator.
-func (s *countKeys) Total(room Room) Total {
-	t := &keyTotal{space: room.Scratch, memory: defaultRoom}
-	if room.Memory > 0 {
-		t.memory = room.Memory / 4
+	x := &keyExit{b: b, columns: keycount.NewColumns(len(b.Step.KeyOf(0)))}
+	integers := len(x.columns) == 1 && strings.HasPrefix(strings.TrimPrefix(r.g.plan.Schemas[b.In[0]].Fields[0].Type, "u"), "int")
+	if len(b.In) == 2 {
+		x.counter = keycount.Missing(room, integers)
+	} else {
+		x.counter = keycount.Repeated(room, integers)
 	}
-	t.page = int(min(max(t.memory/(keyBuckets*keyHashSize), 16), 1024))
-	return t
+	return x
 }
 
-func (t *keyTotal) Merge(p Partial) error {
-	for _, h := range p.(*keyHashes).hashes {
-		b := &t.byLeading[h[0]>>56]
-		if b.open = append(b.open, h); len(b.open) < t.page {
-			continue
-		}
-		if err := t.store(b); err != nil {
-			return errs.Wrap("count keys", err)
+// Workers add to the counter themselves, because the order of keys does not matter. So the exit has no slots.
+func (x *keyExit) slot() slot                         { return nil }
+func (x *keyExit) commit(context.Context, slot) error { return nil }
+
+// hashedRows is how many rows are hashed at once. So few hashes stay in the first cache of a processor.
+const hashedRows = 512
+
+// keepKeys adds the keys of rows to the step that an edge leads to.
+func (w *worker) keepKeys(e *edge, rows Batch) error {
+	x := w.r.exits[e.to.exit].(*keyExit)
+	for from, n := 0, rows.Len(); from < n; from += hashedRows {
+		w.hashes = w.r.keys[e.idx](w.hashes[:0], x.columns, rows, from, min(from+hashedRows, n))
+		if err := x.counter.Add(w.number, e.Input, w.hashes); err != nil {
+			return errs.Wrap("keep keys", err)
 		}
 	}
 	return nil
 }
 
-// store puts a bucket's full page away.
-func (t *keyTotal) store(b *keyBucket) (err error) {
-	size := int64(t.page) * keyHashSize
-	if t.space == nil || t.held+size <= t.memory {
-		b.full, b.open, t.held = append(b.full, b.open), make([]keyHash, 0, t.page), t.held+size
-		return nil
+func (x *keyExit) next(context.Context) (chunk, error) {
+	if x.counted {
+		return chunk{}, io.EOF
 	}
-	if t.file == nil {
-		if t.file, err = t.space.New(); err != nil {
-			return err
-		}
-	}
-	_, err = t.file.WriteAt(hashBytes(b.open), t.fileSize)
-	b.onDisk, b.open, t.fileSize = append(b.onDisk, t.fileSize), b.open[:0], t.fileSize+size
-	return err
+	x.counted = true
+	return chunk{}, nil
 }
 
-// counted is a Total whose result is a number of rows.
-type counted interface{ count() (int64, error) }
-
-// Len implements Total: one chunk carries the count.
-func (t *keyTotal) Len() int { return 1 }
-
-// Fill implements Total.
-func (t *keyTotal) Fill(Batch, int, int) error { return nil }
-
-// count returns the number of different hashes. A bucket that does not fit the memory is read several times, for a share of
-// its hashes each time.
-func (t *keyTotal) count() (n int64, err error) {
-	var table []keyHash
-	page := make([]keyHash, t.page)
-	for i := range t.byLeading {
-		b := &t.byLeading[i]
-		hashes := uint64(len(b.open) + (len(b.full)+len(b.onDisk))*t.page)
-		shares := 1 + hashes*4*keyHashSize/uint64(max(t.memory, 64<<10))
-		slots := 1 << bits.Len64(2*hashes/shares) // a share of more than twice the mean does not occur
-		if len(table) < slots {
-			table = make([]keyHash, slots)
-		}
-		for share := range shares {
-			clear(table[:slots])
-			n += addKeys(table[:slots], b.open, share, shares)
-			for _, full := range b.full {
-				n += addKeys(table[:slots], full, share, shares)
-			}
-			for _, at := range b.onDisk {
-				if _, err := t.file.ReadAt(hashBytes(page), at); err != nil {
-					return 0, errs.Wrap("count keys", err)
-				}
-				n += addKeys(table[:slots], page, share, shares)
-			}
-		}
-	}
-	return n, nil
+func (x *keyExit) load(w *worker, _ chunk) (err error) {
+	w.cur = x.b
+	w.delta(x.b).out, err = x.counter.Count()
+	return errs.Wrap("count keys", err)
 }
 
-// addKeys puts a share of some hashes into a table with open addressing, and returns how many were new. No hash is zero.
-func addKeys(table, hashes []keyHash, share, shares uint64) (added int64) {
-	mask := uint64(len(table) - 1)
-	for _, h := range hashes {
-		if its, _ := bits.Mul64(h[1], shares); its != share {
-			continue
-		}
-		at := h[0] & mask
-		for table[at][1] != 0 && table[at] != h {
-			at = (at + 1) & mask
-		}
-		if table[at][1] == 0 {
-			table[at] = h
-			added++
-		}
-	}
-	return added
-}
-
-// Close gives the temporary file back.
-func (t *keyTotal) Close() error {
-	if t.file == nil {
-		return nil
-	}
-	return t.file.Close()
-}
+// close is called again when the slice ends, because a slice that fails may not have counted.
+func (x *keyExit) close() error { return x.counter.Close() }

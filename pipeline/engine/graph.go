@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -37,6 +38,9 @@ type edge struct {
 	cut *spool
 	idx int // in graph.edges
 }
+
+// builds reports whether the edge is the right side of a join in this slice. A step that counts keys takes its two inputs in any order.
+func (e *edge) builds() bool { return e.Input == 1 && e.to != nil && !e.to.CountsKeys() }
 
 // trunk is a root and everything its chunks flow through without an exchange.
 type trunk struct {
@@ -193,7 +197,7 @@ func need(e *edge) (level int, any bool) {
 	switch {
 	case e.to == nil || e.to.Kind != plan.KindStep:
 		return 0, false
-	case e.Input == 1:
+	case e.builds():
 		return e.to.level - 1, true
 	default:
 		return e.to.level, true
@@ -206,7 +210,10 @@ func (g *graph) levels() {
 			continue
 		}
 		for _, e := range b.in {
-			b.level = max(b.level, earliest(e)+e.Input)
+			b.level = max(b.level, earliest(e))
+			if e.builds() {
+				b.level = max(b.level, earliest(e)+1)
+			}
 		}
 	}
 	for _, b := range g.blocks {
@@ -254,7 +261,7 @@ func (g *graph) makeExits() {
 		switch {
 		case e.Remote && e.from != nil, e.cut != nil:
 			e.exit = add(exitSpec{edge: e})
-		case e.to != nil && e.Input == 1:
+		case e.builds():
 			if _, ok := builds[e.to]; !ok {
 				builds[e.to] = add(exitSpec{edge: e})
 			}
@@ -280,7 +287,20 @@ func (g *graph) makeTrunks() {
 	}
 	// Stable: within a level, plan order. An aggregate's result comes after the trunks
 	// that feed it because its level is higher.
-	slices.SortStableFunc(g.trunks, func(a, b trunk) int { return a.level - b.level })
+	slices.SortStableFunc(g.trunks, func(a, b trunk) int { return cmp.Or(a.level-b.level, a.rank()-b.rank()) })
+}
+
+// rank puts a trunk first in its level if it only gives reference rules the values that they know. The rules then need not keep
+// the keys of the other rows.
+func (t *trunk) rank() int {
+	edges := []*edge{t.in}
+	if b := cmp.Or(t.source, t.total); b != nil {
+		edges = b.out
+	}
+	if len(edges) == 0 || slices.ContainsFunc(edges, func(e *edge) bool { return e.Input == 0 || e.to == nil || !e.to.CountsKeys() }) {
+		return 1
+	}
+	return 0
 }
 
 // place is "flights.dsl:12:3" for messages.

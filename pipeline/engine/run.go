@@ -89,6 +89,7 @@ type Run struct {
 	// By edge: projections at its two ends, with the types they make.
 	sendProj, readProj []Projector
 	edgeType, readType []Type
+	keys               []KeyHasher // by edge to a step that counts keys
 
 	masks []Projector // by block; nil for one that masks nothing
 
@@ -118,6 +119,7 @@ func New(job Job) (*Run, error) {
 		blockNumber: map[string]int{}, builds: map[string]Build{}, totals: map[string]Total{}, types: map[string]Type{}, spools: map[*edge]*spool{},
 		sendProj: make([]Projector, len(g.edges)), readProj: make([]Projector, len(g.edges)),
 		edgeType: make([]Type, len(g.edges)), readType: make([]Type, len(g.edges)), masks: make([]Projector, len(g.blocks)),
+		keys: make([]KeyHasher, len(g.edges)),
 	}
 	for i := range job.Plan.Blocks {
 		r.blockNumber[job.Plan.Blocks[i].Name] = job.Plan.Number(i)
@@ -165,7 +167,7 @@ func (r *Run) checkBlock(b *block) error {
 			r.totals[b.Name] = s.Total(r.room())
 		case asker:
 			return s.open()
-		case Stage:
+		case Stage, countKeys:
 		default:
 			return errs.E(errs.Unimplemented, "prepare slice", "step of type %T", s)
 		}
@@ -225,6 +227,9 @@ func (r *Run) bindEdge(e *edge) error {
 	if e.to == nil {
 		return nil
 	}
+	if e.to.CountsKeys() {
+		return r.bindKeys(e)
+	}
 	var want Type
 	switch e.to.Kind {
 	case plan.KindSink:
@@ -267,6 +272,8 @@ func (r *Run) makeExits() error {
 				return errNoWriter("outgoing edge", s.edge.From+" to "+s.edge.To)
 			}
 			x = e
+		case s.block.CountsKeys():
+			x = r.newKeyExit(s.block)
 		case isAggregate(s.block):
 			x = &totalExit{agg: r.table.Steps[s.block.Name].(Aggregator), total: r.totals[s.block.Name]}
 		default:
@@ -330,8 +337,8 @@ func (r *Run) Run(ctx context.Context) (*Outcome, error) {
 		}
 	}
 	for _, x := range r.exits {
-		if l, ok := x.(*lateExit); ok {
-			err = errors.Join(err, l.close())
+		if c, ok := x.(interface{ close() error }); ok {
+			err = errors.Join(err, c.close())
 		}
 	}
 	for _, b := range r.builds {

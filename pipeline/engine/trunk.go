@@ -48,6 +48,8 @@ func (r *Run) newRoot(ctx context.Context, t *trunk, split int) (root, error) {
 		return r.newLateRoot(t)
 	case t.source != nil:
 		return r.newSourceRoot(ctx, t.source)
+	case t.total != nil && t.total.CountsKeys():
+		return r.exits[t.total.exit].(*keyExit), nil
 	case t.total != nil:
 		return &totalRoot{r: r, b: t.total, split: split, total: r.totals[t.total.Name]}, nil
 	}
@@ -126,10 +128,10 @@ func (r *Run) runTrunk(ctx context.Context, t *trunk, number int) (err error) {
 	asking, stopAsking := context.WithCancelCause(ctx)
 	defer stopAsking(nil)
 	var wg sync.WaitGroup
-	for range r.job.Workers {
+	for n := range r.job.Workers {
 		wg.Go(func() {
 			w := newWorker(r, output)
-			w.asking = asking
+			w.number, w.asking = n, asking
 			for {
 				c, ok := take()
 				if !ok {
@@ -202,11 +204,6 @@ func (t *totalRoot) close() error { return nil }
 
 func (t *totalRoot) load(w *worker, c chunk) error {
 	w.cur = t.b
-	if total, ok := t.total.(counted); ok {
-		n, err := total.count()
-		w.delta(t.b).out += n
-		return err
-	}
 	in := w.inst(t.b)
 	in.out.Reset()
 	m := in.out.Meta()

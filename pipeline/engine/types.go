@@ -184,6 +184,7 @@ type Table struct {
 	Projects map[[2]string]Projector   // by schema from and to
 	Sinks    map[string]Encoder        // by sink block
 	Measures map[RuleOf]func() Measure // by quality rule that reads rows
+	Keys     map[KeysOf]KeyHasher      // by edge to a step that counts keys
 	Masks    map[string]Projector      // by sink that has pii columns: to rows of the same type
 }
 
@@ -193,7 +194,7 @@ func NewTable() *Table {
 		Types: map[string]Type{}, Sources: map[string]Decoder{}, Steps: map[string]Step{},
 		Checks: map[string]func() Checker{}, Conds: map[int]func() Cond{},
 		Projects: map[[2]string]Projector{}, Sinks: map[string]Encoder{}, Measures: map[RuleOf]func() Measure{},
-		Masks: map[string]Projector{},
+		Keys: map[KeysOf]KeyHasher{}, Masks: map[string]Projector{},
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/running"
 	"github.com/runink/runink/internal/seal"
+	"github.com/runink/runink/pipeline/engine/keycount"
 	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/sdk"
 )
@@ -67,6 +68,9 @@ type worker struct {
 	cur   *block // for the message of a panic
 	note  *running.Worker
 	held  *held
+	// number counts the workers of a trunk from 0.
+	number int
+	hashes []keycount.Hash
 	// asking ends when any chunk of the trunk fails, so that no more requests are paid for.
 	asking context.Context
 	// original appends a row of the source as JSON, by its offset; nil where rows have bytes of
@@ -326,6 +330,8 @@ func (w *worker) deliver(e *edge, rows Batch) error {
 		return nil
 	case b.Kind == plan.KindSink:
 		return w.write(b, rows)
+	case b.CountsKeys():
+		return w.keepKeys(e, rows)
 	case e.Input == 1:
 		s := w.slot(e.exit).(*buildSlot)
 		if build := w.r.builds[b.Name]; build.Disk() != nil {

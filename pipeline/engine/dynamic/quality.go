@@ -6,7 +6,9 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/engine/keycount"
 	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/sdk"
 )
 
 // measures makes what the quality rules of a block measure.
@@ -34,4 +36,38 @@ func (b *tableBuilder) measures(blk *plan.Block) error {
 		}
 	}
 	return nil
+}
+
+// keyHasher hashes some columns of rows.
+func (s *schema) keyHasher(names []string) engine.KeyHasher {
+	type column struct {
+		at         int
+		text, time bool
+	}
+	var key []column
+	for _, name := range names {
+		at := s.find(name)
+		key = append(key, column{at, s.fields[at].text, s.fields[at].kind == expr.Time})
+	}
+	return func(dst []keycount.Hash, columns []keycount.Column, b engine.Batch, from, to int) []keycount.Hash {
+		columns = columns[:len(key)]
+	rows:
+		for _, r := range b.(*sdk.Batch[Row]).Rows[from:to] {
+			var h keycount.Hash
+			for i, k := range key {
+				switch v := &r[k.at]; {
+				case v.Null:
+					continue rows
+				case k.text:
+					h = h.Text(&columns[i], v.S)
+				case k.time:
+					h = h.Time(&columns[i], v.time())
+				default:
+					h = h.Int(&columns[i], v.N)
+				}
+			}
+			dst = append(dst, h)
+		}
+		return dst
+	}
 }

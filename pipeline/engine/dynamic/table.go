@@ -215,7 +215,7 @@ func (b *tableBuilder) step(blk *plan.Block) error {
 	case plan.StepDistinct:
 		return b.distinct(blk, in, from, to)
 	case plan.StepCountKeys:
-		b.t.Steps[blk.Name] = engine.CountKeys(b.env, from)
+		b.t.Steps[blk.Name] = engine.CountKeys(from)
 	case plan.StepLLM:
 		b.ask(blk, in, out, from, to)
 	case plan.StepJoin:
@@ -352,6 +352,10 @@ func (b *tableBuilder) edge(e *plan.Edge) error {
 			return errs.E(errs.Invalid, "read when", "edge %s to %s: %w", e.From, e.To, err)
 		}
 		b.t.Conds[e.ID] = engine.CondOf(b.predicate(s, n))
+	}
+	columns, schemas := engine.EdgeKeys(b.p, e)
+	for _, name := range schemas {
+		b.t.Keys[engine.KeysOf{Edge: e.ID, Schema: name}] = b.schemas[name].keyHasher(columns)
 	}
 	for _, pair := range engine.EdgeProjections(b.p, e) {
 		in, out := b.schemas[pair[0]], b.schemas[pair[1]]

@@ -1,0 +1,134 @@
+package keycount
+
+import (
+	"errors"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/pipeline/scratch"
+)
+
+func TestDifferentKeysHaveDifferentHashes(t *testing.T) {
+	c, seen := NewColumns(2), map[Hash][2]string{}
+	texts := []string{}
+	for n := range longText + 10 {
+		zeros := strings.Repeat("\x00", n)
+		texts = append(texts, zeros)
+		for at := range n {
+			texts = append(texts, zeros[:at]+"\x80"+zeros[at+1:])
+		}
+	}
+	for _, a := range texts {
+		for _, b := range []string{"", "\x00", "\x80", "\x00\x80"} {
+			h := Hash{}.Text(&c[0], a).Text(&c[1], b)
+			if other, ok := seen[h]; ok {
+				t.Fatalf("%q and %q have one hash", other, [2]string{a, b})
+			}
+			seen[h] = [2]string{a, b}
+			if again := (Hash{}).Text(&c[0], strings.Clone(a)).Text(&c[1], b); again != h {
+				t.Fatalf("%q has two hashes", seen[h])
+			}
+		}
+	}
+	var zero Hash
+	if zero.Int(&c[0], 1).Int(&c[1], 2) == zero.Int(&c[0], 2).Int(&c[1], 1) {
+		t.Error("the order of columns does not count")
+	}
+	if zero.Bool(&c[0], true) == zero.Bool(&c[0], false) {
+		t.Error("true is false")
+	}
+	noon := time.Date(2024, 5, 1, 12, 0, 0, 0, time.UTC)
+	if h := zero.Time(&c[0], noon); h != zero.Time(&c[0], noon.In(time.FixedZone("", 3600))) || h == zero.Time(&c[0], noon.Add(1)) {
+		t.Error("a time is not hashed as its instant")
+	}
+}
+
+// numbers adds the integers from..end (exclusive) times step, with three workers.
+func numbers(t *testing.T, to Counter, c *Column, input int, from, end, step int64) {
+	t.Helper()
+	var hashes []Hash
+	for n := from; n < end; n++ {
+		hashes = append(hashes, Hash{}.Int(c, uint64(n*step)))
+	}
+	var wg sync.WaitGroup
+	for worker := range 3 {
+		wg.Go(func() {
+			for some := range slices.Chunk(hashes[worker*len(hashes)/3:(worker+1)*len(hashes)/3], 500) {
+				if err := to.Add(worker, input, some); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	wg.Wait()
+}
+
+func wantCount(t *testing.T, c Counter, want int64) {
+	t.Helper()
+	if n, err := c.Count(); n != want || err != nil {
+		t.Errorf("the count is %d, %v; want %d", n, err, want)
+	}
+	if err := errors.Join(c.Close(), c.Close()); err != nil {
+		t.Error(err)
+	}
+}
+
+// In the small room hashes go to disk, each bucket is counted in several shares, and not all known keys are found at once.
+func eachRoom(t *testing.T, test func(*testing.T, Room, *Column)) {
+	for name, room := range map[string]Room{
+		"large":        {Workers: 3, Kept: 96 << 20, Tables: 48 << 20},
+		"small":        {Disk: scratch.Folder(t.TempDir()), Workers: 2, Kept: 256 << 10, Tables: 64 << 10},
+		"without disk": {Workers: 2, Kept: 256 << 10, Tables: 1 << 20},
+	} {
+		t.Run(name, func(t *testing.T) { test(t, room, &NewColumns(1)[0]) })
+	}
+}
+
+func TestRepeated(t *testing.T) {
+	eachRoom(t, func(t *testing.T, room Room, c *Column) {
+		for _, integers := range []bool{false, true} {
+			for _, step := range []int64{1, -7, 1 << 40} {
+				r := Repeated(room, integers)
+				numbers(t, r, c, 0, -200_000, 200_000, step)
+				numbers(t, r, c, 0, 1000, 3000, step)
+				numbers(t, r, c, 0, 199_999, 200_001, step)
+				numbers(t, r, c, 0, 0, 50_000, 0)
+				wantCount(t, r, 52_001)
+			}
+			wantCount(t, Repeated(room, integers), 0)
+		}
+	})
+}
+
+func TestMissing(t *testing.T) {
+	eachRoom(t, func(t *testing.T, room Room, c *Column) {
+		for i, early := range []int64{0, 350_000, 400_000, 350_000, 400_000} {
+			step := []int64{1, 1, -3, 1 << 40, 1}[i]
+			m := Missing(room, i < 4)
+			numbers(t, m, c, 1, -10, early, step)
+			numbers(t, m, c, 0, 300_000, 400_123, step)
+			numbers(t, m, c, 1, early, 400_000, step)
+			numbers(t, m, c, 0, 399_000, 400_123, step)
+			numbers(t, m, c, 0, -14, 5, step)
+			wantCount(t, m, 250)
+		}
+		m := Missing(room, true)
+		numbers(t, m, c, 0, 0, 1000, 0)
+		wantCount(t, m, 1000)
+	})
+}
+
+func TestDiskThatFails(t *testing.T) {
+	r := Repeated(Room{Disk: scratch.Folder(filepath.Join(t.TempDir(), "absent")), Workers: 1, Kept: 1 << 10}, false)
+	if err := r.Add(0, 0, make([]Hash, 1000)); !errors.Is(err, errs.Exhausted) {
+		t.Errorf("Add returned %v", err)
+	}
+	if err := r.Close(); err != nil {
+		t.Error(err)
+	}
+}
