@@ -7,66 +7,161 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/runink/runink/pipeline/engine"
 )
 
-// qualityRules measures what rules add to the pipelines of the group rows, which do little else than read and write.
+// ruledPipeline reads a file, keeps about a quarter of the rows, computes one column and writes them.
+type ruledPipeline struct {
+	name, contract, where string
+	steps                 [2]string // in Go, and built in
+	rules                 []ruleCase
+}
+
+type ruleCase struct {
+	name, rules string
+	other       string // the source of a stream that the rules refer to
+}
+
+func ruledPipelines(dir string) []ruledPipeline {
+	source := func(file string) string {
+		return fmt.Sprintf(`@source("file://%s", name=known)`, filepath.Join(dir, file))
+	}
+	return []ruledPipeline{
+		{"flights", "Flight", "delay > 15", [2]string{`"Weigh"`, `"derive", weight="delay * distance"`}, []ruleCase{
+			{name: "by-row", rules: `@quality("rowCount", mustBeGreaterThan=0) @quality("missingValues", column=origin)
+@quality("range", column=distance, min=1, max=20000) @quality("expression", holds="delay > -120", mustBeLessThan=1, unit=percent)`},
+			{name: "duplicates", rules: `@quality("duplicateValues", column=[delay, distance, origin], mustBeLessThan=100, unit=percent)`},
+			{name: "reference", rules: `@quality("reference", with=known, on="origin=iata")`, other: source("airports.csv")},
+		}},
+		{"orders", "Order", "cents > 7500", [2]string{`"Tax"`, `"derive", tax="cents / 5"`}, []ruleCase{
+			{name: "freshness", rules: `@quality("freshness", column=placed, mustBeGreaterThan=1h)`},
+			{name: "pattern", rules: `@quality("invalidValues", column=email, pattern="^[^@ ]+@[^@ ]+[.][a-z]{2,}$")`},
+			{name: "unique-number", rules: `@quality("duplicateValues", column=id)`},
+			{name: "unique-text", rules: `@quality("duplicateValues", column=token)`},
+			{name: "reference", rules: `@quality("reference", with=known, on="customer=id")`, other: source("customers.jsonl")},
+		}},
+	}
+}
+
+func (p *ruledPipeline) scenario(name, step string, c ruleCase) string {
+	return fmt.Sprintf(`Scenario: %s
+@source("file://rows.jsonl", name=rows) @contract("contracts.%s")
+%s
+Given the rows
+
+%s
+
+@step("filter", from=rows, where=%q)
+When some are kept
+
+@step(%s)
+And a column is computed
+
+@sink("file://out.jsonl")
+Then they are stored
+
+@dlq("file://rejected.jsonl")
+
+`, name, p.contract, c.rules, c.other, p.where, step)
+}
+
+// qualityRules measures what rules add to pipelines that do little else than read and write.
 func qualityRules(ctx context.Context, b *bench) error {
 	r := &rowsRun{b: b, dir: filepath.Join(b.dir, "quality"), programs: map[string][]string{}}
-	if err := os.MkdirAll(r.dir, 0o755); err != nil {
-		return err
-	}
-	var err error
-	if r.base, err = readFlights(filepath.Join(b.root, "examples", "flights", "data", "flights.jsonl")); err != nil {
+	if err := os.CopyFS(r.dir, os.DirFS(filepath.Join(b.root, "tools", "bench", "rows"))); err != nil {
 		return err
 	}
 	n := pick(b, 3_000_000, 30_000)
-	if _, err := writeRows(r.input(canonical), r.base, n, canonical); err != nil {
+	if err := r.writeRuled(n); err != nil {
 		return err
 	}
-	for _, c := range []struct{ name, without, with, note string }{
-		{"go", "Flights", "FlightsRules", "rowCount, missingValues, range and an expression; Go steps"},
-		{"no-go", "Stock", "StockRules", "the same rules; the stock engine"},
-		{"duplicates", "Flights", "FlightsDuplicates", "duplicateValues of three columns; Go steps"},
-	} {
-		wall, cpu, err := r.costOfRules(ctx, c.without, c.with, n)
-		if err != nil {
-			return fmt.Errorf("%s: %w", c.name, err)
+	for _, p := range ruledPipelines(r.dir) {
+		for i, steps := range []string{"go", "no-go"} {
+			if err := r.buildText(ctx, "Without", p.scenario("Without", p.steps[i], ruleCase{})); err != nil {
+				return err
+			}
+			for _, c := range p.rules {
+				name := strings.Join([]string{"quality", p.name, c.name, steps}, "/")
+				if err := r.buildText(ctx, "With", p.scenario("With", p.steps[i], c)); err != nil {
+					return fmt.Errorf("%s: %w", name, err)
+				}
+				if err := r.costOfRules(ctx, name, filepath.Join(r.dir, p.name+".jsonl"), n); err != nil {
+					return fmt.Errorf("%s: %w", name, err)
+				}
+			}
 		}
-		b.add(Result{Name: "quality/" + c.name, Value: wall, Unit: "%", Note: fmt.Sprintf("time that the rules add, median of paired runs; %d rows; %s", n, c.note)})
-		b.add(Result{Name: "quality/" + c.name + "/cpu", Value: cpu, Unit: "%", Note: "the same of user and system time"})
 	}
 	return nil
 }
 
-// costOfRules runs two scenarios in pairs, each of them first in turn, and returns by how many percent the second is slower.
-func (r *rowsRun) costOfRules(ctx context.Context, without, with string, rows int) (wall, cpu float64, err error) {
-	order := []string{without, with}
-	for _, s := range order {
-		if r.programs[s], err = r.build(ctx, s); err != nil {
-			return 0, 0, err
-		}
+// writeRuled writes the files of ruledPipelines. The ids of orders are in no order, and there is a customer for every hundred.
+func (r *rowsRun) writeRuled(n int) error {
+	data := filepath.Join(r.b.root, "examples", "flights", "data")
+	base, err := readFlights(filepath.Join(data, "flights.jsonl"))
+	if err != nil {
+		return err
 	}
-	var walls, cpus []float64
+	if _, err := writeRows(filepath.Join(r.dir, "flights.jsonl"), base, n, canonical); err != nil {
+		return err
+	}
+	airports, err := os.ReadFile(filepath.Join(data, "airports.csv"))
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(r.dir, "airports.csv"), airports, 0o644); err != nil {
+		return err
+	}
+	customers := n / 100
+	if err := writeShuffled(filepath.Join(r.dir, "customers.jsonl"), customers, func(line []byte, i int) []byte {
+		return fmt.Appendf(line, `{"id":%d}`+"\n", i)
+	}); err != nil {
+		return err
+	}
+	return writeShuffled(filepath.Join(r.dir, "orders.jsonl"), n, func(line []byte, i int) []byte {
+		x := uint64(i+1) * 0x9e3779b97f4a7c15
+		customer := int(x>>32) % customers
+		return fmt.Appendf(line, `{"id":%d,"token":"%08x-%04x-4%03x-8%03x-%012x","customer":%d,"email":"person%d@example.com","placed":%q,"cents":%d}`+"\n",
+			i, x>>32, x>>16&0xffff, x>>4&0xfff, x&0xfff, x*x>>16, customer, customer, time.Unix(1e9+int64(i), 0).UTC().Format(time.RFC3339), x>>8%10000)
+	})
+}
+
+func (r *rowsRun) buildText(ctx context.Context, scenario, text string) (err error) {
+	dsl := filepath.Join(r.dir, "rules.dsl")
+	if err := os.WriteFile(dsl, []byte("Feature: Rules\n\n"+text), 0o644); err != nil {
+		return err
+	}
+	r.programs[scenario], err = r.buildFrom(ctx, dsl, scenario)
+	return err
+}
+
+// costOfRules runs the scenarios With and Without in pairs, each of them first in turn, and reports by how many percent With is slower.
+func (r *rowsRun) costOfRules(ctx context.Context, name, input string, rows int) (err error) {
+	order := []string{"Without", "With"}
+	var plain, walls, cpus []float64
 	for round := range r.b.repeats(21, 1) {
 		took := map[string]spent{}
 		for _, s := range order {
-			if took[s], err = r.local(ctx, s, nil, "-input", "flights="+r.input(canonical)); err != nil {
-				return 0, 0, err
+			if took[s], err = r.local(ctx, s, nil, "-input", "rows="+input); err != nil {
+				return err
 			}
 		}
 		slices.Reverse(order)
-		a, b := took[without], took[with]
+		a, b := took["Without"], took["With"]
 		var res engine.LocalResult
 		if err := json.Unmarshal([]byte(b.out), &res); err != nil {
-			return 0, 0, err
+			return err
 		}
 		if len(res.Quality) == 0 || res.Quality[0].Rows != int64(rows) {
-			return 0, 0, fmt.Errorf("the rules have not seen all %d rows: %+v", rows, res.Quality)
+			return fmt.Errorf("the rules have not seen all %d rows: %+v", rows, res.Quality)
 		}
-		r.b.logf("   %s round %d: %.3f s (cpu %.3f), without rules %.3f s (cpu %.3f)", with, round+1, b.wall.Seconds(), b.cpu.Seconds(), a.wall.Seconds(), a.cpu.Seconds())
+		r.b.logf("   %s round %d: %.3f s (cpu %.3f), without rules %.3f s (cpu %.3f)", name, round+1, b.wall.Seconds(), b.cpu.Seconds(), a.wall.Seconds(), a.cpu.Seconds())
+		plain = append(plain, a.wall.Seconds())
 		walls, cpus = append(walls, 100*(b.wall.Seconds()/a.wall.Seconds()-1)), append(cpus, 100*(b.cpu.Seconds()/a.cpu.Seconds()-1))
 	}
-	return median(walls), median(cpus), nil
+	r.b.add(Result{Name: name, Value: median(walls), Unit: "%", Note: fmt.Sprintf("time that the rules add to %.2f s, median of paired runs; %d rows", median(plain), rows)})
+	r.b.add(Result{Name: name + "/cpu", Value: median(cpus), Unit: "%", Note: "the same of user and system time"})
+	return nil
 }

@@ -1,4 +1,4 @@
-# What `make bench ARGS="-only rows,parquet,disk,quality"` runs.
+# What `make bench ARGS="-only rows,parquet,disk"` runs.
 @herd("bench")
 Feature: Rows
 
@@ -168,63 +168,6 @@ Feature: Rows
     @step("filter", where="delay > 15", name="late")
     @requires(label="bench=never")
     When the late ones are kept
-
-    @sink("file://late.jsonl", name="out")
-    Then they are stored
-
-    @dlq("file://rejected.jsonl", name="rejected")
-
-  Scenario: FlightsRules
-
-    @source("file://flights.jsonl", name="flights") @contract("contracts.Flight")
-    @quality("rowCount", mustBeGreaterThan=0)
-    @quality("missingValues", column=origin)
-    @quality("range", column=distance, min=1, max=20000)
-    @quality("expression", holds="delay > -120", mustBeLessThan=1, unit=percent)
-    Given the flights
-
-    @step("filter", where="delay > 15", name="late")
-    When the late ones are kept
-
-    @step("Weigh")
-    And each delay is weighed
-
-    @sink("file://late.jsonl", name="out")
-    Then they are stored
-
-    @dlq("file://rejected.jsonl", name="rejected")
-
-  Scenario: StockRules
-
-    @source("file://flights.jsonl", name="flights") @contract("contracts.Flight")
-    @quality("rowCount", mustBeGreaterThan=0)
-    @quality("missingValues", column=origin)
-    @quality("range", column=distance, min=1, max=20000)
-    @quality("expression", holds="delay > -120", mustBeLessThan=1, unit=percent)
-    Given the flights
-
-    @step("filter", where="delay > 15", name="late")
-    When the late ones are kept
-
-    @step("derive", weight="delay * distance", name="weighed")
-    And each delay is weighed
-
-    @sink("file://late.jsonl", name="out")
-    Then they are stored
-
-    @dlq("file://rejected.jsonl", name="rejected")
-
-  Scenario: FlightsDuplicates
-
-    @source("file://flights.jsonl", name="flights") @contract("contracts.Flight")
-    @quality("duplicateValues", column=[delay, distance, origin], mustBeLessThan=100, unit=percent)
-    Given the flights
-
-    @step("filter", where="delay > 15", name="late")
-    When the late ones are kept
-
-    @step("Weigh")
-    And each delay is weighed
 
     @sink("file://late.jsonl", name="out")
     Then they are stored

@@ -1,6 +1,8 @@
 // Package contracts says what the rows of the benchmark's sources must look like.
 package contracts
 
+import "time"
+
 // Flight is one departure with one text.
 type Flight struct {
 	Time     float64 `contract:"required" doc:"local hour of the departure"`
@@ -32,4 +34,14 @@ type Person struct {
 	Person int64  `json:"person" contract:"required" doc:"number of the person"`
 	Home   string `json:"home" contract:"required" doc:"IATA code"`
 	Since  int64  `json:"since" contract:"required" doc:"year"`
+}
+
+// Order has a column for each kind of quality rule.
+type Order struct {
+	ID       int64     `json:"id" contract:"required"`
+	Token    string    `json:"token" contract:"required" doc:"a UUID"`
+	Customer int64     `json:"customer" contract:"required" doc:"number of the person"`
+	Email    string    `json:"email" contract:"required"`
+	Placed   time.Time `json:"placed" contract:"required"`
+	Cents    int64     `json:"cents" contract:"required"`
 }
