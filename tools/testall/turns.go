@@ -31,7 +31,7 @@ var turns = [][]string{
 		"TestLeaderPowerCutDuringRun/seed 4",
 	},
 	{
-		"TestJoinUnderSystemd", "TestGoInstall", "TestRotateAuthority", "TestDrainMovesWork", "TestReproducible",
+		"TestGoInstall", "TestRotateAuthority", "TestDrainMovesWork", "TestReproducible",
 		"TestLeaderPowerCutDuringRun/seed 2",
 	},
 	{
@@ -39,8 +39,13 @@ var turns = [][]string{
 		"TestLeaderPowerCutDuringRun/seed 1",
 	},
 	{
-		"TestRunsBySchedule", "TestShopOnTheCluster", "TestJobsOnBadDays", "TestWorkflowEngines", "TestBadDaysOfTheQueue",
-		"TestComingFromSlurm",
+		"TestComingFromSlurm", "TestWorkflowEngines", "TestBadDaysOfTheQueue",
+	},
+	{
+		"TestRunsBySchedule", "TestShopOnTheCluster", "TestJobsOnBadDays",
+	},
+	{
+		"TestJoinUnderSystemd",
 	},
 }
 
