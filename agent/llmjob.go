@@ -16,7 +16,7 @@ import (
 	"github.com/runink/runink/internal/job"
 )
 
-// A step reaches a model that runs as a batch job through its agent, the leader and the job's agent. The job needs no
+// A step reaches the program of a provider, which is a batch job, through its agent, the leader and the job's agent. The job needs no
 // network link for that, and no other slice can reach its port.
 
 // dialModelJob is the step's side.

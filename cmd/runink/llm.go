@@ -43,13 +43,17 @@ func newProviderPutCmd() *cobra.Command {
 	req := &v1.PutLLMProviderRequest{}
 	var ca string
 	var timeout time.Duration
+	var server serverFlags
 	c := &cobra.Command{
-		Use: "put NAME", Short: "Create or replace a provider", Args: exactArgs(1, "one NAME"),
+		Use: "put NAME [-- PROGRAM [ARGUMENT]...]", Short: "Create or replace a provider", Args: checkProviderArgs,
 		Long: `Put replaces all settings of the provider. The key is not among them: a step gets it with @secret(PATH, as="auth").
 
-A model needs a price only if a step has a budget in money. Only an operator can give a URL whose host is an IP address.`,
+A model needs a price only if a step has a budget in money. Only an operator can give a URL whose host is an IP address.
+
+Instead of --url, give a server's program after --, with its --port. The cluster runs it as a batch job of your user
+when a step needs it, starts it again if it ends, and stops it after --idle. It gets only the variables of --env.`,
 		Example: `  runink llm provider put gateway --herd analytics --url https://llm.example.org/v1 --price 'gpt-4o-mini=0.15/0.60 USD'
-  runink llm provider put local --herd analytics --url job://llama:8080/v1`,
+  runink llm provider put local --herd analytics --port 8080 --gpus 1 --mem 8Gi -- llama-server -m /models/small.gguf --port 8080`,
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) (err error) {
 			if err := needProviderHerd(c, req.Herd); err != nil {
 				return err
@@ -60,6 +64,11 @@ A model needs a price only if a step has a budget in money. Only an operator can
 			if req.Ca, err = readAuthorities(c, ca); err != nil {
 				return err
 			}
+			if len(args) > 1 {
+				if req.Program, err = server.program(c, req, args[1:]); err != nil {
+					return err
+				}
+			}
 			p, err := v1.NewLLMServiceClient(api).PutProvider(c.Context(), req)
 			if err != nil {
 				return err
@@ -69,26 +78,34 @@ A model needs a price only if a step has a budget in money. Only an operator can
 	}
 	f := c.Flags()
 	f.StringVar(&req.Herd, "herd", "", "the herd whose steps use the provider")
-	f.StringVar(&req.Url, "url", "", "what stands before /chat/completions; job://NAME:PORT/v1 for a batch job of the herd")
+	f.StringVar(&req.Url, "url", "", "what stands before /chat/completions in the server's URLs")
 	f.StringArrayVar(&req.Prices, "price", nil, "what a million tokens of a model cost, as 'MODEL=INPUT/OUTPUT CURRENCY'; may be repeated")
 	f.StringVar(&ca, "ca", "", "PEM file with the authorities of the server's certificate (default: those that browsers trust)")
 	f.DurationVar(&timeout, "request-timeout", 0, "how long one request to the provider may take (default 2m)")
 	f.BoolVar(&req.Stream, "stream", false, "have answers streamed, for gateways that close silent connections")
+	server.add(c)
 	addOutputFlag(c)
 	return c
 }
 
 func printProviders(w io.Writer, providers ...*v1.LLMProvider) {
-	row(w, "HERD", "NAME", "URL", "PRICES")
+	row(w, "HERD", "NAME", "SERVER", "PRICES", "STATE", "JOB", "OUTPUT", "REASON")
 	for _, p := range providers {
-		row(w, p.GetHerd(), p.GetName(), p.GetUrl(), cmp.Or(strings.Join(p.GetPrices(), ", "), "-"))
+		s, server, job := p.GetStatus(), p.GetUrl(), "-"
+		if s != nil {
+			server = p.GetProgram().GetSpec().GetCommand() + " as " + s.User
+		}
+		if s.GetJob() != 0 {
+			job = fmt.Sprint(s.Job)
+		}
+		row(w, p.GetHerd(), p.GetName(), server, cmp.Or(strings.Join(p.GetPrices(), ", "), "-"), cmp.Or(s.GetState(), "-"), job, cmp.Or(s.GetOutput(), "-"), s.GetReason())
 	}
 }
 
 func newProviderListCmd() *cobra.Command {
 	req := &v1.ListLLMProvidersRequest{}
 	c := &cobra.Command{
-		Use: "list", Short: "List providers and their prices", Args: cobra.NoArgs, Example: "  runink llm provider list --herd analytics",
+		Use: "list", Short: "List providers, their prices and the state of their programs", Args: cobra.NoArgs, Example: "  runink llm provider list --herd analytics",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
 			resp, err := v1.NewLLMServiceClient(api).ListProviders(c.Context(), req)
 			if err != nil {
@@ -105,7 +122,7 @@ func newProviderListCmd() *cobra.Command {
 func newProviderDeleteCmd() *cobra.Command {
 	req := &v1.DeleteLLMProviderRequest{}
 	c := &cobra.Command{
-		Use: "delete NAME", Short: "Remove a provider", Args: exactArgs(1, "one NAME"), Example: "  runink llm provider delete gateway --herd analytics",
+		Use: "delete NAME", Short: "Remove a provider, and stop its program", Args: exactArgs(1, "one NAME"), Example: "  runink llm provider delete gateway --herd analytics",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
 			if err := needProviderHerd(c, req.Herd); err != nil {
 				return err

@@ -41,7 +41,7 @@ func (d *devCluster) putProvider(ctx context.Context, b *plan.Block, herd string
 	if err != nil {
 		return err
 	}
-	_, address, err := p.Endpoint()
+	address, err := p.Endpoint()
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,11 @@ func init() {
 	for line := range strings.Lines(newLLMEvalCmd().Example) {
 		parsedOnly[strings.TrimSpace(line)] = "it wants a model; TestTicketsExample"
 	}
+	for line := range strings.Lines(newProviderPutCmd().Example) {
+		if strings.Contains(line, " -- ") {
+			parsedOnly[strings.TrimSpace(line)] = "it wants a host that runs jobs; TestLanguageModels"
+		}
+	}
 }
 
 func TestEvalRefusesBadInputBeforeItAsks(t *testing.T) {
@@ -27,6 +32,22 @@ func TestEvalRefusesBadInputBeforeItAsks(t *testing.T) {
 	} {
 		root := newRootCmd()
 		root.SetArgs(strings.Fields("llm eval " + args))
+		if err := root.ExecuteContext(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", args, err, want)
+		}
+	}
+}
+
+func TestProviderPutRefusesFlagsThatDoNotFit(t *testing.T) {
+	for args, want := range map[string]string{
+		"local":       "either --url or -- and a PROGRAM",
+		"local serve": "either --url or -- and a PROGRAM",
+		"local --url http://llm.example --gpus 1": "--gpus is for a program",
+		"local --url http://llm.example -- serve": "without a program",
+		"local --idle 1m --always-on -- serve":    "exclude each other",
+	} {
+		root := newRootCmd()
+		root.SetArgs(strings.Fields("llm provider put --herd lab " + args))
 		if err := root.ExecuteContext(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", args, err, want)
 		}

@@ -28,30 +28,40 @@ type programFlags struct {
 	memory, scratch                 string
 	limit                           time.Duration
 	name, partition, dir, root, log string
-	env                             []string
+	env, labels                     []string
 	terminal                        bool
 }
 
 func (f *programFlags) add(c *cobra.Command) {
+	f.addNeeds(c)
+	fl := c.Flags()
+	fl.Int32Var(&f.nodes, "nodes", 1, "on how many nodes a program runs, once on each")
+	fl.StringVar(&f.name, "name", "", "name of a program's job (default: the program's)")
+	fl.BoolVarP(&f.terminal, "tty", "t", false, "give a program a terminal, which \"runink attach\" can type into")
+}
+
+// needsFlags are the flags of addNeeds.
+const needsFlags = "cpus mem gpus time partition label chdir root scratch log env"
+
+// addNeeds adds the flags that the program of a provider has too.
+func (f *programFlags) addNeeds(c *cobra.Command) {
 	fl := c.Flags()
 	fl.Int32Var(&f.cpus, "cpus", 1, "CPUs of a program on each node")
 	fl.StringVar(&f.memory, "mem", "", "memory of a program on each node, such as 1Gi (default: the partition's for each CPU)")
 	fl.Int32Var(&f.gpus, "gpus", 0, "GPUs of a program on each node")
-	fl.Int32Var(&f.nodes, "nodes", 1, "on how many nodes a program runs, once on each")
 	fl.DurationVar(&f.limit, "time", 0, "time limit of a program, such as 10m (default: the partition's)")
 	fl.StringVar(&f.partition, "partition", "", "partition of a program (default: the default one)")
-	fl.StringVar(&f.name, "name", "", "name of a program's job (default: the program's)")
+	fl.StringArrayVar(&f.labels, "label", nil, "KEY or KEY=VALUE, a label that a program's node must have; may be repeated")
 	fl.StringVar(&f.dir, "chdir", "", "shared `FOLDER` in which a program starts (default: the current one)")
 	fl.StringVar(&f.root, "root", "", "root file system of a program: a shared folder, tar or OCI image (default: the host's)")
 	fl.StringVar(&f.scratch, "scratch", "", "size of an encrypted disk for a program's /tmp, such as 10Gi")
 	fl.StringVar(&f.log, "log", "runink-%j.out", "`FILE` for a program's output; %j is the id of the job")
 	fl.StringArrayVarP(&f.env, "env", "e", nil, "NAME=VALUE of a program's environment; may be repeated")
-	fl.BoolVarP(&f.terminal, "tty", "t", false, "give a program a terminal, which \"runink attach\" can type into")
 }
 
 // checkRunFlags refuses the flags of pipelines for a program, and those of programs for a pipeline.
 func checkRunFlags(c *cobra.Command, program bool) error {
-	other, what := "cpus mem gpus nodes time partition name chdir root scratch log env tty", "a program after --"
+	other, what := needsFlags+" nodes name tty", "a program after --"
 	if program {
 		other, what = "param input secret scenario local reread", "a pipeline"
 	}
@@ -77,7 +87,7 @@ func (f *programFlags) spec(c *cobra.Command, herd, program string) (*v1.JobSpec
 		return filepath.Join(here, name)
 	}
 	s := &v1.JobSpec{
-		Name: cmp.Or(f.name, filepath.Base(program)), Command: program, Herd: herd, Partition: f.partition, WorkDir: absolute(f.dir),
+		Name: cmp.Or(f.name, filepath.Base(program)), Command: program, Herd: herd, Partition: f.partition, Labels: f.labels, WorkDir: absolute(f.dir),
 		Nodes: f.nodes, Tasks: f.nodes, TasksPerNode: 1, CpusPerTask: f.cpus, Memory: memory, Scratch: scratch,
 		TimeLimitSeconds: int64((f.limit + time.Second - 1) / time.Second),
 		Output:           f.log, Append: true, // after a requeue, attach continues at its offset

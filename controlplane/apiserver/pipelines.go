@@ -24,6 +24,7 @@ import (
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/services"
 	"github.com/runink/runink/controlplane/services/jobs"
+	"github.com/runink/runink/controlplane/services/llm"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/errs"
@@ -189,6 +190,8 @@ func directory() model.Directory {
 		Masks:  func(r model.Reader, herd string) bool { return identity.Masks(r, herd) },
 		Egress: func(r model.Reader, herd string) (egress.Rules, error) { return identity.Egress(r, herd) },
 		Secret: func(r model.Reader, herd, path string) (int, bool, error) { return secrets.Size(r, herd, path) },
+
+		Providers: llm.Admit,
 
 		Allowance: site.Allowance, Policy: jobs.Policy, PolicyKeys: site.Prefix,
 	}

@@ -91,7 +91,7 @@ func toParts(in []model.Part) []*apiv1.OutputPart {
 // toRun makes the run as users see it. slim leaves the slices out, for lists.
 func toRun(d *model.Cache, r model.Reader, spec *model.Spec, st *model.State, rev uint64, slim bool) (*apiv1.Run, error) {
 	out := &apiv1.Run{
-		Id: spec.ID, Name: spec.Name, Herd: spec.Herd, Owner: spec.Owner, State: st.Phase, Reason: st.Reason, Hint: st.Hint,
+		Id: spec.ID, Name: spec.Name, Herd: spec.Herd, Owner: spec.Owner, State: st.Phase, Reason: cmp.Or(st.Reason, st.Waiting()), Hint: st.Hint,
 		BundleDigest: spec.BundleDigest, Params: spec.Params,
 		Submitted: toTime(spec.Submitted), Started: toTime(st.Started), Ended: toTime(st.Ended), Revision: rev,
 		Quality: QualityOf(st.Quality),

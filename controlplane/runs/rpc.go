@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"io"
@@ -105,6 +106,9 @@ func (m *Manager) specOf(ctx context.Context, v barn.View, req *apiv1.SubmitRunR
 	s, err := admission.NewSpec(req, p)
 	if masks := m.cfg.Directory.Masks; err == nil && masks != nil && masks(v, req.Herd) {
 		err = admission.Mask(s, p)
+	}
+	if check := m.cfg.Directory.Providers; err == nil && check != nil {
+		err = check(v, s, p)
 	}
 	if err == nil && m.cfg.OneNode {
 		admission.Waive(s)
@@ -239,8 +243,8 @@ func (m *Manager) Explain(v barn.View, id string) (*apiv1.ExplainRunResponse, er
 		return nil, err
 	}
 	out := &apiv1.ExplainRunResponse{Summary: "run " + id + " is " + st.Phase}
-	if st.Reason != "" {
-		out.Summary += ": " + st.Reason
+	if reason := cmp.Or(st.Reason, st.Waiting()); reason != "" {
+		out.Summary += ": " + reason
 	}
 	why := t.placement.Why(id)
 	for i, u := range why {

@@ -27,7 +27,7 @@ func All() []service.Definition {
 		forgetting.Service(),
 		gauges.Service(),
 		jobs.Service(),
-		jobs.StepService(),
+		jobs.StepService(llm.Reach),
 		llm.Service(),
 		notices.Service(),
 		openlineage.Service(),

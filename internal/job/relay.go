@@ -39,12 +39,17 @@ type Callee interface {
 	Recv() (*v1.StepOutput, error)
 }
 
-// Relay passes the first message on, and then all others in both directions, until the job ends the call. When the
-// caller's input fails, a goroutine calls gone, which must end the job's stream. That may happen after Relay has returned.
+// Relay passes the first message on, and then calls Join.
 func Relay(first *v1.StepInput, caller Caller, callee Callee, gone func()) error {
 	if err := callee.Send(first); err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
+	return Join(caller, callee, gone)
+}
+
+// Join passes messages in both directions until the job ends the call. When the caller's input fails, a goroutine calls
+// gone, which must end the job's stream. That may happen after Join has returned.
+func Join(caller Caller, callee Callee, gone func()) error {
 	go func() {
 		if Pass(caller.Recv, callee.Send) != nil {
 			gone()

@@ -17,11 +17,11 @@ const (
 	providerSuffix = "." + Address
 )
 
-// ProviderAddress is the address by which a slice reaches a provider of its herd.
-func ProviderAddress(name string) string { return name + providerSuffix }
+// ProviderAddress is the address by which a slice reaches a provider of its herd, given its Target.
+func ProviderAddress(target string) string { return target + providerSuffix }
 
 // ProviderOf is the inverse of ProviderAddress.
-func ProviderOf(address string) (name string, ok bool) {
+func ProviderOf(address string) (target string, ok bool) {
 	return strings.CutSuffix(address, providerSuffix)
 }
 

@@ -69,11 +69,11 @@ func TestAnAnswerOfManySubjectsBelongsToAll(t *testing.T) {
 
 func TestEndpoint(t *testing.T) {
 	for url, want := range map[string]string{
-		"https://llm.example/v1": "llm.example:443", "http://[::1]:8080": "[::1]:8080", "job://llama:8080/v1": "llama:8080",
-		"job://llama/v1": "", "llm.example/v1": "", "ftp://llm.example": "", "https://me:hunter2@llm.example": "",
+		"https://llm.example/v1": "llm.example:443", "http://[::1]:8080": "[::1]:8080",
+		"llm.example/v1": "", "ftp://llm.example": "", "https://me:hunter2@llm.example": "",
 		"https://llm.example/?key=hunter2": "", "http://llm.example:70000": "",
 	} {
-		_, got, err := (&Provider{Name: "p", URL: url}).Endpoint()
+		got, err := (&Provider{Name: "p", URL: url}).Endpoint()
 		if got != want || (err != nil) != (want == "") || err != nil && strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: got %q, %v", url, got, err)
 		}

@@ -27,11 +27,13 @@ type LLMProvider struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`       // whose steps use it
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`       // as in @llm("NAME:MODEL")
-	Url           string                 `protobuf:"bytes,3,opt,name=url,proto3" json:"url,omitempty"`         // what stands before /chat/completions
+	Url           string                 `protobuf:"bytes,3,opt,name=url,proto3" json:"url,omitempty"`         // what stands before /chat/completions; empty if the cluster runs the server
 	Prices        []string               `protobuf:"bytes,4,rep,name=prices,proto3" json:"prices,omitempty"`   // of a million tokens, as MODEL=INPUT/OUTPUT CURRENCY
 	Ca            string                 `protobuf:"bytes,5,opt,name=ca,proto3" json:"ca,omitempty"`           // PEM of the authorities of its certificate; empty: those that browsers trust
 	Timeout       *durationpb.Duration   `protobuf:"bytes,6,opt,name=timeout,proto3" json:"timeout,omitempty"` // of one request; absent: two minutes
 	Stream        bool                   `protobuf:"varint,7,opt,name=stream,proto3" json:"stream,omitempty"`  // answers are streamed
+	Program       *LLMProgram            `protobuf:"bytes,8,opt,name=program,proto3" json:"program,omitempty"` // without its script, which is private; absent for a provider with a URL
+	Status        *LLMProgramStatus      `protobuf:"bytes,9,opt,name=status,proto3" json:"status,omitempty"`   // of the program
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -115,13 +117,216 @@ func (x *LLMProvider) GetStream() bool {
 	return false
 }
 
+func (x *LLMProvider) GetProgram() *LLMProgram {
+	if x != nil {
+		return x.Program
+	}
+	return nil
+}
+
+func (x *LLMProvider) GetStatus() *LLMProgramStatus {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+// LLMProgram is a model server that the cluster runs as a batch job while steps need it.
+type LLMProgram struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the job asks for. It cannot be an array, or wait for a time or another job.
+	Spec   *JobSpec   `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Script *JobScript `protobuf:"bytes,2,opt,name=script,proto3" json:"script,omitempty"` // what it runs; required in a request
+	Port   uint32     `protobuf:"varint,3,opt,name=port,proto3" json:"port,omitempty"`    // on which it listens at 127.0.0.1
+	// What stands before /chat/completions in its URLs; empty: /v1.
+	Path string `protobuf:"bytes,4,opt,name=path,proto3" json:"path,omitempty"`
+	// It is stopped when no step has needed it for so long; absent: five minutes.
+	Idle     *durationpb.Duration `protobuf:"bytes,5,opt,name=idle,proto3" json:"idle,omitempty"`
+	AlwaysOn bool                 `protobuf:"varint,6,opt,name=always_on,json=alwaysOn,proto3" json:"always_on,omitempty"` // it runs also when no step needs it
+	// How long a run waits for the job to get a node, and then for the program to listen; absent: ten minutes.
+	StartTimeout  *durationpb.Duration `protobuf:"bytes,7,opt,name=start_timeout,json=startTimeout,proto3" json:"start_timeout,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LLMProgram) Reset() {
+	*x = LLMProgram{}
+	mi := &file_runink_v1_llm_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LLMProgram) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LLMProgram) ProtoMessage() {}
+
+func (x *LLMProgram) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_llm_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LLMProgram.ProtoReflect.Descriptor instead.
+func (*LLMProgram) Descriptor() ([]byte, []int) {
+	return file_runink_v1_llm_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *LLMProgram) GetSpec() *JobSpec {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+func (x *LLMProgram) GetScript() *JobScript {
+	if x != nil {
+		return x.Script
+	}
+	return nil
+}
+
+func (x *LLMProgram) GetPort() uint32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
+}
+
+func (x *LLMProgram) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *LLMProgram) GetIdle() *durationpb.Duration {
+	if x != nil {
+		return x.Idle
+	}
+	return nil
+}
+
+func (x *LLMProgram) GetAlwaysOn() bool {
+	if x != nil {
+		return x.AlwaysOn
+	}
+	return false
+}
+
+func (x *LLMProgram) GetStartTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.StartTimeout
+	}
+	return nil
+}
+
+type LLMProgramStatus struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`   // stopped pending running stopping failed
+	User          string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`     // as whom it runs
+	Job           uint64                 `protobuf:"varint,3,opt,name=job,proto3" json:"job,omitempty"`      // 0: it has none at present
+	Node          string                 `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`     // of the job
+	Output        string                 `protobuf:"bytes,5,opt,name=output,proto3" json:"output,omitempty"` // the file with the output of the job, or of the last job if that failed
+	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"` // why the job is pending, or how the last one failed
+	Runs          []string               `protobuf:"bytes,7,rep,name=runs,proto3" json:"runs,omitempty"`     // that need it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LLMProgramStatus) Reset() {
+	*x = LLMProgramStatus{}
+	mi := &file_runink_v1_llm_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LLMProgramStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LLMProgramStatus) ProtoMessage() {}
+
+func (x *LLMProgramStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_llm_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LLMProgramStatus.ProtoReflect.Descriptor instead.
+func (*LLMProgramStatus) Descriptor() ([]byte, []int) {
+	return file_runink_v1_llm_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *LLMProgramStatus) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *LLMProgramStatus) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *LLMProgramStatus) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *LLMProgramStatus) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *LLMProgramStatus) GetOutput() string {
+	if x != nil {
+		return x.Output
+	}
+	return ""
+}
+
+func (x *LLMProgramStatus) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *LLMProgramStatus) GetRuns() []string {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
 type PutLLMProviderRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The same id has the same answer, and no second effect.
 	RequestId string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	Herd      string `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"` // whose steps use it
 	Name      string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"` // as in @llm("NAME:MODEL")
-	// What stands before /chat/completions: an http or https URL, or job://NAME:PORT/v1 for a batch job of the herd.
+	// What stands before /chat/completions: an http or https URL. Give either this or a program.
 	Url string `protobuf:"bytes,4,opt,name=url,proto3" json:"url,omitempty"`
 	// What a million tokens cost, as MODEL=INPUT/OUTPUT CURRENCY.
 	Prices []string `protobuf:"bytes,5,rep,name=prices,proto3" json:"prices,omitempty"`
@@ -129,14 +334,15 @@ type PutLLMProviderRequest struct {
 	Ca string `protobuf:"bytes,6,opt,name=ca,proto3" json:"ca,omitempty"`
 	// The limit of one request; absent: two minutes.
 	Timeout       *durationpb.Duration `protobuf:"bytes,7,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	Stream        bool                 `protobuf:"varint,8,opt,name=stream,proto3" json:"stream,omitempty"` // answers are streamed
+	Stream        bool                 `protobuf:"varint,8,opt,name=stream,proto3" json:"stream,omitempty"`  // answers are streamed
+	Program       *LLMProgram          `protobuf:"bytes,9,opt,name=program,proto3" json:"program,omitempty"` // the server, if the cluster is to run it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PutLLMProviderRequest) Reset() {
 	*x = PutLLMProviderRequest{}
-	mi := &file_runink_v1_llm_proto_msgTypes[1]
+	mi := &file_runink_v1_llm_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -148,7 +354,7 @@ func (x *PutLLMProviderRequest) String() string {
 func (*PutLLMProviderRequest) ProtoMessage() {}
 
 func (x *PutLLMProviderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_llm_proto_msgTypes[1]
+	mi := &file_runink_v1_llm_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -161,7 +367,7 @@ func (x *PutLLMProviderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutLLMProviderRequest.ProtoReflect.Descriptor instead.
 func (*PutLLMProviderRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_llm_proto_rawDescGZIP(), []int{1}
+	return file_runink_v1_llm_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *PutLLMProviderRequest) GetRequestId() string {
@@ -220,6 +426,13 @@ func (x *PutLLMProviderRequest) GetStream() bool {
 	return false
 }
 
+func (x *PutLLMProviderRequest) GetProgram() *LLMProgram {
+	if x != nil {
+		return x.Program
+	}
+	return nil
+}
+
 type ListLLMProvidersRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"` // empty: all herds of the caller
@@ -229,7 +442,7 @@ type ListLLMProvidersRequest struct {
 
 func (x *ListLLMProvidersRequest) Reset() {
 	*x = ListLLMProvidersRequest{}
-	mi := &file_runink_v1_llm_proto_msgTypes[2]
+	mi := &file_runink_v1_llm_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -241,7 +454,7 @@ func (x *ListLLMProvidersRequest) String() string {
 func (*ListLLMProvidersRequest) ProtoMessage() {}
 
 func (x *ListLLMProvidersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_llm_proto_msgTypes[2]
+	mi := &file_runink_v1_llm_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -254,7 +467,7 @@ func (x *ListLLMProvidersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLLMProvidersRequest.ProtoReflect.Descriptor instead.
 func (*ListLLMProvidersRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_llm_proto_rawDescGZIP(), []int{2}
+	return file_runink_v1_llm_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ListLLMProvidersRequest) GetHerd() string {
@@ -273,7 +486,7 @@ type ListLLMProvidersResponse struct {
 
 func (x *ListLLMProvidersResponse) Reset() {
 	*x = ListLLMProvidersResponse{}
-	mi := &file_runink_v1_llm_proto_msgTypes[3]
+	mi := &file_runink_v1_llm_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -285,7 +498,7 @@ func (x *ListLLMProvidersResponse) String() string {
 func (*ListLLMProvidersResponse) ProtoMessage() {}
 
 func (x *ListLLMProvidersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_llm_proto_msgTypes[3]
+	mi := &file_runink_v1_llm_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -298,7 +511,7 @@ func (x *ListLLMProvidersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLLMProvidersResponse.ProtoReflect.Descriptor instead.
 func (*ListLLMProvidersResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_llm_proto_rawDescGZIP(), []int{3}
+	return file_runink_v1_llm_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListLLMProvidersResponse) GetProviders() []*LLMProvider {
@@ -320,7 +533,7 @@ type DeleteLLMProviderRequest struct {
 
 func (x *DeleteLLMProviderRequest) Reset() {
 	*x = DeleteLLMProviderRequest{}
-	mi := &file_runink_v1_llm_proto_msgTypes[4]
+	mi := &file_runink_v1_llm_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -332,7 +545,7 @@ func (x *DeleteLLMProviderRequest) String() string {
 func (*DeleteLLMProviderRequest) ProtoMessage() {}
 
 func (x *DeleteLLMProviderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_llm_proto_msgTypes[4]
+	mi := &file_runink_v1_llm_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -345,7 +558,7 @@ func (x *DeleteLLMProviderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLLMProviderRequest.ProtoReflect.Descriptor instead.
 func (*DeleteLLMProviderRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_llm_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_llm_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DeleteLLMProviderRequest) GetRequestId() string {
@@ -377,7 +590,7 @@ type DeleteLLMProviderResponse struct {
 
 func (x *DeleteLLMProviderResponse) Reset() {
 	*x = DeleteLLMProviderResponse{}
-	mi := &file_runink_v1_llm_proto_msgTypes[5]
+	mi := &file_runink_v1_llm_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -389,7 +602,7 @@ func (x *DeleteLLMProviderResponse) String() string {
 func (*DeleteLLMProviderResponse) ProtoMessage() {}
 
 func (x *DeleteLLMProviderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_llm_proto_msgTypes[5]
+	mi := &file_runink_v1_llm_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -402,7 +615,7 @@ func (x *DeleteLLMProviderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLLMProviderResponse.ProtoReflect.Descriptor instead.
 func (*DeleteLLMProviderResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_llm_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_llm_proto_rawDescGZIP(), []int{7}
 }
 
 type LLMCall struct {
@@ -415,7 +628,7 @@ type LLMCall struct {
 
 func (x *LLMCall) Reset() {
 	*x = LLMCall{}
-	mi := &file_runink_v1_llm_proto_msgTypes[6]
+	mi := &file_runink_v1_llm_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -427,7 +640,7 @@ func (x *LLMCall) String() string {
 func (*LLMCall) ProtoMessage() {}
 
 func (x *LLMCall) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_llm_proto_msgTypes[6]
+	mi := &file_runink_v1_llm_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -440,7 +653,7 @@ func (x *LLMCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LLMCall.ProtoReflect.Descriptor instead.
 func (*LLMCall) Descriptor() ([]byte, []int) {
-	return file_runink_v1_llm_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_llm_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LLMCall) GetKey() *SliceKey {
@@ -466,7 +679,7 @@ type LLMCallResult struct {
 
 func (x *LLMCallResult) Reset() {
 	*x = LLMCallResult{}
-	mi := &file_runink_v1_llm_proto_msgTypes[7]
+	mi := &file_runink_v1_llm_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -478,7 +691,7 @@ func (x *LLMCallResult) String() string {
 func (*LLMCallResult) ProtoMessage() {}
 
 func (x *LLMCallResult) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_llm_proto_msgTypes[7]
+	mi := &file_runink_v1_llm_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -491,7 +704,7 @@ func (x *LLMCallResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LLMCallResult.ProtoReflect.Descriptor instead.
 func (*LLMCallResult) Descriptor() ([]byte, []int) {
-	return file_runink_v1_llm_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_llm_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *LLMCallResult) GetResponse() []byte {
@@ -504,14 +717,14 @@ func (x *LLMCallResult) GetResponse() []byte {
 type LLMRouteRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           *SliceKey              `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`           // the attempt that asks
-	Provider      string                 `protobuf:"bytes,2,opt,name=provider,proto3" json:"provider,omitempty"` // its name
+	Provider      string                 `protobuf:"bytes,2,opt,name=provider,proto3" json:"provider,omitempty"` // its name, followed by @program if the step knows it as a provider with a program
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LLMRouteRequest) Reset() {
 	*x = LLMRouteRequest{}
-	mi := &file_runink_v1_llm_proto_msgTypes[8]
+	mi := &file_runink_v1_llm_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -523,7 +736,7 @@ func (x *LLMRouteRequest) String() string {
 func (*LLMRouteRequest) ProtoMessage() {}
 
 func (x *LLMRouteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_llm_proto_msgTypes[8]
+	mi := &file_runink_v1_llm_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -536,7 +749,7 @@ func (x *LLMRouteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LLMRouteRequest.ProtoReflect.Descriptor instead.
 func (*LLMRouteRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_llm_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_llm_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LLMRouteRequest) GetKey() *SliceKey {
@@ -555,7 +768,7 @@ func (x *LLMRouteRequest) GetProvider() string {
 
 type LLMRoute struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Address       string                 `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"` // host:port; empty for a batch job, which StepService.Connect reaches
+	Address       string                 `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"` // host:port; empty for a program, which StepService.Connect reaches
 	Allowed       []string               `protobuf:"bytes,2,rep,name=allowed,proto3" json:"allowed,omitempty"` // the herd's allow-list, and the address
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -563,7 +776,7 @@ type LLMRoute struct {
 
 func (x *LLMRoute) Reset() {
 	*x = LLMRoute{}
-	mi := &file_runink_v1_llm_proto_msgTypes[9]
+	mi := &file_runink_v1_llm_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -575,7 +788,7 @@ func (x *LLMRoute) String() string {
 func (*LLMRoute) ProtoMessage() {}
 
 func (x *LLMRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_llm_proto_msgTypes[9]
+	mi := &file_runink_v1_llm_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -588,7 +801,7 @@ func (x *LLMRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LLMRoute.ProtoReflect.Descriptor instead.
 func (*LLMRoute) Descriptor() ([]byte, []int) {
-	return file_runink_v1_llm_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_llm_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LLMRoute) GetAddress() string {
@@ -609,7 +822,7 @@ var File_runink_v1_llm_proto protoreflect.FileDescriptor
 
 const file_runink_v1_llm_proto_rawDesc = "" +
 	"\n" +
-	"\x13runink/v1/llm.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x15runink/v1/agent.proto\"\xbc\x01\n" +
+	"\x13runink/v1/llm.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/job.proto\"\xa2\x02\n" +
 	"\vLLMProvider\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x10\n" +
@@ -617,19 +830,38 @@ const file_runink_v1_llm_proto_rawDesc = "" +
 	"\x06prices\x18\x04 \x03(\tR\x06prices\x12\x0e\n" +
 	"\x02ca\x18\x05 \x01(\tR\x02ca\x123\n" +
 	"\atimeout\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x16\n" +
-	"\x06stream\x18\a \x01(\bR\x06stream\"\xd4\x02\n" +
+	"\x06stream\x18\a \x01(\bR\x06stream\x12/\n" +
+	"\aprogram\x18\b \x01(\v2\x15.runink.v1.LLMProgramR\aprogram\x123\n" +
+	"\x06status\x18\t \x01(\v2\x1b.runink.v1.LLMProgramStatusR\x06status\"\xf1\x02\n" +
+	"\n" +
+	"LLMProgram\x12.\n" +
+	"\x04spec\x18\x01 \x01(\v2\x12.runink.v1.JobSpecB\x06\xbaH\x03\xc8\x01\x01R\x04spec\x12,\n" +
+	"\x06script\x18\x02 \x01(\v2\x14.runink.v1.JobScriptR\x06script\x12 \n" +
+	"\x04port\x18\x03 \x01(\rB\f\xbaH\t*\a\x18\xff\xff\x03(\x80\bR\x04port\x125\n" +
+	"\x04path\x18\x04 \x01(\tB!\xbaH\x1er\x1c\x18\x80\x022\x17^(/[A-Za-z0-9._~/-]*)?$R\x04path\x12>\n" +
+	"\x04idle\x18\x05 \x01(\v2\x19.google.protobuf.DurationB\x0f\xbaH\f\xaa\x01\t\"\x05\b\x80\xe7\x84\x0f2\x00R\x04idle\x12\x1b\n" +
+	"\talways_on\x18\x06 \x01(\bR\balwaysOn\x12O\n" +
+	"\rstart_timeout\x18\a \x01(\v2\x19.google.protobuf.DurationB\x0f\xbaH\f\xaa\x01\t\"\x05\b\x80\xe7\x84\x0f*\x00R\fstartTimeout\"\xa6\x01\n" +
+	"\x10LLMProgramStatus\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\tR\x05state\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12\x10\n" +
+	"\x03job\x18\x03 \x01(\x04R\x03job\x12\x12\n" +
+	"\x04node\x18\x04 \x01(\tR\x04node\x12\x16\n" +
+	"\x06output\x18\x05 \x01(\tR\x06output\x12\x16\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x12\n" +
+	"\x04runs\x18\a \x03(\tR\x04runs\"\x83\x03\n" +
 	"\x15PutLLMProviderRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
 	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x126\n" +
-	"\x04name\x18\x03 \x01(\tB\"\xbaH\x1fr\x1d2\x1b^[a-z0-9][a-z0-9_.-]{0,62}$R\x04name\x12\x1c\n" +
-	"\x03url\x18\x04 \x01(\tB\n" +
-	"\xbaH\ar\x05\x10\x01\x18\x80\x10R\x03url\x12(\n" +
+	"\x04name\x18\x03 \x01(\tB\"\xbaH\x1fr\x1d2\x1b^[a-z0-9][a-z0-9_.-]{0,62}$R\x04name\x12\x1a\n" +
+	"\x03url\x18\x04 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x10R\x03url\x12(\n" +
 	"\x06prices\x18\x05 \x03(\tB\x10\xbaH\r\x92\x01\n" +
 	"\x10\x80\x02\"\x05r\x03\x18\x80\x02R\x06prices\x12\x19\n" +
 	"\x02ca\x18\x06 \x01(\tB\t\xbaH\x06r\x04(\x80\x80\x04R\x02ca\x12C\n" +
 	"\atimeout\x18\a \x01(\v2\x19.google.protobuf.DurationB\x0e\xbaH\v\xaa\x01\b\"\x04\b\x80\xa3\x05*\x00R\atimeout\x12\x16\n" +
-	"\x06stream\x18\b \x01(\bR\x06stream\"-\n" +
+	"\x06stream\x18\b \x01(\bR\x06stream\x12/\n" +
+	"\aprogram\x18\t \x01(\v2\x15.runink.v1.LLMProgramR\aprogram\"-\n" +
 	"\x17ListLLMProvidersRequest\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\"P\n" +
 	"\x18ListLLMProvidersResponse\x124\n" +
@@ -671,42 +903,53 @@ func file_runink_v1_llm_proto_rawDescGZIP() []byte {
 	return file_runink_v1_llm_proto_rawDescData
 }
 
-var file_runink_v1_llm_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_runink_v1_llm_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_runink_v1_llm_proto_goTypes = []any{
 	(*LLMProvider)(nil),               // 0: runink.v1.LLMProvider
-	(*PutLLMProviderRequest)(nil),     // 1: runink.v1.PutLLMProviderRequest
-	(*ListLLMProvidersRequest)(nil),   // 2: runink.v1.ListLLMProvidersRequest
-	(*ListLLMProvidersResponse)(nil),  // 3: runink.v1.ListLLMProvidersResponse
-	(*DeleteLLMProviderRequest)(nil),  // 4: runink.v1.DeleteLLMProviderRequest
-	(*DeleteLLMProviderResponse)(nil), // 5: runink.v1.DeleteLLMProviderResponse
-	(*LLMCall)(nil),                   // 6: runink.v1.LLMCall
-	(*LLMCallResult)(nil),             // 7: runink.v1.LLMCallResult
-	(*LLMRouteRequest)(nil),           // 8: runink.v1.LLMRouteRequest
-	(*LLMRoute)(nil),                  // 9: runink.v1.LLMRoute
-	(*durationpb.Duration)(nil),       // 10: google.protobuf.Duration
-	(*SliceKey)(nil),                  // 11: runink.v1.SliceKey
+	(*LLMProgram)(nil),                // 1: runink.v1.LLMProgram
+	(*LLMProgramStatus)(nil),          // 2: runink.v1.LLMProgramStatus
+	(*PutLLMProviderRequest)(nil),     // 3: runink.v1.PutLLMProviderRequest
+	(*ListLLMProvidersRequest)(nil),   // 4: runink.v1.ListLLMProvidersRequest
+	(*ListLLMProvidersResponse)(nil),  // 5: runink.v1.ListLLMProvidersResponse
+	(*DeleteLLMProviderRequest)(nil),  // 6: runink.v1.DeleteLLMProviderRequest
+	(*DeleteLLMProviderResponse)(nil), // 7: runink.v1.DeleteLLMProviderResponse
+	(*LLMCall)(nil),                   // 8: runink.v1.LLMCall
+	(*LLMCallResult)(nil),             // 9: runink.v1.LLMCallResult
+	(*LLMRouteRequest)(nil),           // 10: runink.v1.LLMRouteRequest
+	(*LLMRoute)(nil),                  // 11: runink.v1.LLMRoute
+	(*durationpb.Duration)(nil),       // 12: google.protobuf.Duration
+	(*JobSpec)(nil),                   // 13: runink.v1.JobSpec
+	(*JobScript)(nil),                 // 14: runink.v1.JobScript
+	(*SliceKey)(nil),                  // 15: runink.v1.SliceKey
 }
 var file_runink_v1_llm_proto_depIdxs = []int32{
-	10, // 0: runink.v1.LLMProvider.timeout:type_name -> google.protobuf.Duration
-	10, // 1: runink.v1.PutLLMProviderRequest.timeout:type_name -> google.protobuf.Duration
-	0,  // 2: runink.v1.ListLLMProvidersResponse.providers:type_name -> runink.v1.LLMProvider
-	11, // 3: runink.v1.LLMCall.key:type_name -> runink.v1.SliceKey
-	11, // 4: runink.v1.LLMRouteRequest.key:type_name -> runink.v1.SliceKey
-	1,  // 5: runink.v1.LLMService.PutProvider:input_type -> runink.v1.PutLLMProviderRequest
-	2,  // 6: runink.v1.LLMService.ListProviders:input_type -> runink.v1.ListLLMProvidersRequest
-	4,  // 7: runink.v1.LLMService.DeleteProvider:input_type -> runink.v1.DeleteLLMProviderRequest
-	6,  // 8: runink.v1.LLMService.Call:input_type -> runink.v1.LLMCall
-	8,  // 9: runink.v1.LLMService.Route:input_type -> runink.v1.LLMRouteRequest
-	0,  // 10: runink.v1.LLMService.PutProvider:output_type -> runink.v1.LLMProvider
-	3,  // 11: runink.v1.LLMService.ListProviders:output_type -> runink.v1.ListLLMProvidersResponse
-	5,  // 12: runink.v1.LLMService.DeleteProvider:output_type -> runink.v1.DeleteLLMProviderResponse
-	7,  // 13: runink.v1.LLMService.Call:output_type -> runink.v1.LLMCallResult
-	9,  // 14: runink.v1.LLMService.Route:output_type -> runink.v1.LLMRoute
-	10, // [10:15] is the sub-list for method output_type
-	5,  // [5:10] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	12, // 0: runink.v1.LLMProvider.timeout:type_name -> google.protobuf.Duration
+	1,  // 1: runink.v1.LLMProvider.program:type_name -> runink.v1.LLMProgram
+	2,  // 2: runink.v1.LLMProvider.status:type_name -> runink.v1.LLMProgramStatus
+	13, // 3: runink.v1.LLMProgram.spec:type_name -> runink.v1.JobSpec
+	14, // 4: runink.v1.LLMProgram.script:type_name -> runink.v1.JobScript
+	12, // 5: runink.v1.LLMProgram.idle:type_name -> google.protobuf.Duration
+	12, // 6: runink.v1.LLMProgram.start_timeout:type_name -> google.protobuf.Duration
+	12, // 7: runink.v1.PutLLMProviderRequest.timeout:type_name -> google.protobuf.Duration
+	1,  // 8: runink.v1.PutLLMProviderRequest.program:type_name -> runink.v1.LLMProgram
+	0,  // 9: runink.v1.ListLLMProvidersResponse.providers:type_name -> runink.v1.LLMProvider
+	15, // 10: runink.v1.LLMCall.key:type_name -> runink.v1.SliceKey
+	15, // 11: runink.v1.LLMRouteRequest.key:type_name -> runink.v1.SliceKey
+	3,  // 12: runink.v1.LLMService.PutProvider:input_type -> runink.v1.PutLLMProviderRequest
+	4,  // 13: runink.v1.LLMService.ListProviders:input_type -> runink.v1.ListLLMProvidersRequest
+	6,  // 14: runink.v1.LLMService.DeleteProvider:input_type -> runink.v1.DeleteLLMProviderRequest
+	8,  // 15: runink.v1.LLMService.Call:input_type -> runink.v1.LLMCall
+	10, // 16: runink.v1.LLMService.Route:input_type -> runink.v1.LLMRouteRequest
+	0,  // 17: runink.v1.LLMService.PutProvider:output_type -> runink.v1.LLMProvider
+	5,  // 18: runink.v1.LLMService.ListProviders:output_type -> runink.v1.ListLLMProvidersResponse
+	7,  // 19: runink.v1.LLMService.DeleteProvider:output_type -> runink.v1.DeleteLLMProviderResponse
+	9,  // 20: runink.v1.LLMService.Call:output_type -> runink.v1.LLMCallResult
+	11, // 21: runink.v1.LLMService.Route:output_type -> runink.v1.LLMRoute
+	17, // [17:22] is the sub-list for method output_type
+	12, // [12:17] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_llm_proto_init() }
@@ -715,13 +958,14 @@ func file_runink_v1_llm_proto_init() {
 		return
 	}
 	file_runink_v1_agent_proto_init()
+	file_runink_v1_job_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_llm_proto_rawDesc), len(file_runink_v1_llm_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

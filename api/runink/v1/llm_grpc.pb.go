@@ -32,11 +32,12 @@ const (
 //
 // LLMService keeps each herd's providers of language models, and the cached answers and budgets of its steps.
 type LLMServiceClient interface {
-	// PutProvider creates or replaces a provider. The herd's @llm steps may then connect to its address.
+	// PutProvider creates or replaces a provider. The herd's @llm steps may then connect to its address. A provider
+	// with a program needs a user of batch jobs with the caller's login.
 	PutProvider(ctx context.Context, in *PutLLMProviderRequest, opts ...grpc.CallOption) (*LLMProvider, error)
 	// ListProviders lists providers by herd and name.
 	ListProviders(ctx context.Context, in *ListLLMProvidersRequest, opts ...grpc.CallOption) (*ListLLMProvidersResponse, error)
-	// DeleteProvider removes a provider. Steps that use it get no new connections.
+	// DeleteProvider removes a provider. Steps that use it get no new connections, and its program is stopped.
 	DeleteProvider(ctx context.Context, in *DeleteLLMProviderRequest, opts ...grpc.CallOption) (*DeleteLLMProviderResponse, error)
 	// Call answers a request of a slice that is placed on the calling node.
 	Call(ctx context.Context, in *LLMCall, opts ...grpc.CallOption) (*LLMCallResult, error)
@@ -108,11 +109,12 @@ func (c *lLMServiceClient) Route(ctx context.Context, in *LLMRouteRequest, opts 
 //
 // LLMService keeps each herd's providers of language models, and the cached answers and budgets of its steps.
 type LLMServiceServer interface {
-	// PutProvider creates or replaces a provider. The herd's @llm steps may then connect to its address.
+	// PutProvider creates or replaces a provider. The herd's @llm steps may then connect to its address. A provider
+	// with a program needs a user of batch jobs with the caller's login.
 	PutProvider(context.Context, *PutLLMProviderRequest) (*LLMProvider, error)
 	// ListProviders lists providers by herd and name.
 	ListProviders(context.Context, *ListLLMProvidersRequest) (*ListLLMProvidersResponse, error)
-	// DeleteProvider removes a provider. Steps that use it get no new connections.
+	// DeleteProvider removes a provider. Steps that use it get no new connections, and its program is stopped.
 	DeleteProvider(context.Context, *DeleteLLMProviderRequest) (*DeleteLLMProviderResponse, error)
 	// Call answers a request of a slice that is placed on the calling node.
 	Call(context.Context, *LLMCall) (*LLMCallResult, error)

@@ -38,7 +38,7 @@ type StepServiceClient interface {
 	Listen(ctx context.Context, in *ListenForStepsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[StepCall], error)
 	// Answer carries one call of Open between the leader and the host. Its first message names the call.
 	Answer(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[StepOutput, StepInput], error)
-	// Connect carries a connection of an @llm step to the batch job that is its provider. Its first message is provider.
+	// Connect carries a connection of an @llm step to the program of its provider. Its first message is provider.
 	Connect(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[StepInput, StepOutput], error)
 }
 
@@ -121,7 +121,7 @@ type StepServiceServer interface {
 	Listen(*ListenForStepsRequest, grpc.ServerStreamingServer[StepCall]) error
 	// Answer carries one call of Open between the leader and the host. Its first message names the call.
 	Answer(grpc.BidiStreamingServer[StepOutput, StepInput]) error
-	// Connect carries a connection of an @llm step to the batch job that is its provider. Its first message is provider.
+	// Connect carries a connection of an @llm step to the program of its provider. Its first message is provider.
 	Connect(grpc.BidiStreamingServer[StepInput, StepOutput]) error
 	mustEmbedUnimplementedStepServiceServer()
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/egress"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/slicechan"
 )
 
@@ -31,6 +32,8 @@ type Directory struct {
 	Egress func(r Reader, herd string) (egress.Rules, error)
 	// Masks reports whether every sink of a herd masks its pii columns; optional.
 	Masks func(r Reader, herd string) bool
+	// Providers refuses a submission whose @llm steps cannot work with the herd's providers; optional.
+	Providers func(r Reader, s *Spec, p *plan.Plan) error
 	// Secret returns the size of a secret's value, in bytes; false if there is none.
 	Secret func(r Reader, herd, path string) (size int, ok bool, err error)
 

@@ -1,7 +1,9 @@
 package model
 
 import (
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
@@ -67,6 +69,8 @@ type State struct {
 	Quality []quality.Result `json:"quality,omitempty"`
 	Program *Program         `json:"program,omitempty"` // as in the Spec
 	Held    bool             `json:"held,omitempty"`    // no further attempt of the program starts
+	// Waits says what running slices wait for outside the run, by the name of that thing.
+	Waits map[string]string `json:"waits,omitempty"`
 	// Last is, by source, what earlier runs had read when this one began.
 	Last    map[string]Position `json:"last,omitempty"`
 	Started time.Time           `json:"started,omitzero"`
@@ -83,6 +87,14 @@ func (s *State) HasOutput(block, digest string) bool {
 	return slices.ContainsFunc(s.Outputs, func(o Output) bool {
 		return o.Block == block && slices.ContainsFunc(o.Parts, func(p Part) bool { return p.Digest == digest })
 	})
+}
+
+// Waiting joins the Waits of a run that is running.
+func (s *State) Waiting() string {
+	if s.Phase != RunRunning || len(s.Waits) == 0 {
+		return ""
+	}
+	return strings.Join(slices.Sorted(maps.Values(s.Waits)), "; ")
 }
 
 // Final reports whether the run will never change again.

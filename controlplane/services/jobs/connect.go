@@ -4,18 +4,17 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math/rand/v2"
-	"net"
-	"strconv"
 
 	"google.golang.org/grpc"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/controlplane/runs/model"
-	"github.com/runink/runink/controlplane/services/llm"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
 )
+
+// Reach decides which job a slice on the calling node may connect to. It returns nil only after a call of dial has succeeded.
+type Reach func(ctx context.Context, h *service.Host, req *v1.LLMRouteRequest, dial func(j *v1.Job, port uint32) error) error
 
 // Connect implements StepService.
 func (r *relay) Connect(slice grpc.BidiStreamingServer[v1.StepInput, v1.StepOutput]) error {
@@ -28,49 +27,30 @@ func (r *relay) Connect(slice grpc.BidiStreamingServer[v1.StepInput, v1.StepOutp
 	}
 	ctx, cancel := context.WithCancel(slice.Context())
 	defer cancel()
-	target, err := llm.TargetOf(ctx, r.jobs.h, first.GetProvider())
-	if err != nil {
+	var server job.Callee
+	if err := r.reach(ctx, r.jobs.h, first.GetProvider(), func(j *v1.Job, port uint32) (err error) {
+		server, err = r.dial(ctx, j, port)
+		return err
+	}); err != nil {
 		return err
 	}
-	name, portText, err := net.SplitHostPort(target.Address)
-	port, perr := strconv.ParseUint(portText, 10, 16)
-	if !target.Job || errors.Join(err, perr) != nil {
-		return errs.E(errs.Conflict, "", "provider %s is not a batch job", first.GetProvider().GetProvider())
-	}
-	server, err := r.serverNamed(target, name)
-	if err != nil {
+	if err := slice.Send(&v1.StepOutput{}); err != nil { // tells the slice's node that the connection stands
 		return err
 	}
-	host, err := r.connect(ctx, server)
-	if err != nil {
-		return err
-	}
-	open := &v1.StepOpen{Purpose: &v1.StepOpen_Port{Port: uint32(port)}}
-	return job.Relay(&v1.StepInput{Message: &v1.StepInput_Open{Open: open}}, slice, answering{host}, cancel)
+	return job.Join(slice, server, cancel)
 }
 
-// serverNamed picks one of the herd's running jobs with that name at random, so that they share the connections.
-func (r *relay) serverNamed(target *llm.Target, name string) (*v1.Job, error) {
-	var named []*model.Spec
-	if err := r.jobs.runs.Live(target.View, func(s *model.Spec, _, _ string) {
-		if s.Program != nil && s.Herd == target.Herd && s.Name == name {
-			named = append(named, s)
-		}
-	}); err != nil {
+// dial returns when a program in the job has accepted a connection.
+func (r *relay) dial(ctx context.Context, j *v1.Job, port uint32) (job.Callee, error) {
+	host, err := r.connect(ctx, j)
+	if err != nil {
 		return nil, err
 	}
-	if len(named) == 0 {
-		return nil, errs.E(errs.NotFound, "", "herd %s has no job named %s", target.Herd, name).
-			WithHint("start the server with `runink run --herd %s --name %s -- PROGRAM`", target.Herd, name)
+	open := &v1.StepOpen{Purpose: &v1.StepOpen_Port{Port: port}}
+	if err := host.Send(&v1.StepInput{Message: &v1.StepInput_Open{Open: open}}); err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
 	}
-	for _, i := range rand.Perm(len(named)) {
-		s, _, err := model.Get[model.SliceState](target.View, model.SliceKey(named[i].ID, named[i].Slices[0].Name))
-		if err != nil {
-			return nil, err
-		}
-		if s.Phase == model.SliceRunning {
-			return &v1.Job{Run: named[i].ID, Node: s.Node}, nil
-		}
-	}
-	return nil, errs.E(errs.Unavailable, "", "job %s has not started yet", name).WithHint("`squeue` says why")
+	server := answering{host}
+	_, err = server.Recv()
+	return server, err
 }

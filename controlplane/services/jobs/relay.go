@@ -23,7 +23,7 @@ import (
 const answerTime = 10 * time.Second
 
 // StepService defines StepService. It keeps no state: calls end with the leadership.
-func StepService() service.Definition {
+func StepService(reach Reach) service.Definition {
 	nodes := service.Rule{Allow: service.Nodes()}
 	return service.Definition{
 		Desc: &v1.StepService_ServiceDesc,
@@ -34,7 +34,7 @@ func StepService() service.Definition {
 			v1.StepService_Connect_FullMethodName: nodes,
 		},
 		New: func(h *service.Host, r *runs.Manager) any {
-			return &relay{jobs: &server{h: h, runs: r}, hosts: map[string]*listener{}, calls: map[callKey]*call{}}
+			return &relay{jobs: &server{h: h, runs: r}, reach: reach, hosts: map[string]*listener{}, calls: map[callKey]*call{}}
 		},
 	}
 }
@@ -42,7 +42,8 @@ func StepService() service.Definition {
 // relay joins the stream of a user to a stream of the job's host. Agents accept no connections, so the host has to call.
 type relay struct {
 	v1.UnimplementedStepServiceServer
-	jobs *server
+	jobs  *server
+	reach Reach
 
 	mu      sync.Mutex
 	hosts   map[string]*listener // by node

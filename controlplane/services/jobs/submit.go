@@ -35,7 +35,7 @@ func (s *server) Submit(ctx context.Context, req *v1.SubmitJobRequest) (*v1.Subm
 		return nil, err
 	}
 	out := &v1.SubmitJobResponse{}
-	payload, err := s.prepare(ctx, readSite(v), who, req)
+	payload, err := s.prepare(readSite(v), who, service.CallerOf(ctx).String(), req)
 	if err != nil || req.GetDryRun() {
 		return out, err
 	}
@@ -67,7 +67,7 @@ func (s *server) SubmitMany(ctx context.Context, req *v1.SubmitManyJobsRequest) 
 		if err != nil {
 			continue
 		}
-		if payload, err := s.prepare(ctx, u.v, u.who, j); err == nil {
+		if payload, err := s.prepare(u.v, u.who, service.CallerOf(ctx).String(), j); err == nil {
 			proposals = append(proposals, func() {
 				if s.h.ProposeEncoded(ctx, u.who.principal, cmdSubmit, payload, j.GetRequestId(), &out.Ids[i]) != nil {
 					out.Ids[i] = 0
@@ -84,7 +84,7 @@ func (s *server) SubmitMany(ctx context.Context, req *v1.SubmitManyJobsRequest) 
 }
 
 // prepare admits a job and returns the payload that submits it.
-func (s *server) prepare(ctx context.Context, v *siteView, who caller, req *v1.SubmitJobRequest) ([]byte, error) {
+func (s *server) prepare(v *siteView, who caller, via string, req *v1.SubmitJobRequest) ([]byte, error) {
 	req.Spec.Allocation = req.GetScript().GetKind() == job.KindAllocation
 	r, err := s.admit(v, who, req.GetSpec())
 	if err != nil {
@@ -109,7 +109,7 @@ func (s *server) prepare(ctx context.Context, v *siteView, who caller, req *v1.S
 	if err != nil {
 		return nil, err
 	}
-	return submission{r, sealed, service.CallerOf(ctx).String()}.encode()
+	return submission{r, sealed, via}.encode()
 }
 
 // admit completes what a user asks for, and refuses a job that could never run.

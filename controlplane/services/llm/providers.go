@@ -1,6 +1,7 @@
 package llm
 
 import (
+	"cmp"
 	"context"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -8,6 +9,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/errs"
@@ -24,54 +26,103 @@ type provider struct {
 
 func (p *provider) key() string { return p.Herd + "/" + p.Name }
 
-func (p *provider) api() *v1.LLMProvider {
-	out := &v1.LLMProvider{Herd: p.Herd, Name: p.Name, Url: p.URL, Ca: p.CA, Stream: p.Stream, Prices: llmhost.FormatPrices(p.Prices)}
+func (s *server) show(v barn.View, p *provider) (*v1.LLMProvider, error) {
+	out := &v1.LLMProvider{Herd: p.Herd, Name: p.Name, Ca: p.CA, Stream: p.Stream, Prices: llmhost.FormatPrices(p.Prices)}
 	if p.Timeout > 0 {
 		out.Timeout = durationpb.New(p.Timeout)
 	}
-	return out
+	if p.Program == "" {
+		out.Url = p.URL
+		return out, nil
+	}
+	h, _, err := hostings.Get(v, p.key())
+	if err != nil || h.Program == nil {
+		return out, err
+	}
+	j, err := s.jobs.Status(v, h.Job)
+	out.Program, out.Status = h.Program.api(), h.status(j)
+	return out, err
+}
+
+func findProvider(r service.Reader, herd, name string) (*llmhost.Provider, error) {
+	p, ok, err := providers.Get(r, herd+"/"+name)
+	if err == nil && !ok {
+		err = errs.E(errs.NotFound, "", "herd %s has no provider %s", herd, name).
+			WithHint("an admin adds it with `runink llm provider put %s --herd %s --url URL`", name, herd)
+	}
+	return &p.Provider, err
+}
+
+// putting is the payload of cmdPutProvider.
+type putting struct {
+	provider
+	Runs   *program           `json:"runs,omitempty"`
+	Script secrets.Attachment `json:"script,omitzero"`
 }
 
 // PutProvider implements LLMService.
-func (s *server) PutProvider(ctx context.Context, req *v1.PutLLMProviderRequest) (*v1.LLMProvider, error) {
+func (s *server) PutProvider(ctx context.Context, req *v1.PutLLMProviderRequest) (_ *v1.LLMProvider, err error) {
 	const op = "put provider"
-	p := provider{req.GetHerd(), llmhost.Provider{
+	p := &putting{provider: provider{req.GetHerd(), llmhost.Provider{
 		Name: req.GetName(), URL: req.GetUrl(), CA: req.GetCa(), Stream: req.GetStream(), Timeout: req.GetTimeout().AsDuration(),
-	}}
-	scheme, address, err := p.Endpoint()
-	if err != nil {
-		return nil, errs.Wrap(op, err)
-	}
-	// The address becomes a rule of the herd's steps, so it needs what such a rule needs.
-	if rule := egress.Rule(address); scheme != llmhost.JobScheme {
-		if err := rule.Check(); err != nil {
-			return nil, errs.E(errs.Invalid, op, "%w", err).WithField("url")
-		}
-		if rule.OpensNode() && !service.CallerOf(ctx).IsOperator() {
-			return nil, errs.E(errs.Denied, op, "%s is an address, which can be a service on a node", address).WithField("url").
-				WithHint("ask an operator, or name the host")
-		}
-	}
+	}}}
 	if p.Prices, err = llmhost.ParsePrices(req.GetPrices()); err != nil {
 		return nil, errs.Wrap(op, err)
 	}
-	if p.CA != "" {
-		if _, err := service.Roots(p.CA); err != nil {
-			return nil, err
-		}
+	switch {
+	case (p.URL == "") == (req.GetProgram() == nil):
+		err = errs.E(errs.Invalid, "", "a provider has either a URL or a program").WithField("url").WithHint("give one of them")
+	case p.URL != "":
+		err = checkServer(service.CallerOf(ctx), &p.Provider)
+	case p.CA != "":
+		err = errs.E(errs.Invalid, "", "a program is reached without TLS, inside the cluster's own connections").WithField("ca").WithHint("leave the authority out")
+	default:
+		err = s.acceptProgram(ctx, p, req.GetProgram())
+	}
+	if err != nil {
+		return nil, errs.Wrap(op, err)
 	}
 	if err := s.h.Propose(ctx, cmdPutProvider, p, req.GetRequestId(), nil); err != nil {
 		return nil, err
 	}
-	return p.api(), nil
+	v, err := s.h.View(ctx, v1.Consistency_CONSISTENCY_STALE)
+	if err != nil {
+		return nil, err
+	}
+	return s.show(v, &p.provider)
 }
 
-func putProvider(tx *barn.Tx, _ barn.Meta, p provider) (any, error) {
-	tx.Audit(map[string]string{"herd": p.Herd, "provider": p.Name, "url": p.URL})
+// checkServer checks a provider with a URL. The address becomes a rule of the herd's steps, so it needs what such a rule needs.
+func checkServer(caller service.Caller, p *llmhost.Provider) error {
+	address, err := p.Endpoint()
+	if err != nil {
+		return err
+	}
+	rule := egress.Rule(address)
+	if err := rule.Check(); err != nil {
+		return errs.E(errs.Invalid, "", "%w", err).WithField("url")
+	}
+	if rule.OpensNode() && !caller.IsOperator() {
+		return errs.E(errs.Denied, "", "%s is an address, which can be a service on a node", address).WithField("url").
+			WithHint("ask an operator, or name the host")
+	}
+	if p.CA != "" {
+		_, err = service.Roots(p.CA)
+	}
+	return err
+}
+
+func (c commands) putProvider(tx *barn.Tx, m barn.Meta, p putting) (any, error) {
+	tx.Audit(map[string]string{"herd": p.Herd, "provider": p.Name})
 	if !identity.HerdExists(tx, p.Herd) {
 		return nil, errs.E(errs.NotFound, "put provider", "there is no herd %s", p.Herd).WithField("herd").WithHint("`runink herd list` shows the herds")
 	}
-	return nil, providers.Put(tx, p.key(), p)
+	if p.Runs == nil {
+		tx.Audit(map[string]string{"url": p.URL})
+	} else {
+		tx.Audit(map[string]string{"program": p.Runs.Spec.Command, "user": p.Runs.Owner.User})
+	}
+	return nil, cmp.Or(c.setProgram(tx, m, p), providers.Put(tx, p.key(), p.provider))
 }
 
 // ListProviders implements LLMService.
@@ -90,7 +141,11 @@ func (s *server) ListProviders(ctx context.Context, req *v1.ListLLMProvidersRequ
 			return nil, err
 		}
 		for _, p := range some {
-			out.Providers = append(out.Providers, p.api())
+			shown, err := s.show(v, &p)
+			if err != nil {
+				return nil, err
+			}
+			out.Providers = append(out.Providers, shown)
 		}
 	}
 	return out, nil
@@ -102,14 +157,14 @@ func (s *server) DeleteProvider(ctx context.Context, req *v1.DeleteLLMProviderRe
 	return &v1.DeleteLLMProviderResponse{}, s.h.Propose(ctx, cmdDeleteProvider, p, req.GetRequestId(), nil)
 }
 
-func deleteProvider(tx *barn.Tx, _ barn.Meta, p provider) (any, error) {
+func (c commands) deleteProvider(tx *barn.Tx, m barn.Meta, p provider) (any, error) {
 	tx.Audit(map[string]string{"herd": p.Herd, "provider": p.Name})
 	if _, ok := tx.Get(string(providers) + p.key()); !ok {
 		return nil, errs.E(errs.NotFound, "delete provider", "herd %s has no provider %s", p.Herd, p.Name).WithField("name").
 			WithHint("`runink llm provider list` shows the providers")
 	}
 	providers.Delete(tx, p.key())
-	return nil, nil
+	return nil, c.setProgram(tx, m, putting{provider: p})
 }
 
 func herdInUse(tx *barn.Tx, herd string) (why string) {

@@ -1,5 +1,6 @@
 // Package llm keeps what steps that ask a language model need beyond one attempt: the providers of each herd, the cache
-// of answers, and the ledgers of budgets.
+// of answers, and the ledgers of budgets. It runs the program of a provider as a batch job while steps need it, and never
+// two jobs for one provider.
 //
 // It never sees a prompt or the columns that were sent, only their digest. It stores answers encrypted, and sends no
 // request to a provider itself.
@@ -10,10 +11,14 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/jobs"
 )
 
 const (
@@ -23,6 +28,10 @@ const (
 	cmdDrop           = "llm.drop"
 	cmdHold           = "llm.hold"
 	cmdCloseLedgers   = "llm.close_ledgers"
+	cmdStart          = "llm.start_program"
+	cmdStop           = "llm.stop_program"
+	cmdAsk            = "llm.ask_program"
+	cmdFollow         = "llm.follow_program"
 
 	principal = "system:llm"
 )
@@ -41,33 +50,49 @@ func Service() service.Definition {
 			v1.LLMService_Call_FullMethodName:           nodes,
 			v1.LLMService_Route_FullMethodName:          nodes,
 		},
-		New:       func(h *service.Host, _ *runs.Manager) any { return &server{h: h} },
-		Commands:  register,
-		HerdInUse: herdInUse,
+		New:         func(h *service.Host, r *runs.Manager) any { return &server{h: h, jobs: jobs.NewDelegate(h, r)} },
+		RunCommands: register,
+		HerdInUse:   herdInUse,
 		// A restore must not bring back the answers of a subject that was forgotten since.
 		FromBackup: dropCache,
 	}
 }
 
-func register(reg *barn.Registry) {
-	since := barn.Since(2)
-	reg.Handle(cmdPutProvider, 1, service.Handler(putProvider), since)
-	reg.Handle(cmdDeleteProvider, 1, service.Handler(deleteProvider), since)
+func register(reg *barn.Registry, control lifecycle.Control) {
+	since, c := barn.Since(2), commands{control}
+	reg.Handle(cmdPutProvider, 1, service.Handler(c.putProvider), since)
+	reg.Handle(cmdDeleteProvider, 1, service.Handler(c.deleteProvider), since)
+	reg.Handle(cmdStart, 1, service.Handler(startProgram), since)
+	reg.Handle(cmdStop, 1, service.Handler(c.stopProgram), since)
+	reg.Handle(cmdAsk, 1, service.Handler(askProgram), since, barn.Unaudited())
+	reg.Handle(cmdFollow, 1, service.Handler(followProgram), since, barn.Unaudited())
 	reg.Handle(cmdStore, 1, service.Handler(storeAnswers), since, barn.Unaudited())
 	reg.Handle(cmdDrop, 1, service.Handler(dropAnswers), since, barn.Unaudited())
 	reg.Handle(cmdHold, 1, service.Handler(hold), since, barn.Unaudited())
 	reg.Handle(cmdCloseLedgers, 1, service.Handler(closeLedgers), since, barn.Unaudited())
 }
 
+// commands has the handlers that cancel jobs.
+type commands struct{ control lifecycle.Control }
+
 type server struct {
 	v1.UnimplementedLLMServiceServer
-	h *service.Host
+	h    *service.Host
+	jobs *jobs.Delegate
 
 	makingKey sync.Mutex
 }
 
-// Lead implements service.Leader. Once an hour it deletes expired answers and the ledgers of runs that have ended.
+// Lead implements service.Leader.
 func (s *server) Lead(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return s.sweep(ctx) })
+	g.Go(func() error { return s.supervise(ctx) })
+	return g.Wait()
+}
+
+// sweep deletes expired answers and the ledgers of runs that have ended, once an hour.
+func (s *server) sweep(ctx context.Context) error {
 	for {
 		if err := s.expire(ctx, time.Now()); err != nil {
 			return err

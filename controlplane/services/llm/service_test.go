@@ -13,6 +13,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
@@ -34,7 +35,7 @@ func newLeader(t *testing.T) leader {
 	t.Helper()
 	t.Parallel()
 	reg := &barn.Registry{}
-	register(reg)
+	register(reg, lifecycle.Control{})
 	secrets.Register(reg, secrets.Options{
 		HerdExists: func(*barn.Tx, string) bool { return true }, MaySeal: func(*barn.Tx, seal.Box) error { return nil },
 	})
@@ -42,6 +43,7 @@ func newLeader(t *testing.T) leader {
 		tx.Put(key, []byte("{}"))
 		return nil, nil
 	}))
+	reg.Handle("host", 1, service.Handler(func(tx *barn.Tx, _ barn.Meta, h hosting) (any, error) { return nil, h.save(tx) }))
 	reg.Handle("restore", 1, service.Handler(func(tx *barn.Tx, _ barn.Meta, _ any) (any, error) { return nil, Service().FromBackup(tx) }))
 	addr, transport := raft.NewInmemTransport("")
 	b, err := barn.Open(t.Context(), barn.Config{
@@ -164,6 +166,10 @@ func TestProviders(t *testing.T) {
 		want error
 	}{
 		{&v1.PutLLMProviderRequest{Herd: "sales", Url: "https://llm.example/v1", Prices: []string{"m=1/2 USD"}}, nil},
+		{&v1.PutLLMProviderRequest{Herd: "sales"}, errs.Invalid},
+		{&v1.PutLLMProviderRequest{Herd: "sales", Url: "https://llm.example", Program: &v1.LLMProgram{}}, errs.Invalid},
+		{&v1.PutLLMProviderRequest{Herd: "sales", Program: &v1.LLMProgram{Spec: &v1.JobSpec{}}}, errs.Invalid},
+		{&v1.PutLLMProviderRequest{Herd: "sales", Program: &v1.LLMProgram{Spec: &v1.JobSpec{Array: "1-9"}, Script: &v1.JobScript{}}}, errs.Invalid},
 		{&v1.PutLLMProviderRequest{Herd: "nobody", Url: "https://llm.example/v1"}, errs.NotFound},
 		{&v1.PutLLMProviderRequest{Herd: "sales", Url: "http://127.0.0.1:8080/v1"}, errs.Denied}, // the caller is no operator
 		{&v1.PutLLMProviderRequest{Herd: "sales", Url: "llm.example"}, errs.Invalid},
@@ -183,5 +189,9 @@ func TestProviders(t *testing.T) {
 		if p, err := a.provider("named"); !errors.Is(err, c.want) || err == nil && p.Prices["m"].Output != 2e9 {
 			t.Errorf("a slice of %s that names %s gets %+v, %v", c.herd, c.named, p, err)
 		}
+	}
+	a := &attempt{view: l.view(), herd: "sales", slice: &model.SliceSpec{Providers: map[string]string{"topics": "named"}}}
+	if _, err := a.target("named" + llmhost.ProgramSuffix); !errors.Is(err, errs.Denied) {
+		t.Errorf("a step that expects a program is sent to a URL: %v", err)
 	}
 }

@@ -1,6 +1,7 @@
 package llm
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"encoding/pem"
@@ -47,12 +48,16 @@ func (a *attempt) provider(name string) (*llmhost.Provider, error) {
 	if !slices.Contains(slices.Collect(maps.Values(a.slice.Providers)), name) {
 		return nil, errs.E(errs.Denied, "", "no step of slice %s names provider %s", a.slice.Name, name)
 	}
-	p, ok, err := providers.Get(a.view, a.herd+"/"+name)
-	if err == nil && !ok {
-		err = errs.E(errs.NotFound, "", "herd %s has no provider %s", a.herd, name).
-			WithHint("an admin adds it with `runink llm provider put %s --herd %s --url URL`", name, a.herd)
+	return findProvider(a.view, a.herd, name)
+}
+
+// target returns the provider that a step connects to, if it is still of the kind that the step knows.
+func (a *attempt) target(target string) (*llmhost.Provider, error) {
+	p, err := a.provider(strings.TrimSuffix(target, llmhost.ProgramSuffix))
+	if err == nil && p.Target() != target {
+		err = errs.E(errs.Denied, "", "provider %s was changed between a URL and a program during the run", p.Name).WithHint("run it again")
 	}
-	return &p.Provider, err
+	return p, err
 }
 
 // Call implements LLMService.
@@ -99,38 +104,21 @@ func publicRoots() string {
 	return string(text)
 }
 
-// Target is where a provider is.
-type Target struct {
-	View    barn.View
-	Herd    string
-	Job     bool   // the host of Address is the name of a batch job
-	Address string // host:port
-}
-
-// TargetOf finds a provider that a slice on the calling node names.
-func TargetOf(ctx context.Context, h *service.Host, req *v1.LLMRouteRequest) (*Target, error) {
-	a, err := attemptOf(ctx, h, req.GetKey())
-	if err != nil {
-		return nil, err
-	}
-	p, err := a.provider(req.GetProvider())
-	if err != nil {
-		return nil, err
-	}
-	scheme, address, err := p.Endpoint()
-	return &Target{a.view, a.herd, scheme == llmhost.JobScheme, address}, err
-}
-
 // Route implements LLMService.
 func (s *server) Route(ctx context.Context, req *v1.LLMRouteRequest) (*v1.LLMRoute, error) {
-	t, err := TargetOf(ctx, s.h, req)
-	if err != nil || t.Job {
+	a, err := attemptOf(ctx, s.h, req.GetKey())
+	if err != nil {
+		return nil, err
+	}
+	p, err := a.target(req.GetProvider())
+	if err != nil || p.Program != "" {
 		return &v1.LLMRoute{}, err
 	}
-	rules, err := identity.Egress(t.View, t.Herd)
-	route := &v1.LLMRoute{Address: t.Address, Allowed: []string{t.Address}}
+	address, addressErr := p.Endpoint()
+	rules, err := identity.Egress(a.view, a.herd)
+	route := &v1.LLMRoute{Address: address, Allowed: []string{address}}
 	for _, r := range rules {
 		route.Allowed = append(route.Allowed, string(r))
 	}
-	return route, err
+	return route, cmp.Or(addressErr, err)
 }

@@ -18,6 +18,8 @@ const (
 	// The pause before a retry doubles from firstPause to maxPause.
 	firstPause = 500 * time.Millisecond
 	maxPause   = 30 * time.Second
+	// programPause is maxPause for a server that the cluster runs, which should be used as soon as it has started.
+	programPause = time.Second
 	// patience is how long a provider may be busy without answering anything.
 	patience = 10 * time.Minute
 	// maxNotes bounds the messages of a provider that are passed on to the user.
@@ -32,6 +34,8 @@ type asker struct {
 	price   llmhost.Price
 	clock   clock
 	note    func(string)
+	// startTimeout replaces patience if it is longer, because a server may answer 503 while it loads its model.
+	startTimeout time.Duration
 
 	mu       sync.Mutex
 	usage    llm.Usage
@@ -45,7 +49,11 @@ type asker struct {
 func (a *asker) ask(ctx context.Context, messages []message) (*reply, error) {
 	began := time.Now()
 	var busySince time.Time
-	for tries, pause := 0, a.clock.of(firstPause); ; pause = min(2*pause, a.clock.of(maxPause)) {
+	longest := maxPause
+	if a.client.program != "" {
+		longest = programPause
+	}
+	for tries, pause := 0, a.clock.of(firstPause); ; pause = min(2*pause, a.clock.of(longest)) {
 		r, err := a.send(ctx, messages, pause)
 		f, ok := errors.AsType[*failure](err)
 		if !ok {
@@ -56,11 +64,12 @@ func (a *asker) ask(ctx context.Context, messages []message) (*reply, error) {
 		switch f.kind {
 		case adapted:
 			continue
+		case starting: // the leader fails the run if that takes too long
 		case busy:
 			if busySince.IsZero() || answered.After(busySince) {
 				busySince = time.Now()
 			}
-			if time.Since(busySince)+f.retryAfter > a.clock.of(patience) {
+			if time.Since(busySince)+f.retryAfter > a.clock.of(max(patience, a.startTimeout)) {
 				return nil, a.giveUp(errs.Unavailable, f, "the provider stays busy or asks for a pause of more than ten minutes; run again later")
 			}
 		case badRow:
@@ -87,6 +96,9 @@ func (a *asker) ask(ctx context.Context, messages []message) (*reply, error) {
 }
 
 func (a *asker) giveUp(kind errs.Kind, f *failure, hint string) error {
+	if a.client.program != "" && kind == errs.Unavailable {
+		hint = "read the output of the provider's program, in the file that `runink llm provider list` names"
+	}
 	return errs.E(kind, "ask "+a.client.name, "%s", f).WithHint("%s", hint)
 }
 

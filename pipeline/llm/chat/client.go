@@ -31,7 +31,7 @@ type client struct {
 	url, key     string
 	instructions string
 	timeout      time.Duration
-	job          bool
+	program      string // as in llmhost.Provider
 
 	mu      sync.Mutex
 	perByte float64        // the most input tokens that the provider has counted for a byte, and at least 1
@@ -65,13 +65,12 @@ type response struct {
 const templateTokens = 128
 
 func newClient(p *llmhost.Provider, key string, t *llm.Task, setup llm.Setup) (*client, error) {
-	scheme, _, err := p.Endpoint()
-	if err != nil {
+	if _, err := p.Endpoint(); err != nil {
 		return nil, err
 	}
 	c := &client{
 		task: t, name: t.Provider + ":" + t.Model, url: strings.TrimSuffix(p.URL, "/") + "/chat/completions", key: key,
-		instructions: t.Instructions(), perByte: 1, job: scheme == llmhost.JobScheme,
+		instructions: t.Instructions(), perByte: 1, program: p.Program,
 		timeout: cmp.Or(p.Timeout, clock(max(setup.TimeScale, 1)).of(llmhost.DefaultTimeout)),
 		options: map[string]any{
 			"model": t.Model, "max_tokens": t.MaxTokens, "temperature": 0, "logprobs": true,
@@ -90,19 +89,12 @@ func newClient(p *llmhost.Provider, key string, t *llm.Task, setup llm.Setup) (*
 	}
 	// Without a limit, slow handshakes make the transport open more connections than a node allows a slice.
 	transport := &http.Transport{MaxConnsPerHost: maxRequests, MaxIdleConnsPerHost: maxRequests, IdleConnTimeout: time.Minute, ForceAttemptHTTP2: true}
-	switch {
-	case setup.Dial != nil:
+	if setup.Dial != nil {
 		transport.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
-			return setup.Dial(ctx, network, llmhost.ProviderAddress(p.Name))
+			return setup.Dial(ctx, network, llmhost.ProviderAddress(p.Target()))
 		}
-	case c.job:
-		return nil, errs.E(errs.Invalid, "ask "+c.name, "only a run on a cluster can reach a batch job").
-			WithHint("start the server on this machine, and give its http URL")
-	default:
+	} else {
 		transport.Proxy = http.ProxyFromEnvironment
-	}
-	if c.job {
-		c.url = "http" + c.url[len(llmhost.JobScheme):]
 	}
 	if p.CA != "" {
 		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}

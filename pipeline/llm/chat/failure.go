@@ -30,6 +30,7 @@ const (
 	broken      failureKind = iota // the server or the connection failed
 	timedOut                       // the answer took too long
 	unreachable                    // nothing was sent
+	starting                       // the provider's program does not listen yet
 	busy                           // the provider takes no more requests at present
 	adapted                        // the provider does not know an option, which the next request leaves out
 	badRow                         // the provider will never take this row
@@ -58,8 +59,8 @@ func (c *client) unreachable(err error) error {
 			WithHint("name the server's authority: --ca of `runink llm provider put`, or SSL_CERT_FILE in a local run")
 	}
 	f := &failure{kind: unreachable, what: c.scrub(err.Error())}
-	if c.job { // it may wait in the queue, or load its model
-		f.kind, f.said = busy, f.what
+	if c.program != "" {
+		f.kind, f.said = starting, f.what
 	}
 	return f
 }

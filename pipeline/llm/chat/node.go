@@ -3,7 +3,6 @@ package chat
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"io"
 	"net"
 	"time"
@@ -128,5 +127,5 @@ func (n *node) store(ctx context.Context, entries []llmhost.Entry) error {
 func (*node) close() error { return nil }
 
 func (*node) priceHint(provider, model string) string {
-	return fmt.Sprintf("set the price with `runink llm provider put %s --url URL --price '%s=0.15/0.60 USD'`", provider, model)
+	return llmhost.PriceHint(provider, model)
 }

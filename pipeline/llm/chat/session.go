@@ -100,7 +100,7 @@ func (s *session) Open(ctx context.Context, t llm.Task) (_ llm.Step, err error) 
 		if st.asker, err = s.newAsker(ctx, &st.task); err != nil {
 			return nil, err
 		}
-		place = st.asker.client.url
+		place = st.asker.client.url + st.asker.client.program
 	}
 	if l != nil && l.recorded {
 		place = "" // a recording is replayed without a provider
@@ -132,7 +132,7 @@ func (s *session) newAsker(ctx context.Context, t *llm.Task) (*asker, error) {
 		return nil, err
 	}
 	a := &asker{
-		client: c, clock: clock(s.setup.TimeScale), limiter: newLimiter(), price: p.Prices[t.Model],
+		client: c, clock: clock(s.setup.TimeScale), limiter: newLimiter(), price: p.Prices[t.Model], startTimeout: p.StartTimeout,
 		note: func(text string) { s.setup.Note(t.Block, text) },
 	}
 	if t.Budget == "" {
@@ -142,9 +142,8 @@ func (s *session) newAsker(ctx context.Context, t *llm.Task) (*asker, error) {
 	if err != nil {
 		return nil, errs.E(errs.Invalid, "read the budget", "%w", err)
 	}
-	if limit.Unit != llmhost.Tokens && limit.Unit != a.price.Currency {
-		return nil, errs.E(errs.Invalid, "", "the budget is %s, and model %s:%s has no price in %s", limit, t.Provider, t.Model, limit.Unit).
-			WithHint(`%s, or give the budget in tokens, as in budget="200000 tokens"`, s.host.priceHint(t.Provider, t.Model))
+	if err := p.CheckPrice(t.Model, limit, s.host.priceHint(t.Provider, t.Model)); err != nil {
+		return nil, err
 	}
 	a.budget = &budget{host: s.host, block: t.Block, limit: limit, clock: a.clock, patience: c.timeout, turn: make(chan struct{}, 1)}
 	return a, nil

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -112,10 +111,10 @@ func TestLanguageModels(t *testing.T) {
 
 	s.tickets(numbered("first", 20))
 	s.Type("secret", "put", "--herd", "lab", "llm/key", "--file", s.write("key", "sk-wrong-0815"))
-	s.refused("runink llm provider put local --herd lab")
+	s.notAccepted("runink llm provider put local --herd lab")
 	url := "http://" + l.Addr().String() + "/v1"
 	s.Type("llm", "provider", "put", "local", "--herd", "lab", "--url", url)
-	s.refused("has no price in USD")
+	s.notAccepted("has no price in USD")
 	s.Type("llm", "provider", "put", "local", "--herd", "lab", "--url", url, "--price", "small=1/2 USD")
 	if said := s.refused("does not accept the key"); strings.Contains(said, "sk-wrong") {
 		t.Errorf("the error has the key: %s", said)
@@ -124,7 +123,7 @@ func TestLanguageModels(t *testing.T) {
 
 	s.twentyLabels()
 	s.budgetEnds()
-	s.modelAsJob()
+	s.programs()
 	s.Type("llm", "provider", "put", "local", "--herd", "lab", "--url", url, "--price", "small=1/2 USD")
 	s.nodeIsLost()
 	s.searchDisks(providerKey)
@@ -175,6 +174,14 @@ func (s *topicsSite) refused(why string, args ...string) string {
 		s.t.Fatalf("the run did not fail with %q: %v", why, err)
 	}
 	return err.Error()
+}
+
+// notAccepted expects a refusal of the submission itself.
+func (s *topicsSite) notAccepted(why string) {
+	s.t.Helper()
+	if _, err := s.run(); err == nil || !strings.Contains(err.Error(), why) {
+		s.t.Fatalf("the submission was not refused with %q: %v", why, err)
+	}
 }
 
 func (s *topicsSite) paidFor(what string, want []string) {
@@ -262,42 +269,4 @@ func (s *topicsSite) until(what string, done func() error) {
 	if err := s.c.Until(s.ctx, what, done); err != nil {
 		s.t.Fatal(err)
 	}
-}
-
-// modelServer listens only when the file go is there, as a server does that loads its model first.
-const modelServer = `import http.server, json, os, time
-class Model(http.server.BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-    def do_POST(self):
-        body = json.loads(json.loads(self.rfile.read(int(self.headers["Content-Length"])))["messages"][1]["content"])["body"]
-        topic = "%d bytes on %s with GPU %s" % (len(body), os.environ["SLURMD_NODENAME"], os.environ.get("CUDA_VISIBLE_DEVICES"))
-        out = json.dumps({"choices": [{"message": {"content": json.dumps({"topic": topic})}, "finish_reason": "stop"}]}).encode()
-        self.send_response(200); self.send_header("Content-Length", len(out)); self.end_headers(); self.wfile.write(out)
-while not os.path.exists("go"): time.sleep(0.05)
-http.server.ThreadingHTTPServer(("127.0.0.1", 8080), Model).serve_forever()
-`
-
-func (s *topicsSite) modelAsJob() {
-	s.Type("llm", "provider", "put", "local", "--herd", "lab", "--url", "job://model:8080/v1", "--price", "small=0/0 USD")
-	s.tickets(append(numbered("job", 9), strings.Repeat("long", 50_000)))
-	s.refused("herd lab has no job named model")
-	if out, err := exec.Command("install", string(s.host.Program), s.root+"/software/bin/runink").CombinedOutput(); err != nil {
-		s.t.Fatalf("%v\n%s", err, out)
-	}
-	typed := s.shell(s.t)
-	typed("cat >model.py <<'END'\n"+modelServer+"END\nrunink run --herd lab --name model --gpus 1 -- python3 model.py 2>/dev/null", `\d+`)
-	id := s.succeeds()
-	s.until("the step waits for the server", func() error {
-		if out, err := s.c.CLI.Run(s.ctx, "logs", id); err != nil || !strings.Contains(out, "does not listen on port 8080") {
-			return fmt.Errorf("the log is %q: %w", out, err)
-		}
-		return nil
-	})
-	typed("touch go", "")
-	s.Type("watch", id)
-	out := s.Type("artifact", "get", id+"/labelled")
-	if strings.Count(out, `"topic":"5 bytes on n2 with GPU 0"`) != 9 || !strings.Contains(out, `"topic":"200000 bytes on n2`) {
-		s.t.Errorf("the job's labels are\n%.2000s", out)
-	}
-	typed("scancel -n model", "")
 }

@@ -1,0 +1,143 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
+)
+
+// Delegate lets another service submit a job for a user who is not calling at that moment. The job is admitted by the
+// rules of the user's own jobs, and belongs to that user.
+type Delegate struct{ s *server }
+
+// NewDelegate returns the Delegate of a replica.
+func NewDelegate(h *service.Host, r *runs.Manager) *Delegate {
+	return &Delegate{&server{h: h, runs: r}}
+}
+
+// Owner is the user of a delegated job, and the login that delegated it.
+type Owner struct {
+	Login string `json:"login"`
+	User  string `json:"user"`
+	UID   uint32 `json:"uid"`
+}
+
+// Accept checks that the caller, who must not be a node, could submit a single job now. It returns the caller's user and
+// what the job would reserve.
+func (d *Delegate) Accept(ctx context.Context, spec *v1.JobSpec, script *v1.JobScript) (o Owner, needs scheduler.Resources, err error) {
+	switch {
+	case spec.Array != "" || len(spec.Dependencies) > 0 || spec.Singleton || spec.Begin != 0:
+		return o, needs, errs.E(errs.Invalid, "", "the job cannot be an array, or wait for a time or another job").WithField("spec")
+	case script == nil || script.Kind == job.KindAllocation || script.AwaitAttach:
+		return o, needs, errs.E(errs.Invalid, "", "the job needs a script or a program that starts by itself").WithField("script")
+	}
+	login := service.CallerOf(ctx).String()
+	v, who, err := d.s.openAsUser(ctx, 0)
+	if e, ok := errors.AsType[*errs.Error](err); ok && e.Kind == errs.NotFound {
+		return o, needs, e.WithHint("the program runs as your user, so an operator has to name it: runink user put USER --logins %s", login)
+	} else if err != nil {
+		return o, needs, err
+	}
+	payload, err := d.s.prepare(readSite(v), who, login, &v1.SubmitJobRequest{Spec: proto.CloneOf(spec), Script: script})
+	if err != nil {
+		return o, needs, err
+	}
+	p, err := decodeSubmission(payload)
+	if err != nil {
+		return o, needs, err
+	}
+	return Owner{login, who.user.Name, who.user.Uid}, p.Record.needs(), nil
+}
+
+// Prepare admits a job that was accepted earlier by the present rules, and returns the argument of SubmitPrepared. The
+// owner's login must still be tied to the same user.
+func (d *Delegate) Prepare(v barn.View, o Owner, spec *v1.JobSpec, script *v1.JobScript) ([]byte, error) {
+	u, err := site.User(v, o.UID)
+	if err != nil && !errors.Is(err, errs.Denied) {
+		return nil, err
+	}
+	if u.GetName() != o.User || !slices.Contains(u.GetLogins(), o.Login) {
+		return nil, errs.E(errs.Denied, "", "%s is no longer a login of user %s with uid %d", o.Login, o.User, o.UID)
+	}
+	return d.s.prepare(readSite(v), caller{u, principalOf(u.Name)}, o.Login, &v1.SubmitJobRequest{Spec: proto.CloneOf(spec), Script: script})
+}
+
+// SubmitPrepared queues a job in a command of another service, and returns its id.
+func SubmitPrepared(tx *barn.Tx, m barn.Meta, prepared []byte) (uint64, error) {
+	id, err := new(sealCheck).submit(tx, m, prepared)
+	if err != nil {
+		return 0, err
+	}
+	return strconv.ParseUint(string(id), 10, 64)
+}
+
+// Cancel ends a job in a command of another service. A job that has ended stays as it is.
+func Cancel(tx *barn.Tx, m barn.Meta, control lifecycle.Control, id uint64) error {
+	if !Live(tx, id) {
+		return nil
+	}
+	return change{Action: "cancel", ID: id}.apply(tx, m, control)
+}
+
+// Live reports whether a job waits, or may still have a process.
+func Live(r service.Reader, id uint64) bool {
+	_, ok := r.Get(string(liveJobs) + key(id))
+	return ok
+}
+
+// Running returns a single job if it has a node, else nil.
+func Running(r service.Reader, id uint64) (*v1.Job, error) {
+	t, ok, err := activeTasks.Get(r, key(id, id))
+	if err != nil || !ok || t.State != job.Running {
+		return nil, err
+	}
+	rec, err := find(r, id)
+	if err != nil {
+		return nil, err
+	}
+	return rec.taskRow(t), nil
+}
+
+// Status is a single job as its delegate sees it.
+type Status struct {
+	*v1.Job
+	Waits string // why it is pending, for people
+	// A job that is held for one of these reasons starts only when somebody releases it.
+	LaunchFailed, Restored bool
+}
+
+// Status describes a single job on the leader. Status.Job is nil if the accounting has no such job.
+func (d *Delegate) Status(v barn.View, id uint64) (s Status, err error) {
+	l := newListing(v, caller{}, &v1.ListJobsRequest{Ids: []uint64{id}})
+	l.emit = func(row *v1.Job) error {
+		s.Job = row
+		return nil
+	}
+	if err := l.run(); err != nil || s.GetState() != job.Pending {
+		return s, err
+	}
+	r, err := find(v, id)
+	if err != nil {
+		return s, err
+	}
+	s.LaunchFailed, s.Restored = r.HeldBy == reasonLaunch, r.HeldBy == reasonRestored
+	if r.HeldBy != "" {
+		s.Waits, _, err = r.whyBlocked(v, s.Job)
+	} else if s.Run != "" {
+		s.Waits, _ = d.s.runs.Placement().Summary(s.Run)
+	}
+	return s, err
+}
