@@ -1,6 +1,7 @@
 package llm
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -37,6 +38,7 @@ type hosting struct {
 // use is how one run fares with a program.
 type use struct {
 	Waits    time.Time `json:"waits,omitzero"`     // since when it gets no connection
+	Asked    time.Time `json:"asked,omitzero"`     // when it was last seen to get none
 	Failures int       `json:"failures,omitempty"` // those in a row that it has seen
 }
 
@@ -89,7 +91,7 @@ func (h *hosting) save(tx *barn.Tx) error {
 	return hostings.Put(tx, h.key(), *h)
 }
 
-// asking is the payload of cmdAsk: a step has tried to connect.
+// asking is the payload of cmdAsk: a step has tried to connect, or no longer tries.
 type asking struct {
 	Key       string `json:"key"`
 	Run       string `json:"run"`
@@ -104,8 +106,8 @@ func askProgram(tx *barn.Tx, m barn.Meta, p asking) (any, error) {
 		u := h.Runs[p.Run]
 		if p.Connected {
 			u.Waits, err = time.Time{}, lifecycle.SetWait(tx, p.Run, h.waitName(), "")
-		} else if u.Waits.IsZero() {
-			u.Waits = m.Time
+		} else {
+			u.Waits, u.Asked = cmp.Or(u.Waits, m.Time), m.Time
 		}
 		h.Runs[p.Run] = u
 		return err

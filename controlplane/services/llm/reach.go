@@ -3,11 +3,19 @@ package llm
 import (
 	"cmp"
 	"context"
+	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/jobs"
 	"github.com/runink/runink/internal/errs"
+)
+
+// A step that was refused one connection may go on with those that it has. So a run counts as waiting only while it asks:
+// its refusals are recorded at most every recordEvery, and its wait ends when none was recorded for quietAfter.
+const (
+	recordEvery = 5 * time.Second
+	quietAfter  = time.Minute
 )
 
 // Reach is the jobs.Reach of steps: it connects a step to the job that was started for its provider. A run needs the
@@ -41,7 +49,7 @@ func Reach(ctx context.Context, host *service.Host, req *v1.LLMRouteRequest, dia
 		failed = errs.E(errs.Unavailable, "", "job %d of provider %s: %s", h.Job, h.Name, err)
 	}
 	run, connected := a.key.GetRun(), failed == nil
-	if u, known := h.Runs[run]; !known || u.Waits.IsZero() != connected {
+	if u, known := h.Runs[run]; !known || u.Waits.IsZero() != connected || !connected && time.Since(u.Asked) >= min(recordEvery, h.Program.StartTimeout) {
 		err = host.Propose(ctx, cmdAsk, asking{h.key(), run, connected}, "", nil)
 	}
 	return cmp.Or(err, failed)

@@ -3,7 +3,6 @@ package llm
 import (
 	"cmp"
 	"fmt"
-	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/services/jobs"
@@ -53,7 +52,7 @@ func (h *hosting) obstacle(j jobs.Status) string {
 }
 
 // givesUp returns why a run has to fail and what to do about it, or "" while the run may go on.
-func (h *hosting) givesUp(u use, j jobs.Status, now time.Time, timeScale float64) (reason, hint string) {
+func (h *hosting) givesUp(u use, j jobs.Status, timeScale float64) (reason, hint string) {
 	if u.Waits.IsZero() {
 		return "", ""
 	}
@@ -66,8 +65,8 @@ func (h *hosting) givesUp(u use, j jobs.Status, now time.Time, timeScale float64
 	if started := j.GetStarted(); started != nil && started.AsTime().After(since) {
 		since = started.AsTime()
 	}
-	limit := time.Duration(float64(h.Program.StartTimeout) * max(1, timeScale))
-	if now.Sub(since) < limit {
+	limit := scaled(h.Program.StartTimeout, timeScale)
+	if u.Asked.Sub(since) < limit {
 		return "", ""
 	}
 	hint = "an admin corrects --port or raises --start-timeout with " + put

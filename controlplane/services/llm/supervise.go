@@ -85,7 +85,11 @@ func (s *server) tend(ctx context.Context, v barn.View, h *hosting) (err error) 
 	}
 	now := time.Now()
 	for _, run := range h.runs() {
-		if reason, hint := h.givesUp(h.Runs[run], j, now, s.h.TimeScale); reason != "" {
+		u := h.Runs[run]
+		if !u.Waits.IsZero() && now.Sub(u.Asked) > scaled(quietAfter, s.h.TimeScale) {
+			return propose(cmdAsk, asking{h.key(), run, true})
+		}
+		if reason, hint := h.givesUp(u, j, s.h.TimeScale); reason != "" {
 			if err := propose(lifecycle.CmdFail, lifecycle.Failure{Run: run, Reason: reason, Hint: hint}); err != nil {
 				return err
 			}
@@ -102,6 +106,10 @@ func (s *server) tend(ctx context.Context, v barn.View, h *hosting) (err error) 
 		start.Refusal = strings.TrimSuffix(err.Error()+"; "+errs.HintOf(err), "; ")
 	}
 	return propose(cmdStart, start)
+}
+
+func scaled(d time.Duration, timeScale float64) time.Duration {
+	return time.Duration(float64(d) * max(1, timeScale))
 }
 
 // follow compares the record with the job and the runs.

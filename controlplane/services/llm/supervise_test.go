@@ -20,7 +20,9 @@ func TestWhatTheLeaderDoesWithAProgram(t *testing.T) {
 	}
 	pending := jobs.Status{Job: &v1.Job{Id: 7, State: job.Pending}, Waits: "no node has a gpu"}
 	failed := &failure{What: "exit code 1", Output: "/shared/6.out", At: ago(time.Second)}
-	waits := func(d time.Duration, failures int) map[string]use { return map[string]use{"r": {ago(d), failures}} }
+	waits := func(d time.Duration, failures int) map[string]use {
+		return map[string]use{"r": {ago(d), now, failures}}
+	}
 	for name, c := range map[string]struct {
 		h        hosting
 		alwaysOn bool
@@ -42,11 +44,12 @@ func TestWhatTheLeaderDoesWithAProgram(t *testing.T) {
 		"pending for too long":            {h: hosting{Job: 7, Runs: waits(time.Hour, 0)}, j: pending, want: "job 7 is pending: no node has a gpu"},
 		"it has just got a node":          {h: hosting{Job: 7, Runs: waits(time.Hour, 0)}, j: running(time.Minute)},
 		"it never listens":                {h: hosting{Job: 7, Runs: waits(time.Hour, 0)}, j: running(time.Hour), want: "port 8080; its output is in /shared/7.out"},
+		"a refusal, then old connections": {h: hosting{Job: 7, Runs: map[string]use{"r": {Waits: ago(time.Hour), Asked: ago(time.Hour)}}}, j: running(time.Hour)},
 		"held by a restore":               {h: hosting{Job: 7}, alwaysOn: true, j: jobs.Status{Job: pending.Job, Restored: true}, want: "stop"},
 		"held by a failed launch":         {h: hosting{Job: 7, Runs: waits(0, 0)}, j: jobs.Status{Job: pending.Job, LaunchFailed: true}, want: "stop"},
 	} {
 		c.h.Program = &program{Port: 8080, Idle: time.Minute, StartTimeout: 10 * time.Minute, AlwaysOn: c.alwaysOn}
-		got, _ := c.h.givesUp(c.h.Runs["r"], c.j, now, 1)
+		got, _ := c.h.givesUp(c.h.Runs["r"], c.j, 1)
 		if c.h.stopDue(c.j, now) != nil {
 			got += "stop"
 		}

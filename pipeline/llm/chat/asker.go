@@ -120,11 +120,14 @@ func (a *asker) send(ctx context.Context, messages []message, pause time.Duratio
 	}
 	began := time.Now()
 	res, err := a.client.do(ctx, req)
-	a.count(res.usage, err == nil)
+	f, failed := errors.AsType[*failure](err)
+	if !failed || f.kind != starting {
+		a.count(res.usage, err == nil)
+	}
 	a.budget.settle(reserved, a.budget.of(res.usage, a.price))
 
 	v, wait := unknown, time.Duration(0)
-	if f, ok := errors.AsType[*failure](err); ok {
+	if failed {
 		wait = min(f.retryAfter, a.clock.of(patience))
 		switch f.kind {
 		case busy:

@@ -59,8 +59,8 @@ func (c *client) unreachable(err error) error {
 			WithHint("name the server's authority: --ca of `runink llm provider put`, or SSL_CERT_FILE in a local run")
 	}
 	f := &failure{kind: unreachable, what: c.scrub(err.Error())}
-	if c.program != "" {
-		f.kind, f.said = starting, f.what
+	if c.program != "" { // the run's reason says why
+		f.kind = starting
 	}
 	return f
 }
