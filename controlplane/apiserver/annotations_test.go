@@ -27,6 +27,7 @@ type annotator struct {
 	api  v1.AnnotationServiceClient
 	want []*v1.Annotation
 	rand *rand.Rand
+	run  string // that commitRun has made and deleted
 }
 
 func pickOne[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
@@ -137,10 +138,11 @@ func (a *annotator) compare(queries int) {
 func (a *annotator) commitRun() {
 	a.t.Helper()
 	const line = `{"annotation_type":"topic","annotation_value":"billing","source_model":"p:small","timestamp":"2024-05-01T00:00:00.0000009Z",` +
-		`"step":"ask","annotated_data_ref":{"kind":"record","dataset":"file://in.jsonl","record":"id=%s"}}` + "\n"
+		`"step":"ask","annotated_data_ref":{"kind":"record","dataset":"file://in.jsonl","record":"id=%s"}%s}` + "\n"
+	const masked = `,"masked":{"record":"id=***","value":"***"}`
 	release := make(chan struct{})
 	agent := a.worker("w1", newLiveSet())
-	agent.work = block(release, success(map[string]string{"out": fmt.Sprintf(line+"no JSON\n"+line, "8", `\u0000`)}))
+	agent.work = block(release, success(map[string]string{"out": fmt.Sprintf(line+"no JSON\n"+line, "8", masked, `\u0000`, "")}))
 	agent.start()
 	p := slicesPlan(1, plan.Requires{}, plan.Affinity{})
 	p.Blocks[1].URI = annotation.OutputURI
@@ -155,11 +157,45 @@ func (a *annotator) commitRun() {
 		got[1].AnnotationType != "unreadable" || got[2].AnnotatedDataRef.Record != "id=%00" {
 		a.t.Fatalf("after the commit the run has %v, %v", got, err)
 	}
-	a.want = append(got, a.want...)
+	a.want, a.run = append(got, a.want...), run.Id
 	a.eventually("run deleted", func() error {
 		_, err := a.runs().Delete(a.ctx(), &v1.DeleteRunRequest{Id: run.Id})
 		return err
 	})
+}
+
+// viewMasked checks that a viewer neither gets nor finds the stored key of commitRun's first annotation.
+func (a *annotator) viewMasked() {
+	a.t.Helper()
+	for role, want := range map[string]map[string]string{
+		"viewer": {"": `id=*** "***" id=%00 "billing"`, "id=8": "", "id=***": `id=*** "***"`, "id=%00": `id=%00 "billing"`},
+		"runner": {"": `id=8 "billing" id=%00 "billing"`, "id=8": `id=8 "billing"`, "id=***": ""},
+	} {
+		api := v1.NewAnnotationServiceClient(a.dialAs(credential{key: a.key("analytics", role)}))
+		for record, want := range want {
+			page, err := api.List(a.ctx(), &v1.ListAnnotationsRequest{Filter: &v1.AnnotationFilter{Run: a.run, AnnotatedDataRef: &v1.AnnotatedData{Kind: "record", Record: record}}})
+			var got []string
+			for _, x := range page.GetAnnotations() {
+				got = append(got, x.AnnotatedDataRef.Record, x.AnnotationValue)
+			}
+			if err != nil || strings.Join(got, " ") != want {
+				a.t.Errorf("a %s finds %q by the record %q, want %q: %v", role, got, record, want, err)
+			}
+		}
+	}
+}
+
+func (a *annotator) refuseUnknownNames() {
+	a.t.Helper()
+	for _, x := range []struct{ herd, run, want string }{
+		{"nobody", "", `no herd "nobody"`},
+		{"", "nothing", `no run "nothing"`},
+		{"other", a.run, "in herd other"},
+	} {
+		if _, err := a.list(x.herd, &v1.AnnotationFilter{Run: x.run}, 0); !errors.Is(err, errs.NotFound) || !strings.Contains(err.Error(), x.want) || errs.HintOf(err) == "" {
+			a.t.Errorf("herd %q and run %q: %v, want %q and a hint", x.herd, x.run, err, x.want)
+		}
+	}
 }
 
 func (a *annotator) deleteSome() {
@@ -201,6 +237,8 @@ func (a *annotator) exercise() {
 	a.compare(30) // with a database, some batches have not moved yet
 	a.awaitMove()
 	a.compare(100)
+	a.viewMasked()
+	a.refuseUnknownNames()
 	a.add("analytics", 1)
 	a.deleteSome()
 	a.leader().stop(a.t)
@@ -227,6 +265,10 @@ func TestAnnotationsEmbedded(t *testing.T) {
 		if !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), name) || fieldOf(err) != "annotations[1]" {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+	viewer := v1.NewAnnotationServiceClient(a.dialAs(credential{key: a.key("analytics", "viewer")}))
+	if _, err := viewer.Delete(a.ctx(), &v1.DeleteAnnotationsRequest{Herd: "analytics", All: true}); errs.HintOf(err) != "the call needs the role admin" {
+		t.Errorf("a deletion by a viewer: %v", err)
 	}
 	if _, err := a.api.Delete(a.ctx(), &v1.DeleteAnnotationsRequest{Herd: "analytics"}); !errors.Is(err, errs.Invalid) {
 		t.Errorf("a deletion without a filter: %v", err)

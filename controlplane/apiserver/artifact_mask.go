@@ -18,10 +18,10 @@ import (
 )
 
 // Every byte of stored data that a user gets, by command, page or REST, passes Download. So the rule for personal data
-// stands here alone: a viewer gets a blob only by way of a run, whose plan says which columns are personal.
+// in blobs stands here alone: a viewer gets a blob only by way of a run, whose plan says which columns are personal.
 
-// seesPersonal reports whether a user may read the personal data of a herd. A runner may, because a pipeline can copy it.
-func (p Principal) seesPersonal(herd string) bool {
+// SeesPersonal implements service.Caller. A runner may read personal data, because a pipeline can copy it.
+func (p Principal) SeesPersonal(herd string) bool {
 	role := p.Role
 	if p.person != nil && p.person.roles != nil {
 		role = p.person.roles[herd]
@@ -34,7 +34,7 @@ const maxReferrers = 100
 
 // userMayRead reports whether a user may read a blob, and what of it has to be kept from that user.
 func (s *artifactService) userMayRead(ctx context.Context, v barn.View, p Principal, b artifacts.Blob, run string) (hidden runs.Personal, ok bool, err error) {
-	if slices.ContainsFunc(p.herds(), func(herd string) bool { return b.OwnedBy(herd) && p.seesPersonal(herd) }) {
+	if slices.ContainsFunc(p.herds(), func(herd string) bool { return b.OwnedBy(herd) && p.SeesPersonal(herd) }) {
 		return hidden, true, nil
 	}
 	referrers := []string{run}
@@ -51,7 +51,7 @@ func (s *artifactService) userMayRead(ctx context.Context, v barn.View, p Princi
 			continue
 		case err != nil:
 			return hidden, false, err
-		case p.seesPersonal(herd):
+		case p.SeesPersonal(herd):
 			return runs.Personal{}, true, nil
 		case !p.InHerd(herd):
 			continue
@@ -75,11 +75,11 @@ func (s *artifactService) sendMasked(req *v1.DownloadBlobRequest, hidden runs.Pe
 	const op = "download blob"
 	ctx := stream.Context()
 	if hidden.Masked == nil || !req.AcceptMasked {
-		hint := "a runner or an admin of the herd can fetch it"
+		hint := "ask an admin of the herd for that role"
 		if hidden.Masked != nil {
-			hint = "ask for the masked form with accept_masked=true; " + hint + " as it is"
+			hint = "fetch the masked form with accept_masked=true, or " + hint
 		}
-		return errs.E(errs.Denied, op, "%s holds personal data (%s), which a viewer may not read", hidden.What, strings.Join(hidden.Columns, ", ")).WithHint("%s", hint)
+		return errs.E(errs.Denied, op, "%s holds personal data (%s), and reading it needs the role runner", hidden.What, strings.Join(hidden.Columns, ", ")).WithHint("%s", hint)
 	}
 	part, _, err := s.p.blobs.OpenAt(ctx, req.Digest, 0, false)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+	"slices"
 	"strings"
 
 	"buf.build/go/protovalidate"
@@ -17,6 +18,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/accept"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
@@ -227,7 +229,13 @@ func authorize(r rule, method string, p Principal) (Principal, error) {
 		return p, errs.E(errs.Unauthenticated, op, "%s needs a certificate or an API key", method).
 			WithHint("choose a context that has one: runink --context NAME; over HTTP show the certificate, or send Authorization: Bearer and the key")
 	}
-	return p, errs.E(errs.Denied, op, "%s, with role %s, may not call %s", p, p.Role, method)
+	denied := errs.E(errs.Denied, op, "%s, with role %s, may not call %s", p, p.Role, method)
+	if roles := service.AtLeast(Viewer); slices.Contains(roles, p.Role) {
+		if i := slices.IndexFunc(roles, r.allows); i >= 0 {
+			denied = denied.WithHint("the call needs the role %s", roles[i])
+		}
+	}
+	return p, denied
 }
 
 // inHerd keeps a herd's key in its herd where the request names one. An empty herd stands

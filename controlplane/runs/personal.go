@@ -82,6 +82,9 @@ func personalOf(p *plan.Plan, spec *model.Spec, b *plan.Block) Personal {
 			if step.Annotates != nil {
 				x.Columns = append(x.Columns, piiColumns(p.Schemas[step.Annotates.Reads])...)
 			}
+			if step.Asks() {
+				x.Columns = append(x.Columns, piiColumns(p.Schemas[step.Step.LLM.Answer])...)
+			}
 		}
 		return x
 	case plan.KindDLQ: // what its rows held is sealed

@@ -12,6 +12,8 @@ type Caller interface {
 	IsOperator() bool
 	// InHerd reports whether the caller may make this call in a herd.
 	InHerd(herd string) bool
+	// SeesPersonal reports whether the caller may read a herd's personal data without masks.
+	SeesPersonal(herd string) bool
 	// Listed returns the herds that a list shows: the requested herd, else all herds of the caller. An empty name in
 	// the result stands for every herd.
 	Listed(requested string) []string
@@ -34,8 +36,9 @@ func CallerOf(ctx context.Context) Caller {
 
 type nobody struct{}
 
-func (nobody) String() string         { return Anonymous.String() }
-func (nobody) Node() string           { return "" }
-func (nobody) IsOperator() bool       { return false }
-func (nobody) InHerd(string) bool     { return false }
-func (nobody) Listed(string) []string { return nil }
+func (nobody) String() string           { return Anonymous.String() }
+func (nobody) Node() string             { return "" }
+func (nobody) IsOperator() bool         { return false }
+func (nobody) InHerd(string) bool       { return false }
+func (nobody) SeesPersonal(string) bool { return false }
+func (nobody) Listed(string) []string   { return nil }

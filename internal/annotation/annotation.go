@@ -3,6 +3,7 @@
 package annotation
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -51,6 +52,13 @@ type Annotation struct {
 	// Subjects are pii.Subject of the record's pii columns. Forgetting a subject deletes the annotations that
 	// list it.
 	Subjects []string `json:"subjects,omitempty"`
+	Masked   Masked   `json:"masked,omitzero"`
+}
+
+// Masked is what a viewer gets in place of the fields that are made of pii columns. A field that is empty needs no mask.
+type Masked struct {
+	Record string          `json:"record,omitempty"`
+	Value  json.RawMessage `json:"value,omitempty"`
 }
 
 // Ref says which data an annotation is about.
@@ -60,8 +68,15 @@ type Ref struct {
 	Dataset string `json:"dataset,omitempty"`
 	Column  string `json:"column,omitempty"`
 	// Record is the key of the record, such as "id=17" or "day=2024-05-01,shop=4". A pii column stands in it as
-	// pii.Subject of its value.
+	// pii.Subject of its value, by which a guess can be confirmed.
 	Record string `json:"record,omitempty"`
+}
+
+// Mask turns an annotation into the form that a viewer gets.
+func (a *Annotation) Mask() {
+	if a.Ref.Record = cmp.Or(a.Masked.Record, a.Ref.Record); a.Masked.Value != nil {
+		a.Value = a.Masked.Value
+	}
 }
 
 // Check reports the first field that is missing or out of range.

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -205,6 +206,35 @@ func TestRecordsOfAnnotations(t *testing.T) {
 			}
 			if ref := annotationsIn(t, dir)[0].Ref; ref.Dataset != c.dataset || !strings.HasPrefix(ref.Record, c.record) {
 				t.Errorf("reference %+v", ref)
+			}
+		})
+	}
+}
+
+// Two people whose rows differ only in redacted columns must look the same to a viewer.
+func TestAnnotationsHaveAMaskedForm(t *testing.T) {
+	server := llmtest.Start(t, func(w http.ResponseWriter, r *llmtest.Request) { r.Answer(w, llmtest.Label("topic", "login", 1)...) })
+	const redacted = `pii:"email"`
+	for name, c := range map[string]struct{ tags, before, keys, record string }{
+		"redact":     {redacted, "", ", key=[email, id]", "email=***,id=7"},
+		"hash":       {redacted + ` mask:"hash"`, "", ", key=[email]", "email=" + pii.Mask(pii.Hash, "a@example.org")},
+		"aggregated": {redacted, `@step("aggregate", key=[email, body], n="count()")`, "", "@content="},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := ticketFolder(t, "7,a@example.org,text\n7,b@example.org,text\n")
+			write(t, dir, "contracts/c.go", strings.NewReplacer(`pii:"email" mask:"hash"`, c.tags, `contract:"enum=billing|login"`, `pii:"name"`).Replace(ticketContracts))
+			if _, err := label(t, dir, strings.NewReplacer(" KEYS", c.keys, "@llm", c.before+"\n\n@llm").Replace(labelling), server); err != nil {
+				t.Fatal(err)
+			}
+			all := annotationsIn(t, dir)
+			a, b := &all[0], &all[1]
+			if a.Ref == b.Ref || string(a.Value) != `{"topic":"login"}` || !slices.Contains(a.Subjects, pii.Subject("login")) {
+				t.Errorf("as stored: %+v", all)
+			}
+			a.Mask()
+			b.Mask()
+			if !strings.HasPrefix(a.Ref.Record, c.record) || (a.Ref == b.Ref) != (c.tags == redacted) || string(a.Value) != `{"topic":"***"}` {
+				t.Errorf("masked: %+v and %+v, value %s", a.Ref, b.Ref, a.Value)
 			}
 		})
 	}

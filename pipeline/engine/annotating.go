@@ -31,7 +31,7 @@ func (s *Annotating[In, Read, Out]) Out() Type { return s.To }
 // Runner implements Stage.
 func (s *Annotating[In, Read, Out]) Runner() Runner {
 	b := s.Env.plan.Find(s.Block)
-	r := &annotatingRunner[In, Read, Out]{Annotating: s, names: newRecordNames(s.Env.plan, b), read: cellsOf(s.Reads, s.Project)}
+	r := &annotatingRunner[In, Read, Out]{Annotating: s, names: newRecordNames(s.Env, b), read: cellsOf(s.Reads, s.Project)}
 	r.ctx = s.Env.Ctx.WithAnnotations(r.take)
 	return r
 }

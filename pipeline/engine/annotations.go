@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -26,6 +27,7 @@ type remark struct {
 	annotation.Annotation
 	origin sdk.Origin
 	values []byte // what the step has read of the row
+	masked []byte // the same with masks, if the record is named by its content and has pii columns
 }
 
 // cells are the columns that a step reads of a row (plan.Annotates.Reads), as JSON.
@@ -55,15 +57,34 @@ func (c cells) text(column string) (text string, ok bool) {
 	return text, string(raw) != "null"
 }
 
+// masked returns a copy of the cells in which the pii columns have the text of their masks.
+func (c cells) masked(env *Env, fields []plan.Field) cells {
+	out := cells{line: []byte{'{'}, byName: maps.Clone(c.byName)}
+	for i, f := range fields {
+		if text, ok := c.text(f.Name); ok && f.PII != "" {
+			out.byName[f.Name] = appendString(nil, Masked(f.Mask, text))
+		}
+		if i > 0 {
+			out.line = append(out.line, ',')
+		}
+		out.line = append(append(appendString(out.line, f.Name), ':'), out.byName[f.Name]...)
+	}
+	out.line = append(out.line, '}')
+	return out
+}
+
 // recordNames names records by their key, and finds the subjects that they belong to.
 type recordNames struct {
+	env    *Env
 	block  *plan.Block
 	fields []plan.Field
 }
 
-func newRecordNames(p *plan.Plan, b *plan.Block) recordNames {
-	return recordNames{b, p.Schemas[b.Annotates.Reads].Fields}
+func newRecordNames(env *Env, b *plan.Block) recordNames {
+	return recordNames{env, b, env.plan.Schemas[b.Annotates.Reads].Fields}
 }
+
+func isPII(f plan.Field) bool { return f.PII != "" }
 
 // subjects returns pii.Subject of the row's pii columns, and of annotation.KeyPart of the columns keys.
 func (n recordNames) subjects(c cells, keys []string) []string {
@@ -82,13 +103,13 @@ func (n recordNames) subjects(c cells, keys []string) []string {
 }
 
 // key returns the name of a row such as "day=2024-05-01,shop=4", or "" if the step has no key. A null is its column's
-// name alone.
-func (n recordNames) key(c cells) string {
+// name alone. hide gives the text that stands for the value of a pii column.
+func (n recordNames) key(c cells, hide func(f plan.Field, text string) string) string {
 	var parts []string
 	for _, name := range n.block.Annotates.Key {
 		text, ok := c.text(name)
-		if slices.ContainsFunc(n.fields, func(f plan.Field) bool { return f.Name == name && f.PII != "" }) {
-			text = pii.Subject(text)
+		if i := slices.IndexFunc(n.fields, func(f plan.Field) bool { return f.Name == name && isPII(f) }); i >= 0 {
+			text = hide(n.fields[i], text)
 		}
 		if ok {
 			name = annotation.KeyPart(name, text)
@@ -101,10 +122,36 @@ func (n recordNames) key(c cells) string {
 // about completes an annotation with the row that it was made of.
 func (n recordNames) about(a annotation.Annotation, c cells, origin sdk.Origin) remark {
 	a.Step, a.Subjects = n.block.Name, n.subjects(c, nil)
-	if a.Ref.Kind == annotation.OnRecord {
-		a.Ref.Record = n.key(c)
+	x := remark{Annotation: a, origin: origin, values: c.line}
+	if a.Ref.Kind != annotation.OnRecord {
+		return x
 	}
-	return remark{a, origin, c.line}
+	x.Ref.Record = n.key(c, func(_ plan.Field, text string) string { return pii.Subject(text) })
+	if !slices.ContainsFunc(n.fields, isPII) {
+		return x
+	}
+	if key := n.key(c, func(f plan.Field, text string) string { return Masked(f.Mask, text) }); key != x.Ref.Record {
+		x.Masked.Record = key
+	}
+	if x.Ref.Record == "" && origin.Offset < 0 {
+		x.masked = c.masked(n.env, n.fields).line
+	}
+	return x
+}
+
+// protectAnswer masks the pii columns of a model's answer for viewers, and adds their values to the subjects.
+func (n recordNames) protectAnswer(x *remark) error {
+	fields := n.env.plan.Schemas[n.block.Step.LLM.Answer].Fields
+	if !slices.ContainsFunc(fields, isPII) {
+		return nil
+	}
+	var answer cells
+	if err := json.Unmarshal(x.Value, &answer.byName); err != nil {
+		return errs.E(errs.Internal, "mask an answer", "%w", err)
+	}
+	x.Masked.Value = answer.masked(n.env, fields).line
+	x.Subjects = append(x.Subjects, recordNames{fields: fields}.subjects(answer, nil)...)
+	return nil
 }
 
 // dataset returns what annotations call the dataset of a step's rows.
@@ -122,14 +169,18 @@ func (r *Run) dataset(b *block) (string, error) {
 // position names a record without a key: by its offset, which dead letters also use, or else by its content.
 func (r *Run) position(m *sdk.Head, x *remark) string {
 	if x.origin.Offset < 0 {
-		sum := sha256.Sum256(x.values)
-		return fmt.Sprintf("@content=%x", sum[:12])
+		return byContent(x.values)
 	}
 	file, at := r.files.find(m.Source, x.origin.Offset)
 	if file == "" {
 		return fmt.Sprintf("@offset=%d", at)
 	}
 	return fmt.Sprintf("@file=%s,@offset=%d", url.PathEscape(file), at)
+}
+
+func byContent(values []byte) string {
+	sum := sha256.Sum256(values)
+	return fmt.Sprintf("@content=%x", sum[:12])
 }
 
 // annotate writes a step's annotations to the run's output of annotations.
@@ -152,6 +203,9 @@ func (w *worker) annotate(b *block, m *sdk.Head, remarks []remark) error {
 		}
 		if x.Ref.Kind == annotation.OnRecord && x.Ref.Record == "" {
 			x.Ref.Record = w.r.position(m, x)
+		}
+		if x.masked != nil {
+			x.Masked.Record = byContent(x.masked)
 		}
 		if err := x.Check(); err != nil {
 			return errs.E(errs.Invalid, op, "%w", err)

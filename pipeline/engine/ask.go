@@ -150,7 +150,7 @@ func (a *asking[In, Read, Answer, Out]) ask(ctx context.Context, from, to Batch)
 	}
 	in, out := from.(*sdk.Batch[In]), to.(*sdk.Batch[Out])
 	b := a.Env.plan.Find(a.Block)
-	l, names, read := b.Step.LLM, newRecordNames(a.Env.plan, b), cellsOf(a.Reads, a.Project)
+	l, names, read := b.Step.LLM, newRecordNames(a.Env, b), cellsOf(a.Reads, a.Project)
 	var questions []llm.Row
 	rows, unread := make([]cells, in.Len()), make([]error, in.Len())
 	for i := range in.Rows {
@@ -191,7 +191,11 @@ func (a *asking[In, Read, Answer, Out]) ask(ctx context.Context, from, to Batch)
 			continue
 		}
 		said.Confidence, said.ConfidenceOrigin = r.Confidence, r.Origin
-		a.remarks = append(a.remarks, names.about(said, rows[i], origin))
+		x := names.about(said, rows[i], origin)
+		if err := names.protectAnswer(&x); err != nil {
+			return err
+		}
+		a.remarks = append(a.remarks, x)
 	}
 	return nil
 }

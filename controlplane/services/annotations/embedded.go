@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/service"
@@ -76,7 +77,9 @@ func (e embedded) matches(ctx context.Context, b *batch, f *filter, fn func(*row
 		if r == nil {
 			return true
 		}
-		s.add(r)
+		if s.add(r); slices.Contains(f.masked, b.Herd) {
+			r.Mask()
+		}
 		return !f.takes(r) || fn(r)
 	})
 	if whole {

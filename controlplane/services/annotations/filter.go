@@ -13,7 +13,9 @@ import (
 // filter selects annotations. A zero field selects all.
 type filter struct {
 	herds []string // "" among them stands for every herd
-	after rowID
+	// masked are the herds whose annotations the caller gets, and selects, in their masked form.
+	masked []string
+	after  rowID
 	terms
 	subject *Subject
 }
@@ -61,8 +63,12 @@ func is[T comparable](wanted, value T) bool {
 	return wanted == all || wanted == value
 }
 
+func (f *filter) takesHerd(herd string) bool {
+	return slices.Contains(f.herds, "") || slices.Contains(f.herds, herd)
+}
+
 func (f *filter) takesBatch(b *batch) bool {
-	return (slices.Contains(f.herds, "") || slices.Contains(f.herds, b.Herd)) && is(f.run, b.Run) && is(f.id.batch, b.ID) && b.ID >= f.after.batch
+	return f.takesHerd(b.Herd) && is(f.run, b.Run) && is(f.id.batch, b.ID) && b.ID >= f.after.batch
 }
 
 // takes judges a row of a batch that the filter takes.

@@ -2,6 +2,7 @@ package annotations
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,8 +29,9 @@ CREATE TABLE IF NOT EXISTS runink_annotations (
 	batch bigint NOT NULL, line bigint NOT NULL, "timestamp" timestamptz NOT NULL, confidence_score float8,
 	confidence_origin text NOT NULL, annotation_type text NOT NULL, annotation_value json NOT NULL, source_model text NOT NULL,
 	prompt_reference text NOT NULL, step text NOT NULL, kind text NOT NULL, dataset text NOT NULL, "column" text NOT NULL,
-	record text NOT NULL, subjects text[] NOT NULL, PRIMARY KEY (batch, line));
-CREATE INDEX IF NOT EXISTS runink_annotations_record ON runink_annotations (hashtext(record), batch, line)`
+	record text NOT NULL, subjects text[] NOT NULL, masked_record text, masked_value json, PRIMARY KEY (batch, line));
+CREATE INDEX IF NOT EXISTS runink_annotations_record ON runink_annotations (hashtext(record), batch, line);
+CREATE INDEX IF NOT EXISTS runink_annotations_masked ON runink_annotations (hashtext(masked_record)) WHERE masked_record IS NOT NULL`
 
 // prepare makes the tables. It returns batch if the database has it, and else 0.
 func (p *postgres) prepare(ctx context.Context, batch int64) (has int64, err error) {
@@ -108,7 +110,11 @@ func (q *statement) where(f *filter) (onBatch, onRow string) {
 	} {
 		add(&a, c[1] != "", "a."+c[0]+" = ?", c[1])
 	}
-	add(&a, f.ref.Record != "", "hashtext(a.record) = hashtext(?) AND a.record = ?", f.ref.Record)
+	record := "hashtext(a.record) = hashtext(?) AND a.record = ?"
+	if f.ref.Record != "" && len(f.masked) > 0 {
+		record = "(hashtext(a.record) = hashtext(?) OR hashtext(a.masked_record) = hashtext(?) AND a.masked_record IS NOT NULL) AND " + q.shown(f, "record", "masked_record") + " = ?"
+	}
+	add(&a, f.ref.Record != "", record, f.ref.Record)
 	if f.subject != nil {
 		a = append(a, "(a.subjects && "+q.arg(f.subject.Names)+" OR string_to_array(a.record, ',') && "+q.arg(f.subject.Keys)+")")
 	}
@@ -127,8 +133,17 @@ func (q *statement) where(f *filter) (onBatch, onRow string) {
 	return strings.Join(b, " AND "), strings.Join(a, " AND ")
 }
 
+// shown returns the expression for a column as the caller gets it.
+func (q *statement) shown(f *filter, column, masked string) string {
+	if len(f.masked) == 0 {
+		return "a." + column
+	}
+	return fmt.Sprintf("coalesce(CASE WHEN b.herd = ANY(%s) THEN a.%s END, a.%s)", q.arg(f.masked), masked, column)
+}
+
+// selected takes the expressions for record and value.
 const selected = `SELECT b.herd, b.run, b.pipeline, b.author, a.confidence_origin, a.annotation_type, a.source_model, a.prompt_reference,
-	a.step, a.dataset, a."column", a.record, a.kind, a.annotation_value, b.batch, a.line,
+	a.step, a.dataset, a."column", %s, a.kind, %s, b.batch, a.line,
 	(extract(epoch FROM a."timestamp") * 1000000)::bigint, a.confidence_score`
 
 // each is store.each without the batches in except.
@@ -144,8 +159,9 @@ func (p *postgres) each(ctx context.Context, f *filter, except []int64, limit in
 	if f.ref.Record != "" {
 		from = "runink_annotation_batches b, runink_annotations a WHERE " + onBatch + " AND " + onRow
 	}
+	columns := fmt.Sprintf(selected, q.shown(f, "record", "masked_record"), q.shown(f, "annotation_value", "masked_value"))
 	return p.with(ctx, func(conn *pgconn.PgConn) (err error) {
-		rows := q.run(ctx, conn, fmt.Sprintf("%s FROM %s ORDER BY b.batch, a.line LIMIT %d", selected, from, limit))
+		rows := q.run(ctx, conn, fmt.Sprintf("%s FROM %s ORDER BY b.batch, a.line LIMIT %d", columns, from, limit))
 		for more := true; more && rows.NextRow(); {
 			var r *row
 			r, err = scan(rows.Values())
@@ -265,6 +281,9 @@ func writeRow(w *bufio.Writer, r *row) error {
 		r.Ref.Record, string(appendText(nil, r.Subjects)),
 	} {
 		line = append(append(line, copyEscapes.Replace(text)...), '\t')
+	}
+	for _, text := range []string{r.Masked.Record, string(r.Masked.Value)} {
+		line = append(append(line, cmp.Or(copyEscapes.Replace(text), `\N`)...), '\t')
 	}
 	line[len(line)-1] = '\n'
 	_, err := w.Write(line)

@@ -62,7 +62,7 @@ func parseRow(of *batch, line int64, text []byte) *row {
 		r.Annotation = annotation.Annotation{Type: unreadable, Value: why, Time: of.Time, Ref: annotation.Ref{Kind: annotation.OnRun}}
 	}
 	r.Time = r.Time.Truncate(time.Microsecond).UTC()
-	for _, s := range []*string{&r.Type, &r.SourceModel, &r.ConfidenceOrigin, &r.Prompt, &r.Step, &r.Ref.Dataset, &r.Ref.Column, &r.Ref.Record} {
+	for _, s := range []*string{&r.Type, &r.SourceModel, &r.ConfidenceOrigin, &r.Prompt, &r.Step, &r.Ref.Dataset, &r.Ref.Column, &r.Ref.Record, &r.Masked.Record} {
 		*s = withoutNUL(*s)
 	}
 	for i, s := range r.Subjects {

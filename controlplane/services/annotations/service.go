@@ -12,6 +12,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,12 +20,15 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
 )
 
 const (
+	opList = "list annotations"
+
 	defaultPage = 100
 	pageBytes   = 2 << 20 // a page ends with the annotation that passes this size
 )
@@ -88,10 +92,12 @@ func (s *server) stores(v barn.View) ([]store, error) {
 
 // List implements AnnotationService.
 func (s *server) List(ctx context.Context, req *v1.ListAnnotationsRequest) (*v1.ListAnnotationsResponse, error) {
-	f, err := filterOf(service.CallerOf(ctx).Listed(req.GetHerd()), req.GetFilter())
+	caller := service.CallerOf(ctx)
+	f, err := filterOf(caller.Listed(req.GetHerd()), req.GetFilter())
 	if err != nil {
 		return nil, err
 	}
+	f.masked = slices.DeleteFunc(slices.Clone(f.herds), caller.SeesPersonal)
 	if token := req.GetPageToken(); token != "" {
 		if f.after, err = parseID("page_token", token); err != nil {
 			return nil, err
@@ -100,6 +106,11 @@ func (s *server) List(ctx context.Context, req *v1.ListAnnotationsRequest) (*v1.
 	v, err := s.h.Barn.View(ctx, barn.Linearizable)
 	if err != nil {
 		return nil, err
+	}
+	if herd := req.GetHerd(); herd != "" {
+		if err := identity.RequireHerd(v, opList, herd); err != nil {
+			return nil, err
+		}
 	}
 	stores, err := s.stores(v)
 	if err != nil {
@@ -120,10 +131,38 @@ func (s *server) List(ctx context.Context, req *v1.ListAnnotationsRequest) (*v1.
 			return true
 		})
 		if err != nil || out.NextPageToken != "" {
-			return out, errs.Wrap("list annotations", err)
+			return out, errs.Wrap(opList, err)
 		}
 	}
+	if f.run != "" && len(out.Annotations) == 0 {
+		return out, s.requireRun(ctx, v, stores, f)
+	}
 	return out, nil
+}
+
+// requireRun fails if the herds of a filter do not know its run. A run that was deleted is known by its annotations.
+func (s *server) requireRun(ctx context.Context, v barn.View, stores []store, f *filter) error {
+	herd, err := s.runs.HerdOf(v, f.run)
+	if err != nil && errs.KindOf(err) != errs.NotFound {
+		return err
+	}
+	known := err == nil && f.takesHerd(herd)
+	for _, in := range stores {
+		if known {
+			break
+		}
+		if err := in.each(ctx, &filter{herds: f.herds, terms: terms{run: f.run}}, 1, func(*row) bool { known = true; return false }); err != nil {
+			return errs.Wrap(opList, err)
+		}
+	}
+	if known {
+		return nil
+	}
+	where := ""
+	if !f.takesHerd("") {
+		where = " in herd " + strings.Join(f.herds, " or ")
+	}
+	return errs.E(errs.NotFound, opList, "there is no run %.80q%s", f.run, where).WithField("run").WithHint("`runink ps --all` lists the ids of the runs")
 }
 
 // Add implements AnnotationService.

@@ -90,7 +90,7 @@ func (u *warehouseUser) masks() {
 		}
 	}
 	input := "/v1/blobs/" + run.Inputs[0].Digest + "?accept_masked=true"
-	if got := viewer.get(input); !strings.HasPrefix(got, "403") || !strings.Contains(runner.get(input), planted) {
+	if got := viewer.get(input); !strings.HasPrefix(got, "403") || !strings.Contains(got, "the role runner") || !strings.Contains(runner.get(input), planted) {
 		t.Errorf("the input, as a viewer: %q", got)
 	}
 	if got := viewer.command("show", id+"/text"); strings.Contains(got, planted) || !strings.Contains(got, "personal data is masked: email, contact") {
