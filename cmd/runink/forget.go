@@ -82,6 +82,9 @@ func forget(c *cobra.Command, api *apiclient.Client, req *v1.ForgetRequest) erro
 		if m.Rows > 0 {
 			line += fmt.Sprintf(": rows: %d", m.Rows)
 		}
+		if m.RowsByWords > 0 {
+			line += fmt.Sprintf(" (%d by words)", m.RowsByWords)
+		}
 		if m.Remains != "" {
 			line += ": " + m.Remains
 		}
@@ -95,6 +98,9 @@ func forget(c *cobra.Command, api *apiclient.Client, req *v1.ForgetRequest) erro
 			fmt.Fprintf(w, "would delete: output rows %d, dead letters %d, annotations %d, and their cached answers\n", record.GetOutputRows(), record.GetDeadLetters(), record.GetAnnotations())
 		} else {
 			printForgettings(w, record)
+		}
+		if n := record.GetDeadLettersByWords(); n > 0 {
+			fmt.Fprintf(w, "dead letters found by words: %d. They cannot be split into columns, so they may be of other people.\n", n)
 		}
 	})
 	if err == nil && record.GetState() != "complete" {

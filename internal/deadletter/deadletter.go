@@ -3,7 +3,7 @@
 //
 // It promises: what Append wrote with a sealer, Open turns into exactly what Append writes
 // without one; a sealed line tells nothing of the row's content but kind, rule, field, step,
-// source and offset. It does no I/O.
+// source, offset and layout. It does no I/O.
 package deadletter
 
 import (
@@ -30,6 +30,7 @@ type Row struct {
 	Offset   int64  // of its first byte in the source; -1: none
 	Err      error  // why; may be nil. A step's may quote the row
 	Original []byte // as it was read; nil: not at hand
+	Layout   Layout // of a record of CSV; empty: unknown
 }
 
 // Append appends the row's JSON line to dst:
@@ -38,12 +39,16 @@ type Row struct {
 //
 // rule, field, file and error are left out where empty, offset where the row has none. An original
 // that is no UTF-8 is in original_base64 instead. With a sealer, error and original are
-// sealed together into the member "sealed" for the row's step, source and offset.
+// sealed together into the member "sealed" for the row's step, source and offset. Only such a line has
+// the member "layout", by which the cluster finds a subject in it.
 func (r *Row) Append(dst []byte, s *seal.RowSealer) []byte {
 	dst = r.head(dst)
 	if s == nil {
 		dst = r.content(dst)
 	} else if c := r.content(nil); len(c) > 0 {
+		if r.Layout != "" {
+			dst = appendString(append(dst, `,"layout":`...), string(r.Layout))
+		}
 		dst = append(dst, `,"sealed":"`...)
 		dst = s.Append(dst, c, r.place())
 		dst = append(dst, '"')

@@ -179,7 +179,8 @@ type edgeExit struct {
 	rows int64
 	// source is the number of a source in the plan: with it the reader names the source of
 	// a row that it rejects. The frame's Split is source<<16 + split.
-	source map[string]int
+	source  map[string]int
+	layouts *layouts // nil: none are sent
 }
 
 func (x *edgeExit) slot() slot { return &frameSlot{} }
@@ -204,6 +205,9 @@ func (x *edgeExit) encode(b Batch) ([]byte, error) {
 		}
 		for _, o := range m.Origins {
 			f = append(f, m.Original(o)...)
+		}
+		if x.layouts != nil {
+			f = x.layouts.appendColumn(f, m)
 		}
 	}
 	return f, frame.Seal(f, 0)

@@ -12,9 +12,10 @@ import (
 // unless sealer is nil.
 func (r *Run) appendReject(dst []byte, block string, h *sdk.Head, rej *sdk.Reject, sealer *seal.RowSealer) []byte {
 	file, at := r.files.find(h.Source, rej.Origin.Offset)
+	from, _ := r.layouts.find(h.Source, rej.Origin.Offset)
 	row := deadletter.Row{
 		Kind: rej.Kind, Rule: rej.Rule, Field: rej.Field, Step: block, Source: h.Source, File: file, Offset: max(at, -1),
-		Err: rej.Err, Original: h.Original(rej.Origin),
+		Err: rej.Err, Original: h.Original(rej.Origin), Layout: from.layout,
 	}
 	return row.Append(dst, sealer)
 }

@@ -96,9 +96,10 @@ type Run struct {
 	blockNumber map[string]int // index in the whole plan
 	piece       int            // rows that go through the steps at once
 
-	spools map[*edge]*spool // edges from other slices
-	files  sourceFiles
-	counts counters
+	spools  map[*edge]*spool // edges from other slices
+	files   sourceFiles
+	layouts layouts
+	counts  counters
 }
 
 // New prepares a slice: it checks that the table, inputs, outputs and edges are complete
@@ -256,7 +257,7 @@ func (r *Run) makeExits() error {
 			join := r.table.Steps[s.block.Name].(Joiner)
 			in := s.block.in[slices.IndexFunc(s.block.in, func(e *edge) bool { return e.Input == 0 })]
 			x = &lateExit{
-				edgeExit: edgeExit{e: in, typ: join.In(), base: frame.Header{Epoch: r.job.Epoch, Run: frame.RunHash(r.job.Run)}, source: r.blockNumber},
+				edgeExit: edgeExit{e: in, typ: join.In(), base: frame.Header{Epoch: r.job.Epoch, Run: frame.RunHash(r.job.Run)}, source: r.blockNumber, layouts: r.sentLayouts()},
 				build:    r.builds[s.block.Name],
 			}
 		case s.edge != nil && s.edge.cut == nil && s.edge.to != nil: // right side of a join
@@ -264,7 +265,7 @@ func (r *Run) makeExits() error {
 			x = &buildExit{typ: r.table.Steps[b.Name].(Joiner).Right(), build: r.builds[b.Name]}
 		case s.edge != nil:
 			h := frame.Header{Epoch: r.job.Epoch, Run: frame.RunHash(r.job.Run), Edge: uint32(s.edge.ID)}
-			e := &edgeExit{e: s.edge, typ: r.edgeType[s.edge.idx], base: h, source: r.blockNumber}
+			e := &edgeExit{e: s.edge, typ: r.edgeType[s.edge.idx], base: h, source: r.blockNumber, layouts: r.sentLayouts()}
 			if s.edge.cut != nil {
 				s.edge.cut.space = cmp.Or(r.job.Scratch, s.edge.cut.space)
 				e.to = s.edge.cut

@@ -115,6 +115,9 @@ func (s *sourceRoot) open(path string, base int64) error {
 	if s.opened, err = d.Open(in); err != nil {
 		return err
 	}
+	if s.opened.layout != "" {
+		s.r.layouts.add(s.b.Name, fileLayout{base, s.opened.layout})
+	}
 	s.chunks = newChunker(in, s.opened.Text, base, s.text.Base)
 	s.found = append(s.text.Notes, s.opened.Notes...)
 	return nil

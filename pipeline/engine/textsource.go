@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/runink/runink/internal/deadletter"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
@@ -30,6 +31,8 @@ type Opened struct {
 	Decoder func() ChunkDecoder
 	// Written is as in CopiedOf; nil: every record is decoded.
 	Written Written
+
+	layout deadletter.Layout
 }
 
 // Lookahead is a text of which the beginning was read already.
@@ -110,6 +113,10 @@ func (s *source[T, F]) Open(in *Lookahead) (*Opened, error) {
 		f, err := s.format.Open(want, in.head)
 		if err == nil {
 			o := &Opened{Text: f.Text(), Reshaped: reshaped, Decoder: func() ChunkDecoder { return s.rows(f) }}
+			if table, ok := any(f).(fielded); ok {
+				n, index := table.Fields()
+				o.layout = deadletter.LayoutOf(table.Separator(), n, index)
+			}
 			if s.written != nil {
 				o.Written = s.written(f)
 			}

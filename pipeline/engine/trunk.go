@@ -308,6 +308,9 @@ func (r *Run) decodeFrame(data []byte, typ Type, from string, b Batch) error {
 	}
 	if h.Flags&frame.HasRaw != 0 {
 		lens, m.Raw = cols.Strings()
+		if l := r.sentLayouts(); l != nil {
+			l.readColumn(cols, m.Source)
+		}
 	}
 	if err := cols.Close(); err != nil {
 		return errs.E(errs.Corrupt, "read rows", "from %s: %w", from, err)

@@ -104,11 +104,12 @@ func (x *ForgetRequest) GetDryRun() bool {
 
 type ForgetResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`         // where rows were found or not looked for
-	Place         string                 `protobuf:"bytes,2,opt,name=place,proto3" json:"place,omitempty"`     // the URI of its output or input
-	Rows          int64                  `protobuf:"varint,3,opt,name=rows,proto3" json:"rows,omitempty"`      // that were deleted there
-	Remains       string                 `protobuf:"bytes,4,opt,name=remains,proto3" json:"remains,omitempty"` // what may still hold the subject, and what to do about it
-	Record        *Forgetting            `protobuf:"bytes,5,opt,name=record,proto3" json:"record,omitempty"`   // only in the last message
+	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`                                       // where rows were found or not looked for
+	Place         string                 `protobuf:"bytes,2,opt,name=place,proto3" json:"place,omitempty"`                                   // the URI of its output or input
+	Rows          int64                  `protobuf:"varint,3,opt,name=rows,proto3" json:"rows,omitempty"`                                    // that were deleted there
+	Remains       string                 `protobuf:"bytes,4,opt,name=remains,proto3" json:"remains,omitempty"`                               // what may still hold the subject, and what to do about it
+	Record        *Forgetting            `protobuf:"bytes,5,opt,name=record,proto3" json:"record,omitempty"`                                 // only in the last message
+	RowsByWords   int64                  `protobuf:"varint,6,opt,name=rows_by_words,json=rowsByWords,proto3" json:"rows_by_words,omitempty"` // those of rows that could not be split into columns, and had the value as a word
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -178,6 +179,13 @@ func (x *ForgetResponse) GetRecord() *Forgetting {
 	return nil
 }
 
+func (x *ForgetResponse) GetRowsByWords() int64 {
+	if x != nil {
+		return x.RowsByWords
+	}
+	return 0
+}
+
 // Forgetting is the record of one call of Forget. It does not name the subject.
 type Forgetting struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -193,8 +201,10 @@ type Forgetting struct {
 	DeadLetters   int64  `protobuf:"varint,9,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`        // deleted
 	Annotations   int64  `protobuf:"varint,10,opt,name=annotations,proto3" json:"annotations,omitempty"`                          // deleted
 	CachedAnswers int64  `protobuf:"varint,11,opt,name=cached_answers,json=cachedAnswers,proto3" json:"cached_answers,omitempty"` // deleted; a dry run does not count them
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Those of dead_letters that could not be split into columns, and had the value as a word. They may have been of others.
+	DeadLettersByWords int64 `protobuf:"varint,12,opt,name=dead_letters_by_words,json=deadLettersByWords,proto3" json:"dead_letters_by_words,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Forgetting) Reset() {
@@ -304,6 +314,13 @@ func (x *Forgetting) GetCachedAnswers() int64 {
 	return 0
 }
 
+func (x *Forgetting) GetDeadLettersByWords() int64 {
+	if x != nil {
+		return x.DeadLettersByWords
+	}
+	return 0
+}
+
 type ListForgettingsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"` // empty: all herds of the caller
@@ -402,13 +419,14 @@ const file_runink_v1_forgetting_proto_rawDesc = "" +
 	"\x06values\x18\x02 \x03(\tB\x12\xbaH\x0f\x92\x01\f\b\x01\x10\xe8\a\"\x05r\x03(\x80\bR\x06values\x12\"\n" +
 	"\acolumns\x18\x03 \x03(\tB\b\xbaH\x05\x92\x01\x02\x10dR\acolumns\x12&\n" +
 	"\treference\x18\x04 \x01(\tB\b\xbaH\x05r\x03(\x80\bR\treference\x12\x17\n" +
-	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"\x95\x01\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"\xb9\x01\n" +
 	"\x0eForgetResponse\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x14\n" +
 	"\x05place\x18\x02 \x01(\tR\x05place\x12\x12\n" +
 	"\x04rows\x18\x03 \x01(\x03R\x04rows\x12\x18\n" +
 	"\aremains\x18\x04 \x01(\tR\aremains\x12-\n" +
-	"\x06record\x18\x05 \x01(\v2\x15.runink.v1.ForgettingR\x06record\"\xcb\x02\n" +
+	"\x06record\x18\x05 \x01(\v2\x15.runink.v1.ForgettingR\x06record\x12\"\n" +
+	"\rrows_by_words\x18\x06 \x01(\x03R\vrowsByWords\"\xfe\x02\n" +
 	"\n" +
 	"Forgetting\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -423,7 +441,8 @@ const file_runink_v1_forgetting_proto_rawDesc = "" +
 	"\fdead_letters\x18\t \x01(\x03R\vdeadLetters\x12 \n" +
 	"\vannotations\x18\n" +
 	" \x01(\x03R\vannotations\x12%\n" +
-	"\x0ecached_answers\x18\v \x01(\x03R\rcachedAnswers\",\n" +
+	"\x0ecached_answers\x18\v \x01(\x03R\rcachedAnswers\x121\n" +
+	"\x15dead_letters_by_words\x18\f \x01(\x03R\x12deadLettersByWords\",\n" +
 	"\x16ListForgettingsRequest\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\"R\n" +
 	"\x17ListForgettingsResponse\x127\n" +

@@ -98,7 +98,7 @@ func (p *Pages) firstRows(ctx context.Context, run *v1.Run, o *v1.RunOutput, sin
 	case len(s.rows) == 0:
 		return h.P(g.Text("The first row is too large to show. Download the file instead.")), nil
 	case deadLetters:
-		s.columns = slices.DeleteFunc(s.columns, func(c string) bool { return c == "sealed" })
+		s.columns = slices.DeleteFunc(s.columns, func(c string) bool { return c == "sealed" || c == "layout" })
 		return g.Group{s.html(g.Text), quiet("The content of rejected rows is encrypted. Read it with `runink artifact get " + name + " --open`.")}, nil
 	}
 	return g.Group{

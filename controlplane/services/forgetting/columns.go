@@ -13,7 +13,7 @@ import (
 )
 
 // checkColumns refuses a column that nothing in the herd has. A misspelt one would leave the person's rows where they
-// are, delete the dead letters of others in which the value stands, and be recorded as complete.
+// are, and be recorded as complete.
 func (w *sweep) checkColumns(ctx context.Context) error {
 	if len(w.columns) == 0 {
 		return nil

@@ -50,59 +50,12 @@ func (s *subject) cached() []string {
 }
 
 // inAnnotation judges a line of a run's annotations.
-func (s *subject) inAnnotation(line []byte) (bool, error) {
+func (s *subject) inAnnotation(line []byte) (verdict, error) {
 	var a annotation.Annotation
-	return json.Unmarshal(line, &a) == nil && s.In(&a), nil
-}
-
-// inDeadLetter judges an unsealed line of a dead-letter file. A rejected row may have no columns that could be read, so
-// the value counts wherever it stands as a whole word, unless the row is a JSON object with the columns that were named.
-func (s *subject) inDeadLetter(line []byte) (bool, error) {
-	var row struct {
-		Error, Original string
-		Bytes           []byte `json:"original_base64"`
+	if json.Unmarshal(line, &a) == nil && s.In(&a) {
+		return theirs, nil
 	}
-	if err := json.Unmarshal(line, &row); err != nil {
-		return false, errs.E(errs.Corrupt, "read a dead letter", "%w", err)
-	}
-	var latin1 strings.Builder // which is the encoding of most files that are not UTF-8
-	for _, b := range row.Bytes {
-		latin1.WriteRune(rune(b))
-	}
-	texts := []string{row.Error, row.Original, string(row.Bytes), latin1.String(), strings.ReplaceAll(row.Original, `""`, `"`)}
-	var object map[string]any
-	decoder := json.NewDecoder(strings.NewReader(row.Original))
-	if decoder.UseNumber(); decoder.Decode(&object) == nil {
-		var named []string
-		for column, value := range object {
-			if slices.Contains(s.columns, column) {
-				named = appendTexts(named, value)
-			}
-		}
-		if texts = appendTexts(texts, object); named != nil {
-			texts = named
-		}
-	}
-	return slices.ContainsFunc(texts, func(text string) bool { return s.inText(strings.ToLower(text)) }), nil
-}
-
-// appendTexts appends the strings and numbers in a value of JSON.
-func appendTexts(texts []string, value any) []string {
-	switch v := value.(type) {
-	case string:
-		texts = append(texts, v)
-	case json.Number:
-		texts = append(texts, v.String())
-	case []any:
-		for _, element := range v {
-			texts = appendTexts(texts, element)
-		}
-	case map[string]any:
-		for _, member := range v {
-			texts = appendTexts(texts, member)
-		}
-	}
-	return texts
+	return other, nil
 }
 
 // inText reports whether a text in lower case has a value that no letter or digit touches.

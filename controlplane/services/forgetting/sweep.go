@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -31,7 +32,13 @@ type sweep struct {
 }
 
 // copier writes a part without the subject's rows. The same part gives the same copy.
-type copier func(part *os.File, out io.Writer) (rewrite.Result, error)
+type copier func(part *os.File, out io.Writer) (tally, error)
+
+// tally counts the rows of a part. Those by words are among the dropped ones, and the mentioned ones among the kept.
+type tally struct {
+	rewrite.Result
+	byWords, mentioned int64
+}
 
 func runIDs(v barn.View) (ids []string) {
 	v.Range(model.SpecPrefix, func(key string, _ barn.Value) bool {
@@ -107,40 +114,49 @@ func (w *sweep) output(ctx context.Context, spec *model.Spec, p *plan.Plan, o mo
 	case o.URI == annotation.OutputURI:
 		without, count = withoutLines(w.inAnnotation), new(int64) // The store of annotations counts them.
 	case block.Kind == plan.KindDLQ:
-		without, err = w.deadLetters(ctx, spec, o)
+		without, err = w.deadLetters(ctx, spec, p, o)
 		count = &w.record.DeadLetters
 	case block.Kind == plan.KindSink:
 		without = w.sink(ctx, rewrite.Of(p, block, o.URI))
 	}
+	found := &v1.ForgetResponse{Run: spec.ID, Place: o.URI}
+	var mentions int64
 	var seen []string // One replacement changes all parts with the same content.
 	for _, part := range o.Parts {
 		if without == nil || err != nil || part.Rows == 0 {
 			continue
 		}
-		var n int64
+		var n tally
 		n, err = w.part(ctx, spec, part, without, slices.Contains(seen, part.Digest))
-		rows, seen = rows+n, append(seen, part.Digest)
+		rows, seen = rows+n.Dropped, append(seen, part.Digest)
+		found.RowsByWords, mentions = found.RowsByWords+n.byWords, mentions+n.mentioned
 	}
-	if *count += rows; err != nil || rows == 0 {
+	w.record.DeadLettersByWords += found.RowsByWords
+	if *count += rows; err != nil || rows+mentions == 0 {
 		return rows, err
 	}
-	found := &v1.ForgetResponse{Run: spec.ID, Place: o.URI, Rows: rows}
-	if block.Outside != nil {
-		found.Remains = "the run has published these rows; delete them in that system"
+	var remains []string
+	if found.Rows = rows; rows > 0 && block.Outside != nil {
+		remains = append(remains, "the run has published these rows; delete them in that system")
 	}
+	if mentions > 0 {
+		remains = append(remains, fmt.Sprintf("rows that stay, because the value is in another column or in a longer text: %d; "+
+			"read them with `runink artifact get %s/%s --open`, and forget the person's by their key with --column", mentions, spec.ID, o.Block))
+	}
+	found.Remains = strings.Join(remains, "; ")
 	return rows, w.send(found)
 }
 
 // part counts first, so that a part without the subject is only read.
-func (w *sweep) part(ctx context.Context, spec *model.Spec, part model.Part, without copier, replaced bool) (int64, error) {
+func (w *sweep) part(ctx context.Context, spec *model.Spec, part model.Part, without copier, replaced bool) (tally, error) {
 	f, _, err := w.h.Blobs.OpenAt(ctx, part.Digest, 0, false)
 	if err != nil {
-		return 0, err
+		return tally{}, err
 	}
 	defer f.Close()
 	res, err := without(f, io.Discard)
 	if err != nil || res.Dropped == 0 || w.dry || replaced {
-		return res.Dropped, err
+		return res, err
 	}
 	change := replacement{Run: spec.ID, Old: part.Digest, With: model.Part{Block: part.Block, Rows: res.Kept}}
 	change.With.Digest, change.With.Bytes, err = w.h.WriteBlob(ctx, spec.Herd, func(out io.Writer) error {
@@ -151,9 +167,9 @@ func (w *sweep) part(ctx context.Context, spec *model.Spec, part model.Part, wit
 		err = w.h.Propose(ctx, cmdReplace, change, "", nil)
 	}
 	if err != nil {
-		return 0, err
+		return tally{}, err
 	}
-	return res.Dropped, nil
+	return res, nil
 }
 
 // sink returns nil if the sink has no column to look in.
@@ -161,7 +177,7 @@ func (w *sweep) sink(ctx context.Context, req rewrite.Request) copier {
 	req.Subjects, req.Fields = w.Names, slices.Clone(req.Fields)
 	for i := range req.Fields {
 		f := &req.Fields[i]
-		if slices.Contains(w.columns, f.Name) || len(w.columns) == 0 && f.PII != "" {
+		if w.searches(*f) {
 			req.Columns = append(req.Columns, f.Name)
 		}
 		f.PII = ""
@@ -169,32 +185,35 @@ func (w *sweep) sink(ctx context.Context, req rewrite.Request) copier {
 	if req.Columns == nil {
 		return nil
 	}
-	return func(part *os.File, out io.Writer) (rewrite.Result, error) {
-		return rewrite.Run(ctx, w.h.Engine, part, req, out)
+	return func(part *os.File, out io.Writer) (res tally, err error) {
+		res.Result, err = rewrite.Run(ctx, w.h.Engine, part, req, out)
+		return res, err
 	}
 }
 
-func (w *sweep) deadLetters(ctx context.Context, spec *model.Spec, o model.Output) (copier, error) {
+func (w *sweep) deadLetters(ctx context.Context, spec *model.Spec, p *plan.Plan, o model.Output) (copier, error) {
 	opener, err := w.h.Secrets.OpenRejected(ctx, w.record.By, secrets.Opening{Herd: spec.Herd, Run: spec.ID, Block: o.Block})
-	return withoutLines(func(line []byte) (bool, error) {
-		opened, err := deadletter.Open(nil, line, opener)
-		if err != nil {
-			return false, err
-		}
-		return w.inDeadLetter(opened)
-	}), err
+	return withoutLines(func(line []byte) (verdict, error) { return w.inDeadLetter(p, line, opener) }), err
 }
 
 // withoutLines makes the copier of a file of lines.
-func withoutLines(drop func(line []byte) (bool, error)) copier {
-	return func(part *os.File, out io.Writer) (res rewrite.Result, err error) {
+func withoutLines(judge func(line []byte) (verdict, error)) copier {
+	return func(part *os.File, out io.Writer) (res tally, err error) {
 		lines := bufio.NewScanner(io.NewSectionReader(part, 0, 1<<62))
 		lines.Buffer(nil, deadletter.MaxLine)
 		for err == nil && lines.Scan() {
-			var dropped bool
-			if line := lines.Bytes(); isBlank(line) {
+			line := lines.Bytes()
+			if isBlank(line) {
 				continue
-			} else if dropped, err = drop(line); dropped {
+			}
+			v, judgeErr := judge(line)
+			switch v {
+			case byWords:
+				res.byWords++
+			case mentioned:
+				res.mentioned++
+			}
+			if err = judgeErr; v == theirs || v == byWords {
 				res.Dropped++
 			} else if res.Kept++; err == nil {
 				_, err = out.Write(append(slices.Clip(line), '\n'))

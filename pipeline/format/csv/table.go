@@ -44,6 +44,9 @@ func (t *Table) Text() *format.Text { return &t.text }
 // Separator is the character between the fields.
 func (t *Table) Separator() byte { return t.sep }
 
+// Fields returns how many fields a record has, and the field of each column, or -1.
+func (t *Table) Fields() (n int, index []int) { return t.fields, t.index }
+
 // Format is the format of CSV and its kin.
 func Format() format.Format[*Table] { return format.Format[*Table]{Open: Open} }
 

@@ -114,6 +114,8 @@ func TestForgetting(t *testing.T) {
 	}
 	s.Type("annotations", "add", "a customer", "--herd", "support", "--dataset", "file://crm.csv", "--record", "customer=9")
 	forget("annotations 1", "9", "--column", "customer", "--dry-run") // only an annotation has this column
+	forget("dead letters 0", "fifth", "--column", "id", "--dry-run")  // a rejected row has the value in another column
+	forget("dead letters 2", "y", "--column", "id", "--dry-run")
 	expect("before", "1234 1234 56 1234 1234 ")
 	forget("DSR-1042 complete 8 2 5 2", "ann@example.org", "--reference", "DSR-1042")
 	expect("without Ann", "24 24 6 24 24 ")

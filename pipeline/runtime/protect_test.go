@@ -1,0 +1,55 @@
+package runtime_test
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/internal/deadletter"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile"
+)
+
+// peoplePlan compiles a pipeline whose source has other fields than its contract, and in another order.
+func peoplePlan(t *testing.T, rest string) (p *plan.Plan, dir string) {
+	t.Helper()
+	dir = t.TempDir()
+	for name, text := range map[string]string{
+		"people.csv": "age;note;email\nx;a;ann@example.org\nold;b;bob@example.org\n",
+		"people.odcs.yaml": `{apiVersion: v3.1.0, kind: DataContract, schema: [{name: people, properties: [
+  {name: email, logicalType: string, required: true, tags: [pii], customProperties: [{property: mask, value: tokenize}]}, {name: age, logicalType: string}]}]}`,
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c, err := compile.Source(t.Context(), dir, "people.dsl", []byte(`@source("file://people.csv") @contract("people.odcs.yaml")`+"\n\n"+rest))
+	if err != nil || c.Diags.HasErrors() {
+		t.Fatalf("%v\n%s", err, c.Diags.Render())
+	}
+	return c.Plans[0], dir
+}
+
+func TestDeadLettersKnowTheirFilesLayout(t *testing.T) {
+	for slicesOfPlan, requires := range map[int]string{1: "", 2: ` @requires(memory="512Mi")`} {
+		p, dir := peoplePlan(t, `@step("cast", age="int64")`+requires+"\n\n@sink(\"file://out.csv\")\n\n@dlq(\"file://bad.jsonl\")\n")
+		if len(p.Slices) < slicesOfPlan {
+			t.Fatalf("the plan has %d slices", len(p.Slices))
+		}
+		var letters string
+		for _, r := range (&node{t: t, plan: p, dir: dir, run: "r1", epoch: 1}).start(t.Context())() {
+			letters += r.out["bad"]
+		}
+		first, _, _ := strings.Cut(letters, "\n")
+		var letter struct{ Layout deadletter.Layout }
+		if err := json.Unmarshal([]byte(first), &letter); err != nil {
+			t.Fatal(err)
+		}
+		if got, _ := letter.Layout.Split("x;a;ann@example.org", 2); !slices.Equal(got, []string{"ann@example.org", "x"}) {
+			t.Errorf("with %d slices, the layout of %s gives %q", len(p.Slices), first, got)
+		}
+	}
+}
