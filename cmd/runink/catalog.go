@@ -59,7 +59,7 @@ Without words it lists all datasets of the herds that you may view.`,
 	f.StringVar(&req.Tag, "tag", "", "only datasets that have this tag, or a column with it")
 	f.StringVar(&req.Term, "term", "", "only datasets that have this glossary term, or a column with it")
 	f.StringVar(&req.Owner, "owner", "", "only datasets of this owner")
-	f.BoolVar(&req.Pii, "pii", false, "only datasets with a column that is marked pii")
+	f.BoolVar(&req.Pii, "pii", false, "only datasets with a pii column that is not masked")
 	f.Int32Var(&req.Limit, "limit", 0, "how many datasets to show, at most 1000 (default 50)")
 	f.Int32Var(&req.Offset, "offset", 0, "how many matches to skip")
 	addOutputFlag(c)
@@ -113,7 +113,11 @@ func printDataset(w io.Writer, d *v1.CatalogDataset) {
 		if c.GetNullable() && typ != "" {
 			typ += ", nullable"
 		}
-		row(w, c.GetName(), typ, c.GetPii(), commas(c.GetTags()), commas(c.GetTerms()), strings.Join(strings.Fields(c.GetDescription()), " "))
+		personal := c.GetPii()
+		if personal != "" && d.GetMasked() {
+			personal += " (masked)"
+		}
+		row(w, c.GetName(), typ, personal, commas(c.GetTags()), commas(c.GetTerms()), strings.Join(strings.Fields(c.GetDescription()), " "))
 	}
 	for i, v := range d.GetVersions() {
 		head(i, "VERSION", "SINCE", "CHANGE", "CONTRACT", "REPORTED BY")

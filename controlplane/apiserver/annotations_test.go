@@ -246,6 +246,23 @@ func (a *annotator) exercise() {
 	a.compare(30)
 }
 
+// renewHerd deletes the herd other and makes it again.
+func (a *annotator) renewHerd() {
+	a.t.Helper()
+	if _, err := v1.NewHerdServiceClient(a.operator()).Delete(a.ctx(), &v1.DeleteHerdRequest{Name: "other"}); err != nil {
+		a.t.Fatal(err)
+	}
+	a.herd("other", &v1.Resources{})
+	a.want = slices.DeleteFunc(a.want, func(x *v1.Annotation) bool { return x.Herd == "other" })
+}
+
+func (a *annotator) expectOther(n int) {
+	a.t.Helper()
+	if got, err := a.list("other", nil, 0); err != nil || len(got) != n {
+		a.t.Errorf("the new herd has %d annotations, want %d: %v", len(got), n, err)
+	}
+}
+
 func newAnnotator(t *testing.T) *annotator {
 	c := threeNodes(t)
 	c.herd("other", &v1.Resources{})
@@ -273,6 +290,8 @@ func TestAnnotationsEmbedded(t *testing.T) {
 	if _, err := a.api.Delete(a.ctx(), &v1.DeleteAnnotationsRequest{Herd: "analytics"}); !errors.Is(err, errs.Invalid) {
 		t.Errorf("a deletion without a filter: %v", err)
 	}
+	a.renewHerd()
+	a.expectOther(0)
 	a.compare(10)
 }
 
@@ -298,13 +317,16 @@ func TestAnnotationsInPostgres(t *testing.T) {
 	a.exercise()
 
 	db.Stop(t)
+	a.renewHerd()
 	a.add("other", 3)
 	a.awaitStore("the problem shown", func(s *v1.AnnotationStore) bool { return s.Embedded == 3 && s.Problem != "" })
 	if _, err := a.list("", nil, 0); err == nil || !strings.Contains(err.Error(), "PostgreSQL") {
 		t.Errorf("a query without the database gives %v", err)
 	}
 	db.Restart(t)
+	a.expectOther(3) // most likely before the leader has deleted the old ones
 	a.awaitMove()
+	a.expectOther(3)
 	a.compare(10)
 
 	set(a.ctx(), &v1.SetAnnotationStoreRequest{}, "lacks annotations")

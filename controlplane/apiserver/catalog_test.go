@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
@@ -248,5 +249,91 @@ func TestDatasetPage(t *testing.T) {
 		if resp, _ := viewer.do(method, edit, url.Values{"request": {"request-4"}, "owner": {"viewer"}}); resp.StatusCode != http.StatusForbidden {
 			t.Errorf("%s of the form by a viewer: %s", method, resp.Status)
 		}
+	}
+}
+
+func TestCatalogShowsMaskedDatasets(t *testing.T) {
+	c := oneNode(t)
+	c.writeOutputs()
+	for _, x := range []struct {
+		mask     bool
+		personal string
+	}{{false, "orders raw"}, {true, "raw"}, {false, "orders raw"}} {
+		p := copying("clean", "file://raw", "file://orders", "mail")
+		p.Schemas["row"].Fields[0].PII, p.Blocks[1].Mask = "email", x.mask
+		c.succeeded(c.submit(p).Id)
+		if d := c.dataset("analytics/file://orders"); d.Masked != x.mask || d.Pii == x.mask || d.Version != 1 {
+			t.Errorf("with mask=%v: %v", x.mask, d)
+		}
+		if got := c.searched(c.catalog(), &v1.SearchCatalogRequest{Pii: true}); got != x.personal {
+			t.Errorf("with mask=%v, personal data is in %q", x.mask, got)
+		}
+	}
+}
+
+func TestDeletedHerdLeavesNoCatalog(t *testing.T) {
+	c, hosts := newTestCluster(t), make(chan *Host, 1)
+	c.ext = append(pipelinesFor(quick), Extension{Run: func(ctx context.Context, h *Host) error {
+		hosts <- h
+		<-ctx.Done()
+		return nil
+	}})
+	c.bootstrap()
+	c.herd("analytics", &v1.Resources{})
+	c.writeOutputs()
+	c.succeeded(c.submit(copying("clean", "file://raw", "file://orders", "id")).Id)
+	c.dataset("analytics/file://orders")
+	c.succeeded(c.submit(copying("clean", "file://raw", "file://orders", "id", "mail")).Id)
+	c.dataset("analytics/file://orders")
+	c.herd("analytics2", &v1.Resources{})
+	for _, herd := range []string{"analytics", "analytics2"} {
+		if _, err := c.catalog().SetTerm(c.ctx(), &v1.SetCatalogTermRequest{Herd: herd, Name: "customer", Definition: "Who has paid"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	key, err := v1.NewIdentityServiceClient(c.operator()).CreateKey(c.ctx(), &v1.CreateKeyRequest{Herd: "analytics", Role: "runner"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	api := c.rest(credential{key: key.Secret}, c.nodes["n1"].addr)
+	for _, e := range shopEvents(t) {
+		if status, text := api.postEvent("", e); status != http.StatusCreated {
+			t.Fatalf("%d %s", status, text)
+		}
+	}
+	if _, err := v1.NewIdentityServiceClient(c.operator()).RevokeKey(c.ctx(), &v1.RevokeKeyRequest{Id: key.Key.Id}); err != nil {
+		t.Fatal(err)
+	}
+	forgetting := v1.NewForgettingServiceClient(c.operator())
+	stream, err := forgetting.Forget(c.ctx(), &v1.ForgetRequest{Herd: "analytics", Values: []string{"ann"}})
+	if err == nil {
+		_, err = stream.Recv()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.succeeded(c.submit(copying("late", "file://raw", "file://late", "id")).Id) // which the catalog may not have read yet
+	if _, err := v1.NewHerdServiceClient(c.operator()).Delete(c.ctx(), &v1.DeleteHerdRequest{Name: "analytics"}); err != nil {
+		t.Fatal(err)
+	}
+	c.herd("analytics", &v1.Resources{})
+	if got := c.searched(c.catalog(), &v1.SearchCatalogRequest{}); got != "" {
+		t.Errorf("the new herd has the datasets %q", got)
+	}
+	for herd, want := range map[string]int{"analytics": 0, "": 1} {
+		if list, err := forgetting.List(c.ctx(), &v1.ListForgettingsRequest{Herd: herd}); err != nil || len(list.Forgettings) != want {
+			t.Errorf("the records of forgetting in herd %q: %v, %v", herd, list, err)
+		}
+	}
+	v, err := (<-hosts).Barn.View(c.ctx(), barn.Linearizable)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var left []string
+	for _, prefix := range []string{"/catalog/", "/lineage/"} {
+		v.Range(prefix, func(key string, _ barn.Value) bool { left = append(left, key); return true })
+	}
+	if !slices.Equal(left, []string{"/catalog/learned", "/catalog/term/analytics2/customer"}) {
+		t.Errorf("these keys are left: %q", left)
 	}
 }

@@ -22,6 +22,8 @@ type Extension struct {
 	Commands func(reg *barn.Registry)
 	// HerdInUse says inside a handler why a herd may not be deleted, "" if it may.
 	HerdInUse func(tx *barn.Tx, herd string) string
+	// HerdDeleted deletes in a handler what the owner keeps about a deleted herd.
+	HerdDeleted func(tx *barn.Tx, m barn.Meta, herd string) error
 	// NodeRemoved deletes in a handler what the owner keeps about a removed node.
 	NodeRemoved func(tx *barn.Tx, node string) error
 	// NodeGone is NodeRemoved for a node that never comes back and may still have work in a state that is

@@ -48,6 +48,9 @@ func Pipelines(o PipelineOptions) Extension {
 		HerdInUse: func(tx *barn.Tx, herd string) string {
 			return cmp.Or(lifecycle.HerdInUse(tx, herd), schedules.HerdInUse(tx, herd), p.added.herdInUse(tx, herd))
 		},
+		HerdDeleted: func(tx *barn.Tx, m barn.Meta, herd string) error {
+			return cmp.Or(governance.ForgetHerd(tx, herd), p.added.herdDeleted(tx, m, herd))
+		},
 		NodeRemoved: lifecycle.NodeRemoved,
 		NodeGone:    p.hooks().NodeGone,
 		KeepNodes:   func(backup *barn.Tx, now barn.View) error { return lifecycle.KeepNodes(backup, now) },

@@ -255,6 +255,9 @@ func (s *server) openBarn(ctx context.Context, m pki.Member, iss *issuer, cancel
 		if e.HerdInUse != nil {
 			opts.HerdInUse = append(opts.HerdInUse, e.HerdInUse)
 		}
+		if e.HerdDeleted != nil {
+			opts.HerdDeleted = append(opts.HerdDeleted, e.HerdDeleted)
+		}
 		if e.NodeRemoved != nil {
 			opts.NodeRemoved = append(opts.NodeRemoved, e.NodeRemoved)
 		}

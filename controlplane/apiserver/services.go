@@ -67,6 +67,15 @@ func (s *serviceSet) herdInUse(tx *barn.Tx, herd string) string {
 	return ""
 }
 
+func (s *serviceSet) herdDeleted(tx *barn.Tx, m barn.Meta, herd string) (err error) {
+	for _, d := range s.defs {
+		if err == nil && d.HerdDeleted != nil {
+			err = d.HerdDeleted(tx, m, herd)
+		}
+	}
+	return err
+}
+
 func (s *serviceSet) runFailed(tx *barn.Tx, spec *model.Spec, state *model.State) error {
 	for _, d := range s.defs {
 		if d.RunFailed == nil {

@@ -52,6 +52,8 @@ type Options struct {
 	// HerdInUse says why a herd may not be deleted now, "" if it may. It runs inside a
 	// handler and must be as deterministic as one. Several owners are asked in order.
 	HerdInUse []func(tx *barn.Tx, herd string) string
+	// HerdDeleted lets another owner delete what it keeps about a herd, in the same entry, from state version 2 on.
+	HerdDeleted []func(tx *barn.Tx, m barn.Meta, herd string) error
 	// NodeRemoved lets another owner delete what it keeps about a node, in the same entry.
 	NodeRemoved []func(tx *barn.Tx, node string) error
 	// Sealed says what of another owner's values a key-encryption key seals. It runs inside a handler.

@@ -63,6 +63,13 @@ func (o Options) herdDelete(tx *barn.Tx, m barn.Meta, p HerdDelete) (struct{}, e
 			return struct{}{}, errs.E(errs.Conflict, op, "%s", why).WithField("name").WithHint("remove it first")
 		}
 	}
+	if tx.StateVersion() >= 2 { // A replica of the first release would keep what the others delete.
+		for _, deleted := range o.HerdDeleted {
+			if err := deleted(tx, m, p.Name); err != nil {
+				return struct{}{}, errs.Wrap(op, err)
+			}
+		}
+	}
 	for _, k := range keys { // last: the record of a refusal keeps what was said in it
 		forget(tx, k)
 	}

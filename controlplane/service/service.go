@@ -37,6 +37,8 @@ type Definition struct {
 	ProgramChanged func(*barn.Tx, *lifecycle.ProgramStatus) error
 	// HerdInUse says why a herd may not be deleted, or "" if it may.
 	HerdInUse func(tx *barn.Tx, herd string) string
+	// HerdDeleted is called in the entry that deletes a herd, from state version 2 on.
+	HerdDeleted func(tx *barn.Tx, m barn.Meta, herd string) error
 	// FromBackup edits every backup before it becomes the state, also one from which a cluster is founded.
 	FromBackup func(backup *barn.Tx) error
 	// Restoring edits a backup that is restored into the running cluster, to keep parts of the present state.

@@ -55,6 +55,11 @@ func (t Table[T]) Put(tx *barn.Tx, key string, value T) error {
 // Delete removes a key.
 func (t Table[T]) Delete(tx *barn.Tx, key string) { tx.Delete(string(t) + key) }
 
+// DeleteAll removes the keys that begin with prefix.
+func (t Table[T]) DeleteAll(tx *barn.Tx, prefix string) {
+	tx.Range(string(t)+prefix, func(key string, _ barn.Value) bool { tx.Delete(key); return true })
+}
+
 // Keep replaces the keys with a prefix in a backup by those of the present state.
 func Keep(backup *barn.Tx, now barn.View, prefix string) {
 	backup.Range(prefix, func(k string, _ barn.Value) bool { backup.Delete(k); return true })

@@ -33,13 +33,14 @@ type CatalogDataset struct {
 	Deprecated     string                 `protobuf:"bytes,6,opt,name=deprecated,proto3" json:"deprecated,omitempty"`                                // why it should not be used any more; empty: it is in use
 	Columns        []*CatalogColumn       `protobuf:"bytes,7,rep,name=columns,proto3" json:"columns,omitempty"`                                      // of the version; not in the answer to Search
 	Version        int32                  `protobuf:"varint,8,opt,name=version,proto3" json:"version,omitempty"`                                     // number of the schema version; 0: the columns are unknown
-	Pii            bool                   `protobuf:"varint,9,opt,name=pii,proto3" json:"pii,omitempty"`                                             // a column is marked pii
+	Pii            bool                   `protobuf:"varint,9,opt,name=pii,proto3" json:"pii,omitempty"`                                             // a column is marked pii, and is not masked
 	Seen           *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=seen,proto3" json:"seen,omitempty"`                                           // when a run, an event or a contract last named it
 	Versions       []*CatalogVersion      `protobuf:"bytes,11,rep,name=versions,proto3" json:"versions,omitempty"`                                   // newest first; only in the answer to Get
 	Writers        []*CatalogUser         `protobuf:"bytes,12,rep,name=writers,proto3" json:"writers,omitempty"`                                     // only in the answer to Get
 	Readers        []*CatalogUser         `protobuf:"bytes,13,rep,name=readers,proto3" json:"readers,omitempty"`                                     // only in the answer to Get
 	Glossary       []*CatalogTerm         `protobuf:"bytes,14,rep,name=glossary,proto3" json:"glossary,omitempty"`                                   // definitions of the terms of the dataset and its columns; only in the answer to Get
 	MatchedColumns []string               `protobuf:"bytes,15,rep,name=matched_columns,json=matchedColumns,proto3" json:"matched_columns,omitempty"` // columns that contain a word of the query; only in the answer to Search
+	Masked         bool                   `protobuf:"varint,16,opt,name=masked,proto3" json:"masked,omitempty"`                                      // the newest writer has masked the columns that are marked pii
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -177,6 +178,13 @@ func (x *CatalogDataset) GetMatchedColumns() []string {
 		return x.MatchedColumns
 	}
 	return nil
+}
+
+func (x *CatalogDataset) GetMasked() bool {
+	if x != nil {
+		return x.Masked
+	}
+	return false
 }
 
 type CatalogColumn struct {
@@ -608,7 +616,7 @@ type SearchCatalogRequest struct {
 	Tag           string `protobuf:"bytes,3,opt,name=tag,proto3" json:"tag,omitempty"`        // only datasets that have this tag, or a column with it
 	Term          string `protobuf:"bytes,4,opt,name=term,proto3" json:"term,omitempty"`      // only datasets that have this term, or a column with it
 	Owner         string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`    // only datasets of this owner
-	Pii           bool   `protobuf:"varint,6,opt,name=pii,proto3" json:"pii,omitempty"`       // only datasets with a column that is marked pii
+	Pii           bool   `protobuf:"varint,6,opt,name=pii,proto3" json:"pii,omitempty"`       // only datasets with a column that is marked pii and is not masked
 	Limit         int32  `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`   // 0: 50
 	Offset        int32  `protobuf:"varint,8,opt,name=offset,proto3" json:"offset,omitempty"` // matches to skip
 	unknownFields protoimpl.UnknownFields
@@ -1921,7 +1929,7 @@ var File_runink_v1_catalog_proto protoreflect.FileDescriptor
 
 const file_runink_v1_catalog_proto_rawDesc = "" +
 	"\n" +
-	"\x17runink/v1/catalog.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xae\x04\n" +
+	"\x17runink/v1/catalog.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc6\x04\n" +
 	"\x0eCatalogDataset\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12 \n" +
@@ -1940,7 +1948,8 @@ const file_runink_v1_catalog_proto_rawDesc = "" +
 	"\awriters\x18\f \x03(\v2\x16.runink.v1.CatalogUserR\awriters\x120\n" +
 	"\areaders\x18\r \x03(\v2\x16.runink.v1.CatalogUserR\areaders\x122\n" +
 	"\bglossary\x18\x0e \x03(\v2\x16.runink.v1.CatalogTermR\bglossary\x12'\n" +
-	"\x0fmatched_columns\x18\x0f \x03(\tR\x0ematchedColumns\"\x85\x03\n" +
+	"\x0fmatched_columns\x18\x0f \x03(\tR\x0ematchedColumns\x12\x16\n" +
+	"\x06masked\x18\x10 \x01(\bR\x06masked\"\x85\x03\n" +
 	"\rCatalogColumn\x12\x1e\n" +
 	"\x04name\x18\x01 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x01\x18\x80\bR\x04name\x12\x12\n" +

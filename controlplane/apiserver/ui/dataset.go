@@ -138,8 +138,12 @@ func (v *datasetView) columns() g.Node {
 		if slices.Contains(v.up.GetColumns(), c.GetName()) {
 			name = h.A(h.Href(datasetPage(v.name, c.GetName())), name)
 		}
+		personal := stateAs("pii: "+c.GetPii(), "pending")
+		if v.entry.GetMasked() {
+			personal = stateAs("masked: "+c.GetPii(), "succeeded")
+		}
 		return h.Tr(rowHead(name), cell("", orDash(c.GetType()), g.If(c.GetNullable() && c.GetType() != "", h.Div(h.Class("quiet"), g.Text("nullable")))),
-			cell("text", g.If(c.GetPii() != "", g.Group{stateAs("pii: "+c.GetPii(), "pending"), g.Text(" ")}),
+			cell("text", g.If(c.GetPii() != "", g.Group{personal, g.Text(" ")}),
 				h.Span(h.Class("prose"), g.Text(c.GetDescription()+" ")), labels("tag", c.GetTags()), labels("term", c.GetTerms())))
 	}))
 }

@@ -64,6 +64,7 @@ func marks(d *v1.CatalogDataset) g.Node {
 	return g.Group{
 		g.If(d.GetDeprecated() != "", g.Group{g.Text(" "), stateAs("deprecated", "failed")}),
 		g.If(d.GetPii(), g.Group{g.Text(" "), stateAs("personal data", "pending")}),
+		g.If(d.GetMasked(), g.Group{g.Text(" "), stateAs("masked", "succeeded")}),
 	}
 }
 

@@ -48,7 +48,8 @@ func (s *server) disconnect() {
 	s.database, s.revision = nil, 0
 }
 
-// behind is the database without the batches that a view still lists as embedded, so that none is listed twice.
+// behind is the database without the batches that a view still lists as embedded, so that none is listed twice, and
+// without those of deleted herds.
 type behind struct {
 	*postgres
 	v barn.View
@@ -62,7 +63,11 @@ func (b behind) each(ctx context.Context, f *filter, limit int, fn func(*row) bo
 	}); err != nil {
 		return err
 	}
-	return b.postgres.each(ctx, f, waiting, limit, fn)
+	gone, err := purges.List(b.v, "")
+	if err != nil {
+		return err
+	}
+	return b.postgres.each(ctx, f, waiting, gone, limit, fn)
 }
 
 // SetStore implements AnnotationService.
@@ -140,6 +145,9 @@ func (s *server) moveAll(ctx context.Context) error {
 	}
 	db, err := s.postgres(v)
 	if db == nil {
+		return err
+	}
+	if err := s.purgeAll(ctx, v, db); err != nil {
 		return err
 	}
 	stored, _ := v.Get(string(settings))

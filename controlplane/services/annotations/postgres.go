@@ -146,12 +146,15 @@ const selected = `SELECT b.herd, b.run, b.pipeline, b.author, a.confidence_origi
 	a.step, a.dataset, a."column", %s, a.kind, %s, b.batch, a.line,
 	(extract(epoch FROM a."timestamp") * 1000000)::bigint, a.confidence_score`
 
-// each is store.each without the batches in except.
-func (p *postgres) each(ctx context.Context, f *filter, except []int64, limit int, fn func(*row) bool) error {
+// each is store.each without the batches in except, and those that are to be purged.
+func (p *postgres) each(ctx context.Context, f *filter, except []int64, gone []purge, limit int, fn func(*row) bool) error {
 	var q statement
 	onBatch, onRow := q.where(f)
 	if len(except) > 0 {
 		onBatch += " AND b.batch <> ALL(" + q.arg(strings.NewReplacer("[", "{", "]", "}", " ", ",").Replace(fmt.Sprint(except))) + ")"
+	}
+	for _, x := range gone {
+		onBatch += " AND NOT (b.herd = " + q.arg(x.Herd) + " AND b.batch >= " + q.arg(x.From) + ")"
 	}
 	// The subqueries make the planner take the batches in order and stop at the limit. A record has an index of its own.
 	from := fmt.Sprintf(`(SELECT * FROM runink_annotation_batches b WHERE %s ORDER BY batch OFFSET 0) b,

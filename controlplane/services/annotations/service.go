@@ -52,7 +52,7 @@ func Service() service.Definition {
 		New:          func(h *service.Host, r *runs.Manager) any { return newServer(h, r) },
 		Commands:     register,
 		RunCommitted: indexRun,
-		HerdInUse:    herdInUse,
+		HerdDeleted:  clearHerd,
 		Restoring:    keepDatabase,
 	}
 }

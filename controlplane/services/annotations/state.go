@@ -23,6 +23,7 @@ const (
 	cmdReplace  = "annotations.replace"
 	cmdMoved    = "annotations.moved"
 	cmdSetStore = "annotations.set_store"
+	cmdPurged   = "annotations.purged"
 
 	principal = "system:annotations"
 )
@@ -32,6 +33,7 @@ const (
 	newest   service.Table[int64]   = "/annotation/newest" // one value: the id of the newest batch
 	settings service.Table[setting] = "/annotation/store"  // one value
 	moves    service.Table[int64]   = "/annotation/moved"  // one value: the batch that was moved last
+	purges   service.Table[purge]   = "/annotation/purge/" // by herd
 )
 
 // batch is a file of annotations. A line of it that is empty was deleted.
@@ -66,22 +68,29 @@ func register(reg *barn.Registry) {
 	reg.Handle(cmdReplace, 1, service.Handler(replace), since, barn.Unaudited())
 	reg.Handle(cmdMoved, 1, service.Handler(moved), since, barn.Unaudited())
 	reg.Handle(cmdSetStore, 1, service.Handler(setStore), since)
+	reg.Handle(cmdPurged, 1, service.Handler(purged), since, barn.Unaudited())
 }
 
 // index stores batches under ids below all earlier ones. The ids follow the clock, so that a cluster which was restored
 // from a backup gives none again that the database has.
 func index(tx *barn.Tx, now time.Time, all []*batch) error {
-	last, _, err := newest.Get(tx, "")
+	last, err := lastID(tx, now)
 	if err != nil || len(all) == 0 {
 		return err
 	}
-	first := min(cmp.Or(last, math.MaxInt64), math.MaxInt64-max(0, now.UnixNano())) - int64(len(all))
+	first := last - int64(len(all))
 	for i, b := range all {
 		b.ID, b.Time = first+int64(i), now
 		artifacts.Ref(tx, b.Digest, b.owner())
 		err = errors.Join(err, batches.Put(tx, batchKey(b.ID), b))
 	}
 	return errors.Join(err, newest.Put(tx, "", first))
+}
+
+// lastID returns an id that no earlier batch is below.
+func lastID(tx *barn.Tx, now time.Time) (int64, error) {
+	last, _, err := newest.Get(tx, "")
+	return min(cmp.Or(last, math.MaxInt64), math.MaxInt64-max(0, now.UnixNano())), err
 }
 
 func indexRun(tx *barn.Tx, m barn.Meta, spec *model.Spec, outputs []model.Output) error {
@@ -203,19 +212,6 @@ func setStore(tx *barn.Tx, m barn.Meta, p newStore) (done bool, err error) {
 		return true, nil
 	}
 	return true, cmp.Or(identity.MaySeal(tx, p.Password.Box), secrets.Attach(tx, m, p.Password), settings.Put(tx, "", p.Setting))
-}
-
-func herdInUse(tx *barn.Tx, herd string) (why string) {
-	err := batches.Each(tx, "", func(b *batch) bool {
-		if b.Herd == herd {
-			why = "it has annotations, which `runink annotations delete --all --herd " + herd + "` removes"
-		}
-		return why == ""
-	})
-	if err != nil {
-		return err.Error()
-	}
-	return why
 }
 
 // keepDatabase keeps the present database in a restore, because it is not part of the backup.

@@ -178,6 +178,17 @@ func remove(tx *barn.Tx, key string) {
 	}
 }
 
+// clearHerd deletes the catalog and the glossary of a herd.
+func clearHerd(tx *barn.Tx, _ barn.Meta, herd string) error {
+	datasets := governance.Key(governance.DatasetID(herd, ""))
+	entries.DeleteAll(tx, datasets)
+	versions.DeleteAll(tx, datasets)
+	checks.DeleteAll(tx, datasets)
+	pipelines.DeleteAll(tx, herd+"/")
+	terms.DeleteAll(tx, herd+"/")
+	return nil
+}
+
 func setTerm(tx *barn.Tx, _ barn.Meta, t term) (none, error) {
 	tx.Audit(map[string]string{"herd": t.Herd, "term": t.Name})
 	for _, err := range []error{NeedHerd(tx, opTerm, t.Herd), checkLabels(opTerm, "name", t.Name), checkText(opTerm, "definition", t.Definition)} {

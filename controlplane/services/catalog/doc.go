@@ -5,7 +5,7 @@
 //	/catalog/dataset/<dataset>            entry, with the current version
 //	/catalog/version/<dataset>/<number>   an earlier version
 //	/catalog/check/<dataset>/<newest first>/<job>   results of rules that another tool checked
-//	/catalog/pipeline/<pipeline>          the datasets of a pipeline's last run
+//	/catalog/pipeline/<herd>/<pipeline>   the datasets of a pipeline's last run
 //	/catalog/term/<herd>/<name>           a term of a glossary
 //	/catalog/learned                      the log index up to which lineage has been read
 //

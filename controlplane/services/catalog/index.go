@@ -97,7 +97,7 @@ func (x *index) put(key string, e *entry) {
 	var h maphash.Hash
 	h.SetSeed(x.seed)
 	e.texts(func(text string, _ posting) { h.WriteString(text); h.WriteByte(0) })
-	if n, ok := x.numbers[key]; ok && x.docs[n].sum == h.Sum64() {
+	if n, ok := x.numbers[key]; ok && x.docs[n].sum == h.Sum64() && x.docs[n].pii == e.hasPII() {
 		return
 	}
 	x.delete(key)

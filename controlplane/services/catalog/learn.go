@@ -10,6 +10,7 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/governance"
+	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/dataset"
 	"github.com/runink/runink/internal/errs"
@@ -36,12 +37,20 @@ type use struct {
 }
 
 func learn(tx *barn.Tx, _ barn.Meta, l lesson) (none, error) {
+	// The lineage of a run is gone if its herd was deleted after the lesson was made.
+	gone := func(run string) bool { _, ok := tx.Get(governance.RecordPrefix + run); return !ok }
 	for _, u := range l.Uses {
+		if gone(u.User.Run) {
+			continue
+		}
 		if err := u.store(tx); err != nil {
 			return none{}, err
 		}
 	}
 	for _, key := range sortedKeys(l.Pipelines) {
+		if gone(l.Pipelines[key].Run) {
+			continue
+		}
 		if err := pipelines.Put(tx, key, l.Pipelines[key]); err != nil {
 			return none{}, err
 		}
@@ -110,6 +119,9 @@ func (s *Server) study(ctx context.Context, v barn.View, run string, l *lesson) 
 	if err != nil {
 		return err
 	}
+	if _, ok, err := identity.ReadHerd(v, rec.Herd); err != nil || !ok { // The first release kept the lineage of a deleted herd.
+		return err
+	}
 	var p *plan.Plan
 	spec, ok, err := model.Get[model.Spec](v, model.SpecPrefix+run)
 	if ok && err == nil {
@@ -125,7 +137,7 @@ func (s *Server) study(ctx context.Context, v barn.View, run string, l *lesson) 
 	if p != nil {
 		blocks = governance.Blocks(p)
 	}
-	last := pipeline{Time: rec.Time, Bundle: spec.BundleDigest, Read: map[string]string{}, Written: map[string]string{}}
+	last := pipeline{Time: rec.Time, Run: run, Bundle: spec.BundleDigest, Read: map[string]string{}, Written: map[string]string{}}
 	for i, n := range rec.Nodes {
 		if n.Kind != governance.KindDataset {
 			continue
@@ -136,6 +148,7 @@ func (s *Server) study(ctx context.Context, v barn.View, run string, l *lesson) 
 		}
 		if len(blocks) == len(rec.Nodes) {
 			u.describe(p, dataset.PortOf(p, blocks[i], spec.Params))
+			u.Masked = p.WritesPII(blocks[i]) && (blocks[i].Mask || spec.Mask)
 		}
 		if len(u.URI) > dataset.MaxURI {
 			s.host.Log.Warn("a dataset is left out of the catalog, because its URI is too long", "run", run, "limit", dataset.MaxURI)

@@ -29,6 +29,7 @@ type Report struct {
 	Time     time.Time    `json:"time"`
 	Reporter string       `json:"reporter"` // such as "pipeline orders"
 	Written  bool         `json:"written,omitempty"`
+	Masked   bool         `json:"masked,omitempty"` // the pii columns were written with masks
 	Contract string       `json:"contract,omitempty"`
 	Fields   []plan.Field `json:"fields,omitempty"` // empty: unknown
 	About    plan.About   `json:"about,omitzero"`
@@ -77,7 +78,7 @@ func (e *entry) addVersion(tx *barn.Tx, r *Report, late bool) error {
 		return err
 	}
 	if !late {
-		e.Reporter, e.Reported, e.Written = r.Reporter, r.Time, r.Written
+		e.Reporter, e.Reported, e.Written, e.Masked = r.Reporter, r.Time, r.Written, r.Masked
 	}
 	if v.Number == e.Current.Number {
 		return nil

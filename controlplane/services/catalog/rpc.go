@@ -74,12 +74,13 @@ func (s *Server) Get(ctx context.Context, req *v1.GetCatalogRequest) (*v1.Catalo
 func (e *entry) summary() *v1.CatalogDataset {
 	return &v1.CatalogDataset{
 		Name: e.name(), Owner: e.About.Owner, Description: e.About.Description, Tags: e.About.Tags, Terms: e.About.Terms,
-		Deprecated: e.About.Deprecated, Version: e.Current.Number, Pii: e.hasPII(), Seen: timestamppb.New(e.Time),
+		Deprecated: e.About.Deprecated, Version: e.Current.Number, Pii: e.hasPII(), Masked: e.Masked, Seen: timestamppb.New(e.Time),
 	}
 }
 
+// hasPII reports whether the dataset holds personal data without masks.
 func (e *entry) hasPII() bool {
-	return slices.ContainsFunc(e.Current.Fields, func(f plan.Field) bool { return f.PII != "" })
+	return !e.Masked && slices.ContainsFunc(e.Current.Fields, func(f plan.Field) bool { return f.PII != "" })
 }
 
 // addColumns adds the list of versions, and the columns of one of them.

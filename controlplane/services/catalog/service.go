@@ -45,7 +45,8 @@ func Service() service.Definition {
 		New: func(h *service.Host, r *runs.Manager) any {
 			return &Server{host: h, runs: r, learning: make(chan struct{}, 1), records: governance.Feed{Barn: h.Barn, Prefix: governance.RecordPrefix}}
 		},
-		Commands: register,
+		Commands:    register,
+		HerdDeleted: clearHerd,
 	}
 }
 

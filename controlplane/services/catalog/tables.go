@@ -39,6 +39,7 @@ type entry struct {
 	Reporter string    `json:"reporter,omitempty"`
 	Reported time.Time `json:"reported,omitzero"`
 	Written  bool      `json:"written,omitempty"`
+	Masked   bool      `json:"masked,omitempty"` // the reporter wrote the pii columns with masks
 }
 
 func (e *entry) name() string { return governance.DatasetID(e.Herd, e.URI) }
@@ -60,6 +61,7 @@ func (e *entry) versionKey(number int32) string { return fmt.Sprintf("%s/%08x", 
 // pipeline is what a pipeline used in its last run.
 type pipeline struct {
 	Time   time.Time `json:"time"`
+	Run    string    `json:"run"`
 	Bundle string    `json:"bundle"`
 	// Read and Written have the datasets' URIs by the URIs in the plan.
 	Read    map[string]string `json:"read,omitempty"`
@@ -73,7 +75,7 @@ func (p *pipeline) datasets(written bool) map[string]string {
 	return p.Read
 }
 
-func pipelineKey(herd, name string) string { return governance.Hash(herd, name) }
+func pipelineKey(herd, name string) string { return herd + "/" + governance.Hash(name) }
 
 type term struct {
 	Herd       string `json:"herd"`

@@ -54,6 +54,7 @@ func Service() service.Definition {
 		New:         func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
 		RunCommands: register,
 		Restoring:   keepRecords,
+		HerdDeleted: disown,
 	}
 }
 
@@ -81,6 +82,16 @@ func record(tx *barn.Tx, m barn.Meta, r *v1.Forgetting) (*v1.Forgetting, error) 
 	}
 	tx.Audit(map[string]string{"herd": r.Herd, "forgetting": r.Id, "reference": r.Reference, "state": r.State})
 	return r, cmp.Or(identity.RequireHerd(tx, op, r.Herd), records.Put(tx, r.Herd+"/"+r.Id, r))
+}
+
+// disown keeps the records of a deleted herd for operators, and from a later herd with the same name.
+func disown(tx *barn.Tx, _ barn.Meta, herd string) error {
+	all, err := records.List(tx, herd+"/")
+	for _, r := range all {
+		r.Herd = herd + " (deleted)"
+		err = cmp.Or(err, records.Put(tx, herd+"/"+r.Id, r))
+	}
+	return err
 }
 
 // keepRecords marks the records that a backup lacks, because the backup brings their subjects back.

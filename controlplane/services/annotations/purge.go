@@ -1,0 +1,57 @@
+package annotations
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/runink/runink/controlplane/artifacts"
+	"github.com/runink/runink/controlplane/barn"
+)
+
+// purge says that the database may still have annotations of a herd that was deleted. Queries leave them out until the
+// leader has deleted them, so the deletion of a herd does not wait for the database.
+type purge struct {
+	Herd string `json:"herd"`
+	From int64  `json:"from"` // The batches of a later herd with the same name have smaller ids.
+}
+
+// clearHerd deletes the annotations of a herd.
+func clearHerd(tx *barn.Tx, m barn.Meta, herd string) error {
+	err := batches.Each(tx, "", func(b *batch) bool {
+		if b.Herd == herd {
+			artifacts.Unref(tx, b.Digest, b.owner())
+			batches.Delete(tx, batchKey(b.ID))
+		}
+		return true
+	})
+	if _, database := tx.Get(string(settings)); err != nil || !database {
+		return err
+	}
+	from, err := lastID(tx, m.Time)
+	return cmp.Or(err, newest.Put(tx, "", from), purges.Put(tx, herd, purge{herd, from}))
+}
+
+func (s *server) purgeAll(ctx context.Context, v barn.View, db *postgres) error {
+	all, err := purges.List(v, "")
+	if err != nil {
+		return err
+	}
+	for _, p := range all {
+		if _, err := db.remove(ctx, &filter{herds: []string{p.Herd}, after: rowID{batch: p.From}}); err != nil {
+			return err
+		}
+		if err := s.h.ProposeAs(ctx, principal, cmdPurged, p, "", nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// purged ends a purge, unless a herd of that name was deleted again meanwhile.
+func purged(tx *barn.Tx, _ barn.Meta, done purge) (bool, error) {
+	p, _, err := purges.Get(tx, done.Herd)
+	if p == done {
+		purges.Delete(tx, done.Herd)
+	}
+	return p == done, err
+}
