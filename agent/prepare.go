@@ -270,11 +270,11 @@ func (t *attempt) policy(as *apiv1.SliceAssignment, n *keeper.Net) netpol.Slice 
 	return p
 }
 
-// grant asks the leader for the slice's secrets and, where an edge leaves the node, for a
+// grant asks the leader for the slice's secrets and key of masks and, where an edge leaves the node, for a
 // certificate of a key made here. The leader records each secret it hands out.
 func (t *attempt) grant(ctx context.Context, as *apiv1.SliceAssignment, spec *slicechan.Spec, ls *keeper.LaunchSpec) error {
 	remote := leavesNode(as, t.a.cfg.Node)
-	if len(as.Secrets) == 0 && !remote {
+	if len(as.Secrets) == 0 && !remote && !as.MaskKey {
 		return nil
 	}
 	t.report("preparing", "asking for secrets and certificate")
@@ -300,7 +300,7 @@ func (t *attempt) grant(ctx context.Context, as *apiv1.SliceAssignment, spec *sl
 	if err := deliver(as.Secrets, resp.Secrets, spec, ls); err != nil {
 		return err
 	}
-	if !remote {
+	if spec.MaskKey = resp.MaskKey; !remote {
 		return nil
 	}
 	der, err := x509.MarshalPKCS8PrivateKey(key)

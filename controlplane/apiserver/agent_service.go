@@ -83,19 +83,24 @@ func (s *agentService) SliceGrant(ctx context.Context, req *v1.SliceGrantRequest
 	if err != nil {
 		return nil, err
 	}
-	herd, paths, err := runs.Granted(v, node, req.Key)
+	spec, paths, err := runs.Granted(v, node, req.Key)
 	if err != nil {
 		return nil, err
 	}
 	out := &v1.SliceGrantResponse{}
 	values, err := s.h.Secrets.Open(ctx, secrets.Read{
-		Node: node, Run: req.Key.Run, Slice: req.Key.Slice, Epoch: req.Key.Epoch, Herd: herd, Paths: paths,
+		Node: node, Run: req.Key.Run, Slice: req.Key.Slice, Epoch: req.Key.Epoch, Herd: spec.Herd, Paths: paths,
 	})
 	if err != nil {
 		return nil, err
 	}
 	if len(values) > 0 {
 		out.Secrets = values
+	}
+	if spec.MaskKey {
+		if out.MaskKey, err = s.h.Secrets.MaskKey(v, spec.Herd); err != nil {
+			return nil, err
+		}
 	}
 	if len(req.Csr) == 0 {
 		return out, nil

@@ -81,6 +81,15 @@ func (s *artifactService) sendMasked(req *v1.DownloadBlobRequest, hidden runs.Pe
 		}
 		return errs.E(errs.Denied, op, "%s holds personal data (%s), and reading it needs the role runner", hidden.What, strings.Join(hidden.Columns, ", ")).WithHint("%s", hint)
 	}
+	if hidden.KeyOf != "" {
+		v, err := s.h.Barn.View(ctx, barn.Stale)
+		if err != nil {
+			return err
+		}
+		if hidden.Masked.MaskKey, err = s.h.Secrets.MaskKey(v, hidden.KeyOf); err != nil {
+			return err
+		}
+	}
 	part, _, err := s.p.blobs.OpenAt(ctx, req.Digest, 0, false)
 	if err != nil {
 		return err

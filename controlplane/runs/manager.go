@@ -43,7 +43,7 @@ type Config struct {
 	// Lineage makes the record that Hooks.Committed stores with a commit; optional.
 	Lineage func(Outcome) (json.RawMessage, error)
 	// HerdKey returns the public key that a herd's rejected rows are sealed to, made at its
-	// first use. It is asked for runs with a dead-letter file only.
+	// first use. It is asked only for runs with a dead-letter file or the mask tokenize.
 	HerdKey func(ctx context.Context, principal, herd string) ([]byte, error)
 	// Timing of leases; optional, DefaultTiming(TimeScale).
 	Timing Timing

@@ -152,18 +152,18 @@ func PlacedOn(r model.Reader, node string, key *apiv1.SliceKey) (*model.Spec, *m
 	return &spec, spec.Slice(key.GetSlice()), nil
 }
 
-// Granted returns the herd and the secrets of an attempt that is PlacedOn a node.
-func Granted(r model.Reader, node string, key *apiv1.SliceKey) (herd string, secrets []string, err error) {
+// Granted returns the run and the secrets of an attempt that is PlacedOn a node.
+func Granted(r model.Reader, node string, key *apiv1.SliceKey) (_ *model.Spec, secrets []string, err error) {
 	spec, slice, err := PlacedOn(r, node, key)
 	if err != nil {
-		return "", nil, err
+		return nil, nil, err
 	}
 	for _, x := range slice.Secrets {
 		if !slices.Contains(secrets, x.Path) {
 			secrets = append(secrets, x.Path)
 		}
 	}
-	return spec.Herd, secrets, nil
+	return spec, secrets, nil
 }
 
 // Host is a node that can run programs.

@@ -17,6 +17,8 @@ type Personal struct {
 	What string
 	// Masked makes a copy with masks. It is nil for a blob that has no such form.
 	Masked *rewrite.Request
+	// KeyOf is the herd whose key of masks the copy needs, if it has tokens.
+	KeyOf string
 }
 
 // PersonalIn returns what personal data a blob holds, as the plan of a run marks it. ok is false if the blob is not the
@@ -96,7 +98,11 @@ func personalOf(p *plan.Plan, spec *model.Spec, b *plan.Block) Personal {
 	}
 	req := rewrite.Of(p, b, spec.Sinks[at].URI)
 	req.Mask = true
-	return Personal{Columns: piiColumns(schema), What: "the output " + b.Name, Masked: &req}
+	x := Personal{Columns: piiColumns(schema), What: "the output " + b.Name, Masked: &req}
+	if spec.MaskKey {
+		x.KeyOf = spec.Herd
+	}
+	return x
 }
 
 func piiColumns(s plan.Schema) (names []string) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"maps"
 	"slices"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/runink/runink/internal/annotation"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
+	"github.com/runink/runink/internal/plan"
 )
 
 // Submit validates a run and records it in one entry. The same request id of the same
@@ -61,7 +63,7 @@ func (m *Manager) Submit(ctx context.Context, principal string, req *apiv1.Submi
 	if spec.ID, err = model.NewRunID(time.Now()); err != nil {
 		return nil, err
 	}
-	if spec.Seals {
+	if spec.Seals || spec.MaskKey { // The key of masks is derived from the same key.
 		if spec.SealKey, err = m.cfg.HerdKey(ctx, lifecycle.Principal, spec.Herd); err != nil {
 			return nil, err
 		}
@@ -109,6 +111,9 @@ func (m *Manager) specOf(ctx context.Context, v barn.View, req *apiv1.SubmitRunR
 	}
 	if check := m.cfg.Directory.Providers; err == nil && check != nil {
 		err = check(v, s, p)
+	}
+	if err == nil && v.StateVersion() >= 2 { // A replica of the first release would drop the field.
+		s.MaskKey = p.Version >= 2 && slices.ContainsFunc(slices.Collect(maps.Values(p.Schemas)), plan.Schema.HasTokens)
 	}
 	if err == nil && m.cfg.OneNode {
 		admission.Waive(s)

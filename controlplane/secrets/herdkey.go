@@ -2,6 +2,8 @@ package secrets
 
 import (
 	"context"
+	"crypto/hkdf"
+	"crypto/sha256"
 	"encoding/json"
 
 	"github.com/runink/runink/controlplane/barn"
@@ -21,7 +23,7 @@ const (
 type herdKey struct {
 	Public []byte   `json:"public"`
 	Box    seal.Box `json:"box"` // the private half
-	// Older are the private halves of earlier pairs, which rows of earlier runs were sealed to.
+	// Older are the private halves of earlier pairs, which rows of earlier runs were sealed to, newest first.
 	Older []seal.Box `json:"older,omitempty"`
 }
 
@@ -52,6 +54,31 @@ func (s *Store) HerdKey(ctx context.Context, principal, herd string) ([]byte, er
 		return nil, err
 	}
 	return now.Public, nil
+}
+
+// MaskKey returns a herd's key of the mask tokenize. It is derived from the herd's first private key, so that tokens stay
+// the same when the keys are rotated.
+//
+// Errors: NotFound if HerdKey was never called for the herd.
+func (s *Store) MaskKey(r Reader, herd string) ([]byte, error) {
+	const op = "read the key of masks"
+	k, ok, err := readHerdKey(r, herd)
+	if err != nil {
+		return nil, err
+	}
+	if !ok {
+		return nil, errs.E(errs.NotFound, op, "herd %s has no key", herd).WithHint("submit the run again")
+	}
+	first := k.Box
+	if n := len(k.Older); n > 0 {
+		first = k.Older[n-1]
+	}
+	private, err := s.keys.Open(first, boundKey(herd)...)
+	if err != nil {
+		return nil, errs.Wrap(op, err)
+	}
+	key, err := hkdf.Key(sha256.New, private, nil, "runink mask tokenize", sha256.Size)
+	return key, errs.Wrap(op, err)
 }
 
 func newHerdKey(kek seal.KEK, herd string) (herdKey, error) {

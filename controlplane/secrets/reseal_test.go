@@ -66,6 +66,17 @@ func TestResealAll(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	maskKey := func(herd string) string {
+		t.Helper()
+		_, keyErr := s.HerdKey(ctx, "system:scheduler", herd)
+		v, viewErr := s.barn.View(ctx, barn.Linearizable)
+		key, err := s.MaskKey(v, herd)
+		if err := errors.Join(keyErr, viewErr, err); err != nil {
+			t.Fatal(err)
+		}
+		return string(key)
+	}
+	masks := maskKey("analytics")
 	rows, err := seal.NewRowSealer(public, "analytics", "r-1")
 	if err != nil {
 		t.Fatal(err)
@@ -100,6 +111,9 @@ func TestResealAll(t *testing.T) {
 	}
 	if list, err := List(v, "analytics"); err != nil || len(list) != len(want) || list[0].Version != 1 {
 		t.Errorf("%+v, %v", list, err)
+	}
+	if maskKey("analytics") != masks || maskKey("other") == masks {
+		t.Error("the key of masks has changed, or is that of another herd")
 	}
 	// Rows are sealed to a new pair, and those of before stay readable.
 	now, err := s.HerdKey(ctx, "system:scheduler", "analytics")

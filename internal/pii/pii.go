@@ -2,6 +2,7 @@
 package pii
 
 import (
+	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
 	"strings"
@@ -20,13 +21,18 @@ const Redacted = "***"
 // Mask returns the text that replaces a value.
 //
 // Hash gives the SHA-256 in hexadecimal. It matches the hashes of other systems, but whoever can guess the value can
-// confirm the guess. Tokens are not built, so Tokenize redacts.
-func Mask(how, value string) string {
-	if how != Hash {
-		return Redacted
+// confirm the guess. Tokenize gives the first half of the HMAC-SHA256 under the herd's key, and redacts without a key.
+func Mask(how, value string, key []byte) string {
+	switch {
+	case how == Hash:
+		sum := sha256.Sum256([]byte(value))
+		return hex.EncodeToString(sum[:])
+	case how == Tokenize && len(key) > 0:
+		mac := hmac.New(sha256.New, key)
+		mac.Write([]byte(value))
+		return "tok_" + hex.EncodeToString(mac.Sum(nil)[:16])
 	}
-	sum := sha256.Sum256([]byte(value))
-	return hex.EncodeToString(sum[:])
+	return Redacted
 }
 
 // Subject returns the name under which annotations and cached answers remember a value, so that they can be found

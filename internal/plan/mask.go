@@ -23,3 +23,8 @@ func (p *Plan) WritesPII(b *Block) bool {
 	s, _ := p.SchemaOf(b)
 	return b.Kind == KindSink && slices.ContainsFunc(s.Fields, func(f Field) bool { return f.PII != "" })
 }
+
+// HasTokens reports whether a pii column of the schema has the mask tokenize.
+func (s Schema) HasTokens() bool {
+	return slices.ContainsFunc(s.Fields, func(f Field) bool { return f.PII != "" && f.Mask == "tokenize" })
+}

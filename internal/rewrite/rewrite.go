@@ -28,6 +28,8 @@ type Request struct {
 
 	// Mask replaces each value of a pii column by the text of its mask. Nulls stay.
 	Mask bool
+	// MaskKey is the herd's key of the mask tokenize, which redacts without one.
+	MaskKey []byte
 	// Subjects are values of pii.Subject. A row is left out if a pii column or one of Columns has such a value.
 	Subjects []string
 	Columns  []string

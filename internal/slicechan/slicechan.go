@@ -100,6 +100,8 @@ type Spec struct {
 
 	// Mask has every sink mask its pii columns.
 	Mask bool `json:"mask,omitempty"`
+	// MaskKey is the herd's key of the mask tokenize. A slice whose sink masks with tokens fails without one.
+	MaskKey []byte `json:"mask_key,omitempty"`
 
 	// SealKey is the public key that the original bytes of rejected rows are sealed to
 	// (package seal), for herd and run. A slice that writes rejected rows without one fails.

@@ -217,7 +217,7 @@ func TestAnnotationsHaveAMaskedForm(t *testing.T) {
 	const redacted = `pii:"email"`
 	for name, c := range map[string]struct{ tags, before, keys, record string }{
 		"redact":     {redacted, "", ", key=[email, id]", "email=***,id=7"},
-		"hash":       {redacted + ` mask:"hash"`, "", ", key=[email]", "email=" + pii.Mask(pii.Hash, "a@example.org")},
+		"hash":       {redacted + ` mask:"hash"`, "", ", key=[email]", "email=" + pii.Mask(pii.Hash, "a@example.org", nil)},
 		"aggregated": {redacted, `@step("aggregate", key=[email, body], n="count()")`, "", "@content="},
 	} {
 		t.Run(name, func(t *testing.T) {

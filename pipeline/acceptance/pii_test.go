@@ -79,7 +79,7 @@ func TestPIIFollowsColumns(t *testing.T) {
 func TestSinksMaskOnlyWhereAsked(t *testing.T) {
 	const people = "id,email,name,age\n1,a@example.org,Ann,30\n2,b@example.org,,\n"
 	dir := folder(t, map[string]string{"contracts/c.go": personContracts, "people.csv": people})
-	hash := func(s string) string { return pii.Mask(pii.Hash, s) }
+	hash := func(s string) string { return pii.Mask(pii.Hash, s, nil) }
 	want := []string{"id,email,name,age", "1," + hash("a@example.org") + ",***,", "2," + hash("b@example.org") + ",,"}
 	const masking = "@source(\"file://people.csv\", on_error=fail) @contract(\"contracts.Person\")\n\n@sink(\"file://masked.csv\", mask=true)\n"
 	// Alone, the sink would get the source's records without their being decoded.

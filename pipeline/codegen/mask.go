@@ -17,9 +17,9 @@ func (g *gen) mask(w *writer, b *plan.Block, s *schema) {
 		case f.Type != "string":
 			w.p("out.%s = nil", f.goid)
 		case f.Nullable:
-			w.p("if row.%s != nil { v := engine.Masked(%q, *row.%s); out.%s = &v }", f.goid, f.Mask, f.goid, f.goid)
+			w.p("if row.%s != nil { v := env.Masked(%q, *row.%s); out.%s = &v }", f.goid, f.Mask, f.goid, f.goid)
 		default:
-			w.p("%s = engine.Masked(%q, %s)", lvalue(s, "out", f), f.Mask, rvalue(s, "row", f))
+			w.p("%s = env.Masked(%q, %s)", lvalue(s, "out", f), f.Mask, rvalue(s, "row", f))
 		}
 	}
 	w.p("})")

@@ -62,7 +62,7 @@ func (c cells) masked(env *Env, fields []plan.Field) cells {
 	out := cells{line: []byte{'{'}, byName: maps.Clone(c.byName)}
 	for i, f := range fields {
 		if text, ok := c.text(f.Name); ok && f.PII != "" {
-			out.byName[f.Name] = appendString(nil, Masked(f.Mask, text))
+			out.byName[f.Name] = appendString(nil, env.Masked(f.Mask, text))
 		}
 		if i > 0 {
 			out.line = append(out.line, ',')
@@ -130,7 +130,7 @@ func (n recordNames) about(a annotation.Annotation, c cells, origin sdk.Origin) 
 	if !slices.ContainsFunc(n.fields, isPII) {
 		return x
 	}
-	if key := n.key(c, func(f plan.Field, text string) string { return Masked(f.Mask, text) }); key != x.Ref.Record {
+	if key := n.key(c, func(f plan.Field, text string) string { return n.env.Masked(f.Mask, text) }); key != x.Ref.Record {
 		x.Masked.Record = key
 	}
 	if x.Ref.Record == "" && origin.Offset < 0 {

@@ -16,6 +16,8 @@ type Env struct {
 	Ctx *sdk.Context
 	// Models serves the @llm steps; nil: they fail.
 	Models llm.Models
+	// MaskKey is the herd's key of the mask tokenize. A local run has none, and redacts.
+	MaskKey []byte
 	// Slice is the only slice whose blocks will run; empty: all may. A builder may leave out
 	// what the others need.
 	Slice  string

@@ -6,8 +6,8 @@ import (
 	"github.com/runink/runink/internal/plan"
 )
 
-// Masked returns the text that a sink writes for a value of a pii column. A slice has no key, so tokenize redacts.
-func Masked(how, value string) string { return pii.Mask(how, value) }
+// Masked returns the text that a sink writes for a value of a pii column.
+func (e *Env) Masked(how, value string) string { return pii.Mask(how, value, e.MaskKey) }
 
 // bindMask finds out whether a sink masks.
 func (r *Run) bindMask(b *block) error {

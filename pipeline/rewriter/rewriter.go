@@ -84,7 +84,7 @@ func (c *copying) judge(record cells) (keep bool, err error) {
 			return false, c.misfit()
 		}
 		if ok {
-			record.set(i, engine.Masked(c.Fields[i].Mask, text))
+			record.set(i, pii.Mask(c.Fields[i].Mask, text, c.MaskKey))
 		}
 	}
 	c.Kept++

@@ -123,7 +123,7 @@ func rewritten(req rewrite.Request, part []byte) ([]byte, rewrite.Result, error)
 func TestCopyEqualsWhatASinkWrites(t *testing.T) {
 	var masked []person
 	for _, p := range people {
-		if p.email = pii.Mask(pii.Hash, p.email); p.phone != nil {
+		if p.email = pii.Mask(pii.Hash, p.email, nil); p.phone != nil {
 			p.phone = pii.Redacted
 		}
 		masked = append(masked, p)

@@ -145,6 +145,7 @@ type node struct {
 	// by its name; "": the node has no disk.
 	memory  int64
 	scratch string
+	maskKey []byte
 	// parts says which slices read their part of the plan, the others the whole; nil: none.
 	parts func(slice string) bool
 	// ups, if set, sees every message and decides whether to acknowledge it.
@@ -177,7 +178,7 @@ func (n *node) start(ctx context.Context) func() map[string]*result {
 	}
 	addr := map[string]string{}
 	for _, s := range n.plan.Slices {
-		spec := &slicechan.Spec{Run: n.run, Slice: s.Name, Epoch: n.epoch, Node: "n1", Memory: cmp.Or(n.memory, 256<<20), Herd: "analytics", SealKey: herdKey().Public}
+		spec := &slicechan.Spec{Run: n.run, Slice: s.Name, Epoch: n.epoch, Node: "n1", Memory: cmp.Or(n.memory, 256<<20), Herd: "analytics", SealKey: herdKey().Public, MaskKey: n.maskKey}
 		specs[s.Name] = spec
 		files[s.Name] = map[string]string{}
 		addr[s.Name] = freeAddress(n.t)

@@ -53,3 +53,17 @@ func TestDeadLettersKnowTheirFilesLayout(t *testing.T) {
 		}
 	}
 }
+
+func TestSinksMakeTokensWithTheHerdsKey(t *testing.T) {
+	p, dir := peoplePlan(t, `@sink("file://out.csv", mask=true)`+"\n\n@dlq(\"file://bad.jsonl\")\n")
+	run := func(key string) *result {
+		return (&node{t: t, plan: p, dir: dir, run: "r1", epoch: 1, maskKey: []byte(key)}).start(t.Context())()[p.Slices[0].Name]
+	}
+	// printf ann@example.org | openssl dgst -sha256 -hmac key
+	if got := run("key").out["out"]; !strings.HasPrefix(got, "email,age\ntok_5a4f36ffabc9a58129802d45c8d9fbf4,x\n") {
+		t.Errorf("the sink wrote %q", got)
+	}
+	if r := run(""); r.fail == nil || !strings.Contains(r.fail.Message, "no key of herd analytics") {
+		t.Errorf("without a key: %+v", r)
+	}
+}

@@ -195,7 +195,7 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 	if err != nil {
 		return nil, err
 	}
-	env.Slice = s.spec.Slice
+	env.Slice, env.MaskKey = s.spec.Slice, s.spec.MaskKey
 	ctx, refuse := context.WithCancelCause(ctx)
 	defer refuse(nil)
 	if err := s.offerTokens(ctx, env, refuse); err != nil {
@@ -220,6 +220,9 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 	}
 	sealer, err := s.sealer()
 	if err != nil {
+		return nil, err
+	}
+	if err := s.checkMaskKey(); err != nil {
 		return nil, err
 	}
 	table, err := build(env)
@@ -275,20 +278,31 @@ func (s *slice) sealer() (func() (*seal.RowSealer, error), error) {
 		return nil, nil
 	}
 	if len(s.spec.SealKey) == 0 {
-		return nil, s.noKey()
+		return nil, s.noKey("seal rejected rows")
 	}
 	return sync.OnceValues(s.rowSealer), nil
 }
 
 func (s *slice) rowSealer() (*seal.RowSealer, error) {
 	if len(s.spec.SealKey) == 0 {
-		return nil, s.noKey()
+		return nil, s.noKey("seal rejected rows")
 	}
 	return seal.NewRowSealer(s.spec.SealKey, s.spec.Herd, s.spec.Run)
 }
 
-func (s *slice) noKey() error {
-	return errs.E(errs.Internal, "seal rejected rows", "the node sent no key of herd %s", s.spec.Herd).
+// checkMaskKey keeps a sink from writing redacted values where its readers expect tokens.
+func (s *slice) checkMaskKey() error {
+	for i := range s.plan.Blocks {
+		b := &s.plan.Blocks[i]
+		if schema, _ := s.plan.SchemaOf(b); len(s.spec.MaskKey) == 0 && b.Kind == plan.KindSink && (b.Mask || s.spec.Mask) && schema.HasTokens() {
+			return s.noKey("make tokens for sink " + b.Name)
+		}
+	}
+	return nil
+}
+
+func (s *slice) noKey(op string) error {
+	return errs.E(errs.Internal, op, "the node sent no key of herd %s", s.spec.Herd).
 		WithHint("upgrade the cluster's nodes to one version")
 }
 

@@ -1718,7 +1718,8 @@ type SliceAssignment struct {
 	Gpus    []int32          `protobuf:"varint,21,rep,packed,name=gpus,proto3" json:"gpus,omitempty"` // the numbers of the node's GPUs that the job has, ascending
 	// The addresses of the job's slices on other nodes. They and this slice reach each other on all ports.
 	JobPeers      []string `protobuf:"bytes,22,rep,name=job_peers,json=jobPeers,proto3" json:"job_peers,omitempty"`
-	Mask          bool     `protobuf:"varint,23,opt,name=mask,proto3" json:"mask,omitempty"` // the herd has every sink mask its pii columns
+	Mask          bool     `protobuf:"varint,23,opt,name=mask,proto3" json:"mask,omitempty"`                      // the herd has every sink mask its pii columns
+	MaskKey       bool     `protobuf:"varint,24,opt,name=mask_key,json=maskKey,proto3" json:"mask_key,omitempty"` // SliceGrant has the herd's key of the mask tokenize for the slice
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1903,6 +1904,13 @@ func (x *SliceAssignment) GetJobPeers() []string {
 func (x *SliceAssignment) GetMask() bool {
 	if x != nil {
 		return x.Mask
+	}
+	return false
+}
+
+func (x *SliceAssignment) GetMaskKey() bool {
+	if x != nil {
+		return x.MaskKey
 	}
 	return false
 }
@@ -2322,6 +2330,7 @@ type SliceGrantResponse struct {
 	Secrets       map[string][]byte      `protobuf:"bytes,1,rep,name=secrets,proto3" json:"secrets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // values by path
 	Chain         [][]byte               `protobuf:"bytes,2,rep,name=chain,proto3" json:"chain,omitempty"`                                                                               // DER
 	Ca            []byte                 `protobuf:"bytes,3,opt,name=ca,proto3" json:"ca,omitempty"`                                                                                     // DER, the slice authority
+	MaskKey       []byte                 `protobuf:"bytes,4,opt,name=mask_key,json=maskKey,proto3" json:"mask_key,omitempty"`                                                            // if the assignment says so
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2373,6 +2382,13 @@ func (x *SliceGrantResponse) GetChain() [][]byte {
 func (x *SliceGrantResponse) GetCa() []byte {
 	if x != nil {
 		return x.Ca
+	}
+	return nil
+}
+
+func (x *SliceGrantResponse) GetMaskKey() []byte {
+	if x != nil {
+		return x.MaskKey
 	}
 	return nil
 }
@@ -2954,7 +2970,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
 	"\rwireguard_key\x18\x02 \x01(\fR\fwireguardKey\x12\x1c\n" +
 	"\taddresses\x18\x03 \x03(\tR\taddresses\x12\x16\n" +
-	"\x06prefix\x18\x04 \x01(\tR\x06prefix\"\xd8\x06\n" +
+	"\x06prefix\x18\x04 \x01(\tR\x06prefix\"\xf3\x06\n" +
 	"\x0fSliceAssignment\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\x05R\x06region\x12\x12\n" +
@@ -2979,7 +2995,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\asignals\x18\x14 \x03(\v2\x18.runink.v1.ProgramSignalR\asignals\x12\x12\n" +
 	"\x04gpus\x18\x15 \x03(\x05R\x04gpus\x12\x1b\n" +
 	"\tjob_peers\x18\x16 \x03(\tR\bjobPeers\x12\x12\n" +
-	"\x04mask\x18\x17 \x01(\bR\x04mask\x1a9\n" +
+	"\x04mask\x18\x17 \x01(\bR\x04mask\x12\x19\n" +
+	"\bmask_key\x18\x18 \x01(\bR\amaskKey\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\f\x10\r\"g\n" +
@@ -3013,11 +3030,12 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\fpeer_address\x18\x05 \x01(\tR\vpeerAddress\"L\n" +
 	"\x11SliceGrantRequest\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12\x10\n" +
-	"\x03csr\x18\x02 \x01(\fR\x03csr\"\xbc\x01\n" +
+	"\x03csr\x18\x02 \x01(\fR\x03csr\"\xd7\x01\n" +
 	"\x12SliceGrantResponse\x12D\n" +
 	"\asecrets\x18\x01 \x03(\v2*.runink.v1.SliceGrantResponse.SecretsEntryR\asecrets\x12\x14\n" +
 	"\x05chain\x18\x02 \x03(\fR\x05chain\x12\x0e\n" +
-	"\x02ca\x18\x03 \x01(\fR\x02ca\x1a:\n" +
+	"\x02ca\x18\x03 \x01(\fR\x02ca\x12\x19\n" +
+	"\bmask_key\x18\x04 \x01(\fR\amaskKey\x1a:\n" +
 	"\fSecretsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xa3\x01\n" +

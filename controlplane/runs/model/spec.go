@@ -24,9 +24,10 @@ type Spec struct {
 	Slices       []SliceSpec       `json:"slices"`              // in the plan's order
 	Edges        []EdgeSpec        `json:"edges,omitempty"`
 	Regions      int               `json:"regions"`
-	Reread       bool              `json:"reread,omitempty"`  // also what earlier runs have read
-	Quality      bool              `json:"quality,omitempty"` // the plan has quality rules
-	Mask         bool              `json:"mask,omitempty"`    // its herd has the sinks mask their pii columns
+	Reread       bool              `json:"reread,omitempty"`   // also what earlier runs have read
+	Quality      bool              `json:"quality,omitempty"`  // the plan has quality rules
+	Mask         bool              `json:"mask,omitempty"`     // its herd has the sinks mask their pii columns
+	MaskKey      bool              `json:"mask_key,omitempty"` // a column has the mask tokenize, and the herd has a key for it
 	Submitted    time.Time         `json:"submitted"`
 	// SealKey is the public key that rejected rows are sealed to; nil where the plan has no
 	// dead-letter file.

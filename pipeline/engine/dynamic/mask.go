@@ -7,7 +7,7 @@ import (
 )
 
 // mask makes what masks the pii columns of rows. It returns nil for a schema without any.
-func (s *schema) mask() engine.Projector {
+func (s *schema) mask(env *engine.Env) engine.Projector {
 	var personal []int
 	for i := range s.fields {
 		if s.fields[i].PII != "" {
@@ -23,7 +23,7 @@ func (s *schema) mask() engine.Projector {
 			if f, v := &s.fields[i], &(*to)[i]; f.Type != "string" {
 				*v = s.zero[i]
 			} else if !v.Null {
-				v.S = engine.Masked(f.Mask, v.S)
+				v.S = env.Masked(f.Mask, v.S)
 			}
 		}
 	})

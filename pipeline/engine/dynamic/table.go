@@ -153,7 +153,7 @@ func (b *tableBuilder) sink(blk *plan.Block) error {
 	if s == nil {
 		return errs.E(errs.Invalid, "write sink", "no schema for its input")
 	}
-	if mask := s.mask(); mask != nil {
+	if mask := s.mask(b.env); mask != nil {
 		b.t.Masks[blk.Name] = mask
 	}
 	e := &engine.EncoderOf[Row]{Row: b.types[name], Put: s.jsonLine}

@@ -27,7 +27,8 @@ const planted = "ann.planted"
 const peopleContract = `{apiVersion: v3.1.0, kind: DataContract, schema: [{name: people, properties: [
   {name: id, logicalType: integer, required: true},
   {name: email, logicalType: string, required: true, tags: [pii]},
-  {name: city, logicalType: string}]}]}
+  {name: city, logicalType: string},
+  {name: card, logicalType: string, tags: [pii], customProperties: [{property: mask, value: tokenize}]}]}]}
 `
 
 const peoplePipeline = `@source("file://people.csv") @contract("people.odcs.yaml")
@@ -60,7 +61,7 @@ type stored struct {
 func (u *warehouseUser) masks() {
 	t := u.t
 	u.write("people.odcs.yaml", peopleContract)
-	u.write("people.csv", "id,email,city\n1,"+planted+"@example.org,Oslo\nx,"+planted+"@example.org,Bergen\n")
+	u.write("people.csv", "id,email,city,card\n1,"+planted+"@example.org,Oslo,"+planted+"\nx,"+planted+"@example.org,Bergen,\n")
 	pipeline := u.write("people.dsl", peoplePipeline)
 	id, _ := u.judge(pipeline)
 	var run stored
@@ -93,18 +94,19 @@ func (u *warehouseUser) masks() {
 	if got := viewer.get(input); !strings.HasPrefix(got, "403") || !strings.Contains(got, "the role runner") || !strings.Contains(runner.get(input), planted) {
 		t.Errorf("the input, as a viewer: %q", got)
 	}
-	if got := viewer.command("show", id+"/text"); strings.Contains(got, planted) || !strings.Contains(got, "personal data is masked: email, contact") {
+	if got := viewer.command("show", id+"/text"); strings.Contains(got, planted) || !strings.Contains(got, "personal data is masked: email, card, contact") {
 		t.Errorf("show, as a viewer: %s", got)
 	}
 	if got := viewer.command("ps", id, "-o", "json") + viewer.command("logs", id) + viewer.command("lineage", id, "-o", "json"); strings.Contains(got, planted) {
 		t.Errorf("the run, as a viewer: %s", got)
 	}
 
+	token := regexp.MustCompile(`tok_[0-9a-f]{32}`).FindString(viewer.fetch(id + "/text"))
 	u.Type("herd", "mask", "sales", "on")
 	u.Type("herd", "put", "sales") // a new quota leaves the masks on
 	id, _ = u.judge(pipeline)
-	if got := u.Type("artifact", "get", id+"/text"); got != "id,email,city,contact\n1,***,Oslo,***\n" {
-		t.Errorf("a sink of a herd that masks wrote %q", got)
+	if got := u.Type("artifact", "get", id+"/text"); token == "" || got != "id,email,city,card,contact\n1,***,Oslo,"+token+",***\n" {
+		t.Errorf("a sink of a herd that masks wrote %q, and a viewer got the token %q", got, token)
 	}
 	u.write("people.odcs.yaml", strings.Replace(peopleContract, "integer,", "integer, tags: [pii],", 1))
 	if _, err := u.c.CLI.Run(t.Context(), "run", pipeline, "--herd", "sales"); err == nil || !strings.Contains(err.Error(), `the pii column "id" cannot be masked`) {
