@@ -130,8 +130,8 @@ func newHerdListCmd() *cobra.Command {
 func newHerdDeleteCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "delete NAME", Short: "Delete an empty herd", Args: exactArgs(1, "NAME"), Example: "  runink herd delete analytics",
-		Long: `Delete removes a herd with its catalog, glossary, lineage and annotations. It is refused while the herd has API keys, secrets,
-schedules or runs that are not over. Runs that are over stay with their outputs, and a new herd with the same name sees them:
+		Long: `Delete removes a herd with its catalog, glossary, lineage and annotations. It is refused, with the reason, while the herd is in use, for
+example by an API key, a secret or a run. Runs that are over stay with their outputs, and a new herd with the same name sees them:
 remove them with runink delete.`,
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
 			_, err := v1.NewHerdServiceClient(api).Delete(c.Context(), &v1.DeleteHerdRequest{Name: args[0]})
