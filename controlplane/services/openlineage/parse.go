@@ -37,7 +37,7 @@ type event struct {
 	Job *struct {
 		named
 		Facets struct {
-			JobType struct{ Integration string }
+			JobType struct{ Integration, JobType string }
 		}
 	}
 	Inputs, Outputs []eventDataset
@@ -49,6 +49,8 @@ type named struct{ Namespace, Name string }
 type eventDataset struct {
 	named
 	Facets, InputFacets, OutputFacets facets
+
+	repeated bool // under another of its names
 }
 
 // facets are those of a dataset. Tools differ in the group into which they put statistics and assertions.
@@ -73,6 +75,8 @@ type facets struct {
 			Success                           bool
 		}
 	}
+	Symlinks                                              struct{ Identifiers []named }
+	LifecycleStateChange                                  struct{ LifecycleStateChange string }
 	InputStatistics, OutputStatistics, DataQualityMetrics struct{ RowCount int64 }
 }
 
@@ -121,7 +125,7 @@ func parse(data []byte) (*event, error) {
 	e := &event{}
 	err := json.Unmarshal(data, e)
 	if bad, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return nil, invalid(cmp.Or(bad.Field, "event"), "a JSON %s is not allowed here", bad.Value)
+		return nil, invalid(cmp.Or(jsonPath(bad.Field), "event"), "a JSON %s is not allowed here", bad.Value)
 	}
 	if bad, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return nil, invalid("event", "the event is not JSON, at byte %d: %w", bad.Offset, err)
@@ -130,6 +134,17 @@ func parse(data []byte) (*event, error) {
 		return nil, invalid("event", "%w", err)
 	}
 	return e, e.check()
+}
+
+// jsonPath writes a path of Go's fields as the event spells it.
+func jsonPath(fields string) string {
+	var keys []string
+	for key := range strings.SplitSeq(fields, ".") {
+		if key != "" && key != "named" {
+			keys = append(keys, strings.ToLower(key[:1])+key[1:])
+		}
+	}
+	return strings.Join(keys, ".")
 }
 
 // states are those that the types of events stand for.

@@ -61,3 +61,15 @@ func FuzzEvent(f *testing.F) {
 		}
 	})
 }
+
+func TestWrongTypeNamesItsField(t *testing.T) {
+	for field, event := range map[string]string{
+		"outputs.outputFacets.outputStatistics.rowCount": `{"outputs": [{"outputFacets": {"outputStatistics": {"rowCount": "many"}}}]}`,
+		"job.name": `{"job": {"name": 7}}`,
+		"event":    `[]`,
+	} {
+		if _, err := postingOf(event); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), ": "+field+": ") {
+			t.Errorf("got %v, want the field %s", err, field)
+		}
+	}
+}

@@ -3,7 +3,6 @@ package openlineage
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -80,13 +79,6 @@ func post(tx *barn.Tx, _ barn.Meta, p posting) (none, error) {
 	return none{}, err
 }
 
-func (p *posting) uri(n named) string {
-	if n.Namespace == p.own {
-		return "file://" + n.Name
-	}
-	return dataset.URI(n.Namespace, n.Name)
-}
-
 func (p *posting) read(e *event, now time.Time) error {
 	at, err := e.time(now)
 	if err != nil {
@@ -100,28 +92,45 @@ func (p *posting) read(e *event, now time.Time) error {
 	if p.Run = run; e.Run != nil {
 		run.ID, run.State, run.Tool = e.Run.RunID, states[e.EventType], cmp.Or(run.Tool, e.Run.Facets.Engine.Name)
 	}
-	for i := range e.Inputs {
-		run.Inputs = append(run.Inputs, p.add(&e.Inputs[i], false))
+	for _, in := range withOtherNames(e.Inputs) {
+		run.Inputs = append(run.Inputs, p.add(&in, false))
 	}
-	for i := range e.Outputs {
-		d := p.add(&e.Outputs[i], true)
-		p.addColumnLineage(&d, &e.Outputs[i].Facets)
+	spellings := p.spellings(e.Inputs)
+	for _, out := range withOtherNames(slices.DeleteFunc(e.Outputs, e.writesNothing)) {
+		d := p.add(&out, true)
+		p.addColumnLineage(&d, &out.Facets, spellings)
 		run.Outputs = append(run.Outputs, d)
 	}
 	return nil
 }
 
+// writesNothing reports whether an output is none in fact. Spark lists a table that it drops. dbt lists the table for the
+// failures of each test, whether it stores them or not.
+func (e *event) writesNothing(out eventDataset) bool {
+	return out.Facets.LifecycleStateChange.LifecycleStateChange == "DROP" ||
+		e.Job.Facets.JobType.JobType == "TEST" && strings.Contains(out.Name, "dbt_test__audit.")
+}
+
 // add takes a dataset of the run into the posting.
 func (p *posting) add(d *eventDataset, written bool) governance.JobDataset {
 	r := p.report(d, governance.KindJob+" "+p.Run.Job, p.Run.Time, written)
-	p.Reports = append(p.Reports, r)
+	if written && strings.EqualFold(p.Run.Tool, "dbt") && slices.ContainsFunc(r.Fields, func(f plan.Field) bool { return f.Type == "" }) {
+		// Without its catalog.json, dbt lists only the columns that somebody has described. They count like those of a reader.
+		about, some := r, r
+		about.Fields, some.Written = nil, false
+		p.Reports = append(p.Reports, about, some)
+	} else {
+		p.Reports = append(p.Reports, r)
+	}
 	out := governance.JobDataset{URI: r.URI, Time: r.Time}
 	for _, f := range r.Fields {
 		out.Columns = append(out.Columns, f.Name)
 	}
 	var assertions []dataset.Assertion
 	for _, f := range []*facets{&d.InputFacets, &d.OutputFacets, &d.Facets} {
-		out.Rows = cmp.Or(out.Rows, f.InputStatistics.RowCount, f.OutputStatistics.RowCount, f.DataQualityMetrics.RowCount)
+		if !d.repeated {
+			out.Rows = cmp.Or(out.Rows, f.InputStatistics.RowCount, f.OutputStatistics.RowCount, f.DataQualityMetrics.RowCount)
+		}
 		for _, a := range f.DataQualityAssertions.Assertions {
 			x := dataset.Assertion{
 				Rule: cmp.Or(a.Name, a.Assertion), Metric: a.Assertion, Column: a.Column, Passed: a.Success, Blocking: !strings.HasPrefix(strings.ToLower(a.Severity), "warn"),
@@ -177,25 +186,35 @@ func flatten(prefix string, fields []schemaField) (out []plan.Field) {
 	return out
 }
 
-func (p *posting) addColumnLineage(d *governance.JobDataset, f *facets) {
-	using := map[governance.JobColumn]bool{}
+func (p *posting) addColumnLineage(d *governance.JobDataset, f *facets, spellings map[string][]string) {
+	columns := func(in inputField) (list []governance.JobColumn) {
+		uris, ok := spellings[p.uri(in.named)]
+		if !ok {
+			uris = []string{p.uri(in.named)}
+		}
+		for _, uri := range uris {
+			list = append(list, governance.JobColumn{URI: uri, Name: in.Field})
+		}
+		return list
+	}
+	var using []governance.JobColumn
 	for _, in := range f.ColumnLineage.Dataset {
-		using[governance.JobColumn{URI: p.uri(in.named), Name: in.Field}] = true
+		using = append(using, columns(in)...)
 	}
 	d.From = map[string][]governance.JobColumn{}
 	for name, origin := range f.ColumnLineage.Fields {
 		d.From[name] = []governance.JobColumn{}
 		for _, in := range origin.InputFields {
-			c := governance.JobColumn{URI: p.uri(in.named), Name: in.Field}
 			direct := func(t struct{ Type string }) bool { return t.Type != "INDIRECT" }
 			if len(in.Transformations) == 0 || slices.ContainsFunc(in.Transformations, direct) {
-				d.From[name] = append(d.From[name], c)
+				d.From[name] = append(d.From[name], columns(in)...)
 			} else {
-				using[c] = true
+				using = append(using, columns(in)...)
 			}
 		}
 	}
-	d.Using = slices.SortedFunc(maps.Keys(using), func(a, b governance.JobColumn) int {
+	slices.SortFunc(using, func(a, b governance.JobColumn) int {
 		return cmp.Or(cmp.Compare(a.URI, b.URI), cmp.Compare(a.Name, b.Name))
 	})
+	d.Using = slices.Compact(using)
 }
