@@ -79,9 +79,11 @@ func newCatalogExportCmd() *cobra.Command {
 	req := &v1.GetCatalogRequest{}
 	c := &cobra.Command{
 		Use: "export HERD/URI", Short: "Print a dataset as a contract of the Open Data Contract Standard 3.1", Args: exactArgs(1, "one dataset, HERD/URI"),
+		Long: `Export prints the columns, descriptions, owner, tags and terms of a dataset, with the quality rules of the pipeline
+that writes it. If no pipeline writes the dataset, the rules are those of a pipeline that reads it.`,
 		Example: "  runink catalog export analytics/file://out/orders.csv | tee exported.odcs.yaml",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			req.Name = args[0]
+			req.Name, req.QualityRules = args[0], req.Version == 0
 			d, err := v1.NewCatalogServiceClient(api).Get(c.Context(), req)
 			if err != nil {
 				return err
@@ -90,6 +92,11 @@ func newCatalogExportCmd() *cobra.Command {
 				Owner: d.GetOwner(), Deprecated: d.GetDeprecated(), Meaning: plan.Meaning{Description: d.GetDescription(), Tags: d.GetTags(), Terms: d.GetTerms()},
 			}}
 			out.Fields, out.About.Columns = dataset.Fields(d.GetColumns())
+			q := d.GetQuality()
+			if out.Pipeline, out.Rules = q.GetBy().GetName(), dataset.StatedRules(q.GetRules()); q.GetUnknown() {
+				fmt.Fprintf(c.ErrOrStderr(), "warning: the contract has no quality rules, because the last run of pipeline %s is deleted; run it again, and export again\n",
+					harmless(nil, []byte(out.Pipeline), ""))
+			}
 			text, err := odcs.Export(out, int(d.GetVersion()), dataset.OwnType)
 			if err == nil {
 				_, err = c.OutOrStdout().Write(text)
@@ -97,6 +104,6 @@ func newCatalogExportCmd() *cobra.Command {
 			return err
 		}),
 	}
-	c.Flags().Int32Var(&req.Version, "version", 0, "export the columns of this schema version (default: the current one)")
+	c.Flags().Int32Var(&req.Version, "version", 0, "export the columns of this schema version, without quality rules (default: the current one)")
 	return c
 }

@@ -42,6 +42,36 @@ func Fields(columns []*v1.CatalogColumn) (fields []plan.Field, meanings map[stri
 	return fields, meanings
 }
 
+// QualityRules converts rules for the API.
+func QualityRules(rules []plan.StatedRule) (out []*v1.CatalogQualityRule) {
+	for _, r := range rules {
+		x := &v1.CatalogQualityRule{
+			Name: r.Name, Metric: r.Metric, Columns: r.Columns, Operator: r.Operator, Limits: r.Limits, Unit: r.Unit, Blocking: r.Blocks,
+			Block: r.Block, Upstream: r.Upstream,
+		}
+		for _, k := range r.Keys {
+			x.Keys = append(x.Keys, &v1.CatalogRule{Name: k.Name, Args: k.Args})
+		}
+		out = append(out, x)
+	}
+	return out
+}
+
+// StatedRules is the inverse of QualityRules.
+func StatedRules(rules []*v1.CatalogQualityRule) (out []plan.StatedRule) {
+	for _, x := range rules {
+		r := plan.StatedRule{
+			Name: x.GetName(), Metric: x.GetMetric(), Columns: x.GetColumns(), Operator: x.GetOperator(), Limits: x.GetLimits(), Unit: x.GetUnit(),
+			Blocks: x.GetBlocking(), Block: x.GetBlock(), Upstream: x.GetUpstream(),
+		}
+		for _, k := range x.GetKeys() {
+			r.Keys = append(r.Keys, plan.Rule{Name: k.GetName(), Args: k.GetArgs()})
+		}
+		out = append(out, r)
+	}
+	return out
+}
+
 // Impact returns the changes with their verdict, for the API.
 func Impact(changes []Change) *v1.CatalogImpact {
 	out := &v1.CatalogImpact{Verdict: Worst(changes).String()}

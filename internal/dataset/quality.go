@@ -19,12 +19,8 @@ type Assertion struct {
 	Value    *float64 `json:"value,omitempty"` // Actual as a number
 }
 
-// Assertions returns those of a run's results that concern a source or sink: the rules of a source itself, and all rules on
-// the way to a sink.
-func Assertions(p *plan.Plan, block string, results []quality.Result) (out []Assertion) {
-	if len(results) == 0 {
-		return nil
-	}
+// upstreamOf returns a block and all blocks whose output leads to it.
+func upstreamOf(p *plan.Plan, block string) map[string]bool {
 	upstream := map[string]bool{block: true}
 	for queue := []string{block}; len(queue) > 0; queue = queue[1:] {
 		for _, e := range p.Edges {
@@ -33,6 +29,16 @@ func Assertions(p *plan.Plan, block string, results []quality.Result) (out []Ass
 			}
 		}
 	}
+	return upstream
+}
+
+// Assertions returns those of a run's results that concern a source or sink: the rules of a source itself, and all rules on
+// the way to a sink.
+func Assertions(p *plan.Plan, block string, results []quality.Result) (out []Assertion) {
+	if len(results) == 0 {
+		return nil
+	}
+	upstream := upstreamOf(p, block)
 	schema, _ := p.SchemaOf(p.Find(block))
 	for _, r := range results {
 		if !upstream[r.Block] {

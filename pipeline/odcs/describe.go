@@ -21,6 +21,7 @@ const (
 	keyEpoch      = "runinkEpoch"
 	keyLayout     = "runinkLayout"
 	keyOptional   = "runinkOptional"
+	keyPipeline   = "runinkPipeline" // of a quality rule
 	keyTerms      = "glossaryTerms"
 	keyDeprecated = "deprecated"
 	keyPII        = "pii"
@@ -33,6 +34,9 @@ type Dataset struct {
 	Name   string // HERD/URI; empty if the contract does not say it
 	Fields []plan.Field
 	About  plan.About
+	// Rules are the quality rules of Pipeline. Export writes them, and Describe does not read them.
+	Pipeline string
+	Rules    []plan.StatedRule
 }
 
 type extras []customProperty
@@ -186,6 +190,7 @@ type validValues struct {
 	Arguments struct {
 		Values []any `yaml:"validValues"`
 	} `yaml:"arguments"`
+	Custom extras `yaml:"customProperties,omitempty"`
 }
 
 func (d *Dataset) addColumn(n *yaml.Node) error {
@@ -237,7 +242,7 @@ func (c *column) field(e *element) (plan.Field, error) {
 		}
 	}
 	for _, q := range c.Quality {
-		if q.Metric == "invalidValues" && q.MustBe == 0 && len(q.Arguments.Values) > 0 {
+		if q.Metric == "invalidValues" && q.MustBe == 0 && len(q.Arguments.Values) > 0 && q.Custom.value(keyPipeline) == nil {
 			rule := plan.Rule{Name: "enum"}
 			for _, v := range q.Arguments.Values {
 				rule.Args = append(rule.Args, fmt.Sprint(v))

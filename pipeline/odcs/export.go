@@ -35,7 +35,7 @@ type exported struct {
 	Options      map[string]any `yaml:"logicalTypeOptions,omitempty"`
 	Required     bool           `yaml:"required,omitempty"`
 	Tags         []string       `yaml:"tags,omitempty"`
-	Quality      []validValues  `yaml:"quality,omitempty"`
+	Quality      []any          `yaml:"quality,omitempty"`
 	Custom       extras         `yaml:"customProperties,omitempty"`
 	Properties   []exported     `yaml:"properties,omitempty"`
 }
@@ -72,8 +72,11 @@ func Export(d Dataset, version int, own func(typ string) string) ([]byte, error)
 		m.Description = cmp.Or(m.Description, f.Doc)
 		p := exportedMeaning(f.Name, m)
 		p.setType(&f, own(f.Type))
-		p.setRules(&f)
 		schema.Properties = append(schema.Properties, p)
+	}
+	schema.setQuality(&d)
+	for i := range d.Fields { // after the quality rules, whose names would else be taken
+		schema.Properties[i].setRules(&d.Fields[i])
 	}
 	doc.Schema = []exported{schema}
 	var b bytes.Buffer
@@ -131,7 +134,9 @@ func (e *exported) setRules(f *plan.Field) {
 			for _, v := range r.Args {
 				q.Arguments.Values = append(q.Arguments.Values, e.value(v))
 			}
-			e.Quality = append(e.Quality, q)
+			if !e.hasEnum(q.Arguments.Values) {
+				e.Quality = append(e.Quality, q)
+			}
 		case limit != "" && slices.Contains([]string{"integer", "number", "date", "timestamp"}, e.LogicalType):
 			e.Options[limit] = e.value(r.Args[0])
 		}
@@ -146,8 +151,11 @@ func (e *exported) setRules(f *plan.Field) {
 	}
 }
 
-// value writes the argument of a rule as a number where the column has numbers, with the digits that it was given.
+// value writes the argument of a rule in the column's type. A number keeps the digits that it was given.
 func (e *exported) value(text string) any {
+	if b, err := strconv.ParseBool(text); err == nil && e.LogicalType == "boolean" {
+		return b
+	}
 	if _, err := strconv.ParseFloat(text, 64); err == nil && (e.LogicalType == "integer" || e.LogicalType == "number") {
 		return &yaml.Node{Kind: yaml.ScalarNode, Value: text}
 	}

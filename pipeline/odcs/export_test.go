@@ -77,6 +77,44 @@ func exportedText(t *testing.T) []byte {
 	return text
 }
 
+// exportedRules has a rule of each form.
+func exportedRules(t *testing.T) []byte {
+	t.Helper()
+	d := catalogued()
+	d.Pipeline, d.Rules = "orders", []plan.StatedRule{
+		{Metric: plan.MetricInvalid, Columns: []string{"mail"}, Keys: []plan.Rule{{Name: "validValues", Args: []string{"a@example.com"}}}},
+		{Metric: plan.MetricMissing, Columns: []string{"state"}, Keys: []plan.Rule{{Name: "missingValues", Args: []string{"N/A"}}}},
+		{Metric: plan.MetricDuplicate, Columns: []string{"id", "day"}},
+		{Metric: plan.MetricRowCount, Operator: plan.MustBeBetween, Limits: []float64{1, 1e7}},
+		{Metric: plan.MetricFreshness, Columns: []string{"at"}, Operator: plan.MustBeLessThan, Limits: []float64{90}, Unit: plan.UnitSeconds},
+		{Metric: plan.MetricRange, Columns: []string{"took"}, Keys: []plan.Rule{{Name: "max", Args: []string{"1h"}}}},
+		{Metric: plan.MetricNull, Columns: []string{"gone"}, Upstream: true},
+	}
+	for i := range d.Rules {
+		r := &d.Rules[i]
+		if r.Name, r.Block = r.Metric, "orders"; r.Operator == "" {
+			r.Operator, r.Limits = plan.MustBe, []float64{0}
+		}
+		if r.Unit == "" {
+			r.Unit = plan.UnitRows
+		}
+	}
+	text, err := Export(d, 3, strings.NewReplacer("varchar(20)", "string").Replace)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text
+}
+
+// An import of an exported file must not make a new schema version.
+func TestQualityRulesDoNotChangeColumns(t *testing.T) {
+	text := exportedRules(t)
+	got, err := Describe(text)
+	if d := cmp.Diff([]Dataset{catalogued()}, got); err != nil || d != "" {
+		t.Errorf("%v\n%s\n%s", err, d, text)
+	}
+}
+
 func TestExportIsReadBack(t *testing.T) {
 	text := exportedText(t)
 	got, err := Describe(text)
@@ -149,7 +187,7 @@ func TestContractsMeetTheStandard(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, text := range [][]byte{exportedText(t), inferred, []byte(ofAnotherTeam)} {
+	for _, text := range [][]byte{exportedText(t), exportedRules(t), inferred, []byte(ofAnotherTeam)} {
 		if err := validate(text); err != nil {
 			t.Errorf("%v\n%s", err, text)
 		}

@@ -41,6 +41,7 @@ type CatalogDataset struct {
 	Glossary       []*CatalogTerm         `protobuf:"bytes,14,rep,name=glossary,proto3" json:"glossary,omitempty"`                                   // definitions of the terms of the dataset and its columns; only in the answer to Get
 	MatchedColumns []string               `protobuf:"bytes,15,rep,name=matched_columns,json=matchedColumns,proto3" json:"matched_columns,omitempty"` // columns that contain a word of the query; only in the answer to Search
 	Masked         bool                   `protobuf:"varint,16,opt,name=masked,proto3" json:"masked,omitempty"`                                      // the newest writer has masked the columns that are marked pii
+	Quality        *CatalogQualityRules   `protobuf:"bytes,17,opt,name=quality,proto3" json:"quality,omitempty"`                                     // only in the answer to Get with quality_rules, and if a pipeline uses the dataset
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -187,6 +188,190 @@ func (x *CatalogDataset) GetMasked() bool {
 	return false
 }
 
+func (x *CatalogDataset) GetQuality() *CatalogQualityRules {
+	if x != nil {
+		return x.Quality
+	}
+	return nil
+}
+
+// CatalogQualityRules are the rules that a pipeline checks on a source, or on the way to a sink.
+type CatalogQualityRules struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	By            *CatalogUser           `protobuf:"bytes,1,opt,name=by,proto3" json:"by,omitempty"`            // the pipeline that writes the dataset, else one that reads it
+	Rules         []*CatalogQualityRule  `protobuf:"bytes,2,rep,name=rules,proto3" json:"rules,omitempty"`      // of its newest successful run
+	Unknown       bool                   `protobuf:"varint,3,opt,name=unknown,proto3" json:"unknown,omitempty"` // that run or its bundle is deleted
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CatalogQualityRules) Reset() {
+	*x = CatalogQualityRules{}
+	mi := &file_runink_v1_catalog_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatalogQualityRules) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatalogQualityRules) ProtoMessage() {}
+
+func (x *CatalogQualityRules) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_catalog_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatalogQualityRules.ProtoReflect.Descriptor instead.
+func (*CatalogQualityRules) Descriptor() ([]byte, []int) {
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *CatalogQualityRules) GetBy() *CatalogUser {
+	if x != nil {
+		return x.By
+	}
+	return nil
+}
+
+func (x *CatalogQualityRules) GetRules() []*CatalogQualityRule {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+func (x *CatalogQualityRules) GetUnknown() bool {
+	if x != nil {
+		return x.Unknown
+	}
+	return false
+}
+
+type CatalogQualityRule struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`              // unique in its block
+	Metric        string                 `protobuf:"bytes,2,opt,name=metric,proto3" json:"metric,omitempty"`          // such as nullValues
+	Columns       []string               `protobuf:"bytes,3,rep,name=columns,proto3" json:"columns,omitempty"`        // that it judges
+	Keys          []*CatalogRule         `protobuf:"bytes,4,rep,name=keys,proto3" json:"keys,omitempty"`              // the other keys of the metric, such as validValues
+	Operator      string                 `protobuf:"bytes,5,opt,name=operator,proto3" json:"operator,omitempty"`      // such as mustBeLessThan
+	Limits        []float64              `protobuf:"fixed64,6,rep,packed,name=limits,proto3" json:"limits,omitempty"` // one, or two for a range
+	Unit          string                 `protobuf:"bytes,7,opt,name=unit,proto3" json:"unit,omitempty"`              // rows, percent or seconds
+	Blocking      bool                   `protobuf:"varint,8,opt,name=blocking,proto3" json:"blocking,omitempty"`     // a failure stops the run
+	Block         string                 `protobuf:"bytes,9,opt,name=block,proto3" json:"block,omitempty"`            // the source or step whose rows it judges
+	Upstream      bool                   `protobuf:"varint,10,opt,name=upstream,proto3" json:"upstream,omitempty"`    // later steps change those rows, so the rule may not hold for the dataset
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CatalogQualityRule) Reset() {
+	*x = CatalogQualityRule{}
+	mi := &file_runink_v1_catalog_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatalogQualityRule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatalogQualityRule) ProtoMessage() {}
+
+func (x *CatalogQualityRule) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_catalog_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatalogQualityRule.ProtoReflect.Descriptor instead.
+func (*CatalogQualityRule) Descriptor() ([]byte, []int) {
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *CatalogQualityRule) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CatalogQualityRule) GetMetric() string {
+	if x != nil {
+		return x.Metric
+	}
+	return ""
+}
+
+func (x *CatalogQualityRule) GetColumns() []string {
+	if x != nil {
+		return x.Columns
+	}
+	return nil
+}
+
+func (x *CatalogQualityRule) GetKeys() []*CatalogRule {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *CatalogQualityRule) GetOperator() string {
+	if x != nil {
+		return x.Operator
+	}
+	return ""
+}
+
+func (x *CatalogQualityRule) GetLimits() []float64 {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+func (x *CatalogQualityRule) GetUnit() string {
+	if x != nil {
+		return x.Unit
+	}
+	return ""
+}
+
+func (x *CatalogQualityRule) GetBlocking() bool {
+	if x != nil {
+		return x.Blocking
+	}
+	return false
+}
+
+func (x *CatalogQualityRule) GetBlock() string {
+	if x != nil {
+		return x.Block
+	}
+	return ""
+}
+
+func (x *CatalogQualityRule) GetUpstream() bool {
+	if x != nil {
+		return x.Upstream
+	}
+	return false
+}
+
 type CatalogColumn struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                            // as in the data
@@ -208,7 +393,7 @@ type CatalogColumn struct {
 
 func (x *CatalogColumn) Reset() {
 	*x = CatalogColumn{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[1]
+	mi := &file_runink_v1_catalog_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -220,7 +405,7 @@ func (x *CatalogColumn) String() string {
 func (*CatalogColumn) ProtoMessage() {}
 
 func (x *CatalogColumn) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[1]
+	mi := &file_runink_v1_catalog_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -233,7 +418,7 @@ func (x *CatalogColumn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogColumn.ProtoReflect.Descriptor instead.
 func (*CatalogColumn) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{1}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *CatalogColumn) GetName() string {
@@ -329,7 +514,7 @@ func (x *CatalogColumn) GetMask() string {
 
 type CatalogRule struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // required min max pattern enum
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // required min max pattern enum; or a key of a quality rule
 	Args          []string               `protobuf:"bytes,2,rep,name=args,proto3" json:"args,omitempty"` // the limit, the pattern or the values
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -337,7 +522,7 @@ type CatalogRule struct {
 
 func (x *CatalogRule) Reset() {
 	*x = CatalogRule{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[2]
+	mi := &file_runink_v1_catalog_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -349,7 +534,7 @@ func (x *CatalogRule) String() string {
 func (*CatalogRule) ProtoMessage() {}
 
 func (x *CatalogRule) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[2]
+	mi := &file_runink_v1_catalog_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -362,7 +547,7 @@ func (x *CatalogRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRule.ProtoReflect.Descriptor instead.
 func (*CatalogRule) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{2}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CatalogRule) GetName() string {
@@ -393,7 +578,7 @@ type CatalogVersion struct {
 
 func (x *CatalogVersion) Reset() {
 	*x = CatalogVersion{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[3]
+	mi := &file_runink_v1_catalog_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -405,7 +590,7 @@ func (x *CatalogVersion) String() string {
 func (*CatalogVersion) ProtoMessage() {}
 
 func (x *CatalogVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[3]
+	mi := &file_runink_v1_catalog_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -418,7 +603,7 @@ func (x *CatalogVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogVersion.ProtoReflect.Descriptor instead.
 func (*CatalogVersion) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{3}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CatalogVersion) GetVersion() int32 {
@@ -478,7 +663,7 @@ type CatalogUser struct {
 
 func (x *CatalogUser) Reset() {
 	*x = CatalogUser{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[4]
+	mi := &file_runink_v1_catalog_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -490,7 +675,7 @@ func (x *CatalogUser) String() string {
 func (*CatalogUser) ProtoMessage() {}
 
 func (x *CatalogUser) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[4]
+	mi := &file_runink_v1_catalog_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -503,7 +688,7 @@ func (x *CatalogUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogUser.ProtoReflect.Descriptor instead.
 func (*CatalogUser) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CatalogUser) GetKind() string {
@@ -559,7 +744,7 @@ type CatalogTerm struct {
 
 func (x *CatalogTerm) Reset() {
 	*x = CatalogTerm{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[5]
+	mi := &file_runink_v1_catalog_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -571,7 +756,7 @@ func (x *CatalogTerm) String() string {
 func (*CatalogTerm) ProtoMessage() {}
 
 func (x *CatalogTerm) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[5]
+	mi := &file_runink_v1_catalog_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -584,7 +769,7 @@ func (x *CatalogTerm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogTerm.ProtoReflect.Descriptor instead.
 func (*CatalogTerm) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CatalogTerm) GetHerd() string {
@@ -625,7 +810,7 @@ type SearchCatalogRequest struct {
 
 func (x *SearchCatalogRequest) Reset() {
 	*x = SearchCatalogRequest{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[6]
+	mi := &file_runink_v1_catalog_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -637,7 +822,7 @@ func (x *SearchCatalogRequest) String() string {
 func (*SearchCatalogRequest) ProtoMessage() {}
 
 func (x *SearchCatalogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[6]
+	mi := &file_runink_v1_catalog_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -650,7 +835,7 @@ func (x *SearchCatalogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchCatalogRequest.ProtoReflect.Descriptor instead.
 func (*SearchCatalogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SearchCatalogRequest) GetQuery() string {
@@ -719,7 +904,7 @@ type SearchCatalogResponse struct {
 
 func (x *SearchCatalogResponse) Reset() {
 	*x = SearchCatalogResponse{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[7]
+	mi := &file_runink_v1_catalog_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -731,7 +916,7 @@ func (x *SearchCatalogResponse) String() string {
 func (*SearchCatalogResponse) ProtoMessage() {}
 
 func (x *SearchCatalogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[7]
+	mi := &file_runink_v1_catalog_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -744,7 +929,7 @@ func (x *SearchCatalogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchCatalogResponse.ProtoReflect.Descriptor instead.
 func (*SearchCatalogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SearchCatalogResponse) GetDatasets() []*CatalogDataset {
@@ -763,16 +948,17 @@ func (x *SearchCatalogResponse) GetTotal() int32 {
 
 type GetCatalogRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                // "<herd>/<uri>", with the catalog's URI or that of a pipeline
-	Version       int32                  `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`                         // whose columns are shown; 0: the current one
-	AsDeclared    bool                   `protobuf:"varint,3,opt,name=as_declared,json=asDeclared,proto3" json:"as_declared,omitempty"` // show the columns as the version has them, without what people have added
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                      // "<herd>/<uri>", with the catalog's URI or that of a pipeline
+	Version       int32                  `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`                               // whose columns are shown; 0: the current one
+	AsDeclared    bool                   `protobuf:"varint,3,opt,name=as_declared,json=asDeclared,proto3" json:"as_declared,omitempty"`       // show the columns as the version has them, without what people have added
+	QualityRules  bool                   `protobuf:"varint,4,opt,name=quality_rules,json=qualityRules,proto3" json:"quality_rules,omitempty"` // also return the quality rules, which needs the bundle of a run
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetCatalogRequest) Reset() {
 	*x = GetCatalogRequest{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[8]
+	mi := &file_runink_v1_catalog_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -784,7 +970,7 @@ func (x *GetCatalogRequest) String() string {
 func (*GetCatalogRequest) ProtoMessage() {}
 
 func (x *GetCatalogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[8]
+	mi := &file_runink_v1_catalog_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -797,7 +983,7 @@ func (x *GetCatalogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCatalogRequest.ProtoReflect.Descriptor instead.
 func (*GetCatalogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetCatalogRequest) GetName() string {
@@ -821,6 +1007,13 @@ func (x *GetCatalogRequest) GetAsDeclared() bool {
 	return false
 }
 
+func (x *GetCatalogRequest) GetQualityRules() bool {
+	if x != nil {
+		return x.QualityRules
+	}
+	return false
+}
+
 // CatalogEdit changes the meaning of a dataset or of one column.
 type CatalogEdit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -836,7 +1029,7 @@ type CatalogEdit struct {
 
 func (x *CatalogEdit) Reset() {
 	*x = CatalogEdit{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[9]
+	mi := &file_runink_v1_catalog_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -848,7 +1041,7 @@ func (x *CatalogEdit) String() string {
 func (*CatalogEdit) ProtoMessage() {}
 
 func (x *CatalogEdit) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[9]
+	mi := &file_runink_v1_catalog_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -861,7 +1054,7 @@ func (x *CatalogEdit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogEdit.ProtoReflect.Descriptor instead.
 func (*CatalogEdit) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CatalogEdit) GetColumn() string {
@@ -920,7 +1113,7 @@ type SetCatalogRequest struct {
 
 func (x *SetCatalogRequest) Reset() {
 	*x = SetCatalogRequest{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[10]
+	mi := &file_runink_v1_catalog_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -932,7 +1125,7 @@ func (x *SetCatalogRequest) String() string {
 func (*SetCatalogRequest) ProtoMessage() {}
 
 func (x *SetCatalogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[10]
+	mi := &file_runink_v1_catalog_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -945,7 +1138,7 @@ func (x *SetCatalogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCatalogRequest.ProtoReflect.Descriptor instead.
 func (*SetCatalogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SetCatalogRequest) GetRequestId() string {
@@ -996,7 +1189,7 @@ type ImportCatalogRequest struct {
 
 func (x *ImportCatalogRequest) Reset() {
 	*x = ImportCatalogRequest{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[11]
+	mi := &file_runink_v1_catalog_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1008,7 +1201,7 @@ func (x *ImportCatalogRequest) String() string {
 func (*ImportCatalogRequest) ProtoMessage() {}
 
 func (x *ImportCatalogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[11]
+	mi := &file_runink_v1_catalog_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1021,7 +1214,7 @@ func (x *ImportCatalogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportCatalogRequest.ProtoReflect.Descriptor instead.
 func (*ImportCatalogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ImportCatalogRequest) GetRequestId() string {
@@ -1055,7 +1248,7 @@ type ImportCatalogResponse struct {
 
 func (x *ImportCatalogResponse) Reset() {
 	*x = ImportCatalogResponse{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[12]
+	mi := &file_runink_v1_catalog_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1067,7 +1260,7 @@ func (x *ImportCatalogResponse) String() string {
 func (*ImportCatalogResponse) ProtoMessage() {}
 
 func (x *ImportCatalogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[12]
+	mi := &file_runink_v1_catalog_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1080,7 +1273,7 @@ func (x *ImportCatalogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportCatalogResponse.ProtoReflect.Descriptor instead.
 func (*ImportCatalogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ImportCatalogResponse) GetDataset() *CatalogDataset {
@@ -1108,7 +1301,7 @@ type DeleteCatalogRequest struct {
 
 func (x *DeleteCatalogRequest) Reset() {
 	*x = DeleteCatalogRequest{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[13]
+	mi := &file_runink_v1_catalog_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1120,7 +1313,7 @@ func (x *DeleteCatalogRequest) String() string {
 func (*DeleteCatalogRequest) ProtoMessage() {}
 
 func (x *DeleteCatalogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[13]
+	mi := &file_runink_v1_catalog_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1133,7 +1326,7 @@ func (x *DeleteCatalogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCatalogRequest.ProtoReflect.Descriptor instead.
 func (*DeleteCatalogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteCatalogRequest) GetRequestId() string {
@@ -1158,7 +1351,7 @@ type DeleteCatalogResponse struct {
 
 func (x *DeleteCatalogResponse) Reset() {
 	*x = DeleteCatalogResponse{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[14]
+	mi := &file_runink_v1_catalog_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1170,7 +1363,7 @@ func (x *DeleteCatalogResponse) String() string {
 func (*DeleteCatalogResponse) ProtoMessage() {}
 
 func (x *DeleteCatalogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[14]
+	mi := &file_runink_v1_catalog_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1183,7 +1376,7 @@ func (x *DeleteCatalogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteCatalogResponse.ProtoReflect.Descriptor instead.
 func (*DeleteCatalogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{16}
 }
 
 // CatalogPort is a source or sink with its columns.
@@ -1202,7 +1395,7 @@ type CatalogPort struct {
 
 func (x *CatalogPort) Reset() {
 	*x = CatalogPort{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[15]
+	mi := &file_runink_v1_catalog_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1214,7 +1407,7 @@ func (x *CatalogPort) String() string {
 func (*CatalogPort) ProtoMessage() {}
 
 func (x *CatalogPort) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[15]
+	mi := &file_runink_v1_catalog_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1227,7 +1420,7 @@ func (x *CatalogPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogPort.ProtoReflect.Descriptor instead.
 func (*CatalogPort) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CatalogPort) GetBlock() string {
@@ -1283,7 +1476,7 @@ type CheckCatalogRequest struct {
 
 func (x *CheckCatalogRequest) Reset() {
 	*x = CheckCatalogRequest{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[16]
+	mi := &file_runink_v1_catalog_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1295,7 +1488,7 @@ func (x *CheckCatalogRequest) String() string {
 func (*CheckCatalogRequest) ProtoMessage() {}
 
 func (x *CheckCatalogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[16]
+	mi := &file_runink_v1_catalog_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1308,7 +1501,7 @@ func (x *CheckCatalogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckCatalogRequest.ProtoReflect.Descriptor instead.
 func (*CheckCatalogRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CheckCatalogRequest) GetHerd() string {
@@ -1341,7 +1534,7 @@ type CheckCatalogResponse struct {
 
 func (x *CheckCatalogResponse) Reset() {
 	*x = CheckCatalogResponse{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[17]
+	mi := &file_runink_v1_catalog_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1353,7 +1546,7 @@ func (x *CheckCatalogResponse) String() string {
 func (*CheckCatalogResponse) ProtoMessage() {}
 
 func (x *CheckCatalogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[17]
+	mi := &file_runink_v1_catalog_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1366,7 +1559,7 @@ func (x *CheckCatalogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckCatalogResponse.ProtoReflect.Descriptor instead.
 func (*CheckCatalogResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CheckCatalogResponse) GetImpacts() []*CatalogImpact {
@@ -1387,7 +1580,7 @@ type CatalogChange struct {
 
 func (x *CatalogChange) Reset() {
 	*x = CatalogChange{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[18]
+	mi := &file_runink_v1_catalog_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1399,7 +1592,7 @@ func (x *CatalogChange) String() string {
 func (*CatalogChange) ProtoMessage() {}
 
 func (x *CatalogChange) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[18]
+	mi := &file_runink_v1_catalog_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1412,7 +1605,7 @@ func (x *CatalogChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogChange.ProtoReflect.Descriptor instead.
 func (*CatalogChange) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CatalogChange) GetColumn() string {
@@ -1451,7 +1644,7 @@ type CatalogImpact struct {
 
 func (x *CatalogImpact) Reset() {
 	*x = CatalogImpact{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[19]
+	mi := &file_runink_v1_catalog_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1463,7 +1656,7 @@ func (x *CatalogImpact) String() string {
 func (*CatalogImpact) ProtoMessage() {}
 
 func (x *CatalogImpact) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[19]
+	mi := &file_runink_v1_catalog_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1476,7 +1669,7 @@ func (x *CatalogImpact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogImpact.ProtoReflect.Descriptor instead.
 func (*CatalogImpact) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CatalogImpact) GetBlock() string {
@@ -1538,7 +1731,7 @@ type CatalogQualityRequest struct {
 
 func (x *CatalogQualityRequest) Reset() {
 	*x = CatalogQualityRequest{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[20]
+	mi := &file_runink_v1_catalog_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1550,7 +1743,7 @@ func (x *CatalogQualityRequest) String() string {
 func (*CatalogQualityRequest) ProtoMessage() {}
 
 func (x *CatalogQualityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[20]
+	mi := &file_runink_v1_catalog_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1563,7 +1756,7 @@ func (x *CatalogQualityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogQualityRequest.ProtoReflect.Descriptor instead.
 func (*CatalogQualityRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CatalogQualityRequest) GetName() string {
@@ -1589,7 +1782,7 @@ type CatalogQualityResponse struct {
 
 func (x *CatalogQualityResponse) Reset() {
 	*x = CatalogQualityResponse{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[21]
+	mi := &file_runink_v1_catalog_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1601,7 +1794,7 @@ func (x *CatalogQualityResponse) String() string {
 func (*CatalogQualityResponse) ProtoMessage() {}
 
 func (x *CatalogQualityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[21]
+	mi := &file_runink_v1_catalog_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1614,7 +1807,7 @@ func (x *CatalogQualityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogQualityResponse.ProtoReflect.Descriptor instead.
 func (*CatalogQualityResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CatalogQualityResponse) GetRuns() []*CatalogQualityRun {
@@ -1634,7 +1827,7 @@ type CatalogQualityRun struct {
 
 func (x *CatalogQualityRun) Reset() {
 	*x = CatalogQualityRun{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[22]
+	mi := &file_runink_v1_catalog_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1646,7 +1839,7 @@ func (x *CatalogQualityRun) String() string {
 func (*CatalogQualityRun) ProtoMessage() {}
 
 func (x *CatalogQualityRun) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[22]
+	mi := &file_runink_v1_catalog_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1659,7 +1852,7 @@ func (x *CatalogQualityRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogQualityRun.ProtoReflect.Descriptor instead.
 func (*CatalogQualityRun) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CatalogQualityRun) GetBy() *CatalogUser {
@@ -1691,7 +1884,7 @@ type CatalogAssertion struct {
 
 func (x *CatalogAssertion) Reset() {
 	*x = CatalogAssertion{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[23]
+	mi := &file_runink_v1_catalog_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1703,7 +1896,7 @@ func (x *CatalogAssertion) String() string {
 func (*CatalogAssertion) ProtoMessage() {}
 
 func (x *CatalogAssertion) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[23]
+	mi := &file_runink_v1_catalog_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1716,7 +1909,7 @@ func (x *CatalogAssertion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogAssertion.ProtoReflect.Descriptor instead.
 func (*CatalogAssertion) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CatalogAssertion) GetRule() string {
@@ -1781,7 +1974,7 @@ type SetCatalogTermRequest struct {
 
 func (x *SetCatalogTermRequest) Reset() {
 	*x = SetCatalogTermRequest{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[24]
+	mi := &file_runink_v1_catalog_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1793,7 +1986,7 @@ func (x *SetCatalogTermRequest) String() string {
 func (*SetCatalogTermRequest) ProtoMessage() {}
 
 func (x *SetCatalogTermRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[24]
+	mi := &file_runink_v1_catalog_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1806,7 +1999,7 @@ func (x *SetCatalogTermRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCatalogTermRequest.ProtoReflect.Descriptor instead.
 func (*SetCatalogTermRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetCatalogTermRequest) GetRequestId() string {
@@ -1846,7 +2039,7 @@ type ListCatalogTermsRequest struct {
 
 func (x *ListCatalogTermsRequest) Reset() {
 	*x = ListCatalogTermsRequest{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[25]
+	mi := &file_runink_v1_catalog_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1858,7 +2051,7 @@ func (x *ListCatalogTermsRequest) String() string {
 func (*ListCatalogTermsRequest) ProtoMessage() {}
 
 func (x *ListCatalogTermsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[25]
+	mi := &file_runink_v1_catalog_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1871,7 +2064,7 @@ func (x *ListCatalogTermsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCatalogTermsRequest.ProtoReflect.Descriptor instead.
 func (*ListCatalogTermsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListCatalogTermsRequest) GetHerd() string {
@@ -1890,7 +2083,7 @@ type ListCatalogTermsResponse struct {
 
 func (x *ListCatalogTermsResponse) Reset() {
 	*x = ListCatalogTermsResponse{}
-	mi := &file_runink_v1_catalog_proto_msgTypes[26]
+	mi := &file_runink_v1_catalog_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1902,7 +2095,7 @@ func (x *ListCatalogTermsResponse) String() string {
 func (*ListCatalogTermsResponse) ProtoMessage() {}
 
 func (x *ListCatalogTermsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_catalog_proto_msgTypes[26]
+	mi := &file_runink_v1_catalog_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1915,7 +2108,7 @@ func (x *ListCatalogTermsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCatalogTermsResponse.ProtoReflect.Descriptor instead.
 func (*ListCatalogTermsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_catalog_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListCatalogTermsResponse) GetTerms() []*CatalogTerm {
@@ -1929,7 +2122,7 @@ var File_runink_v1_catalog_proto protoreflect.FileDescriptor
 
 const file_runink_v1_catalog_proto_rawDesc = "" +
 	"\n" +
-	"\x17runink/v1/catalog.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc6\x04\n" +
+	"\x17runink/v1/catalog.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x80\x05\n" +
 	"\x0eCatalogDataset\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12 \n" +
@@ -1949,7 +2142,24 @@ const file_runink_v1_catalog_proto_rawDesc = "" +
 	"\areaders\x18\r \x03(\v2\x16.runink.v1.CatalogUserR\areaders\x122\n" +
 	"\bglossary\x18\x0e \x03(\v2\x16.runink.v1.CatalogTermR\bglossary\x12'\n" +
 	"\x0fmatched_columns\x18\x0f \x03(\tR\x0ematchedColumns\x12\x16\n" +
-	"\x06masked\x18\x10 \x01(\bR\x06masked\"\x85\x03\n" +
+	"\x06masked\x18\x10 \x01(\bR\x06masked\x128\n" +
+	"\aquality\x18\x11 \x01(\v2\x1e.runink.v1.CatalogQualityRulesR\aquality\"\x8c\x01\n" +
+	"\x13CatalogQualityRules\x12&\n" +
+	"\x02by\x18\x01 \x01(\v2\x16.runink.v1.CatalogUserR\x02by\x123\n" +
+	"\x05rules\x18\x02 \x03(\v2\x1d.runink.v1.CatalogQualityRuleR\x05rules\x12\x18\n" +
+	"\aunknown\x18\x03 \x01(\bR\aunknown\"\x9c\x02\n" +
+	"\x12CatalogQualityRule\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06metric\x18\x02 \x01(\tR\x06metric\x12\x18\n" +
+	"\acolumns\x18\x03 \x03(\tR\acolumns\x12*\n" +
+	"\x04keys\x18\x04 \x03(\v2\x16.runink.v1.CatalogRuleR\x04keys\x12\x1a\n" +
+	"\boperator\x18\x05 \x01(\tR\boperator\x12\x16\n" +
+	"\x06limits\x18\x06 \x03(\x01R\x06limits\x12\x12\n" +
+	"\x04unit\x18\a \x01(\tR\x04unit\x12\x1a\n" +
+	"\bblocking\x18\b \x01(\bR\bblocking\x12\x14\n" +
+	"\x05block\x18\t \x01(\tR\x05block\x12\x1a\n" +
+	"\bupstream\x18\n" +
+	" \x01(\bR\bupstream\"\x85\x03\n" +
 	"\rCatalogColumn\x12\x1e\n" +
 	"\x04name\x18\x01 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x01\x18\x80\bR\x04name\x12\x12\n" +
@@ -2002,12 +2212,13 @@ const file_runink_v1_catalog_proto_rawDesc = "" +
 	"\x06offset\x18\b \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\x06offset\"d\n" +
 	"\x15SearchCatalogResponse\x125\n" +
 	"\bdatasets\x18\x01 \x03(\v2\x19.runink.v1.CatalogDatasetR\bdatasets\x12\x14\n" +
-	"\x05total\x18\x02 \x01(\x05R\x05total\"k\n" +
+	"\x05total\x18\x02 \x01(\x05R\x05total\"\x90\x01\n" +
 	"\x11GetCatalogRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12!\n" +
 	"\aversion\x18\x02 \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\aversion\x12\x1f\n" +
 	"\vas_declared\x18\x03 \x01(\bR\n" +
-	"asDeclared\"\xd8\x01\n" +
+	"asDeclared\x12#\n" +
+	"\rquality_rules\x18\x04 \x01(\bR\fqualityRules\"\xd8\x01\n" +
 	"\vCatalogEdit\x12\x16\n" +
 	"\x06column\x18\x01 \x01(\tR\x06column\x12%\n" +
 	"\vdescription\x18\x02 \x01(\tH\x00R\vdescription\x88\x01\x01\x12\x19\n" +
@@ -2122,85 +2333,91 @@ func file_runink_v1_catalog_proto_rawDescGZIP() []byte {
 	return file_runink_v1_catalog_proto_rawDescData
 }
 
-var file_runink_v1_catalog_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_runink_v1_catalog_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_runink_v1_catalog_proto_goTypes = []any{
 	(*CatalogDataset)(nil),           // 0: runink.v1.CatalogDataset
-	(*CatalogColumn)(nil),            // 1: runink.v1.CatalogColumn
-	(*CatalogRule)(nil),              // 2: runink.v1.CatalogRule
-	(*CatalogVersion)(nil),           // 3: runink.v1.CatalogVersion
-	(*CatalogUser)(nil),              // 4: runink.v1.CatalogUser
-	(*CatalogTerm)(nil),              // 5: runink.v1.CatalogTerm
-	(*SearchCatalogRequest)(nil),     // 6: runink.v1.SearchCatalogRequest
-	(*SearchCatalogResponse)(nil),    // 7: runink.v1.SearchCatalogResponse
-	(*GetCatalogRequest)(nil),        // 8: runink.v1.GetCatalogRequest
-	(*CatalogEdit)(nil),              // 9: runink.v1.CatalogEdit
-	(*SetCatalogRequest)(nil),        // 10: runink.v1.SetCatalogRequest
-	(*ImportCatalogRequest)(nil),     // 11: runink.v1.ImportCatalogRequest
-	(*ImportCatalogResponse)(nil),    // 12: runink.v1.ImportCatalogResponse
-	(*DeleteCatalogRequest)(nil),     // 13: runink.v1.DeleteCatalogRequest
-	(*DeleteCatalogResponse)(nil),    // 14: runink.v1.DeleteCatalogResponse
-	(*CatalogPort)(nil),              // 15: runink.v1.CatalogPort
-	(*CheckCatalogRequest)(nil),      // 16: runink.v1.CheckCatalogRequest
-	(*CheckCatalogResponse)(nil),     // 17: runink.v1.CheckCatalogResponse
-	(*CatalogChange)(nil),            // 18: runink.v1.CatalogChange
-	(*CatalogImpact)(nil),            // 19: runink.v1.CatalogImpact
-	(*CatalogQualityRequest)(nil),    // 20: runink.v1.CatalogQualityRequest
-	(*CatalogQualityResponse)(nil),   // 21: runink.v1.CatalogQualityResponse
-	(*CatalogQualityRun)(nil),        // 22: runink.v1.CatalogQualityRun
-	(*CatalogAssertion)(nil),         // 23: runink.v1.CatalogAssertion
-	(*SetCatalogTermRequest)(nil),    // 24: runink.v1.SetCatalogTermRequest
-	(*ListCatalogTermsRequest)(nil),  // 25: runink.v1.ListCatalogTermsRequest
-	(*ListCatalogTermsResponse)(nil), // 26: runink.v1.ListCatalogTermsResponse
-	(*timestamppb.Timestamp)(nil),    // 27: google.protobuf.Timestamp
+	(*CatalogQualityRules)(nil),      // 1: runink.v1.CatalogQualityRules
+	(*CatalogQualityRule)(nil),       // 2: runink.v1.CatalogQualityRule
+	(*CatalogColumn)(nil),            // 3: runink.v1.CatalogColumn
+	(*CatalogRule)(nil),              // 4: runink.v1.CatalogRule
+	(*CatalogVersion)(nil),           // 5: runink.v1.CatalogVersion
+	(*CatalogUser)(nil),              // 6: runink.v1.CatalogUser
+	(*CatalogTerm)(nil),              // 7: runink.v1.CatalogTerm
+	(*SearchCatalogRequest)(nil),     // 8: runink.v1.SearchCatalogRequest
+	(*SearchCatalogResponse)(nil),    // 9: runink.v1.SearchCatalogResponse
+	(*GetCatalogRequest)(nil),        // 10: runink.v1.GetCatalogRequest
+	(*CatalogEdit)(nil),              // 11: runink.v1.CatalogEdit
+	(*SetCatalogRequest)(nil),        // 12: runink.v1.SetCatalogRequest
+	(*ImportCatalogRequest)(nil),     // 13: runink.v1.ImportCatalogRequest
+	(*ImportCatalogResponse)(nil),    // 14: runink.v1.ImportCatalogResponse
+	(*DeleteCatalogRequest)(nil),     // 15: runink.v1.DeleteCatalogRequest
+	(*DeleteCatalogResponse)(nil),    // 16: runink.v1.DeleteCatalogResponse
+	(*CatalogPort)(nil),              // 17: runink.v1.CatalogPort
+	(*CheckCatalogRequest)(nil),      // 18: runink.v1.CheckCatalogRequest
+	(*CheckCatalogResponse)(nil),     // 19: runink.v1.CheckCatalogResponse
+	(*CatalogChange)(nil),            // 20: runink.v1.CatalogChange
+	(*CatalogImpact)(nil),            // 21: runink.v1.CatalogImpact
+	(*CatalogQualityRequest)(nil),    // 22: runink.v1.CatalogQualityRequest
+	(*CatalogQualityResponse)(nil),   // 23: runink.v1.CatalogQualityResponse
+	(*CatalogQualityRun)(nil),        // 24: runink.v1.CatalogQualityRun
+	(*CatalogAssertion)(nil),         // 25: runink.v1.CatalogAssertion
+	(*SetCatalogTermRequest)(nil),    // 26: runink.v1.SetCatalogTermRequest
+	(*ListCatalogTermsRequest)(nil),  // 27: runink.v1.ListCatalogTermsRequest
+	(*ListCatalogTermsResponse)(nil), // 28: runink.v1.ListCatalogTermsResponse
+	(*timestamppb.Timestamp)(nil),    // 29: google.protobuf.Timestamp
 }
 var file_runink_v1_catalog_proto_depIdxs = []int32{
-	1,  // 0: runink.v1.CatalogDataset.columns:type_name -> runink.v1.CatalogColumn
-	27, // 1: runink.v1.CatalogDataset.seen:type_name -> google.protobuf.Timestamp
-	3,  // 2: runink.v1.CatalogDataset.versions:type_name -> runink.v1.CatalogVersion
-	4,  // 3: runink.v1.CatalogDataset.writers:type_name -> runink.v1.CatalogUser
-	4,  // 4: runink.v1.CatalogDataset.readers:type_name -> runink.v1.CatalogUser
-	5,  // 5: runink.v1.CatalogDataset.glossary:type_name -> runink.v1.CatalogTerm
-	2,  // 6: runink.v1.CatalogColumn.rules:type_name -> runink.v1.CatalogRule
-	27, // 7: runink.v1.CatalogVersion.time:type_name -> google.protobuf.Timestamp
-	27, // 8: runink.v1.CatalogUser.time:type_name -> google.protobuf.Timestamp
-	0,  // 9: runink.v1.SearchCatalogResponse.datasets:type_name -> runink.v1.CatalogDataset
-	9,  // 10: runink.v1.SetCatalogRequest.edits:type_name -> runink.v1.CatalogEdit
-	0,  // 11: runink.v1.ImportCatalogRequest.dataset:type_name -> runink.v1.CatalogDataset
-	0,  // 12: runink.v1.ImportCatalogResponse.dataset:type_name -> runink.v1.CatalogDataset
-	19, // 13: runink.v1.ImportCatalogResponse.impact:type_name -> runink.v1.CatalogImpact
-	1,  // 14: runink.v1.CatalogPort.columns:type_name -> runink.v1.CatalogColumn
-	1,  // 15: runink.v1.CatalogPort.before:type_name -> runink.v1.CatalogColumn
-	15, // 16: runink.v1.CheckCatalogRequest.ports:type_name -> runink.v1.CatalogPort
-	19, // 17: runink.v1.CheckCatalogResponse.impacts:type_name -> runink.v1.CatalogImpact
-	18, // 18: runink.v1.CatalogImpact.changes:type_name -> runink.v1.CatalogChange
-	4,  // 19: runink.v1.CatalogImpact.broken:type_name -> runink.v1.CatalogUser
-	22, // 20: runink.v1.CatalogQualityResponse.runs:type_name -> runink.v1.CatalogQualityRun
-	4,  // 21: runink.v1.CatalogQualityRun.by:type_name -> runink.v1.CatalogUser
-	23, // 22: runink.v1.CatalogQualityRun.assertions:type_name -> runink.v1.CatalogAssertion
-	5,  // 23: runink.v1.ListCatalogTermsResponse.terms:type_name -> runink.v1.CatalogTerm
-	6,  // 24: runink.v1.CatalogService.Search:input_type -> runink.v1.SearchCatalogRequest
-	8,  // 25: runink.v1.CatalogService.Get:input_type -> runink.v1.GetCatalogRequest
-	10, // 26: runink.v1.CatalogService.Set:input_type -> runink.v1.SetCatalogRequest
-	11, // 27: runink.v1.CatalogService.Import:input_type -> runink.v1.ImportCatalogRequest
-	13, // 28: runink.v1.CatalogService.Delete:input_type -> runink.v1.DeleteCatalogRequest
-	16, // 29: runink.v1.CatalogService.Check:input_type -> runink.v1.CheckCatalogRequest
-	20, // 30: runink.v1.CatalogService.Quality:input_type -> runink.v1.CatalogQualityRequest
-	24, // 31: runink.v1.CatalogService.SetTerm:input_type -> runink.v1.SetCatalogTermRequest
-	25, // 32: runink.v1.CatalogService.ListTerms:input_type -> runink.v1.ListCatalogTermsRequest
-	7,  // 33: runink.v1.CatalogService.Search:output_type -> runink.v1.SearchCatalogResponse
-	0,  // 34: runink.v1.CatalogService.Get:output_type -> runink.v1.CatalogDataset
-	0,  // 35: runink.v1.CatalogService.Set:output_type -> runink.v1.CatalogDataset
-	12, // 36: runink.v1.CatalogService.Import:output_type -> runink.v1.ImportCatalogResponse
-	14, // 37: runink.v1.CatalogService.Delete:output_type -> runink.v1.DeleteCatalogResponse
-	17, // 38: runink.v1.CatalogService.Check:output_type -> runink.v1.CheckCatalogResponse
-	21, // 39: runink.v1.CatalogService.Quality:output_type -> runink.v1.CatalogQualityResponse
-	5,  // 40: runink.v1.CatalogService.SetTerm:output_type -> runink.v1.CatalogTerm
-	26, // 41: runink.v1.CatalogService.ListTerms:output_type -> runink.v1.ListCatalogTermsResponse
-	33, // [33:42] is the sub-list for method output_type
-	24, // [24:33] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	3,  // 0: runink.v1.CatalogDataset.columns:type_name -> runink.v1.CatalogColumn
+	29, // 1: runink.v1.CatalogDataset.seen:type_name -> google.protobuf.Timestamp
+	5,  // 2: runink.v1.CatalogDataset.versions:type_name -> runink.v1.CatalogVersion
+	6,  // 3: runink.v1.CatalogDataset.writers:type_name -> runink.v1.CatalogUser
+	6,  // 4: runink.v1.CatalogDataset.readers:type_name -> runink.v1.CatalogUser
+	7,  // 5: runink.v1.CatalogDataset.glossary:type_name -> runink.v1.CatalogTerm
+	1,  // 6: runink.v1.CatalogDataset.quality:type_name -> runink.v1.CatalogQualityRules
+	6,  // 7: runink.v1.CatalogQualityRules.by:type_name -> runink.v1.CatalogUser
+	2,  // 8: runink.v1.CatalogQualityRules.rules:type_name -> runink.v1.CatalogQualityRule
+	4,  // 9: runink.v1.CatalogQualityRule.keys:type_name -> runink.v1.CatalogRule
+	4,  // 10: runink.v1.CatalogColumn.rules:type_name -> runink.v1.CatalogRule
+	29, // 11: runink.v1.CatalogVersion.time:type_name -> google.protobuf.Timestamp
+	29, // 12: runink.v1.CatalogUser.time:type_name -> google.protobuf.Timestamp
+	0,  // 13: runink.v1.SearchCatalogResponse.datasets:type_name -> runink.v1.CatalogDataset
+	11, // 14: runink.v1.SetCatalogRequest.edits:type_name -> runink.v1.CatalogEdit
+	0,  // 15: runink.v1.ImportCatalogRequest.dataset:type_name -> runink.v1.CatalogDataset
+	0,  // 16: runink.v1.ImportCatalogResponse.dataset:type_name -> runink.v1.CatalogDataset
+	21, // 17: runink.v1.ImportCatalogResponse.impact:type_name -> runink.v1.CatalogImpact
+	3,  // 18: runink.v1.CatalogPort.columns:type_name -> runink.v1.CatalogColumn
+	3,  // 19: runink.v1.CatalogPort.before:type_name -> runink.v1.CatalogColumn
+	17, // 20: runink.v1.CheckCatalogRequest.ports:type_name -> runink.v1.CatalogPort
+	21, // 21: runink.v1.CheckCatalogResponse.impacts:type_name -> runink.v1.CatalogImpact
+	20, // 22: runink.v1.CatalogImpact.changes:type_name -> runink.v1.CatalogChange
+	6,  // 23: runink.v1.CatalogImpact.broken:type_name -> runink.v1.CatalogUser
+	24, // 24: runink.v1.CatalogQualityResponse.runs:type_name -> runink.v1.CatalogQualityRun
+	6,  // 25: runink.v1.CatalogQualityRun.by:type_name -> runink.v1.CatalogUser
+	25, // 26: runink.v1.CatalogQualityRun.assertions:type_name -> runink.v1.CatalogAssertion
+	7,  // 27: runink.v1.ListCatalogTermsResponse.terms:type_name -> runink.v1.CatalogTerm
+	8,  // 28: runink.v1.CatalogService.Search:input_type -> runink.v1.SearchCatalogRequest
+	10, // 29: runink.v1.CatalogService.Get:input_type -> runink.v1.GetCatalogRequest
+	12, // 30: runink.v1.CatalogService.Set:input_type -> runink.v1.SetCatalogRequest
+	13, // 31: runink.v1.CatalogService.Import:input_type -> runink.v1.ImportCatalogRequest
+	15, // 32: runink.v1.CatalogService.Delete:input_type -> runink.v1.DeleteCatalogRequest
+	18, // 33: runink.v1.CatalogService.Check:input_type -> runink.v1.CheckCatalogRequest
+	22, // 34: runink.v1.CatalogService.Quality:input_type -> runink.v1.CatalogQualityRequest
+	26, // 35: runink.v1.CatalogService.SetTerm:input_type -> runink.v1.SetCatalogTermRequest
+	27, // 36: runink.v1.CatalogService.ListTerms:input_type -> runink.v1.ListCatalogTermsRequest
+	9,  // 37: runink.v1.CatalogService.Search:output_type -> runink.v1.SearchCatalogResponse
+	0,  // 38: runink.v1.CatalogService.Get:output_type -> runink.v1.CatalogDataset
+	0,  // 39: runink.v1.CatalogService.Set:output_type -> runink.v1.CatalogDataset
+	14, // 40: runink.v1.CatalogService.Import:output_type -> runink.v1.ImportCatalogResponse
+	16, // 41: runink.v1.CatalogService.Delete:output_type -> runink.v1.DeleteCatalogResponse
+	19, // 42: runink.v1.CatalogService.Check:output_type -> runink.v1.CheckCatalogResponse
+	23, // 43: runink.v1.CatalogService.Quality:output_type -> runink.v1.CatalogQualityResponse
+	7,  // 44: runink.v1.CatalogService.SetTerm:output_type -> runink.v1.CatalogTerm
+	28, // 45: runink.v1.CatalogService.ListTerms:output_type -> runink.v1.ListCatalogTermsResponse
+	37, // [37:46] is the sub-list for method output_type
+	28, // [28:37] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_catalog_proto_init() }
@@ -2208,17 +2425,17 @@ func file_runink_v1_catalog_proto_init() {
 	if File_runink_v1_catalog_proto != nil {
 		return
 	}
-	file_runink_v1_catalog_proto_msgTypes[1].OneofWrappers = []any{}
-	file_runink_v1_catalog_proto_msgTypes[9].OneofWrappers = []any{}
-	file_runink_v1_catalog_proto_msgTypes[10].OneofWrappers = []any{}
-	file_runink_v1_catalog_proto_msgTypes[23].OneofWrappers = []any{}
+	file_runink_v1_catalog_proto_msgTypes[3].OneofWrappers = []any{}
+	file_runink_v1_catalog_proto_msgTypes[11].OneofWrappers = []any{}
+	file_runink_v1_catalog_proto_msgTypes[12].OneofWrappers = []any{}
+	file_runink_v1_catalog_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_catalog_proto_rawDesc), len(file_runink_v1_catalog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   27,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

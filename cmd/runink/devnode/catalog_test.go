@@ -66,6 +66,9 @@ func TestCatalogAsItsUsersSeeIt(t *testing.T) {
 	shows("mail string, nullable personal .* WRITTEN BY .* pipeline clean .* READ BY .* pipeline mailing", "catalog", "get", orders)
 	shows("passed 2 rows more than 1 row .* warned 1 row", "catalog", "quality", orders)
 
+	for _, name := range []string{orders, "dev/file://raw.csv"} {
+		shows("quality: - name: rowCount metric: rowCount mustBeGreaterThan: 1 unit: rows severity: warning", "catalog", "export", name)
+	}
 	exported := write("exported.yaml", d.typed("catalog", "export", orders))
 	shows("is imported, at schema version 1 exit status 0", "catalog", "import", exported)
 	shows("^same: .* exit status 0", "contract", "diff", orders, exported)

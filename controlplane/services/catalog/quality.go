@@ -12,9 +12,11 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/governance"
+	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/dataset"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 )
 
 const (
@@ -85,13 +87,21 @@ func (s *Server) ownResults(ctx context.Context, v barn.View, e *entry, limit in
 	return found, nil
 }
 
-// assertionsOf returns a run's results for the dataset of a user. A URI with parameters also counts with other values, so
-// that the daily files of one sink have one history.
+// assertionsOf returns a run's results for the dataset of a user.
 func (s *Server) assertionsOf(ctx context.Context, v barn.View, run string, u *governance.User, written bool) ([]dataset.Assertion, error) {
 	a, err := s.runs.Account(ctx, v, run)
 	if err != nil {
 		return nil, err
 	}
+	if block := blockOf(&a, u, written); block != "" {
+		return dataset.Assertions(a.Plan, block, a.State.Quality), nil
+	}
+	return nil, nil
+}
+
+// blockOf returns a run's source or sink for the dataset of a user, or "". A URI with parameters also counts with other values,
+// so that the daily files of one sink have one history.
+func blockOf(a *runs.Account, u *governance.User, written bool) string {
 	ports := a.Spec.Sinks
 	if !written {
 		ports = slices.Clone(a.Spec.Connected)
@@ -101,8 +111,40 @@ func (s *Server) assertionsOf(ctx context.Context, v barn.View, run string, u *g
 	}
 	for _, port := range ports {
 		if b := a.Plan.Find(port.Block); b != nil && (port.URI == u.URI || b.URI == u.Template && strings.Contains(b.URI, "${")) {
-			return dataset.Assertions(a.Plan, port.Block, a.State.Quality), nil
+			return port.Block
 		}
+	}
+	return ""
+}
+
+// rulesOf returns the quality rules of the pipeline that has reported the dataset's columns. If none has, they are those of
+// the newest pipeline that writes the dataset, else of the newest that reads it.
+func (s *Server) rulesOf(ctx context.Context, v barn.View, e *entry) (*v1.CatalogQualityRules, error) {
+	for _, written := range []bool{true, false} {
+		users, err := governance.Users(v, e.name(), written)
+		if err != nil {
+			return nil, err
+		}
+		users = slices.DeleteFunc(users, func(u governance.User) bool { return u.Kind != governance.KindPipeline })
+		if len(users) == 0 {
+			continue
+		}
+		u := &users[max(0, slices.IndexFunc(users, func(u governance.User) bool { return u.Kind+" "+u.Name == e.Reporter }))]
+		out := &v1.CatalogQualityRules{By: userOf(u)}
+		a, err := s.runs.Account(ctx, v, u.Run)
+		if out.Unknown = Lost(err); out.Unknown {
+			return out, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		out.Rules = dataset.QualityRules(dataset.Rules(a.Plan, blockOf(&a, u, written), a.Spec.Params))
+		for _, r := range out.Rules { // a mask changes the values after the rule has seen them
+			r.Upstream = r.Upstream || written && e.Masked && slices.ContainsFunc(e.Current.Fields, func(f plan.Field) bool {
+				return f.PII != "" && slices.Contains(r.Columns, f.Name)
+			})
+		}
+		return out, nil
 	}
 	return nil, nil
 }

@@ -60,6 +60,11 @@ func (s *Server) Get(ctx context.Context, req *v1.GetCatalogRequest) (*v1.Catalo
 			*list = append(*list, userOf(&u))
 		}
 	}
+	if req.GetQualityRules() {
+		if out.Quality, err = s.rulesOf(ctx, v, &e); err != nil {
+			return nil, err
+		}
+	}
 	_, names := e.labels()
 	for _, name := range names {
 		if t, ok, err := terms.Get(v, e.Herd+"/"+name); err != nil {

@@ -1,0 +1,163 @@
+package odcs
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/quality"
+)
+
+// exportedRule is a quality rule that Rules reads back, or a text.
+type exportedRule struct {
+	Name           string         `yaml:"name"`
+	Type           string         `yaml:"type,omitempty"`
+	Description    string         `yaml:"description,omitempty"`
+	Metric         string         `yaml:"metric,omitempty"`
+	Arguments      map[string]any `yaml:"arguments,omitempty"`
+	Engine         string         `yaml:"engine,omitempty"`
+	Implementation map[string]any `yaml:"implementation,omitempty"`
+	Operator       map[string]any `yaml:",inline"`
+	Unit           string         `yaml:"unit,omitempty"`
+	Severity       string         `yaml:"severity"`
+	Custom         extras         `yaml:"customProperties"`
+}
+
+// MarshalYAML implements yaml.Marshaler. It moves the operator, which the encoder writes last, before the unit.
+func (x exportedRule) MarshalYAML() (any, error) {
+	type plain exportedRule
+	var n yaml.Node
+	if err := n.Encode(plain(x)); err != nil || len(x.Operator) == 0 {
+		return &n, err
+	}
+	const after = 2 * 3 // the keys and values of unit, severity and customProperties
+	end := len(n.Content) - 2
+	n.Content = slices.Concat(n.Content[:end-after], n.Content[end:], n.Content[end-after:end])
+	return &n, nil
+}
+
+// library lists the metrics that the standard defines.
+var library = []string{plan.MetricNull, plan.MetricMissing, plan.MetricInvalid, plan.MetricDuplicate, plan.MetricRowCount}
+
+// setQuality adds the rules of a dataset's pipeline to its schema, and those about one column to that column's property.
+func (e *exported) setQuality(d *Dataset) {
+	taken := map[string]bool{}
+	for _, r := range d.Rules {
+		x := exportedRule{Name: r.Name, Severity: "warning", Custom: extras{{keyPipeline, d.Pipeline}}}
+		for taken[x.Name] { // another block has a rule of this name
+			x.Name += " of " + r.Block
+		}
+		if taken[x.Name] = true; r.Blocks {
+			x.Severity = "error"
+		}
+		at := e
+		if why := d.uncheckable(&r); why != "" {
+			x.Type, x.Description = "text", fmt.Sprintf("Pipeline %s checks at %s that %s. %s", d.Pipeline, r.Block, sentence(&r), why)
+		} else {
+			if len(r.Columns) == 1 && r.Metric != plan.MetricExpression && r.Metric != plan.MetricReference {
+				at = &e.Properties[d.column(r.Columns[0])]
+			}
+			x.state(&r, at)
+		}
+		at.Quality = append(at.Quality, x)
+	}
+}
+
+// column returns the index of a column, or -1.
+func (d *Dataset) column(name string) int {
+	return slices.IndexFunc(d.Fields, func(f plan.Field) bool { return f.Name == name })
+}
+
+// uncheckable says why a contract of the dataset cannot have a rule, or returns "".
+func (d *Dataset) uncheckable(r *plan.StatedRule) string {
+	if r.Upstream {
+		return "The dataset has other rows or values."
+	}
+	for _, name := range r.Columns {
+		switch i := d.column(name); {
+		case i < 0:
+			return "The dataset has no column " + name + "."
+		case d.Fields[i].Type == "duration" && r.Metric != plan.MetricNull && r.Metric != plan.MetricDuplicate:
+			return "The standard has no type for durations."
+		}
+	}
+	return ""
+}
+
+func sentence(r *plan.StatedRule) string {
+	keys := slices.Clone(r.Columns)
+	for _, k := range r.Keys {
+		keys = append(keys, k.Name+"="+strings.Join(k.Args, ","))
+	}
+	what := r.Metric
+	if len(keys) > 0 {
+		what += "(" + strings.Join(keys, ", ") + ")"
+	}
+	return what + " is " + quality.Expected(r.Operator, r.Limits, r.Unit)
+}
+
+// state writes what a rule measures and demands. at is the property or the schema that has the rule.
+func (x *exportedRule) state(r *plan.StatedRule, at *exported) {
+	keys := map[string]any{}
+	for _, k := range r.Keys {
+		var values []any
+		if k.Name == "missingValues" { // a null always counts
+			values = append(values, nil)
+		}
+		for _, text := range k.Args {
+			switch k.Name {
+			case "runs":
+				values = append(values, &yaml.Node{Kind: yaml.ScalarNode, Value: text})
+			case "pattern":
+				values = append(values, text)
+			default:
+				values = append(values, at.value(text))
+			}
+		}
+		if keys[k.Name] = values; len(values) == 1 && !strings.HasSuffix(k.Name, "Values") {
+			keys[k.Name] = values[0]
+		}
+	}
+	if r.Metric == plan.MetricDuplicate && len(r.Columns) > 1 {
+		keys["properties"] = r.Columns
+	}
+	if slices.Contains(library, r.Metric) {
+		x.Metric, x.Arguments, x.Operator, x.Unit = r.Metric, keys, map[string]any{r.Operator: limits(r)}, r.Unit
+		return
+	}
+	keys["metric"], keys[r.Operator] = r.Metric, limits(r)
+	if r.Unit != plan.UnitSeconds {
+		keys["unit"] = r.Unit
+	}
+	x.Type, x.Engine, x.Implementation = "custom", "runink", keys
+}
+
+func limits(r *plan.StatedRule) *yaml.Node {
+	list := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
+	for _, n := range r.Limits {
+		text := strconv.FormatFloat(n, 'f', -1, 64)
+		if r.Unit == plan.UnitSeconds {
+			text = time.Duration(n * float64(time.Second)).String()
+		}
+		list.Content = append(list.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: text})
+	}
+	if len(list.Content) == 1 {
+		return list.Content[0]
+	}
+	return list
+}
+
+// hasEnum reports whether a rule of the pipeline already allows only these values.
+func (e *exported) hasEnum(values []any) bool {
+	return slices.ContainsFunc(e.Quality, func(q any) bool {
+		x, ok := q.(exportedRule)
+		limit, _ := x.Operator[plan.MustBe].(*yaml.Node)
+		return ok && x.Severity == "error" && limit != nil && limit.Value == "0" && reflect.DeepEqual(x.Arguments["validValues"], values)
+	})
+}
