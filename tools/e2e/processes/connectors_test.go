@@ -199,6 +199,7 @@ func TestLakeToWarehouse(t *testing.T) {
 	u.refused(later)
 	u.folders()
 	u.rowCountChange()
+	u.rulesAcrossShares(u.node(later).Name)
 	u.masks()
 	u.searchDisks(db.Password)
 	if out := u.Type("netpol", "explain", id); !strings.Contains(out, warehouse.address) || strings.Contains(out, "egress allow") {

@@ -13,8 +13,15 @@ import (
 type judged struct {
 	State, Reason string
 	Outputs       []struct{ Block string }
-	Regions       []struct{ Retries int }
-	Quality       []struct {
+	Regions       []struct {
+		Retries int
+		Slices  []struct {
+			Status struct {
+				Counts map[string]struct{ Out string }
+			}
+		}
+	}
+	Quality []struct {
 		Name   string
 		Passed bool
 		Value  *float64
@@ -71,5 +78,55 @@ func (u *warehouseUser) rowCountChange() {
 		if got != day.want {
 			u.t.Errorf("%d rows: %s, want %s\n%s", day.rows, got, day.want, u.state(id))
 		}
+	}
+}
+
+// rulesAcrossShares has three slices read one file each. No file has an id twice, and each holds the parents of another
+// file's rows, so a slice that judged only its own share would measure other values. All slices run on one
+// node, because edges between nodes need WireGuard in the kernel.
+func (u *warehouseUser) rulesAcrossShares(node string) {
+	u.Type("node", "label", node, "shares=here")
+	const shares, rows = 3, 1000
+	if err := os.Mkdir(filepath.Join(u.dir, "shares"), 0o755); err != nil {
+		u.t.Fatal(err)
+	}
+	for share := range shares {
+		var text strings.Builder
+		text.WriteString("id,parent\n")
+		for i := range rows {
+			fmt.Fprintf(&text, "%d,%d\n", (share+1)*rows+i, ((share+1)%shares+1)*rows+i) // files of one size
+		}
+		// The id 9000 is in every file, and counts twice. Its parent is in none. Nulls count for neither rule.
+		fmt.Fprintf(&text, "9000,9001\n,1000\n%d,\n", 8000+share)
+		u.write(fmt.Sprintf("shares/%d.csv", share), text.String())
+	}
+	id, run := u.judge(u.write("shares.dsl", `@affinity(label="shares=here")
+Feature: Shares
+Scenario: Shares
+
+@source("file://shares/*.csv", name="orders", on_error=fail) @parallel(3)
+@quality("duplicateValues", column=id, name="twice")
+@quality("reference", with=parents, on="parent=id", severity=warn, name="orphans")
+
+@sink("file://orders-copy.csv", on_error=fail)
+
+@source("file://shares/*.csv", name="parents", on_error=fail) @parallel(2)
+`))
+	var got []string
+	for _, q := range run.Quality {
+		if q.Value != nil {
+			got = append(got, fmt.Sprint(q.Name, " ", *q.Value, " ", q.Passed))
+		}
+	}
+	readers := 0
+	for _, r := range run.Regions {
+		for _, s := range r.Slices {
+			if s.Status.Counts["orders"].Out == fmt.Sprint(rows+3) {
+				readers++
+			}
+		}
+	}
+	if strings.Join(got, ", ") != "twice 2 false, orphans 3 false" || run.State != "failed" || len(run.Outputs) > 0 || readers != shares {
+		u.t.Errorf("rules across the shares of slices measure %q, and %d slices read one file:\n%s", got, readers, u.state(id))
 	}
 }
