@@ -129,10 +129,13 @@ qemu-down: ## end the cluster that qemu-cluster left up
 example-shop: setup $(if $(filter 0,$(NODES)),build,image) ## run examples/shop with S3, PostgreSQL and Kafka, here and on NODES=3 machines; NODES=0: only here
 	@exec bin/qemu-cluster shop -nodes $(NODES)
 
+# For `make example-tickets`: a CSV file, or an object such as s3://support/tickets.csv. Default: the example's own file.
+TICKETS ?=
+
 .PHONY: example-tickets
-example-tickets: build ## run examples/tickets: a model labels support tickets on a cluster of one node
+example-tickets: build ## run examples/tickets: a model labels support tickets on a cluster of one node; TICKETS=FILE or s3://…
 	@$(GOBUILD) -o bin/example-tickets ./tools/exampletickets
-	@exec bin/example-tickets
+	@exec bin/example-tickets -tickets '$(TICKETS)'
 
 # For `make dev`: ARGS=--once ends it after the example (or -once), --keep DIR keeps its data;
 # `bin/runink dev --help` lists the rest.

@@ -21,6 +21,7 @@ const usage = `example-tickets runs examples/tickets on a cluster of one node, o
 
 Examples:
   example-tickets
+  example-tickets -tickets s3://support/tickets.csv
   example-tickets -serve 127.0.0.1:8080
 
 Flags:
@@ -37,6 +38,7 @@ func parse(args []string, help io.Writer) (s *show, address string, rest []strin
 	}
 	fs.StringVar(&s.example, "example", "examples/tickets", "the example's folder")
 	fs.StringVar(&s.runink, "runink", "bin/runink", "the program runink")
+	fs.StringVar(&s.tickets, "tickets", "", "read the tickets from this `FILE` or s3://BUCKET/KEY, and not from the example's file")
 	fs.StringVar(&address, "serve", "", "only serve the model, at this `HOST:PORT`")
 	err = fs.Parse(args)
 	return s, address, fs.Args(), err

@@ -16,6 +16,7 @@ import (
 // show types the example's commands and prints them with their output.
 type show struct {
 	example, runink string
+	tickets         string // a file or a URI; empty: the example's own
 	out             io.Writer
 
 	ctx context.Context
@@ -35,6 +36,9 @@ func (s *show) run(ctx context.Context) (err error) {
 	if err := os.CopyFS(s.dir, os.DirFS(s.example)); err != nil {
 		return err
 	}
+	if err := s.takeTickets(); err != nil {
+		return err
+	}
 	// The user's own clusters and providers stay out of it.
 	s.ctx, s.env = ctx, slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "RUNINK_") })
 	return withModel(s.example, "127.0.0.1:0", func(url string) error {
@@ -49,6 +53,9 @@ func (s *show) run(ctx context.Context) (err error) {
 func (s *show) onCluster(url string) {
 	s.typed("herd", "put", "support")
 	s.typed("llm", "provider", "put", "local", "--herd", "support", "--url", url)
+	if s.fromS3() {
+		s.allowS3()
+	}
 	s.typed("run", "tickets.dsl", "--wait", "--id-file", "id")
 	id, err := os.ReadFile(filepath.Join(s.dir, "id"))
 	if s.err == nil {
@@ -74,6 +81,10 @@ func (s *show) say(text string) {
 
 func (s *show) command(args []string) *exec.Cmd {
 	fmt.Fprintf(s.out, "\n$ runink %s\n", strings.Join(args, " "))
+	return s.unprinted(args)
+}
+
+func (s *show) unprinted(args []string) *exec.Cmd {
 	cmd := exec.CommandContext(s.ctx, s.runink, args...)
 	cmd.Dir, cmd.Env = s.dir, s.env
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }

@@ -4,6 +4,7 @@ package processes
 
 import (
 	"encoding/json"
+	"errors"
 	"net/http"
 	"os"
 	"os/exec"
@@ -12,20 +13,62 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/runink/runink/pipeline/llm/llmtest"
+	"github.com/runink/runink/tools/netcluster"
+	"github.com/runink/runink/tools/servers"
 )
 
-// The example shows what its README says, and also works with another server.
+// The example shows what its README says, from a file and from S3, and also works with another server.
 func TestTicketsExample(t *testing.T) {
 	const example = "../../../examples/tickets"
 	program, err := Build(t.Context(), "", false)
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := output(t.Context(), "", "go", "run", "../../exampletickets", "-example", example, "-runink", string(program))
-	if err != nil {
-		t.Fatal(err, out)
+	store := ticketsInS3(t, program, example)
+	var fromFile, fromS3 string
+	var shows errgroup.Group
+	for tickets, out := range map[string]*string{"": &fromFile, "s3://support/today.csv": &fromS3} {
+		shows.Go(func() (err error) {
+			*out, err = output(t.Context(), "", "go", "run", "../../exampletickets", "-example", example, "-runink", string(program), "-tickets", tickets)
+			return err
+		})
 	}
+	if err := shows.Wait(); err != nil {
+		t.Fatal(err, fromFile, fromS3)
+	}
+	showsTickets(t, fromFile, "file://data/tickets.csv")
+	showsTickets(t, fromS3, "s3://support/today.csv")
+	if strings.Contains(fromS3, store.Secret) {
+		t.Errorf("the secret key is printed:\n%s", fromS3)
+	}
+	withAnotherModel(t, program, example)
+}
+
+// ticketsInS3 puts the example's tickets into a bucket, and sets the variables that the README names.
+func ticketsInS3(t *testing.T, program netcluster.Program, example string) *servers.S3 {
+	store, dir := servers.StartS3(t), t.TempDir()
+	store.Bucket(t, "support")
+	for k, v := range map[string]string{
+		"AWS_ACCESS_KEY_ID": store.Key, "AWS_SECRET_ACCESS_KEY": store.Secret, "AWS_SESSION_TOKEN": "", "AWS_REGION": "us-east-1",
+		"AWS_ENDPOINT_URL": store.Endpoint, "AWS_CA_BUNDLE": "", "AWS_EC2_METADATA_DISABLED": "true",
+	} {
+		t.Setenv(k, v)
+	}
+	const upload = `@source("file://data/tickets.csv", on_error=fail)` + "\n\n" + `@sink("s3://support/today.csv", on_error=fail)`
+	if err := errors.Join(os.CopyFS(dir, os.DirFS(example)), os.WriteFile(filepath.Join(dir, "upload.dsl"), []byte(upload), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := output(t.Context(), dir, string(program), "run", "--local", "upload.dsl"); err != nil {
+		t.Fatal(err)
+	}
+	return store
+}
+
+func showsTickets(t *testing.T, out, source string) {
+	t.Helper()
 	for pattern, want := range map[string]int{
 		`2 examples passed`:                                 1,
 		`local:tickets +81.2% +13 +3 +0 `:                   1,
@@ -34,7 +77,7 @@ func TestTicketsExample(t *testing.T) {
 		`(?m)^\{"id":1(10|18),.*"confidence":0\.[0-6]`:      2,
 		`unsure +topics +failed +83`:                        1,
 		`model-labelled-tickets.jsonl +support@example.org`: 1,
-		`└─ support/file://data/tickets.csv +20 rows`:       1,
+		`└─ support/` + source + ` +20 rows`:                1,
 	} {
 		if got := len(regexp.MustCompile(pattern).FindAllString(out, -1)); got != want {
 			t.Errorf("%q matches %d times, want %d", pattern, got, want)
@@ -43,7 +86,9 @@ func TestTicketsExample(t *testing.T) {
 	if t.Failed() {
 		t.Fatal(out)
 	}
+}
 
+func withAnotherModel(t *testing.T, program netcluster.Program, example string) {
 	// This model is right about a quarter of the rows, and only if the prompt explains the topics.
 	server := llmtest.Start(t, func(w http.ResponseWriter, r *llmtest.Request) {
 		if strings.Contains(string(r.Body), "@example.org") {
@@ -78,7 +123,7 @@ func TestTicketsExample(t *testing.T) {
 		t.Errorf("two local runs and one on a cluster sent %d requests for 20 rows", n)
 	}
 	var scores []struct{ Right, Failed int }
-	err = json.Unmarshal(typed("llm eval tickets.dsl --rows data/held-out.csv --prompt prompts/topic.md --prompt prompts/short.md -o json"), &scores)
+	err := json.Unmarshal(typed("llm eval tickets.dsl --rows data/held-out.csv --prompt prompts/topic.md --prompt prompts/short.md -o json"), &scores)
 	if err != nil || len(scores) != 2 || scores[0].Right != 4 || scores[0].Failed != 0 || scores[1].Failed != 16 {
 		t.Errorf("the scores are %+v: %v", scores, err)
 	}
