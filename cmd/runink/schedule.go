@@ -127,6 +127,9 @@ from another system, such as S3 or PostgreSQL.`,
 			if err != nil {
 				return err
 			}
+			for _, w := range s.GetWarnings() {
+				fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", harmless(nil, []byte(w), ""))
+			}
 			return emit(c, s, func(w io.Writer) {
 				fmt.Fprintf(w, "%s runs at %s (%s), next at %s\n", s.Name, s.Times, cmp.Or(s.Zone, "UTC"), when(s.Next))
 			})

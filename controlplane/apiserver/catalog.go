@@ -17,11 +17,12 @@ func (p *pipelines) catalog() *catalog.Server {
 	panic("apiserver: the catalog is not in the list of services")
 }
 
-// warn adds the catalog's warnings to a run that was just submitted. The run exists, so an error is only a warning, too.
-func (p *pipelines) warn(ctx context.Context, run *v1.Run) {
+// warnings returns those of the catalog about a run that was just submitted or scheduled. That is done, so an error is only a
+// warning, too.
+func (p *pipelines) warnings(ctx context.Context, run *v1.Run) []string {
 	warnings, err := p.catalog().Warnings(ctx, run)
 	if err != nil {
-		warnings = []string{"the run was not checked for breaking changes: " + err.Error()}
+		return []string{"the pipeline was not checked for breaking changes: " + err.Error()}
 	}
-	run.Warnings = warnings
+	return warnings
 }

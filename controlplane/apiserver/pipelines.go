@@ -156,7 +156,7 @@ func (p *pipelines) services(h *Host, r grpc.ServiceRegistrar) error {
 		return err
 	}
 	v1.RegisterRunServiceServer(r, &runService{h: h, p: p})
-	v1.RegisterScheduleServiceServer(r, &scheduleService{h: h, m: p.schedules})
+	v1.RegisterScheduleServiceServer(r, &scheduleService{h: h, m: p.schedules, p: p})
 	p.added.register(r)
 	v1.RegisterAgentServiceServer(r, &agentService{h: h, p: p})
 	v1.RegisterArtifactServiceServer(r, &artifactService{h: h, p: p})

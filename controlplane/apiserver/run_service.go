@@ -32,7 +32,7 @@ func (s *runService) may(ctx context.Context, r model.Reader, id string) error {
 func (s *runService) Submit(ctx context.Context, req *v1.SubmitRunRequest) (*v1.Run, error) {
 	run, err := s.p.runs.Submit(ctx, PrincipalFrom(ctx).String(), req)
 	if err == nil {
-		s.p.warn(ctx, run)
+		run.Warnings = s.p.warnings(ctx, run)
 	}
 	return run, err
 }

@@ -19,6 +19,7 @@ type scheduleService struct {
 	v1.UnimplementedScheduleServiceServer
 	h *Host
 	m *schedules.Manager
+	p *pipelines
 }
 
 // Put implements ScheduleService.
@@ -27,7 +28,11 @@ func (s *scheduleService) Put(ctx context.Context, req *v1.PutScheduleRequest) (
 	if err != nil {
 		return nil, err
 	}
-	return s.m.Put(ctx, owner, req)
+	added, err := s.m.Put(ctx, owner, req)
+	if err == nil {
+		added.Warnings = s.p.warnings(ctx, &v1.Run{Herd: added.Herd, BundleDigest: added.BundleDigest, Params: added.Params})
+	}
+	return added, err
 }
 
 // owner returns whom the runs of a new schedule act as: the named service account, else the caller.

@@ -43,6 +43,7 @@ type Schedule struct {
 	Last          *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=last,proto3" json:"last,omitempty"`                                                                               // the time that the last run was for
 	LastRun       string                 `protobuf:"bytes,17,opt,name=last_run,json=lastRun,proto3" json:"last_run,omitempty"`                                                          // id of the last run
 	LastState     string                 `protobuf:"bytes,18,opt,name=last_state,json=lastState,proto3" json:"last_state,omitempty"`                                                    // of the last run, as in Run; empty: it was deleted
+	Warnings      []string               `protobuf:"bytes,19,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                                       // what its runs will break, by the catalog; only in the answer to Put
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -201,6 +202,13 @@ func (x *Schedule) GetLastState() string {
 		return x.LastState
 	}
 	return ""
+}
+
+func (x *Schedule) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type PutScheduleRequest struct {
@@ -652,7 +660,7 @@ var File_runink_v1_schedule_proto protoreflect.FileDescriptor
 
 const file_runink_v1_schedule_proto_rawDesc = "" +
 	"\n" +
-	"\x18runink/v1/schedule.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13runink/v1/run.proto\"\x9a\x05\n" +
+	"\x18runink/v1/schedule.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13runink/v1/run.proto\"\xb6\x05\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -673,7 +681,8 @@ const file_runink_v1_schedule_proto_rawDesc = "" +
 	"\x04last\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\x04last\x12\x19\n" +
 	"\blast_run\x18\x11 \x01(\tR\alastRun\x12\x1d\n" +
 	"\n" +
-	"last_state\x18\x12 \x01(\tR\tlastState\x1a9\n" +
+	"last_state\x18\x12 \x01(\tR\tlastState\x12\x1a\n" +
+	"\bwarnings\x18\x13 \x03(\tR\bwarnings\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe1\x02\n" +

@@ -79,6 +79,9 @@ func TestCatalogAsItsUsersSeeIt(t *testing.T) {
 	// On a slow machine plan may not wait for the answer.
 	shows("^(warning: .*"+breaks+"|note: the catalog was not asked).* exit status 0", "plan", clean, "--herd", "dev")
 	write("raw.csv", strings.Replace(rows, "mail", "email", 1))
+	yearly := write("yearly.dsl", "Feature: f\n@schedule(\"0 6 1 1 *\")\nScenario: s\n\n"+cleaning)
+	shows("warning: .*"+breaks+".* runs at .* exit status 0", "schedule", "add", yearly, "--herd", "dev")
+	d.typed("schedule", "remove", "yearly")
 	shows("warning: .*"+breaks+".* exit status 0", "run", clean, "--herd", "dev", "--wait")
 
 	shows("1 event posted", "lineage", "post", "--herd", "dev", write("event.json", `{"eventType": "COMPLETE", "eventTime": "2026-03-01T00:00:00Z",
