@@ -44,15 +44,19 @@ func (s *server) supervise(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := s.awaitChange(ctx, v); err != nil {
+		if err := s.awaitChange(ctx, v, len(all) > 0); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *server) awaitChange(ctx context.Context, v barn.View) error {
-	ctx, cancel := context.WithTimeout(ctx, lookEvery)
+func (s *server) awaitChange(ctx context.Context, v barn.View, hasPrograms bool) error {
+	pause := time.Hour
+	if hasPrograms {
+		pause = lookEvery
+	}
+	ctx, cancel := context.WithTimeout(ctx, pause)
 	defer cancel()
 	w, err := s.h.Barn.Watch(ctx, string(hostings), v.Cursor())
 	if err == nil {
