@@ -45,7 +45,7 @@ func batchJobs(ctx context.Context, b *bench) error {
 		cfg.Waiting = n
 	}
 	arg, err := json.Marshal(cfg)
-	if err := errors.Join(err, os.Chmod(b.dir, 0o755), os.MkdirAll(cfg.Dir, 0o755)); err != nil {
+	if err := errors.Join(err, os.Chmod(filepath.Dir(b.dir), 0o755), os.Chmod(b.dir, 0o755), os.MkdirAll(cfg.Dir, 0o755)); err != nil {
 		return err
 	}
 	cmd := netcluster.Command(ctx, jobsCommand, string(arg))

@@ -207,7 +207,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 	b := &bench{root: abs, dir: dir, out: o.out, npm: filepath.Join(abs, "build", "bench", "npm"), quick: o.quick, rounds: o.rounds, queued: o.queued, log: stderr}
 	var all error
 	for _, g := range o.groups {
-		b.group = g
+		// Groups use the same names for their clusters and files, so each has a folder.
+		b.group, b.dir = g, filepath.Join(dir, g.name)
+		if err := os.MkdirAll(b.dir, 0o755); err != nil {
+			return err
+		}
 		b.logf("== %s: %s", g.name, g.what)
 		if err := g.run(ctx, b); err != nil {
 			all = errors.Join(all, fmt.Errorf("%s: %w", g.name, err))
