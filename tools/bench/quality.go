@@ -137,7 +137,7 @@ func (r *rowsRun) buildText(ctx context.Context, scenario, text string) (err err
 	return err
 }
 
-// costOfRules runs the scenarios With and Without in pairs, each of them first in turn, and reports by how many percent With is slower.
+// costOfRules runs the scenarios With and Without in pairs, each of them first in turn, and reports the time of With in percent of Without.
 func (r *rowsRun) costOfRules(ctx context.Context, name, input string, rows int) (err error) {
 	order := []string{"Without", "With"}
 	var plain, walls, cpus []float64
@@ -159,9 +159,9 @@ func (r *rowsRun) costOfRules(ctx context.Context, name, input string, rows int)
 		}
 		r.b.logf("   %s round %d: %.3f s (cpu %.3f), without rules %.3f s (cpu %.3f)", name, round+1, b.wall.Seconds(), b.cpu.Seconds(), a.wall.Seconds(), a.cpu.Seconds())
 		plain = append(plain, a.wall.Seconds())
-		walls, cpus = append(walls, 100*(b.wall.Seconds()/a.wall.Seconds()-1)), append(cpus, 100*(b.cpu.Seconds()/a.cpu.Seconds()-1))
+		walls, cpus = append(walls, 100*b.wall.Seconds()/a.wall.Seconds()), append(cpus, 100*b.cpu.Seconds()/a.cpu.Seconds())
 	}
-	r.b.add(Result{Name: name, Value: median(walls), Unit: "%", Note: fmt.Sprintf("time that the rules add to %.2f s, median of paired runs; %d rows", median(plain), rows)})
+	r.b.add(Result{Name: name, Value: median(walls), Unit: "%", Note: fmt.Sprintf("time with the rules, as a share of the %.2f s without; median of paired runs; %d rows", median(plain), rows)})
 	r.b.add(Result{Name: name + "/cpu", Value: median(cpus), Unit: "%", Note: "the same of user and system time"})
 	return nil
 }
