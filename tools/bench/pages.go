@@ -16,10 +16,11 @@ import (
 	"time"
 )
 
-// slowPipeline takes the engine minutes, in which its rows are seen to grow.
+// slowPipeline takes the engine minutes, in which its rows are seen to grow. The end of a line in its pattern keeps the
+// engine from using its fast matcher.
 const slowPipeline = `@source("file://slow.csv", name="rows", on_error=fail)
 
-@step("filter", name="search", where="text + text + text matches '(a|b|ab)*(a|b|ba)*c' or n >= 0")
+@step("filter", name="search", where="text + text + text matches '(a|b|ab)*(a|b|ba)*c(?m:$)' or n >= 0")
 
 @sink("file://found.csv", name="found", on_error=fail)
 `

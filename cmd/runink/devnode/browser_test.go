@@ -17,11 +17,12 @@ import (
 // markup would add an element and a request to a page that did not escape it.
 const markup = "<img src=x>"
 
+// The end of a line in the pattern keeps the engine from using its fast matcher.
 const searchPipeline = `Feature: A run that takes its time
   Scenario: Look for a word
     @source("file://reviews.csv", name="reviews")
     Given reviews
-    @step("filter", name="search", where="text + text + text matches '(a|b|ab)*(a|b|ba)*c' or 1 % (n % 1000) < 2")
+    @step("filter", name="search", where="text + text + text matches '(a|b|ab)*(a|b|ba)*c(?m:$)' or 1 % (n % 1000) < 2")
     When each is searched
     @sink("file://out/found.csv", name="found")
     Then those that match are stored
