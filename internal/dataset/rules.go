@@ -1,9 +1,11 @@
 package dataset
 
 import (
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
@@ -20,11 +22,7 @@ func Rules(p *plan.Plan, block string, params map[string]string) (out []plan.Sta
 		for _, q := range b.Quality {
 			r := plan.StatedRule{
 				Name: q.Name, Metric: q.Metric, Columns: q.Columns, Operator: q.Operator, Limits: q.Limits, Unit: q.Unit, Blocks: q.Blocks,
-				Block: b.Name, Upstream: !reaches(p, &q, b.Name, block),
-			}
-			var ok bool
-			if r.Keys, ok = keysOf(p, &q); !ok {
-				r.Metric, r.Keys = plan.MetricExpression, []plan.Rule{{Name: "holds", Args: []string{withValues(q.Holds, p, params)}}}
+				Keys: keysOf(p, &q, params), Block: b.Name, Upstream: !reaches(p, &q, b.Name, block),
 			}
 			out = append(out, r)
 		}
@@ -78,28 +76,28 @@ func forEachRow(q *plan.Quality) bool {
 	return counts && (q.Operator == plan.MustBe || q.Operator == plan.MustBeLessOrEqualTo) && q.Limits[0] == 0
 }
 
-// keysOf returns the keys of a rule's metric. ok is false for an expression, and for a condition of an unknown form.
-func keysOf(p *plan.Plan, q *plan.Quality) (keys []plan.Rule, ok bool) {
-	switch q.Metric {
-	case plan.MetricExpression:
-		return nil, false
-	case plan.MetricChange:
-		return []plan.Rule{{Name: "runs", Args: []string{strconv.Itoa(q.Runs)}}}, true
-	case plan.MetricReference:
-		counter := p.Find(q.Counter)
-		if counter == nil || counter.Step == nil {
-			return nil, true
-		}
+// keysOf returns the keys of a rule's metric.
+func keysOf(p *plan.Plan, q *plan.Quality, params map[string]string) []plan.Rule {
+	switch counter := p.Find(q.Counter); {
+	case q.Metric == plan.MetricExpression:
+		return []plan.Rule{{Name: "holds", Args: []string{withValues(q.Holds, p, params)}}}
+	case q.Metric == plan.MetricChange:
+		return []plan.Rule{{Name: "runs", Args: []string{strconv.Itoa(q.Runs)}}}
+	case q.Metric == plan.MetricReference && counter != nil && counter.Step != nil:
 		on := plan.Rule{Name: "on"}
 		for _, pair := range counter.Step.On {
 			on.Args = append(on.Args, pair.Left+"="+pair.Right)
 		}
-		return []plan.Rule{{Name: "with", Args: []string{counter.Step.With}}, on}, true
-	case plan.MetricMissing, plan.MetricInvalid, plan.MetricRange:
-		return readCondition(q)
+		return []plan.Rule{{Name: "with", Args: []string{counter.Step.With}}, on}
 	}
-	return nil, true
+	return q.Keys
 }
+
+// textOrParam matches quoted texts and names, and the parameters outside them. It is compiled at its first use, so that
+// commands start quickly.
+var textOrParam = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|` + "`[^`]*`" + `|\$\w+`)
+})
 
 // withValues writes the values of the parameters into a condition.
 func withValues(holds string, p *plan.Plan, params map[string]string) string {

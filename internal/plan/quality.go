@@ -61,6 +61,8 @@ type Quality struct {
 	Columns []string `json:"columns,omitempty"`
 	// Holds is a condition. The rule counts the rows for which it is false or cannot be evaluated.
 	Holds string `json:"holds,omitempty"`
+	// Keys are those of @quality from which Holds was made, such as validValues. The catalog exports them.
+	Keys []Rule `json:"keys,omitempty"`
 	// Counter is the step that the compiler has added for a rule that must remember rows.
 	Counter string `json:"counter,omitempty"`
 	// Runs is with how many earlier runs MetricChange compares.
@@ -139,6 +141,7 @@ func (f *form) quality(q *Quality) {
 		f.str(s)
 	}
 	f.strs(&q.Columns)
+	formList(f, &q.Keys, (*form).rule)
 	formList(f, &q.Limits, (*form).float)
 	f.int(&q.Runs)
 	f.bool(&q.Blocks)

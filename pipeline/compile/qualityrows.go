@@ -1,6 +1,7 @@
 package compile
 
 import (
+	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
@@ -33,8 +34,17 @@ func (s *scenario) holds(r *ruleOf, f *plan.Field, nullPasses bool, parts ...str
 	}
 }
 
-// literal writes a value of a column as a constant of an expression. It returns "" after an error.
-func (s *scenario) literal(f *plan.Field, v lang.Value) string {
+// noteKey records a key of the rule with more of its values.
+func (r *ruleOf) noteKey(key string, values ...string) {
+	if n := len(r.Keys); n == 0 || r.Keys[n-1].Name != key {
+		r.Keys = append(r.Keys, plan.Rule{Name: key})
+	}
+	last := &r.Keys[len(r.Keys)-1]
+	last.Args = append(last.Args, values...)
+}
+
+// literal records a value of a key, and writes it as a constant of an expression. It returns "" after an error.
+func (s *scenario) literal(r *ruleOf, key string, f *plan.Field, v lang.Value) string {
 	value, err := rule.Value(f.Type, f.Layout, v.Text)
 	if err != nil && f.Type == "time" {
 		value, err = rule.Value(f.Type, "", v.Text)
@@ -43,27 +53,30 @@ func (s *scenario) literal(f *plan.Field, v lang.Value) string {
 		s.badValue(v, "%s: %v", f.Name, err).WithHint("write %s", scalarForm(f.Type, f.Layout))
 		return ""
 	}
+	text, form := strings.TrimSpace(v.Text), "%s"
 	switch value := value.(type) {
 	case string:
-		return strconv.Quote(value)
+		text, form = value, "%q"
 	case bool:
-		return strconv.FormatBool(value)
+		text = strconv.FormatBool(value)
 	case time.Time:
-		return "time(" + strconv.Quote(value.Format(time.RFC3339Nano)) + ")"
+		text, form = value.Format(time.RFC3339Nano), "time(%q)"
 	case time.Duration:
-		return "duration(" + strconv.Quote(value.String()) + ")"
+		text, form = value.String(), "duration(%q)"
 	}
-	return strings.TrimSpace(v.Text)
+	r.noteKey(key, text)
+	return fmt.Sprintf(form, text)
 }
 
 // oneOf writes the condition that a column has one of the values. It returns "" after an error.
-func (s *scenario) oneOf(f *plan.Field, list lang.Value) string {
+func (s *scenario) oneOf(r *ruleOf, f *plan.Field, a *lang.Arg) string {
+	list := a.Value
 	if len(list.Elems()) == 0 {
 		s.badValue(list, "the list is empty").WithHint("name the values, or remove the key")
 	}
 	var tests []string
 	for _, v := range list.Elems() {
-		text := s.literal(f, v)
+		text := s.literal(r, a.Key, f, v)
 		if text == "" {
 			return ""
 		}
@@ -97,9 +110,11 @@ func (s *scenario) missingValues(r *ruleOf) {
 	if a := r.ast.Arg("missingValues"); a == nil && f.Type == "string" {
 		parts = append(parts, quoted(f.Name)+` != ""`)
 	} else if a != nil && len(a.Value.Elems()) > 0 {
-		if test := s.oneOf(f, a.Value); test != "" {
+		if test := s.oneOf(r, f, a); test != "" {
 			parts = append(parts, "not ("+test+")")
 		}
+	} else {
+		r.noteKey("missingValues") // only null is missing
 	}
 	s.holds(r, f, false, parts...)
 }
@@ -114,7 +129,7 @@ func (s *scenario) invalidValues(r *ruleOf) {
 	}
 	var parts []string
 	if values != nil {
-		if test := s.oneOf(f, values.Value); test != "" {
+		if test := s.oneOf(r, f, values); test != "" {
 			parts = append(parts, test)
 		}
 	}
@@ -123,6 +138,7 @@ func (s *scenario) invalidValues(r *ruleOf) {
 			s.badValue(pattern.Value, "pattern: %v", err).WithHint("write a regular expression of Go (RE2)")
 			return
 		}
+		r.noteKey(pattern.Key, pattern.Value.Text)
 		parts = append(parts, quoted(f.Name)+" matches "+strconv.Quote(pattern.Value.Text))
 	}
 	s.holds(r, f, true, parts...)
@@ -139,7 +155,7 @@ func (s *scenario) outOfRange(r *ruleOf) {
 	var parts []string
 	for _, end := range [][2]string{{"min", " >= "}, {"max", " <= "}} {
 		if a := r.ast.Arg(end[0]); a != nil {
-			if text := s.literal(f, a.Value); text != "" {
+			if text := s.literal(r, a.Key, f, a.Value); text != "" {
 				parts = append(parts, quoted(f.Name)+end[1]+text)
 			}
 		}
