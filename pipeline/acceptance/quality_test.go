@@ -267,3 +267,27 @@ schema:
 		}
 	}
 }
+
+// A source that only a rule refers to is read first, so the rule keeps none of the keys that it finds there.
+func TestReferenceNeedsNoDiskForKnownKeys(t *testing.T) {
+	const dsl = `@source("file://orders.csv")
+@quality("reference", with=customers, on="customer=id", severity=warn)
+
+@sink("file://out.csv")
+
+@source("file://customers.csv")
+
+@dlq("file://bad.jsonl")
+`
+	orders := "customer\n" + strings.Repeat("ann\nbob\n", 10_000)
+	for customers, known := range map[string]bool{"id\nann\nbob\n": true, "id\ncarl\n": false} {
+		dir := folder(t, map[string]string{"orders.csv": orders, "customers.csv": customers})
+		res, err := runPlan(t, dir, planOf(t, dir, dsl), engine.LocalOptions{Memory: 256 << 10, TempDir: filepath.Join(dir, "absent")})
+		switch {
+		case known && (err != nil || !res.Quality[0].Passed):
+			t.Errorf("with known keys: %+v, %v", res, err)
+		case !known && (err == nil || !strings.Contains(err.Error(), "temporary file")):
+			t.Errorf("unknown keys must go to the disk, and the run returned %v", err)
+		}
+	}
+}
