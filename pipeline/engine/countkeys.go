@@ -68,7 +68,7 @@ type keyExit struct {
 
 func (r *Run) newKeyExit(b *block) *keyExit {
 	room := keycount.Room{Disk: r.job.Scratch, Workers: min(r.job.Workers, runtime.GOMAXPROCS(0)), Kept: 2 * defaultRoom, Tables: defaultRoom}
-	if memory := r.room().Memory; memory > 0 { // Kept is small, because the garbage collector does not count it
+	if memory := r.room().Memory; memory > 0 { // Kept is small, because it is outside the limit of Go's heap
 		room.Kept, room.Tables = memory/8, memory/2
 	}
 	x := &keyExit{b: b, columns: keycount.NewColumns(len(b.Step.KeyOf(0)))}
@@ -85,7 +85,7 @@ func (r *Run) newKeyExit(b *block) *keyExit {
 func (x *keyExit) slot() slot                         { return nil }
 func (x *keyExit) commit(context.Context, slot) error { return nil }
 
-// hashedRows is how many rows are hashed at once. So few hashes stay in the first cache of a processor.
+// hashedRows is how many rows are hashed at once. Their hashes fit the L1 cache.
 const hashedRows = 512
 
 // keepKeys adds the keys of rows to the step that an edge leads to.

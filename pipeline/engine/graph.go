@@ -290,8 +290,8 @@ func (g *graph) makeTrunks() {
 	slices.SortStableFunc(g.trunks, func(a, b trunk) int { return cmp.Or(a.level-b.level, a.rank()-b.rank()) })
 }
 
-// rank puts a trunk first in its level if it only gives reference rules the values that they know. The rules then need not keep
-// the keys of the other rows.
+// rank puts a trunk first in its level if its rows go only to the with= side of reference rules. The rules then need not keep
+// the keys that they find there.
 func (t *trunk) rank() int {
 	edges := []*edge{t.in}
 	if b := cmp.Or(t.source, t.total); b != nil {

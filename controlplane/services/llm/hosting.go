@@ -35,7 +35,7 @@ type hosting struct {
 	Failure  *failure `json:"failure,omitempty"`  // the last of them
 }
 
-// use is how one run fares with a program.
+// use records how long one run has waited for a program, and the failures that it has seen.
 type use struct {
 	Waits    time.Time `json:"waits,omitzero"`     // since when it gets no connection
 	Asked    time.Time `json:"asked,omitzero"`     // when it was last seen to get none

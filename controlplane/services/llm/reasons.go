@@ -9,7 +9,7 @@ import (
 	"github.com/runink/runink/internal/job"
 )
 
-// This file says in words how a program fares.
+// This file words the state and the failures of a program for users.
 
 // outputOf returns the file with the errors of a job that has had a node.
 func outputOf(j *v1.Job) string {
@@ -59,7 +59,7 @@ func (h *hosting) givesUp(u use, j jobs.Status, timeScale float64) (reason, hint
 	put := fmt.Sprintf("`runink llm provider put %s --herd %s`", h.Name, h.Herd)
 	if u.Failures >= maxFailures {
 		return fmt.Sprintf("the program of provider %s failed %d times in a row; the last time, %s", h.Name, u.Failures, h.Failure),
-			"mend the cause and run again; an admin changes the program with " + put
+			"correct the cause and run again; an admin changes the program with " + put
 	}
 	since := u.Waits
 	if started := j.GetStarted(); started != nil && started.AsTime().After(since) {

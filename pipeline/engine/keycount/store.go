@@ -12,7 +12,7 @@ import (
 	"github.com/runink/runink/pipeline/scratch"
 )
 
-// Measured with the group quality of make bench: the open blocks of a shard must fit a processor's second cache.
+// Measured with the group quality of make bench: the open blocks of a shard must fit the L2 cache.
 const (
 	bucketBits = 8
 	buckets    = 1 << bucketBits
@@ -47,8 +47,7 @@ func newStore(room Room, memory int64) *store {
 	return s
 }
 
-// shard fills one block for each bucket, and copies full blocks to the end of a slab. Writing hashes straight to their final
-// places took almost twice as long, because those are in no cache.
+// shard fills one block for each bucket, and copies full blocks to the end of a slab. So the scattered writes stay in the cache.
 type shard struct {
 	mu     sync.Mutex
 	open   *[buckets]block
@@ -131,7 +130,7 @@ func (s *shard) makeRoom() error {
 			return err
 		}
 		s.slabs = append(s.slabs, slab)
-		// Faults of small pages cost more than the counting. EINVAL says that the kernel has no huge pages.
+		// Huge pages save page faults. EINVAL says that the kernel has no huge pages.
 		if err := unix.Madvise(slab, unix.MADV_HUGEPAGE); err != nil && !errors.Is(err, unix.EINVAL) {
 			return errs.E(errs.Exhausted, "ask for huge pages", "%w", err)
 		}

@@ -70,7 +70,7 @@ func (s *store) sample(memory int64) (*table, error) {
 type share struct{ mask, value uint64 }
 
 const (
-	// slotsPerKey keeps collisions rare, because each one is a branch that the processor does not foresee.
+	// slotsPerKey keeps collisions rare, because each one is a mispredicted branch.
 	slotsPerKey = 4
 	bytesPerKey = hashSize + 2*slotsPerKey*4
 )
