@@ -1,6 +1,8 @@
 package codegen
 
 import (
+	"fmt"
+
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/expr"
@@ -55,9 +57,9 @@ func (g *gen) keys(w *writer, e *plan.Edge) {
 	columns, schemas := engine.EdgeKeys(g.p, e)
 	for _, name := range schemas {
 		s := g.schemas[name]
-		w.p("t.Keys[engine.KeysOf{Edge: %d, Schema: %q}] = func(dst []keycount.Hash, columns []keycount.Column, b engine.Batch, from, to int) []keycount.Hash {", e.ID, name)
-		w.p("c, rows := (*[%d]keycount.Column)(columns), b.(*sdk.Batch[%s]).Rows[from:to]", len(columns), s.typ)
-		w.p("for i := range rows {\nrow, h := &rows[i], keycount.Hash{}")
+		w.p("t.Keys[engine.KeysOf{Edge: %d, Schema: %q}] = func(dst []keycount.Key, columns []keycount.Column, b engine.Batch, from int) (n int) {", e.ID, name)
+		w.p("c, rows := (*[%d]keycount.Column)(columns), b.(*sdk.Batch[%s]).Rows[from:][:len(dst)]", len(columns), s.typ)
+		w.p("_ = c\nfor i := range rows {\nrow, h := &rows[i], keycount.Hash{}")
 		for i, column := range columns {
 			f := s.find(column)
 			v := rvalue(s, "row", f)
@@ -65,17 +67,27 @@ func (g *gen) keys(w *writer, e *plan.Edge) {
 				w.p("if row.%s == nil { continue }", f.goid)
 				v = goType(f.Type) + "(*row." + f.goid + ")"
 			}
-			switch f.kind {
-			case expr.String, expr.JSON:
-				w.p("h = h.Text(&c[%d], string(%s))", i, v)
-			case expr.Time:
-				w.p("h = h.Time(&c[%d], %s)", i, v)
-			case expr.Bool:
-				w.p("h = h.Bool(&c[%d], %s)", i, v)
-			default:
-				w.p("h = h.Int(&c[%d], uint64(%s))", i, v)
-			}
+			w.p("%s", hashColumn(f.kind, i, v))
 		}
-		w.p("dst = append(dst, h)\n}\nreturn dst\n}")
+		w.p("dst[n].Set(h)\nn++\n}\nreturn n\n}")
 	}
+}
+
+// hashColumn returns the statement that adds the value of a key's column to h.
+func hashColumn(kind expr.Kind, column int, value string) string {
+	add := func(method, v string) string {
+		if method == "Int" && column == 0 {
+			return "h = keycount.First(" + v + ")"
+		}
+		return fmt.Sprintf("h = h.%s(&c[%d], %s)", method, column, v)
+	}
+	switch kind {
+	case expr.String, expr.JSON:
+		return fmt.Sprintf("if s := string(%s); len(s) <= keycount.ShortText { %s } else { %s }", value, add("Int", "keycount.Short(s)"), add("Text", "s"))
+	case expr.Time:
+		return add("Time", value)
+	case expr.Bool:
+		return add("Bool", value)
+	}
+	return add("Int", "uint64("+value+")")
 }

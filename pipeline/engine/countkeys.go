@@ -2,9 +2,11 @@ package engine
 
 import (
 	"context"
-	"io"
+	"errors"
 	"runtime"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -22,8 +24,9 @@ func (s countKeys) In() Type { return s.typ }
 // Out implements Step.
 func (s countKeys) Out() Type { return s.typ }
 
-// KeyHasher appends the hash of the key of each row from..to (exclusive), and leaves out keys with a null.
-type KeyHasher func(dst []keycount.Hash, columns []keycount.Column, b Batch, from, to int) []keycount.Hash
+// KeyHasher fills dst with the keys of as many rows as it has room for, beginning at a row. It leaves out keys with a null,
+// and returns how many it has made.
+type KeyHasher func(dst []keycount.Key, columns []keycount.Column, b Batch, from int) int
 
 // KeysOf names a KeyHasher in a Table: by an edge that leads to a step that counts keys, and the schema of the rows.
 type KeysOf struct {
@@ -58,12 +61,11 @@ func (r *Run) bindKeys(e *edge) error {
 	return nil
 }
 
-// keyExit takes the keys of a step that counts them. It is also the root of the trunk that has the result.
+// keyExit takes the keys of a step that counts them.
 type keyExit struct {
 	b       *block
 	columns []keycount.Column
 	counter keycount.Counter
-	counted bool
 }
 
 func (r *Run) newKeyExit(b *block) *keyExit {
@@ -85,33 +87,41 @@ func (r *Run) newKeyExit(b *block) *keyExit {
 func (x *keyExit) slot() slot                         { return nil }
 func (x *keyExit) commit(context.Context, slot) error { return nil }
 
-// hashedRows is how many rows are hashed at once. Their hashes fit the L1 cache.
+// hashedRows is how many rows are hashed at once. Their keys fit the L1 cache.
 const hashedRows = 512
 
 // keepKeys adds the keys of rows to the step that an edge leads to.
 func (w *worker) keepKeys(e *edge, rows Batch) error {
 	x := w.r.exits[e.to.exit].(*keyExit)
+	if w.keys == nil {
+		w.keys = make([]keycount.Key, hashedRows)
+	}
 	for from, n := 0, rows.Len(); from < n; from += hashedRows {
-		w.hashes = w.r.keys[e.idx](w.hashes[:0], x.columns, rows, from, min(from+hashedRows, n))
-		if err := x.counter.Add(w.number, e.Input, w.hashes); err != nil {
+		made := w.r.keys[e.idx](w.keys[:min(hashedRows, n-from)], x.columns, rows, from)
+		if err := x.counter.Add(w.number, e.Input, w.keys[:made]); err != nil {
 			return errs.Wrap("keep keys", err)
 		}
 	}
 	return nil
 }
 
-func (x *keyExit) next(context.Context) (chunk, error) {
-	if x.counted {
-		return chunk{}, io.EOF
+// countKeys is the last work of a slice. Meanwhile it waits for the disk to take the outputs, which needs no processor.
+func (r *Run) countKeys() error {
+	if !slices.ContainsFunc(r.g.blocks, func(b *block) bool { return b.CountsKeys() }) {
+		return nil
 	}
-	x.counted = true
-	return chunk{}, nil
+	counted := make(chan error)
+	go func() { counted <- eachExit(r, r.count) }()
+	return errors.Join(eachExit(r, (*fileExit).sync), <-counted)
 }
 
-func (x *keyExit) load(w *worker, _ chunk) (err error) {
-	w.cur = x.b
-	w.delta(x.b).out, err = x.counter.Count()
-	return errs.Wrap("count keys", err)
+func (r *Run) count(x *keyExit) (err error) {
+	began, deltas := time.Now(), make([]delta, len(r.g.blocks))
+	if deltas[x.b.idx].out, err = x.counter.Count(); err != nil {
+		return errs.Wrap("count keys", err)
+	}
+	r.counts.add(deltas, nil, began)
+	return x.close()
 }
 
 // close is called again when the slice ends, because a slice that fails may not have counted.

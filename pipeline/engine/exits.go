@@ -126,12 +126,24 @@ func (x *fileExit) commit(_ context.Context, s slot) error {
 	return fault.Hit("slice.sink.written")
 }
 
-// end writes what ends the file.
+// end writes what ends the file. A second call does nothing.
 func (x *fileExit) end() error {
 	if x.pack == nil {
 		return nil
 	}
-	return x.pack.Close()
+	pack := x.pack
+	x.pack = nil
+	return pack.Close()
+}
+
+// sync waits until a file that will be published is on the disk. Its sink has then little left to wait for.
+func (x *fileExit) sync() error {
+	if file, ok := x.w.(*draining); ok {
+		if err := file.Sync(); err != nil {
+			return fileError("write "+x.name, err)
+		}
+	}
+	return nil
 }
 
 func (x *fileExit) write(p []byte) error {

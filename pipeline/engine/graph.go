@@ -275,7 +275,7 @@ func (g *graph) makeTrunks() {
 		switch {
 		case b.Kind == plan.KindSource:
 			g.trunks = append(g.trunks, trunk{level: b.level, source: b})
-		case isAggregate(b):
+		case isAggregate(b) && !b.CountsKeys():
 			g.trunks = append(g.trunks, trunk{level: b.level + 1, total: b})
 		}
 	}

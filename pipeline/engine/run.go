@@ -327,6 +327,12 @@ func (r *Run) Run(ctx context.Context) (*Outcome, error) {
 		})
 	}
 	err := r.runTrunks(ctx)
+	if err == nil {
+		err = eachExit(r, (*fileExit).end)
+	}
+	if err == nil {
+		err = r.countKeys()
+	}
 	cancel(err)
 	wg.Wait()
 	for _, s := range r.spools {
@@ -363,15 +369,24 @@ func (r *Run) Run(ctx context.Context) (*Outcome, error) {
 		return nil, err
 	}
 	out := &Outcome{Counts: r.Counts()}
-	for i, x := range r.exits {
+	for _, x := range r.exits {
 		if f, ok := x.(*fileExit); ok {
-			if err := f.end(); err != nil {
-				return nil, r.blockError(r.exitBlock(i), err)
-			}
 			out.Parts = append(out.Parts, f.part())
 		}
 	}
 	return out, nil
+}
+
+// eachExit calls do with the exits of one type, until it fails.
+func eachExit[X exit](r *Run, do func(X) error) error {
+	for i, x := range r.exits {
+		if x, ok := x.(X); ok {
+			if err := do(x); err != nil {
+				return r.blockError(r.exitBlock(i), err)
+			}
+		}
+	}
+	return nil
 }
 
 // receive moves frames from a peer to the spool, checks the fence and the number of rows.

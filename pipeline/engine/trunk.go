@@ -48,8 +48,6 @@ func (r *Run) newRoot(ctx context.Context, t *trunk, split int) (root, error) {
 		return r.newLateRoot(t)
 	case t.source != nil:
 		return r.newSourceRoot(ctx, t.source)
-	case t.total != nil && t.total.CountsKeys():
-		return r.exits[t.total.exit].(*keyExit), nil
 	case t.total != nil:
 		return &totalRoot{r: r, b: t.total, split: split, total: r.totals[t.total.Name]}, nil
 	}

@@ -70,7 +70,7 @@ type worker struct {
 	held  *held
 	// number counts the workers of a trunk from 0.
 	number int
-	hashes []keycount.Hash
+	keys   []keycount.Key
 	// asking ends when any chunk of the trunk fails, so that no more requests are paid for.
 	asking context.Context
 	// original appends a row of the source as JSON, by its offset; nil where rows have bytes of

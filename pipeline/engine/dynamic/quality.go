@@ -1,6 +1,7 @@
 package dynamic
 
 import (
+	"slices"
 	"time"
 
 	"github.com/runink/runink/internal/errs"
@@ -38,36 +39,95 @@ func (b *tableBuilder) measures(blk *plan.Block) error {
 	return nil
 }
 
+// keyColumn is a column of a key.
+type keyColumn struct {
+	at         int
+	text, time bool
+}
+
+// add adds the column to the hash of each row, and reports whether it has met a null.
+func (k keyColumn) add(hashes []keycount.Hash, c *keycount.Column, rows []Row) (nulls bool) {
+	switch {
+	case k.text:
+		return addTexts(hashes, c, rows, k.at)
+	case k.time:
+		return addTimes(hashes, c, rows, k.at)
+	}
+	return addInts(hashes, c, rows, k.at)
+}
+
+type key []keyColumn
+
 // keyHasher hashes some columns of rows.
 func (s *schema) keyHasher(names []string) engine.KeyHasher {
-	type column struct {
-		at         int
-		text, time bool
-	}
-	var key []column
+	var k key
 	for _, name := range names {
 		at := s.find(name)
-		key = append(key, column{at, s.fields[at].text, s.fields[at].kind == expr.Time})
+		k = append(k, keyColumn{at, s.fields[at].text, s.fields[at].kind == expr.Time})
 	}
-	return func(dst []keycount.Hash, columns []keycount.Column, b engine.Batch, from, to int) []keycount.Hash {
-		columns = columns[:len(key)]
-	rows:
-		for _, r := range b.(*sdk.Batch[Row]).Rows[from:to] {
-			var h keycount.Hash
-			for i, k := range key {
-				switch v := &r[k.at]; {
-				case v.Null:
-					continue rows
-				case k.text:
-					h = h.Text(&columns[i], v.S)
-				case k.time:
-					h = h.Time(&columns[i], v.time())
-				default:
-					h = h.Int(&columns[i], v.N)
-				}
-			}
-			dst = append(dst, h)
+	return k.hash
+}
+
+// hash works column by column, which takes a third less time than row by row. It takes so few rows at once that they stay
+// in the first cache of a processor.
+func (k key) hash(dst []keycount.Key, columns []keycount.Column, b engine.Batch, from int) (n int) {
+	const together = 64
+	all := b.(*sdk.Batch[Row]).Rows[from:][:len(dst)]
+	for at := 0; at < len(all); at += together {
+		rows := all[at:min(at+together, len(all))]
+		hashes, nulls := [together]keycount.Hash{}, false
+		for i, c := range k {
+			nulls = c.add(hashes[:], &columns[i], rows) || nulls
 		}
-		return dst
+		made := hashes[:len(rows)]
+		if nulls {
+			made = k.withoutNulls(made, rows)
+		}
+		keys := dst[n:][:len(made)]
+		for i, h := range made {
+			keys[i].Set(h)
+		}
+		n += len(made)
 	}
+	return n
+}
+
+func (k key) withoutNulls(hashes []keycount.Hash, rows []Row) []keycount.Hash {
+	kept := hashes[:0]
+	for i, r := range rows {
+		if !slices.ContainsFunc(k, func(c keyColumn) bool { return r[c.at].Null }) {
+			kept = append(kept, hashes[i])
+		}
+	}
+	return kept
+}
+
+func addInts(hashes []keycount.Hash, c *keycount.Column, rows []Row, at int) (nulls bool) {
+	hashes = hashes[:len(rows)]
+	for i, r := range rows {
+		v := &r[at]
+		hashes[i], nulls = hashes[i].Int(c, v.N), v.Null || nulls
+	}
+	return nulls
+}
+
+func addTexts(hashes []keycount.Hash, c *keycount.Column, rows []Row, at int) (nulls bool) {
+	hashes = hashes[:len(rows)]
+	for i, r := range rows {
+		v := &r[at]
+		if nulls = v.Null || nulls; len(v.S) <= keycount.ShortText {
+			hashes[i] = hashes[i].Int(c, keycount.Short(v.S))
+		} else {
+			hashes[i] = hashes[i].Text(c, v.S)
+		}
+	}
+	return nulls
+}
+
+func addTimes(hashes []keycount.Hash, c *keycount.Column, rows []Row, at int) (nulls bool) {
+	for i, r := range rows {
+		v := &r[at]
+		hashes[i], nulls = hashes[i].Time(c, v.time()), v.Null || nulls
+	}
+	return nulls
 }

@@ -2,7 +2,6 @@ package keycount
 
 import (
 	"errors"
-	"math"
 	"math/bits"
 	"sync"
 	"unsafe"
@@ -10,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bitmap has one bit for each integer near the first one. Ids are mostly that close, and then need no hashes and no disk.
+// bitmap has one bit for each integer near the first one. Ids are mostly that close, and then need little memory and no disk.
 type bitmap struct {
 	begin  sync.Once
 	first  uint64 // the integer of bit 0
@@ -36,11 +35,11 @@ func (s *bitmapShard) bits() []uint64 {
 }
 
 // add takes the integers that it has a bit for, and returns the others.
-func (b *bitmap) add(worker int, hashes []Hash) (others []Hash, err error) {
-	if len(hashes) == 0 {
+func (b *bitmap) add(worker int, keys []Key) (others []Key, err error) {
+	if len(keys) == 0 {
 		return nil, nil
 	}
-	b.begin.Do(func() { b.first = hashes[0].lo - b.words*64/2 })
+	b.begin.Do(func() { b.first = keys[0].integer() - b.words*64/2 })
 	s := &b.shards[worker%len(b.shards)]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -50,16 +49,17 @@ func (b *bitmap) add(worker int, hashes []Hash) (others []Hash, err error) {
 		}
 		s.from = b.words
 	}
-	words, first, from, to, others := s.bits(), b.first, s.from, s.to, hashes[:0]
-	for _, h := range hashes {
-		if at := (h.lo - first) / 64; at < uint64(len(words)) {
-			words[at] |= 1 << ((h.lo - first) % 64)
+	words, first, from, to, others := s.bits(), b.first, s.from, s.to, keys[:0]
+	for i := range keys {
+		bit := keys[i].integer() - first
+		if at := bit / 64; at < uint64(len(words)) {
+			words[at] |= 1 << (bit % 64)
 			from, to = min(from, at), max(to, at+1)
 		} else {
-			others = append(others, h)
+			others = append(others, keys[i])
 		}
 	}
-	s.from, s.to, s.added = from, to, s.added+int64(len(hashes)-len(others))
+	s.from, s.to, s.added = from, to, s.added+int64(len(keys)-len(others))
 	return others, nil
 }
 
@@ -89,38 +89,4 @@ func (b *bitmap) close() (err error) {
 	}
 	b.shards = nil
 	return err
-}
-
-// denseSet has integers that lie close together. It is much smaller than their table, and so stays in a processor's cache.
-type denseSet struct {
-	first uint64
-	words []uint64
-}
-
-// denseSetOf returns nil if the set would be larger than the hashes.
-func denseSetOf(hashes []Hash) *denseSet {
-	low, high := int64(math.MaxInt64), int64(math.MinInt64)
-	for _, h := range hashes {
-		low, high = min(low, int64(h.lo)), max(high, int64(h.lo))
-	}
-	span := uint64(high) - uint64(low)
-	if span/8 >= uint64(int64(len(hashes))*hashSize) {
-		return nil
-	}
-	s := &denseSet{uint64(low), make([]uint64, span/64+1)}
-	for _, h := range hashes {
-		at := h.lo - s.first
-		s.words[at/64] |= 1 << (at % 64)
-	}
-	return s
-}
-
-func (s *denseSet) lacks(hashes []Hash) []Hash {
-	lacking := hashes[:0]
-	for _, h := range hashes {
-		if at := h.lo - s.first; at/64 >= uint64(len(s.words)) || s.words[at/64]&(1<<(at%64)) == 0 {
-			lacking = append(lacking, h)
-		}
-	}
-	return lacking
 }

@@ -9,8 +9,8 @@ import (
 
 // Counter counts the keys that break a rule. Its result does not depend on the order in which keys arrive.
 type Counter interface {
-	// Add takes hashes of an input, and may change them. Several workers can call it at once, each with a number of its own.
-	Add(worker, input int, hashes []Hash) error
+	// Add takes keys of an input, and may change them. Several workers can call it at once, each with a number of its own.
+	Add(worker, input int, keys []Key) error
 	// Count is called after the last Add.
 	Count() (int64, error)
 	// Close gives memory and temporary files back. It can be called again.
@@ -19,9 +19,9 @@ type Counter interface {
 
 // Room is what a Counter may take.
 type Room struct {
-	Disk    scratch.Space // nil: all hashes stay in memory
+	Disk    scratch.Space // nil: all keys stay in memory
 	Workers int
-	Kept    int64 // bytes of hashes that wait in memory, outside Go's heap
+	Kept    int64 // bytes of keys that wait in memory, outside Go's heap
 	Tables  int64 // bytes of the tables that count
 }
 
@@ -39,14 +39,13 @@ type repeated struct {
 	near *bitmap // nil unless the keys are integers
 }
 
-func (r *repeated) Add(worker, _ int, hashes []Hash) (err error) {
+func (r *repeated) Add(worker, _ int, keys []Key) (err error) {
 	if r.near != nil {
-		if hashes, err = r.near.add(worker, hashes); err != nil {
+		if keys, err = r.near.add(worker, keys); err != nil {
 			return err
 		}
 	}
-	mix(hashes)
-	return r.keys.add(worker, hashes)
+	return r.keys.add(worker, keys)
 }
 
 func (r *repeated) Count() (int64, error) {
@@ -69,20 +68,9 @@ func (r *repeated) Close() error {
 func Missing(room Room, integers bool) Counter {
 	room.Tables /= 2
 	m := &missing{room: room, asked: newStore(room, room.Kept/2), known: newStore(room, room.Kept/2)}
-	m.early = sync.OnceValues(func() (filter, error) {
-		t, err := m.known.sample(room.Tables)
-		if integers && err == nil {
-			if bits := denseSetOf(t.hashes); bits != nil {
-				return bits, nil
-			}
-		}
-		return t, err
-	})
+	m.early = sync.OnceValues(func() (filter, error) { return m.known.filter(room.Tables, integers) })
 	return m
 }
-
-// filter is a set of hashes. lacks returns those that it does not have, in the memory of its argument.
-type filter interface{ lacks([]Hash) []Hash }
 
 type missing struct {
 	room         Room
@@ -91,22 +79,22 @@ type missing struct {
 	early func() (filter, error)
 }
 
-func (m *missing) Add(worker, input int, hashes []Hash) error {
-	mix(hashes)
+func (m *missing) Add(worker, input int, keys []Key) error {
 	if input == 1 {
-		return m.known.add(worker, hashes)
+		return m.known.add(worker, keys)
 	}
 	early, err := m.early()
 	if err != nil {
 		return err
 	}
-	return m.asked.add(worker, early.lacks(hashes))
+	return m.asked.add(worker, early.lacks(keys))
 }
 
 func (m *missing) Count() (int64, error) {
+	m.asked.sort()
 	return m.known.count(m.room, func(t *table, bucket int) (n int64, err error) {
-		_, err = m.asked.read(bucket, t.buf, func(hashes []Hash) bool {
-			n += int64(len(t.lacks(hashes)))
+		_, err = m.asked.read(bucket, t.buf, func(keys []Key) bool {
+			n += t.lacks(keys)
 			return true
 		})
 		return n, err

@@ -1,10 +1,11 @@
 // Package keycount counts keys that repeat, and keys that another stream lacks, in bounded memory.
 //
-// It keeps a hash of 16 bytes instead of a key. Hashes are sorted into buckets while the rows flow, and go to
-// disk when the memory is full. Each bucket is counted by itself at the end, so that its table fits a processor's cache.
+// It keeps 96 bits of a hash instead of a key. These are sorted into buckets when the memory is full, and then go to disk, or at
+// the end. Each bucket is counted by itself, so that its table fits a processor's cache.
 package keycount
 
 import (
+	"encoding/binary"
 	"hash/maphash"
 	"math/bits"
 	"math/rand/v2"
@@ -13,9 +14,24 @@ import (
 
 // Hash stands for a key. The zero Hash is that of no columns, and each method adds one column.
 //
-// It is the sum of the key's 64-bit words, each times a random number, modulo 2^128 (multilinear hashing). Two different keys
-// get the same hash with a probability of 2^-128 if a word differs in its lowest bit, and of 2^-65 at most.
+// It is the sum of the key's 64-bit words, each times a random number, modulo 2^128 (multilinear hashing).
 type Hash struct{ hi, lo uint64 }
+
+// The upper half of the hash of a single integer is the integer times firstFactor. That is odd, so different integers never get
+// the same Key.
+var (
+	firstFactor  = rand.Uint64() | 1
+	firstInverse = inverse(firstFactor)
+)
+
+// inverse returns the number that gives 1 if it is multiplied by odd. Each of Newton's steps doubles the bits that are right.
+func inverse(odd uint64) uint64 {
+	x := odd
+	for range 5 {
+		x *= 2 - odd*x
+	}
+	return x
+}
 
 // longText is the most bytes of a text that are hashed word by word. Longer texts are first reduced to two words.
 const longText = 64
@@ -39,8 +55,7 @@ func NewColumns(n int) []Column {
 		}
 		c.seeds = [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
 	}
-	// The low half of the hash of a single integer is the integer itself, which a bitmap relies on.
-	columns[0].words[0] = Hash{rand.Uint64() | 1, 1}
+	columns[0].words[0] = Hash{firstFactor, 1}
 	return columns
 }
 
@@ -53,6 +68,9 @@ func (h Hash) add(factor *Hash, word uint64) Hash {
 
 // Int adds an integer.
 func (h Hash) Int(c *Column, v uint64) Hash { return h.add(&c.words[0], v) }
+
+// First is a faster Hash{}.Int for the first column of a key.
+func First(v uint64) Hash { return Hash{v * firstFactor, v} }
 
 // Bool adds a truth value.
 func (h Hash) Bool(c *Column, v bool) Hash {
@@ -67,46 +85,44 @@ func (h Hash) Time(c *Column, t time.Time) Hash {
 	return h.add(&c.words[0], uint64(t.Unix())).add(&c.words[1], uint64(t.Nanosecond()))
 }
 
+// ShortText is the most bytes of a text that Short takes.
+const ShortText = 7
+
+// Short packs a text and its length into an integer. Text(c, s) equals Int(c, Short(s)), but the compiler inlines only the latter.
+func Short(s string) uint64 {
+	n := uint64(len(s))
+	if n >= 4 {
+		b := []byte(s)
+		return n | uint64(binary.LittleEndian.Uint32(b))<<8 | uint64(binary.LittleEndian.Uint32(b[n-4:])>>8)<<40
+	}
+	if n == 0 {
+		return 0
+	}
+	return n | uint64(s[0])<<8 | uint64(s[n/2])<<16 | uint64(s[n-1])<<24
+}
+
 // Text adds a text. Its last word overlaps the one before, which is unambiguous because the length is added too.
 func (h Hash) Text(c *Column, s string) Hash {
 	n := len(s)
-	var last uint64
-	switch {
-	case n > longText:
-		return h.longText(c, s)
-	case n >= 8:
-		for rest, i := s, uint(1); len(rest) > 8; rest, i = rest[8:], i+1 {
-			h = h.add(&c.words[i%(longText/8)], word(rest))
-		}
-		last = word(s[n-8:])
-	case n >= 4:
-		last = halfWord(s) | halfWord(s[n-4:])<<32
-	case n > 0:
-		last = uint64(s[0]) | uint64(s[n/2])<<8 | uint64(s[n-1])<<16
+	if n <= ShortText {
+		return h.Int(c, Short(s))
 	}
-	lo, carry := bits.Add64(h.lo, c.length[n].lo, 0)
-	return Hash{h.hi + c.length[n].hi + carry, lo}.add(&c.words[0], last)
+	if n > longText {
+		return h.longText(c, s)
+	}
+	b, last := []byte(s), uint(n-1)/8%(longText/8)
+	for i := range last {
+		h = h.add(&c.words[i], binary.LittleEndian.Uint64(b[i*8:i*8+8]))
+	}
+	return h.add(&c.words[last], binary.LittleEndian.Uint64(b[n-8:])).plus(&c.length[n])
+}
+
+func (h Hash) plus(o *Hash) Hash {
+	lo, carry := bits.Add64(h.lo, o.lo, 0)
+	hi, _ := bits.Add64(h.hi, o.hi, carry)
+	return Hash{hi, lo}
 }
 
 func (h Hash) longText(c *Column, s string) Hash {
-	return h.add(&c.length[longText+1], 1).add(&c.words[0], maphash.String(c.seeds[0], s)).add(&c.words[1], maphash.String(c.seeds[1], s))
-}
-
-func word(s string) uint64 {
-	_ = s[7]
-	return uint64(s[0]) | uint64(s[1])<<8 | uint64(s[2])<<16 | uint64(s[3])<<24 | uint64(s[4])<<32 | uint64(s[5])<<40 | uint64(s[6])<<48 | uint64(s[7])<<56
-}
-
-func halfWord(s string) uint64 {
-	_ = s[3]
-	return uint64(uint32(s[0]) | uint32(s[1])<<8 | uint32(s[2])<<16 | uint32(s[3])<<24)
-}
-
-// mix spreads the hashes of regular keys, such as consecutive numbers, over buckets and slots. Different hashes stay different.
-func mix(hashes []Hash) {
-	const odd = 0x9e3779b97f4a7c15
-	for i := range hashes {
-		h := &hashes[i]
-		h.hi = (h.hi ^ h.hi>>32) * odd
-	}
+	return h.plus(&c.length[longText+1]).add(&c.words[0], maphash.String(c.seeds[0], s)).add(&c.words[1], maphash.String(c.seeds[1], s))
 }

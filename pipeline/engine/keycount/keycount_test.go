@@ -2,6 +2,7 @@ package keycount
 
 import (
 	"errors"
+	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,8 +14,13 @@ import (
 	"github.com/runink/runink/pipeline/scratch"
 )
 
+func keyOf(h Hash) (k Key) {
+	k.Set(h)
+	return k
+}
+
 func TestDifferentKeysHaveDifferentHashes(t *testing.T) {
-	c, seen := NewColumns(2), map[Hash][2]string{}
+	c, seen := NewColumns(2), map[Key][2]string{}
 	texts := []string{}
 	for n := range longText + 10 {
 		zeros := strings.Repeat("\x00", n)
@@ -25,12 +31,12 @@ func TestDifferentKeysHaveDifferentHashes(t *testing.T) {
 	}
 	for _, a := range texts {
 		for _, b := range []string{"", "\x00", "\x80", "\x00\x80"} {
-			h := Hash{}.Text(&c[0], a).Text(&c[1], b)
+			h := keyOf(Hash{}.Text(&c[0], a).Text(&c[1], b))
 			if other, ok := seen[h]; ok {
 				t.Fatalf("%q and %q have one hash", other, [2]string{a, b})
 			}
 			seen[h] = [2]string{a, b}
-			if again := (Hash{}).Text(&c[0], strings.Clone(a)).Text(&c[1], b); again != h {
+			if again := keyOf(Hash{}.Text(&c[1], b).Text(&c[0], strings.Clone(a))); again != h {
 				t.Fatalf("%q has two hashes", seen[h])
 			}
 		}
@@ -48,17 +54,33 @@ func TestDifferentKeysHaveDifferentHashes(t *testing.T) {
 	}
 }
 
+// Generated code takes the short cuts, and the rows of the other stream may not.
+func TestShortCutsGiveTheSameHash(t *testing.T) {
+	c := NewColumns(2)
+	for n := range ShortText + 1 {
+		s := "runink!"[:n]
+		if First(Short(s)) != (Hash{}).Text(&c[0], s) || (Hash{}).Int(&c[1], Short(s)) != (Hash{}).Text(&c[1], s) {
+			t.Errorf("%q has two hashes", s)
+		}
+	}
+	for _, v := range []uint64{0, 1, 1 << 40, 1 << 63, math.MaxUint64} {
+		if k := keyOf(First(v)); k.integer() != v || First(v) != (Hash{}).Int(&c[0], v) {
+			t.Errorf("the key of %d gives %d", v, k.integer())
+		}
+	}
+}
+
 // numbers adds the integers from..end (exclusive) times step, with three workers.
 func numbers(t *testing.T, to Counter, c *Column, input int, from, end, step int64) {
 	t.Helper()
-	var hashes []Hash
-	for n := from; n < end; n++ {
-		hashes = append(hashes, Hash{}.Int(c, uint64(n*step)))
+	keys := make([]Key, end-from)
+	for i := range keys {
+		keys[i].Set(Hash{}.Int(c, uint64((from+int64(i))*step)))
 	}
 	var wg sync.WaitGroup
 	for worker := range 3 {
 		wg.Go(func() {
-			for some := range slices.Chunk(hashes[worker*len(hashes)/3:(worker+1)*len(hashes)/3], 500) {
+			for some := range slices.Chunk(keys[worker*len(keys)/3:(worker+1)*len(keys)/3], 500) {
 				if err := to.Add(worker, input, some); err != nil {
 					t.Error(err)
 				}
@@ -78,7 +100,7 @@ func wantCount(t *testing.T, c Counter, want int64) {
 	}
 }
 
-// In the small room hashes go to disk, each bucket is counted in several shares, and not all known keys are found at once.
+// In the small room keys go to disk, each bucket is counted in several shares, and not all known keys are found at once.
 func eachRoom(t *testing.T, test func(*testing.T, Room, *Column)) {
 	for name, room := range map[string]Room{
 		"large":        {Workers: 3, Kept: 96 << 20, Tables: 48 << 20},
@@ -125,7 +147,7 @@ func TestMissing(t *testing.T) {
 
 func TestDiskThatFails(t *testing.T) {
 	r := Repeated(Room{Disk: scratch.Folder(filepath.Join(t.TempDir(), "absent")), Workers: 1, Kept: 1 << 10}, false)
-	if err := r.Add(0, 0, make([]Hash, 1000)); !errors.Is(err, errs.Exhausted) {
+	if err := r.Add(0, 0, make([]Key, 1000)); !errors.Is(err, errs.Exhausted) {
 		t.Errorf("Add returned %v", err)
 	}
 	if err := r.Close(); err != nil {

@@ -9,6 +9,7 @@ import (
 
 // count fills a table with each share of each bucket, and adds up what measure says of them.
 func (s *store) count(room Room, measure func(t *table, bucket int) (int64, error)) (int64, error) {
+	s.sort()
 	var (
 		wg        sync.WaitGroup
 		next, sum atomic.Int64
@@ -28,7 +29,7 @@ func (s *store) count(room Room, measure func(t *table, bucket int) (int64, erro
 	return sum.Load(), errors.Join(failures...)
 }
 
-// countShare halves a share that has more different hashes than the table takes.
+// countShare halves a share that has more different keys than the table takes.
 func (s *store) countShare(t *table, b int, of share, measure func(*table, int) (int64, error)) (int64, error) {
 	t.reset(of, s.size(b))
 	fits, err := s.read(b, t.buf, t.add)
@@ -47,106 +48,87 @@ func (s *store) countShare(t *table, b int, of share, measure func(*table, int) 
 	return first + second, err
 }
 
-// sample returns a table of at most memory bytes with hashes that the store has so far. Workers may go on adding.
-func (s *store) sample(memory int64) (*table, error) {
-	for i := range s.shards {
-		s.shards[i].mu.Lock()
-		defer s.shards[i].mu.Unlock()
-	}
-	t, hashes := newTable(memory), 0
-	for b := range buckets {
-		hashes += s.size(b)
-	}
-	t.reset(share{}, hashes)
-	for b := range buckets {
-		if fits, err := s.read(b, t.buf, t.add); !fits {
-			return t, err
-		}
-	}
-	return t, nil
-}
-
-// share is the part of a bucket whose hashes end in some bits.
+// share is the part of a bucket whose mixed values have some bits.
 type share struct{ mask, value uint64 }
 
 const (
 	// slotsPerKey keeps collisions rare, because each one is a mispredicted branch.
 	slotsPerKey = 4
-	bytesPerKey = hashSize + 2*slotsPerKey*4
+	bytesPerKey = keySize + 2*slotsPerKey*4
 )
 
-// table is a set of hashes with open addressing.
+// table is a set of the keys of one bucket, with open addressing.
 type table struct {
-	limit    int // of different hashes
+	limit    int // of different keys
 	of       share
-	slots    []uint32 // places in hashes, counted from 1; 0: free
+	slots    []uint32 // places in keys, counted from 1; 0: free
 	shift    int
-	hashes   []Hash
+	keys     []Key
 	repeated int64
-	buf      []Hash // for reading a store
+	buf      []Key // for reading a store
 }
 
 func newTable(memory int64) *table {
-	return &table{buf: make([]Hash, transferKeys), limit: int(min(max(memory/bytesPerKey, 1024), 1<<28))}
+	return &table{buf: make([]Key, transferKeys), limit: int(min(max(memory/bytesPerKey, 1024), 1<<28))}
 }
 
-// reset empties the table, for at most so many hashes.
-func (t *table) reset(of share, hashes int) {
-	hashes = min(hashes, t.limit)
-	width := bits.Len(uint(hashes * slotsPerKey))
+// reset empties the table, for at most so many keys.
+func (t *table) reset(of share, keys int) {
+	keys = min(keys, t.limit)
+	width := max(bits.Len(uint(keys*slotsPerKey)), 1)
 	if cap(t.slots) < 1<<width {
 		t.slots = make([]uint32, 1<<width)
 	}
-	if cap(t.hashes) < hashes {
-		t.hashes = make([]Hash, 0, min(hashes+hashes/8, t.limit))
+	if cap(t.keys) < keys {
+		t.keys = make([]Key, 0, min(keys+keys/8, t.limit))
 	}
-	t.of, t.slots, t.shift, t.hashes, t.repeated = of, t.slots[:1<<width], 64-width, t.hashes[:0], 0
+	t.of, t.slots, t.shift, t.keys, t.repeated = of, t.slots[:1<<width], 64-width, t.keys[:0], 0
 	clear(t.slots)
 }
 
 // add reports whether the table had room for the page.
-func (t *table) add(page []Hash) bool {
-	of, slots, shift, hashes, repeated := t.of, t.slots, t.shift&63, t.hashes, t.repeated
-	mask := uint64(len(slots) - 1)
-	for _, h := range page {
-		if h.hi&of.mask != of.value {
+func (t *table) add(page []Key) bool {
+	slots, keys, n, repeated := t.slots, t.keys[:cap(t.keys)], len(t.keys), t.repeated
+	for i := range page {
+		k := &page[i]
+		mixed := k.mixed()
+		if mixed&t.of.mask != t.of.value {
 			continue
 		}
-		at := h.hi << bucketBits >> shift & mask
-		for slots[at] != 0 && hashes[slots[at]-1] != h {
-			at = (at + 1) & mask
+		at := mixed >> (t.shift & 63)
+		for slots[at] != 0 && keys[slots[at]-1] != *k {
+			at = (at + 1) & uint64(len(slots)-1)
 		}
 		if slots[at] != 0 {
 			repeated++
 			continue
 		}
-		if len(hashes) == cap(hashes) {
-			t.hashes = hashes
+		if n == len(keys) {
 			return false
 		}
-		hashes = append(hashes, h)
-		slots[at] = uint32(len(hashes))
+		keys[n] = *k
+		n++
+		slots[at] = uint32(n)
 	}
-	t.hashes, t.repeated = hashes, repeated
+	t.keys, t.repeated = keys[:n], repeated
 	return true
 }
 
-// lacks returns the hashes of the table's share that it does not have, in the memory of page.
-func (t *table) lacks(page []Hash) []Hash {
-	lacking := page[:0]
-	of, slots, shift, hashes := t.of, t.slots, t.shift&63, t.hashes
-	mask := uint64(len(slots) - 1)
-	for _, h := range page {
-		if h.hi&of.mask != of.value {
+// lacks counts the keys of the table's share that it does not have.
+func (t *table) lacks(page []Key) (n int64) {
+	for i := range page {
+		k := &page[i]
+		mixed := k.mixed()
+		if mixed&t.of.mask != t.of.value {
 			continue
 		}
-		at := h.hi << bucketBits >> shift & mask
-		for slots[at] != 0 && hashes[slots[at]-1] != h {
-			at = (at + 1) & mask
+		at := mixed >> (t.shift & 63)
+		for t.slots[at] != 0 && t.keys[t.slots[at]-1] != *k {
+			at = (at + 1) & uint64(len(t.slots)-1)
 		}
-		if slots[at] == 0 {
-			lacking = append(lacking, h)
+		if t.slots[at] == 0 {
+			n++
 		}
 	}
-	return lacking
+	return n
 }

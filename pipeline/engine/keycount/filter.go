@@ -1,0 +1,147 @@
+package keycount
+
+import (
+	"iter"
+	"math"
+	"math/bits"
+	"unsafe"
+)
+
+// filter is a set of keys that every row looks at. lacks returns those that it does not have, in the memory of its argument.
+type filter interface{ lacks([]Key) []Key }
+
+// filter returns a set of at most memory bytes with keys that the store has so far. Workers may go on adding.
+func (s *store) filter(memory int64, integers bool) (filter, error) {
+	for i := range s.shards {
+		s.shards[i].mu.Lock()
+		defer s.shards[i].mu.Unlock()
+	}
+	s.sort()
+	size := 0
+	for b := range buckets {
+		size += s.size(b)
+	}
+	set, buf := newKeySet(size, memory), make([]Key, transferKeys)
+	for b := range buckets {
+		fits, err := s.read(b, buf, set.add)
+		if err != nil {
+			return nil, err
+		}
+		if !fits {
+			break
+		}
+	}
+	if integers {
+		if dense := denseSetOf(set); dense != nil {
+			return dense, nil
+		}
+	}
+	return set, nil
+}
+
+// keySet has keys in slots with open addressing.
+type keySet struct {
+	slots []slot
+	shift int
+	n     int
+}
+
+type slot struct {
+	key   Key
+	taken bool
+}
+
+const (
+	slotSize = int64(unsafe.Sizeof(slot{}))
+	// A set of up to sparseSlots has eight slots for a key instead of two, because each collision is a mispredicted branch.
+	sparseSlots = 1 << 15
+)
+
+func newKeySet(keys int, memory int64) *keySet {
+	wanted := max(2*keys, min(8*keys, sparseSlots-1))
+	width := max(min(bits.Len(uint(wanted)), bits.Len64(uint64(memory/slotSize))-1), 1)
+	return &keySet{slots: make([]slot, 1<<width), shift: 64 - width}
+}
+
+// add reports whether the set had room for the keys.
+func (s *keySet) add(keys []Key) bool {
+	for i := range keys {
+		if free := s.find(&keys[i]); !free.taken {
+			if s.n == len(s.slots)/2 {
+				return false
+			}
+			*free = slot{keys[i], true}
+			s.n++
+		}
+	}
+	return true
+}
+
+// find returns the slot that has a key, or the free one where it belongs.
+func (s *keySet) find(k *Key) *slot {
+	for at := k.mixed() >> (s.shift & 63); ; at = (at + 1) & uint64(len(s.slots)-1) {
+		if slot := &s.slots[at]; !slot.taken || slot.key == *k {
+			return slot
+		}
+	}
+}
+
+func (s *keySet) lacks(keys []Key) []Key {
+	slots, shift, n := s.slots, s.shift&63, 0
+	for i := range keys {
+		k := &keys[i]
+		if first := &slots[k.mixed()>>shift]; first.taken && first.key == *k {
+			continue
+		}
+		if !s.find(k).taken {
+			keys[n] = *k
+			n++
+		}
+	}
+	return keys[:n]
+}
+
+func (s *keySet) integers() iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		for i := range s.slots {
+			if slot := &s.slots[i]; slot.taken && !yield(slot.key.integer()) {
+				return
+			}
+		}
+	}
+}
+
+// denseSet has integers that lie close together. It is much smaller than their keySet, and so stays in a processor's cache.
+type denseSet struct {
+	first uint64
+	words []uint64
+}
+
+// denseSetOf returns nil if the set would be larger than the keys.
+func denseSetOf(keys *keySet) *denseSet {
+	low, high := int64(math.MaxInt64), int64(math.MinInt64)
+	for v := range keys.integers() {
+		low, high = min(low, int64(v)), max(high, int64(v))
+	}
+	span := uint64(high) - uint64(low)
+	if span/8 >= uint64(int64(keys.n)*slotSize) {
+		return nil
+	}
+	s := &denseSet{uint64(low), make([]uint64, span/64+1)}
+	for v := range keys.integers() {
+		at := v - s.first
+		s.words[at/64] |= 1 << (at % 64)
+	}
+	return s
+}
+
+func (s *denseSet) lacks(keys []Key) []Key {
+	first, words, n := s.first, s.words, 0
+	for i := range keys {
+		if at := keys[i].integer() - first; at/64 >= uint64(len(words)) || words[at/64]&(1<<(at%64)) == 0 {
+			keys[n] = keys[i]
+			n++
+		}
+	}
+	return keys[:n]
+}
