@@ -17,7 +17,12 @@ type Matcher struct {
 	start uint8
 	next  [][256]uint8 // by state and byte
 	atEnd [256]bool    // by state: a text that ends here matches
+	// shifts is next for an automaton of few states, else nil. The word of a byte has six bits for each state, and a state is
+	// the place of its bits. So a step is one shift, which waits for no lookup and needs no branch.
+	shifts *[256]uint64
 }
+
+const stateBits = 6
 
 // The states in which the automaton stops.
 const (
@@ -38,7 +43,23 @@ func MustMatcher(pattern string) *Matcher {
 			(&automaton{Matcher: m, prog: prog, numbers: map[string]uint8{}}).build()
 		}
 	}
+	if len(m.next) <= 64/stateBits {
+		m.shifts = m.pack()
+	}
 	return m
+}
+
+func (m *Matcher) pack() *[256]uint64 {
+	var shifts [256]uint64
+	for state := range m.next {
+		for c, to := range &m.next[state] {
+			if state < firstState {
+				to = uint8(state)
+			}
+			shifts[c] |= uint64(to) * stateBits << (state * stateBits)
+		}
+	}
+	return &shifts
 }
 
 // looksAround reports whether an instruction asks for a boundary of a word or line.
@@ -48,9 +69,36 @@ func looksAround(in syntax.Inst) bool {
 
 // MatchString reports whether s contains a match.
 func (m *Matcher) MatchString(s string) bool {
+	var state uint8
+	if m.shifts != nil {
+		state = m.shift(s)
+	} else {
+		state = m.walk(s)
+	}
+	if state == undecided {
+		return m.re.MatchString(s)
+	}
+	return state == matched || m.atEnd[state]
+}
+
+// shift returns the state after a text.
+func (m *Matcher) shift(s string) uint8 {
+	t, at := m.shifts, uint64(m.start)*stateBits
+	for ; len(s) >= 8 && at&63 >= firstState*stateBits; s = s[8:] {
+		at = t[s[3]] >> (t[s[2]] >> (t[s[1]] >> (t[s[0]] >> (at & 63) & 63) & 63) & 63)
+		at = t[s[7]] >> (t[s[6]] >> (t[s[5]] >> (t[s[4]] >> (at & 63) & 63) & 63) & 63)
+	}
+	for i := range min(len(s), 7) { // more are left only after a state in which the automaton stops
+		at = t[s[i]] >> (at & 63)
+	}
+	return uint8(at&63) / stateBits
+}
+
+// walk returns the state after a text.
+func (m *Matcher) walk(s string) uint8 {
 	state, next := m.start, &m.next[m.start]
 	if state < firstState {
-		return state == matched || state == undecided && m.re.MatchString(s)
+		return state
 	}
 	for i := range len(s) {
 		// While the state stays, the processor need not wait for one lookup before the next.
@@ -61,10 +109,7 @@ func (m *Matcher) MatchString(s string) bool {
 			next = &m.next[state]
 		}
 	}
-	if state == undecided {
-		return m.re.MatchString(s)
-	}
-	return m.atEnd[state]
+	return state
 }
 
 // automaton builds the tables of a Matcher by the subset construction: a state is a set of instructions.

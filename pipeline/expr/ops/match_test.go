@@ -31,7 +31,7 @@ func TestMatcherAgreesWithRegexp(t *testing.T) {
 			pattern += p
 		}
 		re, m := regexp.MustCompile(pattern), MustMatcher(pattern)
-		for _, text := range rapid.SliceOfN(rapid.StringOfN(rapid.RuneFrom([]rune("aaabbb\né")), 0, 14, -1), 50, 50).Draw(t, "texts") {
+		for _, text := range rapid.SliceOfN(rapid.StringOfN(rapid.RuneFrom([]rune("aaabbb\né")), 0, 20, -1), 50, 50).Draw(t, "texts") {
 			if m.MatchString(text) != re.MatchString(text) {
 				t.Fatalf("%q in %q: package regexp says %v", pattern, text, re.MatchString(text))
 			}
