@@ -18,6 +18,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -45,6 +46,9 @@ type Options struct {
 	Output string // the program's file, replaced
 	OS     string // as GOOS; "" is linux
 	Arch   string // as GOARCH; "" is amd64
+	// Layout, unless 0, is the seed of a random order of functions. That order changes a program's speed by some percent, so
+	// a benchmark that compares two programs takes several.
+	Layout int
 }
 
 // Program compiles the program of a native plan.
@@ -86,9 +90,13 @@ func Program(ctx context.Context, o Options) error {
 	if err != nil {
 		return errs.Wrap(op, err)
 	}
+	link := "-ldflags=-s -w -buildid="
+	if o.Layout != 0 {
+		link += " -randlayout=" + strconv.Itoa(o.Layout)
+	}
 	cmd := exec.CommandContext(ctx, "go", "build",
 		"-overlay", overlay, "-modfile", modfile, "-mod=mod",
-		"-trimpath", "-buildvcs=false", "-ldflags=-s -w -buildid=", "-o", out, "./"+folder)
+		"-trimpath", "-buildvcs=false", link, "-o", out, "./"+folder)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOOS="+or(o.OS, "linux"), "GOARCH="+or(o.Arch, "amd64"))
 	// Asked to end, it removes its temporary folder; killed, it leaves that.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/runink/runink/pipeline/builder"
 	"github.com/runink/runink/pipeline/engine"
 )
 
@@ -18,7 +19,12 @@ type ruledPipeline struct {
 	name, contract, where string
 	steps                 [2]string // in Go, and built in
 	rules                 []ruleCase
+	rounds                int // short runs need more, because they vary more
 }
+
+// layouts is how many times a program with Go steps is linked, each time with its functions in another order. A single order
+// can make one of two programs 5 % faster, which is as much as is to be measured.
+const layouts = 5
 
 type ruleCase struct {
 	name, rules string
@@ -35,14 +41,15 @@ func ruledPipelines(dir string) []ruledPipeline {
 @quality("range", column=distance, min=1, max=20000) @quality("expression", holds="delay > -120", mustBeLessThan=1, unit=percent)`},
 			{name: "duplicates", rules: `@quality("duplicateValues", column=[delay, distance, origin], mustBeLessThan=100, unit=percent)`},
 			{name: "reference", rules: `@quality("reference", with=known, on="origin=iata")`, other: source("airports.csv")},
-		}},
+		}, 15 * layouts},
 		{"orders", "Order", "cents > 7500", [2]string{`"Tax"`, `"derive", tax="cents / 5"`}, []ruleCase{
 			{name: "freshness", rules: `@quality("freshness", column=placed, mustBeGreaterThan=1h)`},
 			{name: "pattern", rules: `@quality("invalidValues", column=email, pattern="^[^@ ]+@[^@ ]+[.][a-z]{2,}$")`},
 			{name: "unique-number", rules: `@quality("duplicateValues", column=id)`},
 			{name: "unique-text", rules: `@quality("duplicateValues", column=token)`},
+			{name: "unique-pair", rules: `@quality("duplicateValues", column=[customer, placed])`},
 			{name: "reference", rules: `@quality("reference", with=known, on="customer=id")`, other: source("customers.jsonl")},
-		}},
+		}, 5 * layouts},
 	}
 }
 
@@ -80,15 +87,17 @@ func qualityRules(ctx context.Context, b *bench) error {
 	}
 	for _, p := range ruledPipelines(r.dir) {
 		for i, steps := range []string{"go", "no-go"} {
-			if err := r.buildText(ctx, "Without", p.scenario("Without", p.steps[i], ruleCase{})); err != nil {
+			without, err := r.buildLayouts(ctx, "Without", p.scenario("Without", p.steps[i], ruleCase{}))
+			if err != nil {
 				return err
 			}
 			for _, c := range p.rules {
 				name := strings.Join([]string{"quality", p.name, c.name, steps}, "/")
-				if err := r.buildText(ctx, "With", p.scenario("With", p.steps[i], c)); err != nil {
-					return fmt.Errorf("%s: %w", name, err)
+				with, err := r.buildLayouts(ctx, "With", p.scenario("With", p.steps[i], c))
+				if err == nil {
+					err = r.costOfRules(ctx, name, &p, map[string][][]string{"Without": without, "With": with}, n)
 				}
-				if err := r.costOfRules(ctx, name, filepath.Join(r.dir, p.name+".jsonl"), n); err != nil {
+				if err != nil {
 					return fmt.Errorf("%s: %w", name, err)
 				}
 			}
@@ -128,22 +137,35 @@ func (r *rowsRun) writeRuled(n int) error {
 	})
 }
 
-func (r *rowsRun) buildText(ctx context.Context, scenario, text string) (err error) {
+// buildLayouts returns the commands that run a scenario: one for each layout if it has Go steps, else one.
+func (r *rowsRun) buildLayouts(ctx context.Context, scenario, text string) (commands [][]string, err error) {
 	dsl := filepath.Join(r.dir, "rules.dsl")
 	if err := os.WriteFile(dsl, []byte("Feature: Rules\n\n"+text), 0o644); err != nil {
-		return err
+		return nil, err
 	}
-	r.programs[scenario], err = r.buildFrom(ctx, dsl, scenario)
-	return err
+	command, p, err := r.buildPlan(ctx, dsl, scenario)
+	if err != nil || !p.Native || r.b.repeats(layouts, 1) == 1 {
+		return [][]string{command}, err
+	}
+	for layout := 1; layout <= layouts; layout++ {
+		o := builder.Options{Plan: p, Dir: r.dir, Cache: r.b.dir, Output: fmt.Sprintf("%s-%d", command[0], layout), Layout: layout}
+		if err := builder.Program(ctx, o); err != nil {
+			return nil, err
+		}
+		commands = append(commands, []string{o.Output, "local"})
+	}
+	return commands, nil
 }
 
 // costOfRules runs the scenarios With and Without in pairs, each of them first in turn, and reports the time of With in percent of Without.
-func (r *rowsRun) costOfRules(ctx context.Context, name, input string, rows int) (err error) {
+func (r *rowsRun) costOfRules(ctx context.Context, name string, p *ruledPipeline, commands map[string][][]string, rows int) (err error) {
+	input := filepath.Join(r.dir, p.name+".jsonl")
 	order := []string{"Without", "With"}
 	var plain, walls, cpus []float64
-	for round := range r.b.repeats(21, 1) {
+	for round := range r.b.repeats(p.rounds, 1) {
 		took := map[string]spent{}
 		for _, s := range order {
+			r.programs[s] = commands[s][round%len(commands[s])]
 			if took[s], err = r.local(ctx, s, nil, "-input", "rows="+input); err != nil {
 				return err
 			}
@@ -161,7 +183,9 @@ func (r *rowsRun) costOfRules(ctx context.Context, name, input string, rows int)
 		plain = append(plain, a.wall.Seconds())
 		walls, cpus = append(walls, 100*b.wall.Seconds()/a.wall.Seconds()), append(cpus, 100*b.cpu.Seconds()/a.cpu.Seconds())
 	}
-	r.b.add(Result{Name: name, Value: median(walls), Unit: "%", Note: fmt.Sprintf("time with the rules, as a share of the %.2f s without; median of paired runs; %d rows", median(plain), rows)})
+	low, high := medianInterval(walls)
+	r.b.add(Result{Name: name, Value: median(walls), Unit: "%", Note: fmt.Sprintf(
+		"time with the rules, as a share of the %.2f s without; median of %d pairs of runs, between %.1f and %.1f; %d rows", median(plain), len(walls), low, high, rows)})
 	r.b.add(Result{Name: name + "/cpu", Value: median(cpus), Unit: "%", Note: "the same of user and system time"})
 	return nil
 }

@@ -72,6 +72,13 @@ func median(values []float64) float64 {
 	return (s[n/2-1] + s[n/2]) / 2
 }
 
+// medianInterval returns two of the values, between which the true median lies with a probability of about 95 %.
+func medianInterval(values []float64) (low, high float64) {
+	s, n := slices.Sorted(slices.Values(values)), float64(len(values))
+	outside := max(int(n/2-math.Sqrt(n)), 0)
+	return s[outside], s[len(s)-1-outside]
+}
+
 // number prints three significant digits, and no exponent.
 func number(v float64) string {
 	switch a := math.Abs(v); {

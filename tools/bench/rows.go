@@ -17,6 +17,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/bundle"
 )
 
@@ -102,26 +103,35 @@ func (r *rowsRun) build(ctx context.Context, scenario string) ([]string, error) 
 }
 
 func (r *rowsRun) buildFrom(ctx context.Context, dsl, scenario string) ([]string, error) {
+	command, _, err := r.buildPlan(ctx, dsl, scenario)
+	return command, err
+}
+
+// buildPlan is buildFrom, and returns the plan too.
+func (r *rowsRun) buildPlan(ctx context.Context, dsl, scenario string) ([]string, *plan.Plan, error) {
 	file := filepath.Join(r.dir, scenario+".bundle")
 	if _, err := spend(ctx, r.b.root, nil, filepath.Join(r.b.root, "bin", "runink"), "build", dsl, "--scenario", scenario, "--out", file); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	f, err := os.Open(file)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer f.Close()
 	path := filepath.Join(r.dir, scenario)
 	got, err := bundle.ReadTo(f, func(_ bundle.Program, content io.Reader) error { return unpack(path, content) })
-	if err != nil || got.Plan.Native {
-		return []string{path, "local"}, err
+	if err != nil {
+		return nil, nil, err
+	}
+	if got.Plan.Native {
+		return []string{path, "local"}, got.Plan, nil
 	}
 	raw, err := bundle.EncodePlan(got.Plan)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	engine := filepath.Join(r.b.root, "bin", "runink-engine")
-	return []string{engine, "local", "-plan", path}, os.WriteFile(path, raw, 0o644)
+	return []string{engine, "local", "-plan", path}, got.Plan, os.WriteFile(path, raw, 0o644)
 }
 
 // unpack writes a program of a bundle.
