@@ -187,6 +187,31 @@ func TestBlockingRuleStopsEveryOutput(t *testing.T) {
 	}
 }
 
+// Outputs are complete and on the disk before keys are counted, and still none of them may be published.
+func TestBlockingRuleOfKeysStopsCompleteOutputs(t *testing.T) {
+	dir := folder(t, map[string]string{"in.csv": "id,state\n1,open\n1,open\n", "out.csv": "of yesterday\n"})
+	p := planOf(t, dir, `@source("file://in.csv")
+@quality("duplicateValues", column=[id, state])
+
+@sink("file://out.csv")
+
+@sink("file://packed.jsonl.gz", from=in)
+
+@dlq("file://bad.jsonl")
+`)
+	_, err := runPlan(t, dir, p, engine.LocalOptions{})
+	if _, ok := errors.AsType[*engine.QualityError](err); !ok {
+		t.Fatalf("the run ended with %v", err)
+	}
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := lines(t, dir, "out.csv"); len(entries) != 3 || got[0] != "of yesterday" {
+		t.Errorf("the folder has %v, and out.csv has %q", entries, got)
+	}
+}
+
 func TestFreshness(t *testing.T) {
 	dir := folder(t, map[string]string{"contracts/c.go": orderContracts})
 	p := planOf(t, dir, `@source("file://in.jsonl", on_error=fail) @contract("contracts.Order") @parallel(2)
