@@ -23,7 +23,7 @@ type ruledPipeline struct {
 }
 
 // layouts is how many times a program with Go steps is linked, each time with its functions in another order. A single order
-// can make one of two programs 5 % faster, which is as much as is to be measured.
+// can make one of two programs 5 % faster, which would hide the cost of a rule.
 const layouts = 5
 
 type ruleCase struct {
@@ -143,7 +143,7 @@ func (r *rowsRun) buildLayouts(ctx context.Context, scenario, text string) (comm
 	if err := os.WriteFile(dsl, []byte("Feature: Rules\n\n"+text), 0o644); err != nil {
 		return nil, err
 	}
-	command, p, err := r.buildPlan(ctx, dsl, scenario)
+	command, p, err := r.buildFrom(ctx, dsl, scenario)
 	if err != nil || !p.Native || r.b.repeats(layouts, 1) == 1 {
 		return [][]string{command}, err
 	}

@@ -74,9 +74,8 @@ func median(values []float64) float64 {
 
 // medianInterval returns two of the values, between which the true median lies with a probability of about 95 %.
 func medianInterval(values []float64) (low, high float64) {
-	s, n := slices.Sorted(slices.Values(values)), float64(len(values))
-	outside := max(int(n/2-math.Sqrt(n)), 0)
-	return s[outside], s[len(s)-1-outside]
+	margin := 1 / math.Sqrt(float64(len(values)))
+	return quantile(values, 0.5-margin), quantile(values, 0.5+margin)
 }
 
 // number prints three significant digits, and no exponent.

@@ -99,16 +99,12 @@ func newRowsRun(ctx context.Context, b *bench) (*rowsRun, error) {
 // build makes the bundle of a scenario with `runink build` and returns how it runs: its program, or
 // the stock engine with its plan where it has no program.
 func (r *rowsRun) build(ctx context.Context, scenario string) ([]string, error) {
-	return r.buildFrom(ctx, filepath.Join(r.b.root, "tools", "bench", "rows", "rows.dsl"), scenario)
-}
-
-func (r *rowsRun) buildFrom(ctx context.Context, dsl, scenario string) ([]string, error) {
-	command, _, err := r.buildPlan(ctx, dsl, scenario)
+	command, _, err := r.buildFrom(ctx, filepath.Join(r.b.root, "tools", "bench", "rows", "rows.dsl"), scenario)
 	return command, err
 }
 
-// buildPlan is buildFrom, and returns the plan too.
-func (r *rowsRun) buildPlan(ctx context.Context, dsl, scenario string) ([]string, *plan.Plan, error) {
+// buildFrom returns the command that runs a scenario of a file, and its plan.
+func (r *rowsRun) buildFrom(ctx context.Context, dsl, scenario string) ([]string, *plan.Plan, error) {
 	file := filepath.Join(r.dir, scenario+".bundle")
 	if _, err := spend(ctx, r.b.root, nil, filepath.Join(r.b.root, "bin", "runink"), "build", dsl, "--scenario", scenario, "--out", file); err != nil {
 		return nil, nil, err
