@@ -46,8 +46,7 @@ type Options struct {
 	Output string // the program's file, replaced
 	OS     string // as GOOS; "" is linux
 	Arch   string // as GOARCH; "" is amd64
-	// Layout, unless 0, is the seed of a random order of functions. That order changes a program's speed by some percent, so
-	// a benchmark that compares two programs takes several.
+	// Layout, unless it is 0, is the seed for linking the functions in a random order. Benchmarks use it.
 	Layout int
 }
 

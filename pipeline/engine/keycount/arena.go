@@ -13,9 +13,11 @@ import (
 const (
 	maxSlab  = 32 << 20
 	hugePage = 2 << 20
-	// slowPage is longer than the kernel takes for as many bytes in small pages.
+	// Huge pages pay only if one takes less than slowPage. It was measured with the group quality of make bench.
 	slowPage = time.Millisecond
 )
+
+const moreMemory = "give the slice more memory with @requires, or free memory on the machine of a local run"
 
 // arena gives out blocks from slabs outside Go's heap.
 type arena struct {
@@ -91,10 +93,10 @@ func (a *arena) populate() error {
 	return advise(rest, unix.MADV_NOHUGEPAGE)
 }
 
-// advise passes over advice that the kernel does not know, because the memory works without it.
+// advise ignores advice that the kernel does not know, because the memory works without it.
 func advise(memory []byte, advice int) error {
 	if err := unix.Madvise(memory, advice); err != nil && !errors.Is(err, unix.EINVAL) {
-		return errs.E(errs.Exhausted, "get pages of memory", "%w", err)
+		return errs.E(errs.Exhausted, "get pages of memory", "%w", err).WithHint(moreMemory)
 	}
 	return nil
 }
@@ -103,7 +105,7 @@ func advise(memory []byte, advice int) error {
 func mapMemory(size int64) ([]byte, error) {
 	memory, err := unix.Mmap(-1, 0, int(size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {
-		return nil, errs.E(errs.Exhausted, "map memory", "%w", err)
+		return nil, errs.E(errs.Exhausted, "map memory", "%w", err).WithHint(moreMemory)
 	}
 	return memory, nil
 }

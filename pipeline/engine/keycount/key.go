@@ -2,8 +2,8 @@ package keycount
 
 import "encoding/binary"
 
-// Key is what a Counter keeps of a key: the upper 96 bits of its Hash. Two different keys get the same bits with a probability
-// of about 2^-96, and of 2^-63 at most. More bits would slow a run down, because the kernel must clear each page for them.
+// Key is what a Counter keeps of a key: the upper 96 bits of its Hash. docs/quality.md gives the probability of a collision.
+// More bits would slow a run down, because the kernel must clear each page for them.
 type Key [12]byte
 
 const (

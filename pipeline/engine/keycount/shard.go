@@ -15,8 +15,8 @@ const (
 
 type block [blockKeys]Key
 
-// shard has the keys of one worker. While rows flow it only appends them, because writing to all buckets in turn would
-// push the rows out of the processor's cache. It sorts them into buckets when they are needed, or when its memory is full.
+// shard has the keys of one worker. It only appends them while rows flow, and sorts them into buckets when they are needed or
+// when its memory is full. So a local run does most of that work while it waits for the disk.
 type shard struct {
 	mu sync.Mutex
 
@@ -79,7 +79,7 @@ func (s *shard) sort() {
 	}
 	var copied block
 	for i, from := range s.unsorted {
-		// A copy waits for all its cache misses at once.
+		// Copying is faster than reading in place, because its cache misses overlap.
 		keys := copied[:copy(copied[:], from[:])]
 		s.spare = append(s.spare, from)
 		if i == len(s.unsorted)-1 {

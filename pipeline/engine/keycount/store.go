@@ -55,7 +55,7 @@ func (s *store) read(b int, buf []Key, use func([]Key) bool) (all bool, err erro
 	for i := range s.shards {
 		sh, piece := &s.shards[i], buf[:0]
 		for keys := range sh.inMemory(b) {
-			// A copy waits for many cache misses at once, and a table for one at a time.
+			// The keys are copied for the same reason as in shard.sort.
 			if piece = append(piece, keys...); len(piece) >= 16*blockKeys {
 				if !use(piece) {
 					return false, nil

@@ -81,20 +81,21 @@ func (m *Matcher) MatchString(s string) bool {
 	return state == matched || m.atEnd[state]
 }
 
-// shift returns the state after a text.
+// shift returns the state after a text, using shifts.
 func (m *Matcher) shift(s string) uint8 {
 	t, at := m.shifts, uint64(m.start)*stateBits
 	for ; len(s) >= 8 && at&63 >= firstState*stateBits; s = s[8:] {
 		at = t[s[3]] >> (t[s[2]] >> (t[s[1]] >> (t[s[0]] >> (at & 63) & 63) & 63) & 63)
 		at = t[s[7]] >> (t[s[6]] >> (t[s[5]] >> (t[s[4]] >> (at & 63) & 63) & 63) & 63)
 	}
-	for i := range min(len(s), 7) { // more are left only after a state in which the automaton stops
+	// More than seven bytes are left only if the automaton has stopped, and then no byte changes its state.
+	for i := range min(len(s), 7) {
 		at = t[s[i]] >> (at & 63)
 	}
 	return uint8(at&63) / stateBits
 }
 
-// walk returns the state after a text.
+// walk returns the state after a text, using next.
 func (m *Matcher) walk(s string) uint8 {
 	state, next := m.start, &m.next[m.start]
 	if state < firstState {
