@@ -19,21 +19,34 @@ type spent struct {
 	out    string
 }
 
+// process is a command whose output is kept.
+type process struct {
+	cmd      *exec.Cmd
+	out, msg bytes.Buffer
+}
+
+func newProcess(ctx context.Context, dir string, env []string, argv ...string) *process {
+	p := &process{cmd: exec.CommandContext(ctx, argv[0], argv[1:]...)}
+	p.cmd.Dir, p.cmd.Env = dir, append(os.Environ(), env...)
+	p.cmd.Stdout, p.cmd.Stderr = &p.out, &p.msg
+	return p
+}
+
 // spend runs a command to its end.
 func spend(ctx context.Context, dir string, env []string, argv ...string) (spent, error) {
-	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), env...)
-	var out, msg bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &msg
-	start := time.Now()
-	err := cmd.Run()
-	s := spent{wall: time.Since(start), out: out.String()}
+	p, start := newProcess(ctx, dir, env, argv...), time.Now()
+	err := p.cmd.Run()
+	return p.spent(time.Since(start), err)
+}
+
+// spent returns the cost of a process that has ended with err.
+func (p *process) spent(wall time.Duration, err error) (spent, error) {
+	s := spent{wall: wall, out: p.out.String()}
 	if err != nil {
-		return s, fmt.Errorf("%s: %w\n%s", strings.Join(argv, " "), err, strings.TrimSpace(msg.String()))
+		return s, fmt.Errorf("%s: %w\n%s", strings.Join(p.cmd.Args, " "), err, strings.TrimSpace(p.msg.String()))
 	}
-	s.cpu = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
-	if u, ok := cmd.ProcessState.SysUsage().(*syscall.Rusage); ok {
+	s.cpu = p.cmd.ProcessState.UserTime() + p.cmd.ProcessState.SystemTime()
+	if u, ok := p.cmd.ProcessState.SysUsage().(*syscall.Rusage); ok {
 		s.memory = u.Maxrss << 10
 	}
 	return s, nil

@@ -7,7 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/runink/runink/pipeline/builder"
@@ -19,7 +21,6 @@ type ruledPipeline struct {
 	name, contract, where string
 	steps                 [2]string // in Go, and built in
 	rules                 []ruleCase
-	rounds                int // short runs need more, because they vary more
 }
 
 // layouts is how many times a program with Go steps is linked, each time with its functions in another order. A single order
@@ -41,7 +42,7 @@ func ruledPipelines(dir string) []ruledPipeline {
 @quality("range", column=distance, min=1, max=20000) @quality("expression", holds="delay > -120", mustBeLessThan=1, unit=percent)`},
 			{name: "duplicates", rules: `@quality("duplicateValues", column=[delay, distance, origin], mustBeLessThan=100, unit=percent)`},
 			{name: "reference", rules: `@quality("reference", with=known, on="origin=iata")`, other: source("airports.csv")},
-		}, 15 * layouts},
+		}},
 		{"orders", "Order", "cents > 7500", [2]string{`"Tax"`, `"derive", tax="cents / 5"`}, []ruleCase{
 			{name: "freshness", rules: `@quality("freshness", column=placed, mustBeGreaterThan=1h)`},
 			{name: "pattern", rules: `@quality("invalidValues", column=email, pattern="^[^@ ]+@[^@ ]+[.][a-z]{2,}$")`},
@@ -49,7 +50,7 @@ func ruledPipelines(dir string) []ruledPipeline {
 			{name: "unique-text", rules: `@quality("duplicateValues", column=token)`},
 			{name: "unique-pair", rules: `@quality("duplicateValues", column=[customer, placed])`},
 			{name: "reference", rules: `@quality("reference", with=known, on="customer=id")`, other: source("customers.jsonl")},
-		}, 5 * layouts},
+		}},
 	}
 }
 
@@ -77,7 +78,7 @@ Then they are stored
 
 // qualityRules measures what rules add to pipelines that do little else than read and write.
 func qualityRules(ctx context.Context, b *bench) error {
-	r := &rowsRun{b: b, dir: filepath.Join(b.dir, "quality"), programs: map[string][]string{}}
+	r := &rowsRun{b: b, dir: filepath.Join(b.dir, "quality")}
 	if err := os.CopyFS(r.dir, os.DirFS(filepath.Join(b.root, "tools", "bench", "rows"))); err != nil {
 		return err
 	}
@@ -87,19 +88,8 @@ func qualityRules(ctx context.Context, b *bench) error {
 	}
 	for _, p := range ruledPipelines(r.dir) {
 		for i, steps := range []string{"go", "no-go"} {
-			without, err := r.buildLayouts(ctx, "Without", p.scenario("Without", p.steps[i], ruleCase{}))
-			if err != nil {
-				return err
-			}
-			for _, c := range p.rules {
-				name := strings.Join([]string{"quality", p.name, c.name, steps}, "/")
-				with, err := r.buildLayouts(ctx, "With", p.scenario("With", p.steps[i], c))
-				if err == nil {
-					err = r.costOfRules(ctx, name, &p, map[string][][]string{"Without": without, "With": with}, n)
-				}
-				if err != nil {
-					return fmt.Errorf("%s: %w", name, err)
-				}
+			if err := r.costOfRules(ctx, &p, p.steps[i], steps, n); err != nil {
+				return fmt.Errorf("%s, %s: %w", p.name, steps, err)
 			}
 		}
 	}
@@ -157,35 +147,78 @@ func (r *rowsRun) buildLayouts(ctx context.Context, scenario, text string) (comm
 	return commands, nil
 }
 
-// costOfRules runs the scenarios With and Without in pairs, each of them first in turn, and reports the time of With in percent of Without.
-func (r *rowsRun) costOfRules(ctx context.Context, name string, p *ruledPipeline, commands map[string][][]string, rows int) (err error) {
-	input := filepath.Join(r.dir, p.name+".jsonl")
-	order := []string{"Without", "With"}
-	var plain, walls, cpus []float64
-	for round := range r.b.repeats(p.rounds, 1) {
-		took := map[string]spent{}
-		for _, s := range order {
-			r.programs[s] = commands[s][round%len(commands[s])]
-			if took[s], err = r.local(ctx, s, nil, "-input", "rows="+input); err != nil {
+// costOfRules runs a pipeline without rules and with those of each case, and reports each case in percent of the first.
+func (r *rowsRun) costOfRules(ctx context.Context, p *ruledPipeline, step, steps string, rows int) (err error) {
+	cases := append([]ruleCase{{name: "none"}}, p.rules...)
+	commands := make([][][]string, len(cases))
+	for i, c := range cases {
+		scenario := "Case" + strconv.Itoa(i)
+		if commands[i], err = r.buildLayouts(ctx, scenario, p.scenario(scenario, step, c)); err != nil {
+			return err
+		}
+	}
+	var plain []float64
+	walls, cpus := make([][]float64, len(cases)), make([][]float64, len(cases))
+	for round := range r.b.repeats(3*layouts, 1) {
+		took, err := r.ruledRound(ctx, filepath.Join(r.dir, p.name+".jsonl"), commands, round)
+		if err != nil {
+			return err
+		}
+		plain = append(plain, took[0].wall.Seconds())
+		for i, s := range took {
+			r.b.logf("   %s/%s/%s round %d: %.3f s (cpu %.3f)", p.name, cases[i].name, steps, round+1, s.wall.Seconds(), s.cpu.Seconds())
+			walls[i] = append(walls[i], 100*s.wall.Seconds()/took[0].wall.Seconds())
+			cpus[i] = append(cpus[i], 100*s.cpu.Seconds()/took[0].cpu.Seconds())
+		}
+		for _, s := range took[1:] {
+			if err := rulesSawAll(s.out, rows); err != nil {
 				return err
 			}
 		}
-		slices.Reverse(order)
-		a, b := took["Without"], took["With"]
-		var res engine.LocalResult
-		if err := json.Unmarshal([]byte(b.out), &res); err != nil {
-			return err
-		}
-		if len(res.Quality) == 0 || res.Quality[0].Rows != int64(rows) {
-			return fmt.Errorf("the rules have not seen all %d rows: %+v", rows, res.Quality)
-		}
-		r.b.logf("   %s round %d: %.3f s (cpu %.3f), without rules %.3f s (cpu %.3f)", name, round+1, b.wall.Seconds(), b.cpu.Seconds(), a.wall.Seconds(), a.cpu.Seconds())
-		plain = append(plain, a.wall.Seconds())
-		walls, cpus = append(walls, 100*b.wall.Seconds()/a.wall.Seconds()), append(cpus, 100*b.cpu.Seconds()/a.cpu.Seconds())
 	}
-	low, high := medianInterval(walls)
-	r.b.add(Result{Name: name, Value: median(walls), Unit: "%", Note: fmt.Sprintf(
-		"time with the rules, as a share of the %.2f s without; median of %d pairs of runs, between %.1f and %.1f; %d rows", median(plain), len(walls), low, high, rows)})
-	r.b.add(Result{Name: name + "/cpu", Value: median(cpus), Unit: "%", Note: "the same of user and system time"})
+	for i, c := range p.rules {
+		name := strings.Join([]string{"quality", p.name, c.name, steps}, "/")
+		r.b.add(shareOf(name, walls[i+1], fmt.Sprintf("time with the rules, as a share of the %.2f s without, for %d rows", median(plain), rows)))
+		r.b.add(shareOf(name+"/cpu", cpus[i+1], "the same of user and system time"))
+	}
+	return nil
+}
+
+func shareOf(name string, percents []float64, what string) Result {
+	low, high := medianInterval(percents)
+	return Result{Name: name, Value: median(percents), Unit: "%", Note: fmt.Sprintf("%s; median of %d rounds, between %.1f and %.1f", what, len(percents), low, high)}
+}
+
+// ruledRound runs one command of each case. Each starts with an empty folder, because replacing an output takes an unsteady time.
+func (r *rowsRun) ruledRound(ctx context.Context, input string, commands [][][]string, round int) ([]spent, error) {
+	info, err := os.Stat(input)
+	if err != nil {
+		return nil, err
+	}
+	out := filepath.Join(r.dir, "out")
+	if err := os.RemoveAll(out); err != nil {
+		return nil, err
+	}
+	processes := make([]*process, len(commands))
+	for i, c := range commands {
+		dir := filepath.Join(out, strconv.Itoa(i))
+		if err := os.MkdirAll(dir, 0o755); err != nil {
+			return nil, err
+		}
+		argv := slices.Concat(c[round%len(c)], []string{"-dir", dir, "-input", "rows=" + input})
+		processes[i] = newProcess(ctx, dir, []string{"GOMAXPROCS=" + strconv.Itoa(rowsThreads)}, argv...)
+	}
+	syscall.Sync()
+	return alternate(processes, info.Size())
+}
+
+func rulesSawAll(out string, rows int) error {
+	var res engine.LocalResult
+	if err := json.Unmarshal([]byte(out), &res); err != nil {
+		return err
+	}
+	if len(res.Quality) == 0 || res.Quality[0].Rows != int64(rows) {
+		return fmt.Errorf("the rules have not seen all %d rows: %+v", rows, res.Quality)
+	}
 	return nil
 }
