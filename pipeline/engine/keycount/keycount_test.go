@@ -90,7 +90,7 @@ func numbers(t *testing.T, to Counter, c *Column, input int, from, end, step int
 	wg.Wait()
 }
 
-func wantCount(t *testing.T, c Counter, want int64) {
+func wantCount(t testing.TB, c Counter, want int64) {
 	t.Helper()
 	if n, err := c.Count(); n != want || err != nil {
 		t.Errorf("the count is %d, %v; want %d", n, err, want)

@@ -3,6 +3,7 @@ package keycount
 import (
 	"errors"
 	"math/bits"
+	"slices"
 	"sync"
 	"sync/atomic"
 )
@@ -51,6 +52,14 @@ func (s *store) countShare(t *table, b int, of share, measure func(*table, int) 
 // share is the part of a bucket whose mixed values have some bits.
 type share struct{ mask, value uint64 }
 
+// keep deletes the keys of other shares.
+func (s share) keep(keys []Key) []Key {
+	if s.mask == 0 {
+		return keys
+	}
+	return slices.DeleteFunc(keys, func(k Key) bool { return k.mixed()&s.mask != s.value })
+}
+
 const (
 	// slotsPerKey keeps collisions rare, because each one is a mispredicted branch.
 	slotsPerKey = 4
@@ -86,43 +95,37 @@ func (t *table) reset(of share, keys int) {
 	clear(t.slots)
 }
 
-// add reports whether the table had room for the page.
+// add reports whether the table had room for the page, which it may change.
 func (t *table) add(page []Key) bool {
-	slots, keys, n, repeated := t.slots, t.keys[:cap(t.keys)], len(t.keys), t.repeated
+	page = t.of.keep(page)
+	slots, keys, shift := t.slots, t.keys, t.shift&63
 	for i := range page {
 		k := &page[i]
-		mixed := k.mixed()
-		if mixed&t.of.mask != t.of.value {
-			continue
-		}
-		at := mixed >> (t.shift & 63)
+		at := k.mixed() >> shift
 		for slots[at] != 0 && keys[slots[at]-1] != *k {
 			at = (at + 1) & uint64(len(slots)-1)
 		}
 		if slots[at] != 0 {
-			repeated++
 			continue
 		}
-		if n == len(keys) {
+		n := len(keys)
+		if n == cap(keys) {
 			return false
 		}
-		keys[n] = *k
-		n++
-		slots[at] = uint32(n)
+		keys = keys[:n+1]
+		keys[n], slots[at] = *k, uint32(n+1)
 	}
-	t.keys, t.repeated = keys[:n], repeated
+	t.repeated += int64(len(page) - (len(keys) - len(t.keys)))
+	t.keys = keys
 	return true
 }
 
-// lacks counts the keys of the table's share that it does not have.
+// lacks counts the keys of the table's share that it does not have. It may change the page.
 func (t *table) lacks(page []Key) (n int64) {
+	page = t.of.keep(page)
 	for i := range page {
 		k := &page[i]
-		mixed := k.mixed()
-		if mixed&t.of.mask != t.of.value {
-			continue
-		}
-		at := mixed >> (t.shift & 63)
+		at := k.mixed() >> (t.shift & 63)
 		for t.slots[at] != 0 && t.keys[t.slots[at]-1] != *k {
 			at = (at + 1) & uint64(len(t.slots)-1)
 		}

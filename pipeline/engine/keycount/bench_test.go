@@ -1,0 +1,22 @@
+package keycount
+
+import "testing"
+
+// BenchmarkRepeated keeps and counts three million different keys of two integers, with one worker.
+func BenchmarkRepeated(b *testing.B) {
+	const rows = 3_000_000
+	c, keys := NewColumns(2), make([]Key, 500)
+	for b.Loop() {
+		r := Repeated(Room{Workers: 1, Kept: 64 << 20, Tables: 32 << 20}, false)
+		for row := 0; row < rows; row += len(keys) {
+			for i := range keys {
+				keys[i].Set(First(uint64(i)).Int(&c[1], uint64(row)))
+			}
+			if err := r.Add(0, 0, keys); err != nil {
+				b.Fatal(err)
+			}
+		}
+		wantCount(b, r, 0)
+	}
+	b.ReportMetric(float64(b.Elapsed())/float64(b.N)/rows, "ns/key")
+}
