@@ -17,7 +17,7 @@ func parquetFiles(ctx context.Context, b *bench) error {
 		return err
 	}
 	var err error
-	if r.node, err = need("node"); err != nil {
+	if r.node, err = b.needDuckDB(); err != nil {
 		return err
 	}
 	if r.base, err = readFlights(filepath.Join(b.root, "examples", "flights", "data", "flights.jsonl")); err != nil {

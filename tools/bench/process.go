@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -59,4 +60,12 @@ func need(program string) (string, error) {
 		return "", fmt.Errorf("%w (make bench-setup installs the peers)", err)
 	}
 	return path, nil
+}
+
+// needDuckDB finds the program of Node.js, and checks that DuckDB is installed for it.
+func (b *bench) needDuckDB() (string, error) {
+	if _, err := os.Stat(filepath.Join(b.npm, "node_modules", "@duckdb", "node-api")); err != nil {
+		return "", fmt.Errorf("find DuckDB: %w (make bench-setup installs the peers)", err)
+	}
+	return need("node")
 }

@@ -82,7 +82,7 @@ func newRowsRun(ctx context.Context, b *bench) (*rowsRun, error) {
 	if r.base, err = readFlights(filepath.Join(b.root, "examples", "flights", "data", "flights.jsonl")); err != nil {
 		return nil, err
 	}
-	if r.node, err = need("node"); err != nil {
+	if r.node, err = b.needDuckDB(); err != nil {
 		return nil, err
 	}
 	if r.mlr, err = need("mlr"); err != nil {
