@@ -10,8 +10,6 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"strings"
-	"unicode"
 
 	"github.com/runink/runink/internal/plan"
 )
@@ -69,7 +67,7 @@ func (s *Source) In(path string) *Source {
 	}
 	out := &Source{Columns: slices.Clone(s.Columns), Reading: s.Reading}
 	for _, p := range given {
-		i := slices.IndexFunc(out.Columns, func(c Column) bool { return Fold(c.Name) == Fold(p.Name) })
+		i := slices.IndexFunc(out.Columns, func(c Column) bool { return plan.FoldName(c.Name) == plan.FoldName(p.Name) })
 		if i < 0 {
 			continue
 		}
@@ -151,32 +149,3 @@ var ErrEmpty = errors.New("the file is empty")
 
 // ErrShort is the error of a head that is too short to tell how the text is read.
 var ErrShort = errors.New("the beginning of the file does not hold the header")
-
-// Fold returns a name as two spellings of it are compared that differ in letter case,
-// surrounding spaces, line breaks and characters that cannot be seen only.
-func Fold(name string) string {
-	return strings.Join(strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) }), " ")
-}
-
-// Words returns a name as two spellings of it are compared that also part their words in another way:
-// orderDate, order_date, Order-Date. Between digits the sign stays, for 2020-21 is not 202021. Some
-// programs begin the header with #.
-func Words(name string) string {
-	var b strings.Builder
-	parted, last := false, ' '
-	for _, r := range strings.TrimPrefix(Fold(name), "#") {
-		if strings.ContainsRune(" _-.", r) {
-			parted = true
-			continue
-		}
-		if parted && unicode.IsDigit(last) && unicode.IsDigit(r) {
-			b.WriteByte('_')
-		}
-		b.WriteRune(r)
-		parted, last = false, r
-	}
-	if b.Len() == 0 {
-		return Fold(name)
-	}
-	return b.String()
-}

@@ -7,16 +7,17 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/spell"
 )
 
 // Bind finds each column of the source among the names that a file has, -1 where the file lacks
-// an optional one. An exact spelling wins over others that Fold takes for the same, and these over
-// those of Words. The notes say which columns are absent.
+// an optional one. An exact spelling wins over others that plan.FoldName takes for the same, and these over
+// those of plan.NameWords. The notes say which columns are absent.
 func (s *Source) Bind(op string, names []string) (index []int, notes []string, err error) {
 	index = slices.Repeat([]int{-1}, len(s.Columns))
 	free := slices.Repeat([]bool{true}, len(names))
-	for _, spelling := range []func(string) string{strings.Clone, Fold, Words} {
+	for _, spelling := range []func(string) string{strings.Clone, plan.FoldName, plan.NameWords} {
 		places := map[string][]int{}
 		for i, n := range names {
 			if free[i] {

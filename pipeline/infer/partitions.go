@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/csv"
 )
 
@@ -17,7 +16,7 @@ func (t *Table) Partitioned(paths []string) error {
 	for _, path := range paths {
 		row := make([]string, len(names))
 		for _, p := range plan.Partitions(path) {
-			i := slices.IndexFunc(names, func(n string) bool { return format.Fold(n) == format.Fold(p.Name) })
+			i := slices.IndexFunc(names, func(n string) bool { return plan.FoldName(n) == plan.FoldName(p.Name) })
 			if i < 0 {
 				i = len(names)
 				names, row = append(names, p.Name), append(row, "")
@@ -47,7 +46,7 @@ func (t *Table) Partitioned(paths []string) error {
 	}
 	t.Reading.Partitions = true
 	for at, f := range found.Fields {
-		i := slices.IndexFunc(t.Fields, func(o plan.Field) bool { return format.Fold(o.Name) == format.Fold(f.Name) })
+		i := slices.IndexFunc(t.Fields, func(o plan.Field) bool { return plan.FoldName(o.Name) == plan.FoldName(f.Name) })
 		if i < 0 {
 			i = len(t.Fields)
 			t.Fields = append(t.Fields, f)

@@ -88,7 +88,7 @@ func (t *Table) joinNumbers(o *Table, name string) {
 
 // like returns the column of that name, else one that a source takes for it, nil if there is none.
 func (t *Table) like(name string) *plan.Field {
-	for _, spelling := range []func(string) string{strings.Clone, format.Fold, format.Words} {
+	for _, spelling := range []func(string) string{strings.Clone, plan.FoldName, plan.NameWords} {
 		if at := slices.IndexFunc(t.Fields, func(f plan.Field) bool { return spelling(f.Name) == spelling(name) }); at >= 0 {
 			return &t.Fields[at]
 		}

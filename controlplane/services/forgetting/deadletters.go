@@ -55,12 +55,12 @@ func (s *subject) inDeadLetter(p *plan.Plan, line []byte, opener *seal.RowOpener
 		texts = append(texts, values...)
 	}
 	for _, f := range slices.Concat(source, fieldsOf(p, l.Step)) {
-		if s.searches(f) && slices.ContainsFunc(cells[fold(f.Name)], func(text string) bool { return s.equals(f, text) }) {
+		if s.searches(f) && slices.ContainsFunc(cells[plan.NameWords(f.Name)], func(text string) bool { return s.equals(f, text) }) {
 			return theirs, nil
 		}
 	}
 	for _, column := range s.columns { // An object may have members that the contract leaves out.
-		if slices.ContainsFunc(cells[fold(column)], func(text string) bool { return s.equals(plan.Field{}, text) }) {
+		if slices.ContainsFunc(cells[plan.NameWords(column)], func(text string) bool { return s.equals(plan.Field{}, text) }) {
 			return theirs, nil
 		}
 	}
@@ -82,7 +82,7 @@ func fieldsOf(p *plan.Plan, block string) []plan.Field {
 	return schema.Fields
 }
 
-// cells returns the values of a rejected row by fold of their column, if it is a record of CSV or an object of JSON.
+// cells returns the values of a rejected row by plan.NameWords of their column, if it is a record of CSV or an object of JSON.
 func (l *letter) cells(source []plan.Field) (cells map[string][]string, ok bool) {
 	cells = map[string][]string{}
 	if l.Layout != "" {
@@ -91,7 +91,7 @@ func (l *letter) cells(source []plan.Field) (cells map[string][]string, ok bool)
 			return nil, false
 		}
 		for i, f := range source {
-			cells[fold(f.Name)] = append(cells[fold(f.Name)], values[i])
+			cells[plan.NameWords(f.Name)] = append(cells[plan.NameWords(f.Name)], values[i])
 		}
 		return cells, true
 	}
@@ -101,15 +101,10 @@ func (l *letter) cells(source []plan.Field) (cells map[string][]string, ok bool)
 		return nil, false
 	}
 	for name, value := range object {
-		cells[fold(name)] = appendTexts(cells[fold(name)], value)
+		cells[plan.NameWords(name)] = appendTexts(cells[plan.NameWords(name)], value)
 	}
 	return cells, true
 }
-
-var wordBreaks = strings.NewReplacer(" ", "", "_", "", "-", "", ".", "")
-
-// fold makes the spellings of a name equal that a source takes for the same column, such as orderId and order_id.
-func fold(name string) string { return wordBreaks.Replace(strings.ToLower(name)) }
 
 // appendTexts appends the strings and numbers in a value of JSON.
 func appendTexts(texts []string, value any) []string {

@@ -47,6 +47,8 @@ func TestDeadLettersAreMatchedByColumn(t *testing.T) {
 		"no layout":                {two, "", "7,a@b,2", byWords},
 		"a layout of other fields": {two, "44 3 0 9 1", "7,a@b,2", byWords},
 		"an object":                {two, "", `{"customerId":2}`, theirs},
+		"a name with #":            {two, "", `{"#Customer ID":2}`, theirs},
+		"an invisible character":   {two, "", `{"\ufeffcustomer\u00a0id":2}`, theirs},
 		"another member":           {two, "", `{"items":2}`, mentioned},
 		"a cut object":             {two, "", `{"items":2,`, byWords},
 		"a pii column":             {ann, plain, "x, äNN@example.org ,1", theirs},

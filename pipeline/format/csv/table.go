@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/text"
 )
@@ -205,14 +206,14 @@ func (t *Table) read(head format.Head, p int, sep byte) (candidate, error) {
 			others++
 		}
 		c.names = append(c.names, strings.TrimSpace(string(f)))
-		have[format.Words(string(f))] = true
+		have[plan.NameWords(string(f))] = true
 	}
 	c.spaced = spaces > 0 && others == 0
 	if c.names[0] == "" && len(c.names) == 1 {
 		c.names = nil
 	}
 	for _, w := range t.Columns {
-		if w.Given == "" && have[format.Words(w.Name)] {
+		if w.Given == "" && have[plan.NameWords(w.Name)] {
 			c.found++
 		}
 	}
@@ -231,7 +232,7 @@ func (t *Table) noHeader(first candidate) error {
 			break
 		}
 		names := strings.Split(first.names[0], string(sep))
-		if len(names) > 1 && slices.ContainsFunc(t.Names(), func(n string) bool { return format.Words(n) == format.Words(names[0]) }) {
+		if len(names) > 1 && slices.ContainsFunc(t.Names(), func(n string) bool { return plan.NameWords(n) == plan.NameWords(names[0]) }) {
 			return errs.E(errs.Invalid, op, "the whole first line stands in quotes, so it is one field").
 				WithHint("a program that took %q for no separator has saved the file: save it again with its columns, or take off the outer quotes", sep)
 		}

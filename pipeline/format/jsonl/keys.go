@@ -1,8 +1,8 @@
 package jsonl
 
-import "github.com/runink/runink/pipeline/format"
+import "github.com/runink/runink/internal/plan"
 
-// keys are those of a file's first records, as format.Fold and format.Words have them.
+// keys are those of a file's first records, as plan.FoldName and plan.NameWords have them.
 type keys struct {
 	names []string
 	spelt map[string][2]string
@@ -22,7 +22,7 @@ func (k *keys) add(record []string) {
 	for _, key := range record {
 		if _, ok := k.spelt[key]; !ok {
 			k.names = append(k.names, key)
-			k.spelt[key] = [2]string{format.Fold(key), format.Words(key)}
+			k.spelt[key] = [2]string{plan.FoldName(key), plan.NameWords(key)}
 		}
 	}
 	for i := range k.seen {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/spell"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/sdk"
@@ -20,8 +21,8 @@ type Table struct {
 	null [][]byte // texts that stand for a missing value
 
 	nullWords [][]byte          // the same, in columns that are no text
-	alias     map[string]string // by format.Fold: columns that other spellings stand for
-	words     map[string]string // by format.Words: columns that the file spells in no nearer way
+	alias     map[string]string // by plan.FoldName: columns that other spellings stand for
+	words     map[string]string // by plan.NameWords: columns that the file spells in no nearer way
 
 	joined bool // objects follow each other without a line end
 
@@ -63,7 +64,7 @@ func Open(src *format.Source, head format.Head) (*Table, error) {
 	}
 	wanted := map[string]int{}
 	for _, c := range t.Columns {
-		wanted[format.Words(c.Name)]++
+		wanted[plan.NameWords(c.Name)]++
 	}
 	for _, c := range t.Columns {
 		if c.Given != "" {
@@ -74,7 +75,7 @@ func Open(src *format.Source, head format.Head) (*Table, error) {
 			t.given = append(t.given, givenKey{[]byte(c.Name), value})
 			continue
 		}
-		fold, words := format.Fold(c.Name), format.Words(c.Name)
+		fold, words := plan.FoldName(c.Name), plan.NameWords(c.Name)
 		near := found.seen[0][fold]
 		if !near && wanted[words] == 1 && !found.twice[1][words] {
 			t.words[words] = c.Name
@@ -142,9 +143,9 @@ func (s *Scanner) Alias() bool {
 		s.at = at + 1
 		return s.is(s.others[at].column)
 	}
-	column := s.t.alias[format.Fold(string(s.key))]
+	column := s.t.alias[plan.FoldName(string(s.key))]
 	if column == "" {
-		column = s.t.words[format.Words(string(s.key))]
+		column = s.t.words[plan.NameWords(string(s.key))]
 	}
 	if column == string(s.key) {
 		column = "" // it was asked for already

@@ -15,7 +15,6 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pii"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/llm"
 )
 
@@ -135,7 +134,7 @@ func readCSV(data []byte, fields []plan.Field, add func(int, record) error) (int
 		if header == nil {
 			header = cells
 			for i, name := range header { // A source accepts these spellings too.
-				at := slices.IndexFunc(fields, func(f plan.Field) bool { return format.Words(f.Name) == format.Words(name) })
+				at := slices.IndexFunc(fields, func(f plan.Field) bool { return plan.NameWords(f.Name) == plan.NameWords(name) })
 				if at >= 0 && !slices.Contains(header, fields[at].Name) {
 					header[i] = fields[at].Name
 				}
