@@ -21,13 +21,20 @@ type bitmapShard struct {
 	mu     sync.Mutex
 	memory []byte
 	added  int64
+	// pending are bits that are not set yet. Rows push the bitmap out of the cache, so it is faster to set many at once.
+	pending []uint32
 	// The words from..to (exclusive) have all bits that are set.
 	from, to uint64
 }
 
+const (
+	maxWords   = 1 << 32 / 64 // the number of a bit fits a uint32
+	maxPending = 64 << 10
+)
+
 func newBitmap(workers int, memory int64) *bitmap {
 	shards := shardsFor(workers, memory)
-	return &bitmap{words: uint64(max(memory/shards/8, 1)), shards: make([]bitmapShard, shards)}
+	return &bitmap{words: uint64(min(max(memory/shards/8, 1), maxWords)), shards: make([]bitmapShard, shards)}
 }
 
 func (s *bitmapShard) bits() []uint64 {
@@ -47,26 +54,38 @@ func (b *bitmap) add(worker int, keys []Key) (others []Key, err error) {
 		if s.memory, err = mapMemory(int64(b.words) * 8); err != nil {
 			return nil, err
 		}
-		s.from = b.words
+		s.from, s.pending = b.words, make([]uint32, 0, min(b.words, maxPending))
 	}
-	words, first, from, to, others := s.bits(), b.first, s.from, s.to, keys[:0]
+	if len(s.pending)+len(keys) > cap(s.pending) {
+		s.flush()
+	}
+	first, size, pending, others := b.first, b.words*64, s.pending, keys[:0]
 	for i := range keys {
-		bit := keys[i].integer() - first
-		if at := bit / 64; at < uint64(len(words)) {
-			words[at] |= 1 << (bit % 64)
-			from, to = min(from, at), max(to, at+1)
+		if bit := keys[i].integer() - first; bit < size {
+			pending = append(pending, uint32(bit))
 		} else {
 			others = append(others, keys[i])
 		}
 	}
-	s.from, s.to, s.added = from, to, s.added+int64(len(keys)-len(others))
+	s.pending = pending
 	return others, nil
+}
+
+func (s *bitmapShard) flush() {
+	words, from, to := s.bits(), s.from, s.to
+	for _, bit := range s.pending {
+		at := uint64(bit / 64)
+		words[at] |= 1 << (bit % 64)
+		from, to = min(from, at), max(to, at+1)
+	}
+	s.from, s.to, s.added, s.pending = from, to, s.added+int64(len(s.pending)), s.pending[:0]
 }
 
 // repeated returns how many of the integers equal an earlier one.
 func (b *bitmap) repeated() (n int64) {
 	for i := range b.shards {
 		s := &b.shards[i]
+		s.flush()
 		n += s.added
 		for at := s.from; at < s.to; at++ {
 			word := s.bits()[at]

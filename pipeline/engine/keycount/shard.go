@@ -16,7 +16,7 @@ const (
 type block [blockKeys]Key
 
 // shard has the keys of one worker. It only appends them while rows flow, and sorts them into buckets when they are needed or
-// when its memory is full. So a local run does most of that work while it waits for the disk.
+// when its memory is full. Sorting each batch as it arrives is slower, because rows push the buckets out of the cache.
 type shard struct {
 	mu sync.Mutex
 
