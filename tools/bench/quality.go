@@ -50,6 +50,9 @@ func ruledPipelines(dir string) []ruledPipeline {
 			{name: "unique-text", rules: `@quality("duplicateValues", column=token)`},
 			{name: "unique-pair", rules: `@quality("duplicateValues", column=[customer, placed])`},
 			{name: "reference", rules: `@quality("reference", with=known, on="customer=id")`, other: source("customers.jsonl")},
+			{name: "together", rules: `@quality("rowCount", mustBeGreaterThan=0) @quality("missingValues", column=email)
+@quality("range", column=cents, min=0, max=10000) @quality("freshness", column=placed, mustBeGreaterThan=1h)
+@quality("duplicateValues", column=id) @quality("reference", with=known, on="customer=id")`, other: source("customers.jsonl")},
 		}},
 	}
 }
