@@ -14,7 +14,7 @@ import (
 const turnLength = 10 * time.Millisecond
 
 // alternate runs processes that each read an input of that size. One runs for a short turn while the others are stopped, and its
-// time is the sum of its turns. The speed of a shared machine changes by a fifth within seconds, which then affects all alike.
+// time is the sum of its turns. So changes in the machine's speed affect all processes alike.
 //
 // The process that has read least is next. The last tenth of its input is one turn, so that no process waits for the disk while
 // it is stopped. That turn begins with an idle disk, so that none waits for the writes of another.
