@@ -73,6 +73,50 @@ func TestStateVersion(t *testing.T) {
 	}
 }
 
+// A state of version 2 rises to the next version with every key as it was, on disk and in a backup.
+func TestStateOfVersionTwoRises(t *testing.T) {
+	c := newCluster(t, 1, testScale)
+	b := c.leader(nil).barn()
+	must(t, b, cmd("put", "a=1"))
+	if err := b.Raise(t.Context(), 2); err != nil {
+		t.Fatal(err)
+	}
+	must(t, b, cmd("later", "b=2"))
+	saved := backup(t, b)
+	before, err := ReadBackup(bytes.NewReader(saved))
+	if err != nil || before.StateVersion() != 2 {
+		t.Fatalf("the backup of version 2: %v", err)
+	}
+	whole := func(when string) {
+		t.Helper()
+		v, err := c.leader(nil).barn().View(t.Context(), Linearizable)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if v.StateVersion() != StateVersion {
+			t.Errorf("%s the state version is %d", when, v.StateVersion())
+		}
+		before.Range("", func(key string, want Value) bool {
+			if got, _ := v.Get(key); !bytes.Equal(got.Data, want.Data) || got.Created != want.Created {
+				t.Errorf("%s %s is %+v, and was %+v", when, key, got, want)
+			}
+			return true
+		})
+	}
+
+	if err := b.Raise(t.Context(), StateVersion); err != nil {
+		t.Fatal(err)
+	}
+	whole("after the rise")
+	c.nodes[0].crash(rand.New(rand.NewPCG(1, 1)))
+	c.nodes[0].start()
+	whole("after a restart")
+	if _, err := c.leader(nil).barn().Restore(t.Context(), bytes.NewReader(saved), cmd("put", "by=me"), nil); err != nil {
+		t.Fatal(err)
+	}
+	whole("after a restore")
+}
+
 // A state that a later release wrote is refused, with the release that reads it, and stays as it is.
 func TestStateOfALaterRelease(t *testing.T) {
 	const from = `{"version":99,"release":"v7.8.9"}`

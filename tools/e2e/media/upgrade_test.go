@@ -23,7 +23,7 @@ func another(t *testing.T, version string, initramfs []byte) string {
 	dir := t.TempDir()
 	files := map[string][]byte{
 		image.VmlinuzFile: part(t, image.VmlinuzFile), image.InitramfsFile: initramfs,
-		image.ManifestFile: []byte(`{"version":"` + version + `","state_version":2}`),
+		image.ManifestFile: []byte(`{"version":"` + version + `","state_version":3}`),
 	}
 	var sums strings.Builder
 	for name, data := range files {

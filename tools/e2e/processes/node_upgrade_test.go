@@ -43,7 +43,7 @@ func TestNodeUpgradeNamesOlderWorkers(t *testing.T) {
 	}
 	if err := c.Until(ctx, "the state version rises", func() error {
 		out, err := newer.Run(ctx, "cluster", "status")
-		if err == nil && !strings.Contains(out, "state version  2\n") {
+		if err == nil && !strings.Contains(out, "state version  3\n") {
 			err = errors.New(out)
 		}
 		return err

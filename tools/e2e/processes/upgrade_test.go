@@ -114,7 +114,7 @@ func TestUpgradeUnderLoad(t *testing.T) {
 			newer := &operator.CLI{Bin: string(after), Config: c.CLI.Config}
 			if err := c.Until(ctx, "the state version rises", func() error {
 				out, err := newer.Run(ctx, "cluster", "status")
-				if err == nil && !strings.Contains(out, "state version  2\n") {
+				if err == nil && !strings.Contains(out, "state version  3\n") {
 					err = errors.New(out)
 				}
 				return err
