@@ -14,9 +14,9 @@ import (
 	"testing"
 )
 
-// docs/limits.md gives the values that the constants have.
+// docs/reference/limits.md gives the values that the constants have.
 func TestLimitsPage(t *testing.T) {
-	page, err := os.ReadFile("../docs/limits.md")
+	page, err := os.ReadFile("../docs/reference/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -86,7 +86,7 @@ func writeAttempts(w io.Writer, jobs []*v1.Job, from, to time.Time) error {
 	return nil
 }
 
-// accountingLine is a row of the dataset. docs/accounting.md describes the columns.
+// accountingLine is a row of the dataset. docs/jobs/accounting.md describes the columns.
 type accountingLine struct {
 	Job         uint64           `json:"job"`
 	Array       *uint64          `json:"array"`

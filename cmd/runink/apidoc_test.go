@@ -59,10 +59,10 @@ func matches(said, text string) bool {
 	return regexp.MustCompile(`^` + pattern + `$`).MatchString(strings.TrimSpace(text))
 }
 
-// TestTheCurlOfTheTextWorks runs docs/api.md, in one shell, with the curl of this machine,
+// TestTheCurlOfTheTextWorks runs docs/reference/api.md, in one shell, with the curl of this machine,
 // against a control node.
 func TestTheCurlOfTheTextWorks(t *testing.T) {
-	text, err := os.ReadFile("../../docs/api.md")
+	text, err := os.ReadFile("../../docs/reference/api.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +122,7 @@ func TestTheCurlOfTheTextWorks(t *testing.T) {
 	for i, b := range blocks {
 		_, got, _ := strings.Cut(printed[i], "\n")
 		if !matches(b.prints, got) {
-			t.Errorf("docs/api.md:%d: the text says\n%s\nand it is\n%s", b.line, b.prints, got)
+			t.Errorf("docs/reference/api.md:%d: the text says\n%s\nand it is\n%s", b.line, b.prints, got)
 		}
 	}
 }

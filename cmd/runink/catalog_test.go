@@ -34,8 +34,8 @@ func prepareCatalog(t *testing.T, c *realCluster) {
 // The commands on these pages are examples of --help, which TestExamplesOfHelpWork types.
 func TestCommandsOfTheCatalogPages(t *testing.T) {
 	examples := examplesOfHelp()
-	for _, page := range []string{"catalog.md", "lineage.md", "annotations.md", "protection.md"} {
-		text, err := os.ReadFile(filepath.Join("..", "..", "docs", page))
+	for _, page := range []string{"catalog.md", "lineage.md", "annotations.md", "personal-data.md"} {
+		text, err := os.ReadFile(filepath.Join("..", "..", "docs", "data", page))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -94,12 +94,12 @@ func TestValuesOfFlagsAreWords(t *testing.T) {
 func TestCommandsOfTheTextsAreAccepted(t *testing.T) {
 	n := 0
 	files := []string{"README.md", "examples/flights/flights.dsl", "examples/flights/README.md", "tools/qemucluster/main.go"}
-	pages, err := filepath.Glob(filepath.Join("..", "..", "docs", "*.md"))
+	pages, err := filepath.Glob(filepath.Join("..", "..", "docs", "*", "*.md"))
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("%d pages in docs: %v", len(pages), err)
 	}
 	for _, page := range pages {
-		files = append(files, "docs/"+filepath.Base(page))
+		files = append(files, strings.TrimPrefix(page, "../../"))
 	}
 	for _, file := range files {
 		text, err := os.ReadFile(filepath.Join("..", "..", file))

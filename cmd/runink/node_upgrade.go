@@ -202,7 +202,7 @@ const (
 	// upgradeReason begins the reason for which this command drains a node. One that it left drained is
 	// given work again when it is typed once more.
 	upgradeReason = "runink node upgrade"
-	imageNext     = "it boots an image: --image, or docs/upgrade.md"
+	imageNext     = "it boots an image: --image, or docs/operate/upgrade.md"
 	hostNext      = "it is a host under systemd: leave --image out"
 	// sinceUpgrades is the state version from which on the control plane can have nodes upgraded.
 	sinceUpgrades = 2
@@ -252,7 +252,7 @@ func (u *nodeUpgrade) well(ctx context.Context) ([]*v1.Node, error) {
 	switch {
 	case len(st.GetUpgradeFirst()) > 0 && (has < sinceUpgrades || !u.offer.image): // an image may be for those
 		return nil, errs.E(errs.Conflict, opUpgrade, "control nodes run an older release or are away: %s", strings.Join(st.GetUpgradeFirst(), ", ")).
-			WithHint("upgrade or start them first (docs/upgrade.md)")
+			WithHint("upgrade or start them first (docs/operate/upgrade.md)")
 	case len(st.GetVotersAway()) > 0:
 		return nil, errs.E(errs.Unavailable, opUpgrade, "control nodes do not answer: %s", strings.Join(st.GetVotersAway(), ", ")).
 			WithHint("start them first; `runink node remove NAME` if one does not come back")
@@ -261,10 +261,10 @@ func (u *nodeUpgrade) well(ctx context.Context) ([]*v1.Node, error) {
 			WithHint("take the release of the control nodes, or a later one: `runink version` shows it")
 	case u.offer.stateVersion > newest && !u.offer.image:
 		return nil, errs.E(errs.Conflict, opUpgrade, "%s understands state version %d, and control node %s only %d", u.offer.name(), u.offer.stateVersion, st.GetAnsweredBy(), newest).
-			WithHint("upgrade the control nodes first (docs/upgrade.md)")
+			WithHint("upgrade the control nodes first (docs/operate/upgrade.md)")
 	case has < sinceUpgrades:
 		return nil, errs.E(errs.Conflict, opUpgrade, "the cluster has state version %d, and upgrades need %d", has, sinceUpgrades).
-			WithHint("it rises when no control node holds it back with runink.stateversion (docs/upgrade.md)")
+			WithHint("it rises when no control node holds it back with runink.stateversion (docs/operate/upgrade.md)")
 	}
 	list, err := u.nodes.List(ctx, &v1.ListNodesRequest{})
 	if err != nil {
@@ -337,9 +337,9 @@ func (u *nodeUpgrade) cannot(n *v1.Node) (why string, other bool) {
 	case !appliance && u.offer.image:
 		return hostNext, true
 	case p == nil && appliance && runsSlices(n): // its agent would say
-		return "it runs the first release: boot it once from the network or a medium with the new image, then type this again (docs/upgrade.md)", true
+		return "it runs the first release: boot it once from the network or a medium with the new image, then type this again (docs/operate/upgrade.md)", true
 	case p == nil && appliance:
-		return "its image is not replaced from here: boot it from the network or a medium with the new one, and leave that in place (docs/upgrade.md)", true
+		return "its image is not replaced from here: boot it from the network or a medium with the new one, and leave that in place (docs/operate/upgrade.md)", true
 	case p == nil:
 		return "its agent is of a release that cannot replace itself: install the new programs there by hand, then systemctl restart runink-watchdog runink-keeper runink-agent", false
 	case u.has(n):

@@ -157,8 +157,8 @@ func TestWatchingACluster(t *testing.T) {
 		}
 	})
 
-	t.Run("docs/observe.md", func(t *testing.T) {
-		page, err := os.ReadFile(filepath.Join("..", "..", "docs", "observe.md"))
+	t.Run("docs/operate/observe.md", func(t *testing.T) {
+		page, err := os.ReadFile(filepath.Join("..", "..", "docs", "operate", "observe.md"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -195,7 +195,7 @@ func TestWatchingACluster(t *testing.T) {
 			}
 		}
 		if typed < 8 {
-			t.Errorf("only %d commands were found in docs/observe.md", typed)
+			t.Errorf("only %d commands were found in docs/operate/observe.md", typed)
 		}
 	})
 

@@ -29,10 +29,10 @@ func writeTrace(t *testing.T, dir string) {
 	}
 }
 
-// TestCommandsOfTheQueuePage types the commands in the blocks and tables of docs/queue.md, in their order, at a cluster
+// TestCommandsOfTheQueuePage types the commands in the blocks and tables of docs/jobs/queue.md, in their order, at a cluster
 // whose only node is n1.
 func TestCommandsOfTheQueuePage(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "queue.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "jobs", "queue.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

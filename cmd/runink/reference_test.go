@@ -20,30 +20,33 @@ import (
 	"github.com/runink/runink/pipeline/lang"
 )
 
-var updateReference = flag.Bool("update", false, "write docs/reference.md")
+var updateReference = flag.Bool("update", false, "write the generated pages of docs/reference")
 
-// TestReference holds docs/reference.md to what the code says of the language and the commands.
+// TestReference holds the generated pages of docs/reference to what the code says of the language and the commands.
 func TestReference(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("testdata", "reference.md.tmpl"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := strings.NewReplacer(
+	tables := strings.NewReplacer(
 		"{{annotations}}", annotationTables(), "{{steps}}", stepTable(), "{{formats}}", formatTable(),
 		"{{codes}}", codeTable(t), "{{commands}}", commandTable(newRootCmd()),
-	).Replace(string(text))
-	page := filepath.Join("..", "..", "docs", "reference.md")
-	if *updateReference {
-		if err := os.WriteFile(page, []byte(want), 0o644); err != nil {
+	)
+	for _, name := range []string{"language.md", "commands.md"} {
+		text, err := os.ReadFile(filepath.Join("testdata", name+".tmpl"))
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	got, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(want, string(got)); diff != "" {
-		t.Errorf("docs/reference.md is not what the code says; go test ./cmd/runink -run TestReference -update writes it (-want +got):\n%s", diff)
+		want := strings.TrimSpace(tables.Replace(string(text))) + "\n"
+		page := filepath.Join("..", "..", "docs", "reference", name)
+		if *updateReference {
+			if err := os.WriteFile(page, []byte(want), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		got, err := os.ReadFile(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if diff := cmp.Diff(want, string(got)); diff != "" {
+			t.Errorf("docs/reference/%s is not what the code says; go test ./cmd/runink -run TestReference -update writes it (-want +got):\n%s", name, diff)
+		}
 	}
 }
 

@@ -13,7 +13,7 @@
 //   - Over HTTP (package rest) an RPC passes the same way, as its caller's.
 //   - A panic ends one RPC and nothing else. Every error carries kind, field and hint.
 //
-// A new service gets a folder in controlplane/services (docs/adding-services.md). The package
+// A new service gets a folder in controlplane/services (docs/develop/adding-services.md). The package
 // also runs what a control node does besides answering: it founds the cluster when its
 // operator says so, issues certificates, ends the rotation of their authority, and keeps the
 // Raft group equal to the admitted control nodes.

@@ -34,7 +34,7 @@ func (m *Manager) Upgrade(ctx context.Context, principal string, req *apiv1.Upgr
 	switch {
 	case s.program == nil:
 		return errs.E(errs.Unimplemented, op, "the agent of node %s cannot replace its program", req.Name).WithField("name").
-			WithHint("docs/upgrade.md says how such a node gets a new release")
+			WithHint("docs/operate/upgrade.md says how such a node gets a new release")
 	case s.program.Fixed != "":
 		return errs.E(errs.Conflict, op, "node %s: %s", req.Name, s.program.Fixed).WithField("name")
 	}

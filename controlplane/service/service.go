@@ -2,7 +2,7 @@
 // declares itself, who may call it, and what it may use of its replica.
 //
 // The API server authenticates, routes, authorizes and validates each call before a handler sees it.
-// docs/adding-services.md shows how to add a service.
+// docs/develop/adding-services.md shows how to add a service.
 package service
 
 import (

@@ -1,4 +1,4 @@
-// Package services lists the API services that have a folder of their own below it. docs/adding-services.md shows how
+// Package services lists the API services that have a folder of their own below it. docs/develop/adding-services.md shows how
 // to add one.
 package services
 

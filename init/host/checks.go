@@ -111,7 +111,7 @@ func Flags(root string, clockKept bool) []Lack {
 	out := []Lack{{
 		"a machine of its own",
 		"a machine of its own: on an ordinary host other processes of root see and stop slices, and share memory and processors with them",
-		"boot the appliance image where that matters (docs/boot.md)",
+		"boot the appliance image where that matters (docs/operate/boot.md)",
 	}}
 	if !hardwareWatchdog(at("/sys/class/watchdog")) {
 		out = append(out, Lack{

@@ -28,7 +28,7 @@ const (
 	Unavailable                 // try again, elsewhere or later
 	Timeout                     // not finished in time; may have happened
 	Corrupt                     // data does not match its digest or checksum
-	Unimplemented               // not built, see docs/status.md
+	Unimplemented               // not built, see docs/start/status.md
 	Fenced                      // an older epoch or boot; stop for good
 )
 

@@ -21,5 +21,5 @@
 // and keeps no token: a script with one is written into the answer and forgotten.
 //
 // Nothing here is secret on its way: DHCP, TFTP and HTTP are in clear, and a machine that
-// boots can check nobody. docs/boot.md says what that means.
+// boots can check nobody. docs/operate/boot.md says what that means.
 package netboot

@@ -72,7 +72,7 @@ func runBoth(t *testing.T, p *plan.Plan, rows string) map[string]map[string]stri
 	return map[string]map[string]string{"closures": readOutputs(t, one), "generated Go": readOutputs(t, two)}
 }
 
-// Every example of docs/expressions.md has the value that the page says, in both engines.
+// Every example of docs/pipelines/expressions.md has the value that the page says, in both engines.
 func TestExamplesOfFunctions(t *testing.T) {
 	var exprs, want []string
 	for _, f := range append(expr.Operators(), expr.Functions()...) {

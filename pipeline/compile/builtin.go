@@ -12,7 +12,7 @@ import (
 // Builtin is a step that needs no Go.
 type Builtin struct {
 	Name string
-	// Usage and Doc are a row of docs/reference.md: examples of its arguments, and what comes out.
+	// Usage and Doc are a row of docs/reference/language.md: examples of its arguments, and what comes out.
 	Usage, Doc string
 	// others are what other tools call it.
 	others  []string

@@ -151,7 +151,7 @@ func (s *scenario) exprError(v lang.Value, at int, src string, err error) {
 		s.notBuilt(v.At(start), width, "%s in an expression", what)
 		return
 	}
-	hint := "docs/expressions.md lists the operators and functions"
+	hint := "docs/pipelines/expressions.md lists the operators and functions"
 	if name, ok := errors.AsType[expr.FunctionError](err); ok {
 		var names []string
 		for _, f := range expr.Functions() {

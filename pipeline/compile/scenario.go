@@ -95,7 +95,7 @@ func newScenario(f *lang.File, sc *lang.Scenario, w *goWorld, diags *lang.Diagno
 
 func (s *scenario) notBuilt(pos plan.Pos, width int, format string, args ...any) {
 	s.diags.Add(lang.CodeNotBuilt, pos, width, "not built yet: "+format, args...).
-		WithHint("docs/status.md lists what is built")
+		WithHint("docs/start/status.md lists what is built")
 }
 
 // resolve runs every pass; each goes as far as what came before it allows.

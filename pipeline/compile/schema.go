@@ -251,7 +251,7 @@ func (w *goWorld) rules(s *schema, f *plan.Field, pos plan.Pos, tag string) {
 			continue
 		case !built:
 			w.diags.Add(lang.CodeNotBuilt, pos, len(f.GoName), "not built yet: contract rule %s, on field %s of %s", name, f.GoName, s.Name).
-				WithHint("remove it; docs/status.md lists what is built")
+				WithHint("remove it; docs/start/status.md lists what is built")
 			continue
 		case hasArg == (name == "required" || name == "optional"):
 			bad("rule %s", name).WithHint("write required, min=0, max=9, pattern=^x$, enum=a|b, layout=2006-01-02")

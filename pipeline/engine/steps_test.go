@@ -12,7 +12,7 @@ import (
 	"github.com/runink/runink/pipeline/engine/enginetest"
 )
 
-// A step's function is called by several workers at once, as docs/dsl.md says; what it may use
+// A step's function is called by several workers at once, as docs/pipelines/go-steps.md says; what it may use
 // then is the context. The output has the order of the input all the same.
 func TestWorkersCallAStepAtOnce(t *testing.T) {
 	const workers = 3

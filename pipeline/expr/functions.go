@@ -13,7 +13,7 @@ import (
 )
 
 // Function is a function of expressions. The table below is its only registration: the
-// type check, the closures, generated code and docs/expressions.md are made from it.
+// type check, the closures, generated code and docs/pipelines/expressions.md are made from it.
 type Function struct {
 	Group    string
 	Usage    string // the name, and in brackets what it takes

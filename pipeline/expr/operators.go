@@ -1,6 +1,6 @@
 package expr
 
-// Operators returns the operators as docs/expressions.md lists them: the highest
+// Operators returns the operators as docs/pipelines/expressions.md lists them: the highest
 // precedence first. Their types are in builder.binary and its neighbours.
 func Operators() []Function {
 	return []Function{

@@ -13,7 +13,7 @@ import (
 	"github.com/runink/runink/pipeline/expr"
 )
 
-var update = flag.Bool("update", false, "write docs/expressions.md")
+var update = flag.Bool("update", false, "write docs/pipelines/expressions.md")
 
 // The page of expressions is what the tables of operators and functions say.
 func TestPage(t *testing.T) {
@@ -37,7 +37,7 @@ func TestPage(t *testing.T) {
 		operators += fmt.Sprintf("| `%s` | %s | %s |\n", strings.ReplaceAll(f.Usage, "; ", "`, `"), f.Doc, examples(f))
 	}
 	want := strings.NewReplacer("{{operators}}", operators, "{{functions}}", functions).Replace(string(text))
-	const page = "../../docs/expressions.md"
+	const page = "../../docs/pipelines/expressions.md"
 	if *update {
 		if err := os.WriteFile(page, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
@@ -48,7 +48,7 @@ func TestPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(want, string(got)); diff != "" {
-		t.Errorf("docs/expressions.md is not what the tables say; go test ./pipeline/expr -update writes it (-want +got):\n%s", diff)
+		t.Errorf("docs/pipelines/expressions.md is not what the tables say; go test ./pipeline/expr -update writes it (-want +got):\n%s", diff)
 	}
 }
 

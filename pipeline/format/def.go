@@ -15,7 +15,7 @@ import (
 type Def struct {
 	// Name stands in format= and in plans.
 	Name string
-	// Doc says in docs/reference.md what a file holds.
+	// Doc says in docs/reference/language.md what a file holds.
 	Doc string
 	// Suffixes are the ends of file names that tell the format, the usual one first.
 	Suffixes []string

@@ -34,7 +34,7 @@ const (
 	CodePlacement Code = "E214" // a wrong @requires or @affinity
 	CodeExamples  Code = "E215" // a wrong Examples table
 	CodeURI       Code = "E216" // a wrong address of a source or sink
-	CodeSize      Code = "E217" // more than a cluster takes, see docs/limits.md
+	CodeSize      Code = "E217" // more than a cluster takes, see docs/reference/limits.md
 	CodePII       Code = "E218" // personal data that would leave, or cannot be masked
 
 	CodeGo       Code = "E301" // a Go package that does not build

@@ -16,7 +16,7 @@ const (
 	InSection
 )
 
-// Key is an argument of an annotation. Its Doc is a line of docs/reference.md.
+// Key is an argument of an annotation. Its Doc is a line of docs/reference/language.md.
 type Key struct{ Name, Doc string }
 
 // spec describes one annotation of the language. A key that is in `later`, or an
@@ -45,7 +45,7 @@ var (
 // vocabulary is every annotation of the language.
 var vocabulary = map[string]*spec{
 	"source": {
-		doc:  "Reads rows from files ([files.md](files.md)) or other systems ([connectors.md](connectors.md)), whose connectors have keys of their own",
+		doc:  "Reads rows from files ([files.md](../pipelines/files.md)) or other systems ([connectors.md](../pipelines/connectors.md)), whose connectors have keys of their own",
 		head: true, block: true, built: true, pos: []Key{{"uri", "`file://` and a path relative to the .dsl, with `*` for many files, or `-` for standard input; or the URI of a connector"}},
 		keys: []Key{
 			nameKey, onErrorKey,
@@ -57,8 +57,8 @@ var vocabulary = map[string]*spec{
 			{"decimal", "The decimal separator of CSV: `decimal=\",\"`"},
 			{"thousands", "What stands between thousands in CSV: `thousands=\".\"`"},
 			{"compression", "`gzip`, `zstd` or `none`, if the first bytes must not decide"},
-			{"hive_partitioning", "`true`: the names of folders, such as `day=2024-05-01`, give columns ([files.md](files.md#folders-that-give-columns))"},
-			{"resume", "`true`: a run in a cluster reads only what no earlier run of the pipeline has read ([connectors.md](connectors.md#going-on))"},
+			{"hive_partitioning", "`true`: the names of folders, such as `day=2024-05-01`, give columns ([files.md](../pipelines/files.md#folders-that-give-columns))"},
+			{"resume", "`true`: a run in a cluster reads only what no earlier run of the pipeline has read ([connectors.md](../pipelines/connectors.md#going-on))"},
 			{"max_rejected", "The run fails when the source has rejected more rows than this: `100`, or `1%` of all"},
 		},
 		later: []string{"nonfinite"},
@@ -78,13 +78,13 @@ var vocabulary = map[string]*spec{
 		later: []string{"within", "reads", "writes"}, open: true,
 	},
 	"sink": {
-		doc:  "Writes rows to a file ([files.md](files.md#what-a-sink-writes)) or to another system ([connectors.md](connectors.md)), whose connector has keys of its own",
+		doc:  "Writes rows to a file ([files.md](../pipelines/files.md#what-a-sink-writes)) or to another system ([connectors.md](../pipelines/connectors.md)), whose connector has keys of its own",
 		head: true, block: true, built: true, pos: []Key{{"uri", "`file://` and a path relative to the .dsl, with `{column}` for one file for each value, or `-` for standard output; or the URI of a connector"}},
 		keys: []Key{
 			nameKey, fromKey, whenKey, onErrorKey,
 			{"format", "The [format](#formats), if the file's name does not tell it"},
 			{"delimiter", "What separates the fields of CSV, as for a source"},
-			{"mask", "`true`: the sink masks its pii columns ([protection.md](protection.md#what-sinks-write))"},
+			{"mask", "`true`: the sink masks its pii columns ([personal-data.md](../data/personal-data.md#what-sinks-write))"},
 		},
 		later: []string{"nonfinite"},
 	},
@@ -95,7 +95,7 @@ var vocabulary = map[string]*spec{
 	},
 	"discard": {head: true, block: true},
 	"llm": {
-		doc:  "Asks a language model about each row, adds the answer to the row and records it as an annotation ([dsl.md](dsl.md#steps-that-ask-a-language-model))",
+		doc:  "Asks a language model about each row, adds the answer to the row and records it as an annotation ([language.md](../pipelines/language.md#steps-that-ask-a-language-model))",
 		head: true, block: true, built: true, pos: []Key{{"model", "`PROVIDER:MODEL`, such as `openai:gpt-4o-mini`"}},
 		keys: []Key{
 			{"prompt", "The file with the instructions, relative to the .dsl. `{{column}}` in it refers to a column of `input`"},
@@ -113,11 +113,11 @@ var vocabulary = map[string]*spec{
 		},
 	},
 	"annotate": {
-		doc:   "Lets a Go step record annotations, by `ctx.Annotate` ([dsl.md](dsl.md#annotations-of-go-steps))",
+		doc:   "Lets a Go step record annotations, by `ctx.Annotate` ([go-steps.md](../pipelines/go-steps.md#annotations))",
 		block: true, built: true, keys: []Key{annotatedKey},
 	},
 	"quality": {
-		doc:   "A rule about all rows of a source or step ([quality.md](quality.md))",
+		doc:   "A rule about all rows of a source or step ([quality.md](../pipelines/quality.md))",
 		block: true, built: true,
 		pos: []Key{{"metric", "`nullValues`, `missingValues`, `invalidValues`, `duplicateValues`, `rowCount`, `rowCountChange`, `range`, `freshness`, `reference` or `expression`"}},
 		keys: []Key{
@@ -176,15 +176,15 @@ var vocabulary = map[string]*spec{
 	},
 	"herd":   {doc: "The herd that the pipeline belongs to, whose quota and secrets it uses", blockLater: true, section: true, built: true, pos: []Key{{"name", "The name of the herd"}}},
 	"secret": {doc: "Gives a Go step, an `@llm` step, or a source or sink with a connector, a secret of the herd", block: true, built: true, pos: []Key{{"path", "The path of the secret, such as `warehouse/password`"}}, keys: []Key{{"as", "`env:NAME` for a variable of the environment, `file`, or `auth` for a connector or a language model. Without it, the step asks for the secret by `ctx.Secret`"}}},
-	"egress": {doc: "Lets a Go step connect to a host outside the cluster, by `ctx.Dial` ([dsl.md](dsl.md#connections-of-steps))", block: true, built: true, pos: []Key{{"address", "`HOST:PORT`, such as `api.example.org:443`"}}},
+	"egress": {doc: "Lets a Go step connect to a host outside the cluster, by `ctx.Dial` ([go-steps.md](../pipelines/go-steps.md#connections))", block: true, built: true, pos: []Key{{"address", "`HOST:PORT`, such as `api.example.org:443`"}}},
 	"owner":  {doc: "Who answers for the pipeline", section: true, built: true, pos: []Key{{"mail", "An address of mail"}}},
 	"module": {doc: "The layer that the pipeline belongs to", section: true, built: true, pos: []Key{{"layer", "Its name"}}},
 	"token": {
-		doc:   "Lets a Go step prove who it is to another system, by `ctx.Token` ([tokens.md](tokens.md))",
+		doc:   "Lets a Go step prove who it is to another system, by `ctx.Token` ([go-steps.md](../pipelines/go-steps.md#tokens))",
 		block: true, built: true, pos: []Key{{"audience", "The name that the other system expects in the claim `aud`"}},
 	},
 	"metrics": {
-		doc:   "Has the node collect the Prometheus metrics that a Go step serves in its slice ([metrics.md](metrics.md#metrics-that-a-program-serves))",
+		doc:   "Has the node collect the Prometheus metrics that a Go step serves in its slice ([metrics.md](../operate/metrics.md#metrics-that-a-program-serves))",
 		block: true, built: true,
 		keys: []Key{{"port", "The port on 127.0.0.1, from 1024 to 65535"}, {"path", "The path of the metrics. Without it, `/metrics`"}},
 	},
@@ -194,7 +194,7 @@ var vocabulary = map[string]*spec{
 		keys: []Key{{"type", "`string` (default), `int`, `float`, `bool`, `duration` or `time`"}, {"default", "The value if a run gives none"}},
 	},
 	"schedule": {
-		doc:     "Has a cluster run the pipeline by calendar, once `runink schedule add` gave it the pipeline ([dsl.md](dsl.md#runs-by-schedule))",
+		doc:     "Has a cluster run the pipeline by calendar, once `runink schedule add` gave it the pipeline ([schedules.md](../pipelines/schedules.md))",
 		section: true, built: true, pos: []Key{{"times", "Minute, hour, day of the month, month and day of the week, as in cron: `0 6 * * 1-5`. Also `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly`"}},
 		keys: []Key{
 			{"zone", "The time zone, such as `Europe/Paris`. Without it, the times are UTC"},
@@ -256,7 +256,7 @@ func CheckFile(f *File, diags *Diagnostics) {
 	}
 }
 
-const notBuiltHint = "remove it; docs/status.md lists what is built"
+const notBuiltHint = "remove it; docs/start/status.md lists what is built"
 
 // CheckAnnotation checks one annotation's name, place, keys and number of values. It
 // returns false when the annotation cannot be used at all.
@@ -267,7 +267,7 @@ func CheckAnnotation(a *Annotation, where Where, diags *Diagnostics) bool {
 	s := vocabulary[a.Name]
 	if s == nil {
 		diags.Add(CodeAnnotation, a.Pos, a.Width(), "unknown annotation @%s", a.Name).
-			WithHint("%s", orElse(DidYouMean(a.Name, AnnotationNames()), "the annotations are listed in docs/dsl.md"))
+			WithHint("%s", orElse(DidYouMean(a.Name, AnnotationNames()), "the annotations are listed in docs/reference/language.md"))
 		return false
 	}
 	if where == InBlock && s.blockLater {

@@ -10,7 +10,7 @@
 // In a slice it opens no file by name but its plan, handles no signal (a slice is told to
 // stop through its channel, or killed), reaches the network only for the edges it was told
 // of, and starts no process. What it does before the first row, every slice of every run
-// pays for: it is measured (docs/benchmarks.md), and what only some need is made when they do.
+// pays for: it is measured (docs/reference/benchmarks.md), and what only some need is made when they do.
 package runtime
 
 import (

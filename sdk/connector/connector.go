@@ -103,7 +103,7 @@ type Endpoint struct {
 	Auth string `json:"auth,omitempty"`
 }
 
-// Column is a column of a source or of a sink's rows. Types are those of docs/files.md.
+// Column is a column of a source or of a sink's rows. Types are those of docs/pipelines/files.md.
 type Column struct {
 	Name     string `json:"name"`
 	Type     string `json:"type"`

@@ -14,7 +14,7 @@ import (
 //
 // It is no second start of our binary, because that alone took longer than all of the set-up:
 // a Go program of this size needs 1 to 3 ms, five threads among it, until it can do anything,
-// and the end of those threads again costs the exec of the bundle (docs/benchmarks.md,
+// and the end of those threads again costs the exec of the bundle (docs/reference/benchmarks.md,
 // launch). What a process without a Go runtime may do is to make system calls; so that is all
 // it does.
 //

@@ -9,7 +9,7 @@
 // no figure; nothing runs outside a temporary folder and loopback, and nothing is left when
 // it ends. A ratio above 1 means that we are better.
 //
-// It never judges: no figure makes it fail. docs/benchmarks.md says how each is taken.
+// It never judges: no figure makes it fail. docs/reference/benchmarks.md says how each is taken.
 package main
 
 import (

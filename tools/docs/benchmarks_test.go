@@ -12,11 +12,11 @@ import (
 	"testing"
 )
 
-// The commands of docs/benchmarks.md work: peers are installed, and every group gives
+// The commands of docs/reference/benchmarks.md work: peers are installed, and every group gives
 // figures. They run as they are typed, but small, and leave the figures of whoever works
 // here alone.
 func TestBenchmarksPage(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(root, "docs", "benchmarks.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "reference", "benchmarks.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

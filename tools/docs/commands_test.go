@@ -207,17 +207,17 @@ var elsewhere = map[string]string{
 // typedAtServers are pages whose blocks of commands want a server or other programs, and who
 // types them instead.
 var typedAtServers = map[string]string{
-	"docs/api.md":         "TestTheCurlOfTheTextWorks of cmd/runink",
-	"docs/catalog.md":     "TestExamplesOfHelpWork of cmd/runink, by TestCommandsOfTheCatalogPages",
-	"docs/lineage.md":     "TestExamplesOfHelpWork of cmd/runink, by TestCommandsOfTheCatalogPages",
-	"docs/annotations.md": "TestExamplesOfHelpWork of cmd/runink, by TestCommandsOfTheCatalogPages",
-	"docs/protection.md":  "TestExamplesOfHelpWork of cmd/runink, by TestCommandsOfTheCatalogPages",
-	"docs/host.md":        "TestJoinUnderSystemd of tools/e2e/systemd",
-	"docs/install.md":     "TestGoInstall and TestPackages of tools/packages",
-	"docs/observe.md":     "TestWatchingACluster of cmd/runink",
-	"docs/queue.md":       "TestCommandsOfTheQueuePage of cmd/runink",
-	tutorial:              "TestCommands itself, in their order and with what they print",
-	"docs/benchmarks.md":  "TestBenchmarksPage, in a part of its own: it installs other systems",
+	"docs/reference/api.md":        "TestTheCurlOfTheTextWorks of cmd/runink",
+	"docs/data/catalog.md":         "TestExamplesOfHelpWork of cmd/runink, by TestCommandsOfTheCatalogPages",
+	"docs/data/lineage.md":         "TestExamplesOfHelpWork of cmd/runink, by TestCommandsOfTheCatalogPages",
+	"docs/data/annotations.md":     "TestExamplesOfHelpWork of cmd/runink, by TestCommandsOfTheCatalogPages",
+	"docs/data/personal-data.md":   "TestExamplesOfHelpWork of cmd/runink, by TestCommandsOfTheCatalogPages",
+	"docs/operate/host.md":         "TestJoinUnderSystemd of tools/e2e/systemd",
+	"docs/start/install.md":        "TestGoInstall and TestPackages of tools/packages",
+	"docs/operate/observe.md":      "TestWatchingACluster of cmd/runink",
+	"docs/jobs/queue.md":           "TestCommandsOfTheQueuePage of cmd/runink",
+	tutorial:                       "TestCommands itself, in their order and with what they print",
+	"docs/reference/benchmarks.md": "TestBenchmarksPage, in a part of its own: it installs other systems",
 }
 
 // command is what a reader would type.
@@ -354,7 +354,7 @@ func TestTyped(t *testing.T) {
 func texts(t *testing.T) []string {
 	t.Helper()
 	var out []string
-	for _, pattern := range []string{"README.md", "docs/*.md", "examples/*/README.md", "examples/*/*/README.md"} {
+	for _, pattern := range []string{"README.md", "docs/*/*.md", "examples/*/README.md", "examples/*/*/README.md"} {
 		found, err := filepath.Glob(filepath.Join(root, pattern))
 		if err != nil || len(found) == 0 {
 			t.Fatalf("%d pages are %s: %v", len(found), pattern, err)

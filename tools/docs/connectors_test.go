@@ -20,26 +20,26 @@ func TestConnectors(t *testing.T) {
 		t.Fatal(err)
 	}
 	var schemes []string
-	page := text(t, filepath.Join(root, "docs/connectors.md"))
+	page := text(t, filepath.Join(root, "docs/pipelines/connectors.md"))
 	for _, folder := range folders {
 		name := filepath.Base(folder)
 		schemes = append(schemes, strings.TrimPrefix(name, "runink-connect-"))
 		if !strings.Contains(page, "| `"+name+"` |") {
-			t.Errorf("docs/connectors.md has no row for %s", name)
+			t.Errorf("docs/pipelines/connectors.md has no row for %s", name)
 		}
 	}
 	if !slices.Equal(schemes, connect.Schemes) {
 		t.Errorf("pipeline/connect/schemes.go has %v, cmd/ has %v", connect.Schemes, schemes)
 	}
-	if programs := "-connect-{" + strings.Join(schemes, ",") + "}"; !strings.Contains(text(t, filepath.Join(root, "docs/install.md")), programs) {
-		t.Errorf("docs/install.md does not remove %s", programs)
+	if programs := "-connect-{" + strings.Join(schemes, ",") + "}"; !strings.Contains(text(t, filepath.Join(root, "docs/start/install.md")), programs) {
+		t.Errorf("docs/start/install.md does not remove %s", programs)
 	}
 }
 
-// TestConnectorOfThePage builds the connector of docs/adding-connectors.md as a module of its own, and reads an
+// TestConnectorOfThePage builds the connector of docs/develop/adding-connectors.md as a module of its own, and reads an
 // archive with it.
 func TestConnectorOfThePage(t *testing.T) {
-	page := text(t, filepath.Join(root, "docs/adding-connectors.md"))
+	page := text(t, filepath.Join(root, "docs/develop/adding-connectors.md"))
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(page, -1)
 	if len(blocks) != 1 {
 		t.Fatalf("%d blocks of Go", len(blocks))

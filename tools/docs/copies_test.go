@@ -58,8 +58,8 @@ func TestCopiesOfTheExample(t *testing.T) {
 	}{
 		{"README.md", "gherkin", "flights.dsl", dsl, 1},
 		{"README.md", "go", "steps.go", steps, 1},
-		{"docs/dsl.md", "gherkin", "flights.dsl", dsl, 1},
-		{"docs/dsl.md", "go", "steps.go", steps, 0},
+		{"docs/pipelines/language.md", "gherkin", "flights.dsl", dsl, 1},
+		{"docs/pipelines/language.md", "go", "steps.go", steps, 0},
 	} {
 		copies := blocks(read(tc.page), tc.language)
 		if len(copies) < tc.shown {

@@ -10,10 +10,10 @@ import (
 	"testing"
 )
 
-// TestFormatOfThePage builds runink with the format that docs/formats.md adds, and reads and writes a
+// TestFormatOfThePage builds runink with the format that docs/develop/adding-formats.md adds, and reads and writes a
 // file with it.
 func TestFormatOfThePage(t *testing.T) {
-	page := text(t, filepath.Join(root, "docs/formats.md"))
+	page := text(t, filepath.Join(root, "docs/develop/adding-formats.md"))
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(page, -1)
 	if len(blocks) != 2 {
 		t.Fatalf("%d blocks of Go, not a package and its registration", len(blocks))

@@ -15,7 +15,7 @@ import (
 
 // tutorial is the page whose blocks belong together: commands, pipelines to write, and what the
 // commands print.
-const tutorial = "docs/tutorial.md"
+const tutorial = "docs/start/tutorial.md"
 
 // part is a block of the tutorial.
 type part struct {

@@ -1,3 +1,3 @@
 // Package packages has no code of its own. Its script package.sh is `make package`; its tests
-// install Runink in each way that docs/install.md names, and use it there.
+// install Runink in each way that docs/start/install.md names, and use it there.
 package packages

@@ -13,10 +13,10 @@ import (
 // version is that of the commit that publish makes.
 const version = "v0.7.1"
 
-// typed returns the blocks of commands below a heading of docs/install.md.
+// typed returns the blocks of commands below a heading of docs/start/install.md.
 func typed(t *testing.T, heading string) []string {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "install.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "start", "install.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +29,7 @@ func typed(t *testing.T, heading string) []string {
 		}
 	}
 	if len(blocks) == 0 {
-		t.Fatalf("docs/install.md has no commands below %q", heading)
+		t.Fatalf("docs/start/install.md has no commands below %q", heading)
 	}
 	return blocks
 }

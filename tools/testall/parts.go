@@ -33,7 +33,7 @@ var parts = []part{
 	{name: "vm", what: "tests that need a machine of their own", run: inVM},
 	{name: "image", what: "the image built twice, without a cache, as two users", root: true, withNext: true, run: reproducible},
 	{name: "cluster", what: "tests on whole clusters of machines", run: cluster},
-	{name: "bench", what: "the commands of docs/benchmarks.md, with small sizes", root: true, run: benchmarks},
+	{name: "bench", what: "the commands of docs/reference/benchmarks.md, with small sizes", root: true, run: benchmarks},
 }
 
 // permitted says whether the user with uid may run the chosen parts: a plain user is told

@@ -108,11 +108,11 @@ func newBootedImage(cfg nodecfg.Config, log *slog.Logger) *bootedImage {
 	b.dev, err = bootdisk.Find("/sys/class/block", "/proc/self/mounts")
 	switch {
 	case errors.Is(err, errs.NotFound):
-		b.fixed = "it boots from the network or a medium: give the new image there (docs/upgrade.md), and reboot it"
+		b.fixed = "it boots from the network or a medium: give the new image there (docs/operate/upgrade.md), and reboot it"
 	case err != nil:
 		b.fixed = err.Error()
 	case cfg.Netboot.IsValid():
-		b.fixed = "it boots other machines from its disk: boot it from a medium with the new image, and leave that in place (docs/upgrade.md)"
+		b.fixed = "it boots other machines from its disk: boot it from a medium with the new image, and leave that in place (docs/operate/upgrade.md)"
 	}
 	return b
 }

@@ -124,7 +124,7 @@ func joinHost(c *cobra.Command, f *nodeFlags, h *hostFlags) error {
 	}
 	if cfg.Role != nodecfg.RoleWorker {
 		return errs.E(errs.Unimplemented, op, "an ordinary host can only be a worker yet, and its role is %s", cfg.Role).WithField("--role").
-			WithHint("control nodes boot the appliance image (docs/boot.md)")
+			WithHint("control nodes boot the appliance image (docs/operate/boot.md)")
 	}
 	if f.state != nodecfg.StateDir {
 		return errs.E(errs.Invalid, op, "the units' state is in %s", nodecfg.StateDir).WithField("--state-dir").WithHint("leave it out, or make %s a mount", nodecfg.StateDir)

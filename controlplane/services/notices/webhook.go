@@ -29,7 +29,7 @@ const (
 	maxAnswer     = 1 << 10 // bytes of an answer that are shown
 )
 
-// body is what a receiver gets. docs/observe.md describes it.
+// body is what a receiver gets. docs/operate/observe.md describes it.
 type body struct {
 	Notice
 	Link string `json:"link,omitempty"`

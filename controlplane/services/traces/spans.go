@@ -43,7 +43,7 @@ type builder struct {
 	spans   []*tracepb.Span
 }
 
-// spansOf converts a record to the spans that docs/traces.md describes.
+// spansOf converts a record to the spans that docs/operate/traces.md describes.
 func spansOf(m *lifecycle.Measured) ([]*tracepb.Span, error) {
 	trace, traceErr := hex.DecodeString(m.Trace.ID)
 	caller, callerErr := hex.DecodeString(m.Trace.Parent)

@@ -2,7 +2,7 @@ package keycount
 
 import "encoding/binary"
 
-// Key is what a Counter keeps of a key: the upper 96 bits of its Hash. docs/quality.md gives the probability of a collision.
+// Key is what a Counter keeps of a key: the upper 96 bits of its Hash. docs/pipelines/quality.md gives the probability of a collision.
 // More bits would slow a run down, because the kernel must clear each page for them.
 type Key [12]byte
 

@@ -19,7 +19,7 @@ const (
 
 // Def is the format of files. They have microseconds, so a time with nanoseconds is refused.
 var Def = format.Def{
-	Name: "arrow", Doc: "Arrow IPC files, also known as Feather. See [files.md](files.md#arrow)",
+	Name: "arrow", Doc: "Arrow IPC files, also known as Feather. See [files.md](../pipelines/files.md#arrow)",
 	Suffixes: []string{".arrow", ".feather"}, Magic: Magic, Columns: Format{}, Lacks: Lacks,
 }
 

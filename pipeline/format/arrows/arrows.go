@@ -8,6 +8,6 @@ import (
 
 // Def is the format.
 var Def = format.Def{
-	Name: "arrows", Doc: "Arrow IPC streams. See [files.md](files.md#arrow)",
+	Name: "arrows", Doc: "Arrow IPC streams. See [files.md](../pipelines/files.md#arrow)",
 	Suffixes: []string{".arrows"}, Magic: arrow.StreamMagic, Columns: arrow.Format{Stream: true}, Lacks: arrow.Lacks,
 }

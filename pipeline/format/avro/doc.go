@@ -17,7 +17,7 @@ const Magic = "Obj\x01"
 
 // Def is the format. A file has microseconds, so a time with nanoseconds is refused.
 var Def = format.Def{
-	Name: "avro", Doc: "Records with a schema. See [files.md](files.md#avro)", Suffixes: []string{".avro"}, Magic: Magic, Columns: Format{},
+	Name: "avro", Doc: "Records with a schema. See [files.md](../pipelines/files.md#avro)", Suffixes: []string{".avro"}, Magic: Magic, Columns: Format{},
 	Lacks: func(f plan.Field) bool { return f.Type == "time" },
 	Names: regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`).MatchString,
 }

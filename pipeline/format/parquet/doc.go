@@ -20,7 +20,7 @@ const Magic = "PAR1"
 
 // Def is the format. A file has microseconds, so a time with nanoseconds is refused.
 var Def = format.Def{
-	Name: "parquet", Doc: "Columns with their types. See [files.md](files.md#parquet)", Suffixes: []string{".parquet"}, Magic: Magic, Columns: Format{},
+	Name: "parquet", Doc: "Columns with their types. See [files.md](../pipelines/files.md#parquet)", Suffixes: []string{".parquet"}, Magic: Magic, Columns: Format{},
 	Lacks: func(f plan.Field) bool { return f.Type == "time" },
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/runink/runink/internal/nodecfg"
 )
 
-// The commands of docs/boot.md that make media, typed as they stand there by somebody who has
+// The commands of docs/operate/boot.md that make media, typed as they stand there by somebody who has
 // built, and who is an operator of a cluster. Where the page has an ellipsis, or would write
 // 64 GiB, they are completed. Each writes its file, readable by nobody else if a token is in
 // it, and with the node's name where GRUB or the node reads it.
@@ -36,7 +36,7 @@ func TestTypedMedia(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	page, err := os.ReadFile(filepath.Join(root, "docs", "boot.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "operate", "boot.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

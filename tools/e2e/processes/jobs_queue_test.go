@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// queueRules types what docs/queue.md describes. Partition rules has n4, where no other job runs meanwhile.
+// queueRules types what docs/jobs/queue.md describes. Partition rules has n4, where no other job runs meanwhile.
 func (s *jobSite) queueRules(t *testing.T) {
 	s.Type("partition", "put", "rules", "--nodes-with", "node=n4", "--memory-per-cpu", "64Mi", "--default-time", "10m")
 	s.Type("qos", "put", "normal")

@@ -31,7 +31,7 @@ Feature: Sales
   @sink("file://out.csv", name="out")
 `
 
-// notice has the fields of docs/observe.md.
+// notice has the fields of docs/operate/observe.md.
 type notice struct {
 	ID, Kind, Herd, Run, Pipeline, State, Reason string
 	NextStep                                     string `json:"next_step"`

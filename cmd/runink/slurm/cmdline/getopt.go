@@ -145,5 +145,5 @@ func (o *Options) help() string {
 		}
 		fmt.Fprintf(&out, "  %3s --%s%s\n", short, opt.names[0], map[string]string{"=": "=VALUE", "?": "[=VALUE]"}[opt.value])
 	}
-	return out.String() + "\nRunink's docs/slurm-commands.md describes the values and the differences from Slurm.\n"
+	return out.String() + "\nRunink's docs/jobs/commands.md describes the values and the differences from Slurm.\n"
 }
