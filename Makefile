@@ -32,50 +32,32 @@ GOBUILD := CGO_ENABLED=0 go build -tags=$(TAGS) -trimpath -buildvcs=false -ldfla
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-# Debian packages that building and testing need, beside Go, git, gcc and make.
-PACKAGES := curl qemu-system-x86 iproute2 nftables e2fsprogs wireguard-tools \
-  ovmf ipxe ipxe-qemu xorriso mtools grub-common grub-pc-bin grub-efi-amd64-bin \
-  debootstrap bash-completion zsh fish jq postgresql-15 mariadb-server-core mariadb-client-core kcat samba nfs-ganesha nfs-ganesha-vfs \
-  chromium fonts-dejavu-core prometheus python3-minimal snakemake toil wireguard-go mpich netpipe-mpich2 netpipe-openmpi
+include tools/servers/servers.mk
+
+# Debian packages, beside Go, git, gcc and make: for booting machines in QEMU, for writing media, and for the tests.
+QEMU_PACKAGES := qemu-system-x86
+MEDIA_PACKAGES := xorriso mtools grub-common grub-pc-bin grub-efi-amd64-bin ipxe
+TEST_PACKAGES := curl iproute2 nftables e2fsprogs wireguard-tools wireguard-go ovmf ipxe-qemu debootstrap \
+  bash-completion zsh fish jq python3-minimal snakemake toil mpich netpipe-mpich2 netpipe-openmpi
 
 # Node comes with npm, except Debian's, whose npm conflicts with the Node packages of others.
 NPM := $$(command -v npm >/dev/null || echo nodejs npm)
 
 .PHONY: setup
-setup: ## install what is missing (Debian packages, Go modules, servers for tests)
-	tools/setup.sh $(PACKAGES) $(NPM)
+setup: ## install all that the tests need (Debian packages, Go modules, servers)
+	tools/setup.sh $(QEMU_PACKAGES) $(MEDIA_PACKAGES) $(TEST_PACKAGES) $(SERVER_PACKAGES) $(NPM)
 	go mod download
 	cd examples/flights && go mod download
-	@$(MAKE) --no-print-directory build/bin/versitygw build/bin/kfake build/bin/nats-server build/bin/collector build/bin/pebble tools/servers/oidcprovider/node_modules
-
-# The S3 server of the tests, from a module of its own.
-build/bin/versitygw: tools/servers/versitygw/go.mod
-	@mkdir -p build/bin
-	cd tools/servers/versitygw && go build -o $(CURDIR)/$@ github.com/versity/versitygw/cmd/versitygw
-
-# Their Kafka server, as well.
-build/bin/kfake: tools/servers/kfake/go.mod $(wildcard tools/servers/kfake/*.go)
-	@mkdir -p build/bin
-	cd tools/servers/kfake && go build -o $(CURDIR)/$@ .
-
-build/bin/nats-server: tools/servers/natsserver/go.mod
-	@mkdir -p build/bin
-	cd tools/servers/natsserver && go build -o $(CURDIR)/$@ github.com/nats-io/nats-server/v2
-
-# The ACME certificate authority, and its DNS server pebble-challtestsrv.
-build/bin/pebble: tools/servers/pebble/go.mod
-	@mkdir -p build/bin
-	cd tools/servers/pebble && go build -o $(CURDIR)/build/bin/ tool
-
-# The OpenTelemetry collector, which receives Fluent Forward as well.
-build/bin/collector: tools/servers/collector/go.mod $(wildcard tools/servers/collector/*.go)
-	@mkdir -p build/bin
-	cd tools/servers/collector && go build -trimpath -ldflags "-s -w" -o $(CURDIR)/$@ .
+	@$(MAKE) --no-print-directory $(SERVERS)
 
 # The OpenID provider and the type checker, in JavaScript. None of their packages has to run anything when it is installed.
 tools/servers/oidcprovider/node_modules tools/typecheck/node_modules: %/node_modules: %/package-lock.json
 	cd $(@D) && npm ci --ignore-scripts --no-audit --no-fund
 	@touch $@
+
+.PHONY: runink
+runink: ## build only the command bin/runink, which runs pipelines over files on this machine
+	$(GOBUILD) -o bin/ ./cmd/runink
 
 .PHONY: build
 build: ## build bin/runink, the engines of slices and the developers' programs
@@ -86,9 +68,11 @@ build: ## build bin/runink, the engines of slices and the developers' programs
 	$(GOBUILD) -o bin/qemu-cluster ./tools/qemucluster
 	$(GOBUILD) -o bin/testall ./tools/testall
 
+WRITE_IMAGE := bin/runink-image -binary bin/runink-node -engine bin/runink-engine
+
 .PHONY: image
 image: build ## build kernel, initramfs and manifest into build/image
-	bin/runink-image -binary bin/runink-node -engine bin/runink-engine -out build/image
+	$(WRITE_IMAGE) -out build/image
 
 .PHONY: man
 man: build ## write the man pages into build/man, dated by the commit
@@ -100,10 +84,10 @@ package: ## write a .deb and a .tar.gz into build/package
 
 .PHONY: metal
 metal: build ## build the image for any machine, with drivers by device alias, into build/metal
-	bin/runink-image -kind metal -binary bin/runink-node -engine bin/runink-engine -out build/metal
+	$(WRITE_IMAGE) -kind metal -out build/metal
 
 # For `make iso` and `make disk`: what the node is, as `runink token create -q` prints it. Without
-# it the menu entry is edited at boot, or the node is told by another way (docs/boot.md).
+# it the menu entry is edited at boot, or the node is told by another way (docs/operate/boot.md).
 WORDS ?=
 
 .PHONY: iso
@@ -117,7 +101,12 @@ disk: metal ## build build/runink-disk.img: a whole disk, with a partition for t
 NODES ?= 3
 
 .PHONY: qemu-cluster
-qemu-cluster: setup image ## boot NODES=3 appliance nodes in QEMU, run the example, leave the cluster up
+qemu-cluster: ## boot NODES=3 appliance nodes in QEMU, run the example, leave the cluster up
+	tools/setup.sh $(QEMU_PACKAGES)
+	$(GOBUILD) -o bin/ ./cmd/runink ./cmd/runink-node ./cmd/runink-engine ./cmd/runink-engine-net
+	$(GOBUILD) -o bin/runink-image ./tools/image
+	$(GOBUILD) -o bin/qemu-cluster ./tools/qemucluster
+	$(WRITE_IMAGE) -out build/image
 	@exec bin/qemu-cluster up -nodes $(NODES)
 
 .PHONY: qemu-down
