@@ -13,11 +13,11 @@ import (
 // aggCall is one call of an aggregate with its place in the state struct.
 type aggCall struct {
 	expr.Aggregate
-	n, v string // fields of the state: rows counted, value
-	id   int
-	code expr.GoSource
-	null *field // column whose nulls are left out; those of a function are code's
-	out  *field
+	n, v, carry string // fields of the state: rows counted, value, and the carry of an exact sum
+	id          int
+	code        expr.GoSource
+	null        *field // column whose nulls are left out; those of a function are code's
+	out         *field
 }
 
 // state is the Go type of the call's value.
@@ -109,7 +109,7 @@ func (g *gen) aggregate(w, decls *writer, b *plan.Block, in, out *schema) error 
 		if err != nil {
 			return errs.E(errs.Invalid, "generate aggregate", "%s: %w", e.Name, err)
 		}
-		c := &aggCall{Aggregate: a, id: i, n: "N" + strconv.Itoa(i), v: "V" + strconv.Itoa(i), out: out.find(e.Name)}
+		c := &aggCall{Aggregate: a, id: i, n: "N" + strconv.Itoa(i), v: "V" + strconv.Itoa(i), carry: "C" + strconv.Itoa(i), out: out.find(e.Name)}
 		if c.out == nil {
 			return errs.E(errs.Invalid, "generate aggregate", "no field %q", e.Name)
 		}
@@ -132,6 +132,9 @@ func (g *gen) aggregate(w, decls *writer, b *plan.Block, in, out *schema) error 
 		decls.p("%s int64", c.n)
 		if c.Arg != nil {
 			decls.p("%s %s", c.v, c.state())
+		}
+		if c.Exact() {
+			decls.p("%s int64", c.carry)
 		}
 	}
 	decls.p("}\n")
@@ -164,6 +167,9 @@ func (g *gen) aggregate(w, decls *writer, b *plan.Block, in, out *schema) error 
 			w.p("next.%s++", c.n)
 			continue
 		}
+		if c.Exact() {
+			w.p("if err != nil { return err }")
+		}
 		switch {
 		case c.null != nil:
 			w.p("if row.%s != nil {\nx := %s", c.null.goid, c.code.Expr)
@@ -186,6 +192,9 @@ func (g *gen) aggregate(w, decls *writer, b *plan.Block, in, out *schema) error 
 			c.combine(w, "next", "x")
 		}
 		w.p("next.%s++\n}", c.n)
+		if c.Exact() {
+			w.p("if err != nil { return ops.SumError(%q, 0, err) }", c.out.Name)
+		}
 	}
 	w.p("if err == nil { *s = next\n%s }\nreturn err\n},", strings.Join(late, "\n"))
 	w.p("Code: func(c *ops.Coder, key *key%s, s *state%s) {", id, id)
@@ -196,6 +205,9 @@ func (g *gen) aggregate(w, decls *writer, b *plan.Block, in, out *schema) error 
 		w.p("ops.Number(c, &s.%s)", c.n)
 		if c.Arg != nil {
 			w.p("%s", c.coded("s."+c.v))
+		}
+		if c.Exact() {
+			w.p("ops.Number(c, &s.%s)", c.carry)
 		}
 	}
 	w.p("},")
@@ -211,6 +223,9 @@ func (g *gen) aggregate(w, decls *writer, b *plan.Block, in, out *schema) error 
 		default:
 			w.p("x := from.%s", c.v)
 			c.combine(w, "into", "x")
+		}
+		if c.Exact() {
+			w.p("into.%s += from.%s", c.carry, c.carry)
 		}
 		w.p("into.%s += from.%s\n}", c.n, c.n)
 	}
@@ -239,8 +254,8 @@ func (c *aggCall) combine(w *writer, into, x string) {
 	}
 	w.p("if %s.%s == 0 { %s = %s } else {", into, c.n, v, x)
 	switch {
-	case c.Func == "sum" && (c.Arg.Kind == expr.Int || c.Arg.Kind == expr.Decimal):
-		w.p("%s = ops.AddInt(&err, %s, %s)", v, v, x)
+	case c.Exact():
+		w.p("%s = ops.AddWide(&%s.%s, %s, %s)", v, into, c.carry, v, x)
 	case c.Func == "sum" || c.Func == "mean":
 		w.p("%s += %s", v, x)
 	case c.Arg.Kind == expr.Time && c.Func == "min":
@@ -297,7 +312,8 @@ func (c *aggCall) result(w *writer, out *schema) {
 	default:
 		w.p("%s = %s", lvalue(out, "out", c.out), v)
 	}
-	if strings.Contains(v, "&err") {
-		w.p("if err != nil { return err }")
+	if c.Exact() {
+		w.p("err = ops.SumError(%q, s.%s, err)", c.out.Name, c.carry)
 	}
+	w.p("if err != nil { return err }")
 }

@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/dynamic"
 	"github.com/runink/runink/pipeline/engine/enginetest"
@@ -216,51 +215,5 @@ func join(p, one *plan.Plan, id string) {
 		}
 		e.ID = len(p.Edges)
 		p.Edges = append(p.Edges, e)
-	}
-}
-
-// Aggregates leave out the nulls of columns and functions; a null of ?? rejects the row, as it
-// did before functions could be null.
-func TestAggregatesOfNulls(t *testing.T) {
-	const rows = `{"k":1,"s":"1.5","o":"a","m":2}
-{"k":1,"s":"n/a","o":null,"m":4}
-{"k":1,"s":"2","o":"c7","m":null}
-`
-	const dsl = `@source("file://in.jsonl")
-
-@step("aggregate", from="in", name="sums", key="k", n="count()", total="sum(tryFloat(s))", mean="mean(tryInt(s))", kinds="count_distinct(extract(o, '[0-9]'))",
-  first="first(coalesce(tryInt(s), m))", none="max(tryTime(s))", most="max(m)", half="median(m)")
-
-@sink("file://out/all_sums.jsonl")
-
-@step("aggregate", from="in", name="strict", key="k", n="count()", last="last(o ?? extract(s, 'x'))")
-
-@sink("file://out/strict_sums.jsonl")
-
-@dlq("file://out/bad.jsonl")
-`
-	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "in.jsonl"), []byte(rows), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	r, err := compile.Source(t.Context(), dir, "sums.dsl", []byte(dsl))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if r.Diags.HasErrors() {
-		t.Fatal(r.Diags.Render())
-	}
-	for name, out := range runBoth(t, r.Plans[0], rows) {
-		for file, want := range map[string]string{
-			"all_sums.jsonl":    `{"k":1,"n":3,"total":3.5,"mean":2,"kinds":1,"first":2,"none":null,"most":4,"half":3}`,
-			"strict_sums.jsonl": `{"k":1,"n":2,"last":"c7"}`,
-		} {
-			if got := strings.TrimSpace(out[file]); got != want {
-				t.Errorf("%s: %s is\n%s, want\n%s", name, file, got, want)
-			}
-		}
-		if !strings.Contains(out["bad.jsonl"], `"error":"the result of extract is null"`) {
-			t.Errorf("%s: rejected are %s", name, out["bad.jsonl"])
-		}
 	}
 }

@@ -121,6 +121,13 @@ func (s *scenario) aggregateCall(b *block, a *lang.Arg, from string) (f *plan.Fi
 	}
 	// Null rows are left out; where too few are left, so is the result.
 	f = &plan.Field{Name: a.Key, Type: n.PlanType(), Nullable: !agg.NeverNull() && (agg.SkipsNull() || agg.Least() > 1)}
+	if f.Nullable && agg.DerivedNull && agg.Least() == 1 {
+		s.derivedNulls = true
+		if f.Nullable = !s.resultsNeverNull; !f.Nullable {
+			s.diags.Add(lang.CodeType, a.KeyPos, len(a.Key), "%s is null for a group without a value, and a later block takes no null, so such a group is rejected", a.Key).Warn().
+				WithHint("to keep the group, let the later block take a null: a pointer in Go, or %s ?? 0 in an expression", a.Key)
+		}
+	}
 	switch {
 	case agg.Counts():
 		f.Type = "int64"
@@ -131,7 +138,7 @@ func (s *scenario) aggregateCall(b *block, a *lang.Arg, from string) (f *plan.Fi
 	case n.Op == expr.OpField && fn != "sum":
 		f.Type, f.Layout = n.Type, b.in.field(n.Name).Layout
 	}
-	// A sum may leave the range of its type.
-	s.stepFails(b, n.CanFail(agg.SkipsNull()) && !(n.Op == expr.OpField && n.Nullable) || fn == "sum" || fn == "mean")
+	// Pipelines name the exit of a sum, a mean and a derived null, so these keep one even where no row can take it.
+	s.stepFails(b, agg.DerivedNull || n.CanFail(agg.SkipsNull()) && !(n.Op == expr.OpField && n.Nullable) || fn == "sum" || fn == "mean")
 	return f, n.Fields(), text
 }

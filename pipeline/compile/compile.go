@@ -84,7 +84,27 @@ func Source(ctx context.Context, dir, name string, src []byte) (*Result, error) 
 }
 
 func source(ctx context.Context, dir, name string, src []byte, bounded bool) (*Result, error) {
-	r := &Result{Dir: dir, Diags: &lang.Diagnostics{}}
+	r, derivedNulls, err := attempt(ctx, dir, name, src, options{bounded: bounded})
+	if err != nil || !r.Diags.HasErrors() || !derivedNulls {
+		return r, err
+	}
+	// Earlier releases typed a result such as sum(a * b) as never null, and the blocks behind it may rely on that.
+	again, _, err := attempt(ctx, dir, name, src, options{bounded: bounded, resultsNeverNull: true})
+	if err != nil || !again.Diags.HasErrors() {
+		return again, err
+	}
+	return r, nil
+}
+
+// options say how a scenario is compiled.
+type options struct {
+	bounded          bool // it will be a bundle, so resolve ends where the columns of all steps are too many
+	resultsNeverNull bool // an aggregate rejects a group whose result would be a derived null
+}
+
+// attempt compiles once. derivedNulls says that an aggregate has a result that expr.Aggregate.DerivedNull can make null.
+func attempt(ctx context.Context, dir, name string, src []byte, o options) (r *Result, derivedNulls bool, err error) {
+	r = &Result{Dir: dir, Diags: &lang.Diagnostics{}}
 	r.File = lang.Parse(name, src, r.Diags)
 	lang.CheckFile(r.File, r.Diags)
 	world := newGoWorld(ctx, dir, hasGoSteps(r.File), r.Diags)
@@ -96,30 +116,31 @@ func source(ctx context.Context, dir, name string, src []byte, bounded bool) (*R
 			continue
 		}
 		s := newScenario(r.File, sc, world, r.Diags)
-		s.bounded = bounded
+		s.options = o
 		s.resolve()
+		derivedNulls = derivedNulls || s.derivedNulls
 		scenarios = append(scenarios, s)
 	}
 	world.reportErrors()
 	if err := ctx.Err(); err != nil {
-		return nil, errs.Wrap("compile", err)
+		return nil, false, errs.Wrap("compile", err)
 	}
 	if r.Diags.HasErrors() {
-		return r, nil
+		return r, derivedNulls, nil
 	}
 	for _, s := range scenarios {
 		p := s.plan()
 		p.Name = planName(name, s.ast, len(scenarios) > 1)
 		p.CodeDigest = codeDigest(name, src, world)
 		if err := p.Validate(); err != nil {
-			return nil, errs.E(errs.Internal, "compile", "%s: the plan is inconsistent: %w", name, err).
+			return nil, false, errs.E(errs.Internal, "compile", "%s: the plan is inconsistent: %w", name, err).
 				WithHint("this is a defect of the compiler; report it with the .dsl")
 		}
 		p.Index()
 		r.Plans = append(r.Plans, p)
 		r.Examples = append(r.Examples, s.examples)
 	}
-	return r, nil
+	return r, derivedNulls, nil
 }
 
 func headerPos(f *lang.File, sc *lang.Scenario) plan.Pos {

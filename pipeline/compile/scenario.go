@@ -22,9 +22,9 @@ type scenario struct {
 	file  *lang.File
 	ast   *lang.Scenario
 	world *goWorld
-	// bounded is true for what will be a bundle: then resolve ends where the columns of all steps are too many.
-	bounded bool
-	diags   *lang.Diagnostics
+	options
+	derivedNulls bool // see attempt
+	diags        *lang.Diagnostics
 
 	herd, owner, module string
 	params              parameters

@@ -12,7 +12,8 @@ import (
 
 // AggregateOf implements Aggregator. Key makes the key of a row; Add takes a row into the
 // state of its key (first: this is the state's first row) and its error rejects the row;
-// Merge adds a later chunk's state to an earlier one; Result makes the output row.
+// Merge adds a later chunk's state to an earlier one; Result makes the output row. An
+// ops.ErrSum of Add or Result fails the run.
 type AggregateOf[In any, K comparable, S, Out any] struct {
 	From   *RowType[In]
 	To     *RowType[Out]
@@ -93,6 +94,9 @@ func (p *partialOf[In, K, S, Out]) Add(b Batch) error {
 		row := &in.Rows[i]
 		s, first := p.at(p.key(row))
 		if err := p.add(s, row, first); err != nil {
+			if errors.Is(err, ops.ErrSum) {
+				return sumTooLarge(err)
+			}
 			in.Rejects = append(in.Rejects, sdk.RejectOf(in.Origins[i], err))
 			if first { // a key only rejected rows had is no group
 				p.dropLast()
@@ -100,6 +104,10 @@ func (p *partialOf[In, K, S, Out]) Add(b Batch) error {
 		}
 	}
 	return nil
+}
+
+func sumTooLarge(err error) error {
+	return errs.E(errs.Invalid, "", "%w", err).WithHint("sum floats, as in sum(float(x)), which keep about 16 digits; or use a larger unit")
 }
 
 type totalOf[In any, K comparable, S, Out any] struct {
@@ -243,16 +251,21 @@ func (t *totalOf[In, K, S, Out]) read(n int) ([]record, error) {
 
 func (t *totalOf[In, K, S, Out]) Fill(b Batch, from, to int) error {
 	out := b.(*sdk.Batch[Out])
-	result := func(k *K, s *S) {
+	result := func(k *K, s *S) error {
 		o := sdk.Origin{Offset: -1}
 		if err := t.a.Result(k, s, out.Append(o)); err != nil {
-			out.DropLast()
+			if out.DropLast(); errors.Is(err, ops.ErrSum) {
+				return sumTooLarge(err)
+			}
 			out.Rejects = append(out.Rejects, sdk.RejectOf(o, err))
 		}
+		return nil
 	}
 	if t.disk.Load() == nil {
 		for i := from; i < to; i++ {
-			result(&t.keys[i], &t.states[i])
+			if err := result(&t.keys[i], &t.states[i]); err != nil {
+				return err
+			}
 		}
 		return nil
 	}
@@ -277,7 +290,9 @@ func (t *totalOf[In, K, S, Out]) Fill(b Batch, from, to int) error {
 		if t.a.Code(&c, &k, &s); c.Err != nil {
 			return errs.E(errs.Corrupt, "read groups", "%w", c.Err)
 		}
-		result(&k, &s)
+		if err := result(&k, &s); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -17,6 +17,8 @@ type Aggregate struct {
 	Func string  // one of Aggregates; a median is a percentile
 	Arg  *Node   // nil for count
 	Part float64 // percentile: from 0 to 1
+	// DerivedNull says that the argument can be null by an operator, and is no plain column or function that gives null.
+	DerivedNull bool
 }
 
 // ParseAggregate reads count(), or another aggregate of an expression.
@@ -48,7 +50,6 @@ func ParseAggregate(src string, fields []plan.Field, params []plan.Param) (Aggre
 	if err != nil {
 		return a, err
 	}
-	a.Arg = n
 	switch a.Func {
 	case "sum", "mean", "percentile", "stddev":
 		ok = numeric(n.Kind)
@@ -62,9 +63,13 @@ func ParseAggregate(src string, fields []plan.Field, params []plan.Param) (Aggre
 	if !ok {
 		return a, fmt.Errorf("%q: %s of a %s", src, a.Func, n.Kind)
 	}
-	if a.Float() {
-		a.Arg = toFloat(n)
+	a.Arg = n
+	v := a.value()
+	plain := v.Nullable && (v.Op == OpField || v.Op == OpCall || v.Name == "coalesce")
+	if a.Arg = passNulls(n); a.Float() {
+		a.Arg = toFloat(a.Arg)
 	}
+	a.DerivedNull = a.Arg.Nullable && !plain
 	return a, nil
 }
 
@@ -96,12 +101,11 @@ func (a Aggregate) Least() int64 {
 	return 1
 }
 
-// SkipsNull reports whether the call leaves nulls out: those of a column and of a function.
-// A null of ?? or ?: rejects the row.
-func (a Aggregate) SkipsNull() bool {
-	n := a.value()
-	return n != nil && n.Nullable && (n.Op == OpField || n.Op == OpCall || n.Name == "coalesce")
-}
+// SkipsNull reports whether the argument can be null. The call leaves such rows out.
+func (a Aggregate) SkipsNull() bool { return a.Arg != nil && a.Arg.Nullable }
+
+// Exact reports whether the call is a sum of integers or decimals.
+func (a Aggregate) Exact() bool { return a.Func == "sum" && a.Arg.Kind != Float }
 
 // Column returns the name of the column that the call takes, "" if it takes something else.
 func (a Aggregate) Column() string {

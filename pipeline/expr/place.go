@@ -36,7 +36,7 @@ func (p *builder) node(a ast.Node) (*Node, error) {
 // that leaves its range, a division by zero, a null that meets an operator, text that is
 // no number. A null that is the result of n counts unless nullable is true.
 func (n *Node) CanFail(nullable bool) bool {
-	fails := n.Nullable && !nullable
+	fails := n.Nullable && !nullable || n.meetsNull()
 	n.walk(func(m *Node) {
 		switch m.Op {
 		case OpAdd, OpSub, OpMul, OpNeg, OpMod, OpScale:
@@ -46,9 +46,6 @@ func (n *Node) CanFail(nullable bool) bool {
 			fails = fails || m.Type == "uint" || m.Type == "uint64"
 		case OpCall:
 			fails = fails || m.fails
-		}
-		for i, a := range m.Args {
-			fails = fails || a.Nullable && !m.takesNull(i)
 		}
 	})
 	return fails

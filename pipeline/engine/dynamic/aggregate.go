@@ -13,9 +13,10 @@ import (
 
 // cell is the state of one call in one group.
 type cell struct {
-	n    int64 // rows counted; 0: v is not set
-	v    Value
-	more *more // of calls that one value does not hold
+	n     int64 // rows counted; 0: v is not set
+	v     Value
+	carry int64 // of an exact sum
+	more  *more // of calls that one value does not hold
 }
 
 // group is the state of one key. The key itself has the values of its fields.
@@ -50,9 +51,9 @@ func moveGroups() func(into, from *group) {
 // aggregateCall is an aggregate call over the rows of a schema.
 type aggregateCall struct {
 	expr.Aggregate
-	get func(*scope, *Value)
-	out int
-	typ string
+	get  func(*scope, *Value)
+	out  int
+	name string
 }
 
 func (b *tableBuilder) aggregate(blk *plan.Block, in, out *schema, from, to *engine.RowType[Row]) error {
@@ -74,7 +75,7 @@ func (b *tableBuilder) aggregate(blk *plan.Block, in, out *schema, from, to *eng
 		if k.out < 0 {
 			return errs.E(errs.Invalid, "read "+e.Name, "the output has no such field")
 		}
-		k.typ = out.fields[k.out].Type
+		k.name = e.Name
 		if a.Arg != nil {
 			// Partial results keep their full width; Result fits them into the field.
 			k.get = c.value(a.Arg, a.Arg.PlanType(), a.SkipsNull())
@@ -94,9 +95,7 @@ func (b *tableBuilder) aggregate(blk *plan.Block, in, out *schema, from, to *eng
 		},
 		Merge: func(into, from *group) error {
 			for i := range calls {
-				if err := calls[i].merge(&into.cells[i], &from.cells[i]); err != nil {
-					return err
-				}
+				calls[i].merge(&into.cells[i], &from.cells[i])
 			}
 			return nil
 		},
@@ -151,6 +150,9 @@ func (a *adder) add(g *group, r *Row, first bool) error {
 		}
 		*one = cell{n: 1}
 		if k.get(&a.sc, &one.v); a.sc.err != nil {
+			if k.Exact() {
+				return ops.SumError(k.name, 0, a.sc.err)
+			}
 			return a.sc.err
 		}
 		if one.v.Null {
@@ -159,8 +161,8 @@ func (a *adder) add(g *group, r *Row, first bool) error {
 		if k.holdsMore() {
 			next[i].n++
 			next[i].v = one.v // until every call has taken the row
-		} else if err := k.merge(&next[i], one); err != nil {
-			return err
+		} else {
+			k.merge(&next[i], one)
 		}
 	}
 	for i := range a.calls {
@@ -174,26 +176,25 @@ func (a *adder) add(g *group, r *Row, first bool) error {
 	return nil
 }
 
-func (k *aggregateCall) merge(into, from *cell) error {
-	var err error
+func (k *aggregateCall) merge(into, from *cell) {
 	switch {
 	case from.n == 0:
-		return nil
+		return
 	case k.Func == "count":
 	case into.more != nil:
 		into.more.merge(from.more)
 	case into.n == 0, k.Func == "last":
 		into.v = from.v
 	case k.Func == "first":
-	case k.Func == "sum" && (k.Arg.Kind == expr.Int || k.Arg.Kind == expr.Decimal):
-		into.v.N = uint64(ops.AddInt(&err, int64(into.v.N), int64(from.v.N)))
+	case k.Exact():
+		into.v.N = uint64(ops.AddWide(&into.carry, int64(into.v.N), int64(from.v.N)))
 	case k.Func == "sum" || k.Func == "mean":
 		into.v.setFloat(into.v.float() + from.v.float())
 	case (k.Func == "min") == k.less(&from.v, &into.v) && !k.equal(&from.v, &into.v):
 		into.v = from.v
 	}
 	into.n += from.n
-	return err
+	into.carry += from.carry
 }
 
 func (k *aggregateCall) less(a, b *Value) bool {
@@ -241,8 +242,11 @@ func (k *aggregateCall) result(c *cell, v *Value, f *field) error {
 		*v = c.v
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", f.Name, err)
+		err = fmt.Errorf("%s: %w", f.Name, err)
+	}
+	if k.Exact() {
+		err = ops.SumError(f.Name, c.carry, err)
 	}
 	v.Null = false
-	return nil
+	return err
 }

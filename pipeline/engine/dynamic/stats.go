@@ -56,6 +56,9 @@ func (g *group) code(c *ops.Coder, calls []aggregateCall) {
 		ops.Number(c, &x.n)
 		switch {
 		case k.Func == "count":
+		case k.Exact():
+			ops.Number(c, &x.carry)
+			x.v.code(c, k.Arg.Kind)
 		case !k.holdsMore():
 			x.v.code(c, k.Arg.Kind)
 		default:
