@@ -93,12 +93,15 @@ func personalOf(p *plan.Plan, spec *model.Spec, b *plan.Block) Personal {
 		return Personal{}
 	}
 	at := slices.IndexFunc(spec.Sinks, func(s model.Sink) bool { return s.Block == b.Name })
-	if b.Mask || spec.Mask || at < 0 {
+	if at < 0 {
 		return Personal{}
 	}
 	req := rewrite.Of(p, b, spec.Sinks[at].URI)
-	req.Mask = true
-	x := Personal{Columns: piiColumns(schema), What: "the output " + b.Name, Masked: &req}
+	req.Mask, req.Fields = true, p.ForViewers(b, b.Mask || spec.Mask)
+	x := Personal{Columns: piiColumns(plan.Schema{Fields: req.Fields}), What: "the output " + b.Name, Masked: &req}
+	if len(x.Columns) == 0 {
+		return Personal{}
+	}
 	if spec.MaskKey {
 		x.KeyOf = spec.Herd
 	}

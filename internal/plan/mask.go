@@ -21,7 +21,7 @@ func CheckMask(fields []Field) error {
 // WritesPII reports whether a block is a sink with a pii column.
 func (p *Plan) WritesPII(b *Block) bool {
 	s, _ := p.SchemaOf(b)
-	return b.Kind == KindSink && slices.ContainsFunc(s.Fields, func(f Field) bool { return f.PII != "" })
+	return b.Kind == KindSink && slices.ContainsFunc(s.Fields, marked)
 }
 
 // HasTokens reports whether a pii column of the schema has the mask tokenize.

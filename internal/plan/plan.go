@@ -23,7 +23,8 @@ import (
 //	1  the first release
 //	2  sources say how their files are written, contracts what a missing value means; steps and
 //	   formats beside those of version 1; language models, annotations, quality rules and masks
-const Version = 2
+//	3  columns of unknown origin that are declared free of personal data
+const Version = 3
 
 // Plan is one compiled scenario.
 type Plan struct {
@@ -407,6 +408,8 @@ type ColumnLineage struct {
 	Field   string      `json:"field"`
 	From    []ColumnRef `json:"from,omitempty"`
 	Unknown bool        `json:"unknown,omitempty"`
+	// NotPII is true of a column of unknown origin whose Go field has the tag pii:"none".
+	NotPII bool `json:"not_pii,omitempty"`
 }
 
 // ColumnRef is a field of another block's output.

@@ -32,6 +32,9 @@ func (p *Plan) Stamp() {
 			p.Version = 2
 		}
 	}
+	if slices.ContainsFunc(p.Columns, func(c ColumnLineage) bool { return c.NotPII }) {
+		p.Version = 3
+	}
 }
 
 // enumOfOthers reports whether the field has an enum of booleans or durations, which the first

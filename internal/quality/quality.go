@@ -6,6 +6,7 @@ package quality
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -29,7 +30,9 @@ type Result struct {
 	Severity string   `json:"severity"`
 	Passed   bool     `json:"passed"`
 	// Value is in Unit. It is nil if there was nothing to measure: the freshness of no rows, or the change in a first run.
+	// It is also nil for the freshness of personal data, which is one person's time, and then Withheld is true.
 	Value    *float64  `json:"value,omitempty"`
+	Withheld bool      `json:"-"`
 	Unit     string    `json:"unit"`
 	Operator string    `json:"operator"`
 	Limits   []float64 `json:"limits"`
@@ -86,10 +89,17 @@ func Judge(p *plan.Plan, counts map[string][]Count, earlier History, now time.Ti
 			if r.Value != nil {
 				r.Passed = holds(*r.Value, q.Operator, q.Limits)
 			}
+			if q.Metric == plan.MetricFreshness && r.Value != nil && personal(p, b, q.Columns) {
+				r.Value, r.Withheld = nil, true
+			}
 			out = append(out, r)
 		}
 	}
 	return out, nil
+}
+
+func personal(p *plan.Plan, b *plan.Block, columns []string) bool {
+	return slices.ContainsFunc(p.ForViewers(b, false), func(f plan.Field) bool { return f.PII != "" && slices.Contains(columns, f.Name) })
 }
 
 func place(p plan.Pos) string {
@@ -162,7 +172,11 @@ func Verdict(results []Result) error {
 	var broken []string
 	for _, r := range results {
 		if !r.Passed && r.Severity == Block {
-			broken = append(broken, fmt.Sprintf("rule %s of %s (%s) measured %s, and it must be %s", r.Name, r.Block, r.Place, Amount(r.Value, r.Unit), Expected(r.Operator, r.Limits, r.Unit)))
+			amount := Amount(r.Value, r.Unit)
+			if r.Withheld {
+				amount = "a personal value that is not shown"
+			}
+			broken = append(broken, fmt.Sprintf("rule %s of %s (%s) measured %s, and it must be %s", r.Name, r.Block, r.Place, amount, Expected(r.Operator, r.Limits, r.Unit)))
 		}
 	}
 	if len(broken) == 0 {

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/runink/runink/internal/pii"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine"
 )
 
@@ -36,6 +38,16 @@ type Contact struct {
 }
 
 func Address(p contracts.Plain) (Contact, error) { return Contact{ID: p.ID, To: "mailto:" + p.Email}, nil }
+
+type Card struct {
+	ID      int64
+	Contact string
+	Kind    string ` + "`pii:\"none\"`" + `
+}
+
+func contact(p contracts.Plain) string { return p.Email }
+
+func Helped(p contracts.Plain) (Card, error) { return Card{ID: p.ID, Contact: contact(p), Kind: contact(p)[:0]}, nil }
 `
 
 func TestPIIFollowsColumns(t *testing.T) {
@@ -76,6 +88,66 @@ func TestPIIFollowsColumns(t *testing.T) {
 	}
 }
 
+func TestColumnOfUnknownOriginIsHiddenFromViewers(t *testing.T) {
+	dir := folder(t, map[string]string{"contracts/c.go": personContracts, "steps.go": personSteps})
+	for _, c := range []struct{ contract, steps, hidden string }{
+		{"Plain", "", ""},
+		{"Person", "", "contact"},
+		{"Person", `@step("derive", loud="upper(contact)", next="id")` + "\n\n" + `@step("sort", by=[id])`, "contact loud"},
+		{"Person", `@step("aggregate", key=[kind], one="first(contact)", n="count_distinct(contact)")`, "one"},
+		{"Person", `@step("rename", to="contact")` + "\n\n" + `@step("distinct")`, "to"},
+	} {
+		r, err := compile.Source(t.Context(), dir, "p.dsl", []byte(`@source("file://people.csv") @contract("contracts.`+c.contract+`")`+
+			"\n\n@step(\"Helped\")\n\n"+c.steps+"\n\n@sink(\"file://out.csv\")\n\n@dlq(\"file://bad.jsonl\")\n"))
+		if err != nil || r.Diags.HasErrors() {
+			t.Fatal(err, r.Diags.Render())
+		}
+		if said := r.Diags.Render(); strings.Contains(said, "are made of: contact\n") != (c.hidden != "") {
+			t.Errorf("%+v: the compiler says %q", c, said)
+		}
+		p := r.Plans[0]
+		if p.Version != 3 {
+			t.Errorf("%+v: a plan with the tag none has version %d", c, p.Version)
+		}
+		if p.WritesPII(p.Find("out")) {
+			t.Errorf("%+v: a herd's masks would change what the sink writes", c)
+		}
+		for _, masked := range []bool{false, true} {
+			var hidden []string
+			for _, f := range p.ForViewers(p.Find("out"), masked) {
+				if f.PII != "" {
+					hidden = append(hidden, f.Name)
+				}
+			}
+			if !slices.Equal(hidden, strings.Fields(c.hidden)) {
+				t.Errorf("%+v: viewers get masks in %q", c, hidden)
+			}
+		}
+	}
+}
+
+func TestFreshnessOfPersonalDataShowsOnlyItsVerdict(t *testing.T) {
+	dir := folder(t, map[string]string{
+		"people.csv":     "born,seen\n1990-02-03,1990-02-03\n",
+		"contracts/c.go": "package contracts\n\nimport \"time\"\n\ntype Person struct {\n\tBorn time.Time `pii:\"birthday\"`\n\tSeen time.Time\n}\n",
+	})
+	pipeline := func(rules string) *plan.Plan {
+		return planOf(t, dir, `@source("file://people.csv", on_error=fail) @contract("contracts.Person")`+"\n"+rules+"\n\n@sink(\"file://out.csv\")\n")
+	}
+	_, err := runPlan(t, dir, pipeline(`@quality("freshness", column=born, mustBeLessThan="1h", severity=block)`), engine.LocalOptions{})
+	if err == nil || !strings.Contains(err.Error(), "measured a personal value that is not shown") {
+		t.Errorf("the run ended with %v", err)
+	}
+	res, err := runPlan(t, dir, pipeline(`@quality("freshness", column=born, mustBeGreaterThan="1h")
+@quality("freshness", column=seen, mustBeGreaterThan="1h")`), engine.LocalOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if born, seen := res.Quality[0], res.Quality[1]; !born.Passed || born.Value != nil || !seen.Passed || seen.Value == nil {
+		t.Errorf("the results are %+v", res.Quality)
+	}
+}
+
 func TestSinksMaskOnlyWhereAsked(t *testing.T) {
 	const people = "id,email,name,age\n1,a@example.org,Ann,30\n2,b@example.org,,\n"
 	dir := folder(t, map[string]string{"contracts/c.go": personContracts, "people.csv": people})
@@ -93,5 +165,20 @@ func TestSinksMaskOnlyWhereAsked(t *testing.T) {
 	}
 	if got := strings.Join(lines(t, dir, "clear.csv"), "\n") + "\n"; got != people {
 		t.Errorf("clear.csv: %q", got)
+	}
+}
+
+// A plan of an earlier release has no tag none, so viewers get each of its columns of unknown origin masked.
+func TestOlderPlanHidesColumnsOfUnknownOrigin(t *testing.T) {
+	dir := folder(t, map[string]string{"contracts/c.go": personContracts, "steps.go": strings.Replace(personSteps, `pii:"none"`, "", 1)})
+	p := planOf(t, dir, `@source("file://people.csv", on_error=fail) @contract("contracts.Person")
+
+@step("Helped", on_error=fail)
+
+@sink("file://out.csv")
+`)
+	fields := p.ForViewers(p.Find("out"), false)
+	if p.Version != 2 || fields[0].PII != "" || fields[1].PII == "" || fields[2].PII == "" {
+		t.Errorf("the plan has version %d, and viewers get %+v", p.Version, fields)
 	}
 }

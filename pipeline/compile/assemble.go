@@ -39,6 +39,7 @@ func (s *scenario) plan() *plan.Plan {
 		p.Blocks = append(p.Blocks, b.Block)
 	}
 	s.annotationOutput(p)
+	s.warnOfDoubtful(p)
 	p.Stamp()
 	return p
 }

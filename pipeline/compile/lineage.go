@@ -22,7 +22,7 @@ func (s *scenario) lineage() {
 		}
 		for _, f := range b.out.Fields {
 			refs, known := b.fromFields[f.Name]
-			c := plan.ColumnLineage{Block: b.Name, Field: f.Name, Unknown: !known}
+			c := plan.ColumnLineage{Block: b.Name, Field: f.Name, Unknown: !known, NotPII: !known && b.binding != nil && contains(b.out.notPII, f.Name)}
 			for _, r := range refs {
 				c.From = append(c.From, plan.ColumnRef{Block: r.block, Field: r.field})
 			}

@@ -2,7 +2,6 @@ package compile
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/lang"
@@ -72,9 +71,7 @@ func (s *scenario) followPII(b *block) {
 			return b.sameNamed(field)
 		case b.asks() && b.in.field(field) == nil: // the output contract says whether an answer is personal
 			return nil
-		case b.Step.Kind == plan.StepAggregate && slices.ContainsFunc(b.Step.Exprs, func(e plan.Named) bool {
-			return e.Name == field && strings.HasPrefix(e.Expr, "count")
-		}):
+		case b.Step.Counts(field):
 			return nil
 		}
 		var out []*plan.Field
@@ -87,6 +84,22 @@ func (s *scenario) followPII(b *block) {
 	})
 	if b.Contract != "" {
 		b.Contract = b.out.Name
+	}
+}
+
+// warnOfDoubtful names the columns that viewers get masked only because their origin is unknown.
+func (s *scenario) warnOfDoubtful(p *plan.Plan) {
+	doubtful := p.Doubtful()
+	for _, b := range s.blocks {
+		if b.binding == nil {
+			continue
+		}
+		names := slices.DeleteFunc(b.out.names(), func(name string) bool { return !doubtful[plan.ColumnRef{Block: b.Name, Field: name}] })
+		if len(names) > 0 {
+			s.diags.Add(lang.CodePII, b.Pos, b.ast.Head.Width(), "step %q reads personal data, and its code does not show what these columns are made of: %s", b.Name, listed(names)).Warn().
+				Note("viewers get them masked, and sinks write them as they are").
+				WithHint(`tag their Go fields as personal, such as pii:"email", or with pii:"none"`)
+		}
 	}
 }
 

@@ -24,6 +24,8 @@ type schema struct {
 	typ *types.Named
 	// rules are the quality rules of a contract's file.
 	rules []*lang.Annotation
+	// notPII are the fields with the tag pii:"none".
+	notPII []string
 }
 
 func (s *schema) field(name string) *plan.Field {
@@ -144,6 +146,9 @@ func (w *goWorld) field(s *schema, v *types.Var, tag reflect.StructTag) (plan.Fi
 		}
 		d.WithHint("the types are string, bool, integers, floats, time.Time, time.Duration, sdk.Decimal, sdk.List, sdk.JSON and pointers to them")
 		return f, false
+	}
+	if f.PII == "none" {
+		f.PII, s.notPII = "", append(s.notPII, f.Name)
 	}
 	if c, ok := tag.Lookup("contract"); ok {
 		w.rules(s, &f, pos, c)

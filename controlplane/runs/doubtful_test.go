@@ -1,0 +1,33 @@
+package runs
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/plan"
+)
+
+// The sink has written a doubtful column in clear, also if it has masked the marked ones.
+func TestViewersCopyMasksDoubtfulColumns(t *testing.T) {
+	email := plan.Field{Name: "email", Type: "string", PII: "email"}
+	p := &plan.Plan{
+		Schemas: map[string]plan.Schema{
+			"person": {Fields: []plan.Field{email}},
+			"card":   {Fields: []plan.Field{email, {Name: "contact", Type: "string"}, {Name: "kind", Type: "string"}}},
+		},
+		Blocks: []plan.Block{
+			{Name: "in", Kind: plan.KindSource, Out: "person"},
+			{Name: "step", Kind: plan.KindStep, In: []string{"person"}, Out: "card", Step: &plan.Step{Kind: plan.StepMap, Func: "Helped"}},
+			{Name: "out", Kind: plan.KindSink, In: []string{"card"}, Format: "csv"},
+		},
+		Edges:   []plan.Edge{{From: "in", To: "step"}, {From: "step", To: "out"}},
+		Columns: []plan.ColumnLineage{{Block: "step", Field: "contact", Unknown: true}, {Block: "step", Field: "kind", Unknown: true, NotPII: true}},
+	}
+	for masks, want := range map[bool][]string{false: {"email", "contact"}, true: {"contact"}} {
+		x := personalOf(p, &model.Spec{Mask: masks, Sinks: []model.Sink{{Block: "out", URI: "file://out.csv"}}}, p.Find("out"))
+		if !slices.Equal(x.Columns, want) || !slices.Equal(piiColumns(plan.Schema{Fields: x.Masked.Fields}), want) {
+			t.Errorf("with masks=%v: %+v", masks, x)
+		}
+	}
+}
