@@ -83,6 +83,7 @@ when a step needs it, starts it again if it ends, and stops it after --idle. It 
 	f.StringVar(&ca, "ca", "", "PEM file with the authorities of the server's certificate (default: those that browsers trust)")
 	f.DurationVar(&timeout, "request-timeout", 0, "how long one request to the provider may take (default 2m)")
 	f.BoolVar(&req.Stream, "stream", false, "have answers streamed, for gateways that close silent connections")
+	f.StringVar(&req.Options, "options", "", `JSON object with keys for each request, such as {"reasoning_effort": "low"}; null leaves a key out`)
 	server.add(c)
 	addOutputFlag(c)
 	return c

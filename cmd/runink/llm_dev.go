@@ -45,7 +45,7 @@ func (d *devCluster) putProvider(ctx context.Context, b *plan.Block, herd string
 	if err != nil {
 		return err
 	}
-	put := []string{"llm", "provider", "put", p.Name, "--herd", herd, "--url", p.URL, "--request-timeout", p.Timeout.String(), fmt.Sprint("--stream=", p.Stream)}
+	put := []string{"llm", "provider", "put", p.Name, "--herd", herd, "--url", p.URL, "--request-timeout", p.Timeout.String(), fmt.Sprint("--stream=", p.Stream), "--options", p.Options.String()}
 	for _, price := range llmhost.FormatPrices(p.Prices) {
 		put = append(put, "--price", price)
 	}

@@ -29,6 +29,7 @@ type Provider struct {
 	Prices  map[string]Price `json:"prices,omitempty"` // by model
 	Timeout time.Duration    `json:"timeout,omitempty"`
 	Stream  bool             `json:"stream,omitempty"`
+	Options Options          `json:"options,omitempty"`
 	// Program is set if the cluster runs the server, and the URL is then the one inside its job. The value is random. It
 	// changes with the command, so that the cache keeps the answers of two programs apart.
 	Program string `json:"program,omitempty"`

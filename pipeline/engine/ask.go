@@ -79,7 +79,7 @@ func (s *Ask[In, Read, Answer, Out]) open() error {
 		s.model = l.Provider + ":" + model
 		s.step, s.err = s.Env.Models.Open(s.Env.Ctx, llm.Task{
 			Block: b.Name, Provider: l.Provider, Model: model, Prompt: l.Prompt, Inputs: l.Input, Output: s.Env.plan.Schemas[l.Answer].Fields,
-			Label: l.Label, Budget: budget, MaxTokens: l.MaxTokens, Auth: b.Auth(),
+			Label: l.Label, Budget: budget, MaxTokens: l.MaxTokens, Auth: b.Auth(), Personal: s.Env.plan.HasPII(),
 			Check: func(answer []byte) error { return s.decode(answer, func(*Answer) error { return nil }) },
 		})
 	})

@@ -33,6 +33,8 @@ type Task struct {
 	Budget    string // as llmhost.ParseBudget reads it; empty: no limit
 	MaxTokens int    // of one answer; 0: DefaultMaxTokens
 	Auth      string // the path of the secret that holds the provider's key; may be empty
+	// Personal says that the rows may hold personal data, which a provider's messages can quote.
+	Personal bool
 	// Check holds a JSON object against the output contract. The model is shown its error when it is asked for a repair.
 	// Several goroutines call it at once.
 	Check func(answer []byte) error

@@ -2,6 +2,7 @@ package llm
 
 import (
 	"encoding/json"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -18,6 +19,11 @@ func Schema(fields []plan.Field) json.RawMessage {
 	}
 	return json.RawMessage(`{"type":"object","properties":{` + strings.Join(properties, ",") + `},"required":[` +
 		strings.Join(names, ",") + `],"additionalProperties":false}`)
+}
+
+// Strict reports whether OpenAI's strict mode takes the schema of these fields. It wants a type for each, and a JSON column has none.
+func Strict(fields []plan.Field) bool {
+	return !slices.ContainsFunc(fields, func(f plan.Field) bool { return jsonType(f.Type) == "" })
 }
 
 // Quote returns a text as a JSON string.

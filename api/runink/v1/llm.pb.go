@@ -25,15 +25,16 @@ const (
 
 type LLMProvider struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`       // whose steps use it
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`       // as in @llm("NAME:MODEL")
-	Url           string                 `protobuf:"bytes,3,opt,name=url,proto3" json:"url,omitempty"`         // what stands before /chat/completions; empty if the cluster runs the server
-	Prices        []string               `protobuf:"bytes,4,rep,name=prices,proto3" json:"prices,omitempty"`   // of a million tokens, as MODEL=INPUT/OUTPUT CURRENCY
-	Ca            string                 `protobuf:"bytes,5,opt,name=ca,proto3" json:"ca,omitempty"`           // PEM of the authorities of its certificate; empty: those that browsers trust
-	Timeout       *durationpb.Duration   `protobuf:"bytes,6,opt,name=timeout,proto3" json:"timeout,omitempty"` // of one request; absent: two minutes
-	Stream        bool                   `protobuf:"varint,7,opt,name=stream,proto3" json:"stream,omitempty"`  // answers are streamed
-	Program       *LLMProgram            `protobuf:"bytes,8,opt,name=program,proto3" json:"program,omitempty"` // without its script, which is private; absent for a provider with a URL
-	Status        *LLMProgramStatus      `protobuf:"bytes,9,opt,name=status,proto3" json:"status,omitempty"`   // of the program
+	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"`        // whose steps use it
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`        // as in @llm("NAME:MODEL")
+	Url           string                 `protobuf:"bytes,3,opt,name=url,proto3" json:"url,omitempty"`          // what stands before /chat/completions; empty if the cluster runs the server
+	Prices        []string               `protobuf:"bytes,4,rep,name=prices,proto3" json:"prices,omitempty"`    // of a million tokens, as MODEL=INPUT/OUTPUT CURRENCY
+	Ca            string                 `protobuf:"bytes,5,opt,name=ca,proto3" json:"ca,omitempty"`            // PEM of the authorities of its certificate; empty: those that browsers trust
+	Timeout       *durationpb.Duration   `protobuf:"bytes,6,opt,name=timeout,proto3" json:"timeout,omitempty"`  // of one request; absent: two minutes
+	Stream        bool                   `protobuf:"varint,7,opt,name=stream,proto3" json:"stream,omitempty"`   // answers are streamed
+	Program       *LLMProgram            `protobuf:"bytes,8,opt,name=program,proto3" json:"program,omitempty"`  // without its script, which is private; absent for a provider with a URL
+	Status        *LLMProgramStatus      `protobuf:"bytes,9,opt,name=status,proto3" json:"status,omitempty"`    // of the program
+	Options       string                 `protobuf:"bytes,10,opt,name=options,proto3" json:"options,omitempty"` // a JSON object with keys that are added to each request
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -129,6 +130,13 @@ func (x *LLMProvider) GetStatus() *LLMProgramStatus {
 		return x.Status
 	}
 	return nil
+}
+
+func (x *LLMProvider) GetOptions() string {
+	if x != nil {
+		return x.Options
+	}
+	return ""
 }
 
 // LLMProgram is a model server that the cluster runs as a batch job while steps need it.
@@ -333,9 +341,11 @@ type PutLLMProviderRequest struct {
 	// PEM of the authorities of its certificate; empty: those that browsers trust.
 	Ca string `protobuf:"bytes,6,opt,name=ca,proto3" json:"ca,omitempty"`
 	// The limit of one request; absent: two minutes.
-	Timeout       *durationpb.Duration `protobuf:"bytes,7,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	Stream        bool                 `protobuf:"varint,8,opt,name=stream,proto3" json:"stream,omitempty"`  // answers are streamed
-	Program       *LLMProgram          `protobuf:"bytes,9,opt,name=program,proto3" json:"program,omitempty"` // the server, if the cluster is to run it
+	Timeout *durationpb.Duration `protobuf:"bytes,7,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	Stream  bool                 `protobuf:"varint,8,opt,name=stream,proto3" json:"stream,omitempty"`  // answers are streamed
+	Program *LLMProgram          `protobuf:"bytes,9,opt,name=program,proto3" json:"program,omitempty"` // the server, if the cluster is to run it
+	// A JSON object with keys that are added to each request. A null leaves a key out.
+	Options       string `protobuf:"bytes,10,opt,name=options,proto3" json:"options,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -431,6 +441,13 @@ func (x *PutLLMProviderRequest) GetProgram() *LLMProgram {
 		return x.Program
 	}
 	return nil
+}
+
+func (x *PutLLMProviderRequest) GetOptions() string {
+	if x != nil {
+		return x.Options
+	}
+	return ""
 }
 
 type ListLLMProvidersRequest struct {
@@ -822,7 +839,7 @@ var File_runink_v1_llm_proto protoreflect.FileDescriptor
 
 const file_runink_v1_llm_proto_rawDesc = "" +
 	"\n" +
-	"\x13runink/v1/llm.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/job.proto\"\xa2\x02\n" +
+	"\x13runink/v1/llm.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/job.proto\"\xbc\x02\n" +
 	"\vLLMProvider\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x10\n" +
@@ -832,7 +849,9 @@ const file_runink_v1_llm_proto_rawDesc = "" +
 	"\atimeout\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x16\n" +
 	"\x06stream\x18\a \x01(\bR\x06stream\x12/\n" +
 	"\aprogram\x18\b \x01(\v2\x15.runink.v1.LLMProgramR\aprogram\x123\n" +
-	"\x06status\x18\t \x01(\v2\x1b.runink.v1.LLMProgramStatusR\x06status\"\xf1\x02\n" +
+	"\x06status\x18\t \x01(\v2\x1b.runink.v1.LLMProgramStatusR\x06status\x12\x18\n" +
+	"\aoptions\x18\n" +
+	" \x01(\tR\aoptions\"\xf1\x02\n" +
 	"\n" +
 	"LLMProgram\x12.\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.runink.v1.JobSpecB\x06\xbaH\x03\xc8\x01\x01R\x04spec\x12,\n" +
@@ -849,7 +868,7 @@ const file_runink_v1_llm_proto_rawDesc = "" +
 	"\x04node\x18\x04 \x01(\tR\x04node\x12\x16\n" +
 	"\x06output\x18\x05 \x01(\tR\x06output\x12\x16\n" +
 	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x12\n" +
-	"\x04runs\x18\a \x03(\tR\x04runs\"\x83\x03\n" +
+	"\x04runs\x18\a \x03(\tR\x04runs\"\xa7\x03\n" +
 	"\x15PutLLMProviderRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
@@ -861,7 +880,9 @@ const file_runink_v1_llm_proto_rawDesc = "" +
 	"\x02ca\x18\x06 \x01(\tB\t\xbaH\x06r\x04(\x80\x80\x04R\x02ca\x12C\n" +
 	"\atimeout\x18\a \x01(\v2\x19.google.protobuf.DurationB\x0e\xbaH\v\xaa\x01\b\"\x04\b\x80\xa3\x05*\x00R\atimeout\x12\x16\n" +
 	"\x06stream\x18\b \x01(\bR\x06stream\x12/\n" +
-	"\aprogram\x18\t \x01(\v2\x15.runink.v1.LLMProgramR\aprogram\"-\n" +
+	"\aprogram\x18\t \x01(\v2\x15.runink.v1.LLMProgramR\aprogram\x12\"\n" +
+	"\aoptions\x18\n" +
+	" \x01(\tB\b\xbaH\x05r\x03(\x80 R\aoptions\"-\n" +
 	"\x17ListLLMProvidersRequest\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\"P\n" +
 	"\x18ListLLMProvidersResponse\x124\n" +

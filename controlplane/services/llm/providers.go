@@ -27,7 +27,7 @@ type provider struct {
 func (p *provider) key() string { return p.Herd + "/" + p.Name }
 
 func (s *server) show(v barn.View, p *provider) (*v1.LLMProvider, error) {
-	out := &v1.LLMProvider{Herd: p.Herd, Name: p.Name, Ca: p.CA, Stream: p.Stream, Prices: llmhost.FormatPrices(p.Prices)}
+	out := &v1.LLMProvider{Herd: p.Herd, Name: p.Name, Ca: p.CA, Stream: p.Stream, Prices: llmhost.FormatPrices(p.Prices), Options: p.Options.String()}
 	if p.Timeout > 0 {
 		out.Timeout = durationpb.New(p.Timeout)
 	}
@@ -69,6 +69,9 @@ func (s *server) PutProvider(ctx context.Context, req *v1.PutLLMProviderRequest)
 	if p.Prices, err = llmhost.ParsePrices(req.GetPrices()); err != nil {
 		return nil, errs.Wrap(op, err)
 	}
+	if p.Options, err = llmhost.ParseOptions(req.GetOptions()); err != nil {
+		return nil, errs.Wrap(op, err)
+	}
 	switch {
 	case (p.URL == "") == (req.GetProgram() == nil):
 		err = errs.E(errs.Invalid, "", "a provider has either a URL or a program").WithField("url").WithHint("give one of them")
@@ -82,7 +85,11 @@ func (s *server) PutProvider(ctx context.Context, req *v1.PutLLMProviderRequest)
 	if err != nil {
 		return nil, errs.Wrap(op, err)
 	}
-	if err := s.h.Propose(ctx, cmdPutProvider, p, req.GetRequestId(), nil); err != nil {
+	kind := cmdPutProvider
+	if len(p.Options) > 0 {
+		kind = cmdPutWithOptions
+	}
+	if err := s.h.Propose(ctx, kind, p, req.GetRequestId(), nil); err != nil {
 		return nil, err
 	}
 	v, err := s.h.View(ctx, v1.Consistency_CONSISTENCY_STALE)

@@ -23,6 +23,7 @@ import (
 
 const (
 	cmdPutProvider    = "llm.put_provider"
+	cmdPutWithOptions = "llm.put_provider_with_options" // replicas of state version 2 would drop the options
 	cmdDeleteProvider = "llm.delete_provider"
 	cmdStore          = "llm.store"
 	cmdDrop           = "llm.drop"
@@ -61,6 +62,7 @@ func Service() service.Definition {
 func register(reg *barn.Registry, control lifecycle.Control) {
 	since, c := barn.Since(2), commands{control}
 	reg.Handle(cmdPutProvider, 1, service.Handler(c.putProvider), since)
+	reg.Handle(cmdPutWithOptions, 1, service.Handler(c.putProvider), barn.Since(3))
 	reg.Handle(cmdDeleteProvider, 1, service.Handler(c.deleteProvider), since)
 	reg.Handle(cmdStart, 1, service.Handler(startProgram), since)
 	reg.Handle(cmdStop, 1, service.Handler(c.stopProgram), since)

@@ -59,7 +59,7 @@ func newLeader(t *testing.T) leader {
 	l := leader{&server{h: &service.Host{Barn: b, Secrets: secrets.New(b, oneKey{kek})}}, t}
 	l.must(errors.Join(err, b.Bootstrap([]barn.Member{{ID: "n1", Addr: string(addr), Voter: true}})))
 	_, err = b.WaitLeadership(t.Context())
-	l.must(errors.Join(err, b.Raise(t.Context(), 2)))
+	l.must(errors.Join(err, b.Raise(t.Context(), barn.StateVersion)))
 	return l
 }
 
@@ -165,7 +165,8 @@ func TestProviders(t *testing.T) {
 		req  *v1.PutLLMProviderRequest
 		want error
 	}{
-		{&v1.PutLLMProviderRequest{Herd: "sales", Url: "https://llm.example/v1", Prices: []string{"m=1/2 USD"}}, nil},
+		{&v1.PutLLMProviderRequest{Herd: "sales", Url: "https://llm.example/v1", Prices: []string{"m=1/2 USD"}, Options: `{"logprobs": null}`}, nil},
+		{&v1.PutLLMProviderRequest{Herd: "sales", Url: "https://llm.example", Options: `{"model": "other"}`}, errs.Invalid},
 		{&v1.PutLLMProviderRequest{Herd: "sales"}, errs.Invalid},
 		{&v1.PutLLMProviderRequest{Herd: "sales", Url: "https://llm.example", Program: &v1.LLMProgram{}}, errs.Invalid},
 		{&v1.PutLLMProviderRequest{Herd: "sales", Program: &v1.LLMProgram{Spec: &v1.JobSpec{}}}, errs.Invalid},
@@ -186,7 +187,7 @@ func TestProviders(t *testing.T) {
 		want        error
 	}{{"sales", "named", nil}, {"sales", "other", errs.Denied}, {"lab", "named", errs.NotFound}} {
 		a := &attempt{view: l.view(), herd: c.herd, slice: &model.SliceSpec{Providers: map[string]string{"topics": c.named}}}
-		if p, err := a.provider("named"); !errors.Is(err, c.want) || err == nil && p.Prices["m"].Output != 2e9 {
+		if p, err := a.provider("named"); !errors.Is(err, c.want) || err == nil && (p.Prices["m"].Output != 2e9 || p.Options.String() != `{"logprobs":null}`) {
 			t.Errorf("a slice of %s that names %s gets %+v, %v", c.herd, c.named, p, err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/llmhost"
 	"github.com/runink/runink/pipeline/llm"
+	"github.com/runink/runink/sdk"
 )
 
 const (
@@ -36,17 +37,67 @@ type asker struct {
 	note    func(string)
 	// startTimeout replaces patience if it is longer, because a server may answer 503 while it loads its model.
 	startTimeout time.Duration
+	// discreet keeps the provider's messages out of the log, which viewers read.
+	discreet bool
+	// checking has a token while a request is repeated to see whether the provider still answers.
+	checking chan struct{}
 
 	mu       sync.Mutex
 	usage    llm.Usage
 	answered time.Time // when the provider last answered
 	noted    map[string]bool
+	sent     int64     // the number of the last request
+	proven   int64     // the highest number of a request that was answered
+	shortest []message // of the conversations that were answered
 }
 
 // ask returns the reply to a conversation.
 //
 // Errors: *sdk.RowError if the row is to blame. Any other error ends the run.
 func (a *asker) ask(ctx context.Context, messages []message) (*reply, error) {
+	r, err := a.insist(ctx, messages)
+	f, ok := errors.AsType[*failure](err)
+	if !ok {
+		return r, err
+	}
+	if err := a.blameRow(ctx, f); err != nil {
+		return nil, err
+	}
+	return nil, reject(ruleProvider, "%s", f)
+}
+
+// blameRow returns nil if the provider answers a request that is sent after the refusal f. Providers also use status 400
+// for what concerns all rows, such as ended credit, and that must fail the run.
+func (a *asker) blameRow(ctx context.Context, f *failure) error {
+	a.mu.Lock()
+	refused, known := a.sent, a.shortest
+	a.mu.Unlock()
+	if known == nil {
+		return a.giveUp(errs.Invalid, f, "read the provider's message in the log; check the model's name and the output contract")
+	}
+	select {
+	case a.checking <- struct{}{}:
+		defer func() { <-a.checking }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	a.mu.Lock()
+	proven := a.proven > refused
+	a.mu.Unlock()
+	if proven {
+		return nil
+	}
+	_, err := a.insist(ctx, known)
+	_, failed := errors.AsType[*failure](err)
+	if _, rejected := errors.AsType[*sdk.RowError](err); failed || rejected {
+		return errs.E(errs.Denied, "ask "+a.client.name, "%s, and it also refuses a request that it has answered before", f).
+			WithHint("read the provider's message in the log, and check the account's credit and limits; the answers so far are cached")
+	}
+	return err
+}
+
+// insist repeats a request until it is answered or hopeless. Its errors are those of ask, and a *failure of the kind badRequest.
+func (a *asker) insist(ctx context.Context, messages []message) (*reply, error) {
 	began := time.Now()
 	var busySince time.Time
 	longest := maxPause
@@ -75,10 +126,7 @@ func (a *asker) ask(ctx context.Context, messages []message) (*reply, error) {
 		case badRow:
 			return nil, reject(ruleProvider, "%s", f)
 		case badRequest:
-			if !answered.IsZero() {
-				return nil, reject(ruleProvider, "%s", f)
-			}
-			return nil, a.giveUp(errs.Invalid, f, "the log has the provider's message; check the model's name and the output contract")
+			return nil, f
 		default:
 			if tries++; tries < maxTries {
 				break
@@ -118,8 +166,11 @@ func (a *asker) send(ctx context.Context, messages []message, pause time.Duratio
 		a.limiter.release(p, unknown, nil, 0)
 		return nil, err
 	}
-	began := time.Now()
+	began, number := time.Now(), a.number()
 	res, err := a.client.do(ctx, req)
+	if err == nil {
+		a.remember(number, messages)
+	}
 	f, failed := errors.AsType[*failure](err)
 	if !failed || f.kind != starting {
 		a.count(res.usage, err == nil)
@@ -142,6 +193,23 @@ func (a *asker) send(ctx context.Context, messages []message, pause time.Duratio
 	}
 	a.limiter.release(p, v, res.header, wait)
 	return res.reply, err
+}
+
+func (a *asker) number() int64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.sent++
+	return a.sent
+}
+
+// remember notes a request that was answered.
+func (a *asker) remember(number int64, messages []message) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.proven = max(a.proven, number)
+	if a.shortest == nil || len(messages[1].Content) < len(a.shortest[1].Content) {
+		a.shortest = messages
+	}
 }
 
 func (a *asker) count(u usage, answered bool) {
@@ -174,12 +242,16 @@ func (a *asker) totals() llm.Usage {
 func (a *asker) pass(said string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if said == "" || a.noted[said] || len(a.noted) >= maxNotes {
+	text := "the provider says " + llm.Quote(said)
+	if a.discreet {
+		text = "the provider's message is left out, because it may quote personal data; a local run shows it"
+	}
+	if said == "" || a.noted[text] || len(a.noted) >= maxNotes {
 		return
 	}
 	if a.noted == nil {
 		a.noted = map[string]bool{}
 	}
-	a.noted[said] = true
-	a.note("the provider says " + llm.Quote(said))
+	a.noted[text] = true
+	a.note(text)
 }

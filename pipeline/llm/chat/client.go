@@ -17,6 +17,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/llmhost"
@@ -32,10 +34,12 @@ type client struct {
 	instructions string
 	timeout      time.Duration
 	program      string // as in llmhost.Provider
+	stated       llmhost.Options
 
 	mu      sync.Mutex
 	perByte float64        // the most input tokens that the provider has counted for a byte, and at least 1
 	options map[string]any // the request without its messages; replaced, never changed
+	settled bool           // the provider has answered a request, so it takes the options
 }
 
 type message struct {
@@ -51,6 +55,7 @@ type usage struct {
 type request struct {
 	body    []byte
 	options map[string]any
+	least   int64 // input tokens that the row has with any tokenizer
 	most    usage // what was reserved for it
 }
 
@@ -70,13 +75,13 @@ func newClient(p *llmhost.Provider, key string, t *llm.Task, setup llm.Setup) (*
 	}
 	c := &client{
 		task: t, name: t.Provider + ":" + t.Model, url: strings.TrimSuffix(p.URL, "/") + "/chat/completions", key: key,
-		instructions: t.Instructions(), perByte: 1, program: p.Program,
+		instructions: t.Instructions(), perByte: 1, program: p.Program, stated: p.Options,
 		timeout: cmp.Or(p.Timeout, clock(max(setup.TimeScale, 1)).of(llmhost.DefaultTimeout)),
 		options: map[string]any{
 			"model": t.Model, "max_tokens": t.MaxTokens, "temperature": 0, "logprobs": true,
 			"top_logprobs": 1, // llama.cpp sends 20 without this, and no probabilities with 0
 			"response_format": map[string]any{
-				"type": "json_schema", "json_schema": map[string]any{"name": "answer", "strict": true, "schema": llm.Schema(t.Output)},
+				"type": "json_schema", "json_schema": map[string]any{"name": "answer", "strict": llm.Strict(t.Output), "schema": llm.Schema(t.Output)},
 			},
 		},
 	}
@@ -86,6 +91,14 @@ func newClient(p *llmhost.Provider, key string, t *llm.Task, setup llm.Setup) (*
 	}
 	if p.Stream {
 		c.options["stream"], c.options["stream_options"] = true, map[string]any{"include_usage": true}
+	}
+	for name, value := range p.Options {
+		if c.options[name] = value; string(value) == "null" {
+			delete(c.options, name)
+		}
+	}
+	if c.options["logprobs"] == nil || string(p.Options["logprobs"]) == "false" {
+		delete(c.options, "top_logprobs")
 	}
 	// Without a limit, slow handshakes make the transport open more connections than a node allows a slice.
 	transport := &http.Transport{MaxConnsPerHost: maxRequests, MaxIdleConnsPerHost: maxRequests, IdleConnTimeout: time.Minute, ForceAttemptHTTP2: true}
@@ -115,7 +128,25 @@ func (c *client) request(messages []message) (*request, error) {
 	all := maps.Clone(options)
 	all["messages"] = messages
 	body, err := json.Marshal(all)
-	return &request{body: body, options: options}, errs.Wrap("encode request", err)
+	return &request{body: body, options: options, least: leastTokens(messages[1].Content)}, errs.Wrap("encode request", err)
+}
+
+// smallestContext is fewer tokens than any server cuts a prompt to. A lower count means something else, such as a cache.
+const smallestContext = 1000
+
+// leastTokens is a number of tokens that a text has with the usual tokenizers: none joins words, and few tokens have 16
+// bytes of letters. A server that counts fewer has dropped a part, as Ollama does with a prompt beyond its context.
+func leastTokens(text string) (n int64) {
+	for word := range strings.FieldsSeq(text) {
+		letters := 0
+		for _, r := range word {
+			if unicode.IsLetter(r) || unicode.IsDigit(r) {
+				letters += utf8.RuneLen(r)
+			}
+		}
+		n += int64(letters+15) / 16
+	}
+	return n
 }
 
 // bound returns the most tokens that a request can take. A token has at least one byte.
@@ -129,6 +160,7 @@ func (c *client) bound(r *request) usage {
 func (c *client) learn(r *request, counted usage) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.settled = true
 	if counted.Input > r.most.Input {
 		c.perByte = max(c.perByte, float64(counted.Input)/float64(len(r.body)))
 	}
@@ -165,6 +197,9 @@ func (c *client) do(ctx context.Context, r *request) (res response, err error) {
 			res.reply, res.usage = done.reply(c.task.Label), done.usageOr(r.most)
 			res.reply.Usage = res.usage
 			c.learn(r, res.usage)
+			if n := res.usage.Input; n >= smallestContext && n < r.least {
+				return res, &failure{kind: badRow, what: "the row is too long for the model's context, and the provider has cut it"}
+			}
 			return res, nil
 		}
 	}

@@ -72,6 +72,15 @@ var tooMuch = regexp.MustCompile(`context[ _](length|size|window)|content_filter
 func (c *client) refusal(resp *http.Response, r *request) error {
 	op, status := "ask "+c.name, resp.StatusCode
 	f := &failure{what: strings.TrimSpace(fmt.Sprintf("the provider answered %d %s", status, http.StatusText(status))), retryAfter: retryAfter(resp.Header)}
+	raw, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
+	if err != nil {
+		f.what += ", and the connection ended"
+	}
+	body, said := string(raw), c.scrub(messageOf(raw))
+	if status == http.StatusForbidden && c.adapt(r.options, said) {
+		f.kind = adapted
+		return f
+	}
 	if status == http.StatusUnauthorized || status == http.StatusForbidden { // the body may quote a part of the key
 		why := "it does not accept the key"
 		if c.key == "" {
@@ -80,15 +89,13 @@ func (c *client) refusal(resp *http.Response, r *request) error {
 		return errs.E(errs.Denied, op, "%s: %s", f, why).
 			WithHint(`give the step the provider's key with @secret(PATH, as="auth"); a local run also reads %s`, keyVariable(c.task.Provider))
 	}
-	raw, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
-	if err != nil {
-		f.what += ", and the connection ended"
-	}
-	body := string(raw)
-	f.said = c.scrub(messageOf(raw))
+	f.said = said
 	switch {
-	case status == http.StatusPaymentRequired || status == http.StatusTooManyRequests && strings.Contains(body, "insufficient_quota"):
+	case status == http.StatusPaymentRequired || status == http.StatusTooManyRequests && strings.Contains(body, "insufficient_quota") ||
+		status == http.StatusBadRequest && strings.HasPrefix(said, "Your credit balance is too low"): // Anthropic
 		return errs.E(errs.Denied, op, "%s: the account has no credit left", f).WithHint("raise the account's limit at the provider, and run again")
+	case status == http.StatusTooManyRequests && strings.HasPrefix(said, "Request too large"):
+		f.kind, f.what = badRow, f.what+": the request has more tokens than the account may use in a minute"
 	case status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable || status == 529: // Anthropic's "overloaded"
 		f.kind, f.said = busy, ""
 	case status >= 500 || status == http.StatusRequestTimeout:
@@ -115,20 +122,38 @@ func messageOf(body []byte) string {
 	return strings.TrimSpace(string(body))
 }
 
-var unsupported = regexp.MustCompile(`(?i)unsupported|not support|unknown|unrecognized|not permitted|not allowed|unavailable`)
+// optional are the keys that a request can do without, and how providers name them when they refuse one. max_tokens has
+// another name with some, and is never dropped, because the budget depends on it.
+var optional = []struct {
+	key   string
+	named *regexp.Regexp
+}{
+	{"max_tokens", regexp.MustCompile(`(?is)max_completion_tokens|max_tokens.*(` + unsupported + `)|(` + unsupported + `).*max_tokens`)},
+	{"temperature", regexp.MustCompile(`(?i)temperature`)},
+	{"top_logprobs", regexp.MustCompile(`(?i)top_logprobs`)},
+	{"logprobs", regexp.MustCompile(`(?i)log.?prob`)},
+	{"stream_options", regexp.MustCompile(`(?i)stream_options`)},
+	{"response_format", regexp.MustCompile(`(?i)response.format|json_schema`)},
+}
 
-// adapt takes an option that the provider does not know out of later requests, and reports whether it found one. The
-// limit on an answer's length is renamed and never dropped, because the budget depends on it.
+const unsupported = `unsupported|not support|unknown|unrecognized|not permitted|not allowed|unavailable|deprecated`
+
+// quotedRequest matches from where a message repeats the request, which names every option.
+var quotedRequest = regexp.MustCompile(`(?s)\{\s*\\?["'](logprobs|max_tokens|max_completion_tokens|messages|model)\\?["']\s*:.*`)
+
+// adapt takes an option that a refusal names out of later requests, and reports whether it found one. An option stays if
+// the provider's settings state it, or if a request was answered with it: then the word came from a row.
 func (c *client) adapt(sent map[string]any, said string) bool {
-	for _, name := range []string{"max_tokens", "temperature", "top_logprobs", "logprobs", "stream_options", "response_format"} {
-		if sent[name] == nil || !strings.Contains(said, name) || !unsupported.MatchString(said) {
+	said = quotedRequest.ReplaceAllString(said, "")
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, o := range optional {
+		if sent[o.key] == nil || c.stated[o.key] != nil || c.settled && c.options[o.key] != nil || !o.named.MatchString(said) {
 			continue
 		}
-		c.mu.Lock()
-		defer c.mu.Unlock()
 		c.options = maps.Clone(c.options)
-		delete(c.options, name)
-		switch name {
+		delete(c.options, o.key)
+		switch o.key {
 		case "max_tokens":
 			c.options["max_completion_tokens"] = c.task.MaxTokens
 		case "logprobs":

@@ -89,6 +89,9 @@ func LocalProvider(getenv func(string) string, name string) (_ *llmhost.Provider
 	if p.Stream, err = strconv.ParseBool(cmp.Or(get("STREAM"), "false")); err != nil {
 		return nil, "", bad("STREAM", "true or false")
 	}
+	if p.Options, err = llmhost.ParseOptions(get("OPTIONS")); err != nil {
+		return nil, "", errs.Wrap("read "+variable(name, "OPTIONS"), err)
+	}
 	return p, key, nil
 }
 

@@ -29,7 +29,10 @@ type chunk struct {
 		Logprobs       struct{ Content []token }
 		FinishReason   string `json:"finish_reason"`
 	}
-	Usage *usage
+	Usage *struct {
+		usage
+		Total int64 `json:"total_tokens"`
+	}
 	Error any
 }
 
@@ -97,7 +100,8 @@ func (c *completion) readEvents(r *bufio.Reader, add func([]byte) error) error {
 
 func (c *completion) add(ch *chunk) {
 	if ch.Usage != nil {
-		c.usage = ch.Usage
+		// Gemini charges for thinking as for output, and counts it only in the total.
+		c.usage = &usage{ch.Usage.Input, max(ch.Usage.Output, ch.Usage.Total-ch.Usage.Input)}
 	}
 	if len(ch.Choices) == 0 {
 		return

@@ -100,7 +100,7 @@ func (s *session) Open(ctx context.Context, t llm.Task) (_ llm.Step, err error) 
 		if st.asker, err = s.newAsker(ctx, &st.task); err != nil {
 			return nil, err
 		}
-		place = st.asker.client.url + st.asker.client.program
+		place = st.asker.client.url + st.asker.client.program + st.asker.client.stated.String()
 	}
 	if l != nil && l.recorded {
 		place = "" // a recording is replayed without a provider
@@ -133,7 +133,7 @@ func (s *session) newAsker(ctx context.Context, t *llm.Task) (*asker, error) {
 	}
 	a := &asker{
 		client: c, clock: clock(s.setup.TimeScale), limiter: newLimiter(), price: p.Prices[t.Model], startTimeout: p.StartTimeout,
-		note: func(text string) { s.setup.Note(t.Block, text) },
+		note: func(text string) { s.setup.Note(t.Block, text) }, discreet: t.Personal && s.setup.Dial != nil, checking: make(chan struct{}, 1),
 	}
 	if t.Budget == "" {
 		return a, nil

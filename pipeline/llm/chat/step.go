@@ -27,6 +27,8 @@ type step struct {
 
 	underWay             chan struct{} // has a token for each row
 	rows, cached, failed atomic.Int64
+	// Among the failed rows: those whose answer was too long, and those that the provider did not take.
+	tooLong, untaken atomic.Int64
 
 	mu      sync.Mutex
 	flights map[string]*flight // by key
@@ -102,11 +104,17 @@ func (s *step) Ask(ctx context.Context, rows []llm.Row) ([]llm.Result, error) {
 			var err error
 			if results[i], err = s.answer(asking, entries[i].Key, records[i], found[i], keep); err != nil {
 				fail(err)
+			} else if s.tooLong.Load() >= hopeless {
+				if err := s.noAnswers(); err != nil {
+					fail(err)
+				}
 			}
 		})
 	}
 	wg.Wait()
-	err = context.Cause(asking)
+	if err = context.Cause(asking); err == nil && len(rows) > 1 {
+		err = s.noAnswers()
+	}
 	if s.asker != nil {
 		if released := s.asker.budget.release(ctx); err == nil {
 			err = released
@@ -119,6 +127,24 @@ func (s *step) Ask(ctx context.Context, rows []llm.Row) ([]llm.Result, error) {
 		return nil, err
 	}
 	return results, nil
+}
+
+// hopeless is how many answers must be too long, without any other, before a step stops paying for more.
+const hopeless = 8
+
+// noAnswers returns an error if every row so far has failed by a limit. Then the step's settings are the cause, and not the rows.
+func (s *step) noAnswers() error {
+	tooLong, untaken := s.tooLong.Load(), s.untaken.Load()
+	op := "ask " + s.task.Provider + ":" + s.task.Model
+	switch {
+	case tooLong+untaken == 0 || tooLong+untaken < s.rows.Load():
+		return nil
+	case tooLong == 0:
+		return errs.E(errs.Invalid, op, "the provider took none of the first %d rows", untaken).
+			WithHint("read the provider's message in the log; shorten the prompt, lower max_tokens=, or use a model with a larger context")
+	}
+	return errs.E(errs.Invalid, op, "none of the first %d answers ended within %d tokens", tooLong, s.task.MaxTokens).
+		WithHint("raise max_tokens= of the step, which includes the tokens with which a model reasons, or set the provider's option reasoning_effort")
 }
 
 // admit waits until one more row may be under way. It returns false if ctx ends first.
@@ -166,6 +192,11 @@ func (s *step) answer(ctx context.Context, key, record string, cached []byte, ke
 	}
 	if res.Err != nil {
 		s.failed.Add(1)
+	}
+	if e, ok := errors.AsType[*sdk.RowError](res.Err); ok && e.Rule == ruleTooLong {
+		s.tooLong.Add(1)
+	} else if ok && e.Rule == ruleProvider {
+		s.untaken.Add(1)
 	}
 	return res, nil
 }

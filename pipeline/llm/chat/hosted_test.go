@@ -1,0 +1,187 @@
+package chat
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/llm"
+	"github.com/runink/runink/pipeline/llm/llmtest"
+	"github.com/runink/runink/sdk"
+)
+
+// These tests stand in for hosted models, with the answers that their users report.
+
+func sends(r *llmtest.Request, text string) bool { return strings.Contains(string(r.Body), text) }
+
+func wantRejected(t *testing.T, r llm.Result, rule string) {
+	t.Helper()
+	if e, ok := errors.AsType[*sdk.RowError](r.Err); !ok || e.Rule != rule {
+		t.Errorf("the row has the answer %s and the error %v, want a dead letter by rule %s", r.Answer, r.Err, rule)
+	}
+}
+
+func TestRefusedOptionIsLeftOut(t *testing.T) {
+	for _, c := range []struct {
+		option, message string
+		status          int
+	}{
+		{"logprobs", "You are not allowed to request logprobs from this model", 403},
+		{"logprobs", "Log probabilities are not allowed", 403},
+		{"temperature", "`temperature` is deprecated for this model.", 400},
+		{"logprobs", "Logprobs is not enabled for models/gemini-2.5-flash", 400},
+		{"logprobs", `Invalid JSON payload received. Unknown name "logprobs": Cannot find field.`, 400},
+		{"response_format", "This Response_Format type is invalid", 422},
+	} {
+		t.Run(c.message, func(t *testing.T) {
+			inWorld(t, func(w http.ResponseWriter, r *llmtest.Request) {
+				if sends(r, c.option+`"`) {
+					llmtest.Refuse(w, c.status, c.message)
+					return
+				}
+				billing(w, r)
+			}, func(_ *testing.T, w *world) { w.succeed(tickets(10)) })
+		})
+	}
+}
+
+func TestQuotedRequestDropsNoOption(t *testing.T) {
+	inWorld(t, func(w http.ResponseWriter, r *llmtest.Request) {
+		llmtest.Refuse(w, 400, "cannot take "+string(r.Body))
+	}, func(t *testing.T, w *world) {
+		_, _, err := w.run(tickets(1))
+		if wantError(t, err, errs.Invalid, "400"); w.asked() != 1 {
+			t.Errorf("%d requests were sent", w.asked())
+		}
+	})
+}
+
+func TestEndedCreditFailsTheRun(t *testing.T) {
+	for message, want := range map[string]string{
+		"Your credit balance is too low to access the Anthropic API.": "no credit left",
+		"Words that nobody has seen before.":                          "answered before",
+	} {
+		for _, credit := range []int64{20, 39} {
+			t.Run(fmt.Sprint(want, credit), func(t *testing.T) {
+				var used atomic.Int64
+				inWorld(t, func(w http.ResponseWriter, r *llmtest.Request) {
+					if used.Add(1) > credit {
+						llmtest.Refuse(w, 400, message)
+						return
+					}
+					billing(w, r)
+				}, func(t *testing.T, w *world) {
+					_, _, err := w.run(tickets(40))
+					wantError(t, err, errs.Denied, want)
+				})
+			})
+		}
+	}
+}
+
+func TestRowThatTheProviderRefuses(t *testing.T) {
+	long := strings.Repeat("many words in a row ", 2000)
+	for name, c := range map[string]struct {
+		row string
+		bad handler
+	}{
+		"400 that has the name of an option": {"bad", status(400, "invalid text: the temperature is 20 degrees")},
+		"above the tokens of a minute":       {"bad", status(429, "Request too large for gpt-4o on tokens per min (TPM): Limit 30000, Requested 31538.")},
+		"cut to the context": {long, raw(`{"choices":[{"message":{"content":"{\"topic\":\"login\"}"},"finish_reason":"stop"}],` +
+			`"usage":{"prompt_tokens":4096,"completion_tokens":5}}`)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w http.ResponseWriter, r *llmtest.Request) {
+				if !sends(r, `"temperature"`) {
+					t.Error("a request has no temperature")
+				}
+				if r.Field("body") != c.row {
+					billing(w, r)
+					return
+				}
+				time.Sleep(time.Second)
+				c.bad(w, r)
+			}, func(t *testing.T, w *world) {
+				results, _, err := w.run(rowsOf(long+"that is read whole", c.row))
+				if err != nil || results[0].Err != nil {
+					t.Fatal(results, err)
+				}
+				wantRejected(t, results[1], ruleProvider)
+			})
+		})
+	}
+}
+
+func TestNoRowFitsTheModel(t *testing.T) {
+	inWorld(t, status(429, "Request too large for gpt-4o"), func(t *testing.T, w *world) {
+		_, _, err := w.run(tickets(5))
+		wantError(t, err, errs.Invalid, "took none of the first 5 rows")
+	})
+}
+
+func TestReasoningModel(t *testing.T) {
+	inWorld(t, func(w http.ResponseWriter, r *llmtest.Request) {
+		time.Sleep(time.Second)
+		if sends(r, `"reasoning_effort":"low"`) && !sends(r, "logprobs") {
+			fmt.Fprint(w, `{"choices":[{"message":{"content":"{\"topic\":\"login\"}"},"finish_reason":"stop"}],`+
+				`"usage":{"prompt_tokens":50,"completion_tokens":5,"total_tokens":255}}`)
+			return
+		}
+		fmt.Fprint(w, `{"choices":[{"message":{"content":""},"finish_reason":"length"}]}`)
+	}, func(t *testing.T, w *world) {
+		for _, rows := range []int{3, 3, 200} { // the second run has its answers from the cache
+			_, _, err := w.run(tickets(rows))
+			wantError(t, err, errs.Invalid, "ended within 256 tokens")
+			if !strings.Contains(errs.HintOf(err), "max_tokens=") || w.asked() > 40 {
+				t.Errorf("after %d requests the hint is %q", w.asked(), errs.HintOf(err))
+			}
+		}
+		time.Sleep(2 * time.Second) // for the handlers of cancelled requests
+		w.env["RUNINK_LLM_TEST_OPTIONS"] = `{"reasoning_effort": "low", "logprobs": null}`
+		if _, used := w.succeed(tickets(3)); used.OutputTokens != 3*205 {
+			t.Errorf("%d output tokens were counted, and thinking took 200 for each row", used.OutputTokens)
+		}
+		for options, want := range map[string]string{`[1]`: "not a JSON object", `{"max_tokens": 9}`: "max_tokens cannot be an option"} {
+			w.env["RUNINK_LLM_TEST_OPTIONS"] = options
+			_, _, err := w.run(tickets(1))
+			wantError(t, err, errs.Invalid, "RUNINK_LLM_TEST_OPTIONS", want)
+		}
+	})
+}
+
+func TestStrictModeOnlyWhereEachFieldHasAType(t *testing.T) {
+	inWorld(t, billing, func(t *testing.T, w *world) {
+		w.succeed(tickets(1))
+		w.task.Output = append(w.task.Output, plan.Field{Name: "details", Type: "json", Nullable: true})
+		w.succeed(tickets(1))
+		if !sends(w.requests[0], `"strict":true`) || !sends(w.requests[1], `"strict":false`) {
+			t.Errorf("the formats are %s and %s", w.requests[0].ResponseFormat, w.requests[1].ResponseFormat)
+		}
+	})
+}
+
+func TestProvidersMessageStaysOutOfAClustersLog(t *testing.T) {
+	const address = "ann@example.org"
+	for _, personal := range []bool{false, true} {
+		inWorld(t, func(w http.ResponseWriter, r *llmtest.Request) {
+			llmtest.Refuse(w, 400, "cannot take "+r.Field("body"))
+		}, func(t *testing.T, w *world) {
+			s := w.session()
+			var err error
+			if s.host, err = newLocal(s.setup.Getenv); err != nil { // in place of the node
+				t.Fatal(err)
+			}
+			s.setup.Dial, w.task.Personal = w.dial, personal
+			_, _, err = w.runIn(s, rowsOf(address))
+			if shown := fmt.Sprint(err, w.notes); err == nil || strings.Contains(shown, address) == personal {
+				t.Errorf("with personal=%v the log has %s", personal, shown)
+			}
+		})
+	}
+}
