@@ -57,7 +57,7 @@ func OpenNetwork(cfg NetworkConfig) (*NodeNetwork, error) {
 		wg = nil
 	case errors.Is(err, netpol.ErrNoWireGuard):
 		return nil, errs.E(errs.Unavailable, "open network", "%w", err).
-			WithHint("load module wireguard; or start the agent with --unenforced, and this node refuses edges to other nodes")
+			WithHint("load module wireguard; or start the agent with --unenforced, and joined slices run here only together")
 	case err != nil:
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func (n *NodeNetwork) AddSlice(s netpol.Slice) error {
 func (n *NodeNetwork) NotEnforced() []string {
 	var out []string
 	if n.wg == nil {
-		out = append(out, "encrypted links to other nodes: the kernel has no WireGuard, slices with such an edge are refused")
+		out = append(out, nodecfg.NoLinks+"the kernel has no WireGuard, so joined slices run here only together")
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -68,6 +68,7 @@ func remedies(reasons []*v1.PlacementReason) []string {
 		"disk":        more,
 		"spread":      `add a worker; or take spread="node" out of @affinity, and run it again`,
 		"colocate":    "add a larger worker; or take colocate_with out of @affinity, and run it again",
+		"wireguard":   "load the module wireguard on the workers and start their agents again; or let all slices fit one node",
 		"label":       "runink node label NODE KEY=VALUE, where that is true",
 		"domain":      "runink node label NODE KEY=VALUE, for workers that have no such label",
 		"quota":       "wait until other slices of the herd end; or raise its quota: runink herd put --help",

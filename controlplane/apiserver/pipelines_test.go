@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"strings"
 	"testing"
 	"time"
 
@@ -599,5 +600,25 @@ func TestLogsOfEveryAttempt(t *testing.T) {
 	}
 	if _, err := read(&v1.RunLogsRequest{Epoch: 4}); !errors.Is(err, errs.NotFound) {
 		t.Errorf("an attempt that never was: %v", err)
+	}
+}
+
+func TestJoinedSlicesShareANodeWithoutWireGuard(t *testing.T) {
+	c := oneNode(t)
+	live := newLiveSet()
+	for _, name := range []string{"w1", "w2"} {
+		a := c.worker(name, live)
+		// These are the words of release 70f593ee.
+		a.lacks = []string{"encrypted links to other nodes: the kernel has no WireGuard, slices with such an edge are refused"}
+		a.start()
+	}
+	c.ready("w1", "w2")
+	all := c.succeeded(c.submit(slicesPlan(3, plan.Requires{}, plan.Affinity{})).Id).Regions[0].Slices
+	if all[0].Node != all[1].Node || all[0].Node != all[2].Node {
+		t.Errorf("the slices ran apart: %v", all)
+	}
+	id := c.submit(slicesPlan(2, plan.Requires{MilliCPU: 1500}, plan.Affinity{})).Id
+	if run := c.await(id, "waited", func(r *v1.Run) bool { return r.Reason != "" }); !strings.Contains(run.Reason, "wireguard on 1") {
+		t.Errorf("the run waits because %s", run.Reason)
 	}
 }

@@ -39,6 +39,7 @@ type simAgent struct {
 	program  *v1.Program
 	jobs     bool // it runs batch jobs
 	gpus     []string
+	lacks    []string // what it does not enforce
 	replaces chan *v1.ReplaceProgram
 
 	mu       sync.Mutex
@@ -217,7 +218,7 @@ func (a *simAgent) session(ctx context.Context) error {
 		return err
 	}
 	a.mu.Lock()
-	hello := &v1.Hello{Node: a.name, BootId: a.boot, Version: "sim", Capacity: a.cap, Program: a.program, Jobs: a.jobs, Gpus: a.gpus}
+	hello := &v1.Hello{Node: a.name, BootId: a.boot, Version: "sim", Capacity: a.cap, Program: a.program, Jobs: a.jobs, Gpus: a.gpus, NotEnforced: a.lacks}
 	for _, sl := range a.slices {
 		hello.Slices = append(hello.Slices, sl.status)
 	}

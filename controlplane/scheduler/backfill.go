@@ -80,14 +80,14 @@ func (w *work) newOutlook(g *Group, preempts bool) *outlook {
 // horizon stands for an unknown start when reservations are checked. It is long enough to pass over those of today.
 const horizon = 366 * 24 * 60 * 60
 
-func (w *work) suits(n *node, job *Job, labels []string, start int64) bool {
+func (w *work) suits(n *node, g *Group, labels []string, start int64) bool {
 	_, bars := unsuited(n, labels)
-	return !bars && n.inReservation(job) && n.reservedAgainst(job, min(start, w.st.now+horizon)) == nil
+	return !bars && !n.splits(g) && n.inReservation(g.Job) && n.reservedAgainst(g.Job, min(start, w.st.now+horizon)) == nil
 }
 
 func (o *outlook) suits(n *node, rank int) bool {
 	h := o.w.on(n).hold
-	return (h == nil || h.preempts && o.preempts) && o.w.suits(n, o.g.Job, o.ranks[rank].labels, o.start)
+	return (h == nil || h.preempts && o.preempts) && o.w.suits(n, o.g, o.ranks[rank].labels, o.start)
 }
 
 // room returns what a node would have free without the slices that were taken away.
@@ -212,7 +212,7 @@ func (w *work) keptBefore(g *Group) (nodes []*node, start int64) {
 		nodes, start = append(nodes, n), max(start, w.roomAt(n, g.Slices[i].Needs))
 	}
 	for i, n := range nodes {
-		if start > max(g.Before.Start, w.st.now+1) || !w.suits(n, g.Job, g.Slices[i].Labels, start) || g.Slices[i].Needs.Lacking(n.Capacity) != "" {
+		if start > max(g.Before.Start, w.st.now+1) || !w.suits(n, g, g.Slices[i].Labels, start) || g.Slices[i].Needs.Lacking(n.Capacity) != "" {
 			return nil, 0
 		}
 	}

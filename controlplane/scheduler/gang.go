@@ -62,6 +62,9 @@ func (w *work) bars(n *node, g *Group, r *rank, words bool) (Reason, bool) {
 	if why, bars := unsuited(n, r.labels); bars {
 		return why, true
 	}
+	if n.splits(g) {
+		return Reason{Dimension: NoLink, Wanted: "a link to other nodes", Available: "none"}, true
+	}
 	return w.noRoom(n, g.Job, r.needs, Resources{}, words)
 }
 
@@ -71,7 +74,7 @@ func (w *work) placeJob(g *Group, o ask) ([]*node, *Unplaced) {
 	nodes, short := assign(g, ranks, func(i int, take func(*node) bool) {
 		w.index.each(ranks[i].labels, ranks[i].needs.MilliCPU, func(n *node) bool {
 			_, bars := w.noRoom(n, g.Job, ranks[i].needs, Resources{}, false)
-			return bars || take(n)
+			return bars || n.splits(g) || take(n)
 		})
 	})
 	switch {

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"fmt"
 	"reflect"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -36,6 +37,7 @@ func drawInstance(t *rapid.T, nodes, slices int) *instance {
 			Capacity: Resources{MilliCPU: rapid.Int64Range(0, 4).Draw(t, "cpu") * 500, Memory: rapid.Int64Range(1, 4).Draw(t, "memory") << 20},
 			Labels:   rapid.SampledFrom([]map[string]string{nil, {"rack": "a"}, {"rack": "b"}, {"rack": "b", "gpu": "1"}}).Draw(t, "labels"),
 			Excluded: rapid.SampledFrom([]string{"", "", "", "", "cordoned"}).Draw(t, "excluded"),
+			Unlinked: rapid.IntRange(0, 3).Draw(t, "unlinked") == 3,
 		})
 	}
 	draw := func(name string, others []string) Slice {
@@ -91,6 +93,9 @@ func violation(in *instance, placed []Placed) string {
 		for _, q := range placed {
 			if q.Run != p.Run || q.Slice.Name == p.Slice.Name {
 				continue
+			}
+			if n.Unlinked && q.Node != p.Node && p.Slice.Name != "p" && q.Slice.Name != "p" { // p is of another region
+				return fmt.Sprintf("%s on %s cannot reach %s", p.Slice.Name, p.Node, q.Slice.Name)
 			}
 			if p.Slice.SpreadNode && q.Node == p.Node {
 				return fmt.Sprintf("%s shares %s with %s", p.Slice.Name, p.Node, q.Slice.Name)
@@ -374,4 +379,39 @@ func TestTogetherAsOneByOne(t *testing.T) {
 			t.Fatalf("together %+v\none by one %+v", unplaced, oneUnplaced)
 		}
 	})
+}
+
+func TestUnlinkedNodeTakesAGroupWhole(t *testing.T) {
+	pair := func(milli int64, job *Job) Group {
+		return Group{Run: "r", Herd: "h", Job: job, Slices: []Slice{{Name: "s", Needs: Resources{MilliCPU: milli}}, {Name: "t", Needs: Resources{MilliCPU: milli}}}}
+	}
+	for _, c := range []struct {
+		name   string
+		linked int // nodes beside the unlinked a and b
+		group  Group
+		want   string
+	}{
+		{"slices share a node", 0, pair(100, nil), "a a"},
+		{"slices that fit no node together wait", 0, pair(600, nil), ""},
+		{"they take linked nodes", 2, pair(600, nil), "n0 n1"},
+		{"a job on two nodes waits", 1, pair(100, &Job{CPUs: 2}), ""},
+		{"it takes linked nodes", 2, pair(100, &Job{CPUs: 2}), "n0 n1"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			st := NewState()
+			for _, name := range []string{"a", "b", "n0", "n1"}[:2+c.linked] {
+				st.SetNode(Node{Name: name, Capacity: Resources{MilliCPU: 1000}, Unlinked: len(name) == 1})
+			}
+			placed, unplaced := Place(st, []Group{c.group})
+			got := ""
+			if len(placed) == 1 {
+				got = placed[0].Assign[0].Node + " " + placed[0].Assign[1].Node
+			} else if !strings.Contains(unplaced[0].Summary, NoLink) {
+				t.Errorf("it waits because %s", unplaced[0].Summary)
+			}
+			if got != c.want {
+				t.Errorf("it is placed on %q, want %q", got, c.want)
+			}
+		})
+	}
 }

@@ -199,11 +199,13 @@ func (s *search) candidates(u *unit) []candidate {
 		}
 		return len(found) < s.width
 	}
-	switch {
+	switch first := s.units[0].on; {
 	case s.only != nil:
 		for _, n := range s.only {
 			consider(n)
 		}
+	case first != nil && first.Unlinked:
+		consider(first)
 	case u.pinned != "":
 		if n := s.w.st.nodes[u.pinned]; n != nil {
 			consider(n)
@@ -260,6 +262,14 @@ func (s *search) obstacle(u *unit, n *node, words bool) (Reason, bool) {
 		t = *here
 	}
 	if r, bars := s.w.noRoom(n, nil, u.needs, t.used, words); bars {
+		return r, true
+	}
+	// The first unit decides for all: they join it on an unlinked node, or else all have linked nodes.
+	if first := s.units[0].on; first != nil && first != n && (first.Unlinked || n.Unlinked) {
+		r := Reason{Dimension: NoLink}
+		if words {
+			r.Wanted, r.Available = "a link to "+first.Name, "none"
+		}
 		return r, true
 	}
 	// Last: whoever takes the spread away, or the others, finds that the slice fits.

@@ -13,7 +13,12 @@ type Node struct {
 	// Excluded says why the node takes no new slices (cordoned, draining, lost, joining,
 	// unhealthy); empty: it takes them. What runs there stays counted.
 	Excluded string
+	// Unlinked says that its slices cannot reach those of other nodes. It takes a group whole or no part of it.
+	Unlinked bool `json:",omitempty"`
 }
+
+// splits reports whether the node must not have a slice of a job, because the job's other slices are on other nodes.
+func (n *Node) splits(job *Group) bool { return n.Unlinked && len(job.Slices) > 1 }
 
 // Slice is one process to place.
 type Slice struct {
@@ -109,6 +114,9 @@ const (
 	NotBegun     = "reservation-time"
 	Closed       = "partition"
 )
+
+// NoLink is the Dimension of a Reason that is about an Unlinked node.
+const NoLink = "wireguard"
 
 // Reason says what keeps a slice off a node. Node is empty where it is the whole cluster
 // or the herd.

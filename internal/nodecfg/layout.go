@@ -85,3 +85,7 @@ const (
 	PortEdge      = 7464
 	PortNetboot   = 7465 // HTTP, of the netboot service
 )
+
+// NoLinks begins the sentence by which an agent says that its kernel has no WireGuard. The scheduler acts on it, and
+// agents of earlier releases send the same words.
+const NoLinks = "encrypted links to other nodes: "

@@ -60,7 +60,7 @@ func newAgentCmd() *cobra.Command {
 	fl.BoolVar(&f.jobs, "jobs", false, "run batch jobs and serve the Slurm commands of local users, as --host does")
 	fl.StringVar(&f.settings, "settings", "/etc/runink", "folder with the list of GPUs and the health program of a host")
 	fl.StringSliceVar(&f.advertise, "advertise", nil, "with --host: addresses where other machines reach this one; default: those of its interfaces")
-	fl.BoolVar(&f.unenforced, "unenforced", false, "run even where the kernel has no WireGuard, refuse edges to other nodes, and say so")
+	fl.BoolVar(&f.unenforced, "unenforced", false, "run even where the kernel has no WireGuard; joined slices then run here only together")
 	return c
 }
 

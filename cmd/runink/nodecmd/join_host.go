@@ -32,7 +32,7 @@ func (h *hostFlags) add(c *cobra.Command) {
 	fl := c.Flags()
 	fl.BoolVar(&h.units, "units", true, "on an ordinary host: check it, and install and start systemd's units; false: only get or renew the certificate")
 	fl.BoolVar(&h.printUnits, "print-units", false, "print the units that would be installed, and do nothing")
-	fl.BoolVar(&h.unenforced, "unenforced", false, "join even where the kernel has no WireGuard: this node then refuses edges to other nodes, and says so")
+	fl.BoolVar(&h.unenforced, "unenforced", false, "join even where the kernel has no WireGuard: joined slices then run here only together")
 	fl.StringVar(&h.engine, "engine", "", "stock engine, for bundles of built-in steps, with FILE-net beside it; default: the one that came with this program")
 }
 
@@ -196,7 +196,7 @@ func checkHost(o host.UnitOptions, unenforced bool) error {
 		case net.WireGuard != nil && !unenforced:
 			lacks = append(lacks, host.Lack{
 				Name: "WireGuard", Sentence: "links to other nodes would not be encrypted: " + net.WireGuard.Error(),
-				Hint: "modprobe wireguard; or --unenforced, and this node refuses edges to other nodes and says so",
+				Hint: "modprobe wireguard; or --unenforced, and joined slices run here only together",
 			})
 		}
 	}

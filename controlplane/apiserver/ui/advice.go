@@ -21,6 +21,8 @@ func advice(herd string, reasons []*v1.PlacementReason) string {
 			step = "Check the labels in `@requires` and `@affinity`, or ask an operator to set them with `runink node label`."
 		case "spread", "colocate":
 			step = "Relax `@affinity` in the pipeline, or ask an operator for more nodes."
+		case "wireguard":
+			step = "Ask an operator to give the nodes WireGuard, or change `@requires` and `@affinity` so that all slices fit one node."
 		case "cordoned", "draining":
 			step = "An operator puts a drained node back to work with `runink node resume NODE`."
 		}

@@ -2,10 +2,13 @@ package model
 
 import (
 	"net/netip"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/egress"
+	"github.com/runink/runink/internal/nodecfg"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/slicechan"
 )
@@ -100,6 +103,11 @@ func (n *NodeState) Excluded() string {
 		return "draining"
 	}
 	return ""
+}
+
+// Unlinked reports whether the node's agent has said that it has no WireGuard.
+func (n *NodeState) Unlinked() bool {
+	return slices.ContainsFunc(n.NotEnforced, func(s string) bool { return strings.HasPrefix(s, nodecfg.NoLinks) })
 }
 
 // Placed is an attempt that may be alive on its node, and holds resources there.

@@ -315,7 +315,7 @@ func (p *placer) setNode(name string) {
 		p.free(func(st *scheduler.State) { st.RemoveNode(name) })
 		return
 	}
-	n := scheduler.Node{Name: name, Capacity: ns.Offers(), Labels: ns.AllLabels(name), Excluded: ns.Excluded()}
+	n := scheduler.Node{Name: name, Capacity: ns.Offers(), Labels: ns.AllLabels(name), Excluded: ns.Excluded(), Unlinked: ns.Unlinked()}
 	p.free(func(st *scheduler.State) { st.SetNode(n) })
 }
 
