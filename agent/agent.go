@@ -343,6 +343,10 @@ func (a *Agent) start(t *attempt, as *apiv1.SliceAssignment, phase string) error
 		t.scratchSize = as.GetLimits().GetDisk()
 	}
 	t.wantSignals(as.Signals)
+	if as.IdleMilliCpu > 0 {
+		t.idleCPU = make(chan int64, 1)
+	}
+	t.wantIdleCPU(as)
 	ctx, cancel := context.WithCancel(a.life)
 	t.cancel = cancel
 	a.mu.Lock()
@@ -381,6 +385,7 @@ func (a *Agent) reconcile(ctx context.Context, d *apiv1.DesiredState) error {
 		if t != nil {
 			t.want()
 			t.wantSignals(as.Signals)
+			t.wantIdleCPU(as)
 			continue
 		}
 		if err := a.adopt(id, as); err != nil {

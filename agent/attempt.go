@@ -41,6 +41,8 @@ type attempt struct {
 	allowed []string                // what the job may reach outside the cluster
 	process atomic.Pointer[os.File] // a pidfd of the job's first process while it runs
 
+	idleCPU chan int64 // the newest SliceAssignment.IdleMilliCpu; nil if the slice has a hard limit
+
 	scratchSize int64 // of the job's scratch disk
 
 	cancel context.CancelFunc // ends preparation and uploads, not the slice
@@ -247,6 +249,7 @@ func (t *attempt) follow(ctx context.Context, att *keeper.Attachment) (*keeper.E
 	}
 	metrics := t.collectMetrics(ctx, att.PidFD)
 	defer metrics.end()
+	defer t.followIdleCPU(ctx)()
 	if t.job {
 		defer t.serveJob(ctx, att.PidFD)()
 	}

@@ -175,7 +175,7 @@ func (t *attempt) spec(as *apiv1.SliceAssignment) *slicechan.Spec {
 	return &slicechan.Spec{
 		Run: as.Key.Run, Slice: as.Key.Slice, Epoch: as.Key.Epoch, Region: int(as.Region),
 		Herd: as.Herd, Node: t.a.cfg.Node, Params: as.Params,
-		MilliCPU: as.GetLimits().GetMilliCpu(), Memory: engineMemory(as), TimeScale: t.a.cfg.TimeScale,
+		MilliCPU: engineCPU(as), Memory: engineMemory(as), TimeScale: t.a.cfg.TimeScale,
 		SealKey: as.SealKey, Publish: as.Publish, List: as.List, Mask: as.Mask,
 	}
 }
@@ -191,7 +191,7 @@ func engineMemory(as *apiv1.SliceAssignment) int64 {
 
 func (t *attempt) launchSpec(as *apiv1.SliceAssignment, bundle string) *keeper.LaunchSpec {
 	env := []string{"HOME=/tmp", "TMPDIR=/tmp", "PATH=/bundle/bin", "RUNINK_RUN=" + as.Key.Run, "RUNINK_SLICE=" + as.Key.Slice}
-	for k, v := range slicechan.RuntimeEnv(as.GetLimits().GetMilliCpu(), engineMemory(as)) {
+	for k, v := range slicechan.RuntimeEnv(engineCPU(as), engineMemory(as)) {
 		env = append(env, k+"="+v)
 	}
 	return &keeper.LaunchSpec{

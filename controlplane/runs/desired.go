@@ -59,15 +59,16 @@ func (s *session) desired(ctx context.Context) (*apiv1.DesiredState, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, a := range d.Slices {
-		a.HerdLimits = herds[a.Herd].API()
-	}
 	if d.Peers, err = s.peers(v); err != nil {
 		return nil, err
 	}
 	ns, _, err := s.t.m.tables.Node(v, s.node)
 	if err != nil {
 		return nil, err
+	}
+	for _, a := range d.Slices {
+		a.HerdLimits = herds[a.Herd].API()
+		a.IdleMilliCpu = min(a.IdleMilliCpu, ns.Capacity.MilliCPU)
 	}
 	keep, err := retention.Read(v)
 	if err != nil {
@@ -98,6 +99,11 @@ func (s *session) assignment(v barn.View, run, name string, p model.Placed) (*ap
 	}
 	if p.Program {
 		return a, s.forProgram(v, spec, p, a)
+	}
+	if sl.UsesIdle {
+		if a.IdleMilliCpu, err = s.t.idle.limit(v, s.t.m.cfg.Directory, p.Herd); err != nil {
+			return nil, err
+		}
 	}
 	for _, x := range sl.Secrets {
 		a.Secrets = append(a.Secrets, &apiv1.SecretUse{Path: x.Path, Env: x.Env, File: x.File, Auth: x.Auth})

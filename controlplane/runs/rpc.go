@@ -115,6 +115,9 @@ func (m *Manager) specOf(ctx context.Context, v barn.View, req *apiv1.SubmitRunR
 	if err == nil && v.StateVersion() >= 2 { // A replica of the first release would drop the field.
 		s.MaskKey = p.Version >= 2 && slices.ContainsFunc(slices.Collect(maps.Values(p.Schemas)), plan.Schema.HasTokens)
 	}
+	if err == nil && v.StateVersion() >= 3 { // Replicas of earlier releases would drop the field.
+		admission.AllowIdle(s, p)
+	}
 	if err == nil && m.cfg.OneNode {
 		admission.Waive(s)
 	}

@@ -29,6 +29,7 @@ type term struct {
 	placement *placement.Loop
 
 	clocks clocks
+	idle   idleShares
 
 	mu       sync.Mutex
 	sessions map[string]*session // by node
@@ -170,6 +171,9 @@ func (t *term) observe(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if err := t.idle.reset(v, t.m); err != nil {
+			return err
+		}
 		t.touchSessions("")
 		t.watchers.tellAll()
 		c.all(ctx, v)
@@ -181,6 +185,9 @@ func (t *term) observe(ctx context.Context) error {
 				break // list again
 			}
 			if err != nil {
+				return ignoreEnd(ctx, err)
+			}
+			if err := t.shareIdle(ctx, evs); err != nil {
 				return ignoreEnd(ctx, err)
 			}
 			for _, e := range evs {

@@ -20,6 +20,8 @@ type Group struct {
 	dir  string
 	m    *cgroup2.Manager
 	tree *Tree
+
+	reserved int64 // see Reserve; guarded by tree.mu
 }
 
 // Create makes <root>/<herd>/<name> with everything limited but the CPU: see SetCPU. It fails
@@ -80,6 +82,30 @@ func (g *Group) SetCPU(milli int64) error {
 	return g.m.Update(g.tree.resources(Limits{MilliCPU: milli}))
 }
 
+// Reserve gives the group a share of busy processors in proportion to milli, until Remove. The kernel weighs only siblings
+// against each other, so a herd weighs as much as its slices together.
+func (g *Group) Reserve(milli int64) error {
+	if !g.tree.can("cpu") {
+		return nil
+	}
+	return errors.Join(write(g.dir, "cpu.weight", weight(milli)), g.weighHerd(milli))
+}
+
+func (g *Group) weighHerd(milli int64) error {
+	t, herd := g.tree, filepath.Dir(g.dir)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if milli == g.reserved {
+		return nil
+	}
+	t.reserved[herd] += milli - g.reserved
+	g.reserved = milli
+	return write(herd, "cpu.weight", weight(t.reserved[herd]))
+}
+
+// weight is a cpu.weight, which ends at 10,000: that is 500 processors.
+func weight(milli int64) string { return strconv.FormatInt(min(max(milli/50, 1), 10_000), 10) }
+
 // Kill ends every process of the group, forks in flight included.
 func (g *Group) Kill() error { return write(g.dir, "cgroup.kill", "1") }
 
@@ -87,7 +113,12 @@ func (g *Group) Kill() error { return write(g.dir, "cgroup.kill", "1") }
 func (g *Group) WaitEmpty(ctx context.Context) error { return waitEmpty(ctx, g.dir) }
 
 // Remove removes the group; it fails while a process, even a zombie, is in it.
-func (g *Group) Remove(ctx context.Context) error { return removeDir(ctx, g.dir) }
+func (g *Group) Remove(ctx context.Context) error {
+	if err := removeDir(ctx, g.dir); err != nil {
+		return err
+	}
+	return g.weighHerd(0)
+}
 
 // Stat is what a group has used. Fields the tree has no controller for are zero.
 type Stat struct {

@@ -37,6 +37,8 @@ type Tree struct {
 
 	mu    sync.Mutex
 	herds map[string]bool // whose folders are made, and pass controllers on
+	// reserved is the sum of Group.Reserve, by the folder of the herd.
+	reserved map[string]int64
 }
 
 // Open makes root if need be and enables what it can of Controllers down to it. It does not
@@ -53,7 +55,7 @@ func Open(root string) (*Tree, error) {
 	if err := os.MkdirAll(root, 0o755); err != nil {
 		return nil, fmt.Errorf("cgroup root: %w", err)
 	}
-	t := &Tree{mount: mount, root: root, herds: map[string]bool{}}
+	t := &Tree{mount: mount, root: root, herds: map[string]bool{}, reserved: map[string]int64{}}
 	avail, err := words(filepath.Join(mount, "cgroup.controllers"))
 	if err != nil {
 		return nil, err
@@ -162,6 +164,7 @@ func (t *Tree) Sweep(ctx context.Context) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	clear(t.herds)
+	clear(t.reserved)
 	if err := t.Kill(); err != nil {
 		return fmt.Errorf("sweep cgroups: %w", err)
 	}

@@ -215,6 +215,14 @@ func (c *Client) SetDeadline(ctx context.Context, t time.Duration) (time.Duratio
 	return rep.Deadline, nil
 }
 
+// SetCPU changes how many thousandths of a CPU a slice may use, but not below those of its launch. Its share of busy CPUs
+// stays. A slice that has ended is no error. Errors: NotFound; Unimplemented from a keeper of an earlier release.
+func (c *Client) SetCPU(ctx context.Context, id string, milli int64) error {
+	_, got, err := c.call(ctx, &request{Op: opSetCPU, ID: id, Limits: &Limits{MilliCPU: milli}}, nil)
+	closeAll(got)
+	return errs.Wrap("limit the CPU of "+id, err)
+}
+
 // SetHerd sets limits for all slices of a herd on this node together; zero fields are not
 // limited. TmpBytes and FileBytes do not apply.
 func (c *Client) SetHerd(ctx context.Context, herd string, l Limits) error {

@@ -199,7 +199,7 @@ func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) (err error)
 	}
 	k.log.Info("slice starts", "slice", spec.ID, "pid", p.PID, "parked", box.Parked)
 	if s.group != nil {
-		if err := s.group.SetCPU(spec.Limits.MilliCPU); err != nil {
+		if err := errors.Join(s.group.Reserve(spec.Limits.MilliCPU), s.group.SetCPU(spec.Limits.MilliCPU)); err != nil {
 			return err
 		}
 	}

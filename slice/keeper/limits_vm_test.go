@@ -231,6 +231,59 @@ func TestVMCPULimit(t *testing.T) {
 	}
 }
 
+// A slice that may use idle processors is not throttled, weighs only what it has reserved, and can be limited again.
+func TestVMIdleCPU(t *testing.T) {
+	n := strict(t)
+	read := func(path ...string) string {
+		b, err := os.ReadFile(filepath.Join(n.k.cfg.CgroupRoot, filepath.Join(path...)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.TrimSpace(string(b))
+	}
+	idle, stated := n.spec("idle", "spin"), n.spec("stated", "spin")
+	idle.Limits.MilliCPU, stated.Limits.MilliCPU = 100, 300
+	stat := func(s *LaunchSpec, name string) (value int64) {
+		for line := range strings.Lines(read("h1", groupName(s), "cpu.stat")) {
+			_, _ = fmt.Sscanf(line, name+" %d", &value)
+		}
+		return value
+	}
+	limit := func(milli int64) {
+		if err := n.SetCPU(t.Context(), idle.ID, milli); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, s := range []*LaunchSpec{idle, stated} {
+		n.launch(s)
+		n.ready(s.ID)
+	}
+	limit(64_000)
+	began := stat(idle, "usage_usec")
+	n.eventually("it runs on", func() bool { return stat(idle, "usage_usec") > began+100_000 })
+	throttled, other := stat(idle, "nr_throttled"), stat(stated, "nr_throttled")
+	n.eventually("the stated limit holds", func() bool { return stat(stated, "nr_throttled") > other+10 })
+	if now := stat(idle, "nr_throttled"); now != throttled {
+		t.Errorf("the slice was throttled %d times", now-throttled)
+	}
+	if got := read("h1", groupName(idle), "cpu.weight") + " " + read("h1", groupName(stated), "cpu.weight") + " " + read("h1", "cpu.weight"); got != "2 6 8" {
+		t.Errorf("the slices and their herd weigh %s", got)
+	}
+	limit(1)
+	n.eventually("it is throttled again", func() bool { return stat(idle, "nr_throttled") > throttled+5 })
+	if got := read("h1", groupName(idle), "cpu.max"); got != "10000 100000" {
+		t.Errorf("cpu.max is %q, and a tenth is reserved", got)
+	}
+	if err := n.Kill(t.Context(), stated.ID, ""); err != nil {
+		t.Fatal(err)
+	}
+	n.exit(stated.ID)
+	if err := n.Ack(t.Context(), stated.ID); err != nil {
+		t.Fatal(err)
+	}
+	n.eventually("the herd weighs as much as its last slice", func() bool { return read("h1", "cpu.weight") == "2" })
+}
+
 // A slice that hangs in the kernel cannot be killed: the deadman gives the machine up.
 func TestVMUnkillableSliceFences(t *testing.T) {
 	dir := ext4(t)

@@ -83,7 +83,7 @@ const firstFD = 4
 
 // Limits bound one slice, or with SetHerd all slices of a herd on this node.
 type Limits struct {
-	MilliCPU int64 `json:"milli_cpu"` // thousandths of a CPU, > 0
+	MilliCPU int64 `json:"milli_cpu"` // thousandths of a CPU, > 0; the slice's share of busy CPUs, and its limit until SetCPU
 	Memory   int64 `json:"memory"`    // bytes, hard limit, tmpfs included; >= MinMemory
 	Pids     int64 `json:"pids"`      // tasks (threads count); 0: DefaultPids, else >= MinPids
 	TmpBytes int64 `json:"tmp_bytes"` // size of /tmp; 0: DefaultTmpBytes; it counts as memory
@@ -204,6 +204,7 @@ const (
 	opAck          op = "ack"
 	opSetDeadline  op = "set-deadline"
 	opSetHerd      op = "set-herd"
+	opSetCPU       op = "set-cpu"
 	opCapabilities op = "capabilities"
 )
 

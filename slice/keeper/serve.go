@@ -152,6 +152,8 @@ func (k *Keeper) do(ctx context.Context, req *request, files []*os.File) (*reply
 		return rep, nil, nil
 	case opSetHerd:
 		return rep, nil, k.setHerd(req.Herd, req.Limits)
+	case opSetCPU:
+		return rep, nil, k.setCPU(ctx, req.ID, req.Limits)
 	case opCapabilities:
 		k.mu.Lock()
 		n, parked := len(k.slices), k.countParked()
@@ -252,6 +254,25 @@ func dup(files ...*os.File) ([]*os.File, error) {
 		out = append(out, n)
 	}
 	return out, nil
+}
+
+func (k *Keeper) setCPU(ctx context.Context, id string, l *Limits) error {
+	if l == nil || l.MilliCPU <= 0 {
+		return invalid("limits.milli_cpu", "it must be positive")
+	}
+	s, err := k.find(ctx, id)
+	if err != nil {
+		return err
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if s.exit != nil || s.group == nil {
+		return nil // it has ended, or Capabilities says that nothing is limited
+	}
+	if err := s.group.SetCPU(max(l.MilliCPU, s.spec.Limits.MilliCPU)); err != nil {
+		return errs.E(errs.Internal, "", "%w", err)
+	}
+	return nil
 }
 
 func (k *Keeper) setHerd(herd string, l *Limits) error {

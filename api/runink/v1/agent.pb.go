@@ -1717,9 +1717,11 @@ type SliceAssignment struct {
 	Signals []*ProgramSignal `protobuf:"bytes,20,rep,name=signals,proto3" json:"signals,omitempty"`   // the newest signals for the job, oldest first
 	Gpus    []int32          `protobuf:"varint,21,rep,packed,name=gpus,proto3" json:"gpus,omitempty"` // the numbers of the node's GPUs that the job has, ascending
 	// The addresses of the job's slices on other nodes. They and this slice reach each other on all ports.
-	JobPeers      []string `protobuf:"bytes,22,rep,name=job_peers,json=jobPeers,proto3" json:"job_peers,omitempty"`
-	Mask          bool     `protobuf:"varint,23,opt,name=mask,proto3" json:"mask,omitempty"`                      // the herd has every sink mask its pii columns
-	MaskKey       bool     `protobuf:"varint,24,opt,name=mask_key,json=maskKey,proto3" json:"mask_key,omitempty"` // SliceGrant has the herd's key of the mask tokenize for the slice
+	JobPeers []string `protobuf:"bytes,22,rep,name=job_peers,json=jobPeers,proto3" json:"job_peers,omitempty"`
+	Mask     bool     `protobuf:"varint,23,opt,name=mask,proto3" json:"mask,omitempty"`                      // the herd has every sink mask its pii columns
+	MaskKey  bool     `protobuf:"varint,24,opt,name=mask_key,json=maskKey,proto3" json:"mask_key,omitempty"` // SliceGrant has the herd's key of the mask tokenize for the slice
+	// What the slice may use while processors are idle; it changes while the slice runs. 0: limits.milli_cpu is a hard limit.
+	IdleMilliCpu  int64 `protobuf:"varint,25,opt,name=idle_milli_cpu,json=idleMilliCpu,proto3" json:"idle_milli_cpu,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1913,6 +1915,13 @@ func (x *SliceAssignment) GetMaskKey() bool {
 		return x.MaskKey
 	}
 	return false
+}
+
+func (x *SliceAssignment) GetIdleMilliCpu() int64 {
+	if x != nil {
+		return x.IdleMilliCpu
+	}
+	return 0
 }
 
 type ProgramSignal struct {
@@ -2970,7 +2979,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
 	"\rwireguard_key\x18\x02 \x01(\fR\fwireguardKey\x12\x1c\n" +
 	"\taddresses\x18\x03 \x03(\tR\taddresses\x12\x16\n" +
-	"\x06prefix\x18\x04 \x01(\tR\x06prefix\"\xf3\x06\n" +
+	"\x06prefix\x18\x04 \x01(\tR\x06prefix\"\x99\a\n" +
 	"\x0fSliceAssignment\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\x05R\x06region\x12\x12\n" +
@@ -2996,7 +3005,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x04gpus\x18\x15 \x03(\x05R\x04gpus\x12\x1b\n" +
 	"\tjob_peers\x18\x16 \x03(\tR\bjobPeers\x12\x12\n" +
 	"\x04mask\x18\x17 \x01(\bR\x04mask\x12\x19\n" +
-	"\bmask_key\x18\x18 \x01(\bR\amaskKey\x1a9\n" +
+	"\bmask_key\x18\x18 \x01(\bR\amaskKey\x12$\n" +
+	"\x0eidle_milli_cpu\x18\x19 \x01(\x03R\fidleMilliCpu\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\f\x10\r\"g\n" +

@@ -239,6 +239,18 @@ func sliceSpec(sl *plan.Slice, kinds map[string]plan.BlockKind) model.SliceSpec 
 	return out
 }
 
+// AllowIdle lets each slice use idle processors if none of its blocks states cpu=. A block with cpu=0.1 can share a slice
+// with blocks that state nothing, and then the slice's own demands do not show it.
+func AllowIdle(s *model.Spec, p *plan.Plan) {
+	stated := map[string]bool{}
+	for i := range p.Blocks {
+		stated[p.Blocks[i].Name] = p.Blocks[i].Requires.MilliCPU > 0
+	}
+	for i, sl := range p.Slices {
+		s.Slices[i].UsesIdle = sl.Requires.MilliCPU == 0 && !slices.ContainsFunc(sl.Blocks, func(b string) bool { return stated[b] })
+	}
+}
+
 // place reads file:line:col.
 func place(p plan.Pos) string {
 	if p.File == "" {

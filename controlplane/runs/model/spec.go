@@ -67,6 +67,8 @@ type SliceSpec struct {
 	Colocate []string            `json:"colocate,omitempty"`
 	Domain   string              `json:"domain,omitempty"`
 	Spread   bool                `json:"spread,omitempty"`
+	// UsesIdle says that the slice states no cpu=, so it may use idle processors beyond Needs.
+	UsesIdle bool `json:"uses_idle,omitempty"`
 	// SpreadWaived: the plan asks for it, and this cluster does not give it (Config.OneNode).
 	SpreadWaived bool     `json:"spread_waived,omitempty"`
 	TimeSec      int64    `json:"time_sec,omitempty"`
