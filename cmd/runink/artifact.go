@@ -17,9 +17,9 @@ import (
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/spreadsheet"
 	"github.com/runink/runink/pipeline/bundle"
 	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/format/csv"
 )
 
 func newArtifactCmd() *cobra.Command {
@@ -201,7 +201,7 @@ func fetchForSpreadsheet(ctx context.Context, api *apiclient.Client, run *v1.Run
 		return errs.E(errs.Invalid, "get artifact", "%s/%s is no plain CSV file, but %s", run.Id, out.Block, out.Uri).WithField("--spreadsheet").
 			WithHint("leave out --spreadsheet, and import the cells as text")
 	}
-	s := csv.NewSpreadsheet(w, engine.Separator(sink))
+	s := spreadsheet.NewWriter(w, engine.Separator(sink))
 	if err := fetchOutput(ctx, api, run, out, masked, s); err != nil {
 		return err
 	}

@@ -458,3 +458,28 @@ func TestWebPageOfAFollower(t *testing.T) {
 		t.Errorf("the run's end is missing:\n%s", last)
 	}
 }
+
+func TestPageOffersCSVForASpreadsheet(t *testing.T) {
+	const file = "a;b\n=1+1;-2\nx;@y"
+	c := oneNode(t)
+	a := c.agent(c.nodes["n1"], newLiveSet())
+	a.work = func(context.Context, *v1.SliceAssignment) simExit { return success(map[string]string{"out": file}) }
+	a.start()
+	b := c.browser(c.nodes["n1"])
+	b.login(c.key("analytics", "viewer"), "/ui/")
+	p := slicesPlan(1, plan.Requires{}, plan.Affinity{})
+	page := "/ui/runs/" + c.succeeded(c.submit(p).Id).Id + "/outputs/out"
+	if resp, _ := b.do(http.MethodGet, page+"/1?spreadsheet", nil); resp.StatusCode != http.StatusBadRequest {
+		t.Errorf("JSON for a spreadsheet: %s", resp.Status)
+	}
+	p.Blocks[1].URI, p.Blocks[1].Format, p.Blocks[1].Reading = "file://out.csv", "csv", &plan.Reading{Delimiter: ";"}
+	page = "/ui/runs/" + c.succeeded(c.submit(p).Id).Id + "/outputs/out"
+	if _, body := b.do(http.MethodGet, page, nil); !strings.Contains(body, page+`/1?spreadsheet"`) {
+		t.Errorf("the page has no such link:\n%s", body)
+	}
+	for query, want := range map[string]string{"": file, "?spreadsheet": "a;b\n'=1+1;-2\nx;'@y"} {
+		if _, body := b.do(http.MethodGet, page+"/1"+query, nil); body != want {
+			t.Errorf("%q gives %q", query, body)
+		}
+	}
+}

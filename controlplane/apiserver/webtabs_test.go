@@ -1,11 +1,14 @@
 package apiserver
 
 import (
+	"context"
 	"fmt"
 	"net/url"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/chromedp/chromedp"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/plan"
@@ -68,4 +71,39 @@ func TestTenLiveTabs(t *testing.T) {
 	}
 	first.See("thead", markup+"|b")
 	first.Clean(page)
+}
+
+// The graph of the tutorial's pipeline, which has six layers, needs no scrolling in a window of 1,280 pixels.
+func TestGraphFitsTheWindow(t *testing.T) {
+	c := newTestCluster(t)
+	c.timeout = 3 * time.Minute
+	c.ext = []Extension{Pipelines(PipelineOptions{})} // short leases would expire while Chromium starts
+	n := c.bootstrap()
+	c.herd("analytics", &v1.Resources{})
+	a := c.agent(n, newLiveSet())
+	a.work = func(context.Context, *v1.SliceAssignment) simExit {
+		e := success(nil)
+		e.counts = map[string]*v1.BlockCount{"b1": {In: 88_888, Out: 8_880_000, Rejected: map[string]int64{"type": 3}}}
+		return e
+	}
+	a.start()
+	first := servers.Browse(t, c.ctx())
+	page := "https://" + n.addr + "/ui/"
+	first.Open(page)
+	first.Enter("#key", c.key("analytics", "viewer"))
+	for _, steps := range []int{5, 9} {
+		p := slicesPlan(steps, plan.Requires{}, plan.Affinity{})
+		p.Blocks = append(p.Blocks, plan.Block{Name: "rejected", Kind: plan.KindDLQ, URI: "file://rejected.jsonl", Format: "jsonl"})
+		for i, b := range p.Blocks[:steps] {
+			p.Edges = append(p.Edges, plan.Edge{ID: len(p.Edges), From: b.Name, Port: "rejected", To: "rejected"})
+			p.Slices[i].Blocks = append(p.Slices[i].Blocks, "rejected")
+		}
+		first.Open(page + "runs/" + c.succeeded(c.submit(p).Id).Id)
+		first.Do(chromedp.EmulateViewport(1280, 800))
+		first.Wait(`document.querySelector("#graph .letters.some") !== null`)
+		if first.Is(`(e => e.scrollWidth > e.clientWidth)(document.querySelector("#graph .scroll"))`) {
+			t.Errorf("the graph of %d steps is cut off", steps)
+		}
+		first.Look(fmt.Sprint("graph-", steps))
+	}
 }

@@ -11,14 +11,16 @@ const mostDrawn = 60
 
 // Sizes of the drawing in pixels.
 const (
-	boxWidth, boxHeight = 196, 82
-	boxGap              = 20 // below a box
-	lineHeight          = 8  // of a line that passes a layer
-	layerGap            = 48
+	boxWidth, boxHeight = 168, 82
+	boxGap              = 20 // between the spots of a layer
+	lineBreadth         = 8  // of a line that passes a layer
+	layerGap            = 28
 	margin              = 4
+	pageWidth           = 1156 // what page.css leaves for the drawing in a window of 1,280 pixels
 )
 
-// graph is a pipeline as a page draws it: boxes in layers, from the sources at the left to the sinks.
+// graph is a pipeline as a page draws it: boxes in layers, from the sources to the sinks. The layers follow each other from
+// the left, or from the top if they are too many for the page.
 type graph struct {
 	Width, Height int
 	Boxes         []graphBox
@@ -35,6 +37,7 @@ type graphLine struct {
 	Path     string // as SVG has it
 	Head     string // of its arrow; "" where it goes on
 	Rejected bool   // it leads to dead letters
+	Taken    bool   // and rows were rejected along it
 }
 
 // spot is a place in a layer: of a block, or of a line that passes the layer.
@@ -42,15 +45,10 @@ type spot struct {
 	block      int // -1: of a line
 	layer      int
 	from, to   []*spot // in the layers before and behind
-	y, order   float64 // of its middle
+	at, order  float64 // of its middle, within the layer
+	breadth    float64 // the room that it takes there
 	deadLetter bool
-}
-
-func (s *spot) height() float64 {
-	if s.block < 0 {
-		return lineHeight
-	}
-	return boxHeight
+	rejects    bool // its block, or the block that its line comes from, has rejected rows
 }
 
 // graphOf draws blocks, of which each reads only from those before it; nil if there is nothing to draw.
@@ -58,40 +56,66 @@ func graphOf(blocks []blockRow) *graph {
 	if len(blocks) == 0 || len(blocks) > mostDrawn {
 		return nil
 	}
-	layers := layersOf(blocks)
-	arrange(layers)
-	g := &graph{Width: 2*margin + len(layers)*(boxWidth+layerGap) - layerGap, Text: graphText(blocks)}
-	top, bottom := layers[0][0].y, 0.0
-	for _, l := range layers {
-		top = min(top, l[0].y-l[0].height()/2)
+	g := draw(blocks, false)
+	if g.Width > pageWidth {
+		if down := draw(blocks, true); down.Width < g.Width {
+			return down
+		}
 	}
-	x := func(s *spot) int { return margin + s.layer*(boxWidth+layerGap) }
-	y := func(s *spot) int { return margin + int(s.y-top) }
+	return g
+}
+
+func draw(blocks []blockRow, down bool) *graph {
+	// Positions are along the flow of the rows and across it, and xy turns them into the page's.
+	xy := func(along, across int) (x, y int) {
+		if down {
+			return across, along
+		}
+		return along, across
+	}
+	point := func(along, across int) string {
+		x, y := xy(along, across)
+		return fmt.Sprint(x, y)
+	}
+	length, breadth := xy(boxWidth, boxHeight)
+	layers := layersOf(blocks, float64(breadth))
+	arrange(layers)
+	g := &graph{Text: graphText(blocks)}
+	first, last := layers[0][0].at, 0.0
+	for _, l := range layers {
+		first = min(first, l[0].at-l[0].breadth/2)
+	}
+	along := func(s *spot) int { return margin + s.layer*(length+layerGap) }
+	across := func(s *spot) int { return margin + int(s.at-first) }
 	for _, l := range layers {
 		for _, s := range l {
-			bottom = max(bottom, s.y-top+s.height()/2)
+			last = max(last, s.at-first+s.breadth/2)
 			if s.block >= 0 {
-				g.Boxes = append(g.Boxes, graphBox{x(s), y(s) - boxHeight/2, blocks[s.block]})
+				x, y := xy(along(s), across(s)-breadth/2)
+				g.Boxes = append(g.Boxes, graphBox{x, y, blocks[s.block]})
 			}
 			for _, to := range s.to {
-				begin, end, middle := x(s)+boxWidth, x(to), x(to)-layerGap/2
-				line := graphLine{Rejected: to.deadLetter, Path: fmt.Sprintf("M%d %dC%d %d %d %d %d %d", begin, y(s), middle, y(s), middle, y(to), end, y(to))}
+				end, middle := along(to), along(to)-layerGap/2
+				line := graphLine{
+					Rejected: to.deadLetter, Taken: to.deadLetter && s.rejects,
+					Path: "M" + point(along(s)+length, across(s)) + "C" + point(middle, across(s)) + " " + point(middle, across(to)) + " " + point(end, across(to)),
+				}
 				if to.block < 0 {
-					line.Path += fmt.Sprintf("h%d", boxWidth)
+					line.Path += "l" + point(length, 0)
 				} else {
-					line.Head = fmt.Sprintf("M%d %dl7 4l-7 4", end-7, y(to)-4)
+					line.Head = "M" + point(end-7, across(to)-4) + "l" + point(7, 4) + "l" + point(-7, 4)
 				}
 				g.Lines = append(g.Lines, line)
 			}
 		}
 	}
-	g.Height = 2*margin + int(bottom)
+	g.Width, g.Height = xy(2*margin+len(layers)*(length+layerGap)-layerGap, 2*margin+int(last))
 	return g
 }
 
 // layersOf puts each block behind all that it reads from. A line that passes layers has a spot in each, so that it does
 // not run through boxes; lines of the same rows share them.
-func layersOf(blocks []blockRow) [][]*spot {
+func layersOf(blocks []blockRow, boxBreadth float64) [][]*spot {
 	var layers [][]*spot
 	add := func(s *spot) *spot {
 		for len(layers) <= s.layer {
@@ -108,7 +132,7 @@ func layersOf(blocks []blockRow) [][]*spot {
 	lines := map[passing]*spot{}
 	byName := map[string]*spot{}
 	for i, b := range blocks {
-		s := &spot{block: i, deadLetter: b.Kind == "dlq"}
+		s := &spot{block: i, breadth: boxBreadth, deadLetter: b.Kind == "dlq", rejects: b.Rejected > 0}
 		for _, name := range b.Reads {
 			if from := byName[name]; from != nil {
 				s.layer = max(s.layer, from.layer+1)
@@ -124,7 +148,7 @@ func layersOf(blocks []blockRow) [][]*spot {
 				key := passing{from, last.layer + 1, s.deadLetter}
 				next := lines[key]
 				if next == nil {
-					next = add(&spot{block: -1, layer: key.layer, deadLetter: s.deadLetter})
+					next = add(&spot{block: -1, layer: key.layer, breadth: lineBreadth, deadLetter: s.deadLetter, rejects: from.rejects})
 					join(last, next)
 					lines[key] = next
 				}
@@ -184,7 +208,7 @@ func arrange(layers [][]*spot) {
 		place(l, func(*spot) float64 { return 0 })
 	}
 	each(func(l []*spot, near func(*spot) []*spot) {
-		place(l, func(s *spot) float64 { return mean(near(s), s.y, func(o *spot) float64 { return o.y }) })
+		place(l, func(s *spot) float64 { return mean(near(s), s.at, func(o *spot) float64 { return o.at }) })
 	})
 }
 
@@ -199,7 +223,7 @@ func mean(of []*spot, none float64, value func(*spot) float64) float64 {
 	return sum / float64(len(of))
 }
 
-// place gives the spots of a layer the heights that are closest to those they want, by least squares, where none
+// place gives the spots of a layer the positions that are closest to those they want, by least squares, where none
 // overlap. Without the room that they take that is an isotonic regression: neighbours in the wrong order share their mean.
 func place(l []*spot, want func(*spot) float64) {
 	type group struct {
@@ -210,7 +234,7 @@ func place(l []*spot, want func(*spot) float64) {
 	room := make([]float64, len(l)) // from the first spot's middle
 	for i, s := range l {
 		if i > 0 {
-			room[i] = room[i-1] + l[i-1].height()/2 + boxGap + s.height()/2
+			room[i] = room[i-1] + l[i-1].breadth/2 + boxGap + s.breadth/2
 		}
 		g := group{want(s) - room[i], 1}
 		for len(groups) > 0 {
@@ -226,7 +250,7 @@ func place(l []*spot, want func(*spot) float64) {
 	i := 0
 	for _, g := range groups {
 		for range g.n {
-			l[i].y = g.sum/float64(g.n) + room[i]
+			l[i].at = g.sum/float64(g.n) + room[i]
 			i++
 		}
 	}

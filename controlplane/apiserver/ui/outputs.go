@@ -3,6 +3,7 @@ package ui
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/firstrows"
 	"github.com/runink/runink/internal/overview"
+	"github.com/runink/runink/internal/spreadsheet"
 )
 
 // outputOf finds an output of a run by its block.
@@ -40,18 +42,28 @@ func (p *Pages) outputOf(r *http.Request, s *session) (*v1.Run, *v1.RunOutput, e
 		WithHint("a run has outputs once it has succeeded; its page lists them")
 }
 
+// sinkOf returns the block of an output, or nil while the bundle is unavailable.
+func sinkOf(run *v1.Run, o *v1.RunOutput) *v1.RunBlock {
+	for _, b := range run.GetBlocks() {
+		if b.GetName() == o.GetBlock() {
+			return b
+		}
+	}
+	return nil
+}
+
+// plainCSV reports whether each part of a sink is a file that a spreadsheet opens.
+func plainCSV(sink *v1.RunBlock) bool {
+	return sink.GetFormat() == "csv" && sink.GetCompression() == "" && !sink.GetPartitioned() && !sink.GetConnector()
+}
+
 // showOutput shows an output's parts and its first rows.
 func (p *Pages) showOutput(w http.ResponseWriter, r *http.Request, s *session) error {
 	run, o, err := p.outputOf(r, s)
 	if err != nil {
 		return err
 	}
-	var sink *v1.RunBlock // nil while the bundle is unavailable
-	for _, b := range run.GetBlocks() {
-		if b.GetName() == o.GetBlock() {
-			sink = b
-		}
-	}
+	sink := sinkOf(run, o)
 	rows, err := p.firstRows(s.ctx, run, o, sink)
 	if err != nil {
 		return err
@@ -183,6 +195,15 @@ func (p *Pages) sendPart(w http.ResponseWriter, r *http.Request, s *session) err
 		return errs.E(errs.NotFound, "", "output %s has %d parts, and no part %q", o.GetBlock(), len(o.GetParts()), r.PathValue("part"))
 	}
 	part := o.GetParts()[n-1]
+	var to io.Writer = w
+	var sheet *spreadsheet.Writer
+	if sink := sinkOf(run, o); r.URL.Query().Has("spreadsheet") {
+		if !plainCSV(sink) {
+			return errs.E(errs.Invalid, "", "output %s is not a plain CSV file", o.GetBlock()).WithHint("download the file as it is, and import its cells as text")
+		}
+		sheet = spreadsheet.NewWriter(w, cmp.Or(sink.GetDelimiter(), ",")[0])
+		to = sheet
+	}
 	rc := http.NewResponseController(w)
 	began := false
 	err = p.download(s.ctx, run.GetId(), part, 0, func(m *v1.DownloadBlobResponse) error {
@@ -193,7 +214,7 @@ func (p *Pages) sendPart(w http.ResponseWriter, r *http.Request, s *session) err
 			name := fileName(o, n)
 			if len(m.GetMaskedColumns()) > 0 {
 				name = "masked-" + name
-			} else {
+			} else if sheet == nil {
 				h.Set("Content-Length", strconv.FormatInt(part.GetBytes(), 10))
 			}
 			h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
@@ -201,9 +222,12 @@ func (p *Pages) sendPart(w http.ResponseWriter, r *http.Request, s *session) err
 		if err := rc.SetWriteDeadline(time.Now().Add(p.o.Write)); err != nil {
 			return errs.E(errs.Internal, "send the output", "%w", err)
 		}
-		_, err := w.Write(m.GetData())
+		_, err := to.Write(m.GetData())
 		return err
 	})
+	if err == nil && sheet != nil {
+		err = sheet.Close()
+	}
 	if err != nil && began {
 		panic(http.ErrAbortHandler) // so that the browser sees that the file is not whole
 	}
@@ -227,9 +251,15 @@ func fileName(o *v1.RunOutput, part int) string {
 
 func partList(run *v1.Run, o *v1.RunOutput) g.Node {
 	var items g.Group
+	plain := plainCSV(sinkOf(run, o))
 	for i, part := range o.GetParts() {
 		href := fmt.Sprintf("%s/outputs/%s/%d", runPage(run.GetId()), url.PathEscape(o.GetBlock()), i+1)
-		items = append(items, h.Li(h.A(h.Href(href), g.Attr("download"), g.Text(fileName(o, i+1))), g.Text(", "+rowCount(part.GetRows())+", "+overview.Size(part.GetBytes()))))
+		items = append(items, h.Li(h.A(h.Href(href), g.Attr("download"), g.Text(fileName(o, i+1))), g.Text(", "+rowCount(part.GetRows())+", "+overview.Size(part.GetBytes())),
+			g.If(plain, g.Group{g.Text("; "), h.A(h.Href(href+"?spreadsheet"), g.Attr("download"), g.Text("for a spreadsheet"))})))
 	}
-	return g.Group{h.H2(g.Text("Download")), h.Ul(items), quiet("In a terminal: `runink artifact get " + run.GetId() + "/" + o.GetBlock() + "`")}
+	return g.Group{
+		h.H2(g.Text("Download")), h.Ul(items),
+		g.If(plain, quiet("A spreadsheet runs a cell that begins with `=`, `+`, `-` or `@` as a formula. In the file for a spreadsheet, such cells begin with an apostrophe.")),
+		quiet("In a terminal: `runink artifact get " + run.GetId() + "/" + o.GetBlock() + "`"),
+	}
 }

@@ -70,7 +70,7 @@ func TestGraph(t *testing.T) {
 			}
 		}
 	}
-	passes := regexp.MustCompile(` (\d+) (\d+)h\d+$`)
+	passes := regexp.MustCompile(` (\d+) (\d+)l\d+ 0$`)
 	passed := 0
 	for _, l := range g.Lines {
 		if m := passes.FindStringSubmatch(l.Path); m != nil {
@@ -89,6 +89,38 @@ func TestGraph(t *testing.T) {
 	}
 	if graphOf(nil) != nil || graphOf(make([]blockRow, mostDrawn+1)) != nil {
 		t.Error("something is drawn of no block, or of too many")
+	}
+}
+
+// A chain of 30 blocks fits the page, and a line to dead letters stands out only behind a block that has rejected rows.
+func TestGraphOfAChain(t *testing.T) {
+	for length := 2; length <= 30; length++ {
+		rows, all := []blockRow{{Name: "0", Kind: "source"}}, []string{"0"}
+		for i := 1; i < length; i++ {
+			all = append(all, strconv.Itoa(i))
+			rows = append(rows, blockRow{Name: all[i], Kind: "step", Reads: all[i-1 : i]})
+		}
+		rows = append(rows, blockRow{Name: "bad", Kind: "dlq", Reads: all})
+		for _, rejected := range []int64{0, 1} {
+			rows[0].Rejected = rejected
+			g, taken := graphOf(rows), int64(0)
+			for _, l := range g.Lines {
+				if l.Taken {
+					taken++
+				}
+			}
+			if taken != rejected*int64(length) {
+				t.Errorf("%d blocks, %d rejected rows: %d pieces of lines stand out", length, rejected, taken)
+			}
+			if g.Width > pageWidth {
+				t.Errorf("%d blocks take %d pixels", length, g.Width)
+			}
+			for _, b := range g.Boxes {
+				if b.X < 0 || b.Y < 0 || b.X+boxWidth > g.Width || b.Y+boxHeight > g.Height {
+					t.Errorf("%s at %d, %d is outside of %d, %d", b.Name, b.X, b.Y, g.Width, g.Height)
+				}
+			}
+		}
 	}
 }
 

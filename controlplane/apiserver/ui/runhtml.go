@@ -141,7 +141,10 @@ func (d *graph) svg() g.Node {
 		h.Class("graph"), h.Role("img"), h.Aria("label", d.Text), h.Width(strconv.Itoa(d.Width)), h.Height(strconv.Itoa(d.Height)),
 		g.Attr("viewBox", fmt.Sprintf("0 0 %d %d", d.Width, d.Height)),
 		g.Map(d.Lines, func(l graphLine) g.Node {
-			return g.Group{g.El("path", g.If(l.Rejected, h.Class("letters")), g.Attr("d", l.Path)), g.If(l.Head != "", g.El("path", g.Attr("d", l.Head)))}
+			return g.Group{
+				g.El("path", g.If(l.Rejected, h.Class(alarming("letters", l.Taken))), g.Attr("d", l.Path)),
+				g.If(l.Head != "", g.El("path", g.Attr("d", l.Head))),
+			}
 		}),
 		g.Map(d.Boxes, func(b graphBox) g.Node {
 			kind := b.Kind
@@ -150,10 +153,10 @@ func (d *graph) svg() g.Node {
 			}
 			return g.El("g",
 				g.Attr("transform", fmt.Sprintf("translate(%d %d)", b.X, b.Y)), g.El("title", g.Text(b.Name)),
-				g.El("rect", g.Attr("x", "1"), g.Attr("y", "1"), h.Width("194"), h.Height("80"), g.Attr("rx", "6")),
-				text("name", 12, 21, short(b.Name, 21)), text("", 12, 37, kind),
-				text("", 12, 56, "in"), text("", 74, 56, "out"), text("", 136, 56, "rejected"),
-				text("rows", 12, 71, brief(b.In)), text("rows", 74, 71, brief(b.Out)), text(alarming("rows", b.Rejected > 0), 136, 71, brief(b.Rejected)))
+				g.El("rect", g.Attr("x", "1"), g.Attr("y", "1"), h.Width(strconv.Itoa(boxWidth-2)), h.Height(strconv.Itoa(boxHeight-2)), g.Attr("rx", "6")),
+				text("name", 9, 21, short(b.Name, 18)), text("", 9, 37, kind),
+				text("", 9, 56, "in"), text("", 60, 56, "out"), text("", 111, 56, "rejected"),
+				text("rows", 9, 71, brief(b.In)), text("rows", 60, 71, brief(b.Out)), text(alarming("rows", b.Rejected > 0), 111, 71, brief(b.Rejected)))
 		}),
 	)
 }

@@ -22,12 +22,16 @@ func count(n int64) string {
 // brief writes a number in at most ten characters, such as "12.3 M", where there is little room.
 func brief(n int64) string {
 	switch {
-	case n < 10_000_000:
+	case n < 100_000:
 		return count(n)
-	case n < 1_000_000_000:
-		return fmt.Sprintf("%.1f\u202fM", float64(n)/1e6)
+	case n < 999_500:
+		return fmt.Sprintf("%.3g\u202fk", float64(n)/1e3)
+	case n < 999_500_000:
+		return fmt.Sprintf("%.3g\u202fM", float64(n)/1e6)
+	case n < 10_000_000_000:
+		return fmt.Sprintf("%.1f\u202fbn", float64(n)/1e9)
 	}
-	return fmt.Sprintf("%.1f\u202fbn", float64(n)/1e9)
+	return fmt.Sprintf("%.0f\u202fbn", float64(n)/1e9)
 }
 
 // short cuts a text that is too long for its place.

@@ -1,4 +1,4 @@
-package csv
+package spreadsheet
 
 import (
 	"bytes"
@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/runink/runink/pipeline/format/csv"
 )
 
 func spreadsheet(t interface{ Fatal(...any) }, text string, sep byte, piece int) string {
 	var out bytes.Buffer
-	w := NewSpreadsheet(&out, sep)
+	w := NewWriter(&out, sep)
 	for len(text) > 0 {
 		n := min(piece, len(text))
 		if wrote, err := w.Write([]byte(text[:n])); err != nil || wrote != n {
@@ -58,7 +60,7 @@ func TestSpreadsheetKeepsCells(t *testing.T) {
 			if i > 0 {
 				file = append(file, ',')
 			}
-			file = AppendString(file, c, ',')
+			file = csv.AppendString(file, c, ',')
 		}
 		r := encoding.NewReader(strings.NewReader(spreadsheet(t, string(file)+"\n", ',', rapid.IntRange(1, 9).Draw(t, "piece"))))
 		got, err := r.Read()

@@ -1,4 +1,5 @@
-package csv
+// Package spreadsheet makes CSV files safe to open in a spreadsheet.
+package spreadsheet
 
 import (
 	"bytes"
@@ -7,10 +8,10 @@ import (
 	"strings"
 )
 
-// Spreadsheet rewrites a file that a sink wrote so that a spreadsheet, which runs a cell as a formula
+// Writer rewrites a file that a sink wrote so that a spreadsheet, which runs a cell as a formula
 // if it begins like one, shows its text: such a cell gets an apostrophe before it. Numbers stay.
 // One goroutine uses it.
-type Spreadsheet struct {
+type Writer struct {
 	w   io.Writer
 	sep byte
 
@@ -20,14 +21,14 @@ type Spreadsheet struct {
 	quoted bool // the present byte is within quotes
 }
 
-// NewSpreadsheet writes to w. sep is what separates the file's fields. Call Close at its end.
-func NewSpreadsheet(w io.Writer, sep byte) *Spreadsheet { return &Spreadsheet{w: w, sep: sep} }
+// NewWriter writes to w. sep is what separates the file's fields. Call Close at its end.
+func NewWriter(w io.Writer, sep byte) *Writer { return &Writer{w: w, sep: sep} }
 
 // longestNumber is from how many bytes on a cell is taken for no number.
 const longestNumber = 64
 
 // Write implements io.Writer.
-func (s *Spreadsheet) Write(p []byte) (int, error) {
+func (s *Writer) Write(p []byte) (int, error) {
 	s.out.Reset()
 	for _, c := range p {
 		switch {
@@ -52,7 +53,7 @@ func (s *Spreadsheet) Write(p []byte) (int, error) {
 }
 
 // Close writes what is left. It does not close the writer behind.
-func (s *Spreadsheet) Close() error {
+func (s *Writer) Close() error {
 	s.out.Reset()
 	s.decide()
 	_, err := s.w.Write(s.out.Bytes())
@@ -67,7 +68,7 @@ const formulas = "=+-@\t\r\n\uff1d\uff0b\uff0d\uff20"
 var number = regexp.MustCompile(`^[+-]?[0-9.,]+([eE][+-]?[0-9]+)?$`)
 
 // decide writes the beginning of a cell.
-func (s *Spreadsheet) decide() {
+func (s *Writer) decide() {
 	text, quoted := bytes.CutPrefix(s.cell, []byte{'"'})
 	if quoted {
 		s.out.WriteByte('"')
