@@ -112,6 +112,14 @@ func gpuDevices(all []gpu, numbers []int32) (devices []string, err error) {
 	return slices.Compact(devices), nil
 }
 
+// ofAMD reports whether the device files of a job are those of AMD's cards alone.
+func ofAMD(devices []string) bool {
+	has := func(pattern string) bool {
+		return slices.ContainsFunc(devices, regexp.MustCompile(pattern).MatchString)
+	}
+	return has(`^/dev/kfd$`) && has(`^/dev/dri/renderD`) && !has(`^/dev/nvidia\d`)
+}
+
 // libraryFolder, in Config.Settings, replaces the search for the driver's libraries. It holds them, or links to them.
 const libraryFolder = "gpu-libraries"
 

@@ -44,3 +44,16 @@ func TestFindGPUs(t *testing.T) {
 		}
 	}
 }
+
+func TestCardsOfAMD(t *testing.T) {
+	for devices, want := range map[string]bool{
+		"/dev/dri/renderD128 /dev/kfd":                true,
+		"/dev/dri/renderD128 /dev/kfd /dev/nvidiactl": true,
+		"/dev/dri/renderD128":                         false,
+		"/dev/kfd /dev/nvidia0 /dev/dri/renderD128":   false,
+	} {
+		if ofAMD(strings.Fields(devices)) != want {
+			t.Errorf("%s: want %v", devices, want)
+		}
+	}
+}

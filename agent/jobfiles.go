@@ -59,7 +59,7 @@ func (t *attempt) furnishJob(ctx context.Context, l *apiv1.JobLaunch, ls *keeper
 		return t.nodeFault(err)
 	}
 	if len(h.Devices) > 0 {
-		ls.Kind = sandbox.GPUProgram
+		ls.Kind, l.AmdGpus = sandbox.GPUProgram, ofAMD(h.Devices)
 	}
 	if spec.GetContainer() != "" {
 		folder, err := t.unpackRoot(ctx, l)

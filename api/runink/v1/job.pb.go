@@ -2969,15 +2969,16 @@ func (x *LaunchJobRequest) GetKey() *SliceKey {
 
 type JobLaunch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Job           *Job                   `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`             // with its node
-	Script        *JobScript             `protobuf:"bytes,2,opt,name=script,proto3" json:"script,omitempty"`       // what to run
-	User          *User                  `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`           // as whom
-	Mounts        []*Mount               `protobuf:"bytes,4,rep,name=mounts,proto3" json:"mounts,omitempty"`       // what it sees, by path
-	Cluster       string                 `protobuf:"bytes,5,opt,name=cluster,proto3" json:"cluster,omitempty"`     // its name
-	Share         int32                  `protobuf:"varint,6,opt,name=share,proto3" json:"share,omitempty"`        // the position of this node in job.shares
-	Addresses     []string               `protobuf:"bytes,7,rep,name=addresses,proto3" json:"addresses,omitempty"` // of the job's slices, in the order of job.shares
-	Gpus          []int32                `protobuf:"varint,8,rep,packed,name=gpus,proto3" json:"gpus,omitempty"`   // the numbers of this node's GPUs that the job has; the agent sets them
-	Egress        []string               `protobuf:"bytes,20,rep,name=egress,proto3" json:"egress,omitempty"`      // the herd's allow-list; the agent sets it
+	Job           *Job                   `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`                          // with its node
+	Script        *JobScript             `protobuf:"bytes,2,opt,name=script,proto3" json:"script,omitempty"`                    // what to run
+	User          *User                  `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`                        // as whom
+	Mounts        []*Mount               `protobuf:"bytes,4,rep,name=mounts,proto3" json:"mounts,omitempty"`                    // what it sees, by path
+	Cluster       string                 `protobuf:"bytes,5,opt,name=cluster,proto3" json:"cluster,omitempty"`                  // its name
+	Share         int32                  `protobuf:"varint,6,opt,name=share,proto3" json:"share,omitempty"`                     // the position of this node in job.shares
+	Addresses     []string               `protobuf:"bytes,7,rep,name=addresses,proto3" json:"addresses,omitempty"`              // of the job's slices, in the order of job.shares
+	Gpus          []int32                `protobuf:"varint,8,rep,packed,name=gpus,proto3" json:"gpus,omitempty"`                // the numbers of this node's GPUs that the job has; the agent sets them
+	Egress        []string               `protobuf:"bytes,20,rep,name=egress,proto3" json:"egress,omitempty"`                   // the herd's allow-list; the agent sets it
+	AmdGpus       bool                   `protobuf:"varint,21,opt,name=amd_gpus,json=amdGpus,proto3" json:"amd_gpus,omitempty"` // the job's GPUs on this node are AMD's; the agent sets it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3073,6 +3074,13 @@ func (x *JobLaunch) GetEgress() []string {
 		return x.Egress
 	}
 	return nil
+}
+
+func (x *JobLaunch) GetAmdGpus() bool {
+	if x != nil {
+		return x.AmdGpus
+	}
+	return false
 }
 
 var File_runink_v1_job_proto protoreflect.FileDescriptor
@@ -3397,7 +3405,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\bpriority\x18\x04 \x01(\v2\x16.runink.v1.JobPriorityR\bpriority\x124\n" +
 	"\areasons\x18\x05 \x03(\v2\x1a.runink.v1.PlacementReasonR\areasons\"A\n" +
 	"\x10LaunchJobRequest\x12-\n" +
-	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyB\x06\xbaH\x03\xc8\x01\x01R\x03key\"\xa4\x02\n" +
+	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyB\x06\xbaH\x03\xc8\x01\x01R\x03key\"\xbf\x02\n" +
 	"\tJobLaunch\x12 \n" +
 	"\x03job\x18\x01 \x01(\v2\x0e.runink.v1.JobR\x03job\x12,\n" +
 	"\x06script\x18\x02 \x01(\v2\x14.runink.v1.JobScriptR\x06script\x12#\n" +
@@ -3407,7 +3415,8 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x05share\x18\x06 \x01(\x05R\x05share\x12\x1c\n" +
 	"\taddresses\x18\a \x03(\tR\taddresses\x12\x12\n" +
 	"\x04gpus\x18\b \x03(\x05R\x04gpus\x12\x16\n" +
-	"\x06egress\x18\x14 \x03(\tR\x06egress2\xb7\x06\n" +
+	"\x06egress\x18\x14 \x03(\tR\x06egress\x12\x19\n" +
+	"\bamd_gpus\x18\x15 \x01(\bR\aamdGpus2\xb7\x06\n" +
 	"\n" +
 	"JobService\x12C\n" +
 	"\x06Submit\x12\x1b.runink.v1.SubmitJobRequest\x1a\x1c.runink.v1.SubmitJobResponse\x12Q\n" +

@@ -150,14 +150,19 @@ func (e environment) ofNode(v variables) {
 	v.set(true, share.Cpus, "SLURM_CPUS_ON_NODE")
 	v.set(len(e.Gpus) > 0, len(e.Gpus), "SLURM_GPUS_ON_NODE")
 	v.set(len(e.Gpus) > 0, commas(e.Gpus), "SLURM_JOB_GPUS")
-	v.showGPUs(upTo(len(e.Gpus)))
+	e.showGPUs(v, upTo(len(e.Gpus)))
 }
 
 // showGPUs takes positions among the job's GPUs, because drivers number only the devices that the job can open.
-func (v variables) showGPUs(positions []int32) {
-	if len(positions) > 0 {
-		v.set(true, commas(positions), "CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES", "ZE_AFFINITY_MASK", "GPU_DEVICE_ORDINAL")
+func (e environment) showGPUs(v variables, positions []int32) {
+	if len(positions) == 0 {
+		return
 	}
+	v.set(true, commas(positions), "ROCR_VISIBLE_DEVICES", "ZE_AFFINITY_MASK")
+	if e.AmdGpus { // ROCm applies the other variables to the cards that ROCR_VISIBLE_DEVICES has left.
+		positions = upTo(len(positions))
+	}
+	v.set(true, commas(positions), "CUDA_VISIBLE_DEVICES", "GPU_DEVICE_ORDINAL")
 }
 
 // ofStep returns the variables that all tasks of a step on this node have.
@@ -207,7 +212,7 @@ func (e environment) ofTask(step variables, t *v1.StepTask, rank, local int, pmi
 	v.set(true, rank, "SLURM_PROCID")
 	v.set(true, local, "SLURM_LOCALID")
 	v.set(pmi, rank, "PMI_RANK")
-	v.showGPUs(t.Gpus)
+	e.showGPUs(v, t.Gpus)
 	var numbers []int32
 	for position, number := range e.Gpus {
 		if len(t.Gpus) == 0 || slices.Contains(t.Gpus, int32(position)) {
