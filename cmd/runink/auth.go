@@ -37,8 +37,8 @@ func newAuthProviderCmd() *cobra.Command {
 	var secretStdin bool
 	put := &cobra.Command{
 		Use: "set --issuer URL --client ID", Short: "Name the provider, once it has answered", Args: cobra.NoArgs,
-		Long: `Set names the provider of the accounts. Register the cluster there as a client that may send browsers to http://127.0.0.1/callback, with any port. For --device it needs the device
-code flow, and for sessions that last longer than 12 hours refresh tokens.`,
+		Long: `Set names the provider of the accounts. Register the cluster there as a client that may send browsers to http://127.0.0.1/callback, with any port
+or with the ports 7470 to 7472. For --device it needs the device code flow, and for sessions that last longer than 12 hours refresh tokens.`,
 		Example: `  runink auth provider set --issuer https://login.example.com --client runink
   runink auth provider set --issuer https://login.example.com --client runink --groups-claim roles --ca company.pem`,
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {

@@ -124,7 +124,7 @@ func clean(s string) string { return string(harmless(nil, []byte(s), "")) }
 // knows the verifier (RFC 7636).
 func inBrowser(c *cobra.Command, api v1.LoginServiceClient) (*v1.LoginSession, error) {
 	const op = "login"
-	l, err := (&net.ListenConfig{}).Listen(c.Context(), "tcp", "127.0.0.1:0")
+	l, err := listenForBrowser(c.Context(), callbackPorts)
 	if err != nil {
 		return nil, errs.E(errs.Unavailable, op, "wait for the browser: %w", err)
 	}
@@ -166,6 +166,19 @@ func inBrowser(c *cobra.Command, api v1.LoginServiceClient) (*v1.LoginSession, e
 
 // callback is the path that a client is registered with at a provider.
 const callback = "/callback"
+
+// callbackPorts are tried first, because some providers, such as Okta, compare the port with those that were registered.
+var callbackPorts = []int{7470, 7471, 7472}
+
+// listenForBrowser takes the first of the ports that is free, or else any port.
+func listenForBrowser(ctx context.Context, ports []int) (l net.Listener, err error) {
+	for _, port := range slices.Concat(ports, []int{0}) {
+		if l, err = (&net.ListenConfig{}).Listen(ctx, "tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
+			break
+		}
+	}
+	return l, err
+}
 
 // answer is what the provider sent the browser with.
 type answer struct {

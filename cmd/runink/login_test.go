@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -243,4 +244,23 @@ func TestLogin(t *testing.T) {
 	see("the run", "location.href === '"+run+"' && document.querySelector('header').innerText.includes('dana@example.com') && document.querySelector('#reason')?.innerText.includes('Why it waits')")
 	b.ok("logout")
 	b.refused("operator.key", "ps")
+}
+
+func TestBrowserReturnsToAFixedPortIfOneIsFree(t *testing.T) {
+	listen := func(ports ...int) (net.Listener, int) {
+		l, err := listenForBrowser(t.Context(), ports)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = l.Close() }) // the test has closed one of them
+		return l, l.Addr().(*net.TCPAddr).Port
+	}
+	_, taken := listen()
+	l, free := listen(taken)
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if _, got := listen(taken, free); got != free {
+		t.Errorf("the port is %d, and %d was free", got, free)
+	}
 }

@@ -108,6 +108,8 @@ func TestClaims(t *testing.T) {
 		"an email of somebody else":   {token: object{"email": "bob@example.com", "email_verified": false}, userinfo: object{"sub": "1", "preferred_username": "ada"}, person: "ada"},
 		"no name":                     {token: object{}, userinfo: object{"sub": "1"}, person: "1"},
 		"claims of one's own":         {settings: login.Settings{NameClaim: "uid", GroupsClaim: "https://example.com/roles"}, token: object{"uid": "ada", "https://example.com/roles": []string{"ops"}}, person: "ada", groups: []string{"ops"}},
+		"an email as the group":       {settings: login.Settings{GroupsClaim: "email"}, token: object{"email": "ada@example.com"}, person: "ada@example.com", groups: []string{"ada@example.com"}},
+		"not if it is unverified":     {settings: login.Settings{GroupsClaim: "email"}, token: object{"email": "bob@example.com", "email_verified": false, "preferred_username": "ada"}, person: "ada"},
 		"a claim that nobody sends":   {settings: login.Settings{NameClaim: "uid"}, token: object{}, userinfo: object{"sub": "1"}, wrong: errs.Invalid},
 		"groups that are no names":    {token: object{"email": "ada@example.com", "groups": []int{1}}, wrong: errs.Invalid},
 		"groups kept elsewhere":       {token: object{"_claim_names": object{"groups": "src1"}, "_claim_sources": object{"src1": object{"endpoint": "https://example.com"}}}, userinfo: object{"sub": "1"}, wrong: errs.Invalid},
@@ -282,5 +284,46 @@ func TestSlowDown(t *testing.T) {
 	s.token = fails(http.StatusBadRequest, `{"error":"access_denied"}`)
 	if _, done, err := s.client().Poll(t.Context(), "devicecode"); done || !errors.Is(err, errs.Denied) {
 		t.Errorf("got %t, %v", done, err)
+	}
+}
+
+// The answer is the one that users of Entra ID report.
+func TestRefreshOfAPublicClientHasNoSecret(t *testing.T) {
+	s := script(t)
+	tokens := s.tokens(t, map[string]any{"email": "ada@example.com", "groups": "ops"})
+	s.token = func(w http.ResponseWriter, r *http.Request) {
+		if _, _, basic := r.BasicAuth(); basic || r.FormValue("client_secret") != "" || r.FormValue("client_id") != "runink" {
+			fails(401, `{"error":"invalid_client","error_description":"AADSTS700025: Client is public so neither 'client_assertion' nor 'client_secret' should be presented."}`)(w, r)
+			return
+		}
+		tokens(w, r)
+	}
+	person, err := login.New(login.Settings{Issuer: s.URL, ClientID: "runink", ClientSecret: "secret"}, nil).Refresh(t.Context(), "refreshtoken")
+	if err != nil || person.Name != "ada@example.com" {
+		t.Errorf("got %+v, %v", person, err)
+	}
+}
+
+// inMemory answers requests by a handler, without a connection.
+type inMemory struct{ http.Handler }
+
+func (m inMemory) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	m.ServeHTTP(w, r)
+	return w.Result(), nil
+}
+
+func TestOnlyGoogleIsAskedForOfflineAccess(t *testing.T) {
+	for issuer, want := range map[string]string{"https://accounts.google.com": "offline consent", "https://login.example.com": " "} {
+		provider := answer(t, map[string]string{"issuer": issuer, "authorization_endpoint": issuer + "/auth", "token_endpoint": issuer + "/token", "jwks_uri": issuer + "/keys"})
+		p := login.New(login.Settings{Issuer: issuer, ClientID: "runink"}, &http.Client{Transport: inMemory{provider}})
+		address, err := p.URL(t.Context(), "http://127.0.0.1/callback", "state", "nonce", "challenge")
+		if err != nil {
+			t.Fatal(err)
+		}
+		u, err := url.Parse(address)
+		if err != nil || u.Query().Get("access_type")+" "+u.Query().Get("prompt") != want {
+			t.Errorf("the address is %s, %v", address, err)
+		}
 	}
 }

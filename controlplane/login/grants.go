@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/url"
+	"strings"
 
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
@@ -38,7 +39,11 @@ func (p *Provider) Refresh(ctx context.Context, refresh string) (Person, error) 
 	return p.grant(ctx, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {refresh}}, nil)
 }
 
-// grant sends one request to the token endpoint and returns whom the answer is about. nonce is nil where there is none.
+// publicClient is the code with which Entra ID refuses a secret. It takes a login by code, and each refresh of it, for that of
+// a public client, also if the client has a secret for other logins.
+const publicClient = "AADSTS700025"
+
+// grant sends a request to the token endpoint and returns whom the answer is about. nonce is nil where there is none.
 func (p *Provider) grant(ctx context.Context, values url.Values, nonce *string) (Person, error) {
 	c, err := p.discover(ctx)
 	if err != nil {
@@ -52,6 +57,10 @@ func (p *Provider) grant(ctx context.Context, values url.Values, nonce *string) 
 		TokenURL: c.endpoint.TokenURL, AuthStyle: c.endpoint.AuthStyle, EndpointParams: values,
 	}
 	token, err := config.Token(ctx)
+	if r, ok := errors.AsType[*oauth2.RetrieveError](err); ok && config.ClientSecret != "" && strings.Contains(r.ErrorDescription, publicClient) {
+		config.ClientSecret, config.AuthStyle = "", oauth2.AuthStyleInParams
+		token, err = config.Token(ctx)
+	}
 	if err != nil {
 		return Person{}, p.failed(p.refused(c, "log in", err, values))
 	}

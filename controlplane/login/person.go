@@ -125,11 +125,8 @@ func (s Settings) name(said claims) string {
 	if s.NameClaim != "" {
 		return said.text(s.NameClaim)
 	}
-	// An unverified address may be anybody's. Some providers send the flag as text.
-	if verified := string(said["email_verified"]); verified != "false" && verified != `"false"` {
-		if email := said.text("email"); email != "" {
-			return email
-		}
+	if email := said.text("email"); email != "" && !said.unverified() {
+		return email
 	}
 	return said.text("preferred_username")
 }
@@ -151,6 +148,9 @@ func (s Settings) read(said claims) (Person, error) {
 	if !said.has(claim) { // many providers leave it out for a person without groups
 		return person, nil
 	}
+	if claim == "email" && said.unverified() {
+		return person, nil
+	}
 	var one string
 	if json.Unmarshal(said[claim], &one) == nil {
 		if one != "" {
@@ -162,6 +162,12 @@ func (s Settings) read(said claims) (Person, error) {
 		return Person{}, fmt.Errorf("the claim %q is neither a name nor a list of names", claim)
 	}
 	return person, nil
+}
+
+// unverified reports whether the email address may be anybody's. Some providers send the flag as text.
+func (c claims) unverified() bool {
+	verified := string(c["email_verified"])
+	return verified == "false" || verified == `"false"`
 }
 
 // has reports whether a claim is there. Some providers send null for one that they leave out.

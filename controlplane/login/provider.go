@@ -54,9 +54,16 @@ func (p *Provider) URL(ctx context.Context, redirect, state, nonce, challenge st
 		return "", err
 	}
 	config := oauth2.Config{ClientID: p.settings.ClientID, Endpoint: c.endpoint, RedirectURL: redirect, Scopes: c.scopes}
-	return config.AuthCodeURL(state, oidc.Nonce(nonce),
-		oauth2.SetAuthURLParam("code_challenge", challenge), oauth2.SetAuthURLParam("code_challenge_method", "S256")), nil
+	options := []oauth2.AuthCodeOption{
+		oidc.Nonce(nonce), oauth2.SetAuthURLParam("code_challenge", challenge), oauth2.SetAuthURLParam("code_challenge_method", "S256"),
+	}
+	if p.settings.Issuer == google { // It has no scope offline_access, and gives a refresh token only when it asks for consent.
+		options = append(options, oauth2.AccessTypeOffline, oauth2.ApprovalForce)
+	}
+	return config.AuthCodeURL(state, options...), nil
 }
+
+const google = "https://accounts.google.com"
 
 // discover returns the provider's configuration, and fetches it if it is not known. Several callers may fetch it at the same
 // time: if one request hangs, the others do not wait for it.
