@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// UnknownPII is the mark that viewers' copies give a doubtful column. See Doubtful.
-const UnknownPII = "unknown"
+// UnknownPII is the mark of a doubtful column in viewers' copies, and in what annotations read. See Doubtful.
+const UnknownPII = "of unknown origin"
 
 func marked(f Field) bool { return f.PII != "" }
 

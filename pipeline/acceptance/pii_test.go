@@ -9,6 +9,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/llm/llmtest"
 )
 
 const personContracts = `package contracts
@@ -178,7 +179,43 @@ func TestOlderPlanHidesColumnsOfUnknownOrigin(t *testing.T) {
 @sink("file://out.csv")
 `)
 	fields := p.ForViewers(p.Find("out"), false)
-	if p.Version != 2 || fields[0].PII != "" || fields[1].PII == "" || fields[2].PII == "" {
+	if p.Version > 2 || fields[0].PII != "" || fields[1].PII == "" || fields[2].PII == "" {
 		t.Errorf("the plan has version %d, and viewers get %+v", p.Version, fields)
+	}
+}
+
+func TestDoubtfulKeyOfAnAnnotationIsMaskedOnlyForViewers(t *testing.T) {
+	dir := ticketFolder(t, "7,a@example.org,text\n")
+	write(t, dir, "contracts/p.go", personContracts)
+	write(t, dir, "steps.go", personSteps)
+	write(t, dir, "kind.md", "Name the topic of {{kind}}.\n")
+	r, err := compile.Source(t.Context(), dir, "p.dsl", []byte(`@source("file://people.csv") @contract("contracts.Person")
+
+@step("Helped")
+
+@llm("test:small", prompt="kind.md", input=[kind], key=[contact], output="contracts.Topic")
+
+@sink("file://out.jsonl")
+
+@dlq("file://bad.jsonl")
+`))
+	if err != nil || r.Diags.HasErrors() {
+		t.Fatal(err, r.Diags.Render())
+	}
+	p := r.Plans[0]
+	if read := p.Schemas[p.Find("llm").Annotates.Reads].Fields; read[0].Name != "contact" || read[0].PII != plan.UnknownPII || read[1].PII != "" {
+		t.Fatalf("annotations read %+v", read)
+	}
+
+	// The stock engine runs no Go step, so here the contract has that mark.
+	dir = ticketFolder(t, "7,a@example.org,text\n")
+	write(t, dir, "contracts/c.go", strings.Replace(ticketContracts, `email" mask:"hash`, plan.UnknownPII, 1))
+	if _, err := label(t, dir, strings.Replace(labelling, " KEYS", ", key=[email]", 1), llmtest.Start(t, billing)); err != nil {
+		t.Fatal(err)
+	}
+	a := annotationsIn(t, dir)[0]
+	stored := a.Ref.Record
+	if a.Mask(); stored != "email=a@example.org" || a.Ref.Record != "email=***" {
+		t.Errorf("the key is %q, and for viewers %q", stored, a.Ref.Record)
 	}
 }

@@ -39,7 +39,9 @@ func (s *scenario) plan() *plan.Plan {
 		p.Blocks = append(p.Blocks, b.Block)
 	}
 	s.annotationOutput(p)
-	s.warnOfDoubtful(p)
+	doubtful := p.Doubtful()
+	s.warnOfDoubtful(doubtful)
+	s.markAnnotated(p, doubtful)
 	p.Stamp()
 	return p
 }

@@ -88,8 +88,7 @@ func (s *scenario) followPII(b *block) {
 }
 
 // warnOfDoubtful names the columns that viewers get masked only because their origin is unknown.
-func (s *scenario) warnOfDoubtful(p *plan.Plan) {
-	doubtful := p.Doubtful()
+func (s *scenario) warnOfDoubtful(doubtful map[plan.ColumnRef]bool) {
 	for _, b := range s.blocks {
 		if b.binding == nil {
 			continue
@@ -100,6 +99,21 @@ func (s *scenario) warnOfDoubtful(p *plan.Plan) {
 				Note("viewers get them masked, and sinks write them as they are").
 				WithHint(`tag their Go fields as personal, such as pii:"email", or with pii:"none"`)
 		}
+	}
+}
+
+// markAnnotated marks the doubtful columns by which annotations name records, so that viewers get those names masked.
+func (s *scenario) markAnnotated(p *plan.Plan, doubtful map[plan.ColumnRef]bool) {
+	for _, b := range s.blocks {
+		if b.annotated == nil || len(doubtful) == 0 {
+			continue
+		}
+		for i, f := range b.annotated.Fields {
+			if _, ok := doubtful[plan.ColumnRef{Block: b.inputs[0].block.Name, Field: f.Name}]; ok && f.PII == "" {
+				b.annotated.Fields[i].PII = plan.UnknownPII
+			}
+		}
+		p.Schemas[b.annotated.Name] = b.annotated.seal().Schema
 	}
 }
 

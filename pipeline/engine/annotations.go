@@ -126,7 +126,12 @@ func (n recordNames) about(a annotation.Annotation, c cells, origin sdk.Origin) 
 	if a.Ref.Kind != annotation.OnRecord {
 		return x
 	}
-	x.Ref.Record = n.key(c, func(_ plan.Field, text string) string { return pii.Subject(text) })
+	x.Ref.Record = n.key(c, func(f plan.Field, text string) string {
+		if f.PII == plan.UnknownPII { // a guess changes only what viewers get
+			return text
+		}
+		return pii.Subject(text)
+	})
 	if !slices.ContainsFunc(n.fields, isPII) {
 		return x
 	}
