@@ -267,9 +267,9 @@ func (c *Client) Types(ctx context.Context) ([]connector.Column, error) {
 }
 
 // Resume lists what there is to read beyond a position.
-func (c *Client) Resume(ctx context.Context, position string) (connector.Listing, error) {
+func (c *Client) Resume(ctx context.Context, from connector.Position) (connector.Listing, error) {
 	var l connector.Listing
-	err := c.ask(ctx, wire.Request{Op: wire.OpSplits, Position: &position}, &l)
+	err := c.ask(ctx, wire.Request{Op: wire.OpSplits, Position: &from.At, Note: from.Note}, &l)
 	return l, err
 }
 

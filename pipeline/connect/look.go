@@ -88,7 +88,7 @@ func Look(ctx context.Context, e connector.Endpoint, how Sampling) (s Sample, er
 		s.Names = append(s.Names, split.Name)
 	}
 	for _, t := range types {
-		s.Columns = append(s.Columns, plan.Field{Name: t.Name, Type: t.Type, Nullable: t.Nullable})
+		s.Columns = append(s.Columns, plan.Field{Name: t.Name, Type: t.Type, Nullable: t.Nullable, Layout: t.Layout})
 	}
 	several := how.Joined && len(l.Splits) > 1
 	switch {

@@ -99,7 +99,7 @@ func (o *Outside) List(ctx context.Context, b *plan.Block, uri string, last io.R
 	}
 	var l connector.Listing
 	if b.Outside.Resume {
-		l, err = c.Resume(ctx, before.Position)
+		l, err = c.Resume(ctx, connector.Position{At: before.Position, Note: before.Note})
 	} else {
 		l, err = o.listOf(b).get(ctx, c)
 	}

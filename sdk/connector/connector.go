@@ -61,6 +61,20 @@ type Resumer interface {
 	Resume(ctx context.Context, e Endpoint, position string) (splits []Split, next string, err error)
 }
 
+// Continuer is a Resumer that keeps a note beside its position. A connector implements one of the two.
+type Continuer interface {
+	Source
+	// Continue is Splits beyond a position, and returns the position behind what it lists. The first one is empty.
+	Continue(ctx context.Context, e Endpoint, from Position) (splits []Split, next Position, err error)
+}
+
+// Position is where a Continuer goes on.
+type Position struct {
+	At string
+	// Note is what else the connector knows of what was read. It is empty after a run by a release that keeps no notes.
+	Note string
+}
+
 // Sink is a Connector that writes.
 type Sink interface {
 	Connector
@@ -99,7 +113,7 @@ type Endpoint struct {
 	// Resume: runs in a cluster leave out what earlier ones have read (Resumer).
 	Resume bool `json:"resume,omitempty"`
 	// Auth is the secret that @secret(…, as="auth") names. Without one it is empty, and a connector takes
-	// the credentials that the other system's own programs would find in its environment.
+	// the credentials that the other system's own programs would find in its environment. ParseSecret reads it.
 	Auth string `json:"auth,omitempty"`
 }
 
@@ -114,7 +128,8 @@ type Column struct {
 
 // Facts are what a connector says of an endpoint.
 type Facts struct {
-	// Hosts are the addresses that it connects to, as host:port. Nothing else can be reached in a cluster.
+	// Hosts are the addresses that it connects to, as host:port. Nothing else can be reached in a cluster. A host such as
+	// *.example.org stands for all names that end so.
 	Hosts []string `json:"hosts,omitempty"`
 	// Format is how the bytes are written. Empty: as the name of the URI or format= says.
 	Format string `json:"format,omitempty"`
@@ -134,7 +149,7 @@ type Facts struct {
 	Files bool `json:"files,omitempty"`
 	// Alone: what Splits lists can be read by the process that listed it only, so no other slice can help.
 	Alone bool `json:"alone,omitempty"`
-	// Resumes: the connector implements Resumer. Main says it.
+	// Resumes: the connector implements Resumer or Continuer. Main says it.
 	Resumes bool `json:"resumes,omitempty"`
 	// Namespace and Name are those of the dataset by OpenLineage's naming rules.
 	Namespace string `json:"namespace,omitempty"`
@@ -156,6 +171,7 @@ type Listing struct {
 	Ranges bool `json:"ranges,omitempty"`
 	// Position is that behind the splits, if Resume listed them.
 	Position string `json:"position,omitempty"`
+	Note     string `json:"note,omitempty"` // of that position
 }
 
 // Publication is what a run wrote to a sink.

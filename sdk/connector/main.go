@@ -87,7 +87,10 @@ func (s *service) answer(ctx context.Context, req *wire.Request) (any, error) {
 	switch req.Op {
 	case wire.OpPlan:
 		facts, err := c.Plan(e)
-		_, facts.Resumes = c.(Resumer)
+		switch c.(type) {
+		case Resumer, Continuer:
+			facts.Resumes = true
+		}
 		return facts, err
 	case wire.OpSplits:
 		var l Listing
@@ -95,6 +98,10 @@ func (s *service) answer(ctx context.Context, req *wire.Request) (any, error) {
 		_, l.Ranges = c.(Ranges)
 		if req.Position == nil {
 			l.Splits, err = source.Splits(ctx, e)
+		} else if r, ok := c.(Continuer); ok {
+			var next Position
+			l.Splits, next, err = r.Continue(ctx, e, Position{*req.Position, req.Note})
+			l.Position, l.Note = next.At, next.Note
 		} else if r, ok := c.(Resumer); ok {
 			l.Splits, l.Position, err = r.Resume(ctx, e, *req.Position)
 		} else {

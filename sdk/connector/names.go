@@ -65,7 +65,7 @@ func (n Names) Below(folder string) bool {
 // matches compares the parts of a path with as many of a pattern.
 func matches(names, patterns []string) bool {
 	for i, name := range names {
-		if strings.HasPrefix(name, ".") && !strings.HasPrefix(patterns[i], ".") {
+		if Hidden(patterns[i], name) {
 			return false
 		}
 		if name == "" && patterns[i] != "" { // it stands for a folder
@@ -76,6 +76,12 @@ func matches(names, patterns []string) bool {
 		}
 	}
 	return true
+}
+
+// Hidden reports whether a part of a pattern passes over a name that it would match: one that begins with a dot, or with an
+// underscore as _SUCCESS and _temporary of Hadoop and Spark do. A part that begins with the same sign takes it.
+func Hidden(pattern, name string) bool {
+	return name != "" && aside(name) && !strings.HasPrefix(pattern, name[:1])
 }
 
 // aside reports whether a part of a path is hidden, or only stands for a folder.

@@ -15,7 +15,8 @@ func TestNames(t *testing.T) {
 		"day=*/a.csv":     {"day=1/a.csv", "day=2/a.csv"},
 		"day=[2-9]/*.csv": {"day=2/a.csv"},
 		"day=?/.*":        {"day=2/.hidden.csv"},
-		"*/*":             {"day=1/a.csv", "day=1/b.csv", "day=2/a.csv", "day=2/_SUCCESS", "_land=x/a.csv"},
+		"*/*":             {"day=1/a.csv", "day=1/b.csv", "day=2/a.csv", "_land=x/a.csv"},
+		"day=2/_*":        {"day=2/_SUCCESS"},
 		"day=2/":          {"day=2/a.csv", "day=2/sub/a.csv"},
 		"":                {"day=1/a.csv", "day=1/b.csv", "day=2/a.csv", "day=2/sub/a.csv", "sales[1].csv", "sales1.csv", "_land=x/a.csv"},
 		"sales[12].csv":   {"sales1.csv"},
@@ -45,11 +46,12 @@ func TestNames(t *testing.T) {
 		}
 	}
 	for name, names := range map[string][2]Names{ // those that have it, and others
-		"a/b":   {"a/*", "a/.*"},
-		"a/.b":  {"a/.*", "a/*"},
-		"a//b":  {"a//*", "a/*"},
-		"a/x/b": {"a/", "a//*"},
-		"a/":    {"a/", "a/*"},
+		"a/b":      {"a/*", "a/.*"},
+		"a/_b.csv": {"a/_*", "a/*.csv"},
+		"a/.b":     {"a/.*", "a/*"},
+		"a//b":     {"a//*", "a/*"},
+		"a/x/b":    {"a/", "a//*"},
+		"a/":       {"a/", "a/*"},
 	} {
 		if (names[0].Has(name) != (name != "a/")) || names[1].Has(name) {
 			t.Errorf("%q: %t, %t", name, names[0].Has(name), names[1].Has(name))

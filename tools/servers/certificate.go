@@ -5,6 +5,7 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/pem"
 	"math/big"
 	"net"
@@ -35,7 +36,7 @@ func writeCertificateFor(t Owner, address, certificate, key string) {
 	}
 	template := x509.Certificate{
 		SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
-		IsCA: true, BasicConstraintsValid: true,
+		Subject: pkix.Name{CommonName: "test of " + address}, IsCA: true, BasicConstraintsValid: true,
 	}
 	if ip := net.ParseIP(address); ip != nil {
 		template.IPAddresses = []net.IP{ip}

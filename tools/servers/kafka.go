@@ -11,6 +11,7 @@ type Kafka struct {
 	Address     string // host:port
 	Second      string // another address of this machine, for clients that know it by KafkaOptions.SecondName
 	Certificate string // the file with its own, which nobody else knows; empty: it has none
+	Key         string // of that certificate
 	args        []string
 	process     *process
 }
@@ -19,6 +20,8 @@ type Kafka struct {
 type KafkaOptions struct {
 	User string // MECHANISM:NAME:PASSWORD; empty: it knows no users
 	TLS  bool
+	// Mutual goes with TLS: clients have to show the server's own certificate.
+	Mutual bool
 	// SecondName is the host by which clients in another network know this machine: a Kafka server tells its clients
 	// where to connect to.
 	SecondName string
@@ -32,9 +35,12 @@ func StartKafka(t Owner, o KafkaOptions) *Kafka {
 	k.args = []string{"-port", port(k.Address), "-dir", filepath.Join(dir, "data"), "-user", o.User}
 	if o.TLS {
 		k.Certificate = filepath.Join(dir, "server.crt")
-		key := filepath.Join(dir, "server.key")
-		writeCertificate(t, k.Certificate, key)
-		k.args = append(k.args, "-certificate", k.Certificate, "-key", key)
+		k.Key = filepath.Join(dir, "server.key")
+		writeCertificate(t, k.Certificate, k.Key)
+		k.args = append(k.args, "-certificate", k.Certificate, "-key", k.Key)
+	}
+	if o.Mutual {
+		k.args = append(k.args, "-mutual")
 	}
 	if o.SecondName != "" {
 		k.Second = freeAddress(t)

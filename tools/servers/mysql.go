@@ -16,11 +16,12 @@ const mysqldEnv = "RUNINK_TEST_MYSQLD"
 type MySQL struct {
 	Address        string // host:port
 	User, Password string // who may do everything
-	Certificate    string // the file with its own, which nobody else knows
-	MariaDB        bool
-	program        string
-	args           []string
-	process        *process
+	// Certificate is the file with its own, which nobody else knows. It is also the authority for clients.
+	Certificate, Key string
+	MariaDB          bool
+	program          string
+	args             []string
+	process          *process
 }
 
 // StartMySQL starts an empty server, which ends with the test.
@@ -47,15 +48,16 @@ func StartMySQL(t Owner) *MySQL {
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v; run `make setup` to install MariaDB\n%s", install.Path, err, out)
 	}
-	key := filepath.Join(dir, "server.key")
-	writeCertificate(t, s.Certificate, key)
+	s.Key = filepath.Join(dir, "server.key")
+	writeCertificate(t, s.Certificate, s.Key)
 	first := filepath.Join(dir, "first.sql")
 	statements := fmt.Sprintf("CREATE DATABASE IF NOT EXISTS shop CHARACTER SET utf8mb4;\nCREATE USER IF NOT EXISTS %[1]s@'%%' IDENTIFIED BY '%[2]s';\nGRANT ALL ON *.* TO %[1]s@'%%' WITH GRANT OPTION;\n", s.User, s.Password)
 	if err := os.WriteFile(first, []byte(statements), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s.args = append(data, "--bind-address=127.0.0.1", "--port="+port(s.Address), "--socket="+filepath.Join(dir, "socket"),
-		"--skip-name-resolve", "--init-file="+first, "--ssl-cert="+s.Certificate, "--ssl-key="+key, "--innodb-flush-log-at-trx-commit=0")
+		"--skip-name-resolve", "--init-file="+first, "--ssl-cert="+s.Certificate, "--ssl-key="+s.Key, "--ssl-ca="+s.Certificate,
+		"--innodb-flush-log-at-trx-commit=0")
 	if !s.MariaDB {
 		s.args = append(s.args, "--mysqlx=OFF")
 	}

@@ -13,12 +13,17 @@ type NATS struct {
 	Address        string // host:port
 	User, Password string
 	Certificate    string // the file with its own, which nobody else knows; empty: it has none
+	Key            string // of that certificate
 	config         string
 	process        *process
 }
 
 // NATSOptions are the optional parts of a server.
-type NATSOptions struct{ TLS bool }
+type NATSOptions struct {
+	TLS bool
+	// Mutual goes with TLS: clients have to show the server's own certificate.
+	Mutual bool
+}
 
 // StartNATS starts a server without streams, which ends with the test.
 func StartNATS(t Owner, o NATSOptions) *NATS {
@@ -28,9 +33,9 @@ func StartNATS(t Owner, o NATSOptions) *NATS {
 	config := fmt.Sprintf("listen: %q\njetstream { store_dir: %q }\nauthorization { user: %s, password: %s }\n", n.Address, dir, n.User, n.Password)
 	if o.TLS {
 		n.Certificate = filepath.Join(dir, "server.crt")
-		key := filepath.Join(dir, "server.key")
-		writeCertificate(t, n.Certificate, key)
-		config += fmt.Sprintf("tls { cert_file: %q, key_file: %q }\n", n.Certificate, key)
+		n.Key = filepath.Join(dir, "server.key")
+		writeCertificate(t, n.Certificate, n.Key)
+		config += fmt.Sprintf("tls { cert_file: %q, key_file: %q, ca_file: %[1]q, verify: %[3]t }\n", n.Certificate, n.Key, o.Mutual)
 	}
 	if err := os.WriteFile(n.config, []byte(config), 0o600); err != nil {
 		t.Fatal(err)

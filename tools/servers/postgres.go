@@ -17,9 +17,10 @@ const postgresPrograms = "/usr/lib/postgresql/15/bin"
 type Postgres struct {
 	Address        string // host:port
 	User, Password string // of a superuser
-	Certificate    string // the file with its own, which nobody else knows
-	dir            string
-	process        *process
+	// Certificate is the file with its own, which nobody else knows. The user "certified" has to show it, too.
+	Certificate, Key string
+	dir              string
+	process          *process
 }
 
 // StartPostgres starts an empty server, which ends with the test.
@@ -40,13 +41,40 @@ func StartPostgres(t Owner) *Postgres {
 		t.Fatalf("initdb: %v; run `make setup` to install PostgreSQL\n%s", err, out)
 	}
 	s.Certificate = filepath.Join(s.dir, "server.crt")
-	key := filepath.Join(s.dir, "server.key")
-	writeCertificate(t, s.Certificate, key)
-	for _, name := range []string{s.Certificate, key} {
+	s.Key = filepath.Join(s.dir, "server.key")
+	writeCertificate(t, s.Certificate, s.Key)
+	for _, name := range []string{s.Certificate, s.Key} {
 		own(t, name)
+	}
+	if err := os.WriteFile(filepath.Join(s.dir, "pg_hba.conf"), []byte(postgresLogins), 0o600); err != nil {
+		t.Fatal(err)
 	}
 	s.Restart(t)
 	return s
+}
+
+const postgresLogins = `hostssl all certified 127.0.0.1/32 scram-sha-256 clientcert=verify-ca
+host all certified 127.0.0.1/32 reject
+host all all 127.0.0.1/32 scram-sha-256
+host replication all 127.0.0.1/32 scram-sha-256
+`
+
+// Standby starts a server that replays what this one writes, and ends with the test.
+func (s *Postgres) Standby(t Owner) *Postgres {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.Chmod(filepath.Dir(dir), 0o711); err != nil {
+		t.Fatal(err)
+	}
+	standby := *s
+	standby.Address, standby.dir = freeAddress(t), filepath.Join(dir, "data")
+	backup := postgresProgram(t, dir, "pg_basebackup", "-D", standby.dir, "--write-recovery-conf", "--checkpoint=fast", "--no-sync",
+		"-d", "postgres://"+s.User+":"+s.Password+"@"+s.Address+"?sslmode=disable")
+	if out, err := backup.CombinedOutput(); err != nil {
+		t.Fatalf("pg_basebackup: %v\n%s", err, out)
+	}
+	standby.Restart(t)
+	return &standby
 }
 
 // Stop ends the server as a crash would: connections break, and what was not committed is gone.
@@ -59,7 +87,7 @@ func (s *Postgres) Stop(t Owner) {
 func (s *Postgres) Restart(t Owner) {
 	t.Helper()
 	cmd := postgresProgram(t, s.dir, "postgres", "-D", s.dir, "-p", port(s.Address),
-		"-c", "listen_addresses=127.0.0.1", "-c", "unix_socket_directories=", "-c", "fsync=off", "-c", "ssl=on")
+		"-c", "listen_addresses=127.0.0.1", "-c", "unix_socket_directories=", "-c", "fsync=off", "-c", "ssl=on", "-c", "ssl_ca_file=server.crt")
 	s.process = start(t, s.Address, cmd, syscall.SIGQUIT)
 	for { // it listens before it has recovered from a crash
 		err := postgresProgram(t, s.dir, "pg_isready", "-q", "-h", "127.0.0.1", "-p", port(s.Address)).Run()

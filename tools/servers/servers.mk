@@ -29,3 +29,18 @@ build/bin/pebble: tools/servers/pebble/go.mod
 build/bin/collector: tools/servers/collector/go.mod $(wildcard tools/servers/collector/*.go)
 	@mkdir -p build/bin
 	cd tools/servers/collector && go build -trimpath -ldflags "-s -w" -o $(CURDIR)/$@ .
+
+# The tests of the S3 connector against other servers. `make setup` leaves these out: Ceph is large, and Debian has no MinIO.
+.PHONY: test-ceph test-minio
+test-ceph: build/ceph
+	RUNINK_TEST_S3=ceph go test -count=1 -run '^TestServer$$' ./cmd/runink-connect-s3
+
+test-minio: build/minio
+	RUNINK_TEST_S3=minio go test -count=1 -run '^TestServer$$' ./cmd/runink-connect-s3
+
+build/ceph:
+	tools/servers/unpack.sh $@ ceph-base ceph-common ceph-mon ceph-osd radosgw
+
+build/minio:
+	@command -v micromamba >/dev/null || { echo "MinIO comes from conda-forge: install micromamba first" >&2; exit 1; }
+	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge minio-server

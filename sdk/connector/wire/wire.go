@@ -52,6 +52,7 @@ type Request struct {
 	Range *[2]int64 `json:"range,omitempty"`
 	// Position: only what is beyond it is listed; nil: everything.
 	Position *string `json:"position,omitempty"`
+	Note     string  `json:"note,omitempty"` // of that position
 	// Publication is the id of what is published, Parts its files.
 	Publication string `json:"publication,omitempty"`
 	Parts       []Part `json:"parts,omitempty"`

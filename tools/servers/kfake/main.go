@@ -3,6 +3,7 @@ package main
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"flag"
 	"fmt"
@@ -28,6 +29,7 @@ func run() error {
 	user := flag.String("user", "", "MECHANISM:NAME:PASSWORD of the only user; without it, everybody may do everything")
 	certificate := flag.String("certificate", "", "PEM file; without it, there is no TLS")
 	key := flag.String("key", "", "PEM file with the certificate's key")
+	mutual := flag.Bool("mutual", false, "clients have to show the same certificate")
 	second := flag.Int("second-port", 0, "another port of 127.0.0.1, for clients that know the server by -second-name")
 	name := flag.String("second-name", "", "host that those clients are told")
 	flag.Parse()
@@ -45,7 +47,12 @@ func run() error {
 		if err != nil {
 			return err
 		}
-		options = append(options, kfake.TLS(&tls.Config{Certificates: []tls.Certificate{pair}}))
+		secure := &tls.Config{Certificates: []tls.Certificate{pair}}
+		if *mutual {
+			secure.ClientAuth, secure.ClientCAs = tls.RequireAndVerifyClientCert, x509.NewCertPool()
+			secure.ClientCAs.AddCert(pair.Leaf)
+		}
+		options = append(options, kfake.TLS(secure))
 	}
 	c, err := kfake.NewCluster(options...)
 	if err != nil {

@@ -1,0 +1,46 @@
+package connector_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/tools/connectortest"
+	"github.com/runink/runink/tools/servers"
+)
+
+func TestParseSecret(t *testing.T) {
+	certificate, key := servers.Certificate(t, t.TempDir(), "127.0.0.1")
+	_, otherKey := servers.Certificate(t, t.TempDir(), "127.0.0.1")
+	ca := connectortest.Secret(t, "", "ca", certificate)
+	for name, tt := range map[string]struct {
+		secret, credentials string
+		authority, client   bool
+		fails               string
+	}{
+		"none":                 {},
+		"a password":           {secret: " me:{planted\n", credentials: "me:{planted"},
+		"JSON of a connector":  {secret: `{"kafka": "me:planted"}`, credentials: `{"kafka": "me:planted"}`},
+		"an authority":         {secret: ca, authority: true},
+		"among other members":  {secret: `{"kafka":"me:planted",` + ca[1:], credentials: `{"kafka":"me:planted"}`, authority: true},
+		"a client":             {secret: connectortest.Secret(t, "me:planted", "certificate", certificate, "key", key), credentials: "me:planted", client: true},
+		"no key":               {secret: connectortest.Secret(t, "me:planted", "certificate", certificate), fails: "its key"},
+		"another key":          {secret: connectortest.Secret(t, "", "certificate", certificate, "key", otherKey), fails: "its key"},
+		"the name of a file":   {secret: `{"ca": "/planted.pem"}`, fails: "no certificate in PEM"},
+		"real line ends":       {secret: strings.ReplaceAll(ca, `\n`, "\n"), fails: "not valid JSON"},
+		"a misspelled member":  {secret: `{"credentials": "me:planted", "cert": "x"}`, fails: "not known"},
+		"an authority is null": {secret: `{"ca": null}`, fails: "empty"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, err := connector.ParseSecret(tt.secret)
+			if tt.fails != "" {
+				if e, ok := errors.AsType[*connector.Error](err); !ok || !e.Permanent || !strings.Contains(e.Error(), tt.fails) || strings.Contains(e.Error()+e.Hint, "planted") {
+					t.Errorf("%v, want %q", err, tt.fails)
+				}
+			} else if err != nil || s.Credentials != tt.credentials || (s.TLS.RootCAs != nil) != tt.authority || (len(s.TLS.Certificates) == 1) != tt.client {
+				t.Errorf("%+v, %v", s, err)
+			}
+		})
+	}
+}
