@@ -6,13 +6,16 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"database/sql/driver"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/user"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -35,14 +38,17 @@ func connect(ctx context.Context, p *place, auth string) (*connection, error) {
 	// Times are in UTC. A pipeline may take a while for the rows that it has: by default the server ends a connection
 	// that takes nothing for a minute.
 	cfg.Params = map[string]string{"time_zone": "'+00:00'", "net_write_timeout": "604800"}
-	var err error
-	if cfg.User, cfg.Passwd, err = p.credentials(auth); err != nil {
+	secret, err := connector.ParseSecret(auth)
+	if err != nil {
 		return nil, err
 	}
-	if cfg.TLS, err = p.tls(); err != nil {
+	if cfg.User, cfg.Passwd, err = p.credentials(secret.Credentials); err != nil {
 		return nil, err
 	}
-	cfg.AllowFallbackToPlaintext = p.sslmode == sslPreferred
+	if cfg.TLS, err = p.tls(secret); err != nil {
+		return nil, err
+	}
+	cfg.AllowFallbackToPlaintext = p.sslmode == sslPreferred && !secret.Certificates()
 	if err := cfg.Apply(mysql.Charset("utf8mb4", "")); err != nil {
 		return nil, err
 	}
@@ -78,9 +84,15 @@ func (p *place) credentials(auth string) (name, password string, err error) {
 }
 
 // tls returns how the server is verified, nil for a connection without TLS.
-func (p *place) tls() (*tls.Config, error) {
-	cfg := &tls.Config{ServerName: p.Host}
-	if name := p.own["ssl-ca"]; name != "" {
+func (p *place) tls(secret connector.Secret) (*tls.Config, error) {
+	if p.sslmode == sslDisabled {
+		if secret.Certificates() {
+			return nil, connector.Unused("remove sslmode=disabled")
+		}
+		return nil, nil
+	}
+	cfg := &tls.Config{}
+	if name := p.own["ssl-ca"]; name != "" && (p.sslmode == sslVerifyCA || p.sslmode == sslVerifyIdentity) {
 		pem, err := os.ReadFile(name)
 		if err != nil {
 			return nil, connector.Invalid("correct ssl-ca in ~/.my.cnf", "read the certificate authority: %w", err)
@@ -90,29 +102,7 @@ func (p *place) tls() (*tls.Config, error) {
 			return nil, connector.Invalid("correct ssl-ca in ~/.my.cnf", "%s has no certificate in PEM", name)
 		}
 	}
-	switch p.sslmode {
-	case sslDisabled:
-		return nil, nil
-	case sslPreferred, sslRequired:
-		cfg.InsecureSkipVerify = true
-	case sslVerifyCA:
-		cfg.InsecureSkipVerify = true // of the name, which Go verifies together with the rest
-		cfg.VerifyConnection = func(s tls.ConnectionState) error { return verifyChain(s, cfg.RootCAs) }
-	}
-	return cfg, nil
-}
-
-// verifyChain verifies a server's certificate for any name.
-func verifyChain(s tls.ConnectionState, roots *x509.CertPool) error {
-	between := x509.NewCertPool()
-	for _, c := range s.PeerCertificates[1:] {
-		between.AddCert(c)
-	}
-	_, err := s.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: between})
-	if err != nil {
-		return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
-	}
-	return nil
+	return sqldb.Secured(secret.Over(cfg), p.Host, p.sslmode == sslVerifyCA, p.sslmode == sslVerifyIdentity), nil
 }
 
 // exec runs a statement without rows.
@@ -121,12 +111,52 @@ func (c *connection) exec(ctx context.Context, statement string) error {
 	return c.log.explain(err)
 }
 
-// query runs a statement as a prepared one, whose rows come with exact values. They end with the connection.
-func (c *connection) query(ctx context.Context, statement string) (driver.Rows, error) {
+// query runs a statement as a prepared one, whose rows come with exact values. After an error the caller ends the
+// connection: to close the rows would read all that are left.
+func (c *connection) query(ctx context.Context, statement string, use func(driver.Rows) error) error {
 	s, err := c.Conn.(driver.ConnPrepareContext).PrepareContext(ctx, statement)
 	if err != nil {
-		return nil, c.log.explain(err)
+		return c.log.explain(err)
 	}
 	rows, err := s.(driver.StmtQueryContext).QueryContext(ctx, nil)
-	return rows, c.log.explain(err)
+	if err == nil {
+		err = use(rows)
+	}
+	if err == nil {
+		err = errors.Join(rows.Close(), s.Close())
+	}
+	return c.log.explain(err)
+}
+
+// texts returns the values of all rows of a statement, whose columns are texts. A null is empty.
+func (c *connection) texts(ctx context.Context, statement string) (out []string, err error) {
+	err = c.query(ctx, statement, func(rows driver.Rows) error {
+		values := make([]driver.Value, len(rows.Columns()))
+		for {
+			if err := rows.Next(values); errors.Is(err, io.EOF) {
+				return nil
+			} else if err != nil {
+				return err
+			}
+			for _, v := range values {
+				text, _ := v.([]byte)
+				out = append(out, string(text))
+			}
+		}
+	})
+	return out, err
+}
+
+// Levels of isolation.
+const (
+	oneSnapshot = "REPEATABLE READ"
+	uncommitted = "READ UNCOMMITTED"
+)
+
+// begin ends the transaction, if there is one, and begins one that can change nothing.
+func (c *connection) begin(ctx context.Context, level string) error {
+	if err := c.exec(ctx, "SET SESSION TRANSACTION ISOLATION LEVEL "+level); err != nil {
+		return err
+	}
+	return c.exec(ctx, "START TRANSACTION READ ONLY")
 }

@@ -31,7 +31,7 @@ func (l *lastLine) explain(err error) error {
 
 // explain says what a statement was for, and what the user can do about its error.
 func explain(err error, format string, args ...any) error {
-	return sqldb.Explain(err, fmt.Sprintf(format, args...), "sslmode=required", answered)
+	return sqldb.Explain(err, fmt.Sprintf(format, args...), answered)
 }
 
 // answered explains what the server says itself, and what the driver says of it.
@@ -68,7 +68,7 @@ const (
 func advice(number uint16) string {
 	switch number {
 	case erAccessDenied, erSocketOnly:
-		return "see whether the user and the password are right; they come from a secret, or from ~/.my.cnf and MYSQL_PWD"
+		return "see whether the user and the password are right, and whether the user needs a client certificate; they come from a secret, or from ~/.my.cnf and MYSQL_PWD"
 	case erHostDenied:
 		return "have a user made who may connect from this machine, such as 'reader'@'%'"
 	case erUnknownDatabase:

@@ -4,8 +4,8 @@ import (
 	"context"
 	"database/sql/driver"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
+	"io"
 	"strconv"
 	"strings"
 
@@ -13,57 +13,135 @@ import (
 	"github.com/runink/runink/sdk/connector"
 )
 
-var _ connector.Resumer = database{}
+var _ connector.Continuer = database{}
 
-// Resume implements connector.Resumer. A position is the greatest value of the growing column that was read, as SQL writes it:
-// MySQL compares a number with a text as floats, which would lose digits.
-func (database) Resume(ctx context.Context, e connector.Endpoint, position string) ([]connector.Split, string, error) {
+// Continue implements connector.Continuer.
+func (d database) Continue(ctx context.Context, e connector.Endpoint, from connector.Position) ([]connector.Split, connector.Position, error) {
 	p, err := locate(e)
 	if err != nil {
-		return nil, "", err
+		return nil, from, err
 	}
-	greatest, err := p.greatest(ctx, e.Auth, position)
-	if err != nil {
-		return nil, "", explain(err, "look at %s", p.What())
-	}
-	if greatest == "" {
-		return nil, position, nil
-	}
-	version, err := json.Marshal(sqldb.Since{After: position, UpTo: greatest})
-	return []connector.Split{{Name: p.What(), Size: -1, Version: string(version)}}, greatest, err
+	splits, next, err := d.growing(&p, e.Auth).Continue(ctx, from)
+	return splits, next, explain(err, "look at %s", p.What())
 }
 
-// greatest returns the greatest value of the growing column behind a position, "" if there is none.
-func (p *place) greatest(ctx context.Context, auth, position string) (string, error) {
-	query := "SELECT MAX(" + quote(p.Growing) + ") FROM " + p.from()
-	if position != "" {
-		query += " WHERE " + quote(p.Growing) + " > " + position
-	}
-	c, rows, err := p.read(ctx, auth, query)
-	if err != nil {
-		return "", err
-	}
-	defer c.end()
-	value := make([]driver.Value, 1)
-	if err := rows.Next(value); err != nil {
-		return "", c.log.explain(err)
-	}
-	text, err := literal(value[0], rows.(driver.RowsColumnTypeDatabaseTypeName).ColumnTypeDatabaseTypeName(0))
-	return text, c.log.explain(errors.Join(err, rows.Close()))
+func (d database) growing(p *place, auth string) *sqldb.Growing {
+	return &sqldb.Growing{Place: &p.Place, Limits: d.limits, Open: func(ctx context.Context) (*sqldb.Table, error) {
+		c, err := p.open(ctx, auth)
+		if err != nil {
+			return nil, err
+		}
+		t, err := session{c}.table(ctx, p)
+		if err != nil {
+			c.end()
+		}
+		return t, err
+	}}
 }
+
+// session implements sqldb.Session.
+type session struct{ c *connection }
+
+func (s session) table(ctx context.Context, p *place) (*sqldb.Table, error) {
+	columns, err := s.c.columns(ctx, p.from())
+	if err != nil {
+		return nil, err
+	}
+	t := &sqldb.Table{Session: s, From: p.from(), Growing: quote(p.Growing), Server: "concat_ws(' ', @@server_id, @@hostname, @@port)"}
+	for _, x := range columns {
+		t.Values = append(t.Values, quote(x.name))
+		if strings.EqualFold(x.name, p.Growing) {
+			t.Type = x.typeName + strconv.Itoa(x.scale)
+		}
+	}
+	t.Columns = strings.Join(t.Values, ", ")
+	if p.Table == "" {
+		return t, nil
+	}
+	key, err := s.c.texts(ctx, "SELECT column_name FROM information_schema.statistics WHERE index_name = 'PRIMARY' AND "+p.named("table_schema")+" ORDER BY seq_in_index")
+	for _, name := range key {
+		t.Key = append(t.Key, quote(name))
+	}
+	return t, err
+}
+
+// named returns the condition for the rows about the table in a view of information_schema, whose column for the database
+// is given.
+func (p *place) named(database string) string {
+	names := append([]string{p.Database}, tableName(p.Table)...)
+	return database + " = " + textLiteral(names[len(names)-2]) + " AND table_name = " + textLiteral(names[len(names)-1])
+}
+
+// Begin implements sqldb.Session.
+func (s session) Begin(ctx context.Context) error { return s.c.begin(ctx, oneSnapshot) }
+
+// CSV implements sqldb.Session.
+func (s session) CSV(ctx context.Context, w io.Writer, query string) error {
+	return s.c.query(ctx, query, func(rows driver.Rows) error { return writeRows(w, rows) })
+}
+
+// Value implements sqldb.Session. A position has a value as SQL writes it: MySQL compares a number with a text as floats,
+// which would lose digits.
+func (s session) Value(ctx context.Context, query string) (text string, err error) {
+	err = s.c.query(ctx, query, func(rows driver.Rows) error {
+		value := make([]driver.Value, 1)
+		if err := rows.Next(value); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		text = literal(value[0], rows.(driver.RowsColumnTypeDatabaseTypeName).ColumnTypeDatabaseTypeName(0))
+		return nil
+	})
+	return text, err
+}
+
+// Literal implements sqldb.Session.
+func (session) Literal(value string) string { return value }
+
+// Hash implements sqldb.Session.
+func (session) Hash(columns []string) string {
+	return "sha2(concat(ifnull(sha2(" + strings.Join(columns, ", 256), '-'), ifnull(sha2(") + ", 256), '-')), 256)"
+}
+
+// Writers implements sqldb.Session. Only administrators see transactions, but everybody can count rows that are not
+// committed.
+func (s session) Writers(ctx context.Context, count string) (func() (bool, error), error) {
+	counted := func(level string) (int64, error) {
+		if err := s.c.begin(ctx, level); err != nil {
+			return 0, err
+		}
+		text, err := s.Value(ctx, count)
+		if err != nil {
+			return 0, err
+		}
+		return strconv.ParseInt(text, 10, 64)
+	}
+	return func() (bool, error) {
+		written, err := counted(uncommitted)
+		if err != nil {
+			return false, err
+		}
+		committed, err := counted(oneSnapshot)
+		return committed >= written, err
+	}, nil
+}
+
+// Close implements sqldb.Session.
+func (s session) Close() { s.c.end() }
 
 // literal writes a value of a type as SQL has it, "" for a null.
-func literal(value driver.Value, typeName string) (string, error) {
+func literal(value driver.Value, typeName string) string {
 	var text string
 	switch v := value.(type) {
 	case nil:
-		return "", nil
+		return ""
 	case int64:
-		return strconv.FormatInt(v, 10), nil
+		return strconv.FormatInt(v, 10)
 	case float32:
-		return strconv.FormatFloat(float64(v), 'e', -1, 64), nil
+		return strconv.FormatFloat(float64(v), 'e', -1, 64)
 	case float64:
-		return strconv.FormatFloat(v, 'e', -1, 64), nil
+		return strconv.FormatFloat(v, 'e', -1, 64)
 	case string:
 		text = v
 	case []byte:
@@ -71,13 +149,16 @@ func literal(value driver.Value, typeName string) (string, error) {
 	}
 	switch {
 	case typeName == "DECIMAL" || strings.HasSuffix(typeName, "BIGINT"):
-		return text, nil
+		return text
 	case typeName == "DATE" || typeName == "DATETIME" || typeName == "TIMESTAMP" || typeName == "TIME":
-		return "'" + text + "'", nil
+		return "'" + text + "'"
 	case kindOf(typeName) == blob:
-		return "X'" + hex.EncodeToString([]byte(text)) + "'", nil
+		return "X'" + hex.EncodeToString([]byte(text)) + "'"
 	case kindOf(typeName) == bits:
-		return strconv.FormatUint(bigEndian([]byte(text)), 10), nil
+		return strconv.FormatUint(bigEndian([]byte(text)), 10)
 	}
-	return "_utf8mb4 X'" + hex.EncodeToString([]byte(text)) + "'", nil // whatever the server takes for an escape
+	return textLiteral(text)
 }
+
+// textLiteral writes a text as SQL has it, whatever the server takes for an escape.
+func textLiteral(text string) string { return "_utf8mb4 X'" + hex.EncodeToString([]byte(text)) + "'" }

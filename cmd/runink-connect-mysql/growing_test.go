@@ -4,7 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/internal/sqldb"
+	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/tools/connectortest"
+	"github.com/runink/runink/tools/servers"
 )
 
 // Each run reads the rows that came since the one before, by a column of any type.
@@ -24,13 +27,13 @@ func testGrowing(t *testing.T, s *shop) {
 		{"year", "2024", "2025"},
 	} {
 		t.Run(c.column, func(t *testing.T) {
-			s.exec(t, "DROP TABLE IF EXISTS t", "CREATE TABLE t (n int, at "+c.column+")")
-			e, position := s.endpoint("table=t", "growing=at"), ""
+			s.exec(t, "DROP TABLE IF EXISTS t", "CREATE TABLE t (n int, at "+c.column+", shape geometry DEFAULT (point(1, 2)), bytes blob, flags bit(3))")
+			e, position := s.endpoint("table=t", "growing=at"), connector.Position{}
 			e.Resume = true
 			run := func(want string) {
 				t.Helper()
-				from := position
-				text := connectortest.Resume(t, s, e, &position, func() { s.exec(t, "INSERT INTO t VALUES (9, NULL)") })
+				from := position.At
+				text := connectortest.Continue(t, s, e, &position, func() { s.exec(t, "INSERT INTO t (n, at) VALUES (9, NULL)") })
 				var got []string
 				for line := range strings.Lines(text) {
 					n, _, _ := strings.Cut(line, ",")
@@ -41,7 +44,7 @@ func testGrowing(t *testing.T, s *shop) {
 				}
 			}
 			insert := func(n, at string) {
-				s.exec(t, "INSERT INTO t VALUES ("+n+", '"+strings.NewReplacer("'", "''", `\`, `\\`).Replace(at)+"')")
+				s.exec(t, "INSERT INTO t (n, at) VALUES ("+n+", '"+strings.NewReplacer("'", "''", `\`, `\\`).Replace(at)+"')")
 			}
 			run("")
 			insert("1", c.first)
@@ -51,10 +54,10 @@ func testGrowing(t *testing.T, s *shop) {
 			run("n 2")
 		})
 	}
-	e, position := s.endpoint("query=SELECT n, at FROM t WHERE n < 9", "growing=n"), ""
+	e, position := s.endpoint("query=SELECT n, at FROM t WHERE n < 9", "growing=n"), connector.Position{}
 	e.Resume = true
-	if got := connectortest.Resume(t, s, e, &position, func() {}); strings.Count(got, "\n") != 3 || position != "2" {
-		t.Errorf("of a query: %q up to %s", got, position)
+	if got := connectortest.Continue(t, s, e, &position, func() {}); strings.Count(got, "\n") != 3 || position.At != "2" {
+		t.Errorf("of a query: %q up to %s", got, position.At)
 	}
 	e = s.endpoint()
 	e.Resume = true
@@ -62,4 +65,36 @@ func testGrowing(t *testing.T, s *shop) {
 	if wrong := refusal(t, err, "which rows are new"); wrong.Field != "resume" {
 		t.Errorf("without a column: %+v", wrong)
 	}
+}
+
+func limited(l sqldb.Limits) connector.Continuer { return database{limits: l} }
+
+func (s *shop) resuming(column string) connector.Endpoint {
+	e := s.endpoint("table=t", "growing="+column)
+	e.Resume = true
+	return e
+}
+
+func testLateRows(t *testing.T, s *shop) {
+	connectortest.Growing(t, connectortest.Database{
+		Connector: limited, Endpoint: s.resuming, Serial: "bigint AUTO_INCREMENT",
+		Connect: func(t *testing.T) func(string) error {
+			own := *s
+			own.connect(t)
+			t.Cleanup(own.admin.end)
+			return func(statement string) error { return own.admin.exec(t.Context(), statement) }
+		},
+	})
+}
+
+// The second server gets its rows from the test. A reader cannot tell it from a replica.
+func testReplica(t *testing.T, s *shop) {
+	replica := &shop{server: servers.StartMySQL(t)}
+	replica.connect(t)
+	for _, server := range []*shop{s, replica} {
+		server.exec(t, "CREATE TABLE t (id int PRIMARY KEY)", "INSERT INTO t VALUES (1)")
+	}
+	const more = "INSERT INTO t VALUES (2), (3)"
+	s.exec(t, more)
+	connectortest.Lagging(t, limited, s.resuming("id"), replica.resuming("id"), func() { replica.exec(t, more) })
 }

@@ -7,7 +7,8 @@ package main
 import (
 	_ "golang.org/x/crypto/x509roots/fallback" // a slice has no files with certificate authorities
 
+	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/sdk/connector"
 )
 
-func main() { connector.Main(database{}) }
+func main() { connector.Main(database{limits: sqldb.Usual()}) }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/tools/connectortest"
 	"github.com/runink/runink/tools/servers"
@@ -79,7 +80,7 @@ func (s *shop) read(t *testing.T, e connector.Endpoint) string {
 
 func TestServer(t *testing.T) {
 	alone(t)
-	s := &shop{server: servers.StartMySQL(t)}
+	s := &shop{database: database{limits: sqldb.Usual()}, server: servers.StartMySQL(t)}
 	s.connect(t)
 	for _, test := range []struct {
 		name string
@@ -92,6 +93,10 @@ func TestServer(t *testing.T) {
 		{"environment", testEnvironment},
 		{"tls", testTLS},
 		{"growing", testGrowing},
+		{"late rows", testLateRows},
+		{"replica", testReplica},
+		{"declared", testDeclared},
+		{"private", testPrivate},
 		{"restart", testRestart},
 	} {
 		s.exec(t, "DROP TABLE IF EXISTS t")
@@ -316,6 +321,19 @@ func testTLS(t *testing.T, s *shop) {
 	if got := s.read(t, e); got != "s\n1\n" {
 		t.Errorf("verify_ca with another name: %q", got)
 	}
+}
+
+func testPrivate(t *testing.T, s *shop) {
+	s.exec(t, "CREATE TABLE t (a int)", "CREATE USER certified IDENTIFIED BY 'planted' REQUIRE X509", "GRANT SELECT ON shop.* TO certified")
+	for _, mode := range []string{"preferred", "verify_ca", "verify_identity"} {
+		e := s.endpoint("table=t", "sslmode="+mode)
+		e.Auth = "certified:planted"
+		connectortest.Private(t, e, s.server.Certificate, s.server.Key)
+	}
+	e := s.endpoint("table=t", "sslmode=disabled")
+	e.Auth = connectortest.Secret(t, e.Auth, "ca", s.server.Certificate)
+	_, err := s.Splits(t.Context(), e)
+	refusal(t, err, "no TLS")
 }
 
 // A server that goes away is an error that may pass.

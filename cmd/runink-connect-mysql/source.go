@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"database/sql/driver"
-	"encoding/json"
 	"io"
 	"strings"
 
@@ -12,7 +10,7 @@ import (
 )
 
 // database is the connector.
-type database struct{}
+type database struct{ limits sqldb.Limits }
 
 var _ connector.Source = database{}
 
@@ -22,39 +20,33 @@ func (database) Splits(ctx context.Context, e connector.Endpoint) ([]connector.S
 	if err != nil {
 		return nil, err
 	}
-	c, rows, err := p.read(ctx, e.Auth, "SELECT * FROM "+p.from()+" LIMIT 0")
+	c, err := p.open(ctx, e.Auth)
 	if err == nil {
-		err = rows.Close() // so that the server does not log a client that went away
-		c.end()
+		defer c.end()
+		_, err = c.columns(ctx, p.from())
 	}
 	return []connector.Split{{Name: p.What(), Size: -1}}, explain(err, "look at %s", p.What())
 }
 
 // Read implements connector.Source.
-func (database) Read(ctx context.Context, e connector.Endpoint, s connector.Split, w io.Writer) error {
+func (d database) Read(ctx context.Context, e connector.Endpoint, s connector.Split, w io.Writer) error {
 	p, err := locate(e)
 	if err != nil {
 		return err
 	}
-	var since sqldb.Since
 	if s.Version != "" {
-		if err := json.Unmarshal([]byte(s.Version), &since); err != nil {
-			return connector.Invalid("run the pipeline again", "read %s: its version is not one of this connector: %w", s.Name, err)
-		}
+		return explain(d.growing(&p, e.Auth).Read(ctx, s, w), "read %s", s.Name)
 	}
-	statement := "SELECT * FROM " + p.from()
-	switch {
-	case since.UpTo != "":
-		statement += " WHERE " + since.Condition(quote(p.Growing), func(literal string) string { return literal })
-	case p.Table == "": // as it stands, so that its order is kept
-		statement = p.Query
+	statement := p.Query // as it stands, so that its order is kept
+	if p.Table != "" {
+		statement = "SELECT * FROM " + p.from()
 	}
-	c, rows, err := p.read(ctx, e.Auth, statement)
-	if err != nil {
-		return explain(err, "read %s", s.Name)
+	c, err := p.open(ctx, e.Auth)
+	if err == nil {
+		defer c.end()
+		err = session{c}.CSV(ctx, w, statement)
 	}
-	defer c.end()
-	return explain(c.log.explain(writeRows(w, rows)), "read %s", s.Name)
+	return explain(err, "read %s", s.Name)
 }
 
 // from returns what to read as a FROM clause has it.
@@ -73,24 +65,15 @@ func quote(parts ...string) string {
 	return strings.Join(parts, ".")
 }
 
-// read begins to read the rows of a statement, which can change nothing. The caller ends the connection.
-func (p *place) read(ctx context.Context, auth, statement string) (*connection, driver.Rows, error) {
+// open returns a connection in a transaction that can change nothing. The caller ends it.
+func (p *place) open(ctx context.Context, auth string) (*connection, error) {
 	c, err := connect(ctx, p, auth)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	for _, s := range []string{"SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ", "START TRANSACTION READ ONLY"} {
-		if err = c.exec(ctx, s); err != nil {
-			break
-		}
-	}
-	var rows driver.Rows
-	if err == nil {
-		rows, err = c.query(ctx, statement)
-	}
-	if err != nil {
+	if err := c.begin(ctx, oneSnapshot); err != nil {
 		c.end()
-		return nil, nil, err
+		return nil, err
 	}
-	return c, rows, nil
+	return c, nil
 }

@@ -10,11 +10,21 @@ import (
 // quote writes a name as SQL does.
 func quote(names ...string) string { return pgx.Identifier(names).Sanitize() }
 
+// texts returns the only column of a query.
+func texts(ctx context.Context, c *pgx.Conn, query string, args ...any) ([]string, error) {
+	rows, err := c.Query(ctx, query, args...)
+	if err != nil {
+		return nil, err
+	}
+	return pgx.CollectRows(rows, pgx.RowTo[string])
+}
+
 // selected is a column of a source.
 type selected struct {
-	name  string
-	value string // the expression that the engine reads it by
-	typ   string // of the engine, "" if the values have to tell it
+	name     string
+	value    string // the expression that the engine reads it by
+	kind     kind
+	modifier int32 // of the type, such as its digits
 }
 
 // columnsOf returns the columns of a FROM clause.
@@ -43,7 +53,7 @@ func columnsOf(ctx context.Context, c *pgx.Conn, from string) ([]selected, error
 	out := make([]selected, len(described.Fields))
 	for i, f := range described.Fields {
 		k := kinds[f.DataTypeOID]
-		out[i] = selected{f.Name, strings.ReplaceAll(k.written(), "$", quote(f.Name)), k.engine(f.TypeModifier)}
+		out[i] = selected{f.Name, strings.ReplaceAll(k.written(), "$", quote(f.Name)), k, f.TypeModifier}
 	}
 	return out, nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -17,27 +18,45 @@ import (
 type database struct {
 	// splitBlocks is how many blocks of a table a split has.
 	splitBlocks int64
+	limits      sqldb.Limits
 
 	mu sync.Mutex
 	// snapshot is the connection whose transaction keeps what the splits were listed from. It ends with the
 	// process, or with the next list.
 	snapshot *pgx.Conn
-	types    []connector.Column // of the list
+	from     relation // of the list
+	columns  []selected
 }
 
 // connect returns a connection for an endpoint. The caller closes it.
 func connect(ctx context.Context, p *place, auth string) (*pgx.Conn, error) {
-	user, err := userOf(auth, p.User)
+	secret, err := connector.ParseSecret(auth)
 	if err != nil {
 		return nil, err
 	}
+	user, err := userOf(secret.Credentials, p.User)
+	if err != nil {
+		return nil, err
+	}
+	mode := p.sslmode
+	if secret.Certificates() {
+		switch mode {
+		case "disable":
+			return nil, connector.Unused("remove sslmode=disable")
+		case "allow", "prefer":
+			mode = "require"
+		}
+	}
 	u := url.URL{
 		Scheme: "postgres", User: user, Host: p.Address(), Path: "/" + p.Database,
-		RawQuery: url.Values{"sslmode": {p.sslmode}, "application_name": {"runink"}}.Encode(),
+		RawQuery: url.Values{"sslmode": {mode}, "application_name": {"runink"}}.Encode(),
 	}
 	cfg, err := pgx.ParseConfig(u.String())
 	if err != nil { // its text has the URL
 		return nil, connector.Invalid("see whether the PG variables, ~/.pg_service.conf and ~/.postgresql are right", "the settings for PostgreSQL cannot be read")
+	}
+	if secret.Certificates() {
+		cfg.TLSConfig = sqldb.Secured(secret.Over(cfg.TLSConfig), p.Host, mode == "verify-ca", mode == "verify-full")
 	}
 	cfg.DialFunc = dialGathering
 	// In a cluster the node resolves names.
@@ -61,7 +80,6 @@ func closeNow(ctx context.Context, c *pgx.Conn) {
 // userOf returns who connects: by a secret with USER:PASSWORD or with a connection string, of which the rest is
 // not used. Without a secret, pgx looks where psql does.
 func userOf(auth, inURI string) (*url.Userinfo, error) {
-	auth = strings.TrimSpace(auth)
 	if auth == "" {
 		switch {
 		case inURI != "":

@@ -13,7 +13,7 @@ import (
 
 // explain says what a statement was for, and what the user can do about its error.
 func explain(err error, format string, args ...any) error {
-	return sqldb.Explain(err, fmt.Sprintf(format, args...), "sslmode=require", answered)
+	return sqldb.Explain(err, fmt.Sprintf(format, args...), answered)
 }
 
 // answered explains what PostgreSQL says itself.

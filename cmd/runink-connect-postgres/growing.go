@@ -2,53 +2,118 @@ package main
 
 import (
 	"context"
-	"encoding/json"
+	"io"
 	"strings"
 
+	"github.com/jackc/pgx/v5"
+
+	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/sdk/connector"
 )
 
-// Resume implements connector.Resumer. A position is the greatest value of the growing column that was read. No snapshot
-// is shared: it would end with this process, and rows with such values do not change.
-func (d *database) Resume(ctx context.Context, e connector.Endpoint, position string) ([]connector.Split, string, error) {
+var _ connector.Continuer = (*database)(nil)
+
+// Continue implements connector.Continuer. No snapshot is shared with those who read: it would end with this process.
+func (d *database) Continue(ctx context.Context, e connector.Endpoint, from connector.Position) ([]connector.Split, connector.Position, error) {
 	p, err := locate(e)
 	if err != nil {
-		return nil, "", err
+		return nil, from, err
 	}
-	c, err := connect(ctx, &p, e.Auth)
-	if err != nil {
-		return nil, "", err
-	}
-	defer closeNow(ctx, c)
-	fail := func(err error) ([]connector.Split, string, error) {
-		return nil, "", explain(err, "look at %s", p.What())
-	}
-	if _, err := c.Exec(ctx, beginReading); err != nil {
-		return fail(err)
-	}
-	if _, err := c.PgConn().Exec(ctx, readingSettings).ReadAll(); err != nil {
-		return fail(err)
-	}
-	from, err := p.from(ctx, c)
-	if err != nil {
-		return fail(err)
-	}
-	query := "SELECT max(" + quote(p.Growing) + ")::text FROM " + from.text
-	var v pinned
-	if v.After = position; position != "" {
-		query += " WHERE " + quote(p.Growing) + " > " + literal(position)
-	}
-	var greatest *string
-	if err := c.QueryRow(ctx, query).Scan(&greatest); err != nil {
-		return fail(err)
-	}
-	if greatest == nil {
-		return nil, position, nil
-	}
-	v.UpTo = *greatest
-	version, err := json.Marshal(v)
-	return []connector.Split{{Name: p.What(), Size: -1, Version: string(version)}}, v.UpTo, err
+	splits, next, err := d.growing(&p, e.Auth).Continue(ctx, from)
+	return splits, next, explain(err, "look at %s", p.What())
 }
 
-// literal quotes a value. PostgreSQL reads it as the type that it is compared with.
-func literal(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }
+func (d *database) growing(p *place, auth string) *sqldb.Growing {
+	return &sqldb.Growing{Place: &p.Place, Limits: d.limits, Open: func(ctx context.Context) (*sqldb.Table, error) {
+		c, err := connect(ctx, p, auth)
+		if err != nil {
+			return nil, err
+		}
+		t, err := session{c}.table(ctx, p)
+		if err != nil {
+			closeNow(ctx, c)
+		}
+		return t, err
+	}}
+}
+
+// session implements sqldb.Session.
+type session struct{ c *pgx.Conn }
+
+// table begins the first transaction, and looks at the source.
+func (s session) table(ctx context.Context, p *place) (*sqldb.Table, error) {
+	if err := s.Begin(ctx); err != nil {
+		return nil, err
+	}
+	from, err := p.from(ctx, s.c)
+	if err != nil {
+		return nil, err
+	}
+	columns, err := columnsOf(ctx, s.c, from.text)
+	if err != nil {
+		return nil, err
+	}
+	t := &sqldb.Table{
+		Session: s, From: from.text, Columns: selection(columns), Growing: quote(p.Growing),
+		Server: "concat_ws(' ', pg_postmaster_start_time(), inet_server_addr(), inet_server_port())",
+	}
+	for _, x := range columns {
+		t.Values = append(t.Values, quote(x.name))
+		if x.name == p.Growing {
+			t.Type = x.kind.name
+		}
+	}
+	t.Key, err = texts(ctx, s.c, `SELECT quote_ident(attname) FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY(indkey)
+		WHERE indrelid = $1 AND indisprimary ORDER BY attnum`, from.oid)
+	return t, err
+}
+
+// Begin implements sqldb.Session.
+func (s session) Begin(ctx context.Context) error {
+	_, err := s.c.PgConn().Exec(ctx, beginReading+"; "+readingSettings).ReadAll()
+	return err
+}
+
+// CSV implements sqldb.Session.
+func (s session) CSV(ctx context.Context, w io.Writer, query string) error {
+	return copyTo(ctx, s.c, w, "("+query+")")
+}
+
+// Value implements sqldb.Session.
+func (s session) Value(ctx context.Context, query string) (string, error) {
+	result := s.c.PgConn().ExecParams(ctx, query, nil, nil, nil, nil).Read()
+	if result.Err != nil || len(result.Rows) == 0 {
+		return "", result.Err
+	}
+	return string(result.Rows[0][0]), nil
+}
+
+// Literal implements sqldb.Session. PostgreSQL reads the value as the type that it is compared with.
+func (session) Literal(value string) string { return "'" + strings.ReplaceAll(value, "'", "''") + "'" }
+
+// Hash implements sqldb.Session.
+func (session) Hash(columns []string) string {
+	return "encode(sha256(convert_to(ROW(" + strings.Join(columns, ", ") + ")::text, 'UTF8')), 'hex')"
+}
+
+// Writers implements sqldb.Session. A writer locks its table before it draws a value, and every user sees locks. This
+// transaction has locked what the source reads, also behind views. A standby shows no writers.
+func (s session) Writers(ctx context.Context, _ string) (func() (bool, error), error) {
+	writers, err := texts(ctx, s.c, `WITH locks AS (SELECT * FROM pg_locks WHERE locktype = 'relation')
+		SELECT DISTINCT theirs.virtualtransaction FROM locks theirs JOIN locks ours USING (database, relation)
+		WHERE ours.pid = pg_backend_pid() AND theirs.mode = 'RowExclusiveLock' AND relation >= $1`, firstOwnOID)
+	if err != nil {
+		return nil, err
+	}
+	_, err = s.c.Exec(ctx, "COMMIT")
+	return func() (ended bool, err error) {
+		err = s.c.QueryRow(ctx, `SELECT NOT EXISTS (SELECT FROM pg_locks WHERE virtualtransaction = ANY($1::text[]))`, writers).Scan(&ended)
+		return ended, err
+	}, err
+}
+
+// firstOwnOID is FirstNormalObjectId of PostgreSQL: its catalogs have smaller ones.
+const firstOwnOID = uint32(16384)
+
+// Close implements sqldb.Session.
+func (s session) Close() { closeNow(context.Background(), s.c) }

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/tools/connectortest"
 	"github.com/runink/runink/tools/servers"
@@ -42,7 +43,7 @@ type schema struct {
 
 func newSchema(t *testing.T, server *servers.Postgres, name string) *schema {
 	t.Helper()
-	s := &schema{database: &database{splitBlocks: 4}, server: server, name: name}
+	s := &schema{database: &database{splitBlocks: 4, limits: sqldb.Usual()}, server: server, name: name}
 	s.connect(t)
 	s.exec(t, "CREATE SCHEMA "+name)
 	return s
@@ -118,6 +119,7 @@ func TestServer(t *testing.T) {
 		"types": testTypes, "splits": testSplits, "snapshot": testSnapshot, "queries": testQueries, "modes": testModes,
 		"written": testWritten, "values": testValues, "killed": testKilled, "refused": testRefused, "environment": testEnvironment, "tls": testTLS, "together": testTogether, "view": testView, "growing": testGrowing,
 		"sieve": testSieve, "sieve_order": testSieveOrder, "sieve_many": testSieveMany, "sieve_killed": testSieveKilled, "local": testLocal, "failing_run": testFailingRun, "read_on": testReadOn, "known_types": testKnownTypes,
+		"late_rows": testLateRows, "standby": testStandby, "declared": testDeclared, "cascade": testCascade, "identity": testIdentity, "private": testPrivate,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, newSchema(t, server, name)) })
 	}
@@ -288,6 +290,7 @@ func testModes(t *testing.T, s *schema) {
 
 // What the engine writes becomes the exact value of the table's type.
 func testWritten(t *testing.T, s *schema) {
+	s.exec(t, "CREATE DOMAIN written.tags AS text[]; CREATE DOMAIN written.pause AS interval; CREATE TYPE written.pair AS (a int, b text)")
 	for _, tt := range []struct{ engine, text, kind, want string }{
 		{"decimal(9)", "12345678901234567890.123456789", "numeric", "12345678901234567890.123456789"},
 		{"bool", "true", "bool", "t"},
@@ -303,6 +306,13 @@ func testWritten(t *testing.T, s *schema) {
 		{"json", `"{""b"": 1.0}"`, "jsonb", `{"b": 1.0}`},
 		{"[]string", `"[""a"",""b,c"",""""]"`, "text[]", `{a,"b,c",""}`},
 		{"[]string", `"[""a""]"`, "varchar(3)[]", `{a}`},
+		{"[]string", `"[""a""]"`, "written.tags", `{a}`},
+		{"duration", "-1h30m", "written.pause", "-01:30:00"},
+		{"json", `"[[1,2],[3,4]]"`, "int[][]", "{{1,2},{3,4}}"},
+		{"json", `"{""a"":1,""b"":""x""}"`, "written.pair", "(1,x)"},
+		{"json", "", "written.pair", `\N`},
+		{"json", `"[{""a"":1,""b"":""x""}]"`, "written.pair[]", `{"(1,x)"}`},
+		{"string", `"(1,x)"`, "written.pair", "(1,x)"},
 		{"[]int64", "[]", "int[]", "{}"},
 		{"[]int64", "", "int[]", `\N`},
 		{"json", "\"[1,null,3]\"", "numeric[]", "{1,NULL,3}"},
@@ -474,6 +484,19 @@ func testTLS(t *testing.T, s *schema) {
 	if got := s.read(t, e); got[0] != "ssl\ntrue\n" {
 		t.Errorf("with a known certificate: %q", got)
 	}
+}
+
+func testPrivate(t *testing.T, s *schema) {
+	s.exec(t, "CREATE TABLE private.t (a int); CREATE ROLE certified LOGIN SUPERUSER PASSWORD 'planted'")
+	for _, mode := range []string{"prefer", "verify-ca", "verify-full"} {
+		e := s.endpoint("sslmode", mode)
+		e.Auth = "certified:planted"
+		connectortest.Private(t, e, s.server.Certificate, s.server.Key)
+	}
+	e := s.endpoint("sslmode", "disable")
+	e.Auth = connectortest.Secret(t, e.Auth, "ca", s.server.Certificate)
+	_, err := s.Splits(t.Context(), e)
+	refusal(t, err, "no TLS")
 }
 
 // A publisher that was taken for dead, and its successor, write the rows once.

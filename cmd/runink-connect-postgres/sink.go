@@ -21,11 +21,13 @@ func (d *database) Follow(ctx context.Context, e connector.Endpoint, p connector
 	return d.Publish(ctx, e, p)
 }
 
-// Check implements connector.Checker: the table is there, and has the columns of the rows.
+// Check implements connector.Checker: the table is there, has the columns of the rows, and can be replaced if it is to be.
 func (d *database) Check(ctx context.Context, e connector.Endpoint) error {
-	return d.toTable(ctx, e, func(c *pgx.Conn, t *table, _ *place) error {
-		_, err := t.columns(ctx, c, e.Columns)
-		return err
+	return d.toTable(ctx, e, func(c *pgx.Conn, t *table, at *place) error {
+		if _, err := t.columns(ctx, c, e.Columns); err != nil || at.mode != modeReplace {
+			return err
+		}
+		return t.replaceable(ctx, c)
 	})
 }
 
@@ -101,11 +103,7 @@ func write(ctx context.Context, c *pgx.Conn, t *table, at *place, columns []colu
 				return nil, err
 			}
 		}
-		// Readers see the old rows until the commit. Other writers wait, or their rows would stay.
-		if _, err := c.Exec(ctx, "LOCK TABLE "+t.name()+" IN SHARE ROW EXCLUSIVE MODE"); err != nil {
-			return nil, err
-		}
-		if _, err := c.Exec(ctx, "DELETE FROM "+t.name()); err != nil {
+		if err := t.empty(ctx, c); err != nil {
 			return nil, err
 		}
 	}

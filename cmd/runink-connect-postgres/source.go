@@ -8,7 +8,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/sdk/connector"
 )
 
@@ -16,13 +15,12 @@ import (
 type pinned struct {
 	Snapshot string `json:"snapshot"`
 	// The blocks of the table from From on and before To. To is 0 in the last split, which has all behind it.
-	From        int64 `json:"from,omitempty"`
-	To          int64 `json:"to,omitempty"`
-	sqldb.Since       // without a snapshot
+	From int64 `json:"from,omitempty"`
+	To   int64 `json:"to,omitempty"`
 }
 
 // whole reports whether the split has all rows.
-func (v *pinned) whole() bool { return v.Snapshot != "" && v.From == 0 && v.To == 0 }
+func (v *pinned) whole() bool { return v.From == 0 && v.To == 0 }
 
 // Splits implements connector.Source. All of them show the database as it is now, for as long as this process
 // lives.
@@ -72,9 +70,7 @@ func (d *database) list(ctx context.Context, c *pgx.Conn, p *place) ([]connector
 	if err != nil {
 		return nil, err
 	}
-	if d.types, err = typesOf(ctx, c, from, columns); err != nil {
-		return nil, err
-	}
+	d.from, d.columns = from, columns
 	// A mistake or a missing right shows now. The transaction keeps the lock of this statement, so that nobody
 	// empties or drops the table before it was read: a snapshot does not help against that.
 	if _, err := c.Exec(ctx, "SELECT "+selection(columns)+" FROM "+from.text+" LIMIT 0"); err != nil {
@@ -135,6 +131,9 @@ func (d *database) Read(ctx context.Context, e connector.Endpoint, s connector.S
 	if err := json.Unmarshal([]byte(s.Version), &v); err != nil {
 		return fmt.Errorf("read %s: its version: %w", s.Name, err)
 	}
+	if v.Snapshot == "" {
+		return explain(d.growing(&p, e.Auth).Read(ctx, s, w), "read %s", s.Name)
+	}
 	c, err := connect(ctx, &p, e.Auth)
 	if err != nil {
 		return err
@@ -143,11 +142,8 @@ func (d *database) Read(ctx context.Context, e connector.Endpoint, s connector.S
 	if _, err := c.Exec(ctx, beginReading); err != nil {
 		return explain(err, "read %s", s.Name)
 	}
-	if v.Snapshot == "" {
-		return explain(copyOut(ctx, c, &p, v, w), "read %s", s.Name)
-	}
 	if _, err := c.Exec(ctx, "SET TRANSACTION SNAPSHOT '"+v.Snapshot+"'"); err != nil {
-		return &connector.Error{Err: explain(err, "read %s as it was when the run began", s.Name), Hint: "run the pipeline again: the server or the process that kept that state has ended"}
+		return &connector.Error{Err: explain(err, "read %s as it was when the run began", s.Name), Hint: "run the pipeline again: the server or the process that kept that state has ended. If the address is that of several replicas, name one of them"}
 	}
 	return explain(copyOut(ctx, c, &p, v, w), "read %s", s.Name)
 }
@@ -169,20 +165,21 @@ func copyOut(ctx context.Context, c *pgx.Conn, p *place, v pinned, w io.Writer) 
 	if err != nil {
 		return err
 	}
-	what := "(" + p.selects(v, from, columns) + ")"
+	what := "(" + v.selects(from, columns) + ")"
 	if names, ok := plain(columns); ok && from.copies && v.whole() {
 		what = from.text + " (" + names + ")"
 	}
-	_, err = c.PgConn().CopyTo(ctx, w, "COPY "+what+" TO STDOUT WITH (FORMAT csv, HEADER, ENCODING 'UTF8')")
+	return copyTo(ctx, c, w, what)
+}
+
+func copyTo(ctx context.Context, c *pgx.Conn, w io.Writer, what string) error {
+	_, err := c.PgConn().CopyTo(ctx, w, "COPY "+what+" TO STDOUT WITH (FORMAT csv, HEADER, ENCODING 'UTF8')")
 	return err
 }
 
 // selects returns the query for the rows of a split.
-func (p *place) selects(v pinned, from relation, columns []selected) string {
+func (v *pinned) selects(from relation, columns []selected) string {
 	query := "SELECT " + selection(columns) + " FROM " + from.text
-	if v.Snapshot == "" {
-		query += " WHERE " + v.Condition(quote(p.Growing), literal)
-	}
 	if v.From > 0 || v.To > 0 {
 		query += fmt.Sprintf(" WHERE ctid >= '(%d,0)'", v.From)
 	}

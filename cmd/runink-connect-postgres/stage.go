@@ -26,11 +26,11 @@ func merge(t *table, at *place, columns []column) string {
 	for _, x := range columns {
 		name := quote(x.name)
 		names, values = append(names, name), append(values, x.value())
-		if !slices.Contains(at.key, x.name) {
+		if !slices.Contains(at.key, x.name) && !x.identity { // UPDATE cannot set one
 			changes = append(changes, name+" = EXCLUDED."+name)
 		}
 	}
-	insert := "INSERT INTO " + t.name() + " (" + strings.Join(names, ", ") + ") SELECT "
+	insert := "INSERT INTO " + t.name() + " (" + strings.Join(names, ", ") + ") OVERRIDING SYSTEM VALUE SELECT "
 	from := strings.Join(values, ", ") + " FROM " + staging
 	if at.mode != modeUpsert {
 		return insert + from

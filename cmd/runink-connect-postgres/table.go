@@ -39,11 +39,13 @@ func find(ctx context.Context, c *pgx.Conn, name string) (*table, error) {
 
 // column is one of a sink's table.
 type column struct {
-	name     string
-	kind     string // as SQL writes its type
-	element  string // the type of an array's elements
-	interval bool
-	required bool
+	name             string
+	kind             string // as SQL writes its type
+	array, composite bool   // the rows have JSON for it
+	interval         bool
+	required         bool
+	identity         bool // GENERATED ALWAYS AS IDENTITY
+	generated        bool // computed from other columns
 }
 
 // kindOf returns the type of a column, "" if there is none of that name.
@@ -57,15 +59,16 @@ func kindOf(columns []column, name string) string {
 
 // columns returns those of a table that the rows have, in their order.
 func (t *table) columns(ctx context.Context, c *pgx.Conn, rows []connector.Column) ([]column, error) {
-	found, err := c.Query(ctx, `SELECT a.attname::text, format_type(a.atttypid, a.atttypmod), a.attnotnull, t.typname = 'interval',
-			CASE WHEN t.typcategory = 'A' THEN format_type(t.typelem, a.atttypmod) ELSE '' END
+	// A domain has the category of its base type. Servers before version 12 have no attgenerated.
+	found, err := c.Query(ctx, `SELECT a.attname::text, format_type(a.atttypid, a.atttypmod), a.attnotnull, t.typoutput = 'interval_out'::regproc,
+			t.typcategory = 'A', t.typcategory = 'C', a.attidentity = 'a', coalesce(to_jsonb(a) ->> 'attgenerated', '') <> ''
 		FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
 		WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, t.oid)
 	if err != nil {
 		return nil, err
 	}
 	has, err := pgx.CollectRows(found, func(r pgx.CollectableRow) (x column, err error) {
-		return x, r.Scan(&x.name, &x.kind, &x.required, &x.interval, &x.element)
+		return x, r.Scan(&x.name, &x.kind, &x.required, &x.interval, &x.array, &x.composite, &x.identity, &x.generated)
 	})
 	if err != nil {
 		return nil, err
@@ -80,6 +83,10 @@ func (t *table) columns(ctx context.Context, c *pgx.Conn, rows []connector.Colum
 			}
 			return nil, connector.Invalid("name the columns of the rows like those of the table: "+strings.Join(names, ", "), "the table has no column %s", r.Name)
 		}
+		if has[i].generated {
+			return nil, connector.Invalid("leave the column out of the rows, by a step select", "the table computes its column %s itself", r.Name)
+		}
+		has[i].composite = has[i].composite && r.Type == "json" // a text is in PostgreSQL's own form
 		has[i].interval = has[i].interval && r.Type == "duration"
 		out = append(out, has[i])
 	}
@@ -87,14 +94,14 @@ func (t *table) columns(ctx context.Context, c *pgx.Conn, rows []connector.Colum
 }
 
 // converted reports whether PostgreSQL reads the text of a row in another way than the engine means it.
-func (x column) converted() bool { return x.element != "" || x.interval }
+func (x column) converted() bool { return x.array || x.composite || x.interval }
 
 // staged returns the column's definition where rows arrive. It is that of the table wherever PostgreSQL reads
 // the text of the row as it is: then its errors name the row and the column.
 func (x column) staged() string {
 	kind := x.kind
 	switch {
-	case x.element != "":
+	case x.array, x.composite:
 		kind = "json"
 	case x.interval:
 		kind = "text"
@@ -109,8 +116,8 @@ func (x column) staged() string {
 func (x column) value() string {
 	name := quote(x.name)
 	switch {
-	case x.element != "":
-		return fmt.Sprintf(`CASE WHEN %s IS NOT NULL THEN ARRAY(SELECT e::%s FROM json_array_elements_text(%[1]s) WITH ORDINALITY AS l(e, n) ORDER BY n) END`, name, x.element)
+	case x.array, x.composite:
+		return fmt.Sprintf(`(SELECT v FROM json_to_record(json_build_object('v', %s)) AS converted(v %s))`, "runink_staged."+name, x.kind)
 	case x.interval: // PostgreSQL takes the minus of -1h30m for that of the hour
 		return fmt.Sprintf(`CASE WHEN %s LIKE '-%%' THEN -replace(substr(%[1]s, 2), 'µ', 'u')::interval ELSE replace(%[1]s, 'µ', 'u')::interval END`, name)
 	}

@@ -2,72 +2,111 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/sdk/connector"
 )
 
-// Types implements connector.Typed.
-func (d *database) Types(context.Context, connector.Endpoint) ([]connector.Column, error) {
+// Types implements connector.Typed. The columns of a query can all be null.
+func (d *database) Types(ctx context.Context, _ connector.Endpoint) ([]connector.Column, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.types, nil
-}
-
-// typesOf returns what the server knows of columns. Those of a query can all be null.
-func typesOf(ctx context.Context, c *pgx.Conn, from relation, columns []selected) ([]connector.Column, error) {
-	found, err := c.Query(ctx, `SELECT attname::text FROM pg_attribute WHERE attrelid = $1 AND attnotnull AND attnum > 0`, from.oid)
+	if d.snapshot == nil {
+		return nil, errors.New("the types of a source were asked for before its splits")
+	}
+	required, err := texts(ctx, d.snapshot, `SELECT attname::text FROM pg_attribute WHERE attrelid = $1 AND attnotnull AND attnum > 0`, d.from.oid)
 	if err != nil {
-		return nil, err
+		return nil, explain(err, "look at the columns")
 	}
-	required := map[string]bool{}
-	var name string
-	if _, err := pgx.ForEachRow(found, []any{&name}, func() error {
-		required[name] = true
-		return nil
-	}); err != nil {
-		return nil, err
+	out := make([]connector.Column, len(d.columns))
+	var open []*connector.Column
+	for i, x := range d.columns {
+		out[i] = connector.Column{Name: x.name, Type: x.kind.engine(x.modifier), Layout: x.kind.layout(x.modifier), Nullable: !slices.Contains(required, x.name)}
+		if out[i].Type == measured {
+			open = append(open, &out[i])
+		}
 	}
-	out := make([]connector.Column, len(columns))
-	for i, x := range columns {
-		out[i] = connector.Column{Name: x.name, Type: x.typ, Nullable: !required[x.name]}
-	}
-	return out, nil
+	return out, explain(measure(ctx, d.snapshot, d.from, open), "look at the digits of the numbers")
 }
 
-// engine returns the type that the engine reads values as, "" if they have to tell it: times, lists, and numbers without
-// a limit to their digits.
+// measured stands for the type of numbers without a limit to their digits, until measure has found it.
+const measured = "measured"
+
+// measure gives columns of numbers the types that hold their values.
+func measure(ctx context.Context, c *pgx.Conn, from relation, columns []*connector.Column) error {
+	if len(columns) == 0 {
+		return nil
+	}
+	var names, extremes []string
+	var into []any
+	greatest, scale := make([]string, len(columns)), make([]int, len(columns))
+	for i, x := range columns {
+		names = append(names, quote(x.Name))
+		extremes = append(extremes, fmt.Sprintf("coalesce(max(abs(%s::numeric))::text, ''), coalesce(max(scale(%[1]s::numeric)), 0)", names[i]))
+		into = append(into, &greatest[i], &scale[i])
+	}
+	query := fmt.Sprintf("SELECT %s FROM (SELECT %s FROM %s LIMIT %d) AS first", strings.Join(extremes, ", "), strings.Join(names, ", "), from.text, sqldb.Measured)
+	if err := c.QueryRow(ctx, query).Scan(into...); err != nil {
+		return err
+	}
+	for i, x := range columns {
+		x.Type = sqldb.Exact(greatest[i], scale[i])
+	}
+	return nil
+}
+
+// layout returns how a time without a zone is written. The modifier is the number of digits behind the second.
+func (k kind) layout(modifier int32) string {
+	switch {
+	case k.name == "date":
+		return sqldb.DateLayout
+	case k.name == "timestamp" && modifier == 0:
+		return sqldb.SecondLayout
+	case k.name == "timestamp":
+		return sqldb.TimeLayout
+	}
+	return ""
+}
+
+// engine returns the type that the engine reads values as, "" for a list, whose values have to tell it.
 func (k kind) engine(modifier int32) string {
 	switch k.name {
 	case "bool":
 		return "bool"
-	case "int2", "int4", "int8":
+	case "int2", "int4", "int8", "oid", "xid":
 		return "int64"
 	case "float4", "float8":
 		return "float64"
 	case "json", "jsonb":
 		return "json"
-	case "interval", "bytea", "uuid":
-		return "string"
+	case "date", "timestamp", "timestamptz":
+		return "time"
+	case "money":
+		return measured
 	case "numeric":
 		return numeric(modifier)
 	}
 	switch k.category {
-	case "S", "E", "V", "I", "R", "G": // texts, enumerations, bits, addresses, ranges, shapes
-		return "string"
+	case "A":
+		return ""
 	case "C":
 		return "json"
 	}
-	return ""
+	return "string"
 }
 
 // numeric returns the type for numeric(p, s), whose modifier is p<<16 | s, and 4 more.
 func numeric(modifier int32) string {
 	const least = 4
 	if modifier < least {
-		return ""
+		return measured
 	}
 	digits, scale := int(modifier-least)>>16, int(modifier-least)&0x7ff // a negative scale is a large one here
 	if digits > plan.MaxDigits || scale > digits {

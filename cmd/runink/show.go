@@ -137,7 +137,7 @@ func lookOutside(c *cobra.Command, uri string, how plan.Reading, rows int) (t *i
 		return nil, err
 	}
 	t.Whole = t.Whole && !s.More
-	t.Known(s.Columns)
+	t.Known(s.Columns, how)
 	if how.Partitions {
 		err = t.Partitioned(s.Names)
 	}

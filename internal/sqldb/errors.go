@@ -1,7 +1,6 @@
 package sqldb
 
 import (
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -10,9 +9,8 @@ import (
 )
 
 // Explain says what the connector was doing, and what the user can do about an error. Errors that a server answers with
-// are the connector's to explain: answered returns nil for others. unverified is the key for a server whose certificate is
-// not trusted, such as sslmode=require.
-func Explain(err error, doing, unverified string, answered func(error) *connector.Error) error {
+// are the connector's to explain: answered returns nil for others.
+func Explain(err error, doing string, answered func(error) *connector.Error) error {
 	if err == nil {
 		return nil
 	}
@@ -22,8 +20,8 @@ func Explain(err error, doing, unverified string, answered func(error) *connecto
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "dial" {
 		return &connector.Error{Err: fmt.Errorf("%s: %w", doing, e), Hint: "see whether the server runs, and whether its name and port are right"}
 	}
-	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return &connector.Error{Err: fmt.Errorf("%s: %w", doing, e), Hint: "give the server a certificate that is trusted, or write " + unverified, Permanent: true}
+	if hint := connector.Distrust(err); hint != "" {
+		return &connector.Error{Err: fmt.Errorf("%s: %w", doing, err), Hint: hint, Permanent: true}
 	}
 	if e := answered(err); e != nil {
 		e.Err = fmt.Errorf("%s: %w", doing, e.Err)

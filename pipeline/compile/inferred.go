@@ -72,7 +72,7 @@ func (s *scenario) columnsOf(b *block, files, names []string, known []plan.Field
 		err = t.Partitioned(names)
 	}
 	if err == nil {
-		t.Known(known)
+		t.Known(known, b.How())
 	}
 	if err != nil {
 		return none("its file cannot be read: "+err.Error(), "%s", orElse(errs.HintOf(err), "look at the file with runink show"))

@@ -8,20 +8,52 @@ import (
 	"github.com/runink/runink/internal/plan"
 )
 
-// Known gives columns what is known of them, whatever the first rows look like. A type may be missing.
-func (t *Table) Known(columns []plan.Field) {
+// Known gives columns what is known of them, whatever the first rows look like. A type may be missing. said is what the source
+// says of how it is read.
+func (t *Table) Known(columns []plan.Field, said plan.Reading) {
+	guessed := slices.Clone(t.Fields)
 	for _, c := range columns {
-		i := slices.IndexFunc(t.Fields, func(f plan.Field) bool { return f.Name == c.Name })
+		named := func(f plan.Field) bool { return f.Name == c.Name }
+		i := slices.IndexFunc(t.Fields, named)
 		if i < 0 {
 			continue
 		}
 		f := &t.Fields[i]
 		f.Nullable = f.Nullable || c.Nullable
-		if c.Type == "" {
-			continue
+		if c.Type != "" {
+			guessed = slices.DeleteFunc(guessed, named)
+			t.declare(f, c)
 		}
-		f.Type, f.Layout = c.Type, ""
-		t.Notes = slices.DeleteFunc(t.Notes, func(n string) bool { return strings.HasPrefix(n, fmt.Sprintf("column %q is text", c.Name)) })
+	}
+	if len(guessed) < len(t.Fields) {
+		t.guessFrom(guessed, said)
+	}
+}
+
+// declare gives a column its known type.
+func (t *Table) declare(f *plan.Field, known plan.Field) {
+	text := fmt.Sprintf("column %q is text", f.Name)
+	t.Notes = slices.DeleteFunc(t.Notes, func(n string) bool { return strings.HasPrefix(n, text) })
+	switch {
+	case known.Type == "time" && f.Type == "string" && !t.blank[f.Name]: // databases allow 0000-00-00 and infinity
+		t.Notes = append(t.Notes, text+": some of its values are no times; if they stand for none, name them with null= on @source")
+	case known.Type == "time" && f.Type == "time" && f.Layout == "": // ISO 8601 holds every time
+	default:
+		f.Type, f.Layout = known.Type, known.Layout
+	}
+}
+
+// guessFrom drops the guesses about missing values and numbers that rest on other columns than these. In a column whose type
+// is known, NA, NaN and \N are values.
+func (t *Table) guessFrom(guessed []plan.Field, said plan.Reading) {
+	unfounded := func(word string) bool {
+		return !slices.Contains(said.Null, word) && !slices.Contains(said.NullWords, word) &&
+			!slices.ContainsFunc(guessed, func(f plan.Field) bool { return t.markers[f.Name][word] })
+	}
+	r := &t.Reading
+	r.Null, r.NullWords = slices.DeleteFunc(slices.Clone(r.Null), unfounded), slices.DeleteFunc(slices.Clone(r.NullWords), unfounded)
+	if !slices.ContainsFunc(guessed, func(f plan.Field) bool { return isNumber(&f) }) {
+		r.Decimal, r.Thousands = said.Decimal, said.Thousands
 	}
 }
 

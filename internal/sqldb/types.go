@@ -1,0 +1,34 @@
+package sqldb
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/runink/runink/internal/plan"
+)
+
+// Measured is how many rows of a source are asked what a column holds, where its type in the database allows more than any
+// type of the engine. A later row that does not fit is rejected.
+const Measured = 1_000_000
+
+// Layouts of times without a zone, as databases write them.
+const (
+	DateLayout   = "2006-01-02"
+	SecondLayout = "2006-01-02 15:04:05"
+	TimeLayout   = "2006-01-02 15:04:05.999999"
+)
+
+// Exact returns the engine's type for exact numbers: one that holds them with all digits, or else text. greatest is the
+// greatest absolute value as the database writes it, and scale the number of digits behind the point.
+func Exact(greatest string, scale int) string {
+	whole, _, _ := strings.Cut(greatest, ".")
+	switch _, err := strconv.ParseInt(whole, 10, 64); {
+	case err != nil: // too large, NaN, Infinity, or no value at all
+		return "string"
+	case scale == 0:
+		return "int64"
+	case len(strings.TrimLeft(whole, "0"))+scale <= plan.MaxDigits:
+		return plan.Decimal(scale)
+	}
+	return "string"
+}
