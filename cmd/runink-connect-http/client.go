@@ -24,17 +24,26 @@ type web struct {
 
 // newClient returns a client for one endpoint, whose connections the caller closes.
 func newClient(p *place, auth string) (*http.Client, error) {
-	name, value, err := credentials(auth)
+	secret, err := connector.ParseSecret(auth)
 	if err != nil {
 		return nil, err
 	}
-	t := &http.Transport{DialContext: dial, DisableCompression: true, TLSHandshakeTimeout: 30 * time.Second}
+	if secret.Certificates() && p.url.Scheme != "https" {
+		return nil, connector.Unused("write the URI with https://")
+	}
+	name, value, err := credentials(secret.Credentials)
+	if err != nil {
+		return nil, err
+	}
+	t := &http.Transport{DialContext: dial, TLSClientConfig: secret.TLS, DisableCompression: true, TLSHandshakeTimeout: 30 * time.Second}
 	if os.Getenv(connector.EgressEnv) == "" {
 		proxy := httpproxy.FromEnvironment().ProxyFunc()
 		t.Proxy = func(r *http.Request) (*url.URL, error) { return proxy(r.URL) }
 	}
+	others := t.Clone()
+	others.TLSClientConfig.Certificates = nil
 	return &http.Client{
-		Transport:     &signer{Transport: t, scheme: p.url.Scheme, address: address(p.url), name: name, value: value},
+		Transport:     &signer{own: t, others: others, scheme: p.url.Scheme, address: address(p.url), name: name, value: value},
 		CheckRedirect: p.redirected,
 	}, nil
 }
@@ -62,20 +71,29 @@ func credentials(auth string) (name, value string, err error) {
 	return name, value, nil
 }
 
-// signer gives the credentials to the server of the URI, and to no other that this one redirects to.
+// signer gives the credentials and the client certificate to the server of the URI, and to no other that this one redirects to.
 type signer struct {
-	*http.Transport
+	own, others     *http.Transport
 	scheme, address string
 	name, value     string
 }
 
 // RoundTrip implements http.RoundTripper.
 func (s *signer) RoundTrip(r *http.Request) (*http.Response, error) {
-	if s.name != "" && r.URL.Scheme == s.scheme && address(r.URL) == s.address {
+	if r.URL.Scheme != s.scheme || address(r.URL) != s.address {
+		return s.others.RoundTrip(r)
+	}
+	if s.name != "" {
 		r = r.Clone(r.Context())
 		r.Header.Set(s.name, s.value)
 	}
-	return s.Transport.RoundTrip(r)
+	return s.own.RoundTrip(r)
+}
+
+// CloseIdleConnections is what http.Client calls.
+func (s *signer) CloseIdleConnections() {
+	s.own.CloseIdleConnections()
+	s.others.CloseIdleConnections()
 }
 
 // maxRedirects is how often a server may send a request elsewhere.

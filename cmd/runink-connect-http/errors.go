@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -21,8 +20,8 @@ func explain(err error, format string, args ...any) error {
 	if e, ok := errors.AsType[*connector.Error](err); ok {
 		return &connector.Error{Err: fmt.Errorf("%s: %w", doing, e.Err), Hint: e.Hint, Field: e.Field, Permanent: e.Permanent}
 	}
-	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return &connector.Error{Err: fmt.Errorf("%s: %w", doing, e), Hint: "give the server a certificate that is trusted here", Permanent: true}
+	if hint := connector.Distrust(err); hint != "" {
+		return &connector.Error{Err: fmt.Errorf("%s: %w", doing, err), Hint: hint, Permanent: true}
 	}
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "dial" {
 		return &connector.Error{Err: fmt.Errorf("%s: %w", doing, e), Hint: "see whether the server runs, and whether its name and port are right"}
@@ -41,7 +40,7 @@ func failed(ctx context.Context, err error) error {
 	if e, ok := errors.AsType[*connector.Error](err); ok && e.Permanent {
 		return err
 	}
-	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+	if connector.Distrust(err) != "" {
 		return err
 	}
 	if e, ok := errors.AsType[*net.DNSError](err); ok && e.IsNotFound {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,6 +20,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/smithy-go/middleware"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/runink/runink/sdk/connector"
 )
@@ -62,7 +63,17 @@ func newClient(ctx context.Context, p place, auth string) (*s3.Client, error) {
 	if err != nil {
 		return nil, errConfig(err)
 	}
-	keys, err := keysOf(auth)
+	secret, err := connector.ParseSecret(auth)
+	if err != nil {
+		return nil, err
+	}
+	if secret.Certificates() && strings.HasPrefix(p.endpoint, "http:") {
+		return nil, connector.Unused("write the endpoint with https://")
+	}
+	if withBundle, ok := cfg.HTTPClient.(*awshttp.BuildableClient); ok { // that of AWS_CA_BUNDLE
+		web = withBundle
+	}
+	keys, err := keysOf(secret.Credentials)
 	if err != nil {
 		return nil, err
 	}
@@ -73,20 +84,36 @@ func newClient(ctx context.Context, p place, auth string) (*s3.Client, error) {
 		Region:       p.region,
 		UsePathStyle: p.pathStyle,
 		Credentials:  keys,
-		HTTPClient:   cfg.HTTPClient, // with AWS_CA_BUNDLE
+		HTTPClient:   web.WithTransportOptions(func(t *http.Transport) { t.TLSClientConfig = secret.Over(t.TLSClientConfig) }),
 		Retryer: retry.NewStandard(func(o *retry.StandardOptions) {
 			o.MaxAttempts, o.RateLimiter = attempts, ratelimit.None
 			o.Retryables = append([]retry.IsErrorRetryable{retry.IsErrorRetryableFunc(refused)}, o.Retryables...)
 		}),
+		// Uploads have Content-MD5: many servers do not know the checksums that follow a body.
+		RequestChecksumCalculation: aws.RequestChecksumCalculationWhenRequired,
 		// A part of an object has no checksum to compare with.
 		ResponseChecksumValidation: aws.ResponseChecksumValidationWhenRequired,
 	}
 	if p.endpoint != "" {
 		o.BaseEndpoint = &p.endpoint
-		// Many servers do not know the checksums that follow a body.
-		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
+		o.APIOptions = append(o.APIOptions, unsignedEncoding)
 	}
 	return s3.New(o), nil
+}
+
+// unsignedEncoding keeps Accept-Encoding out of the signature: the front end of Google Cloud Storage rewrites that header.
+func unsignedEncoding(stack *middleware.Stack) error {
+	const header, signing = "Accept-Encoding", "Signing"
+	step := func(id string, change func(http.Header)) middleware.FinalizeMiddleware {
+		return middleware.FinalizeMiddlewareFunc(id, func(ctx context.Context, in middleware.FinalizeInput, next middleware.FinalizeHandler) (middleware.FinalizeOutput, middleware.Metadata, error) {
+			change(in.Request.(*smithyhttp.Request).Header)
+			return next.HandleFinalize(ctx, in)
+		})
+	}
+	return errors.Join(
+		stack.Finalize.Insert(step("RemoveEncoding", func(h http.Header) { h.Del(header) }), signing, middleware.Before),
+		stack.Finalize.Insert(step("RestoreEncoding", func(h http.Header) { h.Set(header, "identity") }), signing, middleware.After),
+	)
 }
 
 // refused stops the attempts at a connection that will never be allowed, or to a server that is not trusted.
@@ -94,7 +121,7 @@ func refused(err error) aws.Ternary {
 	if e, ok := errors.AsType[*connector.Error](err); ok && e.Permanent {
 		return aws.FalseTernary
 	}
-	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+	if connector.Distrust(err) != "" {
 		return aws.FalseTernary
 	}
 	return aws.UnknownTernary
@@ -104,7 +131,6 @@ func refused(err error) aws.Ternary {
 // Without a secret it returns nil: they are where the user's AWS programs have them.
 func keysOf(auth string) (aws.CredentialsProvider, error) {
 	const forms = `write KEY:SECRET into it, or JSON with "AccessKeyId" and "SecretAccessKey"`
-	auth = strings.TrimSpace(auth)
 	switch {
 	case auth == "" && os.Getenv(connector.EgressEnv) != "":
 		return nil, connector.Invalid(`put them into a secret, and name it with @secret("PATH", as="auth")`, "there are no credentials for S3")

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -21,6 +20,15 @@ func status(err error) int {
 	return 0
 }
 
+// elsewhere returns the bucket's region if a request was sent to another one. The answer to HEAD has no body that says so.
+func elsewhere(err error) string {
+	e, ok := errors.AsType[*awshttp.ResponseError](err)
+	if !ok || e.HTTPStatusCode() != http.StatusMovedPermanently {
+		return ""
+	}
+	return e.Response.Header.Get("X-Amz-Bucket-Region")
+}
+
 // explain says what a request was for, and what the user can do about its error.
 func explain(err error, format string, args ...any) error {
 	if err == nil {
@@ -33,8 +41,11 @@ func explain(err error, format string, args ...any) error {
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "dial" {
 		return &connector.Error{Err: fmt.Errorf("%s: %w", doing, e), Hint: "see whether the server runs, and whether the endpoint is right"}
 	}
-	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return &connector.Error{Err: fmt.Errorf("%s: %w", doing, e), Hint: "give the server a certificate that is trusted here", Permanent: true}
+	if hint := connector.Distrust(err); hint != "" {
+		return &connector.Error{Err: fmt.Errorf("%s: %w", doing, err), Hint: hint, Permanent: true}
+	}
+	if region := elsewhere(err); region != "" {
+		return connector.InvalidField(optionRegion, fmt.Sprintf("write region=%q", region), "%s: the bucket is in the region %s", doing, region)
 	}
 	api, ok := errors.AsType[smithy.APIError](err)
 	if !ok {

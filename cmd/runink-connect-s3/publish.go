@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"crypto/md5"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -59,7 +61,8 @@ func (s *store) Publish(ctx context.Context, e connector.Endpoint, p connector.P
 
 // publish writes the object, unless it comes from the publication already.
 func (u *upload) publish(ctx context.Context, id string) (err error) {
-	conditional := true
+	how := asGiven
+	var refused *string // the ETag that the last attempt was refused with
 	for range attempts {
 		if err = u.look(ctx); err != nil {
 			return err
@@ -68,17 +71,21 @@ func (u *upload) publish(ctx context.Context, id string) (err error) {
 			return nil
 		}
 		u.published = append([]string{id}, u.published[:min(len(u.published), remembers-1)]...)
-		if !conditional {
-			u.match, u.noneMatch = nil, nil
+		seen := u.match
+		if seen != nil && refused != nil && *seen == *refused { // the condition held, so the server does not understand it
+			how = min(how+1, unconditional)
 		}
+		u.condition(how)
 		if err = u.write(ctx); err == nil {
 			return nil
 		}
+		refused = nil
 		switch status(err) {
 		case http.StatusNotImplemented:
-			conditional = false
-		case http.StatusPreconditionFailed, http.StatusConflict:
-			// Somebody else wrote the object: this publication, too, if an answer got lost.
+			how = unconditional
+		case http.StatusPreconditionFailed:
+			refused = seen // or somebody else wrote the object: this publication, too, if an answer got lost
+		case http.StatusConflict: // somebody else is writing it
 		default:
 			if !isGone(err) {
 				return err
@@ -86,6 +93,31 @@ func (u *upload) publish(ctx context.Context, id string) (err error) {
 		}
 	}
 	return err
+}
+
+// conditions are the ways to say which object is to be replaced, the best one first.
+type conditions int
+
+const (
+	asGiven  conditions = iota
+	unquoted            // Ceph 16 takes an ETag only without its quotes
+	unconditional
+)
+
+func (u *upload) condition(how conditions) {
+	switch {
+	case how == unconditional:
+		u.match, u.noneMatch = nil, nil
+	case how == unquoted && u.match != nil:
+		u.match = aws.String(strings.Trim(*u.match, `"`))
+	}
+}
+
+// body returns a part of the content, and its Content-MD5. Amazon refuses an upload without a checksum where Object Lock applies.
+func (u *upload) body(offset, size int64) (io.Reader, *string, error) {
+	sum := md5.New()
+	_, err := io.Copy(sum, io.NewSectionReader(u.content, offset, size))
+	return io.NewSectionReader(u.content, offset, size), aws.String(base64.StdEncoding.EncodeToString(sum.Sum(nil))), err
 }
 
 // isGone reports whether an upload, or the object that it was to replace, is no longer there.
@@ -129,9 +161,13 @@ func (u *upload) write(ctx context.Context) error {
 	if u.content.Size > partSize {
 		return u.writeParts(ctx)
 	}
-	_, err := u.client.PutObject(ctx, &s3.PutObjectInput{
+	body, sum, err := u.body(0, u.content.Size)
+	if err != nil {
+		return err
+	}
+	_, err = u.client.PutObject(ctx, &s3.PutObjectInput{
 		Bucket: &u.place.bucket, Key: &u.place.key, Metadata: u.metadata(),
-		Body: io.NewSectionReader(u.content, 0, u.content.Size), IfMatch: u.match, IfNoneMatch: u.noneMatch,
+		Body: body, ContentMD5: sum, IfMatch: u.match, IfNoneMatch: u.noneMatch,
 	})
 	return err
 }
@@ -153,9 +189,13 @@ func (u *upload) writeParts(ctx context.Context) (err error) {
 	for i := range parts {
 		g.Go(func() error {
 			offset, number := int64(i)*size, aws.Int32(int32(i+1))
+			body, sum, err := u.body(offset, min(size, u.content.Size-offset))
+			if err != nil {
+				return err
+			}
 			out, err := u.client.UploadPart(gctx, &s3.UploadPartInput{
 				Bucket: &u.place.bucket, Key: &u.place.key, UploadId: made.UploadId, PartNumber: number,
-				Body: io.NewSectionReader(u.content, offset, min(size, u.content.Size-offset)),
+				Body: body, ContentMD5: sum,
 			})
 			if err != nil {
 				return err

@@ -47,8 +47,27 @@ type bucket struct {
 
 func newBucket(t *testing.T, server *servers.S3, name string) *bucket {
 	t.Helper()
-	server.Bucket(t, name)
-	return &bucket{store: &store{}, server: server, name: name}
+	b := &bucket{store: &store{}, server: server, name: name}
+	c, _, err := b.open(t.Context(), b.endpoint("", false))
+	if err == nil {
+		_, err = c.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: &name})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+const serverEnv = "RUNINK_TEST_S3"
+
+// startServer starts the server that `make test-ceph` or `make test-minio` names, or else versitygw.
+func startServer(t *testing.T) *servers.S3 {
+	t.Helper()
+	start := map[string]func(servers.Owner) *servers.S3{"": servers.StartS3, "ceph": servers.StartCeph, "minio": servers.StartMinIO}[os.Getenv(serverEnv)]
+	if start == nil {
+		t.Fatalf("%s is neither ceph nor minio", serverEnv)
+	}
+	return start(t)
 }
 
 func (b *bucket) endpoint(key string, sink bool) connector.Endpoint {
@@ -97,9 +116,12 @@ func (b *bucket) read(ctx context.Context, key string) (map[string]string, error
 
 func TestServer(t *testing.T) {
 	alone(t)
-	server := servers.StartS3(t)
+	server := startServer(t)
 	t.Run("names", func(t *testing.T) { testNames(t, newBucket(t, server, "names")) })
 	t.Run("pages", func(t *testing.T) { testPages(t, newBucket(t, server, "pages")) })
+	t.Run("tables", func(t *testing.T) { testTables(t, newBucket(t, server, "tables")) })
+	t.Run("private", func(t *testing.T) { testPrivate(t, newBucket(t, server, "private")) })
+	t.Run("dialects", func(t *testing.T) { testDialects(t, newBucket(t, server, "dialects")) })
 	t.Run("ranges", func(t *testing.T) { testRanges(t, newBucket(t, server, "ranges")) })
 	t.Run("changes", func(t *testing.T) { testChanges(t, newBucket(t, server, "changes")) })
 	t.Run("publish", func(t *testing.T) { testPublish(t, newBucket(t, server, "publish")) })
@@ -124,6 +146,7 @@ func testNames(t *testing.T, b *bucket) {
 		"day=[2-9]/*.csv":      {"day=2/a.csv"},
 		"day=?/.*":             {"day=2/.hidden.csv"},
 		"day=2/":               {"day=2/a.csv", "day=2/sub/a.csv"},
+		"with*":                {"with space+plus%.csv"},
 		"sales[1].csv":         {"sales[1].csv"},
 		"sales[12].csv":        {"sales1.csv"},
 		"with space+plus%.csv": {"with space+plus%.csv"},
@@ -142,6 +165,20 @@ func testNames(t *testing.T, b *bucket) {
 			}
 		}
 	}
+	if os.Getenv(serverEnv) != "" { // versitygw cannot list such a key
+		const key = "control/a\x01.csv"
+		b.put(t, map[string]string{key: "text"})
+		if got, err := b.read(t.Context(), "control/"); err != nil || got[key] != "text" {
+			t.Errorf("%q, %v", got, err)
+		}
+	}
+}
+
+func testTables(t *testing.T, b *bucket) {
+	connectortest.Tables(t, func(files map[string]string) { b.put(t, files) }, func(path string) (int, error) {
+		got, err := b.read(t.Context(), path)
+		return len(got), err
+	})
 }
 
 func testPages(t *testing.T, b *bucket) {

@@ -25,6 +25,7 @@ const (
 	statusIsFolder         = 0xC00000BA
 	statusNetworkNameGone  = 0xC00000C9
 	statusNoSuchShare      = 0xC00000CC
+	statusNoFolder         = 0xC0000103
 	statusSessionGone      = 0xC0000203
 	statusAccountLockedOut = 0xC0000234
 	statusElsewhere        = 0xC0000257

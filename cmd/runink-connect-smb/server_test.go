@@ -103,6 +103,13 @@ func (f *folder) read(ctx context.Context, path string) (map[string]string, erro
 func TestServer(t *testing.T) {
 	server := servers.StartSMB(t)
 	t.Run("names", func(t *testing.T) { testNames(t, newFolder(t, server, "names")) })
+	t.Run("tables", func(t *testing.T) {
+		f := newFolder(t, server, "tables")
+		connectortest.Tables(t, func(files map[string]string) { f.put(t, files) }, func(path string) (int, error) {
+			got, err := f.read(t.Context(), path)
+			return len(got), err
+		})
+	})
 	t.Run("ranges", func(t *testing.T) { testRanges(t, newFolder(t, server, "ranges")) })
 	t.Run("changes", func(t *testing.T) { testChanges(t, newFolder(t, server, "changes")) })
 	t.Run("resume", func(t *testing.T) { testResume(t, newFolder(t, server, "resume")) })

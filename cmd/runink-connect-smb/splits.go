@@ -40,10 +40,12 @@ func (c *client) Splits(ctx context.Context, e connector.Endpoint) ([]connector.
 				return false, err
 			}
 		}
-		l := lister{share: share, names: names}
-		err := l.list(path.Dir(names.Start() + "x"))
+		l := lister{share: share, names: names, folders: map[string][]string{}}
+		if err := l.list(path.Dir(names.Start() + "x")); err != nil {
+			return false, err
+		}
 		out = l.found
-		return false, err
+		return false, connector.RefuseTables(connector.NamesOf(out), l.hasLog)
 	})
 	if err == nil && len(out) == 0 {
 		err = connector.Invalid("see whether the URI is right", "there is no such file")
@@ -77,6 +79,8 @@ type lister struct {
 	share *smb2.Share
 	names connector.Names
 	found []connector.Split
+	// folders tells of each folder that was listed the names of those in it.
+	folders map[string][]string
 }
 
 // list looks into a folder, and into those below that may have files of the source.
@@ -85,8 +89,12 @@ func (l *lister) list(folder string) error {
 	if err != nil {
 		return err
 	}
+	l.folders[folder] = []string{}
 	for _, info := range entries {
 		name := path.Join(folder, info.Name())
+		if info.IsDir() {
+			l.folders[folder] = append(l.folders[folder], name)
+		}
 		switch {
 		case !info.IsDir():
 			if l.names.Has(name) {
@@ -102,4 +110,16 @@ func (l *lister) list(folder string) error {
 		}
 	}
 	return nil
+}
+
+// hasLog is that of connector.RefuseTables.
+func (l *lister) hasLog(folder string) (bool, error) {
+	if known, listed := l.folders[path.Dir(folder)]; listed && !slices.Contains(known, folder) {
+		return false, nil
+	}
+	entries, err := l.share.ReadDir(folder)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || statusOf(err) == statusNoFolder {
+		return false, nil
+	}
+	return slices.ContainsFunc(entries, func(e fs.FileInfo) bool { return connector.InTableLog(path.Join(folder, e.Name())) }), err
 }
