@@ -28,13 +28,17 @@ type session struct {
 // for ever what cannot work; so the context ends, with the cause, when a connection will never be allowed or
 // trusted.
 func open(ctx context.Context, p *place, auth string, more ...kgo.Opt) (*session, context.Context, error) {
-	login, err := p.login(auth)
+	secret, err := p.credentialsOf(auth)
+	if err != nil {
+		return nil, nil, err
+	}
+	login, err := p.login(secret)
 	if err != nil {
 		return nil, nil, err
 	}
 	ctx, end := context.WithCancelCause(ctx)
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-		c, err := p.dial(ctx, network, address)
+		c, err := p.dial(ctx, network, address, secret.tls)
 		if lasts(err) {
 			end(err)
 		}
@@ -59,11 +63,7 @@ func (s *session) Close() {
 }
 
 // login returns how the credentials of a secret are used, nil if it has none for Kafka.
-func (p *place) login(auth string) (sasl.Mechanism, error) {
-	c, err := credentialsOf(auth)
-	if err != nil {
-		return nil, err
-	}
+func (p *place) login(c credentials) (sasl.Mechanism, error) {
 	if c.Kafka == "" {
 		if p.sasl != "" {
 			return nil, connector.InvalidField(optionSASL, `put USER:PASSWORD into a secret, and name it with @secret("PATH", as="auth")`, "there are no credentials for Kafka")
@@ -87,14 +87,14 @@ func (p *place) login(auth string) (sasl.Mechanism, error) {
 const dialTime = 10 * time.Second
 
 // dial connects to a server of the URI, or to one that such a server names.
-func (p *place) dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (p *place) dial(ctx context.Context, network, address string, trust *tls.Config) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTime)
 	defer cancel()
 	c, err := connector.Dial(ctx, network, address)
 	if e, ok := errors.AsType[*connector.Error](err); ok && e.Permanent && !slices.Contains(p.brokers, address) {
 		return nil, &connector.Error{
 			Err: fmt.Errorf("the cluster has a server that the URI does not name: %w", err), Permanent: true, Field: "uri",
-			Hint: "name all servers, as in kafka://HOST:PORT,HOST:PORT/TOPIC",
+			Hint: `name all servers in the URI, or the others by a key such as brokers="*.example.org:9092", and have the herd allowed to connect to them`,
 		}
 	}
 	if err != nil || !p.tls {
@@ -104,7 +104,9 @@ func (p *place) dial(ctx context.Context, network, address string) (net.Conn, er
 	if err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	secure := tls.Client(c, &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12})
+	trust = trust.Clone()
+	trust.ServerName = host
+	secure := tls.Client(c, trust)
 	if err := secure.HandshakeContext(ctx); err != nil {
 		_ = c.Close() // the error of the handshake tells more
 		return nil, err
@@ -117,7 +119,6 @@ func lasts(err error) bool {
 	if e, ok := errors.AsType[*connector.Error](err); ok {
 		return e.Permanent
 	}
-	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	_, other := errors.AsType[tls.RecordHeaderError](err)
-	return untrusted || other
+	return other || connector.Distrust(err) != ""
 }

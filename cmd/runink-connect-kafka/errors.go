@@ -30,8 +30,8 @@ func explain(ctx context.Context, err error, format string, args ...any) error {
 		out.Hint, out.Permanent = advice(e)
 		return out
 	}
-	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		out.Hint, out.Permanent = "give the server a certificate that is trusted here", true
+	if hint := connector.Distrust(err); hint != "" {
+		out.Hint, out.Permanent = hint, true
 		return out
 	}
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {

@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/runink/runink/sdk/connector"
 )
 
 const (
@@ -80,6 +82,9 @@ func (f *fetcher) next(ctx context.Context, at int64) (*kmsg.FetchResponseTopicP
 
 // passes reports whether an error may be gone soon.
 func passes(err error) bool {
+	if lasts(err) {
+		return false
+	}
 	_, said := errors.AsType[*kerr.Error](err)
 	return !said || kerr.IsRetriable(err)
 }
@@ -91,6 +96,9 @@ func (f *fetcher) ask(ctx context.Context, at int64) (*kmsg.FetchResponseTopicPa
 		if f.details, err = detail(ctx, kadm.NewClient(f.Client), f.topic); err != nil {
 			return nil, err
 		}
+	}
+	if differ(idOf(f.details), f.x.topic) {
+		return nil, connector.Invalid("run the pipeline again", "the topic was made anew since the run began")
 	}
 	partition := kmsg.NewFetchRequestTopicPartition()
 	partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = f.x.partition, at, fetchSize

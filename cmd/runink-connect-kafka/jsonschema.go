@@ -14,10 +14,10 @@ func jsonSchema(title string, fields []plan.Field) ([]byte, error) {
 	for i := range fields {
 		f := &fields[i]
 		p := property(f)
-		if f.Nullable {
-			p = map[string]any{"oneOf": []any{map[string]any{"type": "null"}, p}}
-		} else {
+		if !f.Nullable {
 			required = append(required, f.Name)
+		} else if len(p) > 0 { // null fits the empty schema, and must fit only one of oneOf
+			p = map[string]any{"oneOf": []any{map[string]any{"type": "null"}, p}}
 		}
 		properties[f.Name] = p
 	}

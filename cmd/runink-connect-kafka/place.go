@@ -23,6 +23,7 @@ const (
 	optionSASL      = "sasl"
 	optionTLS       = "tls"
 	optionServers   = "servers"
+	optionBrokers   = "brokers"
 	optionRegistry  = "registry"
 	optionMessages  = "messages"
 )
@@ -39,16 +40,18 @@ const (
 
 // place is where an endpoint's messages are.
 type place struct {
-	brokers  []string // host:port
-	topic    string
-	sasl     string
-	tls      bool
-	from, to position // of a source
-	columns  columns  // of a source
-	key      string   // the column of a sink with the messages' keys; it may be empty
-	registry []string // addresses of a schema registry; none: messages are plain JSON
-	json     bool     // a sink's messages with a schema are JSON instead of Avro
-	largest  int      // of a sink's messages, in bytes
+	brokers   []string // host:port
+	others    []string // servers that those may name, as host:port or *.suffix:port
+	topic     string
+	sasl      string
+	tls       bool
+	from, to  position // of a source
+	columns   columns  // of a source
+	key       string   // the column of a sink with the messages' keys; it may be empty
+	registry  []string // addresses of a schema registry; none: messages are plain JSON
+	json      bool     // a sink's messages with a schema are JSON instead of Avro
+	largest   int      // of a sink's messages, in bytes
+	compacted bool     // the topic of a sink takes only messages with a key
 }
 
 // locate takes an endpoint apart. Servers that the URI leaves out come from the variable of whoever submits the pipeline.
@@ -64,14 +67,17 @@ func locate(e connector.Endpoint) (place, error) {
 	if p.brokers, err = connector.Servers(hosts, "9092"); err != nil {
 		return place{}, err
 	}
-	names := []string{optionFrom, optionTo, optionKey, optionHeaders, optionTimestamp, optionPartition, optionOffset, optionSASL, optionTLS, optionServers, optionRegistry}
+	names := []string{optionFrom, optionTo, optionKey, optionHeaders, optionTimestamp, optionPartition, optionOffset, optionSASL, optionTLS, optionServers, optionBrokers, optionRegistry}
 	if e.Sink {
-		names = []string{optionKey, optionSASL, optionTLS, optionServers, optionRegistry, optionMessages}
+		names = []string{optionKey, optionSASL, optionTLS, optionServers, optionBrokers, optionRegistry, optionMessages}
 	}
 	for name := range e.Options {
 		if !slices.Contains(names, name) {
 			return place{}, connector.InvalidField(name, "it takes "+strings.Join(names, ", "), "a %s in Kafka has no option %s", kind(e.Sink), name)
 		}
+	}
+	if p.others, err = othersOf(e.Options[optionBrokers]); err != nil {
+		return place{}, err
 	}
 	if err := p.secure(e.Options[optionTLS]); err != nil {
 		return place{}, err
@@ -84,6 +90,21 @@ func locate(e connector.Endpoint) (place, error) {
 		return p, p.checkKey(e.Columns)
 	}
 	return p, p.choose(e.Options)
+}
+
+// othersOf reads the value of brokers=.
+func othersOf(text string) ([]string, error) {
+	if text == "" {
+		return nil, nil
+	}
+	others, err := connector.Servers(text, "9092")
+	if err != nil || slices.ContainsFunc(others, func(a string) bool {
+		name := strings.TrimPrefix(a, "*.")
+		return name[0] == ':' || strings.ContainsAny(name, "*${}@/ ")
+	}) {
+		return nil, connector.InvalidField(optionBrokers, "write HOST:PORT or *.example.org:PORT, with commas between several", "%q does not name servers", text)
+	}
+	return others, nil
 }
 
 // choose takes what a source has of its own.
@@ -159,7 +180,7 @@ func (queue) Plan(e connector.Endpoint) (connector.Facts, error) {
 	if err != nil {
 		return connector.Facts{}, err
 	}
-	hosts := slices.Sorted(slices.Values(append(p.registryHosts(), p.brokers...)))
+	hosts := slices.Sorted(slices.Values(slices.Concat(p.registryHosts(), p.brokers, p.others)))
 	options := e.Options
 	if strings.HasPrefix(e.URI, "kafka:///") {
 		options = map[string]string{optionServers: strings.Join(p.brokers, ",")}

@@ -115,3 +115,16 @@ func refusal(t *testing.T, err error, want string) *connector.Error {
 func TestEgress(t *testing.T) {
 	connectortest.Egress(t, queue{}, connector.Endpoint{URI: "kafka://shop.example.org:9093/orders", Auth: "reader:planted"})
 }
+
+func TestOtherBrokers(t *testing.T) {
+	e := connector.Endpoint{URI: "kafka://first.example.org/orders", Options: map[string]string{"brokers": "*.example.org,b.example.com:9093"}}
+	facts, err := queue{}.Plan(e)
+	if want := []string{"*.example.org:9092", "b.example.com:9093", "first.example.org:9092"}; err != nil || !slices.Equal(facts.Hosts, want) {
+		t.Errorf("the hosts are %v, want %v: %v", facts.Hosts, want, err)
+	}
+	for _, wrong := range []string{"*", "*.", "b*.example.org", "*.example.org:*", "${host}"} {
+		e.Options["brokers"] = wrong
+		_, err := queue{}.Plan(e)
+		refusal(t, err, "does not name servers")
+	}
+}

@@ -83,7 +83,7 @@ func publish(ctx context.Context, e connector.Endpoint, pub connector.Publicatio
 	return explain(ctx, s.publish(ctx, &p, schema, pub), "write to topic %s", p.topic)
 }
 
-// Check implements connector.Checker: the topic is there, and a schema registry takes the rows.
+// Check implements connector.Checker: the topic is there, and it and a schema registry take the rows.
 func (queue) Check(ctx context.Context, e connector.Endpoint) error {
 	p, err := locate(e)
 	if err != nil {
@@ -96,6 +96,9 @@ func (queue) Check(ctx context.Context, e connector.Endpoint) error {
 	defer s.Close()
 	if _, err = detail(ctx, kadm.NewClient(s.Client), p.topic); err != nil {
 		return explain(ctx, err, "look at topic %s", p.topic)
+	}
+	if err := p.measure(ctx, e.Auth); err != nil {
+		return err
 	}
 	_, err = p.encoder(ctx, e, false)
 	return err

@@ -69,7 +69,7 @@ func (p *place) registryHosts() []string {
 
 // openRegistry returns a client, which the caller closes.
 func (p *place) openRegistry(auth string) (*registry, error) {
-	c, err := credentialsOf(auth)
+	c, err := p.credentialsOf(auth)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func (p *place) openRegistry(auth string) (*registry, error) {
 		defer cancel()
 		return connector.Dial(ctx, network, address)
 	}
-	r := &registry{connections: &http.Transport{DialContext: dial, TLSHandshakeTimeout: dialTime}}
+	r := &registry{connections: &http.Transport{DialContext: dial, TLSClientConfig: c.tls, TLSHandshakeTimeout: dialTime}}
 	options := []sr.ClientOpt{sr.URLs(p.registry...), sr.UserAgent("runink"), sr.HTTPClient(&http.Client{Transport: r.connections, Timeout: patience})}
 	if c.Registry != "" {
 		user, password, ok := strings.Cut(c.Registry, ":")
@@ -143,8 +143,12 @@ func explainRegistry(err error, format string, args ...any) error {
 		out.Hint, out.Field, out.Permanent = e.Hint, e.Field, e.Permanent
 		return out
 	}
+	if hint := connector.Distrust(err); hint != "" {
+		out.Hint, out.Permanent = hint, true
+		return out
+	}
 	if lasts(err) || errors.Is(err, http.ErrSchemeMismatch) {
-		out.Hint, out.Permanent = "see whether registry= begins with http:// or https:// as the server has it, and whether its certificate is trusted here", true
+		out.Hint, out.Permanent = "see whether registry= begins with http:// or https:// as the server has it", true
 		return out
 	}
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "dial" {

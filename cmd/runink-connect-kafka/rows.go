@@ -12,8 +12,8 @@ import (
 	"github.com/runink/runink/sdk/connector"
 )
 
-// messages calls f with the key, the value and the time of each row's message. Rows that are too large
-// or do not fit the schema are refused.
+// messages calls f with the key, the value and the time of each row's message. Rows that are too large,
+// lack a key that the topic needs, or do not fit the schema are refused.
 func messages(ctx context.Context, p *place, schema *encoder, pub connector.Publication, f func(key, value []byte, at time.Time) error) error {
 	keys := keysOf(p.key)
 	for i, part := range pub.Parts {
@@ -29,6 +29,9 @@ func messages(ctx context.Context, p *place, schema *encoder, pub connector.Publ
 			if size := len(key) + len(value); err == nil && size > p.largest {
 				err = errLarge(size, p.largest)
 				refused.Reason = "too large for the topic"
+			} else if err == nil && key == nil && p.compacted {
+				err = errNoKey(p.key)
+				refused.Column, refused.Reason = p.key, "is missing"
 			}
 			switch {
 			case err == nil:

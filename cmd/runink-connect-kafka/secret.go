@@ -1,7 +1,9 @@
 package main
 
 import (
+	"crypto/tls"
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"github.com/runink/runink/sdk/connector"
@@ -11,13 +13,22 @@ import (
 type credentials struct {
 	Kafka    string `json:"kafka"`
 	Registry string `json:"registry"`
+	tls      *tls.Config
 }
 
 // credentialsOf reads a secret. Text that is no JSON is for Kafka only: the registry may be another company's.
-func credentialsOf(auth string) (c credentials, err error) {
-	auth = strings.TrimSpace(auth)
+func (p *place) credentialsOf(auth string) (c credentials, err error) {
+	secret, err := connector.ParseSecret(auth)
+	if err != nil {
+		return c, err
+	}
+	if secret.Certificates() && !p.tls && !slices.ContainsFunc(p.registry, func(address string) bool { return strings.HasPrefix(address, "https:") }) {
+		return c, connector.Unused("write tls=true")
+	}
+	auth, c.tls = secret.Credentials, secret.TLS
 	if !strings.HasPrefix(auth, "{") {
-		return credentials{Kafka: auth}, nil
+		c.Kafka = auth
+		return c, nil
 	}
 	d := json.NewDecoder(strings.NewReader(auth))
 	d.DisallowUnknownFields()

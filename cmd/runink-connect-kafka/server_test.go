@@ -109,10 +109,10 @@ func (o *topic) kcat(t *testing.T, in string, args ...string) string {
 
 // Each run goes on where the one before ended, in every partition.
 func testResume(t *testing.T, o *topic) {
-	e, position := o.endpoint(false), ""
+	e, position := o.endpoint(false), connector.Position{}
 	run := func() string {
 		t.Helper()
-		splits, next, err := o.Resume(t.Context(), e, position)
+		splits, next, err := o.Continue(t.Context(), e, position)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -142,9 +142,75 @@ func testResume(t *testing.T, o *topic) {
 	if _, err := kadm.NewClient(o.client).DeleteRecords(t.Context(), kadm.Offsets{o.name: {1: {Topic: o.name, Partition: 1, At: 2}}}); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := o.Resume(t.Context(), e, `{"0":1,"1":1}`); err == nil || !strings.Contains(err.Error(), "messages 1 to 1 of partition 1") {
+	if _, _, err := o.Continue(t.Context(), e, connector.Position{At: `{"0":1,"1":1}`}); err == nil || !strings.Contains(err.Error(), "messages 1 to 1 of partition 1") {
 		t.Errorf("messages were deleted: %v", err)
 	}
+}
+
+func testAnew(t *testing.T, o *topic) {
+	fill := func(n int) {
+		for range n {
+			o.put(t, &kgo.Record{Value: []byte("{}")})
+		}
+	}
+	fill(3)
+	e := o.endpoint(false)
+	splits, position, err := o.Continue(t.Context(), e, connector.Position{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := kadm.NewClient(o.client).DeleteTopic(t.Context(), o.name); err != nil {
+		t.Fatal(err)
+	}
+	o = newTopic(t, o.server, o.name, 1)
+	fill(2)
+	for _, noNote := range []string{position.At, `{"0":1,"1":1}`} { // as releases without notes have stored them
+		_, _, err = o.Continue(t.Context(), e, connector.Position{At: noNote})
+		refusal(t, err, "made anew")
+	}
+	fill(3)
+	_, _, err = o.Continue(t.Context(), e, position)
+	if hint := refusal(t, err, "made anew").Hint; !strings.Contains(hint, "--reread") {
+		t.Errorf("the next step is %q", hint)
+	}
+	refusal(t, o.Read(t.Context(), e, splits[0], &bytes.Buffer{}), "made anew")
+}
+
+func testCompacted(t *testing.T, o *topic) {
+	if _, err := kadm.NewClient(o.client).AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: policyOption, Value: new("compact,delete")}}, o.name); err != nil {
+		t.Fatal(err)
+	}
+	refusal(t, o.Check(t.Context(), o.endpoint(true)), "compacted")
+	e := o.endpoint(true, "key", "id")
+	p := connector.Publication{ID: "compacted", Parts: []connector.Part{connectortest.Part(t, "{\"id\":null}\n{\"id\":\"\"}\n", 2)}}
+	refusal(t, o.Publish(t.Context(), e, p), "row 1: id has no value")
+	var refused []int64
+	p.Refuse = func(r connector.Refused) error {
+		refused = append(refused, r.Row)
+		return nil
+	}
+	if err := o.Publish(t.Context(), e, p); err != nil || !slices.Equal(refused, []int64{1}) || o.read(t)[0] != "{\"id\":\"\"}\n" {
+		t.Errorf("the rows %v are refused, and the topic has %q: %v", refused, o.read(t), err)
+	}
+}
+
+func TestPrivate(t *testing.T) {
+	server := servers.StartKafka(t, servers.KafkaOptions{TLS: true, Mutual: true})
+	o := topic{server: server, name: "secure"}
+	secret := connectortest.Secret(t, "", "ca", server.Certificate, "certificate", server.Certificate, "key", server.Key)
+	s, ctx, err := open(t.Context(), &place{brokers: []string{server.Address}, tls: true}, secret)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	if _, err := kadm.NewClient(s.Client).CreateTopic(ctx, 1, 1, nil, o.name); err != nil {
+		t.Fatal(err)
+	}
+	connectortest.Private(t, o.endpoint(false, "tls", "true"), server.Certificate, server.Key)
+	e := o.endpoint(false)
+	e.Auth = secret
+	_, err = o.Splits(t.Context(), e)
+	refusal(t, err, "no TLS")
 }
 
 func TestServer(t *testing.T) {
@@ -152,6 +218,8 @@ func TestServer(t *testing.T) {
 	t.Run("splits", func(t *testing.T) { testSplits(t, newTopic(t, server, "splits", 3)) })
 	t.Run("positions", func(t *testing.T) { testPositions(t, newTopic(t, server, "positions", 1)) })
 	t.Run("resume", func(t *testing.T) { testResume(t, newTopic(t, server, "resume", 2)) })
+	t.Run("anew", func(t *testing.T) { testAnew(t, newTopic(t, server, "anew", 1)) })
+	t.Run("compacted", func(t *testing.T) { testCompacted(t, newTopic(t, server, "compacted", 1)) })
 	t.Run("transactions", func(t *testing.T) { testTransactions(t, newTopic(t, server, "transactions", 1)) })
 	t.Run("publish", func(t *testing.T) { testPublish(t, newTopic(t, server, "publish", 3)) })
 	t.Run("killed", func(t *testing.T) { testKilled(t, newTopic(t, server, "killed", 3)) })

@@ -2,10 +2,10 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -16,17 +16,32 @@ import (
 type extract struct {
 	partition int32
 	from, to  int64
+	topic     string // its id; empty: it is not known
 }
 
 // version pins an extract.
-func (x extract) version() string { return fmt.Sprintf("%d:%d-%d", x.partition, x.from, x.to) }
+func (x extract) version() string {
+	return strings.TrimSpace(fmt.Sprintf("%d:%d-%d %s", x.partition, x.from, x.to, x.topic))
+}
 
 func extractOf(version string) (x extract, err error) {
 	if _, err := fmt.Sscanf(version, "%d:%d-%d", &x.partition, &x.from, &x.to); err != nil {
 		return extract{}, fmt.Errorf("%q names no part of a topic: %w", version, err)
 	}
+	_, x.topic, _ = strings.Cut(version, " ")
 	return x, nil
 }
+
+// idOf returns the id of a topic, which another one of the same name does not have. Servers before Kafka 2.8 have none.
+func idOf(t kadm.TopicDetail) string {
+	if t.ID == (kadm.TopicID{}) {
+		return ""
+	}
+	return t.ID.String()
+}
+
+// differ reports whether two ids are known to be of different topics.
+func differ(a, b string) bool { return a != "" && b != "" && a != b }
 
 // Splits implements connector.Source: each partition with messages is one, up to where it ends now. An empty
 // topic has one split.
@@ -57,71 +72,18 @@ func (p *place) split(x extract) connector.Split {
 	return connector.Split{Name: fmt.Sprintf("%s, partition %d", p.topic, x.partition), Size: -1, Version: x.version()}
 }
 
-// Resume implements connector.Resumer. A position has the next offset of each partition; from= says where one begins of
-// which it has none.
-func (queue) Resume(ctx context.Context, e connector.Endpoint, position string) ([]connector.Split, string, error) {
-	next := map[int32]int64{}
-	if position != "" {
-		if err := json.Unmarshal([]byte(position), &next); err != nil {
-			return nil, "", fmt.Errorf("read the position: %w", err)
-		}
-	}
-	p, err := locate(e)
-	if err != nil {
-		return nil, "", err
-	}
-	s, ctx, err := open(ctx, &p, e.Auth)
-	if err != nil {
-		return nil, "", err
-	}
-	defer s.Close()
-	c := kadm.NewClient(s.Client)
-	extracts, err := p.extracts(ctx, c)
-	if err != nil {
-		return nil, "", explain(ctx, err, "look at topic %s", p.topic)
-	}
-	first, err := c.ListStartOffsets(ctx, p.topic)
-	if err == nil {
-		err = first.Error()
-	}
-	if err != nil {
-		return nil, "", explain(ctx, err, "look at topic %s", p.topic)
-	}
-	var out []connector.Split
-	for _, x := range extracts {
-		if at, ok := next[x.partition]; ok {
-			if left := first[p.topic][x.partition].Offset; at < left {
-				return nil, "", connector.Invalid("run the pipeline once with --reread to go on with what is left", "the server has deleted the messages %d to %d of partition %d before a run has read them", at, left-1, x.partition)
-			}
-			x.from = at
-		}
-		if x.from < x.to {
-			out = append(out, p.split(x))
-		}
-		next[x.partition] = max(x.from, x.to)
-	}
-	text, err := json.Marshal(next)
-	return out, string(text), err
-}
-
 // extracts returns what there is to read, by partition.
 func (p *place) extracts(ctx context.Context, c *kadm.Client) ([]extract, error) {
-	if _, err := detail(ctx, c, p.topic); err != nil {
+	topic, err := detail(ctx, c, p.topic)
+	if err != nil {
 		return nil, err
 	}
 	var x extent
-	var err error
-	if x.first, err = c.ListStartOffsets(ctx, p.topic); err == nil {
-		err = x.first.Error()
-	}
-	if err != nil {
+	if x.first, err = complete(c.ListStartOffsets(ctx, p.topic)); err != nil {
 		return nil, err
 	}
 	// What is behind belongs to transactions that have not ended.
-	if x.last, err = c.ListCommittedOffsets(ctx, p.topic); err == nil {
-		err = x.last.Error()
-	}
-	if err != nil {
+	if x.last, err = complete(c.ListCommittedOffsets(ctx, p.topic)); err != nil {
 		return nil, err
 	}
 	from, err := p.from.at(ctx, c, p.topic, x)
@@ -134,7 +96,7 @@ func (p *place) extracts(ctx context.Context, c *kadm.Client) ([]extract, error)
 	}
 	var out []extract
 	for _, partition := range slices.Sorted(maps.Keys(to)) {
-		out = append(out, extract{partition, from[partition], to[partition]})
+		out = append(out, extract{partition, from[partition], to[partition], idOf(topic)})
 	}
 	return out, nil
 }
@@ -146,4 +108,12 @@ func detail(ctx context.Context, c *kadm.Client, topic string) (kadm.TopicDetail
 		err = topics.Error()
 	}
 	return topics[topic], err
+}
+
+// complete makes the error of any partition that of a whole answer.
+func complete(offsets kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
+	if err == nil {
+		err = offsets.Error()
+	}
+	return offsets, err
 }

@@ -19,7 +19,11 @@ const patience = 30 * time.Second
 
 // open returns a connection, which the caller closes, and what it reaches JetStream by.
 func open(ctx context.Context, p *place, auth string, more ...jetstream.JetStreamOpt) (*nats.Conn, jetstream.JetStream, error) {
-	login, err := loginOf(auth)
+	secret, err := connector.ParseSecret(auth)
+	if err != nil {
+		return nil, nil, err
+	}
+	login, err := loginOf(secret.Credentials)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -29,8 +33,8 @@ func open(ctx context.Context, p *place, auth string, more ...jetstream.JetStrea
 		nats.SkipHostLookup(),          // in a cluster the node resolves names
 		nats.IgnoreDiscoveredServers(), // it connects to no others than the plan's
 	}
-	if p.tls {
-		options = append(options, nats.Secure())
+	if p.tls || secret.Certificates() {
+		options = append(options, nats.Secure(secret.TLS))
 	}
 	c, err := connect(ctx, p, d, options)
 	if err != nil {
@@ -66,7 +70,6 @@ func connect(ctx context.Context, p *place, d *dialer, options []nats.Option) (*
 
 // loginOf returns how a secret is used: USER:PASSWORD, a file of credentials as nsc writes them, or a token.
 func loginOf(auth string) (nats.Option, error) {
-	auth = strings.TrimSpace(auth)
 	user, password, ok := strings.Cut(auth, ":")
 	switch {
 	case auth == "":

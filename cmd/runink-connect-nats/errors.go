@@ -1,7 +1,6 @@
 package main
 
 import (
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -22,15 +21,15 @@ func explain(err error, format string, args ...any) error {
 		out.Hint, out.Field, out.Permanent = e.Hint, e.Field, e.Permanent
 		return out
 	}
-	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	distrust := connector.Distrust(err)
 	_, dial := errors.AsType[*net.OpError](err)
 	switch {
-	case untrusted:
-		out.Hint, out.Permanent = "give the server a certificate that is trusted here", true
+	case distrust != "":
+		out.Hint, out.Permanent = distrust, true
 	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrPermissionViolation):
 		out.Hint, out.Permanent = `see whether the credentials are right; they come from @secret("PATH", as="auth")`, true
 	case errors.Is(err, nats.ErrSecureConnWanted):
-		out.Hint, out.Permanent = "remove tls=true: the server has no TLS", true
+		out.Hint, out.Permanent = "remove tls=true, and certificates from the secret: the server has no TLS", true
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 		out.Hint, out.Permanent = "see whether the subject is right, or create a stream that keeps it", true
 	case errors.Is(err, jetstream.ErrJetStreamNotEnabled), errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount):

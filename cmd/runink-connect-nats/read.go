@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -21,78 +22,106 @@ type extract struct{ from, to uint64 }
 
 // Splits implements connector.Source: what the stream has of the subject now is one split.
 func (s stream) Splits(ctx context.Context, e connector.Endpoint) ([]connector.Split, error) {
-	name, x, _, err := s.extent(ctx, e)
+	info, x, err := s.extent(ctx, e)
 	if err != nil {
 		return nil, err
 	}
-	return []connector.Split{splitOf(name, x)}, nil
+	return []connector.Split{splitOf(info.Config.Name, x)}, nil
 }
 
 func splitOf(name string, x extract) connector.Split {
 	return connector.Split{Name: name, Size: -1, Version: fmt.Sprintf("%d-%d", x.from, x.to)}
 }
 
-// Resume implements connector.Resumer. A position is the last message of the stream, of any subject, when a run began.
-func (s stream) Resume(ctx context.Context, e connector.Endpoint, position string) ([]connector.Split, string, error) {
-	name, x, last, err := s.extent(ctx, e)
+var _ connector.Continuer = stream{}
+
+// Continue implements connector.Continuer. A position is the last message of the stream, of any subject, when a run began. Its
+// note is the time of that message.
+func (s stream) Continue(ctx context.Context, e connector.Endpoint, from connector.Position) ([]connector.Split, connector.Position, error) {
+	info, x, err := s.extent(ctx, e)
 	if err != nil {
-		return nil, "", err
+		return nil, from, err
 	}
-	if position != "" {
-		read, err := strconv.ParseUint(position, 10, 64)
+	if from.At != "" {
+		read, err := lastRead(from, info)
 		if err != nil {
-			return nil, "", fmt.Errorf("read the position: %w", err)
+			return nil, from, err
 		}
 		if read+1 < x.from {
-			return nil, "", connector.Invalid("run the pipeline once with --reread to go on with what is left",
+			return nil, from, connector.Invalid("run the pipeline once with --reread to go on with what is left",
 				"the stream begins at message %d, and earlier runs have read to %d: it may have deleted some that no run has read", x.from, read)
 		}
 		x.from = read + 1
 	}
-	next := strconv.FormatUint(max(last, x.to), 10)
+	next := connector.Position{At: strconv.FormatUint(info.State.LastSeq, 10)}
+	if info.State.Msgs > 0 {
+		next.Note = info.State.LastTime.UTC().Format(time.RFC3339Nano)
+	}
 	if x.from > x.to {
 		return nil, next, nil
 	}
-	return []connector.Split{splitOf(name, x)}, next, nil
+	return []connector.Split{splitOf(info.Config.Name, x)}, next, nil
 }
 
-// extent returns what there is of the subject, and the last message of its stream.
-func (stream) extent(ctx context.Context, e connector.Endpoint) (name string, x extract, last uint64, err error) {
+// lastRead returns the number of a position, unless it belongs to an earlier stream of the same name. Streams have no ids, and
+// one that was restored from a backup is new as well, so the times of the messages decide.
+func lastRead(p connector.Position, info *jetstream.StreamInfo) (uint64, error) {
+	read, err := strconv.ParseUint(p.At, 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("read the position: %w", err)
+	}
+	anew := read > info.State.LastSeq
+	if p.Note != "" && info.State.Msgs > 0 && info.State.FirstSeq <= read {
+		then, err := time.Parse(time.RFC3339Nano, p.Note)
+		if err != nil {
+			return 0, fmt.Errorf("read the note of the position: %w", err)
+		}
+		anew = anew || info.Created.After(then) && info.State.FirstTime.After(then)
+	}
+	if anew {
+		return 0, connector.Invalid("run the pipeline once with --reread", "stream %s was made anew since earlier runs have read it up to message %d", info.Config.Name, read)
+	}
+	return read, nil
+}
+
+// extent returns the stream of the subject, and what there is of the subject.
+func (stream) extent(ctx context.Context, e connector.Endpoint) (*jetstream.StreamInfo, extract, error) {
 	p, err := locate(e)
 	if err != nil {
-		return "", x, 0, err
+		return nil, extract{}, err
 	}
 	c, js, err := open(ctx, &p, e.Auth)
 	if err != nil {
-		return "", x, 0, err
+		return nil, extract{}, err
 	}
 	defer c.Close()
-	if name, x, last, err = p.look(ctx, js); err != nil {
-		return "", x, 0, explain(err, "look at subject %s", p.subject)
-	}
-	return name, x, last, nil
+	info, x, err := p.look(ctx, js)
+	return info, x, explain(err, "look at subject %s", p.subject)
 }
 
 // look finds the stream of a subject, and what there is.
-func (p *place) look(ctx context.Context, js jetstream.JetStream) (name string, x extract, last uint64, err error) {
-	if name, err = js.StreamNameBySubject(ctx, p.subject); err != nil {
-		return "", x, 0, err
+func (p *place) look(ctx context.Context, js jetstream.JetStream) (info *jetstream.StreamInfo, x extract, err error) {
+	name, err := js.StreamNameBySubject(ctx, p.subject)
+	if err != nil {
+		return nil, x, err
 	}
 	s, err := js.Stream(ctx, name)
 	if err != nil {
-		return "", x, 0, err
+		return nil, x, err
 	}
-	state := s.CachedInfo().State
-	x.from = max(state.FirstSeq, 1)
+	info = s.CachedInfo()
+	x.from = max(info.State.FirstSeq, 1)
 	m, err := s.GetLastMsgForSubject(ctx, p.subject)
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		return name, x, state.LastSeq, nil
+		return info, x, nil
 	}
 	if err != nil {
-		return "", x, 0, err
+		return nil, x, err
 	}
-	x.to = m.Sequence
-	return name, x, state.LastSeq, nil
+	if x.to = m.Sequence; x.to > info.State.LastSeq { // it came after the stream was looked at
+		info.State.LastSeq, info.State.LastTime = m.Sequence, m.Time
+	}
+	return info, x, nil
 }
 
 // Read implements connector.Source.

@@ -7,15 +7,16 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/tools/servers"
 )
 
 // Each run goes on behind what the one before has read. Messages of other subjects that the stream deletes are no loss.
 func testResume(t *testing.T, server *servers.NATS, js jetstream.JetStream) {
-	e, position := endpoint(server, "resume.a", false), ""
+	e, position := endpoint(server, "resume.a", false), connector.Position{}
 	run := func(want string) {
 		t.Helper()
-		splits, next, err := stream{}.Resume(t.Context(), e, position)
+		splits, next, err := stream{}.Continue(t.Context(), e, position)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,6 +59,18 @@ func testResume(t *testing.T, server *servers.NATS, js jetstream.JetStream) {
 	run("4")
 	put("a", "5", "6")
 	purge(5)
-	_, _, err = stream{}.Resume(t.Context(), e, position)
+	_, _, err = stream{}.Continue(t.Context(), e, position)
 	refusal(t, err, "no run has read")
+
+	if err := js.DeleteStream(t.Context(), "resume"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := js.CreateStream(t.Context(), s.CachedInfo().Config); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // the new stream is shorter than what was read, and then longer
+		put("a", "1", "2", "3")
+		_, _, err = stream{}.Continue(t.Context(), e, position)
+		refusal(t, err, "made anew")
+	}
 }

@@ -301,3 +301,17 @@ func TestTLS(t *testing.T) {
 		}
 	})
 }
+
+func TestPrivate(t *testing.T) {
+	server := servers.StartNATS(t, servers.NATSOptions{TLS: true, Mutual: true})
+	e := endpoint(server, "secure", false)
+	c, js, err := open(t.Context(), &place{servers: []string{server.Address}}, connectortest.Secret(t, e.Auth, "ca", server.Certificate, "certificate", server.Certificate, "key", server.Key))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "secure"}); err != nil {
+		t.Fatal(err)
+	}
+	connectortest.Private(t, e, server.Certificate, server.Key)
+}

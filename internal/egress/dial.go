@@ -23,7 +23,7 @@ var metadata = []netip.Addr{netip.MustParseAddr("fd00:ec2::254"), netip.MustPars
 // Dialer makes the connections of one slice.
 type Dialer struct {
 	Herd string
-	// Hosts are what the pipeline names, as host:port.
+	// Hosts are what the pipeline names, as host:port or *.suffix:port.
 	Hosts []string
 	// AnyHost is for a batch job, which names none. Only Rules decide then.
 	AnyHost bool
@@ -52,7 +52,7 @@ func (d *Dialer) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if err != nil {
 		return nil, errs.E(errs.Invalid, op, "%w", err)
 	}
-	if !d.AnyHost && !slices.ContainsFunc(d.Hosts, func(h string) bool { return strings.EqualFold(h, address) }) {
+	if !d.AnyHost && !d.names(host, port) {
 		return nil, errs.E(errs.Denied, op, "the pipeline does not name %s", address).
 			WithHint("it may connect to %s", strings.Join(d.Hosts, ", "))
 	}
@@ -87,6 +87,13 @@ func (d *Dialer) Dial(ctx context.Context, address string) (net.Conn, error) {
 		all = errors.Join(all, errs.E(errs.Unavailable, op, "%w", err))
 	}
 	return nil, all
+}
+
+// names reports whether the pipeline names an address, itself or by the end of its name.
+func (d *Dialer) names(host, port string) bool {
+	return slices.ContainsFunc(d.Hosts, func(h string) bool {
+		return strings.EqualFold(h, net.JoinHostPort(host, port)) || strings.HasPrefix(h, "*.") && Rules{Rule(h)}.Host(host, port)
+	})
 }
 
 func (d *Dialer) lookup(ctx context.Context, host string) ([]netip.Addr, error) {

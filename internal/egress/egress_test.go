@@ -168,3 +168,24 @@ func socket(t *testing.T, f *os.File) *net.UnixConn {
 	t.Cleanup(func() { c.Close() })
 	return c.(*net.UnixConn)
 }
+
+// A pipeline that names hosts by the end of their names opens nothing that its herd does not allow.
+func TestHostsByTheirEnd(t *testing.T) {
+	const pattern = "*.kafka.example.org:9092"
+	d := &Dialer{Hosts: []string{pattern}}
+	for address, want := range map[[2]string]bool{
+		{"b-7.Kafka.example.org", "9092"}: true, {"b-7.kafka.example.org", "9093"}: false, {"kafka.example.org", "9092"}: false, {"akafka.example.org", "9092"}: false,
+	} {
+		if d.names(address[0], address[1]) != want {
+			t.Errorf("%v is named: %t", address, !want)
+		}
+	}
+	for rule, want := range map[Rule]bool{pattern: true, "*.example.org:*": true, "b-1.kafka.example.org:9092": false, "*.eu.kafka.example.org:9092": false} {
+		if (Rules{rule}).May(pattern) != want {
+			t.Errorf("%s allows the run: %t", rule, !want)
+		}
+	}
+	if err := d.allowed("b-7.kafka.example.org", "9092", netip.MustParseAddrPort("192.0.2.7:9092")); errs.KindOf(err) != errs.Denied {
+		t.Errorf("without a rule of the herd: %v", err)
+	}
+}

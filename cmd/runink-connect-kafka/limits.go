@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -16,10 +17,11 @@ const (
 	// overhead is the most that a batch of one message has beside its key and its value.
 	overhead = 100
 	// limitOption is the topic's own limit.
-	limitOption = "max.message.bytes"
+	limitOption  = "max.message.bytes"
+	policyOption = "cleanup.policy"
 )
 
-// measure finds out how large a message may be. A limit of the topic that is above the default does not count: batches would
+// measure finds out how large a message may be, and whether it needs a key. A limit of the topic that is above the default does not count: batches would
 // be as large, and are in memory.
 func (p *place) measure(ctx context.Context, auth string) error {
 	p.largest = largestBatch - overhead
@@ -43,10 +45,18 @@ func (p *place) measure(ctx context.Context, auth string) error {
 		if limit, err := strconv.Atoi(c.MaybeValue()); c.Key == limitOption && err == nil {
 			p.largest = max(min(p.largest, limit-overhead), 0)
 		}
+		p.compacted = p.compacted || c.Key == policyOption && strings.Contains(c.MaybeValue(), "compact")
+	}
+	if p.compacted && p.key == "" {
+		return connector.InvalidField(optionKey, "write key= with the column that tells rows apart", "topic %s is compacted, and takes only messages with a key", p.topic)
 	}
 	return nil
 }
 
 func errLarge(size, largest int) error {
 	return connector.Invalid("send such rows to a @dlq, or raise "+limitOption+" of the topic if it is below 1 MB", "the message has %d bytes, and the topic takes up to %d", size, largest)
+}
+
+func errNoKey(column string) error {
+	return connector.Invalid("send such rows to a @dlq, or filter them out", "%s has no value, and a compacted topic takes only messages with a key", column)
 }

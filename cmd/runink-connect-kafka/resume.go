@@ -1,0 +1,87 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/runink/runink/sdk/connector"
+)
+
+var _ connector.Continuer = queue{}
+
+// Continue implements connector.Continuer. A position has the next offset of each partition; from= says where one begins of
+// which it has none. Its note is the id of the topic.
+func (queue) Continue(ctx context.Context, e connector.Endpoint, from connector.Position) ([]connector.Split, connector.Position, error) {
+	p, err := locate(e)
+	if err != nil {
+		return nil, from, err
+	}
+	s, ctx, err := open(ctx, &p, e.Auth)
+	if err != nil {
+		return nil, from, err
+	}
+	defer s.Close()
+	splits, next, err := p.beyond(ctx, kadm.NewClient(s.Client), from)
+	return splits, next, explain(ctx, err, "look at topic %s", p.topic)
+}
+
+func (p *place) beyond(ctx context.Context, c *kadm.Client, from connector.Position) ([]connector.Split, connector.Position, error) {
+	next := map[int32]int64{}
+	if from.At != "" {
+		if err := json.Unmarshal([]byte(from.At), &next); err != nil {
+			return nil, from, fmt.Errorf("read the position: %w", err)
+		}
+	}
+	extracts, err := p.extracts(ctx, c)
+	if err != nil || len(extracts) == 0 {
+		return nil, from, err
+	}
+	id := extracts[0].topic
+	if differ(id, from.Note) {
+		return nil, from, connector.Invalid(rereadHint, "it was made anew, or is that of another cluster: its id is %s, and earlier runs have read %s", id, from.Note)
+	}
+	if err := p.within(ctx, c, next); err != nil {
+		return nil, from, err
+	}
+	var out []connector.Split
+	for _, x := range extracts {
+		if at, ok := next[x.partition]; ok {
+			x.from = at
+		}
+		if x.from < x.to {
+			out = append(out, p.split(x))
+		}
+		next[x.partition] = max(x.from, x.to)
+	}
+	text, err := json.Marshal(next)
+	return out, connector.Position{At: string(text), Note: id}, err
+}
+
+const rereadHint = "run the pipeline once with --reread to go on with what is there"
+
+// within refuses offsets that lie outside their partitions.
+func (p *place) within(ctx context.Context, c *kadm.Client, offsets map[int32]int64) error {
+	var x extent
+	var err error
+	if x.first, err = complete(c.ListStartOffsets(ctx, p.topic)); err != nil {
+		return err
+	}
+	if x.last, err = complete(c.ListEndOffsets(ctx, p.topic)); err != nil {
+		return err
+	}
+	for _, partition := range slices.Sorted(maps.Keys(offsets)) {
+		at, first, last := offsets[partition], x.first[p.topic][partition].Offset, x.last[p.topic][partition].Offset
+		switch {
+		case at < first:
+			return connector.Invalid(rereadHint, "the server has deleted the messages %d to %d of partition %d before a run has read them", at, first-1, partition)
+		case at > last:
+			return connector.Invalid(rereadHint, "it was made anew, or has lost messages: partition %d ends at offset %d, and earlier runs have read up to %d", partition, last, at)
+		}
+	}
+	return nil
+}
