@@ -113,3 +113,37 @@ func TestFileForEachValue(t *testing.T) {
 		}
 	}
 }
+
+// Names are those that other programs look for, that a star finds, and that a disk takes.
+func TestNamesOfFiles(t *testing.T) {
+	longest := strings.Repeat("x", 255-len(".jsonl"))
+	dir := t.TempDir()
+	put(t, dir, "in.csv", "x\n_a\nb=c#'[]\n"+longest+"\n"+longest+"y\n")
+	const dsl = `@source("file://in.csv", name="in")
+
+@sink("file://out/{x}.jsonl", name="files")
+
+@sink("file://hive/x={x}/a.jsonl", name="folders", from="in")
+
+@dlq("file://rejected.jsonl", from=["in", "files", "folders"])
+`
+	r, err := compile.Source(t.Context(), dir, "p.dsl", []byte(dsl))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Diags.HasErrors() {
+		t.Fatal(r.Diags.Render())
+	}
+	if _, err := engine.RunLocal(t.Context(), r.Plans[0], dir, nil, dynamic.New(r.Plans[0]), engine.LocalOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	got := files(t, dir)
+	for _, name := range []string{"out/%5Fa.jsonl", "out/b=c#'[].jsonl", "out/" + longest + ".jsonl", "hive/x=_a/a.jsonl", "hive/x=b%3Dc%23%27%5B%5D/a.jsonl", "hive/x=" + longest + "y/a.jsonl"} {
+		if got[name] == "" {
+			t.Errorf("%s is missing", name)
+		}
+	}
+	if bad := got["rejected.jsonl"]; strings.Count(bad, "\n") != 1 || !strings.Contains(bad, "too long to name a file") {
+		t.Errorf("rejected %s", bad)
+	}
+}

@@ -376,6 +376,7 @@ func TestBadFilesOfSources(t *testing.T) {
 		{"no such column", "city,delay\nSLC,1\n", `the file has no column "id", it has "city", "delay"`, "mark the contract's field optional"},
 		{"column twice", "id,id\n1,2\n", `names column "id" twice`, "rename one"},
 		{"no header", "\"id\n", "is no header", "id,city,delay"},
+		{"a byte too long", "id,city,delay,at,kind,late,seats\n1\n" + strings.Repeat("x", 16<<20+1) + "\n2\n", "the record at byte 35 is longer than", "the format that its name says"},
 		{"no lines", strings.Repeat("x", 17<<20), "is longer than", "the format that its name says"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

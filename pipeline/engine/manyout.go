@@ -27,6 +27,8 @@ const (
 	maxFiles = 1000
 	// heldFiles is how many bytes of them wait in memory, so that small files are one piece.
 	heldFiles = 8 << 20
+	// maxName is the most bytes in the name of a file or folder, NAME_MAX of Linux.
+	maxName = 255
 )
 
 // manyFiles is an Encoder of records for many files.
@@ -35,6 +37,8 @@ type manyFiles struct {
 	compression string
 	// name is the path of a file in pieces: every second one is a column.
 	name []string
+	// onDisk: the files are on a disk or a share, where a name has a limit.
+	onDisk bool
 }
 
 func newManyFiles(env *Env, b *plan.Block, enc Encoder) (Encoder, error) {
@@ -42,7 +46,8 @@ func newManyFiles(env *Env, b *plan.Block, enc Encoder) (Encoder, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &manyFiles{Encoder: enc, compression: b.How().Compression, name: name}, nil
+	onDisk := b.Outside == nil || plan.Scheme(b.URI) == "smb"
+	return &manyFiles{Encoder: enc, compression: b.How().Compression, name: name, onDisk: onDisk}, nil
 }
 
 // fileName cuts the path of such a sink at its columns. A parameter's value names no column. For a connector the path is
@@ -147,13 +152,19 @@ func (m *manyFiles) file(values [][]byte) (string, error) {
 				return "", err
 			}
 		}
+		hive := partition(m.name[i-1], m.name[i+1])
 		switch {
 		case value != "":
-			b.WriteString(escapeName(value))
-		case partition(m.name[i-1], m.name[i+1]):
+			b.WriteString(escapeName(value, hive, b.Len() == 0 || strings.HasSuffix(b.String(), "/")))
+		case hive:
 			b.WriteString(plan.NoPartition)
 		default:
 			return "", &sdk.RowError{Field: part, Err: errors.New("no value that could name the file")}
+		}
+		name := b.String()[strings.LastIndexByte(b.String(), '/')+1:]
+		rest, _, _ := strings.Cut(m.name[i+1], "/")
+		if m.onDisk && len(name)+len(rest) > maxName {
+			return "", &sdk.RowError{Field: part, Err: fmt.Errorf("too long to name a file: a name has at most %d bytes", maxName)}
 		}
 	}
 	return b.String(), nil
@@ -168,12 +179,17 @@ func partition(before, after string) bool {
 
 // escapeName writes a value so that it is one part of a path and not hidden: what cannot stand in it
 // is % and its code. Windows drops a dot or space at the end of a folder's name, and would make one folder of two values.
-func escapeName(value string) string {
+// hive: it is the value of a folder NAME=VALUE, which other programs look for as Hive's FileUtils writes it. first: it begins the name.
+func escapeName(value string, hive, first bool) string {
+	special := `/\%:*?"<>|`
+	if hive {
+		special += `#'=[]^{`
+	}
 	var b strings.Builder
 	for i := range len(value) {
 		last := i == len(value)-1
 		switch c := value[i]; {
-		case c < ' ', c == 0x7f, strings.IndexByte(`/\%:*?"<>|`, c) >= 0, c == '.' && (i == 0 || last), c == ' ' && last:
+		case c < ' ', c == 0x7f, strings.IndexByte(special, c) >= 0, c == '_' && i == 0 && first, c == '.' && (i == 0 || last), c == ' ' && last:
 			fmt.Fprintf(&b, "%%%02X", c)
 		default:
 			b.WriteByte(c)

@@ -151,7 +151,9 @@ func (s *FileSink) staging(pid int) (dir, prefix string) {
 	if dir = filepath.Dir(s.target); s.stream {
 		dir = os.TempDir()
 	}
-	return dir, fmt.Sprintf(".%s.tmp-%d-", filepath.Base(s.target), pid)
+	const added = 32 // bytes around the name, with those of createTemp
+	name := filepath.Base(s.target)
+	return dir, fmt.Sprintf(".%s.tmp-%d-", strings.ToValidUTF8(name[:min(len(name), maxName-added)], ""), pid)
 }
 
 // Clear removes what another process left that ended without Abort.

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -260,11 +261,16 @@ func (c *chunker) chunk() (*[]byte, int64, error) {
 		if end < 0 && len(buf)-least > maxRecord {
 			// The record may be one line whose quote is never closed.
 			if end = c.next(buf, least, true); end == len(buf) {
-				return nil, 0, c.tooLong(buf)
+				return nil, 0, c.tooLong(c.lastRecord(buf, false))
 			}
 		}
 		if end < 0 {
 			continue
+		}
+		if end > maxRecord { // a read can bring much more than was needed
+			if at := c.lastRecord(buf[:end], true); len(bytes.TrimRight(buf[at:end], "\r\n")) > maxRecord {
+				return nil, 0, c.tooLong(at)
+			}
 		}
 		c.back(buf[end:])
 		c.off += int64(end)
@@ -314,16 +320,19 @@ func (c *chunker) back(rest []byte) {
 	c.held, c.at = slices.Concat(rest, c.held[c.at:]), 0
 }
 
-// tooLong names the record that has no end in buf: the last one that starts in it.
-func (c *chunker) tooLong(buf []byte) error {
-	at := 0
-	for at < len(buf) {
-		end := c.next(buf[at:], 0, false)
-		if end < 0 {
-			break
+// lastRecord returns where the last record starts in buf. With whole, that one ends with buf; otherwise it has no end there.
+func (c *chunker) lastRecord(buf []byte, whole bool) (at int) {
+	for {
+		end := c.next(buf[at:], 0, whole)
+		if end <= 0 || at+end == len(buf) {
+			return at
 		}
 		at += end
 	}
+}
+
+// tooLong names the record that starts at a place of the next chunk.
+func (c *chunker) tooLong(at int) error {
 	return errs.E(errs.Invalid, "read source", "the record at byte %d is longer than %d bytes", c.off-c.base+int64(at), maxRecord).
 		WithHint("a record ends with its line: look whether the file is of the format that its name says")
 }

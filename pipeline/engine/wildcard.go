@@ -10,6 +10,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/sdk/connector"
 )
 
 // A source can read many files by a path with wildcards: * ? and [ ] match within one part of
@@ -21,6 +22,11 @@ import (
 func MatchFiles(path string) ([]string, error) {
 	const op = "open source"
 	if !plan.HasWildcard(path) {
+		if info, err := os.Stat(path); err == nil && info.IsDir() {
+			if err := refuseTables([]string{filepath.Join(path, "*")}); err != nil {
+				return nil, err
+			}
+		}
 		return []string{path}, nil
 	}
 	if _, err := os.Lstat(path); err == nil {
@@ -57,7 +63,39 @@ func MatchFiles(path string) ([]string, error) {
 	if len(found) == 0 {
 		return nil, errs.E(errs.NotFound, op, "no file has a name like %s", path).WithHint("* stands for any letters, but for no slash")
 	}
+	if err := refuseTables(found); err != nil {
+		return nil, err
+	}
 	return found, nil
+}
+
+// refuseTables refuses files that belong to a table with a log, as connectors do.
+func refuseTables(files []string) error {
+	const op = "open source"
+	here, err := os.Getwd()
+	if err != nil {
+		return fileError(op, err)
+	}
+	paths := make([]string, len(files))
+	for i, f := range files {
+		if !filepath.IsAbs(f) { // the log may be above the working folder
+			f = filepath.Join(here, f)
+		}
+		paths[i] = filepath.ToSlash(f)
+	}
+	err = connector.RefuseTables(paths, func(folder string) (bool, error) {
+		entries, err := os.ReadDir(filepath.FromSlash(folder))
+		if errors.Is(err, os.ErrNotExist) || errors.Is(err, os.ErrPermission) || errors.Is(err, syscall.ENOTDIR) {
+			return false, nil
+		}
+		return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return connector.InTableLog(folder + "/" + e.Name()) }), err
+	})
+	if table, ok := errors.AsType[*connector.Error](err); ok {
+		return errs.E(errs.Invalid, op, "%w", table.Err).WithHint("%s", table.Hint)
+	} else if err != nil {
+		return fileError(op, err)
+	}
+	return nil
 }
 
 // matchNames returns what a folder has for one part of a path.
@@ -92,7 +130,7 @@ func matchNames(dir, part string) ([]string, error) {
 
 func takes(part, name string) bool {
 	ok, err := filepath.Match(part, name)
-	return err == nil && ok && (part[0] == '.' || name[0] != '.')
+	return err == nil && ok && !connector.Hidden(part, name)
 }
 
 // Takes reports whether a source's path names a file, whether that exists or not. Both paths are

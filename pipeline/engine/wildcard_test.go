@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -153,5 +154,26 @@ func TestArchive(t *testing.T) {
 	s.Size--
 	if _, err := s.Splits(t.Context()); errs.KindOf(err) != errs.Corrupt {
 		t.Errorf("an archive of another size: %v", err)
+	}
+}
+
+func TestTablesWithALog(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, map[string]string{
+		"delta/_delta_log/00000000000000000000.json": "", "delta/day=1/a.parquet": "", "hudi/.hoodie/hoodie.properties": "", "hudi/a.parquet": "",
+		"iceberg/metadata/v1.metadata.json": "", "iceberg/data/a.parquet": "", "plain/a.json": "", "plain/_SUCCESS": "", "plain/metadata": "",
+	})
+	t.Chdir(filepath.Join(dir, "delta", "day=1"))
+	for path, want := range map[string]string{
+		"*.parquet": "Delta Lake", "..": "Delta Lake", dir + "/*/*/a.parquet": "Delta Lake", dir + "/hudi/*": "Hudi", dir + "/iceberg/data/*": "Iceberg",
+	} {
+		if _, err := MatchFiles(path); errs.KindOf(err) != errs.Invalid || !strings.Contains(err.Error(), want) || errs.HintOf(err) == "" {
+			t.Errorf("%s: %v, want a refusal that names %s", path, err, want)
+		}
+	}
+	for path, want := range map[string]int{"a.parquet": 1, "../_delta_log/*": 1, dir + "/plain/*": 2, dir + "/plain/_*": 1} {
+		if got, err := MatchFiles(path); err != nil || len(got) != want {
+			t.Errorf("%s names %q, want %d files: %v", path, got, want, err)
+		}
 	}
 }
