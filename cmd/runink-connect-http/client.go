@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/http/httpproxy"
 
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // web is the connector.
@@ -24,12 +25,12 @@ type web struct {
 
 // newClient returns a client for one endpoint, whose connections the caller closes.
 func newClient(p *place, auth string) (*http.Client, error) {
-	secret, err := connector.ParseSecret(auth)
+	secret, err := trust.ParseSecret(auth)
 	if err != nil {
 		return nil, err
 	}
 	if secret.Certificates() && p.url.Scheme != "https" {
-		return nil, connector.Unused("write the URI with https://")
+		return nil, trust.Unused("write the URI with https://")
 	}
 	name, value, err := credentials(secret.Credentials)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"net/url"
 
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // explain says what a request was for, and what the user can do about its error.
@@ -20,7 +21,7 @@ func explain(err error, format string, args ...any) error {
 	if e, ok := errors.AsType[*connector.Error](err); ok {
 		return &connector.Error{Err: fmt.Errorf("%s: %w", doing, e.Err), Hint: e.Hint, Field: e.Field, Permanent: e.Permanent}
 	}
-	if hint := connector.Distrust(err); hint != "" {
+	if hint := trust.Hint(err); hint != "" {
 		return &connector.Error{Err: fmt.Errorf("%s: %w", doing, err), Hint: hint, Permanent: true}
 	}
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "dial" {
@@ -40,7 +41,7 @@ func failed(ctx context.Context, err error) error {
 	if e, ok := errors.AsType[*connector.Error](err); ok && e.Permanent {
 		return err
 	}
-	if connector.Distrust(err) != "" {
+	if trust.Hint(err) != "" {
 		return err
 	}
 	if e, ok := errors.AsType[*net.DNSError](err); ok && e.IsNotFound {

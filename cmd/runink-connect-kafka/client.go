@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // session is a client for one endpoint.
@@ -87,7 +88,7 @@ func (p *place) login(c credentials) (sasl.Mechanism, error) {
 const dialTime = 10 * time.Second
 
 // dial connects to a server of the URI, or to one that such a server names.
-func (p *place) dial(ctx context.Context, network, address string, trust *tls.Config) (net.Conn, error) {
+func (p *place) dial(ctx context.Context, network, address string, cfg *tls.Config) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTime)
 	defer cancel()
 	c, err := connector.Dial(ctx, network, address)
@@ -104,9 +105,9 @@ func (p *place) dial(ctx context.Context, network, address string, trust *tls.Co
 	if err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	trust = trust.Clone()
-	trust.ServerName = host
-	secure := tls.Client(c, trust)
+	cfg = cfg.Clone()
+	cfg.ServerName = host
+	secure := tls.Client(c, cfg)
 	if err := secure.HandshakeContext(ctx); err != nil {
 		_ = c.Close() // the error of the handshake tells more
 		return nil, err
@@ -120,5 +121,5 @@ func lasts(err error) bool {
 		return e.Permanent
 	}
 	_, other := errors.AsType[tls.RecordHeaderError](err)
-	return other || connector.Distrust(err) != ""
+	return other || trust.Hint(err) != ""
 }

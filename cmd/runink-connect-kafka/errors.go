@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // explain says what was done, and what the user can do about its error. The context is that of the session.
@@ -30,7 +31,7 @@ func explain(ctx context.Context, err error, format string, args ...any) error {
 		out.Hint, out.Permanent = advice(e)
 		return out
 	}
-	if hint := connector.Distrust(err); hint != "" {
+	if hint := trust.Hint(err); hint != "" {
 		out.Hint, out.Permanent = hint, true
 		return out
 	}

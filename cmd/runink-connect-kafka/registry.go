@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // registry is a client of a schema registry, by the protocol of Confluent's.
@@ -143,7 +144,7 @@ func explainRegistry(err error, format string, args ...any) error {
 		out.Hint, out.Field, out.Permanent = e.Hint, e.Field, e.Permanent
 		return out
 	}
-	if hint := connector.Distrust(err); hint != "" {
+	if hint := trust.Hint(err); hint != "" {
 		out.Hint, out.Permanent = hint, true
 		return out
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // credentials are those of a secret, each USER:PASSWORD or empty.
@@ -18,12 +19,12 @@ type credentials struct {
 
 // credentialsOf reads a secret. Text that is no JSON is for Kafka only: the registry may be another company's.
 func (p *place) credentialsOf(auth string) (c credentials, err error) {
-	secret, err := connector.ParseSecret(auth)
+	secret, err := trust.ParseSecret(auth)
 	if err != nil {
 		return c, err
 	}
 	if secret.Certificates() && !p.tls && !slices.ContainsFunc(p.registry, func(address string) bool { return strings.HasPrefix(address, "https:") }) {
-		return c, connector.Unused("write tls=true")
+		return c, trust.Unused("write tls=true")
 	}
 	auth, c.tls = secret.Credentials, secret.TLS
 	if !strings.HasPrefix(auth, "{") {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // connection is one to a server, used through the driver itself: package sql would copy each value, and take a
@@ -38,7 +39,7 @@ func connect(ctx context.Context, p *place, auth string) (*connection, error) {
 	// Times are in UTC. A pipeline may take a while for the rows that it has: by default the server ends a connection
 	// that takes nothing for a minute.
 	cfg.Params = map[string]string{"time_zone": "'+00:00'", "net_write_timeout": "604800"}
-	secret, err := connector.ParseSecret(auth)
+	secret, err := trust.ParseSecret(auth)
 	if err != nil {
 		return nil, err
 	}
@@ -84,10 +85,10 @@ func (p *place) credentials(auth string) (name, password string, err error) {
 }
 
 // tls returns how the server is verified, nil for a connection without TLS.
-func (p *place) tls(secret connector.Secret) (*tls.Config, error) {
+func (p *place) tls(secret trust.Secret) (*tls.Config, error) {
 	if p.sslmode == sslDisabled {
 		if secret.Certificates() {
-			return nil, connector.Unused("remove sslmode=disabled")
+			return nil, trust.Unused("remove sslmode=disabled")
 		}
 		return nil, nil
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // patience is how long a server may not answer.
@@ -19,7 +20,7 @@ const patience = 30 * time.Second
 
 // open returns a connection, which the caller closes, and what it reaches JetStream by.
 func open(ctx context.Context, p *place, auth string, more ...jetstream.JetStreamOpt) (*nats.Conn, jetstream.JetStream, error) {
-	secret, err := connector.ParseSecret(auth)
+	secret, err := trust.ParseSecret(auth)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // explain says what was done, and what the user can do about its error.
@@ -21,7 +22,7 @@ func explain(err error, format string, args ...any) error {
 		out.Hint, out.Field, out.Permanent = e.Hint, e.Field, e.Permanent
 		return out
 	}
-	distrust := connector.Distrust(err)
+	distrust := trust.Hint(err)
 	_, dial := errors.AsType[*net.OpError](err)
 	switch {
 	case distrust != "":

@@ -12,6 +12,7 @@ import (
 
 	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // database is the connector.
@@ -30,7 +31,7 @@ type database struct {
 
 // connect returns a connection for an endpoint. The caller closes it.
 func connect(ctx context.Context, p *place, auth string) (*pgx.Conn, error) {
-	secret, err := connector.ParseSecret(auth)
+	secret, err := trust.ParseSecret(auth)
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +43,7 @@ func connect(ctx context.Context, p *place, auth string) (*pgx.Conn, error) {
 	if secret.Certificates() {
 		switch mode {
 		case "disable":
-			return nil, connector.Unused("remove sslmode=disable")
+			return nil, trust.Unused("remove sslmode=disable")
 		case "allow", "prefer":
 			mode = "require"
 		}

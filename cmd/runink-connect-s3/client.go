@@ -24,6 +24,7 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // store is the connector. It keeps the client of the last endpoint, and so its connections.
@@ -63,12 +64,12 @@ func newClient(ctx context.Context, p place, auth string) (*s3.Client, error) {
 	if err != nil {
 		return nil, errConfig(err)
 	}
-	secret, err := connector.ParseSecret(auth)
+	secret, err := trust.ParseSecret(auth)
 	if err != nil {
 		return nil, err
 	}
 	if secret.Certificates() && strings.HasPrefix(p.endpoint, "http:") {
-		return nil, connector.Unused("write the endpoint with https://")
+		return nil, trust.Unused("write the endpoint with https://")
 	}
 	if withBundle, ok := cfg.HTTPClient.(*awshttp.BuildableClient); ok { // that of AWS_CA_BUNDLE
 		web = withBundle
@@ -121,7 +122,7 @@ func refused(err error) aws.Ternary {
 	if e, ok := errors.AsType[*connector.Error](err); ok && e.Permanent {
 		return aws.FalseTernary
 	}
-	if connector.Distrust(err) != "" {
+	if trust.Hint(err) != "" {
 		return aws.FalseTernary
 	}
 	return aws.UnknownTernary

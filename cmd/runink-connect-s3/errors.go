@@ -10,6 +10,7 @@ import (
 	"github.com/aws/smithy-go"
 
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // status returns the HTTP status that a request ended with, 0 if there was none.
@@ -41,7 +42,7 @@ func explain(err error, format string, args ...any) error {
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "dial" {
 		return &connector.Error{Err: fmt.Errorf("%s: %w", doing, e), Hint: "see whether the server runs, and whether the endpoint is right"}
 	}
-	if hint := connector.Distrust(err); hint != "" {
+	if hint := trust.Hint(err); hint != "" {
 		return &connector.Error{Err: fmt.Errorf("%s: %w", doing, err), Hint: hint, Permanent: true}
 	}
 	if region := elsewhere(err); region != "" {

@@ -6,6 +6,7 @@ import (
 	"net"
 
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 )
 
 // Explain says what the connector was doing, and what the user can do about an error. Errors that a server answers with
@@ -20,7 +21,7 @@ func Explain(err error, doing string, answered func(error) *connector.Error) err
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "dial" {
 		return &connector.Error{Err: fmt.Errorf("%s: %w", doing, e), Hint: "see whether the server runs, and whether its name and port are right"}
 	}
-	if hint := connector.Distrust(err); hint != "" {
+	if hint := trust.Hint(err); hint != "" {
 		return &connector.Error{Err: fmt.Errorf("%s: %w", doing, err), Hint: hint, Permanent: true}
 	}
 	if e := answered(err); e != nil {

@@ -113,7 +113,7 @@ type Endpoint struct {
 	// Resume: runs in a cluster leave out what earlier ones have read (Resumer).
 	Resume bool `json:"resume,omitempty"`
 	// Auth is the secret that @secret(…, as="auth") names. Without one it is empty, and a connector takes
-	// the credentials that the other system's own programs would find in its environment. ParseSecret reads it.
+	// the credentials that the other system's own programs would find in its environment. Package trust reads it.
 	Auth string `json:"auth,omitempty"`
 }
 

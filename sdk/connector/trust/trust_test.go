@@ -1,4 +1,4 @@
-package connector_test
+package trust_test
 
 import (
 	"errors"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/trust"
 	"github.com/runink/runink/tools/connectortest"
 	"github.com/runink/runink/tools/servers"
 )
@@ -33,7 +34,7 @@ func TestParseSecret(t *testing.T) {
 		"an authority is null": {secret: `{"ca": null}`, fails: "empty"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, err := connector.ParseSecret(tt.secret)
+			s, err := trust.ParseSecret(tt.secret)
 			if tt.fails != "" {
 				if e, ok := errors.AsType[*connector.Error](err); !ok || !e.Permanent || !strings.Contains(e.Error(), tt.fails) || strings.Contains(e.Error()+e.Hint, "planted") {
 					t.Errorf("%v, want %q", err, tt.fails)

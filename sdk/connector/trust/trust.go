@@ -1,4 +1,7 @@
-package connector
+// Package trust reads the certificates in a connector's secret, and explains errors about certificates.
+//
+// It is apart from package connector, which programs without TLS link, too.
+package trust
 
 import (
 	"crypto/tls"
@@ -7,9 +10,11 @@ import (
 	"errors"
 	"net"
 	"strings"
+
+	"github.com/runink/runink/sdk/connector"
 )
 
-// Secret is what Endpoint.Auth holds.
+// Secret is what connector.Endpoint.Auth holds.
 type Secret struct {
 	// Credentials are in the form of the connector. They may be empty.
 	Credentials string
@@ -48,7 +53,7 @@ func ParseSecret(auth string) (Secret, error) {
 	}
 	if json.Unmarshal([]byte(s.Credentials), &members) != nil {
 		if strings.Contains(auth, "-----BEGIN") {
-			return Secret{}, Invalid(secretForm+`; a line end in a text is \n`, "the secret is not valid JSON")
+			return Secret{}, connector.Invalid(secretForm+`; a line end in a text is \n`, "the secret is not valid JSON")
 		}
 		return s, nil
 	}
@@ -60,7 +65,7 @@ func ParseSecret(auth string) (Secret, error) {
 		}
 		var text string
 		if json.Unmarshal(raw, &text) != nil || text == "" {
-			return Secret{}, Invalid(secretForm, "%q of the secret is empty or not a text", name)
+			return Secret{}, connector.Invalid(secretForm, "%q of the secret is empty or not a text", name)
 		}
 		own[name] = text
 		delete(members, name)
@@ -71,7 +76,7 @@ func ParseSecret(auth string) (Secret, error) {
 	case len(members) == 0:
 		s.Credentials = strings.TrimSpace(own["credentials"])
 	case own["credentials"] != "":
-		return Secret{}, Invalid(secretForm, "the secret has members that are not known")
+		return Secret{}, connector.Invalid(secretForm, "the secret has members that are not known")
 	default:
 		rest, err := json.Marshal(members)
 		if err != nil {
@@ -86,7 +91,7 @@ func (s Secret) load(ca, certificate, key string) error {
 	if ca != "" {
 		s.TLS.RootCAs = x509.NewCertPool()
 		if !s.TLS.RootCAs.AppendCertsFromPEM([]byte(ca)) {
-			return Invalid("put the content of the file there, not its name", `"ca" of the secret has no certificate in PEM`)
+			return connector.Invalid("put the content of the file there, not its name", `"ca" of the secret has no certificate in PEM`)
 		}
 	}
 	if certificate == "" && key == "" {
@@ -94,20 +99,20 @@ func (s Secret) load(ca, certificate, key string) error {
 	}
 	pair, err := tls.X509KeyPair([]byte(certificate), []byte(key))
 	if err != nil {
-		return Invalid("put both there in PEM, the key without a passphrase", `"certificate" and "key" of the secret are not a certificate and its key`)
+		return connector.Invalid("put both there in PEM, the key without a passphrase", `"certificate" and "key" of the secret are not a certificate and its key`)
 	}
 	s.TLS.Certificates = []tls.Certificate{pair}
 	return nil
 }
 
 // Unused is the error of an endpoint without TLS whose secret has certificates. hint says how TLS is turned on.
-func Unused(hint string) *Error {
-	return Invalid(hint+", or take the certificates out of the secret", "the secret has certificates, and the connection would have no TLS")
+func Unused(hint string) *connector.Error {
+	return connector.Invalid(hint+", or take the certificates out of the secret", "the secret has certificates, and the connection would have no TLS")
 }
 
-// Distrust returns the next step after an error by which one side of a connection refused the certificate of the other.
+// Hint returns the next step after an error by which one side of a connection refused the certificate of the other.
 // Such an error is permanent. For all other errors it returns "".
-func Distrust(err error) (hint string) {
+func Hint(err error) (hint string) {
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return `see whether the server's certificate is for this name, and put its authority into the secret as "ca"`
 	}
