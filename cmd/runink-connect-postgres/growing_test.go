@@ -13,7 +13,10 @@ import (
 // Each run reads the rows that came since the one before, by a column of any type.
 func testGrowing(t *testing.T, s *schema) {
 	for _, c := range []struct{ column, first, second string }{
-		{"bigint", "2", "10"}, {"timestamptz", "2024-05-31 23:59:59.999999+02", "2024-06-01"}, {"text", "it's", "it's'"}, {"numeric", "0.1", "0.10000000000000000001"},
+		{"bigint", "2", "10"},
+		{"timestamptz", "2024-05-31 23:59:59.999999+02", "2024-06-01"},
+		{"text", "it's", "it's'"},
+		{"numeric", "0.1", "0.10000000000000000001"},
 		{"uuid", "0190a000-0000-7000-8000-000000000001", "0190a000-0000-7000-8000-00000000000a"},
 	} {
 		t.Run(c.column, func(t *testing.T) {

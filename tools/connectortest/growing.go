@@ -141,7 +141,7 @@ func equalTimesWithoutKey(r *runs) {
 
 func concurrentWriters(r *runs) {
 	const writers, each = 4, 40
-	r.limits.Window = 100 // so that the floor moves
+	r.limits.Window = (writers-1)*each + 1 // the floor moves, but cannot pass a writer that stalls
 	var g errgroup.Group
 	for w := range writers {
 		exec := r.Connect(r.T)

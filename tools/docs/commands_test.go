@@ -40,6 +40,8 @@ var elsewhere = map[string]string{
 	"make package":              "TestPackages",
 	"make example-shop":         "TestShopOnTheCluster, and TestShopHere of tools/qemucluster, which types it without machines",
 	"make example-shop NODES=0": "TestShopHere of tools/qemucluster",
+	"make test-ceph":            "TestServer of cmd/runink-connect-s3 is what it runs",
+	"make test-minio":           "TestServer of cmd/runink-connect-s3 is what it runs",
 	"make iso":                  "TestTypedMedia, and TestEditedMenu of tools/e2e/media, which types it with words",
 	"make disk":                 "TestTypedMedia, and TestDisk of tools/e2e/media, which types it with words",
 	"make bench":                "TestBenchmarksPage",
