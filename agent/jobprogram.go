@@ -10,7 +10,7 @@ import (
 )
 
 // jobProgram returns the program that jobs get as their first process and as Slurm's commands. The small one beside the
-// engine starts faster, but it must be of this release, and an upgrade of the node does not replace it.
+// engine starts faster, but it must be of this release.
 func jobProgram(engine string) string {
 	if small, ok := besideEngine(engine, job.Program); ok {
 		return small

@@ -3,13 +3,8 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -17,11 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/cmd/runink/nodecmd"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
-	"github.com/runink/runink/internal/nodedisk"
 	"github.com/runink/runink/internal/release"
 )
 
@@ -30,7 +23,7 @@ func newNodeUpgradeCmd() *cobra.Command {
 	var timeout time.Duration
 	c := &cobra.Command{
 		Use: "upgrade [NAME…]", Short: "Give nodes another release, one after the other",
-		Long: `Replace runink and the engines beside it on hosts under systemd, one node after the other: all such
+		Long: `Replace every program of Runink that a host under systemd has, one node after the other: all such
 nodes, or those that are named. Each is drained, gets the programs, restarts its units, and takes work
 again when it is ready. The programs are those of this command, or those of --binary.
 
@@ -61,8 +54,8 @@ boot from the network or a medium get a new image there.`,
 			u := &nodeUpgrade{
 				nodes: v1.NewNodeServiceClient(api), cluster: v1.NewClusterServiceClient(api), offer: o, timeout: timeout, poll: time.Second,
 				say: func(format string, args ...any) { fmt.Fprintf(c.ErrOrStderr(), format+"\n", args...) },
-				upload: func(ctx context.Context) (string, error) {
-					return uploadRelease(ctx, newUploader(api, release.Owner, c.ErrOrStderr()), o)
+				upload: func(ctx context.Context, others []string) (string, error) {
+					return uploadRelease(ctx, newUploader(api, release.Owner, c.ErrOrStderr()), o.with(others))
 				},
 			}
 			out, err := u.run(c.Context(), args)
@@ -72,92 +65,12 @@ boot from the network or a medium get a new image there.`,
 			return emitJSON(c, out, out.print)
 		}),
 	}
-	c.Flags().StringVar(&binary, "binary", "", "the new runink, with its engines beside it; default: the one that is typed")
+	c.Flags().StringVar(&binary, "binary", "", "the new runink, with the other programs beside it; default: the one that is typed")
 	c.Flags().StringVar(&image, "image", "", "upgrade nodes that boot from their own disk, with the metal image in this folder")
 	c.MarkFlagsMutuallyExclusive("binary", "image")
 	c.Flags().DurationVar(&timeout, "timeout", 10*time.Minute, "how long a node may take to be drained, and then to be ready again")
 	addOutputFlag(c)
 	return c
-}
-
-// offer is what nodes are to run.
-type offer struct {
-	names, files []string // of the archive
-	image        bool
-	digest       string // of runink, or the version of the image
-	system       string // linux/amd64
-	version      string
-	stateVersion uint32
-}
-
-// offered asks the program at binary ("" is this one) what it is.
-func offered(ctx context.Context, binary string) (offer, error) {
-	p, err := nodecmd.ProgramsOf(binary, "")
-	if err != nil {
-		return offer{}, errs.E(errs.KindOf(err), opUpgrade, "%w", err).WithField("--binary").WithHint("%s", errs.HintOf(err))
-	}
-	for _, f := range p.Files() {
-		if _, err := os.Stat(f); err != nil {
-			return offer{}, errs.E(errs.NotFound, opUpgrade, "%w", err).WithField("--binary").
-				WithHint("runink-engine and runink-engine-net belong beside runink, as a package or `make build` leaves them")
-		}
-	}
-	var v versions
-	if binary == "" {
-		if v, err = thisProgram(nodecfg.ImageFile); err != nil {
-			return offer{}, err
-		}
-	} else {
-		out, err := exec.CommandContext(ctx, p.Runink, "version", "--client", "-o", "json").Output()
-		if err == nil {
-			err = json.Unmarshal(out, &v)
-		}
-		if err == nil && v.Program == "" {
-			err = errors.New("it names no program")
-		}
-		if err != nil {
-			return offer{}, errs.E(errs.Invalid, opUpgrade, "%s does not say its version here: %w", p.Runink, err).WithField("--binary").
-				WithHint("it is the runink of a release, for the kind of machine where this is typed")
-		}
-	}
-	return offer{
-		names: release.ProgramNames(), files: p.Files(), digest: v.Program, system: v.System, version: v.Version,
-		stateVersion: uint32(max(v.StateVersion, 1)), // the first release does not say it
-	}, nil
-}
-
-// offeredImage reads a metal image's folder.
-func offeredImage(dir string) (offer, error) {
-	version, state, err := nodedisk.ReadImage(os.DirFS(dir))
-	if err != nil {
-		return offer{}, errs.E(errs.KindOf(err), opUpgrade, "%w", err).WithField("--image").WithHint("give the folder of a metal image: make metal")
-	}
-	if state < sinceUpgrades { // it would neither go back nor let the node go back
-		return offer{}, errs.E(errs.Invalid, opUpgrade, "the image is of a release that cannot go back by itself").WithField("--image").WithHint("take an image of the cluster's release or a later one")
-	}
-	o := offer{image: true, names: release.ImageNames(), digest: version, version: "image", stateVersion: uint32(state)}
-	for _, n := range o.names {
-		o.files = append(o.files, filepath.Join(dir, n))
-	}
-	return o, nil
-}
-
-// name is what people are told of it: builds of a checkout have no version of their own.
-func (o offer) name() string { return o.version + " (" + shortDigest(o.digest) + ")" }
-
-func shortDigest(d string) string { return d[:min(len(d), len("sha256:")+12)] }
-
-func uploadRelease(ctx context.Context, u *uploader, o offer) (_ string, err error) {
-	f, err := os.CreateTemp("", "runink-release-")
-	if err != nil {
-		return "", errs.E(errs.Exhausted, opUpgrade, "%w", err).WithHint("set TMPDIR to a folder that can be written")
-	}
-	defer func() { err = errors.Join(err, os.Remove(f.Name())) }()
-	if err := errors.Join(release.Pack(f, o.names, o.files), f.Close()); err != nil {
-		return "", err
-	}
-	digest, _, err := u.file(ctx, "release", f.Name())
-	return digest, err
 }
 
 // nodeUpgrade upgrades nodes one after the other.
@@ -168,7 +81,9 @@ type nodeUpgrade struct {
 	timeout time.Duration // for each thing that a node is waited for
 	poll    time.Duration
 	say     func(format string, args ...any)
-	upload  func(context.Context) (digest string, err error)
+	upload  func(ctx context.Context, others []string) (digest string, err error)
+
+	archives map[string]string // digests of what was uploaded, by the names of the other programs in it
 }
 
 // upgraded is what came of it.
@@ -218,9 +133,12 @@ func (u *nodeUpgrade) run(ctx context.Context, names []string) (*upgraded, error
 	if err != nil {
 		return nil, err
 	}
-	var digest string
-	if slices.ContainsFunc(todo, func(n *v1.Node) bool { return !u.has(n) }) {
-		if digest, err = u.upload(ctx); err != nil {
+	u.archives = map[string]string{}
+	for _, n := range todo { // An upload that fails must leave every node as it is.
+		if u.has(n) {
+			continue
+		}
+		if _, err := u.archive(ctx, n); err != nil {
 			return nil, err
 		}
 	}
@@ -234,12 +152,22 @@ func (u *nodeUpgrade) run(ctx context.Context, names []string) (*upgraded, error
 		if u.has(n) {
 			list = &out.Had
 		}
-		if err := u.one(ctx, n, digest); err != nil {
+		if err := u.one(ctx, n); err != nil {
 			return nil, err
 		}
 		*list = append(*list, n.GetName())
 	}
 	return out, nil
+}
+
+// archive uploads what a node needs, unless that was done for another node, and returns its digest.
+func (u *nodeUpgrade) archive(ctx context.Context, n *v1.Node) (digest string, err error) {
+	others := u.offer.outdated(n)
+	key := strings.Join(others, " ")
+	if u.archives[key] == "" {
+		u.archives[key], err = u.upload(ctx, others)
+	}
+	return u.archives[key], err
 }
 
 // well returns the nodes of a cluster that may lose one for a while, and refuses any other.
@@ -282,7 +210,10 @@ func (u *nodeUpgrade) well(ctx context.Context) ([]*v1.Node, error) {
 func runsSlices(n *v1.Node) bool { return n.GetRole() != string(nodecfg.RoleControl) }
 
 // has reports whether a node runs what is offered, and is to keep it.
-func (u *nodeUpgrade) has(n *v1.Node) bool {
+func (u *nodeUpgrade) has(n *v1.Node) bool { return u.hasRunink(n) && len(u.offer.outdated(n)) == 0 }
+
+// hasRunink is has without regard to the other programs.
+func (u *nodeUpgrade) hasRunink(n *v1.Node) bool {
 	return n.GetProgram().GetDigest() == u.offer.digest && n.GetProgram().GetUpgrading() == ""
 }
 
@@ -351,7 +282,7 @@ func (u *nodeUpgrade) cannot(n *v1.Node) (why string, other bool) {
 }
 
 // one upgrades a node, unless it has the programs, and gives it work again if this command took it away.
-func (u *nodeUpgrade) one(ctx context.Context, n *v1.Node, digest string) error {
+func (u *nodeUpgrade) one(ctx context.Context, n *v1.Node) error {
 	name := n.GetName()
 	ours := strings.HasPrefix(n.GetDrainReason(), upgradeReason)
 	before, err := u.cluster.Status(ctx, &v1.ClusterStatusRequest{})
@@ -374,9 +305,18 @@ func (u *nodeUpgrade) one(ctx context.Context, n *v1.Node, digest string) error 
 			return err
 		}
 		u.say("%s: it restarts with %s", name, u.offer.name())
-		if err := u.replace(ctx, name, digest, ours); err != nil {
+		if n, err = u.replace(ctx, n, ours); err != nil {
 			return err
 		}
+		if !u.has(n) { // An agent of release 70f593ee names no other programs, so only the new agent has told of them.
+			u.say("%s: it restarts again for %s", name, strings.Join(u.offer.outdated(n), ", "))
+			if n, err = u.replace(ctx, n, ours); err != nil {
+				return err
+			}
+		}
+	}
+	if kept := u.offer.lacks(n); len(kept) > 0 {
+		u.say("%s: it keeps %s; to replace them too, put the new ones beside %s", name, strings.Join(kept, ", "), u.offer.programs.Engine)
 	}
 	if ours {
 		if _, err := u.nodes.Resume(ctx, &v1.ResumeNodeRequest{Name: name}); err != nil {
@@ -429,14 +369,21 @@ func (u *nodeUpgrade) drained(ctx context.Context, name string, ours bool) error
 // begun before it heard.
 const askAgain = 20 * time.Second
 
-// replace has a node take the programs, and waits until it is known to work with them.
-func (u *nodeUpgrade) replace(ctx context.Context, name, digest string, ours bool) error {
+// replace has a node take the programs, and waits until it is known to work with them. It returns the node as it is then.
+func (u *nodeUpgrade) replace(ctx context.Context, n *v1.Node, ours bool) (*v1.Node, error) {
+	digest, err := u.archive(ctx, n)
+	if err != nil {
+		return nil, err
+	}
+	name, sent := n.GetName(), u.offer.outdated(n)
+	arrived := func() bool {
+		return u.hasRunink(n) && !slices.ContainsFunc(u.offer.outdated(n), func(other string) bool { return slices.Contains(sent, other) })
+	}
 	req := &v1.UpgradeNodeRequest{RequestId: apiclient.NewRequestID(), Name: name, Release: digest}
 	if _, err := u.nodes.Upgrade(ctx, req); err != nil {
-		return err
+		return nil, err
 	}
 	asked := time.Now()
-	var n *v1.Node
 	last, err := u.until(ctx, func() (string, error) {
 		var err error
 		if n, err = u.nodes.Get(ctx, &v1.GetNodeRequest{Name: name}); err != nil {
@@ -446,9 +393,9 @@ func (u *nodeUpgrade) replace(ctx context.Context, name, digest string, ours boo
 		switch {
 		case p == nil:
 			return "it is " + n.GetState() + ", without a session", nil
-		case p.GetFailed() == req.GetRequestId(), u.has(n) && n.GetState() == "drained":
+		case p.GetFailed() == req.GetRequestId(), arrived() && n.GetState() == "drained":
 			return "", nil
-		case p.GetUpgrading() == "" && !u.has(n) && time.Since(asked) > askAgain:
+		case p.GetUpgrading() == "" && !arrived() && time.Since(asked) > askAgain:
 			asked = time.Now()
 			if _, err := u.nodes.Upgrade(ctx, req); err != nil {
 				return "", err
@@ -458,19 +405,19 @@ func (u *nodeUpgrade) replace(ctx context.Context, name, digest string, ours boo
 	})
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case last != "":
-		return errs.E(errs.Timeout, opUpgrade, "node %s is not back within %s: %s", name, u.timeout, last).
+		return nil, errs.E(errs.Timeout, opUpgrade, "node %s is not back within %s: %s", name, u.timeout, last).
 			WithHint("it goes back to its old release by itself, and stays drained; %s", u.whereToLook())
 	case n.GetProgram().GetFailed() != req.GetRequestId():
-		return nil
+		return n, nil
 	}
 	if ours {
 		if _, err := u.nodes.Resume(ctx, &v1.ResumeNodeRequest{Name: name}); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return errs.E(errs.Unavailable, opUpgrade, "node %s runs its old release again: %s", name, n.GetProgram().GetFailure()).
+	return nil, errs.E(errs.Unavailable, opUpgrade, "node %s runs its old release again: %s", name, n.GetProgram().GetFailure()).
 		WithHint("%s; then type the command again", u.whereToLook())
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -25,7 +26,8 @@ type hosts struct {
 	did    []string
 	// What goes wrong, by node.
 	busy, back, gone string
-	deaf             int // upgrades that get lost on the way
+	deaf             int               // upgrades that get lost on the way
+	others           map[string]string // the programs beside each engine, which only new agents name
 }
 
 const oldProgram, newProgram = "sha256:0000000000001111", "sha256:2222222222223333"
@@ -101,7 +103,10 @@ func (h *hosts) Upgrade(_ context.Context, req *v1.UpgradeNodeRequest, _ ...grpc
 		case h.back:
 			n.Program = &v1.Program{Digest: oldProgram, System: "linux/amd64", Failed: req.GetRequestId(), Failure: "its keeper does not start"}
 		default:
-			n.Program = &v1.Program{Digest: newProgram, System: "linux/amd64"}
+			n.Program = &v1.Program{Digest: newProgram, System: "linux/amd64", Others: maps.Clone(h.others)}
+			for _, name := range strings.Fields(req.GetRelease())[1:] {
+				n.Program.Others[name] = newProgram
+			}
 		}
 	})
 	return &v1.UpgradeNodeResponse{}, nil
@@ -113,13 +118,33 @@ func (h *hosts) upgrade(t *testing.T, names ...string) (*upgraded, error) {
 	h.did = nil
 	u := &nodeUpgrade{
 		nodes: h, cluster: h, timeout: time.Minute, poll: time.Second, say: t.Logf,
-		offer: offer{digest: newProgram, system: "linux/amd64", version: "v2", stateVersion: 2},
-		upload: func(context.Context) (string, error) {
-			h.did = append(h.did, "upload")
-			return "sha256:archive", nil
+		offer: offer{digest: newProgram, system: "linux/amd64", version: "v2", stateVersion: 2, others: map[string]string{"runink-job": newProgram, "runink-node": newProgram}},
+		upload: func(_ context.Context, others []string) (string, error) {
+			h.did = append(h.did, strings.Join(append([]string{"upload"}, others...), " "))
+			return "archive " + strings.Join(others, " "), nil
 		},
 	}
 	return u.run(t.Context(), names)
+}
+
+// Each host gets the other programs that it has, also if its old agent does not name them.
+func TestNodeUpgradeReplacesEveryProgram(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHosts("n2", "n3", "n4")
+		h.others = map[string]string{"runink-job": oldProgram, "runink-sbatch": oldProgram}
+		h.node("n3").Program.Others = h.others
+		h.node("n4").Program.Others, h.node("n4").Program.Digest = h.others, newProgram
+		if _, err := h.upgrade(t); err != nil {
+			t.Fatal(err)
+		}
+		const want = "upload, upload runink-job, drain n2, upgrade n2, upgrade n2, resume n2, drain n3, upgrade n3, resume n3, drain n4, upgrade n4, resume n4"
+		if got := strings.Join(h.did, ", "); got != want {
+			t.Errorf("it did\n%s\nwant\n%s", got, want)
+		}
+		if out, err := h.upgrade(t); err != nil || len(out.Had) != 3 || len(h.did) > 0 {
+			t.Errorf("the second time: %+v, %v, and it did %q", out, err, h.did)
+		}
+	})
 }
 
 func TestNodeUpgrade(t *testing.T) {

@@ -120,26 +120,37 @@ func (r *Replacer) save(u Upgrade) error {
 }
 
 // Stage unpacks a release beside the programs that run, and has the new runink say its version: one for
-// another machine is refused here. It replaces nothing.
-func (r *Replacer) Stage(ctx context.Context, archive io.Reader) error {
+// another machine is refused here. It replaces nothing. Of the release's other programs it takes those that the host
+// has, and it returns what it has staged.
+func (r *Replacer) Stage(ctx context.Context, archive io.Reader) (release.Programs, error) {
 	const op = "stage programs"
+	p := release.Programs{Runink: r.Programs.Runink, Engine: r.Programs.Engine}
 	var staged []string
-	for _, f := range r.Programs.Files() {
+	for _, f := range p.Files() {
 		staged = append(staged, f+newSuffix)
 	}
-	if err := release.Unpack(archive, release.ProgramNames(), staged); err != nil {
-		return errors.Join(err, r.unstage())
+	others := map[string]string{}
+	for _, name := range release.OtherNames() {
+		if _, err := os.Stat(p.Other(name)); err == nil {
+			others[name] = p.Other(name) + newSuffix
+		}
 	}
-	if out, err := exec.CommandContext(ctx, r.Programs.Runink+newSuffix, "version", "--client").CombinedOutput(); err != nil {
-		return errors.Join(errs.E(errs.Invalid, op, "the new program does not run on this host: %w: %s", err, strings.TrimSpace(string(out))), r.unstage())
+	var err error
+	if p.Others, err = release.Unpack(archive, p.Names(), staged, others); err != nil {
+		return p, errors.Join(err, r.unstage())
 	}
-	return nil
+	if out, err := exec.CommandContext(ctx, p.Runink+newSuffix, "version", "--client").CombinedOutput(); err != nil {
+		return p, errors.Join(errs.E(errs.Invalid, op, "the new program does not run on this host: %w: %s", err, strings.TrimSpace(string(out))), r.unstage())
+	}
+	return p, nil
 }
 
 // unstage removes what Stage wrote.
 func (r *Replacer) unstage() error {
 	var all error
-	for _, f := range r.Programs.Files() {
+	p := r.Programs
+	p.Others = release.OtherNames()
+	for _, f := range p.Files() {
 		if err := os.Remove(f + newSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			all = errors.Join(all, err)
 		}
@@ -149,7 +160,7 @@ func (r *Replacer) unstage() error {
 
 // Begin keeps the present programs, records the upgrade and starts the trial unit, which ends the caller
 // if that is the agent. What is staged is in place when the trial has begun.
-func (r *Replacer) Begin(ctx context.Context, id string) (err error) {
+func (r *Replacer) Begin(ctx context.Context, id string, staged release.Programs) (err error) {
 	const op = "begin upgrade"
 	defer func() {
 		if err == nil {
@@ -167,7 +178,7 @@ func (r *Replacer) Begin(ctx context.Context, id string) (err error) {
 			return errs.Wrap(op, err)
 		}
 	}
-	for _, f := range r.Programs.Files() {
+	for _, f := range staged.Files() {
 		if err := linkOver(f, f+oldSuffix); err != nil {
 			return errs.E(errs.Unavailable, op, "%w", err)
 		}
@@ -186,7 +197,7 @@ func (r *Replacer) Begin(ctx context.Context, id string) (err error) {
 	if err := fsx.SyncDir(filepath.Join(r.Systemd.Dir, "multi-user.target.wants")); err != nil {
 		return errs.E(errs.Unavailable, op, "%w", err)
 	}
-	if err := r.save(Upgrade{ID: id, Phase: PhaseTrial, Programs: r.Programs}); err != nil {
+	if err := r.save(Upgrade{ID: id, Phase: PhaseTrial, Programs: staged}); err != nil {
 		return err
 	}
 	return errs.Wrap(op, r.Systemd.Run(ctx, "start", "--no-block", unit.Name))

@@ -35,7 +35,7 @@ func newUpgraded(t *testing.T) *upgraded {
 	u := &upgraded{t: t, fake: newFake(t)}
 	u.Replacer = &Replacer{
 		File: filepath.Join(dir, "upgrade.json"), StatusDir: dir, Log: slog.New(slog.DiscardHandler),
-		Programs: release.Programs{Runink: filepath.Join(dir, "runink"), Engine: filepath.Join(dir, "runink-engine")},
+		Programs: release.Programs{Runink: filepath.Join(dir, "runink"), Engine: filepath.Join(dir, "runink-engine"), Others: []string{"runink-job"}},
 	}
 	run := u.fake.Run
 	u.Replacer.Systemd = Systemd{Dir: u.Dir, Run: func(ctx context.Context, args ...string) error {
@@ -78,11 +78,18 @@ func (u *upgraded) read(file string) string {
 func (u *upgraded) stage(what string) {
 	u.t.Helper()
 	dir := u.t.TempDir()
-	p := release.Programs{Runink: filepath.Join(dir, "runink"), Engine: filepath.Join(dir, "runink-engine")}
+	p := release.Programs{Runink: filepath.Join(dir, "runink"), Engine: filepath.Join(dir, "runink-engine"), Others: release.OtherNames()}
 	u.write(p, what)
 	var b bytes.Buffer
-	if err := errors.Join(release.Pack(&b, release.ProgramNames(), p.Files()), u.Stage(u.t.Context(), &b), u.Begin(u.t.Context(), "r1")); err != nil {
+	if err := release.Pack(&b, p.Names(), p.Files()); err != nil {
 		u.t.Fatal(err)
+	}
+	staged, err := u.Stage(u.t.Context(), &b)
+	if err := errors.Join(err, u.Begin(u.t.Context(), "r1", staged)); err != nil {
+		u.t.Fatal(err)
+	}
+	if !slices.Equal(staged.Others, []string{"runink-job"}) {
+		u.t.Errorf("it staged %q, and the host has only runink-job", staged.Others)
 	}
 }
 
@@ -185,7 +192,7 @@ func TestUpgradeCutOff(t *testing.T) {
 
 func TestStageRefuses(t *testing.T) {
 	u := newUpgraded(t)
-	if err := u.Stage(t.Context(), strings.NewReader("no archive")); errs.KindOf(err) != errs.Corrupt {
+	if _, err := u.Stage(t.Context(), strings.NewReader("no archive")); errs.KindOf(err) != errs.Corrupt {
 		t.Errorf("no archive: %v", err)
 	}
 	dir := t.TempDir()
@@ -199,7 +206,7 @@ func TestStageRefuses(t *testing.T) {
 	if err := release.Pack(&b, release.ProgramNames(), p.Files()); err != nil {
 		t.Fatal(err)
 	}
-	if err := u.Stage(t.Context(), &b); errs.KindOf(err) != errs.Invalid || !strings.Contains(err.Error(), "does not run on this host") {
+	if _, err := u.Stage(t.Context(), &b); errs.KindOf(err) != errs.Invalid || !strings.Contains(err.Error(), "does not run on this host") {
 		t.Errorf("of another machine: %v", err)
 	}
 	for _, f := range u.Programs.Files() {

@@ -11,11 +11,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/nodecfg"
 	"github.com/runink/runink/internal/nodedisk"
 )
 
@@ -25,21 +25,6 @@ const Owner = "_release"
 
 // maxFile bounds what unpacking writes of each file.
 const maxFile = 512 << 20
-
-// Programs are the files of one release: runink, and the stock engines for slices that run built-in
-// steps.
-type Programs struct {
-	Runink string `json:"runink"`
-	Engine string `json:"engine"` // nodecfg.NetEngine of it is beside it
-}
-
-// Files returns the paths, the engines first: runink is replaced last, when all that it starts is there.
-func (p Programs) Files() []string {
-	return []string{p.Engine, nodecfg.NetEngine(p.Engine), p.Runink}
-}
-
-// ProgramNames are what the programs are called in an archive, in the order of Programs.Files.
-func ProgramNames() []string { return []string{"runink-engine", "runink-engine-net", "runink"} }
 
 // ImageNames are the files of an image, in an archive and in the folder where it was built.
 func ImageNames() []string {
@@ -83,29 +68,42 @@ func add(t *tar.Writer, name, file string) error {
 	return err
 }
 
-// Unpack reads an archive of Pack with these names, and makes their files. Those may exist, and are on the disk
-// when it returns nil.
-func Unpack(r io.Reader, names, files []string) error {
+// Unpack reads an archive of Pack that begins with these names, and makes their files. It also makes a file for each
+// further entry whose name is a key of optional, and returns the names of those. The files may exist, and are on the disk
+// when it returns no error.
+func Unpack(r io.Reader, names, files []string, optional map[string]string) (found []string, err error) {
 	const op = "unpack release"
 	z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1))
 	if err != nil {
-		return errs.E(errs.Corrupt, op, "%w", err)
+		return nil, errs.E(errs.Corrupt, op, "%w", err)
 	}
 	defer z.Close()
 	t := tar.NewReader(z)
-	for i, file := range files {
+	for i := 0; ; i++ {
 		h, err := t.Next()
-		if err != nil {
-			return errs.E(errs.Corrupt, op, "%s: %w", names[i], err)
+		var name, file string
+		switch {
+		case i < len(names):
+			name, file = names[i], files[i]
+		case err == io.EOF:
+			return found, nil
+		case err != nil:
+			name = "the end of the archive"
+		case optional[h.Name] == "" || slices.Contains(found, h.Name):
+			continue
+		default:
+			name, file, found = h.Name, optional[h.Name], append(found, h.Name)
 		}
-		if h.Name != names[i] || h.Typeflag != tar.TypeReg || h.Size > maxFile {
-			return errs.E(errs.Corrupt, op, "%q of %d bytes stands where %s belongs", h.Name, h.Size, names[i])
+		if err != nil {
+			return nil, errs.E(errs.Corrupt, op, "%s: %w", name, err)
+		}
+		if h.Name != name || h.Typeflag != tar.TypeReg || h.Size > maxFile {
+			return nil, errs.E(errs.Corrupt, op, "%q of %d bytes stands where %s belongs", h.Name, h.Size, name)
 		}
 		if err := write(file, t, h.Size); err != nil {
-			return errs.E(errs.Exhausted, op, "%w", err)
+			return nil, errs.E(errs.Exhausted, op, "%w", err)
 		}
 	}
-	return nil
 }
 
 func write(file string, r io.Reader, size int64) error {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/runink/runink/internal/errs"
@@ -40,7 +41,7 @@ func TestPackAndUnpack(t *testing.T) {
 	if err := os.WriteFile(to[2], []byte("left by an upgrade that was broken off"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := Unpack(&one, ProgramNames(), to); err != nil {
+	if _, err := Unpack(&one, ProgramNames(), to, nil); err != nil {
 		t.Fatal(err)
 	}
 	for i, f := range to {
@@ -66,7 +67,7 @@ func TestUnpackRefuses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			err := Unpack(bytes.NewReader(data), ProgramNames(), []string{filepath.Join(dir, "a"), filepath.Join(dir, "b"), filepath.Join(dir, "c")})
+			_, err := Unpack(bytes.NewReader(data), ProgramNames(), []string{filepath.Join(dir, "a"), filepath.Join(dir, "b"), filepath.Join(dir, "c")}, nil)
 			if err == nil {
 				t.Fatal("it was taken")
 			}
@@ -74,5 +75,20 @@ func TestUnpackRefuses(t *testing.T) {
 				t.Errorf("%v is %v", err, k)
 			}
 		})
+	}
+}
+
+// A program that the lists lack would stay old on every host.
+func TestEveryProgramIsListed(t *testing.T) {
+	folders, err := os.ReadDir("../../cmd")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var built []string
+	for _, f := range folders {
+		built = append(built, f.Name())
+	}
+	if listed := slices.Sorted(slices.Values(append(ProgramNames(), OtherNames()...))); !slices.Equal(listed, built) {
+		t.Errorf("the release lists\n%q\nand cmd has\n%q", listed, built)
 	}
 }

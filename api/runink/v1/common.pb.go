@@ -208,10 +208,12 @@ type Program struct {
 	Fixed string `protobuf:"bytes,3,opt,name=fixed,proto3" json:"fixed,omitempty"`
 	// Request id of the upgrade that is under way; empty: none is. Until it is over the node may
 	// still go back to the program that it had.
-	Upgrading     string `protobuf:"bytes,4,opt,name=upgrading,proto3" json:"upgrading,omitempty"`
-	Failed        string `protobuf:"bytes,5,opt,name=failed,proto3" json:"failed,omitempty"`   // request id of the last upgrade, if that failed
-	Failure       string `protobuf:"bytes,6,opt,name=failure,proto3" json:"failure,omitempty"` // why it failed
-	Image         bool   `protobuf:"varint,7,opt,name=image,proto3" json:"image,omitempty"`    // it is an image
+	Upgrading string `protobuf:"bytes,4,opt,name=upgrading,proto3" json:"upgrading,omitempty"`
+	Failed    string `protobuf:"bytes,5,opt,name=failed,proto3" json:"failed,omitempty"`   // request id of the last upgrade, if that failed
+	Failure   string `protobuf:"bytes,6,opt,name=failure,proto3" json:"failure,omitempty"` // why it failed
+	Image     bool   `protobuf:"varint,7,opt,name=image,proto3" json:"image,omitempty"`    // it is an image
+	// Digests of the other programs of a release that the host has beside its engine, by name.
+	Others        map[string]string `protobuf:"bytes,8,rep,name=others,proto3" json:"others,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -293,6 +295,13 @@ func (x *Program) GetImage() bool {
 		return x.Image
 	}
 	return false
+}
+
+func (x *Program) GetOthers() map[string]string {
+	if x != nil {
+		return x.Others
+	}
+	return nil
 }
 
 // Resources of a node, a quota or a request.
@@ -378,7 +387,7 @@ const file_runink_v1_common_proto_rawDesc = "" +
 	"\n" +
 	"LeaderHint\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1c\n" +
-	"\taddresses\x18\x02 \x03(\tR\taddresses\"\xb5\x01\n" +
+	"\taddresses\x18\x02 \x03(\tR\taddresses\"\xa8\x02\n" +
 	"\aProgram\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x16\n" +
 	"\x06system\x18\x02 \x01(\tR\x06system\x12\x14\n" +
@@ -386,7 +395,11 @@ const file_runink_v1_common_proto_rawDesc = "" +
 	"\tupgrading\x18\x04 \x01(\tR\tupgrading\x12\x16\n" +
 	"\x06failed\x18\x05 \x01(\tR\x06failed\x12\x18\n" +
 	"\afailure\x18\x06 \x01(\tR\afailure\x12\x14\n" +
-	"\x05image\x18\a \x01(\bR\x05image\"\x98\x02\n" +
+	"\x05image\x18\a \x01(\bR\x05image\x126\n" +
+	"\x06others\x18\b \x03(\v2\x1e.runink.v1.Program.OthersEntryR\x06others\x1a9\n" +
+	"\vOthersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x98\x02\n" +
 	"\tResources\x12\x1b\n" +
 	"\tmilli_cpu\x18\x01 \x01(\x03R\bmilliCpu\x12\x16\n" +
 	"\x06memory\x18\x02 \x01(\x03R\x06memory\x12\x12\n" +
@@ -415,22 +428,24 @@ func file_runink_v1_common_proto_rawDescGZIP() []byte {
 }
 
 var file_runink_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_runink_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_runink_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_runink_v1_common_proto_goTypes = []any{
 	(Consistency)(0),    // 0: runink.v1.Consistency
 	(*ErrorDetail)(nil), // 1: runink.v1.ErrorDetail
 	(*LeaderHint)(nil),  // 2: runink.v1.LeaderHint
 	(*Program)(nil),     // 3: runink.v1.Program
 	(*Resources)(nil),   // 4: runink.v1.Resources
-	nil,                 // 5: runink.v1.Resources.NamedEntry
+	nil,                 // 5: runink.v1.Program.OthersEntry
+	nil,                 // 6: runink.v1.Resources.NamedEntry
 }
 var file_runink_v1_common_proto_depIdxs = []int32{
-	5, // 0: runink.v1.Resources.named:type_name -> runink.v1.Resources.NamedEntry
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	5, // 0: runink.v1.Program.others:type_name -> runink.v1.Program.OthersEntry
+	6, // 1: runink.v1.Resources.named:type_name -> runink.v1.Resources.NamedEntry
+	2, // [2:2] is the sub-list for method output_type
+	2, // [2:2] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_common_proto_init() }
@@ -444,7 +459,7 @@ func file_runink_v1_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_common_proto_rawDesc), len(file_runink_v1_common_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -49,7 +49,10 @@ func (h *hostPrograms) identify(ctx context.Context) {
 	info := buildinfo.Read()
 	digest, err := buildinfo.Digest()
 	h.is = &v1.Program{Digest: digest, System: info.OS + "/" + info.Arch}
-	if err = errors.Join(h.found, err); err != nil {
+	if err = errors.Join(h.found, err); err == nil {
+		h.is.Others, err = h.r.Programs.HashOthers()
+	}
+	if err != nil {
 		h.is.Fixed = err.Error()
 	} else {
 		h.is.Fixed = host.Fixed(ctx, h.r.Programs)
@@ -85,10 +88,11 @@ func (h *hostPrograms) Replace(ctx context.Context, id string, archive io.Reader
 	if why := host.Fixed(ctx, h.r.Programs); why != "" { // a package may have been installed since this process began
 		return errs.E(errs.Conflict, "replace programs", "%s", why)
 	}
-	if err := h.r.Stage(ctx, archive); err != nil {
+	staged, err := h.r.Stage(ctx, archive)
+	if err != nil {
 		return err
 	}
-	return h.r.Begin(ctx, id)
+	return h.r.Begin(ctx, id, staged)
 }
 
 // bootedImage is the image on the disk that an installed node boots from, as its agent replaces it.
@@ -156,7 +160,8 @@ func (b *bootedImage) Replace(ctx context.Context, id string, archive io.Reader)
 		for _, n := range release.ImageNames() {
 			files = append(files, filepath.Join(dir, n))
 		}
-		return release.Unpack(archive, release.ImageNames(), files)
+		_, err := release.Unpack(archive, release.ImageNames(), files, nil)
+		return err
 	})
 	if err != nil {
 		return err

@@ -17,7 +17,7 @@ func (s *site) another(t *testing.T, name string, program func(name string) []by
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range []string{"runink", "runink-engine", "runink-engine-net"} {
+	for _, p := range []string{"runink", "runink-engine", "runink-engine-net", "runink-job", "runink-connect-s3"} {
 		if err := os.WriteFile(filepath.Join(dir, p), program(p), 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -44,7 +44,7 @@ func upgraded(ctx context.Context, t *testing.T, s *site) {
 	if out, err := s.CLI.Run(ctx, "node", "upgrade", "--binary", next); err == nil || !strings.Contains(err.Error(), "/usr/local/bin cannot be written") {
 		t.Errorf("a file system that is read-only: %v\n%s", err, out)
 	}
-	s.sh.run(ctx, t, "mount -o remount,rw /usr/local && systemctl restart runink-agent")
+	s.sh.run(ctx, t, "mount -o remount,rw /usr/local && install /dev/null /usr/local/bin/runink-connect-s3 && systemctl restart runink-agent")
 	s.notEnforced(ctx, t, "it can be upgraded", func(n node) bool { return n.State == "ready" && n.Program != nil && n.Program.Fixed == "" })
 
 	old := strings.Fields(s.sh.run(ctx, t, "cp /usr/local/bin/runink /usr/local/bin/runink.old; "+runs))
@@ -54,6 +54,9 @@ func upgraded(ctx context.Context, t *testing.T, s *site) {
 	}
 	if !strings.Contains(out, "n2  runs ") || !strings.Contains(out, "n1  unchanged: it boots an image") {
 		t.Errorf("upgrade said\n%s", out)
+	}
+	if got := s.sh.run(ctx, t, "cat /usr/local/bin/runink-connect-s3; test ! -e /usr/local/bin/runink-job"); strings.TrimSpace(got) != "another build of runink-connect-s3" {
+		t.Errorf("the connector of the host is %q", got)
 	}
 	now := strings.Fields(s.sh.run(ctx, t, runs))
 	if len(now) != 6 || now[0] == old[0] || now[2] != now[0] || now[4] != old[0] {
