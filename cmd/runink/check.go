@@ -54,6 +54,7 @@ func check(c *cobra.Command, files []string) error {
 		if err != nil {
 			return err
 		}
+		r.ForEditors()
 		where := ""
 		if r.LocalOnly() {
 			where = "; for local runs, because a cluster has no standard input or output"

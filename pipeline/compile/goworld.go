@@ -74,13 +74,19 @@ func newGoWorld(ctx context.Context, dir string, steps bool, diags *lang.Diagnos
 		ctx: ctx, dir: dir, steps: steps, diags: diags, fset: token.NewFileSet(),
 		packages: map[string]*goPackage{}, imported: map[string]*types.Package{}, exports: map[string]string{}, missing: map[string]string{}, schemas: map[string]*schema{},
 	}
+	modDir, text := findModule(dir)
+	w.modPath, w.modDir, w.modSDK = modfile.ModulePath(text), modDir, bytes.Contains(text, []byte(gomod.SDK))
+	return w
+}
+
+// findModule returns the nearest folder from dir upward that has a go.mod, and that file's text; "" if there is none.
+func findModule(dir string) (string, []byte) {
 	for d := dir; ; d = filepath.Dir(d) {
-		if b, err := os.ReadFile(filepath.Join(d, "go.mod")); err == nil {
-			w.modPath, w.modDir, w.modSDK = modfile.ModulePath(b), d, bytes.Contains(b, []byte(gomod.SDK))
-			return w
+		if text, err := os.ReadFile(filepath.Join(d, "go.mod")); err == nil {
+			return d, text
 		}
 		if d == filepath.Dir(d) {
-			return w
+			return "", nil
 		}
 	}
 }

@@ -1,0 +1,61 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// A module with the replace line of release 76f79f6 runs, and the command that check prints makes it work with the go
+// command too.
+func TestOlderReplaceOfTheSDK(t *testing.T) {
+	checkout, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := goModule(t, map[string]string{
+		"go.mod": "module example.org/orders\n\ngo 1.26\n\nrequire github.com/runink/runink/sdk v0.0.0\n\nreplace github.com/runink/runink/sdk => " + checkout + "/sdk\n",
+		"p.dsl":  goDSL,
+		"in.csv": "n,name\n1,a\n",
+		"steps.go": `package orders
+
+import (
+	"example.org/orders/contracts"
+	"github.com/runink/runink/sdk"
+)
+
+func Step(_ *sdk.Context, r contracts.Row) (contracts.Row, error) { return r, nil }
+`,
+	})
+	file := filepath.Join(dir, "p.dsl")
+	works := func() (warnings string) {
+		t.Helper()
+		if _, stderr, status := runink(t, "", "run", "--local", file); status != 0 {
+			t.Fatalf("run: %s", stderr)
+		}
+		if rows, err := os.ReadFile(filepath.Join(dir, "out.jsonl")); err != nil || !strings.Contains(string(rows), `"a"`) {
+			t.Errorf("the output is %q: %v", rows, err)
+		}
+		_, stderr, status := runink(t, "", "check", file)
+		if status != 0 {
+			t.Fatalf("check: %s", stderr)
+		}
+		return stderr
+	}
+	warnings := works()
+	command := regexp.MustCompile(`go mod edit .*`).FindString(warnings)
+	if command == "" || !strings.Contains(warnings, "go.mod:7:1: warning") {
+		t.Fatalf("check said:\n%s", warnings)
+	}
+	mend := exec.CommandContext(t.Context(), "sh", "-c", command+" && go vet ./...")
+	mend.Dir, mend.Env = dir, append(os.Environ(), "GOPROXY=off")
+	if out, err := mend.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", command, err, out)
+	}
+	if warnings := works(); warnings != "" {
+		t.Errorf("check still says:\n%s", warnings)
+	}
+}
