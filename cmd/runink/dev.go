@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -18,8 +19,9 @@ import (
 
 // devFlags are those of `runink dev`.
 type devFlags struct {
-	keep, engine string
-	once         bool
+	keep, engine, outputs string
+	once                  bool
+	timeout               time.Duration
 }
 
 func newDevCmd() *cobra.Command {
@@ -38,7 +40,7 @@ machine cannot enforce: as a plain user for example the limits of CPU and memory
 With FILE.dsl it runs that pipeline first, and with --once it ends after that.`,
 		Example: `  runink dev
   runink dev --keep ~/runink-dev
-  runink dev --once sales.dsl`,
+  runink dev --once --outputs out sales.dsl`,
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) > 1 {
 				return badUsage(c, "it takes one pipeline, and %d were given", len(args))
@@ -55,7 +57,9 @@ With FILE.dsl it runs that pipeline first, and with --once it ends after that.`,
 	}
 	fl := c.Flags()
 	fl.StringVar(&f.keep, "keep", "", "`DIR` for the cluster's data and logs, which stay there; default: a temporary folder")
-	fl.BoolVar(&f.once, "once", false, "end after the pipeline was run, and with its result")
+	fl.BoolVar(&f.once, "once", false, "end after the pipeline was run, and with its result; without a pipeline, when the cluster is ready")
+	fl.StringVar(&f.outputs, "outputs", "", "`DIR` that gets the outputs of the pipeline, each under the name of its sink")
+	fl.DurationVar(&f.timeout, "timeout", 0, "give up if the start and the pipeline take longer; default: no limit")
 	fl.StringVar(&f.engine, "engine", "", "stock engine, for bundles of built-in steps, with `FILE`-net beside it; default: the one that came with this program")
 	return c
 }
@@ -71,8 +75,11 @@ func newDevNodeCmd() *cobra.Command {
 // runDev refuses what cannot work before anything is started.
 func runDev(c *cobra.Command, file string, f devFlags) (err error) {
 	const op = "dev"
-	if f.once && file == "" {
-		return errs.E(errs.Invalid, op, "it is for a pipeline, and none was named").WithField("--once").WithHint("runink dev --once FILE.dsl")
+	if f.outputs != "" && file == "" {
+		return errs.E(errs.Invalid, op, "it is for a pipeline, and none was named").WithField("--outputs").WithHint("runink dev --outputs DIR FILE.dsl")
+	}
+	if f.timeout < 0 {
+		return errs.E(errs.Invalid, op, "%s is negative", f.timeout).WithField("--timeout").WithHint("give a time such as 5m")
 	}
 	binary, err := os.Executable()
 	if err != nil {
@@ -102,7 +109,7 @@ func runDev(c *cobra.Command, file string, f devFlags) (err error) {
 	}
 	defer func() { err = errors.Join(err, folder.close()) }()
 	d := &devCluster{c: c, folder: folder, binary: binary, engine: f.engine}
-	return d.run(file, herd, f.once)
+	return d.run(file, herd, f)
 }
 
 // herdOfFile compiles a pipeline as the cluster will have it, and returns the herd to run it in.

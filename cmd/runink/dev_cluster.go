@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"os"
 	"os/signal"
@@ -40,15 +42,22 @@ type devCluster struct {
 }
 
 // run has the cluster up until Ctrl-C, or until the pipeline in file has ended if once.
-func (d *devCluster) run(file, herd string, once bool) (err error) {
+func (d *devCluster) run(file, herd string, f devFlags) (err error) {
 	// A terminal that is closed ends it, too.
 	ctx, stop := signal.NotifyContext(d.c.Context(), syscall.SIGHUP)
 	defer stop()
+	ctx, giveUp := context.WithCancelCause(ctx)
+	defer giveUp(nil)
+	late := time.AfterFunc(cmp.Or(f.timeout, math.MaxInt64), func() {
+		giveUp(errs.E(errs.Timeout, "dev", "the start and the pipeline did not end within %s", f.timeout).WithHint("give a longer --timeout"))
+	})
+	defer late.Stop()
 	fmt.Fprintln(d.c.ErrOrStderr(), "starting a cluster of one node")
-	node, ctx, err := d.start(ctx)
+	node, up, err := d.start(ctx)
 	if err != nil {
-		return err
+		return interrupted(ctx, err)
 	}
+	ctx = up
 	defer func() {
 		if left := node.Stop(); len(left) > 0 {
 			err = errors.Join(err, errs.E(errs.Internal, "dev", "left behind: %s", strings.Join(left, "; ")))
@@ -68,8 +77,8 @@ func (d *devCluster) run(file, herd string, once bool) (err error) {
 		if err := d.putProviders(ctx, file, herd); err != nil {
 			return interrupted(ctx, err)
 		}
-		err := d.print(ctx, "run", file, "--herd", herd, "--wait")
-		if once || ctx.Err() != nil {
+		err := d.runPipeline(ctx, file, herd, f.outputs)
+		if f.once || ctx.Err() != nil {
 			return interrupted(ctx, err)
 		}
 		if err != nil { // the cluster has what is needed to find out why
@@ -77,6 +86,10 @@ func (d *devCluster) run(file, herd string, once bool) (err error) {
 		}
 		fmt.Fprintln(out)
 	}
+	if f.once {
+		return nil
+	}
+	late.Stop()
 	if err := d.folder.giveOperator(); err != nil {
 		return errs.E(errs.Internal, "dev", "give the operator's files to the user of sudo: %w", err)
 	}

@@ -573,7 +573,7 @@ func TestDevRefuses(t *testing.T) {
 	}{
 		{"two pipelines", []string{"a.dsl", "b.dsl"}, `it takes one pipeline, and 2 were given`},
 		{"no pipeline", []string{"nowhere.dsl"}, `no file nowhere.dsl`},
-		{"nothing to do once", []string{"--once"}, `--once: it is for a pipeline`},
+		{"outputs of nothing", []string{"--outputs", other}, `it is for a pipeline`},
 		{"no engine", []string{"--engine", "/nowhere/engine"}, `hint: install Runink whole`},
 		{"a folder of somebody else's", []string{"--keep", other}, `has other files, such as thesis.txt`},
 		{"a folder that the node covers", []string{"--keep", "/run/dev"}, `hint: name a folder elsewhere`},
@@ -583,7 +583,7 @@ func TestDevRefuses(t *testing.T) {
 			if d.wait() == nil {
 				t.Error("it ended well")
 			}
-			d.see(regexp.QuoteMeta(strings.TrimPrefix(c.want, "--once: ")))
+			d.see(regexp.QuoteMeta(c.want))
 			if left, err := os.ReadDir(d.tmp); err != nil || len(left) > 0 {
 				t.Errorf("it left %v (%v)", left, err)
 			}

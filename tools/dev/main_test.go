@@ -1,0 +1,90 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"flag"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/runink/runink/tools/helptest"
+)
+
+func TestExamplesOfHelp(t *testing.T) {
+	var help bytes.Buffer
+	if _, err := parse([]string{"-help"}, &help); !errors.Is(err, flag.ErrHelp) {
+		t.Fatal(err)
+	}
+	helptest.Examples(t, "runink-dev", help.String(), func(args []string) ([]string, error) {
+		_, err := parse(args, io.Discard)
+		return nil, err
+	})
+}
+
+// makeDev types `make dev` in the checkout, whose programs `make test` has built.
+func makeDev(t *testing.T, args string) (string, error) {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("not every host lets a plain user make namespaces")
+	}
+	cmd := exec.CommandContext(t.Context(), "make", "-o", "build", "dev", "ARGS="+args)
+	cmd.Dir = filepath.Join("..", "..")
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+func TestFlagsOfBothReleases(t *testing.T) {
+	dir, outputs := t.TempDir(), filepath.Join(t.TempDir(), "new")
+	stale := filepath.Join(dir, "stale")
+	if err := os.WriteFile(stale, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := makeDev(t, "-once -dir="+dir+" -outputs "+outputs+" -timeout 8m -bin bin/runink -engine bin/runink-engine"); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	if _, err := os.Stat(stale); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("-dir was not emptied: %v", err)
+	}
+	for name, want := range map[string]string{"late.jsonl": "mean_delay", "rest.jsonl": "mean_delay", "rejected.jsonl": "without a city"} {
+		if got, err := os.ReadFile(filepath.Join(outputs, name)); err != nil || !strings.Contains(string(got), want) {
+			t.Errorf("%s lacks %q: %v", name, want, err)
+		}
+	}
+	if err := os.WriteFile(stale, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := makeDev(t, "--once --keep "+dir+" -example="); err != nil || strings.Contains(out, "flights") {
+		t.Fatalf("without an example: %v\n%s", err, out)
+	}
+	if _, err := os.Stat(stale); err != nil {
+		t.Errorf("--keep was emptied: %v", err)
+	}
+	if out, err := makeDev(t, "-dir "+dir+" -timeout 1ms"); err == nil || !strings.Contains(out, "did not end within 1ms") {
+		t.Errorf("with too little time: %v\n%s", err, out)
+	}
+}
+
+func TestEmptyRefuses(t *testing.T) {
+	dir := t.TempDir()
+	lock, err := os.Create(filepath.Join(dir, "lock"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lock.Close()
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		t.Fatal(err)
+	}
+	if err := empty(dir); err == nil || !strings.Contains(err.Error(), "a cluster is up") {
+		t.Errorf("a folder in use: %v", err)
+	}
+	t.Chdir(t.TempDir())
+	if err := empty("."); err == nil || !strings.Contains(err.Error(), "working directory") {
+		t.Errorf("the working directory: %v", err)
+	}
+}
