@@ -126,13 +126,13 @@ example-tickets: build ## run examples/tickets: a model labels support tickets o
 	@$(GOBUILD) -o bin/example-tickets ./tools/exampletickets
 	@exec bin/example-tickets -tickets '$(TICKETS)'
 
-# For `make dev`: ARGS=--once ends it after the example (or -once), --keep DIR keeps its data;
-# `bin/runink dev --help` lists the rest.
+# Flags for the program behind dev, bench and the targets of tests. ARGS=-help lists them.
 ARGS ?=
 
 .PHONY: dev
-dev: build ## run the example on a cluster of one node on this host, which stays up until Ctrl-C
-	@exec bin/runink dev examples/flights/flights.dsl $(patsubst -dir,--keep,$(patsubst -once,--once,$(ARGS)))
+dev: build ## run the example on a cluster of one node on this host, until Ctrl-C; ARGS=-once, ARGS=-help
+	@$(GOBUILD) -o build/bin/runink-dev ./tools/dev
+	@exec build/bin/runink-dev $(ARGS)
 
 # The peers of `make bench`, from Debian and from npm. Debian starts etcd, munge and Slurm as
 # services when it installs them; the benchmarks start their own.
@@ -150,20 +150,28 @@ bench: build ## measure against the peers; ARGS="-only rows,launch", ARGS=-quick
 	@$(GOBUILD) -o build/bin/bench ./tools/bench
 	@exec build/bin/bench $(ARGS)
 
+# When the time budget of `make test` began to run. .ci/run sets it to its own start.
+BEGAN ?= $(shell date +%s)
+BEGAN := $(BEGAN)
+
 .PHONY: test
-test: may-test setup image metal ## run what every commit has to pass, in half an hour; as root
-	@exec bin/testall
+test: may-test setup image metal ## run the quick tests, the race detector, and long tests up to 40 minutes; as root
+	@exec bin/testall -began $(BEGAN) $(ARGS)
+
+.PHONY: test-quick
+test-quick: may-test setup image ## run the quick tests of every package, in a few minutes; as root
+	@exec bin/testall -parts unit $(ARGS)
 
 .PHONY: test-all
-test-all: may-test setup image metal ## run every test: also those of whole clusters that take turns in `make test`
-	@exec bin/testall -turn all
+test-all: may-test setup image metal ## run every test; in parts with ARGS="-parts unit,race" or ARGS="-parts cluster -run media"
+	@exec bin/testall -long all $(ARGS)
 
 FAULTS ?= 1000
 SEED ?= $(shell date +%s)
 
 .PHONY: soak
 soak: ## disturb a cluster of three nodes FAULTS times, by SEED, and look for what was lost
-	RUNINK_FAULTS=$(FAULTS) RUNINK_SEED=$(SEED) go test -tags cluster,$(TAGS) ./tools/e2e/processes -run '^TestFaults$$' -v -timeout 24h
+	RUNINK_FAULTS=$(FAULTS) RUNINK_SEED=$(SEED) go test -tags cluster,$(TAGS) ./tools/e2e/processes -run '^TestDisturbedProcesses$$' -v -timeout 24h
 
 .PHONY: soak-machines
 soak-machines: FAULTS := 50

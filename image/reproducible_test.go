@@ -159,6 +159,8 @@ func copySources(t *testing.T, umask, dir string) {
 // different folders, with different umasks, time zones and homes, and once with
 // this machine's caches of Go and once with none. Programs, both images (kernel, initramfs,
 // manifest and sums) and the ISO, all of them.
+//
+//test:covers image tools/image Makefile go.mod
 func TestReproducible(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds the binaries without a cache")

@@ -1,16 +1,13 @@
 package apiserver
 
 import (
-	"archive/tar"
 	"bytes"
-	"errors"
-	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 
 	"github.com/hashicorp/raft"
-	"github.com/klauspost/compress/zstd"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/governance"
@@ -18,46 +15,8 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/internal/seal"
+	"github.com/runink/runink/tools/released"
 )
-
-// unpackState unpacks the files of an archive in testdata/states.
-func unpackState(t *testing.T, archive string) string {
-	t.Helper()
-	f, err := os.Open(archive)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	z, err := zstd.NewReader(f)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer z.Close()
-	dir := t.TempDir()
-	for tr := tar.NewReader(z); ; {
-		h, err := tr.Next()
-		if errors.Is(err, io.EOF) {
-			return dir
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		path := filepath.Join(dir, h.Name)
-		if h.Typeflag == tar.TypeDir {
-			if err := os.MkdirAll(path, 0o700); err != nil {
-				t.Fatal(err)
-			}
-			continue
-		}
-		data, err := io.ReadAll(tr)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, data, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
 
 func openState(t *testing.T, dir, id string) *barn.Barn {
 	t.Helper()
@@ -74,50 +33,62 @@ func openState(t *testing.T, dir, id string) *barn.Barn {
 }
 
 // What every release stored opens whole: tables, log and snapshot, under the key of that cluster.
-// tools/e2e/processes (TestStateOfARelease) makes the archives.
 func TestStatesOfReleases(t *testing.T) {
-	archives, err := filepath.Glob("testdata/states/*.tar.zst")
-	if err != nil || len(archives) == 0 {
-		t.Fatalf("no archives: %v", err)
-	}
-	for _, a := range archives {
-		t.Run(filepath.Base(a), func(t *testing.T) {
-			dir := unpackState(t, a)
-			b := openState(t, dir, "nobody")
-			members := b.Members()
-			if err := b.Close(); err != nil {
-				t.Fatal(err)
-			}
-			if len(members) != 1 {
-				t.Fatalf("members %v", members)
-			}
-			b = openState(t, dir, members[0].ID)
-			defer b.Close()
-			if _, err := b.WaitLeadership(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			ring, err := seal.LoadRing(filepath.Join(dir, "kek"))
+	for _, commit := range released.Commits {
+		t.Run(commit, func(t *testing.T) {
+			dir := released.Unpack(t, commit, released.Barn, released.KEK, released.Snapshot)
+			opensWhole(t, dir)
+			data, err := os.ReadFile(filepath.Join(dir, released.Snapshot))
 			if err != nil {
 				t.Fatal(err)
 			}
-			v, err := b.View(t.Context(), barn.Linearizable)
+			v, err := barn.ReadBackup(bytes.NewReader(data))
 			if err != nil {
-				t.Fatal(err)
-			}
-			isWhole(t, v)
-			got, err := secrets.New(b, &keyring{Ring: ring}).Open(t.Context(), secrets.Read{Node: "n1", Herd: "shop", Paths: []string{"warehouse/password"}})
-			if err != nil || string(got["warehouse/password"]) != "open sesame" {
-				t.Errorf("the secret is %q, %v", got, err)
-			}
-			data, err := os.ReadFile(filepath.Join(dir, "snapshot.barn"))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if v, err = barn.ReadBackup(bytes.NewReader(data)); err != nil {
 				t.Fatal(err)
 			}
 			isWhole(t, v)
 		})
+	}
+	for _, commit := range released.SinceJobs() {
+		t.Run(commit+" disk", func(t *testing.T) {
+			dir := released.Unpack(t, commit, released.Disk)
+			dump := exec.CommandContext(t.Context(), "/usr/sbin/debugfs", "-R", "rdump barn kek "+dir, filepath.Join(dir, released.Disk))
+			if out, err := dump.CombinedOutput(); err != nil {
+				t.Fatalf("%v (make setup installs e2fsprogs)\n%s", err, out)
+			}
+			opensWhole(t, dir)
+		})
+	}
+}
+
+// opensWhole starts Barn on the state folder of a control node.
+func opensWhole(t *testing.T, dir string) {
+	t.Helper()
+	b := openState(t, dir, "nobody")
+	members := b.Members()
+	if err := b.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if len(members) != 1 {
+		t.Fatalf("members %v", members)
+	}
+	b = openState(t, dir, members[0].ID)
+	defer b.Close()
+	if _, err := b.WaitLeadership(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	ring, err := seal.LoadRing(filepath.Join(dir, released.KEK))
+	if err != nil {
+		t.Fatal(err)
+	}
+	v, err := b.View(t.Context(), barn.Linearizable)
+	if err != nil {
+		t.Fatal(err)
+	}
+	isWhole(t, v)
+	got, err := secrets.New(b, &keyring{Ring: ring}).Open(t.Context(), secrets.Read{Node: "n1", Herd: "shop", Paths: []string{"warehouse/password"}})
+	if err != nil || string(got["warehouse/password"]) != "open sesame" {
+		t.Errorf("the secret is %q, %v", got, err)
 	}
 }
 

@@ -15,6 +15,8 @@ import (
 // The commands of docs/reference/benchmarks.md work: peers are installed, and every group gives
 // figures. They run as they are typed, but small, and leave the figures of whoever works
 // here alone.
+//
+//test:covers tools/bench docs/reference/benchmarks.md
 func TestBenchmarksPage(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(root, "docs", "reference", "benchmarks.md"))
 	if err != nil {

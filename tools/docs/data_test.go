@@ -13,6 +13,8 @@ import (
 
 // The data of the example is what its page says: fetched and made again by the commands that
 // stand there, it is what is committed, and the files it comes from have their digests.
+//
+//test:covers examples/flights
 func TestDataOfTheExample(t *testing.T) {
 	const example = "examples/flights"
 	page, err := os.ReadFile(filepath.Join(root, example, "data", "README.md"))

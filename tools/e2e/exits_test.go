@@ -248,6 +248,8 @@ func endings() []ending {
 
 // Thirty slices end in thirty ways while agents and servers die: each exit is told apart and
 // counted once, each line they printed is there once and in order.
+//
+//test:covers agent controlplane/runs slice/keeper
 func TestThirtyExitsWhileAgentsAndServersDie(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)
@@ -460,6 +462,8 @@ func (f *follower) end(ctx context.Context, t *testing.T, c *harness.Cluster, id
 
 // The leader's server dies between the commit of a submission and its answer: the client
 // asks again by itself and gets the run that was committed, and there is one.
+//
+//test:covers controlplane/apiserver controlplane/barn internal/apiclient
 func TestServerDiesBetweenCommitAndReply(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)

@@ -71,6 +71,8 @@ func ready(ctx context.Context, t *testing.T, c *harness.Cluster, name string, m
 //
 // A slice of another run, on another node, goes on in its first attempt, over as many cuts as leave its
 // node alone.
+//
+//test:covers controlplane/apiserver controlplane/barn agent controlplane/runs controlplane/artifacts internal/nodedisk
 func TestLeaderPowerCutDuringRun(t *testing.T) {
 	c := shared.Cluster(t)
 	dsl := exampleOf(t, cutHerd)
@@ -239,6 +241,8 @@ func cutLeader(ctx context.Context, t *testing.T, c *harness.Cluster, dsl string
 }
 
 // A wiped first node with its old command line waits: it never founds a second cluster.
+//
+//test:covers controlplane/apiserver controlplane/identity internal/nodedisk init
 func TestWipedNodeWaits(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)
@@ -294,6 +298,8 @@ func clusterID(ctx context.Context, t *testing.T, c *harness.Cluster) string {
 
 // A node is drained: its work goes on elsewhere, from its beginning and with the output it
 // would have had, the node gets no more, and does once it is resumed.
+//
+//test:covers agent controlplane/runs controlplane/scheduler
 func TestDrainMovesWork(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)

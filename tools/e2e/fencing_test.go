@@ -20,6 +20,8 @@ import (
 // A node's agent is stopped (SIGSTOP) while it runs a slice, and its link is cut. The slice
 // is dead before its replacement starts, by the harness's clock. The link is healed, and the
 // agent goes on where it stopped: the region has one live attempt, and the run one output.
+//
+//test:covers agent controlplane/runs slice/keeper internal/fence
 func TestLinkCutWithStoppedAgent(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)
@@ -193,6 +195,8 @@ func allLives(ctx context.Context, t *testing.T, c *harness.Cluster, id, epoch s
 
 // Two runs, each of which needs sixty per cent of the cluster's processors: one waits, and
 // can say why; both finish; neither ever holds a part of what it needs.
+//
+//test:covers controlplane/scheduler controlplane/runs
 func TestTwoRunsOfSixtyPercent(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)

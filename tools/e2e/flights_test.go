@@ -17,6 +17,9 @@ import (
 
 // The example runs on the booted cluster: slices on several nodes, the result what an
 // independent program computes, and the edge between two nodes sealed.
+//
+//test:covers agent controlplane/runs controlplane/apiserver controlplane/scheduler pipeline slice netpol image init
+//test:covers examples/flights
 func TestFlightsOnThreeNodes(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)
@@ -107,6 +110,8 @@ func edgeIsSealed(t *testing.T, wire []byte, from, to netip.Addr) {
 
 // A pipeline of built-in steps alone runs on the engines that are in the image: its two slices
 // are on two nodes, so the edge between them needs the engine with network.
+//
+//test:covers pipeline cmd/runink-engine cmd/runink-engine-net image agent
 func TestBuiltInStepsRunOnTheImagesEngine(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)

@@ -13,6 +13,8 @@ import (
 )
 
 // Every node says which image it was booted from, and doctor finds nothing that one lacks.
+//
+//test:covers image init cmd/runink/nodecmd
 func TestVersionAndDoctorOfNodes(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)

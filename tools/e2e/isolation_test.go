@@ -274,6 +274,8 @@ func hostPort(host string, port int) string { return net.JoinHostPort(host, fmt.
 //   - writing: /tmp is writable, in the same slice.
 //
 // To reach is to be answered in any way, so that a refused connection counts as reached.
+//
+//test:covers slice netpol agent tools/e2e/attempts
 func TestWaysOutOfASlice(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)
@@ -367,6 +369,8 @@ const uplinkGateway = "10.77.0.1"
 //
 // The control is the victim: at every tick it starts a process, allocates and writes to
 // /tmp, in measure, under the same limits.
+//
+//test:covers slice agent
 func TestExcessIsReportedAndHarmsNobody(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)

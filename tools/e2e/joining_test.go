@@ -22,6 +22,8 @@ var joinFailed = regexp.MustCompile(`status join: failed: (.*)`)
 // the cluster came to be: Join powers machines on with command lines that differ in no more.
 //
 // Two machines are tried at a time: one that starts uses one processor.
+//
+//test:covers controlplane/identity controlplane/apiserver internal/pki init cmd/runink/nodecmd
 func TestRefusedMachines(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)

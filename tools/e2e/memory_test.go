@@ -42,6 +42,8 @@ Feature: More rows than memory
 
 // Steps whose rows do not fit the memory of a slice use the disk of its node: the result is that
 // of a laptop.
+//
+//test:covers pipeline/engine pipeline/scratch pipeline/runtime slice/volume agent
 func TestMoreRowsThanMemory(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)

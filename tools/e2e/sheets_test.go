@@ -56,6 +56,8 @@ Feature: Sales by country
 
 // A spreadsheet's file gives the same rows on a laptop and on the cluster, and the same one is
 // rejected.
+//
+//test:covers pipeline/format pipeline/infer pipeline/engine
 func TestSpreadsheetsHereAndOnTheCluster(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)

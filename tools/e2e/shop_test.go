@@ -16,6 +16,9 @@ import (
 
 // The pipeline of examples/shop runs on the booted cluster, with servers on another machine, which the nodes find by
 // its name. It makes what it makes on one machine.
+//
+//test:covers examples/shop tools/exampleshop cmd/runink-connect-s3 cmd/runink-connect-postgres cmd/runink-connect-kafka
+//test:covers sdk/connector pipeline/connect internal/egress netpol
 func TestShopOnTheCluster(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)

@@ -13,6 +13,8 @@ import (
 
 // All nodes lose power together and come back two days later: certificates have expired,
 // addresses are leased anew, nobody is there to help.
+//
+//test:covers controlplane/identity controlplane/apiserver internal/pki internal/nodeclock init
 func TestAllNodesOffForTwoDays(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)

@@ -25,6 +25,8 @@ func build(t *testing.T, clone string) (deb, archive string) {
 
 // Two builds of one commit are the same bytes, and on a Debian with nothing but its base either
 // package is enough for a pipeline of built-in steps.
+//
+//test:covers cmd internal/release Makefile docs/start/install.md
 func TestPackages(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("it installs packages in a Debian of its own, which takes root")

@@ -17,9 +17,8 @@ import (
 const (
 	// mostAgain is how many second tries there may be. More failures are no accident.
 	mostAgain = 3
-	// timeAgain is what all of them may take, boots included: `make test` is to end within
-	// half an hour on two processors, and the first tries take most of that.
-	timeAgain = 5 * time.Minute
+	// timeAgain is what all of them may take in `make test`, boots included.
+	timeAgain = 10 * time.Minute
 )
 
 // firstTry is a test that failed, or a package that broke, and may be tried again.

@@ -36,7 +36,7 @@ type fuzzPackage struct {
 // binaries are built first, many at once, in which only the project's own packages are
 // instrumented: what the targets are about. They then run one to a processor, all of it at a
 // low priority: the tests beside it have deadlines.
-func fuzz(ctx context.Context, t *tally) error {
+func fuzz(ctx context.Context, t *tally, _ []longTest) error {
 	pkgs, err := fuzzPackages()
 	if err != nil {
 		return err

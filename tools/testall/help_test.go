@@ -24,7 +24,7 @@ func TestExamplesOfHelp(t *testing.T) {
 }
 
 func TestBadFlags(t *testing.T) {
-	for name, args := range map[string][]string{"no part": {"-parts", "unit,units"}, "no flag": {"-part", "unit"}, "an argument": {"unit"}, "no turn": {"-turn", "0"}, "no word for a turn": {"-turn", "every"}} {
+	for name, args := range map[string][]string{"no part": {"-parts", "unit,units"}, "no flag": {"-part", "unit"}, "an argument": {"unit"}, "no turn": {"-turn", "0"}, "no choice": {"-long", "every"}, "no pattern": {"-run", "("}} {
 		t.Run(name, func(t *testing.T) {
 			if _, err := parse(args, io.Discard); !errors.Is(err, errs.Invalid) || errs.HintOf(err) == "" {
 				t.Errorf("%v, hint %q", err, errs.HintOf(err))

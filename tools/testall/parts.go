@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -24,16 +23,26 @@ type part struct {
 	name, what string
 	root       bool // its tests make namespaces, cgroups and processes of other users
 	withNext   bool // it runs beside the next part
-	run        func(context.Context, *tally) error
+	// run is nil for a part of long tests (see longPart). It leaves the long tests out.
+	run func(ctx context.Context, t *tally, long []longTest) error
 }
 
 var parts = []part{
-	{name: "unit", what: "unit and property tests of every module", root: true, run: unit},
+	{name: "unit", what: "the quick tests of every module", root: true, run: unit},
+	{name: "race", what: "the control plane, the agent and the engine under the race detector", root: true, run: race},
 	{name: "fuzz", what: "each fuzz target for a few seconds", withNext: true, run: fuzz},
 	{name: "vm", what: "tests that need a machine of their own", run: inVM},
-	{name: "image", what: "the image built twice, without a cache, as two users", root: true, withNext: true, run: reproducible},
-	{name: "cluster", what: "tests on whole clusters of machines", run: cluster},
-	{name: "bench", what: "the commands of docs/reference/benchmarks.md, with small sizes", root: true, run: benchmarks},
+	{name: "image", root: true},
+	{name: "cluster"},
+	{name: "bench", root: true},
+}
+
+func partNames() []string {
+	names := make([]string, len(parts))
+	for i, p := range parts {
+		names[i] = p.name
+	}
+	return names
 }
 
 // permitted says whether the user with uid may run the chosen parts: a plain user is told
@@ -56,20 +65,13 @@ func permitted(uid int, chosen []string) error {
 		strings.Join(others, ","))
 }
 
-// clusterPackages boot whole clusters; their tests carry the build tag cluster. Those of one
-// list run side by side, the lists one after the other: faults are injected, and leases
-// measured, on a machine that has nothing else to do but what yields to them (see buildsTwice),
-// while machines on their way in are firmware and kernels that start, which use one processor. The
-// longest comes first.
-var clusterPackages = [][]string{
-	{"./tools/e2e"},
-	{"./tools/e2e/processes"},
-	{"./tools/e2e/media", "./tools/e2e/systemd", "./tools/packages", "./tools/e2e/netboot", "./tools/e2e/command", "./tools/e2e/clocks"},
-}
-
 // wholeInUnit are the packages of the part unit whose tests boot machines, start a cluster's own programs or other
 // people's servers, or have replicas: their deadlines go by the clock of a busy host.
 var wholeInUnit = []string{"init", "qemu", "cmd/runink/devnode", "controlplane/apiserver", "controlplane/barn", "internal/apiclient"}
+
+func isWhole(pkg string) bool {
+	return slices.Contains(wholeInUnit, pkg) || strings.HasPrefix(pkg, "cmd/runink-connect-")
+}
 
 // sharedTag is the tag with which the Makefile compiles everything; -tags replaces those of GOFLAGS.
 const sharedTag = "grpcnotrace"
@@ -86,13 +88,11 @@ var longest = []string{"./init", "./image", "./qemu"}
 // unit runs more packages at once than there are processors, because those that take long
 // mostly wait: for elections, deadlines, machines (alone, barn's tests are busy for 20 s of
 // 60, apiserver's for 8 of 40). It leaves vet to `make check`, which runs all of it.
-func unit(ctx context.Context, t *tally) error {
+func unit(ctx context.Context, t *tally, long []longTest) error {
 	for _, m := range modules {
 		s := suite{
-			dir: m, flags: []string{"-p=" + strconv.Itoa(2*runtime.NumCPU()), "-vet=off", "-count=1", "-timeout=10m"}, skip: []string{buildsTwice},
-			whole: func(pkg string) bool {
-				return slices.Contains(wholeInUnit, pkg) || strings.HasPrefix(pkg, "cmd/runink-connect-")
-			},
+			dir: m, flags: []string{"-p=" + strconv.Itoa(2*runtime.NumCPU()), "-vet=off", "-count=1", "-timeout=10m"}, skip: []string{pattern(long)},
+			whole: isWhole,
 		}
 		var first []string
 		if m == "." {
@@ -105,35 +105,22 @@ func unit(ctx context.Context, t *tally) error {
 	return nil
 }
 
-// buildsTwice is the test that compiles for minutes, at the lowest priority: it has what the
-// whole clusters leave idle, a quarter of two processors, instead of half of the part unit.
-const buildsTwice = "^TestReproducible$"
-
-func reproducible(ctx context.Context, t *tally) error {
-	s := suite{dir: ".", flags: []string{"-vet=off", "-count=1", "-timeout=40m", "-run=" + buildsTwice}, skip: notIn(t.turn)}
-	return s.test(ctx, t, "./image")
+// racy are the packages that run under the race detector. Those that take longest come first.
+var racy = []string{
+	"./controlplane/apiserver/...", "./controlplane/barn/...", "./agent/...", "./controlplane/runs/...", "./controlplane/services/...",
+	"./pipeline/engine/...",
 }
 
-func cluster(ctx context.Context, t *tally) error {
+// race needs cgo for the test programs themselves. The programs that these tests build are static, as always.
+func race(ctx context.Context, t *tally, long []longTest) error {
 	s := suite{
-		dir: ".", flags: []string{"-p=2", "-vet=off", "-count=1", "-timeout=40m", "-tags=cluster," + sharedTag}, skip: notIn(t.turn),
-		whole: func(string) bool { return true },
+		dir: ".", env: []string{"CGO_ENABLED=1"}, mark: "(race) ", skip: []string{pattern(long)}, whole: isWhole,
+		flags: []string{"-race", "-exec=env CGO_ENABLED=0", "-p=" + strconv.Itoa(runtime.NumCPU()), "-vet=off", "-count=1", "-timeout=20m"},
 	}
-	for _, pkgs := range clusterPackages {
-		if err := s.test(ctx, t, pkgs...); err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.test(ctx, t, racy...)
 }
 
-// benchmarks comes last and alone, as who measures would have it.
-func benchmarks(ctx context.Context, t *tally) error {
-	s := suite{dir: ".", flags: []string{"-vet=off", "-count=1", "-timeout=20m", "-tags=bench," + sharedTag, "-run=^TestBenchmarksPage$"}, skip: notIn(t.turn)}
-	return s.test(ctx, t, "./tools/docs")
-}
-
-func inVM(ctx context.Context, t *tally) error {
+func inVM(ctx context.Context, t *tally, _ []longTest) error {
 	pkgs, err := taggedPackages(ctx, ".", "vm")
 	if err != nil {
 		return err
@@ -168,21 +155,13 @@ func vmtest(ctx context.Context, t *tally, from source, args ...string) error {
 // taggedPackages finds the folders below dir with test files for a build tag. That there is
 // none is an error: the tests of a part do not vanish.
 func taggedPackages(ctx context.Context, dir, tag string) ([]string, error) {
-	cmd := exec.CommandContext(ctx, "git", "grep", "-l", "--untracked", "^//go:build "+tag+"$", "--", "*_test.go")
-	cmd.Dir = dir
-	out, err := cmd.Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("%w: %s", err, bytes.TrimSpace(exit.Stderr)) // 1, silently, when nothing matches
-	}
-	if err == nil && len(out) == 0 {
-		err = errors.New("git grep named no file")
-	}
+	out, err := git(ctx, dir, "grep", "-l", "--untracked", "^//go:build "+tag+"$", "--", "*_test.go") // It fails when nothing matches.
 	if err != nil {
 		return nil, fmt.Errorf("look for tests with build tag %s (they begin with //go:build %s): %w", tag, tag, err)
 	}
 	var dirs []string
 	seen := map[string]bool{}
-	for f := range strings.FieldsSeq(string(out)) {
+	for f := range strings.FieldsSeq(out) {
 		d := "./" + filepath.Dir(f)
 		if !seen[d] {
 			seen[d] = true
@@ -196,6 +175,8 @@ func taggedPackages(ctx context.Context, dir, tag string) ([]string, error) {
 type suite struct {
 	dir   string
 	flags []string
+	env   []string              // beside and over those of sharedBuilds
+	mark  string                // see source
 	skip  []string              // patterns of tests that do not run
 	whole func(pkg string) bool // see source
 }
@@ -206,6 +187,7 @@ func (s suite) test(ctx context.Context, t *tally, pkgs ...string) error {
 		args = append(args, "-skip="+strings.Join(s.skip, "|"))
 	}
 	cmd := command(ctx, s.dir, "go", append(args, pkgs...)...)
+	cmd.Env = append(cmd.Env, s.env...)
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		return err
@@ -214,7 +196,7 @@ func (s suite) test(ctx context.Context, t *tally, pkgs ...string) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	told, readErr := t.read(out, source{whole: s.whole, again: s.again})
+	told, readErr := t.read(out, source{mark: s.mark, whole: s.whole, again: s.again})
 	if err := cmd.Wait(); err != nil && told == 0 {
 		return fmt.Errorf("go test in %s: %w", s.dir, err)
 	}
@@ -223,7 +205,7 @@ func (s suite) test(ctx context.Context, t *tally, pkgs ...string) error {
 
 // again runs those tests of a package that choice names, and that were not to be skipped before.
 func (s suite) again(ctx context.Context, t *tally, importPath string, choice ...string) error {
-	next := suite{dir: s.dir, flags: slices.Clone(s.flags), skip: slices.Clone(s.skip)}
+	next := suite{dir: s.dir, env: s.env, mark: s.mark, flags: slices.Clone(s.flags), skip: slices.Clone(s.skip)}
 	for _, c := range choice {
 		if pattern, ok := strings.CutPrefix(c, "-skip="); ok {
 			next.skip = append(next.skip, pattern) // of two flags, only the last one counts

@@ -45,6 +45,7 @@ type reading struct {
 type packageRun struct {
 	importPath string
 	text       strings.Builder // its own output, beside that of its tests
+	raced      bool            // The race detector has reported. A race is a fault even if a second try does not meet it.
 	tests      []*testRun      // of the top level, as they began
 }
 
@@ -94,6 +95,7 @@ func (in *reading) event(e *event) {
 	}
 	switch e.Action {
 	case "output":
+		p.raced = p.raced || strings.Contains(e.Output, "WARNING: DATA RACE")
 		if e.Test == "" {
 			p.text.WriteString(e.Output)
 			return
@@ -131,7 +133,7 @@ func (in *reading) endTest(name string, test *testRun, e *event) {
 	}
 	delete(test.output, e.Test)
 	if e.Test == test.name {
-		test.result = e.Action
+		test.result, in.seconds[name] = e.Action, e.Elapsed
 	}
 	test.note(e.Test, e.Action)
 	test.note(name, e.Action)
@@ -170,7 +172,7 @@ func (in *reading) endPackage(pkg string, p *packageRun, e *event) {
 	if word := map[string]string{"pass": "ok", "fail": "FAIL"}[e.Action]; word != "" {
 		fmt.Fprintf(in.out, "%-5s %s (%.1f s)\n", word, name, e.Elapsed)
 	}
-	if e.Action == "fail" && e.FailedBuild == "" && in.whole != nil && in.whole(pkg) {
+	if e.Action == "fail" && e.FailedBuild == "" && !p.raced && in.whole != nil && in.whole(pkg) {
 		in.hold(name, p, &own)
 		return
 	}

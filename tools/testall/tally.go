@@ -16,7 +16,7 @@ import (
 type tally struct {
 	out     io.Writer
 	verbose bool
-	turn    int // see turns
+	leftOut []leftOut
 
 	mu sync.Mutex // guards all below, and out
 	results
@@ -25,6 +25,13 @@ type tally struct {
 	untried  string      // why nothing that is held got a second try
 	times    []string
 	packages []packageTime
+	seconds  map[string]float64 // how long each test of the top level ran, by its full name
+}
+
+// leftOut is a long test that was not chosen.
+type leftOut struct {
+	longTest
+	why string
 }
 
 type packageTime struct {
@@ -40,7 +47,7 @@ const (
 )
 
 func newTally(out io.Writer, verbose bool) *tally {
-	return &tally{out: out, verbose: verbose, turn: everyTurn}
+	return &tally{out: out, verbose: verbose, seconds: map[string]float64{}}
 }
 
 func (t *tally) say(text string) {
@@ -100,20 +107,20 @@ func (t *tally) took(part string, d time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	fmt.Fprintf(t.out, "== %s took %s\n", part, d.Round(time.Second))
-	t.times = append(t.times, fmt.Sprintf("  %-8s %s", part, d.Round(time.Second)))
+	t.times = append(t.times, fmt.Sprintf("  %-26s %s", part, d.Round(time.Second)))
 }
 
 // summary prints times, skips, what is shown by which test, and the counts. It returns the
 // exit status. whole says that every part was to run: then a proof that did not run, or was
-// skipped, is a failure like any other, unless its turn comes later.
+// skipped, is a failure like any other, unless it was left out.
 func (t *tally) summary(shown []proof, whole bool) int {
 	fmt.Fprintln(t.out, "\nwhat is shown, and by which test:")
 	for _, p := range shown {
 		state := t.of[p.test]
 		switch {
 		case state != "":
-		case later(t.turn, p.test):
-			state = "later"
+		case slices.ContainsFunc(t.leftOut, func(l leftOut) bool { return p.test == l.test || p.test == l.name() }):
+			state = "left out"
 		default:
 			state = "not run"
 		}
@@ -122,8 +129,11 @@ func (t *tally) summary(shown []proof, whole bool) int {
 			t.fail("proof "+p.test, "it shows that: "+p.what+"\n"+unshown[state])
 		}
 	}
-	if t.turn != everyTurn {
-		fmt.Fprintf(t.out, "\nthis was turn %d of %d; the tests of the others run on other days, and all of them by `make test-all`\n", t.turn+1, len(turns))
+	if len(t.leftOut) > 0 {
+		fmt.Fprintln(t.out, "\nlong tests that were left out (`make test-all ARGS=\"-long changed\"` runs those that have not passed):")
+		for _, l := range t.leftOut {
+			fmt.Fprintf(t.out, "  %-60s %s\n", l.name(), l.why)
+		}
 	}
 	fmt.Fprintln(t.out, "\ntimes:")
 	for _, s := range t.times {

@@ -100,6 +100,8 @@ func (d *demonstration) nothingLeft(sockets []string) {
 }
 
 // TestCtrlCLeavesNothingBehind interrupts `make qemu-cluster` at several moments.
+//
+//test:covers tools/qemucluster tools/harness qemu
 func TestCtrlCLeavesNothingBehind(t *testing.T) {
 	const (
 		flights = "examples/flights/flights.dsl"
@@ -182,6 +184,8 @@ func (d *demonstration) awaitProcesses(ctx context.Context, n int) {
 
 // TestUpAndDown brings a cluster up as `make qemu-cluster` does, with a worker beside the
 // control nodes, reads what that printed, and ends it, twice.
+//
+//test:covers tools/qemucluster tools/harness tools/operator qemu Makefile
 func TestUpAndDown(t *testing.T) {
 	d := newDemonstration(t)
 	b, err := d.command("up", "-nodes", "4").CombinedOutput()

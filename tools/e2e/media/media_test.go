@@ -159,6 +159,8 @@ func remove(ctx context.Context, t *testing.T, c *harness.Cluster) {
 
 // An ISO boots as a CD and as a disk by UEFI; by BIOS it does in TestInstall and TestEditedMenu.
 // Each time a fresh token reaches the node another way, here beside a menu without words.
+//
+//test:covers image init internal/nodecfg tools/image
 func TestISO(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
@@ -203,6 +205,9 @@ func TestISO(t *testing.T) {
 // A disk image boots by BIOS and by UEFI, and keeps the node's identity on its own state
 // partition: the second boot needs no token. It is copied to a larger disk before each boot:
 // the partition grows before its file system is made, and later with it. Then the node is upgraded.
+//
+//test:covers image init internal/nodecfg tools/image internal/nodedisk internal/release cmd/runink/nodecmd
+//test:covers cmd/runink/node_upgrade.go
 func TestDisk(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limitTo(t, c, 12*time.Minute) // it boots five times
@@ -282,6 +287,8 @@ func stateIsClean(ctx context.Context, t *testing.T, disk string) {
 // wrote them into the menu, says what the image lacks for it, installs itself on its empty disk,
 // and goes on as a node with its state there. Without the CD it boots by UEFI and is the same
 // node; no token is on the disk.
+//
+//test:covers image init internal/nodecfg tools/image internal/nodedisk
 func TestInstall(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)
@@ -343,6 +350,8 @@ func TestInstall(t *testing.T) {
 
 // A machine that boots over the network, as far as its kernel can tell, has all it installs
 // from behind its initramfs. Its disk is wiped because its serial number was named.
+//
+//test:covers image init internal/nodecfg internal/nodedisk
 func TestInstallFromArchive(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)
@@ -393,6 +402,8 @@ func nodeKey(ctx context.Context, t *testing.T, c *harness.Cluster) string {
 
 // An ISO that make wrote boots as a disk by BIOS. A word more is typed into its menu entry, on
 // the serial line.
+//
+//test:covers image init internal/nodecfg tools/image Makefile
 func TestEditedMenu(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)
@@ -415,6 +426,8 @@ func TestEditedMenu(t *testing.T) {
 }
 
 // A medium that was not written whole, or where a bit fell over, starts nothing and says so.
+//
+//test:covers image tools/image
 func TestDamagedMedium(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)

@@ -19,16 +19,18 @@ import (
 // built, and who is an operator of a cluster. Where the page has an ellipsis, or would write
 // 64 GiB, they are completed. Each writes its file, readable by nobody else if a token is in
 // it, and with the node's name where GRUB or the node reads it.
+//
+//test:covers image tools/image Makefile docs/operate/boot.md
 func TestTypedMedia(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)
 	dir := t.TempDir()
-	for from, to := range map[string]string{"bin": "bin", "build/metal": "build/metal", "Makefile": "Makefile"} {
-		target, err := filepath.Abs(filepath.Join(root, from))
+	for _, name := range []string{"bin", "build/metal", "Makefile", "tools/servers"} {
+		target, err := filepath.Abs(filepath.Join(root, name))
 		if err != nil {
 			t.Fatal(err)
 		}
-		link := filepath.Join(dir, to)
+		link := filepath.Join(dir, name)
 		if err := os.MkdirAll(filepath.Dir(link), 0o755); err != nil {
 			t.Fatal(err)
 		}

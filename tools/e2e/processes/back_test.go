@@ -18,6 +18,9 @@ import (
 
 // All control nodes are lost with their disks. A backup and the recovery key found the cluster again on
 // new machines: herds, secrets, keys and runs are there, and a worker comes back by itself.
+//
+//test:covers controlplane/apiserver controlplane/barn controlplane/artifacts controlplane/identity controlplane/secrets
+//test:covers cmd/runink
 func TestBackFromNothing(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()

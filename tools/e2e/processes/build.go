@@ -11,10 +11,8 @@ import (
 	"strings"
 
 	"github.com/runink/runink/tools/netcluster"
+	"github.com/runink/runink/tools/released"
 )
-
-// Released are the commits of the releases, oldest first.
-var Released = []string{"76f79f6"}
 
 // Build returns the programs of a release, built from its commit; "" is the present tree. With clock tests can
 // move their clocks. What does not change stays below build/releases of the checkout for the next test.
@@ -66,13 +64,13 @@ func fetchReleases() error {
 	if err != nil {
 		return err
 	}
-	for _, commit := range Released {
+	for _, commit := range released.Commits {
 		tmp, err := os.MkdirTemp("", "release-")
 		if err != nil {
 			return err
 		}
 		defer os.RemoveAll(tmp)
-		if err := source(ctx, root, commit, filepath.Join(tmp, "tree"), "go.mod", "go.sum", "sdk/go.mod"); err != nil {
+		if err := source(ctx, root, commit, filepath.Join(tmp, "tree"), "go.mod", "go.sum", "sdk"); err != nil {
 			return err
 		}
 		if _, err := output(ctx, filepath.Join(tmp, "tree"), "go", "mod", "download"); err != nil {

@@ -73,6 +73,9 @@ func (l *line) carry(node *net.TCPConn, server string) {
 
 // Orders in an object store are read by three slices and filtered into a table. A worker is killed while it reads, and
 // another one goes on: each row is in the table once.
+//
+//test:covers agent controlplane/runs cmd/runink-connect-s3 cmd/runink-connect-postgres sdk/connector pipeline/connect
+//test:covers internal/egress internal/sqldb
 func TestLakeToWarehouse(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()

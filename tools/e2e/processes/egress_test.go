@@ -54,6 +54,8 @@ func Lookup(ctx *sdk.Context, r contracts.Row) (contracts.Row, error) {
 
 // A Go step asks a server that its pipeline names: in a local run, and in a cluster if the herd allows it. A node is
 // never reached that way, and the run says why. The server answers only the holder of the step's token.
+//
+//test:covers agent internal/egress controlplane/services/slicetokens sdk pipeline/runtime
 func TestStepsConnect(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/runink/runink/tools/e2e/shop"
 	"github.com/runink/runink/tools/netcluster"
+	"github.com/runink/runink/tools/released"
 )
 
 // The release before refuses certificates that begin later than its own clock, so clocks move when all nodes
@@ -105,12 +106,15 @@ func (s *soak) disturb(ctx context.Context) ([]string, error) {
 
 // A cluster works while nodes are killed, paused, cut off, out of disk or time, and change between two
 // releases: no acknowledged write is lost, and every run has its result once.
-func TestFaults(t *testing.T) {
+//
+//test:covers controlplane/apiserver controlplane/barn agent controlplane/runs controlplane/artifacts
+//test:covers controlplane/scheduler internal/apiclient internal/plan
+func TestDisturbedProcesses(t *testing.T) {
 	count, seed, clocks := shop.Faults(t, 40) // programs with a clock of their own take minutes to build
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(count)*15*time.Second+3*time.Minute)
 	defer cancel()
 	s := &soak{rng: rand.New(rand.NewPCG(seed, seed)), faults: without(clockMoved)}
-	for _, release := range []string{"", Released[len(Released)-1]} {
+	for _, release := range []string{"", released.Newest()} {
 		p, err := Build(ctx, release, clocks)
 		if err != nil {
 			t.Fatal(err)

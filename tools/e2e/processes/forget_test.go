@@ -39,6 +39,9 @@ Feature: Topics
 )
 
 // TestForgetting looks for a person in every place that `runink forget` promises to reach.
+//
+//test:covers controlplane/services/forgetting controlplane/services/annotations controlplane/services/llm
+//test:covers controlplane/artifacts pipeline/rewriter
 func TestForgetting(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()

@@ -9,6 +9,8 @@ import (
 	"testing"
 )
 
+//test:covers controlplane/services/jobs cmd/runink/jobinit cmd/runink/slurm cmd/runink/jobcall internal/job agent
+//test:covers cmd/runink/slurmconf
 func TestWorkflowEngines(t *testing.T) {
 	s := newJobSite(t.Context(), t)
 	// An engine's log is shown only if the engine fails. With CI, Snakemake pauses less.
@@ -57,6 +59,8 @@ func TestWorkflowEngines(t *testing.T) {
 	t.Run("a job runs by an imported configuration", s.importFromSlurm)
 }
 
+//test:covers controlplane/services/jobs cmd/runink/jobinit cmd/runink/slurm cmd/runink/jobcall internal/job agent
+//test:covers controlplane/scheduler
 func TestBadDaysOfTheQueue(t *testing.T) {
 	s := newJobSite(t.Context(), t)
 	t.Run("10,000 submissions in a burst", func(t *testing.T) {

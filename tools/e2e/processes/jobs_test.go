@@ -32,14 +32,17 @@ type jobSite struct {
 	root  string
 }
 
-func newJobSite(ctx context.Context, t *testing.T) *jobSite {
+func newJobSite(ctx context.Context, t *testing.T) *jobSite { return newJobSiteOf(ctx, t, "") }
+
+// newJobSiteOf makes the site with the programs of a release; "" is the present tree.
+func newJobSiteOf(ctx context.Context, t *testing.T, commit string) *jobSite {
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	program, err := Build(ctx, "", false)
+	program, err := Build(ctx, commit, false)
 	must(err)
 	c, err := netcluster.New(ctx, netcluster.Config{Dir: t.TempDir(), Program: program, Nodes: 1, Workers: 3})
 	must(err)
@@ -120,6 +123,8 @@ var slurmScripts = map[string]struct{ then, want string }{
 // patientSleep makes the first attempt of 09-checkpoint wait for its signal at step 5, however slow the machine is.
 const patientSleep = `sleep() { [ "$step$SLURM_RESTART_COUNT" != 5 ] || set 999; command sleep "$@"; }; export -f sleep; `
 
+//test:covers controlplane/services/jobs cmd/runink/jobinit cmd/runink/slurm cmd/runink/jobcall internal/job agent
+//test:covers controlplane/scheduler slice
 func TestBatchJobs(t *testing.T) {
 	s := newJobSite(t.Context(), t)
 	const state = "sacct -nXP -o state,exitcode -j $(cat id)"

@@ -89,6 +89,7 @@ type topicsSite struct {
 	provider *provider
 }
 
+//test:covers pipeline/llm controlplane/services/llm controlplane/services/annotations internal/llmhost
 func TestLanguageModels(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()

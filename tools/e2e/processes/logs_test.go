@@ -69,6 +69,8 @@ func talker(t *testing.T, rows int) (u *warehouseUser, pipeline string) {
 
 // The log of a run stays the same when the node that has it is switched off, and removed. Its agent was killed before
 // it could store the log.
+//
+//test:covers agent controlplane/runs
 func TestLogsOfANodeThatIsGone(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -148,6 +150,8 @@ func TestLogsOfANodeThatIsGone(t *testing.T) {
 }
 
 // Each line of a run arrives at the receiver that the operator names.
+//
+//test:covers agent
 func TestLogsAreSentToAReceiver(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

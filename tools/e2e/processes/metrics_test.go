@@ -78,6 +78,8 @@ const waitingPipeline = `@source("file://rows.jsonl", on_error=fail) @affinity(l
 `
 
 // Debian's Prometheus, with the configuration that packages have, finds every node and sees what the cluster does.
+//
+//test:covers agent controlplane/apiserver controlplane/services/gauges tools/packages
 func TestPrometheus(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

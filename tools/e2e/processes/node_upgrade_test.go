@@ -9,12 +9,15 @@ import (
 
 	"github.com/runink/runink/tools/netcluster"
 	"github.com/runink/runink/tools/operator"
+	"github.com/runink/runink/tools/released"
 )
 
-// A worker of the release before works with new control nodes. It cannot upgrade itself, and the command
+// A worker of the first release works with new control nodes. It cannot upgrade itself, and the command
 // says so with the manual step, and changes nothing.
+//
+//test:covers cmd/runink/node_upgrade.go cmd/runink/nodecmd controlplane/runs internal/release
 func TestNodeUpgradeNamesOlderWorkers(t *testing.T) {
-	before, err := Build(t.Context(), Released[len(Released)-1], false)
+	before, err := Build(t.Context(), released.Commits[0], false)
 	if err != nil {
 		t.Fatal(err)
 	}

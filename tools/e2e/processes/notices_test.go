@@ -85,6 +85,8 @@ func (h *hook) of(kind string) []notice {
 
 // A run fails while its herd's receiver is away, and the leader is killed. The next leader tells, with the words that
 // the run shows.
+//
+//test:covers controlplane/services/notices
 func TestNotices(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

@@ -24,6 +24,7 @@ import (
 
 const prometheusExamples = "../../../examples/prometheus"
 
+//test:covers tools/packages
 func TestAlertRules(t *testing.T) {
 	for _, args := range [][]string{{"check", "rules", "runink.rules.yml"}, {"test", "rules", "runink.rules.test.yml"}} {
 		cmd := exec.CommandContext(t.Context(), "promtool", args...)

@@ -17,14 +17,17 @@ import (
 	"github.com/runink/runink/tools/e2e/shop"
 	"github.com/runink/runink/tools/netcluster"
 	"github.com/runink/runink/tools/operator"
+	"github.com/runink/runink/tools/released"
 )
 
 // The root is replaced while pipelines run, beside a worker and an operator's program of the release before. Until the
 // end, nodes that boot with the former root come back; afterwards the new one is all that anybody needs.
+//
+//test:covers controlplane/identity controlplane/apiserver internal/pki internal/apiclient agent
 func TestRotateRoot(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	before, err := Build(ctx, Released[len(Released)-1], false)
+	before, err := Build(ctx, released.Newest(), false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,12 +69,12 @@ func TestRotateRoot(t *testing.T) {
 		}
 		return err
 	}
-	told, untold, released := elsewhere(program), elsewhere(program), elsewhere(before)
+	told, untold, older := elsewhere(program), elsewhere(program), elsewhere(before)
 
 	l := u.Load(ctx)
 	defer l.End()
 	t.Log(u.Type("cluster", "rotate", "root", "--wait", "3s"))
-	if err := errors.Join(status(told), status(released)); err != nil {
+	if err := errors.Join(status(told), status(older)); err != nil {
 		t.Errorf("with the former root pinned: %v", err)
 	}
 	reboot(old)

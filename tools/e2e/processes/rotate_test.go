@@ -25,6 +25,8 @@ import (
 
 // The authority of nodes is replaced while pipelines run and a control node and a worker are off. No run fails, what
 // the former authority signed is refused, and both nodes come back by themselves.
+//
+//test:covers controlplane/identity controlplane/apiserver internal/pki agent
 func TestRotateAuthority(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()

@@ -4,51 +4,160 @@ package processes
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
+	"github.com/runink/runink/qemu"
 	"github.com/runink/runink/tools/e2e/shop"
-	"github.com/runink/runink/tools/netcluster"
+	"github.com/runink/runink/tools/harness"
+	"github.com/runink/runink/tools/released"
 )
 
-// envState names the archive that TestStateOfARelease writes: the state of a control node and a snapshot, as the
-// newest release leaves them. When a release is made, its archive goes to controlplane/apiserver/testdata/states,
-// where every later build opens it.
-const envState = "RUNINK_STATE_ARCHIVE"
+// With these variables TestStateOfARelease also writes an archive for tools/released.
+const (
+	envArchive = "RUNINK_STATE_ARCHIVE" // the file to write
+	envImage   = "RUNINK_STATE_IMAGE"   // the folder that `make image` of the newest release wrote
+)
 
+// A cluster of the newest release gets runs, ended jobs, a job that runs and one that waits. Its nodes are upgraded, and
+// all of it is there. The bundles that the releases built run.
+//
+//test:covers controlplane agent internal/plan internal/job pipeline/bundle pipeline/runtime tools/released
 func TestStateOfARelease(t *testing.T) {
-	archive := os.Getenv(envState)
-	if archive == "" {
-		t.Skip("it writes the archive that " + envState + " names")
-	}
-	program, err := Build(t.Context(), Released[len(Released)-1], false)
+	ctx := t.Context()
+	present, err := Build(ctx, "", false)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := netcluster.New(t.Context(), netcluster.Config{Dir: t.TempDir(), Program: program, Nodes: 1})
-	if err != nil {
+	s := newJobSiteOf(ctx, t, released.Newest())
+	dir := t.TempDir()
+	u := shop.New(t, s.c.CLI, "../shop/orders")
+	u.Bundle = filepath.Join(dir, released.Bundle)
+	copyFile(t, "testdata/stock.dsl", filepath.Join(u.Dir, "stock.dsl"))
+	u.Type("build", filepath.Join(u.Dir, "stock.dsl"), "--out", u.Bundle)
+	run := func() string {
+		t.Helper()
+		id, err := u.Run(ctx)
+		if err == nil {
+			err = u.Result(ctx, id)
+		}
+		if err != nil {
+			t.Fatalf("%v\n%s", err, s.c.Logs())
+		}
+		return id
+	}
+	runs := []string{run(), run()}
+	u.Type("apikey", "create", "--herd", "shop", "--role", "viewer", "--name", "old")
+	typed := s.shell(t)
+	const history = `sacct -nP -S 2000-01-01 --name good,bad,held -o jobname,state,exitcode`
+	const ended = `good\|COMPLETED\|0:0\nbatch\|COMPLETED\|0:0\ntrue\|COMPLETED\|0:0\nbad\|FAILED\|3:0\nbatch\|FAILED\|3:0\n`
+	typed(`sbatch -QW -J good --wrap 'srun true'; sbatch -QW -J bad --wrap 'exit 3'; sbatch --parsable -J held --hold --wrap true >id; `+history, ended+`held\|PENDING\|0:0`)
+	// So many jobs fill a block of the accounting. The leader packs it some seconds later, and deletes their runs.
+	typed(`sbatch -QW -J many -o /dev/null --array 1-500 --wrap true`, "")
+	if err := s.c.Until(ctx, "the accounting is packed", func() error {
+		if n := strings.Count(u.Type("ps", "--all"), "many"); n > 5 {
+			return fmt.Errorf("%d runs are left", n)
+		}
+		return nil
+	}); err != nil {
 		t.Fatal(err)
 	}
-	defer func() {
-		if err := c.Close(); err != nil {
+	if archive := os.Getenv(envArchive); archive != "" {
+		s.writeArchive(t, dir, archive)
+	}
+
+	for _, n := range s.c.Nodes {
+		n.Program = present
+		if err := errors.Join(n.Shutdown(), n.Boot(ctx), s.c.Ready(ctx)); err != nil {
+			t.Fatalf("%v\n%s", err, s.c.Logs())
+		}
+	}
+	u.CLI.Bin = string(present)
+	for _, id := range runs {
+		if err := u.Result(ctx, id); err != nil {
 			t.Error(err)
 		}
-	}()
-	u := shop.New(t, c.CLI, "../shop/orders")
-	for range 2 {
-		if _, err := u.Run(t.Context()); err != nil {
+	}
+	// These are the older release's Slurm commands.
+	typed(`scontrol release $(cat id); await "sacct -nX -j $(cat id) | grep COMPLETED"; `+history, ended+`held\|COMPLETED\|0:0\nbatch\|COMPLETED\|0:0`)
+	if out := u.Type("accounting", "--since", "2000-01-01"); strings.Count(out, `"ada"`) != 503 {
+		t.Errorf("the accounting does not have 503 jobs:\n%.2000s", out)
+	}
+	if os.Getenv(envArchive) != "" {
+		return // This test program was built without the new archive.
+	}
+	for _, commit := range released.SinceJobs() {
+		u.Bundle = filepath.Join(released.Unpack(t, commit, released.Bundle), released.Bundle)
+		run()
+	}
+}
+
+func copyFile(t *testing.T, from, to string) {
+	t.Helper()
+	data, err := os.ReadFile(from)
+	if err == nil {
+		err = os.WriteFile(to, data, 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// writeArchive adds the state of the control node to dir, which has the bundle, and packs it.
+func (s *jobSite) writeArchive(t *testing.T, dir, archive string) {
+	t.Helper()
+	full := filepath.Join(t.TempDir(), "full.barn")
+	s.Type("cluster", "snapshot", filepath.Join(dir, released.Snapshot))
+	s.Type("cluster", "snapshot", full, "--with-artifacts")
+	n := s.c.Nodes[0]
+	if err := errors.Join(n.Shutdown(), n.CopyState(dir, released.Barn, released.KEK)); err != nil {
+		t.Fatal(err)
+	}
+	s.writeDisk(t, full, dir)
+	if err := errors.Join(n.Boot(t.Context()), s.c.Ready(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	pack := exec.CommandContext(t.Context(), "tar", "--create", "--use-compress-program=zstd -19", "--file", archive, "--directory", dir,
+		released.Barn, released.KEK, released.Snapshot, released.Bundle, released.Cmdline, released.Disk)
+	if out, err := pack.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}
+
+// writeDisk founds the cluster again from a backup, on a machine that boots the release's image. So the release itself
+// makes the state disk.
+func (s *jobSite) writeDisk(t *testing.T, backup, dir string) {
+	t.Helper()
+	ctx := t.Context()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	u.Type("apikey", "create", "--herd", "shop", "--role", "viewer", "--name", "old")
-	dir := t.TempDir()
-	u.Type("cluster", "snapshot", filepath.Join(dir, "snapshot.barn"))
-	if err := errors.Join(c.Nodes[0].Shutdown(), c.Nodes[0].CopyState(dir, "barn", "kek")); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := exec.Command("tar", "--create", "--zstd", "--file", archive, "--directory", dir, "barn", "kek", "snapshot.barn").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	h, err := harness.New(ctx, harness.Config{Dir: t.TempDir(), Image: os.Getenv(envImage), Nodes: 1})
+	must(err)
+	defer func() { must(h.Close()) }()
+	first, machine := s.c.Nodes[0].Config, h.Machine("n1")
+	line := "runink.cluster=test runink.node=n1 runink.role=control+worker runink.timescale=3 runink.ca=" + first.CA + " runink.operator=" + first.Operator
+	must(h.SetCommandLine("n1", line))
+	must(os.WriteFile(filepath.Join(dir, released.Cmdline), []byte(line), 0o600))
+	must(machine.Configure(func(m *qemu.MachineConfig) {
+		m.Disks[0].Path, m.Disks[0].Bytes = filepath.Join(dir, released.Disk), 256<<20
+	}))
+	mark, err := machine.PowerOn(ctx)
+	must(err)
+	fingerprint, err := h.AwaitFingerprint(ctx, "n1", mark)
+	must(err)
+	cli := *s.c.CLI
+	cli.Config = filepath.Join(t.TempDir(), "operator.json")
+	copyFile(t, s.c.CLI.Config, cli.Config)
+	_, err = cli.Run(ctx, "cluster", "bootstrap", "--node", "n1", "--address", h.API("n1"), "--fingerprint", fingerprint, "--from", backup, "--recovery-key", s.c.RecoveryKey)
+	must(err)
+	must(h.AwaitReady(ctx, "n1", mark))
+	must(errors.Join(machine.PowerButton(ctx), machine.Wait(ctx)))
 }

@@ -21,6 +21,9 @@ import (
 )
 
 // The example shows what its README says, from a file and from S3, and also works with another server.
+//
+//test:covers examples/tickets tools/exampletickets pipeline/llm controlplane/services/catalog
+//test:covers controlplane/services/annotations
 func TestTicketsExample(t *testing.T) {
 	const example = "../../../examples/tickets"
 	program, err := Build(t.Context(), "", false)

@@ -29,6 +29,8 @@ CREATE TRIGGER closed BEFORE INSERT ON large FOR EACH ROW EXECUTE FUNCTION refus
 
 // A run publishes to PostgreSQL after a failed attempt, while the collector is away. Then the leader is killed and the
 // collector comes back: the whole trace arrives, below the caller's span.
+//
+//test:covers controlplane/services/traces controlplane/runs
 func TestTraceOfARun(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()

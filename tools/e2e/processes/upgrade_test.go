@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/tools/e2e/shop"
 	"github.com/runink/runink/tools/netcluster"
 	"github.com/runink/runink/tools/operator"
+	"github.com/runink/runink/tools/released"
 )
 
 func TestMain(m *testing.M) { os.Exit(netcluster.Main(m.Run, fetchReleases)) }
@@ -40,8 +41,10 @@ func threeNodes(ctx context.Context, t *testing.T, workers int) *netcluster.Clus
 
 // A cluster of the release before is upgraded node by node while it works, whichever way the leadership
 // goes: no run, secret, key or record is lost, and the commands of the old release go on working.
+//
+//test:covers api controlplane agent internal/plan internal/apiclient pipeline/bundle pipeline/runtime
 func TestUpgradeUnderLoad(t *testing.T) {
-	before, err := Build(t.Context(), Released[len(Released)-1], false)
+	before, err := Build(t.Context(), released.Newest(), false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -173,6 +173,8 @@ func copyFile(from, to string) error {
 // cgroup v1, joins by one command, is upgraded, runs slices within their limits, loses its agent, its
 // watchdog and its keeper, reboots because of a slice that cannot be killed, is ready again by
 // itself, and leaves.
+//
+//test:covers init/host cmd/runink/nodecmd cmd/runink/node_upgrade.go internal/release slice agent docs/operate/host.md
 func TestJoinUnderSystemd(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()

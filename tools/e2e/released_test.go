@@ -1,0 +1,51 @@
+//go:build cluster
+
+package e2e
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/runink/runink/qemu"
+	"github.com/runink/runink/tools/harness"
+	"github.com/runink/runink/tools/released"
+)
+
+// The present image boots on the state disk of each release. The node gets ready without an operator, which it can only
+// do with the cluster that is on the disk. TestStatesOfReleases of controlplane/apiserver reads the disk's records.
+//
+//test:covers init image internal/nodedisk internal/pki controlplane/barn controlplane/apiserver cmd/runink/nodecmd tools/released
+func TestStateDisksOfReleases(t *testing.T) {
+	for _, commit := range released.SinceJobs() {
+		t.Run(commit, func(t *testing.T) {
+			dir := released.Unpack(t, commit, released.Disk, released.Cmdline)
+			line, err := os.ReadFile(filepath.Join(dir, released.Cmdline))
+			if err != nil {
+				t.Fatal(err)
+			}
+			c, err := harness.New(t.Context(), harness.Config{Dir: dir, Image: shared.Config.Image, Nodes: 1})
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() {
+				if err := c.Close(); err != nil {
+					t.Error(err)
+				}
+			})
+			ctx, machine := limit(t, c), c.Machine("n1")
+			plug := func(m *qemu.MachineConfig) { m.Disks[0].Path = filepath.Join(dir, released.Disk) }
+			if err := errors.Join(c.SetCommandLine("n1", string(line)), machine.Configure(plug)); err != nil {
+				t.Fatal(err)
+			}
+			mark, err := machine.PowerOn(ctx)
+			if err == nil {
+				err = c.AwaitReady(ctx, "n1", mark)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+}

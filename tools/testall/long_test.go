@@ -1,0 +1,178 @@
+package main
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func namesOf(tests []longTest) string {
+	var names []string
+	for _, l := range tests {
+		names = append(names, l.test)
+	}
+	return strings.Join(names, " ")
+}
+
+func TestChoose(t *testing.T) {
+	day := func(n int) time.Time { return time.Date(2026, 1, n, 0, 0, 0, 0, time.UTC) }
+	var tests []longTest
+	for _, name := range []string{"Recent", "Old", "ChangedRecent", "ChangedOld", "New"} {
+		tests = append(tests, longTest{pkg: "p", test: name, digest: "present"})
+	}
+	r := record{
+		"p Recent": {at: day(4), digest: "present", cost: time.Minute}, "p Old": {at: day(1), digest: "present", cost: 3 * time.Minute},
+		"p ChangedRecent": {at: day(5), digest: "past", cost: 3 * time.Minute}, "p ChangedOld": {at: day(2), digest: "past", cost: 3 * time.Minute},
+	}
+	for minutes, want := range map[time.Duration][2]string{
+		0:  {"", "New ChangedOld ChangedRecent Old Recent"},
+		5:  {"New ChangedOld", "ChangedRecent Old Recent"},
+		9:  {"New ChangedOld ChangedRecent Recent", "Old"},
+		11: {"New ChangedOld ChangedRecent Old", "Recent"},
+		12: {"New ChangedOld ChangedRecent Old Recent", ""},
+	} {
+		chosen, left := r.choose(tests, minutes*time.Minute)
+		if got := [2]string{namesOf(chosen), namesOf(left)}; got != want {
+			t.Errorf("in %d minutes: %q, want %q", int(minutes), got, want)
+		}
+	}
+}
+
+// Whatever the other parts took, long tests at half the recorded speed and second tries end within twice the budget.
+func TestRoom(t *testing.T) {
+	if got := room(defaultBudget, 15*time.Minute); got != 25*time.Minute {
+		t.Errorf("after 15 minutes there is room for %s", got)
+	}
+	for spent := time.Duration(0); spent <= 2*defaultBudget; spent += time.Minute {
+		r := room(defaultBudget, spent)
+		if r < 0 || r > 0 && spent >= 10*time.Minute && spent+2*r+timeAgain > 2*defaultBudget || r == 0 && spent < time.Hour {
+			t.Errorf("after %s there is room for %s", spent, r)
+		}
+	}
+}
+
+// trialRepository has two long tests, of which TestB fails while b/broken exists, and a quick one.
+func trialRepository(t *testing.T) (root string, write func(file, text string)) {
+	t.Helper()
+	root = t.TempDir()
+	write = func(file, text string) {
+		t.Helper()
+		if err := os.MkdirAll(filepath.Dir(filepath.Join(root, file)), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(filepath.Join(root, file), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for file, text := range map[string]string{"go.mod": "module " + modulePath + "\n", "a/x/file": "", "ab/file": "", "b/file": "", recordFile: ""} {
+		write(file, text)
+	}
+	write("e2e/all_test.go", `package e2e
+import ("os"; "testing")
+// TestA passes.
+//
+`+coversDirective+`a
+func TestA(t *testing.T) {}
+`+coversDirective+`b
+func TestB(t *testing.T) { if _, err := os.Stat("../broken"); err == nil { t.Fail() } }
+func TestAQuickOne(t *testing.T) { t.Fail() }
+`)
+	for _, args := range []string{"init", "add .", "-c user.name=t -c user.email=t@example.org commit -m first"} {
+		if _, err := git(t.Context(), root, strings.Fields(args)...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return root, write
+}
+
+// A real `go test` runs the tests whose files have changed, and the record remembers which have passed.
+func TestChangesChooseLongTests(t *testing.T) {
+	root, write := trialRepository(t)
+	expect := func(when, long, want string, failed int) string {
+		t.Helper()
+		r, err := newLongRun(t.Context(), root)
+		if err != nil {
+			t.Fatal(err)
+		}
+		o, err := parse([]string{"-long", long}, io.Discard)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		tl := newTally(&out, false)
+		chosen := r.pick(tl, o, 0)
+		r.run(t.Context(), tl, chosen)
+		tl.tryAgain(t.Context(), timeAgain)
+		if err := r.save(tl, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		tl.summary([]proof{{"TestA", "a"}}, true)
+		if namesOf(chosen) != want || tl.failed != failed || tl.passed != len(chosen)-failed {
+			t.Fatalf("%s it chose %q, want %q with %d failures:\n%s", when, namesOf(chosen), want, failed, &out)
+		}
+		return out.String()
+	}
+	expect("without a record", longChanged, "TestA TestB", 0)
+	write("ab/file", "changed")
+	if out := expect("after a change that no test covers", longChanged, "", 0); !strings.Contains(out, "left out TestA") || !strings.Contains(out, "e2e TestB") {
+		t.Errorf("the summary does not name what was left out:\n%s", out)
+	}
+	write("a/x/new", "")
+	expect("with a new file below a", longChanged, "TestA", 0)
+	write("broken", "")
+	expect("asked for all", longAll, "TestA TestB", 1)
+	expect("after a failure", longChanged, "TestB", 1)
+
+	if err := os.RemoveAll(filepath.Join(root, "b")); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := newLongRun(t.Context(), root); err == nil || !strings.Contains(err.Error(), "e2e TestB: it covers b, which is no file") {
+		t.Errorf("a folder that is gone: %v", err)
+	}
+}
+
+func TestDamagedRecord(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "passed.txt")
+	for _, line := range []string{"<<<<<<< HEAD", "p TestA yesterday 70f593ee 0123 1s", "p TestA 2026-01-01T00:00:00Z 70f593ee 0123 long"} {
+		if err := os.WriteFile(file, []byte(recordHeader+line+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := readRecord(file); err == nil || !strings.Contains(err.Error(), "passed.txt:3: ") {
+			t.Errorf("%s: %v", line, err)
+		}
+	}
+}
+
+// A test with the build tag cluster runs only as a long test, so without the directive it would never run. Long tests
+// are chosen and skipped by name, so no other test may have that name.
+func TestLongTestsOfTheTree(t *testing.T) {
+	root := filepath.Join("..", "..")
+	long, err := findLong(t.Context(), root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	packages := testsOfTree(t)
+	for _, l := range long {
+		if len(packages[l.test]) != 1 {
+			t.Errorf("the long test %s has the name of another test: %v", l.name(), packages[l.test])
+		}
+	}
+	files, err := git(t.Context(), root, "grep", "-l", "--untracked", "^//go:build cluster$", "--", "*_test.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	tests, err := git(t.Context(), root, append([]string{"grep", "--untracked", "-ohE", `^func Test\w+\(t `, "--"}, strings.Fields(files)...)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(tests) {
+		name, _, _ := strings.Cut(strings.TrimPrefix(line, "func "), "(")
+		if !slices.ContainsFunc(long, func(l longTest) bool { return l.test == name }) {
+			t.Errorf("%s has the build tag cluster, and its comment has no line %sFOLDERS", name, coversDirective)
+		}
+	}
+}

@@ -1,0 +1,70 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+	"text/tabwriter"
+	"time"
+)
+
+// recordFile is committed. It says where each long test last passed.
+const recordFile = "tools/testall/passed.txt"
+
+const recordHeader = `# Where each long test last passed. bin/testall writes this file; commit it with your change.
+# Columns: package, test, time, commit, digest of the covered files, cost of the test.
+`
+
+// pass is the last pass of a long test.
+type pass struct {
+	at     time.Time
+	commit string // for people: the digest decides whether the covered files have changed
+	digest string
+	cost   time.Duration
+}
+
+// record has the last pass of each long test, by its name.
+type record map[string]pass
+
+// readRecord reads a file that write wrote. Without the file, no test has passed yet.
+func readRecord(file string) (record, error) {
+	text, err := os.ReadFile(file)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	r := record{}
+	for i, line := range strings.Split(string(text), "\n") {
+		f := strings.Fields(line)
+		if len(f) == 0 || strings.HasPrefix(line, "#") {
+			continue
+		}
+		if len(f) != 6 {
+			return nil, fmt.Errorf("%s:%d: the line has %d columns instead of 6; correct or delete it", file, i+1, len(f))
+		}
+		at, atErr := time.Parse(time.RFC3339, f[2])
+		cost, costErr := time.ParseDuration(f[5])
+		if err := errors.Join(atErr, costErr); err != nil {
+			return nil, fmt.Errorf("%s:%d: %w; correct or delete the line", file, i+1, err)
+		}
+		r[f[0]+" "+f[1]] = pass{at: at, commit: f[3], digest: f[4], cost: cost}
+	}
+	return r, nil
+}
+
+// write stores the passes of tests, and so forgets tests that were deleted.
+func (r record) write(file string, tests []longTest) error {
+	text := bytes.NewBufferString(recordHeader)
+	w := tabwriter.NewWriter(text, 0, 0, 2, ' ', 0)
+	for _, l := range tests {
+		if p, ok := r[l.name()]; ok {
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", l.pkg, l.test, p.at.UTC().Format(time.RFC3339), p.commit, p.digest, p.cost)
+		}
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	return os.WriteFile(file, text.Bytes(), 0o644)
+}

@@ -1,0 +1,160 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// alone are the packages whose long tests inject faults and measure leases or speed, so nothing else runs beside them.
+// The long tests of all other packages mostly wait for firmware and kernels, which use one processor, and two of these
+// packages run at a time.
+var alone = []string{"tools/e2e", "tools/e2e/processes", "tools/docs"}
+
+// longPart is the part of the image's, the benchmarks' or the clusters' tests.
+func longPart(l longTest) string {
+	switch l.test {
+	case "TestReproducible":
+		return "image"
+	case "TestBenchmarksPage":
+		return "bench"
+	}
+	return "cluster"
+}
+
+// longRun chooses long tests, runs them, and records those that passed.
+type longRun struct {
+	root   string
+	all    []longTest
+	record record
+	commit string
+	ran    []longTest
+	costs  map[string]time.Duration // of ran, by name
+}
+
+func newLongRun(ctx context.Context, root string) (*longRun, error) {
+	all, err := findLong(ctx, root)
+	if err != nil {
+		return nil, err
+	}
+	rec, err := readRecord(root + "/" + recordFile)
+	if err != nil {
+		return nil, err
+	}
+	commit, err := git(ctx, root, "rev-parse", "--short=8", "HEAD")
+	return &longRun{root: root, all: all, record: rec, commit: strings.TrimSpace(commit), costs: map[string]time.Duration{}}, err
+}
+
+// pick returns the tests that o asks for, and tells t which of them it leaves out.
+func (r *longRun) pick(t *tally, o options, spent time.Duration) []longTest {
+	asked := slices.DeleteFunc(slices.Clone(r.all), func(l longTest) bool {
+		return !slices.Contains(o.chosen, longPart(l)) || !o.run.MatchString(l.name())
+	})
+	var chosen, left []longTest
+	switch o.long {
+	case longAll:
+		chosen = asked
+	case longBudget:
+		chosen, left = r.record.choose(asked, room(o.budget, spent))
+	case longChanged:
+		for _, l := range asked {
+			if r.record.changed(l) {
+				chosen = append(chosen, l)
+			} else {
+				left = append(left, l)
+			}
+		}
+	}
+	for _, l := range left {
+		why := "unchanged since it passed at " + r.record[l.name()].commit
+		if r.record.changed(l) {
+			why = "NOT PASSED with these files"
+		}
+		t.leftOut = append(t.leftOut, leftOut{l, fmt.Sprintf("%s; takes %s", why, r.record.cost(l))})
+	}
+	return chosen
+}
+
+// run runs tests, one batch of packages after the other.
+func (r *longRun) run(ctx context.Context, t *tally, tests []longTest) {
+	for _, name := range append(slices.Clone(alone), "") {
+		batch := slices.DeleteFunc(slices.Clone(tests), func(l longTest) bool {
+			return l.pkg != name && (name != "" || slices.Contains(alone, l.pkg))
+		})
+		if len(batch) == 0 || ctx.Err() != nil {
+			continue
+		}
+		if name == "" {
+			name = "other packages"
+		}
+		t.say(fmt.Sprintf("== long: %d tests of %s\n", len(batch), name))
+		start := time.Now()
+		if err := r.runBatch(ctx, t, batch); err != nil {
+			t.broken("long tests of "+name, err)
+		}
+		t.took("long: "+name, time.Since(start))
+		r.share(t, batch, time.Since(start))
+	}
+}
+
+func (r *longRun) runBatch(ctx context.Context, t *tally, batch []longTest) error {
+	var pkgs []string
+	costs := map[string]time.Duration{}
+	for _, l := range batch {
+		if costs["./"+l.pkg] == 0 {
+			pkgs = append(pkgs, "./"+l.pkg)
+		}
+		costs["./"+l.pkg] += r.record.cost(l)
+	}
+	slices.SortStableFunc(pkgs, func(a, b string) int { return int(costs[b] - costs[a]) }) // the longest begins first
+	timeout := 10*time.Minute + 4*costs[pkgs[0]]
+	s := suite{
+		dir: r.root, whole: func(string) bool { return true },
+		flags: []string{"-p=2", "-vet=off", "-count=1", "-timeout=" + timeout.String(), "-tags=cluster,bench," + sharedTag, "-run=" + pattern(batch)},
+	}
+	return s.test(ctx, t, pkgs...)
+}
+
+// share divides the time of a batch among its tests, by how long each ran. So the costs include builds and boots that
+// the tests share, and count time once in which two of them ran.
+func (r *longRun) share(t *tally, batch []longTest, took time.Duration) {
+	sum := 0.0
+	for _, l := range batch {
+		sum += t.seconds[l.name()]
+	}
+	for _, l := range batch {
+		cost := time.Duration(float64(took) * t.seconds[l.name()] / max(sum, 1))
+		r.costs[l.name()] = max(cost.Round(time.Second), time.Second)
+	}
+	r.ran = append(r.ran, batch...)
+}
+
+// save records the tests that passed, at the first or second try.
+func (r *longRun) save(t *tally, at time.Time) error {
+	if len(r.ran) == 0 {
+		return nil
+	}
+	for _, l := range r.ran {
+		broke := slices.ContainsFunc(t.failures, func(f failure) bool { return f.name == l.pkg })
+		switch result := t.of[l.name()]; {
+		case result == "pass" && !broke:
+			r.record[l.name()] = pass{at: at, commit: r.commit, digest: l.digest, cost: r.costs[l.name()]}
+		case result == "fail" && !r.record.changed(l): // It must not count as passed with these files.
+			p := r.record[l.name()]
+			p.digest = "failed"
+			r.record[l.name()] = p
+		}
+	}
+	return r.record.write(r.root+"/"+recordFile, r.all)
+}
+
+// pattern matches the names of tests, for -run and -skip of go test.
+func pattern(tests []longTest) string {
+	var names []string
+	for _, l := range tests {
+		names = append(names, l.test)
+	}
+	return "^(" + strings.Join(names, "|") + ")$"
+}
