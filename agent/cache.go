@@ -380,7 +380,7 @@ func copyEngine(from, to string) error {
 
 // copyLarge is io.Copy for programs, in writes of 2 MiB. The page cache keeps a file in pages as
 // large as it was written in, where the file system can, and a program in large ones is mapped in
-// fewer steps: a sixth of a trivial slice's processor time (docs/reference/benchmarks.md).
+// fewer steps: a sixth of a trivial slice's processor time.
 func copyLarge(dst io.Writer, src io.Reader) (int64, error) {
 	w := bufio.NewWriterSize(struct{ io.Writer }{dst}, 2<<20) // without os.File's ReadFrom, which writes as the kernel likes
 	n, err := w.ReadFrom(src)

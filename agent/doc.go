@@ -17,4 +17,9 @@
 //
 // It never clones, waits for or kills a process (the keeper does), never decides what
 // runs where (the scheduler does), and never interprets a slice's data.
+//
+// The log of an ended slice is stored with its run after the leader has recorded the end, so no run waits for it.
+// Offsets are the same on the node and in the stored copy, so a reader can change over. For Fluent Forward the agent
+// holds the connection itself and sends batches, because the library's Logger waits for the acknowledgement of each
+// line.
 package agent

@@ -10,4 +10,9 @@
 // It is build-time only. It never runs on a node, never uses a kernel whose digest does
 // not match without saying so in the manifest, and never reads the modes or times of the
 // files it packs: every mode is set here.
+//
+// GRUB checks the digests of kernel and initramfs, because the kernel would end a truncated initramfs in a panic
+// without a reason. A medium's GRUB looks for a file named after the digest of image and command line, so two media in
+// one machine are not mixed up. Soft dependencies of modules become real ones at build time, because a node has no
+// modprobe.
 package image

@@ -19,4 +19,7 @@
 // Reads take a Reader, which a barn.View and a barn.Tx both are, so that handlers of other
 // owners can look up a herd or a node in their own command. The package authenticates no
 // connection and authorizes nobody: that is the API server's.
+//
+// Anybody on a boot network can claim a machine's MAC address or UUID, and tokens cross that network in clear. So a
+// machine's record is for a worker only, and no token is minted while its node holds a session.
 package identity

@@ -20,4 +20,7 @@
 // needs; what the successor lacks (leases) it waits out.
 //
 // It never decides who may do what.
+//
+// The leader passes an order to upgrade on to the node and stores only its audit record, so a node that was away does
+// not come back to an old order.
 package runs

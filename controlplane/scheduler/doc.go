@@ -22,4 +22,8 @@
 //
 // It reads no clock, does no I/O and uses no randomness or map order. It never decides
 // what time it is, or what is lost, drained or done: the caller says so in State.
+//
+// Time, policy and fair share are inputs, so backfill can be replayed, and expected starts and `runink simulate` run
+// the same code ahead. One number, the tier, decides both order and preemption: with separate lists of who preempts
+// whom, a preempted job could have the higher priority and take its room back.
 package scheduler

@@ -6,6 +6,9 @@
 // changes the menu. It promises that the disk boots one of the two whenever the power is cut.
 //
 // It never decides whether the node is ready, and never ends the machine: those are PID 1's.
+//
+// GRUB's save_env could do the same, but it writes to the disk before each boot, and the GRUB on older installations
+// lacks it.
 package bootdisk
 
 import (

@@ -14,4 +14,8 @@
 //
 // It configures no network and no clock, loads no module and arms no hardware watchdog: those
 // are the host's own services'. It never starts or judges a slice.
+//
+// The host decides about its own upgrade, because new programs may cut it off from everybody who could take them back.
+// The keeper writes its deadline to a file before it moves its timer, so a keeper that hangs cannot hide the deadline
+// from the watchdog.
 package host

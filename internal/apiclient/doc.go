@@ -9,4 +9,7 @@
 // effect once.
 //
 // The mapping between errs and gRPC statuses is here for both sides.
+//
+// A client that reaches nodes through forwarded ports knows them by name, and does not dial the addresses in leader
+// hints.
 package apiclient

@@ -23,7 +23,7 @@ func Floor(bytes int) (release func()) {
 }
 
 // What server and agent may gather: measured under load, a server grew by 20 MB and an
-// agent by 13 MB (docs/reference/benchmarks.md).
+// agent by 13 MB.
 const (
 	Server = 16 << 20
 	Agent  = 16 << 20

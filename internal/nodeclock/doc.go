@@ -8,4 +8,6 @@
 // It decides nothing about when the clock is corrected: that is netd's, which keeps it, and of
 // those who found or join a cluster, before there is anything to keep. Leases are no business of
 // it either: they depend on clocks that nobody sets.
+//
+// The price is that the end of a certificate takes effect up to ten minutes late.
 package nodeclock

@@ -20,4 +20,9 @@
 //
 // The package reads no clock (callers pass the time), and no file but those named by the
 // caller. It keeps no state; all values are safe for concurrent use once made.
+//
+// Both roots sign the intermediate during a replacement, because release 76f79f6 accepts only chains of three
+// certificates and would refuse a cross-signed root. A revoked authority still serves to renew a node whose key is on
+// record, so a rotation need not wait for nodes that are away. Each node keeps the revoked authorities on its disk,
+// because a replica that starts knows its state only up to the last flush.
 package pki

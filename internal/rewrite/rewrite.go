@@ -1,5 +1,7 @@
 // Package rewrite copies a part of a run's output with masks, or without the rows of some subjects. A process of the
 // stock engine does the work, for the reasons given in package firstrows. Package pipeline/rewriter is its side.
+//
+// A masked copy is made each time it is asked for, so forgetting has no second copy to look after.
 package rewrite
 
 import (

@@ -12,6 +12,11 @@
 // It reads the .dsl's folder and runs `go list` there, with the sdk that this program
 // carries; it never writes there, never runs what it compiles, and never loads dependencies
 // from source (their types come from export data).
+//
+// Sinks and dead letters without constraints of their own run in each slice that feeds them, so a rejected row never
+// crosses the network. Slices that read one source together are copies of one slice, whose shares follow each other, so
+// outputs keep the order of the source. For a source with a connector, one slice lists the splits first, because the
+// copies and their retries must agree on them.
 package compile
 
 import (

@@ -2,6 +2,8 @@
 //
 // It opens files only on the calling goroutine, so a caller can give its thread a user's rights. It writes nothing outside
 // the target folder, and makes only folders, regular files and links, which all belong to the caller.
+//
+// It reads OCI layouts itself, because the libraries for images bring clients of registries, which no node uses.
 package rootfs
 
 import (

@@ -14,7 +14,7 @@ import (
 // root is the repository.
 var root = filepath.Join("..", "..")
 
-// Every direct dependency of go.mod has a line in ARCHITECTURE.md's table, with what it is
+// Every direct dependency of go.mod has a line in the table of dependencies.md, with what it is
 // for and why it, and the table names no other.
 func TestEachDirectDependencyIsExplained(t *testing.T) {
 	table := readTable(t)
@@ -33,12 +33,12 @@ func TestEachDirectDependencyIsExplained(t *testing.T) {
 		}
 		direct = append(direct, r.Mod.Path)
 		if !slices.ContainsFunc(table, func(name string) bool { return stands(name, r.Mod.Path) }) {
-			t.Errorf("go.mod:%d: %s is a direct dependency and has no line in ARCHITECTURE.md, \"Dependencies\"", r.Syntax.Start.Line, r.Mod.Path)
+			t.Errorf("go.mod:%d: %s is a direct dependency and has no line in docs/develop/dependencies.md", r.Syntax.Start.Line, r.Mod.Path)
 		}
 	}
 	for _, name := range table {
 		if !slices.ContainsFunc(direct, func(path string) bool { return stands(name, path) }) {
-			t.Errorf("ARCHITECTURE.md explains %s, which is no direct dependency", name)
+			t.Errorf("dependencies.md explains %s, which is no direct dependency", name)
 		}
 	}
 }
@@ -53,13 +53,13 @@ var (
 // slash is in the folder of the name before it, and {a,b} stands for both.
 func readTable(t *testing.T) []string {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(root, "ARCHITECTURE.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "develop", "dependencies.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	at := tableHead.FindIndex(page)
 	if at == nil {
-		t.Fatal("ARCHITECTURE.md has no table of modules")
+		t.Fatal("dependencies.md has no table of modules")
 	}
 	var names []string
 	for line := range strings.Lines(string(page[at[1]:])) {

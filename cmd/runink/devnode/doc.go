@@ -12,4 +12,7 @@
 //     says so. Process.Stop looks, and lists what is left.
 //
 // It founds no cluster and types no command; that is for `runink dev`.
+//
+// The node inherits the listener on the host's loopback. A socket stays in the namespace in which it was made, so the
+// two networks need no link.
 package devnode

@@ -11,4 +11,6 @@
 //   - A request of another site's page changes nothing.
 //
 // It keeps no state: the session is a cookie with the token.
+//
+// The server sends HTML, also for live changes, so the browser needs no copy of the API.
 package ui

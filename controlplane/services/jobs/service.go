@@ -4,6 +4,9 @@
 // those of package runs. The entry that ends a run also records the task's end and starts whatever waited for it.
 //
 // A job's script and environment are sealed. They leave the control plane only for the node on which the job is placed.
+//
+// Waiting jobs do not all become runs. Of an array, and of single jobs that the scheduler cannot tell apart, only the
+// first 32 do. The rest of an array is a range of indexes in one record, and the other jobs wait in a backlog.
 package jobs
 
 import (

@@ -4,6 +4,10 @@
 //
 // It never sees a prompt or the columns that were sent, only their digest. It stores answers encrypted, and sends no
 // request to a provider itself.
+//
+// A provider's program is a job of the admin who put the provider, so it needs no placement, quota or sandbox of its
+// own. It starts at a step's first connection and not for a pending run, whose room it could take. Steps reach its port
+// through both agents and the leader, so the job needs no network link.
 package llm
 
 import (

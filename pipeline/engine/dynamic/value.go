@@ -1,6 +1,6 @@
 // Package dynamic makes the stages of a plan from the plan alone, for the stock engine:
 // rows are slices of values, expressions are closures. Generated code does the same with
-// structs, several times faster; a test holds that both give the same bytes.
+// structs, which is faster; a test holds that both give the same bytes.
 //
 // It owns the table-driven forms of rows, formats, contracts and built-in steps. It runs
 // no Go step: a plan that has one needs its own binary.
