@@ -147,3 +147,21 @@ func TestNamesOfFiles(t *testing.T) {
 		t.Errorf("rejected %s", bad)
 	}
 }
+
+func TestTableWithALogIsRefusedByName(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.MkdirAll(filepath.Join(dir, "t", "_delta_log"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	put(t, dir, "t/_delta_log/00000000000000000000.json", "{}")
+	put(t, dir, "t/a.csv", "a\n1\n")
+	for _, path := range []string{"t", "t/*.csv"} {
+		r, err := compile.Source(t.Context(), dir, "p.dsl", []byte(`@source("file://`+path+`", name="in", format=csv, on_error=fail)`+"\n\n"+`@sink("file://out.csv")`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := r.Diags.Render(); !r.Diags.HasErrors() || !strings.Contains(got, "Delta Lake") {
+			t.Errorf("%s: %s", path, got)
+		}
+	}
+}

@@ -38,23 +38,22 @@ func (s *scenario) inferred(b *block) *schema {
 		defer os.Remove(look.File)
 		return s.columnsOf(b, []string{look.File}, look.Names, look.Columns, none)
 	}
-	file, ok := s.localFile(b)
+	path, ok := s.sourcePath(b)
 	if !ok {
 		return none("the file's name has a parameter, so it cannot be looked at", "write a contract: `runink contract infer FILE` makes one of a file like it")
 	}
-	if info, err := os.Stat(file); err == nil && info.IsDir() {
+	files, err := engine.MatchFiles(path)
+	if errs.KindOf(err) == errs.NotFound {
+		files = []string{path}
+	} else if err != nil {
+		return none(err.Error(), "%s", errs.HintOf(err))
+	}
+	if info, err := os.Stat(files[0]); err == nil && info.IsDir() {
 		return none("its file is a folder", "name the files in it: %s/*.csv", strings.TrimSuffix(b.URI, "/"))
 	} else if err == nil && !info.Mode().IsRegular() {
 		return none("a pipe cannot be looked at before it is read", "write a contract: `runink contract infer FILE` makes one of a file like it")
 	} else if err != nil {
 		return none("there is no file to take its columns from", `add @contract("contracts.T"), T a struct of ./contracts, or put a sample at %s`, b.URI)
-	}
-	files := []string{file}
-	if path, _ := s.sourcePath(b); plan.HasWildcard(path) {
-		var err error
-		if files, err = engine.MatchFiles(path); err != nil {
-			return none(err.Error(), "%s", errs.HintOf(err))
-		}
 	}
 	names := make([]string, len(files))
 	for i, f := range files {
