@@ -154,7 +154,7 @@ func (s *jobSite) writeDisk(t *testing.T, backup, dir string) {
 	fingerprint, err := h.AwaitFingerprint(ctx, "n1", mark)
 	must(err)
 	cli := *s.c.CLI
-	cli.Config = filepath.Join(t.TempDir(), "operator.json")
+	cli.Config += ".machine" // Founding changes the addresses in it. The keys stay beside it.
 	copyFile(t, s.c.CLI.Config, cli.Config)
 	_, err = cli.Run(ctx, "cluster", "bootstrap", "--node", "n1", "--address", h.API("n1"), "--fingerprint", fingerprint, "--from", backup, "--recovery-key", s.c.RecoveryKey)
 	must(err)
