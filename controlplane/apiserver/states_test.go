@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -37,7 +38,7 @@ func TestStatesOfReleases(t *testing.T) {
 	for _, commit := range released.Commits {
 		t.Run(commit, func(t *testing.T) {
 			dir := released.Unpack(t, commit, released.Barn, released.KEK, released.Snapshot)
-			opensWhole(t, dir)
+			opensWhole(t, commit, dir)
 			data, err := os.ReadFile(filepath.Join(dir, released.Snapshot))
 			if err != nil {
 				t.Fatal(err)
@@ -46,7 +47,7 @@ func TestStatesOfReleases(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			isWhole(t, v)
+			isWhole(t, commit, v)
 		})
 	}
 	for _, commit := range released.SinceJobs() {
@@ -56,13 +57,13 @@ func TestStatesOfReleases(t *testing.T) {
 			if out, err := dump.CombinedOutput(); err != nil {
 				t.Fatalf("%v (make setup installs e2fsprogs)\n%s", err, out)
 			}
-			opensWhole(t, dir)
+			opensWhole(t, commit, dir)
 		})
 	}
 }
 
 // opensWhole starts Barn on the state folder of a control node.
-func opensWhole(t *testing.T, dir string) {
+func opensWhole(t *testing.T, commit, dir string) {
 	t.Helper()
 	b := openState(t, dir, "nobody")
 	members := b.Members()
@@ -85,7 +86,7 @@ func opensWhole(t *testing.T, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	isWhole(t, v)
+	isWhole(t, commit, v)
 	got, err := secrets.New(b, &keyring{Ring: ring}).Open(t.Context(), secrets.Read{Node: "n1", Herd: "shop", Paths: []string{"warehouse/password"}})
 	if err != nil || string(got["warehouse/password"]) != "open sesame" {
 		t.Errorf("the secret is %q, %v", got, err)
@@ -93,7 +94,7 @@ func opensWhole(t *testing.T, dir string) {
 }
 
 // isWhole looks for what the user of TestStateOfARelease did.
-func isWhole(t *testing.T, v barn.View) {
+func isWhole(t *testing.T, commit string, v barn.View) {
 	t.Helper()
 	if c, ok, err := identity.ReadCluster(v); err != nil || !ok || c.Name != "test" {
 		t.Errorf("cluster %+v, %v", c.Name, err)
@@ -104,7 +105,11 @@ func isWhole(t *testing.T, v barn.View) {
 	if keys, err := identity.Keys(v); err != nil || len(keys) != 1 || keys[0].Name != "old" {
 		t.Errorf("API keys %+v, %v", keys, err)
 	}
-	if all, live := model.Stored(v); all != 2 || live != 0 {
+	runs := 2
+	if slices.Contains(released.SinceJobs(), commit) {
+		runs += 2 // of the ended jobs that did not fit into the block of the accounting
+	}
+	if all, live := model.Stored(v); all != runs || live != 0 {
 		t.Errorf("%d runs, %d not over", all, live)
 	}
 	data, err := governance.Datasets(v, governance.DatasetQuery{Visible: func(string) bool { return true }})

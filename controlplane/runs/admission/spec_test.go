@@ -57,7 +57,7 @@ func TestInputsAreNamed(t *testing.T) {
 }
 
 // What a step connects to may be a parameter. Such a slice has no connector, and no memory for one.
-func TestStepsConnect(t *testing.T) {
+func TestStepsAskForConnections(t *testing.T) {
 	p := &plan.Plan{
 		Params: []plan.Param{{Name: "api", Type: "string"}},
 		Blocks: []plan.Block{{Name: "a", Kind: plan.KindStep, Step: &plan.Step{Func: "A"}, Egress: []string{"${api}", "b.example.org:1"}}},
