@@ -32,10 +32,10 @@ build/bin/collector: tools/servers/collector/go.mod $(wildcard tools/servers/col
 
 # The tests of the S3 connector against other servers. `make setup` leaves these out: Ceph is large, and Debian has no MinIO.
 .PHONY: test-ceph test-minio
-test-ceph: build/ceph
+test-ceph: build/ceph ## test the S3 connector against Ceph, unpacked into build/
 	RUNINK_TEST_S3=ceph go test -count=1 -run '^TestServer$$' ./cmd/runink-connect-s3
 
-test-minio: build/minio
+test-minio: build/minio ## test the S3 connector against MinIO; needs micromamba
 	RUNINK_TEST_S3=minio go test -count=1 -run '^TestServer$$' ./cmd/runink-connect-s3
 
 build/ceph:
