@@ -66,7 +66,7 @@ func (s *server) awaitBootstrap(ctx context.Context, key *ecdsa.PrivateKey) (*fo
 	if err != nil {
 		return nil, err
 	}
-	validator, err := protovalidate.New()
+	validator, err := newValidator()
 	if err != nil {
 		return nil, errs.E(errs.Internal, "await bootstrap", "%w", err)
 	}
@@ -74,9 +74,10 @@ func (s *server) awaitBootstrap(ctx context.Context, key *ecdsa.PrivateKey) (*fo
 	gs := newGRPC(finishedTLS{now: time.Now}, f.admit(validator), func(_ any, _ grpc.ServerStream, info *grpc.StreamServerInfo, _ grpc.StreamHandler) error {
 		return apiclient.Status(notFounded(info.FullMethod), nil)
 	}, s.scaled)
-	v1.RegisterBootstrapServiceServer(gs, f)
-	v1.RegisterClusterServiceServer(gs, v1.UnimplementedClusterServiceServer{})
-	v1.RegisterJoinServiceServer(gs, v1.UnimplementedJoinServiceServer{})
+	services := boundedServer(gs, remoteOf)
+	v1.RegisterBootstrapServiceServer(services, f)
+	v1.RegisterClusterServiceServer(services, v1.UnimplementedClusterServiceServer{})
+	v1.RegisterJoinServiceServer(services, v1.UnimplementedJoinServiceServer{})
 	st := newStage(&tls.Config{
 		MinVersion: tls.VersionTLS13, ClientAuth: tls.RequestClientCert, SessionTicketsDisabled: true,
 		Certificates: []tls.Certificate{*cert},

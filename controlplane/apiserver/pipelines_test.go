@@ -101,6 +101,12 @@ func bundleOf(t *testing.T, p *plan.Plan) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return bundleWith(t, data)
+}
+
+// bundleWith is a bundle whose plan.json has that content.
+func bundleWith(t *testing.T, data []byte) []byte {
+	t.Helper()
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	if err := w.WriteHeader(&tar.Header{Name: "plan.json", Mode: 0o644, Size: int64(len(data))}); err != nil {

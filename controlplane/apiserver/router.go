@@ -21,6 +21,7 @@ import (
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/accept"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -37,6 +38,9 @@ type router struct {
 	log      *slog.Logger
 
 	strangers *accept.Shares // of calls
+	// calls and requests are those of herds; see callsOfHerd and requestsOfHerd.
+	calls, requests *bounded.Places
+	sizes           bounded.Registrar
 }
 
 // unary is the server's unary interceptor.
@@ -141,7 +145,7 @@ func (r *router) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	if err := ss.SendHeader(metadata.MD{}); err != nil {
 		return err
 	}
-	return handle(srv, &serverStream{ServerStream: ss, ctx: ctx, r: r, rule: rule, p: p})
+	return handle(srv, &serverStream{ServerStream: r.sizes.Stream(ss, info), ctx: ctx, r: r, rule: rule, p: p, single: !info.IsClientStream})
 }
 
 // serverStream checks what arrives, and carries the principal. With every message it looks
@@ -152,6 +156,8 @@ type serverStream struct {
 	r    *router
 	rule rule
 	p    Principal
+
+	single bool // the caller sends one message
 }
 
 func (s *serverStream) Context() context.Context { return s.ctx }
@@ -159,6 +165,9 @@ func (s *serverStream) Context() context.Context { return s.ctx }
 func (s *serverStream) RecvMsg(m any) error {
 	if err := s.ServerStream.RecvMsg(m); err != nil {
 		return err
+	}
+	if s.single {
+		received(s.ctx)
 	}
 	if err := s.r.auth.still(s.p); err != nil {
 		return err

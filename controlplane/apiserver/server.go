@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"buf.build/go/protovalidate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 
@@ -24,6 +23,7 @@ import (
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/accept"
+	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
 	"github.com/runink/runink/internal/nodeclock"
@@ -342,7 +342,7 @@ func raftAddress(b *barn.Barn, id string) (string, error) {
 // serve answers the API and runs the replica's loops until ctx ends.
 func (s *server) serve(ctx context.Context, f *founding) error {
 	s.auth = &authenticator{roots: s.o.NodeDir.Roots, now: s.o.CertificateTime, trusts: s.o.NodeDir.Trusts, view: stateView(s.host.Barn)}
-	validator, err := protovalidate.New()
+	validator, err := newValidator()
 	if err != nil {
 		return errs.E(errs.Internal, "run server", "%w", err)
 	}
@@ -350,10 +350,12 @@ func (s *server) serve(ctx context.Context, f *founding) error {
 		auth: s.auth, policy: policy(), methods: methodsOf(), validate: validator,
 		leader: s.host.Barn.IsLeader, peers: s.host.peers, keys: s.keys, log: s.log,
 		strangers: accept.NewShares(strangerCalls, strangerCallsEach),
+		calls:     bounded.NewPlaces(0, callsOfHerd), requests: bounded.NewPlaces(0, requestsOfHerd),
 	}
 	s.host.AsRequest = r.remember
 	gs := newGRPC(finishedTLS{s.o.CertificateTime, s.o.NodeDir.Trusts}, r.unary, r.stream, s.scaled, grpc.InTapHandle(r.tap))
-	if err := s.register(gs); err != nil {
+	r.sizes = boundedServer(gs, r.sender)
+	if err := s.register(r.sizes); err != nil {
 		return err
 	}
 	st := newStage(&tls.Config{
@@ -402,7 +404,7 @@ func (s *server) serve(ctx context.Context, f *founding) error {
 }
 
 // register adds every service.
-func (s *server) register(gs *grpc.Server) error {
+func (s *server) register(gs grpc.ServiceRegistrar) error {
 	var nodes NodeState
 	var used []func(barn.View, string) (*v1.Resources, error)
 	for _, e := range s.o.Extensions {

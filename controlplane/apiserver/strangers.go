@@ -140,7 +140,7 @@ const (
 	strangerConnsEach = 256
 )
 
-// tap bounds how many calls of strangers are received at once.
+// tap bounds how many calls of strangers, and of each herd, are received at once.
 func (r *router) tap(ctx context.Context, info *tap.Info) (context.Context, error) {
 	pr, ok := peer.FromContext(ctx)
 	if !ok {
@@ -150,8 +150,8 @@ func (r *router) tap(ctx context.Context, info *tap.Info) (context.Context, erro
 	if !ok || len(t.State.PeerCertificates) > 0 { // the gateway of REST, which has limits of its own, or a verified caller
 		return ctx, nil
 	}
-	if _, known, err := r.auth.caller(ctx, info.Header); err == nil && known && bearer(info.Header) != "" {
-		return ctx, nil
+	if p, known, err := r.auth.caller(ctx, info.Header); err == nil && known && bearer(info.Header) != "" {
+		return r.admit(ctx, p, info.FullMethodName)
 	}
 	if !r.strangers.Take(pr.Addr) {
 		return nil, apiclient.Status(errs.E(errs.Unavailable, info.FullMethodName, "there are too many calls at once from %s without a certificate or a known key", shareOf(pr.Addr)).

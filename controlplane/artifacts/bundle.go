@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"reflect"
 
+	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
@@ -17,10 +19,10 @@ const (
 )
 
 // ReadPlan finds plan.json in a bundle archive (an uncompressed tar) and returns it,
-// validated.
+// validated, with an estimate of the bytes that it takes in memory.
 //
 // Errors: errs.Invalid, whatever is wrong with the archive or the plan.
-func ReadPlan(r io.Reader) (*plan.Plan, error) {
+func ReadPlan(r io.Reader) (_ *plan.Plan, size int, _ error) {
 	const op = "read bundle"
 	hint := "build it again with `runink build`"
 	tr := tar.NewReader(r)
@@ -28,29 +30,32 @@ func ReadPlan(r io.Reader) (*plan.Plan, error) {
 		h, err := tr.Next()
 		switch {
 		case errors.Is(err, io.EOF):
-			return nil, errs.E(errs.Invalid, op, "it has no plan.json").WithField("bundle").WithHint("%s", hint)
+			return nil, 0, errs.E(errs.Invalid, op, "it has no plan.json").WithField("bundle").WithHint("%s", hint)
 		case err != nil:
-			return nil, errs.E(errs.Invalid, op, "it is not a bundle archive: %w", err).WithField("bundle").WithHint("%s", hint)
+			return nil, 0, errs.E(errs.Invalid, op, "it is not a bundle archive: %w", err).WithField("bundle").WithHint("%s", hint)
 		case n == maxBundleEntries:
-			return nil, errs.E(errs.Invalid, op, "it has more than %d entries", maxBundleEntries).WithField("bundle")
+			return nil, 0, errs.E(errs.Invalid, op, "it has more than %d entries", maxBundleEntries).WithField("bundle")
 		}
 		if h.Name != "plan.json" {
 			continue
 		}
 		if h.Typeflag != tar.TypeReg || h.Size > maxPlanBytes {
-			return nil, errs.E(errs.Invalid, op, "plan.json is no regular file of at most %d bytes", maxPlanBytes).WithField("bundle")
+			return nil, 0, errs.E(errs.Invalid, op, "plan.json is no regular file of at most %d bytes", maxPlanBytes).WithField("bundle")
 		}
 		data, err := io.ReadAll(io.LimitReader(tr, maxPlanBytes))
 		if err != nil {
-			return nil, errs.E(errs.Invalid, op, "plan.json: %w", err).WithField("bundle").WithHint("%s", hint)
+			return nil, 0, errs.E(errs.Invalid, op, "plan.json: %w", err).WithField("bundle").WithHint("%s", hint)
 		}
 		p := &plan.Plan{}
-		if err := json.Unmarshal(data, p); err != nil {
-			return nil, errs.E(errs.Invalid, op, "plan.json: %w", err).WithField("bundle").WithHint("%s", hint)
+		if size, err = bounded.JSON(data, reflect.TypeOf(p)); err == nil {
+			err = json.Unmarshal(data, p)
+		}
+		if err != nil {
+			return nil, 0, errs.E(errs.Invalid, op, "plan.json: %w", err).WithField("bundle").WithHint("%s", hint)
 		}
 		if err := p.Validate(); err != nil {
-			return nil, errs.E(errs.Invalid, op, "plan.json: %w", err).WithField("bundle").WithHint("%s", hint)
+			return nil, 0, errs.E(errs.Invalid, op, "plan.json: %w", err).WithField("bundle").WithHint("%s", hint)
 		}
-		return p, nil
+		return p, size, nil
 	}
 }

@@ -369,7 +369,7 @@ const goodPlan = `{"version":1,"name":"p","herd":"h","source":"p.dsl","schemas":
 
 func TestReadPlan(t *testing.T) {
 	good := archive(t, "plan.json", goodPlan)
-	if p, err := ReadPlan(bytes.NewReader(good)); err != nil || p.Name != "p" {
+	if p, _, err := ReadPlan(bytes.NewReader(good)); err != nil || p.Name != "p" {
 		t.Fatalf("%v, %v", p, err)
 	}
 	for name, data := range map[string][]byte{
@@ -379,7 +379,7 @@ func TestReadPlan(t *testing.T) {
 		"a newer version":  archive(t, "plan.json", `{"version":99}`),
 		"region elsewhere": archive(t, "plan.json", `{"version":1,"slices":[{"name":"s","region":7}],"regions":[{"id":0,"slices":["s"]}]}`),
 	} {
-		if _, err := ReadPlan(bytes.NewReader(data)); !errors.Is(err, errs.Invalid) {
+		if _, _, err := ReadPlan(bytes.NewReader(data)); !errors.Is(err, errs.Invalid) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -390,7 +390,7 @@ func FuzzReadPlan(f *testing.F) {
 	f.Add(archive(f, "plan.json", "{}"))
 	f.Add([]byte("hello"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		p, err := ReadPlan(bytes.NewReader(data))
+		p, _, err := ReadPlan(bytes.NewReader(data))
 		if (p == nil) == (err == nil) {
 			t.Fatal("neither a plan nor an error, or both")
 		}

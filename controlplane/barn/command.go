@@ -80,8 +80,8 @@ func (c *Command) encode() ([]byte, error) {
 	}
 	size := entryHeader + 5*binary.MaxVarintLen32 + len(c.Kind) + len(c.Principal) + len(c.RequestID) + len(c.Payload) + len(c.Request)
 	if size > MaxEntry {
-		return nil, errs.E(errs.Invalid, op, "the command has %d bytes, an entry at most %d", size, MaxEntry).
-			WithField(c.Kind).WithHint("split it, or store the bulk as a blob and refer to its digest")
+		return nil, errs.E(errs.Invalid, op, "the change has %d bytes when it is stored, and the limit is %d", size, MaxEntry).
+			WithField(c.Kind).WithHint("send less at once; nothing was changed")
 	}
 	b := make([]byte, 0, size)
 	var flags byte

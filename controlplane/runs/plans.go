@@ -12,13 +12,15 @@ import (
 // planCache keeps decoded plans of bundles: each run of a bundle needs it when it is submitted
 // and when it is committed. A bundle is its digest, so one never gets old.
 type planCache struct {
-	mu     sync.Mutex
-	plans  map[string]*plan.Plan
-	blocks int
+	mu    sync.Mutex
+	plans map[string]*plan.Plan
+	bytes int
+
+	reading sync.Mutex // so that only one plan at a time is in memory beside the cache
 }
 
-// maxPlanBlocks bounds the cache; it is emptied when full. A block takes some KiB.
-const maxPlanBlocks = 8192
+// maxPlanBytes bounds the cache; it is emptied when full.
+const maxPlanBytes = 64 << 20
 
 func (c *planCache) get(digest string) *plan.Plan {
 	c.mu.Lock()
@@ -26,14 +28,14 @@ func (c *planCache) get(digest string) *plan.Plan {
 	return c.plans[digest]
 }
 
-func (c *planCache) put(digest string, p *plan.Plan) {
+func (c *planCache) put(digest string, p *plan.Plan, size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.plans == nil || c.blocks >= maxPlanBlocks {
-		c.plans, c.blocks = map[string]*plan.Plan{}, 0
+	if c.plans == nil || c.bytes+size > maxPlanBytes {
+		c.plans, c.bytes = map[string]*plan.Plan{}, 0
 	}
 	if c.plans[digest] == nil {
-		c.blocks += len(p.Blocks)
+		c.bytes += size
 	}
 	c.plans[digest] = p
 }
@@ -58,10 +60,15 @@ func (m *Manager) plan(ctx context.Context, op, digest string) (*plan.Plan, erro
 		return nil, errs.Wrap(op, err)
 	}
 	defer f.Close()
-	p, err := artifacts.ReadPlan(f)
+	m.plans.reading.Lock()
+	defer m.plans.reading.Unlock()
+	if p := m.plans.get(digest); p != nil {
+		return p, nil
+	}
+	p, size, err := artifacts.ReadPlan(f)
 	if err != nil {
 		return nil, err
 	}
-	m.plans.put(digest, p)
+	m.plans.put(digest, p, size)
 	return p, nil
 }

@@ -17,7 +17,7 @@ import (
 func TestWatchSeesEachState(t *testing.T) {
 	m := runstest.New(t)
 	mgr := New(Config{Barn: m.Barn, Directory: runstest.Directory()})
-	mgr.plans.put(runstest.Bundle, &plan.Plan{Blocks: []plan.Block{{Name: "b"}}})
+	mgr.plans.put(runstest.Bundle, &plan.Plan{Blocks: []plan.Block{{Name: "b"}}}, 0)
 	tm := &term{m: mgr, ctx: t.Context(), placement: mgr.newLoop()}
 	mgr.setTerm(tm)
 	for _, id := range []string{"r", "other"} {

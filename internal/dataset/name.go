@@ -13,6 +13,9 @@ import (
 // MaxURI bounds a dataset's URI in bytes, so that the URI fits into the keys of Barn.
 const MaxURI = 1024
 
+// MaxColumns bounds the columns of a dataset that a contract or another tool describes, with nested ones.
+const MaxColumns = 10_000
+
 // URI joins a namespace and a name of OpenLineage (https://openlineage.io/docs/spec/naming) into the URI by which the
 // catalog knows the dataset. Spellings that tools use for the same place give the same URI.
 func URI(namespace, name string) string {

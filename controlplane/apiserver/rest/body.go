@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -126,6 +128,25 @@ func (g *Gateway) readJSON(w http.ResponseWriter, r *http.Request) ([]byte, bool
 		return nil, false
 	}
 	return data, true
+}
+
+// Bodies that take more than bounded.Large when they are decoded, at once and from one address. The others wait.
+const largeBodies, largeBodiesEach = 4, 1
+
+// roomFor refuses JSON that would take too much memory, and waits until there is room to decode it. It counts by
+// address, because the caller is known only when the request is an RPC. leave is nil for a small body.
+func (g *Gateway) roomFor(r *http.Request, data []byte) (leave func(), err error) {
+	if len(data) == 0 {
+		return nil, nil
+	}
+	size, err := bounded.JSON(data, nil)
+	if err != nil || size <= bounded.Large {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeoutCause(r.Context(), g.limits.Call,
+		errs.E(errs.Unavailable, r.Method+" "+r.URL.Path, "this control node is busy with other large requests").WithHint("try again; nothing was changed"))
+	defer cancel()
+	return g.large.Take(ctx, bounded.Sender(r))
 }
 
 func isJSON(contentType string) bool {

@@ -34,6 +34,7 @@ func DialOptions(l Limits) []grpc.DialOption {
 			if err := complete(ctx, req); err != nil {
 				return err
 			}
+			defer exchangeOf(ctx).decoded()
 			client := ctx
 			ctx, cancel := context.WithTimeout(ctx, l.Call)
 			defer cancel()
@@ -108,6 +109,7 @@ type checkedStream struct {
 }
 
 func (s *checkedStream) SendMsg(m any) error {
+	defer exchangeOf(s.ctx).decoded()
 	if !s.begun {
 		if err := complete(s.ctx, m); err != nil {
 			return err

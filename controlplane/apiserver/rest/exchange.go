@@ -23,6 +23,15 @@ type exchange struct {
 	stream bool // the RPC is a stream
 	began  bool // the header is written
 	over   bool // the answer is complete; what the generated code adds is dropped
+
+	leave func() // gives the place of a large body back; nil without one
+}
+
+// decoded says that the request is not needed any more. The client may take long to read the answer.
+func (x *exchange) decoded() {
+	if x != nil && x.leave != nil {
+		x.leave()
+	}
 }
 
 type exchangeKey struct{}

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/traceparent"
 )
@@ -32,6 +33,7 @@ type Gateway struct {
 	limits Limits
 	cross  *http.CrossOriginProtection
 	slots  chan struct{}
+	large  *bounded.Places // by address
 	log    *slog.Logger
 
 	mu     sync.Mutex
@@ -46,6 +48,7 @@ type Routes func(context.Context, *runtime.ServeMux, *grpc.ClientConn) error
 // of the same limits, and is the gateway's from here on.
 func New(ctx context.Context, cc *grpc.ClientConn, l Limits, log *slog.Logger, more ...Routes) (*Gateway, error) {
 	g := &Gateway{cc: cc, limits: l, cross: http.NewCrossOriginProtection(), slots: make(chan struct{}, l.Requests), log: log}
+	g.large = bounded.NewPlaces(largeBodies, largeBodiesEach)
 	opts := []runtime.ServeMuxOption{
 		// Only two headers become metadata: Authorization, by the generated code, and traceparent below.
 		runtime.WithIncomingHeaderMatcher(func(string) (string, bool) { return "", false }),
@@ -210,6 +213,13 @@ func (g *Gateway) generated(w http.ResponseWriter, r *http.Request) {
 		if !ok {
 			return
 		}
+		x := exchangeOf(r.Context())
+		var err error
+		if x.leave, err = g.roomFor(r, data); err != nil {
+			WriteError(w, err)
+			return
+		}
+		defer x.decoded()
 		r.Body = io.NopCloser(bytes.NewReader(data))
 	}
 	r.Header.Set("Content-Type", jsonType) // whatever it said of no body

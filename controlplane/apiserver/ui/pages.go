@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/firstrows"
 )
@@ -52,6 +53,7 @@ type Pages struct {
 	ways        []loginWay
 	login       v1.LoginServiceClient
 	feeds       feeds
+	forms       *bounded.Places // of large ones, by address
 }
 
 // New makes the pages.
@@ -68,7 +70,7 @@ func New(o Options) (*Pages, error) {
 		nodes: v1.NewNodeServiceClient(api), cluster: v1.NewClusterServiceClient(api),
 		governance: v1.NewGovernanceServiceClient(api), catalog: v1.NewCatalogServiceClient(api), herds: v1.NewHerdServiceClient(api),
 		annotations: v1.NewAnnotationServiceClient(api), happened: v1.NewEventServiceClient(api), audit: v1.NewAuditServiceClient(api),
-		mux: http.NewServeMux(), cross: http.NewCrossOriginProtection(), views: views,
+		mux: http.NewServeMux(), cross: http.NewCrossOriginProtection(), views: views, forms: bounded.NewPlaces(largeForms, largeFormsEach),
 	}
 	p.mux.HandleFunc("GET /ui/static/{name}", p.static)
 	p.mux.HandleFunc("GET /ui/login", p.loginForm)
@@ -117,6 +119,9 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src
 // mostForm is the size of a form in bytes: the parameters of a run, of which a byte may take three.
 const mostForm = 512 << 10
 
+// Forms above smallForm bytes are received only so many at once, and from one address. Anybody can send one.
+const smallForm, largeForms, largeFormsEach = 16 << 10, 64, 8
+
 // patience is how many RPCs a page makes at most, one after the other.
 const patience = 7
 
@@ -154,6 +159,14 @@ func (p *Pages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // that a browser is gone, and would take a limit that passes for that.
 func (p *Pages) readForm(w http.ResponseWriter, r *http.Request, rc *http.ResponseController) error {
 	const op = "read the form"
+	if r.ContentLength < 0 || r.ContentLength > smallForm {
+		leave, ok := p.forms.TryTake(bounded.Sender(r))
+		if !ok {
+			w.Header().Set("Connection", "close")
+			return errs.E(errs.Unavailable, op, "too many large forms are being sent at once").WithHint("go back and send it again")
+		}
+		defer leave()
+	}
 	if err := rc.SetReadDeadline(time.Now().Add(p.o.Write)); err != nil {
 		return errs.E(errs.Internal, op, "%w", err)
 	}
@@ -161,6 +174,7 @@ func (p *Pages) readForm(w http.ResponseWriter, r *http.Request, rc *http.Respon
 	if err := r.ParseForm(); err != nil {
 		return errs.E(errs.Invalid, op, "the form cannot be read: %w", err).WithHint("go back and send it again")
 	}
+	r.Body = http.NoBody // FormValue would read a body of another type, such as multipart
 	if err := rc.SetReadDeadline(time.Time{}); err != nil {
 		return errs.E(errs.Internal, op, "%w", err)
 	}

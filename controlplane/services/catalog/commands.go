@@ -101,12 +101,12 @@ func set(tx *barn.Tx, _ barn.Meta, c change) (none, error) {
 }
 
 func (e *entry) hasColumn(name string) error {
+	if slices.ContainsFunc(e.Current.Fields, func(f plan.Field) bool { return f.Name == name }) {
+		return nil
+	}
 	var names []string
 	for _, f := range e.Current.Fields {
 		names = append(names, f.Name)
-	}
-	if slices.Contains(names, name) {
-		return nil
 	}
 	err := errs.E(errs.NotFound, opSet, "dataset %q has no column %q", e.name(), name).WithField("column")
 	if near := spell.Nearest(name, names); near != "" {

@@ -175,6 +175,10 @@ func reportOf(req *v1.ImportCatalogRequest) (r Report, err error) {
 		return r, errs.E(errs.Invalid, opImport, "%.200q is not a URI of at most %d bytes", r.URI, dataset.MaxURI).WithField("dataset.name").
 			WithHint("write it like file://out/orders.csv or s3://lake/orders")
 	}
+	if n := len(d.GetColumns()); n > dataset.MaxColumns {
+		return r, errs.E(errs.Invalid, opImport, "the dataset has %d columns, and the limit is %d", n, dataset.MaxColumns).WithField("dataset.columns").
+			WithHint("describe it as several datasets")
+	}
 	r.Contract = req.GetContract()
 	r.About = plan.About{
 		Owner: d.GetOwner(), Deprecated: d.GetDeprecated(), Meaning: plan.Meaning{Description: d.GetDescription(), Tags: d.GetTags(), Terms: d.GetTerms()},

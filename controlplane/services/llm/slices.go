@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/llmhost"
 )
@@ -67,7 +68,7 @@ func (s *server) Call(ctx context.Context, call *v1.LLMCall) (*v1.LLMCallResult,
 		return nil, err
 	}
 	var req llmhost.Request
-	if err := json.Unmarshal(call.GetRequest(), &req); err != nil {
+	if err := bounded.Unmarshal(call.GetRequest(), &req); err != nil {
 		return nil, errs.E(errs.Invalid, "read the slice's request", "%w", err).WithField("request")
 	}
 	var resp llmhost.Response

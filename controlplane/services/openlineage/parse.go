@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/controlplane/governance"
+	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/dataset"
 	"github.com/runink/runink/internal/errs"
 )
@@ -123,7 +124,10 @@ func parse(data []byte) (*event, error) {
 			WithHint("switch off large facets in the tool, such as spark.logicalPlan")
 	}
 	e := &event{}
-	err := json.Unmarshal(data, e)
+	err := bounded.Unmarshal(data, e)
+	if errors.Is(err, errs.Invalid) {
+		return nil, err
+	}
 	if bad, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		return nil, invalid(cmp.Or(jsonPath(bad.Field), "event"), "a JSON %s is not allowed here", bad.Value)
 	}
@@ -132,6 +136,9 @@ func parse(data []byte) (*event, error) {
 	}
 	if err != nil {
 		return nil, invalid("event", "%w", err)
+	}
+	if err := e.checkCounts(); err != nil {
+		return nil, err
 	}
 	return e, e.check()
 }

@@ -3,6 +3,7 @@ package openlineage
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"slices"
 	"strings"
 	"time"
@@ -26,7 +27,8 @@ type posting struct {
 	Reports []catalog.Report   `json:"reports,omitempty"`
 	Checks  []checked          `json:"checks,omitempty"`
 
-	own string // the namespace in which the herd's files are sent to other tools
+	own  string // the namespace in which the herd's files are sent to other tools
+	size int    // see count
 }
 
 type checked struct {
@@ -43,6 +45,11 @@ func (s *server) Post(ctx context.Context, req *v1.PostLineageRequest) (*v1.Post
 	if herd == "" {
 		return nil, errs.E(errs.Invalid, opPost, "the event belongs to no herd").WithField("herd").WithHint("use an API key of a herd, or add ?herd=NAME to the URL")
 	}
+	leave, err := s.reading.Take(ctx, herd)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
 	e, err := parse(req.GetEvent())
 	if err != nil {
 		return nil, err
@@ -62,7 +69,15 @@ func (s *server) Post(ctx context.Context, req *v1.PostLineageRequest) (*v1.Post
 	if err := p.read(e, time.Now()); err != nil {
 		return nil, err
 	}
-	return &v1.PostLineageResponse{}, s.host.Propose(ctx, cmdPost, p, "", nil)
+	data, err := json.Marshal(p)
+	if err != nil {
+		return nil, errs.Wrap(opPost, err)
+	}
+	if len(data) > maxPosting {
+		return nil, tooMuch()
+	}
+	leave()
+	return &v1.PostLineageResponse{}, s.host.ProposeEncoded(ctx, service.CallerOf(ctx).String(), cmdPost, data, "", nil)
 }
 
 func post(tx *barn.Tx, _ barn.Meta, p posting) (none, error) {
@@ -86,22 +101,35 @@ func (p *posting) read(e *event, now time.Time) error {
 	}
 	if e.Job == nil {
 		p.Reports = []catalog.Report{p.report(e.Dataset, "a dataset event", at, true)}
-		return nil
+	} else {
+		p.readJob(e, at)
 	}
+	if !p.fits() {
+		return tooMuch()
+	}
+	return nil
+}
+
+// readJob stops when the posting does not fit.
+func (p *posting) readJob(e *event, at time.Time) {
 	run := &governance.JobRun{Herd: p.Herd, Job: e.Job.Namespace + "/" + e.Job.Name, Tool: e.Job.Facets.JobType.Integration, Time: at}
 	if p.Run = run; e.Run != nil {
 		run.ID, run.State, run.Tool = e.Run.RunID, states[e.EventType], cmp.Or(run.Tool, e.Run.Facets.Engine.Name)
 	}
+	p.count(run.Tool)
 	for _, in := range withOtherNames(e.Inputs) {
-		run.Inputs = append(run.Inputs, p.add(&in, false))
+		if run.Inputs = append(run.Inputs, p.add(&in, false)); !p.fits() {
+			return
+		}
 	}
 	spellings := p.spellings(e.Inputs)
 	for _, out := range withOtherNames(slices.DeleteFunc(e.Outputs, e.writesNothing)) {
 		d := p.add(&out, true)
 		p.addColumnLineage(&d, &out.Facets, spellings)
-		run.Outputs = append(run.Outputs, d)
+		if run.Outputs = append(run.Outputs, d); !p.fits() {
+			return
+		}
 	}
-	return nil
 }
 
 // writesNothing reports whether an output is none in fact. Spark lists a table that it drops. dbt lists the table for the
@@ -127,6 +155,7 @@ func (p *posting) add(d *eventDataset, written bool) governance.JobDataset {
 		out.Columns = append(out.Columns, f.Name)
 	}
 	var assertions []dataset.Assertion
+	seen := map[dataset.Assertion]bool{} // dbt sends them in two groups
 	for _, f := range []*facets{&d.InputFacets, &d.OutputFacets, &d.Facets} {
 		if !d.repeated {
 			out.Rows = cmp.Or(out.Rows, f.InputStatistics.RowCount, f.OutputStatistics.RowCount, f.DataQualityMetrics.RowCount)
@@ -136,8 +165,8 @@ func (p *posting) add(d *eventDataset, written bool) governance.JobDataset {
 				Rule: cmp.Or(a.Name, a.Assertion), Metric: a.Assertion, Column: a.Column, Passed: a.Success, Blocking: !strings.HasPrefix(strings.ToLower(a.Severity), "warn"),
 				Expected: string(a.Expected), Actual: string(a.Actual),
 			}
-			if !slices.Contains(assertions, x) { // dbt sends them in two groups
-				assertions = append(assertions, x)
+			if !seen[x] && p.count(x.Rule, x.Metric, x.Column, x.Expected, x.Actual) {
+				seen[x], assertions = true, append(assertions, x)
 			}
 		}
 	}
@@ -148,21 +177,25 @@ func (p *posting) add(d *eventDataset, written bool) governance.JobDataset {
 }
 
 func (p *posting) report(d *eventDataset, reporter string, at time.Time, written bool) catalog.Report {
-	r := catalog.Report{Herd: p.Herd, URI: p.uri(d.named), Time: at, Reporter: reporter, Written: written, Fields: flatten("", d.Facets.Schema.Fields)}
+	r := catalog.Report{Herd: p.Herd, URI: p.uri(d.named), Time: at, Reporter: reporter, Written: written, Fields: flatten(nil, "", d.Facets.Schema.Fields)}
 	r.About.Description = d.Facets.Documentation.Description
 	if owners := d.Facets.Ownership.Owners; len(owners) > 0 {
 		r.About.Owner = owners[0].Name
+	}
+	columns := make(map[string]int, len(r.Fields))
+	for i, f := range slices.Backward(r.Fields) {
+		columns[f.Name] = i
 	}
 	for _, t := range d.Facets.Tags.Tags {
 		tag := t.Key
 		if t.Value != "" && t.Value != "true" {
 			tag += "=" + string(t.Value)
 		}
-		i := slices.IndexFunc(r.Fields, func(f plan.Field) bool { return f.Name == t.Field })
+		i, isColumn := columns[t.Field]
 		switch {
 		case t.Field == "":
 			r.About.Tags = append(r.About.Tags, tag)
-		case i >= 0 && strings.EqualFold(t.Key, "pii") && t.Value != "false":
+		case isColumn && strings.EqualFold(t.Key, "pii") && t.Value != "false":
 			r.Fields[i].PII = cmp.Or(strings.TrimPrefix(tag[len(t.Key):], "="), "personal")
 		default:
 			if r.About.Columns == nil {
@@ -171,50 +204,63 @@ func (p *posting) report(d *eventDataset, reporter string, at time.Time, written
 			r.About.Columns[t.Field] = plan.Meaning{Tags: append(r.About.Columns[t.Field].Tags, tag)}
 		}
 	}
+	p.countReport(&r)
 	return r
 }
 
 // flatten names the fields of a struct like address.city. OpenLineage does not say whether a value may be missing.
-func flatten(prefix string, fields []schemaField) (out []plan.Field) {
+func flatten(out []plan.Field, prefix string, fields []schemaField) []plan.Field {
 	for _, f := range fields {
 		if f.Name == "" || len(prefix)+len(f.Name) > dataset.MaxURI {
 			continue
 		}
 		out = append(out, plan.Field{Name: prefix + f.Name, Type: f.Type, Doc: f.Description, Nullable: true})
-		out = append(out, flatten(prefix+f.Name+".", f.Fields)...)
+		if len(f.Fields) > 0 {
+			out = flatten(out, prefix+f.Name+".", f.Fields)
+		}
 	}
 	return out
 }
 
 func (p *posting) addColumnLineage(d *governance.JobDataset, f *facets, spellings map[string][]string) {
-	columns := func(in inputField) (list []governance.JobColumn) {
+	columns := func(list []governance.JobColumn, in inputField) []governance.JobColumn {
 		uris, ok := spellings[p.uri(in.named)]
 		if !ok {
 			uris = []string{p.uri(in.named)}
 		}
 		for _, uri := range uris {
-			list = append(list, governance.JobColumn{URI: uri, Name: in.Field})
+			if p.count(uri, in.Field) {
+				list = append(list, governance.JobColumn{URI: uri, Name: in.Field})
+			}
 		}
 		return list
 	}
-	var using []governance.JobColumn
+	used := map[[3]string]bool{} // Spark repeats them for each column of the output
+	use := func(in inputField) {
+		if key := [3]string{in.Namespace, in.Name, in.Field}; !used[key] && p.fits() {
+			used[key], d.Using = true, columns(d.Using, in)
+		}
+	}
 	for _, in := range f.ColumnLineage.Dataset {
-		using = append(using, columns(in)...)
+		use(in)
 	}
 	d.From = map[string][]governance.JobColumn{}
 	for name, origin := range f.ColumnLineage.Fields {
+		if !p.count(name) {
+			return
+		}
 		d.From[name] = []governance.JobColumn{}
 		for _, in := range origin.InputFields {
 			direct := func(t struct{ Type string }) bool { return t.Type != "INDIRECT" }
 			if len(in.Transformations) == 0 || slices.ContainsFunc(in.Transformations, direct) {
-				d.From[name] = append(d.From[name], columns(in)...)
+				d.From[name] = columns(d.From[name], in)
 			} else {
-				using = append(using, columns(in)...)
+				use(in)
 			}
 		}
 	}
-	slices.SortFunc(using, func(a, b governance.JobColumn) int {
+	slices.SortFunc(d.Using, func(a, b governance.JobColumn) int {
 		return cmp.Or(cmp.Compare(a.URI, b.URI), cmp.Compare(a.Name, b.Name))
 	})
-	d.Using = slices.Compact(using)
+	d.Using = slices.Compact(d.Using)
 }

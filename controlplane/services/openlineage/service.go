@@ -19,6 +19,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -41,7 +42,9 @@ func Service() service.Definition {
 			v1.OpenLineageService_SetEndpoint_FullMethodName: admins,
 			v1.OpenLineageService_GetEndpoint_FullMethodName: admins,
 		},
-		New: func(h *service.Host, r *runs.Manager) any { return &server{host: h, runs: r} },
+		New: func(h *service.Host, r *runs.Manager) any {
+			return &server{host: h, runs: r, reading: bounded.NewPlaces(eventsAtOnce, eventsOfHerd)}
+		},
 		Commands: func(reg *barn.Registry) {
 			reg.Handle(cmdPost, 1, service.Handler(post), barn.Since(2), barn.Unaudited())
 			reg.Handle(cmdSet, 1, service.Handler(set), barn.Since(2))
@@ -61,6 +64,8 @@ type server struct {
 	v1.UnimplementedOpenLineageServiceServer
 	host *service.Host
 	runs *runs.Manager
+
+	reading *bounded.Places // of events, by herd
 
 	problems sync.Map // the error of the last attempt, by the log index at which the endpoint was set
 }

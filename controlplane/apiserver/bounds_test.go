@@ -1,0 +1,336 @@
+package apiserver
+
+import (
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"runtime/metrics"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/apiserver/rest"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/bounded"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/heap"
+	"github.com/runink/runink/internal/pki"
+)
+
+// What one request may cost. The memory is all that client and server allocate, which is more than they hold at once.
+const (
+	requestMemory = 200e6
+	requestTime   = 5 * time.Second // of the processors
+)
+
+// spent is what the process has allocated and computed so far.
+func spent(t *testing.T) (bytes uint64, cpu time.Duration) {
+	t.Helper()
+	allocated := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
+	metrics.Read(allocated)
+	var u syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
+		t.Fatal(err)
+	}
+	return allocated[0].Value.Uint64(), time.Duration(u.Utime.Nano())
+}
+
+// capped sends a request, and fails the test if it costs too much or the server fails on it.
+func capped(t *testing.T, what string, send func() error) error {
+	t.Helper()
+	memory, cpu := spent(t)
+	err := send()
+	memoryAfter, cpuAfter := spent(t)
+	if memoryAfter-memory > requestMemory || cpuAfter-cpu > requestTime || errors.Is(err, errs.Internal) {
+		t.Errorf("%s took %d MB and %v: %.300v", what, (memoryAfter-memory)/1e6, cpuAfter-cpu, err)
+	}
+	return err
+}
+
+// listsOf returns the path to each list and map of a message.
+func listsOf(d protoreflect.MessageDescriptor, above ...protoreflect.FieldDescriptor) (paths [][]protoreflect.FieldDescriptor) {
+	for i := range d.Fields().Len() {
+		f := d.Fields().Get(i)
+		path := append(slices.Clone(above), f)
+		if f.Cardinality() == protoreflect.Repeated {
+			paths = append(paths, path)
+		}
+		if f.Message() != nil && !slices.Contains(above, f) {
+			paths = append(paths, listsOf(f.Message(), path...)...)
+		}
+	}
+	return paths
+}
+
+func wireField(b []byte, f protoreflect.FieldDescriptor, content []byte) []byte {
+	return protowire.AppendBytes(protowire.AppendTag(b, f.Number(), protowire.BytesType), content)
+}
+
+// plausible is a message with the texts that let most requests pass their constraints and reach their handler.
+func plausible(d protoreflect.MessageDescriptor, name string) (wire []byte) {
+	texts := map[protoreflect.Name]string{"herd": "analytics", "name": name, "key": name, "column": name, "annotation_type": name, "annotation_value": "1"}
+	if strings.Contains(string(d.Name()), "Catalog") && d.Name() != "CatalogColumn" {
+		texts["name"] = "analytics/file://wide.csv"
+	}
+	for i := range d.Fields().Len() {
+		switch f := d.Fields().Get(i); {
+		case f.Kind() != protoreflect.StringKind || f.IsList():
+		case f.Name() == "request_id":
+			wire = wireField(wire, f, []byte(apiclient.NewRequestID()))
+		case texts[f.Name()] != "":
+			wire = wireField(wire, f, []byte(texts[f.Name()]))
+		}
+	}
+	return wire
+}
+
+// withList is a request whose list at a path has n elements. They are empty, or else they differ from each other.
+func withList(path []protoreflect.FieldDescriptor, n int, empty bool) (wire []byte) {
+	list := path[len(path)-1]
+	isNumber := list.Message() == nil && list.Kind() != protoreflect.StringKind && list.Kind() != protoreflect.BytesKind
+	for i := range n {
+		var element []byte
+		switch {
+		case list.Kind() == protoreflect.DoubleKind:
+			element = protowire.AppendFixed64(nil, uint64(i))
+		case isNumber:
+			element = protowire.AppendVarint(nil, uint64(i))
+		case empty:
+		case list.Message() != nil:
+			element = plausible(list.Message(), "c"+strconv.Itoa(i))
+		default:
+			element = []byte("c" + strconv.Itoa(i))
+		}
+		if wire = wireField(wire, list, element); len(wire) > 4e6 {
+			break
+		}
+	}
+	for i, f := range slices.Backward(path) {
+		if wire = append(plausible(f.ContainingMessage(), "c1"), wire...); i > 0 {
+			wire = wireField(nil, path[i-1], wire)
+		}
+	}
+	return wire
+}
+
+// sendWire calls a method with one message in its wire form, and waits for the first answer.
+func sendWire(ctx context.Context, cl *apiclient.Client, m protoreflect.MethodDescriptor, method string, wire []byte) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	in := &emptypb.Empty{}
+	in.ProtoReflect().SetUnknown(wire)
+	if !m.IsStreamingClient() && !m.IsStreamingServer() {
+		return cl.Invoke(ctx, method, in, &emptypb.Empty{})
+	}
+	s, err := cl.NewStream(ctx, &grpc.StreamDesc{ServerStreams: m.IsStreamingServer(), ClientStreams: m.IsStreamingClient()}, method)
+	if err != nil {
+		return err
+	}
+	if err := s.SendMsg(in); err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	return cmp.Or(s.CloseSend(), apiclient.FromStatus(method, s.RecvMsg(&emptypb.Empty{})))
+}
+
+// Each list of each request is sent too long, and as long as it may be. The descriptors name them, so a new one is tried too.
+func TestEveryListOfEveryRPCIsBounded(t *testing.T) {
+	c := oneNode(t)
+	t.Cleanup(heap.Floor(128 << 20)) // Collecting after each request would be most of the test's time.
+	callers := map[Role]*apiclient.Client{
+		Anonymous: c.dialAs(credential{}), OperatorRole: c.operator(), ControlRole: c.asNode(c.nodes["n1"].nodeDir()),
+	}
+	wide := &v1.CatalogDataset{Name: "analytics/file://wide.csv"}
+	for i := range 5000 {
+		wide.Columns = append(wide.Columns, &v1.CatalogColumn{Name: "c" + strconv.Itoa(i), Type: "string"})
+	}
+	if _, err := c.catalog().Import(c.ctx(), &v1.ImportCatalogRequest{Dataset: wide}); err != nil {
+		t.Fatal(err)
+	}
+	methods, tried := methodsOf(), 0
+	for _, method := range slices.Sorted(maps.Keys(methods)) {
+		role := Anonymous
+		for _, r := range []Role{ControlRole, OperatorRole} {
+			if policy()[method].allows(r) {
+				role = r
+			}
+		}
+		for _, path := range listsOf(methods[method].Input()) {
+			for _, n := range []int{4 * bounded.MaxItems, bounded.MaxItems, 5000} {
+				what := fmt.Sprintf("%s with %d of %s", method, n, path[len(path)-1].FullName())
+				wire := withList(path, n, n > bounded.MaxItems)
+				err := capped(t, what, func() error { return sendWire(c.ctx(), callers[role], methods[method], method, wire) })
+				if n > bounded.MaxItems && (!errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "too many items")) {
+					t.Errorf("%s: %.300v", what, err)
+				}
+			}
+			tried++
+		}
+	}
+	if tried < 50 {
+		t.Errorf("only %d lists were found", tried)
+	}
+}
+
+// repeated is a JSON list of at most so many bytes.
+func repeated(element string, size int) string {
+	return "[" + strings.Repeat(element+",", size/(len(element)+1)-1) + element + "]"
+}
+
+// post sends a body and returns the error that the answer stands for.
+func (r *restClient) post(method, path string, body []byte, header ...string) error {
+	resp, err := r.send(method, path, bytes.NewReader(body), header...)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode < 300 {
+		return nil
+	}
+	data, err := io.ReadAll(resp.Body)
+	return cmp.Or(err, restError(resp, data))
+}
+
+func TestEveryBodyOverHTTPIsBounded(t *testing.T) {
+	c := oneNode(t)
+	n := c.nodes["n1"]
+	r := c.rest(c.asOperator(), n.addr)
+	objects := []byte(`{"edits":` + repeated("{}", 1e6) + "}")
+	for method, rule := range restRules(t) {
+		if rule.method == http.MethodGet || rule.path == rest.UploadPath || rule.path == rest.RestorePath {
+			continue
+		}
+		path := pathParameter.ReplaceAllString(rule.path, "1")
+		if err := capped(t, method, func() error { return r.post(rule.method, path, objects) }); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "too many items") {
+			t.Errorf("%s: %v", method, err)
+		}
+	}
+
+	form := url.Values{}
+	for i := range 50_000 {
+		form.Add(strconv.Itoa(i), "")
+	}
+	for what, form := range map[string]url.Values{"many fields": form, "a long field": {"key": {strings.Repeat("k", 600<<10)}}} {
+		if err := capped(t, what, func() error {
+			if resp, _ := c.browser(n).do(http.MethodPost, "/ui/login", form); resp.StatusCode != http.StatusBadRequest {
+				return errors.New(resp.Status)
+			}
+			return nil
+		}); err != nil {
+			t.Errorf("a form with %s: %v", what, err)
+		}
+	}
+}
+
+func TestLineageEventsAreBounded(t *testing.T) {
+	c := oneNode(t)
+	r := c.rest(credential{key: c.key("analytics", "runner")}, c.nodes["n1"].addr)
+	numbered := func(format string, n int) string {
+		all := make([]string, n)
+		for i := range all {
+			all[i] = fmt.Sprintf(format, i)
+		}
+		return "[" + strings.Join(all, ",") + "]"
+	}
+	links := `"symlinks":{"identifiers":` + numbered(`{"namespace":"hive://h","name":"t%d"}`, 16) + "},"
+	output := func(facets string) string {
+		return `"outputs":[{"namespace":"s3://b","name":"o","facets":{` + links + facets + "}}]"
+	}
+	long := strings.Repeat("n", 1000)
+	for _, tc := range []struct{ name, members, want string }{
+		{"empty inputs", `"inputs":` + repeated("{}", 15e6), "too many items"},
+		{"many inputs", `"inputs":` + numbered(`{"namespace":"s3://b","name":"%d"}`, 10_000), "more than 5000 datasets"},
+		{"inputs that fit", `"inputs":` + numbered(`{"namespace":"s3://b","name":"%d"}`, 1000), ""},
+		{"many names", `"inputs":[{"facets":{"symlinks":{"identifiers":` + repeated("{}", 1e6) + "}}}]", "other names"},
+		{"many columns", output(`"schema":{"fields":` + repeated(`{"name":"a"}`, 3e6) + "}"), "the limit is 10000"},
+		{"columns below a long name", output(`"schema":{"fields":[{"name":"` + long + `","fields":` + numbered(`{"name":"%d"}`, 9000) + "}]}"), "when they are stored"},
+		{"a long description", output(`"documentation":{"description":"` + strings.Repeat("<", 15e6) + `"}`), "when they are stored"},
+		{"many assertions", output(`"dataQualityAssertions":{"assertions":` + numbered(`{"name":"%d"}`, 200_000) + "}"), "when they are stored"},
+		{"many tags", output(`"tags":{"tags":` + numbered(`{"key":"k","field":"%d"}`, 200_000) + "}"), "when they are stored"},
+		{"much lineage", output(`"columnLineage":{"dataset":` + numbered(`{"namespace":"a","name":"b","field":"%d"}`, 200_000) + "}"), "when they are stored"},
+		{"a large facet that is not read", output(`"plan":` + repeated("{}", 15e6)), ""},
+	} {
+		var body bytes.Buffer
+		z := gzip.NewWriter(&body)
+		_, err := io.WriteString(z, `{"eventTime":"2026-01-01T00:00:00Z","job":{"namespace":"n","name":"j"},`+tc.members+"}")
+		if err := errors.Join(err, z.Close()); err != nil {
+			t.Fatal(err)
+		}
+		err = capped(t, tc.name, func() error {
+			return r.post(http.MethodPost, rest.LineagePath, body.Bytes(), "Content-Encoding", "gzip")
+		})
+		if (err == nil) != (tc.want == "") || err != nil && (!errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), tc.want)) {
+			t.Errorf("%s: got %v, want %q", tc.name, err, tc.want)
+		}
+	}
+}
+
+func TestPlansAreBounded(t *testing.T) {
+	c := oneNode(t)
+	for _, list := range []string{"blocks", "edges", "slices", "params"} {
+		digest, err := upload(c.ctx(), c.operator(), "analytics", bundleWith(t, []byte(`{"version":1,"`+list+`":`+repeated("{}", 4e6)+"}")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := capped(t, list, func() error {
+			_, err := c.runs().Submit(c.ctx(), &v1.SubmitRunRequest{Herd: "analytics", BundleDigest: digest})
+			return err
+		}); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "too many items") {
+			t.Errorf("%s: %v", list, err)
+		}
+	}
+}
+
+// A herd that has too many requests in progress is refused, and no other herd is. Streams that only answer do not count.
+func TestRequestsOfAHerdAreBounded(t *testing.T) {
+	c := oneNode(t)
+	c.herd("other", nil)
+	as := func(herd string) *apiclient.Client {
+		return c.dial(apiclient.Config{APIKey: c.key(herd, "runner")}, pki.ClientOptions{})
+	}
+	busy, same, other := as("analytics"), as("analytics"), as("other")
+	ctx, end := context.WithCancel(c.ctx())
+	defer end()
+	for range requestsOfHerd {
+		if err := first(v1.NewEventServiceClient(busy).Watch(ctx, &v1.WatchEventsRequest{Since: sinceNow, Follow: true})); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := v1.NewArtifactServiceClient(busy).Upload(ctx); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ask := func(ctx context.Context, cl *apiclient.Client) error {
+		_, err := v1.NewHerdServiceClient(cl).List(ctx, &v1.ListHerdsRequest{})
+		return err
+	}
+	if err := ask(c.ctx(), other); err != nil {
+		t.Errorf("another herd: %v", err)
+	}
+	c.eventually("a refusal", func() error {
+		ctx, cancel := context.WithTimeout(c.ctx(), time.Second) // the client tries again until then
+		defer cancel()
+		if err := ask(ctx, same); err == nil || !strings.Contains(err.Error(), "herd analytics has 128 requests in progress") {
+			return fmt.Errorf("another key of the herd got %w", err)
+		}
+		return nil
+	})
+	end()
+	if err := ask(c.ctx(), same); err != nil {
+		t.Errorf("after the requests have ended: %v", err)
+	}
+}

@@ -1,0 +1,173 @@
+package bounded
+
+import (
+	"bytes"
+	"encoding/json"
+	"reflect"
+	"strings"
+)
+
+// What a value of unknown type is taken to need, in bytes. The largest messages of the API have about objectSize.
+const (
+	objectSize = 512
+	valueSize  = 16
+)
+
+// JSON estimates how many bytes data takes when encoding/json has decoded it into a value of type t. What the type has no
+// field for takes nothing. A nil type stands for any type that keeps everything, such as a message of the API.
+//
+// Errors: those of encoding/json for data that is not JSON; errs.Invalid above Memory, with the field.
+func JSON(data []byte, t reflect.Type) (int, error) {
+	if !json.Valid(data) {
+		return 0, json.Unmarshal(data, new(json.RawMessage)) // which says where
+	}
+	if t == nil {
+		t = reflect.TypeFor[any]()
+	}
+	s := &jsonScan{rest: data, fields: map[reflect.Type][]jsonField{}}
+	if s.value(t, 0); s.size > Memory {
+		return 0, tooLarge(s.top, Memory)
+	}
+	return s.size, nil
+}
+
+// Unmarshal is json.Unmarshal for data that passes JSON.
+func Unmarshal(data []byte, v any) error {
+	if _, err := JSON(data, reflect.TypeOf(v)); err != nil {
+		return err
+	}
+	return json.Unmarshal(data, v)
+}
+
+// jsonScan walks valid JSON, whose depth encoding/json has bounded.
+type jsonScan struct {
+	rest   []byte
+	size   int
+	top    string // the key of the outermost object at which the size passed the limit
+	fields map[reflect.Type][]jsonField
+}
+
+type jsonField struct {
+	name []byte
+	typ  reflect.Type
+}
+
+// next skips to the next value, key or closing bracket, and returns its first byte.
+func (s *jsonScan) next() byte {
+	for s.rest[0] <= ' ' || s.rest[0] == ',' || s.rest[0] == ':' {
+		s.rest = s.rest[1:]
+	}
+	return s.rest[0]
+}
+
+// scalar takes a string with its quotes, a number or a word.
+func (s *jsonScan) scalar() (text []byte) {
+	n := 1
+	if s.rest[0] == '"' {
+		for ; s.rest[n] != '"'; n++ {
+			if s.rest[n] == '\\' {
+				n++
+			}
+		}
+		n++
+	} else {
+		for n < len(s.rest) && s.rest[n] > ' ' && strings.IndexByte(",]}", s.rest[n]) < 0 {
+			n++
+		}
+	}
+	text, s.rest = s.rest[:n], s.rest[n:]
+	return text
+}
+
+// value takes one value that is decoded into t, or skipped if t is nil. It stops when the size is above the limit.
+func (s *jsonScan) value(t reflect.Type, depth int) {
+	for t != nil && t.Kind() == reflect.Pointer {
+		t = t.Elem()
+		s.size += int(t.Size())
+	}
+	open := s.next()
+	if open != '{' && open != '[' {
+		if text := s.scalar(); t != nil {
+			s.size += len(text)
+		}
+		return
+	}
+	if t != nil && t.Kind() == reflect.Interface && open == '{' {
+		s.size += objectSize
+	}
+	for s.rest = s.rest[1:]; s.size <= Memory; {
+		if c := s.next(); c == '}' || c == ']' {
+			s.rest = s.rest[1:]
+			return
+		}
+		var key []byte
+		if open == '{' {
+			key = s.scalar()
+		}
+		if s.value(s.member(t, key), depth+1); s.size > Memory && depth == 0 {
+			s.top = string(bytes.Trim(key[:min(len(key), 80)], `"`))
+		}
+	}
+}
+
+// member counts an element or an entry of a value of type t, and returns its type. An element has no key.
+func (s *jsonScan) member(t reflect.Type, key []byte) reflect.Type {
+	if t == nil {
+		return nil
+	}
+	switch t.Kind() {
+	case reflect.Interface:
+		s.size += growth*valueSize + len(key)
+		return t
+	case reflect.Map:
+		s.size += growth*int(t.Key().Size()+t.Elem().Size()) + len(key)
+		return t.Elem()
+	case reflect.Slice, reflect.Array:
+		s.size += growth * int(t.Elem().Size())
+		return t.Elem()
+	case reflect.Struct:
+		return s.field(t, key)
+	}
+	return nil
+}
+
+// field finds a field by its key as encoding/json does, which ignores case.
+func (s *jsonScan) field(t reflect.Type, key []byte) (found reflect.Type) {
+	if key == nil {
+		return nil
+	}
+	name := key[1 : len(key)-1]
+	if bytes.IndexByte(name, '\\') >= 0 {
+		var text string
+		if json.Unmarshal(key, &text) != nil {
+			return nil
+		}
+		name = []byte(text)
+		s.size += valueSize // so that such keys cannot take much time
+	}
+	if _, ok := s.fields[t]; !ok {
+		s.fields[t] = fieldsOf(t)
+	}
+	for _, f := range s.fields[t] {
+		if bytes.Equal(f.name, name) {
+			return f.typ
+		}
+		if found == nil && bytes.EqualFold(f.name, name) {
+			found = f.typ
+		}
+	}
+	return found
+}
+
+func fieldsOf(t reflect.Type) (all []jsonField) {
+	for _, f := range reflect.VisibleFields(t) {
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if name == "" {
+			name = f.Name
+		}
+		if f.IsExported() && (!f.Anonymous || f.Tag.Get("json") != "") {
+			all = append(all, jsonField{[]byte(name), f.Type})
+		}
+	}
+	return all
+}
