@@ -3,11 +3,13 @@ package main
 import (
 	"fmt"
 	"io"
+	"math"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/retention"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan/rule"
@@ -21,7 +23,9 @@ func newClusterRetentionCmd() *cobra.Command {
 		Long: `Show how long ended runs, lineage, the accounting of jobs, audit records and logs are kept, and with flags change it. Runs beyond
 the number are deleted within minutes. Runs, lineage and jobs beyond the age are deleted when the leader has seen that
 age for an hour: a clock that is set wrong for a moment deletes nothing. Bundles, inputs and outputs go with the
-last run that refers to them.`,
+last run that refers to them.
+
+A cluster that was used with the first release keeps runs and lineage for ever by default.`,
 		Example: "  runink cluster retention\n  runink cluster retention --run-age 30d --runs 20000",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
 			client := v1.NewClusterServiceClient(api)
@@ -58,13 +62,13 @@ last run that refers to them.`,
 				return err
 			}
 			return emit(c, r, func(w io.Writer) {
-				row(w, "ended runs", fmt.Sprintf("%s, at most %d", age(r.GetRunSeconds()), r.GetRuns()))
-				row(w, "lineage", age(r.GetLineageSeconds()))
-				if r.GetJobSeconds() == 0 {
-					row(w, "accounting of jobs", "for ever")
+				if r.GetRuns() == math.MaxInt64 {
+					row(w, "ended runs", age(r.GetRunSeconds()))
 				} else {
-					row(w, "accounting of jobs", age(r.GetJobSeconds()))
+					row(w, "ended runs", fmt.Sprintf("%s, at most %d", age(r.GetRunSeconds()), r.GetRuns()))
 				}
+				row(w, "lineage", age(r.GetLineageSeconds()))
+				row(w, "accounting of jobs", age(r.GetJobSeconds()))
 				row(w, "audit records", r.GetAuditRecords())
 				row(w, "logs of ended slices", size(r.GetLogBytes())+" on each node")
 			})
@@ -95,6 +99,9 @@ func seconds(flag, s string) (int64, error) {
 // age is a number of seconds in days where it is one.
 func age(seconds int64) string {
 	const day = 24 * 60 * 60
+	if seconds == 0 || seconds >= retention.ForEver {
+		return "for ever"
+	}
 	if seconds%day == 0 {
 		return fmt.Sprintf("%d days", seconds/day)
 	}

@@ -91,6 +91,17 @@ func (v View) StateVersion() uint16 { return versionOf(v.s.kv).Version }
 // StateVersion is the state version that the command is applied under.
 func (tx *Tx) StateVersion() uint16 { return versionOf(tx.kv).Version }
 
+// Versioned is the log index at which the state left version 1, or 0 while it has that version.
+func (v View) Versioned() uint64 { return versioned(v.s.kv) }
+
+// Versioned is as that of a View.
+func (tx *Tx) Versioned() uint64 { return versioned(tx.kv) }
+
+func versioned(kv *keymap) uint64 {
+	v, _ := kv.Get(versionKey)
+	return v.Created
+}
+
 // Raise sets the cluster's state version, for good. The caller has made sure that every replica
 // understands it: one that does not stops at this command. Lower and equal versions change nothing.
 //

@@ -37,6 +37,23 @@ const day = 24 * 60 * 60
 // Defaults are what a cluster keeps that was told nothing.
 var Defaults = Settings{RunSeconds: 90 * day, Runs: 100_000, LineageSeconds: 400 * day, AuditRecords: barn.AuditKept, LogBytes: 256 << 20}
 
+// ForEver is an age in seconds that nothing reaches. It is a whole number of days, which older commands can show.
+const ForEver = 36500 * day
+
+// firstRun is the lowest log index at which a run can be submitted. Raft begins with three entries, and the founding, a herd
+// and a bundle need one each. A cluster that is founded with a later state version has it before that index.
+const firstRun = 7
+
+// defaults returns Defaults, except for a cluster that was used at state version 1. That version keeps runs and lineage
+// for ever, and an upgrade deletes nothing that the former release kept.
+func defaults(r Reader) Settings {
+	s := Defaults
+	if at := r.Versioned(); at == 0 || at > firstRun {
+		s.RunSeconds, s.Runs, s.LineageSeconds = ForEver, math.MaxInt64, ForEver
+	}
+	return s
+}
+
 // least keeps a slip of the hand from deleting what is needed to see it.
 var least = Settings{RunSeconds: 60 * 60, Runs: 100, LineageSeconds: 60 * 60, AuditRecords: 1000, LogBytes: 1 << 20, JobSeconds: 60 * 60}
 
@@ -48,6 +65,7 @@ const CmdSet = "retention.set"
 // Reader is the state to read from: a barn.View or, in a handler, a *barn.Tx.
 type Reader interface {
 	Get(key string) (barn.Value, bool)
+	Versioned() uint64
 }
 
 // Register adds the package's command to a registry.
@@ -59,9 +77,10 @@ func Read(r Reader) (Settings, error) {
 	if err != nil {
 		return s, err
 	}
+	usual := defaults(r)
 	for i, f := range s.fields() {
 		if *f.v == 0 {
-			*f.v = *Defaults.fields()[i].v
+			*f.v = *usual.fields()[i].v
 		}
 	}
 	return s, nil

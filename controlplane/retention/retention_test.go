@@ -17,6 +17,9 @@ func (v values) Get(key string) (barn.Value, bool) {
 	return barn.Value{Data: []byte(s)}, ok
 }
 
+// Versioned is that of a cluster which was founded with a later state version.
+func (values) Versioned() uint64 { return 5 }
+
 func TestSettings(t *testing.T) {
 	s, err := Read(values{})
 	if err != nil || s != Defaults {

@@ -1,0 +1,87 @@
+package apiserver
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"testing"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/retention"
+	"github.com/runink/runink/internal/plan"
+)
+
+// foundedAt is oneNode with the state version of an older release.
+func foundedAt(t *testing.T, version uint16) *testCluster {
+	t.Helper()
+	c := newTestCluster(t)
+	c.ext = pipelinesFor(quick)
+	n := c.node("n1", nil, "")
+	n.cfg.StateVersion = version
+	c.start(n)
+	if _, err := c.found(n, "bootstrap-1"); err != nil {
+		t.Fatal(err)
+	}
+	c.herd("analytics", nil)
+	return c
+}
+
+// upgradeTo starts the only node again as the release of a state version.
+func (c *testCluster) upgradeTo(version uint16) {
+	c.t.Helper()
+	n := c.nodes["n1"]
+	n.stop(c.t)
+	c.ext, n.cfg.StateVersion = pipelinesFor(quick), version
+	c.start(n)
+	c.eventually("the state version rises", func() error {
+		st, err := v1.NewClusterServiceClient(c.operator()).Status(c.ctx(), &v1.ClusterStatusRequest{})
+		if err == nil && st.GetStateVersion() != uint32(version) {
+			err = fmt.Errorf("it is %d", st.GetStateVersion())
+		}
+		return err
+	})
+}
+
+func TestUpgradeKeepsWhatTheFormerReleaseKept(t *testing.T) {
+	keeps := func(c *testCluster, when string, runSeconds, runs, lineageSeconds int64) {
+		c.t.Helper()
+		r, err := v1.NewClusterServiceClient(c.operator()).GetRetention(c.ctx(), &v1.GetRetentionRequest{})
+		if err != nil || r.GetRunSeconds() != runSeconds || r.GetRuns() != runs || r.GetLineageSeconds() != lineageSeconds {
+			c.t.Errorf("%s the cluster keeps %v, %v", when, r, err)
+		}
+	}
+	all := func(c *testCluster, when string) {
+		c.t.Helper()
+		keeps(c, when, retention.ForEver, math.MaxInt64, retention.ForEver)
+	}
+	usual := func(c *testCluster, when string) {
+		c.t.Helper()
+		keeps(c, when, retention.Defaults.RunSeconds, retention.Defaults.Runs, retention.Defaults.LineageSeconds)
+	}
+
+	c := foundedAt(t, 1)
+	c.submit(slicesPlan(1, plan.Requires{}, plan.Affinity{}))
+	all(c, "at version 1")
+	backup := c.snapshot()
+	c.upgradeTo(2)
+	all(c, "at version 2")
+	c.upgradeTo(barn.StateVersion)
+	all(c, "at the newest version")
+	c.restore(backup)
+	all(c, "with a backup of version 1")
+	if _, err := v1.NewClusterServiceClient(c.operator()).SetRetention(c.ctx(), &v1.SetRetentionRequest{Retention: &v1.Retention{RunSeconds: new(int64(7200))}}); err != nil {
+		t.Fatal(err)
+	}
+	keeps(c, "with an age for runs", 7200, math.MaxInt64, retention.ForEver)
+
+	c = foundedAt(t, 2)
+	c.submit(slicesPlan(1, plan.Requires{}, plan.Affinity{}))
+	usual(c, "founded at version 2,")
+	if state, err := barn.ReadBackup(bytes.NewReader(c.snapshot())); err != nil || state.Versioned() != 5 {
+		t.Errorf("retention counts on the version in the entry after the founding, the fifth; it is in %d, %v", state.Versioned(), err)
+	}
+	c.upgradeTo(barn.StateVersion)
+	c.restore(c.snapshot())
+	usual(c, "after its upgrade and a restore")
+}
