@@ -18,7 +18,7 @@ import (
 )
 
 // Every byte of stored data that a user gets, by command, page or REST, passes Download. So the rule for personal data
-// in blobs stands here alone: a viewer gets a blob only by way of a run, whose plan says which columns are personal.
+// in blobs stands here alone: a viewer gets only bundles and outputs of runs, whose plans say which columns are personal.
 
 // SeesPersonal implements service.Caller. A runner may read personal data, because a pipeline can copy it.
 func (p Principal) SeesPersonal(herd string) bool {
@@ -29,55 +29,59 @@ func (p Principal) SeesPersonal(herd string) bool {
 	return p.InHerd(herd) && slices.Contains([]Role{Runner, Admin, OperatorRole}, role)
 }
 
-// maxReferrers bounds how many runs are looked at for a request that names none.
-const maxReferrers = 100
-
 // userMayRead reports whether a user may read a blob, and what of it has to be kept from that user.
 func (s *artifactService) userMayRead(ctx context.Context, v barn.View, p Principal, b artifacts.Blob, run string) (hidden runs.Personal, ok bool, err error) {
 	if slices.ContainsFunc(p.herds(), func(herd string) bool { return b.OwnedBy(herd) && p.SeesPersonal(herd) }) {
 		return hidden, true, nil
 	}
-	referrers := []string{run}
-	if !artifacts.Referred(v, b.Digest, run) {
-		if !slices.ContainsFunc(p.herds(), b.OwnedBy) {
-			return hidden, false, nil
-		}
-		referrers = artifacts.Referrers(v, b.Digest)
+	var referrers []string
+	if artifacts.Referred(v, b.Digest, run) {
+		referrers = append(referrers, run)
+	} else if !slices.ContainsFunc(p.herds(), b.OwnedBy) {
+		return hidden, false, nil
 	}
-	for _, run := range referrers[max(len(referrers)-maxReferrers, 0):] {
+	if b.Size > 0 || len(referrers) == 0 { // An empty file has no values, and is an output of most runs.
+		referrers = append(referrers, artifacts.Referrers(v, b.Digest)...)
+	}
+	var seen []string
+	for _, run := range referrers {
 		herd, err := s.p.runs.HerdOf(v, run)
 		switch {
 		case errors.Is(err, errs.NotFound): // a schedule or another owner that is no run
-			continue
 		case err != nil:
 			return hidden, false, err
 		case p.SeesPersonal(herd):
-			return runs.Personal{}, true, nil
-		case !p.InHerd(herd):
-			continue
-		}
-		personal, known, err := s.p.runs.PersonalIn(ctx, v, run, b.Digest)
-		if err != nil || known && len(personal.Columns) == 0 {
-			return personal, err == nil, err
-		}
-		if known && hidden.Masked == nil {
-			hidden, ok = personal, true
+			return hidden, true, nil
+		case p.InHerd(herd):
+			seen = append(seen, run)
 		}
 	}
-	return hidden, ok, nil
+	return s.p.runs.PersonalIn(ctx, v, seen, b.Digest)
 }
 
-// maxMasking is how many masked copies a control node makes at once. Each is a process.
-const maxMasking = 4
+// unreadable is the answer to a caller who may not read a blob. Only members of its herd learn that it exists.
+func unreadable(v barn.View, p Principal, digest string) error {
+	const op = "download blob"
+	b, _, err := artifacts.Lookup(v, digest)
+	if err != nil {
+		return err
+	}
+	if !p.IsNode() && slices.ContainsFunc(p.herds(), b.OwnedBy) {
+		return errs.E(errs.Denied, op, "blob %s is not an output of a run, so it may hold personal data, and reading it needs the role runner", digest).WithHint(askForRole)
+	}
+	return errs.E(errs.NotFound, op, "there is no blob %s", digest)
+}
+
+const askForRole = "ask an admin of the herd for that role"
 
 // sendMasked answers a user who may not see the personal data of a blob.
 func (s *artifactService) sendMasked(req *v1.DownloadBlobRequest, hidden runs.Personal, stream grpc.ServerStreamingServer[v1.DownloadBlobResponse]) error {
 	const op = "download blob"
 	ctx := stream.Context()
 	if hidden.Masked == nil || !req.AcceptMasked {
-		hint := "ask an admin of the herd for that role"
+		hint := askForRole
 		if hidden.Masked != nil {
-			hint = "fetch the masked form with accept_masked=true, or " + hint
+			hint = "upgrade the runink command, which then fetches a masked copy (over HTTP add accept_masked=true), or " + hint
 		}
 		return errs.E(errs.Denied, op, "%s holds personal data (%s), and reading it needs the role runner", hidden.What, strings.Join(hidden.Columns, ", ")).WithHint("%s", hint)
 	}

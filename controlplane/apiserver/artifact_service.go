@@ -216,7 +216,7 @@ func (s *artifactService) readable(ctx context.Context, req *v1.DownloadBlobRequ
 		case !leads && p.IsNode():
 			return hidden, errs.E(errs.Unavailable, op, "this control node knows of no slice on %s that needs blob %s", p, req.Digest).WithHint("ask the control node that leads")
 		default:
-			return hidden, errs.E(errs.NotFound, op, "there is no blob %s", req.Digest)
+			return hidden, unreadable(v, p, req.Digest)
 		}
 	}
 }

@@ -1,7 +1,9 @@
 package runs
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/runink/runink/controlplane/runs/model"
@@ -21,22 +23,71 @@ type Personal struct {
 	KeyOf string
 }
 
-// PersonalIn returns what personal data a blob holds, as the plan of a run marks it. ok is false if the blob is not the
-// run's bundle, one of its inputs or a part that it wrote.
-func (m *Manager) PersonalIn(ctx context.Context, r model.Reader, run, digest string) (_ Personal, ok bool, err error) {
-	spec, st, err := m.tables.Run(r, "read run", run)
-	if err != nil || digest == spec.BundleDigest {
-		return Personal{}, err == nil, err
+// use is what a blob is to one block of a run.
+type use struct {
+	Personal
+	input  bool
+	masked []string // the pii columns that a sink wrote with masks
+}
+
+// PersonalIn returns what a viewer may not see of a blob, as the plans of the runs mark it. The strictest run decides,
+// and of equal ones the first. ok is false if the blob is neither the bundle nor an output of one of the runs: a contract
+// need not list all columns of an input, so nothing says what an input holds.
+func (m *Manager) PersonalIn(ctx context.Context, r model.Reader, runs []string, digest string) (_ Personal, ok bool, err error) {
+	var uses []use
+	for _, run := range runs {
+		spec, st, err := m.tables.Run(r, "read run", run)
+		if err != nil || digest == spec.BundleDigest {
+			return Personal{}, err == nil, err
+		}
+		more, err := m.usesOf(ctx, r, spec, st, digest)
+		if err != nil {
+			return Personal{}, false, err
+		}
+		uses = append(uses, more...)
 	}
+	x, ok := strictest(uses)
+	return x, ok, nil
+}
+
+// strictest returns the form of an output that hides each column which any use marks.
+func strictest(uses []use) (x Personal, ok bool) {
+	marked, masked := map[string]bool{}, map[string]bool{}
+	for _, u := range uses {
+		for _, c := range u.masked {
+			masked[c] = true
+		}
+	}
+	for _, u := range uses {
+		for _, c := range u.Columns {
+			if !u.input || !masked[c] { // A contract also marks a column that was written with masks.
+				marked[c], x.What = true, cmp.Or(x.What, u.What)
+			}
+		}
+		ok = ok || !u.input
+	}
+	if len(marked) == 0 {
+		return Personal{}, ok
+	}
+	for _, u := range uses {
+		if u.Masked != nil && len(u.Columns) == len(marked) {
+			return u.Personal, true
+		}
+	}
+	x.Columns = slices.Sorted(maps.Keys(marked))
+	return x, ok
+}
+
+func (m *Manager) usesOf(ctx context.Context, r model.Reader, spec *model.Spec, st model.State, digest string) (uses []use, err error) {
 	var blocks []string
 	for _, in := range spec.Inputs {
 		if in.Digest == digest {
 			blocks = append(blocks, in.Block)
 		}
 	}
-	all, err := m.tables.AllSlices(r, run)
+	all, err := m.tables.AllSlices(r, spec.ID)
 	if err != nil {
-		return Personal{}, false, err
+		return nil, err
 	}
 	var parts []model.Part
 	for _, s := range all {
@@ -46,31 +97,29 @@ func (m *Manager) PersonalIn(ctx context.Context, r model.Reader, run, digest st
 		parts = append(parts, o.Parts...)
 	}
 	for _, part := range parts {
-		if part.Digest == digest {
+		if part.Digest == digest && !slices.Contains(blocks, part.Block) {
 			blocks = append(blocks, part.Block)
 		}
 	}
 	if len(blocks) == 0 {
-		return Personal{}, false, nil
+		return nil, nil
 	}
 	p, err := m.Plan(ctx, spec.BundleDigest)
 	if err != nil {
-		return Personal{}, false, err
+		return nil, err
 	}
-	// An output can have the very bytes of an input, or of another output. Then the form that gives most counts.
-	var found Personal
 	for _, name := range blocks {
 		b := p.Find(name)
 		if b == nil {
 			continue
 		}
-		if x := personalOf(p, spec, b); len(x.Columns) == 0 {
-			return x, true, nil
-		} else if found.Masked == nil {
-			found, ok = x, true
+		u := use{Personal: personalOf(p, spec, b), input: b.Kind == plan.KindSource}
+		if schema, _ := p.SchemaOf(b); b.Kind == plan.KindSink && (b.Mask || spec.Mask) {
+			u.masked = piiColumns(schema)
 		}
+		uses = append(uses, u)
 	}
-	return found, ok, nil
+	return uses, nil
 }
 
 func personalOf(p *plan.Plan, spec *model.Spec, b *plan.Block) Personal {
