@@ -1,9 +1,9 @@
 package apiserver
 
 import (
-	"bufio"
 	"context"
 	"errors"
+	"io"
 	"slices"
 	"strings"
 
@@ -99,44 +99,11 @@ func (s *artifactService) sendMasked(req *v1.DownloadBlobRequest, hidden runs.Pe
 		return err
 	}
 	defer part.Close()
-	s.once.Do(func() { s.masking = make(chan struct{}, maxMasking) })
-	select {
-	case s.masking <- struct{}{}:
-		defer func() { <-s.masking }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 	hidden.Masked.MaxRows = req.MaxRows
-	sender := &maskedSender{stream: stream, skip: req.Offset, columns: hidden.Columns}
-	w := bufio.NewWriterSize(sender, artifacts.ChunkSize)
-	if _, err := rewrite.Run(ctx, s.h.Engine, part, *hidden.Masked, w); err != nil {
+	return s.copies.send(ctx, PrincipalFrom(ctx).share(), req, func(ctx context.Context, w io.Writer) error {
+		_, err := rewrite.Run(ctx, s.h.Engine, part, *hidden.Masked, w)
 		return err
-	}
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	return sender.send(nil) // the copy may be empty, and the caller must learn that it is one
-}
-
-// maskedSender sends a copy from an offset on. Copies of a blob are equal, so a download can go on at another node.
-type maskedSender struct {
-	stream  grpc.ServerStreamingServer[v1.DownloadBlobResponse]
-	skip    int64
-	columns []string
-}
-
-// Write implements io.Writer.
-func (s *maskedSender) Write(p []byte) (int, error) {
-	skipped := min(s.skip, int64(len(p)))
-	s.skip -= skipped
-	for chunk := range slices.Chunk(p[skipped:], artifacts.ChunkSize) {
-		if err := s.send(chunk); err != nil {
-			return 0, err
-		}
-	}
-	return len(p), nil
-}
-
-func (s *maskedSender) send(data []byte) error {
-	return s.stream.Send(&v1.DownloadBlobResponse{Data: data, MaskedColumns: s.columns})
+	}, func(data []byte) error {
+		return stream.Send(&v1.DownloadBlobResponse{Data: data, MaskedColumns: hidden.Columns})
+	})
 }

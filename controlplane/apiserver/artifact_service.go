@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -28,8 +27,7 @@ type artifactService struct {
 	h *Host
 	p *pipelines
 
-	once    sync.Once
-	masking chan struct{} // holds a token for each masked copy that is being made
+	copies maskedCopies
 }
 
 func (s *artifactService) Stat(ctx context.Context, req *v1.StatBlobRequest) (*v1.StatBlobResponse, error) {

@@ -159,7 +159,7 @@ func (p *pipelines) services(h *Host, r grpc.ServiceRegistrar) error {
 	v1.RegisterScheduleServiceServer(r, &scheduleService{h: h, m: p.schedules, p: p})
 	p.added.register(r)
 	v1.RegisterAgentServiceServer(r, &agentService{h: h, p: p})
-	v1.RegisterArtifactServiceServer(r, &artifactService{h: h, p: p})
+	v1.RegisterArtifactServiceServer(r, &artifactService{h: h, p: p, copies: newMaskedCopies()})
 	v1.RegisterGovernanceServiceServer(r, &governanceService{h: h, p: p})
 	v1.RegisterSchedulerServiceServer(r, &schedulerService{p: p})
 	return nil
