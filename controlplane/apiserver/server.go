@@ -244,6 +244,7 @@ func (s *server) member(ctx context.Context, m pki.Member, f *founding) error {
 // openBarn opens the replica. Its Raft port admits control nodes whose key is not revoked.
 func (s *server) openBarn(ctx context.Context, m pki.Member, iss *issuer, cancel context.CancelCauseFunc) (*barn.Barn, error) {
 	reg := &barn.Registry{}
+	reg.Guard("identity.", "secrets.", "tokens.", "site.", "jobs.enter", "forgetting.record", "retention.", "barn.")
 	opts := identity.Options{
 		HerdInUse: []func(*barn.Tx, string) string{secrets.HerdInUse},
 		Sealed:    []identity.Sealed{secretsSealed},

@@ -72,16 +72,18 @@ func (r *retained) audit(tx *Tx, c *Command, outcome, reason string) {
 	r.audits++
 }
 
-// trimAudit drops the oldest records beyond the limit, without raising events.
-func (r *retained) trimAudit(tx *Tx) {
+// trimAudit drops the oldest records beyond the limit, without raising events. Guarded ones are held instead.
+func (r *retained) trimAudit(tx *Tx, guarded []string) {
 	limit := r.auditLimit(tx)
 	for r.audits > limit {
 		k, ok := first(tx, max(auditPrefix, r.auditGone), auditPrefix)
 		if !ok {
 			return
 		}
-		tx.remove(k)
-		r.auditGone = k
+		if !hold(tx, k, guarded, max(limit/heldShare, 1)) {
+			tx.remove(k)
+		}
+		r.auditGone = k + "\x00"
 		r.audits--
 	}
 }

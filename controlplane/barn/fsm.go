@@ -145,7 +145,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 // after they were taken; it cannot be part of a rollback, so it comes after that, too.
 func (f *fsm) trim(tx *Tx) []undo {
 	done := len(tx.undo)
-	f.kept.trimAudit(tx)
+	f.kept.trimAudit(tx, f.reg.guarded)
 	return tx.undo[done:]
 }
 

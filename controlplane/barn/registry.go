@@ -28,7 +28,12 @@ type Handler func(tx *Tx, m Meta, payload []byte) (result []byte, err error)
 // Open; it must not change afterwards.
 type Registry struct {
 	handlers map[handlerKey]registration
+	guarded  []string
 }
+
+// Guard names, by prefixes, the kinds of commands whose audit records other records cannot push out; see hold.
+// Replicas must agree on them, so another list needs another state version.
+func (r *Registry) Guard(prefixes ...string) { r.guarded = append(r.guarded, prefixes...) }
 
 type handlerKey struct {
 	kind    string

@@ -42,7 +42,7 @@ func defaultLimits() limits { return limits{requestsKept, requestsBytes, AuditKe
 type retained struct {
 	limits                 limits
 	requests, requestBytes int
-	audits                 int
+	audits                 int // without those that are held
 
 	// The keys that were removed last. The next ones are behind them: both kinds ascend by log index. A layered map
 	// would pass all that were removed.
@@ -191,7 +191,10 @@ func count(s *state, l limits) retained {
 		r.requestBytes += len(v.Data)
 		return true
 	})
-	s.kv.Ascend(auditPrefix, func(k string, _ Value) bool {
+	if held, ok := s.kv.Get(heldToKey); ok {
+		r.auditGone = string(held.Data) + "\x00"
+	}
+	s.kv.Ascend(max(auditPrefix, r.auditGone), func(k string, _ Value) bool {
 		if k >= prefixEnd(auditPrefix) {
 			return false
 		}

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"crypto/subtle"
 	"time"
 
@@ -95,6 +96,9 @@ func keyRevoke(tx *barn.Tx, _ barn.Meta, p KeyRevoke) (Key, error) {
 	k, ok, err := ReadKey(tx, p.ID)
 	if err != nil {
 		return k, err
+	}
+	if herd := cmp.Or(p.Herd, k.Herd); herd != "" && tx.StateVersion() >= 3 { // the audit log keeps records by herd
+		tx.Audit(map[string]string{"herd": herd})
 	}
 	if !ok || p.Herd != "" && k.Herd != p.Herd {
 		return k, errs.E(errs.NotFound, op, "there is no API key %q", p.ID).WithField("id").WithHint("`runink apikey list` shows them")
