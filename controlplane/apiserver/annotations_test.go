@@ -333,3 +333,20 @@ func TestAnnotationsInPostgres(t *testing.T) {
 	set(a.ctx(), &v1.SetAnnotationStoreRequest{Url: url + "?sslmode=require", Password: db.Password}, "")
 	a.compare(10)
 }
+
+// Each call of Add stores a file. A query takes little for each of them, and reads none again that cannot match.
+func TestAnnotationsThatAreAddedOneByOne(t *testing.T) {
+	const calls = 300
+	c := oneNode(t)
+	a := &annotator{testCluster: c, api: v1.NewAnnotationServiceClient(c.operator()), rand: rand.New(rand.NewPCG(1, 2))}
+	for range calls {
+		a.add("analytics", 1)
+	}
+	for _, most := range []uint64{20 << 10, 2 << 10} {
+		before, _ := spent(t)
+		found, err := a.list("analytics", &v1.AnnotationFilter{AnnotatedDataRef: &v1.AnnotatedData{Record: "id=none"}}, 0)
+		if after, _ := spent(t); err != nil || len(found) > 0 || after-before > calls*most+1<<20 {
+			t.Errorf("a query found %d and took %d bytes for each call, want at most %d: %v", len(found), (after-before)/calls, most, err)
+		}
+	}
+}

@@ -26,12 +26,12 @@ func readBatch(ctx context.Context, h *service.Host, b *batch, fn func(r *row, t
 	if b.Digest == "" {
 		return true, nil
 	}
-	f, err := h.Blobs.Open(ctx, b.Digest)
+	f, size, err := h.Blobs.OpenAt(ctx, b.Digest, 0, false)
 	if err != nil {
 		return false, err
 	}
 	defer f.Close()
-	in := bufio.NewReaderSize(f, annotation.MaxLine+1)
+	in := bufio.NewReaderSize(f, int(min(size, annotation.MaxLine))+1) // most calls of Add store one line
 	for line := int64(1); ctx.Err() == nil; line++ {
 		text, err := in.ReadSlice('\n')
 		for ; errors.Is(err, bufio.ErrBufferFull); _, err = in.ReadSlice('\n') {

@@ -1,6 +1,7 @@
 package annotations
 
 import (
+	"hash/crc32"
 	"slices"
 	"sync"
 	"time"
@@ -85,6 +86,8 @@ func (f *filter) takes(r *row) bool {
 type summary struct {
 	labels          []string // see labelsOf
 	many            bool     // there are more than maxLabels, and labels is nil
+	records         []uint32 // checksums of the keys of its records, with and without masks
+	manyRecords     bool     // there are more than maxLabels, and records is nil
 	first, last     time.Time
 	lowest, highest float64 // of the confidences; lowest is above highest if there are none
 }
@@ -114,6 +117,14 @@ func (s *summary) add(r *row) {
 	if len(s.labels) > maxLabels {
 		s.labels, s.many = nil, true
 	}
+	for _, record := range []string{r.Ref.Record, r.Masked.Record} {
+		if sum := crc32.ChecksumIEEE([]byte(record)); !s.manyRecords && !slices.Contains(s.records, sum) {
+			s.records = append(s.records, sum)
+		}
+	}
+	if len(s.records) > maxLabels {
+		s.records, s.manyRecords = nil, true
+	}
 	if s.first.IsZero() || r.Time.Before(s.first) {
 		s.first = r.Time
 	}
@@ -126,6 +137,9 @@ func (s *summary) add(r *row) {
 }
 
 func (f *filter) mayTake(s *summary) bool {
+	if f.ref.Record != "" && !s.manyRecords && !slices.Contains(s.records, crc32.ChecksumIEEE([]byte(f.ref.Record))) {
+		return false
+	}
 	lacks := func(label string) bool { return !s.many && !slices.Contains(s.labels, label) }
 	return !slices.ContainsFunc(f.labels(), lacks) && !s.last.Before(f.since) && (f.until.IsZero() || s.first.Before(f.until)) &&
 		(f.least == nil || s.highest >= *f.least) && (f.below == nil || s.lowest < *f.below)
@@ -137,7 +151,7 @@ type summaryCache struct {
 	of map[string]*summary
 }
 
-const maxSummaries = 20_000
+const maxSummaries = 50_000
 
 func (c *summaryCache) get(digest string) *summary {
 	c.mu.Lock()
@@ -148,8 +162,14 @@ func (c *summaryCache) get(digest string) *summary {
 func (c *summaryCache) put(digest string, s *summary) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.of == nil || len(c.of) == maxSummaries {
+	if c.of == nil {
 		c.of = map[string]*summary{}
+	}
+	if len(c.of) >= maxSummaries {
+		for other := range c.of { // any one, so that a query of more batches still finds most of them
+			delete(c.of, other)
+			break
+		}
 	}
 	c.of[digest] = s
 }
