@@ -25,7 +25,7 @@ func newHerdCmd() *cobra.Command {
 
 func newHerdPutCmd() *cobra.Command {
 	var cpus float64
-	var memory, disk string
+	var memory, disk, stored string
 	var named map[string]int64
 	c := &cobra.Command{
 		Use: "put NAME", Short: "Make a herd, or change its quota", Args: exactArgs(1, "NAME"),
@@ -40,9 +40,16 @@ func newHerdPutCmd() *cobra.Command {
 			if h.Quota.Disk, err = parseSize("--disk", disk); err != nil {
 				return err
 			}
+			if h.StoredQuota, err = parseSize("--stored", stored); err != nil {
+				return err
+			}
 			out, err := v1.NewHerdServiceClient(api).Put(c.Context(), &v1.PutHerdRequest{Herd: h})
 			if err != nil {
 				return err
+			}
+			if out.GetStoredQuota() != h.StoredQuota {
+				return errs.E(errs.Conflict, "put herd", "the herd was put without a quota of stored bytes, which the leader's release does not know").
+					WithField("--stored").WithHint("upgrade all control nodes, and repeat the command")
 			}
 			return emitHerds(c, out, out)
 		}),
@@ -50,6 +57,7 @@ func newHerdPutCmd() *cobra.Command {
 	c.Flags().Float64Var(&cpus, "cpu", 0, "processors its slices may request together; 0: no limit")
 	c.Flags().StringVar(&memory, "memory", "", "memory, such as 512Mi or 8Gi")
 	c.Flags().StringVar(&disk, "disk", "", "disk, such as 10Gi")
+	c.Flags().StringVar(&stored, "stored", "", "what the control nodes may keep of its bundles, inputs, outputs, logs and annotations, such as 100Gi")
 	c.Flags().StringToInt64Var(&named, "resource", nil, "`COUNTS` of named resources, such as gpu=8,gpu/h100=2")
 	addOutputFlag(c)
 	return c
@@ -76,11 +84,12 @@ func parseSize(flag, s string) (int64, error) {
 
 func emitHerds(c *cobra.Command, m proto.Message, herds ...*v1.Herd) error {
 	return emit(c, m, func(w io.Writer) {
-		row(w, "NAME", "CPU", "MEMORY", "DISK", "OTHER")
+		row(w, "NAME", "CPU", "MEMORY", "DISK", "OTHER", "STORED")
 		for _, h := range herds {
 			q, u := h.GetQuota(), h.GetUsed()
 			row(w, h.GetName(), bounded(cpu(u.GetMilliCpu()), cpu(q.GetMilliCpu())),
-				bounded(size(u.GetMemory()), size(q.GetMemory())), bounded(size(u.GetDisk()), size(q.GetDisk())), overview.NamedUse(u, q))
+				bounded(size(u.GetMemory()), size(q.GetMemory())), bounded(size(u.GetDisk()), size(q.GetDisk())), overview.NamedUse(u, q),
+				bounded(size(h.GetStored()), size(h.GetStoredQuota())))
 		}
 		for _, h := range herds {
 			if h.GetMasks() {

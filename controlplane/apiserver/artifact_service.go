@@ -120,6 +120,15 @@ func (s *artifactService) Upload(stream grpc.ClientStreamingServer[v1.UploadBlob
 		return errs.E(errs.NotFound, op, "there is no herd %q", first.Herd).WithField("herd").
 			WithHint("`runink herd list` shows them; an operator makes one with `runink herd put %s`", first.Herd)
 	}
+	free, err := s.h.ReserveBlob(ctx, first.Herd, first.Digest, first.Size)
+	if errors.Is(err, errs.Exhausted) && p.IsNode() {
+		// A node waits for room on a disk. For a quota the run must fail, so that somebody learns of it.
+		err = errs.E(errs.Denied, "", "%w", err)
+	}
+	if err != nil {
+		return err
+	}
+	defer free()
 	copies, err := s.p.blobs.Upload(ctx, p.String(), first.Herd, first.Digest, first.Size, first.Offset, next)
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/scheduler"
@@ -21,29 +22,35 @@ type herdService struct {
 // Put implements HerdService.
 func (s *herdService) Put(ctx context.Context, req *v1.PutHerdRequest) (*v1.Herd, error) {
 	q := req.GetHerd().GetQuota()
-	if err := s.checkNamed(ctx, q.GetNamed()); err != nil {
-		return nil, err
+	if len(q.GetNamed()) > 0 {
+		if err := s.needs(ctx, 2, "put herd", "quota.named", "quotas of named resources need"); err != nil {
+			return nil, err
+		}
+	}
+	if req.GetHerd().GetStoredQuota() > 0 {
+		if err := s.needs(ctx, 3, "put herd", "stored_quota", "a quota of stored bytes needs"); err != nil {
+			return nil, err
+		}
 	}
 	var out identity.Herd
 	if err := s.h.Propose(ctx, identity.CmdHerdPut, identity.Herd{
 		Name: req.GetHerd().GetName(), MilliCPU: q.GetMilliCpu(), Memory: q.GetMemory(), Disk: q.GetDisk(), Named: q.GetNamed(),
+		Stored: req.GetHerd().GetStoredQuota(),
 	}, req.GetRequestId(), &out); err != nil {
 		return nil, err
 	}
 	return s.get(ctx, out.Name)
 }
 
-func (s *herdService) checkNamed(ctx context.Context, named map[string]int64) error {
-	if len(named) == 0 {
-		return nil
-	}
+// needs refuses a field that a replica of an older release would pass over.
+func (s *herdService) needs(ctx context.Context, version uint16, op, field, what string) error {
 	v, err := s.h.Barn.View(ctx, barn.Linearizable)
 	if err != nil {
 		return err
 	}
-	if v.StateVersion() < 2 {
-		return errs.E(errs.Conflict, "put herd", "the cluster has state version 1, and quotas of named resources need 2").
-			WithField("quota.named").WithHint("upgrade all control nodes first")
+	if v.StateVersion() < version {
+		return errs.E(errs.Conflict, op, "the cluster has state version %d, and %s %d", v.StateVersion(), what, version).
+			WithField(field).WithHint("upgrade all control nodes first")
 	}
 	return nil
 }
@@ -68,11 +75,15 @@ func (s *herdService) get(ctx context.Context, name string) (*v1.Herd, error) {
 	if !ok {
 		return nil, errs.E(errs.NotFound, "get herd", "there is no herd %s", name).WithField("name").WithHint("`runink herd list` shows them")
 	}
-	return s.message(v, h)
+	stored, err := artifacts.Stored(v)
+	if err != nil {
+		return nil, err
+	}
+	return s.message(v, h, stored[name])
 }
 
-func (s *herdService) message(v barn.View, h identity.Herd) (*v1.Herd, error) {
-	out := &v1.Herd{Name: h.Name, Revision: h.Revision, Quota: h.Quota(), Masks: identity.Masks(v, h.Name)}
+func (s *herdService) message(v barn.View, h identity.Herd, stored int64) (*v1.Herd, error) {
+	out := &v1.Herd{Name: h.Name, Revision: h.Revision, Quota: h.Quota(), Masks: identity.Masks(v, h.Name), Stored: stored, StoredQuota: h.Stored}
 	rules, err := identity.Egress(v, h.Name)
 	if err != nil {
 		return nil, err
@@ -102,12 +113,16 @@ func (s *herdService) List(ctx context.Context, _ *v1.ListHerdsRequest) (*v1.Lis
 	if err != nil {
 		return nil, err
 	}
+	stored, err := artifacts.Stored(v)
+	if err != nil {
+		return nil, err
+	}
 	out := &v1.ListHerdsResponse{}
 	for _, h := range all {
 		if !PrincipalFrom(ctx).InHerd(h.Name) {
 			continue
 		}
-		m, err := s.message(v, h)
+		m, err := s.message(v, h, stored[h.Name])
 		if err != nil {
 			return nil, err
 		}

@@ -46,6 +46,9 @@ func register(tx *barn.Tx, m barn.Meta, payload []byte) ([]byte, error) {
 		b = Blob{Digest: p.Digest, Size: p.Size}
 	}
 	if i, found := slices.BinarySearch(b.Herds, p.Herd); !found {
+		if err := charge(tx, b.Size, p.Herd); err != nil {
+			return nil, err
+		}
 		b.Herds = slices.Insert(b.Herds, i, p.Herd)
 	}
 	b.Time = m.Time
@@ -73,7 +76,9 @@ func forget(tx *barn.Tx, _ barn.Meta, payload []byte) ([]byte, error) {
 	}
 	for _, d := range p.Digests {
 		if garbage(tx, d, p.Upto) {
-			tx.Delete(blobPrefix + d)
+			if err := remove(tx, d); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return nil, nil
@@ -97,7 +102,9 @@ func forgetByTime(tx *barn.Tx, _ barn.Meta, payload []byte) ([]byte, error) {
 			return nil, err
 		}
 		if ok && b.Time.Before(p.Before) && !referred(tx, d) {
-			tx.Delete(blobPrefix + d)
+			if err := remove(tx, d); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return nil, nil

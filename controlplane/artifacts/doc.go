@@ -5,6 +5,7 @@
 //
 //	/blob/<digest>               Blob: size, owners, when it was registered
 //	/blobref/<digest>/<run>      a run that refers to it
+//	/blobsum/herd/<herd>         the bytes of the blobs that a herd owns
 //
 // It promises:
 //   - A blob is registered in Barn only after a majority of the control nodes has it on

@@ -44,6 +44,9 @@ type Store struct {
 	disk *disk
 	ages ages
 	log  *slog.Logger
+
+	reserving sync.Mutex
+	reserved  map[*reservation]bool
 }
 
 // New opens the store's directory.
@@ -64,7 +67,7 @@ func New(cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{cfg: cfg, disk: d, log: cfg.Log}
+	s := &Store{cfg: cfg, disk: d, log: cfg.Log, reserved: map[*reservation]bool{}}
 	d.idle = s.scaled(uploadIdle)
 	return s, nil
 }

@@ -95,6 +95,19 @@ func TestCollectKeepsWhatIsReferredTo(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
 	defer func() { cancel(); <-done }()
+	if err := b.Raise(ctx, barn.StateVersion); err != nil {
+		t.Fatal(err)
+	}
+	stores := func(want int64) {
+		t.Helper()
+		v, err := b.View(ctx, barn.Stale)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := Stored(v); err != nil || got["h"] != want {
+			t.Errorf("the herd stores %v, want %d: %v", got, want, err)
+		}
+	}
 	for _, data := range []string{"kept", "garbage"} {
 		if _, err := s.Upload(ctx, "p", "h", digestOf(data), int64(len(data)), 0, bytesOf(data)); err != nil {
 			t.Fatal(err)
@@ -118,11 +131,13 @@ func TestCollectKeepsWhatIsReferredTo(t *testing.T) {
 			}
 		}
 	}
+	stores(11)
 	propose("test.ref")
 	if err := s.CollectOnce(ctx); err != nil {
 		t.Fatal(err)
 	}
 	gone("garbage")
+	stores(4)
 	if _, ok, err := s.Held(digestOf("kept")); !ok || err != nil {
 		t.Fatalf("what a run refers to was collected, %v", err)
 	}
@@ -131,6 +146,7 @@ func TestCollectKeepsWhatIsReferredTo(t *testing.T) {
 		t.Fatal(err)
 	}
 	gone("kept")
+	stores(0)
 }
 
 func TestForgetLooksAgain(t *testing.T) {

@@ -111,8 +111,9 @@ func Referred(r Reader, digest, run string) bool {
 }
 
 // Drop collects a blob without the grace period if nothing refers to it, so that nobody can ask for it by its digest.
-func Drop(tx *barn.Tx, digest string) {
-	if !referred(tx, digest) {
-		tx.Delete(blobPrefix + digest)
+func Drop(tx *barn.Tx, digest string) error {
+	if referred(tx, digest) {
+		return nil
 	}
+	return remove(tx, digest)
 }

@@ -109,6 +109,8 @@ type Herd struct {
 	Revision uint64 `json:"-"`                // log index of the last change
 	// Named limits other resources, such as gpu. Replicas of the first release do not have it.
 	Named map[string]int64 `json:"named,omitempty"`
+	// Stored limits the bytes of its blobs, from state version 3 on.
+	Stored int64 `json:"stored,omitempty"`
 }
 
 // Token admits one node once. Its text is "rt_<id>_<secret>" and is not stored.

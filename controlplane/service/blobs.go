@@ -9,8 +9,24 @@ import (
 	"io"
 
 	"github.com/runink/runink/controlplane/artifacts"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/internal/errs"
 )
+
+// ReserveBlob is artifacts.Store.Reserve with the herd's quota. digest is empty if it is not known yet. What must never
+// fail for a quota, such as the copy of an output without a person's rows, is stored without it.
+func (h *Host) ReserveBlob(ctx context.Context, herd, digest string, size int64) (release func(), err error) {
+	v, err := h.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return nil, err
+	}
+	record, _, err := identity.ReadHerd(v, herd)
+	if err != nil {
+		return nil, err
+	}
+	return h.Blobs.Reserve(ctx, herd, digest, size, record.Stored)
+}
 
 // WriteBlob stores what write writes for a herd, on a majority of the control nodes. The blob is collected unless a command
 // refers to it soon.

@@ -157,12 +157,15 @@ func (x *HerdEgressRequest) GetDeny() []string {
 type Herd struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in the pipeline's @herd.
-	Name          string     `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Quota         *Resources `protobuf:"bytes,2,opt,name=quota,proto3" json:"quota,omitempty"`        // zero dimension: no limit
-	Used          *Resources `protobuf:"bytes,3,opt,name=used,proto3" json:"used,omitempty"`          // by slices that are placed
-	Revision      uint64     `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"` // grows with each change
-	Egress        []string   `protobuf:"bytes,5,rep,name=egress,proto3" json:"egress,omitempty"`      // what its pipelines may connect to outside the cluster, sorted
-	Masks         bool       `protobuf:"varint,6,opt,name=masks,proto3" json:"masks,omitempty"`       // every sink masks its pii columns; only Mask changes it
+	Name     string     `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Quota    *Resources `protobuf:"bytes,2,opt,name=quota,proto3" json:"quota,omitempty"`        // zero dimension: no limit
+	Used     *Resources `protobuf:"bytes,3,opt,name=used,proto3" json:"used,omitempty"`          // by slices that are placed
+	Revision uint64     `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"` // grows with each change
+	Egress   []string   `protobuf:"bytes,5,rep,name=egress,proto3" json:"egress,omitempty"`      // what its pipelines may connect to outside the cluster, sorted
+	Masks    bool       `protobuf:"varint,6,opt,name=masks,proto3" json:"masks,omitempty"`       // every sink masks its pii columns; only Mask changes it
+	// Bytes of bundles, inputs, outputs, logs and annotations that the control nodes keep for the herd. Equal files count once.
+	Stored        int64 `protobuf:"varint,7,opt,name=stored,proto3" json:"stored,omitempty"`
+	StoredQuota   int64 `protobuf:"varint,8,opt,name=stored_quota,json=storedQuota,proto3" json:"stored_quota,omitempty"` // 0: no limit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -237,6 +240,20 @@ func (x *Herd) GetMasks() bool {
 		return x.Masks
 	}
 	return false
+}
+
+func (x *Herd) GetStored() int64 {
+	if x != nil {
+		return x.Stored
+	}
+	return 0
+}
+
+func (x *Herd) GetStoredQuota() int64 {
+	if x != nil {
+		return x.StoredQuota
+	}
+	return 0
 }
 
 type PutHerdRequest struct {
@@ -420,7 +437,8 @@ type DeleteHerdRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The same id has the same answer, and no second effect.
 	RequestId     string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // the herd
+	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`  // the herd
+	Runs          bool   `protobuf:"varint,3,opt,name=runs,proto3" json:"runs,omitempty"` // also delete its runs that are over, with their outputs; without this they are in the way
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -467,6 +485,13 @@ func (x *DeleteHerdRequest) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *DeleteHerdRequest) GetRuns() bool {
+	if x != nil {
+		return x.Runs
+	}
+	return false
 }
 
 type DeleteHerdResponse struct {
@@ -2154,14 +2179,16 @@ const file_runink_v1_identity_proto_rawDesc = "" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
 	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12\x1f\n" +
 	"\x05allow\x18\x03 \x03(\tB\t\xbaH\x06\x92\x01\x03\x10\x80\x02R\x05allow\x12\x1d\n" +
-	"\x04deny\x18\x04 \x03(\tB\t\xbaH\x06\x92\x01\x03\x10\x80\x02R\x04deny\"\xe7\x01\n" +
+	"\x04deny\x18\x04 \x03(\tB\t\xbaH\x06\x92\x01\x03\x10\x80\x02R\x04deny\"\xab\x02\n" +
 	"\x04Herd\x12?\n" +
 	"\x04name\x18\x01 \x01(\tB+\xbaH(r&2$^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$R\x04name\x12*\n" +
 	"\x05quota\x18\x02 \x01(\v2\x14.runink.v1.ResourcesR\x05quota\x12(\n" +
 	"\x04used\x18\x03 \x01(\v2\x14.runink.v1.ResourcesR\x04used\x12\x1a\n" +
 	"\brevision\x18\x04 \x01(\x04R\brevision\x12\x16\n" +
 	"\x06egress\x18\x05 \x03(\tR\x06egress\x12\x14\n" +
-	"\x05masks\x18\x06 \x01(\bR\x05masks\"e\n" +
+	"\x05masks\x18\x06 \x01(\bR\x05masks\x12\x16\n" +
+	"\x06stored\x18\a \x01(\x03R\x06stored\x12*\n" +
+	"\fstored_quota\x18\b \x01(\x03B\a\xbaH\x04\"\x02(\x00R\vstoredQuota\"e\n" +
 	"\x0ePutHerdRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12+\n" +
@@ -2170,11 +2197,12 @@ const file_runink_v1_identity_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\"\x12\n" +
 	"\x10ListHerdsRequest\":\n" +
 	"\x11ListHerdsResponse\x12%\n" +
-	"\x05herds\x18\x01 \x03(\v2\x0f.runink.v1.HerdR\x05herds\"X\n" +
+	"\x05herds\x18\x01 \x03(\v2\x0f.runink.v1.HerdR\x05herds\"l\n" +
 	"\x11DeleteHerdRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
-	"\x04name\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\"\x14\n" +
+	"\x04name\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\x12\x12\n" +
+	"\x04runs\x18\x03 \x01(\bR\x04runs\"\x14\n" +
 	"\x12DeleteHerdResponse\"\xc2\x01\n" +
 	"\bOperator\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +

@@ -194,7 +194,11 @@ func (s *server) Add(ctx context.Context, req *v1.AddAnnotationsRequest) (*v1.Ad
 			return nil, errs.E(errs.Invalid, op, "%w", err).WithField(fmt.Sprintf("annotations[%d]", i))
 		}
 	}
-	var err error
+	release, err := s.h.ReserveBlob(ctx, b.Herd, "", int64(lines.Len()))
+	if err != nil {
+		return nil, errs.Wrap(op, err)
+	}
+	defer release()
 	b.Digest, _, err = s.h.WriteBlob(ctx, b.Herd, func(w io.Writer) error {
 		_, err := lines.WriteTo(w)
 		return err

@@ -159,7 +159,9 @@ func replace(tx *barn.Tx, _ barn.Meta, c change) (bool, error) {
 	if b == nil {
 		return false, err
 	}
-	artifacts.Drop(tx, b.Digest)
+	if err := artifacts.Drop(tx, b.Digest); err != nil {
+		return false, err
+	}
 	if b.Digest, b.Rows = c.Digest, c.Rows; c.Rows > 0 {
 		artifacts.Ref(tx, b.Digest, b.owner())
 		err = requireBlob(tx, b.Digest)
