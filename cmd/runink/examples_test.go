@@ -89,7 +89,7 @@ var typedLast = []string{
 	"runink user delete ada",
 	"runink account delete ci --herd analytics",
 	"runink cluster restore prod-2026-11-22.barn --yes",
-	"runink herd delete analytics",
+	"runink herd delete analytics --runs",
 	"runink cluster init prod",
 	"runink cluster init prod --again",
 	"runink context add prod --address 10.0.0.11 --ca sha256:3f… --api-key-stdin < key",

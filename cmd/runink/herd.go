@@ -137,14 +137,16 @@ func newHerdListCmd() *cobra.Command {
 }
 
 func newHerdDeleteCmd() *cobra.Command {
-	return &cobra.Command{
-		Use: "delete NAME", Short: "Delete an empty herd", Args: exactArgs(1, "NAME"), Example: "  runink herd delete analytics",
-		Long: `Delete removes a herd with its catalog, glossary, lineage and annotations. It is refused, with the reason, while the herd is in use, for
-example by an API key, a secret or a run. Runs that are over stay with their outputs, and a new herd with the same name sees them:
-remove them with runink delete.`,
+	var runs bool
+	c := &cobra.Command{
+		Use: "delete NAME", Short: "Delete an empty herd", Args: exactArgs(1, "NAME"), Example: "  runink herd delete analytics --runs",
+		Long: `Delete removes a herd with its catalog, glossary, lineage, annotations, keys and the positions of its sources. A new herd with the
+same name inherits nothing. It is refused, with all reasons, while the herd is in use, for example by an API key, a secret or a run.`,
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			_, err := v1.NewHerdServiceClient(api).Delete(c.Context(), &v1.DeleteHerdRequest{Name: args[0]})
+			_, err := v1.NewHerdServiceClient(api).Delete(c.Context(), &v1.DeleteHerdRequest{Name: args[0], Runs: runs})
 			return err
 		}),
 	}
+	c.Flags().BoolVar(&runs, "runs", false, "also delete its runs that are over, with their outputs")
+	return c
 }

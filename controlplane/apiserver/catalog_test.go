@@ -313,7 +313,7 @@ func TestDeletedHerdLeavesNoCatalog(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.succeeded(c.submit(copying("late", "file://raw", "file://late", "id")).Id) // which the catalog may not have read yet
-	if _, err := v1.NewHerdServiceClient(c.operator()).Delete(c.ctx(), &v1.DeleteHerdRequest{Name: "analytics"}); err != nil {
+	if _, err := v1.NewHerdServiceClient(c.operator()).Delete(c.ctx(), &v1.DeleteHerdRequest{Name: "analytics", Runs: true}); err != nil {
 		t.Fatal(err)
 	}
 	c.herd("analytics", &v1.Resources{})

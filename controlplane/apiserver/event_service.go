@@ -10,6 +10,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -177,13 +178,15 @@ func (s *eventService) tell(ctx context.Context, req *v1.WatchEventsRequest, evs
 	}
 	p := PrincipalFrom(ctx)
 	var out []*v1.Event
-	for _, said := range all {
+	for i, said := range all {
 		if said == nil {
 			continue
 		}
 		x := said.others
 		if p.Role == OperatorRole {
 			x = said.operator
+		} else if p.InHerd(x.Herd) && evs[i].Cursor.Index < identity.HerdMade(v, x.Herd) {
+			continue // of a former herd with that name
 		}
 		if !seesEvent(p, x) || req.GetHerd() != "" && x.Herd != req.GetHerd() || len(req.GetKinds()) > 0 && !slices.Contains(req.GetKinds(), x.Kind) {
 			continue

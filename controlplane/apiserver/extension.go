@@ -20,8 +20,10 @@ import (
 type Extension struct {
 	// Commands registers handlers, before Barn opens.
 	Commands func(reg *barn.Registry)
-	// HerdInUse says inside a handler why a herd may not be deleted, "" if it may.
-	HerdInUse func(tx *barn.Tx, herd string) string
+	// HerdInUse lists inside a handler why a herd may not be deleted.
+	HerdInUse func(tx *barn.Tx, herd string) []string
+	// HerdRuns is identity.Options.HerdRuns.
+	HerdRuns func(tx *barn.Tx, herd string, remove bool) (int, error)
 	// HerdDeleted deletes in a handler what the owner keeps about a deleted herd.
 	HerdDeleted func(tx *barn.Tx, m barn.Meta, herd string) error
 	// NodeRemoved deletes in a handler what the owner keeps about a removed node.

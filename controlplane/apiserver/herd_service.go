@@ -160,7 +160,12 @@ func (s *herdService) Mask(ctx context.Context, req *v1.HerdMaskRequest) (*v1.He
 
 // Delete implements HerdService.
 func (s *herdService) Delete(ctx context.Context, req *v1.DeleteHerdRequest) (*v1.DeleteHerdResponse, error) {
-	if err := s.h.Propose(ctx, identity.CmdHerdDelete, identity.HerdDelete{Name: req.GetName()}, req.GetRequestId(), nil); err != nil {
+	if req.GetRuns() {
+		if err := s.needs(ctx, 3, "delete herd", "runs", "deleting the runs with their herd needs"); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.h.Propose(ctx, identity.CmdHerdDelete, identity.HerdDelete{Name: req.GetName(), Runs: req.GetRuns()}, req.GetRequestId(), nil); err != nil {
 		return nil, err
 	}
 	return &v1.DeleteHerdResponse{}, nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"slices"
 	"sync"
 	"time"
 
@@ -45,10 +46,17 @@ func Pipelines(o PipelineOptions) Extension {
 	p := &pipelines{o: o, added: serviceSet{defs: services.All()}}
 	return Extension{
 		Commands: p.commands,
-		HerdInUse: func(tx *barn.Tx, herd string) string {
-			return cmp.Or(lifecycle.HerdInUse(tx, herd), schedules.HerdInUse(tx, herd), p.added.herdInUse(tx, herd))
+		HerdInUse: func(tx *barn.Tx, herd string) []string {
+			return slices.Concat(lifecycle.HerdInUse(tx, herd), schedules.HerdInUse(tx, herd), p.added.herdInUse(tx, herd))
 		},
+		HerdRuns: p.hooks().HerdRuns,
 		HerdDeleted: func(tx *barn.Tx, m barn.Meta, herd string) error {
+			if tx.StateVersion() >= 3 {
+				lifecycle.HerdDeleted(tx, herd)
+				if err := artifacts.Disown(tx, herd); err != nil {
+					return err
+				}
+			}
 			return cmp.Or(governance.ForgetHerd(tx, herd), p.added.herdDeleted(tx, m, herd))
 		},
 		NodeRemoved: lifecycle.NodeRemoved,

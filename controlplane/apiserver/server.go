@@ -246,8 +246,9 @@ func (s *server) openBarn(ctx context.Context, m pki.Member, iss *issuer, cancel
 	reg := &barn.Registry{}
 	reg.Guard("identity.", "secrets.", "tokens.", "site.", "jobs.enter", "forgetting.record", "retention.", "barn.")
 	opts := identity.Options{
-		HerdInUse: []func(*barn.Tx, string) string{secrets.HerdInUse},
-		Sealed:    []identity.Sealed{secretsSealed},
+		HerdInUse:   []func(*barn.Tx, string) []string{secrets.HerdInUse},
+		HerdDeleted: []func(*barn.Tx, barn.Meta, string) error{secrets.HerdDeleted},
+		Sealed:      []identity.Sealed{secretsSealed},
 	}
 	for _, e := range s.o.Extensions {
 		if e.Commands != nil {
@@ -255,6 +256,9 @@ func (s *server) openBarn(ctx context.Context, m pki.Member, iss *issuer, cancel
 		}
 		if e.HerdInUse != nil {
 			opts.HerdInUse = append(opts.HerdInUse, e.HerdInUse)
+		}
+		if e.HerdRuns != nil {
+			opts.HerdRuns = e.HerdRuns
 		}
 		if e.HerdDeleted != nil {
 			opts.HerdDeleted = append(opts.HerdDeleted, e.HerdDeleted)

@@ -55,16 +55,13 @@ func (s *serviceSet) commands(reg *barn.Registry, control lifecycle.Control) {
 	}
 }
 
-func (s *serviceSet) herdInUse(tx *barn.Tx, herd string) string {
+func (s *serviceSet) herdInUse(tx *barn.Tx, herd string) (why []string) {
 	for _, d := range s.defs {
-		if d.HerdInUse == nil {
-			continue
-		}
-		if why := d.HerdInUse(tx, herd); why != "" {
-			return why
+		if d.HerdInUse != nil {
+			why = append(why, d.HerdInUse(tx, herd)...)
 		}
 	}
-	return ""
+	return why
 }
 
 func (s *serviceSet) herdDeleted(tx *barn.Tx, m barn.Meta, herd string) (err error) {

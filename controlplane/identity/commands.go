@@ -49,10 +49,13 @@ const (
 
 // Options is what the handlers need of other owners of state.
 type Options struct {
-	// HerdInUse says why a herd may not be deleted now, "" if it may. It runs inside a
+	// HerdInUse lists the reasons why a herd may not be deleted now. It runs inside a
 	// handler and must be as deterministic as one. Several owners are asked in order.
-	HerdInUse []func(tx *barn.Tx, herd string) string
+	HerdInUse []func(tx *barn.Tx, herd string) []string
+	// HerdRuns counts the runs of a herd, and with remove deletes them. It is called from state version 3 on; optional.
+	HerdRuns func(tx *barn.Tx, herd string, remove bool) (int, error)
 	// HerdDeleted lets another owner delete what it keeps about a herd, in the same entry, from state version 2 on.
+	// From version 3 on it is also called before a herd is made.
 	HerdDeleted []func(tx *barn.Tx, m barn.Meta, herd string) error
 	// NodeRemoved lets another owner delete what it keeps about a node, in the same entry.
 	NodeRemoved []func(tx *barn.Tx, node string) error
@@ -73,7 +76,7 @@ func Register(reg *barn.Registry, o Options) {
 	reg.Handle(CmdMachineAdmit, 1, handler(machineAdmit))
 	reg.Handle(CmdMachineForget, 1, handler(machineForget))
 	reg.Handle(CmdMachineBoot, 1, handler(machineBoot))
-	reg.Handle(CmdHerdPut, 1, handler(herdPut))
+	reg.Handle(CmdHerdPut, 1, handler(o.herdPut))
 	reg.Handle(CmdHerdDelete, 1, handler(o.herdDelete))
 	reg.Handle(CmdHerdMask, 1, handler(herdMask), barn.Since(2))
 	reg.Handle(CmdHerdEgress, 1, handler(herdEgress), barn.Since(2))

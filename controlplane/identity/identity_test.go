@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -294,7 +295,9 @@ func TestTokens(t *testing.T) {
 
 func TestKeysAndHerds(t *testing.T) {
 	busy := ""
-	s := open(t, Options{HerdInUse: []func(*barn.Tx, string) string{func(*barn.Tx, string) string { return busy }}})
+	s := open(t, Options{HerdInUse: []func(*barn.Tx, string) []string{func(*barn.Tx, string) []string {
+		return slices.DeleteFunc([]string{busy}, func(why string) bool { return why == "" })
+	}}})
 	s.found()
 	text, id, hash := KeyText(seed(1))
 	key := Key{ID: id, Hash: hash, Herd: "analytics", Role: "runner", Expires: now.Add(time.Hour)}

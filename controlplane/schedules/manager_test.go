@@ -43,7 +43,9 @@ func newWorld(t *testing.T) *world {
 	reg := &barn.Registry{}
 	artifacts.Register(reg)
 	Register(reg, Hooks{HerdExists: func(_ *barn.Tx, herd string) bool { return herd == "shop" }})
-	reg.Handle("test.in_use", 1, func(tx *barn.Tx, _ barn.Meta, _ []byte) ([]byte, error) { return []byte(HerdInUse(tx, "shop")), nil })
+	reg.Handle("test.in_use", 1, func(tx *barn.Tx, _ barn.Meta, _ []byte) ([]byte, error) {
+		return []byte(strings.Join(HerdInUse(tx, "shop"), "; ")), nil
+	})
 	addr, trans := raft.NewInmemTransport("")
 	b, err := barn.Open(t.Context(), barn.Config{
 		ID: "n1", Dir: t.TempDir(), Registry: reg, Transport: barn.Transport{Custom: trans},

@@ -139,11 +139,11 @@ func decode(v barn.Value) (s Schedule, err error) {
 	return s, err
 }
 
-// HerdInUse says why a herd may not be deleted, "" if it may. It is for identity's hook.
-func HerdInUse(tx *barn.Tx, herd string) (why string) {
+// HerdInUse lists why a herd may not be deleted. It is for identity's hook.
+func HerdInUse(tx *barn.Tx, herd string) (why []string) {
 	tx.Range(key(herd, ""), func(k string, _ barn.Value) bool {
-		why = "it has the schedule " + k[len(key(herd, "")):]
-		return false
+		why = append(why, "it has the schedule "+k[len(key(herd, "")):])
+		return true
 	})
 	return why
 }

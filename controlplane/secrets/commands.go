@@ -48,13 +48,13 @@ const sealedVersion = 2
 func sealingVersion(v barn.View) uint16 { return min(v.StateVersion(), sealedVersion) }
 
 // HerdInUse says why a herd with secrets may not be deleted.
-func HerdInUse(tx *barn.Tx, herd string) (why string) {
+func HerdInUse(tx *barn.Tx, herd string) (why []string) {
 	tx.Range(prefix+herd+"/", func(key string, v barn.Value) bool {
 		if rec, err := decode(key, v); err == nil && rec.Deleted {
 			return true
 		}
-		why = "secret " + strings.TrimPrefix(key, prefix+herd+"/") + " belongs to it"
-		return false
+		why = append(why, "secret "+strings.TrimPrefix(key, prefix+herd+"/")+" belongs to it")
+		return true
 	})
 	return why
 }

@@ -126,6 +126,15 @@ func putHerdKey(tx *barn.Tx, payload []byte, herdExists func(*barn.Tx, string) b
 	return data, nil
 }
 
+// HerdDeleted deletes a herd's key from state version 3 on, so that a new herd of that name opens no old rows and makes
+// other tokens.
+func HerdDeleted(tx *barn.Tx, _ barn.Meta, herd string) error {
+	if tx.StateVersion() >= 3 {
+		tx.Delete(herdKeyPrefix + herd)
+	}
+	return nil
+}
+
 func readHerdKey(r Reader, herd string) (herdKey, bool, error) {
 	var k herdKey
 	v, ok := r.Get(herdKeyPrefix + herd)

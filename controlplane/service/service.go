@@ -35,9 +35,10 @@ type Definition struct {
 	RunCommands func(*barn.Registry, lifecycle.Control)
 	// ProgramChanged is called in each entry that changes the run of a program.
 	ProgramChanged func(*barn.Tx, *lifecycle.ProgramStatus) error
-	// HerdInUse says why a herd may not be deleted, or "" if it may.
-	HerdInUse func(tx *barn.Tx, herd string) string
-	// HerdDeleted is called in the entry that deletes a herd, from state version 2 on.
+	// HerdInUse lists the reasons why a herd may not be deleted.
+	HerdInUse func(tx *barn.Tx, herd string) []string
+	// HerdDeleted is called in the entry that deletes a herd, from state version 2 on. From version 3 on it is also called
+	// before a herd is made, for what an older release has left.
 	HerdDeleted func(tx *barn.Tx, m barn.Meta, herd string) error
 	// FromBackup edits every backup before it becomes the state, also one from which a cluster is founded.
 	FromBackup func(backup *barn.Tx) error

@@ -247,19 +247,6 @@ func NodeRemoved(tx *barn.Tx, node string) error {
 	return nil
 }
 
-// HerdInUse says why a herd may not be deleted, "" if it may. It is for identity's hook.
-func HerdInUse(tx *barn.Tx, herd string) string {
-	why := ""
-	tx.Range(model.LivePrefix, func(key string, _ barn.Value) bool {
-		id := key[len(model.LivePrefix):]
-		if s, ok, err := model.Get[model.Spec](tx, model.SpecPrefix+id); err == nil && ok && s.Herd == herd {
-			why = fmt.Sprintf("run %s of it is not over", id)
-		}
-		return why == ""
-	})
-	return why
-}
-
 // NodeGone ends what is placed on a node that never comes back, and deletes what is kept of it. It is for
 // a state that is restored: while the node could still run slices, its lease has to end first.
 func (h Hooks) NodeGone(tx *barn.Tx, m barn.Meta, node, why string) error {

@@ -19,9 +19,20 @@ const submitLabel = "submit-host"
 type caller struct {
 	user      *v1.User // nil for an operator
 	principal string
+	former    map[string]uint64 // formerJobs of the user's herds
 }
 
 func principalOf(user string) string { return "unix:" + user }
+
+func asUser(v barn.View, u *v1.User) (who caller, err error) {
+	who = caller{user: u, principal: principalOf(u.Name), former: map[string]uint64{}}
+	for _, herd := range u.Herds {
+		if who.former[herd], _, err = formerJobs.Get(v, herd); err != nil {
+			return caller{}, err
+		}
+	}
+	return who, nil
+}
 
 // open reads the state and decides who calls. A submit host may vouch for every user. Any other node may vouch only for
 // users who have a job on it, so that jobs can submit jobs.
@@ -35,7 +46,10 @@ func (s *server) open(ctx context.Context, uid uint32) (barn.View, caller, error
 	if err != nil {
 		return v, caller{}, err
 	}
-	who := caller{u, principalOf(u.Name)}
+	who, err := asUser(v, u)
+	if err != nil {
+		return v, caller{}, err
+	}
 	labels, err := model.Labels(v, c.Node())
 	if err != nil || labels[submitLabel] == "true" {
 		return v, who, err
@@ -49,10 +63,12 @@ func (s *server) open(ctx context.Context, uid uint32) (barn.View, caller, error
 
 func (c caller) sees(herd string) bool { return c.user == nil || slices.Contains(c.user.Herds, herd) }
 
+func (c caller) seesJob(herd string, id uint64) bool { return c.sees(herd) && id > c.former[herd] }
+
 // find is findAny for a caller, to whom the jobs of other herds do not exist.
 func (c caller) find(v barn.View, id uint64) (*record, error) {
 	r, err := findAny(v, id)
-	if err == nil && !c.sees(r.Spec.Herd) {
+	if err == nil && !c.seesJob(r.Spec.Herd, r.ID) {
 		return nil, noJob(id)
 	}
 	return r, err

@@ -36,7 +36,7 @@ func openState(t *testing.T) func(func(*barn.Tx) error) barn.View {
 	t.Cleanup(func() { must(b.Close()) })
 	must(b.Bootstrap([]barn.Member{{ID: "n1", Addr: string(addr), Voter: true}}))
 	_, err = b.WaitLeadership(t.Context())
-	must(err)
+	must(errors.Join(err, b.Raise(t.Context(), barn.StateVersion)))
 	return func(change func(*barn.Tx) error) barn.View {
 		next <- change
 		_, err := b.Propose(t.Context(), barn.Command{Kind: "test", Version: 1, Time: time.Now()})
@@ -127,4 +127,28 @@ func TestLedgerOverALongHistory(t *testing.T) {
 		t.Errorf("the retention leaves the key %s", k)
 		return false
 	})
+}
+
+func TestUsersOfANewHerdSeeNoJobsOfTheFormer(t *testing.T) {
+	ended := func(id uint64) *v1.Job {
+		return &v1.Job{Id: id, Spec: &v1.JobSpec{Herd: "lab"}, State: job.Completed, Submitted: timestamppb.Now(), Ended: timestamppb.Now()}
+	}
+	v := openState(t)(func(tx *barn.Tx) error {
+		return errors.Join(lastID.Put(tx, "", 1), herdDeleted(tx, barn.Meta{}, "lab"), AddToLedger(tx, []*v1.Job{ended(1), ended(2)}))
+	})
+	user, err := asUser(v, &v1.User{Name: "ada", Herds: []string{"lab"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for want, who := range map[string]caller{"<nil> [2]": user, "<nil> [1 2]": {}} {
+		var ids []uint64
+		l := newListing(v, who, &v1.ListJobsRequest{Ids: []uint64{1, 2}})
+		l.emit = func(row *v1.Job) error { ids = append(ids, row.Id); return nil }
+		if got := fmt.Sprint(l.run(), ids); got != want {
+			t.Errorf("%q sees %s, want %s", who.principal, got, want)
+		}
+	}
+	if _, err := user.find(v, 1); !errors.Is(err, errs.NotFound) {
+		t.Errorf("the old job: %v", err)
+	}
 }

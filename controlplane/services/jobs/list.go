@@ -99,7 +99,7 @@ func (l *listing) addQueued(ids []uint64) error {
 		} else if err != nil {
 			return err
 		}
-		if id != r.ID && l.names(r.ID) || !l.who.sees(r.Spec.Herd) || !l.allowsUser(r.User, r.UID) {
+		if id != r.ID && l.names(r.ID) || !l.who.seesJob(r.Spec.Herd, r.ID) || !l.allowsUser(r.User, r.UID) {
 			continue
 		}
 		if err := l.addRecord(r, id); err != nil {
@@ -152,7 +152,7 @@ func (l *listing) addBlock(name string) error {
 	rows, err := readBlock(l.v, name)
 	for _, row := range rows {
 		named := len(l.ids) == 0 || l.names(row.Id) || l.names(jobOf(row))
-		if err == nil && named && l.who.sees(row.Spec.Herd) && l.allowsUser(row.User, row.Uid) {
+		if err == nil && named && l.who.seesJob(row.Spec.Herd, row.Id) && l.allowsUser(row.User, row.Uid) {
 			err = l.add(row)
 		}
 	}

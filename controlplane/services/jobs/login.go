@@ -34,5 +34,6 @@ func (s *server) openAsUser(ctx context.Context, uid uint32) (barn.View, caller,
 		return v, caller{}, errs.E(errs.Denied, "", "%s may not run work in any herd of user %s", c, u.Name).
 			WithHint("an operator gives it the role runner there")
 	}
-	return v, caller{user: u, principal: principalOf(u.Name)}, nil
+	who, err = asUser(v, u)
+	return v, who, err
 }

@@ -60,6 +60,7 @@ func Service() service.Definition {
 		RunCommands:    register,
 		ProgramChanged: runChanged,
 		HerdInUse:      herdInUse,
+		HerdDeleted:    herdDeleted,
 		FromBackup:     holdAll,
 		// An id that was given twice would overwrite the output file of the first job.
 		Restoring: func(backup *barn.Tx, now barn.View) { service.Keep(backup, now, string(lastID)) },

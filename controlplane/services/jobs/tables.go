@@ -138,17 +138,30 @@ func nextID(tx *barn.Tx) (uint64, error) {
 	return id + 1, lastID.Put(tx, "", id+1)
 }
 
-func herdInUse(tx *barn.Tx, herd string) string {
+func herdInUse(tx *barn.Tx, herd string) (why []string) {
 	ids, err := liveJobs.List(tx, "")
 	if err != nil {
-		return err.Error()
+		return append(why, err.Error())
 	}
 	for _, id := range ids {
 		if r, err := find(tx, id); err != nil {
-			return err.Error()
+			return append(why, err.Error())
 		} else if r.Spec.Herd == herd {
-			return fmt.Sprintf("job %d belongs to it", id)
+			why = append(why, fmt.Sprintf("job %d belongs to it", id))
 		}
 	}
-	return ""
+	return why
+}
+
+// formerJobs has, by herd, the last id that was given before the herd was made. The accounting keeps the jobs of a former
+// herd of that name, and only operators see them.
+const formerJobs service.Table[uint64] = "/job/former/"
+
+func herdDeleted(tx *barn.Tx, _ barn.Meta, herd string) error {
+	last, some, err := lastID.Get(tx, "")
+	if err != nil || !some || tx.StateVersion() < 3 {
+		return err
+	}
+	pastUse.DeleteAll(tx, herd+"/")
+	return formerJobs.Put(tx, herd, last)
 }

@@ -136,3 +136,12 @@ func dropCache(backup *barn.Tx) error {
 	})
 	return nil
 }
+
+func dropHerdCache(tx *barn.Tx, _ barn.Meta, herd string) error {
+	if tx.StateVersion() >= 3 {
+		answers.DeleteAll(tx, herd+"/")
+		ages.DeleteAll(tx, herd+"/")
+		sizes.Delete(tx, herd)
+	}
+	return nil
+}

@@ -174,9 +174,9 @@ func (c commands) deleteProvider(tx *barn.Tx, m barn.Meta, p provider) (any, err
 	return nil, c.setProgram(tx, m, putting{provider: p})
 }
 
-func herdInUse(tx *barn.Tx, herd string) (why string) {
+func herdInUse(tx *barn.Tx, herd string) (why []string) {
 	tx.Range(string(providers)+herd+"/", func(string, barn.Value) bool {
-		why = "it has providers of language models"
+		why = []string{"it has providers of language models"}
 		return false
 	})
 	return why

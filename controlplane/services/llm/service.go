@@ -58,6 +58,7 @@ func Service() service.Definition {
 		New:         func(h *service.Host, r *runs.Manager) any { return &server{h: h, jobs: jobs.NewDelegate(h, r)} },
 		RunCommands: register,
 		HerdInUse:   herdInUse,
+		HerdDeleted: dropHerdCache,
 		// A restore must not bring back the answers of a subject that was forgotten since.
 		FromBackup: dropCache,
 	}

@@ -115,10 +115,10 @@ func decode[T any](v barn.Value) (out T, err error) {
 	return out, err
 }
 
-// HerdInUse says why a herd may not be deleted, "" if it may. It is for identity's hook.
-func HerdInUse(tx *barn.Tx, herd string) string {
+// HerdInUse lists why a herd may not be deleted. It is for identity's hook.
+func HerdInUse(tx *barn.Tx, herd string) []string {
 	if _, ok := tx.Get(herdPrefix + herd); ok {
-		return "it has a receiver of notices, which `runink notify remove " + herd + "` removes"
+		return []string{"it has a receiver of notices, which `runink notify remove " + herd + "` removes"}
 	}
-	return ""
+	return nil
 }

@@ -50,11 +50,11 @@ func Service() service.Definition {
 			reg.Handle(cmdSet, 1, service.Handler(set), barn.Since(2))
 			reg.Handle(cmdSent, 1, service.Handler(advance), barn.Since(2), barn.Unaudited())
 		},
-		HerdInUse: func(tx *barn.Tx, herd string) string {
+		HerdInUse: func(tx *barn.Tx, herd string) []string {
 			if _, ok := tx.Get(string(endpoints) + herd); ok {
-				return "it has an OpenLineage endpoint (`runink lineage endpoint " + herd + " --to none`)"
+				return []string{"it has an OpenLineage endpoint (`runink lineage endpoint " + herd + " --to none`)"}
 			}
-			return ""
+			return nil
 		},
 	}
 }

@@ -151,23 +151,23 @@ func remove(tx *barn.Tx, _ barn.Meta, req *v1.DeleteFromSiteRequest) (any, error
 	return nil, nil
 }
 
-func herdInUse(tx *barn.Tx, herd string) string {
+func herdInUse(tx *barn.Tx, herd string) (why []string) {
 	s, err := Read(tx)
 	if err != nil {
-		return err.Error()
+		return []string{err.Error()}
 	}
 	for _, u := range s.Users {
 		if slices.Contains(u.Herds, herd) {
-			return "user " + u.Name + " belongs to it"
+			why = append(why, "user "+u.Name+" belongs to it")
 		}
 	}
 	for _, m := range s.Mounts {
 		if slices.Contains(m.Herds, herd) {
-			return "mount " + m.Name + " names it"
+			why = append(why, "mount "+m.Name+" names it")
 		}
 	}
 	if slices.ContainsFunc(s.Accounts, func(a *v1.JobAccount) bool { return a.Name == herd }) {
-		return "account " + herd + " has rules for its jobs"
+		why = append(why, "account "+herd+" has rules for its jobs")
 	}
-	return ""
+	return why
 }

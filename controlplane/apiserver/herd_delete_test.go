@@ -1,0 +1,130 @@
+package apiserver
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+)
+
+// usedHerd gives herd analytics a run that is over and a key of its own, and returns the run's output.
+func (c *testCluster) usedHerd() string {
+	c.t.Helper()
+	c.writeOutputs()
+	p := slicesPlan(1, plan.Requires{}, plan.Affinity{})
+	p.Schemas["row"].Fields[0].PII, p.Schemas["row"].Fields[0].Mask = "email", "tokenize"
+	run := c.succeeded(c.submit(p).Id)
+	if !slices.Contains(c.keysAbout("analytics"), "/herdkey/analytics") {
+		c.t.Fatal("the herd has no key")
+	}
+	return run.Outputs[0].Parts[0].Digest
+}
+
+// keysAbout lists what the state has about a name, except for the audit log.
+func (c *testCluster) keysAbout(name string) (keys []string) {
+	c.t.Helper()
+	state, err := barn.ReadBackup(bytes.NewReader(c.snapshot()))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	state.Range("/", func(key string, v barn.Value) bool {
+		if !strings.HasPrefix(key, auditPrefix) && strings.Contains(key+string(v.Data), name) {
+			keys = append(keys, key)
+		}
+		return true
+	})
+	return keys
+}
+
+func (c *testCluster) deleteHerd(runs bool) error {
+	return second(v1.NewHerdServiceClient(c.operator()).Delete(c.ctx(), &v1.DeleteHerdRequest{Name: "analytics", Runs: runs}))
+}
+
+func (c *testCluster) inheritsNothing(output string) {
+	c.t.Helper()
+	// The last version number of a deleted secret stays, without its value.
+	if left := slices.DeleteFunc(c.keysAbout("analytics"), func(key string) bool { return strings.HasPrefix(key, "/secrets/") }); len(left) > 0 {
+		c.t.Errorf("the deleted herd has left %v", left)
+	}
+	c.herd("analytics", nil)
+	admin := c.dialAs(credential{key: c.key("analytics", "admin")})
+	if err := first(v1.NewArtifactServiceClient(admin).Download(c.ctx(), &v1.DownloadBlobRequest{Digest: output})); !errors.Is(err, errs.NotFound) {
+		c.t.Errorf("the old output: %v", err)
+	}
+	events, err := v1.NewEventServiceClient(admin).Watch(c.ctx(), &v1.WatchEventsRequest{Last: 100})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	got, err := events.Recv()
+	if err != nil || len(got.Events) != 2 {
+		c.t.Errorf("want the events of the new herd and its key, got %v, %v", got, err)
+	}
+}
+
+func TestHerdThatIsMadeAgainInheritsNothing(t *testing.T) {
+	c := newTestCluster(t)
+	c.ext = append(pipelinesFor(quick), Extension{Commands: func(reg *barn.Registry) {
+		reg.Handle("test.put", 1, service.Handler(func(tx *barn.Tx, _ barn.Meta, key string) (any, error) {
+			tx.Put(key, []byte("{}"))
+			return nil, nil
+		}))
+	}})
+	hs := c.hosts()
+	c.bootstrap()
+	c.herd("analytics", nil)
+	output := c.usedHerd()
+	for _, table := range []string{model.PositionPrefix, model.RowCountPrefix, "/llm/cache/answer/"} {
+		if err := hs.leading(c).Propose(c.ctx(), "test.put", table+"analytics/x", "", nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, path := range []string{"a", "b"} {
+		if _, err := v1.NewSecretServiceClient(c.operator()).Put(c.ctx(), &v1.PutSecretRequest{Herd: "analytics", Path: path, Value: []byte("x")}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	before := c.keysAbout("analytics")
+	if err := c.deleteHerd(false); !errors.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "secret a belongs to it; secret b belongs to it; it has 1 run") {
+		t.Errorf("a herd in use: %v", err)
+	}
+	if err := c.deleteHerd(true); !errors.Is(err, errs.Conflict) || slices.ContainsFunc(before, func(key string) bool { return !slices.Contains(c.keysAbout("analytics"), key) }) {
+		t.Errorf("a refusal has deleted something: %v", err)
+	}
+	for _, path := range []string{"a", "b"} {
+		if _, err := v1.NewSecretServiceClient(c.operator()).Delete(c.ctx(), &v1.DeleteSecretRequest{Herd: "analytics", Path: path}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := c.deleteHerd(true); err != nil {
+		t.Fatal(err)
+	}
+	c.inheritsNothing(output)
+}
+
+func TestHerdThatAnOlderReleaseHasDeleted(t *testing.T) {
+	c := foundedAt(t, 2)
+	output := c.usedHerd()
+	if err := c.deleteHerd(true); !errors.Is(err, errs.Conflict) {
+		t.Errorf("an older replica would keep the runs: %v", err)
+	}
+	if err := c.deleteHerd(false); err != nil || !slices.Contains(c.keysAbout("analytics"), "/herdkey/analytics") {
+		t.Fatalf("state version 2 deletes as its release does: %v", err)
+	}
+	c.upgradeTo(barn.StateVersion)
+	_, err := v1.NewHerdServiceClient(c.operator()).Put(c.ctx(), &v1.PutHerdRequest{Herd: &v1.Herd{Name: "analytics"}})
+	if !errors.Is(err, errs.Conflict) || !strings.Contains(errs.HintOf(err), "runink herd delete analytics --runs") {
+		t.Errorf("a new herd over old runs: %v", err)
+	}
+	if err := c.deleteHerd(true); err != nil {
+		t.Fatal(err)
+	}
+	c.inheritsNothing(output)
+}

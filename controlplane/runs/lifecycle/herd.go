@@ -1,0 +1,49 @@
+package lifecycle
+
+import (
+	"bytes"
+	"fmt"
+	"strconv"
+
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
+)
+
+// HerdInUse lists why a herd may not be deleted. It is for identity's hook, as are the two below.
+func HerdInUse(tx *barn.Tx, herd string) (why []string) {
+	tx.Range(model.LivePrefix, func(key string, _ barn.Value) bool {
+		id := key[len(model.LivePrefix):]
+		if s, ok, err := model.Get[model.Spec](tx, model.SpecPrefix+id); err == nil && ok && s.Herd == herd {
+			why = append(why, fmt.Sprintf("run %s of it is not over", id))
+		}
+		return true
+	})
+	return why
+}
+
+// HerdRuns counts the runs of a herd, and with remove deletes them.
+func (h Hooks) HerdRuns(tx *barn.Tx, herd string, remove bool) (n int, err error) {
+	var ids []string
+	named := []byte(`"herd":` + strconv.Quote(herd))
+	tx.Range(model.SpecPrefix, func(key string, v barn.Value) bool {
+		if !bytes.Contains(v.Data, named) { // Decoding all runs would hold up the log for seconds.
+			return true
+		}
+		var s model.Spec
+		if s, _, err = model.Get[model.Spec](tx, key); err == nil && s.Herd == herd {
+			ids = append(ids, s.ID)
+		}
+		return err == nil
+	})
+	if err == nil && remove {
+		_, err = h.deleteRuns(tx, barn.Meta{}, Deletion{Runs: ids})
+	}
+	return len(ids), err
+}
+
+// HerdDeleted deletes what the pipelines of a herd remember from run to run. It needs state version 3.
+func HerdDeleted(tx *barn.Tx, herd string) {
+	for _, table := range []string{model.PositionPrefix, model.RowCountPrefix} {
+		tx.Range(table+herd+"/", func(key string, _ barn.Value) bool { tx.Delete(key); return true })
+	}
+}
