@@ -20,17 +20,31 @@ import (
 	"github.com/runink/runink/pipeline/odcs"
 )
 
+// maxContract bounds a file for the catalog, in bytes. The parser takes some thirty times as much memory.
+const maxContract = 8 << 20
+
 // readODCS reads the schema that FILE or FILE#SCHEMA names.
 func readODCS(arg string) (odcs.Dataset, error) {
 	file, schema, _ := strings.Cut(arg, "#")
-	data, err := os.ReadFile(file)
+	var data []byte
+	f, err := os.Open(file)
+	if err == nil {
+		defer f.Close()
+		data, err = io.ReadAll(io.LimitReader(f, maxContract+1))
+	}
 	if err != nil {
 		return odcs.Dataset{}, errs.E(errs.Invalid, "read contract", "%w", err).WithHint("name a file of the Open Data Contract Standard")
+	}
+	if len(data) > maxContract {
+		return odcs.Dataset{}, errs.E(errs.Invalid, "read contract", "the file is larger than %d MiB", maxContract>>20).At(file).WithHint("give each schema a file of its own")
 	}
 	var d odcs.Dataset
 	all, err := odcs.Describe(data)
 	if err == nil {
 		d, err = odcs.Choose(all, schema)
+	}
+	if n := len(d.Fields); n > dataset.MaxColumns {
+		err = errs.E(errs.Invalid, "read contract", "schema %s has %d columns, and the limit is %d", d.Schema, n, dataset.MaxColumns).WithHint("describe it as several datasets")
 	}
 	if e, ok := errors.AsType[*errs.Error](err); ok {
 		return d, e.At(file)

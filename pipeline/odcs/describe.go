@@ -137,8 +137,9 @@ func Describe(data []byte) (all []Dataset, err error) {
 		if status := strings.ToLower(d.Status); status == "deprecated" || status == "retired" {
 			set.About.Deprecated = cmp.Or(s.Custom.text(keyDeprecated), "The contract has the status "+status+".")
 		}
+		seen := map[string]bool{}
 		for _, n := range s.Properties {
-			if err := set.addColumn(&n); err != nil {
+			if err := set.addColumn(&n, seen); err != nil {
 				return nil, errs.E(errs.Invalid, op, "the property in line %d: %w", n.Line, err).WithHint("each property is a column with a name of its own")
 			}
 		}
@@ -193,7 +194,7 @@ type validValues struct {
 	Custom extras `yaml:"customProperties,omitempty"`
 }
 
-func (d *Dataset) addColumn(n *yaml.Node) error {
+func (d *Dataset) addColumn(n *yaml.Node, seen map[string]bool) error {
 	var both struct {
 		element `yaml:",inline"`
 		column  `yaml:",inline"`
@@ -208,10 +209,10 @@ func (d *Dataset) addColumn(n *yaml.Node) error {
 	if f.Name == "" {
 		return fmt.Errorf("it has no name")
 	}
-	if slices.ContainsFunc(d.Fields, func(other plan.Field) bool { return other.Name == f.Name }) {
+	if seen[f.Name] {
 		return fmt.Errorf("schema %s has column %q twice", d.Schema, f.Name)
 	}
-	d.Fields = append(d.Fields, f)
+	seen[f.Name], d.Fields = true, append(d.Fields, f)
 	if m := both.meaning(); len(m.Tags)+len(m.Terms) > 0 {
 		if d.About.Columns == nil {
 			d.About.Columns = map[string]plan.Meaning{}

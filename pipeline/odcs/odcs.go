@@ -116,15 +116,16 @@ func (o *object) fields() ([]plan.Field, error) {
 		return nil, errs.E(errs.Invalid, op, "schema %s has no properties", o.Name).WithHint("each column is one of its properties")
 	}
 	var out []plan.Field
+	seen := map[string]bool{}
 	for _, p := range o.Properties {
 		f, err := p.field()
 		if err != nil {
 			return nil, errs.E(errs.Invalid, op, "property %s of %s: %w", p.Name, o.Name, err).WithField(p.Name)
 		}
-		if slices.ContainsFunc(out, func(x plan.Field) bool { return x.Name == f.Name }) {
+		if seen[f.Name] {
 			return nil, errs.E(errs.Invalid, op, "schema %s has column %q twice", o.Name, f.Name).WithHint("rename one of them")
 		}
-		out = append(out, f)
+		seen[f.Name], out = true, append(out, f)
 	}
 	return out, nil
 }
