@@ -94,11 +94,13 @@ func writeJSON(c *cobra.Command, form string, v any) error {
 func writeObject(c *cobra.Command, form string, data []byte) error {
 	if form == "yaml" {
 		var v any
-		// JSON is YAML, and read as such its integers stay integers.
-		if err := yaml.Unmarshal(data, &v); err != nil {
+		// A YAML parser would refuse control characters, which JSON need not escape.
+		d := json.NewDecoder(bytes.NewReader(data))
+		d.UseNumber()
+		if err := d.Decode(&v); err != nil {
 			return errs.E(errs.Internal, c.CommandPath(), "%w", err)
 		}
-		out, err := yaml.Marshal(v)
+		out, err := yaml.Marshal(plainNumbers(v))
 		if err != nil {
 			return errs.E(errs.Internal, c.CommandPath(), "%w", err)
 		}
@@ -113,6 +115,23 @@ func writeObject(c *cobra.Command, form string, data []byte) error {
 	b.WriteByte('\n')
 	_, err := b.WriteTo(c.OutOrStdout())
 	return err
+}
+
+// plainNumbers has the numbers of decoded JSON written as numbers of YAML, with all their digits.
+func plainNumbers(v any) any {
+	switch v := v.(type) {
+	case json.Number:
+		return &yaml.Node{Kind: yaml.ScalarNode, Value: v.String()}
+	case []any:
+		for i := range v {
+			v[i] = plainNumbers(v[i])
+		}
+	case map[string]any:
+		for key := range v {
+			v[key] = plainNumbers(v[key])
+		}
+	}
+	return v
 }
 
 // row prints one line of a table. A cell stays one: its line ends and other control characters are

@@ -136,3 +136,15 @@ func TestFormsSayTheSame(t *testing.T) {
 		})
 	}
 }
+
+func TestYAMLKeepsEveryCharacterAndDigit(t *testing.T) {
+	var out strings.Builder
+	c := &cobra.Command{}
+	c.SetOut(&out)
+	if err := writeJSON(c, "yaml", map[string]any{"text": "a\u007f\u0092\u009b", "numbers": []any{uint64(1<<64 - 1), 0.5, "7"}}); err != nil {
+		t.Fatal(err)
+	}
+	if want := "numbers:\n    - 18446744073709551615\n    - 0.5\n    - \"7\"\ntext: \"a\\x7F\\x92\\x9B\"\n"; out.String() != want {
+		t.Errorf("got\n%s\nwant\n%s", &out, want)
+	}
+}
