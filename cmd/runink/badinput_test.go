@@ -150,6 +150,8 @@ func TestBadInputChangesNothing(t *testing.T) {
 		{"unknown herd of a key", "apikey create --herd nope", exitNotFound, []string{"herd", `"nope"`, hint}},
 		{"exceeded quota", "run large.dsl", exitExhausted, []string{"herd", "memory 2.1Gi", "1Gi", "@requires", hint}},
 
+		{"flag that is not UTF-8", "node drain n1 --reason caf\xe9", exitUsage, []string{`--reason: "caf\xe9" is not UTF-8`, hint}},
+		{"argument that is not UTF-8", "stop caf\xe9", exitUsage, []string{`argument 1: "caf\xe9" is not UTF-8`, hint}},
 		{"unknown run", "stop nope", exitNotFound, []string{"nope", hint}},
 		{"lineage of an unknown run", "lineage nope", exitNotFound, []string{`run "nope" has no lineage`, hint}},
 		{"state of runs", "ps --state done", exitUsage, []string{"--state", "done", "succeeded", hint}},

@@ -64,6 +64,7 @@ func run(ctx context.Context, args []string) int {
 	if code, ok := errors.AsType[programExit](err); ok {
 		return int(code)
 	}
+	err = blameEncoding(c, err)
 	errs.Print(root.ErrOrStderr(), err, c.CommandPath())
 	if ctx.Err() != nil { // whatever the command made of it
 		return exitInterrupted
