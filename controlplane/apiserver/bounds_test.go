@@ -31,6 +31,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/heap"
 	"github.com/runink/runink/internal/pki"
+	"github.com/runink/runink/internal/plan"
 )
 
 // What one request may cost. The memory is all that client and server allocate, which is more than they hold at once.
@@ -292,6 +293,26 @@ func TestPlansAreBounded(t *testing.T) {
 			return err
 		}); !errors.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "too many items") {
 			t.Errorf("%s: %v", list, err)
+		}
+	}
+}
+
+// The largest plans that are valid take time in proportion to their size.
+func TestValidPlansAreBounded(t *testing.T) {
+	c := oneNode(t)
+	shared := slicesPlan(4000, plan.Requires{}, plan.Affinity{})
+	shared.Blocks = append(shared.Blocks, plan.Block{Name: "a", Kind: plan.KindDiscard}, plan.Block{Name: "b", Kind: plan.KindDiscard})
+	for i := range shared.Slices {
+		shared.Slices[i].Blocks = append(shared.Slices[i].Blocks, "a", "b")
+	}
+	for range 30_000 {
+		shared.Edges = append(shared.Edges, plan.Edge{ID: len(shared.Edges), From: "a", To: "b"})
+	}
+	for what, p := range map[string]*plan.Plan{"a long chain": slicesPlan(10_000, plan.Requires{}, plan.Affinity{}), "edges between blocks of many slices": shared} {
+		req := c.request(p)
+		req.DryRun = true
+		if err := capped(t, what, func() error { return second(c.runs().Submit(c.ctx(), req)) }); err != nil {
+			t.Errorf("%s: %v", what, err)
 		}
 	}
 }

@@ -53,6 +53,7 @@ func ReadPlan(r io.Reader) (_ *plan.Plan, size int, _ error) {
 		if err != nil {
 			return nil, 0, errs.E(errs.Invalid, op, "plan.json: %w", err).WithField("bundle").WithHint("%s", hint)
 		}
+		p.Index()
 		if err := p.Validate(); err != nil {
 			return nil, 0, errs.E(errs.Invalid, op, "plan.json: %w", err).WithField("bundle").WithHint("%s", hint)
 		}

@@ -94,8 +94,13 @@ func (p *Plan) validate() error {
 	if err != nil {
 		return err
 	}
+	checked := map[Edge]bool{}
 	for i, e := range p.Edges {
-		if err := p.validateEdge(i, e, order, sliceOf); err != nil {
+		err := p.validateEdge(i, e, order, sliceOf)
+		if ends := (Edge{From: e.From, To: e.To, Remote: e.Remote}); err == nil && !checked[ends] {
+			checked[ends], err = true, validateRemote(e, sliceOf)
+		}
+		if err != nil {
 			return fmt.Errorf("edge %d (%s to %s): %w", i, e.From, e.To, err)
 		}
 	}
@@ -233,6 +238,9 @@ func (p *Plan) validateSlices(order map[string]int) (map[string][]string, error)
 			}
 		}
 	}
+	for _, in := range sliceOf {
+		slices.Sort(in)
+	}
 	for s := range regionOf {
 		if !seen[s] {
 			return nil, fmt.Errorf("a region names an unknown slice %q", s)
@@ -294,8 +302,13 @@ func (p *Plan) validateEdge(i int, e Edge, order map[string]int, sliceOf map[str
 	if n := len(sliceOf[e.From]); e.Copy < 0 || e.Copy > 0 && (e.Copy >= n || !e.Remote) {
 		return fmt.Errorf("it leaves copy %d of %d", e.Copy, n)
 	}
+	return nil
+}
+
+// validateRemote checks that an edge is remote if and only if it leaves its slice. Both ends can be in thousands of slices.
+func validateRemote(e Edge, sliceOf map[string][]string) error {
 	for _, s := range sliceOf[e.From] {
-		if local := slices.Contains(sliceOf[e.To], s); local == e.Remote {
+		if _, local := slices.BinarySearch(sliceOf[e.To], s); local == e.Remote {
 			return fmt.Errorf("remote is %t, but slice %q says otherwise", e.Remote, s)
 		}
 	}
