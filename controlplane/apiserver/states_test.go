@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/governance"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/retention"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/internal/seal"
@@ -98,6 +99,9 @@ func isWhole(t *testing.T, commit string, v barn.View) {
 	t.Helper()
 	if c, ok, err := identity.ReadCluster(v); err != nil || !ok || c.Name != "test" {
 		t.Errorf("cluster %+v, %v", c.Name, err)
+	}
+	if keep, err := retention.Read(v); err != nil || (keep.RunSeconds == retention.ForEver) != (commit == released.Commits[0]) {
+		t.Errorf("only the first release kept runs for ever, and the retention is %+v, %v", keep, err)
 	}
 	if h, ok, err := identity.ReadHerd(v, "shop"); err != nil || !ok {
 		t.Errorf("herd %+v, %v", h, err)
