@@ -1,0 +1,19 @@
+//go:build cluster
+
+package main
+
+import (
+	"os/exec"
+	"testing"
+)
+
+// TestServer passes against Ceph's gateway too, which differs from versitygw in conditional writes and in listings.
+//
+//test:covers sdk/connector tools/connectortest tools/servers/ceph.go tools/servers/servers.mk
+func TestAgainstCeph(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), "make", "test-ceph")
+	cmd.Dir = "../.."
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}
