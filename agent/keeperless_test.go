@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -227,18 +228,20 @@ func TestEpochThatIsOverIsLost(t *testing.T) {
 
 // A launch that failed for want of a lease is not tried again once the slice was dropped meanwhile.
 func TestDroppedSliceIsNotLaunchedAgain(t *testing.T) {
-	var at *attempt
-	asked := 0
+	var launching atomic.Pointer[attempt]
+	var asked atomic.Int32
 	a := testAgent(t, scripted{"launch": func(string) any {
-		asked++
+		asked.Add(1)
+		at := launching.Load()
 		at.mu.Lock()
 		defer at.mu.Unlock()
 		at.rec.Dropped = "no longer assigned to this node"
 		return map[string]any{"error": keeperError{Kind: "fenced", Why: "the node's lease has run out"}}
 	}}.listen(t), quietNet{})
-	at = a.newAttempt("r/s@1", t.TempDir())
-	if _, err := at.launch(t.Context(), &keeper.LaunchSpec{ID: at.id}, nil); !errors.Is(err, errs.Conflict) || asked != 1 {
-		t.Errorf("asked %d times to launch it: %v", asked, err)
+	at := a.newAttempt("r/s@1", t.TempDir())
+	launching.Store(at)
+	if _, err := at.launch(t.Context(), &keeper.LaunchSpec{ID: at.id}, nil); !errors.Is(err, errs.Conflict) || asked.Load() != 1 {
+		t.Errorf("asked %d times to launch it: %v", asked.Load(), err)
 	}
 }
 

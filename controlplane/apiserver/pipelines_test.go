@@ -344,11 +344,14 @@ func TestRebootReleasesAtOnce(t *testing.T) {
 
 func TestTwoRunsThatDoNotFitTogetherBothFinish(t *testing.T) {
 	c := oneNode(t)
-	live := newLiveSet()
+	live, explained := newLiveSet(), make(chan struct{})
 	for _, name := range []string{"w1", "w2", "w3", "w4", "w5"} {
 		a := c.worker(name, live)
 		a.work = func(ctx context.Context, as *v1.SliceAssignment) simExit {
-			wait(ctx, 300*time.Millisecond)
+			select {
+			case <-explained:
+			case <-ctx.Done():
+			}
 			return success(nil)
 		}
 		a.start()
@@ -370,6 +373,7 @@ func TestTwoRunsThatDoNotFitTogetherBothFinish(t *testing.T) {
 	if len(ex.Reasons) == 0 || ex.Reasons[0].Dimension != "cpu" || ex.Reasons[0].Wanted != "1.5" {
 		t.Errorf("explanation: %v", ex)
 	}
+	close(explained)
 	c.succeeded(first.Id)
 	c.succeeded(second.Id)
 	live.check(t)

@@ -49,7 +49,7 @@ func TestFollowerCatchesUpInParts(t *testing.T) {
 		must(t, l.barn(), cmd("put", "k="+big))
 	}
 	var largest, all atomic.Int64
-	l.setGate(func(to raft.ServerID, args *raft.AppendEntriesRequest) {
+	count := func(to raft.ServerID, args *raft.AppendEntriesRequest) {
 		n := int64(0)
 		for _, e := range args.Entries {
 			n += int64(len(e.Data))
@@ -59,7 +59,10 @@ func TestFollowerCatchesUpInParts(t *testing.T) {
 		if to == raft.ServerID(down.id) {
 			all.Add(n)
 		}
-	})
+	}
+	for _, n := range c.nodes { // The follower that returns may cause an election.
+		n.setGate(count)
+	}
 	c.heal()
 	agree(t, c)
 	if largest.Load() > maxAppendBytes {
