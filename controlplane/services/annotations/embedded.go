@@ -97,13 +97,15 @@ func (e embedded) each(ctx context.Context, f *filter, limit int, fn func(*row) 
 	})
 }
 
-func (e embedded) remove(ctx context.Context, f *filter) (removed int64, err error) {
+func (e embedded) remove(ctx context.Context, f *filter) (removed int64, from []int64, err error) {
 	err = e.candidates(f, func(b *batch) (bool, error) {
 		n, err := e.removeFrom(ctx, b, f)
-		removed += n
+		if n > 0 {
+			removed, from = removed+n, append(from, b.ID)
+		}
 		return true, err
 	})
-	return removed, err
+	return removed, from, err
 }
 
 // removeFrom replaces a batch by a copy in which the lines that match are empty, so that the others keep their ids.

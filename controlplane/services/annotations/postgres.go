@@ -70,6 +70,8 @@ func appendText(dst []byte, value any) []byte {
 	switch v := value.(type) {
 	case time.Time:
 		return v.UTC().AppendFormat(dst, "2006-01-02 15:04:05.999999Z")
+	case []int64:
+		return append(dst, strings.NewReplacer("[", "{", "]", "}", " ", ",").Replace(fmt.Sprint(v))...)
 	case []string:
 		dst = append(dst, '{')
 		for i, s := range v {
@@ -151,7 +153,7 @@ func (p *postgres) each(ctx context.Context, f *filter, except []int64, gone []p
 	var q statement
 	onBatch, onRow := q.where(f)
 	if len(except) > 0 {
-		onBatch += " AND b.batch <> ALL(" + q.arg(strings.NewReplacer("[", "{", "]", "}", " ", ",").Replace(fmt.Sprint(except))) + ")"
+		onBatch += " AND b.batch <> ALL(" + q.arg(except) + ")"
 	}
 	for _, x := range gone {
 		onBatch += " AND NOT (b.herd = " + q.arg(x.Herd) + " AND b.batch >= " + q.arg(x.From) + ")"
@@ -201,12 +203,17 @@ func scan(values [][]byte) (*row, error) {
 	return r, err
 }
 
-func (p *postgres) remove(ctx context.Context, f *filter) (removed int64, err error) {
+func (p *postgres) remove(ctx context.Context, f *filter, counted []int64) (removed int64, err error) {
 	var q statement
 	onBatch, onRow := q.where(f)
+	sql := "WITH gone AS (DELETE FROM runink_annotations a USING runink_annotation_batches b WHERE " + onBatch + " AND " + onRow +
+		" RETURNING a.batch) SELECT count(*) FROM gone WHERE batch <> ALL(" + q.arg(counted) + ")"
 	err = p.with(ctx, func(conn *pgconn.PgConn) error {
-		tag, err := q.run(ctx, conn, "DELETE FROM runink_annotations a USING runink_annotation_batches b WHERE "+onBatch+" AND "+onRow).Close()
-		removed = tag.RowsAffected()
+		result := q.run(ctx, conn, sql).Read()
+		if result.Err != nil {
+			return result.Err
+		}
+		removed, err = strconv.ParseInt(string(result.Rows[0][0]), 10, 64)
 		return err
 	})
 	return removed, err

@@ -37,7 +37,7 @@ func (s *server) purgeAll(ctx context.Context, v barn.View, db *postgres) error 
 		return err
 	}
 	for _, p := range all {
-		if _, err := db.remove(ctx, &filter{herds: []string{p.Herd}, after: rowID{batch: p.From}}); err != nil {
+		if _, err := db.remove(ctx, &filter{herds: []string{p.Herd}, after: rowID{batch: p.From}}, nil); err != nil {
 			return err
 		}
 		if err := s.h.ProposeAs(ctx, principal, cmdPurged, p, "", nil); err != nil {

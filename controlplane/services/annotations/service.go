@@ -234,13 +234,14 @@ func (s *server) Delete(ctx context.Context, req *v1.DeleteAnnotationsRequest) (
 	return &v1.DeleteAnnotationsResponse{Deleted: n}, errs.Wrap(op, err)
 }
 
-// remove takes the embedded store first, because a batch may move from there to the database meanwhile.
+// remove takes the embedded store first, because a batch may move from there to the database meanwhile. A batch
+// that is on its way is in both, and counts once.
 func (s *server) remove(ctx context.Context, f *filter) (int64, error) {
 	v, err := s.h.Barn.View(ctx, barn.Linearizable)
 	if err != nil {
 		return 0, err
 	}
-	n, err := embedded{s.h, v, &s.summaries}.remove(ctx, f)
+	n, counted, err := embedded{s.h, v, &s.summaries}.remove(ctx, f)
 	if err != nil {
 		return n, err
 	}
@@ -251,6 +252,6 @@ func (s *server) remove(ctx context.Context, f *filter) (int64, error) {
 	if db == nil {
 		return n, err
 	}
-	more, err := db.remove(ctx, f)
+	more, err := db.remove(ctx, f, counted)
 	return n + more, err
 }
