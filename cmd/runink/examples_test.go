@@ -46,7 +46,7 @@ var parsedOnly = map[string]string{
 	"runink auth provider set --issuer https://login.example.com --client runink --groups-claim roles --ca company.pem": "as above",
 	"runink dev":                                      "it does not end; TestDevStaysUntilInterrupted",
 	"runink dev --keep ~/runink-dev":                  "it does not end; TestDevKeep",
-	"runink dev --once sales.dsl":                     "it wants the engine beside this program; TestDevPlainUser",
+	"runink dev --once --outputs out sales.dsl":       "it wants the engine beside this program; TestFlagsOfBothReleases",
 	"runink cluster rotate token-key --revoke":        "it wants an outside address; TestStepsConnect",
 	"runink keeper":                                   "it wants the cgroups of a node",
 	"runink keeper --unenforced --socket /tmp/k.sock": "it does not end; runink dev runs it so",

@@ -36,7 +36,7 @@ func TestFitting(t *testing.T) {
 // A follower that missed many large entries gets them in requests of a bounded size.
 func TestFollowerCatchesUpInParts(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, testScale)
+	c := newCluster(t, 3, 2) // Under the race detector, one of these entries takes longer than an election at testScale.
 	l := c.leader(nil)
 	down := c.nodes[0]
 	if down == l {

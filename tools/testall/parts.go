@@ -94,11 +94,13 @@ func unit(ctx context.Context, t *tally, long []longTest) error {
 			dir: m, flags: []string{"-p=" + strconv.Itoa(2*runtime.NumCPU()), "-vet=off", "-count=1", "-timeout=10m"}, skip: []string{pattern(long)},
 			whole: isWhole,
 		}
-		var first []string
+		var err error
 		if m == "." {
-			first = longest
+			err = s.testInShards(ctx, t, append(slices.Clone(longest), "./...")...)
+		} else {
+			err = s.test(ctx, t, "./...")
 		}
-		if err := s.test(ctx, t, append(slices.Clone(first), "./...")...); err != nil {
+		if err != nil {
 			return err
 		}
 	}
@@ -111,13 +113,17 @@ var racy = []string{
 	"./pipeline/engine/...",
 }
 
+// notRaced are tests that send thousands of requests one after the other, or measure the memory and time of a request,
+// which the race detector multiplies.
+const notRaced = "^(TestEveryRPCEveryRole|TestEvery.*IsBounded|Test(LineageEvents|Plans|ValidPlans)AreBounded)$"
+
 // race needs cgo for the test programs themselves. The programs that these tests build are static, as always.
 func race(ctx context.Context, t *tally, long []longTest) error {
 	s := suite{
-		dir: ".", env: []string{"CGO_ENABLED=1"}, mark: "(race) ", skip: []string{pattern(long)}, whole: isWhole,
+		dir: ".", env: []string{"CGO_ENABLED=1"}, mark: "(race) ", skip: []string{pattern(long), notRaced}, whole: isWhole,
 		flags: []string{"-race", "-exec=env CGO_ENABLED=0", "-p=" + strconv.Itoa(runtime.NumCPU()), "-vet=off", "-count=1", "-timeout=20m"},
 	}
-	return s.test(ctx, t, racy...)
+	return s.testInShards(ctx, t, racy...)
 }
 
 func inVM(ctx context.Context, t *tally, _ []longTest) error {
@@ -181,13 +187,19 @@ type suite struct {
 	whole func(pkg string) bool // see source
 }
 
+// command is `go test` with these arguments.
+func (s suite) command(ctx context.Context, args ...string) *exec.Cmd {
+	cmd := command(ctx, s.dir, "go", append([]string{"test"}, args...)...)
+	cmd.Env = append(cmd.Env, s.env...)
+	return cmd
+}
+
 func (s suite) test(ctx context.Context, t *tally, pkgs ...string) error {
-	args := append([]string{"test", "-json"}, s.flags...)
+	args := append([]string{"-json"}, s.flags...)
 	if len(s.skip) > 0 {
 		args = append(args, "-skip="+strings.Join(s.skip, "|"))
 	}
-	cmd := command(ctx, s.dir, "go", append(args, pkgs...)...)
-	cmd.Env = append(cmd.Env, s.env...)
+	cmd := s.command(ctx, append(args, pkgs...)...)
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		return err

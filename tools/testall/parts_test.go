@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -126,6 +127,20 @@ func TestShownExist(t *testing.T) {
 			t.Errorf("%s: the package has no such test; %v have", p.test, in)
 		case strings.HasPrefix(test, "Fuzz") != strings.HasPrefix(p.test, "(fuzz) "):
 			t.Errorf("%s: a fuzz target is shown by the part fuzz, and nothing else is", p.test)
+		}
+	}
+}
+
+func TestShardsMatchEachNameOnce(t *testing.T) {
+	for _, name := range []string{"TestAudit", "TestHerds", "TestIdle", "TestRuns", "TestWeb", "Test_x", "FuzzPlan", "ExampleServer"} {
+		matches := 0
+		for _, pattern := range shards {
+			if regexp.MustCompile(pattern).MatchString(name) {
+				matches++
+			}
+		}
+		if matches != 1 {
+			t.Errorf("%s is in %d shards", name, matches)
 		}
 	}
 }
