@@ -61,8 +61,6 @@ func Service() service.Definition {
 type store interface {
 	// each calls fn for the annotations that match, in the order of their ids, until it returns false or has had limit.
 	each(ctx context.Context, f *filter, limit int, fn func(*row) bool) error
-	// remove deletes the annotations that match, and returns their number.
-	remove(ctx context.Context, f *filter) (int64, error)
 }
 
 type server struct {
