@@ -53,6 +53,8 @@ func unpack(t *testing.T, packed []byte) []cpio.Record {
 
 // The listing is the contract: what is in the archive that ships, with which mode, and
 // nothing else.
+//
+//test:covers tools/image cmd/runink-node
 func TestListing(t *testing.T) {
 	k := lockedKernel(t)
 	dir := t.TempDir()

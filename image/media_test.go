@@ -53,6 +53,8 @@ func metalImage(t *testing.T) string {
 
 // Media of one image and the same words are the same bytes, whatever the folder, umask and
 // time zone; what is on them can be read by programs that are not ours.
+//
+//test:covers tools/image internal/nodedisk
 func TestMediaAreReproducible(t *testing.T) {
 	img := metalImage(t)
 	build := func(umask int, zone string) map[string]string {

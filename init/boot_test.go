@@ -131,6 +131,8 @@ func (n *node) never(pattern string) {
 // TestBoot takes one machine through its life: made, booted again, cut, ended in order,
 // its keeper dead, its disk foreign. The steps depend on each other's disk and are in
 // this order.
+//
+//test:covers init image internal/nodecfg internal/nodedisk internal/nodeclock
 func TestBoot(t *testing.T) {
 	if testing.Short() {
 		t.Skip("boots a virtual machine many times")

@@ -14,6 +14,8 @@ import (
 
 // TestChannels: what a node must know reaches it beside the command line, by every channel,
 // and two channels that disagree stop the boot.
+//
+//test:covers image internal/nodecfg
 func TestChannels(t *testing.T) {
 	if testing.Short() {
 		t.Skip("boots a virtual machine several times")

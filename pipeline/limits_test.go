@@ -25,7 +25,7 @@ func TestLimitsPage(t *testing.T) {
 	plain := regexp.MustCompile(`^([0-9,]+) ?(\w*)$`)
 	numbers := 0
 	for _, m := range row.FindAllStringSubmatch(string(page), -1) {
-		name, file := m[3], filepath.Join("../docs", m[4])
+		name, file := m[3], filepath.Join("../docs/reference", m[4])
 		value := plain.FindStringSubmatch(m[2])
 		if value == nil || units[value[2]] == 0 { // no constant number: the code that has it is there
 			code, err := os.ReadFile(file)

@@ -66,6 +66,8 @@ func check(t *testing.T, err error) {
 // TestMesh shows with three small guests what every cluster test rests on: addresses and
 // names from the uplink, a full mesh in both families, and each fault the harness can do.
 // One boot serves all of it, so the steps are in one test and in this order.
+//
+//test:covers image
 func TestMesh(t *testing.T) {
 	if testing.Short() {
 		t.Skip("boots virtual machines")

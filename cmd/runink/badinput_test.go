@@ -74,6 +74,8 @@ func Narrow(w Wide) (Out, error) { return Out{w.A + w.B}, nil }
 // TestBadInputChangesNothing types every kind of wrong input at the program, against a
 // running control node: each is refused with its place and the next step, and afterwards
 // nothing is different, neither in the cluster nor in the user's folder.
+//
+//test:covers api controlplane
 func TestBadInputChangesNothing(t *testing.T) {
 	c := startRealCluster(t, "600m")
 	badFiles(t, c.work)

@@ -260,6 +260,8 @@ func refusedByPolicy(err error) bool {
 
 // TestEveryRPCEveryRole calls each method over gRPC and REST with each role, in each way that a caller can have the role.
 // CanI and WhoCan must agree with what the server does.
+//
+//test:covers api controlplane
 func TestEveryRPCEveryRole(t *testing.T) {
 	c := newTestCluster(t)
 	c.ext = []Extension{Pipelines(PipelineOptions{})}

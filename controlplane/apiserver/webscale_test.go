@@ -135,6 +135,8 @@ func copyRun(tx *barn.Tx, id string, from, to int) error {
 }
 
 // Every view is correct and, with all the files that it loads, smaller than 100 KB.
+//
+//test:covers controlplane/apiserver/ui controlplane/runs
 func TestPagesWithManyRuns(t *testing.T) {
 	b, views := withManyRuns(t)
 	for _, v := range views {
