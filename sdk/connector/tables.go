@@ -13,19 +13,19 @@ import (
 type tableFormat struct {
 	name  string
 	log   string         // the folder of the log, in that of the table
-	entry *regexp.Regexp // the name of a file that only such a log has
+	entry string // matches the name of a file that only such a log has; it is compiled when needed, so that no program starts slower
 }
 
 var tableFormats = []tableFormat{
-	{"a Delta Lake", "_delta_log", regexp.MustCompile(`^(\d+\..+|_last_checkpoint)$`)},
-	{"a Hudi", ".hoodie", regexp.MustCompile(`^(hoodie\.properties|\d+\..+)$`)},
-	{"an Iceberg", "metadata", regexp.MustCompile(`^(v\d+|\d{5,}-.+)(\.gz)?\.metadata\.json(\.gz)?$`)},
+	{"a Delta Lake", "_delta_log", `^(\d+\..+|_last_checkpoint)$`},
+	{"a Hudi", ".hoodie", `^(hoodie\.properties|\d+\..+)$`},
+	{"an Iceberg", "metadata", `^(v\d+|\d{5,}-.+)(\.gz)?\.metadata\.json(\.gz)?$`},
 }
 
 // InTableLog reports whether a file is one by which RefuseTables knows a table.
 func InTableLog(file string) bool {
 	return slices.ContainsFunc(tableFormats, func(f tableFormat) bool {
-		return path.Base(path.Dir(file)) == f.log && f.entry.MatchString(path.Base(file))
+		return path.Base(path.Dir(file)) == f.log && regexp.MustCompile(f.entry).MatchString(path.Base(file))
 	})
 }
 
