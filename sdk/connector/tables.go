@@ -12,7 +12,7 @@ import (
 // that were deleted or replaced.
 type tableFormat struct {
 	name  string
-	log   string         // the folder of the log, in that of the table
+	log   string // the folder of the log, in that of the table
 	entry string // matches the name of a file that only such a log has; it is compiled when needed, so that no program starts slower
 }
 

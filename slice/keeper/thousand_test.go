@@ -16,6 +16,8 @@ import (
 
 // The lease of a node with a thousand slices runs out and is renewed at once. All of them end, all
 // start again, none of the new ones is killed, and the keeper does not give the machine up.
+//
+//test:covers slice netpol
 func TestThousandSlicesStartAgain(t *testing.T) {
 	const many = 1000
 	n := startNode(t, nil)

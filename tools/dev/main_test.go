@@ -51,7 +51,7 @@ func TestFlagsOfBothReleases(t *testing.T) {
 	if _, err := os.Stat(stale); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("-dir was not emptied: %v", err)
 	}
-	for name, want := range map[string]string{"late.jsonl": "mean_delay", "rest.jsonl": "mean_delay", "rejected.jsonl": "without a city"} {
+	for name, want := range map[string]string{"late.jsonl": "mean_delay", "rest.jsonl": "mean_delay", "rejected.jsonl": `"sealed"`} {
 		if got, err := os.ReadFile(filepath.Join(outputs, name)); err != nil || !strings.Contains(string(got), want) {
 			t.Errorf("%s lacks %q: %v", name, want, err)
 		}

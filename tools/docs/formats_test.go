@@ -12,6 +12,8 @@ import (
 
 // TestFormatOfThePage builds runink with the format that docs/develop/adding-formats.md adds, and reads and writes a
 // file with it.
+//
+//test:covers pipeline/format docs/develop/adding-formats.md
 func TestFormatOfThePage(t *testing.T) {
 	page := text(t, filepath.Join(root, "docs/develop/adding-formats.md"))
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(page, -1)

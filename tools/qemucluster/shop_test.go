@@ -9,6 +9,8 @@ import (
 
 // The example runs on this machine, with real servers. The command itself compares what the pipeline has made with what
 // is in the data, and leaves nothing behind.
+//
+//test:covers examples/shop pipeline sdk internal/sqldb cmd/runink-connect-s3 cmd/runink-connect-postgres cmd/runink-connect-kafka
 func TestShopHere(t *testing.T) {
 	root, err := filepath.Abs(filepath.Join("..", ".."))
 	if err != nil {
