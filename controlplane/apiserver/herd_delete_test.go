@@ -8,7 +8,9 @@ import (
 	"testing"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
@@ -70,10 +72,14 @@ func (c *testCluster) inheritsNothing(output string) {
 }
 
 func TestHerdThatIsMadeAgainInheritsNothing(t *testing.T) {
+	list := "sha256:" + strings.Repeat("1", 64) // of a source's position
 	c := newTestCluster(t)
 	c.ext = append(pipelinesFor(quick), Extension{Commands: func(reg *barn.Registry) {
 		reg.Handle("test.put", 1, service.Handler(func(tx *barn.Tx, _ barn.Meta, key string) (any, error) {
-			tx.Put(key, []byte("{}"))
+			tx.Put(key, []byte(`{"digest":"`+list+`"}`))
+			if strings.HasPrefix(key, model.PositionPrefix) {
+				artifacts.Ref(tx, list, lifecycle.PositionOwner(key))
+			}
 			return nil, nil
 		}))
 	}})
@@ -107,6 +113,13 @@ func TestHerdThatIsMadeAgainInheritsNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.inheritsNothing(output)
+	v, err := hs.leading(c).Barn.View(c.ctx(), barn.Linearizable)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if left := artifacts.Referrers(v, list); len(left) > 0 {
+		t.Errorf("the list of the herd's position is still kept for %q", left)
+	}
 }
 
 func TestHerdThatAnOlderReleaseHasDeleted(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 )
@@ -43,7 +44,12 @@ func (h Hooks) HerdRuns(tx *barn.Tx, herd string, remove bool) (n int, err error
 
 // HerdDeleted deletes what the pipelines of a herd remember from run to run. It needs state version 3.
 func HerdDeleted(tx *barn.Tx, herd string) {
-	for _, table := range []string{model.PositionPrefix, model.RowCountPrefix} {
-		tx.Range(table+herd+"/", func(key string, _ barn.Value) bool { tx.Delete(key); return true })
-	}
+	tx.Range(model.RowCountPrefix+herd+"/", func(key string, _ barn.Value) bool { tx.Delete(key); return true })
+	tx.Range(model.PositionPrefix+herd+"/", func(key string, _ barn.Value) bool {
+		if at, ok, err := model.Get[model.Position](tx, key); ok && err == nil { // A damaged record names no list.
+			artifacts.Unref(tx, at.Digest, PositionOwner(key))
+		}
+		tx.Delete(key)
+		return true
+	})
 }
