@@ -18,6 +18,8 @@ func testCascade(t *testing.T, s *schema) {
 		"set null":      {plain + "CREATE TABLE other (id int REFERENCES t ON DELETE SET NULL)", true},
 		"set default":   {plain + "CREATE TABLE other (id int REFERENCES t ON DELETE SET DEFAULT)", true},
 		"behind a view": {"CREATE TABLE base (id int PRIMARY KEY); CREATE VIEW t AS TABLE base; CREATE TABLE other (id int REFERENCES base ON DELETE CASCADE)", true},
+		"in a view's condition": {`CREATE TABLE base (id int PRIMARY KEY); CREATE TABLE other (id int REFERENCES base ON DELETE CASCADE);
+			CREATE VIEW t AS SELECT * FROM base WHERE id IN (TABLE other)`, true},
 		"to a partition": {`CREATE TABLE t (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE part PARTITION OF t DEFAULT;
 			CREATE TABLE other (id int REFERENCES part ON DELETE CASCADE)`, true},
 		"to itself": {"CREATE TABLE t (id int PRIMARY KEY, above int REFERENCES t ON DELETE CASCADE); CREATE TABLE other (id int)", false},
