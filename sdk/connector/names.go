@@ -79,8 +79,12 @@ func matches(names, patterns []string) bool {
 }
 
 // Hidden reports whether a part of a pattern passes over a name that it would match: one that begins with a dot, or with an
-// underscore as _SUCCESS and _temporary of Hadoop and Spark do. A part that begins with the same sign takes it.
+// underscore as _SUCCESS and _temporary of Hadoop and Spark do. A part that begins with the same sign takes it. So does one that
+// names an extension, because those files have none and _x.csv holds rows.
 func Hidden(pattern, name string) bool {
+	if extension := path.Ext(pattern); strings.HasPrefix(name, "_") && extension != "" && !strings.ContainsAny(extension, "*?[") {
+		return false
+	}
 	return name != "" && aside(name) && !strings.HasPrefix(pattern, name[:1])
 }
 

@@ -63,3 +63,14 @@ func TestNames(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyMarkersAreHiddenByAnUnderscore(t *testing.T) {
+	for _, c := range []struct {
+		pattern, name string
+		hidden        bool
+	}{{"*", "_SUCCESS", true}, {"_*", "_SUCCESS", false}, {"*.*", "_x.csv", true}, {"*.csv", "_x.csv", false}, {"*.csv", ".x.csv", true}} {
+		if got := Hidden(c.pattern, c.name); got != c.hidden {
+			t.Errorf("%s hides %s: %v", c.pattern, c.name, got)
+		}
+	}
+}
