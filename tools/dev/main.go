@@ -38,10 +38,12 @@ func run(o options) error {
 		return fmt.Errorf("%w; run `make build` first, or correct -bin", err)
 	}
 	if o.keep == "" {
-		if err := empty(o.dir); err != nil {
+		o.keep = filepath.Clean(o.dir)
+		if kept(o.keep) {
+			fmt.Fprintf(os.Stderr, "dev: %s holds a cluster that was started to be kept, so it is not emptied\n", o.keep)
+		} else if err := empty(o.keep); err != nil {
 			return fmt.Errorf("-dir: %w", err)
 		}
-		o.keep = o.dir
 	}
 	args := []string{o.bin, "dev", "--keep=" + o.keep, "--engine=" + o.engine, "--timeout=" + o.timeout.String(), fmt.Sprint("--once=", o.once)}
 	if o.example != "" {
@@ -50,7 +52,17 @@ func run(o options) error {
 	return syscall.Exec(o.bin, args, os.Environ())
 }
 
-// empty removes dir, unless it holds the working directory or a cluster that is up.
+// throwaway is the suffix of a file that lies beside each folder of -dir.
+const throwaway = ".lock"
+
+// kept reports whether dir holds a cluster that was not started by -dir. Release 70f593ee kept the cluster of that flag.
+func kept(dir string) bool {
+	_, cluster := os.Stat(filepath.Join(dir, "lock"))
+	_, mark := os.Stat(dir + throwaway)
+	return cluster == nil && mark != nil
+}
+
+// empty removes dir and marks it as throwaway, unless it holds the working directory or a cluster that is up.
 func empty(dir string) error {
 	abs, err := filepath.Abs(dir)
 	if err != nil {
@@ -74,7 +86,7 @@ func empty(dir string) error {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
-	return os.RemoveAll(abs)
+	return errors.Join(os.RemoveAll(abs), os.MkdirAll(abs, 0o755), os.WriteFile(abs+throwaway, nil, 0o644))
 }
 
 const usage = `usage: runink-dev [flags]

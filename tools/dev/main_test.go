@@ -51,6 +51,9 @@ func TestFlagsOfBothReleases(t *testing.T) {
 	if _, err := os.Stat(stale); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("-dir was not emptied: %v", err)
 	}
+	if kept(dir) {
+		t.Error("the next start would not empty -dir")
+	}
 	for name, want := range map[string]string{"late.jsonl": "mean_delay", "rest.jsonl": "mean_delay", "rejected.jsonl": `"sealed"`} {
 		if got, err := os.ReadFile(filepath.Join(outputs, name)); err != nil || !strings.Contains(string(got), want) {
 			t.Errorf("%s lacks %q: %v", name, want, err)
@@ -77,6 +80,9 @@ func TestEmptyRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer lock.Close()
+	if !kept(dir) {
+		t.Error("a cluster without the mark of -dir would be emptied")
+	}
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		t.Fatal(err)
 	}
