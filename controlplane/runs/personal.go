@@ -129,9 +129,17 @@ func personalOf(p *plan.Plan, spec *model.Spec, b *plan.Block) Personal {
 		return Personal{Columns: piiColumns(schema), What: "the input of " + b.Name}
 	case plan.KindAnnotations: // their subjects are hashes, by which a guess can be confirmed
 		x := Personal{What: "the file of annotations"}
+		doubtful := map[string]bool{} // The plans of earlier releases do not mark these.
+		for c := range p.Doubtful() {
+			doubtful[c.Field] = true
+		}
 		for _, step := range p.Blocks {
 			if step.Annotates != nil {
-				x.Columns = append(x.Columns, piiColumns(p.Schemas[step.Annotates.Reads])...)
+				for _, f := range p.Schemas[step.Annotates.Reads].Fields {
+					if f.PII != "" || doubtful[f.Name] {
+						x.Columns = append(x.Columns, f.Name)
+					}
+				}
 			}
 			if step.Asks() {
 				x.Columns = append(x.Columns, piiColumns(p.Schemas[step.Step.LLM.Answer])...)
