@@ -352,8 +352,12 @@ func checkHistory(t testing.TB, h []porcupine.Operation, want porcupine.CheckRes
 // How far each log is may differ: a further election adds an entry of Raft's own.
 func agree(t testing.TB, c *cluster) {
 	t.Helper()
-	l := c.leader(nil)
-	goal := must(t, l.barn(), cmd("put", "last=1")).Index
+	var goal uint64
+	eventually(t, "a leader takes the last write", func() bool { // After faults, an election may still be to come.
+		r, err := c.leader(nil).barn().Propose(t.Context(), cmd("put", "last=1"))
+		goal = r.Index
+		return err == nil
+	})
 	var want string
 	for _, n := range c.nodes {
 		b := n.barn()
