@@ -47,7 +47,7 @@ func TestNames(t *testing.T) {
 	}
 	for name, names := range map[string][2]Names{ // those that have it, and others
 		"a/b":      {"a/*", "a/.*"},
-		"a/_b.csv": {"a/_*", "a/*.csv"},
+		"a/_b.csv": {"a/_*", "a/*"},
 		"a/.b":     {"a/.*", "a/*"},
 		"a//b":     {"a//*", "a/*"},
 		"a/x/b":    {"a/", "a//*"},
