@@ -159,7 +159,7 @@ test: may-test setup image metal ## run the quick tests, the race detector, and 
 	@exec bin/testall -began $(BEGAN) $(ARGS)
 
 .PHONY: test-quick
-test-quick: may-test setup image ## run the quick tests of every package, in a few minutes; as root
+test-quick: may-test setup image ## run the quick tests of every package; as root
 	@exec bin/testall -parts unit $(ARGS)
 
 .PHONY: test-all
