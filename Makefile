@@ -59,14 +59,16 @@ tools/servers/oidcprovider/node_modules tools/typecheck/node_modules: %/node_mod
 runink: ## build only the command bin/runink, which runs pipelines over files on this machine
 	$(GOBUILD) -o bin/ ./cmd/runink
 
+# One call of go builds all programs, so that it links one while it compiles the next. It names each by its folder.
+TOOLS := ./tools/image ./tools/qemucluster
+NAME_TOOLS := mv bin/image bin/runink-image && mv bin/qemucluster bin/qemu-cluster
+
 .PHONY: build
 build: ## build bin/runink, the engines of slices and the developers' programs
 	@mkdir -p bin
-	$(GOBUILD) -o bin/ ./cmd/...
+	$(GOBUILD) -o bin/ ./cmd/... ./tools/testall $(TOOLS)
+	$(NAME_TOOLS)
 	tools/packages/slurm-links.sh bin/slurm ..
-	$(GOBUILD) -o bin/runink-image ./tools/image
-	$(GOBUILD) -o bin/qemu-cluster ./tools/qemucluster
-	$(GOBUILD) -o bin/testall ./tools/testall
 
 WRITE_IMAGE := bin/runink-image -binary bin/runink-node -engine bin/runink-engine
 
@@ -103,9 +105,8 @@ NODES ?= 3
 .PHONY: qemu-cluster
 qemu-cluster: ## boot NODES=3 appliance nodes in QEMU, run the example, leave the cluster up
 	tools/setup.sh $(QEMU_PACKAGES)
-	$(GOBUILD) -o bin/ ./cmd/runink ./cmd/runink-node ./cmd/runink-engine ./cmd/runink-engine-net
-	$(GOBUILD) -o bin/runink-image ./tools/image
-	$(GOBUILD) -o bin/qemu-cluster ./tools/qemucluster
+	$(GOBUILD) -o bin/ ./cmd/runink ./cmd/runink-node ./cmd/runink-engine ./cmd/runink-engine-net $(TOOLS)
+	$(NAME_TOOLS)
 	$(WRITE_IMAGE) -out build/image
 	@exec bin/qemu-cluster up -nodes $(NODES)
 
@@ -116,7 +117,8 @@ qemu-down: ## end the cluster that qemu-cluster left up
 
 .PHONY: example-shop
 example-shop: setup $(if $(filter 0,$(NODES)),build,image) ## run examples/shop with S3, PostgreSQL and Kafka, here and on NODES=3 machines; NODES=0: only here
-	@exec bin/qemu-cluster shop -nodes $(NODES)
+	$(GOBUILD) -o bin/example-shop ./tools/qemucluster/shop
+	@exec bin/example-shop -nodes $(NODES)
 
 # For `make example-tickets`: a CSV file, or an object such as s3://support/tickets.csv. Default: the example's own file.
 TICKETS ?=

@@ -17,69 +17,62 @@ import (
 	"bufio"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"log/slog"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/tools/harness"
 	"github.com/runink/runink/tools/operator"
+	"github.com/runink/runink/tools/qemucluster/demo"
 )
 
-func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	err := run(ctx, os.Args[1:])
-	switch {
-	case err == nil || errors.Is(err, flag.ErrHelp):
-	case errors.Is(err, errInterrupted):
-		fmt.Fprintln(os.Stderr, "qemu-cluster:", err)
-		os.Exit(128 + int(syscall.SIGINT))
-	default:
-		fmt.Fprintln(os.Stderr, "qemu-cluster:", err)
-		if h := errs.HintOf(err); h != "" {
-			fmt.Fprintln(os.Stderr, "  hint:", h)
-		}
-		if errors.Is(err, errs.Invalid) {
-			os.Exit(2)
-		}
-		os.Exit(1)
-	}
-}
-
-// errInterrupted is what a Ctrl-C comes to.
-var errInterrupted = errors.New("interrupted; nothing of the cluster is left")
+func main() { demo.Main(run) }
 
 func run(ctx context.Context, args []string) error {
-	commands := map[string]func(context.Context, options) error{"up": up, "daemon": daemon, "down": down, shopCommand: shop}
+	commands := map[string]func(context.Context, demo.Options) error{"up": up, "daemon": daemon, "down": down}
 	if len(args) == 0 {
 		args = []string{""}
+	}
+	if args[0] == demo.Shop {
+		return shop(args[1:])
 	}
 	if commands[args[0]] == nil {
 		return errs.E(errs.Invalid, "", "there is no command %q", args[0]).WithHint("qemu-cluster up, qemu-cluster down or qemu-cluster shop; each has -help")
 	}
-	o, err := parse(args[0], args[1:], os.Stdout)
+	o, err := demo.Parse(args[0], args[1:], os.Stdout)
 	if err != nil {
 		return err
 	}
 	return commands[args[0]](ctx, o)
 }
 
+// shop becomes the program example-shop. That is a program of its own because the clients of its servers take
+// almost a minute to compile, and a cluster needs none of them.
+func shop(args []string) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	program := filepath.Join(filepath.Dir(self), "example-shop")
+	err = syscall.Exec(program, append([]string{program}, args...), os.Environ())
+	return errs.E(errs.Unavailable, demo.Shop, "%s: %w", program, err).WithHint("`make example-shop` builds and runs it")
+}
+
 // The daemon's lines to the command that started it, beside plain progress.
 const readyMark = "READY"
 
-func pidFile(o options) string { return filepath.Join(o.dir, "daemon.pid") }
+func pidFile(o demo.Options) string { return filepath.Join(o.Dir, "daemon.pid") }
 
 // running returns the daemon's pid, 0 if there is none.
-func running(o options) (int, error) {
+func running(o demo.Options) (int, error) {
 	b, err := os.ReadFile(pidFile(o))
 	if errors.Is(err, os.ErrNotExist) {
 		return 0, nil
@@ -93,15 +86,15 @@ func running(o options) (int, error) {
 	}
 	// The pid may be another process's by now: ours has its own name in its command line.
 	cl, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-	if err != nil || !strings.Contains(string(cl), "\x00daemon\x00") || !strings.Contains(string(cl), o.dir) {
+	if err != nil || !strings.Contains(string(cl), "\x00daemon\x00") || !strings.Contains(string(cl), o.Dir) {
 		return 0, nil
 	}
 	return pid, nil
 }
 
-func up(ctx context.Context, o options) error {
+func up(ctx context.Context, o demo.Options) error {
 	start := time.Now()
-	if err := o.check(); err != nil {
+	if err := o.Check(); err != nil {
 		return err
 	}
 	pid, err := running(o)
@@ -112,31 +105,31 @@ func up(ctx context.Context, o options) error {
 		return fmt.Errorf("a cluster is up already (process %d); `make qemu-down` ends it", pid)
 	}
 	// A new cluster has new disks and a new operator.
-	if err := remove(o.dir); err != nil {
+	if err := demo.Remove(o.Dir); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(o.dir, 0o755); err != nil {
+	if err := os.MkdirAll(o.Dir, 0o755); err != nil {
 		return err
 	}
 	say := func(format string, args ...any) {
 		fmt.Printf("[%5.1f s] %s\n", time.Since(start).Seconds(), fmt.Sprintf(format, args...))
 	}
 	user := ctx
-	ctx, cancel := context.WithTimeout(ctx, o.timeout)
+	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
-	stop, err := startDaemon(ctx, o, say)
+	cli := &operator.CLI{Bin: o.Bin, Config: filepath.Join(o.Dir, "operator", "config.json")}
+	stop, err := bootAndCompile(ctx, o, cli, say)
 	if err != nil {
 		return interrupted(user, o, err)
 	}
-	cli := &operator.CLI{Bin: o.bin, Config: filepath.Join(o.dir, "operator", "config.json")}
-	if o.example != "" {
-		ex := operator.Example{CLI: cli, File: o.example, Dir: o.dir, Out: os.Stdout, Say: say}
+	if o.Example != "" {
+		ex := operator.Example{CLI: cli, File: o.Example, Dir: o.Dir, Out: os.Stdout, Say: say}
 		if err := ex.Run(ctx); err != nil {
 			if user.Err() != nil {
 				stop()
 				return interrupted(user, o, err)
 			}
-			return fmt.Errorf("%w\nthe cluster is still up: its consoles are in %s; `make qemu-down` ends it", err, o.dir)
+			return fmt.Errorf("%w\nthe cluster is still up: its consoles are in %s; `make qemu-down` ends it", err, o.Dir)
 		}
 	}
 	if user.Err() != nil { // too late for the example to notice
@@ -145,58 +138,58 @@ func up(ctx context.Context, o options) error {
 	}
 	say("done")
 	fmt.Printf("\nThe cluster stays up. Go on with:\n  export RUNINK_CONFIG=%s\n  bin/runink node list\n  bin/runink ps --all\n", cli.Config)
-	if o.example != "" {
-		fmt.Printf("  bin/runink run %s --herd %s --wait\n", o.example, operator.Herd)
+	if o.Example != "" {
+		fmt.Printf("  bin/runink run %s --herd %s --wait\n", o.Example, operator.Herd)
 	}
 	fmt.Println("End it with: make qemu-down")
 	return nil
 }
 
 // interrupted is the error of a command whose machines have been ended: err, or, if the user
-// asked for the end, errInterrupted, and then the cluster's folder is gone too.
-func interrupted(user context.Context, o options, err error) error {
+// asked for the end, demo.ErrInterrupted, and then the cluster's folder is gone too.
+func interrupted(user context.Context, o demo.Options, err error) error {
 	if user.Err() == nil {
 		return err
 	}
-	if err := remove(o.dir); err != nil {
+	if err := demo.Remove(o.Dir); err != nil {
 		return err
 	}
-	return errInterrupted
+	return demo.ErrInterrupted
 }
 
-// remove removes the folder of a cluster, and refuses one that is of something else.
-func remove(dir string) error {
-	entries, err := os.ReadDir(dir)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
+// bootAndCompile starts the machines. While they boot, it compiles the example's Go steps into Go's cache.
+func bootAndCompile(ctx context.Context, o demo.Options, cli *operator.CLI, say func(string, ...any)) (stop func(), err error) {
+	if o.Example != "" {
+		compiling, cancel := context.WithCancel(ctx)
+		var compiler sync.WaitGroup
+		compiler.Go(func() {
+			// The run compiles the example again, and reports what is wrong with it.
+			_, _ = cli.Run(compiling, "build", o.Example, "--out", filepath.Join(o.Dir, "example.bundle"))
+		})
+		defer func() {
+			if err != nil {
+				cancel()
+			}
+			compiler.Wait()
+			cancel()
+		}()
 	}
-	if err != nil {
-		return err
-	}
-	if len(entries) > 0 {
-		if _, err := os.Stat(filepath.Join(dir, logName)); err != nil {
-			return fmt.Errorf("%s is no cluster's folder: it has no %s; choose another with -dir, or remove it", dir, logName)
-		}
-	}
-	return os.RemoveAll(dir)
+	return startDaemon(ctx, o, say)
 }
-
-// logName is the daemon's log; it is the first file in a cluster's folder.
-const logName = "daemon.log"
 
 // startDaemon starts the process that owns the machines and returns once the cluster is
 // ready. stop ends it.
-func startDaemon(ctx context.Context, o options, say func(string, ...any)) (stop func(), err error) {
+func startDaemon(ctx context.Context, o demo.Options, say func(string, ...any)) (stop func(), err error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	logf, err := os.Create(filepath.Join(o.dir, logName))
+	logf, err := os.Create(filepath.Join(o.Dir, demo.LogName))
 	if err != nil {
 		return nil, err
 	}
 	defer logf.Close()
-	cmd := exec.Command(self, "daemon", "-nodes", strconv.Itoa(o.nodes), "-dir", o.dir, "-bin", o.bin, "-image", o.image, "-timeout", o.timeout.String())
+	cmd := exec.Command(self, "daemon", "-nodes", strconv.Itoa(o.Nodes), "-dir", o.Dir, "-bin", o.Bin, "-image", o.Image, "-timeout", o.Timeout.String())
 	cmd.Stderr = logf
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // Ctrl-C reaches only us; we tell it
 	out, err := cmd.StdoutPipe()
@@ -235,9 +228,9 @@ func startDaemon(ctx context.Context, o options, say func(string, ...any)) (stop
 }
 
 // daemon owns the machines until it is told to end.
-func daemon(ctx context.Context, o options) error {
+func daemon(ctx context.Context, o demo.Options) error {
 	c, err := harness.New(ctx, harness.Config{
-		Dir: o.dir, Bin: o.bin, Image: o.image, Nodes: o.nodes,
+		Dir: o.Dir, Bin: o.Bin, Image: o.Image, Nodes: o.Nodes,
 		Progress: func(s string) { fmt.Println(s) },
 		Log:      slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
@@ -245,7 +238,7 @@ func daemon(ctx context.Context, o options) error {
 		return err
 	}
 	defer c.Close()
-	up, cancel := context.WithTimeout(ctx, o.timeout)
+	up, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
 	if err := c.Up(up); err != nil {
 		return fmt.Errorf("%w\n%s", err, c.Describe(20))
@@ -258,14 +251,14 @@ func daemon(ctx context.Context, o options) error {
 	return nil
 }
 
-func down(ctx context.Context, o options) error {
+func down(ctx context.Context, o demo.Options) error {
 	pid, err := running(o)
 	if err != nil {
 		return err
 	}
 	if pid == 0 {
 		fmt.Println("no cluster is up")
-		return remove(o.dir) // what one that failed has left
+		return demo.Remove(o.Dir) // what one that failed has left
 	}
 	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil {
 		return err
@@ -278,7 +271,7 @@ func down(ctx context.Context, o options) error {
 		}
 		if pid == 0 {
 			fmt.Println("the cluster is down")
-			return remove(o.dir)
+			return demo.Remove(o.Dir)
 		}
 		select {
 		case <-tick.C:

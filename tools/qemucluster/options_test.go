@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/tools/qemucluster/demo"
 )
 
 // TestBadFlagsChangeNothing types wrong command lines over the folder of an earlier cluster,
@@ -17,7 +18,7 @@ import (
 func TestBadFlagsChangeNothing(t *testing.T) {
 	root := t.TempDir()
 	t.Chdir(root)
-	for _, f := range []string{"runink", "flights.dsl", "image/vmlinuz", "image/initramfs.cpio.zst", "half/vmlinuz", "earlier/" + logName} {
+	for _, f := range []string{"runink", "flights.dsl", "image/vmlinuz", "image/initramfs.cpio.zst", "half/vmlinuz", "earlier/" + demo.LogName} {
 		if err := os.MkdirAll(filepath.Dir(f), 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -70,15 +71,15 @@ func TestBadFlagsChangeNothing(t *testing.T) {
 			})
 		}
 	}
-	o, err := parse("up", good, &bytes.Buffer{})
-	if err != nil || o.check() != nil {
-		t.Errorf("what is right is refused: %v, %v", err, o.check())
+	o, err := demo.Parse("up", good, &bytes.Buffer{})
+	if err != nil || o.Check() != nil {
+		t.Errorf("what is right is refused: %v, %v", err, o.Check())
 	}
-	if o, err = parse("up", append(good, "-example="), &bytes.Buffer{}); err != nil || o.check() != nil {
-		t.Errorf("without an example: %v, %v", err, o.check())
+	if o, err = demo.Parse("up", append(good, "-example="), &bytes.Buffer{}); err != nil || o.Check() != nil {
+		t.Errorf("without an example: %v, %v", err, o.Check())
 	}
 	var help bytes.Buffer
-	if _, err := parse("up", []string{"-help"}, &help); !errors.Is(err, flag.ErrHelp) || !strings.Contains(help.String(), "-nodes") {
+	if _, err := demo.Parse("up", []string{"-help"}, &help); !errors.Is(err, flag.ErrHelp) || !strings.Contains(help.String(), "-nodes") {
 		t.Errorf("%v, help:\n%s", err, help.String())
 	}
 }

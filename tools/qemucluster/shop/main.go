@@ -1,3 +1,4 @@
+// Shop is `make example-shop`, and the program bin/example-shop.
 package main
 
 import (
@@ -18,15 +19,22 @@ import (
 	"github.com/runink/runink/tools/exampleshop"
 	"github.com/runink/runink/tools/harness"
 	"github.com/runink/runink/tools/operator"
+	"github.com/runink/runink/tools/qemucluster/demo"
 	"github.com/runink/runink/tools/servers"
 )
 
-// shop runs examples/shop on this machine and on a cluster, both with servers that it starts, and ends all of them.
-func shop(ctx context.Context, o options) error {
-	if err := o.check(); err != nil {
+func main() { demo.Main(run) }
+
+// run runs examples/shop on this machine and on a cluster, both with servers that it starts, and ends all of them.
+func run(ctx context.Context, args []string) error {
+	o, err := demo.Parse(demo.Shop, args, os.Stdout)
+	if err != nil {
 		return err
 	}
-	log, err := takeFolder(o.dir)
+	if err := o.Check(); err != nil {
+		return err
+	}
+	log, err := takeFolder(o.Dir)
 	if err != nil {
 		return err
 	}
@@ -38,31 +46,31 @@ func shop(ctx context.Context, o options) error {
 	}
 	err = servers.Run(os.Stderr, func(owner servers.Owner) error { return s.run(ctx, owner) })
 	if ctx.Err() != nil && err != nil {
-		err = errInterrupted
+		err = demo.ErrInterrupted
 	}
-	if err == nil || errors.Is(err, errInterrupted) {
-		return errors.Join(err, remove(o.dir))
+	if err == nil || errors.Is(err, demo.ErrInterrupted) {
+		return errors.Join(err, demo.Remove(o.Dir))
 	}
-	return fmt.Errorf("%w\nall has ended; consoles and logs are in %s", err, o.dir)
+	return fmt.Errorf("%w\nall has ended; consoles and logs are in %s", err, o.Dir)
 }
 
 // takeFolder makes an empty folder for this process alone, and returns the log in it.
 func takeFolder(dir string) (*os.File, error) {
 	const op = "shop"
-	if old, err := os.Open(filepath.Join(dir, logName)); err == nil {
+	if old, err := os.Open(filepath.Join(dir, demo.LogName)); err == nil {
 		err = syscall.Flock(int(old.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 		old.Close()
 		if err != nil {
 			return nil, errs.E(errs.Conflict, op, "another process uses %s", dir).WithField("-dir").WithHint("end it with Ctrl-C, or choose another folder")
 		}
 	}
-	if err := remove(dir); err != nil {
+	if err := demo.Remove(dir); err != nil {
 		return nil, err
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	log, err := os.Create(filepath.Join(dir, logName))
+	log, err := os.Create(filepath.Join(dir, demo.LogName))
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +79,7 @@ func takeFolder(dir string) (*os.File, error) {
 
 // session is somebody who types the commands of the example.
 type session struct {
-	o   options
+	o   demo.Options
 	out io.Writer
 	log io.Writer
 	say func(format string, args ...any)
@@ -84,7 +92,7 @@ func (s *session) run(ctx context.Context, owner servers.Owner) error {
 		return err
 	}
 	s.say("S3, PostgreSQL and Kafka run on this machine, and have the data of a shop")
-	s.cli = &operator.CLI{Bin: s.o.bin, Config: filepath.Join(s.o.dir, "operator", "config.json")}
+	s.cli = &operator.CLI{Bin: s.o.Bin, Config: filepath.Join(s.o.Dir, "operator", "config.json")}
 	here, err := s.here(ctx, world)
 	if err != nil {
 		return err
@@ -92,7 +100,7 @@ func (s *session) run(ctx context.Context, owner servers.Owner) error {
 	if !reflect.DeepEqual(here, exampleshop.Expected()) {
 		return errors.New("the pipeline has made other rows than its data has")
 	}
-	if s.o.nodes > 0 {
+	if s.o.Nodes > 0 {
 		c, err := s.boot(ctx)
 		if err != nil {
 			return err
@@ -107,7 +115,7 @@ func (s *session) run(ctx context.Context, owner servers.Owner) error {
 		}
 		s.say("the cluster has made the same rows as this machine: %d messages and %d rows of the report", len(there.Large), len(there.Report))
 	}
-	if s.o.once {
+	if s.o.Once {
 		return nil
 	}
 	fmt.Fprintln(s.out, "\nAll of it stays up until Ctrl-C. Until then you can type the commands above in another terminal.")
@@ -121,7 +129,7 @@ func (s *session) here(ctx context.Context, world *exampleshop.Shop) (r examples
 	if err := s.source("here", world.Here()); err != nil {
 		return r, err
 	}
-	if err := s.types(ctx, "", "run", "--local", s.o.example); err != nil {
+	if err := s.types(ctx, "", "run", "--local", s.o.Example); err != nil {
 		return r, err
 	}
 	if err := s.show(ctx); err != nil {
@@ -133,13 +141,13 @@ func (s *session) here(ctx context.Context, world *exampleshop.Shop) (r examples
 // boot brings the cluster up.
 func (s *session) boot(ctx context.Context) (*harness.Cluster, error) {
 	c, err := harness.New(ctx, harness.Config{
-		Dir: s.o.dir, Bin: s.o.bin, Image: s.o.image, Nodes: s.o.nodes, Progress: func(line string) { s.say("%s", line) },
+		Dir: s.o.Dir, Bin: s.o.Bin, Image: s.o.Image, Nodes: s.o.Nodes, Progress: func(line string) { s.say("%s", line) },
 		Log: slog.New(slog.NewTextHandler(s.log, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.o.timeout)
+	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 	defer cancel()
 	if err := c.Up(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("%w\n%s", err, c.Describe(20)), c.Close())
@@ -166,8 +174,8 @@ func (s *session) there(ctx context.Context, world *exampleshop.Shop, c *harness
 	if err := s.source("there", variables); err != nil {
 		return r, err
 	}
-	id := filepath.Join(s.o.dir, "run-id")
-	if err := s.types(ctx, "", "run", s.o.example, "--wait", "--id-file", id); err != nil {
+	id := filepath.Join(s.o.Dir, "run-id")
+	if err := s.types(ctx, "", "run", s.o.Example, "--wait", "--id-file", id); err != nil {
 		return r, err
 	}
 	b, err := os.ReadFile(id)
@@ -201,7 +209,7 @@ func (s *session) show(ctx context.Context) error {
 
 // source writes variables into a file, and sets them for the commands that follow.
 func (s *session) source(name string, variables []string) error {
-	file := filepath.Join(s.o.dir, name+".sh")
+	file := filepath.Join(s.o.Dir, name+".sh")
 	fmt.Fprintf(s.out, "\n$ source %s\n", relative(file))
 	var text strings.Builder
 	for _, v := range variables {

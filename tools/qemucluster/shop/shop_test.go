@@ -10,9 +10,9 @@ import (
 // The example runs on this machine, with real servers. The command itself compares what the pipeline has made with what
 // is in the data, and leaves nothing behind.
 //
-//test:covers examples/shop pipeline sdk internal/sqldb cmd/runink-connect-s3 cmd/runink-connect-postgres cmd/runink-connect-kafka
+//test:covers tools/qemucluster/demo examples/shop pipeline sdk internal/sqldb cmd/runink-connect-s3 cmd/runink-connect-postgres cmd/runink-connect-kafka
 func TestShopHere(t *testing.T) {
-	root, err := filepath.Abs(filepath.Join("..", ".."))
+	root, err := filepath.Abs(filepath.Join("..", "..", ".."))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +26,7 @@ func TestShopHere(t *testing.T) {
 	if err := os.CopyFS(example, os.DirFS(filepath.Join(root, "examples", "shop"))); err != nil {
 		t.Fatal(err)
 	}
-	args := []string{"shop", "-nodes", "0", "-once", "-dir", filepath.Join(dir, "shop"), "-bin", filepath.Join(dir, "runink"), "-example", filepath.Join(example, "shop.dsl")}
+	args := []string{"-nodes", "0", "-once", "-dir", filepath.Join(dir, "shop"), "-bin", filepath.Join(dir, "runink"), "-example", filepath.Join(example, "shop.dsl")}
 	if err := run(t.Context(), args); err != nil {
 		t.Fatal(err)
 	}
