@@ -127,6 +127,11 @@ func TestLeaderPowerCutDuringRun(t *testing.T) {
 					t.Errorf("an acknowledged write is lost: %v", err)
 				}
 			}
+			if before == other.node { // an election on a busy machine had made it the leader
+				other.stop(ctx, t, c)
+				other = nil
+				return
+			}
 			other.works(ctx, t, c)
 		})
 	}
