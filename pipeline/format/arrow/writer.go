@@ -1,6 +1,7 @@
 package arrow
 
 import (
+	"cmp"
 	"io"
 	"math"
 
@@ -62,6 +63,8 @@ type fileWriter struct {
 	fields []plan.Field
 	batch  *array.RecordBuilder
 	rows   int
+	lists  columns.ListReader
+	err    error // of a list that is none
 	out    interface {
 		Write(arrow.RecordBatch) error
 		Close() error
@@ -108,7 +111,7 @@ func (w *fileWriter) Write(body []byte, rows int) error {
 			return errs.E(errs.Internal, "write Arrow file", "column %s: %w", f.Name, err)
 		}
 		b := w.batch.Field(i)
-		value := appender(b, f, v)
+		value := w.appender(b, f, v)
 		written[i] = func(k int) {
 			if nulls != nil && nulls[k] != 0 {
 				b.AppendNull()
@@ -127,6 +130,9 @@ func (w *fileWriter) Write(body []byte, rows int) error {
 				value(k)
 			}
 		}
+		if w.err != nil {
+			return errs.E(errs.Internal, "write Arrow file", "%w", w.err)
+		}
 		w.rows += to - from
 		if from = to; w.rows == batchSize {
 			if err := w.Flush(); err != nil {
@@ -138,7 +144,7 @@ func (w *fileWriter) Write(body []byte, rows int) error {
 }
 
 // appender returns what appends the value of a row to a column.
-func appender(to array.Builder, f *plan.Field, v *columns.Values) func(k int) {
+func (w *fileWriter) appender(to array.Builder, f *plan.Field, v *columns.Values) func(k int) {
 	switch b := to.(type) {
 	case *array.BooleanBuilder:
 		return func(k int) { b.Append(v.N[k] != 0) }
@@ -174,9 +180,7 @@ func appender(to array.Builder, f *plan.Field, v *columns.Values) func(k int) {
 		elem := columns.FormOf(f.Type).Elem
 		return func(k int) {
 			b.Append(true)
-			for x := range v.Elements(k, elem) {
-				appendElement(b.ValueBuilder(), x)
-			}
+			w.err = cmp.Or(w.err, w.lists.Each(v.Text(int32(k)), elem, func(n uint64, text string) { appendElement(b.ValueBuilder(), n, text) }))
 		}
 	}
 	b := to.(*array.StringBuilder)
@@ -186,16 +190,16 @@ func appender(to array.Builder, f *plan.Field, v *columns.Values) func(k int) {
 	return func(k int) { b.BinaryBuilder.Append(v.Text(int32(k))) }
 }
 
-func appendElement(to array.Builder, x any) {
+func appendElement(to array.Builder, n uint64, text string) {
 	switch b := to.(type) {
 	case *array.Int64Builder:
-		b.Append(x.(int64))
+		b.Append(int64(n))
 	case *array.Float64Builder:
-		b.Append(x.(float64))
+		b.Append(math.Float64frombits(n))
 	case *array.BooleanBuilder:
-		b.Append(x.(bool))
+		b.Append(n != 0)
 	case *array.StringBuilder:
-		b.Append(x.(string))
+		b.Append(text)
 	}
 }
 

@@ -2,10 +2,10 @@ package avro
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"io"
-	"iter"
 	"math"
 	"math/big"
 	"slices"
@@ -32,6 +32,8 @@ type fileWriter struct {
 	rows    int
 	packed  bytes.Buffer
 	deflate *flate.Writer
+	lists   columns.ListReader
+	err     error // of a list that is none
 }
 
 // Create implements format.Columnar.
@@ -68,7 +70,7 @@ func (w *fileWriter) Write(body []byte, rows int) error {
 		if err != nil {
 			return errs.E(errs.Internal, "write Avro file", "column %s: %w", f.Name, err)
 		}
-		write[i] = encoder(f, v)
+		write[i] = w.encoder(f, v)
 		if value := write[i]; nulls != nil {
 			write[i] = func(dst []byte, k int) []byte {
 				if nulls[k] != 0 {
@@ -85,6 +87,9 @@ func (w *fileWriter) Write(body []byte, rows int) error {
 		for _, f := range write {
 			w.block = f(w.block, k)
 		}
+		if w.err != nil {
+			return errs.E(errs.Internal, "write Avro file", "%w", w.err)
+		}
 		if w.rows++; len(w.block) >= blockBytes {
 			if err := w.Flush(); err != nil {
 				return err
@@ -95,7 +100,7 @@ func (w *fileWriter) Write(body []byte, rows int) error {
 }
 
 // encoder returns what appends the value of a row.
-func encoder(f *plan.Field, v *columns.Values) func(dst []byte, k int) []byte {
+func (w *fileWriter) encoder(f *plan.Field, v *columns.Values) func(dst []byte, k int) []byte {
 	form := columns.FormOf(f.Type)
 	long := func(dst []byte, k int) []byte { return binary.AppendVarint(dst, int64(v.N[k])) }
 	switch form.Family {
@@ -125,7 +130,7 @@ func encoder(f *plan.Field, v *columns.Values) func(dst []byte, k int) []byte {
 	case "duration":
 		return func(dst []byte, k int) []byte { return appendBytes(dst, v.Duration(k)) }
 	case "list":
-		return func(dst []byte, k int) []byte { return appendList(dst, v.Elements(k, form.Elem)) }
+		return func(dst []byte, k int) []byte { return w.appendList(dst, v.Text(int32(k)), form.Elem) }
 	case "json":
 		return func(dst []byte, k int) []byte { return appendBytes(dst, v.JSON(k)) }
 	}
@@ -146,25 +151,22 @@ func twos(n *big.Int) []byte {
 }
 
 // appendList writes an array as one block of items.
-func appendList(dst []byte, list iter.Seq[any]) []byte {
+func (w *fileWriter) appendList(dst, list []byte, elem string) []byte {
 	var items []byte
 	n := int64(0)
-	for item := range list {
+	w.err = cmp.Or(w.err, w.lists.Each(list, elem, func(x uint64, text string) {
 		n++
-		switch item := item.(type) {
-		case string:
-			items = appendBytes(items, item)
-		case int64:
-			items = binary.AppendVarint(items, item)
-		case float64:
-			items = binary.LittleEndian.AppendUint64(items, math.Float64bits(item))
-		case bool:
-			items = append(items, 0)
-			if item {
-				items[len(items)-1] = 1
-			}
+		switch elem {
+		case "string":
+			items = appendBytes(items, text)
+		case "int64":
+			items = binary.AppendVarint(items, int64(x))
+		case "float64":
+			items = binary.LittleEndian.AppendUint64(items, x)
+		case "bool":
+			items = append(items, byte(x))
 		}
-	}
+	}))
 	if n > 0 {
 		dst = append(binary.AppendVarint(dst, n), items...)
 	}

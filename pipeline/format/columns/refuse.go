@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/sdk"
 	"github.com/runink/runink/sdk/frame"
 )
@@ -24,60 +23,91 @@ func DayOf(sec int64) int64 {
 }
 
 // Refuse says why a file cannot hold a row, as format.Columnar does, where files have times in microseconds. A Go step can
-// make JSON that is none.
+// make JSON that is none. Columns behind the last one that can have such a value are not looked at.
 func Refuse(columns []byte, rows int, fields []plan.Field) ([]error, error) {
-	c := frame.NewCols(columns, uint32(rows))
-	var bad []error
-	refuse := func(row int, f *plan.Field, err error) {
-		if bad == nil {
-			bad = make([]error, rows)
-		}
-		if bad[row] == nil {
-			bad[row] = &sdk.RowError{Field: f.Name, Err: err}
-		}
+	for len(fields) > 0 && !refusable(&fields[len(fields)-1]) {
+		fields = fields[:len(fields)-1]
 	}
+	c := frame.NewCols(columns, uint32(rows))
+	r := refusals{rows: rows}
 	for i := range fields {
-		f := &fields[i]
-		if f.Nullable {
-			c.Fixed(1)
+		if r.field, r.nulls = &fields[i], nil; r.field.Nullable {
+			r.nulls = c.Fixed(1)
 		}
-		switch form := FormOf(f.Type); form.Family {
+		switch form := FormOf(r.field.Type); form.Family {
 		case "string":
 			c.Strings()
 		case "json", "list":
 			lens, data := c.Strings()
-			for k, at := 0, 0; k < c.Rows(); k++ {
-				n := frame.Len(lens, k)
-				if at += n; n == 0 {
-					continue
-				}
-				if _, err := jsonl.NewScanner(nil).Parse(data[at-n:at], &sdk.Slab{}, form.Elem); err != nil {
-					refuse(k, f, err)
-				}
-			}
+			r.nested(lens, data, form.Elem)
 		case "time":
 			sec, nsec := c.Fixed(8), c.Fixed(4)
-			for k := range c.Rows() {
-				if IsDate(f) {
-					if d := DayOf(int64(frame.U64(sec, k))); d != int64(int32(d)) {
-						refuse(k, f, errYear)
-					}
-					continue
-				}
-				if n := frame.U32(nsec, k); n%1e3 != 0 {
-					refuse(k, f, errNano)
-				} else if s := int64(frame.U64(sec, k)); s >= math.MaxInt64/1_000_000 || s <= math.MinInt64/1_000_000 {
-					refuse(k, f, errYear)
-				}
-			}
+			r.times(sec, nsec)
 		default:
 			c.Fixed(form.Width())
 		}
 	}
-	if err := c.Close(); err != nil {
+	if err := c.Err(); err != nil {
 		return nil, fmt.Errorf("read columns: %w", err)
 	}
-	return bad, nil
+	return r.bad, nil
+}
+
+func refusable(f *plan.Field) bool {
+	_, list := plan.Element(f.Type)
+	return list || f.Type == "json" || f.Type == "time"
+}
+
+// refusals collects the first fault of each row.
+type refusals struct {
+	rows  int
+	bad   []error
+	lists ListReader
+
+	field *plan.Field // the column at hand
+	nulls []byte
+}
+
+// refuse records a fault, unless the value only fills the place of a null.
+func (r *refusals) refuse(row int, err error) {
+	if r.nulls != nil && r.nulls[row] != 0 {
+		return
+	}
+	if r.bad == nil {
+		r.bad = make([]error, r.rows)
+	}
+	if r.bad[row] == nil {
+		r.bad[row] = &sdk.RowError{Field: r.field.Name, Err: err}
+	}
+}
+
+func (r *refusals) nested(lens, data []byte, elem string) {
+	for k := range len(lens) / 4 {
+		if n := frame.Len(lens, k); n > 0 {
+			if _, err := r.lists.parse(data[:n], elem); err != nil {
+				r.refuse(k, err)
+			}
+			data = data[n:]
+		}
+	}
+}
+
+func (r *refusals) times(sec, nsec []byte) {
+	if IsDate(r.field) {
+		for k := range len(nsec) / 4 {
+			if s := int64(frame.U64(sec, k)); s < math.MinInt32*86400 || s >= (math.MaxInt32+1)*86400 {
+				r.refuse(k, errYear)
+			}
+		}
+		return
+	}
+	for k := range len(nsec) / 4 {
+		if n := frame.U32(nsec, k); n%1e3 != 0 {
+			r.refuse(k, errNano)
+		} else if s := int64(frame.U64(sec, k)); s >= math.MaxInt64/1_000_000 || s <= math.MinInt64/1_000_000 {
+			r.refuse(k, errYear)
+		}
+	}
 }
 
 // Why a value cannot be written.

@@ -1,14 +1,10 @@
 package columns
 
 import (
-	"iter"
 	"math"
-	"strconv"
 	"time"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format/jsonl"
-	"github.com/runink/runink/sdk"
 	"github.com/runink/runink/sdk/frame"
 )
 
@@ -90,29 +86,4 @@ func (v *Values) JSON(k int) []byte {
 		return b
 	}
 	return []byte("null")
-}
-
-// Elements returns what list k has, each element as a string, int64, float64 or bool. Refuse has found that it is a list of
-// them.
-func (v *Values) Elements(k int, elem string) iter.Seq[any] {
-	return func(yield func(any) bool) {
-		list, err := jsonl.NewScanner(nil).Parse(v.Text(int32(k)), &sdk.Slab{}, elem)
-		if err != nil {
-			return // it is empty, of a Go step that set nothing
-		}
-		jsonl.Each(list, func(text string) bool {
-			switch elem {
-			case "int64":
-				n, _ := strconv.ParseInt(text, 10, 64) // the scanner wrote it
-				return yield(n)
-			case "float64":
-				f, _ := strconv.ParseFloat(text, 64) // as above
-				return yield(f)
-			case "bool":
-				return yield(text == "true")
-			}
-			s, _ := jsonl.Find(text, "")
-			return yield(s)
-		})
-	}
 }

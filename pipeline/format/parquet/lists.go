@@ -5,74 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"math/bits"
-	"strconv"
 
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/runink/runink/pipeline/format/columns"
-	"github.com/runink/runink/pipeline/format/jsonl"
-	"github.com/runink/runink/sdk"
-	"github.com/runink/runink/sdk/frame"
 )
-
-// appendLists makes the values of a column of lists. A list without elements is a null that is
-// defined as far as the list; a row that is null is not defined at all.
-func appendLists(dst []parquet.Value, lens, data, nulls []byte, column int, elem string) ([]parquet.Value, error) {
-	there := 0
-	if nulls != nil {
-		there = 1
-	}
-	in, slab := jsonl.NewScanner(nil), &sdk.Slab{}
-	for k, at := 0, 0; k < len(lens)/4; k++ {
-		n := frame.Len(lens, k)
-		at += n
-		if nulls != nil && nulls[k] != 0 {
-			dst = append(dst, parquet.NullValue().Level(0, 0, column))
-			continue
-		}
-		list := ""
-		var err error
-		if n > 0 {
-			if list, err = in.Parse(data[at-n:at], slab, elem); err != nil {
-				return dst, err
-			}
-		}
-		first := len(dst)
-		jsonl.Each(list, func(text string) bool {
-			repeated := 1
-			if len(dst) == first {
-				repeated = 0
-			}
-			var v parquet.Value
-			v, err = element(text, elem)
-			dst = append(dst, v.Level(repeated, there+1, column))
-			return err == nil
-		})
-		if err != nil {
-			return dst, err
-		}
-		if len(dst) == first {
-			dst = append(dst, parquet.NullValue().Level(0, there, column))
-		}
-	}
-	return dst, nil
-}
-
-// element reads an element of a list from its JSON.
-func element(text, elem string) (parquet.Value, error) {
-	switch elem {
-	case "int64":
-		n, err := strconv.ParseInt(text, 10, 64)
-		return parquet.Int64Value(n), err
-	case "float64":
-		f, err := strconv.ParseFloat(text, 64)
-		return parquet.DoubleValue(f), err
-	case "bool":
-		return parquet.BooleanValue(text == "true"), nil
-	}
-	s, _ := jsonl.Find(text, "")
-	return parquet.ByteArrayValue([]byte(s)), nil
-}
 
 // listed is where a column of lists has its values: how often its parts may be repeated and left out.
 type listed struct {

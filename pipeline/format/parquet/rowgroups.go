@@ -1,182 +1,176 @@
 package parquet
 
 import (
-	"io"
-	"runtime"
-	"slices"
+	"bytes"
+	"fmt"
 
-	"github.com/parquet-go/parquet-go"
-	"github.com/parquet-go/parquet-go/compress/zstd"
+	pqformat "github.com/parquet-go/parquet-go/format"
 
-	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format"
-	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/sdk/frame"
 )
 
-// A row group ends with the rows after which it has this many bytes, as columns of package frame.
-// DuckDB's have 122,880 rows.
-const groupBytes = 4 << 20
+// A row group ends at groupRows, as DuckDB's do, or with the row after which it has groupBytes as columns of
+// package frame. A slice of 64 MiB holds two row groups: one is filled while the other is encoded.
+const (
+	groupRows  = 122_880
+	groupBytes = 8 << 20
+)
 
-// piece is the columns of some rows.
-type piece struct {
-	columns []byte
-	rows    int
+// columnBytes is one column of some rows, in the parts that it has in package frame.
+type columnBytes struct {
+	nulls []byte // a byte for each row; empty if the column has no nulls by its type
+	fixed []byte // the values, or the lengths of texts
+	rest  []byte // the texts, or the second part of values that have two
 }
 
-// fileWriter writes a file. Row groups are encoded at the same time, one a processor, and written in
-// order. What is in which of them depends on the rows only.
-type fileWriter struct {
-	w      *parquet.GenericWriter[any]
-	fields []plan.Field
-	next   []piece // of the row group that is filled
-	bytes  int     // they have
-	busy   []*rowGroup
+// split finds the columns of a body.
+func split(dst []columnBytes, body []byte, rows int, leaves []leaf) error {
+	c := frame.NewCols(body, uint32(rows))
+	for i := range leaves {
+		l, col := &leaves[i], &dst[i]
+		if l.field.Nullable {
+			col.nulls = c.Fixed(1)
+		}
+		if l.isText() {
+			col.fixed, col.rest = c.Strings()
+		} else {
+			col.fixed, col.rest = c.Fixed(l.fixed), c.Fixed(l.rest)
+		}
+	}
+	return c.Close()
 }
 
-// rowGroup is one that is encoded.
+// textLen is the length of the text of a row. What a frame holds in the place of a null does not count.
+func (c *columnBytes) textLen(row int) int {
+	if len(c.nulls) > 0 && c.nulls[row] != 0 {
+		return 0
+	}
+	return frame.Len(c.fixed, row)
+}
+
+// take moves the first rows of from to the end of c.
+func (c *columnBytes) take(from *columnBytes, rows int, l *leaf) {
+	if l.isText() {
+		c.takeTexts(from, rows)
+	} else {
+		move(&c.rest, &from.rest, rows*l.rest)
+	}
+	move(&c.fixed, &from.fixed, rows*l.fixed)
+	if l.field.Nullable {
+		move(&c.nulls, &from.nulls, rows)
+	}
+}
+
+// takeTexts moves the texts of the first rows that are not null.
+func (c *columnBytes) takeTexts(from *columnBytes, rows int) {
+	if rows*4 == len(from.fixed) && !hasNull(from.nulls) {
+		move(&c.rest, &from.rest, len(from.rest))
+		return
+	}
+	run := 0
+	for k := range rows {
+		n := frame.Len(from.fixed, k)
+		if n == from.textLen(k) {
+			run += n
+			continue
+		}
+		move(&c.rest, &from.rest, run)
+		from.rest, run = from.rest[n:], 0
+	}
+	move(&c.rest, &from.rest, run)
+}
+
+func move(to, from *[]byte, n int) { *to, *from = append(*to, (*from)[:n]...), (*from)[n:] }
+
+func hasNull(nulls []byte) bool { return bytes.Count(nulls, []byte{0}) < len(nulls) }
+
+func size(columns []columnBytes) (n int) {
+	for _, c := range columns {
+		n += len(c.nulls) + len(c.fixed) + len(c.rest)
+	}
+	return n
+}
+
+// rowGroup holds rows until they are encoded, and then their pages. It is used again for later rows.
 type rowGroup struct {
-	*parquet.ConcurrentRowGroupWriter
-	done chan error
+	columns []columnBytes
+	rows    int
+	bytes   int // of columns
+
+	pages  []byte
+	chunks []pqformat.ColumnChunk // their offsets count from the start of pages
+	done   chan error
 }
 
-// Create implements format.Columnar.
-func (Format) Create(w io.Writer, fields []plan.Field) (format.ColumnWriter, error) {
-	group := parquet.Group{}
-	for i := range fields {
-		group[fields[i].Name] = node(&fields[i])
-	}
-	sorted := map[string]parquet.Field{}
-	for _, f := range group.Fields() {
-		sorted[f.Name()] = f
-	}
-	r := record{Group: group}
-	for i := range fields {
-		r.fields = append(r.fields, sorted[fields[i].Name])
-	}
-	return &fileWriter{fields: fields, w: parquet.NewGenericWriter[any](w, parquet.NewSchema("row", r),
-		parquet.Compression(&zstd.Codec{Level: zstd.SpeedFastest}), parquet.CreatedBy("runink", "", ""),
-		parquet.PageBufferSize(256<<10), parquet.DataPageStatistics(true))}, nil
+func newRowGroup(columns int) *rowGroup {
+	return &rowGroup{columns: make([]columnBytes, columns), done: make(chan error, 1)}
 }
 
-// Write implements format.ColumnWriter.
-func (w *fileWriter) Write(columns []byte, rows int) error {
-	w.next = append(w.next, piece{append([]byte(nil), columns...), rows})
-	if w.bytes += len(columns); w.bytes < groupBytes {
-		return nil
+func (g *rowGroup) full() bool { return g.rows >= groupRows || g.bytes >= groupBytes }
+
+// take moves as many of the rows into the group as it has room for, and returns how many.
+func (g *rowGroup) take(from []columnBytes, rows int, leaves []leaf) int {
+	rows = min(rows, groupRows-g.rows)
+	if g.bytes+size(from) >= groupBytes {
+		rows = g.room(from, rows, leaves)
 	}
-	return w.encode()
+	for i := range leaves {
+		g.columns[i].take(&from[i], rows, &leaves[i])
+	}
+	g.rows, g.bytes = g.rows+rows, size(g.columns)
+	return rows
 }
 
-// encode begins to encode the rows at hand, and waits for a row group where each processor has one.
-func (w *fileWriter) encode() error {
-	if len(w.busy) >= runtime.GOMAXPROCS(0) {
-		if err := w.commit(); err != nil {
-			return err
+// room returns how many of the rows it takes to reach groupBytes, or all.
+func (g *rowGroup) room(from []columnBytes, rows int, leaves []leaf) int {
+	each := 0
+	var texts []*columnBytes
+	for i := range leaves {
+		l := &leaves[i]
+		if each += l.fixed + l.rest; l.field.Nullable {
+			each++
+		}
+		if l.isText() {
+			texts = append(texts, &from[i])
 		}
 	}
-	g, pieces := &rowGroup{w.w.BeginRowGroup(), make(chan error, 1)}, w.next
-	w.busy = append(w.busy, g)
-	w.next, w.bytes = nil, 0
-	go func() { g.done <- g.fill(pieces, w.fields) }()
-	return nil
-}
-
-// commit writes the oldest row group.
-func (w *fileWriter) commit() error {
-	g := w.busy[0]
-	w.busy = w.busy[1:]
-	err := <-g.done
-	if err == nil {
-		_, err = g.Commit()
-	}
-	return writeError(err)
-}
-
-// Flush implements format.ColumnWriter.
-func (w *fileWriter) Flush() error {
-	var err error
-	if len(w.next) > 0 {
-		err = w.encode()
-	}
-	for len(w.busy) > 0 {
-		if e := w.commit(); err == nil {
-			err = e
+	n := 0
+	for bytes := g.bytes; n < rows && bytes < groupBytes; n++ {
+		bytes += each
+		for _, c := range texts {
+			bytes += c.textLen(n)
 		}
 	}
-	return err
+	return n
 }
 
-// Close implements format.ColumnWriter.
-func (w *fileWriter) Close() error {
-	if err := w.Flush(); err != nil {
+// encode makes the pages.
+func (g *rowGroup) encode(leaves []leaf) error {
+	e, err := takeEncoder()
+	if err != nil {
 		return err
 	}
-	return writeError(w.w.Close())
-}
-
-// fill encodes rows, column by column.
-func (g *rowGroup) fill(pieces []piece, fields []plan.Field) error {
-	var values []parquet.Value
-	cols := make([]*frame.Cols, len(pieces))
-	for i, p := range pieces {
-		cols[i] = frame.NewCols(p.columns, uint32(p.rows))
-	}
-	for i, out := range g.ColumnWriters() {
-		for k, c := range cols {
-			var err error
-			if values, err = appendValues(values[:0], c, pieces[k].rows, i, &fields[i]); err != nil {
-				return errs.E(errs.Internal, "write Parquet file", "column %s: %w", fields[i].Name, err)
-			}
-			if _, err := out.WriteRowValues(values); err != nil {
-				return err
-			}
+	defer e.release()
+	for i := range leaves {
+		var chunk pqformat.ColumnChunk
+		if g.pages, err = e.appendChunk(g.pages, &chunk.MetaData, &leaves[i], &g.columns[i], g.rows); err != nil {
+			return fmt.Errorf("column %s: %w", leaves[i].field.Name, err)
 		}
-		if err := out.Flush(); err != nil {
-			return err
-		}
-	}
-	for _, c := range cols {
-		if err := c.Close(); err != nil {
-			return errs.E(errs.Internal, "write Parquet file", "%w", err)
-		}
+		g.chunks = append(g.chunks, chunk)
 	}
 	return nil
 }
 
-// appendValues takes the next column of c. dst is empty.
-func appendValues(dst []parquet.Value, c *frame.Cols, rows, column int, f *plan.Field) ([]parquet.Value, error) {
-	var nulls []byte
-	if f.Nullable {
-		nulls = c.Fixed(1)
+// reset empties the group. Each column keeps the room of its largest rows, so the buffers are dropped when
+// their sum has grown far beyond one row group.
+func (g *rowGroup) reset() {
+	room := 0
+	for i, c := range g.columns {
+		room += cap(c.nulls) + cap(c.fixed) + cap(c.rest)
+		g.columns[i] = columnBytes{c.nulls[:0], c.fixed[:0], c.rest[:0]}
 	}
-	if elem := columns.FormOf(f.Type).Elem; elem != "" {
-		lens, data := c.Strings()
-		if c.Err() != nil {
-			return dst, c.Err()
-		}
-		return appendLists(dst, lens, data, nulls, column, elem)
+	g.rows, g.bytes, g.pages, g.chunks = 0, 0, g.pages[:0], g.chunks[:0]
+	if room > groupBytes*3/2 {
+		clear(g.columns)
 	}
-	dst = slices.Grow(dst, rows)[:rows]
-	if form := columns.FormOf(f.Type); nulls == nil && (form.Family == "int" && form.Bits == 64 || form.Family == "decimal") { // most columns
-		col := c.Fixed(8)
-		for k := range len(col) / 8 {
-			dst[k] = parquet.Int64Value(int64(frame.U64(col, k)))
-		}
-		return dst, c.Err()
-	}
-	value := valuesOf(c, f)
-	if c.Err() != nil {
-		return dst, c.Err()
-	}
-	for k := range dst {
-		dst[k] = value(k)
-		if nulls != nil && nulls[k] != 0 {
-			dst[k] = parquet.NullValue()
-		} else if nulls != nil {
-			dst[k] = dst[k].Level(0, 1, column)
-		}
-	}
-	return dst, nil
 }

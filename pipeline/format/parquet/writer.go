@@ -2,123 +2,154 @@ package parquet
 
 import (
 	"errors"
-	"math"
-	"time"
-
-	"github.com/parquet-go/parquet-go"
+	"io"
+	"runtime"
+	"runtime/debug"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/columns"
-	"github.com/runink/runink/sdk/frame"
 )
 
-// record has the fields as columns in their order, where parquet.Group sorts them by name.
-type record struct {
-	parquet.Group
-	fields []parquet.Field
+const writeOp = "write Parquet file"
+
+// fileWriter writes a file. Write only copies rows into a row group. Full row groups are encoded at the
+// same time and written in order. The bytes of the file depend on the rows and on calls of Flush only.
+type fileWriter struct {
+	w      io.Writer
+	leaves []leaf
+	footer footer
+	size   int64 // bytes written
+	err    error // the first failure, after which nothing is written
+
+	given   []columnBytes // the columns of the call of Write
+	filling *rowGroup
+	busy    []*rowGroup // are encoded; the oldest is first
+	free    []*rowGroup
 }
 
-// Fields implements parquet.Node.
-func (r record) Fields() []parquet.Field { return r.fields }
-
-// node says how a field is written. A duration is text, as in CSV: Parquet has no type for it.
-func node(f *plan.Field) parquet.Node {
-	n := leaf(columns.FormOf(f.Type))
-	if columns.IsDate(f) {
-		n = parquet.Date()
+// Create implements format.Columnar.
+func (Format) Create(w io.Writer, fields []plan.Field) (format.ColumnWriter, error) {
+	out := &fileWriter{w: w, given: make([]columnBytes, len(fields))}
+	for i := range fields {
+		out.leaves = append(out.leaves, leafOf(&fields[i]))
 	}
-	if f.Nullable {
-		return parquet.Optional(n)
-	}
-	return parquet.Required(n)
+	return out, nil
 }
 
-func leaf(form columns.Form) parquet.Node {
-	switch form.Family {
-	case "int":
-		return parquet.Int(form.Bits)
-	case "uint":
-		return parquet.Uint(form.Bits)
-	case "float":
-		if form.Bits == 32 {
-			return parquet.Leaf(parquet.FloatType)
-		}
-		return parquet.Leaf(parquet.DoubleType)
-	case "decimal":
-		return parquet.Decimal(form.Scale, plan.MaxDigits, parquet.Int64Type)
-	case "bool":
-		return parquet.Leaf(parquet.BooleanType)
-	case "time":
-		return parquet.Timestamp(parquet.Microsecond)
-	case "json":
-		return parquet.JSON()
-	case "list":
-		return parquet.List(leaf(columns.FormOf(form.Elem)))
-	}
-	return parquet.String()
+// Refuse implements format.Columnar.
+func (Format) Refuse(c []byte, rows int, fields []plan.Field) ([]error, error) {
+	return columns.Refuse(c, rows, fields)
 }
 
-// valuesOf returns what makes the value of a row, to be called in the order of the rows.
-func valuesOf(c *frame.Cols, field *plan.Field) func(row int) parquet.Value {
-	f := columns.FormOf(field.Type)
-	switch f.Family {
-	case "string", "json":
-		lens, data := c.Strings()
-		at := 0
-		return func(k int) parquet.Value {
-			n := frame.Len(lens, k)
-			at += n
-			if n == 0 && f.Family == "json" { // of a Go step that set nothing
-				return parquet.ByteArrayValue([]byte("null"))
-			}
-			return parquet.ByteArrayValue(data[at-n : at])
-		}
-	case "time":
-		sec, nsec := c.Fixed(8), c.Fixed(4)
-		if columns.IsDate(field) {
-			return func(k int) parquet.Value { return parquet.Int32Value(int32(columns.DayOf(int64(frame.U64(sec, k))))) }
-		}
-		return func(k int) parquet.Value {
-			return parquet.Int64Value(int64(frame.U64(sec, k))*1e6 + int64(frame.U32(nsec, k)/1e3))
-		}
-	case "duration":
-		col := c.Fixed(8)
-		return func(k int) parquet.Value {
-			return parquet.ByteArrayValue([]byte(time.Duration(frame.U64(col, k)).String()))
-		}
-	case "bool":
-		col := c.Fixed(1)
-		return func(k int) parquet.Value { return parquet.BooleanValue(col[k] != 0) }
-	case "float":
-		if f.Bits == 32 {
-			col := c.Fixed(4)
-			return func(k int) parquet.Value { return parquet.FloatValue(math.Float32frombits(frame.U32(col, k))) }
-		}
-		col := c.Fixed(8)
-		return func(k int) parquet.Value { return parquet.DoubleValue(math.Float64frombits(frame.U64(col, k))) }
+// Write implements format.ColumnWriter.
+func (w *fileWriter) Write(body []byte, rows int) error {
+	if w.err != nil {
+		return w.err
 	}
-	col := c.Fixed(f.Width())
-	signed := f.Family == "int"
-	switch f.Bits {
-	case 8:
-		return func(k int) parquet.Value {
-			if signed {
-				return parquet.Int32Value(int32(int8(col[k])))
-			}
-			return parquet.Int32Value(int32(col[k]))
-		}
-	case 16:
-		return func(k int) parquet.Value {
-			if signed {
-				return parquet.Int32Value(int32(int16(frame.U16(col, k))))
-			}
-			return parquet.Int32Value(int32(frame.U16(col, k)))
-		}
-	case 32:
-		return func(k int) parquet.Value { return parquet.Int32Value(int32(frame.U32(col, k))) }
+	if err := split(w.given, body, rows, w.leaves); err != nil {
+		return w.fail(err)
 	}
-	return func(k int) parquet.Value { return parquet.Int64Value(int64(frame.U64(col, k))) }
+	for rows > 0 && w.err == nil {
+		if w.filling == nil {
+			w.filling = w.emptyGroup()
+		}
+		rows -= w.filling.take(w.given, rows, w.leaves)
+		if w.filling.full() {
+			w.encode()
+		}
+	}
+	clear(w.given)
+	return w.err
+}
+
+func (w *fileWriter) emptyGroup() *rowGroup {
+	if len(w.free) == 0 {
+		return newRowGroup(len(w.leaves))
+	}
+	g := w.free[len(w.free)-1]
+	w.free = w.free[:len(w.free)-1]
+	return g
+}
+
+// encoders is how many row groups are encoded at once: one for each processor, within a quarter of the memory
+// of the process. A row group with its pages and its encoder takes up to twice groupBytes.
+func encoders() int {
+	return int(max(1, min(int64(runtime.GOMAXPROCS(0)), debug.SetMemoryLimit(-1)/4/(2*groupBytes))))
+}
+
+// encode begins to encode the row group that was filled.
+func (w *fileWriter) encode() {
+	for most := encoders(); len(w.busy) >= most; {
+		w.commit()
+	}
+	g := w.filling
+	w.filling, w.busy = nil, append(w.busy, g)
+	go func() { g.done <- g.encode(w.leaves) }()
+}
+
+// commit waits for the oldest row group and writes it.
+func (w *fileWriter) commit() {
+	g := w.busy[0]
+	w.busy = append(w.busy[:0], w.busy[1:]...)
+	if w.fail(<-g.done) == nil {
+		w.begin()
+		if w.fail(w.footer.add(g.chunks, g.rows, w.size)) == nil {
+			w.write(g.pages)
+		}
+	}
+	g.reset()
+	w.free = append(w.free, g)
+}
+
+func (w *fileWriter) begin() {
+	if w.size == 0 {
+		w.write([]byte(Magic))
+	}
+}
+
+func (w *fileWriter) write(b []byte) {
+	if w.err != nil {
+		return
+	}
+	n, err := w.w.Write(b)
+	w.size += int64(n)
+	w.err = writeError(err)
+}
+
+// fail records a failure, if err is one, and returns the first.
+func (w *fileWriter) fail(err error) error {
+	if w.err == nil {
+		w.err = writeError(err)
+	}
+	return w.err
+}
+
+// Flush implements format.ColumnWriter. It gives the buffers back, because a sink can have thousands of open files.
+func (w *fileWriter) Flush() error {
+	if w.filling != nil {
+		w.encode()
+	}
+	for len(w.busy) > 0 {
+		w.commit()
+	}
+	w.busy, w.free = nil, nil
+	return w.err
+}
+
+// Close implements format.ColumnWriter.
+func (w *fileWriter) Close() error {
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	end, err := w.footer.encode(w.leaves)
+	if err != nil {
+		return w.fail(err)
+	}
+	w.begin()
+	w.write(end)
+	return w.err
 }
 
 // writeError keeps the error of the file that is written to.
@@ -129,10 +160,5 @@ func writeError(err error) error {
 	if e, ok := errors.AsType[*errs.Error](err); ok {
 		return e
 	}
-	return errs.E(errs.Internal, "write Parquet file", "%w", err)
-}
-
-// Refuse implements format.Columnar.
-func (Format) Refuse(c []byte, rows int, fields []plan.Field) ([]error, error) {
-	return columns.Refuse(c, rows, fields)
+	return errs.E(errs.Internal, writeOp, "%w", err)
 }

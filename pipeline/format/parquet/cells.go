@@ -1,0 +1,166 @@
+package parquet
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/runink/runink/pipeline/format/columns"
+	"github.com/runink/runink/sdk/frame"
+)
+
+// cells are a column of a row group as Parquet has it: the values that are there, and levels that say where.
+// https://github.com/apache/parquet-format#nested-encoding
+type cells struct {
+	// Values has numbers in N, with the bits of their physical type; signed integers fill all 64. Texts are in Data.
+	columns.Values
+	// defined has a level for each row, or for each element of lists and each row without any. It is empty if each row
+	// has one value. repeats is as long for lists, with 0 where a row begins.
+	defined, repeats []byte
+
+	own []byte // room for Data, where the texts are not those of the row group
+}
+
+func (c *cells) count() int { return max(len(c.N), len(c.Ends)-1) }
+
+// load makes the cells of a column. They may share its texts.
+func (c *cells) load(l *leaf, col *columnBytes, rows int) error {
+	c.N, c.Data, c.Ends, c.defined, c.repeats = c.N[:0], c.own[:0], append(c.Ends[:0], 0), c.defined[:0], c.repeats[:0]
+	if l.isList() {
+		return c.loadLists(l, col, rows)
+	}
+	if hasNull(col.nulls) {
+		c.defined = sized(c.defined, rows)
+		for k, null := range col.nulls {
+			c.defined[k] = 1 - min(null, 1)
+		}
+	}
+	if l.isText() {
+		c.loadTexts(col, rows, l.form.Family == "json")
+		return nil
+	}
+	c.N = sized(c.N, rows)
+	loadNumbers(c.N, l, col)
+	if len(c.defined) > 0 {
+		n := 0
+		for k, there := range c.defined {
+			c.N[n] = c.N[k]
+			n += int(there)
+		}
+		c.N = c.N[:n]
+	}
+	if l.form.Family == "duration" {
+		for _, n := range c.N {
+			c.Data = append(c.Data, time.Duration(n).String()...)
+			c.AppendText()
+		}
+		c.N, c.own = c.N[:0], c.Data
+	}
+	return nil
+}
+
+// sized returns a slice of a length, in the room of s where that is enough.
+func sized[T any](s []T, n int) []T { return slices.Grow(s[:0], n)[:n] }
+
+func (c *cells) loadTexts(col *columnBytes, rows int, json bool) {
+	c.Ends = sized(c.Ends, rows+1)
+	n, end, empty := 0, 0, false
+	for k := range rows {
+		if len(c.defined) == 0 || c.defined[k] != 0 {
+			size := frame.Len(col.fixed, k)
+			n, end, empty = n+1, end+size, empty || size == 0
+			c.Ends[n] = uint32(end)
+		}
+	}
+	c.Ends = c.Ends[:n+1]
+	if !json || !empty {
+		c.Data = col.rest
+		return
+	}
+	given := columns.Values{Data: col.rest, Ends: slices.Clone(c.Ends)}
+	c.Ends = c.Ends[:1]
+	for k := range n {
+		c.Data = append(c.Data, given.JSON(k)...)
+		c.AppendText()
+	}
+	c.own = c.Data
+}
+
+// loadNumbers fills dst with a number for each row.
+func loadNumbers(dst []uint64, l *leaf, col *columnBytes) {
+	switch signed := l.form.Family == "int"; {
+	case columns.IsDate(&l.field):
+		for k := range dst {
+			dst[k] = uint64(columns.DayOf(int64(frame.U64(col.fixed, k))))
+		}
+	case l.form.Family == "time":
+		for k := range dst {
+			dst[k] = frame.U64(col.fixed, k)*1e6 + uint64(frame.U32(col.rest, k)/1e3)
+		}
+	case l.fixed == 8:
+		for k := range dst {
+			dst[k] = frame.U64(col.fixed, k)
+		}
+	case l.fixed == 4:
+		for k := range dst {
+			dst[k] = uint64(frame.U32(col.fixed, k))
+		}
+		extend(dst, 32, signed)
+	case l.fixed == 2:
+		for k := range dst {
+			dst[k] = uint64(frame.U16(col.fixed, k))
+		}
+		extend(dst, 16, signed)
+	default:
+		most := byte(math.MaxUint8)
+		if l.form.Family == "bool" {
+			most = 1
+		}
+		for k := range dst {
+			dst[k] = uint64(min(col.fixed[k], most))
+		}
+		extend(dst, 8, signed)
+	}
+}
+
+// extend copies the sign of integers of some bits into the bits above, if they have one.
+func extend(n []uint64, bits uint, signed bool) {
+	if !signed {
+		return
+	}
+	for k, x := range n {
+		n[k] = uint64(int64(x) << (64 - bits) >> (64 - bits))
+	}
+}
+
+// loadLists makes the cells of a column of lists. A list without elements is defined as far as the list, and a
+// row that is null is not defined at all.
+func (c *cells) loadLists(l *leaf, col *columnBytes, rows int) error {
+	there, texts := l.defined(), col.rest
+	var lists columns.ListReader
+	for k := range rows {
+		n, first := col.textLen(k), len(c.defined)
+		err := lists.Each(texts[:n], l.form.Elem, func(n uint64, text string) {
+			if l.form.Elem == "string" {
+				c.Data = append(c.Data, text...)
+				c.AppendText()
+			} else {
+				c.N = append(c.N, n)
+			}
+			c.defined, c.repeats = append(c.defined, there), append(c.repeats, 1)
+		})
+		if err != nil {
+			return err
+		}
+		if len(c.defined) == first {
+			level := there - 1
+			if l.field.Nullable && col.nulls[k] != 0 {
+				level = 0
+			}
+			c.defined, c.repeats = append(c.defined, level), append(c.repeats, 0)
+		}
+		c.repeats[first], texts = 0, texts[n:]
+	}
+	c.own = c.Data
+	return nil
+}
