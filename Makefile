@@ -48,10 +48,10 @@ setup: ## install all that the tests need (Debian packages, Go modules, servers)
 	tools/setup.sh $(QEMU_PACKAGES) $(MEDIA_PACKAGES) $(TEST_PACKAGES) $(SERVER_PACKAGES) $(NPM)
 	go mod download
 	cd examples/flights && go mod download
-	@$(MAKE) --no-print-directory $(SERVERS)
+	@$(MAKE) --no-print-directory $(SERVERS) tools/duckdb/node_modules
 
-# The OpenID provider and the type checker, in JavaScript. None of their packages has to run anything when it is installed.
-tools/servers/oidcprovider/node_modules tools/typecheck/node_modules: %/node_modules: %/package-lock.json
+# The OpenID provider, the type checker and DuckDB come from npm. None of their packages has to run anything when it is installed.
+tools/servers/oidcprovider/node_modules tools/typecheck/node_modules tools/duckdb/node_modules: %/node_modules: %/package-lock.json
 	cd $(@D) && npm ci --ignore-scripts --no-audit --no-fund
 	@touch $@
 
@@ -136,16 +136,20 @@ dev: build ## run the example on a cluster of one node on this host, until Ctrl-
 	@$(GOBUILD) -o build/bin/runink-dev ./tools/dev
 	@exec build/bin/runink-dev $(ARGS)
 
-# The peers of `make bench`, from Debian and from npm. Debian starts etcd, munge and Slurm as
+# The peers of `make bench`, from Debian, npm and conda-forge. Debian starts etcd, munge and Slurm as
 # services when it installs them; the benchmarks start their own.
-BENCH_PACKAGES := miller bubblewrap runc crun etcd-server slurmctld slurmd slurm-client munge
-DUCKDB := @duckdb/node-api@1.5.6-r.1
+BENCH_PACKAGES := miller bubblewrap runc crun etcd-server slurmctld slurmd slurm-client munge time
+POLARS := polars=1.44.2
 
 .PHONY: bench-setup
-bench-setup: ## install the peers that bench compares with
+bench-setup: ## install the peers that bench compares with; Polars needs micromamba
 	tools/setup.sh $(BENCH_PACKAGES) $(NPM)
-	@mkdir -p build/bench/npm
-	npm install --prefix build/bench/npm --no-save --no-audit --no-fund $(DUCKDB)
+	@$(MAKE) --no-print-directory tools/duckdb/node_modules
+	@if command -v micromamba >/dev/null; then $(MAKE) --no-print-directory build/bench/polars; \
+	  else echo "Polars comes from conda-forge: without micromamba the benchmarks leave it out"; fi
+
+build/bench/polars:
+	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge $(POLARS)
 
 .PHONY: bench
 bench: build ## measure against the peers; ARGS="-only rows,launch", ARGS=-quick

@@ -116,7 +116,7 @@ func (r *rowsRun) localWithin(ctx context.Context, scenario string, inputs []str
 
 // duckdbWithin does the same.
 func (r *rowsRun) duckdbWithin(ctx context.Context, query string, inputs []string) (spent, error) {
-	env := []string{"NODE_PATH=" + filepath.Join(r.b.npm, "node_modules")}
+	env := []string{"NODE_PATH=" + r.b.modules}
 	script := filepath.Join(r.b.root, "tools", "bench", "peers", "duckdb-disk.cjs")
 	argv := []string{r.node, script, query, r.output("duckdb", "jsonl"), strconv.Itoa(rowsThreads), strconv.Itoa(diskMemory) + "MiB"}
 	return spend(ctx, r.dir, env, append(argv, inputs...)...)

@@ -7,12 +7,13 @@
 // It promises: peer and we run in the same rounds, one after the other; what is reported is
 // the median; a peer that gives another output than we do, or is missing, is an error and
 // no figure; nothing runs outside a temporary folder and loopback, and nothing is left when
-// it ends. A ratio above 1 means that we are better.
+// it ends, except generated tables in build/bench. A ratio above 1 means that we are better.
 //
 // It never judges: no figure makes it fail. docs/reference/benchmarks.md says how each is taken.
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -40,6 +41,8 @@ func groups() []group {
 		{"rows", "JSON lines and CSV: filter, derive, write", "none: plain processes", rows},
 		{"parquet", "Parquet files: filter, derive, write", "none: plain processes", parquetFiles},
 		{"disk", "sort, groups and a join that do not fit the memory", "none: plain processes", disk},
+		{"tpch", "the 22 queries of TPC-H", "none: plain processes", tpch},
+		{"dbbench", "the groups and joins of db-benchmark", "none: plain processes", dbbench},
 		{"connect", "other systems: S3, PostgreSQL, Kafka; memory of all connectors", "none: plain processes on loopback", connectGroup},
 		{"nodes", "an object of S3 that three nodes read, and one", "none: nodes are processes of this machine", nodes},
 		{"launch", "from the decision to the first instruction in a sandbox", "", launch},
@@ -61,10 +64,13 @@ func groups() []group {
 
 // bench is what the groups share.
 type bench struct {
-	root    string // of the repository
-	dir     string // temporary, removed at the end
-	out     string // results, plots: build/bench
-	npm     string // folder whose node_modules has the peers that npm installs
+	root    string  // of the repository
+	dir     string  // temporary, removed at the end
+	out     string  // results, plots: build/bench
+	data    string  // the tables of tpch and dbbench, which stay
+	modules string  // of Node.js, with DuckDB; needDuckDB sets it
+	scale   float64 // of TPC-H
+	queries string  // as the flag has them
 	quick   bool
 	rounds  int   // 0: as the group likes
 	queued  []int // runs that wait in the system group, ascending
@@ -140,6 +146,8 @@ type options struct {
 	rounds         int
 	quick, keep    bool
 	root, out, tmp string
+	data, queries  string
+	scale          uint
 }
 
 // parse reads the flags. What is wrong, and help, goes to stderr.
@@ -154,10 +162,13 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	fs.StringVar(&o.out, "out", "", "folder for results.json and plots; empty: build/bench, and build/bench/quick for what measures little")
 	fs.StringVar(&o.tmp, "tmp", "", "folder for data, on the disk to measure; empty: the system's")
 	fs.BoolVar(&o.keep, "keep", false, "leave the temporary folder")
+	fs.StringVar(&o.data, "data", "", "tpch, dbbench: folder for the tables, which are written once and stay; empty: build/bench/data")
+	fs.StringVar(&o.queries, "queries", "", "tpch, dbbench: parts of the names of queries, separated by commas, such as q01 or csv/joins; empty: all")
+	fs.UintVar(&o.scale, "scale", 1, "tpch: the scale; 1 is 6 million lines of orders")
 	queued := fs.String("queued", "", "system: how many runs wait, numbers separated by commas, ascending; empty: 0,10000,100000. jobs: the last number is how many wait for squeue")
 	fs.Usage = func() {
 		fmt.Fprint(stderr, "usage: bench [flags]\n\nMeasures Runink against its peers.\n  bench -only rows,launch\n  bench -quick\n"+
-			"  bench -only system -queued 0,1000 -rounds 3\n\n")
+			"  bench -only system -queued 0,1000 -rounds 3\n  bench -only tpch -scale 10 -queries q01,q18\n\n")
 		fs.PrintDefaults()
 	}
 	if err := fs.Parse(args); err != nil {
@@ -165,6 +176,9 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	}
 	if fs.NArg() > 0 {
 		return o, fmt.Errorf("unknown argument %q (groups are named with -only)", fs.Arg(0))
+	}
+	if o.scale == 0 {
+		return o, errors.New("-scale must be 1 or more (-quick runs on a small sample)")
 	}
 	var err error
 	if o.groups, err = choose(*only); err != nil {
@@ -204,7 +218,14 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
 		return err
 	}
-	b := &bench{root: abs, dir: dir, out: o.out, npm: filepath.Join(abs, "build", "bench", "npm"), quick: o.quick, rounds: o.rounds, queued: o.queued, log: stderr}
+	data, err := filepath.Abs(cmp.Or(o.data, filepath.Join(abs, "build", "bench", "data")))
+	if err != nil {
+		return err
+	}
+	b := &bench{
+		root: abs, dir: dir, out: o.out, data: data, scale: float64(o.scale), queries: o.queries,
+		quick: o.quick, rounds: o.rounds, queued: o.queued, log: stderr,
+	}
 	var all error
 	for _, g := range o.groups {
 		// Groups use the same names for their clusters and files, so each has a folder.

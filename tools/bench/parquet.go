@@ -83,7 +83,7 @@ func (r *rowsRun) compareParquet(ctx context.Context, name, scenario, in string,
 
 // duckdbParquet does one of the things that duckdb-parquet.cjs can.
 func (r *rowsRun) duckdbParquet(ctx context.Context, what, in, out string) (spent, error) {
-	env := []string{"NODE_PATH=" + filepath.Join(r.b.npm, "node_modules")}
+	env := []string{"NODE_PATH=" + r.b.modules}
 	script := filepath.Join(r.b.root, "tools", "bench", "peers", "duckdb-parquet.cjs")
 	return spend(ctx, r.dir, env, r.node, script, what, in, out, strconv.Itoa(rowsThreads))
 }

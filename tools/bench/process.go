@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/runink/runink/tools/duckdb"
 )
 
 // spent is what a whole process cost, from before its start until its end was seen.
@@ -64,8 +65,9 @@ func need(program string) (string, error) {
 
 // needDuckDB finds the program of Node.js, and checks that DuckDB is installed for it.
 func (b *bench) needDuckDB() (string, error) {
-	if _, err := os.Stat(filepath.Join(b.npm, "node_modules", "@duckdb", "node-api")); err != nil {
-		return "", fmt.Errorf("find DuckDB: %w (make bench-setup installs the peers)", err)
+	var err error
+	if b.modules, err = duckdb.Modules(b.root); err != nil {
+		return "", err
 	}
 	return need("node")
 }

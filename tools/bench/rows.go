@@ -173,7 +173,7 @@ func (r *rowsRun) local(ctx context.Context, scenario string, env []string, args
 
 // duckdb does the same and returns also the seconds of the query alone.
 func (r *rowsRun) duckdb(ctx context.Context, c rowsCase) (spent, float64, error) {
-	env := []string{"NODE_PATH=" + filepath.Join(r.b.npm, "node_modules")}
+	env := []string{"NODE_PATH=" + r.b.modules}
 	script := filepath.Join(r.b.root, "tools", "bench", "peers", "duckdb.cjs")
 	s, err := spend(ctx, r.dir, env, r.node, script, r.input(c.shape), r.output("duckdb", c.shape.format()), c.columns, strconv.Itoa(rowsThreads))
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 // figures. They run as they are typed, but small, and leave the figures of whoever works
 // here alone.
 //
-//test:covers tools/bench docs/reference/benchmarks.md
+//test:covers tools/bench tools/duckdb docs/reference/benchmarks.md
 func TestBenchmarksPage(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(root, "docs", "reference", "benchmarks.md"))
 	if err != nil {
@@ -27,7 +27,7 @@ func TestBenchmarksPage(t *testing.T) {
 		t.Fatalf("the page has %d commands", len(commands))
 	}
 	bench := regexp.MustCompile(`^make bench(?: ARGS="?([^"]*)"?)?$`)
-	groups := []string{"rows", "parquet", "disk", "connect", "nodes", "launch", "barn", "stored", "schedule", "system", "jobs", "accounting", "catalog", "annotations", "quality", "llm", "pages", "logs", "boot"}
+	groups := []string{"rows", "parquet", "disk", "tpch", "dbbench", "connect", "nodes", "launch", "barn", "stored", "schedule", "system", "jobs", "accounting", "catalog", "annotations", "quality", "llm", "pages", "logs", "boot"}
 	for _, c := range commands {
 		t.Run(c.text, func(t *testing.T) {
 			out := t.TempDir()
@@ -61,6 +61,8 @@ var peersOf = map[string][]string{
 	"rows":    {"duckdb", "miller"},
 	"parquet": {"duckdb"},
 	"disk":    {"duckdb"},
+	"tpch":    {"duckdb"},
+	"dbbench": {"duckdb"},
 	"connect": {"disk", `\copy`, "franz-go", "a tenth of the rows"},
 	"nodes":   {"one node"},
 	"launch":  {"fork+exec", "bwrap", "runc", "crun"},

@@ -1,0 +1,142 @@
+// Dbgen writes the eight tables of TPC-H into a folder, as TABLE.tbl with a bar between the fields.
+//
+//	dbgen SCALE FOLDER
+//
+// A whole scale gives the data of the specification. A scale below 1 gives the first rows of scale 1, with
+// their keys folded into the smaller tables. Those rows are for checks, not for figures.
+package main
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"github.com/pingcap/go-tpc/tpch/dbgen"
+)
+
+func main() {
+	if err := run(os.Args[1:]); err != nil {
+		fmt.Fprintln(os.Stderr, "dbgen:", err)
+		os.Exit(1)
+	}
+}
+
+func run(args []string) error {
+	if len(args) != 2 {
+		return errors.New("usage: dbgen SCALE FOLDER")
+	}
+	scale, err := strconv.ParseFloat(args[0], 64)
+	if err != nil || !(scale >= 0.01) || scale > 1 && scale != math.Trunc(scale) {
+		return fmt.Errorf("the scale is %q; it must be a whole number, or between 0.01 and 1", args[0])
+	}
+	w := &writer{scale: scale, tables: map[string]*bufio.Writer{}}
+	var files []*os.File
+	for _, name := range []string{"region", "nation", "supplier", "customer", "part", "partsupp", "orders", "lineitem"} {
+		f, err := os.Create(filepath.Join(args[1], name+".tbl"))
+		if err != nil {
+			return err
+		}
+		files, w.tables[name] = append(files, f), bufio.NewWriterSize(f, 1<<20)
+	}
+	dbgen.InitDbGen(int64(math.Ceil(scale)))
+	for _, t := range []struct {
+		table dbgen.Table
+		rows  int64
+	}{
+		{dbgen.TRegion, 5},
+		{dbgen.TNation, 25},
+		{dbgen.TSupp, w.scaled(suppliers)},
+		{dbgen.TCust, w.scaled(customers)},
+		{dbgen.TPartPsupp, w.scaled(parts)},
+		{dbgen.TOrderLine, w.scaled(orders)},
+	} {
+		w.left = t.rows
+		// The library does not wrap the error with which Load stops it.
+		if err := dbgen.DbGen(map[dbgen.Table]dbgen.Loader{t.table: w}, []dbgen.Table{t.table}); err != nil && w.left > 0 {
+			return err
+		}
+	}
+	for _, table := range w.tables {
+		err = errors.Join(err, table.Flush())
+	}
+	for _, f := range files {
+		err = errors.Join(err, f.Close())
+	}
+	return err
+}
+
+// The rows of the tables at scale 1.
+const (
+	suppliers = 10_000
+	customers = 150_000
+	parts     = 200_000
+	orders    = 1_500_000
+)
+
+// writer is the dbgen.Loader of all tables.
+type writer struct {
+	scale  float64
+	tables map[string]*bufio.Writer
+	left   int64 // items that the current table still takes
+}
+
+func (w *writer) scaled(rows int64) int64 { return int64(math.Round(float64(rows) * w.scale)) }
+
+// fold maps a key into a table that has these rows at scale 1. It changes no key at a whole scale.
+func (w *writer) fold(key, rows int64) int64 { return (key-1)%w.scaled(rows) + 1 }
+
+// supplier returns key at a whole scale. Below, it returns the part's i-th supplier by clause 4.2.3 of the specification.
+func (w *writer) supplier(key, part, i int64) int64 {
+	if w.scale >= 1 {
+		return key
+	}
+	n := w.scaled(suppliers)
+	return (part+i*(n/4+(part-1)/n))%n + 1
+}
+
+// row leaves errors to the table's Flush, which returns the first one.
+func (w *writer) row(table, format string, fields ...any) {
+	fmt.Fprintf(w.tables[table], format+"\n", fields...)
+}
+
+// Load implements dbgen.Loader.
+func (w *writer) Load(item any) error {
+	if w.left == 0 {
+		return errors.New("the table is full")
+	}
+	money := dbgen.FmtMoney
+	switch x := item.(type) {
+	case *dbgen.Region:
+		w.row("region", "%d|%s|%s", x.Code, x.Text, x.Comment)
+	case *dbgen.Nation:
+		w.row("nation", "%d|%s|%d|%s", x.Code, x.Text, x.Join, x.Comment)
+	case *dbgen.Supp:
+		w.row("supplier", "%d|%s|%s|%d|%s|%s|%s", x.SuppKey, x.Name, x.Address, x.NationCode, x.Phone, money(x.Acctbal), x.Comment)
+	case *dbgen.Cust:
+		w.row("customer", "%d|%s|%s|%d|%s|%s|%s|%s", x.CustKey, x.Name, x.Address, x.NationCode, x.Phone, money(x.Acctbal), x.MktSegment, x.Comment)
+	case *dbgen.Part:
+		w.row("part", "%d|%s|%s|%s|%s|%d|%s|%s|%s", x.PartKey, x.Name, x.Mfgr, x.Brand, x.Type, x.Size, x.Container, money(x.RetailPrice), x.Comment)
+		for i, s := range x.S {
+			w.row("partsupp", "%d|%d|%d|%s|%s", s.PartKey, w.supplier(int64(s.SuppKey), int64(s.PartKey), int64(i)), s.Qty, money(s.SCost), s.Comment)
+		}
+	case *dbgen.Order:
+		w.row("orders", "%d|%d|%c|%s|%s|%s|%s|%d|%s", x.OKey, w.fold(int64(x.CustKey), customers), x.Status, money(x.TotalPrice),
+			x.Date, x.OrderPriority, x.Clerk, x.ShipPriority, x.Comment)
+		for _, l := range x.Lines {
+			part := w.fold(int64(l.PartKey), parts)
+			w.row("lineitem", "%d|%d|%d|%d|%d|%s|%s|%s|%c|%c|%s|%s|%s|%s|%s|%s", l.OKey, part, w.supplier(int64(l.SuppKey), part, int64(l.SuppKey)*4/suppliers%4),
+				l.LCnt, l.Quantity, money(l.EPrice), money(l.Discount), money(l.Tax), l.RFlag, l.LStatus, l.SDate, l.CDate, l.RDate, l.ShipInstruct, l.ShipMode, l.Comment)
+		}
+	default:
+		return fmt.Errorf("no table has a %T", item)
+	}
+	w.left--
+	return nil
+}
+
+// Flush implements dbgen.Loader.
+func (w *writer) Flush() error { return nil }

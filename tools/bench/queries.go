@@ -1,0 +1,149 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// queryThreads is what each program may use for a query.
+const queryThreads = 2
+
+// suite is a set of queries whose figures are averaged.
+type suite struct {
+	name    string // of its figures
+	files   string // pattern of its pipelines, below tools/bench/queries
+	format  string // of the tables
+	ordered bool   // the order of the rows is part of the results
+}
+
+// workload is the data on which suites run.
+type workload struct {
+	data   string // folder of the tables
+	size   string // in words
+	params map[string]string
+}
+
+// query is one pipeline, with the same query for the peers.
+type query struct {
+	suite
+	workload
+	title    string // q01, group03
+	dsl, sql string
+	tables   []string // the files that it reads
+}
+
+// tpch measures the 22 queries of TPC-H.
+func tpch(ctx context.Context, b *bench) error {
+	scale := pick(b, b.scale, 0.02)
+	return b.suites(ctx, []suite{{"tpch", "tpch/q*.dsl", "parquet", true}}, func() (workload, error) {
+		data, err := b.tpchData(ctx, scale)
+		return workload{data, fmt.Sprint("scale ", scale), map[string]string{"fraction": strconv.FormatFloat(0.0001/max(scale, 1), 'f', 10, 64)}}, err
+	})
+}
+
+// dbbench measures the groups and joins of db-benchmark.
+func dbbench(ctx context.Context, b *bench) error {
+	rows := pick(b, 5_000_000, 20_000)
+	return b.suites(ctx, []suite{
+		{"dbbench/parquet/groups", "dbbench/group*.dsl", "parquet", false},
+		{"dbbench/parquet/joins", "dbbench/join*.dsl", "parquet", false},
+		{"dbbench/csv/groups", "dbbench/group*.dsl", "csv", false},
+		{"dbbench/csv/joins", "dbbench/join*.dsl", "csv", false},
+	}, func() (workload, error) {
+		data, err := b.dbbenchData(ctx, rows, pick(b, 100, 10))
+		return workload{data: data, size: fmt.Sprint(rows, " rows")}, err
+	})
+}
+
+// suites measures the queries that -queries chooses. A query that fails leaves its suite without means, and the others go on.
+func (b *bench) suites(ctx context.Context, suites []suite, prepare func() (workload, error)) error {
+	chosen, err := b.chosenQueries(suites)
+	if err != nil {
+		return err
+	}
+	w, err := prepare()
+	if err != nil {
+		return err
+	}
+	r, err := newQueryRun(ctx, b, w)
+	if err != nil {
+		return err
+	}
+	var all error
+	for _, s := range suites {
+		var lines []queryLine
+		var failed error
+		for _, file := range chosen[s] {
+			line, err := r.measure(ctx, s, file)
+			switch {
+			case ctx.Err() != nil:
+				return ctx.Err()
+			case err != nil:
+				b.logf("   %s/%s failed", s.name, titleOf(file))
+				failed = errors.Join(failed, fmt.Errorf("%s/%s: %w", s.name, titleOf(file), err))
+			default:
+				lines = append(lines, line)
+			}
+		}
+		if len(lines) > 0 {
+			all = errors.Join(all, r.report(s, lines, failed == nil))
+		}
+		all = errors.Join(all, failed)
+	}
+	return all
+}
+
+// chosenQueries returns the pipelines of each suite whose full name has one of the words of -queries.
+func (b *bench) chosenQueries(suites []suite) (map[suite][]string, error) {
+	chosen := map[suite][]string{}
+	var names []string
+	for _, s := range suites {
+		files, err := filepath.Glob(filepath.Join(b.root, "tools", "bench", "queries", s.files))
+		if err != nil {
+			return nil, err
+		}
+		for _, file := range files {
+			name := s.name + "/" + titleOf(file)
+			names = append(names, name)
+			if slices.ContainsFunc(strings.Split(b.queries, ","), func(word string) bool { return strings.Contains(name, word) }) {
+				chosen[s] = append(chosen[s], file)
+			}
+		}
+	}
+	if len(chosen) == 0 {
+		return nil, fmt.Errorf("-queries: no name has %q in it (there are: %s)", b.queries, strings.Join(names, ", "))
+	}
+	return chosen, nil
+}
+
+func titleOf(file string) string { return strings.TrimSuffix(filepath.Base(file), ".dsl") }
+
+var tableSource = regexp.MustCompile(`file://data/(\w+)\.parquet`)
+
+// readQuery reads a pipeline and the SQL beside it, for the format of the suite.
+func readQuery(s suite, w workload, file string) (query, error) {
+	dsl, err1 := os.ReadFile(file)
+	sql, err2 := os.ReadFile(strings.TrimSuffix(file, ".dsl") + ".sql")
+	if err := errors.Join(err1, err2); err != nil {
+		return query{}, err
+	}
+	q := query{suite: s, workload: w, title: titleOf(file), dsl: tableSource.ReplaceAllString(string(dsl), "file://data/$1."+s.format)}
+	q.params = map[string]string{}
+	q.sql = os.Expand(string(sql), func(name string) string {
+		q.params[name] = w.params[name]
+		return w.params[name]
+	})
+	for _, m := range tableSource.FindAllStringSubmatch(string(dsl), -1) {
+		q.tables = append(q.tables, m[1]+"."+s.format)
+	}
+	slices.Sort(q.tables)
+	q.tables = slices.Compact(q.tables)
+	return q, nil
+}

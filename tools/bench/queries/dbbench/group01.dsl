@@ -1,0 +1,9 @@
+# db-benchmark, group by 1: few groups, a text key.
+
+@source("file://data/facts.parquet")
+
+@step("aggregate", key=[id1], v1="sum(v1)")
+
+@sink("file://out/result.parquet")
+
+@dlq("file://out/rejected.jsonl")

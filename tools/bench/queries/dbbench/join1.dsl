@@ -1,0 +1,11 @@
+# db-benchmark, join 1: a small table, by an integer.
+
+@source("file://data/x.parquet")
+
+@source("file://data/small.parquet")
+
+@step("join", from="x", with="small", on="id1=id1", on_error=skip)
+
+@sink("file://out/result.parquet")
+
+@dlq("file://out/rejected.jsonl")

@@ -1,0 +1,35 @@
+// Runs SQL in one DuckDB: node session.cjs THREADS
+// Each line of the input is a JSON string with statements. Each line of the output answers one of them.
+const { DuckDBInstance } = require("@duckdb/node-api");
+const readline = require("node:readline");
+
+/**
+ * @param {import("@duckdb/node-api").DuckDBConnection} db
+ * @param {string} sql
+ * @returns {Promise<{rows: (string | null)[][], wall: number, cpu: number} | {error: string}>} times are nanoseconds
+ */
+async function answer(db, sql) {
+  const [start, before] = [process.hrtime.bigint(), process.cpuUsage()];
+  try {
+    const result = await db.runAndReadAll(sql);
+    const [wall, used] = [Number(process.hrtime.bigint() - start), process.cpuUsage(before)];
+    const rows = result.getRows().map((row) => row.map((value) => (value === null ? null : String(value))));
+    return { rows, wall, cpu: (used.user + used.system) * 1000 };
+  } catch (e) {
+    return { error: String(e) };
+  }
+}
+
+/** @param {string} threads */
+async function main(threads) {
+  const instance = await DuckDBInstance.create(":memory:", { threads, autoinstall_known_extensions: "false" });
+  const db = await instance.connect();
+  for await (const line of readline.createInterface({ input: process.stdin })) {
+    console.log(JSON.stringify(await answer(db, JSON.parse(line))));
+  }
+}
+
+main(process.argv[2]).catch((e) => {
+  console.error(String(e));
+  process.exit(1);
+});
