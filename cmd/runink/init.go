@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/infer"
 )
 
@@ -28,6 +30,9 @@ most pipelines need. An existing pipeline is never overwritten.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			const op = "init"
 			file := args[0]
+			if engine.IsFolder(file) {
+				file = filepath.Clean(file)
+			}
 			t, err := look(c, file, 0)
 			if err != nil {
 				return err
@@ -40,7 +45,15 @@ most pipelines need. An existing pipeline is never overwritten.`,
 				return errs.E(errs.Invalid, op, "a pipeline cannot name the file %q: { } have a meaning in a URI, and control characters in a pipeline", name).
 					WithHint("rename the file without them")
 			}
-			path := filepath.Join(dir, stem+".dsl")
+			if len(t.LeftFolders) > 0 && (strings.Contains(name, "*") || engine.IsFolder(file)) {
+				if err := c.Flags().Set("hive-partitioning", "true"); err != nil {
+					return errs.Wrap(op, err)
+				}
+				if t, err = look(c, file, 0); err != nil {
+					return err
+				}
+			}
+			path := filepath.Join(dir, aside(name, stem+".dsl"))
 			f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 			if errors.Is(err, os.ErrExist) {
 				return errs.E(errs.Conflict, op, "%s is there already", path).WithHint("run it with `runink run --local %s`, or remove it first", shellWord(path))
@@ -78,6 +91,14 @@ func pipelineOf(file string) (dir, name, stem string) {
 	return dir, name, stem
 }
 
+// aside returns the path for a new file beside a source: with an underscore before it if the source would read it.
+func aside(source, path string) string {
+	if plan.HasWildcard(source) && engine.Takes(source, path) {
+		return "_" + path
+	}
+	return path
+}
+
 // shellWord is a file's name as it is typed in a shell, behind a command and its flags.
 func shellWord(s string) string {
 	if strings.HasPrefix(s, "-") {
@@ -104,6 +125,10 @@ func firstPipeline(file, stem string, t *infer.Table) string {
 	for _, f := range t.Fields {
 		columns = append(columns, fmt.Sprintf("#   %s: %s", cell(f.Name), f.Type))
 	}
+	out := filepath.Dir(aside(file, "out/rejected.jsonl"))
+	if file == out {
+		out = "_out"
+	}
 	words := ""
 	if infer.FormatOf(file) == "" {
 		words = ", format=" + t.Format
@@ -124,9 +149,9 @@ Feature: %s
     @source("file://%s", name="%s"%s)
     Given the rows of %s
 
-    @sink("file://out/%s.jsonl", name="copy")
+    @sink("file://%s/%s.jsonl", name="copy")
     Then they are stored
 
-    @dlq("file://out/rejected.jsonl")
-`, shellWord(stem+".dsl"), file, strings.Join(columns, "\n"), cell(stem), strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(file), name, words, file, name)
+    @dlq("file://%s/rejected.jsonl")
+`, shellWord(aside(file, stem+".dsl")), file, strings.Join(columns, "\n"), cell(stem), strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(file), name, words, file, out, name, out)
 }

@@ -71,6 +71,24 @@ func TestInitOfSeveralFiles(t *testing.T) {
 	}
 }
 
+// The pipeline for a folder reads the columns in the names of folders, and does not read what it writes.
+func TestInitOfAFolder(t *testing.T) {
+	for source, files := range map[string][2]string{"data/": {"data.dsl", "out/data.jsonl"}, "data/**": {"data/_all.dsl", "data/_out/all.jsonl"}} {
+		t.Run(files[0], func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			if err := errors.Join(os.MkdirAll("data/day=7", 0o755), os.WriteFile("data/day=7/a.csv", []byte("k\n1\n"), 0o600)); err != nil {
+				t.Fatal(err)
+			}
+			ok(t, "", "init", source)
+			ok(t, "", "run", "--local", files[0])
+			ok(t, "", "run", "--local", files[0])
+			if got, err := os.ReadFile(files[1]); err != nil || string(got) != `{"k":1,"day":7}`+"\n" {
+				t.Errorf("%s, %v", got, err)
+			}
+		})
+	}
+}
+
 func TestShellWord(t *testing.T) {
 	for name, want := range map[string]string{"sales.dsl": "sales.dsl", "-x.dsl": "./-x.dsl", "a b": "'a b'", "it's": `'it'\''s'`, "": "''"} {
 		if got := shellWord(name); got != want {

@@ -9,6 +9,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
+	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/plaintext"
 	"github.com/runink/runink/pipeline/infer"
 )
@@ -100,11 +101,10 @@ func readingWords(r *plan.Reading) string {
 	}
 	word("encoding", r.Encoding)
 	if len(r.Null) > 0 {
-		quoted := make([]string, len(r.Null))
-		for i, n := range r.Null {
-			quoted[i] = fmt.Sprintf("%q", n)
-		}
-		fmt.Fprintf(&b, ", null=[%s]", strings.Join(quoted, ", "))
+		fmt.Fprintf(&b, ", null=[%s]", format.Quote(r.Null))
+	}
+	if len(r.Bytes) > 0 {
+		fmt.Fprintf(&b, ", bytes=[%s]", format.Quote(r.Bytes))
 	}
 	word("decimal", r.Decimal)
 	word("thousands", r.Thousands)

@@ -263,9 +263,9 @@ func sourceFiles(p *plan.Plan, dir string, params, given map[string]string, here
 		if err != nil {
 			return nil, err
 		}
-		if files[0] != path && (p.Version < 2 || !plan.HasWildcard(b.URI)) {
+		if files[0] != path && (p.Version < 2 || !b.Several()) {
 			return nil, errs.E(errs.Invalid, "run", "source %s reads one file, and %s names several", b.Name, path).
-				WithField("--input").WithHint("write the wildcard into the pipeline: @source(\"file://…/*.csv\")")
+				WithField("--input").WithHint("write the wildcard into the pipeline: @source(\"file://…/*.csv\"), or end the URI of a folder with a slash")
 		}
 		for _, file := range files {
 			if st, err := os.Stat(file); err != nil || st.IsDir() || !here && !st.Mode().IsRegular() {

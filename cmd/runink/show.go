@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"time"
 	"unicode"
 
@@ -38,9 +37,9 @@ func newShowCmd() *cobra.Command {
 		Long: `Show looks at a CSV, JSON, Parquet, Avro or Arrow file as a pipeline would read it: it finds
 out encoding, compression, separator and header, infers the columns' types from the first 8 MiB,
 and prints the first rows. A missing value is shown as -, an empty text as "". "-" is standard
-input, and "sales/*.csv", in quotes, stands for all these files. An output of a run on a cluster
-is named as for "runink artifact get". A URI such as s3://shop/may.csv is read by its connector,
-whose keys of @source are given by --key.`,
+input. A folder, or a pattern in quotes such as "sales/**/*.csv", stands for all its files. An
+output of a run on a cluster is named as for "runink artifact get". A URI such as
+s3://shop/may.csv is read by its connector, whose keys of @source are given by --key.`,
 		Example: `  runink show sales.csv
   runink show -n 3 flights.jsonl
   runink show 1hkz3v0c8q2m4x7a/late`,
@@ -83,22 +82,23 @@ func look(c *cobra.Command, file string, rows int) (*infer.Table, error) {
 	if plan.Scheme(file) != "" {
 		return lookOutside(c, file, how, rows)
 	}
-	if info, err := os.Stat(file); err == nil && info.IsDir() {
-		return nil, errs.E(errs.Invalid, "read "+file, "it is a folder").WithHint("name a file in it")
-	}
 	files, err := engine.MatchFiles(file)
 	if err != nil {
 		return nil, err
 	}
-	t, err := infer.Files(files, infer.FormatOf(strings.TrimRight(file, "*")), how, rows)
-	if err == nil && how.Partitions {
-		names := make([]string, len(files))
-		for i, f := range files {
-			names[i] = engine.PartitionName(".", f)
-		}
-		err = t.Partitioned(names)
+	format, err := infer.FormatOfFiles(file, files)
+	if err != nil {
+		return nil, err
 	}
-	return t, err
+	t, err := infer.Files(files, format, how, rows)
+	if err != nil {
+		return nil, err
+	}
+	names := make([]string, len(files))
+	for i, f := range files {
+		names[i] = engine.PartitionName(".", f)
+	}
+	return t, t.Complete(names, nil, how)
 }
 
 // lookOutside infers what a connector reads.
@@ -114,7 +114,7 @@ func lookOutside(c *cobra.Command, uri string, how plan.Reading, rows int) (t *i
 	if e.Auth, err = credentialsOf(c); err != nil {
 		return nil, err
 	}
-	format := infer.FormatOf(strings.TrimRight(uri, "*"))
+	format := infer.FormatOf(uri)
 	facts, err := connect.Facts(c.Context(), e)
 	if err != nil {
 		return nil, err
@@ -137,11 +137,7 @@ func lookOutside(c *cobra.Command, uri string, how plan.Reading, rows int) (t *i
 		return nil, err
 	}
 	t.Whole = t.Whole && !s.More
-	t.Known(s.Columns, how)
-	if how.Partitions {
-		err = t.Partitioned(s.Names)
-	}
-	return t, err
+	return t, t.Complete(s.Names, s.Columns, how)
 }
 
 func printTable(w io.Writer, t *infer.Table) {

@@ -51,6 +51,7 @@ func fill(v reflect.Value, n *int) {
 func TestFormKeepsEveryField(t *testing.T) {
 	p, n := &Plan{}, 0
 	fill(reflect.ValueOf(p).Elem(), &n)
+	p.Version = Version
 	w := &form{}
 	w.plan(p)
 	got, r := &Plan{}, &form{in: string(w.out), reading: true}
@@ -64,6 +65,14 @@ func TestFormKeepsEveryField(t *testing.T) {
 	}
 	if !reflect.DeepEqual(got, p) {
 		t.Errorf("got\n%+v\nwant\n%+v", got, p)
+	}
+}
+
+// The program in a bundle of version 2 reads a source's fields up to Partitions, and then the next field of the block.
+func TestFormOfVersion2HasNoLaterField(t *testing.T) {
+	w := &form{version: 2}
+	if w.source(&Reading{Partitions: true}); string(w.out) != "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x01" {
+		t.Errorf("the form is %q", w.out)
 	}
 }
 

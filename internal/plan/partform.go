@@ -17,6 +17,7 @@ type form struct {
 	out     []byte
 	in      string // what is left
 	reading bool
+	version int // of the plan: the program of an older bundle reads no later field
 	err     error
 }
 
@@ -137,12 +138,18 @@ func (f *form) source(r *Reading) {
 	f.str(&r.Compression)
 	f.bool(&r.Inferred)
 	f.bool(&r.Partitions)
+	if f.version < 3 {
+		return
+	}
+	f.strs(&r.Bytes)
+	f.bool(&r.Nested)
 }
 
 func (f *form) strs(l *[]string) { formList(f, l, (*form).str) }
 
 func (f *form) plan(p *Plan) {
 	f.int(&p.Version)
+	f.version = p.Version
 	for _, s := range []*string{&p.Name, &p.Feature, &p.Scenario, &p.Herd, &p.Owner, &p.Module, &p.Source, &p.CodeDigest} {
 		f.str(s)
 	}

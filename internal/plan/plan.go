@@ -234,7 +234,20 @@ type Reading struct {
 	Inferred bool `json:"inferred,omitempty"`
 	// Partitions is true where the names of folders, such as day=2024-05-01, give columns of the files below.
 	Partitions bool `json:"partitions,omitempty"`
+
+	// Bytes names the columns of a Parquet file whose bytes are no text, where the file does not say what they are.
+	Bytes []string `json:"bytes,omitempty"`
+	// Nested is true where a Parquet file has structs or maps, which the readers of version 2 refuse.
+	Nested bool `json:"nested,omitempty"`
 }
+
+// Said reports whether anything is not left to be found out.
+func (r *Reading) Said() bool {
+	return r.Inferred || r.NoHeader || r.Partitions || r.Delimiter+r.Encoding+r.Decimal+r.Thousands+r.Compression != "" || len(r.Null)+len(r.NullWords) > 0 || r.third()
+}
+
+// third reports whether it has a field of version 3.
+func (r *Reading) third() bool { return len(r.Bytes) > 0 || r.Nested }
 
 // How returns what the source says about its file.
 func (b *Block) How() Reading {

@@ -32,6 +32,9 @@ func (p *Plan) Stamp() {
 			p.Version = 2
 		}
 	}
+	if slices.ContainsFunc(p.Blocks, func(b Block) bool { return b.descends() || b.Reading != nil && b.Reading.third() }) {
+		p.Version = 3
+	}
 	if slices.ContainsFunc(p.Columns, func(c ColumnLineage) bool { return c.NotPII }) {
 		p.Version = 3
 	}

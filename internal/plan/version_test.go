@@ -9,11 +9,14 @@ func TestStamp(t *testing.T) {
 		change func(*Plan)
 		want   int
 	}{
-		"nothing new":        {func(*Plan) {}, 1},
-		"many files":         {func(p *Plan) { p.Blocks[0].URI = "file://*.csv" }, 2},
-		"reading":            {func(p *Plan) { p.Blocks[0].Reading = &Reading{Delimiter: ";"} }, 2},
-		"most rejected rows": {func(p *Plan) { p.Blocks[0].MaxRejected = "1%" }, 2},
-		"default":            {func(p *Plan) { p.Schemas["T"].Fields[0].Default = &value }, 2},
+		"nothing new":          {func(*Plan) {}, 1},
+		"many files":           {func(p *Plan) { p.Blocks[0].URI = "file://*.csv" }, 2},
+		"a folder":             {func(p *Plan) { p.Blocks[0].URI = "file://sales/" }, 3},
+		"folders of any depth": {func(p *Plan) { p.Blocks[0].URI = "file://**/*.csv" }, 3},
+		"bytes":                {func(p *Plan) { p.Blocks[0].Reading = &Reading{Bytes: []string{"hash"}} }, 3},
+		"reading":              {func(p *Plan) { p.Blocks[0].Reading = &Reading{Delimiter: ";"} }, 2},
+		"most rejected rows":   {func(p *Plan) { p.Blocks[0].MaxRejected = "1%" }, 2},
+		"default":              {func(p *Plan) { p.Schemas["T"].Fields[0].Default = &value }, 2},
 		"an enum of booleans": {func(p *Plan) {
 			p.Schemas["T"].Fields[0].Type, p.Schemas["T"].Fields[0].Rules = "bool", []Rule{{Name: "enum", Args: []string{"true"}}}
 		}, 2},

@@ -91,7 +91,7 @@ func TestManyFilesRefused(t *testing.T) {
 		name, sink, want string
 		files            map[string]string
 	}{
-		{"a column is missing in one", "file://out.jsonl", "2.csv", map[string]string{"sales/1.csv": "id,price\n1,2\n", "sales/2.csv": "id,prize\n1,2\n"}},
+		{"one has other columns", "file://out.jsonl", "2.csv", map[string]string{"sales/1.csv": "id,price\n1,2\n", "sales/2.csv": "no,prize\n1,2\n"}},
 		{"the sink would be read next time", "file://sales/out.csv", "would overwrite", map[string]string{"sales/1.csv": "id,price\n1,2\n"}},
 		{"files by a column that is not there", "file://out/{land}.csv", "no such column", map[string]string{"sales/1.csv": "id,price\n1,2.5\n"}},
 		{"files by a float", "file://out/{price}.csv", "names no file", map[string]string{"sales/1.csv": "id,price\n1,2.5\n"}},

@@ -36,21 +36,24 @@ func (s *scenario) inferred(b *block) *schema {
 			return none("it cannot be looked at: "+err.Error(), "%s", orElse(errs.HintOf(err), "write a contract"))
 		}
 		defer os.Remove(look.File)
-		return s.columnsOf(b, []string{look.File}, look.Names, look.Columns, none)
+		t, err := infer.FilesKnowing([]string{look.File}, b.Format, b.How(), look.Columns)
+		if err == nil {
+			t.Whole = t.Whole && !look.More
+			err = t.Complete(look.Names, look.Columns, b.How())
+		}
+		return s.columnsOf(b, t, err, "", none)
 	}
 	path, ok := s.sourcePath(b)
 	if !ok {
 		return none("the file's name has a parameter, so it cannot be looked at", "write a contract: `runink contract infer FILE` makes one of a file like it")
 	}
 	files, err := engine.MatchFiles(path)
-	if errs.KindOf(err) == errs.NotFound {
+	if errs.KindOf(err) == errs.NotFound && !engine.IsFolder(path) {
 		files = []string{path}
 	} else if err != nil {
 		return none(err.Error(), "%s", errs.HintOf(err))
 	}
-	if info, err := os.Stat(files[0]); err == nil && info.IsDir() {
-		return none("its file is a folder", "name the files in it: %s/*.csv", strings.TrimSuffix(b.URI, "/"))
-	} else if err == nil && !info.Mode().IsRegular() {
+	if info, err := os.Stat(files[0]); err == nil && !info.Mode().IsRegular() {
 		return none("a pipe cannot be looked at before it is read", "write a contract: `runink contract infer FILE` makes one of a file like it")
 	} else if err != nil {
 		return none("there is no file to take its columns from", `add @contract("contracts.T"), T a struct of ./contracts, or put a sample at %s`, b.URI)
@@ -59,20 +62,16 @@ func (s *scenario) inferred(b *block) *schema {
 	for i, f := range files {
 		names[i] = engine.PartitionName(s.world.dir, f)
 	}
-	return s.columnsOf(b, files, names, nil, none)
+	t, err := infer.Files(files, b.Format, b.How(), 0)
+	if err == nil {
+		err = t.Complete(names, nil, b.How())
+	}
+	return s.columnsOf(b, t, err, filepath.Base(files[0]), none)
 }
 
-// columnsOf takes the columns of a source from files, and from the names of all that it has. Those that are known need
-// not be found.
-func (s *scenario) columnsOf(b *block, files, names []string, known []plan.Field, none func(why, hint string, args ...any) *schema) *schema {
+// columnsOf takes the columns of a source from what was found in a file, or reports err, the reason why nothing was.
+func (s *scenario) columnsOf(b *block, t *infer.Table, err error, file string, none func(why, hint string, args ...any) *schema) *schema {
 	pos, width := b.Pos, b.ast.Head.Width()
-	t, err := infer.FilesKnowing(files, b.Format, b.How(), known)
-	if err == nil && b.How().Partitions {
-		err = t.Partitioned(names)
-	}
-	if err == nil {
-		t.Known(known, b.How())
-	}
 	if err != nil {
 		return none("its file cannot be read: "+err.Error(), "%s", orElse(errs.HintOf(err), "look at the file with runink show"))
 	}
@@ -89,28 +88,14 @@ func (s *scenario) columnsOf(b *block, files, names []string, known []plan.Field
 	if t.Format == "csv" && slices.ContainsFunc(t.Fields, isNumber) {
 		t.Reading.Inferred = true
 	}
-	if r := t.Reading; r.Inferred || r.Delimiter != "" || r.NoHeader || r.Encoding != "" || len(r.Null)+len(r.NullWords) > 0 || r.Decimal != "" || r.Thousands != "" || r.Compression != "" {
+	if r := t.Reading; r.Said() {
 		b.Reading = &r
 	}
-	if b.Outside == nil {
-		sc.Pos = plan.Pos{File: filepath.Base(files[0])}
-	}
+	sc.Pos = plan.Pos{File: file}
 	return s.keep(sc)
 }
 
 func isNumber(f plan.Field) bool { return f.Type == "int64" || f.Type == "float64" }
-
-// localFile returns the path of a source's file, the first of several, false where only a run knows it.
-func (s *scenario) localFile(b *block) (string, bool) {
-	file, ok := s.sourcePath(b)
-	if !ok {
-		return "", false
-	}
-	if files, err := engine.MatchFiles(file); err == nil { // the others are held to the first
-		file = files[0]
-	}
-	return file, true
-}
 
 // sourcePath returns the path of a source, which can have wildcards, false where only a run knows it.
 func (s *scenario) sourcePath(b *block) (string, bool) {

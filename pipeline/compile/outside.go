@@ -43,6 +43,15 @@ func (s *scenario) outside(b *block, v lang.Value, scheme, rest string, bad func
 	for _, a := range b.ast.Head.Foreign() {
 		e.Options[a.Key] = strings.Join(a.Value.Strings(), ",")
 	}
+	named := infer.FormatOf(rest)
+	if a := b.ast.Head.Arg("format"); a != nil {
+		named = a.Value.Text
+	}
+	for key, of := range formatKeys {
+		if a := b.ast.Head.Arg(key); a != nil && of != named {
+			e.Options[key] = strings.Join(a.Value.Strings(), ",")
+		}
+	}
 	facts, err := connect.Facts(s.world.ctx, e)
 	if err != nil {
 		s.refused(b, err, bad)

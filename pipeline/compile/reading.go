@@ -21,6 +21,10 @@ func Delimiter(text string) (string, bool) {
 	return text, len(text) == 1 && !strings.ContainsAny(text, "\"\r\n")
 }
 
+// formatKeys are the keys of @source that belong to one format. For a source of another they are left to its connector,
+// which may have a key of the same name.
+var formatKeys = map[string]string{"bytes": "parquet"}
+
 // reading takes what a source says about its file.
 func (s *scenario) reading(b *block) {
 	var r plan.Reading
@@ -39,7 +43,15 @@ func (s *scenario) reading(b *block) {
 		if f := formats.Find(b.Format); (a.Key == "encoding" || a.Key == "compression") && f != nil && f.Columns != nil {
 			s.diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "%s= belongs to files of text, and %q is of format %s", a.Key, b.URI, b.Format).WithHint("remove it")
 		}
+		if of, ok := formatKeys[a.Key]; ok && of != b.Format {
+			if b.Outside == nil && b.Format != "" {
+				s.diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "%s= belongs to the format %s, and %q is of format %s", a.Key, of, b.URI, b.Format).WithHint("remove it")
+			}
+			continue
+		}
 		switch a.Key {
+		case "bytes":
+			r.Bytes = a.Value.Strings()
 		case "delimiter":
 			if r.Delimiter = s.delimiter(b, a); r.Delimiter == "" {
 				continue

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/pipeline/bundle"
@@ -325,7 +326,7 @@ func (s *scenario) uri(b *block, v lang.Value) {
 	case scheme != "file":
 		s.outside(b, v, scheme, rest, bad)
 		return
-	case rest == "" || strings.HasSuffix(rest, "/"):
+	case rest == "" || strings.HasSuffix(rest, "/") && b.Kind != plan.KindSource:
 		bad("%q names no file", v.Text).WithHint("write a file's name behind it, such as file://out/late.jsonl")
 		return
 	}
@@ -335,6 +336,9 @@ func (s *scenario) uri(b *block, v lang.Value) {
 			return
 		}
 		s.columnsOfURI(b, rest, bad)
+	}
+	if folder, ok := s.sourcePath(b); ok && b.Kind == plan.KindSource && engine.IsFolder(folder) {
+		b.URI = strings.TrimSuffix(b.URI, "/") + "/" // so the plan says that there are several files
 	}
 	s.format(b, v, rest, bad)
 }
@@ -381,12 +385,14 @@ func (s *scenario) format(b *block, v lang.Value, file string, bad func(string, 
 		s.given(b, a)
 		return
 	}
-	b.Format = infer.FormatOf(strings.TrimRight(file, "*"))
-	if found := s.contentOf(b); found != "" {
-		b.Format = found
-	}
+	var err error
+	b.Format, err = s.formatOf(b, file)
 	switch {
+	case err != nil:
+		bad("%v", err).WithHint("%s", errs.HintOf(err))
 	case b.Format != "":
+	case strings.HasSuffix(file, "/"):
+		bad("nothing says how the files of %s are written", v.Text).WithHint("see whether the folder is there, or say format=, which is one of %s", strings.Join(formats.Names(), ", "))
 	case contains(later, suffix):
 		s.notBuilt(v.At(strings.LastIndex(v.Text, suffix)), len(suffix), "format %s", suffix[1:])
 	case contains([]string{".xlsx", ".xls", ".ods"}, suffix):
@@ -396,14 +402,19 @@ func (s *scenario) format(b *block, v lang.Value, file string, bad func(string, 
 	}
 }
 
-// contentOf returns the format that the first bytes of a source's file tell, "" if there is no such
-// file yet or its bytes may be text.
-func (s *scenario) contentOf(b *block) string {
-	path, ok := s.localFile(b)
+// formatOf returns the format that the name or the files of a source tell, "" if they tell none.
+func (s *scenario) formatOf(b *block, name string) (string, error) {
+	path, ok := s.sourcePath(b)
 	if !ok {
-		return ""
+		return infer.FormatOf(name), nil
 	}
-	return infer.ContentOf(path)
+	files, err := engine.MatchFiles(path)
+	if named := infer.FormatOf(name); err != nil && named != "" {
+		return named, nil // the files may be there when it runs
+	} else if err != nil {
+		return "", err
+	}
+	return infer.FormatOfFiles(name, files)
 }
 
 // withoutParams blanks ${name}.

@@ -207,7 +207,7 @@ func (f localFile) same(o localFile) bool {
 	if len(f.block.Files) > 0 && Takes(f.abs, o.abs) {
 		return true
 	}
-	if plan.HasWildcard(o.named) {
+	if plan.HasWildcard(o.named) || IsFolder(o.named) {
 		if p, err := filepath.Abs(o.named); err == nil && Takes(p, f.abs) {
 			return true
 		}

@@ -57,7 +57,7 @@ type FileSource struct {
 
 // Splits implements Source: a file is one split.
 func (s *FileSource) Splits(context.Context) ([]Split, error) {
-	if s.File == nil && plan.HasWildcard(s.Path) {
+	if s.File == nil && (plan.HasWildcard(s.Path) || IsFolder(s.Path)) {
 		files, err := MatchFiles(s.Path)
 		if err != nil {
 			return nil, err

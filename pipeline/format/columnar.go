@@ -25,9 +25,13 @@ type Columnar interface {
 // Table is what a file holds.
 type Table struct {
 	Fields []plan.Field
-	Notes  []string
-	Rows   [][]*string // the first ones; a missing value is nil
-	Total  int64       // rows
+	// Untyped names the fields that the file has with the type null. They are text unless another file says more.
+	Untyped []string
+	// Reading is what a source has to say for the values to be read as the fields want them.
+	Reading plan.Reading
+	Notes   []string
+	Rows    [][]*string // the first ones; a missing value is nil
+	Total   int64       // rows
 }
 
 // ColumnReader cuts a file into parts, in the order of its rows. One goroutine at a time uses it.

@@ -40,6 +40,9 @@ type Column struct {
 type Source struct {
 	Columns []Column
 	Reading plan.Reading
+	// Sampled has the names of all columns of a source without a contract, as plan.NameWords has them. It is nil for a
+	// source with a contract, which leaves columns out on purpose.
+	Sampled map[string]bool
 }
 
 // SourceOf returns what the plan says of a source block.
@@ -56,6 +59,12 @@ func SourceOf(p *plan.Plan, b *plan.Block) *Source {
 		}
 		s.Columns = append(s.Columns, c)
 	}
+	if b.Contract == b.Name { // the name of a contract has a dot, and that of a block has none
+		s.Sampled = map[string]bool{}
+		for _, f := range p.Schemas[b.Contract].Fields {
+			s.Sampled[plan.NameWords(f.Name)] = true
+		}
+	}
 	return s
 }
 
@@ -65,7 +74,7 @@ func (s *Source) In(path string) *Source {
 	if len(given) == 0 {
 		return s
 	}
-	out := &Source{Columns: slices.Clone(s.Columns), Reading: s.Reading}
+	out := &Source{Columns: slices.Clone(s.Columns), Reading: s.Reading, Sampled: s.Sampled}
 	for _, p := range given {
 		i := slices.IndexFunc(out.Columns, func(c Column) bool { return plan.FoldName(c.Name) == plan.FoldName(p.Name) })
 		if i < 0 {

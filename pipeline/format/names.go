@@ -13,7 +13,7 @@ import (
 
 // Bind finds each column of the source among the names that a file has, -1 where the file lacks
 // an optional one. An exact spelling wins over others that plan.FoldName takes for the same, and these over
-// those of plan.NameWords. The notes say which columns are absent.
+// those of plan.NameWords. The notes say which columns are absent, and which are left out (Unsampled).
 func (s *Source) Bind(op string, names []string) (index []int, notes []string, err error) {
 	index = slices.Repeat([]int{-1}, len(s.Columns))
 	free := slices.Repeat([]bool{true}, len(names))
@@ -48,6 +48,9 @@ func (s *Source) Bind(op string, names []string) (index []int, notes []string, e
 			if c.Beside {
 				return nil, nil, e.WithHint("the name of its folder has one: add hive_partitioning=true to @source")
 			}
+			if s.Sampled != nil {
+				return nil, nil, e.WithHint("the files that the pipeline was compiled with all have it; if it may be absent, say so in a contract, which `runink contract infer` writes")
+			}
 			if near != "" {
 				return nil, nil, e.WithHint("did you mean %q? rename the column, or the contract's field by its json tag", near)
 			}
@@ -59,7 +62,20 @@ func (s *Source) Bind(op string, names []string) (index []int, notes []string, e
 		}
 		notes = append(notes, note)
 	}
+	for _, n := range names {
+		if note := s.Unsampled(n); note != "" {
+			notes = append(notes, note)
+		}
+	}
 	return index, notes, nil
+}
+
+// Unsampled returns the note about a column of a file that is left out because the sample did not have it, "" for any other.
+func (s *Source) Unsampled(name string) string {
+	if s.Sampled == nil || name == "" || s.Sampled[plan.NameWords(name)] {
+		return ""
+	}
+	return fmt.Sprintf("column %.100q is left out, because it is none of those that were found when the pipeline was compiled; a contract can name it as optional", name)
 }
 
 // Quote lists names for a message.

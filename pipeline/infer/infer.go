@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -45,12 +46,16 @@ type Table struct {
 	// Sampled is how many rows were looked at, and Whole whether that was all.
 	Sampled int
 	Whole   bool
+	// LeftFolders are the columns that the names of folders would give with hive_partitioning=true.
+	LeftFolders []string
 
 	from  int              // which of several files Rows are of
 	bad   int              // rows that a run would reject
 	why   error            // why the first of them is bad
 	blank map[string]bool  // columns without a value
 	codes map[string]bool  // columns with digits that are no number, such as 01234
+	long  map[string]bool  // columns with an integer that a float does not keep
+	typed bool             // the file says its types
 	signs map[string]signs // by column: what stands between the digits of its numbers
 
 	markers map[string]map[string]bool // by column: the words in it that may stand for a missing value
@@ -73,7 +78,28 @@ func (t *Table) ForContract() (how plan.Reading, left []string) {
 }
 
 // FormatOf returns the format that a file's name tells, "" if it tells none.
-func FormatOf(name string) string { return sourceFormat(formats.OfSource(name)) }
+func FormatOf(name string) string {
+	return sourceFormat(formats.OfSource(strings.TrimRight(name, "*/")))
+}
+
+// FormatOfFiles returns the format of the files that a name stands for, "" if nothing tells it. The first bytes
+// count most, then the name, then the names of the files, which must agree.
+func FormatOfFiles(name string, files []string) (string, error) {
+	found, by := FormatOf(name), ""
+	if found == "" {
+		for _, file := range files {
+			switch f := FormatOf(file); {
+			case f == "" || f == found:
+			case found == "":
+				found, by = f, file
+			default:
+				return "", errs.E(errs.Invalid, "find the format", "%s has files of several formats, such as %s and %s", name, filepath.Base(by), filepath.Base(file)).
+					WithHint("name those of one format, such as **/*%s", filepath.Ext(by))
+			}
+		}
+	}
+	return cmp.Or(contentOf(files[0]), found), nil
+}
 
 // sourceFormat is what a plan calls a source's format.
 func sourceFormat(f *format.Def) string {
@@ -83,9 +109,9 @@ func sourceFormat(f *format.Def) string {
 	return cmp.Or(f.Base, f.Name)
 }
 
-// ContentOf returns the format that the first bytes of a file tell, "" where they tell none or the
+// contentOf returns the format that the first bytes of a file tell, "" where they tell none or the
 // file cannot be looked at.
-func ContentOf(file string) string {
+func contentOf(file string) string {
 	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() { // to open a pipe waits
 		return ""
 	}
@@ -137,7 +163,7 @@ func read(r io.Reader, formatName string, how plan.Reading, rows, size int) (*Ta
 		def = formats.Find(formatName)
 	}
 	if def != nil && def.Columns != nil {
-		return columnar(def, r, in, how.Null, rows)
+		return columnar(def, r, in, how, rows)
 	}
 	r = in
 	plain, err := plaintext.Open(r, &how)
@@ -213,10 +239,9 @@ func read(r io.Reader, formatName string, how plan.Reading, rows, size int) (*Ta
 }
 
 // columnar looks at a file that holds columns, of which in has read the beginning: r itself where it
-// is a file, else a copy, for such a file is read from its end. null is what the source says of
-// missing values.
-func columnar(def *format.Def, r, in io.Reader, null []string, rows int) (*Table, error) {
-	op := "read " + def.Name + " file"
+// is a file, else a copy, for such a file is read from its end.
+func columnar(def *format.Def, r, in io.Reader, how plan.Reading, rows int) (*Table, error) {
+	null, op := how.Null, "read "+def.Name+" file"
 	file, ok := r.(*os.File)
 	info, err := os.FileInfo(nil), error(nil)
 	if ok {
@@ -245,9 +270,15 @@ func columnar(def *format.Def, r, in io.Reader, null []string, rows int) (*Table
 		f := &found.Fields[i]
 		f.Nullable = f.Nullable || f.Type == "string" && len(null) > 0 || strings.HasPrefix(f.Type, "float") && slices.Contains(null, "NaN")
 	}
-	return &Table{
+	t := &Table{
 		Format: def.Name, Fields: found.Fields, Notes: found.Notes, Rows: found.Rows, Sampled: int(found.Total), Whole: true,
-	}, nil
+		Reading: how, typed: true, blank: map[string]bool{},
+	}
+	t.Reading.Bytes, t.Reading.Nested = union(how.Bytes, found.Reading.Bytes), found.Reading.Nested
+	for _, name := range found.Untyped {
+		t.blank[name] = true
+	}
+	return t, nil
 }
 
 func sample(r io.Reader, size int) (format.Head, error) {

@@ -269,7 +269,11 @@ func TestSeveralFiles(t *testing.T) {
 		{"whole numbers first", "id:int64 v:float64", ",", ".", []string{"id;v\n1;2\n", "id;v\n3;1.234\n4;5,5\n"}},
 		{"no value first", "id:float64 v:string", "", "", []string{"id,v\n1.5,\n", "id;v\n3;5,5\n"}},
 		{"thousands later", "v:float64", "", ",", []string{"v\n1.5\n", "v\n\"1,234.5\"\n"}},
-		{"a column later", "v:int64", "", "", []string{"v\n1\n", "v,w\n2,x\n", "w,v\ny,3\n"}},
+		{"a column later", "v:int64 w:string", "", "", []string{"v\n1\n", "v,w\n2,x\n", "w,v\ny,3\n"}},
+		{"decimal commas in a column that comes later", "v:int64 w:float64", ",", ".", []string{"v\n1\n", "v;w\n2;1,5\n"}},
+		{"a long integer and a fraction", "v:string", "", "", []string{"v\n9007199254740993\n", "v\n1.5\n"}},
+		{"a fraction and a long integer", "v:string", "", "", []string{"v\n1.5\n", "v\n9007199254740993\n"}},
+		{"a file that shares no column", "v:int64", "", "", []string{"v\n1\n", "title\ntext\n"}},
 		{"a postcode later", "zip:string", "", "", []string{"zip\n12345\n", "zip\n01234\n"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -290,9 +294,6 @@ func TestSeveralFiles(t *testing.T) {
 			}
 			if rows := strings.Count(strings.Join(tc.files, ""), "\n") - len(tc.files); got.Sampled != rows || !got.Whole {
 				t.Errorf("%d rows, whole %t, want %d", got.Sampled, got.Whole, rows)
-			}
-			if late := `column "w" of b.csv is left out, because the first file does not have it; a contract can name it as optional`; tc.name == "a column later" && !slices.Equal(got.Notes, []string{late}) {
-				t.Errorf("notes %q", got.Notes)
 			}
 		})
 	}

@@ -8,6 +8,23 @@ import (
 	"github.com/runink/runink/internal/plan"
 )
 
+// Complete adds what is known of a source beside the content of its files: their paths, and the columns that a connector
+// tells. said is what the source says of how it is read. It also notes the types that nothing supports.
+func (t *Table) Complete(paths []string, known []plan.Field, said plan.Reading) error {
+	if !said.Partitions {
+		t.leaveFolders(paths)
+	} else if err := t.Partitioned(paths); err != nil {
+		return err
+	}
+	t.Known(known, said)
+	for _, f := range t.Fields {
+		if t.blank[f.Name] && !t.Whole && t.Sampled > 0 {
+			t.Notes = append(t.Notes, fmt.Sprintf("column %q has no value in the first %d rows, so its type, text, is a guess; the step cast or a contract gives it another", f.Name, t.Sampled))
+		}
+	}
+	return nil
+}
+
 // Known gives columns what is known of them, whatever the first rows look like. A type may be missing. said is what the source
 // says of how it is read.
 func (t *Table) Known(columns []plan.Field, said plan.Reading) {
@@ -23,6 +40,7 @@ func (t *Table) Known(columns []plan.Field, said plan.Reading) {
 		if c.Type != "" {
 			guessed = slices.DeleteFunc(guessed, named)
 			t.declare(f, c)
+			delete(t.blank, f.Name)
 		}
 	}
 	if len(guessed) < len(t.Fields) {
@@ -63,7 +81,7 @@ const (
 	typedRows = 1000
 )
 
-// FilesKnowing is Files for a source that tells some of its columns. The caller applies them with Known.
+// FilesKnowing is Files for a source that tells some of its columns. The caller applies them with Complete.
 func FilesKnowing(files []string, formatName string, how plan.Reading, known []plan.Field) (*Table, error) {
 	if len(files) == 1 && len(known) > 0 && !slices.ContainsFunc(known, func(f plan.Field) bool { return f.Type == "" }) {
 		// If the short sample does not do, the usual one decides and reports.

@@ -2,6 +2,7 @@ package infer
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
@@ -53,6 +54,7 @@ func (t *Table) Partitioned(paths []string) error {
 		}
 		f.Name = t.Fields[i].Name
 		t.Fields[i] = f
+		delete(t.blank, f.Name)
 		var value *string
 		if row := rows[t.from]; at < len(row) && row[at] != "" {
 			value = &row[at]
@@ -65,4 +67,16 @@ func (t *Table) Partitioned(paths []string) error {
 		}
 	}
 	return nil
+}
+
+// leaveFolders notes the columns that only the names of the files' folders have.
+func (t *Table) leaveFolders(paths []string) {
+	for _, path := range paths {
+		for _, p := range plan.Partitions(path) {
+			if !slices.Contains(t.LeftFolders, p.Name) && t.like(p.Name) == nil {
+				t.LeftFolders = append(t.LeftFolders, p.Name)
+				t.Notes = append(t.Notes, fmt.Sprintf("column %q stands only in the names of folders and is left out; hive_partitioning=true on @source reads it", p.Name))
+			}
+		}
+	}
 }

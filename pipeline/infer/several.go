@@ -10,48 +10,103 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
+	"github.com/runink/runink/pipeline/format/csv"
 )
 
-// Of several files, all but the first are looked at only shortly, and no more than so many.
+// Of several texts, all but the first are looked at only shortly, and no more than so many. Files that say their
+// types are all looked at.
 const (
 	otherSize = 64 << 10
 	maxFiles  = 100
 )
 
-// Files looks at the files of one source. The columns are those of the first one that has rows, and
-// their types are widened for the numbers, codes and missing values of the others. Words in a column
-// of numbers do not make it text: a run rejects their rows.
+// Files looks at the files of one source. The columns are those of all files, united by name, and each has a type
+// that holds the values of all. Words in a text file's column of numbers do not make it text: a run rejects their rows.
 func Files(files []string, formatName string, how plan.Reading, rows int) (*Table, error) {
 	t, err := file(files[0], formatName, how, rows, SampleSize)
-	for i, name := range files[1:min(len(files), maxFiles)] {
+	var rowless []*Table
+	for i, name := range files[1:] {
 		if err != nil && !errors.Is(err, format.ErrEmpty) {
 			return nil, err
 		}
-		size := otherSize
-		if err != nil || t.Sampled == 0 {
-			size = SampleSize
+		if t != nil && !t.typed && i+1 >= maxFiles {
+			t.Whole = false
+			break
 		}
-		other, bad := file(name, formatName, how, rows, size)
+		size, shown := otherSize, min(rows, 1)
+		if err != nil || t.Sampled == 0 {
+			size, shown = SampleSize, rows
+		}
+		other, bad := file(name, formatName, how, shown, size)
 		switch {
 		case bad != nil || other.Guessed: // a run says what is wrong with it
 			if t != nil && !errors.Is(bad, format.ErrEmpty) {
 				t.Whole = false
 			}
 		case err != nil || t.Sampled == 0:
+			if t != nil {
+				rowless = append(rowless, t)
+			}
 			t, err = other, nil
 			t.from = i + 1
 		case other.Sampled > 0:
+			t.adopt(other, filepath.Base(name))
 			if how.Decimal == "" && how.Thousands == "" && t.signs != nil {
 				t.joinNumbers(other, filepath.Base(name))
 			}
 			t.join(other, filepath.Base(name))
 			t.Sampled, t.Whole = t.Sampled+other.Sampled, t.Whole && other.Whole
+		default:
+			rowless = append(rowless, other)
 		}
 	}
-	if t != nil && len(files) > maxFiles {
-		t.Whole = false
+	for _, other := range rowless {
+		t.lack(other)
 	}
 	return t, err
+}
+
+// related reports whether the columns of another file may differ from those of t. Without a header they have no names to
+// go by, and a CSV file that shares no name is no table of this source: a run refuses it.
+func (t *Table) related(o *Table) bool {
+	if t.Format != csv.Def.Name {
+		return true
+	}
+	return !t.Reading.NoHeader && !o.Reading.NoHeader && slices.ContainsFunc(o.Fields, func(g plan.Field) bool { return t.like(g.Name) != nil })
+}
+
+// adopt adds the columns that only another file has. They have no type until join gives them one.
+func (t *Table) adopt(o *Table, name string) {
+	related := t.related(o)
+	for _, g := range o.Fields {
+		switch {
+		case t.like(g.Name) != nil:
+		case related:
+			t.Fields = append(t.Fields, plan.Field{Name: g.Name, Type: "string", Nullable: true})
+			t.blank[g.Name] = true
+			if t.markers != nil {
+				t.markers[g.Name] = map[string]bool{}
+			}
+			for i := range t.Rows {
+				t.Rows[i] = append(t.Rows[i], nil)
+			}
+		case t.Reading.NoHeader && o.Reading.NoHeader:
+			note := fmt.Sprintf("column %q of ", g.Name)
+			if !slices.ContainsFunc(t.Notes, func(n string) bool { return strings.HasPrefix(n, note) }) {
+				t.Notes = append(t.Notes, note+name+" is left out, because the files have no header and the first one has fewer fields")
+			}
+		}
+	}
+}
+
+// lack lets the columns be null that another file does not have.
+func (t *Table) lack(o *Table) {
+	related := t.related(o)
+	for i := range t.Fields {
+		if f := &t.Fields[i]; related && o.like(f.Name) == nil {
+			f.Nullable = true
+		}
+	}
 }
 
 // joinNumbers finds the way to write numbers that t and another file share. A source has one, so a
@@ -107,12 +162,8 @@ func union(a, b []string) []string {
 func (t *Table) join(o *Table, name string) {
 	t.Reading.Null = union(t.Reading.Null, o.Reading.Null)
 	t.Reading.NullWords = union(t.Reading.NullWords, o.Reading.NullWords)
-	for _, g := range o.Fields {
-		note := fmt.Sprintf("column %q of ", g.Name)
-		if t.like(g.Name) == nil && !slices.ContainsFunc(t.Notes, func(n string) bool { return strings.HasPrefix(n, note) }) {
-			t.Notes = append(t.Notes, note+name+" is left out, because the first file does not have it; a contract can name it as optional")
-		}
-	}
+	t.Reading.Bytes, t.Reading.Nested = union(t.Reading.Bytes, o.Reading.Bytes), t.Reading.Nested || o.Reading.Nested
+	t.lack(o)
 	for i := range t.Fields {
 		f, g := &t.Fields[i], o.like(t.Fields[i].Name)
 		if g == nil {
@@ -122,28 +173,54 @@ func (t *Table) join(o *Table, name string) {
 		if mine := t.markers[f.Name]; mine != nil {
 			maps.Copy(mine, o.markers[g.Name])
 		}
+		long := t.long[f.Name] || o.long[g.Name]
+		if t.long != nil {
+			t.long[f.Name] = long
+		}
+		number := numberOf(f, g)
 		switch was := typeName(f); {
 		case o.blank[g.Name]:
 		case t.blank[f.Name]:
 			f.Type, f.Layout = g.Type, g.Layout
 			delete(t.blank, f.Name)
 		case was == typeName(g):
-		case isNumber(f) && isNumber(g) && f.Type != "uint64" && g.Type != "uint64": // which an int64 may not hold
-			if isWhole(f) && isWhole(g) {
-				f.Type = "int64"
-			} else {
-				f.Type = "float64"
-			}
+		case number != "" && !(long && number == "float64"):
+			f.Type = number
 		case isNested(f) && isNested(g):
 			f.Type = "json"
-		case f.Type == "string" || g.Type == "string" && !o.codes[g.Name]: // a run rejects what does not fit
+		case t.typed && f.Type == "time" && g.Type == "time": // dates and times
+			f.Layout = ""
+		case !t.typed && (f.Type == "string" || g.Type == "string" && !o.codes[g.Name]): // a run rejects what does not fit
 		default:
-			if g.Type != "string" {
-				t.Notes = append(t.Notes, fmt.Sprintf("column %q is text: it is %s in one file and %s in %s", f.Name, was, typeName(g), name))
+			note := fmt.Sprintf("column %q is text: ", f.Name)
+			if (t.typed || g.Type != "string") && !slices.ContainsFunc(t.Notes, func(n string) bool { return strings.HasPrefix(n, note) }) {
+				t.Notes = append(t.Notes, note+fmt.Sprintf("it is %s in one file and %s in %s", was, typeName(g), name))
 			}
 			f.Type, f.Layout = "string", ""
 		}
 	}
+}
+
+// numberOf returns the type for the numbers of two columns, "" if there is none. Where it cannot hold a value of a file
+// that says its types, a run rejects the row.
+func numberOf(f, g *plan.Field) string {
+	a, aExact := plan.Scale(f.Type)
+	b, bExact := plan.Scale(g.Type)
+	switch {
+	case !isNumber(f) && !aExact || !isNumber(g) && !bExact:
+		return ""
+	case strings.HasPrefix(f.Type, "float") || strings.HasPrefix(g.Type, "float"):
+		return "float64"
+	case aExact && (!bExact || a >= b):
+		return f.Type
+	case bExact:
+		return g.Type
+	case f.Type != "uint64" && g.Type != "uint64":
+		return "int64"
+	case f.Type[0] == 'u' && g.Type[0] == 'u':
+		return "uint64"
+	}
+	return ""
 }
 
 func typeName(f *plan.Field) string { return strings.TrimSpace(f.Type + " " + f.Layout) }

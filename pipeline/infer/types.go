@@ -1,6 +1,7 @@
 package infer
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -181,6 +182,9 @@ func listTypes(raw string) []string {
 		case text.IsNumber([]byte(e)):
 			not = []string{"[]string", "[]int64", "[]bool"}
 		}
+		if !isFloat(e) { // no number, or one of which a float loses digits
+			not = append(slices.Clip(not), "[]float64")
+		}
 		fit = slices.DeleteFunc(fit, func(t string) bool { return slices.Contains(not, t) })
 		return true
 	})
@@ -278,6 +282,9 @@ func (c *column) lookJSON(raw []byte) meaning {
 		c.nested = true
 		keep(listTypes(string(raw))...)
 	case '"':
+		if digits := raw[1 : len(raw)-1]; len(digits) > 1 && digits[0] == '0' && len(bytes.Trim(digits, "0123456789")) == 0 {
+			c.odd.code = true
+		}
 		if keep("time", "json"); len(c.can) > 0 && c.can[0].name == "time" {
 			s := textOf(raw)
 			c.can = slices.DeleteFunc(c.can, func(t *typ) bool { return t.name != "json" && !t.fits(s) })
@@ -315,10 +322,11 @@ func (t *Table) types(cols *columns) {
 		t.signs[f.Name] = c.written.signsOf(&f, style)
 		t.Fields = append(t.Fields, f)
 	}
-	t.blank, t.codes = map[string]bool{}, map[string]bool{}
+	t.blank, t.codes, t.long = map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for i, c := range cols.list {
 		f := &t.Fields[i]
 		t.blank[c.name], t.codes[c.name] = c.values == 0, c.odd.code
+		t.long[c.name] = c.isPlain() && !slices.ContainsFunc(c.can, func(t *typ) bool { return t.name == "float64" })
 		marked := false
 		for _, m := range slices.Sorted(maps.Keys(c.markers)) {
 			null := &t.Reading.NullWords

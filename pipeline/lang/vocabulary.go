@@ -46,7 +46,7 @@ var (
 var vocabulary = map[string]*spec{
 	"source": {
 		doc:  "Reads rows from files ([files.md](../pipelines/files.md)) or other systems ([connectors.md](../pipelines/connectors.md)), whose connectors have keys of their own",
-		head: true, block: true, built: true, pos: []Key{{"uri", "`file://` and a path relative to the .dsl, with `*` for many files, or `-` for standard input; or the URI of a connector"}},
+		head: true, block: true, built: true, pos: []Key{{"uri", "`file://` and a path relative to the .dsl: a file, a folder, or a pattern with `*` and `**`. `-` for standard input, or the URI of a connector"}},
 		keys: []Key{
 			nameKey, onErrorKey,
 			{"format", "The [format](#formats), if neither the file's name nor its first bytes tell it"},
@@ -57,6 +57,7 @@ var vocabulary = map[string]*spec{
 			{"decimal", "The decimal separator of CSV: `decimal=\",\"`"},
 			{"thousands", "What stands between thousands in CSV: `thousands=\".\"`"},
 			{"compression", "`gzip`, `zstd` or `none`, if the first bytes must not decide"},
+			{"bytes", "Columns of a Parquet file whose bytes are no text, for a source with a contract: `bytes=[\"hash\"]`"},
 			{"hive_partitioning", "`true`: the names of folders, such as `day=2024-05-01`, give columns ([files.md](../pipelines/files.md#folders-that-give-columns))"},
 			{"resume", "`true`: a run in a cluster reads only what no earlier run of the pipeline has read ([connectors.md](../pipelines/connectors.md#going-on))"},
 			{"max_rejected", "The run fails when the source has rejected more rows than this: `100`, or `1%` of all"},

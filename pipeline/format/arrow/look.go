@@ -30,7 +30,7 @@ func (f Format) Look(in io.ReaderAt, size int64, rows int) (t *format.Table, err
 			continue
 		}
 		if k.Type == "" { // nulls only
-			k = columns.KindOf("string")
+			k, t.Untyped = columns.KindOf("string"), append(t.Untyped, x.Name)
 		}
 		// Of a large object only the beginning and the end were fetched, when no rows are wanted.
 		t.Fields = append(t.Fields, plan.Field{Name: x.Name, Type: k.Type, Layout: k.Layout, Nullable: x.Nullable && (n.nulls[i] || unread != nil)})
@@ -38,6 +38,7 @@ func (f Format) Look(in io.ReaderAt, size int64, rows int) (t *format.Table, err
 	if len(t.Fields) == 0 {
 		return nil, errs.E(errs.Invalid, op, "the file has no column that this version can read")
 	}
+	columns.WidenLists(f, t.Fields, in, size)
 	if rows > 0 {
 		t.Rows, err = columns.First(f, t.Fields, in, size, rows)
 	}

@@ -21,13 +21,14 @@ func (Format) Look(in io.ReaderAt, size int64, rows int) (*format.Table, error) 
 	for _, x := range f.fields {
 		typ := x.Type
 		if typ == "" { // nulls only
-			typ = "string"
+			typ, t.Untyped = "string", append(t.Untyped, x.name)
 		}
 		t.Fields = append(t.Fields, plan.Field{Name: x.name, Type: typ, Layout: x.Layout, Nullable: x.nullable()})
 	}
 	if len(t.Fields) == 0 {
 		return nil, errs.E(errs.Invalid, op, "the records of the file have no field")
 	}
+	columns.WidenLists(Format{}, t.Fields, in, size)
 	for at := f.start; err == nil; {
 		var b block
 		b, at, err = f.next(at)

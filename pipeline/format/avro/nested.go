@@ -1,8 +1,6 @@
 package avro
 
 import (
-	"encoding/binary"
-	"encoding/hex"
 	"math"
 
 	"github.com/hamba/avro/v2"
@@ -120,12 +118,3 @@ func (s schemas) record(t *avro.RecordSchema) func(*input, []byte) ([]byte, byte
 }
 
 func floatBits(f float64) uint64 { return math.Float64bits(f) }
-
-// appendHex writes bytes as PostgreSQL does.
-func appendHex(dst, b []byte) []byte { return hex.AppendEncode(append(dst, `\x`...), b) }
-
-// appendInterval writes months, days and milliseconds.
-func appendInterval(dst, b []byte) []byte {
-	unit := func(i int) uint32 { return binary.LittleEndian.Uint32(b[i:]) }
-	return columns.AppendInterval(dst, int64(unit(0)), int64(unit(4)), float64(unit(8))/1e3)
-}

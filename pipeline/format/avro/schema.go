@@ -169,7 +169,7 @@ func primitive(t *avro.PrimitiveSchema) *node {
 	case avro.Double:
 		return number("float64", (*input).double)
 	case avro.Bytes:
-		return texts(func(in *input, dst []byte) []byte { return appendHex(dst, in.bytes()) })
+		return texts(func(in *input, dst []byte) []byte { return columns.AppendHex(dst, in.bytes()) })
 	}
 	return texts(text)
 }
@@ -181,12 +181,12 @@ const jsonType = "json"
 
 func fixed(t *avro.FixedSchema) *node {
 	read := func(in *input) []byte { return in.take(int64(t.Size())) }
-	write := appendHex
+	write := columns.AppendHex
 	switch l := logical(t.Logical(), t.Prop("logicalType")); {
 	case l == avro.Decimal && t.Logical() != nil:
 		return decimal(t.Logical(), read)
 	case l == avro.Duration && t.Size() == 12:
-		write = appendInterval
+		write = columns.AppendPackedInterval
 	case l == avro.UUID && t.Size() == 16:
 		write = columns.AppendUUID
 	}

@@ -1,6 +1,8 @@
 package columns
 
 import (
+	"encoding/binary"
+	"encoding/hex"
 	"fmt"
 	"math/big"
 	"strings"
@@ -34,4 +36,13 @@ func Signed(b []byte) *big.Int {
 		n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(len(b))*8))
 	}
 	return n
+}
+
+// AppendHex writes bytes as PostgreSQL does.
+func AppendHex(dst, b []byte) []byte { return hex.AppendEncode(append(dst, `\x`...), b) }
+
+// AppendPackedInterval writes 12 bytes that are months, days and milliseconds, as Avro and Parquet have them.
+func AppendPackedInterval(dst, b []byte) []byte {
+	unit := func(i int) uint32 { return binary.LittleEndian.Uint32(b[i:]) }
+	return AppendInterval(dst, int64(unit(0)), int64(unit(4)), float64(unit(8))/1e3)
 }

@@ -26,6 +26,7 @@ type Column struct {
 	convert convert // nil where the values of the file are of the field's type
 	wrong   error   // why a value does not convert
 	nulls   [][]byte
+	guessed bool // no contract has chosen the type
 	nan     bool // NaN is a missing value
 }
 
@@ -38,7 +39,7 @@ type datum struct {
 
 // New returns column i of a source, which the file does not have until From says so.
 func New(src *format.Source, i int) (*Column, error) {
-	c := &Column{Column: src.Columns[i]}
+	c := &Column{Column: src.Columns[i], guessed: src.Sampled != nil}
 	if c.Given != "" {
 		c.Field.Default = &c.Given
 	}
@@ -100,6 +101,9 @@ func (c *Column) From(op, name string, k Kind) error {
 	if c.convert, ok = conversion(&c.Kind, &c.Field); !ok {
 		return errs.E(errs.Invalid, op, "column %q is of type %s in the file, which does not convert to the contract's %s", name, k.Type, c.Field.Type).
 			WithHint("let the contract say %s, and change it with the step cast or an expression", k.Type)
+	}
+	if c.guessed && c.convert != nil {
+		c.convert = keepingDigits(&c.Kind, c.Form, c.convert)
 	}
 	c.wrong = wrongType{k.Type, c.Field.Type}
 	if k.Nested {

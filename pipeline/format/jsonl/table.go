@@ -62,6 +62,7 @@ func Open(src *format.Source, head format.Head) (*Table, error) {
 	if start := bytes.TrimSpace(head.Data); records == 0 && len(start) > 0 && start[0] != '{' && start[0] != '[' {
 		t.text.Notes = append(t.text.Notes, "the file does not begin with a JSON object; if it is CSV, say format=csv on @source")
 	}
+	t.noteUnsampled(found.names)
 	wanted := map[string]int{}
 	for _, c := range t.Columns {
 		wanted[plan.NameWords(c.Name)]++
@@ -96,6 +97,18 @@ func Open(src *format.Source, head format.Head) (*Table, error) {
 		}
 	}
 	return t, nil
+}
+
+// maxUnsampled bounds the notes about keys that are left out: some files have values as keys.
+const maxUnsampled = 20
+
+func (t *Table) noteUnsampled(keys []string) {
+	n := 0
+	for _, key := range keys {
+		if note := t.Unsampled(key); note != "" && n < maxUnsampled {
+			t.text.Notes, n = append(t.text.Notes, note), n+1
+		}
+	}
 }
 
 // next is format.Text.Next: a record is a line.

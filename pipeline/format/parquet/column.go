@@ -1,6 +1,8 @@
 package parquet
 
 import (
+	"slices"
+
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/runink/runink/internal/errs"
@@ -14,17 +16,18 @@ type column struct {
 	leaf int // of the file, -1 for none
 	typ  parquet.Type
 	some bool // the file's column can have nulls
+	hex  bool // as for kindOf
 	kind kind
 }
 
 func newColumn(src *format.Source, i int) (*column, error) {
 	c, err := columns.New(src, i)
-	return &column{Column: c, leaf: -1}, err
+	return &column{Column: c, leaf: -1, hex: slices.Contains(src.Reading.Bytes, src.Columns[i].Name)}, err
 }
 
 // from takes the column's values from one of the file.
 func (c *column) from(leaf *parquet.Column) error {
-	k, err := kindOf(leaf)
+	k, err := kindOf(leaf, c.hex)
 	if err != nil {
 		return errs.E(errs.Invalid, op, "column %q %w, which this version cannot read", leaf.Name(), err).
 			WithHint("leave it out of the contract")
@@ -32,6 +35,8 @@ func (c *column) from(leaf *parquet.Column) error {
 	stored := leaf
 	if k.lists != nil {
 		stored = k.lists.leaf
+	} else if k.shape != nil {
+		stored = k.shape.leaves[0].Column
 	}
 	c.kind, c.leaf, c.typ, c.some = k, stored.Index(), stored.Type(), stored.Optional()
 	return c.From(op, leaf.Name(), k.Kind)

@@ -64,12 +64,9 @@ type lists struct {
 }
 
 // listType returns what a column of lists is: its type is one that has all of its elements.
-func listType(c *parquet.Column) (kind, error) {
+func listType(c *parquet.Column, hex bool) (kind, error) {
 	l := listOf(c)
-	if l == nil {
-		return kind{}, errors.New("holds objects, or lists of them")
-	}
-	of, err := typeOf(l.leaf)
+	of, err := leafKind(l.leaf, hex)
 	if err != nil {
 		return kind{}, err
 	}

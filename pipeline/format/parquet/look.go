@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/parquet-go/parquet-go"
+	pqformat "github.com/parquet-go/parquet-go/format"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -24,16 +25,22 @@ func (Format) Look(in io.ReaderAt, size int64, rows int) (*format.Table, error) 
 	for _, g := range f.RowGroups() {
 		t.Total += g.NumRows()
 	}
-	var unsaid []plan.Field // columns of bytes that may be text: old programs do not say so
+	var unsaid []plan.Field
 	for _, c := range f.Root().Columns() {
-		k, err := kindOf(c)
+		k, err := kindOf(c, false)
 		if err != nil {
 			t.Notes = append(t.Notes, fmt.Sprintf("column %q %v, which this version cannot read, and is left out", c.Name(), err))
 			continue
 		}
-		t.Fields = append(t.Fields, plan.Field{Name: c.Name(), Type: k.Type, Layout: k.Layout, Nullable: c.Optional() && mayBeNull(f, &k, c)})
-		if c.Leaf() && c.Type().Kind() == parquet.ByteArray && c.Type().LogicalType() == nil {
-			unsaid = append(unsaid, t.Fields[len(t.Fields)-1])
+		field := plan.Field{Name: c.Name(), Type: k.Type, Layout: k.Layout, Nullable: c.Optional() && mayBeNull(f, &k, c)}
+		t.Fields, t.Reading.Nested = append(t.Fields, field), t.Reading.Nested || k.shape != nil
+		switch {
+		case is[*pqformat.NullType](logicalOf(c)):
+			t.Untyped = append(t.Untyped, c.Name())
+		case hasLeaf(c, isUnsaid):
+			unsaid = append(unsaid, field)
+		case hasLeaf(c, isFixedBytes) || hasLeaf(c, isEncoded):
+			t.Reading.Bytes = append(t.Reading.Bytes, c.Name())
 		}
 	}
 	if t.Total > 0 && len(unsaid) > 0 {
@@ -41,18 +48,35 @@ func (Format) Look(in io.ReaderAt, size int64, rows int) (*format.Table, error) 
 		if err != nil {
 			return nil, err
 		}
-		for _, name := range binary {
-			t.Notes = append(t.Notes, fmt.Sprintf("column %q holds bytes that are no text, and is left out", name))
-		}
-		t.Fields = slices.DeleteFunc(t.Fields, func(f plan.Field) bool { return slices.Contains(binary, f.Name) })
+		t.Reading.Bytes = append(t.Reading.Bytes, binary...)
 	}
 	if len(t.Fields) == 0 {
 		return nil, errs.E(errs.Invalid, op, "the file has no column that this version can read")
 	}
+	said := withBytes{names: t.Reading.Bytes}
+	columns.WidenLists(said, t.Fields, in, size)
 	if rows > 0 {
-		t.Rows, err = columns.First(Format{}, t.Fields, in, size, rows)
+		t.Rows, err = columns.First(said, t.Fields, in, size, rows)
 	}
 	return t, err
+}
+
+// withBytes reads a file as a source does that says which columns are bytes.
+type withBytes struct {
+	Format
+	names []string
+}
+
+// Open implements format.Columnar.
+func (f withBytes) Open(src *format.Source, in io.ReaderAt, size int64) (format.ColumnReader, error) {
+	return f.Format.Open(&format.Source{Columns: src.Columns, Reading: plan.Reading{Bytes: f.names}}, in, size)
+}
+
+func hasLeaf(c *parquet.Column, such func(*parquet.Column) bool) bool {
+	if c.Leaf() {
+		return such(c)
+	}
+	return slices.ContainsFunc(c.Columns(), func(c *parquet.Column) bool { return hasLeaf(c, such) })
 }
 
 // mayBeNull reports whether an optional column has nulls, or does not say that it has none. Many
@@ -61,6 +85,8 @@ func mayBeNull(f *parquet.File, k *kind, c *parquet.Column) bool {
 	leaf := c.Index()
 	if k.lists != nil {
 		leaf = k.lists.leaf.Index()
+	} else if k.shape != nil {
+		leaf = k.shape.leaves[0].Index()
 	}
 	for _, g := range f.Metadata().RowGroups {
 		if s := g.Columns[leaf].MetaData.Statistics; s.NullCount > 0 || s.MinValue == nil {
@@ -77,7 +103,9 @@ const sampled = 1000
 func noTexts(fields []plan.Field, in io.ReaderAt, size int64) (names []string, err error) {
 	err = columns.Each(Format{}, fields, in, size, sampled, func(r *columns.Rows, row int) {
 		for i, c := range r.Columns {
-			if s, ok := c.Text(r.Pages[i], row); ok && !utf8.ValidString(s) && !slices.Contains(names, c.Name) {
+			s, _ := c.Text(r.Pages[i], row)
+			within := row == r.From && slices.ContainsFunc(r.Pages[i], func(p *columns.Page) bool { return p.Values != nil && slices.Contains(p.Values.Has, columns.HoldsBad) })
+			if (within || !utf8.ValidString(s)) && !slices.Contains(names, c.Name) {
 				names = append(names, c.Name)
 			}
 		}

@@ -77,7 +77,7 @@ func TestLists(t *testing.T) {
 		for _, f := range found.Fields {
 			types = append(types, f.Type)
 		}
-		if got := strings.Join(types, " "); got != "int64 []int64 []string []float64 []int64" || len(found.Rows) != 500 {
+		if got := strings.Join(types, " "); got != "int64 []int64 []string json []int64" || len(found.Rows) != 500 {
 			t.Fatalf("%s: %s, %d rows", name, got, len(found.Rows))
 		}
 		for i, row := range found.Rows {
@@ -100,14 +100,6 @@ func TestLists(t *testing.T) {
 				}
 			}
 		}
-	}
-}
-
-func TestObjectsAndBytesAreLeftOut(t *testing.T) {
-	found := look(t, sample(t, "nested"), 1)
-	if len(found.Fields) != 1 || len(found.Notes) != 3 || !strings.Contains(found.Notes[0], `column "place" holds objects`) ||
-		!strings.Contains(found.Notes[2], `column "bytes" holds bytes`) {
-		t.Errorf("%d columns, %q", len(found.Fields), found.Notes)
 	}
 }
 

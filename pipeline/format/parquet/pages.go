@@ -25,7 +25,8 @@ type chunk struct {
 	kind     *kind
 	typ      parquet.Type
 	optional bool
-	lists    *lists // nil where a row is one value
+	lists    *lists  // nil where a row is one value
+	nested   *nested // of structs and maps, which have no pages of their own
 	rows     int
 	size     int // rows of a part
 
@@ -63,6 +64,9 @@ func (c *chunk) what() string { return fmt.Sprintf("column %q", c.name) }
 
 // next reads one more page.
 func (c *chunk) next() error {
+	if c.nested != nil {
+		return c.nextNested()
+	}
 	levels := 0
 	if c.lists != nil {
 		levels = 2

@@ -162,7 +162,9 @@ func (r *reader) begin(rg parquet.RowGroup) *group {
 	g := &group{rows: int(rg.NumRows()), chunks: make([]*chunk, len(r.columns))}
 	meta := r.file.Metadata().RowGroups[r.group].Columns
 	for i, c := range r.columns {
-		if c.leaf >= 0 {
+		if c.kind.shape != nil {
+			g.chunks[i] = r.nestedChunk(c, meta, g.rows)
+		} else if c.leaf >= 0 {
 			of, values := c.kind.lists, g.rows
 			if of != nil {
 				of, values = &lists{listed: of.listed, of: of.of}, int(meta[c.leaf].MetaData.NumValues)

@@ -23,6 +23,7 @@ type kind struct {
 	// load makes values of a page's or a dictionary's.
 	load  func(v encoding.Values, n int) columns.Values
 	lists *lists // of a column of lists
+	shape *shape // of a column of other nested values
 }
 
 // kindAs returns the kind of a type of the plan.
@@ -30,13 +31,16 @@ func kindAs(typ string, load func(encoding.Values, int) columns.Values) kind {
 	return kind{Kind: columns.KindOf(typ), load: load}
 }
 
-// kindOf returns what a column is to a pipeline. An error says what it is instead.
-func kindOf(c *parquet.Column) (kind, error) {
-	of := typeOf
-	if !c.Leaf() || c.Repeated() {
-		of = listType
+// kindOf returns what a column is to a pipeline. An error says what it is instead. With hex, bytes of
+// which the file says nothing are no text.
+func kindOf(c *parquet.Column, hex bool) (kind, error) {
+	switch {
+	case c.Leaf() && !c.Repeated():
+		return leafKind(c, hex)
+	case listOf(c) != nil:
+		return listType(c, hex)
 	}
-	return of(c)
+	return nestedKind(c, hex)
 }
 
 // typeOf is the table of types: the logical type decides, else the physical one.

@@ -17,7 +17,7 @@ And the order is a word
 @source("file://trees.xlsx", name="sheet") @contract("contracts.Flight")
 Given a workbook
 
-@source("file://contracts", name="folder", format=csv)
+@source("file://nowhere/", name="folder")
 Given a folder
 
 @step("rename", `Date`="date", `Delay`="delay", from="trees")

@@ -89,6 +89,16 @@ pq.write_table(
     "nested.parquet",
 )
 
+person = pa.struct([("name", pa.string()), ("tags", pa.list_(pa.string())), ("key", pa.binary(2))])
+deep = pa.table({
+    "people": column(lambda i: [None if k == 2 else {"name": f"p{i}", "tags": [None, [], ["a", None]][(i + k) % 3], "key": b"\x00\x01"} for k in range(i % 4)], pa.list_(person)),
+    "grid": column(lambda i: [[i] * k for k in range(i % 3)] + [None], pa.list_(pa.list_(pa.int64()))),
+    "days": column(lambda i: [(k, {"n": None if k else i}) for k in range(i % 3)], pa.map_(pa.int32(), pa.struct([("n", pa.int64())]))),
+    "blobs": column(lambda i: [b"ok", b"\xff"], pa.list_(pa.binary())),
+})
+pq.write_table(deep, "deep.parquet", data_page_size=128, write_batch_size=16, row_group_size=300, compression="zstd", store_schema=False)
+pq.write_table(deep, "deep-v2.parquet", data_page_size=512, write_batch_size=64, compression="zstd", data_page_version="2.0", use_dictionary=False, store_schema=False)
+
 duckdb.sql(f"""
     copy (select i as id, case when i % 7 = 3 then null else i * 1.5 end::double as ratio,
                  'note ' || i as note, uuid '{uuid.UUID(int=7)}' as token, i::hugeint::decimal(38, 3) as exact,

@@ -1,0 +1,206 @@
+package acceptance
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/parquet-go/parquet-go"
+
+	"github.com/runink/runink/pipeline/compile"
+	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/engine/stock"
+)
+
+// copyOf is a pipeline without a contract that writes what it reads. keys are more keys of @source.
+func copyOf(file, keys string) string {
+	return strings.NewReplacer("FILE", file, " KEYS", keys, ` @contract("contracts.TYPE")`, "").Replace(copying)
+}
+
+// warnings returns what the compiler says of the last pipeline that ran in a folder.
+func warnings(t *testing.T, dir string) string {
+	t.Helper()
+	r, err := compile.Compile(t.Context(), filepath.Join(dir, "p.dsl"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r.Diags.Render()
+}
+
+// has fails unless a run gave these rows and no dead letter.
+func (o outcome) has(t *testing.T, rows ...string) {
+	t.Helper()
+	if o.err != nil || !slices.Equal(o.rows, rows) || strings.Join(o.bad, "") != "" {
+		t.Errorf("got %s, rejected %s, %v; want %s", o.rows, o.bad, o.err, rows)
+	}
+}
+
+// fails fails unless a run ended with an error that has a text.
+func (o outcome) fails(t *testing.T, want string) {
+	t.Helper()
+	if o.err == nil || !strings.Contains(o.err.Error(), want) {
+		t.Errorf("got %.300s, %v; want the error %q", fmt.Sprint(o.rows), o.err, want)
+	}
+}
+
+func TestFoldersAndTwoStars(t *testing.T) {
+	dir := t.TempDir()
+	for name, id := range map[string]int{"tree/a.csv": 1, "tree/2024/b.csv": 2, "tree/2024/05/c.csv": 3, "other/d.csv": 4, "tree/_temporary/x.csv": 9, "tree/.git/x.csv": 9, "tree/2024/.b.csv.crc": 9} {
+		write(t, dir, name, fmt.Sprintf("id\n%d\n", id))
+	}
+	write(t, dir, "tree/_SUCCESS", "")
+	for link, to := range map[string]string{"tree/linked": "../other", "tree/2024/loop": ".."} {
+		if err := os.Symlink(to, filepath.Join(dir, link)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, uri := range []string{"tree", "tree/", "tree/**", "tree/**/*.csv", "tree/**.csv", "tree/**/**/*.csv", "t*/**/?.csv"} {
+		t.Run(uri, func(t *testing.T) {
+			run(t, dir, copyOf(uri, "")).has(t, `{"id":1}`, `{"id":2}`, `{"id":3}`, `{"id":4}`)
+		})
+	}
+	run(t, dir, copyOf("**/05/*.csv", "")).has(t, `{"id":3}`)
+
+	for _, uri := range []string{"tree", "tree/**/*.csv"} {
+		run(t, dir, strings.Replace(copyOf(uri, ""), "out.jsonl", "tree/new/out.csv", 1)).fails(t, "would overwrite")
+	}
+	write(t, dir, "other/e.jsonl", `{"id":5}`)
+	run(t, dir, copyOf("other", "")).fails(t, "several formats, such as d.csv and e.jsonl")
+	write(t, dir, "nothing/_SUCCESS", "")
+	run(t, dir, copyOf("nothing", "")).fails(t, "has no file to read")
+}
+
+func TestFoldersWithValuesAreNamed(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "in/day=2024-05-01/a.csv", "id\n1\n")
+	run(t, dir, copyOf("in", "")).has(t, `{"id":1}`)
+	if said := warnings(t, dir); !strings.Contains(said, `column "day" stands only in the names of folders`) || !strings.Contains(said, "hive_partitioning=true") {
+		t.Errorf("the compiler says %s", said)
+	}
+	run(t, dir, copyOf("in", ", hive_partitioning=true")).has(t, `{"id":1,"day":"2024-05-01"}`)
+	if said := warnings(t, dir); strings.Contains(said, "day") {
+		t.Errorf("the compiler says %s", said)
+	}
+}
+
+// oneRow is a Parquet file with a column id and, unless its node is nil, a column v.
+func oneRow(t *testing.T, id int64, node parquet.Node, v any) string {
+	t.Helper()
+	group, row := parquet.Group{"id": parquet.Int(64)}, parquet.Row{parquet.ValueOf(id).Level(0, 0, 0)}
+	if node != nil {
+		defined := 1
+		if v == nil {
+			defined = 0
+		}
+		group["v"], row = parquet.Optional(node), append(row, parquet.ValueOf(v).Level(0, defined, 1))
+	}
+	var file bytes.Buffer
+	w := parquet.NewWriter(&file, parquet.NewSchema("row", group))
+	if _, err := w.WriteRows([]parquet.Row{row}); err != nil {
+		t.Fatal(err)
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return file.String()
+}
+
+func TestTypedFilesUnite(t *testing.T) {
+	double, long, text := parquet.Leaf(parquet.DoubleType), parquet.Int(64), parquet.String()
+	for _, tc := range []struct {
+		name         string
+		first, next  parquet.Node
+		a, b         any
+		want1, want2 string // "" for a dead letter
+	}{
+		{"a column is added", nil, text, nil, "SPRING", "null", `"SPRING"`},
+		{"a column is dropped", long, nil, int64(7), nil, "7", "null"},
+		{"null, then a number", parquet.Leaf(parquet.NullType), double, nil, 9.5, "null", "9.5"},
+		{"a number, then text", long, text, int64(1), "007", `"1"`, `"007"`},
+		{"text, then a number", text, long, "007", int64(1), `"007"`, `"1"`},
+		{"an integer, then a float", long, double, int64(1 << 53), 1.5, "9007199254740992", "1.5"},
+		{"an integer that no float has", long, double, int64(1<<53 + 1), 1.5, "", "1.5"},
+		{"decimals of two scales", parquet.Decimal(1, 12, parquet.Int64Type), parquet.Decimal(3, 12, parquet.Int64Type), int64(15), int64(2125), "1.500", "2.125"},
+		{"a date, then a time", parquet.Date(), parquet.Timestamp(parquet.Millisecond), int32(1), int64(1000), `"1970-01-02T00:00:00Z"`, `"1970-01-01T00:00:01Z"`},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			dir := t.TempDir()
+			write(t, dir, "in/1", oneRow(t, 1, tc.first, tc.a))
+			write(t, dir, "in/2", oneRow(t, 2, tc.next, tc.b))
+			got, second := run(t, dir, copyOf("in", "")), `{"id":2,"v":`+tc.want2+"}"
+			if tc.want1 != "" {
+				got.has(t, `{"id":1,"v":`+tc.want1+"}", second)
+			} else if got.err != nil || !slices.Equal(got.rows, []string{second}) || !strings.Contains(got.bad[0], "9007199254740993") {
+				t.Errorf("got %s, rejected %s, %v", got.rows, got.bad, got.err)
+			}
+		})
+	}
+}
+
+func TestTextFilesUnite(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "csv/1.csv", "id,fax\n1,a\n")
+	write(t, dir, "csv/2.csv", "id,n\n2,5\n")
+	run(t, dir, copyOf("csv", "")).has(t, `{"id":1,"fax":"a","n":null}`, `{"id":2,"fax":null,"n":5}`)
+	write(t, dir, "json/1.jsonl", `{"id":1,"fax":"a","ids":[12345678901234567891,7]}`)
+	write(t, dir, "json/2.jsonl", `{"id":"007","n":5,"ids":[0.5]}`)
+	run(t, dir, copyOf("json", "")).has(t, `{"id":"1","fax":"a","ids":[12345678901234567891,7],"n":null}`, `{"id":"007","fax":null,"ids":[0.5],"n":5}`)
+}
+
+// Only the first hundred texts are looked at, and all files that say their types.
+func TestColumnOfALateFile(t *testing.T) {
+	for suffix, files := range map[string][2]string{
+		"csv":     {"id\n1\n", "id,v\n2,x\n"},
+		"jsonl":   {`{"id":1}`, `{"id":2,"v":"x"}`},
+		"parquet": {oneRow(t, 1, nil, nil), oneRow(t, 2, parquet.String(), "x")},
+	} {
+		dir := t.TempDir()
+		for i := range 102 {
+			write(t, dir, fmt.Sprintf("in/%03d.%s", i, suffix), files[i/101])
+		}
+		got := run(t, dir, copyOf("in", ""))
+		switch {
+		case got.err != nil || len(got.rows) != 102:
+			t.Errorf("%s: %d rows, %v", suffix, len(got.rows), got.err)
+		case suffix == "parquet":
+			if got.rows[101] != `{"id":2,"v":"x"}` {
+				t.Errorf("the last row is %s", got.rows[101])
+			}
+		case !strings.Contains(got.notes, "101."+suffix+`: column "v" is left out`):
+			t.Errorf("%s: the run says %q", suffix, got.notes)
+		}
+	}
+}
+
+func TestTypeWithoutAValueIsAGuess(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "in.csv", "note,refund\n"+strings.Repeat(strings.Repeat("x", 1<<10)+",\n", 9<<10)+"x,9.5\n")
+	write(t, dir, "p.dsl", copyOf("in.csv", ""))
+	if said := warnings(t, dir); !strings.Contains(said, `column "refund" has no value in the first`) || strings.Contains(said, `"note"`) {
+		t.Errorf("the compiler says %s", said)
+	}
+}
+
+// A file that comes after the pipeline was compiled is held to the types of the others.
+func TestLaterFileLosesNoDigits(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "in/1", oneRow(t, 1, parquet.Int(64), int64(1)))
+	write(t, dir, "p.dsl", copyOf("in", ""))
+	r, err := compile.Compile(t.Context(), filepath.Join(dir, "p.dsl"))
+	if err != nil || r.Diags.HasErrors() {
+		t.Fatal(err, r.Diags.Render())
+	}
+	write(t, dir, "in/2", oneRow(t, 2, parquet.String(), "007"))
+	write(t, dir, "in/3", oneRow(t, 3, parquet.String(), "7"))
+	if _, err := engine.RunLocal(t.Context(), r.Plans[0], dir, nil, stock.New(r.Plans[0]), engine.LocalOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	rows, bad := lines(t, dir, "out.jsonl"), lines(t, dir, "bad.jsonl")
+	if !slices.Equal(rows, []string{`{"id":1,"v":1}`, `{"id":3,"v":7}`}) || !strings.Contains(bad[0], "007") {
+		t.Errorf("got %s, rejected %s", rows, bad)
+	}
+}

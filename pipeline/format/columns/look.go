@@ -1,0 +1,31 @@
+package columns
+
+import (
+	"io"
+	"slices"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format"
+)
+
+// listRows is how many rows say whether lists have nulls. No format says so in its metadata.
+const listRows = 100_000
+
+// WidenLists makes JSON columns of those lists in which an element of the first rows is null: the types of lists take none.
+func WidenLists(c format.Columnar, fields []plan.Field, in io.ReaderAt, size int64) {
+	lists := slices.DeleteFunc(slices.Clone(fields), func(f plan.Field) bool { return FormOf(f.Type).Family != "list" })
+	if len(lists) == 0 {
+		return
+	}
+	// The rows before an error tell enough. Of a large remote file the middle is not here, and a run reports real damage.
+	_ = Each(c, lists, in, size, listRows, func(r *Rows, row int) {
+		if row != r.From {
+			return
+		}
+		for i, pages := range r.Pages {
+			if slices.ContainsFunc(pages, func(p *Page) bool { return p.Values != nil && slices.Contains(p.Values.Has, HoldsGap) }) {
+				fields[slices.IndexFunc(fields, func(f plan.Field) bool { return f.Name == lists[i].Name })].Type = "json"
+			}
+		}
+	})
+}
