@@ -1,0 +1,88 @@
+package scripttest
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"golang.org/x/tools/txtar"
+)
+
+var (
+	generated = regexp.MustCompile(`^(\S+) with (\d+) rows$`)
+	formula   = regexp.MustCompile(`\{i(?:[-+*/%][1-9]\d{0,8})*\}`)
+	operation = regexp.MustCompile(`([-+*/%])(\d+)`)
+)
+
+// input returns the file of a section. In a section "NAME with N rows" the lines are patterns, which take turns.
+// {i} in a pattern is the number of the row from 0, and {i*7%100} is calculated from left to right.
+func input(f txtar.File) (name string, data []byte, err error) {
+	m := generated.FindStringSubmatch(f.Name)
+	if m == nil {
+		if strings.Contains(f.Name, " ") {
+			return "", nil, errors.New(`an input is named "FILE" or "FILE with N rows"`)
+		}
+		return f.Name, f.Data, nil
+	}
+	rows, err := strconv.Atoi(m[2])
+	if err != nil {
+		return "", nil, err
+	}
+	var patterns [][]piece
+	for line := range strings.Lines(string(f.Data)) {
+		if data == nil && strings.HasSuffix(m[1], ".csv") { // the header
+			data = []byte(line)
+			continue
+		}
+		patterns = append(patterns, pieces(line))
+	}
+	if len(patterns) == 0 {
+		return "", nil, fmt.Errorf("there is no line to make %d rows of", rows)
+	}
+	for i := range rows {
+		for _, p := range patterns[i%len(patterns)] {
+			data = p(data, i)
+		}
+	}
+	return m[1], data, nil
+}
+
+// piece appends a part of row i.
+type piece func(row []byte, i int) []byte
+
+func pieces(pattern string) []piece {
+	formulas := formula.FindAllString(pattern, -1)
+	var out []piece
+	for k, text := range formula.Split(pattern, -1) {
+		out = append(out, func(row []byte, _ int) []byte { return append(row, text...) })
+		if k < len(formulas) {
+			operations := operation.FindAllStringSubmatch(formulas[k], -1)
+			out = append(out, func(row []byte, i int) []byte { return strconv.AppendInt(row, int64(calculate(i, operations)), 10) })
+		}
+	}
+	return out
+}
+
+func calculate(v int, operations [][]string) int {
+	for _, o := range operations {
+		n, err := strconv.Atoi(o[2])
+		if err != nil {
+			panic(err) // formula takes at most nine digits
+		}
+		switch o[1] {
+		case "+":
+			v += n
+		case "-":
+			v -= n
+		case "*":
+			v *= n
+		case "/":
+			v /= n
+		case "%":
+			v %= n
+		}
+	}
+	return v
+}

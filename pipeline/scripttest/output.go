@@ -1,0 +1,108 @@
+package scripttest
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/internal/plan"
+)
+
+// longOutput is the number of lines from which a script has only the ends of an output, and a digest.
+const longOutput = 50
+
+// outputs returns every file that a run has left in dir, as the script has it. An empty file of dead letters is left out.
+func (s *script) outputs(dir string, p *plan.Plan) (map[string]string, error) {
+	out, files := map[string]string{}, os.DirFS(dir)
+	return out, fs.WalkDir(files, ".", func(name string, d fs.DirEntry, err error) error {
+		if _, input := s.inputs[name]; err != nil || input || d.IsDir() {
+			return err
+		}
+		data, err := fs.ReadFile(files, name)
+		if err != nil {
+			return err
+		}
+		lines := slices.Collect(strings.Lines(string(data)))
+		digested := string(data)
+		switch {
+		case slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return b.Kind == plan.KindDLQ && b.URI == "file://"+name }):
+			if len(lines) == 0 {
+				return nil
+			}
+			if err := sortDeadLetters(lines); err != nil {
+				return fmt.Errorf("%s: %w", name, err)
+			}
+			digested = withoutOriginals(strings.Join(lines, ""))
+		case s.anyOrder[name]:
+			header := 0
+			if strings.HasSuffix(name, ".csv") {
+				header = min(1, len(lines))
+			}
+			slices.Sort(lines[header:])
+			digested = strings.Join(lines, "")
+		}
+		if n := len(lines); n >= longOutput {
+			gap := fmt.Sprintf("... %d lines in all, SHA-256 %.8x\n", n, sha256.Sum256([]byte(digested)))
+			lines = slices.Concat(lines[:5], []string{gap}, lines[n-3:])
+		}
+		out[name] = strings.Join(lines, "")
+		return nil
+	})
+}
+
+// sortDeadLetters orders them by their place. Their order in the file depends on the size of chunks and on slices.
+func sortDeadLetters(lines []string) error {
+	type place struct {
+		Source string
+		Offset int64
+	}
+	places := map[string]place{}
+	for _, line := range lines {
+		var p place
+		if err := json.Unmarshal([]byte(line), &p); err != nil {
+			return err
+		}
+		places[line] = p
+	}
+	slices.SortFunc(lines, func(a, b string) int {
+		return cmp.Or(cmp.Compare(places[a].Source, places[b].Source), cmp.Compare(places[a].Offset, places[b].Offset), cmp.Compare(a, b))
+	})
+	return nil
+}
+
+var original = regexp.MustCompile(`(?m)^(\{"kind":.*),"original(_base64)?":".*"\}$`)
+
+// withoutOriginals cuts that member off dead letters, because only the slice of the source has the bytes that it read.
+func withoutOriginals(text string) string { return original.ReplaceAllString(text, "$1}") }
+
+var column = regexp.MustCompile(`^(pipeline\.dsl:\d+):\d+`)
+
+// firstLine returns the first line of an error without the column, which moves when the pipeline is split into slices.
+func firstLine(err error, dir string) string {
+	line, _, _ := strings.Cut(strings.ReplaceAll(err.Error(), dir+"/", ""), "\n")
+	return column.ReplaceAllString(line, "$1") + "\n"
+}
+
+// columns lists the columns of each sink with their types.
+func columns(p *plan.Plan) string {
+	var text strings.Builder
+	for _, b := range p.Blocks {
+		if b.Kind != plan.KindSink {
+			continue
+		}
+		for _, f := range p.Schemas[b.In[0]].Fields {
+			fmt.Fprintf(&text, "%s: %s %s", b.Name, f.Name, f.Type)
+			if f.Nullable {
+				text.WriteString(" or null")
+			}
+			text.WriteString("\n")
+		}
+	}
+	return text.String()
+}
