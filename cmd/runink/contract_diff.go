@@ -34,7 +34,7 @@ the pipelines and jobs that would break. With one FILE.dsl it compares all sourc
   runink contract diff analytics/file://out/orders.csv orders/order.go#Order
   runink contract diff flights.dsl`,
 		Args: func(c *cobra.Command, args []string) error {
-			if len(args) == 2 || len(args) == 1 && filepath.Ext(args[0]) == ".dsl" {
+			if len(args) == 2 || len(args) == 1 && strings.EqualFold(filepath.Ext(args[0]), ".dsl") {
 				return nil
 			}
 			return badUsage(c, "it takes two contracts, or one FILE.dsl")
@@ -147,25 +147,36 @@ func (d *differ) contracts(oldArg, newArg string) ([]*v1.CatalogImpact, error) {
 }
 
 // columns reads one side of a comparison.
-func (d *differ) columns(arg string) (fields []plan.Field, err error) {
+func (d *differ) columns(arg string) ([]plan.Field, error) {
+	if name, version, _ := strings.Cut(arg, "#"); strings.Contains(name, "://") {
+		fields, err := d.ofCatalog(name, version)
+		return fields, cmp.Or(err, noColumns(d.c, arg, fields))
+	}
+	return contractFile(d.c, arg, "a FILE.yaml, a FILE.go or a dataset HERD/URI")
+}
+
+// contractFile reads the columns of FILE.yaml[#SCHEMA] or FILE.go[#TYPE]. takes says what the command takes.
+func contractFile(c *cobra.Command, arg, takes string) (fields []plan.Field, err error) {
 	file, part, _ := strings.Cut(arg, "#")
-	switch ext := filepath.Ext(file); {
-	case strings.Contains(file, "://"):
-		fields, err = d.ofCatalog(file, part)
+	switch ext := strings.ToLower(filepath.Ext(file)); {
 	case ext == ".go":
-		fields, err = d.ofGo(file, part)
+		fields, err = goContract(c, file, part)
 	case ext == ".yaml" || ext == ".yml" || ext == ".json" || strings.HasPrefix(file, "/dev/"): // a shell's <(git show …)
 		contract, err := readODCS(arg)
 		if fields = contract.Fields; err != nil {
 			return nil, err
 		}
 	default:
-		return nil, badUsage(d.c, "%q is not a FILE.yaml, a FILE.go or a dataset HERD/URI", arg)
+		return nil, badUsage(c, "%q is not %s", arg, takes)
 	}
-	if err == nil && len(fields) == 0 {
-		err = errs.E(errs.Invalid, d.c.CommandPath(), "%s has no columns", arg).WithHint("name a contract or dataset that has columns")
+	return fields, cmp.Or(err, noColumns(c, arg, fields))
+}
+
+func noColumns(c *cobra.Command, arg string, fields []plan.Field) error {
+	if len(fields) > 0 {
+		return nil
 	}
-	return fields, err
+	return errs.E(errs.Invalid, c.CommandPath(), "%s has no columns", arg).WithHint("name a contract or dataset that has columns")
 }
 
 func (d *differ) ofCatalog(name, version string) ([]plan.Field, error) {
@@ -183,9 +194,9 @@ func (d *differ) ofCatalog(name, version string) ([]plan.Field, error) {
 	return fields, err
 }
 
-// ofGo reads a struct from a file by itself, so that an old copy may lie beside the new one. If the file needs others, it
+// goContract reads a struct from a file by itself, so that an old copy may lie beside the new one. If the file needs others, it
 // reads the file's package.
-func (d *differ) ofGo(file, name string) ([]plan.Field, error) {
+func goContract(c *cobra.Command, file, name string) ([]plan.Field, error) {
 	source, err := os.ReadFile(file)
 	if err != nil {
 		return nil, errs.E(errs.Invalid, "read contract", "%w", err).WithHint("name a contract like contracts/order.go#Order")
@@ -195,17 +206,17 @@ func (d *differ) ofGo(file, name string) ([]plan.Field, error) {
 		return nil, errs.Wrap("read contract", err)
 	}
 	defer os.RemoveAll(alone)
-	if err := os.WriteFile(filepath.Join(alone, filepath.Base(file)), source, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(alone, strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))+".go"), source, 0o600); err != nil {
 		return nil, errs.Wrap("read contract", err)
 	}
-	if fields, diags, err := compile.GoContract(d.c.Context(), alone, name); err == nil && !diags.HasErrors() {
+	if fields, diags, err := compile.GoContract(c.Context(), alone, name); err == nil && !diags.HasErrors() {
 		return fields, nil
 	}
 	folder := filepath.Dir(file)
-	fields, diags, err := compile.GoContract(d.c.Context(), folder, name)
+	fields, diags, err := compile.GoContract(c.Context(), folder, name)
 	if err == nil && diags.HasErrors() {
-		printDiagnostics(d.c.ErrOrStderr(), filepath.Join(folder, "..", "x"), diags)
-		return nil, errs.E(errs.Invalid, "read contract", "%s has errors", file).WithHint("correct them, and compare again")
+		printDiagnostics(c.ErrOrStderr(), filepath.Join(folder, "..", "x"), diags)
+		return nil, errs.E(errs.Invalid, "read contract", "%s has errors", file).WithHint("correct them, and run the command again")
 	}
 	return fields, err
 }

@@ -13,9 +13,10 @@ func TestContractDiffOfFiles(t *testing.T) {
 	const head = "apiVersion: v3.1.0\nkind: DataContract\nschema:\n  - name: orders\n    properties:\n      - {name: id, logicalType: integer, required: true"
 	for name, text := range map[string]string{
 		"old.yaml": head + "}\n", "worded.yaml": head + ", description: The key}\n", "wider.yaml": head + "}\n      - {name: note, logicalType: string}\n",
-		"broken.yaml": head,
-		"old.go":      "package contracts\n\ntype Order struct {\n\tID int64 `json:\"id\"`\n}\n",
-		"new.go":      "package contracts\n\ntype Order struct {\n\tID string `json:\"id\"`\n}\n",
+		"broken.yaml": head, "OLD.YAML": head + "}\n",
+		"NEW.GO": "package contracts\n\ntype Order struct {\n\tID int64 `json:\"id\"`\n}\n",
+		"old.go": "package contracts\n\ntype Order struct {\n\tID int64 `json:\"id\"`\n}\n",
+		"new.go": "package contracts\n\ntype Order struct {\n\tID string `json:\"id\"`\n}\n",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -29,6 +30,7 @@ func TestContractDiffOfFiles(t *testing.T) {
 		{"old.yaml", "wider.yaml", "compatible\n  compatible  column note is added\n", exitOK},
 		{"wider.yaml", "old.yaml", "breaking\n  breaking  column note is removed\n", exitFailed},
 		{"old.yaml", "old.go", "same\n", exitOK},
+		{"OLD.YAML", "NEW.GO#Order", "same\n", exitOK},
 		{"old.go#Order", "new.go", "column id changes its type from int64 to string", exitFailed},
 		{"old.yaml", "broken.yaml", "broken.yaml", exitUsage},
 		{"old.yaml", "old.yaml#refunds", `no schema "refunds"`, exitNotFound},

@@ -14,7 +14,7 @@ import (
 
 // isODCS reports whether a @contract names a file of the Open Data Contract Standard.
 func isODCS(name string) bool {
-	file, _, _ := strings.Cut(name, "#")
+	file, _, _ := strings.Cut(strings.ToLower(name), "#")
 	return strings.HasSuffix(file, ".yaml") || strings.HasSuffix(file, ".yml")
 }
 
