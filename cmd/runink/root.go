@@ -45,7 +45,7 @@ here, then submit it to a cluster:
 			root.AddCommand(c)
 		}
 	}
-	add(groupPipeline, newShowCmd(), newInitCmd(), newContractCmd(), newCheckCmd(), newFmtCmd(), newPlanCmd(), newTestCmd(), newBuildCmd())
+	add(groupPipeline, newShowCmd(), newInitCmd(), newContractCmd(), newCheckCmd(), newFmtCmd(), newPlanCmd(), newTestCmd(), newSynthCmd(), newBuildCmd())
 	add(groupRun, newRunCmd(), newScheduleCmd(), newNotifyCmd(), newPsCmd(), newWatchCmd(), newAttachCmd(), newExecCmd(), newExplainCmd(), newStopCmd(), newDeleteCmd(), newLogsCmd(), newArtifactCmd(), newEventsCmd())
 	add(groupMeaning, newCatalogCmd(), newLineageCmd(), newAnnotationsCmd(), newLLMCmd(), newForgetCmd())
 	add(groupCluster, newDevCmd(), newClusterCmd(), newContextCmd(), newUICmd(), newTopCmd(), newLoginCmd(), newLogoutCmd(), newAuthCmd(), newNodeCmd(), newTokenCmd(), newInstallCmd())

@@ -92,9 +92,9 @@ func runLocal(c *cobra.Command, file string, f runFlags) error {
 		if err := kept.Close(); err != nil { // another process reads the sources
 			return err
 		}
-		res, err = localProgram(c, p, r.Dir, shown, params, inputs, files, secrets)
+		res, err = localProgram(c, p, r.Dir, shown, params, inputs, files, secrets, nil)
 	} else {
-		res, err = localEngine(c, seen, r.Dir, params, inputs, secrets, kept)
+		res, err = localEngine(c, seen, r.Dir, params, inputs, secrets, nil, kept)
 	}
 	if stopped, ok := errors.AsType[*engine.QualityError](err); ok {
 		res = stopped.Result
@@ -105,10 +105,11 @@ func runLocal(c *cobra.Command, file string, f runFlags) error {
 	return cmp.Or(err, printLocal(c, p, res))
 }
 
-func localEngine(c *cobra.Command, p *plan.Plan, dir string, params, inputs map[string]string, secrets map[string][]byte, kept *connect.Kept) (*engine.LocalResult, error) {
+// localEngine runs a plan in this process. answers are variables for its @llm steps, beside those of the environment.
+func localEngine(c *cobra.Command, p *plan.Plan, dir string, params, inputs map[string]string, secrets map[string][]byte, answers map[string]string, kept *connect.Kept) (*engine.LocalResult, error) {
 	log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
 	outside := &connect.Outside{Plan: p, Secrets: texts(secrets), Log: c.ErrOrStderr(), Kept: kept}
-	models := chat.New(llm.Setup{Secrets: texts(secrets), Note: noteTo(c.ErrOrStderr())})
+	models := chat.New(llm.Setup{Secrets: texts(secrets), Note: noteTo(c.ErrOrStderr()), Getenv: getenvWith(answers)})
 	res, err := engine.RunLocal(c.Context(), p, dir, params, stock.New(p), engine.LocalOptions{
 		Inputs: inputs, Log: log, Note: engine.NoteTo(c.ErrOrStderr()), Outside: outside, Models: models,
 	})
@@ -138,7 +139,7 @@ func texts(values map[string][]byte) map[string]string {
 }
 
 // localProgram builds the plan's program and has it run the whole plan.
-func localProgram(c *cobra.Command, p *plan.Plan, dir, shown string, params, inputs, paths map[string]string, secrets map[string][]byte) (*engine.LocalResult, error) {
+func localProgram(c *cobra.Command, p *plan.Plan, dir, shown string, params, inputs, paths map[string]string, secrets map[string][]byte, answers map[string]string) (*engine.LocalResult, error) {
 	const op = "run locally"
 	cache, err := gomod.DefaultCache()
 	if err != nil {
@@ -178,6 +179,9 @@ func localProgram(c *cobra.Command, p *plan.Plan, dir, shown string, params, inp
 	defer files.close()
 	cmd := exec.CommandContext(c.Context(), program, append(args, "-secrets=3", "-stdout=4", "-results=5", "-running=6")...)
 	cmd.Env, cmd.Stdin, cmd.ExtraFiles = withConnectors(withoutSecrets(os.Environ())), os.Stdin, []*os.File{given, os.Stdout, files.results, files.running}
+	for name, value := range answers {
+		cmd.Env = append(cmd.Env, name+"="+value)
+	}
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.Stdout, cmd.Stderr = unguarded(c.ErrOrStderr()), unguarded(c.ErrOrStderr())
 	err = cmd.Start()

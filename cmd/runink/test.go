@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -25,21 +26,33 @@ import (
 	"github.com/runink/runink/pipeline/llm/chat"
 )
 
+// testFlags are the flags of `runink test`.
+type testFlags struct {
+	params         map[string]string
+	secrets        []string
+	record, update bool
+}
+
 func newTestCmd() *cobra.Command {
-	var params map[string]string
-	var record bool
+	var f testFlags
 	c := &cobra.Command{
 		Use:   "test FILE.dsl|FOLDER…",
-		Short: "Run the Examples of a pipeline",
+		Short: "Run the Examples of a pipeline, and its cases with golden files",
 		Long: `Test runs every row of the Examples tables: each is a run of its own of one step, with
 the code that runs in a cluster. It reads no source and writes no sink.
+
+A case runs the whole pipeline. It is a folder testdata/NAME.golden/CASE beside NAME.dsl, with an
+input file for each source, such as orders.csv for the source orders, and optionally params.txt
+with lines of name=value. What the sinks and dead letters get is compared with the golden files
+in the case's folder want, which --update writes. No sink of the pipeline is written.
 
 An @llm step gets the answers that are recorded in testdata/NAME.answers.jsonl beside
 NAME.dsl, and no request is sent. With --record, the provider is asked and that file is written.
 
-Exit status 1 says that an example failed.`,
+Exit status 1 says that an example or a case failed.`,
 		Example: `  runink test flights.dsl
   runink test . --param min_delay=20
+  runink test . --update
   runink test . --record`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -49,12 +62,16 @@ Exit status 1 says that an example failed.`,
 			}
 			results := []exampleResult{}
 			err = inFolder(args, func(file string) error {
-				r, err := testFile(c.Context(), c.ErrOrStderr(), file, params, record)
+				r, err := testFile(c, file, &f)
 				results = append(results, r...)
 				return err
 			})
 			if err != nil {
 				return err
+			}
+			if f.update && !slices.ContainsFunc(results, func(r exampleResult) bool { return r.Case != "" }) {
+				return errs.E(errs.NotFound, "test", "there is no case to update").WithField("--update").
+					WithHint("make a folder testdata/NAME.golden/CASE beside NAME.dsl, and put an input file for each source into it")
 			}
 			if form != "table" {
 				if err := writeJSON(c, form, results); err != nil {
@@ -65,25 +82,35 @@ Exit status 1 says that an example failed.`,
 		},
 	}
 	addOutputFlag(c)
-	c.Flags().StringToStringVar(&params, "param", nil, "a parameter of the pipeline, name=value")
-	c.Flags().BoolVar(&record, "record", false, "ask the providers of @llm steps, and record their answers")
+	c.Flags().StringToStringVar(&f.params, "param", nil, "a parameter of the pipeline, name=value")
+	c.Flags().StringArrayVar(&f.secrets, "secret", nil, "PATH=@FILE, the value of a secret for the cases; may be repeated")
+	c.Flags().BoolVar(&f.update, "update", false, "write the golden files of the cases, instead of comparing with them")
+	c.Flags().BoolVar(&f.record, "record", false, "ask the providers of @llm steps, and record their answers")
 	return c
 }
 
-// exampleResult is an example's result with the folder its place is relative to.
+// exampleResult is an example's result with the folder its place is relative to, or the result of a case.
 type exampleResult struct {
-	Path string `json:"path"` // of the .dsl, as given
+	Path string `json:"path"`           // of the .dsl, as given
+	Case string `json:"case,omitempty"` // the folder of a case
 	engine.ExampleResult
 }
 
 func reportExamples(c *cobra.Command, results []exampleResult, show bool) error {
-	failed := 0
+	passed, failed := map[string]int{}, map[string]int{}
 	for _, r := range results {
+		kind := "example"
+		if r.Case != "" {
+			kind = "case"
+		}
 		if r.OK {
+			passed[kind]++
 			continue
 		}
-		failed++
-		if show {
+		failed[kind]++
+		if show && r.Case != "" {
+			fmt.Fprintln(c.OutOrStdout(), r.Err)
+		} else if show {
 			at := r.Pos
 			at.File = filepath.Join(filepath.Dir(r.Path), at.File)
 			fmt.Fprintf(c.OutOrStdout(), "%s: %s: %s\n", lang.Place(at), r.Block, r.Err)
@@ -91,17 +118,21 @@ func reportExamples(c *cobra.Command, results []exampleResult, show bool) error 
 	}
 	if show && len(results) == 0 {
 		fmt.Fprintln(c.OutOrStdout(), "no examples")
-	} else if show {
-		fmt.Fprintf(c.OutOrStdout(), "%s passed, %d failed\n", plural(len(results)-failed, "example"), failed)
 	}
-	if failed > 0 {
+	for _, kind := range []string{"example", "case"} {
+		if show && passed[kind]+failed[kind] > 0 {
+			fmt.Fprintf(c.OutOrStdout(), "%s passed, %d failed\n", plural(passed[kind], kind), failed[kind])
+		}
+	}
+	if len(failed) > 0 {
 		return errs.E(errs.Internal, "", "%s", "") // told above; exit status 1
 	}
 	return nil
 }
 
-// testFile runs the examples of all scenarios of a file.
-func testFile(ctx context.Context, stderr io.Writer, file string, params map[string]string, record bool) ([]exampleResult, error) {
+// testFile runs the examples of all scenarios of a file, and then their cases.
+func testFile(c *cobra.Command, file string, f *testFlags) ([]exampleResult, error) {
+	ctx, stderr, params := c.Context(), c.ErrOrStderr(), f.params
 	r, err := compileFile(ctx, stderr, file)
 	if err != nil {
 		return nil, err
@@ -112,7 +143,7 @@ func testFile(ctx context.Context, stderr io.Writer, file string, params map[str
 			continue
 		}
 		var results []engine.ExampleResult
-		answers := answersOf(r.Dir, p, record)
+		answers := answersOf(r.Dir, p, f.record)
 		if p.Native {
 			results, err = runNativeExamples(ctx, stderr, p, r.Dir, filepath.Dir(file), params, answers, r.Examples[i])
 		} else {
@@ -125,10 +156,11 @@ func testFile(ctx context.Context, stderr io.Writer, file string, params map[str
 			return nil, errs.E(errs.Internal, "test", "%s: %d examples gave %d results", p.Name, len(r.Examples[i]), len(results))
 		}
 		for _, x := range results {
-			out = append(out, exampleResult{file, x})
+			out = append(out, exampleResult{Path: file, ExampleResult: x})
 		}
 	}
-	return out, nil
+	cases, err := testCases(c, file, r, f)
+	return append(out, cases...), err
 }
 
 // answersOf returns the variables that have @llm steps replay a pipeline's recorded answers, or record them.
@@ -140,13 +172,18 @@ func answersOf(dir string, p *plan.Plan, record bool) map[string]string {
 	return map[string]string{llm.RecordVariable: "", llm.ReplayVariable: file}
 }
 
-func runExamples(ctx context.Context, stderr io.Writer, p *plan.Plan, params, answers map[string]string, list []engine.Example) ([]engine.ExampleResult, error) {
-	models := chat.New(llm.Setup{Note: noteTo(stderr), Getenv: func(name string) string {
-		if value, ok := answers[name]; ok {
+// getenvWith returns os.Getenv with some variables set.
+func getenvWith(set map[string]string) func(string) string {
+	return func(name string) string {
+		if value, ok := set[name]; ok {
 			return value
 		}
 		return os.Getenv(name)
-	}})
+	}
+}
+
+func runExamples(ctx context.Context, stderr io.Writer, p *plan.Plan, params, answers map[string]string, list []engine.Example) ([]engine.ExampleResult, error) {
+	models := chat.New(llm.Setup{Note: noteTo(stderr), Getenv: getenvWith(answers)})
 	results, err := engine.RunExamples(ctx, p, params, stock.New(p), models, list)
 	return results, errors.Join(err, models.Close())
 }

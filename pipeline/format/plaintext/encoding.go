@@ -102,6 +102,14 @@ func KnownEncoding(name string) bool {
 	return ok
 }
 
+// Encoder returns what makes text of an encoding of UTF-8. It changes nothing for UTF-8 and for an unknown name.
+func Encoder(name string) transform.Transformer {
+	if e, _ := encodingOf(name); e != nil {
+		return e.NewEncoder()
+	}
+	return transform.Nop
+}
+
 // decode makes UTF-8 of the text that in reads. A byte-order mark says more than the source.
 func (t *Text) decode(in *bufio.Reader, head []byte, name string) (*bufio.Reader, error) {
 	switch {

@@ -1,0 +1,124 @@
+package main
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func init() { parsedOnly["runink test . --update"] = "it wants a case; TestUpdateOfGoldenFiles" }
+
+const casesDSL = `@param("least", type=int, default=1)
+Feature: Cases
+  Scenario: Large numbers
+
+    @source("file://in.parquet", name="in") @contract("contracts.Row")
+
+    @step("filter", where="n > ${least}", name="large")
+
+    @sink("file://out/{name}.parquet", name="parts")
+
+    @sink("file://out/all.csv.gz", from="large", name="all", delimiter=";")
+
+    @dlq("file://out/bad.jsonl", name="bad")
+`
+
+const smallCase = "testdata/p.golden/small/"
+
+func caseFolder(t *testing.T, more map[string]string) {
+	t.Helper()
+	files := map[string]string{
+		"p.dsl":                        casesDSL,
+		smallCase + "in.csv":           "n,name\n1,a\nx,b\n2,c\n3,d\n",
+		smallCase + "params.txt":       "# why\r\nleast = 2\r\n",
+		smallCase + "want/all.csv":     "n;name\r\n3;d",
+		smallCase + "want/parts.jsonl": `{"n":3,"name":"d"}` + "\n",
+		smallCase + "want/bad.jsonl":   `{"kind":"decode","field":"n","step":"in","source":"in","offset":11,"original":"x,b"}` + "\n",
+	}
+	maps.Copy(files, more)
+	maps.DeleteFunc(files, func(_, text string) bool { return text == "" })
+	t.Chdir(goModule(t, files))
+}
+
+func TestCasesWithGoldenFiles(t *testing.T) {
+	for name, tt := range map[string]struct {
+		files  map[string]string
+		want   string
+		status int
+	}{
+		"the same rows": {nil, "1 case passed, 0 failed\n", exitOK},
+		"another row": {
+			map[string]string{smallCase + "want/all.csv": "n;name\n3;e\n"},
+			smallCase + "want/all.csv:2: the line differs\n  want: 3;e\n  got:  3;d\n0 cases passed, 1 failed\n", exitFailed,
+		},
+		"more rows":           {map[string]string{smallCase + "params.txt": ""}, "all.csv:2: the run wrote 3 lines, and the file has 2", exitFailed},
+		"fewer rows":          {map[string]string{smallCase + "params.txt": "least=5"}, "want: 3;d\n  got:  (no line)", exitFailed},
+		"no golden file":      {map[string]string{smallCase + "want/bad.jsonl": ""}, "bad.jsonl: the file is missing", exitFailed},
+		"one too many":        {map[string]string{smallCase + "want/old.csv": "n\n"}, "old.csv: the pipeline has no such output", exitFailed},
+		"a run that fails":    {map[string]string{"testdata/p.golden/broken/in.csv": "n,name\nx,a\n"}, "1 case passed, 1 failed", exitFailed},
+		"a mistyped input":    {map[string]string{smallCase + "inn.csv": "n\n"}, "inn.csv is not named after a source", exitUsage},
+		"two inputs":          {map[string]string{smallCase + "in.jsonl": "{}\n"}, "source in has two inputs", exitUsage},
+		"a wrong line":        {map[string]string{smallCase + "params.txt": "least"}, "params.txt:1: the line has no =", exitUsage},
+		"a wrong parameter":   {map[string]string{smallCase + "params.txt": "most=1"}, "most", exitFailed},
+		"a file for a folder": {map[string]string{"testdata/p.golden/in.csv": "n\n"}, "not a directory", exitUsage},
+		"standard input": {
+			map[string]string{"p.dsl": strings.Replace(casesDSL, `"file://in.parquet"`, `"-", format=csv`, 1), smallCase + "in.csv": ""},
+			"has no input for source in", exitUsage,
+		},
+		"the file of the source": {
+			map[string]string{"p.dsl": strings.Replace(casesDSL, "in.parquet", "in.csv", 1), smallCase + "in.csv": "", "in.csv": "n,name\n1,a\nx,b\n3,d\n"},
+			"1 case passed", exitOK,
+		},
+		"a second scenario": {
+			map[string]string{"p.dsl": casesDSL + "\n  Scenario: Other\n\n" + goDSL[:strings.Index(goDSL, "@step")] + "@sink(\"file://o.csv\")\n\n@dlq(\"file://r.jsonl\")\n"},
+			"small is not named after a scenario", exitUsage,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			caseFolder(t, tt.files)
+			out, stderr, status := runink(t, "", "test", ".")
+			if status != tt.status || !strings.Contains(out+stderr, tt.want) {
+				t.Errorf("status %d\n%s%s", status, out, stderr)
+			}
+			if _, err := os.Stat("out"); err == nil {
+				t.Error("a sink of the pipeline was written")
+			}
+		})
+	}
+}
+
+func TestUpdateOfGoldenFiles(t *testing.T) {
+	caseFolder(t, map[string]string{smallCase + "params.txt": "", smallCase + "want/old.csv": "n\n"})
+	want := "updated " + smallCase + "want/all.csv\nupdated " + smallCase + "want/parts.jsonl\nupdated " + smallCase + "want/old.csv\n"
+	if _, stderr, status := runink(t, "", "test", "p.dsl", "--update", "--param", "least=0"); status != exitOK || stderr != want {
+		t.Fatalf("status %d\n%s", status, stderr)
+	}
+	if got := textOfFile(t, smallCase, "want/all.csv"); got != "n;name\n1;a\n2;c\n3;d\n" {
+		t.Errorf("all.csv is %q", got)
+	}
+	if out, stderr, status := runink(t, "", "test", "p.dsl", "--param", "least=0"); status != exitOK {
+		t.Errorf("status %d\n%s%s", status, out, stderr)
+	}
+	if err := os.RemoveAll("testdata"); err != nil {
+		t.Fatal(err)
+	}
+	if _, stderr, status := runink(t, "", "test", "p.dsl", "--update"); status != exitNotFound {
+		t.Errorf("without a case: status %d\n%s", status, stderr)
+	}
+}
+
+func TestCaseWithAGoStep(t *testing.T) {
+	dir := goModule(t, map[string]string{
+		"p.dsl":                       goDSL,
+		"steps.go":                    "package orders\n\nimport \"example.org/orders/contracts\"\n\nfunc Step(r contracts.Row) (contracts.Row, error) {\n\tr.N *= 2\n\treturn r, nil\n}\n",
+		"testdata/p.golden/a/in.json": `[{"n":4,"name":"a"}]`,
+	})
+	if out, stderr, status := runink(t, "", "test", dir, "--update"); status != exitOK {
+		t.Fatalf("status %d\n%s%s", status, out, stderr)
+	}
+	if got := textOfFile(t, filepath.Join(dir, "testdata/p.golden/a/want/out.jsonl")); got != `{"n":8,"name":"a"}`+"\n" {
+		t.Errorf("out.jsonl is %q", got)
+	}
+}

@@ -1,0 +1,167 @@
+package golden
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/fsx"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format/jsonl"
+)
+
+// Compare returns a text for each golden file that differs from what a run wrote. p and out are those of Plan.
+func (c *Case) Compare(p *plan.Plan, out string) (differences []string, err error) {
+	got, stale, err := c.outputs(p, out)
+	if err != nil {
+		return nil, err
+	}
+	for _, file := range slices.Sorted(maps.Keys(got)) {
+		want, err := os.ReadFile(file)
+		if errors.Is(err, fs.ErrNotExist) {
+			differences = append(differences, file+": the file is missing; --update writes it")
+		} else if err != nil {
+			return nil, errs.E(errs.Invalid, op, "%w", err)
+		} else if line, what := difference(string(got[file]), string(want)); what != "" {
+			differences = append(differences, fmt.Sprintf("%s:%d: %s", file, line, what))
+		}
+	}
+	for _, file := range stale {
+		differences = append(differences, file+": the pipeline has no such output; --update removes the file")
+	}
+	return differences, nil
+}
+
+// Update makes what a run wrote the golden files, and returns those that it wrote or removed. p and out are those of Plan.
+func (c *Case) Update(p *plan.Plan, out string) (changed []string, err error) {
+	got, stale, err := c.outputs(p, out)
+	if err != nil {
+		return nil, err
+	}
+	if err := os.MkdirAll(filepath.Join(c.Dir, wantFolder), 0o755); err != nil {
+		return nil, errs.E(errs.Invalid, op, "%w", err)
+	}
+	for _, file := range slices.Sorted(maps.Keys(got)) {
+		if want, err := os.ReadFile(file); err == nil && bytes.Equal(want, got[file]) {
+			continue
+		}
+		if err := fsx.WriteFileAtomic(file, got[file], 0o644); err != nil {
+			return changed, errs.Wrap(op, err)
+		}
+		changed = append(changed, file)
+	}
+	for _, file := range stale {
+		if err := os.Remove(file); err != nil {
+			return changed, errs.E(errs.Invalid, op, "%w", err)
+		}
+		changed = append(changed, file)
+	}
+	return changed, nil
+}
+
+// outputs returns what a run wrote by the path of each golden file, and the golden files of no output. Annotations
+// are left out: they have the time of the run.
+func (c *Case) outputs(p *plan.Plan, out string) (got map[string][]byte, stale []string, err error) {
+	got = map[string][]byte{}
+	for _, b := range p.Blocks {
+		if b.Kind != plan.KindSink && b.Kind != plan.KindDLQ {
+			continue
+		}
+		text, err := os.ReadFile(filepath.Join(out, fileOf(&b)))
+		if err == nil && b.Kind == plan.KindDLQ {
+			text, err = settled(text)
+		}
+		if err != nil {
+			return nil, nil, errs.E(errs.Internal, op, "%w", err)
+		}
+		got[filepath.Join(c.Dir, wantFolder, fileOf(&b))] = text
+	}
+	stale, err = entries(filepath.Join(c.Dir, wantFolder))
+	return got, slices.DeleteFunc(stale, func(file string) bool { _, ok := got[file]; return ok }), err
+}
+
+// settled returns dead letters without what may change with a release: they lose the member error, which is a message,
+// and are put in the order of their sources' rows.
+func settled(text []byte) (out []byte, err error) {
+	type letter struct {
+		Source, File string
+		Offset       int64
+		line         []byte
+	}
+	var letters []letter
+	for line := range bytes.Lines(text) {
+		var l letter
+		if err := json.Unmarshal(line, &l); err != nil {
+			return nil, err
+		}
+		var members [][]byte
+		jsonl.Members(line, func(name, value []byte) bool {
+			if string(name) != `"error"` {
+				members = append(members, slices.Concat(name, []byte(":"), value))
+			}
+			return true
+		})
+		l.line = fmt.Appendf(nil, "{%s}\n", bytes.Join(members, []byte(",")))
+		letters = append(letters, l)
+	}
+	slices.SortFunc(letters, func(a, b letter) int {
+		return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.File, b.File), cmp.Compare(a.Offset, b.Offset), bytes.Compare(a.line, b.line))
+	})
+	for _, l := range letters {
+		out = append(out, l.line...)
+	}
+	return out, nil
+}
+
+// difference returns the first line at which two texts differ, and how. It is empty if only the ends of their lines do,
+// which editors and git change.
+func difference(gotText, wantText string) (line int, what string) {
+	got, want := linesOf(gotText), linesOf(wantText)
+	for line < min(len(got), len(want)) && got[line] == want[line] {
+		line++
+	}
+	if line == len(got) && line == len(want) {
+		return 0, ""
+	}
+	what = "the line differs"
+	if len(got) != len(want) {
+		what = fmt.Sprintf("the run wrote %d lines, and the file has %d", len(got), len(want))
+	}
+	same := 0
+	for line < min(len(got), len(want)) && same < min(len(got[line]), len(want[line])) && got[line][same] == want[line][same] {
+		same++
+	}
+	return line + 1, fmt.Sprintf("%s\n  want: %s\n  got:  %s", what, excerpt(want, line, same), excerpt(got, line, same))
+}
+
+func linesOf(text string) (lines []string) {
+	for line := range strings.Lines(text) {
+		lines = append(lines, strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r"))
+	}
+	return lines
+}
+
+// excerpt returns a line, or the part of a long one around a byte.
+func excerpt(lines []string, line, at int) string {
+	const around = 100
+	if line >= len(lines) {
+		return "(no line)"
+	}
+	text := lines[line]
+	if len(text) > at+around {
+		text = text[:at+around] + "…"
+	}
+	if at > around {
+		text = "…" + text[at-around:]
+	}
+	return strings.ToValidUTF8(text, "")
+}

@@ -1,0 +1,98 @@
+package golden_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/pipeline/compile"
+	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/engine/stock"
+	"github.com/runink/runink/pipeline/golden"
+	"github.com/runink/runink/sdk/connector"
+)
+
+// closed is a connector for closed://NAME that can be planned, and fails at all else.
+type closed struct{}
+
+var errClosed = errors.New("a case has used the connector")
+
+func (closed) Plan(connector.Endpoint) (connector.Facts, error) {
+	return connector.Facts{Format: "parquet", Once: true}, nil
+}
+
+func (closed) Publish(context.Context, connector.Endpoint, connector.Publication) error {
+	return errClosed
+}
+
+func (closed) Splits(context.Context, connector.Endpoint) ([]connector.Split, error) {
+	return nil, errClosed
+}
+
+func (closed) Read(context.Context, connector.Endpoint, connector.Split, io.Writer) error {
+	return errClosed
+}
+
+const program = "runink-connect-closed"
+
+func TestMain(m *testing.M) {
+	if filepath.Base(os.Args[0]) == program {
+		connector.Main(closed{})
+		return
+	}
+	os.Exit(m.Run())
+}
+
+func must[T any](v T, err error) func(*testing.T) T {
+	return func(t *testing.T) T {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
+	}
+}
+
+// The plan of a case has no slices that list or publish, and its source is read once however many copies it has.
+func TestCaseRunsWithoutTheConnectors(t *testing.T) {
+	dir, out := t.TempDir(), t.TempDir()
+	for name, text := range map[string]string{
+		"p.dsl": `@source("closed://a", name="in", on_error=fail) @contract("contracts.Row") @parallel(2)
+
+@sink("closed://b", name="out", on_error=fail)
+`,
+		"contracts/row.go":                   "package contracts\n\ntype Row struct{ N int }\n",
+		"testdata/p.golden/a/in.csv":         "n\n1\n2\n",
+		"testdata/p.golden/a/want/out.jsonl": "{\"n\":1}\n{\"n\":2}\n",
+	} {
+		path := filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := os.Symlink(must(os.Executable())(t), filepath.Join(dir, program)); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir+string(filepath.ListSeparator)+os.Getenv("PATH"))
+	dsl := filepath.Join(dir, "p.dsl")
+	r := must(compile.Compile(t.Context(), dsl))(t)
+	if r.Diags.HasErrors() {
+		t.Fatal(r.Diags.Render())
+	}
+	c := must(golden.Find(dsl, r.Plans))(t)[0][0]
+	p := c.Plan(r.Plans[0], out)
+	must(engine.RunLocal(t.Context(), p, dir, nil, stock.New(p), engine.LocalOptions{Inputs: c.Inputs}))(t)
+	if differences := must(c.Compare(p, out))(t); len(differences) > 0 {
+		t.Error(strings.Join(differences, "\n"))
+	}
+	if err := os.Remove(c.Inputs["in"]); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := golden.Find(dsl, r.Plans); err == nil || !strings.Contains(err.Error(), `a test does not read "closed://a"`) {
+		t.Errorf("without an input: %v", err)
+	}
+}

@@ -1,0 +1,175 @@
+package synth
+
+import (
+	"fmt"
+	"math/big"
+	"math/rand/v2"
+	"regexp"
+	"regexp/syntax"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/plan/rule"
+)
+
+// draws is how many values are tried before a rule counts as impossible to keep or to break.
+const draws = 2000
+
+// column draws and judges the values of a field.
+type column struct {
+	*plan.Field
+	rules   []check  // in the order in which a source applies them
+	nulls   []string // texts that stand for a missing value
+	scale   *scale   // of a type with an order
+	enum    []string
+	pattern *syntax.Regexp
+}
+
+type check struct {
+	name  string
+	holds func(text string, n *big.Rat) bool
+}
+
+func newColumn(f *plan.Field, nulls []string) (*column, error) {
+	c := &column{Field: f, nulls: nulls, scale: scaleOf(f)}
+	for _, r := range f.Rules {
+		parsed, err := rule.Parse(f, r)
+		if err != nil {
+			return nil, err
+		}
+		switch r.Name {
+		case "pattern":
+			err = c.addPattern(parsed.Pattern)
+		case "enum":
+			c.addEnum(r.Args)
+		case "min":
+			least := number(f.Type, r.Args[0])
+			c.scale.least = least
+			c.rules = append(c.rules, check{r.Name, func(_ string, n *big.Rat) bool { return n.Cmp(least) >= 0 }})
+		case "max":
+			most := number(f.Type, r.Args[0])
+			c.scale.most = most
+			c.rules = append(c.rules, check{r.Name, func(_ string, n *big.Rat) bool { return n.Cmp(most) <= 0 }})
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+func (c *column) addPattern(re *regexp.Regexp) (err error) {
+	c.rules = append(c.rules, check{"pattern", func(text string, _ *big.Rat) bool { return re.MatchString(text) }})
+	c.pattern, err = syntax.Parse(re.String(), syntax.Perl)
+	return err
+}
+
+func (c *column) addEnum(values []string) {
+	var numbers []*big.Rat
+	for _, text := range values {
+		if c.scale != nil {
+			numbers = append(numbers, number(c.Type, text))
+			text = c.scale.text(numbers[len(numbers)-1])
+		} else if yes, err := strconv.ParseBool(text); err == nil && c.Type == "bool" {
+			text = strconv.FormatBool(yes)
+		}
+		c.enum = append(c.enum, text)
+	}
+	c.rules = append(c.rules, check{"enum", func(text string, n *big.Rat) bool {
+		return slices.Contains(c.enum, text) || slices.ContainsFunc(numbers, func(x *big.Rat) bool { return x.Cmp(n) == 0 })
+	}})
+}
+
+// absent returns the rule that a row without this value breaks, "" if there is none.
+func (c *column) absent() string {
+	switch {
+	case slices.ContainsFunc(c.Rules, func(r plan.Rule) bool { return r.Name == "required" }):
+		return "required"
+	case c.Default == nil && !c.Nullable && c.Type != "string":
+		return missing
+	}
+	return ""
+}
+
+// find returns a value that keeps all rules or, if one is named, that breaks it before any other. It is nil if no draw does.
+func (c *column) find(r *rand.Rand, row int, breaks string) (found *string) {
+	for try := range draws {
+		text := c.draw(r, row, try, breaks)
+		broken, ok := c.judge(text)
+		switch {
+		case !ok:
+		case breaks == "" && len(broken) == 0, slices.Equal(broken, []string{breaks}):
+			return &text
+		case found == nil && len(broken) > 0 && broken[0] == breaks:
+			found = &text
+		}
+	}
+	return found
+}
+
+// judge returns the rules that a text breaks. It is false for a text that a source does not read as a value.
+func (c *column) judge(text string) (broken []string, ok bool) {
+	if trimmed := strings.TrimSpace(text); trimmed == "" || slices.Contains(c.nulls, trimmed) {
+		return nil, false
+	}
+	var n *big.Rat
+	if c.scale != nil {
+		if n = c.scale.read(text); n == nil {
+			return nil, false
+		}
+	}
+	for _, r := range c.rules {
+		if !r.holds(text, n) {
+			broken = append(broken, r.name)
+		}
+	}
+	return broken, true
+}
+
+// draw returns a value that is likely to keep the rules, or to break the one that is named. The first try for a row gives
+// texts and a column id the number of the row, so that they can be keys.
+func (c *column) draw(r *rand.Rand, row, try int, breaks string) string {
+	switch {
+	case c.enum != nil && breaks != "enum" && (breaks == "" || try%2 == 0):
+		return c.enum[r.IntN(len(c.enum))]
+	case breaks == "min" || breaks == "max":
+		return c.scale.beyond(r, try, breaks == "min")
+	case c.scale != nil && try == 0 && strings.EqualFold(c.Name, "id"):
+		return c.scale.nth(row)
+	case c.scale != nil:
+		return c.scale.within(r, try)
+	case c.pattern != nil && breaks == "pattern":
+		return spoiled(r, matching(r, c.pattern), try)
+	case c.pattern != nil:
+		return matching(r, c.pattern)
+	}
+	return plain(r, c.Field, row+1+try)
+}
+
+// plain returns a value of a type without an order.
+func plain(r *rand.Rand, f *plan.Field, n int) string {
+	switch f.Type {
+	case "bool":
+		return strconv.FormatBool(r.IntN(2) == 0)
+	case "json":
+		return fmt.Sprintf(`{"n":%d}`, n)
+	case "string":
+		if f.PII == "email" || strings.Contains(strings.ToLower(f.Name), "email") {
+			return fmt.Sprintf("person%d@example.com", n)
+		}
+		return fmt.Sprintf("%s-%d", f.Name, n)
+	}
+	elements := make([]string, r.IntN(4))
+	for i := range elements {
+		x := r.IntN(100)
+		elements[i] = map[string]string{
+			"[]string": fmt.Sprintf(`"item-%d"`, x), "[]int64": strconv.Itoa(x), "[]float64": fmt.Sprintf("%d.5", x), "[]bool": strconv.FormatBool(x < 50),
+		}[f.Type]
+	}
+	return "[" + strings.Join(elements, ",") + "]"
+}
+
+// noValue is a text that is no value of the column's type, unless that is text.
+func (c *column) noValue() string { return "not " + rule.Article(c.Type) }

@@ -1,0 +1,80 @@
+package synth
+
+import (
+	"math/rand/v2"
+	"regexp/syntax"
+	"slices"
+	"unicode"
+)
+
+// matching draws a text of a regular expression. It passes over anchors and word boundaries, so not every text matches.
+func matching(r *rand.Rand, re *syntax.Regexp) string { return string(appendMatch(nil, r, re)) }
+
+func appendMatch(dst []rune, r *rand.Rand, re *syntax.Regexp) []rune {
+	least, most := 1, 1
+	switch re.Op {
+	case syntax.OpLiteral:
+		return append(dst, re.Rune...)
+	case syntax.OpCharClass:
+		return appendOneOf(dst, r, re.Rune)
+	case syntax.OpAnyChar, syntax.OpAnyCharNotNL:
+		return append(dst, 'a'+r.Int32N(26))
+	case syntax.OpAlternate:
+		return appendMatch(dst, r, re.Sub[r.IntN(len(re.Sub))])
+	case syntax.OpQuest:
+		least = 0
+	case syntax.OpStar:
+		least, most = 0, -1
+	case syntax.OpPlus:
+		most = -1
+	case syntax.OpRepeat:
+		least, most = re.Min, re.Max
+	}
+	if most < 0 || most > least+8 {
+		most = least + 8
+	}
+	for range least + r.IntN(most-least+1) {
+		for _, sub := range re.Sub {
+			dst = appendMatch(dst, r, sub)
+		}
+	}
+	return dst
+}
+
+// appendOneOf appends a character of a class, which is pairs of a first and a last one. It prefers letters and digits of
+// ASCII, then its other visible characters.
+func appendOneOf(dst []rune, r *rand.Rand, class []rune) []rune {
+	var words, visible []rune
+	for pair := range slices.Chunk(class, 2) {
+		for c := max(pair[0], ' '); c <= min(pair[1], '~'); c++ {
+			if visible = append(visible, c); unicode.IsLetter(c) || unicode.IsDigit(c) {
+				words = append(words, c)
+			}
+		}
+	}
+	for _, some := range [][]rune{words, visible} {
+		if len(some) > 0 {
+			return append(dst, some[r.IntN(len(some))])
+		}
+	}
+	if len(class) == 0 {
+		return dst
+	}
+	pair := class[r.IntN(len(class)/2)*2:]
+	return append(dst, pair[0]+r.Int32N(pair[1]-pair[0]+1))
+}
+
+// spoiled changes a text, so that it may stop matching. It makes a text long only if small changes have failed.
+func spoiled(r *rand.Rand, text string, try int) string {
+	chars := []rune(text)
+	at, other := r.IntN(len(chars)+1), []rune("!x0 Ä")[r.IntN(5)]
+	switch r.IntN(4) {
+	case 0:
+		return string(chars[:at])
+	case 1:
+		return string(slices.Insert(chars, at, other))
+	case 2:
+		return string(slices.Repeat(chars, 1<<min(try/50, 12)))
+	}
+	return string(other)
+}
