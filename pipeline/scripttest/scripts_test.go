@@ -9,7 +9,6 @@ import (
 	"golang.org/x/tools/txtar"
 
 	"github.com/runink/runink/pipeline/compile"
-
 )
 
 var update = flag.Bool("update", false, "write what the pipelines give into the scripts")
