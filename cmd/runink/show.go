@@ -152,6 +152,8 @@ func printTable(w io.Writer, t *infer.Table) {
 			typ = "date"
 		} else if f.Layout != "" {
 			typ += " " + f.Layout
+		} else if f.Stored != "" {
+			typ += " (" + f.Stored + ")"
 		}
 		row(w, f.Name, typ, missing)
 	}

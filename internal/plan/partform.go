@@ -225,6 +225,9 @@ func (f *form) field(d *Field) {
 	f.str(&d.PII)
 	f.str(&d.Mask)
 	f.str(&d.Doc)
+	if f.version >= 3 {
+		f.str(&d.Stored)
+	}
 }
 
 func (f *form) rule(r *Rule) {

@@ -101,6 +101,8 @@ type Field struct {
 	// Epoch is the unit of a time that is a number since 1970: s, ms, us, ns, or auto, which
 	// tells them apart by their size.
 	Epoch string `json:"epoch,omitempty"`
+	// Stored is the unit and zone of a time or a duration in files with types, such as "ns local". See Storage.
+	Stored string `json:"stored,omitempty"`
 	// Default is what a missing value stands for; nil: nothing.
 	Default *string `json:"default,omitempty"`
 	// Optional is true where a file may lack the whole column.

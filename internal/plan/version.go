@@ -35,6 +35,11 @@ func (p *Plan) Stamp() {
 	if slices.ContainsFunc(p.Blocks, func(b Block) bool { return b.descends() || b.Reading != nil && b.Reading.third() }) {
 		p.Version = 3
 	}
+	for _, s := range p.Schemas {
+		if slices.ContainsFunc(s.Fields, func(f Field) bool { return f.Stored != "" }) {
+			p.Version = 3
+		}
+	}
 	if slices.ContainsFunc(p.Columns, func(c ColumnLineage) bool { return c.NotPII }) {
 		p.Version = 3
 	}

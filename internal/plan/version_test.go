@@ -14,6 +14,7 @@ func TestStamp(t *testing.T) {
 		"a folder":             {func(p *Plan) { p.Blocks[0].URI = "file://sales/" }, 3},
 		"folders of any depth": {func(p *Plan) { p.Blocks[0].URI = "file://**/*.csv" }, 3},
 		"bytes":                {func(p *Plan) { p.Blocks[0].Reading = &Reading{Bytes: []string{"hash"}} }, 3},
+		"stored":               {func(p *Plan) { p.Schemas["T"].Fields[0].Stored = "ns" }, 3},
 		"reading":              {func(p *Plan) { p.Blocks[0].Reading = &Reading{Delimiter: ";"} }, 2},
 		"most rejected rows":   {func(p *Plan) { p.Blocks[0].MaxRejected = "1%" }, 2},
 		"default":              {func(p *Plan) { p.Schemas["T"].Fields[0].Default = &value }, 2},

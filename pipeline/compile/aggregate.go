@@ -136,7 +136,7 @@ func (s *scenario) aggregateCall(b *block, a *lang.Arg, from string) (f *plan.Fi
 	case fn == "list":
 		f.Type = "[]" + n.PlanType()
 	case n.Op == expr.OpField && fn != "sum":
-		f.Type, f.Layout = n.Type, b.in.field(n.Name).Layout
+		f.Type, f.Layout, f.Stored = n.Type, b.in.field(n.Name).Layout, b.in.field(n.Name).Stored
 	}
 	// Pipelines name the exit of a sum, a mean and a derived null, so these keep one even where no row can take it.
 	s.stepFails(b, agg.DerivedNull || n.CanFail(agg.SkipsNull()) && !(n.Op == expr.OpField && n.Nullable) || fn == "sum" || fn == "mean")

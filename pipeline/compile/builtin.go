@@ -270,7 +270,7 @@ func (s *scenario) derive(b *block) {
 			continue
 		}
 		fails = fails || e.canFail
-		f := plan.Field{Name: a.Key, Type: e.typ, Layout: e.layout, Nullable: e.null}
+		f := plan.Field{Name: a.Key, Type: e.typ, Layout: e.layout, Stored: e.stored, Nullable: e.null}
 		if old := out.field(a.Key); old != nil {
 			*old = f
 		} else {

@@ -125,7 +125,7 @@ func (s *scenario) cast(b *block) {
 			broken = true
 			continue
 		}
-		if f.Type, f.Layout = to, ""; to == "date" {
+		if f.Type, f.Layout, f.Stored = to, "", ""; to == "date" {
 			f.Type, f.Layout = "time", time.DateOnly
 		}
 		s.stepFails(b, c.CanFail)

@@ -20,6 +20,7 @@ type expression struct {
 	text    string   // in the plan's form, parameters as $name
 	typ     string   // plan type of its value
 	layout  string   // of a time
+	stored  string   // of a time or a duration
 	fields  []string // of the row, in order of appearance
 	canFail bool     // whether evaluating it can reject a row
 	null    bool     // whether its value can be null
@@ -45,7 +46,7 @@ func (s *scenario) expr(v lang.Value, in *schema, stream, want string) *expressi
 		s.exprError(v, 0, src, err)
 		return nil
 	}
-	e := &expression{text: text, typ: n.PlanType(), layout: n.Layout(), fields: n.Fields(), null: want == "" && n.GivesNull()}
+	e := &expression{text: text, typ: n.PlanType(), layout: n.Layout(), stored: storedOf(n, in), fields: n.Fields(), null: want == "" && n.GivesNull()}
 	e.canFail = n.CanFail(e.null)
 	if want != "" && e.typ != want {
 		s.diags.Add(lang.CodeExpr, v.At(0), len(v.Text), "the expression is %s and must be %s", article(e.typ), article(want)).

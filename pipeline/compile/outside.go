@@ -61,7 +61,9 @@ func (s *scenario) outside(b *block, v lang.Value, scheme, rest string, bad func
 		Options: facts.Options, Hosts: slices.Sorted(slices.Values(facts.Hosts)),
 		Once: facts.Once, Namespace: facts.Namespace, Name: facts.Name,
 	}
-	b.refuses, b.refusesSeldom = facts.Refuses, facts.Refuses && facts.Seldom
+	if b.refuses = facts.Refuses; b.refuses && facts.Seldom {
+		b.seldom = append(b.seldom, "refused")
+	}
 	s.resumes(b, facts.Resumes)
 	if b.Kind == plan.KindSink && strings.Contains(withoutParams(rest), "{") {
 		if !facts.Files {

@@ -151,7 +151,7 @@ func (s *scenario) exits(b, beside, everything *block, named map[string]*block) 
 	if len(open) == 0 || b.broken() {
 		return
 	}
-	if b.refusesSeldom && !explicit && slices.Equal(open, []string{"refused"}) {
+	if !explicit && !slices.ContainsFunc(open, func(kind string) bool { return !slices.Contains(b.seldom, kind) }) {
 		b.OnError = "fail"
 		return
 	}
@@ -190,6 +190,9 @@ func (s *scenario) sinkFailures() {
 		s.unnamed(b)
 		if f := formats.Find(b.Format); len(b.Files) > 0 || f != nil && slices.ContainsFunc(b.in.Fields, f.Rejects) {
 			b.fails = append(b.fails, failure{"rejected", []string{"encode"}})
+		} else if f != nil && f.Columns != nil && slices.ContainsFunc(b.in.Fields, func(f plan.Field) bool { return f.Stored != "" }) {
+			// A duration may not fit its unit, though one that was read in that unit does.
+			b.fails, b.seldom = append(b.fails, failure{"rejected", []string{"encode"}}), append(b.seldom, "encode")
 		}
 		if b.refuses {
 			b.fails = append(b.fails, failure{"rejected", []string{"refused"}})

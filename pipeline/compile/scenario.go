@@ -63,8 +63,8 @@ type block struct {
 	in, rightIn, out *schema
 	stream           *stream // its output, nil without
 	fails            []failure
-	refuses          bool // a sink whose system may refuse rows
-	refusesSeldom    bool // and a pipeline need not say what becomes of them
+	refuses          bool     // a sink whose system may refuse rows
+	seldom           []string // kinds of rejection of which a pipeline need not say what becomes of the rows
 	binding          *binding
 	fromFields       map[string][]ref // lineage of output fields; nil value: unknown
 

@@ -195,7 +195,7 @@ func planType(t types.Type) string {
 // contractRules are the rules of the language; the value says whether one is built.
 var contractRules = map[string]bool{
 	"required": true, "min": true, "max": true, "pattern": true, "enum": true, "layout": true,
-	"default": true, "optional": true, "epoch": true,
+	"default": true, "optional": true, "epoch": true, "stored": true,
 	"len": false, "unique": false, "format": false,
 }
 
@@ -250,7 +250,7 @@ func (w *goWorld) rules(s *schema, f *plan.Field, pos plan.Pos, tag string) {
 		built, known := contractRules[name]
 		switch {
 		case !known:
-			names := []string{"required", "optional", "default", "min", "max", "pattern", "enum", "layout", "epoch"}
+			names := []string{"required", "optional", "default", "min", "max", "pattern", "enum", "layout", "epoch", "stored"}
 			d := bad("unknown rule %q", name)
 			d.WithHint("%s", orElse(lang.DidYouMean(name, names), "the rules are "+strings.Join(names, ", ")))
 			continue
@@ -277,7 +277,7 @@ func (w *goWorld) rule(s *schema, f *plan.Field, pos plan.Pos, name, arg string,
 	r := plan.Rule{Name: name}
 	switch name {
 	case "required":
-	case "default", "optional", "epoch":
+	case "default", "optional", "epoch", "stored":
 		word(f, name, arg, bad)
 		return
 	case "layout":

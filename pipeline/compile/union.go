@@ -44,7 +44,7 @@ func (s *scenario) union(b *block) {
 		}
 		for i := range out.Fields {
 			f, other := &out.Fields[i], st.schema.field(out.Fields[i].Name)
-			f.Nullable = f.Nullable || other.Nullable
+			f.Nullable, f.Stored = f.Nullable || other.Nullable, f.StoredWith(other)
 			if f.Layout != other.Layout { // a date's would cut the time of day off
 				f.Layout = ""
 			}

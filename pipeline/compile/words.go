@@ -9,7 +9,7 @@ import (
 	"github.com/runink/runink/pipeline/lang"
 )
 
-// word takes a word of a contract tag that is no rule: it says how a value is read.
+// word takes a word of a contract tag that is no rule: it says how a value is read or stored.
 func word(f *plan.Field, name, arg string, bad func(string, ...any) *lang.Diagnostic) {
 	switch name {
 	case "default":
@@ -26,6 +26,14 @@ func word(f *plan.Field, name, arg string, bad func(string, ...any) *lang.Diagno
 			return
 		}
 		f.Epoch = arg
+	case "stored":
+		s, ok := plan.ParseStorage(f.Type, arg)
+		if !ok {
+			bad("stored=%s does not fit %s", arg, rule.Article(f.Type)).
+				WithHint("write a unit, s, ms, us or ns, and behind a space: for a time.Time local or a zone, for a time.Duration clock")
+			return
+		}
+		f.Stored = s.Stored(f.Type)
 	}
 }
 

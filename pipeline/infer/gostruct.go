@@ -88,6 +88,8 @@ func tags(f *plan.Field) string {
 	tag := fmt.Sprintf("json:%q", f.Name)
 	if f.Layout != "" {
 		tag += fmt.Sprintf(" contract:%q", "layout="+f.Layout)
+	} else if f.Stored != "" {
+		tag += fmt.Sprintf(" contract:%q", "stored="+f.Stored)
 	}
 	return tag
 }

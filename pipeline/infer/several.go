@@ -1,6 +1,7 @@
 package infer
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -181,22 +182,23 @@ func (t *Table) join(o *Table, name string) {
 		switch was := typeName(f); {
 		case o.blank[g.Name]:
 		case t.blank[f.Name]:
-			f.Type, f.Layout = g.Type, g.Layout
+			f.Type, f.Layout, f.Stored = g.Type, g.Layout, g.Stored
 			delete(t.blank, f.Name)
 		case was == typeName(g):
+			f.Stored = f.StoredWith(g)
 		case number != "" && !(long && number == "float64"):
 			f.Type = number
 		case isNested(f) && isNested(g):
 			f.Type = "json"
 		case t.typed && f.Type == "time" && g.Type == "time": // dates and times
-			f.Layout = ""
+			f.Layout, f.Stored = "", cmp.Or(f.Stored, g.Stored)
 		case !t.typed && (f.Type == "string" || g.Type == "string" && !o.codes[g.Name]): // a run rejects what does not fit
 		default:
 			note := fmt.Sprintf("column %q is text: ", f.Name)
 			if (t.typed || g.Type != "string") && !slices.ContainsFunc(t.Notes, func(n string) bool { return strings.HasPrefix(n, note) }) {
 				t.Notes = append(t.Notes, note+fmt.Sprintf("it is %s in one file and %s in %s", was, typeName(g), name))
 			}
-			f.Type, f.Layout = "string", ""
+			f.Type, f.Layout, f.Stored = "string", "", ""
 		}
 	}
 }

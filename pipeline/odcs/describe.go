@@ -19,6 +19,7 @@ const (
 	keyType       = "runinkType"    // where the logical type is less exact
 	keyDefault    = "runinkDefault"
 	keyEpoch      = "runinkEpoch"
+	keyStored     = "runinkStored" // of a time, as plan.Field has it
 	keyLayout     = "runinkLayout"
 	keyOptional   = "runinkOptional"
 	keyPipeline   = "runinkPipeline" // of a quality rule

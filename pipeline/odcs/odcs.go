@@ -179,6 +179,16 @@ func (p *property) field() (plan.Field, error) {
 	if err := p.personal(&f); err != nil {
 		return f, err
 	}
+	for _, c := range p.Custom {
+		if c.Property != keyStored {
+			continue
+		}
+		s, ok := plan.ParseStorage(f.Type, fmt.Sprint(c.Value))
+		if !ok {
+			return f, fmt.Errorf("%s: %v is no unit and zone of a timestamp, such as ms or \"ns local\"", keyStored, c.Value)
+		}
+		f.Stored = s.Stored(f.Type)
+	}
 	if p.Required {
 		f.Rules = append(f.Rules, plan.Rule{Name: "required"})
 	}
@@ -272,6 +282,9 @@ func Write(name string, fields []plan.Field) ([]byte, error) {
 			p.LogicalType = logical(f.Type)
 		}
 		if f.Type == "time" {
+			if f.Stored != "" {
+				p.Custom = append(p.Custom, customProperty{keyStored, f.Stored})
+			}
 			if f.Layout != "" && !strings.Contains(f.Layout, "15") {
 				p.LogicalType = "date"
 			}

@@ -6,7 +6,6 @@
 package arrow
 
 import (
-	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/columns"
 )
@@ -17,14 +16,11 @@ const (
 	StreamMagic = "\xff\xff\xff\xff"
 )
 
-// Def is the format of files. They have microseconds, so a time with nanoseconds is refused.
+// Def is the format of files.
 var Def = format.Def{
 	Name: "arrow", Doc: "Arrow IPC files, also known as Feather. See [files.md](../pipelines/files.md#arrow)",
-	Suffixes: []string{".arrow", ".feather"}, Magic: Magic, Columns: Format{}, Lacks: Lacks,
+	Suffixes: []string{".arrow", ".feather"}, Magic: Magic, Columns: Format{}, Lacks: columns.Lacks,
 }
-
-// Lacks is format.Def's, for files and streams.
-func Lacks(f plan.Field) bool { return f.Type == "time" }
 
 // Format is format.Columnar for Arrow. It reads files and streams, whichever it gets.
 type Format struct {

@@ -5,7 +5,6 @@ import (
 	"io"
 
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/columns"
 )
@@ -33,7 +32,8 @@ func (f Format) Look(in io.ReaderAt, size int64, rows int) (t *format.Table, err
 			k, t.Untyped = columns.KindOf("string"), append(t.Untyped, x.Name)
 		}
 		// Of a large object only the beginning and the end were fetched, when no rows are wanted.
-		t.Fields = append(t.Fields, plan.Field{Name: x.Name, Type: k.Type, Layout: k.Layout, Nullable: x.Nullable && (n.nulls[i] || unread != nil)})
+		t.Fields = append(t.Fields, k.Field(x.Name))
+		t.Fields[len(t.Fields)-1].Nullable = x.Nullable && (n.nulls[i] || unread != nil)
 	}
 	if len(t.Fields) == 0 {
 		return nil, errs.E(errs.Invalid, op, "the file has no column that this version can read")

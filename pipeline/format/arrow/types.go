@@ -1,6 +1,7 @@
 package arrow
 
 import (
+	"cmp"
 	"encoding/hex"
 	"fmt"
 	"math"
@@ -88,27 +89,24 @@ func raw(a numbers[[]byte]) *cells {
 	return text(a, func(i int, dst []byte) []byte { return hex.AppendEncode(append(dst, `\x`...), a.Value(i)) })
 }
 
-// times are instants, second units of which are a second.
-func times(a arrow.Array, second int64, value func(i int) uint64) *cells {
-	c := number("time", a, value)
-	c.Second = second
+func times(a *array.Timestamp) *cells {
+	t := a.DataType().(*arrow.TimestampType)
+	c := number("time", a, func(i int) uint64 { return uint64(a.Value(i)) })
+	c.Kind = columns.TimeKind(t.Unit.Multiplier(), cmp.Or(t.TimeZone, plan.Local))
 	return c
 }
 
 func days(a arrow.Array, value func(i int) uint64) *cells {
-	c := times(a, 1, func(i int) uint64 { return value(i) * 86400 })
-	c.Layout = time.DateOnly
+	c := number("time", a, func(i int) uint64 { return value(i) * 86400 })
+	c.Second, c.Layout = 1, time.DateOnly
 	return c
 }
 
-func durations(a arrow.Array, unit arrow.TimeUnit, value func(i int) int64) *cells {
-	return number("duration", a, func(i int) uint64 {
-		n, of := value(i), int64(unit.Multiplier())
-		if n*of/of != n {
-			panic("a duration has more than 292 years") // rows are read by who makes an error of it
-		}
-		return uint64(n * of)
-	})
+func durations(a arrow.Array, zone string, value func(i int) int64) *cells {
+	unit := a.DataType().(arrow.TemporalWithUnit).TimeUnit().Multiplier()
+	c := number("duration", a, func(i int) uint64 { return columns.Nanoseconds(value(i), unit) })
+	c.Kind = columns.DurationKind(unit, zone)
+	return c
 }
 
 func decimals(a arrow.Array, value func(i int) *big.Int) *cells {
@@ -191,14 +189,13 @@ func read(a arrow.Array) (*cells, error) {
 	case *array.Date64:
 		return days(a, func(i int) uint64 { return uint64(int64(a.Value(i)) / 86_400_000) }), nil
 	case *array.Timestamp:
-		unit := a.DataType().(*arrow.TimestampType).Unit
-		return times(a, int64(time.Second/unit.Multiplier()), func(i int) uint64 { return uint64(a.Value(i)) }), nil
+		return times(a), nil
 	case *array.Time32:
-		return durations(a, a.DataType().(*arrow.Time32Type).Unit, func(i int) int64 { return int64(a.Value(i)) }), nil
+		return durations(a, plan.Clock, func(i int) int64 { return int64(a.Value(i)) }), nil
 	case *array.Time64:
-		return durations(a, a.DataType().(*arrow.Time64Type).Unit, func(i int) int64 { return int64(a.Value(i)) }), nil
+		return durations(a, plan.Clock, func(i int) int64 { return int64(a.Value(i)) }), nil
 	case *array.Duration:
-		return durations(a, a.DataType().(*arrow.DurationType).Unit, func(i int) int64 { return int64(a.Value(i)) }), nil
+		return durations(a, "", func(i int) int64 { return int64(a.Value(i)) }), nil
 	}
 	return readOther(a)
 }

@@ -46,9 +46,18 @@ func typeOf(f *plan.Field) arrow.DataType {
 		if columns.IsDate(f) {
 			return arrow.FixedWidthTypes.Date32
 		}
-		return arrow.FixedWidthTypes.Timestamp_us
+		if zone := f.Storage().Zone; zone != plan.Local {
+			return &arrow.TimestampType{Unit: unitOf(f), TimeZone: cmp.Or(zone, "UTC")}
+		}
+		return &arrow.TimestampType{Unit: unitOf(f)}
 	case "duration":
-		return arrow.FixedWidthTypes.Duration_ns
+		switch unit := unitOf(f); {
+		case !f.Storage().IsClock():
+			return &arrow.DurationType{Unit: unit}
+		case unit == arrow.Second || unit == arrow.Millisecond:
+			return &arrow.Time32Type{Unit: unit}
+		}
+		return &arrow.Time64Type{Unit: unitOf(f)}
 	case "list":
 		return arrow.ListOf(map[string]arrow.DataType{
 			"int64": arrow.PrimitiveTypes.Int64, "float64": arrow.PrimitiveTypes.Float64,
@@ -56,6 +65,15 @@ func typeOf(f *plan.Field) arrow.DataType {
 		}[form.Elem])
 	}
 	return arrow.BinaryTypes.String
+}
+
+func unitOf(f *plan.Field) arrow.TimeUnit {
+	for _, unit := range arrow.TimeUnitValues {
+		if unit.Multiplier() == f.Storage().Unit {
+			return unit
+		}
+	}
+	return arrow.Nanosecond
 }
 
 // fileWriter writes a file or a stream. Its batches depend on the rows only.
@@ -71,8 +89,7 @@ type fileWriter struct {
 	}
 }
 
-// Create implements format.Columnar.
-func (f Format) Create(w io.Writer, fields []plan.Field) (format.ColumnWriter, error) {
+func schemaOf(fields []plan.Field) *arrow.Schema {
 	var of []arrow.Field
 	for i := range fields {
 		x := arrow.Field{Name: fields[i].Name, Type: typeOf(&fields[i]), Nullable: fields[i].Nullable}
@@ -81,7 +98,12 @@ func (f Format) Create(w io.Writer, fields []plan.Field) (format.ColumnWriter, e
 		}
 		of = append(of, x)
 	}
-	schema := arrow.NewSchema(of, nil)
+	return arrow.NewSchema(of, nil)
+}
+
+// Create implements format.Columnar.
+func (f Format) Create(w io.Writer, fields []plan.Field) (format.ColumnWriter, error) {
+	schema := schemaOf(fields)
 	out := &fileWriter{fields: fields, batch: array.NewRecordBuilder(memory.DefaultAllocator, schema)}
 	if f.Stream {
 		out.out = ipc.NewWriter(w, ipc.WithSchema(schema))
@@ -145,6 +167,7 @@ func (w *fileWriter) Write(body []byte, rows int) error {
 
 // appender returns what appends the value of a row to a column.
 func (w *fileWriter) appender(to array.Builder, f *plan.Field, v *columns.Values) func(k int) {
+	unit := unitOf(f).Multiplier()
 	switch b := to.(type) {
 	case *array.BooleanBuilder:
 		return func(k int) { b.Append(v.N[k] != 0) }
@@ -173,9 +196,13 @@ func (w *fileWriter) appender(to array.Builder, f *plan.Field, v *columns.Values
 	case *array.Date32Builder:
 		return func(k int) { b.Append(arrow.Date32(v.Day(k))) }
 	case *array.TimestampBuilder:
-		return func(k int) { b.Append(arrow.Timestamp(v.Micros(k))) }
+		return func(k int) { b.Append(arrow.Timestamp(v.Time(k, unit))) }
 	case *array.DurationBuilder:
-		return func(k int) { b.Append(arrow.Duration(v.N[k])) }
+		return func(k int) { b.Append(arrow.Duration(v.Duration(k, unit))) }
+	case *array.Time32Builder:
+		return func(k int) { b.Append(arrow.Time32(v.Duration(k, unit))) }
+	case *array.Time64Builder:
+		return func(k int) { b.Append(arrow.Time64(v.Duration(k, unit))) }
 	case *array.ListBuilder:
 		elem := columns.FormOf(f.Type).Elem
 		return func(k int) {

@@ -7,7 +7,6 @@ package avro
 import (
 	"regexp"
 
-	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/columns"
 )
@@ -15,10 +14,10 @@ import (
 // Magic is how every file begins.
 const Magic = "Obj\x01"
 
-// Def is the format. A file has microseconds, so a time with nanoseconds is refused.
+// Def is the format.
 var Def = format.Def{
 	Name: "avro", Doc: "Records with a schema. See [files.md](../pipelines/files.md#avro)", Suffixes: []string{".avro"}, Magic: Magic, Columns: Format{},
-	Lacks: func(f plan.Field) bool { return f.Type == "time" },
+	Lacks: columns.Lacks,
 	Names: regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`).MatchString,
 }
 

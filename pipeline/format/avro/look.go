@@ -23,7 +23,7 @@ func (Format) Look(in io.ReaderAt, size int64, rows int) (*format.Table, error) 
 		if typ == "" { // nulls only
 			typ, t.Untyped = "string", append(t.Untyped, x.name)
 		}
-		t.Fields = append(t.Fields, plan.Field{Name: x.name, Type: typ, Layout: x.Layout, Nullable: x.nullable()})
+		t.Fields = append(t.Fields, plan.Field{Name: x.name, Type: typ, Layout: x.Layout, Stored: x.Stored, Nullable: x.nullable()})
 	}
 	if len(t.Fields) == 0 {
 		return nil, errs.E(errs.Invalid, op, "the records of the file have no field")

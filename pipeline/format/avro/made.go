@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/hamba/avro/v2"
 
@@ -80,7 +81,8 @@ func Evolved(older string, fields []plan.Field, references ...string) ([]byte, e
 
 // typeOf is the schema of a field, without its nulls.
 func typeOf(f *plan.Field) any {
-	form := columns.FormOf(f.Type)
+	form, stored := columns.FormOf(f.Type), columns.WithoutSeconds(f)
+	unitNames := map[time.Duration]string{time.Millisecond: "millis", time.Microsecond: "micros", time.Nanosecond: "nanos"}
 	logical := func(typ, name string) any { return map[string]any{"type": typ, "logicalType": name} }
 	decimal := func(precision, scale int) any {
 		return map[string]any{"type": "bytes", "logicalType": "decimal", "precision": precision, "scale": scale}
@@ -107,7 +109,16 @@ func typeOf(f *plan.Field) any {
 		if columns.IsDate(f) {
 			return logical("int", "date")
 		}
-		return logical("long", "timestamp-micros")
+		if stored.Zone == plan.Local {
+			return logical("long", "local-timestamp-"+unitNames[stored.Unit])
+		}
+		return logical("long", "timestamp-"+unitNames[stored.Unit])
+	case "duration":
+		if isClock(stored) && stored.Unit == time.Millisecond {
+			return logical("int", "time-millis")
+		} else if isClock(stored) {
+			return logical("long", "time-micros")
+		}
 	case "list":
 		items := map[string]string{"int64": "long", "float64": "double", "bool": "boolean", "string": "string"}
 		return map[string]any{"type": "array", "items": items[form.Elem]}
@@ -116,3 +127,6 @@ func typeOf(f *plan.Field) any {
 	}
 	return "string" // also of a duration, for which Avro has no type
 }
+
+// isClock reports whether a duration is a time of day that Avro has a type for.
+func isClock(s plan.Storage) bool { return s.IsClock() && s.Unit != time.Nanosecond }

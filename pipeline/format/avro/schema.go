@@ -2,6 +2,7 @@ package avro
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/hamba/avro/v2"
@@ -100,15 +101,20 @@ func texts(write func(in *input, dst []byte) []byte) *node {
 	}}
 }
 
-func instant(second int64) *node {
-	n := number("time", long)
-	n.Second = second
+func instant(l avro.LogicalType, unit time.Duration) *node {
+	n, zone := number("time", long), ""
+	if strings.HasPrefix(string(l), "local-") {
+		zone = plan.Local
+	}
+	n.Kind = columns.TimeKind(unit, zone)
 	return n
 }
 
 // sinceMidnight reads times of day: how long ago midnight was.
 func sinceMidnight(unit time.Duration) *node {
-	return number("duration", func(in *input) uint64 { return uint64(in.long() * int64(unit)) })
+	n := number("duration", func(in *input) uint64 { return uint64(in.long() * int64(unit)) })
+	n.Kind = columns.DurationKind(unit, plan.Clock)
+	return n
 }
 
 // logical returns the logical type, also one that the library does not know.
@@ -138,11 +144,11 @@ func primitive(t *avro.PrimitiveSchema) *node {
 	case l == avro.TimeMicros:
 		return sinceMidnight(time.Microsecond)
 	case l == avro.TimestampMillis, l == avro.LocalTimestampMillis:
-		return instant(1e3)
+		return instant(l, time.Millisecond)
 	case l == avro.TimestampMicros, l == avro.LocalTimestampMicros:
-		return instant(1e6)
+		return instant(l, time.Microsecond)
 	case l == "timestamp-nanos", l == "local-timestamp-nanos":
-		return instant(1e9)
+		return instant(l, time.Nanosecond)
 	}
 	switch t.Type() {
 	case avro.Boolean:

@@ -9,6 +9,7 @@ import (
 	"math"
 	"math/big"
 	"slices"
+	"time"
 
 	"github.com/klauspost/compress/flate"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/columns"
+	textual "github.com/runink/runink/pipeline/format/text"
 	"github.com/runink/runink/sdk/frame"
 )
 
@@ -101,7 +103,7 @@ func (w *fileWriter) Write(body []byte, rows int) error {
 
 // encoder returns what appends the value of a row.
 func (w *fileWriter) encoder(f *plan.Field, v *columns.Values) func(dst []byte, k int) []byte {
-	form := columns.FormOf(f.Type)
+	form, stored := columns.FormOf(f.Type), columns.WithoutSeconds(f)
 	long := func(dst []byte, k int) []byte { return binary.AppendVarint(dst, int64(v.N[k])) }
 	switch form.Family {
 	case "bool":
@@ -126,9 +128,14 @@ func (w *fileWriter) encoder(f *plan.Field, v *columns.Values) func(dst []byte, 
 		if columns.IsDate(f) {
 			return func(dst []byte, k int) []byte { return binary.AppendVarint(dst, int64(v.Day(k))) }
 		}
-		return func(dst []byte, k int) []byte { return binary.AppendVarint(dst, v.Micros(k)) }
+		return func(dst []byte, k int) []byte { return binary.AppendVarint(dst, v.Time(k, stored.Unit)) }
 	case "duration":
-		return func(dst []byte, k int) []byte { return appendBytes(dst, v.Duration(k)) }
+		if isClock(stored) {
+			return func(dst []byte, k int) []byte { return binary.AppendVarint(dst, v.Duration(k, stored.Unit)) }
+		}
+		return func(dst []byte, k int) []byte {
+			return appendBytes(dst, textual.AppendDuration(nil, time.Duration(v.N[k]), f.Stored))
+		}
 	case "list":
 		return func(dst []byte, k int) []byte { return w.appendList(dst, v.Text(int32(k)), form.Elem) }
 	case "json":

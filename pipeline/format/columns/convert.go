@@ -219,9 +219,10 @@ func (k *Kind) AppendText(dst []byte, v *Values, i int32) ([]byte, error) {
 	case "decimal":
 		return text.AppendDecimal(dst, int64(v.N[i]), k.Form.Scale), nil
 	case "duration":
-		return append(dst, time.Duration(v.N[i]).String()...), nil
+		return text.AppendDuration(dst, time.Duration(v.N[i]), k.Stored), nil
 	}
-	return text.AppendTime(dst, frame.Time(k.time(v, i)), k.Layout), nil
+	f := k.Field("")
+	return text.AppendTime(dst, frame.Time(k.time(v, i)), f.TextLayout()), nil
 }
 
 // AppendJSON appends value i as part of a nested one, and returns what that then holds.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/big"
 	"time"
 
 	"github.com/runink/runink/internal/plan"
@@ -22,7 +23,7 @@ func DayOf(sec int64) int64 {
 	return sec / 86400
 }
 
-// Refuse says why a file cannot hold a row, as format.Columnar does, where files have times in microseconds. A Go step can
+// Refuse says why a file cannot hold a row, as format.Columnar does. A time may not fit its plan.Storage, and a Go step can
 // make JSON that is none. Columns behind the last one that can have such a value are not looked at.
 func Refuse(columns []byte, rows int, fields []plan.Field) ([]error, error) {
 	for len(fields) > 0 && !refusable(&fields[len(fields)-1]) {
@@ -43,6 +44,8 @@ func Refuse(columns []byte, rows int, fields []plan.Field) ([]error, error) {
 		case "time":
 			sec, nsec := c.Fixed(8), c.Fixed(4)
 			r.times(sec, nsec)
+		case "duration":
+			r.durations(c.Fixed(8))
 		default:
 			c.Fixed(form.Width())
 		}
@@ -55,7 +58,7 @@ func Refuse(columns []byte, rows int, fields []plan.Field) ([]error, error) {
 
 func refusable(f *plan.Field) bool {
 	_, list := plan.Element(f.Type)
-	return list || f.Type == "json" || f.Type == "time"
+	return list || f.Type == "json" || f.Type == "time" || f.Stored != ""
 }
 
 // refusals collects the first fault of each row.
@@ -101,17 +104,57 @@ func (r *refusals) times(sec, nsec []byte) {
 		}
 		return
 	}
+	// Where the unit is the second, a format may write milliseconds.
+	unit := r.field.Storage().Unit
+	per := int64(time.Second / min(unit, time.Millisecond))
+	least, most := math.MinInt64/per, math.MaxInt64/per
 	for k := range len(nsec) / 4 {
-		if n := frame.U32(nsec, k); n%1e3 != 0 {
-			r.refuse(k, errNano)
-		} else if s := int64(frame.U64(sec, k)); s >= math.MaxInt64/1_000_000 || s <= math.MinInt64/1_000_000 {
+		s, n := int64(frame.U64(sec, k)), frame.U32(nsec, k)
+		if n != 0 && n%uint32(unit) != 0 {
+			r.refuse(k, tooFine(unit))
+		} else if (s < least || s >= most) && !fits(s, int64(n)*per/1e9, per) {
 			r.refuse(k, errYear)
 		}
 	}
 }
 
+// fits reports whether 64 bits hold seconds and a rest in a unit, per of which are a second.
+func fits(seconds, rest, per int64) bool {
+	n := big.NewInt(seconds)
+	return n.Add(n.Mul(n, big.NewInt(per)), big.NewInt(rest)).IsInt64()
+}
+
+func (r *refusals) durations(col []byte) {
+	s := r.field.Storage()
+	for k := 0; k < len(col)/8 && s.Unit != 0; k++ {
+		if d := time.Duration(frame.U64(col, k)); d%s.Unit != 0 {
+			r.refuse(k, fmt.Errorf("the duration is no whole number of %ss, in which the file is written", unitName(s.Unit)))
+		} else if s.IsClock() && (d < 0 || d > 24*time.Hour) {
+			r.refuse(k, errClock)
+		}
+	}
+}
+
+func unitName(unit time.Duration) string {
+	switch unit {
+	case time.Second:
+		return "second"
+	case time.Millisecond:
+		return "millisecond"
+	}
+	return "microsecond"
+}
+
+func tooFine(unit time.Duration) error {
+	if unit == time.Microsecond {
+		return errNano
+	}
+	return fmt.Errorf("the time is no whole number of %ss, in which the file is written; cut it with truncate(x, %[1]q)", unitName(unit))
+}
+
 // Why a value cannot be written.
 var (
-	errNano = errors.New("the time has nanoseconds, and the file is written with microseconds; cut it with truncate(x, \"microsecond\")")
-	errYear = errors.New("the time is out of range")
+	errNano  = errors.New("the time has nanoseconds, and the file is written with microseconds; cut it with truncate(x, \"microsecond\")")
+	errYear  = errors.New("the time is out of range")
+	errClock = errors.New("the time of day is not between 00:00 and 24:00")
 )

@@ -14,6 +14,7 @@ type Kind struct {
 	Type   string // of the plan, that has all its values
 	Form   Form   // of Type
 	Layout string // of a time that is a date
+	Stored string // as plan.Field has it
 	// Second is how many units of a time are a second; 0 where the values have parts of their own.
 	Second int64
 	// Nested: the values are lists or objects as JSON, and Values.Has says what else they hold.

@@ -71,14 +71,14 @@ func widened(col []byte, k int, form Form) uint64 {
 	return frame.U64(col, k)
 }
 
-// Micros returns time k of written values in microseconds, and Day its day since 1970.
-func (v *Values) Micros(k int) int64 { return int64(v.N[k])*1e6 + int64(v.Nsec[k]/1e3) }
+// Time returns time k of written values in a unit since 1970.
+func (v *Values) Time(k int, unit time.Duration) int64 { return Count(v.N[k], v.Nsec[k], unit) }
 
-// Day is described at Micros.
+// Day returns the day since 1970 of time k.
 func (v *Values) Day(k int) int32 { return int32(DayOf(int64(v.N[k]))) }
 
-// Duration returns duration k as text, for files that have no type for it.
-func (v *Values) Duration(k int) string { return time.Duration(v.N[k]).String() }
+// Duration returns duration k in a unit.
+func (v *Values) Duration(k int, unit time.Duration) int64 { return int64(v.N[k]) / int64(unit) }
 
 // JSON returns text k, which is null if a Go step set nothing.
 func (v *Values) JSON(k int) []byte {

@@ -28,7 +28,7 @@ func (t *Table) Written(sep byte) func(data []byte) (size, rows int) {
 		case c.Field.Type == "time" && c.Field.Epoch == "":
 			values[i] = func(b []byte) int {
 				n := plainString(b, sep)
-				if n == 0 || !text.IsWrittenTime(b[:n], c.Field.Layout) {
+				if n == 0 || !text.IsWrittenTime(b[:n], c.Field.TextLayout()) {
 					return 0
 				}
 				return n

@@ -35,7 +35,7 @@ func (t *Table) Written() func(data []byte) (size, rows int) {
 		case c.Field.Type == "time" && c.Field.Epoch == "":
 			value = func(b []byte) int {
 				n := writtenString(b)
-				if n == 0 || !text.IsWrittenTime(b[1:n-1], c.Field.Layout) {
+				if n == 0 || !text.IsWrittenTime(b[1:n-1], c.Field.TextLayout()) {
 					return 0
 				}
 				return n

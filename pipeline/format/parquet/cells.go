@@ -49,7 +49,7 @@ func (c *cells) load(l *leaf, col *columnBytes, rows int) error {
 		}
 		c.N = c.N[:n]
 	}
-	if l.form.Family == "duration" {
+	if l.form.Family == "duration" && l.storage.Unit == 0 {
 		for _, n := range c.N {
 			c.Data = append(c.Data, time.Duration(n).String()...)
 			c.AppendText()
@@ -95,7 +95,11 @@ func loadNumbers(dst []uint64, l *leaf, col *columnBytes) {
 		}
 	case l.form.Family == "time":
 		for k := range dst {
-			dst[k] = frame.U64(col.fixed, k)*1e6 + uint64(frame.U32(col.rest, k)/1e3)
+			dst[k] = uint64(columns.Count(frame.U64(col.fixed, k), frame.U32(col.rest, k), l.storage.Unit))
+		}
+	case l.storage.Unit != 0:
+		for k := range dst {
+			dst[k] = uint64(int64(frame.U64(col.fixed, k)) / int64(l.storage.Unit))
 		}
 	case l.fixed == 8:
 		for k := range dst {

@@ -26,11 +26,18 @@ func newColumn(src *format.Source, i int) (*column, error) {
 }
 
 // from takes the column's values from one of the file.
-func (c *column) from(leaf *parquet.Column) error {
+func (c *column) from(f *parquet.File, leaf *parquet.Column) error {
 	k, err := kindOf(leaf, c.hex)
 	if err != nil {
 		return errs.E(errs.Invalid, op, "column %q %w, which this version cannot read", leaf.Name(), err).
 			WithHint("leave it out of the contract")
+	}
+	if c.Field.Type == "duration" && k.Type == "int64" { // a contract that asks for an integer gets the number of units
+		beside, err := arrowKindsOf(f)
+		if err != nil {
+			return damaged("its schema of Arrow", err)
+		}
+		k = beside.refine(leaf.Name(), k)
 	}
 	stored := leaf
 	if k.lists != nil {

@@ -14,7 +14,6 @@
 package parquet
 
 import (
-	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/columns"
 )
@@ -22,10 +21,10 @@ import (
 // Magic is how every Parquet file begins and ends.
 const Magic = "PAR1"
 
-// Def is the format. A file has microseconds, so a time with nanoseconds is refused.
+// Def is the format.
 var Def = format.Def{
 	Name: "parquet", Doc: "Columns with their types. See [files.md](../pipelines/files.md#parquet)", Suffixes: []string{".parquet"}, Magic: Magic, Columns: Format{},
-	Lacks: func(f plan.Field) bool { return f.Type == "time" },
+	Lacks: columns.Lacks,
 }
 
 // Format is format.Columnar for Parquet.

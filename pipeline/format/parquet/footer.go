@@ -53,7 +53,11 @@ type (
 // encode returns the last bytes of the file.
 func (f *footer) encode(leaves []leaf) ([]byte, error) {
 	before := beforeGroups{Version: 2, Rows: f.rows, Schema: []pqformat.SchemaElement{{Name: "row", NumChildren: thrift.New(int32(len(leaves)))}}}
-	behind := behindGroups{CreatedBy: "runink"}
+	metadata, err := arrowMetadata(leaves)
+	if err != nil {
+		return nil, err
+	}
+	behind := behindGroups{Metadata: metadata, CreatedBy: "runink"}
 	for i := range leaves {
 		before.Schema = append(before.Schema, leaves[i].schema()...)
 		behind.Orders = append(behind.Orders, pqformat.ColumnOrder{Value: &pqformat.TypeDefinedOrder{}})

@@ -1,6 +1,8 @@
 package parquet
 
 import (
+	"time"
+
 	"github.com/parquet-go/parquet-go/deprecated"
 	"github.com/parquet-go/parquet-go/encoding/thrift"
 	pqformat "github.com/parquet-go/parquet-go/format"
@@ -11,8 +13,9 @@ import (
 
 // leaf says how a field is written.
 type leaf struct {
-	field plan.Field
-	form  columns.Form
+	field   plan.Field
+	form    columns.Form
+	storage plan.Storage // of a time or a duration
 	// fixed and rest are the bytes that a row has in those parts of columnBytes, beside its text.
 	fixed, rest int
 
@@ -21,7 +24,7 @@ type leaf struct {
 }
 
 func leafOf(f *plan.Field) leaf {
-	l := leaf{field: *f, form: columns.FormOf(f.Type)}
+	l := leaf{field: *f, form: columns.FormOf(f.Type), storage: storageOf(f)}
 	l.fixed, l.unsigned = l.form.Width(), l.form.Family == "uint"
 	switch {
 	case l.isText():
@@ -35,6 +38,14 @@ func leafOf(f *plan.Field) leaf {
 		l.element = elementOf(f)
 	}
 	return l
+}
+
+// storageOf is how a time or a duration is written. Parquet has no seconds, but a plain duration is a number in any unit.
+func storageOf(f *plan.Field) plan.Storage {
+	if s := f.Storage(); f.Type == "duration" && !s.IsClock() {
+		return s
+	}
+	return columns.WithoutSeconds(f)
 }
 
 // isText reports whether frames hold the field as texts, which they do with lists, too.
@@ -80,13 +91,13 @@ func repetition(f *plan.Field) thrift.Null[pqformat.FieldRepetitionType] {
 }
 
 // elementOf is the table of types that are written. Each has its converted type as well, for old readers.
-// A duration is text, as in CSV: Parquet has no type for it.
+// Parquet has no type for a duration: it is a number where it has a unit (see arrowKey), else text as in CSV.
 func elementOf(f *plan.Field) pqformat.SchemaElement {
 	e := pqformat.SchemaElement{Name: f.Name, RepetitionType: repetition(f)}
 	as := func(physical pqformat.Type, logical pqformat.LogicalTypeValue, converted deprecated.ConvertedType) {
 		e.Type, e.LogicalType.Value, e.ConvertedType = thrift.New(physical), logical, thrift.New(converted)
 	}
-	switch form := columns.FormOf(f.Type); {
+	switch form, s := columns.FormOf(f.Type), storageOf(f); {
 	case form.Family == "int" || form.Family == "uint":
 		physical, converted := pqformat.Int32, deprecated.Uint8
 		if form.Bits == 64 {
@@ -110,12 +121,36 @@ func elementOf(f *plan.Field) pqformat.SchemaElement {
 		as(pqformat.Int64, &pqformat.DecimalType{Scale: e.Scale.V, Precision: e.Precision.V}, deprecated.Decimal)
 	case columns.IsDate(f):
 		as(pqformat.Int32, &pqformat.DateType{}, deprecated.Date)
-	case f.Type == "time":
-		as(pqformat.Int64, &pqformat.TimestampType{IsAdjustedToUTC: true, Unit: pqformat.TimeUnit{Value: &pqformat.MicroSeconds{}}}, deprecated.TimestampMicros)
+	case f.Type == "time" || s.IsClock():
+		timeElement(&e, s)
+	case s.Unit != 0:
+		e.Type = thrift.New(pqformat.Int64)
 	case f.Type == "json":
 		as(pqformat.ByteArray, &pqformat.JsonType{}, deprecated.Json)
 	default:
 		as(pqformat.ByteArray, &pqformat.StringType{}, deprecated.UTF8)
 	}
 	return e
+}
+
+// timeElement sets the types of a time or a time of day. Nanoseconds have no converted type.
+func timeElement(e *pqformat.SchemaElement, s plan.Storage) {
+	unit, ofTime, ofClock := pqformat.TimeUnit{Value: &pqformat.NanoSeconds{}}, deprecated.TimestampMicros, deprecated.TimeMicros
+	switch s.Unit {
+	case time.Millisecond:
+		unit.Value, ofTime, ofClock = &pqformat.MilliSeconds{}, deprecated.TimestampMillis, deprecated.TimeMillis
+	case time.Microsecond:
+		unit.Value = &pqformat.MicroSeconds{}
+	}
+	e.Type, e.ConvertedType = thrift.New(pqformat.Int64), thrift.New(ofTime)
+	e.LogicalType.Value = &pqformat.TimestampType{IsAdjustedToUTC: s.Zone != plan.Local, Unit: unit}
+	if s.IsClock() {
+		e.ConvertedType, e.LogicalType.Value = thrift.New(ofClock), &pqformat.TimeType{IsAdjustedToUTC: s.Zone == plan.ClockUTC, Unit: unit}
+		if s.Unit == time.Millisecond {
+			e.Type = thrift.New(pqformat.Int32)
+		}
+	}
+	if s.Unit == time.Nanosecond {
+		e.ConvertedType.Reset()
+	}
 }

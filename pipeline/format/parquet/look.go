@@ -25,6 +25,10 @@ func (Format) Look(in io.ReaderAt, size int64, rows int) (*format.Table, error) 
 	for _, g := range f.RowGroups() {
 		t.Total += g.NumRows()
 	}
+	beside, err := arrowKindsOf(f)
+	if err != nil {
+		t.Notes = append(t.Notes, fmt.Sprintf("the file's schema of Arrow cannot be read, so its durations are integers: %v", err))
+	}
 	var unsaid []plan.Field
 	for _, c := range f.Root().Columns() {
 		k, err := kindOf(c, false)
@@ -32,7 +36,9 @@ func (Format) Look(in io.ReaderAt, size int64, rows int) (*format.Table, error) 
 			t.Notes = append(t.Notes, fmt.Sprintf("column %q %v, which this version cannot read, and is left out", c.Name(), err))
 			continue
 		}
-		field := plan.Field{Name: c.Name(), Type: k.Type, Layout: k.Layout, Nullable: c.Optional() && mayBeNull(f, &k, c)}
+		k = beside.refine(c.Name(), k)
+		field := k.Field(c.Name())
+		field.Nullable = c.Optional() && mayBeNull(f, &k, c)
 		t.Fields, t.Reading.Nested = append(t.Fields, field), t.Reading.Nested || k.shape != nil
 		switch {
 		case is[*pqformat.NullType](logicalOf(c)):
@@ -55,9 +61,10 @@ func (Format) Look(in io.ReaderAt, size int64, rows int) (*format.Table, error) 
 	}
 	said := withBytes{names: t.Reading.Bytes}
 	columns.WidenLists(said, t.Fields, in, size)
-	if rows > 0 {
-		t.Rows, err = columns.First(said, t.Fields, in, size, rows)
+	if rows == 0 {
+		return t, nil
 	}
+	t.Rows, err = columns.First(said, t.Fields, in, size, rows)
 	return t, err
 }
 

@@ -62,7 +62,7 @@ var want = map[string]struct {
 	"at_ns":  {"time", func(i int) string { return after(time.Duration(i) * time.Microsecond) }},
 	"at":     {"time", func(i int) string { return after(time.Duration(i)) }},
 	"clock": {"duration", func(i int) string {
-		return (time.Duration(i%24)*time.Hour + time.Duration(i%60)*time.Minute + time.Duration(i%50)*time.Second + time.Second/4).String()
+		return fmt.Sprintf("%02d:%02d:%02d.25", i%24, i%60, i%50)
 	}},
 	"price": {"decimal(2)", cents},
 	"total": {"decimal(2)", cents},

@@ -72,7 +72,7 @@ func (Format) Open(src *format.Source, in io.ReaderAt, size int64) (format.Colum
 			return nil, err
 		}
 		if index[i] >= 0 {
-			if err := c.from(leaves[index[i]]); err != nil {
+			if err := c.from(f, leaves[index[i]]); err != nil {
 				return nil, err
 			}
 			for _, g := range f.Metadata().RowGroups {

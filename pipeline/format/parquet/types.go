@@ -79,9 +79,17 @@ func typeOf(c *parquet.Column) (kind, error) {
 	case *pqformat.DateType:
 		return kind{Kind: columns.Kind{Type: "time", Form: columns.FormOf("time"), Second: 1, Layout: time.DateOnly}, load: days}, nil
 	case *pqformat.TimestampType:
-		return kind{Kind: columns.Kind{Type: "time", Form: columns.FormOf("time"), Second: perSecond(t.Unit)}, load: longs}, nil
+		zone := plan.Local
+		if t.IsAdjustedToUTC {
+			zone = ""
+		}
+		return kind{Kind: columns.TimeKind(unitOf(t.Unit), zone), load: longs}, nil
 	case *pqformat.TimeType: // of day: how long ago midnight was
-		return kindAs("duration", sinceMidnight(physical, int64(time.Second)/perSecond(t.Unit))), nil
+		zone := plan.Clock
+		if t.IsAdjustedToUTC {
+			zone = plan.ClockUTC
+		}
+		return kind{Kind: columns.DurationKind(unitOf(t.Unit), zone), load: sinceMidnight(physical, unitOf(t.Unit))}, nil
 	case *pqformat.Float16Type:
 		return kindAs("float32", halves), nil
 	case *pqformat.NullType:
@@ -109,14 +117,14 @@ func typeOf(c *parquet.Column) (kind, error) {
 	return kind{}, fmt.Errorf("has the type %s", strings.ToLower(c.Type().String()))
 }
 
-func perSecond(u pqformat.TimeUnit) int64 {
+func unitOf(u pqformat.TimeUnit) time.Duration {
 	switch u.Value.(type) {
 	case *pqformat.MilliSeconds:
-		return 1e3
+		return time.Millisecond
 	case *pqformat.MicroSeconds:
-		return 1e6
+		return time.Microsecond
 	}
-	return 1e9
+	return time.Nanosecond
 }
 
 // raw views values of 8 bytes, which the library holds in the order of this machine.
@@ -169,7 +177,7 @@ func bools(v encoding.Values, count int) columns.Values {
 	return columns.Values{N: n}
 }
 
-func sinceMidnight(physical parquet.Kind, unit int64) func(encoding.Values, int) columns.Values {
+func sinceMidnight(physical parquet.Kind, unit time.Duration) func(encoding.Values, int) columns.Values {
 	return func(v encoding.Values, count int) columns.Values {
 		in := columns.Values{}
 		if physical == parquet.Int32 {
@@ -177,10 +185,7 @@ func sinceMidnight(physical parquet.Kind, unit int64) func(encoding.Values, int)
 		} else {
 			in.N = append(in.N, raw(v)...)
 		}
-		for i := range in.N {
-			in.N[i] *= uint64(unit)
-		}
-		return in
+		return durations(in.N, unit)
 	}
 }
 

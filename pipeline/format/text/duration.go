@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/runink/runink/internal/plan"
 )
 
 var errDuration = errors.New("not a duration such as 1h30m, 01:30:00 or PT1H30M")
@@ -42,4 +44,16 @@ func Duration(b []byte) (time.Duration, error) {
 		return 0, errDuration
 	}
 	return d, nil
+}
+
+// AppendDuration appends a duration as in 1h30m0s, or as in 17:00:00 if it is a time of day. stored is that of its plan.Field.
+func AppendDuration(dst []byte, d time.Duration, stored string) []byte {
+	if f := (plan.Field{Type: "duration", Stored: stored}); !f.Storage().IsClock() || d < 0 {
+		return append(dst, d.String()...)
+	}
+	if d < 10*time.Hour {
+		dst = append(dst, '0')
+	}
+	dst = strconv.AppendInt(dst, int64(d/time.Hour), 10) // databases have 24:00:00
+	return time.Time{}.Add(d%time.Hour).AppendFormat(dst, ":04:05.999999999")
 }

@@ -106,3 +106,15 @@ duckdb.sql(f"""
           from range({ROWS}) t(i))
     to 'duckdb.parquet' (format parquet, compression zstd, row_group_size 512)
 """)
+
+# Each unit with and without a zone. The rows are a value, a null and, where the type has one, a value before its zero.
+moments = {}
+for unit, per in {"s": 1, "ms": 10**3, "us": 10**6, "ns": 10**9}.items():
+    at = [1767225600 * per + 1, None, -1]
+    if unit != "s":  # pyarrow writes seconds as milliseconds
+        moments["utc_" + unit] = pa.array(at, pa.timestamp(unit, "UTC"))
+        moments["local_" + unit] = pa.array(at, pa.timestamp(unit))
+        moments["clock_" + unit] = pa.array([17 * 3600 * per + 1, None, 0], pa.time32(unit) if unit == "ms" else pa.time64(unit))
+    moments["wait_" + unit] = pa.array([90 * per + 1, None, -1], pa.duration(unit))
+moments["berlin"] = pa.array([2**63 - 1, None, -(2**63) + 1], pa.timestamp("ns", "Europe/Berlin"))
+pq.write_table(pa.table(moments), "times.parquet")

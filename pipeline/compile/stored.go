@@ -1,0 +1,44 @@
+package compile
+
+import (
+	"time"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr"
+)
+
+// storedOf returns plan.Field.Stored for the value of an expression. A value that is passed on keeps it, and a time that
+// is moved or cut keeps its zone.
+func storedOf(n *expr.Node, in *schema) string {
+	if n.Kind != expr.Time && n.Kind != expr.Duration || n.Layout() != "" {
+		return ""
+	}
+	field := func(n *expr.Node) *plan.Field { return &plan.Field{Type: n.PlanType(), Stored: storedOf(n, in)} }
+	switch {
+	case n.Op == expr.OpField:
+		return in.field(n.Name).Stored
+	case n.Op == expr.OpIf || n.Op == expr.OpElse:
+		a, b := n.Args[len(n.Args)-2], n.Args[len(n.Args)-1]
+		if a.Op == expr.OpNull {
+			a = b
+		} else if b.Op == expr.OpNull {
+			b = a
+		}
+		return field(a).StoredWith(field(b))
+	case n.Kind == expr.Time && (n.Op == expr.OpAdd || n.Op == expr.OpSub):
+		s := plan.Storage{Unit: time.Microsecond}
+		for _, arg := range n.Args {
+			of := field(arg).Storage()
+			if of.Unit == time.Nanosecond {
+				s.Unit = of.Unit
+			}
+			if arg.Kind == expr.Time {
+				s.Zone = of.Zone
+			}
+		}
+		return s.Stored("time")
+	case n.Op == expr.OpCall && n.Name == "truncate" && n.Kind == expr.Time:
+		return plan.Storage{Unit: time.Microsecond, Zone: field(n.Args[0]).Storage().Zone}.Stored("time")
+	}
+	return ""
+}

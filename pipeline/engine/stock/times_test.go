@@ -1,0 +1,189 @@
+package stock_test
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/pipeline/compile"
+	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/format/formats"
+)
+
+// timesOfPyarrow is what times.parquet has: for each column its type, how it is stored, and its values.
+const timesOfPyarrow = `wait_s duration (s) 1m31s - -1s
+utc_ms time (ms) 2026-01-01T00:00:00.001Z - 1969-12-31T23:59:59.999Z
+local_ms time (ms local) 2026-01-01T00:00:00.001 - 1969-12-31T23:59:59.999
+clock_ms duration (ms clock) 17:00:00.001 - 00:00:00
+wait_ms duration (ms) 1m30.001s - -1ms
+utc_us time () 2026-01-01T00:00:00.000001Z - 1969-12-31T23:59:59.999999Z
+local_us time (us local) 2026-01-01T00:00:00.000001 - 1969-12-31T23:59:59.999999
+clock_us duration (us clock) 17:00:00.000001 - 00:00:00
+wait_us duration (us) 1m30.000001s - -1µs
+utc_ns time (ns) 2026-01-01T00:00:00.000000001Z - 1969-12-31T23:59:59.999999999Z
+local_ns time (ns local) 2026-01-01T00:00:00.000000001 - 1969-12-31T23:59:59.999999999
+clock_ns duration (ns clock) 17:00:00.000000001 - 00:00:00
+wait_ns duration (ns) 1m30.000000001s - -1ns
+berlin time (ns Europe/Berlin) 2262-04-11T23:47:16.854775807Z - 1677-09-21T00:12:43.145224193Z
+`
+
+// described returns a file with types in the form of timesOfPyarrow.
+func described(t *testing.T, dir, name string) string {
+	t.Helper()
+	file := get(t, dir, name)
+	found, err := formats.OfSource(name).Columns.Look(bytes.NewReader(file), int64(len(file)), 10)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	for i, f := range found.Fields {
+		fmt.Fprintf(&out, "%s %s (%s)", f.Name, f.Type, f.Stored)
+		for _, row := range found.Rows {
+			if row[i] == nil {
+				out.WriteString(" -")
+			} else {
+				out.WriteString(" " + *row[i])
+			}
+		}
+		out.WriteString("\n")
+	}
+	return out.String()
+}
+
+// through runs steps between two files, and fails if a row is rejected.
+func through(t *testing.T, dir, from, steps, to string) {
+	t.Helper()
+	dsl := fmt.Sprintf("@source(\"file://%s\", name=\"rows\")\n\n%s\n\n@sink(\"file://%s\", name=\"copy\")\n\n@dlq(\"file://rejected.jsonl\")\n", from, steps, to)
+	if _, err := run(t, dir, dsl, engine.LocalOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	if rejected := get(t, dir, "rejected.jsonl"); len(rejected) > 0 {
+		t.Fatalf("%s", rejected)
+	}
+}
+
+func timesFolder(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	put(t, dir, "in.parquet", get(t, sample, "times.parquet"))
+	return dir
+}
+
+func TestCopiesKeepTheTypesOfTimes(t *testing.T) {
+	dir, from := timesFolder(t), "in.parquet"
+	for _, to := range []string{"a.parquet", "b.arrow", "c.arrows", "d.parquet"} {
+		through(t, dir, from, "@step(\"limit\", n=5)\n\n@step(\"distinct\")", to)
+		if got := described(t, dir, to); got != timesOfPyarrow {
+			t.Errorf("%s has\n%s", to, got)
+		}
+		from = to
+	}
+	// Avro has no durations, no nanoseconds of a day and no names of zones.
+	through(t, dir, from, "", "e.avro")
+	want := strings.NewReplacer(
+		"duration (s)", "string ()", "duration (ms)", "string ()", "duration (us)", "string ()", "duration (ns)", "string ()",
+		"duration (ns clock)", "string ()", " Europe/Berlin", "").Replace(timesOfPyarrow)
+	if got := described(t, dir, "e.avro"); got != want {
+		t.Errorf("e.avro has\n%s", got)
+	}
+}
+
+func TestStepsPassOnHowTimesAreStored(t *testing.T) {
+	for step, want := range map[string]string{
+		`@step("rename", x="local_ns")`:                                                     "time (ns local) 2026-01-01T00:00:00.000000001",
+		`@step("derive", x="clock_ms")`:                                                     "duration (ms clock) 17:00:00.001",
+		`@step("derive", x="local_ms ?? local_ns")`:                                         "time (ns local) 2026-01-01T00:00:00.001",
+		`@step("derive", x="local_ms ?? utc_ms")`:                                           "time (ms) 2026-01-01T00:00:00.001Z",
+		`@step("derive", x="true ? wait_s : nil")`:                                          "duration (s) 1m31s",
+		`@step("derive", x="local_ms + wait_ns")`:                                           "time (ns local) 2026-01-01T00:01:30.001000001",
+		`@step("derive", x="truncate(local_ns, 'hour')")`:                                   "time (us local) 2026-01-01T00:00:00",
+		`@step("aggregate", key=[], x="max(berlin)")`:                                       "time (ns Europe/Berlin) 2262-04-11T23:47:16.854775807Z",
+		"@step(\"rename\", x=\"local_ms\")\n\n@step(\"aggregate\", key=[x], n=\"count()\")": "time (ms local) ",
+		"@step(\"rename\", x=\"local_ms\")\n\n@step(\"cast\", x=\"time\")":                  "time () 2026-01-01T00:00:00.001Z",
+	} {
+		dir := timesFolder(t)
+		through(t, dir, "in.parquet", "@step(\"filter\", where=\"wait_s != nil\")\n\n"+step+"\n\n@step(\"select\", fields=[x])", "out.parquet")
+		if got := described(t, dir, "out.parquet"); !strings.HasPrefix(got, "x "+want) {
+			t.Errorf("%s gives %s", step, got)
+		}
+	}
+}
+
+// A value that the unit of a contract cannot hold is rejected, and never cut.
+func TestContractSaysHowTimesAreStored(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, "contracts"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	contract := func(at string) {
+		put(t, dir, "contracts/row.go", []byte("package contracts\n\nimport \"time\"\n\ntype Row struct {\n"+
+			"\tAt time.Time `contract:\"stored="+at+"\"`\n\tOpens time.Duration `contract:\"stored=s clock\"`\n}\n"))
+	}
+	contract("ns local")
+	put(t, dir, "in.csv", []byte("at,opens\n2026-01-01 08:00:00.000000001,24:00:00\n9999-12-31,1h\n2026-01-01,1.5s\n2026-01-01,25h\n"))
+	dsl := strings.Replace(copies("in.csv", "out.parquet"), `name="rows")`, `name="rows") @contract("contracts.Row")`, 1)
+	if _, err := run(t, dir, dsl, engine.LocalOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	if got := described(t, dir, "out.parquet"); got != "at time (ns local) 2026-01-01T08:00:00.000000001\nopens duration (ms clock) 24:00:00\n" {
+		t.Errorf("the file has\n%s", got)
+	}
+	for _, why := range []string{"the time is out of range", "no whole number of seconds", "not between 00:00 and 24:00"} {
+		if rejected := string(get(t, dir, "rejected.jsonl")); !strings.Contains(rejected, why) {
+			t.Errorf("no dead letter says %q:\n%s", why, rejected)
+		}
+	}
+	contract("ns clock")
+	if r, err := compile.Source(t.Context(), dir, "copy.dsl", []byte(dsl)); err != nil || !strings.Contains(r.Diags.Render(), "stored=ns clock does not fit a time") {
+		t.Errorf("a time with the zone of a duration compiles: %v", err)
+	}
+}
+
+// Durations of a file fit their unit, so a sink for them asks for no dead letters, and uses those that there are.
+func TestStoredDurationsNeedNoDeadLetters(t *testing.T) {
+	dir := timesFolder(t)
+	const dsl = "@source(\"file://in.parquet\", on_error=fail)\n\n@step(\"select\", fields=[wait_s])\n\n@sink(\"file://out.parquet\", name=\"copy\")\n"
+	for more, want := range map[string]string{"": "fail", "\n@dlq(\"file://rejected.jsonl\")\n": "dlq"} {
+		r, err := compile.Source(t.Context(), dir, "copy.dsl", []byte(dsl+more))
+		if err != nil || r.Diags.HasErrors() {
+			t.Fatal(err, r.Diags.Render())
+		}
+		if got := r.Plans[0].Find("copy").OnError; got != want {
+			t.Errorf("on_error is %q, want %s", got, want)
+		}
+	}
+}
+
+// Pipelines that read the integers of a duration by their contract go on getting them.
+func TestContractReadsADurationAsItsNumber(t *testing.T) {
+	dir := timesFolder(t)
+	put(t, dir, "c.yaml", []byte(`apiVersion: v3.1.0
+kind: DataContract
+schema:
+  - name: rows
+    properties:
+      - {name: wait_ms, logicalType: integer}
+      - {name: local_ns, logicalType: timestamp, customProperties: [{property: runinkStored, value: ns local}]}
+`))
+	dsl := strings.Replace(copies("in.parquet", "out.parquet"), `name="rows")`, `name="rows") @contract("c.yaml")`, 1)
+	if _, err := run(t, dir, dsl, engine.LocalOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	if got := described(t, dir, "out.parquet"); !strings.HasPrefix(got, "wait_ms int64 () 90001 - -1\nlocal_ns time (ns local) ") {
+		t.Errorf("the file has\n%s", got)
+	}
+}
+
+func TestFilesWithOtherUnitsAreUnited(t *testing.T) {
+	dir := timesFolder(t)
+	for i, column := range []string{"local_ms", "local_ns"} {
+		through(t, dir, "in.parquet", fmt.Sprintf("@step(\"rename\", x=%q)\n\n@step(\"select\", fields=[x])", column), fmt.Sprint("part", i, ".parquet"))
+	}
+	through(t, dir, "part*.parquet", "", "out.parquet")
+	if got := described(t, dir, "out.parquet"); !strings.HasPrefix(got, "x time (ns local) 2026-01-01T00:00:00.001 ") {
+		t.Errorf("the file has %s", got)
+	}
+}
