@@ -190,6 +190,12 @@ KILLS ?= 200
 soak-publishers: setup ## kill the publisher of each connector KILLS times, by SEED, and look for rows that are lost or double
 	RUNINK_KILLS=$(KILLS) RUNINK_SEED=$(SEED) go test ./cmd/runink-connect-... -run '^(TestServer|TestKilled)$$/^killed' -v -p 1 -timeout 24h
 
+TRIALS ?= 100000
+
+.PHONY: soak-results
+soak-results: tools/duckdb/node_modules ## compare TRIALS=100000 random pipelines with DuckDB, by SEED
+	RUNINK_TRIALS=$(TRIALS) RUNINK_SEED=$(SEED) go test ./tools/differential -run '^TestAgainstDuckDB$$' -count=1 -v -timeout 24h
+
 # Whoever may not is told now, not after minutes of building.
 .PHONY: may-test
 may-test:

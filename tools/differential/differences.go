@@ -1,0 +1,70 @@
+package differential
+
+// difference is a rule in which Runink departs from DuckDB on purpose.
+type difference struct {
+	page     string // below docs/
+	sentence string // the test checks that the page has it
+	macros   string // that give DuckDB the rule; without them, the comment names the code that does
+}
+
+const (
+	expressions = "pipelines/expressions.md"
+	language    = "pipelines/language.md"
+	reference   = "reference/language.md"
+	files       = "pipelines/files.md"
+)
+
+var differences = []difference{
+	// scope.strict
+	{expressions, "| any other operator or function | the row is rejected", ""},
+	// scope.logic
+	{expressions, "`b` is not calculated where `a` decides", ""},
+	// filter
+	{expressions, "| the result of a condition: `where=`, `when=` | the row is rejected |", ""},
+	// derive
+	{expressions, "a null that only comes from a column rejects the row", ""},
+	// the trait fails
+	{expressions, "A result beyond them, or beyond the type of its column, rejects the row. So do `%` by zero", ""},
+	// aggregate
+	{expressions, "the run fails and publishes nothing", ""},
+	{expressions, "An overflow in the argument of another function rejects the row, which then counts in no result of its group.", ""},
+	{reference, "`key=[]` makes one row of all rows, and none if there are no rows", ""},
+	{language, "`list(x)` of no values is the empty list", ""},
+	// sortRows
+	{language, "`sort` puts NaN behind all numbers in both directions", ""},
+	// join gives the right side no empty key
+	{files, "A missing key has no partner in a join, and neither has the empty text of a plain `string`.", ""},
+	// trial.sink
+	{expressions, "JSON has neither, so a JSON sink rejects such a row.", ""},
+	// conversions
+	{reference, "If a value does not fit the new type, the row is rejected: `1.5` is not an integer", ""},
+
+	{language, "A comparison with NaN is false, except `!=`", `
+		CREATE MACRO without_nan(comparison, a, b) AS comparison > (isnan(a) OR isnan(b));`},
+	{language, "`sign`, and `min` and `max` of two values, give NaN for NaN", `
+		CREATE MACRO unless_nan(x, result) AS CASE WHEN isnan(x) THEN x ELSE result END;`},
+	{expressions, "An operator or function of a null gives null", `
+		CREATE MACRO strict_min(a, b) AS CASE a < b WHEN true THEN a WHEN false THEN b END;
+		CREATE MACRO strict_max(a, b) AS CASE a > b WHEN true THEN a WHEN false THEN b END;`},
+	{expressions, "Floats have no overflow: `1 / 0` is infinite and `sqrt(-1)` is not a number (NaN).", `
+		CREATE MACRO ieee_sqrt(x) AS CASE WHEN x < 0 THEN 'nan'::DOUBLE ELSE sqrt(x) END;
+		CREATE MACRO ieee_log(x) AS CASE WHEN x < 0 THEN 'nan'::DOUBLE WHEN x = 0 THEN '-inf'::DOUBLE ELSE ln(x) END;`},
+	{expressions, "Places in a text count characters from 0.", `
+		CREATE MACRO text_from(s, place) AS CASE WHEN place < 0 THEN right(s, -place) ELSE substr(s, place + 1) END;
+		CREATE MACRO text_part(s, separator, n) AS coalesce(string_split(s, separator)[n + (n >= 0)::INTEGER], left(s, 0 * n));`},
+	{expressions, "without spaces and line ends around it", `
+		CREATE MACRO trim_space(s) AS trim(s, ' ' || chr(9) || chr(10));`},
+	{expressions, "list of the parts between separators; the empty text has none", `
+		CREATE MACRO text_parts(s, separator) AS CASE WHEN s = '' THEN [] ELSE string_split(s, separator) END;`},
+	{language, "Text becomes a number only if it is written as a finite number of that type", `
+		CREATE MACRO finite(x) AS CASE WHEN isfinite(x) THEN x END;
+		CREATE MACRO text_integer(s) AS try_cast(regexp_extract(s, '^[+-]?[0-9]+$') AS BIGINT);
+		CREATE MACRO text_float(s) AS finite(try_cast(regexp_extract(s, '^[+-]?([0-9]+[.]?[0-9]*|[.][0-9]+)([eE][+-]?[0-9]+)?$') AS DOUBLE));`},
+	{expressions, "A number is rounded, halves away from zero; a text that has more digits rejects the row", `
+		CREATE MACRO float_decimal(x) AS CASE WHEN abs(x) < 1e-3 THEN 0 WHEN abs(x) < 1e30 THEN x::VARCHAR::DECIMAL(38,2) END;
+		CREATE MACRO text_decimal(s) AS try_cast(regexp_extract(trim_space(s), '^[+-]?([0-9]+[.]?|[0-9]*[.][0-9]0*)$') AS DECIMAL(38,1));`},
+	{expressions, "time of a text in a layout", `
+		CREATE MACRO text_date(s) AS try_strptime(regexp_extract(s, '^[0-9]{4}-[0-9]{2}-[0-9]{2}$'), '%Y-%m-%d');`},
+	{expressions, "`string(date(\"2024-02-29\"))` is `\"2024-02-29T00:00:00Z\"`", `
+		CREATE MACRO time_text(t) AS replace(t::VARCHAR, ' ', 'T') || 'Z';`},
+}

@@ -1,0 +1,159 @@
+package differential
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/runink/runink/tools/duckdb"
+)
+
+// storage is a type of columns in files.
+type storage struct {
+	name, duckdb string
+	contract     string // its type in a contract for CSV and JSON lines; "" if only Parquet has it
+	valueType
+	usual, odd []string
+}
+
+var (
+	counts = []string{"0", "1", "2", "3", "7", "100"}
+	signed = append([]string{"-1", "-3"}, counts...)
+	halves = []string{"0", "1", "1.5", "-2.5", "0.25", "2", "100"}
+	// Parquet has these floats, and text files do not.
+	notFinite = []string{"nan", "nan", "nan", "nan", "inf", "-inf"}
+)
+
+var storages = []storage{
+	{"int64", "BIGINT", "integer", valueType{kind: integer}, signed, []string{
+		"9223372036854775807", "-9223372036854775808", "9223372036854775806", "4294967296", "-2147483649", "3037000500", "9007199254740993", "256",
+	}},
+	{"int32", "INTEGER", "", valueType{kind: integer}, signed, []string{"2147483647", "-2147483648", "65536"}},
+	{"int8", "TINYINT", "", valueType{kind: integer}, signed, []string{"127", "-128"}},
+	{"uint16", "USMALLINT", "", valueType{kind: integer}, counts, []string{"65535", "32768"}},
+	{"uint32", "UINTEGER", "", valueType{kind: integer}, counts, []string{"4294967295", "2147483648"}},
+	{"uint64", "UBIGINT", "", valueType{kind: integer}, counts, []string{"9223372036854775807"}},
+	{"float64", "DOUBLE", "number", valueType{kind: float}, append([]string{"0.1", "2.675", "0", "-0.0", "-0.0", "nan"}, halves...), append([]string{
+		"-0.0", "1.7976931348623157e308", "-1e300", "5e-324", "1e-7", "9007199254740992", "9223372036854775808", "0.49999999999999994",
+	}, notFinite...)},
+	{"float32", "FLOAT", "", valueType{kind: float}, append([]string{"0.1"}, halves...), append([]string{"-0.0", "3.4e38", "16777216"}, notFinite...)},
+	{"decimal(2)", "DECIMAL(18,2)", `number, physicalType: "decimal(18,2)"`, valueType{kind: decimal, scale: 2}, halves, []string{
+		"9999999999999999.99", "-9999999999999999.99", "0.01", "-0.05", "30370005.00",
+	}},
+	{"decimal(3)", "DECIMAL(9,3)", `number, physicalType: "decimal(9,3)"`, valueType{kind: decimal, scale: 3}, halves, []string{"999999.999", "-0.005", "2.675"}},
+	{"string", "VARCHAR", "string", valueType{kind: text}, []string{"a", "b", "ab", "A", "a,b", "b;a;b", "12", "-3", "1.5", "true"}, []string{
+		"", " ", " a ", "ä", "Ä😀", "e\u0301", "日本", "\"", "a\"b'", "a\nb", "\t1", "\\", "a\x00", "NA", "null", "007", "+4", "2.0", "1e3", ";", "2024-02-29", "2023-02-29",
+		"9223372036854775808", `{"a": "b"}`, "a text of more than sixteen bytes", "a text of more than sixteen bytes, too",
+	}},
+	{"bool", "BOOLEAN", "boolean", valueType{kind: truth}, []string{"true", "false"}, []string{"true", "false"}},
+	{"date", "DATE", "date", valueType{kind: instant}, []string{"2024-02-29", "2024-03-01", "2023-12-31", "1970-01-01"}, []string{
+		"1969-12-31", "0001-01-01", "9999-12-31", "1900-02-28", "2000-02-29",
+	}},
+	{"time", "TIMESTAMP", "timestamp", valueType{kind: instant}, []string{"2024-02-29 18:05:30", "2024-03-01 00:00:00", "2023-12-31 23:59:59.5"}, []string{
+		"1969-12-31 23:59:59.999999", "1970-01-01 00:00:00", "0001-01-01 00:00:00", "9999-12-31 23:59:59.999999", "1677-09-21 00:12:43", "2262-04-12 00:00:00.000001",
+	}},
+}
+
+func storageOf(name string) (storage, bool) {
+	i := slices.IndexFunc(storages, func(s storage) bool { return s.name == name })
+	if i < 0 {
+		return storage{}, false
+	}
+	return storages[i], true
+}
+
+const null = "NULL"
+
+// newColumn makes a column with a few values, so that keys repeat.
+func newColumn(d dice, name string, s storage) column {
+	c := column{valueType: s.valueType, name: name, stored: s.name}
+	odd := !d.oneIn(3)
+	for range 2 + d.IntN(4) {
+		from := s.usual
+		if d.oneIn(2) && odd {
+			from = s.odd
+		}
+		c.palette = append(c.palette, pick(d, from...))
+	}
+	if d.oneIn(2) {
+		c.palette = append(c.palette, null)
+	}
+	return c
+}
+
+// source adds a source with the column NAME_id, the given columns and random ones. A large source has more
+// rows than a chunk or a vector, and spills in the mode that has little memory.
+func (t *trial) source(d dice, name string, given []column, large bool) stream {
+	format := pick(d, "parquet", "parquet", "csv", "jsonl")
+	columns := slices.Clone(given)
+	for _, c := range given {
+		if s, _ := storageOf(c.stored); s.contract == "" {
+			format = "parquet"
+		}
+	}
+	for i, d := range d.parts(3, 8) {
+		s, _ := storageOf(pick(d, "int64", "float64", "string", pick(d, storages...).name, pick(d, storages...).name))
+		if s.contract != "" || format == "parquet" {
+			columns = append(columns, newColumn(d, fmt.Sprint(name, "_", i), s))
+		}
+	}
+	var rolls []uint64
+	for _, d := range d.parts(pick(d, 0, 5, 5, 5), 24) {
+		rolls = append(rolls, d.Uint64())
+	}
+	s := stream{name: name, rows: len(rolls)}
+	id, row := "i", "i"
+	if d, ok := d.part(); ok && large && len(rolls) > 0 {
+		s.rows = pick(d, 2047, 2048, 2049, 4097, 5000)
+		id = fmt.Sprint("i * 7919 % ", pick(d, 3001, 10007))
+		row = fmt.Sprintf("CASE WHEN i < %[1]d THEN i ELSE (hash(i // %[2]d) %% %[1]d)::BIGINT END", len(rolls), pick(d, 1, 1, 700))
+	}
+	s.columns = []column{{valueType: valueType{kind: integer}, name: name + "_id", stored: "int64", serial: true}}
+	values, casts := []string{id + " AS " + name + "_id"}, []string{name + "_id"}
+	contract := "apiVersion: v3.1.0\nkind: DataContract\nschema:\n  - name: " + name + "\n    properties:\n" + property(s.columns[0], "integer")
+	options := ""
+	for _, c := range columns {
+		stored, _ := storageOf(c.stored)
+		var cells []string
+		for _, roll := range rolls {
+			cells = append(cells, literal(c.palette[mix(roll, c.name)%len(c.palette)], c.kind, format))
+		}
+		// Without a contract, a column is only known to take nulls if it has one.
+		c.nullable = slices.Contains(cells, null) || format != "parquet" && slices.Contains(c.palette, null)
+		if format == "parquet" && slices.Contains(cells, "'0'") && slices.Contains(cells, "'-0.0'") {
+			options = " (DICTIONARY_SIZE_LIMIT 0)" // DuckDB's dictionary would have only one of the zeros
+		}
+		t.float32 = t.float32 || c.stored == "float32"
+		values = append(values, fmt.Sprintf("([%s]::VARCHAR[])[%s + 1]::%s AS %s", list(cells), row, stored.duckdb, c.name))
+		casts = append(casts, fmt.Sprintf("%[1]s::%[2]s AS %[1]s", c.name, c.sql()))
+		s.columns, contract = append(s.columns, c), contract+property(c, stored.contract)
+	}
+	rows := fmt.Sprintf("%s FROM range(%d) r(i)", list(values), s.rows)
+	t.inputs = append(t.inputs, fmt.Sprintf("COPY (SELECT %s) TO '%s.%s'%s", rows, name, format, options))
+	t.table(name, "SELECT _order, %s FROM (SELECT i::HUGEINT AS _order, %s)", list(casts), rows)
+	block := fmt.Sprintf(`@source("file://%s.%s")`, name, format)
+	if format != "parquet" {
+		t.files[name+".odcs.yaml"] = contract
+		block += fmt.Sprintf(` @contract("%s.odcs.yaml")`, name)
+	}
+	t.blocks = append(t.blocks, block)
+	return s
+}
+
+func property(c column, typ string) string {
+	return "      - {name: " + c.name + ", required: " + strconv.FormatBool(!c.nullable) + ", logicalType: " + typ + "}\n"
+}
+
+// literal writes a value as a text of SQL. A value that the format cannot hold is replaced.
+func literal(value string, k kind, format string) string {
+	switch {
+	case value == null:
+		return null
+	case k == float && format != "parquet" && slices.Contains(notFinite, value):
+		return "'-0.0'"
+	case format == "csv": // zero bytes would make it UTF-16
+		value = strings.ReplaceAll(value, "\x00", "0")
+	}
+	return strings.ReplaceAll(duckdb.Text(value), "\x00", "' || chr(0) || '")
+}

@@ -1,0 +1,255 @@
+package differential
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A stepMaker adds a step and the table with the same rows, both with that name, and returns their stream.
+// If the input does not suit the step, it returns the input.
+type stepMaker func(t *trial, d dice, name string, in stream) stream
+
+// steps has each step as often as it is to be chosen.
+var steps = []stepMaker{
+	filter, filter, filter, derive, derive, derive, derive, aggregate, aggregate, aggregate, join, join, join,
+	cast, cast, sortRows, sortRows, selectColumns, selectColumns, rename, distinct, limit, union, explode, sample,
+}
+
+// The kinds that can be sorted, and those that can be keys.
+const (
+	sortable = "ifdsbt"
+	keys     = "idsbt"
+)
+
+// next returns a stream with the columns of s.
+func (s stream) next(name string) stream {
+	s.name, s.columns = name, slices.Clone(s.columns)
+	return s
+}
+
+// put adds a column, or replaces the one with its name.
+func (s *stream) put(c column) {
+	if i := slices.Index(names(s.columns), c.name); i >= 0 {
+		s.columns[i] = c
+	} else {
+		s.columns = append(s.columns, c)
+	}
+}
+
+// project adds the table of a stream. values has the SQL of the columns that are not taken over from the input.
+func (t *trial) project(out stream, from string, values map[string]string) stream {
+	columns := []string{"_order"}
+	for _, c := range out.columns {
+		if value, ok := values[c.name]; ok {
+			columns = append(columns, fmt.Sprintf("(%s)::%s AS %s", value, c.sql(), c.name))
+		} else {
+			columns = append(columns, c.name)
+		}
+	}
+	t.table(out.name, "SELECT %s FROM %s", list(columns), from)
+	return out
+}
+
+func filter(t *trial, d dice, name string, in stream) stream {
+	s := scope{stream: in}
+	x := s.root(d, truth)
+	for try := 0; try < 3 && !strings.Contains(x.dsl, "_"); try++ { // a constant keeps all rows or none
+		x = s.root(d, truth)
+	}
+	t.step("filter", name, in.name, `where="`+x.dsl+`"`)
+	t.table(name, "FROM %s WHERE %s", t.checked(name, in.name, nil, []string{x.rejectsOrNull()}, x.open), x.value)
+	return in.next(name)
+}
+
+func derive(t *trial, d dice, name string, in stream) stream {
+	terms := map[string]term{}
+	var order []string
+	for i, d := range d.parts(1, 3) {
+		target := fmt.Sprint(name, "_", i)
+		if old, _ := d.column(in.columns); d.oneIn(5) && !slices.Contains(order, old.name) {
+			target = old.name
+		}
+		order = append(order, target)
+		terms[target] = scope{stream: in}.root(d, pick(d, integer, integer, float, float, text, text, decimal, truth, instant, texts))
+	}
+	return t.derive(name, in, order, terms)
+}
+
+func (t *trial) derive(name string, in stream, order []string, terms map[string]term) stream {
+	if len(order) == 0 {
+		return in
+	}
+	out, values := in.next(name), map[string]string{}
+	var args, rejects, open []string
+	for _, target := range order {
+		x := terms[target]
+		if !x.givesNull {
+			x.rejects, x.nullable = x.rejectsOrNull(), false
+		}
+		args, rejects, open = append(args, target+`="`+x.dsl+`"`), append(rejects, x.rejects), append(open, x.open...)
+		values[target] = x.value
+		out.put(column{valueType: x.valueType, name: target})
+	}
+	t.step("derive", name, in.name, args...)
+	return t.project(out, t.checked(name, in.name, nil, rejects, open), values)
+}
+
+func selectColumns(t *trial, d dice, name string, in stream) stream {
+	out := in.next(name)
+	out.columns = d.columns(in.columns, 6)
+	t.step("select", name, in.name, "fields=["+list(names(out.columns))+"]")
+	return t.project(out, in.name, nil)
+}
+
+// rename gives one column a new name, or passes the names of several on in a ring.
+func rename(t *trial, d dice, name string, in stream) stream {
+	out, values, old := in.next(name), map[string]string{}, names(d.columns(in.columns, 3))
+	var args []string
+	for i, from := range old {
+		to := old[(i+1)%len(old)]
+		if len(old) == 1 {
+			to = name + "_renamed"
+		}
+		out.columns[slices.Index(names(in.columns), from)].name, values[to] = to, in.name+"."+from
+		args = append(args, to+`="`+from+`"`)
+	}
+	t.step("rename", name, in.name, args...)
+	return t.project(out, in.name, values)
+}
+
+func sortRows(t *trial, d dice, name string, in stream) stream {
+	var by, order []string
+	for _, c := range d.columns(in.where(sortable), 3) {
+		direction := pick(d, [2]string{"", "ASC"}, [2]string{"-", "DESC"})
+		key := c.name
+		if c.kind == float { // DuckDB would return the key for the column, which has lost the sign of zero
+			order, key = append(order, "isnan("+c.name+") NULLS LAST"), c.name+" + 0"
+		}
+		by, order = append(by, `"`+direction[0]+c.name+`"`), append(order, key+" "+direction[1]+" NULLS LAST")
+	}
+	if len(by) == 0 {
+		return in
+	}
+	t.step("sort", name, in.name, "by=["+list(by)+"]")
+	t.table(name, "SELECT * REPLACE ((row_number() OVER (ORDER BY %s, _order))::HUGEINT AS _order) FROM %s", list(order), in.name)
+	if d, ok := d.part(); ok && d.oneIn(3) { // which the planner fuses with it
+		return limit(t, d, name+"_top", in.next(name))
+	}
+	return in.next(name)
+}
+
+func limit(t *trial, d dice, name string, in stream) stream {
+	if in.mixed {
+		return in
+	}
+	n := pick(d, 1, 2, 5, 100, 2049)
+	t.step("limit", name, in.name, fmt.Sprint("n=", n))
+	t.table(name, "FROM %s ORDER BY _order LIMIT %d", in.name, n)
+	return in.next(name)
+}
+
+func distinct(t *trial, d dice, name string, in stream) stream {
+	key := names(d.columns(in.where(sortable), 3))
+	args := []string{"key=[" + list(key) + "]"}
+	if d.oneIn(3) && len(in.where(sortable)) == len(in.columns) {
+		key, args = names(in.columns), nil
+	}
+	if in.mixed || len(key) == 0 {
+		return in
+	}
+	t.step("distinct", name, in.name, args...)
+	t.table(name, "FROM %[1]s WHERE _order IN (SELECT min(_order) FROM %[1]s GROUP BY %[2]s)", in.name, list(key))
+	return in.next(name)
+}
+
+// union unites the stream with some of its own rows.
+func union(t *trial, d dice, name string, in stream) stream {
+	other := filter(t, d, name+"_other", in)
+	t.step("union", name, "["+in.name+", "+other.name+"]")
+	t.table(name, "FROM %s UNION ALL FROM %s", in.name, other.name)
+	out := in.next(name)
+	out.rows, out.mixed = 2*in.rows, true
+	return out
+}
+
+func explode(t *trial, d dice, name string, in stream) stream {
+	c, ok := d.column(in.where(string(texts)))
+	if !ok {
+		c.name = name + "_list"
+		x := scope{stream: in}.call(d, formsOf(texts, false)[0], 1)
+		in = t.derive(name+"_lists", in, []string{c.name}, map[string]term{c.name: x})
+	}
+	t.step("explode", name, in.name, "field="+c.name)
+	t.table(name, "SELECT * REPLACE (unnest(%[1]s) AS %[1]s, _order * 100000 + generate_subscripts(%[1]s, 1) AS _order) FROM %[2]s", c.name, in.name)
+	out := in.next(name)
+	out.rows *= 3
+	out.put(column{valueType: valueType{kind: text}, name: c.name})
+	return out
+}
+
+// sample cannot be compared row by row. Its rows are counted, or it takes them all.
+func sample(t *trial, d dice, name string, in stream) stream {
+	if d.oneIn(2) {
+		t.step("sample", name, in.name, pick(d, "fraction=1", "n=1000000"))
+		t.table(name, "FROM %s", in.name)
+		return in.next(name)
+	}
+	n := pick(d, 1, 3, 3000)
+	t.step("sample", name+"_rows", in.name, fmt.Sprint("n=", n), fmt.Sprint("seed=", d.IntN(100)))
+	t.step("aggregate", name, name+"_rows", "key=[]", name+`_n="count()"`)
+	t.table(name, "SELECT 0::HUGEINT AS _order, least(count(*), %d) AS %s_n FROM %s HAVING count(*) > 0", n, name, in.name)
+	return stream{name: name, rows: 1, columns: []column{{valueType: valueType{kind: integer}, name: name + "_n", stored: "int64"}}}
+}
+
+// conversion is a cast of a column, {0} in the SQL, which is null where the value does not fit.
+type conversion struct {
+	from    kind
+	to, sql string
+}
+
+var conversions = []conversion{
+	{integer, "int8", "try_cast({0} AS TINYINT)"},
+	{integer, "int32", "try_cast({0} AS INTEGER)"},
+	{integer, "int64", "{0}"},
+	{integer, "uint16", "try_cast({0} AS USMALLINT)"},
+	{integer, "uint64", "try_cast({0} AS UBIGINT)"},
+	{integer, "float64", "{0}"},
+	{integer, "string", "{0}"},
+	{integer, "bool", "CASE WHEN {0} IN (0, 1) THEN {0} = 1 END"},
+	{integer, "decimal(2)", "try_cast({0} AS DECIMAL(18,2))"},
+	{float, "int64", "CASE WHEN {0} = trunc({0}) THEN try_cast({0} AS BIGINT) END"},
+	{float, "uint16", "CASE WHEN {0} = trunc({0}) THEN try_cast({0} AS USMALLINT) END"},
+	{float, "float32", "try_cast({0} AS FLOAT)"},
+	{float, "float64", "{0}"},
+	{decimal, "int64", "CASE WHEN {0} = trunc({0}) THEN {0} END"},
+	{decimal, "decimal(3)", "CASE WHEN {0} = round({0}, 3) THEN try_cast({0} AS DECIMAL(18,3)) END"},
+	{decimal, "decimal(2)", "CASE WHEN {0} = round({0}, 2) THEN try_cast({0} AS DECIMAL(18,2)) END"},
+	{decimal, "string", "{0}"},
+	{text, "int64", "text_integer(regexp_replace(trim_space({0}), '([0-9])[.]0*$', '\\1'))"},
+	{text, "float64", "text_float(trim_space({0}))"},
+	{text, "bool", "try_cast(trim_space({0}) AS BOOLEAN)"},
+	{truth, "int32", "{0}"},
+	{truth, "string", "{0}"},
+	{instant, "date", "{0}::DATE"},
+	{instant, "time", "{0}"},
+}
+
+func cast(t *trial, d dice, name string, in stream) stream {
+	out, values := in.next(name), map[string]string{}
+	var args, rejects []string
+	for _, c := range d.columns(in.where(sortable), 2) {
+		v := pick(d.fork(), slices.DeleteFunc(slices.Clone(conversions), func(v conversion) bool { return v.from != c.kind })...)
+		to, _ := storageOf(v.to)
+		to.nullable = c.nullable
+		values[c.name] = strings.ReplaceAll(v.sql, "{0}", in.name+"."+c.name)
+		args, rejects = append(args, c.name+`="`+v.to+`"`), append(rejects, fmt.Sprintf("(%s IS NOT NULL AND %s IS NULL)", c.name, values[c.name]))
+		t.float32 = t.float32 || v.to == "float32"
+		out.put(column{valueType: to.valueType, name: c.name, stored: v.to})
+	}
+	if len(args) == 0 {
+		return in
+	}
+	t.step("cast", name, in.name, args...)
+	return t.project(out, t.checked(name, in.name, nil, rejects, nil)+" "+in.name, values)
+}

@@ -1,0 +1,268 @@
+package differential
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/tools/duckdb"
+)
+
+// term is an expression. Its SQL follows SQL's rules for nulls, and never raises an error.
+type term struct {
+	valueType
+	dsl, value string
+	rejects    string   // a condition of SQL under which it rejects the row; "" is never
+	open       []string // conditions under which the docs allow several results
+	givesNull  bool     // it has nil or a function that gives null
+}
+
+// rejectsOrNull is the condition for a place that takes no null.
+func (x term) rejectsOrNull() string { return anyOf(x.rejects, x.value+" IS NULL") }
+
+// scope makes expressions on the columns of a stream.
+type scope struct {
+	stream
+	sqlNulls bool // an operator of a null gives null, instead of rejecting the row
+}
+
+// term makes an expression of a kind with at most that many operators above each other.
+func (s scope) term(d dice, k kind, depth int) term {
+	d, ok := d.part()
+	leaf := s.leaf(d.fork(), k)
+	if !ok || depth == 0 || d.oneIn(5) {
+		return leaf
+	}
+	switch d.IntN(10) {
+	case 0:
+		return s.choice(d, k, depth-1)
+	case 1:
+		return s.orElse(d, k, depth-1)
+	case 2, 3, 4, 5:
+		switch k {
+		case truth:
+			return pick(d, s.logic, s.logic, s.nullTest, s.decimalComparison)(d, depth-1)
+		case decimal:
+			return s.decimalArithmetic(d, depth-1)
+		}
+	}
+	forms := formsOf(k, false)
+	f, other := pick(d, forms...), pick(d, forms...)
+	if len(s.where(f.signature[:1])) == 0 { // it would mostly get constants
+		f = other
+	}
+	return s.call(d, f, depth-1)
+}
+
+// root is term for a new column, which may also be inexact.
+func (s scope) root(d dice, k kind) term {
+	if d, ok := d.part(); ok && k == float && d.oneIn(3) {
+		return s.call(d, pick(d, formsOf(k, true)...), 1)
+	}
+	return s.term(d, k, 1+d.IntN(3))
+}
+
+// constants has pairs of a pipeline's text and SQL.
+var constants = map[kind][][2]string{
+	integer:  {{"0", "0::BIGINT"}, {"1", "1::BIGINT"}, {"2", "2::BIGINT"}, {"7", "7::BIGINT"}, {"(-3)", "(-3)::BIGINT"}, {"4294967296", "4294967296"}},
+	float:    {{"0.0", "0e0"}, {"1.5", "15e-1"}, {"0.1", "1e-1"}, {"(-2.5)", "(-25e-1)"}, {"100.0", "1e2"}},
+	decimal:  {{"decimal('1.50', 2)", "1.50::DECIMAL(38,2)"}, {"decimal('-0.05', 2)", "(-0.05)::DECIMAL(38,2)"}},
+	truth:    {{"true", "true"}, {"false", "false"}},
+	instant:  {{"date('2024-02-29')", "TIMESTAMP '2024-02-29'"}, {"time('2024-02-29 18:05:30')", "TIMESTAMP '2024-02-29 18:05:30'"}},
+	duration: {{"duration('24h')", "86400000000"}, {"duration('-90m')", "(-5400000000)"}, {"duration('1us')", "1::BIGINT"}},
+	texts:    {{"split('a;b', ';')", "['a', 'b']"}},
+}
+
+func constant(k kind, dsl, sql string) term {
+	return term{valueType: valueType{kind: k}, dsl: dsl, value: sql}
+}
+
+func textConstant(s string) term { return constant(text, "'"+s+"'", duckdb.Text(s)+"::VARCHAR") }
+
+func (c column) term() term { return term{valueType: c.valueType, dsl: c.name, value: c.name} }
+
+func (s scope) leaf(d dice, k kind) term {
+	if c, ok := d.column(s.where(string(k))); !d.oneIn(8) && ok {
+		return c.term()
+	}
+	if k == text {
+		return textConstant(pick(d, "", "a", "b", "ä", "12", "a,b"))
+	}
+	c := pick(d, constants[k]...)
+	x := constant(k, c[0], c[1])
+	if k == decimal {
+		x.scale = 2
+	}
+	return x
+}
+
+// combine makes a term of others. In the templates, {0} is the first of them.
+func combine(k kind, dsl, sql string, args ...term) term {
+	x := term{valueType: valueType{kind: k}, dsl: fill(dsl, args, func(a term) string { return a.dsl }), value: fillSQL(sql, args)}
+	for _, a := range args {
+		x.open, x.givesNull = append(x.open, a.open...), x.givesNull || a.givesNull
+	}
+	return x
+}
+
+func fillSQL(template string, args []term) string {
+	return fill(template, args, func(a term) string { return a.value })
+}
+
+func fill(template string, args []term, side func(term) string) string {
+	var pairs []string
+	for i, a := range args {
+		pairs = append(pairs, fmt.Sprintf("{%d}", i), side(a))
+	}
+	return strings.NewReplacer(pairs...).Replace(template)
+}
+
+// strict gives x the rejections of an operator that calculates all its arguments, and is null if one of them is.
+// With fails, x is also null where the operator rejects its arguments.
+func (s scope) strict(x term, fails bool, args ...term) term {
+	var present []string
+	for _, a := range args {
+		present = append(present, a.value+" IS NOT NULL")
+		if s.sqlNulls || fails {
+			x.rejects = anyOf(x.rejects, a.rejects)
+		} else {
+			x.rejects = anyOf(x.rejects, a.rejectsOrNull())
+		}
+	}
+	switch {
+	case fails && s.sqlNulls:
+		x.rejects = anyOf(x.rejects, strings.Join(append(present, x.value+" IS NULL"), " AND "))
+	case fails:
+		x.rejects = x.rejectsOrNull()
+	}
+	return x
+}
+
+// needed is the rejection of an operand that must not be null.
+func (s scope) needed(x term) string {
+	if s.sqlNulls {
+		return x.rejects
+	}
+	return x.rejectsOrNull()
+}
+
+// when limits a rejection to the rows for which its operand is calculated.
+func when(condition, rejects string) string {
+	if rejects == "" {
+		return ""
+	}
+	return "(" + condition + " AND " + rejects + ")"
+}
+
+func (s scope) logic(d dice, depth int) term {
+	a, b := s.term(d, truth, depth), s.term(d, truth, depth)
+	op := pick(d, [3]string{"and", "AND", "FALSE"}, [3]string{"or", "OR", "TRUE"}, [3]string{"&&", "AND", "FALSE"}, [3]string{"||", "OR", "TRUE"})
+	x := combine(truth, "({0} "+op[0]+" {1})", "({0} "+op[1]+" {1})", a, b)
+	x.rejects = anyOf(s.needed(a), when(a.value+" IS NOT "+op[2], s.needed(b)))
+	return x
+}
+
+func (s scope) choice(d dice, k kind, depth int) term {
+	c := s.term(d, truth, depth)
+	a, b := sameScale(s.term(d, k, depth), s.term(d, k, depth))
+	if d.oneIn(3) {
+		b = term{valueType: valueType{kind: k, scale: a.scale, nullable: true}, dsl: "nil", value: "NULL", givesNull: true}
+	}
+	if d.oneIn(2) {
+		a, b = b, a
+	}
+	x := combine(k, "({0} ? {1} : {2})", "CASE WHEN {0} THEN {1} ELSE {2} END", c, a, b)
+	x.rejects = anyOf(s.needed(c), when(c.value+" IS TRUE", a.rejects), when(c.value+" IS NOT TRUE", b.rejects))
+	x.scale, x.nullable = a.scale, a.nullable || b.nullable
+	return x
+}
+
+// nullable makes an expression that can be null, if it finds one.
+func (s scope) nullable(d dice, k kind, depth int) (term, bool) {
+	c, ok := d.column(slices.DeleteFunc(s.where(string(k)), func(c column) bool { return !c.nullable }))
+	if x := s.term(d, k, depth); x.nullable || !ok {
+		return x, x.nullable
+	}
+	return c.term(), true
+}
+
+func (s scope) orElse(d dice, k kind, depth int) term {
+	a, ok := s.nullable(d, k, depth)
+	if !ok {
+		return a
+	}
+	a, b := sameScale(a, s.term(d, k, depth))
+	// Whether coalesce gives null depends on whether b can be null, which is not always known.
+	x := combine(k, "({0} ?? {1})", "coalesce({0}, {1})", a, b)
+	if d.oneIn(2) && b.nullable {
+		x = combine(k, "coalesce({0}, {1})", "coalesce({0}, {1})", a, b)
+		x.givesNull = true
+	}
+	x.rejects = anyOf(a.rejects, when(a.value+" IS NULL", b.rejects))
+	x.scale, x.nullable = a.scale, b.nullable
+	return x
+}
+
+func (s scope) nullTest(d dice, depth int) term {
+	a, ok := s.nullable(d, pick(d, integer, float, decimal, text, truth, instant), depth)
+	if !ok {
+		return s.leaf(d, truth)
+	}
+	test := pick(d, [2]string{"({0} == nil)", "IS"}, [2]string{"isNull({0})", "IS"}, [2]string{"({0} != nil)", "IS NOT"})
+	x := combine(truth, test[0], "({0} "+test[1]+" NULL)", a)
+	x.rejects = a.rejects
+	return x
+}
+
+// call makes an operator or function of the table in functions.go.
+func (s scope) call(d dice, f form, depth int) term {
+	var args []term
+	letters, _, _ := strings.Cut(f.signature, ">")
+	for _, letter := range letters {
+		args = append(args, s.argument(d.fork(), letter, depth))
+	}
+	x := combine(f.result(), f.dsl, f.sql, args...)
+	x.inexact, x.scale = f.is&inexact != 0, cmp.Or(f.scale, args[0].scale)
+	if f.open != "" {
+		x.open = append(x.open, fillSQL(f.open, args))
+	}
+	if x.kind == decimal && f.is&(fails|givesNull) != 0 {
+		x = limited(x)
+	}
+	if f.is&givesNull != 0 { // it also takes a null
+		x.rejects, x.nullable, x.givesNull = args[0].rejects, true, true
+		return x
+	}
+	return s.strict(x, f.is&fails != 0, args...)
+}
+
+// argument makes what a letter of a signature stands for.
+func (s scope) argument(d dice, letter rune, depth int) term {
+	switch letter {
+	case 'I':
+		return asFloat(s.term(d, integer, depth))
+	case 'D':
+		return asFloat(s.term(d, decimal, depth))
+	case 'N':
+		return asFloat(s.term(d, pick(d, integer, float, float, decimal), depth))
+	case 'c':
+		return textConstant(pick(d, "a", ",", ";", "ab", "ä", " "))
+	case 'n':
+		if a := s.term(d, integer, min(depth, 1)); d.oneIn(3) {
+			return s.strict(combine(integer, "({0} % 5)", "({0} % 5)", a), false, a)
+		}
+		n := fmt.Sprint("(", d.IntN(9)-3, ")")
+		return constant(integer, n, n+"::BIGINT")
+	}
+	return s.term(d, kind(letter), depth)
+}
+
+// asFloat is a number in a place that takes a float.
+func asFloat(x term) term {
+	if x.kind == decimal { // DuckDB divides the whole part and the fraction separately
+		x.open = append(slices.Clone(x.open), fmt.Sprintf("abs(%s) > 9e%d", x.value, 15-x.scale))
+	}
+	x.kind, x.scale, x.value = float, 0, "("+x.value+")::DOUBLE"
+	return x
+}
