@@ -10,7 +10,7 @@ import (
 )
 
 // A row group ends at groupRows, as DuckDB's do, or with the row after which it has groupBytes as columns of
-// package frame. A slice of 64 MiB holds two row groups: one is filled while the other is encoded.
+// package frame. A slice of 64 MiB holds one row group beside the memory of its steps.
 const (
 	groupRows  = 122_880
 	groupBytes = 8 << 20

@@ -73,20 +73,20 @@ func (w *fileWriter) emptyGroup() *rowGroup {
 	return g
 }
 
-// encoders is how many row groups are encoded at once: one for each processor, within a quarter of the memory
-// of the process. A row group with its pages and its encoder takes up to twice groupBytes.
-func encoders() int {
-	return int(max(1, min(int64(runtime.GOMAXPROCS(0)), debug.SetMemoryLimit(-1)/4/(2*groupBytes))))
+// background is how many row groups are encoded while the next one is filled: one for each processor, as far as all
+// fit into a quarter of the memory of the process. A row group with its pages and its encoder takes up to twice groupBytes.
+func background() int {
+	return int(max(0, min(int64(runtime.GOMAXPROCS(0)), debug.SetMemoryLimit(-1)/4/(2*groupBytes)-1)))
 }
 
 // encode begins to encode the row group that was filled.
 func (w *fileWriter) encode() {
-	for most := encoders(); len(w.busy) >= most; {
-		w.commit()
-	}
 	g := w.filling
 	w.filling, w.busy = nil, append(w.busy, g)
 	go func() { g.done <- g.encode(w.leaves) }()
+	for most := background(); len(w.busy) > most; {
+		w.commit()
+	}
 }
 
 // commit waits for the oldest row group and writes it.

@@ -326,7 +326,7 @@ var grouped = []made{
 	{"v3", "float64", func(row int) any { return double(float64(uint(scattered(-row)>>8)%1e8) / 1e6) }},
 }
 
-// With the memory of a small slice the writer keeps two row groups, however many processors there are.
+// With the memory of a small slice the writer keeps one row group, however many processors there are.
 func TestWriterKeepsToASmallSlice(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(16))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(54 << 20))
@@ -339,11 +339,11 @@ func TestWriterKeepsToASmallSlice(t *testing.T) {
 	rows := body(grouped, 0, 20_000, "")
 	before, most := live(), 0
 	w, err := parquet.Format{}.Create(io.Discard, fieldsOf(grouped))
-	for range 40 {
+	for range 25 {
 		err = errors.Join(err, w.Write(rows, 20_000))
 		most = max(most, live()-before)
 	}
-	if err := errors.Join(err, w.Close()); err != nil || most > 32<<20 {
+	if err := errors.Join(err, w.Close()); err != nil || most > 20<<20 {
 		t.Errorf("the writer kept %d MiB: %v", most>>20, err)
 	}
 }
