@@ -157,7 +157,13 @@ func (c *chunk) decode(raw *storedPage, how pqformat.Encoding, count int) (*colu
 	if c.typ.Kind() == parquet.ByteArray {
 		ends = make([]uint32, count+1)
 	}
-	in, err := c.typ.Decode(c.typ.NewValues(to, ends), raw.data, enc)
+	var err error
+	in := c.typ.NewValues(to, ends)
+	if how == pqformat.DeltaBinaryPacked && c.typ.Kind() == parquet.Int32 {
+		in, err = narrowDeltas(to, raw.data)
+	} else {
+		in, err = c.typ.Decode(in, raw.data, enc)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
