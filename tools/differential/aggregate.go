@@ -16,6 +16,9 @@ type aggregateForm struct {
 	inexact  bool // the order of additions changes the last digits
 }
 
+// deviation is NaN where DuckDB's own raises an error.
+const deviation = "CASE WHEN count({0}) < 2 OR bool_and(isfinite({0}::DOUBLE)) THEN stddev_samp({0}::DOUBLE) FILTER (abs({0}::DOUBLE) < 1e150) ELSE 'nan'::DOUBLE END"
+
 var aggregateForms = []aggregateForm{
 	{takes: "i", dsl: "count()", sql: "count(*)", gives: integer},
 	{takes: "ifdsbt", dsl: "count_distinct({0})", sql: "count(DISTINCT {0})", gives: integer},
@@ -29,7 +32,7 @@ var aggregateForms = []aggregateForm{
 	{takes: "ifdsbt", dsl: "last({0})", sql: "arg_max({0}, _order)", inOrder: true},
 	{takes: "ifd", dsl: "median({0})", sql: "median({0}::DOUBLE)", gives: float, inexact: true},
 	{takes: "ifd", dsl: "percentile({0}, 0.9)", sql: "quantile_cont({0}::DOUBLE, 0.9)", gives: float, inexact: true},
-	{takes: "ifd", dsl: "stddev({0})", sql: "stddev_samp({0}::DOUBLE) FILTER (abs({0}::DOUBLE) < 1e150)", gives: float, inexact: true},
+	{takes: "ifd", dsl: "stddev({0})", sql: deviation, gives: float, inexact: true},
 	{takes: "s", dsl: "list({0})", sql: "coalesce(list({0} ORDER BY _order) FILTER ({0} IS NOT NULL), [])", gives: texts, inOrder: true},
 }
 
@@ -38,8 +41,8 @@ func (f aggregateForm) openResult(k kind) string {
 	// Rounding errors grow with the largest value, whatever the size of the result is.
 	const largest = "max(abs({0}::DOUBLE)) FILTER (isfinite({0}::DOUBLE))"
 	switch {
-	case f.inexact && f.gives == float && !strings.HasPrefix(f.dsl, "mean"): // differences of infinite values
-		return fmt.Sprintf("NOT bool_and(isfinite({0}::DOUBLE)) OR %s > least(1e5 * greatest(abs(%s), 1), 1e150)", largest, f.sql)
+	case strings.HasPrefix(f.dsl, "median"), strings.HasPrefix(f.dsl, "percentile"): // what lies between infinite values
+		return fmt.Sprintf("max(abs({0}::DOUBLE)) FILTER (NOT isnan({0}::DOUBLE)) > least(1e5 * greatest(abs(%s), 1), 1e150) AND count({0}) > 1", f.sql)
 	case f.inexact:
 		return fmt.Sprintf("%s > least(1e5 * greatest(abs(%s), 1), 1e150) AND count({0}) > 1", largest, f.sql)
 	case k == float && f.gives == 0 && !f.inOrder: // zero and minus zero are equal
@@ -64,18 +67,18 @@ func aggregate(t *trial, d dice, name string, in stream) stream {
 	if len(key) > 0 {
 		groups = "GROUP BY " + list(key)
 	}
-	rows := t.checked(name, in.name, g.arguments, g.rejects, g.open)
+	rows := t.checked(name, in.name, g.arguments, g.rejects, g.ofRows)
 	t.table(name+"_groups", "SELECT min(_order) AS _order, %s FROM %s %s", list(append(key, g.results...)), rows, groups)
-	return t.project(out, t.checked(noteMayFail, name+"_groups", nil, g.tooLarge, g.openResults), g.values)
+	return t.project(out, t.checked(name, name+"_groups", nil, nil, g.ofGroups), g.values)
 }
 
 // grouping collects the parts of an aggregate step.
 type grouping struct {
-	args                     []string // of the step
-	arguments, rejects, open []string // SQL about rows
-	results                  []string // SQL about groups
-	tooLarge, openResults    []string
-	values                   map[string]string
+	args               []string // of the step
+	arguments, rejects []string // SQL about rows
+	results            []string // SQL about groups
+	ofRows, ofGroups   []caveat
+	values             map[string]string
 }
 
 // add adds a result and returns its column.
@@ -92,20 +95,20 @@ func (g *grouping) add(d dice, name string, in stream) column {
 	x := s.term(d, k, depth)
 	argument := strings.NewReplacer("{0}", name+"_argument")
 	g.args = append(g.args, name+`="`+strings.ReplaceAll(f.dsl, "{0}", x.dsl)+`"`)
-	g.arguments, g.open = append(g.arguments, x.value+" AS "+name+"_argument"), append(g.open, x.open...)
+	g.arguments, g.ofRows = append(g.arguments, x.value+" AS "+name+"_argument"), append(g.ofRows, x.caveats...)
 	g.results, g.values[name] = append(g.results, argument.Replace(f.sql)+" AS "+name), name
-	if open := f.openResult(x.kind); open != "" {
-		g.results, g.openResults = append(g.results, argument.Replace(open)+" AS "+name+"_open"), append(g.openResults, name+"_open")
+	if when := f.openResult(x.kind); when != "" {
+		g.results, g.ofGroups = append(g.results, argument.Replace(when)+" AS "+name+"_open"), append(g.ofGroups, open(name+"_open"))
 	}
 	exactSum := strings.HasPrefix(f.dsl, "sum") && !f.inexact
 	switch {
 	case exactSum: // whether a term rejects the row or fails the run depends on its fault
-		g.open = append(g.open, x.rejects)
+		g.ofRows = append(g.ofRows, open(x.rejects))
 		limit := name + " NOT BETWEEN -9223372036854775808 AND 9223372036854775807"
 		if x.kind == decimal {
-			limit = beyond(name, x.scale, decimalDigits)
+			limit = beyond(name, x.scale, narrowDigits)
 		}
-		g.tooLarge = append(g.tooLarge, limit)
+		g.ofGroups = append(g.ofGroups, caveat{noteMayFail, limit})
 	case x.rejects != "": // an operator that has a null need not calculate its other operands
 		g.rejects = append(g.rejects, x.rejects)
 		nulls := []string{strconv.FormatBool(x.givesNull)}
@@ -114,7 +117,7 @@ func (g *grouping) add(d dice, name string, in stream) column {
 				nulls = append(nulls, c.name+" IS NULL")
 			}
 		}
-		g.open = append(g.open, when(anyOf(nulls...), x.rejects))
+		g.ofRows = append(g.ofRows, open(when(anyOf(nulls...), x.rejects)))
 	}
 	c := column{name: name, valueType: valueType{kind: f.gives, inexact: f.inexact}}
 	if f.gives == 0 {

@@ -1,41 +1,36 @@
 package differential
 
-import (
-	"fmt"
-	"slices"
-)
+import "fmt"
 
-// decimalDigits is how many digits a decimal has. An intermediate result may have one more.
-const decimalDigits = 18
+// Every step and function takes decimals of narrowDigits. A wider one must be exact, or reject its row.
+// Beyond wideDigits, DuckDB's own decimals could overflow.
+const (
+	narrowDigits = 18
+	wideDigits   = 30
+)
 
 // beyond is the condition that a decimal has more than so many digits.
 func beyond(value string, scale, digits int) string {
-	return fmt.Sprintf("abs(%s) >= 1%0*d", value, digits-scale, 0)
+	return fmt.Sprintf("abs((%s)::DOUBLE) > 1e%d - 1e%d", value, digits-scale, digits-scale-12)
 }
 
-// limited makes a decimal null where it has too many digits.
-func limited(x term) term {
-	x.value = fmt.Sprintf("(%s)::%s", x.value, x.sql())
-	x.open = append(slices.Clone(x.open), fmt.Sprintf("%s AND NOT %s", beyond(x.value, x.scale, decimalDigits), beyond(x.value, x.scale, decimalDigits+1)))
-	x.value = fmt.Sprintf("CASE WHEN NOT %s THEN %s END", beyond(x.value, x.scale, decimalDigits), x.value)
+// withScale makes a number a decimal with so many digits behind the point.
+func withScale(x term, scale int) term {
+	x = x.with(caveat{noteMayReject, beyond(x.value, scale, narrowDigits)}, open(beyond(x.value, scale, wideDigits)))
+	x.kind, x.scale = decimal, scale
+	x.value = fmt.Sprintf("try_cast(%s AS %s)", x.value, x.sql())
 	return x
 }
 
 // sameScale gives the decimal or integer with fewer digits behind the point as many as the other.
 func sameScale(a, b term) (term, term) {
-	if a.kind != decimal && b.kind != decimal {
-		return a, b
+	switch {
+	case a.kind == decimal && (b.kind != decimal || b.scale < a.scale):
+		return a, withScale(b, a.scale)
+	case b.kind == decimal && (a.kind != decimal || a.scale < b.scale):
+		return withScale(a, b.scale), b
 	}
-	rescale := func(x term, scale int) term {
-		if x.kind != decimal || x.scale != scale {
-			x.kind, x.scale = decimal, scale
-			x.value = fmt.Sprintf("(%s)::%s", x.value, x.sql())
-			x.open = append(slices.Clone(x.open), beyond(x.value, scale, decimalDigits))
-		}
-		return x
-	}
-	scale := max(a.scale, b.scale)
-	return rescale(a, scale), rescale(b, scale)
+	return a, b
 }
 
 // decimalOperands makes a decimal and, on either side, another one, an integer or a number with a point.
@@ -61,12 +56,14 @@ func (s scope) decimalArithmetic(d dice, depth int) term {
 		a, b = sameScale(a, b)
 		scale = a.scale
 	}
-	x := combine(decimal, "({0} "+op+" {1})", fmt.Sprintf("(({0})::DECIMAL(38,%d) %s ({1})::DECIMAL(38,%d))", a.scale, op, b.scale), a, b)
+	x := combine(decimal, "({0} "+op+" {1})", fmt.Sprintf("try(({0})::DECIMAL(38,%d) %s ({1})::DECIMAL(38,%d))", a.scale, op, b.scale), a, b)
 	if op == "min" || op == "max" {
 		x = combine(decimal, op+"({0}, {1})", "strict_"+op+"({0}, {1})", a, b)
 	}
-	x.scale = scale
-	return s.strict(limited(x), true, a, b)
+	if op == "*" {
+		x = x.with(open(beyond(fillSQL("({0})::DOUBLE * ({1})::DOUBLE", []term{a, b}), scale, wideDigits)))
+	}
+	return s.strict(withScale(x, scale), false, a, b)
 }
 
 func (s scope) decimalComparison(d dice, depth int) term {

@@ -68,7 +68,7 @@ func (j *judge) run(ctx context.Context, t *trial) (verdict, error) {
 	defer cancel()
 	_, err = scripttest.Run(ctx, j.dir, t.pipeline(), t.mode)
 	switch {
-	case want.notes[noteMayFail] > 0 && err != nil && strings.Contains(err.Error(), "does not fit"):
+	case want.notes[noteMayFail]+want.notes[noteMayReject] > 0 && err != nil && strings.Contains(err.Error(), "does not fit"):
 		return verdict{}, nil
 	case err != nil:
 		return verdict{failed: true, difference: "the run fails: " + err.Error()}, nil
@@ -77,6 +77,13 @@ func (j *judge) run(ctx context.Context, t *trial) (verdict, error) {
 	if err != nil {
 		return verdict{difference: "the output cannot be read: " + err.Error()}, nil
 	}
+	for step, rows := range got.notes {
+		if want.notes[noteMayReject] > 0 && rows > want.notes[step] {
+			return verdict{open: true}, nil
+		}
+	}
+	delete(want.notes, noteMayReject)
+	delete(want.notes, noteMayFail)
 	if t.format == "jsonl" {
 		dropZeroSigns(t.result, got, want)
 	}

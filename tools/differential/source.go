@@ -105,14 +105,18 @@ func (t *trial) source(d dice, name string, given []column, large bool) stream {
 	s := stream{name: name, rows: len(rolls)}
 	id, row := "i", "i"
 	if d, ok := d.part(); ok && large && len(rolls) > 0 {
-		s.rows = pick(d, 2047, 2048, 2049, 4097, 5000)
-		id = fmt.Sprint("i * 7919 % ", pick(d, 3001, 10007))
+		s.rows = pick(d, 2047, 2048, 2049, 4097, 5000, 9000)
+		id = pick(d, "i", "i * 7919 % 3001", "i * 7919 % 10007", "i * 7919 % 10007 * 4294967297")
 		row = fmt.Sprintf("CASE WHEN i < %[1]d THEN i ELSE (hash(i // %[2]d) %% %[1]d)::BIGINT END", len(rolls), pick(d, 1, 1, 700))
 	}
 	s.columns = []column{{valueType: valueType{kind: integer}, name: name + "_id", stored: "int64", serial: true}}
 	values, casts := []string{id + " AS " + name + "_id"}, []string{name + "_id"}
 	contract := "apiVersion: v3.1.0\nkind: DataContract\nschema:\n  - name: " + name + "\n    properties:\n" + property(s.columns[0], "integer")
-	options := ""
+	var options []string
+	if d, ok := d.part(); ok && format == "parquet" {
+		options = append(options, pick(d, "PARQUET_VERSION V1", "PARQUET_VERSION V2"), pick(d, "ROW_GROUP_SIZE 2048", "COMPRESSION zstd"))
+	}
+	plain := d.oneIn(5)
 	for _, c := range columns {
 		stored, _ := storageOf(c.stored)
 		var cells []string
@@ -121,16 +125,22 @@ func (t *trial) source(d dice, name string, given []column, large bool) stream {
 		}
 		// Without a contract, a column is only known to take nulls if it has one.
 		c.nullable = slices.Contains(cells, null) || format != "parquet" && slices.Contains(c.palette, null)
-		if format == "parquet" && slices.Contains(cells, "'0'") && slices.Contains(cells, "'-0.0'") {
-			options = " (DICTIONARY_SIZE_LIMIT 0)" // DuckDB's dictionary would have only one of the zeros
-		}
+		plain = plain || slices.Contains(cells, "'0'") && slices.Contains(cells, "'-0.0'") // DuckDB's dictionary would have only one of them
 		t.float32 = t.float32 || c.stored == "float32"
 		values = append(values, fmt.Sprintf("([%s]::VARCHAR[])[%s + 1]::%s AS %s", list(cells), row, stored.duckdb, c.name))
 		casts = append(casts, fmt.Sprintf("%[1]s::%[2]s AS %[1]s", c.name, c.sql()))
 		s.columns, contract = append(s.columns, c), contract+property(c, stored.contract)
 	}
+	if s.rows > len(rolls) { // many different texts
+		label := column{valueType: valueType{kind: text}, name: name + "_label", stored: "string"}
+		values, casts = append(values, fmt.Sprintf("repeat('ab', i %% 3 * 5) || (%s) AS %s", id, label.name)), append(casts, label.name)
+		s.columns, contract = append(s.columns, label), contract+property(label, "string")
+	}
+	if options = append(options, "FORMAT "+strings.TrimSuffix(format, "l")); plain && format == "parquet" {
+		options = append(options, "DICTIONARY_SIZE_LIMIT 0")
+	}
 	rows := fmt.Sprintf("%s FROM range(%d) r(i)", list(values), s.rows)
-	t.inputs = append(t.inputs, fmt.Sprintf("COPY (SELECT %s) TO '%s.%s'%s", rows, name, format, options))
+	t.inputs = append(t.inputs, fmt.Sprintf("COPY (SELECT %s) TO '%s.%s' (%s)", rows, name, format, list(options)))
 	t.table(name, "SELECT _order, %s FROM (SELECT i::HUGEINT AS _order, %s)", list(casts), rows)
 	block := fmt.Sprintf(`@source("file://%s.%s")`, name, format)
 	if format != "parquet" {

@@ -42,7 +42,7 @@ func (t *trial) project(out stream, from string, values map[string]string) strea
 	columns := []string{"_order"}
 	for _, c := range out.columns {
 		if value, ok := values[c.name]; ok {
-			columns = append(columns, fmt.Sprintf("(%s)::%s AS %s", value, c.sql(), c.name))
+			columns = append(columns, fmt.Sprintf("try_cast(%s AS %s) AS %s", value, c.sql(), c.name))
 		} else {
 			columns = append(columns, c.name)
 		}
@@ -58,7 +58,7 @@ func filter(t *trial, d dice, name string, in stream) stream {
 		x = s.root(d, truth)
 	}
 	t.step("filter", name, in.name, `where="`+x.dsl+`"`)
-	t.table(name, "FROM %s WHERE %s", t.checked(name, in.name, nil, []string{x.rejectsOrNull()}, x.open), x.value)
+	t.table(name, "FROM %s WHERE %s", t.checked(name, in.name, nil, []string{x.rejectsOrNull()}, x.caveats), x.value)
 	return in.next(name)
 }
 
@@ -81,18 +81,19 @@ func (t *trial) derive(name string, in stream, order []string, terms map[string]
 		return in
 	}
 	out, values := in.next(name), map[string]string{}
-	var args, rejects, open []string
+	var args, rejects []string
+	var caveats []caveat
 	for _, target := range order {
 		x := terms[target]
 		if !x.givesNull {
 			x.rejects, x.nullable = x.rejectsOrNull(), false
 		}
-		args, rejects, open = append(args, target+`="`+x.dsl+`"`), append(rejects, x.rejects), append(open, x.open...)
+		args, rejects, caveats = append(args, target+`="`+x.dsl+`"`), append(rejects, x.rejects), append(caveats, x.caveats...)
 		values[target] = x.value
 		out.put(column{valueType: x.valueType, name: target})
 	}
 	t.step("derive", name, in.name, args...)
-	return t.project(out, t.checked(name, in.name, nil, rejects, open), values)
+	return t.project(out, t.checked(name, in.name, nil, rejects, caveats), values)
 }
 
 func selectColumns(t *trial, d dice, name string, in stream) stream {
@@ -222,7 +223,7 @@ var conversions = []conversion{
 	{float, "uint16", "CASE WHEN {0} = trunc({0}) THEN try_cast({0} AS USMALLINT) END"},
 	{float, "float32", "try_cast({0} AS FLOAT)"},
 	{float, "float64", "{0}"},
-	{decimal, "int64", "CASE WHEN {0} = trunc({0}) THEN {0} END"},
+	{decimal, "int64", "CASE WHEN {0} = trunc({0}) THEN try_cast({0} AS BIGINT) END"},
 	{decimal, "decimal(3)", "CASE WHEN {0} = round({0}, 3) THEN try_cast({0} AS DECIMAL(18,3)) END"},
 	{decimal, "decimal(2)", "CASE WHEN {0} = round({0}, 2) THEN try_cast({0} AS DECIMAL(18,2)) END"},
 	{decimal, "string", "{0}"},

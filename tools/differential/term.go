@@ -13,9 +13,14 @@ import (
 type term struct {
 	valueType
 	dsl, value string
-	rejects    string   // a condition of SQL under which it rejects the row; "" is never
-	open       []string // conditions under which the docs allow several results
-	givesNull  bool     // it has nil or a function that gives null
+	rejects    string // a condition of SQL under which it rejects the row; "" is never
+	caveats    []caveat
+	givesNull  bool // it has nil or a function that gives null
+}
+
+func (x term) with(more ...caveat) term {
+	x.caveats = slices.Concat(x.caveats, more)
+	return x
 }
 
 // rejectsOrNull is the condition for a place that takes no null.
@@ -65,7 +70,7 @@ func (s scope) root(d dice, k kind) term {
 
 // constants has pairs of a pipeline's text and SQL.
 var constants = map[kind][][2]string{
-	integer:  {{"0", "0::BIGINT"}, {"1", "1::BIGINT"}, {"2", "2::BIGINT"}, {"7", "7::BIGINT"}, {"(-3)", "(-3)::BIGINT"}, {"4294967296", "4294967296"}},
+	integer:  {{"0", "0::BIGINT"}, {"1", "1::BIGINT"}, {"2", "2::BIGINT"}, {"7", "7::BIGINT"}, {"2048", "2048::BIGINT"}, {"(-3)", "(-3)::BIGINT"}, {"4294967296", "4294967296"}},
 	float:    {{"0.0", "0e0"}, {"1.5", "15e-1"}, {"0.1", "1e-1"}, {"(-2.5)", "(-25e-1)"}, {"100.0", "1e2"}},
 	decimal:  {{"decimal('1.50', 2)", "1.50::DECIMAL(38,2)"}, {"decimal('-0.05', 2)", "(-0.05)::DECIMAL(38,2)"}},
 	truth:    {{"true", "true"}, {"false", "false"}},
@@ -101,7 +106,7 @@ func (s scope) leaf(d dice, k kind) term {
 func combine(k kind, dsl, sql string, args ...term) term {
 	x := term{valueType: valueType{kind: k}, dsl: fill(dsl, args, func(a term) string { return a.dsl }), value: fillSQL(sql, args)}
 	for _, a := range args {
-		x.open, x.givesNull = append(x.open, a.open...), x.givesNull || a.givesNull
+		x.caveats, x.givesNull = append(x.caveats, a.caveats...), x.givesNull || a.givesNull
 	}
 	return x
 }
@@ -165,10 +170,11 @@ func (s scope) logic(d dice, depth int) term {
 
 func (s scope) choice(d dice, k kind, depth int) term {
 	c := s.term(d, truth, depth)
-	a, b := sameScale(s.term(d, k, depth), s.term(d, k, depth))
+	a, b := s.term(d, k, depth), s.term(d, k, depth)
 	if d.oneIn(3) {
 		b = term{valueType: valueType{kind: k, scale: a.scale, nullable: true}, dsl: "nil", value: "NULL", givesNull: true}
 	}
+	a, b = sameScale(a, b)
 	if d.oneIn(2) {
 		a, b = b, a
 	}
@@ -225,10 +231,10 @@ func (s scope) call(d dice, f form, depth int) term {
 	x := combine(f.result(), f.dsl, f.sql, args...)
 	x.inexact, x.scale = f.is&inexact != 0, cmp.Or(f.scale, args[0].scale)
 	if f.open != "" {
-		x.open = append(x.open, fillSQL(f.open, args))
+		x = x.with(open(fillSQL(f.open, args)))
 	}
 	if x.kind == decimal && f.is&(fails|givesNull) != 0 {
-		x = limited(x)
+		x = withScale(x, x.scale)
 	}
 	if f.is&givesNull != 0 { // it also takes a null
 		x.rejects, x.nullable, x.givesNull = args[0].rejects, true, true
@@ -261,7 +267,7 @@ func (s scope) argument(d dice, letter rune, depth int) term {
 // asFloat is a number in a place that takes a float.
 func asFloat(x term) term {
 	if x.kind == decimal { // DuckDB divides the whole part and the fraction separately
-		x.open = append(slices.Clone(x.open), fmt.Sprintf("abs(%s) > 9e%d", x.value, 15-x.scale))
+		x = x.with(open(fmt.Sprintf("abs(%s) > 9e%d", x.value, 15-x.scale)))
 	}
 	x.kind, x.scale, x.value = float, 0, "("+x.value+")::DOUBLE"
 	return x

@@ -82,16 +82,22 @@ type trial struct {
 	files   map[string]string // contracts
 	inputs  []string          // statements that write the files of the sources
 	tables  []string          // NAME AS (QUERY)
-	notes   []string          // queries for the names of rejecting steps, noteOpen and noteMayFail; one row for each case
+	notes   []string          // queries with a row for each rejection, which has the name of the step, and for each caveat that holds
 	result  stream
 	format  string // of the sink
 	float32 bool   // a column may have this type, whose text DuckDB would read as another number
 }
 
+// caveat is a condition of SQL under which a row loosens the comparison of its whole trial.
+type caveat struct{ note, when string }
+
 const (
-	noteOpen    = "open"     // the docs allow several results, so the trial is not judged
-	noteMayFail = "may fail" // the run has a reason to fail
+	noteOpen      = "open"       // the docs allow several results, so the trial is not judged
+	noteMayReject = "may reject" // a step may reject more rows than the SQL does
+	noteMayFail   = "may fail"   // the run may fail, because a sum does not fit
 )
+
+func open(when string) caveat { return caveat{noteOpen, when} }
 
 // newTrial makes the trial of a seed, without the parts that are cut.
 func newTrial(seed uint64, c *cuts) *trial {
@@ -100,7 +106,7 @@ func newTrial(seed uint64, c *cuts) *trial {
 	if d, ok := d.part(); ok {
 		t.mode = pick(d, scripttest.Modes...)
 	}
-	s := t.source(d.fork(), "main", nil, d.oneIn(25))
+	s := t.source(d.fork(), "main", nil, d.oneIn(15))
 	for i, d := range d.parts(1, 4) {
 		s = pick(d, steps...)(t, d, fmt.Sprint("s", i), s)
 	}
@@ -118,27 +124,34 @@ func (t *trial) table(name, format string, args ...any) {
 	t.tables = append(t.tables, name+" AS MATERIALIZED ("+fmt.Sprintf(format, args...)+")")
 }
 
-// checked returns a query for the rows of a table that a step does not reject, with these further columns.
-// The conditions say when the step rejects a row, and when its result is open.
-func (t *trial) checked(step, from string, columns, rejects, open []string) string {
-	rejects, open = withoutEmpty(rejects), withoutEmpty(open)
-	if len(rejects)+len(open) == 0 {
-		return fmt.Sprintf("(SELECT %s FROM %s)", list(append([]string{"*"}, columns...)), from)
+// checked returns a query for the rows of a table for which no condition of rejects holds, with these further columns.
+func (t *trial) checked(step, from string, columns, rejects []string, caveats []caveat) string {
+	columns = append([]string{"*"}, columns...)
+	var notes []string
+	for _, note := range []string{noteOpen, noteMayReject, noteMayFail} {
+		var conditions []string
+		for _, c := range caveats {
+			if c.note == note && !slices.Contains(conditions, c.when) {
+				conditions = append(conditions, c.when)
+			}
+		}
+		if condition := anyOf(conditions...); condition != "" {
+			notes = append(notes, fmt.Sprintf("CASE WHEN %s THEN '%s' END", condition, note))
+		}
+	}
+	rejected := anyOf(rejects...)
+	if rejected == "" && len(notes) == 0 {
+		return fmt.Sprintf("(SELECT %s FROM %s)", list(columns), from)
 	}
 	name := fmt.Sprint("checked", len(t.tables))
-	note := fmt.Sprintf("CASE WHEN %s THEN '%s' WHEN %s THEN '%s' END AS _note", cmp.Or(anyOf(open...), "false"), noteOpen, cmp.Or(anyOf(rejects...), "false"), step)
-	t.table(name, "SELECT %s FROM %s", list(slices.Concat([]string{"*"}, columns, []string{note})), from)
-	t.notes = append(t.notes, fmt.Sprintf("SELECT _note FROM %s WHERE _note IS NOT NULL", name))
-	return fmt.Sprintf("(SELECT * EXCLUDE (_note) FROM %s WHERE _note IS NULL)", name)
-}
-
-func withoutEmpty(conditions []string) []string {
-	return slices.DeleteFunc(slices.Clone(conditions), func(c string) bool { return c == "" })
+	t.table(name, "SELECT %s, [CASE WHEN %s THEN '%s' END, %s] AS _notes FROM %s", list(columns), cmp.Or(rejected, "false"), step, list(notes), from)
+	t.notes = append(t.notes, fmt.Sprintf("FROM (SELECT unnest(_notes) AS _note FROM %s) WHERE _note IS NOT NULL", name))
+	return fmt.Sprintf("(SELECT * EXCLUDE (_notes) FROM %s WHERE _notes[1] IS NULL)", name)
 }
 
 // anyOf joins conditions by OR. The empty condition is false.
 func anyOf(conditions ...string) string {
-	if conditions = withoutEmpty(conditions); len(conditions) == 0 {
+	if conditions = slices.DeleteFunc(slices.Clone(conditions), func(c string) bool { return c == "" }); len(conditions) == 0 {
 		return ""
 	}
 	return "(" + strings.Join(conditions, " OR ") + ")"
@@ -154,17 +167,18 @@ func (t *trial) sink(d dice, s stream) {
 		}
 	}
 	t.format = pick(d, "parquet", "parquet", "csv", "jsonl")
-	var rejects, open []string
+	var rejects []string
+	var caveats []caveat
 	switch {
 	case t.format == "csv" && !t.float32 && !has(texts):
-		open = notFinite
+		caveats = []caveat{open(anyOf(notFinite...))}
 	case t.format == "jsonl" && !t.float32 && !has(decimal):
 		rejects = notFinite
 	default:
 		t.format = "parquet"
 	}
 	t.blocks = append(t.blocks, fmt.Sprintf(`@sink("file://result.%s", from=%s)`, t.format, s.name), `@dlq("file://rejected.jsonl")`)
-	t.table("result", "FROM %s", t.checked("result", s.name, nil, rejects, open))
+	t.table("result", "FROM %s", t.checked("result", s.name, nil, rejects, caveats))
 	t.result = s
 }
 
