@@ -21,7 +21,7 @@ func newInitCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "init FILE",
 		Short: "Write a pipeline that reads a data file",
-		Long: `Init looks at a CSV, JSON or Parquet file and writes a pipeline beside it that runs at once: it
+		Long: `Init looks at a data file or a folder of them and writes a pipeline beside it that runs at once: it
 copies the rows to out/NAME.jsonl. Its comments list the columns and show the steps that
 most pipelines need. An existing pipeline is never overwritten.`,
 		Example: `  runink init sales.csv
@@ -130,7 +130,7 @@ func firstPipeline(file, stem string, t *infer.Table) string {
 		out = "_out"
 	}
 	words := ""
-	if infer.FormatOf(file) == "" {
+	if infer.FormatOf(file) == "" || t.Reading.Form != "" && infer.FormatOf(file) != t.Format {
 		words = ", format=" + t.Format
 	}
 	words += sourceWords(&t.Reading)

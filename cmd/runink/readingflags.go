@@ -21,6 +21,10 @@ func addReadingFlags(c *cobra.Command) {
 	c.Flags().String("secret", "", "with the URI of a connector: @FILE, a file with its credentials")
 	c.Flags().Bool("hive-partitioning", false, "the names of folders, such as day=2024-05-01, give columns")
 	c.Flags().String("delimiter", "", "separator of a CSV file that is not found out, such as ~ or space")
+	c.Flags().String("member", "", "the file to read in a ZIP archive that has several")
+	c.Flags().String("sheet", "", "the sheet of a workbook")
+	c.Flags().String("element", "", "name of the XML elements that are rows")
+	c.Flags().String("widths", "", "characters of each column in a file of fixed width, such as 10,4,8")
 }
 
 // readingOf returns what the flags say of a file.
@@ -36,6 +40,19 @@ func readingOf(c *cobra.Command) (plan.Reading, error) {
 	}
 	if r.Partitions, err = c.Flags().GetBool("hive-partitioning"); err != nil {
 		return r, err
+	}
+	var widths string
+	for flag, to := range map[string]*string{"member": &r.Member, "sheet": &r.Sheet, "element": &r.Element, "widths": &widths} {
+		if *to, err = c.Flags().GetString(flag); err != nil {
+			return r, err
+		}
+	}
+	if widths != "" {
+		var ok bool
+		if r.Widths, ok = compile.Widths(strings.Split(widths, ",")); !ok {
+			return r, errs.E(errs.Invalid, c.Name(), "%q are no widths", widths).WithField("--widths").
+				WithHint("write the number of characters of each column, such as 10,4,8")
+		}
 	}
 	text, err := c.Flags().GetString("delimiter")
 	if err != nil || text == "" {
@@ -71,7 +88,9 @@ func credentialsOf(c *cobra.Command) (string, error) {
 // sourceWords are the keys that a @source without a contract needs for a file, each after a comma
 // and a space. The rest is found out from the file.
 func sourceWords(r *plan.Reading) string {
-	return readingWords(&plan.Reading{Encoding: r.Encoding, Delimiter: r.Delimiter, Partitions: r.Partitions})
+	return readingWords(&plan.Reading{
+		Encoding: r.Encoding, Delimiter: r.Delimiter, Partitions: r.Partitions, Member: r.Member, Sheet: r.Sheet, Element: r.Element, Widths: r.Widths,
+	})
 }
 
 // contractRemarks says what a @source with a contract has to know of a file: whole sentences, none for nothing.
@@ -95,6 +114,15 @@ func readingWords(r *plan.Reading) string {
 			fmt.Fprintf(&b, ", %s=%q", key, value)
 		}
 	}
+	if r.Form == "fixed" { // which no name tells of a .txt
+		b.WriteString(", format=fixed")
+	}
+	if len(r.Widths) > 0 {
+		fmt.Fprintf(&b, ", widths=%s", strings.ReplaceAll(fmt.Sprint(r.Widths), " ", ", "))
+	}
+	word("member", r.Member)
+	word("sheet", r.Sheet)
+	word("element", r.Element)
 	word("delimiter", r.Delimiter)
 	if r.NoHeader {
 		b.WriteString(", header=false")

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 	"unicode"
 
@@ -34,9 +36,10 @@ func newShowCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "show FILE | RUN/SINK",
 		Short: "Show the columns, types and first rows of a data file",
-		Long: `Show looks at a CSV, JSON, Parquet, Avro or Arrow file as a pipeline would read it: it finds
-out encoding, compression, separator and header, infers the columns' types from the first 8 MiB,
-and prints the first rows. A missing value is shown as -, an empty text as "". "-" is standard
+		Long: `Show looks at a file of CSV, JSON, Parquet, Avro, Arrow, XML or fixed width, or at an Excel
+workbook, as a pipeline would read it: it finds out encoding, compression, separator and header,
+infers the columns' types from the first 8 MiB, and prints the first rows.
+A missing value is shown as -, an empty text as "". "-" is standard
 input. A folder, or a pattern in quotes such as "sales/**/*.csv", stands for all its files. An
 output of a run on a cluster is named as for "runink artifact get". A URI such as
 s3://shop/may.csv is read by its connector, whose keys of @source are given by --key.`,
@@ -86,7 +89,7 @@ func look(c *cobra.Command, file string, rows int) (*infer.Table, error) {
 	if err != nil {
 		return nil, err
 	}
-	format, err := infer.FormatOfFiles(file, files)
+	format, err := infer.FormatOfFiles(file, files, how.Member)
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +117,7 @@ func lookOutside(c *cobra.Command, uri string, how plan.Reading, rows int) (t *i
 	if e.Auth, err = credentialsOf(c); err != nil {
 		return nil, err
 	}
-	format := infer.FormatOf(uri)
+	format := cmp.Or(infer.FormatOf(how.Member), infer.FormatOf(uri))
 	facts, err := connect.Facts(c.Context(), e)
 	if err != nil {
 		return nil, err
@@ -125,7 +128,7 @@ func lookOutside(c *cobra.Command, uri string, how plan.Reading, rows int) (t *i
 	if format == "" {
 		return nil, errs.E(errs.Invalid, "read "+uri, "nothing says how it is written").WithHint("name a file in it, with its suffix")
 	}
-	s, err := connect.Look(c.Context(), e, compile.Sampling(format))
+	s, err := connect.Look(c.Context(), e, compile.Sampling(format, strings.HasSuffix(strings.ToLower(uri), ".zip")))
 	if err != nil {
 		return nil, err
 	}

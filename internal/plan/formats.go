@@ -8,6 +8,9 @@ var plain = []string{"csv", "jsonl", "json"}
 
 // Special reports whether the block reads or writes a file of a format that not every engine has.
 func (b *Block) Special() bool {
+	if b.Reading != nil && b.Reading.Extra() {
+		return true
+	}
 	return (b.Kind == KindSource || b.Kind == KindSink) && b.Format != "" && !slices.Contains(plain, b.Format)
 }
 

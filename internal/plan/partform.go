@@ -143,6 +143,12 @@ func (f *form) source(r *Reading) {
 	}
 	f.strs(&r.Bytes)
 	f.bool(&r.Nested)
+	f.bool(&r.Unpack)
+	f.str(&r.Member)
+	f.str(&r.Form)
+	f.str(&r.Sheet)
+	f.str(&r.Element)
+	formList(f, &r.Widths, (*form).int)
 }
 
 func (f *form) strs(l *[]string) { formList(f, l, (*form).str) }

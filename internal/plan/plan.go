@@ -230,7 +230,7 @@ type Reading struct {
 	NullWords   []string `json:"null_words,omitempty"`
 	Decimal     string   `json:"decimal,omitempty"`     // csv: the decimal separator of numbers
 	Thousands   string   `json:"thousands,omitempty"`   // csv: what groups the digits of numbers
-	Compression string   `json:"compression,omitempty"` // gzip, zstd or none
+	Compression string   `json:"compression,omitempty"` // gzip, zstd or none; of a source also bzip2, xz or zip
 	// Inferred is true where a sample says which columns of a CSV file are numbers. A later 01234
 	// is then no number: its zero would be lost.
 	Inferred bool `json:"inferred,omitempty"`
@@ -241,6 +241,14 @@ type Reading struct {
 	Bytes []string `json:"bytes,omitempty"`
 	// Nested is true where a Parquet file has structs or maps, which the readers of version 2 refuse.
 	Nested bool `json:"nested,omitempty"`
+	// Unpack is true where files may be compressed with bzip2 or xz, or be ZIP archives.
+	Unpack bool   `json:"unpack,omitempty"`
+	Member string `json:"member,omitempty"` // the file in a ZIP archive
+	// Form is the format of the file where that is converted to the block's while it is read: xlsx, xml or fixed.
+	Form    string `json:"form,omitempty"`
+	Sheet   string `json:"sheet,omitempty"`   // xlsx
+	Element string `json:"element,omitempty"` // xml: the name of the elements that are rows
+	Widths  []int  `json:"widths,omitempty"`  // fixed: of the columns, in characters
 }
 
 // Said reports whether anything is not left to be found out.
@@ -249,7 +257,10 @@ func (r *Reading) Said() bool {
 }
 
 // third reports whether it has a field of version 3.
-func (r *Reading) third() bool { return len(r.Bytes) > 0 || r.Nested }
+func (r *Reading) third() bool { return len(r.Bytes) > 0 || r.Nested || r.Extra() }
+
+// Extra reports whether reading takes code that not every engine has.
+func (r *Reading) Extra() bool { return r.Unpack || r.Form != "" }
 
 // How returns what the source says about its file.
 func (b *Block) How() Reading {

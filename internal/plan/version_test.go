@@ -13,6 +13,8 @@ func TestStamp(t *testing.T) {
 		"many files":           {func(p *Plan) { p.Blocks[0].URI = "file://*.csv" }, 2},
 		"a folder":             {func(p *Plan) { p.Blocks[0].URI = "file://sales/" }, 3},
 		"folders of any depth": {func(p *Plan) { p.Blocks[0].URI = "file://**/*.csv" }, 3},
+		"a workbook":           {func(p *Plan) { p.Blocks[0].Reading = &Reading{Form: "xlsx"} }, 3},
+		"an archive":           {func(p *Plan) { p.Blocks[0].Reading = &Reading{Unpack: true} }, 3},
 		"bytes":                {func(p *Plan) { p.Blocks[0].Reading = &Reading{Bytes: []string{"hash"}} }, 3},
 		"stored":               {func(p *Plan) { p.Schemas["T"].Fields[0].Stored = "ns" }, 3},
 		"reading":              {func(p *Plan) { p.Blocks[0].Reading = &Reading{Delimiter: ";"} }, 2},

@@ -286,7 +286,7 @@ func TestFilesThatPeopleBring(t *testing.T) {
 		{name: "gzip", text: gzipped(t, plain), rows: both, want: "gzip"},
 		{name: "zstd", file: "in.csv.zst", text: zstandard(t, plain), rows: both},
 		{name: "half of a gzip file", text: gzipped(t, plain)[:30], want: "ends in the middle"},
-		{name: "an Excel workbook", text: "PK\x03\x04rest", want: "Excel workbook"},
+		{name: "half of a ZIP archive", text: "PK\x03\x04rest", want: "no list of its files"},
 		{name: "Windows-1252, said", keys: `, encoding="windows-1252"`, text: "id,name,country\n1,Bogot\xe1,Per\xfa\n", rows: []string{`{"id":1,"name":"Bogotá","country":"Perú"}`}},
 		{name: "Windows-1252", text: "id,name,country\n1,Lima,Peru\n3,Bogot\xe1,Colombia\n", rows: both[:1], bad: 1, want: `encoding=\"windows-1252\"`},
 		{name: "a remark above the header", text: "# towns, June\n" + plain, rows: both, want: "line 2"},

@@ -18,6 +18,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -59,6 +60,9 @@ func Program(ctx context.Context, o Options) error {
 	files, err := codegen.Generate(o.Plan)
 	if err != nil {
 		return errs.Wrap(op, err)
+	}
+	if slices.ContainsFunc(o.Plan.Blocks, func(b plan.Block) bool { return b.Reading != nil && b.Reading.Extra() }) {
+		files["extras.go"] = []byte("package main\n\nimport _ \"" + gomod.Engine + "/pipeline/format/extras\"\n")
 	}
 	src, err := gomod.Unpack(o.Cache)
 	if err != nil {

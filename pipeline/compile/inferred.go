@@ -85,7 +85,7 @@ func (s *scenario) columnsOf(b *block, t *infer.Table, err error, file string, n
 	}
 	sc := &schema{}
 	sc.Name, sc.Contract, sc.Fields = b.Name, true, t.Fields
-	if t.Format == "csv" && slices.ContainsFunc(t.Fields, isNumber) {
+	if b.Format == "csv" && slices.ContainsFunc(t.Fields, isNumber) {
 		t.Reading.Inferred = true
 	}
 	if r := t.Reading; r.Said() {

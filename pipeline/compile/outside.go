@@ -1,6 +1,7 @@
 package compile
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"slices"
@@ -51,6 +52,9 @@ func (s *scenario) outside(b *block, v lang.Value, scheme, rest string, bad func
 		if a := b.ast.Head.Arg(key); a != nil && of != named {
 			e.Options[key] = strings.Join(a.Value.Strings(), ",")
 		}
+	}
+	if a := b.ast.Head.Arg("member"); a != nil && !namesArchive(b) {
+		e.Options[a.Key] = a.Value.Text
 	}
 	facts, err := connect.Facts(s.world.ctx, e)
 	if err != nil {
@@ -125,7 +129,7 @@ func (s *scenario) sampleOf(b *block) (connect.Sample, error) {
 		variable = plan.SecretVariable(path) // a local run looks there, too
 		e.Auth = os.Getenv(variable)
 	}
-	look, err := connect.Look(s.world.ctx, e, Sampling(b.Format))
+	look, err := connect.Look(s.world.ctx, e, Sampling(cmp.Or(b.How().Form, b.Format), namesArchive(b)))
 	if err != nil && variable != "" && e.Auth == "" {
 		hint := orElse(errs.HintOf(err), "write a contract")
 		return look, errs.E(errs.KindOf(err), "look without its secret", "%w", err).WithHint("%s; or set the variable %s to the secret's value", hint, variable)
@@ -133,7 +137,13 @@ func (s *scenario) sampleOf(b *block) (connect.Sample, error) {
 	return look, err
 }
 
-// Sampling says what to look at of a source in a format, to find its columns.
-func Sampling(format string) connect.Sampling {
+// Sampling says what to look at of a source in a format, to find its columns. archive says that its files are ZIP archives.
+func Sampling(format string, archive bool) connect.Sampling {
+	switch {
+	case archive || format == "xlsx": // only the whole file can be read
+		return connect.Sampling{Size: 1 << 60, Indexed: true}
+	case formats.Find(format).Converted: // the sample is of the converted text, which is shorter
+		return connect.Sampling{Size: 16 * infer.SampleSize}
+	}
 	return connect.Sampling{Size: infer.SampleSize, Indexed: formats.Find(format).Columns != nil, Joined: format == "jsonl"}
 }

@@ -5,8 +5,10 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/format/formats"
 	"github.com/runink/runink/pipeline/format/plaintext"
+	"github.com/runink/runink/pipeline/infer"
 	"github.com/runink/runink/pipeline/lang"
 )
 
@@ -23,12 +25,15 @@ func Delimiter(text string) (string, bool) {
 
 // formatKeys are the keys of @source that belong to one format. For a source of another they are left to its connector,
 // which may have a key of the same name.
-var formatKeys = map[string]string{"bytes": "parquet"}
+var formatKeys = map[string]string{"bytes": "parquet", "sheet": "xlsx", "element": "xml", "widths": "fixed"}
 
 // reading takes what a source says about its file.
 func (s *scenario) reading(b *block) {
 	var r plan.Reading
 	said := false
+	if b.Format == "csv" && b.Outside == nil && b.ast.Head.Arg("widths") != nil && b.ast.Head.Arg("format") == nil {
+		b.Format = "fixed" // of a file such as report.txt
+	}
 	for i := range b.ast.Head.Args {
 		a := &b.ast.Head.Args[i]
 		bad := func(hint string, args ...any) {
@@ -36,11 +41,11 @@ func (s *scenario) reading(b *block) {
 		}
 		text := a.Value.Text
 		csvOnly := func() {
-			if b.Format != "csv" {
+			if b.Format != "csv" && b.Format != "fixed" && (b.Format != "xlsx" || a.Key != "header") {
 				s.onlyCSV(b, a)
 			}
 		}
-		if f := formats.Find(b.Format); (a.Key == "encoding" || a.Key == "compression") && f != nil && f.Columns != nil {
+		if f := formats.Find(b.Format); (a.Key == "encoding" || a.Key == "compression" || a.Key == "member" && b.Outside == nil) && f != nil && (f.Columns != nil || f.Name == "xlsx") {
 			s.diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "%s= belongs to files of text, and %q is of format %s", a.Key, b.URI, b.Format).WithHint("remove it")
 		}
 		if of, ok := formatKeys[a.Key]; ok && of != b.Format {
@@ -52,6 +57,21 @@ func (s *scenario) reading(b *block) {
 		switch a.Key {
 		case "bytes":
 			r.Bytes = a.Value.Strings()
+		case "sheet":
+			r.Sheet = text
+		case "element":
+			r.Element = text
+		case "member":
+			if b.Outside != nil && !namesArchive(b) {
+				continue
+			}
+			r.Member = text
+		case "widths":
+			var ok bool
+			if r.Widths, ok = Widths(a.Value.Strings()); !ok {
+				bad("write the number of characters of each column: widths=[10, 4, 8]")
+				continue
+			}
 		case "delimiter":
 			if r.Delimiter = s.delimiter(b, a); r.Delimiter == "" {
 				continue
@@ -87,8 +107,8 @@ func (s *scenario) reading(b *block) {
 				r.Thousands = text
 			}
 		case "compression":
-			if !contains([]string{"gzip", "zstd", "none"}, text) {
-				bad("write gzip, zstd or none; both are recognised by the content")
+			if !contains([]string{"gzip", "zstd", "none"}, text) && !plaintext.IsExtra(text) {
+				bad("write gzip, zstd, bzip2, xz, zip or none; all are recognised by the content")
 				continue
 			}
 			r.Compression = text
@@ -121,7 +141,41 @@ func (s *scenario) reading(b *block) {
 		s.diags.Add(lang.CodeValue, b.Pos, b.ast.Head.Width(), "source %q has %q as decimal separator and between thousands", b.Name, decimal).
 			WithHint(`name both: decimal="," thousands="."`)
 	}
-	if said {
+	if f := formats.Find(b.Format); f != nil && f.Converted {
+		b.Format, r.Form = f.Base, f.Name
+	} else if f != nil && f.Columns == nil {
+		r.Unpack = r.Member != "" || plaintext.IsExtra(r.Compression) || s.packed(b)
+	}
+	if said || r.Extra() {
 		b.Reading = &r
 	}
+}
+
+// packed reports whether the name or the files of a source tell a compression that not every engine reads.
+func (s *scenario) packed(b *block) bool {
+	path, ok := s.sourcePath(b)
+	if formats.IsPacked(b.URI) || !ok {
+		return formats.IsPacked(b.URI)
+	}
+	files, err := engine.MatchFiles(path)
+	return err == nil && infer.Packed(files) // who needs the files reports that there are none
+}
+
+// namesArchive reports whether a source says that it reads ZIP archives.
+func namesArchive(b *block) bool {
+	a := b.ast.Head.Arg("compression")
+	return strings.HasSuffix(strings.ToLower(b.URI), ".zip") || a != nil && a.Value.Text == "zip"
+}
+
+// Widths reads the widths of columns, false if one is no positive number or they are too many characters for a line.
+func Widths(texts []string) ([]int, bool) {
+	var widths []int
+	for _, text := range texts {
+		n, err := strconv.Atoi(text)
+		if err != nil || n < 1 || n > 1<<20 {
+			return nil, false
+		}
+		widths = append(widths, n)
+	}
+	return widths, len(widths) > 0
 }

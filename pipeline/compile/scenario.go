@@ -364,7 +364,7 @@ func (s *scenario) given(b *block, a *lang.Arg) {
 		s.unknownFormat(a)
 		return
 	}
-	b.Format = cmp.Or(f.Base, f.Name)
+	b.Format = infer.NameOf(f)
 }
 
 // format finds out how a file is read or written: by format=, else by its suffix and, if it is
@@ -395,8 +395,8 @@ func (s *scenario) format(b *block, v lang.Value, file string, bad func(string, 
 		bad("nothing says how the files of %s are written", v.Text).WithHint("see whether the folder is there, or say format=, which is one of %s", strings.Join(formats.Names(), ", "))
 	case contains(later, suffix):
 		s.notBuilt(v.At(strings.LastIndex(v.Text, suffix)), len(suffix), "format %s", suffix[1:])
-	case contains([]string{".xlsx", ".xls", ".ods"}, suffix):
-		bad("a source does not read workbooks").WithHint("save the sheet as CSV")
+	case contains([]string{".xls", ".xlsb", ".ods"}, suffix):
+		bad("a source does not read workbooks of this form").WithHint("save it as .xlsx, or the sheet as CSV")
 	default:
 		bad("unknown format %q", suffix).WithHint("say how it is written by format=, which is one of %s", strings.Join(formats.Names(), ", "))
 	}
@@ -404,17 +404,25 @@ func (s *scenario) format(b *block, v lang.Value, file string, bad func(string, 
 
 // formatOf returns the format that the name or the files of a source tell, "" if they tell none.
 func (s *scenario) formatOf(b *block, name string) (string, error) {
+	member := ""
+	if a := b.ast.Head.Arg("member"); a != nil {
+		member = a.Value.Text
+	}
+	named := cmp.Or(infer.FormatOf(member), infer.FormatOf(name))
+	if named == "" && b.Outside == nil && b.ast.Head.Arg("widths") != nil {
+		return "fixed", nil
+	}
 	path, ok := s.sourcePath(b)
 	if !ok {
-		return infer.FormatOf(name), nil
+		return named, nil
 	}
 	files, err := engine.MatchFiles(path)
-	if named := infer.FormatOf(name); err != nil && named != "" {
+	if err != nil && named != "" {
 		return named, nil // the files may be there when it runs
 	} else if err != nil {
 		return "", err
 	}
-	return infer.FormatOfFiles(name, files)
+	return infer.FormatOfFiles(name, files, member)
 }
 
 // withoutParams blanks ${name}.

@@ -25,6 +25,10 @@ func (s *scenario) writing(b *block, v lang.Value, file string, bad func(string,
 			s.unknownFormat(a)
 			return
 		}
+		if f.Converted {
+			s.diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "only a source has the format %s", f.Name).WithHint("a sink writes %s", strings.Join(formats.Suffixes(), ", "))
+			return
+		}
 	case f != nil:
 	case contains(later, suffix):
 		s.notBuilt(v.At(strings.LastIndex(strings.ToLower(v.Text), suffix)), len(suffix), "format %s", suffix[1:])

@@ -37,6 +37,9 @@ type Def struct {
 	// difference. With a Delimiter, a sink writes that format with this separator.
 	Base      string
 	Delimiter string
+	// Converted is true for a format that only sources have, whose files become a text of Base while they are read. What
+	// converts them is registered in package extras, and a plan names it in plan.Reading.Form.
+	Converted bool
 }
 
 // Rejects reports whether a sink of this format can reject a row for its value in a column.

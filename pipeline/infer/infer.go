@@ -14,7 +14,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -22,6 +21,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/csv"
+	"github.com/runink/runink/pipeline/format/fixed"
 	"github.com/runink/runink/pipeline/format/formats"
 	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/format/plaintext"
@@ -34,7 +34,7 @@ const SampleSize = 8 << 20
 
 // Table is what a file holds.
 type Table struct {
-	Format string       // as a plan calls it
+	Format string       // as NameOf calls it
 	Fields []plan.Field // the columns, in the order of the file
 	// Reading is what a source has to say for the values to be read as the types want them.
 	Reading plan.Reading
@@ -49,6 +49,7 @@ type Table struct {
 	// LeftFolders are the columns that the names of folders would give with hive_partitioning=true.
 	LeftFolders []string
 
+	base  string           // the format that is read, which Format may be converted to
 	from  int              // which of several files Rows are of
 	bad   int              // rows that a run would reject
 	why   error            // why the first of them is bad
@@ -77,57 +78,6 @@ func (t *Table) ForContract() (how plan.Reading, left []string) {
 	return how, left
 }
 
-// FormatOf returns the format that a file's name tells, "" if it tells none.
-func FormatOf(name string) string {
-	return sourceFormat(formats.OfSource(strings.TrimRight(name, "*/")))
-}
-
-// FormatOfFiles returns the format of the files that a name stands for, "" if nothing tells it. The first bytes
-// count most, then the name, then the names of the files, which must agree.
-func FormatOfFiles(name string, files []string) (string, error) {
-	found, by := FormatOf(name), ""
-	if found == "" {
-		for _, file := range files {
-			switch f := FormatOf(file); {
-			case f == "" || f == found:
-			case found == "":
-				found, by = f, file
-			default:
-				return "", errs.E(errs.Invalid, "find the format", "%s has files of several formats, such as %s and %s", name, filepath.Base(by), filepath.Base(file)).
-					WithHint("name those of one format, such as **/*%s", filepath.Ext(by))
-			}
-		}
-	}
-	return cmp.Or(contentOf(files[0]), found), nil
-}
-
-// sourceFormat is what a plan calls a source's format.
-func sourceFormat(f *format.Def) string {
-	if f == nil {
-		return ""
-	}
-	return cmp.Or(f.Base, f.Name)
-}
-
-// contentOf returns the format that the first bytes of a file tell, "" where they tell none or the
-// file cannot be looked at.
-func contentOf(file string) string {
-	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() { // to open a pipe waits
-		return ""
-	}
-	f, err := os.Open(file)
-	if err != nil {
-		return ""
-	}
-	defer f.Close()
-	head := make([]byte, formats.MagicSize())
-	n, err := io.ReadFull(f, head)
-	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
-		return ""
-	}
-	return sourceFormat(formats.OfContent(head[:n]))
-}
-
 // File looks at a file. how is what the source says of it already; rows bounds Table.Rows.
 func File(name, formatName string, how plan.Reading, rows int) (*Table, error) {
 	return file(name, formatName, how, rows, SampleSize)
@@ -154,19 +104,18 @@ func Read(r io.Reader, formatName string, how plan.Reading, rows int) (*Table, e
 // read looks at size bytes of a text.
 func read(r io.Reader, formatName string, how plan.Reading, rows, size int) (*Table, error) {
 	in := bufio.NewReader(r)
-	head, err := in.Peek(formats.MagicSize())
+	head, err := in.Peek(max(formats.MagicSize(), 16))
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, errs.E(errs.Unavailable, "read file", "%w", err)
 	}
-	def := formats.OfContent(head)
-	if def == nil {
-		def = formats.Find(formatName)
-	}
+	def := defOf(head, formatName, &how)
 	if def != nil && def.Columns != nil {
 		return columnar(def, r, in, how, rows)
 	}
-	r = in
-	plain, err := plaintext.Open(r, &how)
+	if def != nil && def.Converted {
+		how.Form = def.Name
+	}
+	plain, err := plaintext.Open(inPlace(r, in), &how)
 	if err != nil {
 		return nil, err
 	}
@@ -183,7 +132,14 @@ func read(r io.Reader, formatName string, how plan.Reading, rows, size int) (*Ta
 			def = &jsonl.Def
 		}
 	}
-	t := &Table{Format: sourceFormat(def), Reading: how, Notes: plain.Notes, Whole: begin.Whole}
+	if def == &csv.Def && how.Delimiter == "" && !how.NoHeader && fixed.Is(begin.Data) {
+		def, how.Form = &fixed.Def, fixed.Def.Name
+		if begin, err = converted(begin, plain, &how); err != nil {
+			return nil, err
+		}
+	}
+	how.Unpack, how.Element = how.Unpack || plain.Unpacked, plain.Element
+	t := &Table{Format: NameOf(def), base: cmp.Or(def.Base, def.Name), Reading: how, Notes: plain.Notes, Whole: begin.Whole}
 	if t.Reading.Encoding == "" {
 		if enc, decoded := plaintext.Guess(begin.Data); enc != "" {
 			begin.Data, t.Reading.Encoding, t.Guessed = decoded, enc, true
@@ -192,10 +148,10 @@ func read(r io.Reader, formatName string, how plan.Reading, rows, size int) (*Ta
 	}
 	cols := &columns{}
 	switch {
-	case t.Format == csv.Def.Name:
+	case t.base == csv.Def.Name:
 		cols.styles = styles(&how)
 		err = t.csv(begin, cols, rows)
-	case t.Format == jsonl.Def.Name:
+	case t.base == jsonl.Def.Name:
 		err = t.json(begin, jsonl.Format(), cols, rows)
 	default:
 		err = t.json(begin, jsonl.From(def.Lines), cols, rows)
@@ -223,7 +179,7 @@ func read(r io.Reader, formatName string, how plan.Reading, rows, size int) (*Ta
 	}
 	t.types(cols)
 	for _, f := range t.Fields {
-		if t.Sampled == 1 && t.Format != csv.Def.Name && f.Type == "json" {
+		if t.Sampled == 1 && t.base != csv.Def.Name && f.Type == "json" {
 			t.Notes = append(t.Notes, fmt.Sprintf("the file is one row; if its column %q is a list of rows, the step explode takes them out", f.Name))
 			break
 		}
@@ -236,6 +192,28 @@ func read(r io.Reader, formatName string, how plan.Reading, rows, size int) (*Ta
 			WithHint("a CSV file begins with a line that names its columns, a JSON file has objects")
 	}
 	return t, nil
+}
+
+// inPlace returns what reads a file from its beginning: one that can be read at any place if r is a regular file, else in.
+func inPlace(r, in io.Reader) io.Reader {
+	if f, ok := r.(*os.File); ok {
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+			return io.NewSectionReader(f, 0, info.Size())
+		}
+	}
+	return in
+}
+
+// converted returns a sample with columns of fixed widths as CSV.
+func converted(begin format.Head, t *plaintext.Text, how *plan.Reading) (format.Head, error) {
+	if !begin.Whole {
+		begin.Data = begin.Data[:bytes.LastIndexByte(begin.Data, '\n')+1]
+	}
+	r, err := fixed.Convert(t, plaintext.File{Reader: bytes.NewReader(begin.Data)}, how)
+	if err == nil {
+		begin.Data, err = io.ReadAll(r)
+	}
+	return begin, err
 }
 
 // columnar looks at a file that holds columns, of which in has read the beginning: r itself where it

@@ -38,9 +38,13 @@ func Files(files []string, formatName string, how plan.Reading, rows int) (*Tabl
 		if err != nil || t.Sampled == 0 {
 			size, shown = SampleSize, rows
 		}
-		other, bad := file(name, formatName, how, shown, size)
+		said := how
+		if size == otherSize {
+			said.Form, said.Element = t.Reading.Form, t.Reading.Element
+		}
+		other, bad := file(name, formatName, said, shown, size)
 		switch {
-		case bad != nil || other.Guessed: // a run says what is wrong with it
+		case bad != nil || other.Guessed || size == otherSize && other.Format != t.Format: // a run says what is wrong with it
 			if t != nil && !errors.Is(bad, format.ErrEmpty) {
 				t.Whole = false
 			}
@@ -70,7 +74,7 @@ func Files(files []string, formatName string, how plan.Reading, rows int) (*Tabl
 // related reports whether the columns of another file may differ from those of t. Without a header they have no names to
 // go by, and a CSV file that shares no name is no table of this source: a run refuses it.
 func (t *Table) related(o *Table) bool {
-	if t.Format != csv.Def.Name {
+	if t.base != csv.Def.Name {
 		return true
 	}
 	return !t.Reading.NoHeader && !o.Reading.NoHeader && slices.ContainsFunc(o.Fields, func(g plan.Field) bool { return t.like(g.Name) != nil })
@@ -164,6 +168,7 @@ func (t *Table) join(o *Table, name string) {
 	t.Reading.Null = union(t.Reading.Null, o.Reading.Null)
 	t.Reading.NullWords = union(t.Reading.NullWords, o.Reading.NullWords)
 	t.Reading.Bytes, t.Reading.Nested = union(t.Reading.Bytes, o.Reading.Bytes), t.Reading.Nested || o.Reading.Nested
+	t.Reading.Unpack = t.Reading.Unpack || o.Reading.Unpack
 	t.lack(o)
 	for i := range t.Fields {
 		f, g := &t.Fields[i], o.like(t.Fields[i].Name)

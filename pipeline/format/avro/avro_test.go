@@ -75,7 +75,7 @@ var want = []formattest.Column{
 
 // Files of fastavro have the values that were put into them, whatever their compression.
 func TestLook(t *testing.T) {
-	for _, codec := range []string{"null", "deflate", "snappy", "zstandard"} {
+	for _, codec := range []string{"null", "deflate", "snappy", "zstandard", "bzip2", "xz"} {
 		t.Run(codec, func(t *testing.T) { formattest.Look(t, avro.Format{}, sample(t, codec), 50, want) })
 	}
 }
@@ -96,7 +96,7 @@ func TestDamaged(t *testing.T) {
 		"a header only": {whole[:1000], errs.Corrupt, "its header"},
 		"cut off":       {whole[:len(whole)-20], errs.Corrupt, "the block at byte"},
 		"overwritten":   {torn, errs.Corrupt, "no block ends there"},
-		"bzip2":         {bytes.Replace(sample(t, "deflate"), []byte("\x0edeflate"), []byte("\x0exz-5678"), 1), errs.Invalid, "xz-5678"},
+		"another codec": {bytes.Replace(sample(t, "deflate"), []byte("\x0edeflate"), []byte("\x0exz-5678"), 1), errs.Invalid, "xz-5678"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if _, err := look(tt.file, 100); !errors.Is(err, tt.kind) || !strings.Contains(err.Error(), tt.want) || errs.HintOf(err) == "" {

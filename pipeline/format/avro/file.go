@@ -2,6 +2,7 @@ package avro
 
 import (
 	"bytes"
+	"compress/bzip2"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/format/columns"
+	"github.com/runink/runink/pipeline/format/unpack"
 )
 
 // maxBlock is how many bytes a block can have, maxRows how many rows, and maxHead how many bytes a header.
@@ -95,14 +97,14 @@ func header(head []byte) (*file, error) {
 	}
 	known[record.FullName()].nested = known.record(record)
 	switch f.codec {
-	case "", "null", "deflate", "snappy":
+	case "", "null", "deflate", "snappy", "bzip2", "xz":
 	case "zstandard":
 		if f.zstd, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(maxBlock)); err != nil {
 			return nil, errs.E(errs.Internal, op, "%w", err)
 		}
 	default:
 		return nil, errs.E(errs.Invalid, op, "the file is compressed by %s, which this version cannot read", f.codec).
-			WithHint("write it with the codec deflate, snappy or zstandard")
+			WithHint("write it with the codec deflate, snappy, zstandard, bzip2 or xz")
 	}
 	return f, nil
 }
@@ -157,11 +159,12 @@ func (f *file) data(b block) ([]byte, error) {
 	switch f.codec {
 	case "deflate":
 		r := flate.NewReader(bytes.NewReader(raw))
-		out, err := io.ReadAll(io.LimitReader(r, maxBlock+1))
-		if len(out) > maxBlock {
-			return nil, errLarge
-		}
+		out, err := readBlock(r)
 		return out, errors.Join(err, r.Close())
+	case "bzip2":
+		return readBlock(bzip2.NewReader(bytes.NewReader(raw)))
+	case "xz":
+		return readBlock(unpack.NewXZ(bytes.NewReader(raw)))
 	case "snappy": // with a checksum behind it
 		if len(raw) < 4 {
 			return nil, errShort
@@ -179,4 +182,12 @@ func (f *file) data(b block) ([]byte, error) {
 		return f.zstd.DecodeAll(raw, nil)
 	}
 	return raw, nil
+}
+
+func readBlock(r io.Reader) ([]byte, error) {
+	out, err := io.ReadAll(io.LimitReader(r, maxBlock+1))
+	if len(out) > maxBlock {
+		return nil, errLarge
+	}
+	return out, err
 }

@@ -54,7 +54,9 @@ func Names(head format.Head, how plan.Reading) (names []string, unnamed []int, n
 	}
 	t := &Table{Source: format.Source{Reading: how}}
 	seps, from := separators, 0
-	if how.Delimiter != "" {
+	if how.Form != "" { // the text was converted
+		seps = ","
+	} else if how.Delimiter != "" {
 		seps = how.Delimiter
 	}
 	if sep, rest, ok := hint(head.Data); ok {
@@ -322,4 +324,22 @@ func filled(names []string) (n int) {
 		n++
 	}
 	return n
+}
+
+// Header returns which of the first records of a table names its columns, and whether that one holds values instead. There is
+// at least one record.
+func Header(records [][]string) (at int, isRecord bool) {
+	s := &sample{}
+	for _, r := range records {
+		s.width = max(s.width, len(r))
+	}
+	for _, r := range records {
+		s.records = append(s.records, slices.Concat(r, make([]string, s.width-len(r))))
+	}
+	at = s.findHeader()
+	// A header may lack many names. Then the record that was found holds values, and the one above it names them.
+	if at > 0 && s.isRecord(at) && s.names(at-1) && filled(s.records[at-1]) > 1 {
+		at--
+	}
+	return at, s.isRecord(at)
 }

@@ -68,6 +68,9 @@ func (s *Scanner) Next() bool {
 		if short := len(s.fields) < s.t.fields; s.err == nil && (short || len(s.fields[0]) == 0 && !s.t.allNull) && s.empty(short) {
 			continue
 		}
+		if len(s.fields) == 1 && s.t.Reading.Form != "" { // the line was not cut, so its value says nothing
+			s.fail(s.t.count(s.fields))
+		}
 		if s.err == nil && s.t.mayBeHeader(s.fields[0]) && s.t.isHeader(s.fields) {
 			s.fail(errHeader)
 		}

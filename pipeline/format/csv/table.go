@@ -87,6 +87,9 @@ func Open(src *format.Source, head format.Head) (*Table, error) {
 		t.decimal = t.Reading.Decimal[0]
 	}
 	t.plainNumbers = t.decimal == '.' && len(t.thousands) == 0
+	if t.Reading.Form != "" { // the text was converted
+		t.Reading.Delimiter = ","
+	}
 	if len(bytes.TrimSpace(head.Data)) == 0 {
 		return nil, errs.E(errs.Invalid, op, "%w", format.ErrEmpty).WithHint("a CSV file begins with a line that names its columns: %s", strings.Join(t.Names(), ","))
 	}
@@ -332,6 +335,9 @@ func (t *Table) count(fields [][]byte) error {
 	n := len(fields)
 	for n > t.fields && len(fields[n-1]) == 0 {
 		n--
+	}
+	if n == 1 && t.fields > 1 && t.Reading.Form != "" {
+		return errors.New("the line does not fit the columns of fixed width; widths= on @source says where they end")
 	}
 	if n > t.fields || n < t.least {
 		return fmt.Errorf("the record has %d fields, the header %d", n, t.fields)

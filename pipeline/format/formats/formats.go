@@ -12,8 +12,12 @@ import (
 	"github.com/runink/runink/pipeline/format/arrows"
 	"github.com/runink/runink/pipeline/format/avro"
 	"github.com/runink/runink/pipeline/format/csv"
+	_ "github.com/runink/runink/pipeline/format/extras" // what reads the converted formats
+	"github.com/runink/runink/pipeline/format/fixed"
 	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/format/parquet"
+	"github.com/runink/runink/pipeline/format/xlsx"
+	"github.com/runink/runink/pipeline/format/xmlrows"
 )
 
 // All are the formats, in the order in which messages name them.
@@ -26,6 +30,9 @@ var All = []*format.Def{
 	&arrows.Def,
 	&avro.Def,
 	&parquet.Def,
+	&fixed.Def,
+	&xlsx.Def,
+	&xmlrows.Def,
 }
 
 // Find returns the format of a name, nil if there is none.
@@ -36,10 +43,18 @@ func Find(name string) *format.Def {
 // OfSource returns the format that the name of a source's file tells, and OfSink that of a sink's. They
 // return nil where it tells none.
 func OfSource(file string) *format.Def {
+	if IsPacked(file) {
+		file = strings.TrimSuffix(file, filepath.Ext(file))
+	}
 	suffix, _ := suffixOf(file)
 	return find(func(d *format.Def) bool {
 		return slices.Contains(d.Suffixes, suffix) || slices.Contains(d.ReadSuffixes, suffix)
 	})
+}
+
+// IsPacked reports whether the name of a file tells a compression that only sources have.
+func IsPacked(file string) bool {
+	return slices.Contains([]string{".bz2", ".xz", ".zip"}, strings.ToLower(filepath.Ext(file)))
 }
 
 // OfSink is described at OfSource. It also returns how the file is compressed.
@@ -86,11 +101,13 @@ func Names() []string {
 	return names
 }
 
-// Suffixes returns the usual suffix of each format.
+// Suffixes returns the usual suffix of each format that a sink writes.
 func Suffixes() []string {
 	var list []string
 	for _, d := range All {
-		list = append(list, d.Suffixes[0])
+		if !d.Converted {
+			list = append(list, d.Suffixes[0])
+		}
 	}
 	return list
 }

@@ -123,13 +123,13 @@ func (t *Text) decode(in *bufio.Reader, head []byte, name string) (*bufio.Reader
 		return in, nil
 	case bytes.HasPrefix(head, []byte("\xff\xfe\x00\x00")), bytes.HasPrefix(head, []byte("\x00\x00\xfe\xff")):
 		name = "utf-32"
-		t.note("read as UTF-32")
+		t.Note("read as UTF-32")
 	case bytes.HasPrefix(head, []byte("\xff\xfe")), name == "" && zeros(head, 1):
 		name = "utf-16le"
-		t.note("read as UTF-16")
+		t.Note("read as UTF-16")
 	case bytes.HasPrefix(head, []byte("\xfe\xff")), name == "" && zeros(head, 0):
 		name = "utf-16be"
-		t.note("read as UTF-16")
+		t.Note("read as UTF-16")
 	case name == "":
 		return in, nil
 	}
@@ -142,7 +142,7 @@ func (t *Text) decode(in *bufio.Reader, head []byte, name string) (*bufio.Reader
 	}
 	if _, ok := enc.(*charmap.Charmap); ok { // every text is valid there, so a wrong name would pass
 		if valid, alone, beside := letters(head); valid > 0 && alone+beside == 0 {
-			t.note("the text is UTF-8 and not %s", name)
+			t.Note("the text is UTF-8 and not %s", name)
 			return in, nil
 		}
 	}

@@ -9,6 +9,7 @@ package plaintext
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -30,61 +31,101 @@ type Text struct {
 	// Same is true where the text is the file's, byte by byte.
 	Same bool
 
-	close func() error
+	// Unpacked is true where an Extra decompresses the file.
+	Unpacked bool
+	// Element is the name of the elements that are the rows of an XML document.
+	Element string
+
+	closers []func() error
 }
 
 // Close releases what decompresses the file. It does not close the file.
 func (t *Text) Close() error {
-	if t.close == nil {
-		return nil
+	var err error
+	for _, release := range t.closers {
+		err = errors.Join(err, release())
 	}
-	return t.close()
+	t.closers = nil
+	return err
 }
 
-func (t *Text) note(format string, args ...any) {
+// OnClose has Close call a function.
+func (t *Text) OnClose(release func() error) { t.closers = append(t.closers, release) }
+
+// Note adds one of the Notes.
+func (t *Text) Note(format string, args ...any) {
 	t.Notes = append(t.Notes, fmt.Sprintf(format, args...))
 }
 
 // headSize is how much of a file is looked at.
 const headSize = 16 << 10
 
-// Open returns the text of the file that r reads. How says what the source says of it.
+// Open returns the text of the file that r reads. How says what the source says of it. If r has the methods ReadAt and
+// Size, an archive is read in place.
 func Open(r io.Reader, how *plan.Reading) (*Text, error) {
 	t := &Text{}
 	in := bufio.NewReaderSize(r, headSize)
-	plain := in
+	file := File{Reader: in}
+	if f, ok := r.(interface {
+		io.ReaderAt
+		Size() int64
+	}); ok {
+		file.At = io.NewSectionReader(f, 0, f.Size())
+	}
+	var err error
+	if how.Form != "xlsx" { // which is no text before it is converted
+		err = t.open(in, file, how)
+		file = File{Reader: t.Reader}
+	}
+	if err == nil && how.Form != "" {
+		t.Base, t.Same = 0, false
+		t.Reader, err = t.extra("format", how.Form, file, how)
+	}
+	if err != nil {
+		return nil, errors.Join(err, t.Close())
+	}
+	return t, nil
+}
+
+// open decompresses and decodes the file, which plain reads.
+func (t *Text) open(plain *bufio.Reader, file File, how *plan.Reading) error {
+	in := plain
 	head, err := peek(in)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if in, err = t.decompress(in, head, how.Compression); err != nil {
-		return nil, err
+	unpacked, err := t.decompress(plain, file, PackingOf(head), how)
+	if err != nil {
+		return err
 	}
-	if t.close != nil {
+	if unpacked != nil {
+		in = bufio.NewReaderSize(packed{unpacked}, headSize)
 		if head, err = peek(in); err != nil {
-			return nil, errors.Join(err, t.Close())
+			return err
 		}
-		if isGzip(head) || isZstd(head) {
-			return nil, errors.Join(errs.E(errs.Invalid, "read source", "the file is compressed twice").
-				WithHint("decompress it once, with gunzip or unzstd"), t.Close())
+		if PackingOf(head) != "" {
+			return errs.E(errs.Invalid, "read source", "the file is compressed twice").WithHint("decompress it once")
 		}
 	}
-	if err := refuse(head, t.close != nil); err != nil {
-		return nil, errors.Join(err, t.Close())
+	encoding := how.Encoding
+	if how.Form == "xml" {
+		encoding = cmp.Or(encoding, declared(head))
+	} else if err := refuse(head, in != plain); err != nil {
+		return err
 	}
-	if in, err = t.decode(in, head, how.Encoding); err != nil {
-		return nil, errors.Join(err, t.Close())
+	if in, err = t.decode(in, head, encoding); err != nil {
+		return err
 	}
 	if head, err = peek(in); err != nil {
-		return nil, errors.Join(err, t.Close())
+		return err
 	}
 	t.Reader, t.Same = in, plain == in
 	if endsInCR(head) {
 		t.Same = false
 		t.Reader = transform.NewReader(in, crToLF{})
-		t.note("lines end in CR")
+		t.Note("lines end in CR")
 	}
-	return t, nil
+	return nil
 }
 
 // peek returns the beginning of what in reads, without reading it.
@@ -119,33 +160,34 @@ func (p packed) Read(b []byte) (int, error) {
 	return n, err
 }
 
-func isGzip(head []byte) bool { return bytes.HasPrefix(head, []byte("\x1f\x8b\x08")) }
-func isZstd(head []byte) bool { return bytes.HasPrefix(head, []byte("\x28\xb5\x2f\xfd")) }
-
-func (t *Text) decompress(in *bufio.Reader, head []byte, how string) (*bufio.Reader, error) {
-	switch {
-	case how == "none" || how == "" && !isGzip(head) && !isZstd(head):
-		return in, nil
-	case isGzip(head) && how != "zstd":
+// decompress returns the content of a file that is compressed as found says, nil for a plain one.
+func (t *Text) decompress(in *bufio.Reader, file File, found string, how *plan.Reading) (io.Reader, error) {
+	switch said := how.Compression; {
+	case said == "none" || said == "" && found == "":
+		return nil, nil
+	case said != "" && said != found:
+		return nil, errs.E(errs.Invalid, "read source", "the file is not compressed with %s, as compression= says", said).
+			WithHint("remove compression=: it is recognised by the content")
+	case found == "gzip":
 		z, err := newMembers(in)
 		if err != nil {
 			return nil, readError(err)
 		}
-		t.close = z.z.Close
-		t.note("decompressed from gzip")
-		return bufio.NewReaderSize(packed{z}, headSize), nil
-	case isZstd(head) && how != "gzip":
+		t.OnClose(z.z.Close)
+		t.Note("decompressed from gzip")
+		return z, nil
+	case found == "zstd":
 		// One goroutine: the workers parse while it decompresses.
 		z, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(64<<20))
 		if err != nil {
 			return nil, readError(err)
 		}
-		t.close = func() error { z.Close(); return nil }
-		t.note("decompressed from zstd")
-		return bufio.NewReaderSize(packed{z}, headSize), nil
+		t.OnClose(func() error { z.Close(); return nil })
+		t.Note("decompressed from zstd")
+		return z, nil
 	}
-	return nil, errs.E(errs.Invalid, "read source", "the file is not compressed with %s, as compression= says", how).
-		WithHint("remove compression=: gzip and zstd are recognised by the content")
+	t.Unpacked = true
+	return t.extra("compression", found, file, how)
 }
 
 // tarMagicAt is where a tar archive says what it is (POSIX.1-2001, ustar).
@@ -153,16 +195,13 @@ const tarMagicAt = 257
 
 // others are files that people take for text, by their first bytes.
 var others = []struct{ magic, what, hint string }{
-	{"PK\x03\x04", "a ZIP archive or an Excel workbook", "unpack it, or save the sheet as CSV"},
-	{"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "an Excel workbook", "save the sheet as CSV"},
-	{"BZh91AY&SY", "compressed with bzip2", "decompress it, or compress it with gzip or zstd"},
-	{"\xfd7zXZ\x00", "compressed with xz", "decompress it, or compress it with gzip or zstd"},
+	{"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "an Excel workbook of the old form, or one with a password", "save it as .xlsx, without a password"},
 	{"SQLite format 3\x00", "an SQLite database", "export the table as CSV"},
 	{"%PDF-", "a PDF document", "export the table as CSV"},
 	{"<!DOCTYPE", "a web page", "look at it: it may say why the data was not sent"},
 	{"<!doctype", "a web page", "look at it: it may say why the data was not sent"},
 	{"<html", "a web page", "look at it: it may say why the data was not sent"},
-	{"<?xml", "an XML document", "convert it to CSV or JSON"},
+	{"<?xml", "an XML document", "if it has the rows, say format=xml on @source"},
 }
 
 // typed are files whose format a source finds out itself, unless it is first given one when it runs.

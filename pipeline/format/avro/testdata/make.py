@@ -73,6 +73,6 @@ def row(i):
     }
 
 
-for codec in ["null", "deflate", "snappy", "zstandard"]:
+for codec in ["null", "deflate", "snappy", "zstandard", "bzip2", "xz"]:
     with open(codec + ".avro", "wb") as f:
         fastavro.writer(f, schema, map(row, range(ROWS)), codec=codec, sync_interval=3000, sync_marker=b"sixteen bytes ok")

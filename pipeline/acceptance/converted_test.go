@@ -1,0 +1,107 @@
+package acceptance
+
+import (
+	"archive/zip"
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/pipeline/compile"
+)
+
+func sampleOf(t *testing.T, name string) string {
+	t.Helper()
+	b, err := os.ReadFile("../format/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
+func zipped(t *testing.T, name, text string) string {
+	t.Helper()
+	var out bytes.Buffer
+	w := zip.NewWriter(&out)
+	f, err := w.Create(name)
+	if err == nil {
+		_, err = io.WriteString(f, text)
+	}
+	if err = errors.Join(err, w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return out.String()
+}
+
+// These files need the large engine, and a node that knows version 3 of plans.
+func TestUnpackedAndConverted(t *testing.T) {
+	const ada, document = `{"id":1,"name":"Ada"}`, `<all><p id="1"><name>Ada</name></p></all>`
+	for _, tc := range []struct{ file, keys, text, first string }{
+		{"in.csv.bz2", "", sampleOf(t, "unpack/testdata/rows.csv.bz2"), `{"id":0,"name":"name 0"}`},
+		{"xz.csv", "", sampleOf(t, "unpack/testdata/rows.csv.xz"), `{"id":0,"name":"name 0"}`},
+		{"in.zip", "", zipped(t, "a.jsonl", ada), ada},
+		{"xml.zip", `, member="a.xml"`, zipped(t, "a.xml", document), ada},
+		{"in.xml.gz", "", gzipped(t, document), ada},
+		{"in.txt", "", "id  name\n 1  Ada\n", ada},
+		{"in.dat", ", widths=[2, 4]", "idname\n 1Ada\n", ada},
+		{"workbook", `, sheet="Orders", format=xlsx`, sampleOf(t, "xlsx/testdata/orders.xlsx"), `{"id":1,"zip":"10115","day":"2024-05-01","amount":12.5}`},
+		{"workbook.csv", "", sampleOf(t, "xlsx/testdata/orders.xlsx"), `{"id":1,"zip":"10115","day":"2024-05-01","amount":12.5}`},
+	} {
+		t.Run(tc.file, func(t *testing.T) {
+			dir := t.TempDir()
+			write(t, dir, tc.file, tc.text)
+			if got := run(t, dir, copyOf(tc.file, tc.keys)); got.err != nil || got.rows[0] != tc.first || got.bad[0] != "" {
+				t.Fatalf("got %s, rejected %s, %v", got.rows, got.bad, got.err)
+			}
+			r, err := compile.Compile(t.Context(), filepath.Join(dir, "p.dsl"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if p := r.Plans[0]; p.Version != 3 || !p.Find("in").Special() {
+				t.Errorf("the plan has version %d, and its source says %+v", p.Version, p.Find("in").How())
+			}
+		})
+	}
+}
+
+func TestConvertedWithAContract(t *testing.T) {
+	dir := module(t)
+	write(t, dir, "towns.dat", "01LimaPeru\n02Lima Peru\n")
+	got := run(t, dir, strings.NewReplacer("FILE", "towns.dat", "KEYS", ", widths=[2, 4, 4], header=false", "TYPE", "Town").Replace(copying))
+	if got.err != nil || len(got.rows) != 1 || got.rows[0] != `{"id":1,"name":"Lima","country":"Peru"}` || !strings.Contains(got.bad[0], "does not fit the columns") {
+		t.Errorf("got %s, rejected %s, %v", got.rows, got.bad, got.err)
+	}
+}
+
+// The first document says which elements are the rows of all.
+func TestDocumentsOfOneSource(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "in/1.xml", `<all><p id="1"/><p id="2"/></all>`)
+	write(t, dir, "in/2.xml", `<all><p id="3"><tel n="1"/><tel n="2"/></p></all>`)
+	write(t, dir, "in/3.xml", `<all/>`)
+	run(t, dir, copyOf("in", "")).has(t, `{"id":1,"tel":null}`, `{"id":2,"tel":null}`, `{"id":3,"tel":[{"n":1},{"n":2}]}`)
+}
+
+func TestKeysOfOtherFormats(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "in.csv", "a\n1\n")
+	run(t, dir, copyOf("in.csv", `, sheet="May"`)).fails(t, "sheet= belongs to the format xlsx")
+	run(t, dir, copyOf("in.csv", ", widths=[2, 0]")).fails(t, "number of characters")
+	run(t, dir, strings.Replace(copyOf("in.csv", ""), `out.jsonl"`, `out.xml", format=xml`, 1)).fails(t, "only a source has the format xml")
+}
+
+func TestSmallEngineLinksNoExtras(t *testing.T) {
+	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", "../../cmd/runink-engine").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"archive/zip", "compress/bzip2", "encoding/xml", "github.com/ulikunitz/xz"} {
+		if strings.Contains(string(out), "\n"+name+"\n") {
+			t.Errorf("runink-engine links %s", name)
+		}
+	}
+}

@@ -1,0 +1,138 @@
+package unpack
+
+import (
+	"archive/zip"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format/plaintext"
+)
+
+// rows is the text of the samples, which `bzip2` and `xz -0 --block-size=200` have compressed.
+func rows() string {
+	text := "id,name\n"
+	for i := range 40 {
+		text += fmt.Sprintf("%d,name %d\n", i, i)
+	}
+	return text
+}
+
+func sample(t testing.TB, suffix string) []byte {
+	t.Helper()
+	if suffix == "zip" {
+		return archive(t, "rows.csv", rows())
+	}
+	b, err := os.ReadFile("testdata/rows.csv." + suffix)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+// archive takes names and texts in turn.
+func archive(t testing.TB, files ...string) []byte {
+	t.Helper()
+	var out bytes.Buffer
+	w := zip.NewWriter(&out)
+	for ; len(files) > 0; files = files[2:] {
+		f, err := w.Create(files[0])
+		if err == nil {
+			_, err = io.WriteString(f, files[1])
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return out.Bytes()
+}
+
+var readers = map[string]plaintext.Extra{"bz2": Bzip2, "xz": XZ, "zip": ZIP}
+
+func read(suffix string, file []byte, how plan.Reading) (string, error) {
+	text, in := &plaintext.Text{}, bytes.NewReader(file)
+	r, err := readers[suffix](text, plaintext.File{Reader: in, At: io.NewSectionReader(in, 0, in.Size())}, &how)
+	if err != nil {
+		return "", err
+	}
+	b, err := io.ReadAll(r)
+	return string(b), errors.Join(err, text.Close())
+}
+
+// Wherever a file is cut there is an error, and whichever byte is changed there is an error or the same text.
+func TestCutAndDamaged(t *testing.T) {
+	for suffix := range readers {
+		whole := sample(t, suffix)
+		if got, err := read(suffix, whole, plan.Reading{}); err != nil || got != rows() {
+			t.Fatalf("%s: %q, %v", suffix, got, err)
+		}
+		for at := range whole {
+			if _, err := read(suffix, whole[:at], plan.Reading{}); !errors.Is(err, errs.Corrupt) || errs.HintOf(err) == "" {
+				t.Errorf("%s, cut at byte %d: %v", suffix, at, err)
+			}
+			changed := bytes.Clone(whole)
+			changed[at] ^= 0x10
+			if got, err := read(suffix, changed, plan.Reading{}); err == nil && got != rows() {
+				t.Errorf("%s, changed at byte %d: %q", suffix, at, got)
+			}
+		}
+	}
+}
+
+func TestJoinedStreams(t *testing.T) {
+	for _, suffix := range []string{"bz2", "xz"} {
+		if got, err := read(suffix, bytes.Repeat(sample(t, suffix), 2), plan.Reading{}); err != nil || got != rows()+rows() {
+			t.Errorf("%s: %q, %v", suffix, got, err)
+		}
+	}
+}
+
+func TestMembers(t *testing.T) {
+	two := archive(t, "a.csv", "a", "more/b.csv", "b")
+	for _, tc := range []struct {
+		name         string
+		file         []byte
+		member, want string
+	}{
+		{"what macOS adds", archive(t, "data/", "", "data/a.csv", "text", "data/.DS_Store", "x", "__MACOSX/data/._a.csv", "x"), "", "text<nil>"},
+		{"two files", two, "", `2 files, among them "a.csv", "more/b.csv"`},
+		{"one of two", two, "more/b.csv", "b<nil>"},
+		{"a wrong name", two, "b.csv", `no file "b.csv"`},
+		{"no file", archive(t), "", "has no file"},
+		{"a workbook", archive(t, "xl/workbook.xml", ""), "", "Excel workbook"},
+	} {
+		if got, err := read("zip", tc.file, plan.Reading{Member: tc.member}); !strings.Contains(fmt.Sprintf("%s%v", got, err), tc.want) {
+			t.Errorf("%s: %q, %v", tc.name, got, err)
+		}
+	}
+}
+
+func TestWithoutEnd(t *testing.T) {
+	var file bytes.Buffer
+	w := zip.NewWriter(&file)
+	f, err := w.CreateRaw(&zip.FileHeader{Name: "a.csv", Method: zip.Deflate, CompressedSize64: 1, UncompressedSize64: 2 << 30})
+	if err == nil {
+		_, err = f.Write([]byte{0})
+	}
+	if err = errors.Join(err, w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := read("zip", file.Bytes(), plan.Reading{}); !errors.Is(err, errs.Exhausted) || !strings.Contains(errs.HintOf(err), "compression=zip") {
+		t.Errorf("a ZIP archive: %v", err)
+	}
+	for said, ends := range map[string]bool{"": true, "xz": false} {
+		stream := &watched{r: strings.NewReader("more"), packed: &counted{n: 1 << 20}, what: "xz", n: freeSize, free: freeOf(&plan.Reading{Compression: said})}
+		if _, err := io.ReadAll(stream); errors.Is(err, errs.Exhausted) != ends {
+			t.Errorf("a stream with compression=%q: %v", said, err)
+		}
+	}
+}

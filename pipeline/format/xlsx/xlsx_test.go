@@ -1,0 +1,137 @@
+package xlsx_test
+
+import (
+	"archive/zip"
+	"bytes"
+	"encoding/json"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	_ "github.com/runink/runink/pipeline/format/extras"
+	"github.com/runink/runink/pipeline/format/plaintext"
+)
+
+func sample(t testing.TB, name string) []byte {
+	t.Helper()
+	b, err := os.ReadFile("testdata/" + name + ".xlsx")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func read(in io.Reader, how plan.Reading) (lines, notes string, err error) {
+	how.Form = "xlsx"
+	text, err := plaintext.Open(in, &how)
+	if err != nil {
+		return "", "", err
+	}
+	defer text.Close()
+	b, err := io.ReadAll(text)
+	return string(b), strings.Join(text.Notes, "; "), err
+}
+
+const orders = `{"id":1,"zip":"10115","day":"2024-05-01","amount":12.5}
+{"id":2,"zip":"80331","day":"2024-05-02","amount":null}
+`
+
+func TestSheets(t *testing.T) {
+	for _, tc := range []struct {
+		name, file string
+		how        plan.Reading
+		want, note string
+	}{
+		{"a title, and dates from 1904", "orders", plan.Reading{}, orders, `not "Sums"; sheet= on @source names another; the header is in row 3`},
+		{"every kind of cell", "cells", plan.Reading{}, `{"text":"Ada Lind","number":1.1,"day":"2024-02-29","at":"2024-05-01T13:14:15","took":"26:30:00","zip":"01067","paid":true,"sum":3,"sum_2":"#DIV/0!"}
+{"text":"a\rb _x0041_ <&>","number":-1e+20,"day":"1900-01-01","at":null,"took":null,"zip":null,"paid":null,"sum":null,"sum_2":null,"c12":"aside"}
+`, `the sheet "Cells" is read`},
+		{"no header", "cells", plan.Reading{Sheet: "bare"}, `{"c1":7,"c2":"x"}` + "\n", "a record already"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			file := sample(t, tc.file)
+			for _, in := range []io.Reader{bytes.NewReader(file), bytes.NewBuffer(file)} { // as a file, and as a pipe
+				if got, notes, err := read(in, tc.how); err != nil || got != tc.want || !strings.Contains(notes, tc.note) {
+					t.Errorf("got %s with the notes %q, %v", got, notes, err)
+				}
+			}
+		})
+	}
+}
+
+// changed returns a workbook in whose first sheet a text is replaced.
+func changed(t testing.TB, old, by string) []byte {
+	t.Helper()
+	file := sample(t, "orders")
+	z, err := zip.NewReader(bytes.NewReader(file), int64(len(file)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out bytes.Buffer
+	w := zip.NewWriter(&out)
+	for _, f := range z.File {
+		part, err := fs.ReadFile(z, f.Name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if f.Name == "xl/worksheets/sheet1.xml" {
+			part = bytes.Replace(part, []byte(old), []byte(by), 1)
+		}
+		to, err := w.CreateHeader(&zip.FileHeader{Name: f.Name})
+		if err == nil {
+			_, err = to.Write(part)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return out.Bytes()
+}
+
+func TestBadWorkbooks(t *testing.T) {
+	whole := sample(t, "orders")
+	for _, tc := range []struct {
+		name, sheet string
+		file        []byte
+		want        string
+	}{
+		{"text", "", []byte("a,b\n"), "no Excel workbook"},
+		{"the old form", "", []byte("\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"), "old form"},
+		{"cut off", "", whole[:len(whole)/2], "no list of its files"},
+		{"no such sheet", "June", whole, `no sheet "June"`},
+		{"an empty sheet", "Blank", sample(t, "cells"), "has no value"},
+		{"a formula without its result", "Sums", whole, `sheet "Sums", cell B2: the result of its formula`},
+		{"no number", "", changed(t, "12.5", "12,5"), "cell D4: its value is no number"},
+		{"no such text", "", changed(t, `t="n"><v>2<`, `t="s"><v>200<`), "cell A5: the workbook lacks its text"},
+		{"a cell beyond the sheet", "", changed(t, `"D4"`, `"ZZZZ4"`), "a cell of row 4 is out of its place"},
+		{"a sheet without its end", "", changed(t, "</worksheet>", ""), "sheet1.xml, line 1"},
+		{"a changed byte", "", bytes.Replace(changed(t, "", ""), []byte("12.5"), []byte("92.5"), 1), "checksum"},
+		{"a cell without end", "", changed(t, "10115", strings.Repeat("1", 17<<20)), "longer than 16 MiB"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			if _, _, err := read(bytes.NewReader(tc.file), plan.Reading{Sheet: tc.sheet}); err == nil || !strings.Contains(err.Error(), tc.want) || errs.HintOf(err) == "" {
+				t.Errorf("got %v, want %q with a hint", err, tc.want)
+			}
+		})
+	}
+}
+
+// FuzzSheet puts rows into a sheet. Whatever they are, what is read is JSON.
+func FuzzSheet(f *testing.F) {
+	f.Add(`<row r="9"><c r="B9" s="1"><v>1e3</v></c><c t="b"><v>1</v></c><c t="inlineStr"><is><t>_xD83D_</t></is></c></row>`)
+	f.Fuzz(func(t *testing.T, rows string) {
+		got, _, err := read(bytes.NewReader(changed(t, "</sheetData>", rows+"</sheetData>")), plan.Reading{})
+		for line := range strings.Lines(got) {
+			if err == nil && !json.Valid([]byte(line)) {
+				t.Errorf("no JSON: %s", line)
+			}
+		}
+	})
+}
