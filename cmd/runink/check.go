@@ -49,8 +49,9 @@ func check(c *cobra.Command, files []string) error {
 	}
 	all, total := []finding{}, 0
 	bad := false
+	ctx := compile.WithStdin(c.Context(), (&keptStdin{in: c.InOrStdin()}).open)
 	for _, file := range files {
-		r, err := compile.CompileForCluster(c.Context(), file)
+		r, err := compile.CompileForCluster(ctx, file)
 		if err != nil {
 			return err
 		}

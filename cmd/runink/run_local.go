@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/quality"
 	"github.com/runink/runink/pipeline/builder"
+	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/connect"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/stock"
@@ -52,10 +54,16 @@ func runLocal(c *cobra.Command, file string, f runFlags) error {
 	}
 	kept := &connect.Kept{}
 	defer func() { _ = kept.Close() }() // connectors that are left end with this process, too
-	r, err := compileFile(kept.Keep(c.Context()), c.ErrOrStderr(), file)
+	stdin := &keptStdin{in: c.InOrStdin(), given: given}
+	r, err := compileFile(compile.WithStdin(kept.Keep(c.Context()), stdin.open), c.ErrOrStderr(), file)
 	if err != nil {
 		return err
 	}
+	ctx, err := stdin.rewind(c.Context())
+	if err != nil {
+		return err
+	}
+	c.SetContext(ctx)
 	p, err := pickScenario(r, file, f.scenario)
 	if err != nil {
 		return err
@@ -98,6 +106,9 @@ func runLocal(c *cobra.Command, file string, f runFlags) error {
 	}
 	if stopped, ok := errors.AsType[*engine.QualityError](err); ok {
 		res = stopped.Result
+	}
+	if cause, ok := errors.AsType[*errs.Error](context.Cause(ctx)); ok && res == nil {
+		return cause
 	}
 	if res == nil {
 		return err

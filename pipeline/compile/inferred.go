@@ -22,7 +22,11 @@ func (s *scenario) inferred(b *block) *schema {
 		return nil
 	}
 	if b.URI == "-" {
-		return none("standard input cannot be looked at before it is read", "write a contract: `runink contract infer FILE` makes one of a file like it")
+		t, err := s.lookAtStdin(b, b.Format)
+		if err != nil {
+			return none("standard input cannot be looked at: "+err.Error(), "%s", orElse(errs.HintOf(err), "give it rows, or write a contract"))
+		}
+		return s.columnsOf(b, t, nil, "", none)
 	}
 	if b.Format == "" || plan.Scheme(b.URI) != "" && b.Outside == nil {
 		return nil // reported

@@ -353,6 +353,10 @@ func (s *scenario) standard(b *block) {
 	case a != nil:
 		s.given(b, a)
 	case b.Kind == plan.KindSource:
+		if t, err := s.lookAtStdin(b, ""); err == nil { // with a format, the reason is reported
+			b.Format = t.Format
+			return
+		}
 		s.diags.Add(lang.CodeURI, b.Pos, b.ast.Head.Width(), "nothing says how standard input is written").WithHint(`say it: @source("-", format=csv) or format=jsonl`)
 	}
 }

@@ -14,7 +14,7 @@ And a word is in capitals
 @step("sort", by=["delay DESC"], from="trees")
 And the order is a word
 
-@source("file://trees.xlsx", name="sheet") @contract("contracts.Flight")
+@source("file://trees.xls", name="sheet") @contract("contracts.Flight")
 Given a workbook
 
 @source("file://nowhere/", name="folder")

@@ -1,0 +1,72 @@
+package main
+
+import (
+	"errors"
+	"io"
+	"os"
+	"strings"
+	"testing"
+	"testing/iotest"
+
+	"golang.org/x/sys/unix"
+)
+
+// withStdin runs a command that reads in, and gives the test its own standard input back.
+func withStdin(t *testing.T, in io.Reader, args ...string) error {
+	t.Helper()
+	own, err := unix.Dup(unix.Stdin)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		if err := errors.Join(unix.Dup2(own, unix.Stdin), unix.Close(own)); err != nil {
+			t.Fatal(err)
+		}
+	}()
+	root := newRootCmd()
+	root.SetArgs(args)
+	root.SetIn(in)
+	root.SetOut(t.Output())
+	root.SetErr(t.Output())
+	return root.ExecuteContext(t.Context())
+}
+
+func TestStandardInputNeedsNoContract(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const dsl = `@source("-", name="in")
+
+@step("aggregate", key=[], rows="count()", total="sum(n)")
+
+@sink("file://out.jsonl")
+
+@dlq("file://bad.jsonl")
+`
+	if err := errors.Join(os.WriteFile("p.dsl", []byte(dsl), 0o600), os.WriteFile("other.csv", []byte("n\n7\n"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	long := "n,text\n" + strings.Repeat("2,"+strings.Repeat("x", 1<<10)+"\n", 9000) // more than is looked at
+	for _, tc := range []struct{ in, flag, want string }{
+		{`{"n":1.5}`, "", `{"rows":1,"total":1.5}`},
+		{long, "", `{"rows":9000,"total":18000}`},
+		{"", "--input=in=other.csv", `{"rows":1,"total":7}`},
+	} {
+		if err := withStdin(t, strings.NewReader(tc.in), strings.Fields("run --local p.dsl "+tc.flag)...); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := os.ReadFile("out.jsonl"); err != nil || string(got) != tc.want+"\n" {
+			t.Errorf("got %s, %v; want %s", got, err, tc.want)
+		}
+	}
+	ok(t, "n\n1\n", "check", "p.dsl")
+	if said, err := cli(t, "m\n1\n", "check", "p.dsl"); err == nil || !strings.Contains(said, `"n"`) {
+		t.Errorf("check of other columns says %s, %v", said, err)
+	}
+
+	broken := io.MultiReader(strings.NewReader(long), iotest.ErrReader(errors.New("the line is down")))
+	if err := withStdin(t, broken, "run", "--local", "p.dsl"); err == nil || !strings.Contains(err.Error(), "the line is down") {
+		t.Errorf("of input that breaks off: %v", err)
+	}
+	if got, err := os.ReadFile("out.jsonl"); err != nil || !strings.Contains(string(got), `"total":7`) {
+		t.Errorf("a run that failed has written %s, %v", got, err)
+	}
+}
