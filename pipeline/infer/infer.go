@@ -184,6 +184,9 @@ func read(r io.Reader, formatName string, how plan.Reading, rows, size int) (*Ta
 			break
 		}
 	}
+	if len(t.Fields) == 0 && t.Sampled == 0 && how.Form == "xlsx" {
+		return nil, errs.E(errs.Invalid, "find columns", "%w: the sheet has no row below its header", format.ErrEmpty).WithHint("name another sheet, or write a contract")
+	}
 	if len(t.Fields) == 0 && t.Sampled == 0 && t.Whole { // JSON lines without a line
 		return nil, errs.E(errs.Invalid, "find columns", "%w", format.ErrEmpty).WithHint("a CSV file begins with a line that names its columns, a JSON file has objects")
 	}
@@ -372,6 +375,8 @@ func (t *Table) csv(head format.Head, cols *columns, rows int) error {
 			word = "space"
 		}
 		t.Notes = append(t.Notes, fmt.Sprintf("column %q may be several; if %q separates them, say delimiter=%q on @source", names[0], sep, word))
+	} else if len(names) == 1 && t.Reading.Delimiter == "" && strings.Contains(strings.ReplaceAll(names[0], "\u00a0", " "), "  ") {
+		t.Notes = append(t.Notes, fmt.Sprintf("column %q may be several of fixed width; say format=fixed or widths= on @source", names[0]))
 	}
 	src := &format.Source{Reading: t.Reading}
 	times := map[string]int{}

@@ -179,6 +179,7 @@ func TestNotesSayWhy(t *testing.T) {
 		{"nothing behind the point", "x\n1.5\n5.\n", `column "x" is text, because 5. may be a number or an item of a list; a contract says which`},
 		{"a header twice", "a,b\n1,x\na,b\n", "a run rejects 1 of the rows, the first one because: the record is the header once more, as in a file that was made of several"},
 		{"a column twice", "a,b,b\n1,x,y\n", `column "b" is there 2 times and left out; give each a name of its own`},
+		{"names that are aligned, and values that are not", "a  b\nxxxxxx\n", `column "a  b" may be several of fixed width; say format=fixed or widths= on @source`},
 		{"no name", ",a\n0,x\n1,y\n", "column 1 has no name and is left out"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -356,5 +357,12 @@ func TestWordsInSeveralFiles(t *testing.T) {
 				t.Errorf("got %s with %q for nothing, want %s, %q", s, got.Reading.NullWords, tc.want, tc.null)
 			}
 		})
+	}
+}
+
+func TestWordAmongNumbersOfJSON(t *testing.T) {
+	got, err := infer.Read(strings.NewReader(`{"a":1}`+"\n"+`{"a":"total"}`), "", plan.Reading{}, 0)
+	if want := `column "a" is text, because "total" stands among its numbers; the step cast makes numbers of it`; err != nil || !slices.Equal(got.Notes, []string{want}) {
+		t.Errorf("got %+v, %v", got, err)
 	}
 }

@@ -49,10 +49,12 @@ type column struct {
 	name    string
 	missing int
 	values  int
-	empty   int  // texts without a letter: missing values, except in a column of texts
-	marked  int  // texts of JSON that are markers
-	nested  bool // some value is a list or an object, or only JSON has all of them
-	truth   bool // the values are true and false
+	empty   int    // texts without a letter: missing values, except in a column of texts
+	marked  int    // texts of JSON that are markers
+	nested  bool   // some value is a list or an object, or only JSON has all of them
+	truth   bool   // the values are true and false
+	number  bool   // JSON has a number in it
+	word    string // the first text that JSON has in it
 	can     []*typ
 	markers map[string]bool // words that usually stand for a missing value
 	written written
@@ -285,6 +287,9 @@ func (c *column) lookJSON(raw []byte) meaning {
 		if digits := raw[1 : len(raw)-1]; len(digits) > 1 && digits[0] == '0' && len(bytes.Trim(digits, "0123456789")) == 0 {
 			c.odd.code = true
 		}
+		if c.word == "" {
+			c.word = textOf(raw)
+		}
 		if keep("time", "json"); len(c.can) > 0 && c.can[0].name == "time" {
 			s := textOf(raw)
 			c.can = slices.DeleteFunc(c.can, func(t *typ) bool { return t.name != "json" && !t.fits(s) })
@@ -292,6 +297,7 @@ func (c *column) lookJSON(raw []byte) meaning {
 	case 't', 'f':
 		keep("bool", "json")
 	default:
+		c.number = true
 		keep("int64", "float64", "json")
 		c.can = slices.DeleteFunc(c.can, func(t *typ) bool { return t.name != "json" && !t.fits(string(raw)) })
 	}
@@ -379,6 +385,8 @@ func (t *Table) settle(c *column, f *plan.Field, style int) {
 			say = `decimal=",", ` + say
 		}
 		why = fmt.Sprintf(`: %s may be a number or a code; if it is a number, say %s on @source`, w.grouped, say)
+	case c.number && c.word != "" && !c.odd.code:
+		why = fmt.Sprintf(", because %.40q stands among its numbers; the step cast makes numbers of it", c.word)
 	default:
 		why = c.odd.why()
 	}

@@ -33,6 +33,7 @@ func TestColumns(t *testing.T) {
 		{"names of two words", "FIRST NAME  UNIT PRICE\nAda                1.5\n                    20\n", plan.Reading{}, "FIRST NAME,UNIT PRICE|Ada,1.5|,20"},
 		{"values of two words", "ID  NAME     N\n1   Carl Ek  1\n2   Anna Ox  2\n", plan.Reading{}, "ID,NAME,N|1,Carl Ek,1|2,Anna Ox,2"},
 		{"a title, a ruling and a remark", "Sales of May\n\nid  name\n--- -----\n  1 a b c\n  2 d\n\n(2 rows)\n", plan.Reading{}, "id,name|1,a b c|2,d|(2 rows)"},
+		{"a line out of place", "ID  NAME  N\n1   Al    1\n2   Annabel\n", plan.Reading{}, "ID,NAME,N|1,Al,1|2   Annabel"},
 		{"no header", "1   a\n22  b\n", plan.Reading{NoHeader: true}, "1,a|22,b"},
 		{"widths that are said", "001Ada12\n002Bö\n003Cy 12rest\n", plan.Reading{Widths: []int{3, 3, 2}}, "001,Ada,12|002,Bö,|003Cy 12rest"},
 	} {

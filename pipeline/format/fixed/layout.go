@@ -62,7 +62,36 @@ func layoutOf(head []byte, header bool) layout {
 		l.cuts = append(l.cuts, cutBetween(spans[i-1], spans[i], lines))
 	}
 	l.sure = len(l.cuts) > 0 && len(lines) > 1 && (drawn || hasGap(lines[0])) && !strings.ContainsAny(lines[0], ",;\t|")
+	if header && !drawn {
+		l.partNames(lines)
+	}
 	return l
+}
+
+// partNames adds a cut between names that two spaces part, where a line that is out of place has hidden it. The cut goes
+// through the fewest values, and a run rejects their lines.
+func (l *layout) partNames(lines []string) {
+	names := spansOf(lines[:1])
+	var chars [][]rune
+	for i := 1; i < len(names); i++ {
+		from, to := names[i-1].to, names[i].from
+		if to-from < 2 || slices.ContainsFunc(l.cuts, func(at int) bool { return from <= at && at <= to }) {
+			continue
+		}
+		for _, line := range lines[len(chars):] {
+			chars = append(chars, []rune(line))
+		}
+		crossing := make([]int, to-from+1)
+		for _, line := range chars {
+			for at := from; at <= to && at < len(line); at++ {
+				if line[at-1] != ' ' && line[at] != ' ' {
+					crossing[to-at]++
+				}
+			}
+		}
+		l.cuts = append(l.cuts, to-slices.Index(crossing, slices.Min(crossing)))
+	}
+	slices.Sort(l.cuts)
 }
 
 func hasGap(line string) bool { return strings.Contains(strings.TrimSpace(line), "  ") }
