@@ -60,11 +60,13 @@ func (f *synthFlags) run(c *cobra.Command, arg string) error {
 	if err != nil {
 		return err
 	}
-	def, how := formats.Find(cmp.Or(f.format, source.Format, "jsonl")), source.How()
+	how := source.How()
+	own := cmp.Or(how.Form, source.Format, "jsonl")
+	def := formats.Find(cmp.Or(f.format, own))
 	if def == nil {
 		return badUsage(c, "--format %q is no format; the formats are %s", f.format, strings.Join(formats.Names(), ", "))
 	}
-	if def.Name != source.Format {
+	if def.Name != own {
 		how = plan.Reading{}
 	}
 	maker, err := synth.New(fields, def, how, f.seed)

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/runink/runink/internal/errs"
 )
 
 // synthContract has each type, and rules that leave little room.
@@ -131,6 +133,7 @@ func TestSynthCommand(t *testing.T) {
 	t.Chdir(goModule(t, map[string]string{
 		"all/row.go": synthContract, "c.yaml": synthODCS,
 		"none/row.go": "package contracts\n\ntype Row struct {\n\tN int `contract:\"min=5,max=4\"`\n}\n",
+		"book.dsl":    "@source(\"file://a.xlsx\", on_error=fail) @contract(\"c.yaml\")\n\n@sink(\"file://x.csv\")\n",
 		"two.dsl":     "@source(\"file://a.csv\", name=\"a\") @contract(\"contracts.Row\")\n\n@sink(\"file://x.csv\")\n\n@source(\"file://b.csv\", name=\"b\") @contract(\"c.yaml\")\n\n@sink(\"file://y.csv\", from=\"b\")\n\n@dlq(\"file://bad.jsonl\")\n",
 	}))
 	for _, tt := range []struct {
@@ -149,6 +152,7 @@ func TestSynthCommand(t *testing.T) {
 		{"two.dsl", "one of the sources: a, b", exitUsage},
 		{"c.yaml --format xls", "the formats are csv", exitUsage},
 		{"c.yaml --rows -1", "must not be negative", exitUsage},
+		{"book.dsl", "files of format xlsx are not written", exitCode(errs.E(errs.Unimplemented, "", ""))},
 		{"rows.csv", "is not a FILE.dsl", exitUsage},
 	} {
 		out, stderr, status := runink(t, "", append([]string{"synth"}, strings.Fields(tt.args)...)...)

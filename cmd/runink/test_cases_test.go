@@ -71,6 +71,12 @@ func TestCasesWithGoldenFiles(t *testing.T) {
 			map[string]string{"p.dsl": strings.Replace(casesDSL, "in.parquet", "in.csv", 1), smallCase + "in.csv": "", "in.csv": "n,name\n1,a\nx,b\n3,d\n"},
 			"1 case passed", exitOK,
 		},
+		"CSV for a workbook":  {map[string]string{"p.dsl": strings.Replace(casesDSL, "in.parquet", "in.xlsx", 1)}, "1 case passed", exitOK},
+		"CSV for fixed width": {map[string]string{"p.dsl": strings.Replace(casesDSL, "in.parquet", "in.fwf", 1)}, "1 case passed", exitOK},
+		"XML for Parquet": {
+			map[string]string{smallCase + "in.csv": "", smallCase + "in.xml": "<all><row><n>1</n><name>a</name></row><row><n>3</n><name>d</name></row></all>", smallCase + "want/bad.jsonl": ""},
+			"bad.jsonl: the file is missing; --update writes it\n0 cases", exitFailed,
+		},
 		"a second scenario": {
 			map[string]string{"p.dsl": casesDSL + "\n  Scenario: Other\n\n" + goDSL[:strings.Index(goDSL, "@step")] + "@sink(\"file://o.csv\")\n\n@dlq(\"file://r.jsonl\")\n"},
 			"small is not named after a scenario", exitUsage,

@@ -158,8 +158,8 @@ func (c *Case) Plan(p *plan.Plan, out string) *plan.Plan {
 	for i := range q.Blocks {
 		b := &q.Blocks[i]
 		b.Egress, b.Audiences = nil, nil
-		if f := formats.OfSource(c.Inputs[b.Name]); f != nil && cmp.Or(f.Base, f.Name) != b.Format {
-			b.Format, b.Reading = cmp.Or(f.Base, f.Name), nil
+		if input, ok := c.Inputs[b.Name]; ok {
+			readAs(b, input)
 		}
 		if !b.Kind.Output() {
 			continue
@@ -177,6 +177,23 @@ func (c *Case) Plan(p *plan.Plan, out string) *plan.Plan {
 		return !slices.ContainsFunc(q.Slices, func(s plan.Slice) bool { return s.Region == r.ID })
 	})
 	return &q
+}
+
+// readAs makes a source read an input by its name. What the source says about its own file holds for an input of the
+// same suffix or format.
+func readAs(b *plan.Block, input string) {
+	how := b.How()
+	if f := formats.OfSource(input); f != nil && f != formats.OfSource(b.URI) {
+		form := ""
+		if f.Converted {
+			form = f.Name
+		}
+		if base := cmp.Or(f.Base, f.Name); base != b.Format || form != how.Form {
+			b.Format, how = base, plan.Reading{Form: form}
+		}
+	}
+	how.Compression, how.Unpack = "", how.Unpack || formats.IsPacked(input) // its first bytes tell
+	b.Reading = &how
 }
 
 // fileOf names the file of an output of a plan that Plan made.
