@@ -68,13 +68,14 @@ func appendOneOf(dst []rune, r *rand.Rand, class []rune) []rune {
 func spoiled(r *rand.Rand, text string, try int) string {
 	chars := []rune(text)
 	at, other := r.IntN(len(chars)+1), []rune("!x0 Ä")[r.IntN(5)]
-	switch r.IntN(4) {
+	if try%100 == 99 {
+		return string(slices.Repeat(chars, 2<<min(try/100, 11)))
+	}
+	switch r.IntN(3) {
 	case 0:
 		return string(chars[:at])
 	case 1:
 		return string(slices.Insert(chars, at, other))
-	case 2:
-		return string(slices.Repeat(chars, 1<<min(try/50, 12)))
 	}
 	return string(other)
 }
