@@ -24,7 +24,7 @@ func main() {
 	case len(os.Args) == 2 && os.Args[1] == rewrite.Command:
 		err = rewrite.Answer(rewriter.Rewrite)
 	default:
-		os.Exit(runtime.Main(runtime.Bundle{For: stock.New, Network: grpcedge.Network{}, Models: chat.New}))
+		os.Exit(runtime.Main(runtime.Bundle{Program: stock.Program(), Network: grpcedge.Network{}, Models: chat.New}))
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -9,10 +9,9 @@ package main
 import (
 	"os"
 
-	"github.com/runink/runink/pipeline/engine/dynamic"
 	"github.com/runink/runink/pipeline/runtime"
 )
 
 func main() {
-	os.Exit(runtime.Main(runtime.Bundle{For: dynamic.New}))
+	os.Exit(runtime.Main(runtime.Bundle{}))
 }

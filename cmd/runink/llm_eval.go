@@ -148,19 +148,8 @@ func taskOf(ctx context.Context, p *plan.Plan, b *plan.Block, params map[string]
 	}
 	catcher := &taskCatcher{}
 	env.Models = catcher
-	for _, s := range p.Slices { // that slice has no Go step
-		if slices.Contains(s.Blocks, b.Name) {
-			env.Slice = s.Name
-		}
-	}
-	table, err := stock.New(p)(env)
-	if err != nil {
-		return llm.Task{}, err
-	}
-	if stage, ok := table.Steps[b.Name].(engine.Stage); ok {
-		if err = stage.Runner().Run(stage.In().New(), stage.Out().New()); errors.Is(err, errTaskCaught) {
-			return catcher.task, nil
-		}
+	if _, err = stock.Program().Bind(env, b.Name); errors.Is(err, errTaskCaught) {
+		return catcher.task, nil
 	}
 	return llm.Task{}, errors.Join(err, errs.E(errs.Internal, "llm eval", "step %s has no task", b.Name))
 }

@@ -121,7 +121,7 @@ func localEngine(c *cobra.Command, p *plan.Plan, dir string, params, inputs map[
 	log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
 	outside := &connect.Outside{Plan: p, Secrets: texts(secrets), Log: c.ErrOrStderr(), Kept: kept}
 	models := chat.New(llm.Setup{Secrets: texts(secrets), Note: noteTo(c.ErrOrStderr()), Getenv: getenvWith(answers)})
-	res, err := engine.RunLocal(c.Context(), p, dir, params, stock.New(p), engine.LocalOptions{
+	res, err := engine.RunLocal(c.Context(), p, dir, params, stock.Program(), engine.LocalOptions{
 		Inputs: inputs, Log: log, Note: engine.NoteTo(c.ErrOrStderr()), Outside: outside, Models: models,
 	})
 	return res, errors.Join(err, outside.Close(), models.Close())

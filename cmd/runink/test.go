@@ -184,7 +184,7 @@ func getenvWith(set map[string]string) func(string) string {
 
 func runExamples(ctx context.Context, stderr io.Writer, p *plan.Plan, params, answers map[string]string, list []engine.Example) ([]engine.ExampleResult, error) {
 	models := chat.New(llm.Setup{Note: noteTo(stderr), Getenv: getenvWith(answers)})
-	results, err := engine.RunExamples(ctx, p, params, stock.New(p), models, list)
+	results, err := engine.RunExamples(ctx, p, params, stock.Program(), models, list)
 	return results, errors.Join(err, models.Close())
 }
 

@@ -48,6 +48,9 @@ func (p *Plan) Asks() bool {
 // Schemas returns the names of the schemas that the block uses. Some may be empty.
 func (b *Block) Schemas() []string {
 	names := append([]string{b.Contract, b.Out}, b.In...)
+	if b.Step != nil && b.Step.Row != "" {
+		names = append(names, b.Step.Row)
+	}
 	if b.Asks() {
 		names = append(names, b.Step.LLM.Answer)
 	}

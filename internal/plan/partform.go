@@ -160,6 +160,9 @@ func (f *form) plan(p *Plan) {
 		f.str(s)
 	}
 	f.bool(&p.Native)
+	if f.version >= 3 {
+		f.str(&p.Nulls)
+	}
 	formList(f, &p.Params, (*form).param)
 	f.schemas(&p.Schemas)
 	formList(f, &p.Blocks, (*form).block)
@@ -317,6 +320,10 @@ func (f *form) step(s *Step) {
 	f.float(&s.Fraction)
 	f.int64(&s.Seed)
 	formOpt(f, &s.LLM, (*form).llm)
+	if f.version >= 3 {
+		f.str(&s.Row)
+		f.bool(&s.Blocking)
+	}
 }
 
 func (f *form) named(n *Named) {

@@ -23,7 +23,8 @@ import (
 //	1  the first release
 //	2  sources say how their files are written, contracts what a missing value means; steps and
 //	   formats beside those of version 1; language models, annotations, quality rules and masks
-//	3  columns of unknown origin that are declared free of personal data
+//	3  columns of unknown origin that are declared free of personal data; folders, more formats
+//	   and nested values in sources; the nulls of SQL; more steps, kinds of join and functions
 const Version = 3
 
 // Plan is one compiled scenario.
@@ -36,6 +37,9 @@ type Plan struct {
 	Owner    string `json:"owner,omitempty"`
 	Module   string `json:"module,omitempty"` // @module: a catalog layer such as "bronze"
 	Source   string `json:"source"`           // base name of the .dsl
+
+	// Nulls is NullsSQL where expressions follow the three-valued rules of SQL.
+	Nulls string `json:"nulls,omitempty"`
 
 	// Schedule is nil where the pipeline runs only when somebody runs it.
 	Schedule *Schedule `json:"schedule,omitempty"`
@@ -60,6 +64,9 @@ type Plan struct {
 
 	numbers map[string]int // of the blocks, by name; see Index
 }
+
+// NullsSQL is the value of Plan.Nulls.
+const NullsSQL = "sql"
 
 // Param is a run parameter, resolved at submission.
 type Param struct {
@@ -288,14 +295,14 @@ type Step struct {
 	Pointers bool     `json:"pointers,omitempty"` // func(*In, *Out) error; join: func(In, *Right) (Out, error)
 	Context  bool     `json:"context,omitempty"`  // takes a leading *sdk.Context
 
-	Where  string   `json:"where,omitempty"`  // filter; see Named for what an expression is
+	Where  string   `json:"where,omitempty"`  // filter, join; see Named for what an expression is
 	Fields []string `json:"fields,omitempty"` // select; explode: one
 	Exprs  []Named  `json:"exprs,omitempty"`  // derive: field = expression; aggregate: field = call; rename: new = old; cast: field = itself; join: field = that of the right side
 	Key    []string `json:"key,omitempty"`    // aggregate, distinct, count-keys
 
 	With     string   `json:"with,omitempty"` // join: stream of the right side
 	On       []JoinOn `json:"on,omitempty"`
-	JoinKind string   `json:"join_kind,omitempty"` // inner left semi anti
+	JoinKind string   `json:"join_kind,omitempty"` // inner left right full cross semi anti
 
 	By []string `json:"by,omitempty"` // sort: fields, the first decides first; a leading minus is descending
 	N  int64    `json:"n,omitempty"`  // limit, sample: number of rows
@@ -304,6 +311,11 @@ type Step struct {
 	Seed     int64   `json:"seed,omitempty"`     // sample
 
 	LLM *LLM `json:"llm,omitempty"`
+
+	// Row is the schema of the struct that a Go filter takes, which may lack columns of the stream.
+	Row string `json:"row,omitempty"`
+	// Blocking is true of a step that gathers and has no kind above.
+	Blocking bool `json:"blocking,omitempty"`
 }
 
 // Gathers reports whether the step must have seen every row before it puts out its first.
@@ -314,7 +326,7 @@ func (s *Step) Gathers() bool {
 	case StepSample:
 		return s.N > 0
 	}
-	return false
+	return s.Blocking
 }
 
 // Named is a field name with the expression (expr-lang syntax) that makes it.

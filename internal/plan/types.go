@@ -35,6 +35,16 @@ func Scale(typ string) (int, bool) {
 	return n, err == nil && n >= 0 && n <= MaxDigits && typ == Decimal(n)
 }
 
+// FieldIndex returns the place of the field with a name, or -1.
+func FieldIndex(fields []Field, name string) int {
+	for i := range fields {
+		if fields[i].Name == name {
+			return i
+		}
+	}
+	return -1
+}
+
 // laterType reports whether a type came after the first release.
 func laterType(typ string) bool {
 	_, list := Element(typ)

@@ -125,7 +125,7 @@ func (p *Plan) validateBlock(b *Block, dlqs map[string]bool) error {
 		if len(b.In) == 0 || b.Out == "" {
 			return fmt.Errorf("a step without input or output schema")
 		}
-		if b.Step.Kind == StepJoin && (len(b.In) != 2 || len(b.Step.On) == 0) {
+		if b.Step.Kind == StepJoin && (len(b.In) != 2 || len(b.Step.On) == 0 && b.Step.JoinKind != "cross") {
 			return fmt.Errorf("a join needs two inputs and a condition")
 		}
 	case KindDiscard:

@@ -5,8 +5,9 @@ import "slices"
 // firstSteps are the step kinds of version 1.
 var firstSteps = []StepKind{StepMap, StepPred, StepFlatMap, StepJoin, StepFilter, StepSelect, StepDerive, StepAggregate}
 
-// Stamp gives the plan the oldest version whose readers run it as it is meant.
-func (p *Plan) Stamp() {
+// Stamp gives the plan the oldest version whose readers run it as it is meant. third says that
+// the compiler has met a step, an argument or a function that only version 3 has.
+func (p *Plan) Stamp(third bool) {
 	p.Version = 1
 	for i := range p.Blocks {
 		b := &p.Blocks[i]
@@ -32,7 +33,9 @@ func (p *Plan) Stamp() {
 			p.Version = 2
 		}
 	}
-	if slices.ContainsFunc(p.Blocks, func(b Block) bool { return b.descends() || b.Reading != nil && b.Reading.third() }) {
+	if third || p.Nulls != "" || slices.ContainsFunc(p.Blocks, func(b Block) bool {
+		return b.descends() || b.Reading != nil && b.Reading.third() || b.Step != nil && b.Step.Row != ""
+	}) {
 		p.Version = 3
 	}
 	for _, s := range p.Schemas {

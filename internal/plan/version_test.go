@@ -30,7 +30,7 @@ func TestStamp(t *testing.T) {
 	} {
 		p := twoRegions()
 		tc.change(p)
-		if p.Stamp(); p.Version != tc.want {
+		if p.Stamp(false); p.Version != tc.want {
 			t.Errorf("%s: version %d, not %d", name, p.Version, tc.want)
 		}
 	}

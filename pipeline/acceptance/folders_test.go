@@ -196,7 +196,7 @@ func TestLaterFileLosesNoDigits(t *testing.T) {
 	}
 	write(t, dir, "in/2", oneRow(t, 2, parquet.String(), "007"))
 	write(t, dir, "in/3", oneRow(t, 3, parquet.String(), "7"))
-	if _, err := engine.RunLocal(t.Context(), r.Plans[0], dir, nil, stock.New(r.Plans[0]), engine.LocalOptions{}); err != nil {
+	if _, err := engine.RunLocal(t.Context(), r.Plans[0], dir, nil, stock.Program(), engine.LocalOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	rows, bad := lines(t, dir, "out.jsonl"), lines(t, dir, "bad.jsonl")

@@ -10,7 +10,9 @@ import (
 
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/engine/dynamic"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/operator/join"
+	"github.com/runink/runink/pipeline/vector"
 )
 
 const joins = `Feature: Joins
@@ -88,7 +90,7 @@ func TestJoinsOnDisk(t *testing.T) {
 			t.Fatal(r.Diags.Render())
 		}
 		opt.TempDir = t.TempDir()
-		if _, err := engine.RunLocal(t.Context(), r.Plans[0], dir, nil, dynamic.New(r.Plans[0]), opt); err != nil {
+		if _, err := engine.RunLocal(t.Context(), r.Plans[0], dir, nil, engine.Program{}, opt); err != nil {
 			t.Fatal(err)
 		}
 		out := map[string]string{}
@@ -169,24 +171,25 @@ func TestPanicInAJoinOnDisk(t *testing.T) {
 	}
 	const bad = 17000
 	p := r.Plans[0]
-	build := func(env *engine.Env) (*engine.Table, error) {
-		table, err := dynamic.New(p)(env)
+	build := engine.Program{Steps: map[string]operator.Bind{"joined": func(s *operator.Setup) (operator.Operator, error) {
+		j, err := join.New(s)
 		if err != nil {
 			return nil, err
 		}
-		join := table.Steps["joined"].(*engine.JoinOf[dynamic.Row, dynamic.Row, string, dynamic.Row])
-		make := join.Make
-		join.Make = func() func(left, right, out *dynamic.Row) error {
-			fn := make()
-			return func(left, right, out *dynamic.Row) error {
-				if (*left)[1].N >= bad-1 {
-					panic("a bug")
+		j.Combine = func() join.Combine {
+			return func(at *operator.Progress, rows []int32, _ *vector.Batch, _ []int32, out operator.Output) error {
+				out.Track(at)
+				for _, row := range rows {
+					if at.Row = int(row); at.Batch.Cols[1].N[row] >= bad-1 {
+						panic("a bug")
+					}
 				}
-				return fn(left, right, out)
+				out.Track(nil)
+				return nil
 			}
 		}
-		return table, nil
-	}
+		return j, nil
+	}}}
 	_, err = engine.RunLocal(t.Context(), p, dir, nil, build, engine.LocalOptions{Memory: 1 << 20, Workers: 3})
 	if want := fmt.Sprintf("on row %d of its input, which is at offset ", bad); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("%v\nwant %s", err, want)

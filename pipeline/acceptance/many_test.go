@@ -9,7 +9,6 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/engine/dynamic"
 )
 
 const many = `Feature: Sales
@@ -47,7 +46,7 @@ func manyFiles(t *testing.T, files map[string]string, sink string) (out, bad str
 		return "", "", nil, errs.E(errs.Invalid, "check", "%s", r.Diags.Render())
 	}
 	p := r.Plans[0]
-	_, err = engine.RunLocal(t.Context(), p, dir, nil, dynamic.New(p), engine.LocalOptions{
+	_, err = engine.RunLocal(t.Context(), p, dir, nil, engine.Program{}, engine.LocalOptions{
 		Workers: 3, Note: func(file, what string) { notes = append(notes, file+": "+what) },
 	})
 	if err != nil {

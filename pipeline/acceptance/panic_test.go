@@ -10,8 +10,10 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/engine/dynamic"
-	"github.com/runink/runink/pipeline/format/formats"
+	"github.com/runink/runink/pipeline/engine/enginetest"
+	"github.com/runink/runink/pipeline/engine/stock"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/vector"
 )
 
 // A panic names a row of a Parquet file by its number, as it does for a record of a text.
@@ -48,26 +50,17 @@ func TestPanicOnARowOfAParquetFile(t *testing.T) {
 		return r.Plans[0]
 	}
 	p := copied("in.csv", "rows.parquet")
-	if _, err := engine.RunLocal(t.Context(), p, dir, nil, dynamic.With(formats.All)(p), engine.LocalOptions{}); err != nil {
+	if _, err := engine.RunLocal(t.Context(), p, dir, nil, stock.Program(), engine.LocalOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	p = copied("rows.parquet", "out.csv")
-	build := func(env *engine.Env) (*engine.Table, error) {
-		table, err := dynamic.With(formats.All)(p)(env)
-		if err != nil {
-			return nil, err
+	build := stock.Program()
+	build.Steps = enginetest.Watched("kept", func(_ *operator.Setup, b *vector.Batch, row int) error {
+		if b.Cols[0].N[row] == bad {
+			panic("a bug")
 		}
-		typ := table.Steps["kept"].In().(*engine.RowType[dynamic.Row])
-		table.Steps["kept"] = engine.Filter(typ, func() func(*dynamic.Row) (bool, error) {
-			return func(r *dynamic.Row) (bool, error) {
-				if (*r)[0].N == bad {
-					panic("a bug")
-				}
-				return true, nil
-			}
-		})
-		return table, nil
-	}
+		return nil
+	})
 	for _, workers := range []int{1, 3} {
 		_, err := engine.RunLocal(t.Context(), p, dir, nil, build, engine.LocalOptions{Workers: workers})
 		if want := fmt.Sprintf(" on record %d of rows.parquet: a bug", bad); err == nil || !strings.Contains(err.Error(), want) {

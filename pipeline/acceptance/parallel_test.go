@@ -123,13 +123,9 @@ func TestParallelSourceOfSlices(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		table, err := stock.New(p)(env)
-		if err != nil {
-			t.Fatal(err)
-		}
 		before := out.Len()
 		run, err := engine.New(engine.Job{
-			Plan: p, Slice: s.Name, Run: "r", Epoch: 1, Table: table, Env: env,
+			Plan: p, Slice: s.Name, Run: "r", Epoch: 1, Program: stock.Program(), Env: env,
 			Inputs: map[string]engine.Source{"rows": in}, Outputs: map[string]io.Writer{"out": &out},
 		})
 		if err != nil {

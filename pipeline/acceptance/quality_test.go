@@ -61,7 +61,7 @@ func planOf(t *testing.T, dir, dsl string) *plan.Plan {
 
 func runPlan(t *testing.T, dir string, p *plan.Plan, opt engine.LocalOptions) (*engine.LocalResult, error) {
 	t.Helper()
-	return engine.RunLocal(t.Context(), p, dir, nil, stock.New(p), opt)
+	return engine.RunLocal(t.Context(), p, dir, nil, stock.Program(), opt)
 }
 
 // measured writes results as "rule=value" with ! behind those that failed.

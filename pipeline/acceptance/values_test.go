@@ -40,7 +40,7 @@ func TestFileForEachValuePacked(t *testing.T) {
 		if r.Diags.HasErrors() {
 			t.Fatal(r.Diags.Render())
 		}
-		res, err := engine.RunLocal(t.Context(), r.Plans[0], dir, nil, stock.New(r.Plans[0]), engine.LocalOptions{})
+		res, err := engine.RunLocal(t.Context(), r.Plans[0], dir, nil, stock.Program(), engine.LocalOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -35,7 +35,7 @@ func TestLargeOutputIsTheSame(t *testing.T) {
 			}
 			var want []byte
 			for _, workers := range []int{1, 2, 5} {
-				res, err := engine.RunLocal(t.Context(), r.Plans[0], dir, nil, stock.New(r.Plans[0]), engine.LocalOptions{Workers: workers})
+				res, err := engine.RunLocal(t.Context(), r.Plans[0], dir, nil, stock.Program(), engine.LocalOptions{Workers: workers})
 				if err != nil || res.Counts["out"].Out != 20_001 {
 					t.Fatalf("%d workers: %+v, %v", workers, res, err)
 				}

@@ -2,7 +2,6 @@ package codegen_test
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -17,8 +16,6 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/codegen"
 	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/engine/dynamic"
-	"github.com/runink/runink/pipeline/engine/enginetest"
 )
 
 // build generates a plan's program, compiles it beside the given packages (folders by
@@ -64,33 +61,15 @@ func build(t testing.TB, p *plan.Plan, user map[string]string) string {
 	return filepath.Join(dir, "bundle")
 }
 
-const tripsSource = `package trips
-
-import "time"
-
-type City string
-
-type Trip struct {
-	ID    int64
-	City  City
-	Delay float64
-	At    time.Time
-	Kind  *string
-	Late  bool
-	Seats uint16
-}
-`
-
-// tripsModule writes the Go package of the test's schema.
-func tripsModule(t testing.TB) map[string]string {
+func put(t testing.TB, dir, name, text string) {
 	t.Helper()
-	dir := t.TempDir()
-	for name, text := range map[string]string{"go.mod": "module example.com/trips\n\ngo 1.26\n", "trips.go": tripsSource} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+	path := filepath.Join(dir, name)
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		t.Fatal(err)
 	}
-	return map[string]string{"example.com/trips": dir}
+	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func readOutputs(t testing.TB, dir string) map[string]string {
@@ -108,53 +87,6 @@ func readOutputs(t testing.TB, dir string) map[string]string {
 		out[e.Name()] = string(b)
 	}
 	return out
-}
-
-// The same plan gives the same bytes whether the engine interprets it or its code was
-// generated, for rows that pass and rows that fail, fused and in slices.
-func TestGeneratedEqualsDynamic(t *testing.T) {
-	user := tripsModule(t)
-	for _, tc := range []struct {
-		name, format string
-		split        bool
-	}{{"fused jsonl", "jsonl", false}, {"sliced csv", "csv", true}} {
-		t.Run(tc.name, func(t *testing.T) {
-			p := enginetest.Pipeline(tc.split, tc.format)
-			bin := build(t, p, user)
-			data := []byte(enginetest.Data(tc.format, 20000, 42))
-			one, two := t.TempDir(), t.TempDir()
-			for _, dir := range []string{one, two} {
-				if err := os.WriteFile(filepath.Join(dir, "trips."+tc.format), data, 0o644); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if _, err := engine.RunLocal(context.Background(), p, one, map[string]string{"min": "20"}, dynamic.New(p), engine.LocalOptions{}); err != nil {
-				t.Fatal(err)
-			}
-			if out, err := exec.Command(bin, "local", "-dir", two, "-param", "min=20").CombinedOutput(); err != nil {
-				t.Fatalf("%v\n%s", err, out)
-			}
-			a, b := readOutputs(t, one), readOutputs(t, two)
-			if len(a) != 4 {
-				t.Fatalf("%d outputs", len(a))
-			}
-			for name := range a {
-				if a[name] == "" || a[name] != b[name] {
-					t.Errorf("%s: %d bytes interpreted, %d bytes generated; first difference: %s", name, len(a[name]), len(b[name]), firstDiff(a[name], b[name]))
-				}
-			}
-		})
-	}
-}
-
-func firstDiff(a, b string) string {
-	la, lb := strings.Split(a, "\n"), strings.Split(b, "\n")
-	for i := range min(len(la), len(lb)) {
-		if la[i] != lb[i] {
-			return la[i] + " / " + lb[i]
-		}
-	}
-	return "one is longer"
 }
 
 func flightsPlan(t testing.TB) *plan.Plan {
@@ -315,7 +247,7 @@ func TestGenerateIsDeterministic(t *testing.T) {
 		}
 	}
 	step := p.Blocks[slices.IndexFunc(p.Blocks, func(b plan.Block) bool { return b.Name == "JoinAirport" })].Pos
-	if !bytes.Contains(a["stages.go"], fmt.Appendf(nil, "\n//line flights.dsl:%d:%d\n", step.Line, step.Col)) {
+	if !bytes.Contains(a["main.go"], fmt.Appendf(nil, "\n//line flights.dsl:%d:%d\n", step.Line, step.Col)) {
 		t.Error("the step's call does not name its place in the .dsl")
 	}
 }

@@ -16,7 +16,6 @@ import (
 
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/engine/dynamic"
 	"github.com/runink/runink/pipeline/llm"
 	"github.com/runink/runink/pipeline/llm/chat"
 	"github.com/runink/runink/pipeline/llm/llmtest"
@@ -63,8 +62,8 @@ const ticketPipeline = `@source("file://tickets.jsonl") @contract("contracts.Tic
 @dlq("file://out/bad.jsonl")
 `
 
-// Generated code asks, annotates, measures and masks as the stock engine does.
-func TestGeneratedMeaningEqualsDynamic(t *testing.T) {
+// A bundle's own program asks, annotates, measures and masks as the stock program does.
+func TestProgramAsksModels(t *testing.T) {
 	server := llmtest.Start(t, func(w http.ResponseWriter, r *llmtest.Request) {
 		r.Answer(w, llmtest.Label("topic", r.Field("body"), 0.5)...)
 	})
@@ -87,7 +86,7 @@ func TestGeneratedMeaningEqualsDynamic(t *testing.T) {
 		t.Fatal(err, r.Diags.Render())
 	}
 	p, models := r.Plans[0], chat.New(llm.Setup{})
-	interpreted, err := engine.RunLocal(t.Context(), p, module, nil, dynamic.New(p), engine.LocalOptions{Models: models})
+	interpreted, err := engine.RunLocal(t.Context(), p, module, nil, engine.Program{}, engine.LocalOptions{Models: models})
 	if err := errors.Join(err, models.Close()); err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 
 // Parquet files read and written by generated code have the bytes of those that the engine
 // interprets a plan for, also where values do not fit the contract.
-func TestGeneratedParquetEqualsDynamic(t *testing.T) {
+func TestProgramHasItsFormats(t *testing.T) {
 	module := t.TempDir()
 	put(t, module, "go.mod", "module example.com/parquet\n\ngo 1.26\n")
 	put(t, module, "contracts/contracts.go", enginetest.Contracts)
@@ -38,7 +38,7 @@ func TestGeneratedParquetEqualsDynamic(t *testing.T) {
 
     @dlq("file://unused.jsonl")
 `)
-	if _, err := engine.RunLocal(t.Context(), made, module, nil, stock.New(made), engine.LocalOptions{}); err != nil {
+	if _, err := engine.RunLocal(t.Context(), made, module, nil, stock.Program(), engine.LocalOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	p := compiled(scenario + `    @source("file://trips.parquet") @contract("contracts.Trip")
@@ -58,7 +58,7 @@ func TestGeneratedParquetEqualsDynamic(t *testing.T) {
 	bin := build(t, p, map[string]string{"example.com/parquet": module})
 	one, two := t.TempDir(), t.TempDir()
 	input := map[string]string{"trips": filepath.Join(module, "trips.parquet")}
-	if _, err := engine.RunLocal(t.Context(), p, one, nil, stock.New(p), engine.LocalOptions{Inputs: input}); err != nil {
+	if _, err := engine.RunLocal(t.Context(), p, one, nil, stock.Program(), engine.LocalOptions{Inputs: input}); err != nil {
 		t.Fatal(err)
 	}
 	if out, err := exec.Command(bin, "local", "-dir", two, "-input", "trips="+input["trips"]).CombinedOutput(); err != nil {

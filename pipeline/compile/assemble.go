@@ -18,7 +18,7 @@ func (s *scenario) plan() *plan.Plan {
 		p.Edges[i].ID = i
 	}
 	for _, b := range s.ordered() {
-		for _, sc := range []*schema{b.in, b.rightIn, b.out, b.answer, b.annotated} {
+		for _, sc := range []*schema{b.in, b.rightIn, b.out, b.answer, b.annotated, b.row} {
 			if sc != nil {
 				p.Schemas[sc.Name] = sc.Schema
 			}
@@ -42,6 +42,9 @@ func (s *scenario) plan() *plan.Plan {
 	doubtful := p.Doubtful()
 	s.warnOfDoubtful(doubtful)
 	s.markAnnotated(p, doubtful)
-	p.Stamp()
+	if s.sqlMatters {
+		p.Nulls = plan.NullsSQL
+	}
+	p.Stamp(s.third)
 	return p
 }

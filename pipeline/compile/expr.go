@@ -13,23 +13,13 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/operator"
 )
-
-// expression is a checked expression.
-type expression struct {
-	text    string   // in the plan's form, parameters as $name
-	typ     string   // plan type of its value
-	layout  string   // of a time
-	stored  string   // of a time or a duration
-	fields  []string // of the row, in order of appearance
-	canFail bool     // whether evaluating it can reject a row
-	null    bool     // whether its value can be null
-}
 
 // expr checks the expression in v against the fields of a stream. want is the plan type
 // it must have, "" for any; only then may it be null. Every unknown name is reported; with an
 // error it returns nil. in may be nil where the stream's type is not known: then only parameters are checked.
-func (s *scenario) expr(v lang.Value, in *schema, stream, want string) *expression {
+func (s *scenario) expr(v lang.Value, in *schema, stream, want string) *operator.Expr {
 	src, text, ok := s.params.substitute(s.diags, v)
 	if in == nil || !ok && src == "" {
 		return nil
@@ -38,22 +28,41 @@ func (s *scenario) expr(v lang.Value, in *schema, stream, want string) *expressi
 		s.diags.Add(lang.CodeExpr, v.Pos, v.Width(), "an empty expression").WithHint("write a condition or a value of the row's fields, such as delay > 15")
 		return nil
 	}
-	if !s.known(v, 0, src, in, stream) || !ok {
+	if !ok {
+		s.known(v, 0, src, in, stream)
+		return nil
+	}
+	n := s.parse(v, 0, src, in, stream)
+	if n == nil {
+		return nil
+	}
+	e := &operator.Expr{Text: text, Reads: n.Fields(), Copies: n.Op == expr.OpField && n.Nullable}
+	e.Field = plan.Field{Type: n.PlanType(), Layout: n.Layout(), Stored: storedOf(n, in), Nullable: want == "" && n.GivesNull()}
+	if want != "" && e.Field.Type != want {
+		s.diags.Add(lang.CodeExpr, v.At(0), len(v.Text), "the expression is %s and must be %s", article(e.Field.Type), article(want)).
+			WithHint("compare something, for example %s > 0", text)
+		return nil
+	}
+	e.CanFail = n.CanFail(e.Field.Nullable)
+	if s.nulls == plan.NullsSQL {
+		e.Field.Nullable, e.CanFail = want == "" && expr.PassNulls(n).Nullable, n.FailsOnValues()
+		s.sqlMatters = s.sqlMatters || n.MeetsNull()
+	}
+	return e
+}
+
+// parse checks an expression that stands at byte at of a value's text, and returns nil after an error.
+func (s *scenario) parse(v lang.Value, at int, src string, in *schema, stream string) *expr.Node {
+	if !s.known(v, at, src, in, stream) {
 		return nil
 	}
 	n, err := expr.Parse(src, in.Fields, s.params.list)
 	if err != nil {
-		s.exprError(v, 0, src, err)
+		s.exprError(v, at, src, err)
 		return nil
 	}
-	e := &expression{text: text, typ: n.PlanType(), layout: n.Layout(), stored: storedOf(n, in), fields: n.Fields(), null: want == "" && n.GivesNull()}
-	e.canFail = n.CanFail(e.null)
-	if want != "" && e.typ != want {
-		s.diags.Add(lang.CodeExpr, v.At(0), len(v.Text), "the expression is %s and must be %s", article(e.typ), article(want)).
-			WithHint("compare something, for example %s > 0", text)
-		return nil
-	}
-	return e
+	s.third = s.third || n.Third()
+	return n
 }
 
 // known reports each field that an expression names and the stream does not have. src

@@ -13,7 +13,7 @@ func (s *scenario) lineage() {
 			continue
 		}
 		switch {
-		case b.Step.Kind == plan.StepFilter || b.Step.Kind == plan.StepPred:
+		case b.Step.Kind == plan.StepPred:
 			for _, f := range b.out.Fields {
 				b.setLineage(f.Name, []string{f.Name})
 			}

@@ -168,7 +168,7 @@ func (s *scenario) expression(r *ruleOf) {
 	if a == nil {
 		s.ruleNeeds(r, "holds=", `holds="closed >= opened"`)
 	} else if e := s.expr(a.Value, r.block.out, r.block.Name, "bool"); e != nil {
-		r.Holds, r.Columns = e.text, e.fields
+		r.Holds, r.Columns = e.Text, e.Reads
 	}
 }
 

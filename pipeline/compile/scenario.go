@@ -24,7 +24,10 @@ type scenario struct {
 	ast   *lang.Scenario
 	world *goWorld
 	options
-	derivedNulls bool // see attempt
+	derivedNulls bool   // see attempt
+	third        bool   // some step or expression needs plan version 3
+	nulls        string // as @nulls says
+	sqlMatters   bool   // some expression has other results by them
 	diags        *lang.Diagnostics
 
 	herd, owner, module string
@@ -69,6 +72,7 @@ type block struct {
 	fromFields       map[string][]ref // lineage of output fields; nil value: unknown
 
 	answer        *schema            // of an @llm step: its output contract
+	row           *schema            // see plan.Step.Row
 	annotated     *schema            // see plan.Annotates.Reads
 	contractRules []*lang.Annotation // the quality rules of its contracts
 	counts        bool               // the compiler has added it for a quality rule
@@ -148,6 +152,11 @@ func (s *scenario) section() {
 			if slug(s.herd) != s.herd {
 				s.diags.Add(lang.CodeValue, arg.Value.Pos, arg.Value.Width(), "%q is no name of a herd", s.herd).
 					WithHint("herds are lower case letters, digits and -, at most 40: %q", slug(s.herd))
+			}
+		case "nulls":
+			if s.nulls = arg.Value.Text; s.nulls != plan.NullsSQL && s.nulls != "reject" {
+				s.diags.Add(lang.CodeValue, arg.Value.Pos, arg.Value.Width(), "the rules for nulls are sql or reject, not %q", s.nulls).
+					WithHint("write @nulls(sql) for the rules of SQL")
 			}
 		case "owner":
 			s.owner = arg.Value.Text

@@ -37,6 +37,12 @@ func storedOf(n *expr.Node, in *schema) string {
 			}
 		}
 		return s.Stored("time")
+	case n.Op == expr.OpCall && (n.Name == "local" || n.Name == "utc" || n.Name == "addMonths"):
+		s := field(n.Args[0]).Storage()
+		if n.Name != "addMonths" {
+			s.Zone = map[string]string{"local": plan.Local}[n.Name]
+		}
+		return s.Stored("time")
 	case n.Op == expr.OpCall && n.Name == "truncate" && n.Kind == expr.Time:
 		return plan.Storage{Unit: time.Microsecond, Zone: field(n.Args[0]).Storage().Zone}.Stored("time")
 	}

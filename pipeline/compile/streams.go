@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
 )
 
@@ -250,8 +251,8 @@ func (s *scenario) condition(b *block) {
 	}
 	b.when = w.Value.Text // so that a broken condition still counts as one
 	if e := s.expr(w.Value, b.in, b.reads(), "bool"); e != nil {
-		b.when = e.text
-		if e.canFail { // a row that cannot be judged is rejected where it comes from
+		b.when = e.Text
+		if e.CanFail { // a row that cannot be judged is rejected where it comes from
 			for _, st := range b.inputs {
 				st.block.fails = append(st.block.fails, failure{"rejected", []string{"step"}})
 			}
@@ -340,8 +341,9 @@ func (s *scenario) goStep(b *block, upstream *schema) {
 	}
 	if upstream != nil {
 		s.fit(fn, b.Step.Func, b.in, upstream, b.inputs[0].block.Name)
-		if b.Step.Kind == plan.StepPred {
-			b.out = upstream // a filter keeps the columns its function does not name
+		if b.Step.Kind == plan.StepPred && len(b.in.Fields) < len(upstream.Fields) {
+			// A filter keeps the columns that its function does not name.
+			b.in, b.out, b.row, b.Step.Row = upstream, upstream, b.in, b.in.Name
 		}
 	}
 	if b.Step.Kind != plan.StepJoin {
@@ -357,27 +359,32 @@ func (s *scenario) goStep(b *block, upstream *schema) {
 	if right != nil && right.schema != nil {
 		s.fit(fn, b.Step.Func, b.rightIn, right.schema, right.block.Name)
 	}
-	s.join(b, upstream, right)
+	s.join(b, upstream, right, "left", "semi", "anti")
 }
 
-// join reads on= and kind=.
-func (s *scenario) join(b *block, upstream *schema, right *stream) {
+// join reads on= and kind=, which is inner or one of kinds.
+func (s *scenario) join(b *block, upstream *schema, right *stream, kinds ...string) {
 	head := b.ast.Head
 	b.Step.JoinKind = "inner"
 	if k := head.Arg("kind"); k != nil {
-		switch k.Value.Text {
-		case "inner":
-		case "left", "semi", "anti":
+		if kinds = append([]string{"inner"}, kinds...); contains(kinds, k.Value.Text) {
 			b.Step.JoinKind = k.Value.Text
-		default:
-			s.diags.Add(lang.CodeValue, k.Value.At(0), len(k.Value.Text), "kind is inner, left, semi or anti, not %q", k.Value.Text).
-				WithHint("%s", orElse(lang.DidYouMean(k.Value.Text, []string{"inner", "left", "semi", "anti"}), "choose one of them; inner is the default"))
+		} else {
+			last := len(kinds) - 1
+			s.diags.Add(lang.CodeValue, k.Value.At(0), len(k.Value.Text), "kind is %s or %s, not %q", strings.Join(kinds[:last], ", "), kinds[last], k.Value.Text).
+				WithHint("%s", orElse(lang.DidYouMean(k.Value.Text, kinds), "choose one of them; inner is the default"))
 		}
 	}
 	if b.Step.JoinKind == "inner" {
 		b.fails = append(b.fails, failure{"unmatched", []string{"unmatched"}})
 	}
 	on := head.Arg("on")
+	if b.Step.JoinKind == "cross" {
+		if on != nil {
+			s.diags.Add(lang.CodeKey, on.KeyPos, len(on.Key), "a cross join pairs all rows, so it has no on=").WithHint("remove on=, or kind=cross")
+		}
+		return
+	}
 	if on == nil {
 		s.diags.Add(lang.CodeValue, head.Pos, head.Width(), "join %q needs on=", b.Name).WithHint(`write on="left=right", the fields that must be equal`)
 		return
@@ -402,11 +409,12 @@ func (s *scenario) equality(b *block, v lang.Value, upstream *schema, from, righ
 	lf := s.joinField(b, v, 0, left, upstream, from)
 	rf := s.joinField(b, v, at, rest, schemaOf(right), right)
 	found := lf != nil && rf != nil
-	if found && lf.Type != rf.Type {
+	sound = found && expr.Comparable(lf.Type, rf.Type)
+	if s.third = s.third || sound && lf.Type != rf.Type; found && !sound {
 		s.diags.Add(lang.CodeType, v.At(0), len(v.Text), "on: %q is %s and %q is %s", left, article(lf.Type), rest, article(rf.Type)).
 			WithHint("nothing converts silently; give both the same type in their contracts, or convert one by the step cast")
 	}
-	return plan.JoinOn{Left: strings.TrimSpace(left), Right: strings.TrimSpace(rest)}, found && lf.Type == rf.Type
+	return plan.JoinOn{Left: strings.TrimSpace(left), Right: strings.TrimSpace(rest)}, sound
 }
 
 func schemaOf(st *stream) *schema {

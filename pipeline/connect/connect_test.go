@@ -144,7 +144,7 @@ func run(t *testing.T, dir, dsl string) (*engine.LocalResult, error) {
 	}
 	p := r.Plans[0]
 	o := &connect.Outside{Plan: p, Log: os.Stderr, Kept: kept}
-	res, err := engine.RunLocal(t.Context(), p, dir, nil, stock.New(p), engine.LocalOptions{Outside: o, TempDir: t.TempDir()})
+	res, err := engine.RunLocal(t.Context(), p, dir, nil, stock.Program(), engine.LocalOptions{Outside: o, TempDir: t.TempDir()})
 	if cerr := o.Close(); cerr != nil {
 		t.Error(cerr)
 	}

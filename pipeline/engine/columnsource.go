@@ -5,39 +5,27 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/scratch"
+	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk"
-	"github.com/runink/runink/sdk/frame"
 )
-
-// columnSource is the Decoder of a format whose files hold columns.
-type columnSource struct {
-	typ    Type
-	want   *format.Source
-	format format.Columnar
-}
-
-// ColumnsOf makes the decoder of a source block whose file holds columns.
-func ColumnsOf(env *Env, name string, typ Type, f format.Columnar) Decoder {
-	return &columnSource{typ: typ, want: env.source(name), format: f}
-}
-
-// Type implements Decoder.
-func (s *columnSource) Type() Type { return s.typ }
 
 // columnRoot reads the parts of a source's file.
 type columnRoot struct {
-	r    *Run
-	b    *block
-	rd   Reader
-	file format.ColumnReader
-	temp scratch.File // holds what came from a pipe
-	base int64        // the offset of the first row
-	seen int64        // rows of the parts so far
-	none bool         // another slice reads the file
+	r     *Run
+	b     *block
+	rd    Reader
+	file  format.ColumnReader
+	temp  scratch.File // holds what came from a pipe
+	base  int64        // the offset of the first row
+	seen  int64        // rows of the parts so far
+	again *fileRows    // reads rows again; nil where a part has all of them
+	given int          // parts
+	none  bool         // another slice reads the file
 }
 
 // anywhere is a Reader of a file: it can be read at any place.
@@ -46,7 +34,7 @@ type anywhere interface {
 	Size() int64
 }
 
-func (r *Run) newColumnRoot(b *block, d *columnSource, rd Reader, split Split, base int64) (splitRoot, error) {
+func (r *Run) newColumnRoot(b *block, rd Reader, split Split, base int64) (splitRoot, error) {
 	c := &columnRoot{r: r, b: b, rd: rd, base: base}
 	in, ok := rd.(anywhere)
 	if !ok {
@@ -56,8 +44,17 @@ func (r *Run) newColumnRoot(b *block, d *columnSource, rd Reader, split Split, b
 		}
 	}
 	var err error
-	if c.file, err = d.format.Open(d.want.In(split.Path), in, in.Size()); err != nil {
+	whole := b.want.In(split.Path)
+	used := *whole
+	used.Columns = slices.Clone(whole.Columns)
+	for i := range used.Columns {
+		used.Columns[i].Unused = !b.Use[i]
+	}
+	if c.file, err = b.columnar.Open(&used, in, in.Size()); err != nil {
 		return nil, errors.Join(err, c.close())
+	}
+	if _, ok := c.file.(format.Seeker); ok {
+		c.again = b.reread.add(base, rd, func() (format.ColumnReader, error) { return b.columnar.Open(whole, in, in.Size()) })
 	}
 	if split.To > 0 {
 		c.narrow(split)
@@ -92,20 +89,26 @@ func (c *columnRoot) keep() (anywhere, error) {
 	return io.NewSectionReader(c.temp, 0, n), nil
 }
 
-func (c *columnRoot) next(context.Context) (chunk, error) {
+// next returns parts that share pages, up to what the trunk allows. The first chunks are small, so that all workers get some
+// of a small file.
+func (c *columnRoot) next(context.Context) (ch chunk, err error) {
 	if c.none {
 		return chunk{}, io.EOF
 	}
-	p, err := c.file.Next()
-	if errors.Is(err, io.EOF) {
-		if err := c.rd.Verify(); err != nil {
+	for most := min(c.r.partsEach, 1+c.given/(2*c.r.job.Workers)); len(ch.parts) < most; c.given++ {
+		p, err := c.file.Next()
+		if errors.Is(err, io.EOF) {
+			err = cmp.Or(c.rd.Verify(), err)
+		}
+		if err != nil {
 			return chunk{}, err
 		}
-	}
-	if err == nil {
 		c.seen += int64(p.Rows())
+		if ch.parts = append(ch.parts, p); p.Following() == 0 {
+			most = 0
+		}
 	}
-	return chunk{part: p}, err
+	return ch, nil
 }
 
 func (c *columnRoot) close() error {
@@ -116,35 +119,57 @@ func (c *columnRoot) close() error {
 	if c.temp != nil {
 		err = errors.Join(err, c.temp.Close())
 	}
+	if c.again != nil {
+		if err = errors.Join(err, c.b.reread.rest(c.again)); c.again.kept != nil {
+			return err
+		}
+	}
 	return errors.Join(err, c.rd.Close())
 }
 
-// load makes rows of a part and carries them on, in pieces that bound what the steps hold.
-func (c *columnRoot) load(w *worker, ch chunk) error {
-	p := ch.part
-	defer p.Close()
-	in, d := w.inst(c.b), w.delta(c.b)
+func (c *columnRoot) load(w *worker, ch chunk) (err error) {
+	for _, p := range ch.parts {
+		if err == nil {
+			err = c.loadPart(w.inst(c.b), p, ch.seq)
+		}
+		p.Close()
+	}
+	return err
+}
+
+// loadPart carries the rows of a part on, in pieces that bound what the steps hold.
+func (c *columnRoot) loadPart(in *inst, p format.ColumnPart, seq uint64) error {
 	// A row has no bytes in the file: whoever rejects it is given the row as JSON.
-	w.original = func(dst []byte, row int64) []byte { return p.AppendJSON(dst, int(row-c.base-p.First())) }
-	defer func() { w.original = nil }()
+	in.from = vector.Origins{Source: c.b.Name, Seq: seq, Original: func(dst []byte, o sdk.Origin) ([]byte, error) {
+		return p.AppendJSON(dst, int(o.Offset-c.base-p.First())), nil
+	}}
+	if c.again != nil && (c.again.kept != nil || slices.Contains(c.b.Use, false)) {
+		in.from.Original, in.from.Lasting = c.b.reread.original, c.again.kept != nil
+	}
+	d, rows := in.w.delta(c.b), &in.read
 	for from, to := 0, 0; from < p.Rows(); from = to {
-		to = min(from+min(c.r.piece, p.Rows()), p.Rows())
-		buf, rejects, err := p.Append(in.columns[:0], from, to)
+		to = from + min(c.r.piece, p.Rows()-from)
+		rejects, err := p.Fill(rows, from, to)
 		if err != nil {
 			return err
 		}
-		in.columns = buf
-		in.out.Reset()
-		m := in.out.Meta()
-		m.Source, m.Split, m.Seq, m.Base = c.b.Name, 0, ch.seq, 0
 		first, before := c.base+p.First()+int64(from), d.in
-		if err := c.rows(w, in, first, to-from, rejects); err != nil {
-			return err
-		}
+		in.from.First, rows.From = first, &in.from
 		d.in += int64(to - from)
-		d.bytes += int64(len(buf))
-		w.cur = c.b
-		if err := w.emit(c.b, in, in.out); err != nil {
+		d.bytes += decodedBytes(rows)
+		bad := in.rows[:0]
+		for i := range rejects {
+			rejects[i].Origin.Offset += c.base
+			bad = append(bad, int32(rejects[i].Origin.Offset-first))
+		}
+		good := rows
+		if in.rows = bad; len(bad) > 0 {
+			good = new(vector.Batch).Keep(rows, vector.Without(nil, vector.Rows(rows.Len), bad), nil)
+		}
+		if err = in.rejectAll(&in.from, rejects); err == nil {
+			err = in.Emit(good)
+		}
+		if err != nil {
 			if p, ok := errors.AsType[*stepPanic](err); ok && p.offset >= 0 {
 				p.record = before + p.offset - first + 1
 			}
@@ -154,31 +179,12 @@ func (c *columnRoot) load(w *worker, ch chunk) error {
 	return nil
 }
 
-// rows makes the rows of the columns that were read, without the rejected ones.
-func (c *columnRoot) rows(w *worker, in *inst, first int64, n int, rejects []sdk.Reject) error {
-	typ := c.r.types[c.b.Name]
-	out := in.out
-	if len(rejects) > 0 {
-		out = typ.New()
+// decodedBytes is about the size of the decoded columns.
+func decodedBytes(b *vector.Batch) (n int64) {
+	for _, v := range b.Cols {
+		if v != nil {
+			n += int64(8*b.Len + v.TextSize(nil))
+		}
 	}
-	cols := frame.NewCols(in.columns, uint32(n))
-	typ.Decode(cols, out)
-	if err := cols.Close(); err != nil {
-		return errs.E(errs.Internal, "read columns", "%w", err)
-	}
-	m := out.Meta()
-	for i := range n {
-		m.Origins = append(m.Origins, sdk.Origin{Offset: first + int64(i)})
-	}
-	if len(rejects) == 0 {
-		return nil
-	}
-	sel := setBools(nil, n, true)
-	for _, r := range rejects {
-		r.Origin.Offset += c.base
-		sel[r.Origin.Offset-first] = false
-		in.out.Meta().Rejects = append(in.out.Meta().Rejects, r)
-	}
-	typ.Take(in.out, out, sel)
-	return nil
+	return n
 }

@@ -4,27 +4,29 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/planner"
 )
 
-// Written finds, at the start of a text, the records that a sink writes as they stand there. It returns their size in bytes
+// written finds, at the start of a text, the records that a sink writes as they stand there. It returns their size in bytes
 // and their number. Workers call it concurrently.
-type Written func(data []byte) (size, rows int)
+type written func(data []byte) (size, rows int)
 
 // copier passes records of a chunk on without making rows of them, where a pipeline only moves them. That takes a fraction
 // of the time.
 type copier struct {
 	to      *block // the sink; nil: rows are needed
-	written Written
+	written written
 	misses  int // in a row
 }
 
-// copiesTo returns the sink that gets all rows of a source as they are, nil if there is none.
+// copiesTo returns the sink that gets all rows of a source as they are and writes them in the same format, or nil.
 func (r *Run) copiesTo(b *block) *block {
-	if len(b.out) != 1 || b.cond || slices.ContainsFunc(b.Quality, plan.Quality.ReadsRows) || b.Contract != "" && r.table.Checks[b.Name] != nil {
+	if len(b.out) != 1 || b.cond || slices.ContainsFunc(b.Quality, plan.Quality.ReadsRows) || len(b.Rules) > 0 {
 		return nil
 	}
 	e := b.out[0]
-	if e.to == nil || e.cut != nil || e.to.Kind != plan.KindSink || r.masks[e.to.idx] != nil || r.sendProj[e.idx] != nil || r.readProj[e.idx] != nil {
+	if to := e.to; to == nil || to.Kind != plan.KindSink || to.Format != b.Format || len(to.Files) > 0 || r.masks(to) ||
+		e.Schema != b.Out || planner.SinkSchema(r.job.Plan, to.Block.Block) != b.Out {
 		return nil
 	}
 	return e.to

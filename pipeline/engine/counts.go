@@ -23,6 +23,18 @@ type Count struct {
 	Measures []int64 `json:",omitempty"`
 }
 
+// Usage is what one block has taken.
+type Usage struct {
+	Busy    time.Duration // of all workers together
+	Memory  int64         // the most bytes of rows that it has held
+	Spilled int64         // bytes written to disk
+}
+
+// Merge adds the usage of another slice that ran the same block.
+func (u Usage) Merge(o Usage) Usage {
+	return Usage{u.Busy + o.Busy, u.Memory + o.Memory, u.Spilled + o.Spilled}
+}
+
 var rejectKinds = [...]string{sdk.KindDecode, sdk.KindEncode, sdk.KindContract, sdk.KindStep, sdk.KindUnmatched}
 
 func kindIndex(kind string) int {
@@ -37,6 +49,7 @@ func kindIndex(kind string) int {
 // delta is what one chunk adds to a block's count.
 type delta struct {
 	in, out, bytes int64
+	busy           time.Duration
 	rejected       [len(rejectKinds)]int64
 	measures       []int64 // by quality rule; nil before the first row
 }
@@ -71,6 +84,7 @@ func (c *counters) add(ds []delta, why map[reason]int64, began time.Time) {
 		s.in += d.in
 		s.out += d.out
 		s.bytes += d.bytes
+		s.busy += d.busy
 		for k, n := range d.rejected {
 			s.rejected[k] += n
 		}
@@ -101,9 +115,9 @@ func (c *counters) snapshot() map[string]Count {
 func (c *counters) of(b *block) Count {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n := c.count(b.idx)
+	n := c.count(b.Number)
 	for r, rows := range c.why {
-		if r.block == b.idx {
+		if r.block == b.Number {
 			n = n.because(r.text, rows)
 		}
 	}

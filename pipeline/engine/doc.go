@@ -1,18 +1,15 @@
 // Package engine runs the blocks of one slice of a plan: on a laptop (RunLocal) and in a
 // cluster (package runtime) with the same code.
 //
-// The plan is data. What a block does to rows comes from a Table of typed stages, made
-// either from the plan alone (package dynamic) or by generated code (package codegen);
-// the engine sees rows only through the small interfaces of types.go.
+// The plan is data. Package planner binds its steps, which the engine knows only by the interfaces
+// of package operator, and rows are batches of package vector.
 //
 // It promises:
-//   - Work travels in chunks of about ChunkSize bytes whose boundaries depend on the file
-//     offset alone. One worker carries a chunk through decode and every fused step; the
-//     only exchanges are where order or other rows matter (sinks, edges, aggregates, the
-//     right side of a join), and there chunks are taken in the order of their sequence.
+//   - Work travels in chunks. One worker carries a chunk through decoding and every fused step,
+//     in batches whose boundaries depend on the file alone. Sinks and edges take chunks in
+//     the order of their sequence.
 //   - The output, rejected rows and their order included, depends on the input and the
-//     plan only: never on the number of workers, timing, or which worker had a chunk.
-//     Floating-point partial sums are merged in chunk order.
+//     plan only: never on the number of workers, timing, memory, or which worker had a chunk.
 //   - Nothing is published by a run that fails.
 //   - A row is written, rejected with a reason, or counted as dropped; none disappears.
 //

@@ -18,12 +18,9 @@ type Env struct {
 	Models llm.Models
 	// MaskKey is the herd's key of the mask tokenize. A local run has none, and redacts.
 	MaskKey []byte
-	// Slice is the only slice whose blocks will run; empty: all may. A builder may leave out
-	// what the others need.
-	Slice  string
-	plan   *plan.Plan
-	values map[string]any
-	text   map[string]string
+	plan    *plan.Plan
+	values  map[string]any
+	text    map[string]string
 }
 
 // Resolve checks given parameters against the plan and fills in defaults. It names every
@@ -52,12 +49,6 @@ func NewEnv(p *plan.Plan, text map[string]string, ctx *sdk.Context) (*Env, error
 
 // Param returns a parameter's value: string, int64, float64, bool, time.Duration or time.Time.
 func (e *Env) Param(name string) any { return e.values[name] }
-
-// ParamOf returns a parameter as the type that its declaration has.
-func ParamOf[T any](e *Env, name string) T {
-	v, _ := e.values[name].(T)
-	return v
-}
 
 // Egress returns the addresses outside the cluster that the Go steps of a slice may connect to.
 func (e *Env) Egress(s *plan.Slice) ([]string, error) {

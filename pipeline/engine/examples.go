@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -14,7 +15,11 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
+	"github.com/runink/runink/pipeline/format/records"
 	"github.com/runink/runink/pipeline/llm"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/spill"
+	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk"
 )
 
@@ -40,9 +45,9 @@ type ExampleResult struct {
 	Err string                     `json:"err,omitempty"` // why it is not OK
 }
 
-// RunExamples runs each example by itself, with the stages of the table. An error means
+// RunExamples runs each example by itself, with the steps of the program. An error means
 // that they could not be run; a failed comparison is in its result. models may be nil where no step asks one.
-func RunExamples(ctx context.Context, p *plan.Plan, params map[string]string, build Builder, models llm.Models, list []Example) ([]ExampleResult, error) {
+func RunExamples(ctx context.Context, p *plan.Plan, params map[string]string, program Program, models llm.Models, list []Example) ([]ExampleResult, error) {
 	text, err := Resolve(p, params)
 	if err != nil {
 		return nil, err
@@ -52,17 +57,13 @@ func RunExamples(ctx context.Context, p *plan.Plan, params map[string]string, bu
 		return nil, err
 	}
 	env.Models = models
-	table, err := build(env)
-	if err != nil {
-		return nil, err
-	}
 	var out []ExampleResult
 	for _, ex := range list {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
 		r := ExampleResult{Example: ex}
-		if err := r.run(p, table); err != nil {
+		if err := r.run(env, program); err != nil {
 			r.Err = err.Error()
 		} else {
 			r.OK = true
@@ -72,75 +73,103 @@ func RunExamples(ctx context.Context, p *plan.Plan, params map[string]string, bu
 	return out, nil
 }
 
-func (r *ExampleResult) run(p *plan.Plan, t *Table) (err error) {
+func (r *ExampleResult) run(env *Env, program Program) (err error) {
+	b := env.plan.Find(r.Block)
 	defer func() {
 		if v := recover(); v != nil {
-			err = newPanic(v)
-		}
-		if bad, ok := errors.AsType[*stepPanic](err); ok {
-			bad.locate(p.Find(r.Block))
+			p := newPanic(v)
+			p.locate(b)
+			err = p
 		}
 	}()
-	step := t.Steps[r.Block]
-	if step == nil {
-		return errs.E(errs.NotFound, "run example", "no step %q", r.Block)
-	}
-	in, err := exampleRow(p, step.In(), r.Input)
+	op, err := program.Bind(env, r.Block)
 	if err != nil {
 		return err
 	}
-	out := step.Out().New()
-	inherit(out, in)
-	rejects, err := r.step(p, step, in, out)
-	if err != nil {
+	out, schemas := &collected{ctx: env.Ctx}, env.plan.Schemas
+	holder, holds := op.(operator.Holder)
+	if holds {
+		holder.Open(&spill.Account{Budget: &spill.Budget{Workers: 1}})
+		defer func() { err = joined(err, holder.Close()) }()
+	}
+	push := func(input int, cells map[string]*string) error {
+		row, err := exampleRow(schemas[b.In[input]], cells, "")
+		if err != nil {
+			return err
+		}
+		return op.Worker(0, input)(row, out)
+	}
+	seal := func() error { return holder.Seal(env.Ctx) }
+	steps := []func() error{func() error { return push(0, r.Input) }}
+	switch {
+	case len(b.In) == 2 && r.Right != nil:
+		steps = append([]func() error{func() error { return push(1, r.Right) }, seal}, steps...)
+	case len(b.In) == 2:
+		steps = append([]func() error{seal}, steps...)
+	case holds:
+		steps = append(steps, seal)
+	}
+	if holds {
+		steps = append(steps, func() error { return out.drain(holder) })
+	}
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return r.compare(schemas[b.Out], &out.rows, out.rejects)
+}
+
+// collected is the operator.Output of an example.
+type collected struct {
+	ctx     context.Context
+	rows    vector.Batch
+	rejects []sdk.Reject
+}
+
+func (c *collected) Emit(b *vector.Batch) error {
+	if b.Len > 0 {
+		c.rows.Append(b, nil)
+	}
+	return nil
+}
+
+func (c *collected) Reject(b *vector.Batch, row int, err error) error {
+	c.rejects = append(c.rejects, sdk.RejectOf(b.Origin(row), err))
+	return nil
+}
+
+func (c *collected) Unmatched(*vector.Batch, []int32) error {
+	c.rejects = append(c.rejects, sdk.Reject{Kind: sdk.KindUnmatched})
+	return nil
+}
+
+func (c *collected) Position(int) uint64 { return 1 }
+func (c *collected) Made(b *vector.Batch, _ uint64) {
+	b.From, b.Index = &vector.Origins{First: -1}, nil
+}
+func (c *collected) Annotate(*vector.Origins, []operator.Remark) error { return nil }
+func (c *collected) Track(*operator.Progress)                          {}
+func (c *collected) Context() context.Context                          { return c.ctx }
+
+func (c *collected) drain(h operator.Holder) error {
+	results, err := h.Drain(c.ctx, true)
+	if results == nil {
 		return err
 	}
-	return r.compare(p, step.Out(), out, rejects)
-}
-
-// step runs one row through a step of any kind.
-func (r *ExampleResult) step(p *plan.Plan, step Step, in, out Batch) ([]sdk.Reject, error) {
-	switch s := step.(type) {
-	case Stage:
-		err := s.Runner().Run(in, out)
-		return out.Meta().Rejects, err
-	case Aggregator:
-		part, total := s.Partial(), s.Total(Room{})
-		if err := part.Add(in); err != nil {
-			return nil, err
+	for err == nil {
+		var task operator.Task
+		if task, err = results.Next(); err == nil {
+			err = task(c)
 		}
-		if err := total.Merge(part); err != nil {
-			return nil, err
-		}
-		if err := total.Fill(out, 0, total.Len()); err != nil {
-			return nil, err
-		}
-		return append(in.Meta().Rejects, out.Meta().Rejects...), nil
-	case Joiner:
-		build := s.Build(Room{})
-		if r.Right != nil {
-			right, err := exampleRow(p, s.Right(), r.Right)
-			if err != nil {
-				return nil, err
-			}
-			if err := build.Add(right); err != nil {
-				return nil, err
-			}
-		}
-		run := build.Runner()
-		if err := run.Run(in, out); err != nil {
-			return nil, err
-		}
-		rejects := out.Meta().Rejects
-		if slices.Contains(run.Misses(), true) {
-			rejects = append(rejects, sdk.Reject{Kind: sdk.KindUnmatched})
-		}
-		return rejects, nil
 	}
-	return nil, errs.E(errs.Unimplemented, "run example", "step of type %T", step)
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return joined(err, results.Close())
 }
 
-func (r *ExampleResult) compare(p *plan.Plan, typ Type, out Batch, rejects []sdk.Reject) error {
+func (r *ExampleResult) compare(schema plan.Schema, out *vector.Batch, rejects []sdk.Reject) error {
 	switch {
 	case len(rejects) > 0 && r.Reject == "":
 		return fmt.Errorf("the row was rejected: %s", rejectText(&rejects[0]))
@@ -148,30 +177,33 @@ func (r *ExampleResult) compare(p *plan.Plan, typ Type, out Batch, rejects []sdk
 		return fmt.Errorf("the row was rejected as %s, expected !%s", rejectText(&rejects[0]), r.Reject)
 	case len(rejects) > 0:
 		return nil
-	case r.Dropped && out.Len() == 0:
+	case r.Dropped && out.Len == 0:
 		return nil
 	case r.Reject != "":
 		return fmt.Errorf("the row was not rejected, expected !%s", r.Reject)
-	case out.Len() == 0 && len(r.Want) > 0:
+	case out.Len == 0 && len(r.Want) > 0:
 		return fmt.Errorf("no row came out")
 	case r.Dropped:
-		return fmt.Errorf("%d rows came out, expected none", out.Len())
-	case out.Len() > 1:
-		return fmt.Errorf("%d rows came out, an example compares one", out.Len())
-	case out.Len() == 0:
+		return fmt.Errorf("%d rows came out, expected none", out.Len)
+	case out.Len > 1:
+		return fmt.Errorf("%d rows came out, an example compares one", out.Len)
+	case out.Len == 0:
 		return nil
 	}
-	line, err := typ.AppendJSON(nil, out, 0)
+	// The expected cells get the form in which rows are written, so that 12 equals 12.0 for a float and times compare as times.
+	wanted, err := exampleRow(schema, r.Want, "expected row: ")
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal(line, &r.Got); err != nil {
-		return err
-	}
-	schema := p.Schemas[typ.Name()]
-	want, err := wantRow(typ, &schema, r.Want)
-	if err != nil {
-		return err
+	var want map[string]json.RawMessage
+	for row, cells := range map[*vector.Batch]*map[string]json.RawMessage{out: &r.Got, wanted: &want} {
+		line, err := records.NewWriter(schema.Fields).AppendJSON(nil, row, 0)
+		if err == nil {
+			err = json.Unmarshal(line, cells)
+		}
+		if err != nil {
+			return err
+		}
 	}
 	var bad []string
 	for _, name := range slices.Sorted(maps.Keys(r.Want)) {
@@ -198,43 +230,21 @@ func rejectText(r *sdk.Reject) string {
 	return s
 }
 
-// exampleRow makes a batch of one row from cells.
-func exampleRow(p *plan.Plan, typ Type, cells map[string]*string) (Batch, error) {
-	schema := p.Schemas[typ.Name()]
+// exampleRow makes a batch of one row from cells. which begins the error of cells that are no row.
+func exampleRow(schema plan.Schema, cells map[string]*string, which string) (*vector.Batch, error) {
 	line, err := cellsJSON(&schema, cells)
 	if err != nil {
 		return nil, err
 	}
-	b := typ.New()
-	b.Meta().Raw = line
-	if _, err := typ.JSON().DecodeChunk(line, 1, b); err != nil {
-		return nil, err
-	}
-	if rs := b.Meta().Rejects; len(rs) > 0 {
-		return nil, errs.E(errs.Invalid, "read example", "%s", rejectText(&rs[0]))
-	}
-	return b, nil
-}
-
-// wantRow gives expected cells the form in which rows are written, so that 12 equals 12.0
-// for a float and times compare as times.
-func wantRow(typ Type, schema *plan.Schema, cells map[string]*string) (map[string]json.RawMessage, error) {
-	line, err := cellsJSON(schema, cells)
+	fields, err := records.NewSchema(schema.Fields, nil, false)
 	if err != nil {
 		return nil, err
 	}
-	b := typ.New()
-	if _, err := typ.JSON().DecodeChunk(line, 1, b); err != nil {
-		return nil, err
+	d := fields.JSON(nil)
+	if d.Decode(line, 0, 1); len(d.Rejects) > 0 {
+		return nil, errs.E(errs.Invalid, "read example", "%s%s", which, rejectText(&d.Rejects[0]))
 	}
-	if rs := b.Meta().Rejects; len(rs) > 0 {
-		return nil, errs.E(errs.Invalid, "read example", "expected row: %s", rejectText(&rs[0]))
-	}
-	if line, err = typ.AppendJSON(nil, b, 0); err != nil {
-		return nil, err
-	}
-	var m map[string]json.RawMessage
-	return m, json.Unmarshal(line, &m)
+	return &d.Rows, nil
 }
 
 // cellsJSON writes cells as one JSON object, by the types of the schema.

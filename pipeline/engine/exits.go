@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk/frame"
 )
 
@@ -49,15 +50,6 @@ func (s *byteSlot) reset() {
 	s.buf, s.rows = s.buf[:0], 0
 }
 
-// inPieces reports whether the exit of a slot takes a chunk's rows in several pieces.
-func inPieces(s slot) bool {
-	switch s.(type) {
-	case *byteSlot, *frameSlot:
-		return true
-	}
-	return false
-}
-
 // Part describes one finished output.
 type Part struct {
 	Block  string
@@ -71,7 +63,7 @@ type Part struct {
 type fileExit struct {
 	name   string
 	w      io.Writer
-	enc    Encoder        // nil for dlq
+	enc    encoder        // nil for dlq
 	pack   io.WriteCloser // takes what enc made instead of w, and writes to it; nil for text
 	sum    hash.Hash      // nil: the part gets no digest
 	rows   int64
@@ -79,7 +71,7 @@ type fileExit struct {
 	header int64
 }
 
-func newFileExit(b *plan.Block, w io.Writer, enc Encoder, noDigest bool) (*fileExit, error) {
+func newFileExit(b *plan.Block, w io.Writer, enc encoder, noDigest bool) (*fileExit, error) {
 	x := &fileExit{name: b.Name, w: w, enc: enc}
 	if !noDigest {
 		x.sum = sha256.New()
@@ -92,10 +84,10 @@ func newFileExit(b *plan.Block, w io.Writer, enc Encoder, noDigest bool) (*fileE
 		return nil, err
 	}
 	if x.pack != nil {
-		_, err = x.pack.Write(enc.Header())
+		_, err = x.pack.Write(enc.header())
 		return x, err
 	}
-	err = x.write(enc.Header())
+	err = x.write(enc.header())
 	x.header = x.bytes
 	return x, err
 }
@@ -184,11 +176,12 @@ func (s *frameSlot) reset() {
 
 // edgeExit sends frames to another slice or into a spool.
 type edgeExit struct {
-	e    *edge
-	to   Sender
-	typ  Type // nil: rejects
-	base frame.Header
-	rows int64
+	e     *edge
+	to    Sender
+	codec vector.Codec
+	hash  uint64 // of the schema
+	base  frame.Header
+	rows  int64
 	// source is the number of a source in the plan: with it the reader names the source of
 	// a row that it rejects. The frame's Split is source<<16 + split.
 	source  map[string]int
@@ -197,29 +190,25 @@ type edgeExit struct {
 
 func (x *edgeExit) slot() slot { return &frameSlot{} }
 
-// encode makes a frame of a batch.
-func (x *edgeExit) encode(b Batch) ([]byte, error) {
-	h := x.base
-	m := b.Meta()
-	h.Kind, h.Schema, h.Seq, h.Split, h.Rows = frame.Data, x.typ.Hash(), m.Seq, uint32(x.source[m.Source])<<16|uint32(m.Split)&0xffff, uint32(b.Len())
+// encode makes a frame of a batch. It uses two vectors of the worker.
+func (x *edgeExit) encode(b *vector.Batch, offsets, originals *vector.Vector) ([]byte, error) {
+	h, from := x.base, *b.From
+	h.Kind, h.Schema, h.Seq, h.Split, h.Rows = frame.Data, x.hash, from.Seq, uint32(x.source[from.Source])<<16|uint32(from.Split)&0xffff, uint32(b.Len)
 	h.Flags = frame.HasOrigins
-	if x.e.raw {
+	from.Lasting = from.Lasting && x.e.cut != nil // another slice cannot read the file
+	rows := vector.Batch{Len: b.Len, From: &from, Index: b.Index}
+	if err := rows.Detach(offsets, originals, x.e.Original); err != nil {
+		return nil, err
+	}
+	raw := x.e.Original && (x.e.cut == nil || len(originals.Data) > 0)
+	if raw {
 		h.Flags |= frame.HasRaw
 	}
-	f := frame.Append(make([]byte, 0, frame.HeaderSize+b.Len()*48), h)
-	f = x.typ.Encode(f, b)
-	for _, o := range m.Origins {
-		f = frame.AppendU64(f, uint64(o.Offset))
-	}
-	if x.e.raw {
-		for _, o := range m.Origins {
-			f = frame.AppendU32(f, uint32(len(m.Original(o))))
-		}
-		for _, o := range m.Origins {
-			f = append(f, m.Original(o)...)
-		}
-		if x.layouts != nil {
-			f = x.layouts.appendColumn(f, m)
+	f := frame.Append(make([]byte, 0, frame.HeaderSize+b.Len*8*(len(x.codec)+2)+len(originals.Data)), h)
+	f = append(x.codec.Append(f, b), vector.Cast[byte](offsets.N)...)
+	if raw {
+		if f = vector.AppendColumn(f, originals, vector.Type{Kind: vector.Text}); x.layouts != nil {
+			f = x.layouts.appendColumn(f, from.Source, offsets.N)
 		}
 	}
 	return f, frame.Seal(f, 0)
@@ -261,64 +250,6 @@ func (x *edgeExit) end(ctx context.Context) error {
 		return err
 	}
 	return x.to.Close(ctx)
-}
-
-// totalExit merges the partial states of an aggregate.
-type totalExit struct {
-	agg   Aggregator
-	total Total
-}
-
-type partialSlot struct {
-	Partial
-	total Total
-}
-
-func (s partialSlot) reset() { s.Reset() }
-
-func (s partialSlot) prepare() {
-	if t, ok := s.total.(Preparer); ok {
-		t.Prepare(s.Partial)
-	}
-}
-
-func (x *totalExit) slot() slot { return partialSlot{x.agg.Partial(), x.total} }
-
-func (x *totalExit) commit(_ context.Context, s slot) error {
-	return x.total.Merge(s.(partialSlot).Partial)
-}
-
-// buildExit loads the right side of a join. Its rows are kept, so each slot's batch is
-// given away and replaced.
-type buildExit struct {
-	typ   Type
-	build Build
-}
-
-type buildSlot struct {
-	typ  Type
-	rows Batch
-	// late are the rows behind them, once the right side is on disk.
-	late *scatteredRows
-}
-
-func (s *buildSlot) reset() {
-	if s.rows.Len() > 0 {
-		s.rows = s.typ.New()
-	}
-	if s.late != nil {
-		s.late.reset()
-	}
-}
-
-func (x *buildExit) slot() slot { return &buildSlot{typ: x.typ, rows: x.typ.New()} }
-
-func (x *buildExit) commit(_ context.Context, s slot) error {
-	b := s.(*buildSlot)
-	if err := x.build.Add(b.rows); err != nil || b.late == nil {
-		return err
-	}
-	return x.build.Disk().add(b.late)
 }
 
 // errNoWriter is a defect of the caller: every sink of the slice needs an output.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/engine/dynamic"
 	"github.com/runink/runink/pipeline/engine/enginetest"
 )
 
@@ -109,7 +108,7 @@ func TestLocalRunKeepsItsInputs(t *testing.T) {
 				opt.Inputs = map[string]string{"trips": filepath.Join(dir, tc.input)}
 			}
 			before := tree(t, dir)
-			_, err := engine.RunLocal(t.Context(), p, dir, tc.params, dynamic.New(p), opt)
+			_, err := engine.RunLocal(t.Context(), p, dir, tc.params, engine.Program{}, opt)
 			if tc.want == nil {
 				if err != nil {
 					t.Fatal(err)

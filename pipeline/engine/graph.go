@@ -7,36 +7,47 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format/csv"
+	"github.com/runink/runink/pipeline/format"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/planner"
+	"github.com/runink/runink/pipeline/spill"
 )
 
-// block is a plan block that runs in this slice.
+// block is a block of the slice, with its place in the trunks.
 type block struct {
-	*plan.Block
-	idx       int
-	in        []*edge // what it reads in this slice
+	*planner.Block
+	in        []*edge
 	out       []*edge // readers of the output stream
 	rejected  []*edge
 	unmatched []*edge
 	cond      bool // some reader of the output has a condition
-	exit      int  // sink, dlq: index in graph.exits, else -1
-	late      int  // join: index in graph.exits of what keeps left rows on disk, else -1
+	exit      int  // of an output: index in graph.exits, else -1
 	level     int
+
+	// Of a step that keeps rows.
+	holder  operator.Holder
+	account *spill.Account
+	sealed  bool
+
+	// Of a source: text or columnar is set.
+	want     *format.Source
+	text     textReader
+	columnar format.Columnar
+	reread   rereader
+	copiesTo *block
+
+	masked bool // of a sink
 }
 
-// edge is a plan edge with at least one end in this slice.
+// edge is an edge with at least one end in this slice.
 type edge struct {
-	*plan.Edge
+	*planner.Edge
 	from *block // nil: in another slice
 	to   *block // nil: in another slice
-	// exit is where rows leave the trunk by this edge: an edge to another slice, an
-	// aggregate, a join's right side, or a cut; -1 where the reader is in the same trunk.
+	// exit is where rows leave the trunk by an edge to another slice or by a cut, else -1.
 	exit int
-	// raw: rows travel with their original bytes, because a later block may reject them.
-	raw bool
 	// cut is the spool between two trunks of this slice, nil for other edges.
 	cut *spool
-	idx int // in graph.edges
 }
 
 // builds reports whether the edge is the right side of a join in this slice. A step that counts keys takes its two inputs in any order.
@@ -46,17 +57,14 @@ func (e *edge) builds() bool { return e.Input == 1 && e.to != nil && !e.to.Count
 type trunk struct {
 	level  int
 	source *block // one of source, total, in is set
-	total  *block // an aggregate whose result is read
+	total  *block // a step whose results are read
 	in     *edge  // an edge from another slice, or a cut
-	// late is a join whose left rows were kept on disk. Such a trunk is made while the slice runs.
-	late *block
-	left *leftSide
+	reach  reach
 }
 
 // graph is a slice of a plan, ready to run.
 type graph struct {
-	plan   *plan.Plan
-	slice  *plan.Slice
+	*planner.Slice
 	blocks []*block
 	byName map[string]*block
 	edges  []*edge
@@ -68,9 +76,8 @@ type graph struct {
 
 // exitSpec says what an exit is; run.go makes it.
 type exitSpec struct {
-	block *block // sink, dlq, aggregate, join
-	edge  *edge  // edge to another slice, cut, or the right side of a join
-	late  bool   // block is a join, whose left rows are kept
+	block *block // an output
+	edge  *edge  // an edge to another slice, or a cut
 }
 
 // newGraph works out the trunks of a slice and their order.
@@ -79,47 +86,26 @@ type exitSpec struct {
 // side of a join must be complete before rows are joined, an aggregate before its result
 // is read. Sources and edges from other slices are as lazy as their readers allow; where
 // two readers of a stream need different levels, the stream is cut and spooled.
-func newGraph(p *plan.Plan, slice string) (*graph, error) {
-	const op = "prepare slice"
-	at := slices.IndexFunc(p.Slices, func(s plan.Slice) bool { return s.Name == slice })
-	if at < 0 {
-		return nil, errs.E(errs.NotFound, op, "the plan has no slice %q", slice)
-	}
-	g := &graph{plan: p, slice: &p.Slices[at], byName: map[string]*block{}}
-	own := make(map[string]bool, len(p.Slices[at].Blocks))
-	for _, name := range p.Slices[at].Blocks {
-		own[name] = true
-	}
-	for i := range p.Blocks {
-		b := &p.Blocks[i]
-		if own[b.Name] {
-			nb := &block{Block: b, idx: len(g.blocks), exit: -1, late: -1}
-			g.blocks = append(g.blocks, nb)
-			g.byName[b.Name] = nb
-			if b.Kind == plan.KindAnnotations {
-				g.annotations = nb
-			}
+func newGraph(s *planner.Slice) (*graph, error) {
+	g := &graph{Slice: s, byName: map[string]*block{}}
+	for _, pb := range s.Blocks {
+		b := &block{Block: pb, exit: -1}
+		b.holder, _ = b.Op.(operator.Holder)
+		g.blocks, g.byName[b.Name] = append(g.blocks, b), b
+		if b.Kind == plan.KindAnnotations {
+			g.annotations = b
 		}
 	}
-	raw := rejecting(p)
-	for i := range p.Edges {
-		pe := &p.Edges[i]
-		e := &edge{Edge: pe, from: g.byName[pe.From], to: g.byName[pe.To], exit: -1, raw: pe.Input == 0 && raw[pe.To]}
-		if e.from == nil && (e.to == nil || !pe.Remote) || e.from != nil && pe.Remote && pe.Copy != g.slice.Copy {
-			continue // of other slices
-		}
-		if pe.Remote && e.from != nil {
-			e.to = nil
-		}
-		e.idx = len(g.edges)
-		g.edges = append(g.edges, e)
-		if e.to != nil {
+	for _, pe := range s.Edges {
+		e := &edge{Edge: pe, exit: -1}
+		if g.edges = append(g.edges, e); pe.Dst != nil {
+			e.to = g.blocks[pe.Dst.Number]
 			e.to.in = append(e.to.in, e)
 		}
-		if e.from == nil {
+		if pe.Src == nil {
 			continue
 		}
-		switch pe.Port {
+		switch e.from = g.blocks[pe.Src.Number]; pe.Port {
 		case "":
 			e.from.out = append(e.from.out, e)
 			e.from.cond = e.from.cond || pe.When != "" || pe.Otherwise
@@ -128,56 +114,19 @@ func newGraph(p *plan.Plan, slice string) (*graph, error) {
 		case "unmatched":
 			e.from.unmatched = append(e.from.unmatched, e)
 		default:
-			return nil, errs.E(errs.Unimplemented, op, "port %q of %s", pe.Port, pe.From)
+			return nil, errs.E(errs.Unimplemented, "prepare slice", "port %q of %s", pe.Port, pe.From)
 		}
 	}
 	g.levels()
-	g.makeExits()
 	g.makeTrunks()
+	g.delay()
+	g.makeExits()
 	return g, nil
 }
 
-// rejecting names the blocks that may reject a row with its original bytes at hand, or hand
-// such a row to one that may. Edges run from earlier to later blocks, except to a dlq, which
-// rejects nothing: one pass from the end finds them all, however long the pipeline is.
-func rejecting(p *plan.Plan) map[string]bool {
-	out := make(map[string][]*plan.Edge, len(p.Blocks))
-	for i := range p.Edges {
-		e := &p.Edges[i]
-		out[e.From] = append(out[e.From], e)
-	}
-	may := make(map[string]bool, len(p.Blocks))
-	for i := len(p.Blocks) - 1; i >= 0; i-- {
-		b := &p.Blocks[i]
-		if b.Kind == plan.KindDLQ || b.Kind == plan.KindDiscard {
-			continue
-		}
-		if b.Kind == plan.KindSink && b.Outside != nil && b.Format == csv.Def.Name {
-			continue // CSV has every value, and a row that the other system refuses is read from the output
-		}
-		handsOn := b.Kind == plan.KindStep && !b.Step.Gathers()
-		may[b.Name] = b.OnError == "dlq" || slices.ContainsFunc(out[b.Name], func(e *plan.Edge) bool {
-			return e.Port != "" || handsOn && e.Input == 0 && may[e.To]
-		})
-	}
-	return may
-}
-
-// isAggregate reports whether b is an Aggregator: an aggregate, or another step that must see
-// every row first.
+// isAggregate reports whether b is a step that must see every row first.
 func isAggregate(b *block) bool {
 	return b.Kind == plan.KindStep && b.Step.Gathers()
-}
-
-// holders counts the steps that hold rows: those that must see every row first, and joins.
-func (g *graph) holders() int {
-	n := 0
-	for _, b := range g.blocks {
-		if isAggregate(b) || b.Kind == plan.KindStep && b.Step.Kind == plan.StepJoin {
-			n++
-		}
-	}
-	return n
 }
 
 // earliest is the first level at which the rows of e can be there.
@@ -247,25 +196,13 @@ func (g *graph) makeExits() {
 		return len(g.exits) - 1
 	}
 	for _, b := range g.blocks {
-		switch {
-		case b.Kind.Output():
+		if b.Kind.Output() {
 			b.exit = add(exitSpec{block: b})
-		case isAggregate(b):
-			b.exit = add(exitSpec{block: b})
-		case b.Kind == plan.KindStep && b.Step.Kind == plan.StepJoin:
-			b.late = add(exitSpec{block: b, late: true})
 		}
 	}
-	builds := map[*block]int{}
 	for _, e := range g.edges {
-		switch {
-		case e.Remote && e.from != nil, e.cut != nil:
+		if e.Remote && e.from != nil || e.cut != nil {
 			e.exit = add(exitSpec{edge: e})
-		case e.builds():
-			if _, ok := builds[e.to]; !ok {
-				builds[e.to] = add(exitSpec{edge: e})
-			}
-			e.exit = builds[e.to]
 		}
 	}
 }
@@ -301,6 +238,81 @@ func (t *trunk) rank() int {
 		return 1
 	}
 	return 0
+}
+
+// reach is where the chunks of a trunk can get to.
+type reach struct {
+	through []*block     // steps that they stream through, in the order of the plan
+	ends    []*edge      // by which rows leave the trunk, except as dead letters or as keys to count
+	exits   map[int]bool // once there are exits
+	writes  bool         // some of the ends are exits
+}
+
+func (g *graph) reach(t *trunk) reach {
+	r, seen := reach{exits: map[int]bool{}}, map[*block]bool{}
+	var enter, follow func(e *edge)
+	leave := func(ports ...[]*edge) {
+		for _, e := range slices.Concat(ports...) {
+			follow(e)
+		}
+	}
+	end := func(e *edge, exit int, written bool) {
+		if exit >= 0 {
+			r.exits[exit] = true
+		}
+		if e.Schema != "" && (e.to == nil || !e.to.CountsKeys() && e.to.Kind != plan.KindDiscard) {
+			r.ends, r.writes = append(r.ends, e), r.writes || written
+		}
+	}
+	follow = func(e *edge) {
+		if e.to == nil || e.cut != nil {
+			end(e, e.exit, true)
+		} else {
+			enter(e)
+		}
+	}
+	enter = func(e *edge) {
+		switch b := e.to; {
+		case e.builds():
+			end(e, -1, false)
+		case b.Kind != plan.KindStep || isAggregate(b): // these reject rows in the trunk that feeds them
+			end(e, b.exit, b.Kind != plan.KindStep)
+			leave(b.rejected)
+		case !seen[b]:
+			seen[b], r.through = true, append(r.through, b)
+			leave(b.out, b.rejected, b.unmatched)
+		}
+	}
+	if b := cmp.Or(t.source, t.total); b != nil {
+		leave(b.out, b.rejected)
+	} else {
+		enter(t.in)
+	}
+	slices.SortFunc(r.through, func(a, b *block) int { return a.Number - b.Number })
+	return r
+}
+
+// delay removes the cuts that only make rows wait: trunks that feed nothing but one cut run in its place.
+func (g *graph) delay() {
+	for at := 0; at < len(g.trunks); at++ {
+		e := g.trunks[at].in
+		if e == nil || e.cut == nil {
+			continue
+		}
+		var stay, move []trunk
+		alone := true
+		for _, t := range g.trunks[:at] {
+			if ends := g.reach(&t).ends; slices.Contains(ends, e) {
+				move, alone = append(move, t), alone && !slices.ContainsFunc(ends, func(other *edge) bool { return other != e })
+			} else {
+				stay = append(stay, t)
+			}
+		}
+		if alone {
+			e.cut, g.trunks = nil, slices.Concat(stay, move, g.trunks[at+1:])
+			at--
+		}
+	}
 }
 
 // place is "flights.dsl:12:3" for messages.

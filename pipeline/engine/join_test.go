@@ -4,24 +4,28 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/engine/dynamic"
 	"github.com/runink/runink/pipeline/engine/enginetest"
+	"github.com/runink/runink/pipeline/gostep"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/sdk"
 )
 
 // selfJoin joins each trip with the number of trips of its city, which is computed from
 // the same stream: the stream must wait for its own end. Cities with fewer than $min
 // trips have no partner.
-func selfJoin(kind string, unmatched bool) (*plan.Plan, engine.Builder) {
-	sums := plan.Schema{Name: "sums", Digest: "sha256:s", Fields: []plan.Field{{Name: "city", Type: "string"}, {Name: "n", Type: "int64"}}}
-	joined := plan.Schema{Name: "joined", Digest: "sha256:j", Fields: []plan.Field{{Name: "id", Type: "int64"}, {Name: "city", Type: "string"}, {Name: "n", Type: "int64"}}}
+func selfJoin(kind string, unmatched bool) (*plan.Plan, engine.Program) {
+	sums := plan.Schema{Name: "sums", Digest: "sha256:s", Fields: []plan.Field{{Name: "city", GoName: "City", Type: "string"}, {Name: "n", GoName: "N", Type: "int64"}}}
+	joined := plan.Schema{Name: "joined", Digest: "sha256:j", Fields: []plan.Field{{Name: "id", GoName: "ID", Type: "int64"}, sums.Fields[0], sums.Fields[1]}}
 	p := &plan.Plan{
 		Version: plan.Version, Name: "self", Source: "self.dsl",
 		Params:  []plan.Param{{Name: "min", Type: "int", Default: "0"}},
@@ -57,31 +61,23 @@ func selfJoin(kind string, unmatched bool) (*plan.Plan, engine.Builder) {
 	for i := range p.Edges {
 		p.Edges[i].ID = i
 	}
-	return p, func(env *engine.Env) (*engine.Table, error) {
-		// The dynamic table runs no Go step: give it one.
-		q := *p
-		q.Blocks = append([]plan.Block{}, p.Blocks...)
-		q.Blocks[3].Kind = plan.KindDiscard
-		t, err := dynamic.New(&q)(env)
-		if err != nil {
-			return nil, err
-		}
-		row := func(name string) *engine.RowType[dynamic.Row] { return t.Types[name].(*engine.RowType[dynamic.Row]) }
-		t.Steps["Join"] = &engine.JoinOf[dynamic.Row, dynamic.Row, string, dynamic.Row]{
-			From: row("Trip"), With: row("sums"), To: row("joined"), Kind: engine.JoinKind(kind),
-			LeftKey:  func(r *dynamic.Row) (string, bool) { return (*r)[1].S, true },
-			RightKey: func(r *dynamic.Row) (string, bool) { return (*r)[0].S, true },
-			Fn: func(l, r, out *dynamic.Row) error {
-				n := dynamic.Value{}
-				if *r != nil {
-					n = (*r)[1]
-				}
-				*out = dynamic.Row{(*l)[0], (*l)[1], n}
-				return nil
-			},
-		}
-		return t, nil
+	type left struct {
+		ID    int64
+		City  string
+		Delay float64
+		At    time.Time
+		Kind  *string
+		Late  bool
+		Seats uint16
 	}
+	type sum struct {
+		ID, N int64
+		City  string
+	}
+	return p, engine.Program{Steps: map[string]operator.Bind{"Join": gostep.Join(func(_ *sdk.Context, l *left, r, out *sum) error {
+		*out = sum{ID: l.ID, City: l.City, N: gostep.OrZero(r).N}
+		return nil
+	})}}
 }
 
 func TestJoinWithAnAggregateOfTheSameStream(t *testing.T) {
@@ -164,30 +160,27 @@ func TestJoinWithAnAggregateOfTheSameStream(t *testing.T) {
 	}
 }
 
+// Without a disk, a right side that is too large fails the run with a hint.
 func TestJoinRightSideIsBounded(t *testing.T) {
-	p, build := selfJoin("inner", false)
+	p, program := selfJoin("inner", false)
+	file := filepath.Join(t.TempDir(), "trips.jsonl")
+	if err := os.WriteFile(file, []byte(enginetest.Data("jsonl", 2000, 21)), 0o644); err != nil {
+		t.Fatal(err)
+	}
 	env, err := engine.NewEnv(p, map[string]string{"min": "0"}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	table, err := build(env)
-	if err != nil {
-		t.Fatal(err)
-	}
-	join := table.Steps["Join"].(engine.Joiner)
-	b := join.Right().New()
-	sel := []bool{true}
-	if _, err := join.Right().JSON().DecodeChunk([]byte(`{"city":"ABC","n":1}`), 1, b); err != nil {
-		t.Fatal(err)
-	}
-	many := join.Right().New()
-	for range 1000 {
-		join.Right().Take(many, b, sel)
-	}
-	if err := join.Build(engine.Room{Memory: 1 << 10}).Add(many); errs.KindOf(err) != errs.Exhausted || errs.HintOf(err) == "" {
-		t.Errorf("error %v", err)
-	}
-	if err := join.Build(engine.Room{Memory: 1 << 30}).Add(many); err != nil {
-		t.Error(err)
+	for memory, fits := range map[int64]bool{1 << 10: false, 1 << 30: true} {
+		run, err := engine.New(engine.Job{
+			Plan: p, Slice: "all", Program: program, Env: env, Memory: memory,
+			Inputs: map[string]engine.Source{"trips": &engine.FileSource{Path: file}}, Outputs: map[string]io.Writer{"out": io.Discard},
+		})
+		if err == nil {
+			_, err = run.Run(t.Context())
+		}
+		if fits && err != nil || !fits && (errs.KindOf(err) != errs.Exhausted || errs.HintOf(err) == "") {
+			t.Errorf("%d bytes: %v", memory, err)
+		}
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/runink/runink/internal/deadletter"
-	"github.com/runink/runink/sdk"
 	"github.com/runink/runink/sdk/frame"
 )
 
@@ -63,7 +62,7 @@ func (l *layouts) find(source string, offset int64) (f fileLayout, end int64) {
 // sentLayouts returns the layouts that frames with original bytes carry, or nil. A plan of version 1 may have a slice on a
 // node of the first release, which would refuse such frames.
 func (r *Run) sentLayouts() *layouts {
-	if r.g.plan.Version < 2 {
+	if r.job.Plan.Version < 2 {
 		return nil
 	}
 	return &r.layouts
@@ -71,14 +70,14 @@ func (r *Run) sentLayouts() *layouts {
 
 // appendColumn appends a column of strings to a frame. A row of another file than the row before has the file's base and
 // layout there, and other rows have nothing.
-func (l *layouts) appendColumn(f []byte, m *sdk.Head) []byte {
+func (l *layouts) appendColumn(f []byte, source string, offsets []int64) []byte {
 	var data []byte
 	var file fileLayout
 	var end int64
-	for _, o := range m.Origins {
+	for _, offset := range offsets {
 		had := len(data)
-		if o.Offset < file.base || o.Offset >= end {
-			if file, end = l.find(m.Source, o.Offset); file.layout != "" {
+		if offset < file.base || offset >= end {
+			if file, end = l.find(source, offset); file.layout != "" {
 				data = append(frame.AppendU64(data, uint64(file.base)), file.layout...)
 			}
 		}

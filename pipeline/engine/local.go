@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"strings"
 	"sync"
 
@@ -25,7 +23,7 @@ import (
 // LocalOptions are the optional parts of a local run.
 type LocalOptions struct {
 	Workers int   // goroutines a slice; 0 is GOMAXPROCS
-	Memory  int64 // as in Job; 0: half of the Go runtime's memory limit, if there is one
+	Memory  int64 // as in Job; 0: the slices share half of what the process may take
 	Log     *slog.Logger
 	// Secrets are values by path, SecretFiles the files that hold them. Each slice gets those
 	// that it names.
@@ -62,6 +60,7 @@ type LocalOutput struct {
 // LocalResult is what a local run has done.
 type LocalResult struct {
 	Counts  map[string]Count
+	Usage   map[string]Usage
 	Outputs []LocalOutput           // sinks and dlqs in plan order
 	Metrics map[string][]sdk.Metric // of Go steps, by slice
 	Quality []quality.Result
@@ -72,7 +71,7 @@ type LocalResult struct {
 // relative to dir. Outputs appear together after every slice has ended well; a run that
 // fails leaves what was there before. One that would overwrite what it reads is refused
 // (LocalFiles). A run that breaks a blocking quality rule fails with a *QualityError.
-func RunLocal(ctx context.Context, p *plan.Plan, dir string, params map[string]string, build Builder, opt LocalOptions) (*LocalResult, error) {
+func RunLocal(ctx context.Context, p *plan.Plan, dir string, params map[string]string, program Program, opt LocalOptions) (*LocalResult, error) {
 	if err := p.Validate(); err != nil {
 		return nil, errs.E(errs.Invalid, "run locally", "plan: %w", err)
 	}
@@ -80,10 +79,10 @@ func RunLocal(ctx context.Context, p *plan.Plan, dir string, params map[string]s
 	if err != nil {
 		return nil, err
 	}
-	if limit := debug.SetMemoryLimit(-1); opt.Memory == 0 && limit < math.MaxInt64 { // GOMEMLIMIT
-		opt.Memory = limit / 2
+	if opt.Memory == 0 {
+		opt.Memory = machineMemory() / 2 / int64(len(p.Slices))
 	}
-	l := &local{plan: p, dir: dir, text: text, build: build, opt: opt, sinks: map[string]localSink{}, pipes: map[int]*spool{}}
+	l := &local{plan: p, dir: dir, text: text, program: program, opt: opt, sinks: map[string]localSink{}, pipes: map[int]*spool{}}
 	res, err := l.run(ctx)
 	if err != nil {
 		for _, s := range l.sinks {
@@ -103,13 +102,13 @@ type localSink interface {
 }
 
 type local struct {
-	plan  *plan.Plan
-	dir   string
-	text  map[string]string
-	build Builder
-	opt   LocalOptions
-	sinks map[string]localSink
-	pipes map[int]*spool
+	plan    *plan.Plan
+	dir     string
+	text    map[string]string
+	program Program
+	opt     LocalOptions
+	sinks   map[string]localSink
+	pipes   map[int]*spool
 }
 
 func (l *local) run(ctx context.Context) (*LocalResult, error) {
@@ -172,12 +171,12 @@ func (l *local) run(ctx context.Context) (*LocalResult, error) {
 		if s.Apart() { // they are the last
 			break
 		}
-		env, table, err := l.tableOf(ctx, &s)
+		env, err := l.envOf(ctx, &s)
 		if err != nil {
 			return nil, err
 		}
 		job := Job{
-			Plan: l.plan, Slice: s.Name, Run: "local", Epoch: 1, Table: table, Env: env,
+			Plan: l.plan, Slice: s.Name, Run: "local", Epoch: 1, Program: l.program, Env: env,
 			Workers: l.opt.Workers, Memory: l.opt.Memory, Scratch: scratch.Folder(l.opt.TempDir), Files: files, Datasets: datasets, Running: l.opt.Running, NoDigests: true,
 			Inputs: map[string]Source{}, Outputs: map[string]io.Writer{}, Send: map[int]Sender{}, Receive: map[int]Receiver{},
 		}
@@ -221,7 +220,7 @@ func (l *local) run(ctx context.Context) (*LocalResult, error) {
 	if err != nil {
 		return nil, err
 	}
-	res := &LocalResult{Counts: map[string]Count{}, Metrics: map[string][]sdk.Metric{}}
+	res := &LocalResult{Counts: map[string]Count{}, Usage: map[string]Usage{}, Metrics: map[string][]sdk.Metric{}}
 	parts := map[string]Part{}
 	for i, o := range outs {
 		if m := runs[i].job.Env.Ctx.Metrics(); m != nil {
@@ -229,6 +228,7 @@ func (l *local) run(ctx context.Context) (*LocalResult, error) {
 		}
 		for name, c := range o.Counts {
 			res.Counts[name] = res.Counts[name].Merge(c)
+			res.Usage[name] = res.Usage[name].Merge(o.Usage[name])
 		}
 		for _, p := range o.Parts {
 			l.sinks[p.Block].TrimHeader(writers[i][p.Block], p.Header)
@@ -273,9 +273,9 @@ func (l *local) run(ctx context.Context) (*LocalResult, error) {
 	return res, nil
 }
 
-// tableOf makes what a slice runs on. As in a cluster, its steps see the secrets of their own
+// envOf makes what a slice runs on. As in a cluster, its steps see the secrets of their own
 // slice and no others, and connect to the addresses that they name.
-func (l *local) tableOf(ctx context.Context, s *plan.Slice) (*Env, *Table, error) {
+func (l *local) envOf(ctx context.Context, s *plan.Slice) (*Env, error) {
 	values, files := map[string]string{}, map[string]string{}
 	for _, x := range s.Secrets {
 		if x.Auth {
@@ -290,19 +290,15 @@ func (l *local) tableOf(ctx context.Context, s *plan.Slice) (*Env, *Table, error
 	}
 	env, err := NewEnv(l.plan, l.text, sdk.NewContext(ctx, l.opt.Log, l.text, values).WithSecretFiles(files))
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	env.Models = l.opt.Models
 	addresses, err := env.Egress(s)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	env.Ctx.WithEgress(addresses, nil)
-	if err := env.offerLocalToken(s); err != nil {
-		return nil, nil, err
-	}
-	table, err := l.build(env)
-	return env, table, err
+	return env, env.offerLocalToken(s)
 }
 
 // FileModeSink and FileModeDLQ are the modes of outputs on a laptop. Rejected rows hold

@@ -16,7 +16,6 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/engine/dynamic"
 	"github.com/runink/runink/pipeline/engine/enginetest"
 )
 
@@ -29,7 +28,7 @@ func runPlan(t testing.TB, p *plan.Plan, data map[string]string, params map[stri
 			t.Fatal(err)
 		}
 	}
-	res, err := engine.RunLocal(context.Background(), p, dir, params, dynamic.New(p), opt)
+	res, err := engine.RunLocal(context.Background(), p, dir, params, engine.Program{}, opt)
 	out := map[string]string{}
 	if err == nil {
 		for _, o := range res.Outputs {
@@ -252,7 +251,7 @@ func TestFailedRunPublishesNothing(t *testing.T) {
 	}
 	write("trips.jsonl", enginetest.Data("jsonl", 20000, 5))
 	write("out/late.jsonl", "before\n")
-	_, err := engine.RunLocal(context.Background(), p, dir, nil, dynamic.New(p), engine.LocalOptions{})
+	_, err := engine.RunLocal(context.Background(), p, dir, nil, engine.Program{}, engine.LocalOptions{})
 	if errs.KindOf(err) != errs.Invalid || !strings.Contains(err.Error(), "trips.dsl:3:5") || !strings.Contains(err.Error(), "division by zero") {
 		t.Fatalf("error %v, want the step's place and reason", err)
 	}

@@ -15,6 +15,8 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/pipeline/format/records"
+	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk"
 )
 
@@ -31,9 +33,10 @@ const (
 	maxName = 255
 )
 
-// manyFiles is an Encoder of records for many files.
+// manyFiles is an encoder of records for many files.
 type manyFiles struct {
-	Encoder
+	encoder
+	json        *records.Writer
 	compression string
 	// name is the path of a file in pieces: every second one is a column.
 	name []string
@@ -41,13 +44,13 @@ type manyFiles struct {
 	onDisk bool
 }
 
-func newManyFiles(env *Env, b *plan.Block, enc Encoder) (Encoder, error) {
-	name, err := fileName(b, env.text)
+func newManyFiles(env *Env, b *block, enc encoder) (encoder, error) {
+	name, err := fileName(b.Block.Block, env.text)
 	if err != nil {
 		return nil, err
 	}
 	onDisk := b.Outside == nil || plan.Scheme(b.URI) == "smb"
-	return &manyFiles{Encoder: enc, compression: b.How().Compression, name: name, onDisk: onDisk}, nil
+	return &manyFiles{encoder: enc, json: records.NewWriter(b.Fields), compression: b.How().Compression, name: name, onDisk: onDisk}, nil
 }
 
 // fileName cuts the path of such a sink at its columns. A parameter's value names no column. For a connector the path is
@@ -198,53 +201,44 @@ func escapeName(value string, hive, first bool) string {
 	return b.String()
 }
 
-// Header implements Encoder: each file has one of its own.
-func (m *manyFiles) Header() []byte { return nil }
+// header is nil: each file has one of its own.
+func (m *manyFiles) header() []byte { return nil }
 
-// Encode implements Encoder. For each file it appends the length of its name, the name, the length
-// of the records, and these.
-func (m *manyFiles) Encode(dst []byte, b Batch) ([]byte, int) {
-	typ, head := m.Type(), b.Meta()
+// encode appends, for each file, the length of its name, the name, the length of the records, and these.
+func (m *manyFiles) encode(dst []byte, b *vector.Batch, refuse func(row int, err error)) []byte {
 	var (
 		order []string
-		rows  = map[string][]int{}
+		rows  = map[string][]int32{}
 		names = newNamer(m)
 		row   []byte
+		part  vector.Batch
 	)
-	for i := range b.Len() {
+	for i := range b.Len {
 		var name string
 		var err error
-		if row, err = typ.AppendJSON(row[:0], b, i); err == nil {
+		if row, err = m.json.AppendJSON(row[:0], b, i); err == nil {
 			name, err = names.of(row)
 		}
 		if err != nil {
-			r := sdk.RejectOf(head.Origins[i], err)
-			r.Kind = sdk.KindEncode
-			head.Rejects = append(head.Rejects, r)
+			refuse(i, err)
 			continue
 		}
 		if rows[name] == nil {
 			order = append(order, name)
 		}
-		rows[name] = append(rows[name], i)
+		rows[name] = append(rows[name], int32(i))
 	}
-	written, part := 0, typ.New()
 	for _, name := range order {
-		inherit(part, b)
-		typ.Pick(part, b, rows[name])
-		dst = binary.LittleEndian.AppendUint32(dst, uint32(len(name)))
-		dst = append(dst, name...)
-		at, n := len(dst)+4, 0
-		dst, n = m.Encoder.Encode(append(dst, 0, 0, 0, 0), part)
+		part.Pick(b, rows[name], nil)
+		dst = append(binary.LittleEndian.AppendUint32(dst, uint32(len(name))), name...)
+		at := len(dst) + 4
+		dst = m.encoder.encode(append(dst, 0, 0, 0, 0), &part, func(i int, err error) { refuse(int(rows[name][i]), err) })
 		binary.LittleEndian.PutUint32(dst[at-4:], uint32(len(dst)-at))
-		head.Rejects = append(head.Rejects, part.Meta().Rejects...)
-		written += n
 	}
-	return dst, written
+	return dst
 }
 
-// Pack implements Packer.
-func (m *manyFiles) Pack(w io.Writer) (io.WriteCloser, error) {
+func (m *manyFiles) pack(w io.Writer) (io.WriteCloser, error) {
 	return &filesWriter{tar: tar.NewWriter(w), many: m, of: map[string]*outFile{}}, nil
 }
 
@@ -358,14 +352,11 @@ func (f *filesWriter) Close() error {
 
 // open begins one of the files.
 func (m *manyFiles) open(w io.Writer) (io.WriteCloser, error) {
-	if own, ok := m.Encoder.(Packer); ok {
-		return own.Pack(w)
-	}
-	if _, err := w.Write(m.Encoder.Header()); err != nil {
+	if _, err := w.Write(m.encoder.header()); err != nil {
 		return nil, err
 	}
-	if file := fileOf(m.Encoder); file != nil {
-		return file(w), nil
+	if file, err := m.encoder.pack(w); file != nil || err != nil {
+		return file, err
 	}
 	return &packer{Writer: w}, nil
 }

@@ -4,33 +4,50 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pii"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/vector"
 )
 
 // Masked returns the text that a sink writes for a value of a pii column.
 func (e *Env) Masked(how, value string) string { return pii.Mask(how, value, e.MaskKey) }
 
-// bindMask finds out whether a sink masks.
-func (r *Run) bindMask(b *block) error {
-	if !b.Mask && !r.job.Mask || !r.g.plan.WritesPII(b.Block) {
+// masks reports whether a sink masks its pii columns.
+func (r *Run) masks(b *block) bool {
+	return (b.Mask || r.job.Mask) && r.job.Plan.WritesPII(b.Block.Block)
+}
+
+func (r *Run) checkMask(b *block) error {
+	if !r.masks(b) {
 		return nil
 	}
-	schema, _ := r.g.plan.SchemaOf(b.Block)
+	b.masked = true
+	schema, _ := r.job.Plan.SchemaOf(b.Block.Block)
 	if err := plan.CheckMask(schema.Fields); err != nil {
 		return errs.E(errs.Invalid, "mask personal data", "%w", err).WithHint("%s", plan.MaskHint)
-	}
-	if r.masks[b.idx] = r.table.Masks[b.Name]; r.masks[b.idx] == nil {
-		return errNoStage(b)
 	}
 	return nil
 }
 
-// masked returns a sink's rows with masks. They are copies, because other readers of the stream get the same rows.
-func (w *worker) masked(b *block, rows Batch) Batch {
-	in := w.inst(b)
-	if in.out == nil {
-		in.out = w.r.table.Sinks[b.Name].Type().New()
+// mask returns a sink's rows with masks.
+func (in *inst) mask(rows *vector.Batch) *vector.Batch {
+	out := &in.kept
+	out.Like(rows, len(rows.Cols))
+	for i, v := range rows.Cols {
+		switch f := &in.b.Fields[i]; {
+		case f.PII == "":
+			out.Cols[i] = v
+		case f.Type != "string":
+			out.Own(i).Repeat(vector.Zero(f), rows.Len)
+		default:
+			masked := out.Own(i)
+			masked.Reset(vector.Text, rows.Len)
+			for row := range rows.Len {
+				if v.IsNull(row) {
+					masked.SetNull(row)
+				} else {
+					masked.SetString(row, in.w.r.job.Env.Masked(f.Mask, v.String(row)))
+				}
+			}
+		}
 	}
-	inherit(in.out, rows)
-	w.r.masks[b.idx](in.out, rows)
-	return in.out
+	return out
 }

@@ -3,84 +3,53 @@ package engine
 import (
 	"time"
 
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/quality"
-	"github.com/runink/runink/sdk"
+	"github.com/runink/runink/pipeline/vector"
 )
 
-// Measure returns what the rows from..to (exclusive) of a batch add to the measure of a quality rule (quality.Count).
-type Measure func(b Batch, from, to int) int64
+// measure returns what some rows add to the measure of a quality rule (quality.Count).
+type measure func(rows *vector.Batch) int64
 
-// Violations makes the Measure that counts the rows for which a condition is false or cannot be evaluated.
-func Violations[T any](make func() func(row *T) (bool, error)) func() Measure {
-	return func() Measure {
-		holds := make()
-		return func(b Batch, from, to int) (n int64) {
-			rows := b.(*sdk.Batch[T]).Rows[from:to]
-			for i := range rows {
-				if ok, err := holds(&rows[i]); !ok || err != nil {
-					n++
-				}
+// newMeasure returns the measure of a block's rule for one worker, or nil for a rule that reads no rows.
+func (in *inst) newMeasure(rule int) measure {
+	b := in.b
+	if b.Holds[rule] != nil { // it counts the rows for which the condition is false or cannot be evaluated
+		holds := in.compiler().Test(b.Holds[rule])
+		return func(rows *vector.Batch) int64 {
+			return int64(rows.Len - len(in.scope.Good(holds(&in.scope, in.scope.Begin(rows)))))
+		}
+	}
+	if b.Quality[rule].Metric != plan.MetricFreshness {
+		return nil
+	}
+	column := plan.FieldIndex(b.Fields, b.Quality[rule].Columns[0])
+	return func(rows *vector.Batch) int64 {
+		v, newest := rows.Cols[column], -1
+		for i, sec := range v.N {
+			if !v.IsNull(i) && (newest < 0 || sec > v.N[newest] || sec == v.N[newest] && v.High(i) > v.High(newest)) {
+				newest = i
 			}
-			return n
 		}
+		if newest < 0 {
+			return 0
+		}
+		return max(quality.Moment(v.Time(newest)), 0)
 	}
 }
-
-// Newest makes the Measure of freshness. of returns false for a row without a time.
-func Newest[T any](of func(row *T) (time.Time, bool)) func() Measure {
-	return func() Measure {
-		return func(b Batch, from, to int) (newest int64) {
-			rows := b.(*sdk.Batch[T]).Rows[from:to]
-			for i := range rows {
-				if t, ok := of(&rows[i]); ok {
-					newest = max(newest, quality.Moment(t))
-				}
-			}
-			return newest
-		}
-	}
-}
-
-// RuleOf names a quality rule in a Table: by its block, and its index there.
-type RuleOf struct {
-	Block string
-	Index int
-}
-
-// checkMeasures keeps a rule from passing because nothing measures it.
-func (r *Run) checkMeasures(b *block) error {
-	for i, q := range b.Quality {
-		if q.ReadsRows() && r.table.Measures[RuleOf{b.Name, i}] == nil {
-			return errs.E(errs.Internal, "prepare slice", "no measure for rule %q in this binary", q.Name).WithHint("build the bundle again")
-		}
-	}
-	return nil
-}
-
-// measuredRows is how many rows all rules look at in turn. So few stay in the first cache of a processor.
-const measuredRows = 128
 
 // measure has the quality rules of a block look at its output.
-func (w *worker) measure(b *block, in *inst, out Batch) {
-	d := w.delta(b)
+func (in *inst) measure(rows *vector.Batch) {
+	b, d := in.b, in.w.delta(in.b)
 	if d.measures == nil {
 		d.measures = make([]int64, len(b.Quality))
 	}
-	if in.measures == nil {
-		in.measures = make([]Measure, len(b.Quality))
-		for i, q := range b.Quality {
-			if q.ReadsRows() {
-				in.measures[i] = w.r.table.Measures[RuleOf{b.Name, i}]()
-			}
-		}
+	for len(in.measures) < len(b.Quality) {
+		in.measures = append(in.measures, in.newMeasure(len(in.measures)))
 	}
-	for from, rows := 0, out.Len(); from < rows; from += measuredRows {
-		for i, m := range in.measures {
-			if m != nil {
-				d.measures[i] = quality.Add(&b.Quality[i], d.measures[i], m(out, from, min(from+measuredRows, rows)))
-			}
+	for i, m := range in.measures {
+		if m != nil {
+			d.measures[i] = quality.Add(&b.Quality[i], d.measures[i], m(rows))
 		}
 	}
 }

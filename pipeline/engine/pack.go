@@ -11,7 +11,6 @@ import (
 )
 
 // A sink's file can be more than its records one after the other: an array of JSON, or compressed.
-// What packs them is here, for every engine.
 
 // packer is what a file's records go through.
 type packer struct {
@@ -29,7 +28,7 @@ func (p *packer) Close() error {
 }
 
 // pack begins the file of a sink. It returns nil where records go into the file as they are.
-func pack(b *plan.Block, enc Encoder, w io.Writer) (io.WriteCloser, error) {
+func pack(b *plan.Block, enc encoder, w io.Writer) (io.WriteCloser, error) {
 	p := &packer{Writer: w}
 	add := func(w io.WriteCloser) {
 		p.Writer = w
@@ -43,14 +42,12 @@ func pack(b *plan.Block, enc Encoder, w io.Writer) (io.WriteCloser, error) {
 		}
 		add(packed)
 	}
-	if own, ok := enc.(Packer); ok {
-		inner, err := own.Pack(p.Writer)
-		if err != nil {
-			return nil, err
-		}
+	inner, err := enc.pack(p.Writer)
+	if err != nil {
+		return nil, err
+	}
+	if inner != nil {
 		add(inner)
-	} else if file := fileOf(enc); file != nil {
-		add(file(p.Writer))
 	}
 	if len(p.ends) == 0 {
 		return nil, nil
@@ -72,16 +69,6 @@ func Compress(how string, w io.Writer) (io.WriteCloser, error) {
 		return z, nil
 	}
 	return nil, errs.E(errs.Unimplemented, op, "this program has no compression %q", how)
-}
-
-// fileOf returns EncoderOf.File.
-func fileOf(enc Encoder) func(io.Writer) io.WriteCloser {
-	if e, ok := enc.(interface {
-		file() func(io.Writer) io.WriteCloser
-	}); ok {
-		return e.file()
-	}
-	return nil
 }
 
 // Separator is what stands between the fields of a sink's CSV file.

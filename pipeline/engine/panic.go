@@ -12,7 +12,6 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/sdk"
 )
 
 // stepPanic is a panic of a step: where in its author's code it happened, and on which row.
@@ -22,8 +21,7 @@ type stepPanic struct {
 	byGo  bool            // the Go runtime did
 	stack []runtime.Frame // innermost first
 
-	at     int // index of the row in its batch, -1 where it is not known
-	offset int64
+	offset int64  // of the row's record, -1 where it is not known
 	source string // block that the row was read by
 
 	// Set by whoever knows them, at the latest when the trunk has ended.
@@ -35,22 +33,9 @@ type stepPanic struct {
 	quiet  bool     // the panic's own words stay out: they may hold the row
 }
 
-// caught makes an error of a panic on row at of the batch that m heads. It is to be deferred.
-func caught(m *sdk.Head, at *int, err *error) {
-	v := recover()
-	if v == nil {
-		return
-	}
-	p := newPanic(v)
-	if *at < len(m.Origins) {
-		p.at, p.offset, p.source = *at, m.Origins[*at].Offset, m.Source
-	}
-	*err = p
-}
-
 // newPanic is called by the function that recovered v.
 func newPanic(v any) *stepPanic {
-	p := &stepPanic{text: fmt.Sprint(v), at: -1, offset: -1}
+	p := &stepPanic{text: fmt.Sprint(v), offset: -1}
 	_, p.byGo = v.(runtime.Error)
 	pcs := make([]uintptr, 256)
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(3, pcs)])
@@ -145,18 +130,26 @@ func packageOf(function string) string {
 	return function[:slash] + strings.ReplaceAll(name, "%2e", ".")
 }
 
-// panicked notes which row of a step's input a panic was on. n rows were in the batch.
-func (w *worker) panicked(b *block, err error, n int64) {
-	if p, ok := errors.AsType[*stepPanic](err); ok && p.block == nil && p.at >= 0 {
-		p.block, p.row = b, w.delta(b).in-n+int64(p.at)+1
+// caught makes an error of a panic in a user's code. It is to be deferred.
+func (in *inst) caught(err *error) {
+	at := in.tracked
+	if at == nil {
+		return
 	}
+	in.Track(nil)
+	p := newPanic(recover())
+	p.offset, p.source, p.row = at.Batch.Origin(at.Row).Offset, at.Batch.From.Source, at.Number+int64(at.Row)
+	if at.Number == 0 {
+		p.block, p.row = in.b, in.w.delta(in.b).in-int64(at.Batch.Len-at.Row)+1
+	}
+	*err = p
 }
 
 // stepError is the error of a run that a panic ended.
 func (w *worker) stepError(p *stepPanic) error {
 	var of *plan.Block
 	if w.cur != nil {
-		of = w.cur.Block
+		of = w.cur.Block.Block
 	}
 	hint := p.locate(of)
 	if p.file = "source " + p.source; w.r.job.Files[p.source] != "" {

@@ -10,8 +10,9 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/engine/dynamic"
 	"github.com/runink/runink/pipeline/engine/enginetest"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/vector"
 )
 
 // A panic names the record of the source that it was on, whichever worker had it, behind rows
@@ -34,21 +35,12 @@ func TestPanicNamesTheRecord(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(dir, "trips.csv"), []byte(data), 0o644); err != nil {
 				t.Fatal(err)
 			}
-			build := func(env *engine.Env) (*engine.Table, error) {
-				table, err := dynamic.New(p)(env)
-				if err == nil {
-					typ := table.Steps["open"].In().(*engine.RowType[dynamic.Row])
-					table.Steps["open"] = engine.Filter(typ, func() func(*dynamic.Row) (bool, error) {
-						return func(r *dynamic.Row) (bool, error) {
-							if int((*r)[0].N) >= bad-1 {
-								panic("a bug")
-							}
-							return true, nil
-						}
-					})
+			build := engine.Program{Steps: enginetest.Watched("open", func(_ *operator.Setup, b *vector.Batch, row int) error {
+				if int(b.Cols[0].N[row]) >= bad-1 {
+					panic("a bug")
 				}
-				return table, err
-			}
+				return nil
+			})}
 			_, err := engine.RunLocal(t.Context(), p, dir, nil, build, engine.LocalOptions{Workers: workers})
 			if want := fmt.Sprintf(" on record %d of trips.csv: a bug", bad); errs.KindOf(err) != errs.Internal || !strings.HasSuffix(fmt.Sprint(err), want) {
 				t.Errorf("%d workers: %v\nwant %s", workers, err, want)

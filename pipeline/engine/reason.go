@@ -14,6 +14,8 @@ import (
 // something else of each row.
 const maxReasons = 1000
 
+const noPartner = "the join found no partner"
+
 // reason is why a block rejects rows, in words that quote none of them.
 type reason struct {
 	block int
@@ -26,7 +28,7 @@ func (w *worker) because(b *block, r *sdk.Reject) reason {
 	text := r.Kind
 	switch {
 	case r.Kind == sdk.KindUnmatched:
-		text = "the join found no partner"
+		text = noPartner
 	case r.Kind == sdk.KindContract && (r.Rule == "missing" || r.Rule == "required"):
 		text = r.Field + " is missing"
 	case r.Kind == sdk.KindContract:
@@ -46,7 +48,7 @@ func (w *worker) because(b *block, r *sdk.Reject) reason {
 			text = r.Field + ": " + text
 		}
 	}
-	return reason{b.idx, text}
+	return reason{b.Number, text}
 }
 
 // judge fails a run whose source rejected too many rows. ended says that it was read whole.
@@ -82,4 +84,15 @@ func (r *Run) judge(b *block, ended bool) error {
 		hint = fmt.Sprintf("compare the file with the contract %s; nothing was written", b.Contract)
 	}
 	return errs.E(errs.Invalid, "read source", "%s", what).WithHint("%s", hint)
+}
+
+// unanswered says why a row has no answer. It quotes neither row nor answer.
+func unanswered(r *sdk.Reject) string {
+	switch {
+	case r.Field != "" && r.Rule != "":
+		return fmt.Sprintf("%s of the model's answer breaks %s", r.Field, r.Rule)
+	case r.Rule != "":
+		return "the model gave no usable answer (" + r.Rule + ")"
+	}
+	return "the model gave no usable answer"
 }

@@ -8,12 +8,17 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/running"
 	"github.com/runink/runink/internal/seal"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/planner"
 	"github.com/runink/runink/pipeline/scratch"
+	"github.com/runink/runink/pipeline/spill"
+	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk/frame"
 )
 
@@ -24,14 +29,13 @@ type Job struct {
 	Run   string // run id, part of the fence of frames
 	Epoch uint64
 
-	Table *Table
-	Env   *Env
+	Program Program
+	Env     *Env
 
 	// Workers is the number of goroutines that carry chunks; 0 is GOMAXPROCS. It never
 	// changes the result.
 	Workers int
-	// Memory bounds what a join's right side may hold, in bytes, and says when sorts and
-	// aggregates use the disk; 0 is no bound for the one and a default for the others.
+	// Memory is what the steps that keep rows share, in bytes; see spill.Budget.
 	Memory int64
 	// Scratch takes rows and groups past their part of Memory, and frames that wait. Nil: there is
 	// no disk, and they stay in memory.
@@ -73,28 +77,21 @@ type Job struct {
 // Outcome is what a slice that ended well has made.
 type Outcome struct {
 	Counts map[string]Count
+	Usage  map[string]Usage
 	Parts  []Part // one for each sink and dlq of the slice, in plan order
 }
 
 // Run is a prepared slice. Counts may be called while it runs.
 type Run struct {
-	job    Job
-	g      *graph
-	table  *Table
-	exits  []exit
-	builds map[string]Build
-	totals map[string]Total
-	types  map[string]Type // what a block emits
-
-	// By edge: projections at its two ends, with the types they make.
-	sendProj, readProj []Projector
-	edgeType, readType []Type
-	keys               []KeyHasher // by edge to a step that counts keys
-
-	masks []Projector // by block; nil for one that masks nothing
+	job   Job
+	g     *graph
+	exits []exit
 
 	blockNumber map[string]int // index in the whole plan
 	piece       int            // rows that go through the steps at once
+	partsEach   int            // parts of a file of columns that make a chunk of the trunk at hand, at most
+	workers     []*worker
+	chunks      uint64 // of the trunks that have run
 
 	spools  map[*edge]*spool // edges from other slices
 	files   sourceFiles
@@ -102,198 +99,75 @@ type Run struct {
 	counts  counters
 }
 
-// New prepares a slice: it checks that the table, inputs, outputs and edges are complete
-// and fit, and writes the headers of outputs. Nothing is read yet.
+// askingWorkers is the least number of workers of a slice that asks a model. While one waits for the last answers of its
+// chunk, the requests of the others keep the server busy.
+const askingWorkers = 4
+
+// New prepares a slice: it binds its steps and formats, checks that inputs, outputs and edges
+// are complete, and writes the headers of outputs. Nothing is read yet.
 func New(job Job) (*Run, error) {
-	g, err := newGraph(job.Plan, job.Slice)
+	r := &Run{job: job, blockNumber: map[string]int{}, spools: map[*edge]*spool{}}
+	s, err := planner.Prepare(setupOf(job.Plan, job.Env), job.Slice, job.Program.bind)
+	if bad, ok := errors.AsType[*planner.BlockError](err); ok {
+		return nil, r.blockError(&block{Block: &planner.Block{Block: bad.Block}}, bad.Err)
+	}
 	if err != nil {
 		return nil, err
 	}
+	if r.g, err = newGraph(s); err != nil {
+		return nil, err
+	}
 	if job.Workers <= 0 {
-		job.Workers = runtime.GOMAXPROCS(0)
+		r.job.Workers = runtime.GOMAXPROCS(0)
 	}
-	if slices.ContainsFunc(g.blocks, func(b *block) bool { return b.Asks() }) {
-		job.Workers = max(job.Workers, askingWorkers)
-	}
-	r := &Run{
-		job: job, g: g, table: job.Table,
-		blockNumber: map[string]int{}, builds: map[string]Build{}, totals: map[string]Total{}, types: map[string]Type{}, spools: map[*edge]*spool{},
-		sendProj: make([]Projector, len(g.edges)), readProj: make([]Projector, len(g.edges)),
-		edgeType: make([]Type, len(g.edges)), readType: make([]Type, len(g.edges)), masks: make([]Projector, len(g.blocks)),
-		keys: make([]KeyHasher, len(g.edges)),
+	budget := &spill.Budget{Disk: job.Scratch, Memory: job.Memory, Workers: r.job.Workers}
+	if slices.ContainsFunc(r.g.blocks, func(b *block) bool { return b.Asks() }) {
+		r.job.Workers = max(r.job.Workers, askingWorkers)
+		budget.Workers = r.job.Workers
 	}
 	for i := range job.Plan.Blocks {
 		r.blockNumber[job.Plan.Blocks[i].Name] = job.Plan.Number(i)
 	}
-	for _, b := range g.blocks {
+	for _, b := range r.g.blocks {
 		r.counts.names = append(r.counts.names, b.Name)
 		r.counts.rules = append(r.counts.rules, b.Quality)
-		if err := cmp.Or(r.checkBlock(b), r.checkMeasures(b)); err != nil {
+		if err := r.open(b, budget); err != nil {
 			return nil, r.blockError(b, err)
 		}
 	}
-	r.counts.sums = make([]delta, len(g.blocks))
-	r.piece = g.piece()
-	for _, e := range g.edges {
-		if err := r.bindEdge(e); err != nil {
-			return nil, err
-		}
+	r.counts.sums = make([]delta, len(r.g.blocks))
+	r.piece = r.g.piece()
+	for n := range r.job.Workers {
+		r.workers = append(r.workers, newWorker(r, n))
 	}
-	if err := r.makeExits(); err != nil {
-		return nil, err
-	}
-	return r, nil
+	return r, r.makeExits()
 }
 
-func (r *Run) checkBlock(b *block) error {
+func (r *Run) open(b *block, budget *spill.Budget) error {
 	switch b.Kind {
 	case plan.KindSource:
-		if r.table.Sources[b.Name] == nil {
-			return errNoStage(b)
-		}
 		if r.job.Inputs[b.Name] == nil {
 			return errNoWriter("input", b.Name)
 		}
-		r.types[b.Name] = r.table.Sources[b.Name].Type()
-	case plan.KindStep:
-		s := r.table.Steps[b.Name]
-		if s == nil {
-			return errNoStage(b)
-		}
-		r.types[b.Name] = s.Out()
-		switch s := s.(type) {
-		case Joiner:
-			r.builds[b.Name] = s.Build(r.room())
-		case Aggregator:
-			r.totals[b.Name] = s.Total(r.room())
-		case asker:
-			return s.open()
-		case Stage, countKeys:
-		default:
-			return errs.E(errs.Unimplemented, "prepare slice", "step of type %T", s)
-		}
+		return r.openSource(b)
 	case plan.KindSink:
-		if r.table.Sinks[b.Name] == nil {
-			return errNoStage(b)
-		}
-		return r.bindMask(b)
+		return r.checkMask(b)
+	}
+	if b.holder != nil {
+		b.account = &spill.Account{Budget: budget}
+		b.holder.Open(b.account)
+	}
+	if op, ok := b.Op.(operator.Opener); ok {
+		return op.Connect()
 	}
 	return nil
 }
 
-// room is what a step may take that holds rows. Where there is a disk, such steps share the memory.
-func (r *Run) room() Room {
-	memory := r.job.Memory
-	if r.job.Scratch != nil {
-		memory /= max(1, int64(r.g.holders()))
-	}
-	return Room{Scratch: r.job.Scratch, Memory: memory, Workers: r.job.Workers}
-}
-
-func errNoStage(b *block) error {
-	return errs.E(errs.Internal, "prepare slice", "no stage for %s %q in this binary", b.Kind, b.Name).
-		WithHint("the bundle's binary and its plan are of different builds; build again")
-}
-
-// bindEdge finds the edge's type and the projections at its ends.
-func (r *Run) bindEdge(e *edge) error {
-	if e.Schema == "" {
-		return nil
-	}
-	t := r.table.Types[e.Schema]
-	if t == nil {
-		return errs.E(errs.Internal, "prepare slice", "no type for schema %q", e.Schema)
-	}
-	r.edgeType[e.idx] = t
-	project := func(from, to Type) (Projector, error) {
-		if from.Name() == to.Name() {
-			return nil, nil
-		}
-		p := r.table.Projects[[2]string{from.Name(), to.Name()}]
-		if p == nil {
-			return nil, errs.E(errs.Internal, "prepare slice", "no projection from %q to %q (edge %s to %s)", from.Name(), to.Name(), e.From, e.To)
-		}
-		return p, nil
-	}
-	var err error
-	if e.from != nil {
-		from := r.types[e.From]
-		if e.Port == "unmatched" {
-			from = r.table.Steps[e.From].In()
-		}
-		if r.sendProj[e.idx], err = project(from, t); err != nil {
-			return err
-		}
-	}
-	if e.to == nil {
-		return nil
-	}
-	if e.to.CountsKeys() {
-		return r.bindKeys(e)
-	}
-	var want Type
-	switch e.to.Kind {
-	case plan.KindSink:
-		want = r.table.Sinks[e.To].Type()
-	case plan.KindStep:
-		s := r.table.Steps[e.To]
-		want = s.In()
-		if j, ok := s.(Joiner); ok && e.Input == 1 {
-			want = j.Right()
-		}
-	default:
-		return nil
-	}
-	r.readType[e.idx] = want
-	r.readProj[e.idx], err = project(t, want)
-	return err
-}
-
 func (r *Run) makeExits() error {
 	for _, s := range r.g.exits {
-		var x exit
-		switch {
-		case s.late:
-			join := r.table.Steps[s.block.Name].(Joiner)
-			in := s.block.in[slices.IndexFunc(s.block.in, func(e *edge) bool { return e.Input == 0 })]
-			x = &lateExit{
-				edgeExit: edgeExit{e: in, typ: join.In(), base: frame.Header{Epoch: r.job.Epoch, Run: frame.RunHash(r.job.Run)}, source: r.blockNumber, layouts: r.sentLayouts()},
-				build:    r.builds[s.block.Name],
-			}
-		case s.edge != nil && s.edge.cut == nil && s.edge.to != nil: // right side of a join
-			b := s.edge.to
-			x = &buildExit{typ: r.table.Steps[b.Name].(Joiner).Right(), build: r.builds[b.Name]}
-		case s.edge != nil:
-			h := frame.Header{Epoch: r.job.Epoch, Run: frame.RunHash(r.job.Run), Edge: uint32(s.edge.ID)}
-			e := &edgeExit{e: s.edge, typ: r.edgeType[s.edge.idx], base: h, source: r.blockNumber, layouts: r.sentLayouts()}
-			if s.edge.cut != nil {
-				s.edge.cut.space = cmp.Or(r.job.Scratch, s.edge.cut.space)
-				e.to = s.edge.cut
-			} else if e.to = r.job.Send[s.edge.ID]; e.to == nil {
-				return errNoWriter("outgoing edge", s.edge.From+" to "+s.edge.To)
-			}
-			x = e
-		case s.block.CountsKeys():
-			x = r.newKeyExit(s.block)
-		case isAggregate(s.block):
-			x = &totalExit{agg: r.table.Steps[s.block.Name].(Aggregator), total: r.totals[s.block.Name]}
-		default:
-			w := r.job.Outputs[s.block.Name]
-			if w == nil {
-				return errNoWriter("output", s.block.Name)
-			}
-			enc, err := r.table.Sinks[s.block.Name], error(nil)
-			if len(s.block.Files) > 0 {
-				enc, err = newManyFiles(r.job.Env, s.block.Block, enc)
-			}
-			var fx *fileExit
-			if err == nil {
-				fx, err = newFileExit(s.block.Block, w, enc, r.job.NoDigests)
-			}
-			if err != nil {
-				return r.blockError(s.block, err)
-			}
-			x = fx
+		x, err := r.makeExit(s)
+		if err != nil {
+			return err
 		}
 		r.exits = append(r.exits, x)
 	}
@@ -304,6 +178,40 @@ func (r *Run) makeExits() error {
 	}
 	return nil
 }
+
+func (r *Run) makeExit(s exitSpec) (exit, error) {
+	if e := s.edge; e != nil {
+		h := frame.Header{Epoch: r.job.Epoch, Run: frame.RunHash(r.job.Run), Edge: uint32(e.ID)}
+		x := &edgeExit{e: e, codec: r.codec(e), hash: r.schemaHash(e), base: h, source: r.blockNumber, layouts: r.sentLayouts()}
+		if e.cut != nil {
+			e.cut.space = cmp.Or(r.job.Scratch, e.cut.space)
+			x.to = e.cut
+		} else if x.to = r.job.Send[e.ID]; x.to == nil {
+			return nil, errNoWriter("outgoing edge", e.From+" to "+e.To)
+		}
+		return x, nil
+	}
+	w := r.job.Outputs[s.block.Name]
+	if w == nil {
+		return nil, errNoWriter("output", s.block.Name)
+	}
+	enc, err := r.encoderOf(s.block)
+	if err != nil {
+		return nil, r.blockError(s.block, err)
+	}
+	x, err := newFileExit(s.block.Block.Block, w, enc, r.job.NoDigests)
+	return x, r.blockError(s.block, err)
+}
+
+// codec returns that of an edge's frames. Within a slice they have only the columns in use.
+func (r *Run) codec(e *edge) vector.Codec {
+	if e.cut != nil {
+		return vector.NewCodec(r.job.Plan.Schemas[e.Schema].Fields, e.Use)
+	}
+	return vector.NewCodec(r.job.Plan.Schemas[e.Schema].Fields, nil)
+}
+
+func (r *Run) schemaHash(e *edge) uint64 { return SchemaHash(new(r.job.Plan.Schemas[e.Schema])) }
 
 // Counts returns the totals so far.
 func (r *Run) Counts() map[string]Count { return r.counts.snapshot() }
@@ -343,22 +251,11 @@ func (r *Run) Run(ctx context.Context) (*Outcome, error) {
 			e.cut.release()
 		}
 	}
-	for _, x := range r.exits {
-		if c, ok := x.(interface{ close() error }); ok {
-			err = errors.Join(err, c.close())
+	for _, b := range r.g.blocks {
+		if b.holder != nil {
+			err = joined(err, b.holder.Close())
 		}
-	}
-	for _, b := range r.builds {
-		if bad := b.Close(); bad != nil {
-			err = errors.Join(err, bad)
-		}
-	}
-	for _, t := range r.totals {
-		if c, ok := t.(io.Closer); ok {
-			if bad := c.Close(); bad != nil {
-				err = errors.Join(err, bad)
-			}
-		}
+		err = joined(err, b.reread.close())
 	}
 	if err != nil {
 		for _, x := range r.exits {
@@ -368,13 +265,64 @@ func (r *Run) Run(ctx context.Context) (*Outcome, error) {
 		}
 		return nil, err
 	}
-	out := &Outcome{Counts: r.Counts()}
+	out := &Outcome{Counts: r.Counts(), Usage: r.Usage()}
 	for _, x := range r.exits {
 		if f, ok := x.(*fileExit); ok {
 			out.Parts = append(out.Parts, f.part())
 		}
 	}
 	return out, nil
+}
+
+// joined is errors.Join that keeps a single error as it is.
+func joined(err, other error) error {
+	if other == nil {
+		return err
+	}
+	return errors.Join(err, other)
+}
+
+// Usage returns what each block has taken so far.
+func (r *Run) Usage() map[string]Usage {
+	r.counts.mu.Lock()
+	defer r.counts.mu.Unlock()
+	all := make(map[string]Usage, len(r.g.blocks))
+	for i, b := range r.g.blocks {
+		u := Usage{Busy: r.counts.sums[i].busy}
+		if b.account != nil {
+			u.Memory, u.Spilled = b.account.Usage()
+		}
+		all[b.Name] = u
+	}
+	return all
+}
+
+// countKeys is the last work of a slice. Meanwhile it waits for the disk to take the outputs, which needs no processor.
+func (r *Run) countKeys() error {
+	if !slices.ContainsFunc(r.g.blocks, func(b *block) bool { return b.CountsKeys() }) {
+		return nil
+	}
+	synced := make(chan error)
+	go func() { synced <- eachExit(r, (*fileExit).sync) }()
+	var err error
+	for _, b := range r.g.blocks {
+		if c, ok := b.Op.(operator.Counter); ok && err == nil {
+			err = r.alone(b, func(d *delta) (err error) {
+				d.out, err = c.Count()
+				return errors.Join(err, c.Close())
+			})
+		}
+	}
+	return errors.Join(err, <-synced)
+}
+
+// alone does some work of a block between trunks, and counts its time.
+func (r *Run) alone(b *block, do func(*delta) error) error {
+	began, deltas := time.Now(), make([]delta, len(r.g.blocks))
+	err := spill.Guard(func() error { return do(&deltas[b.Number]) })
+	deltas[b.Number].busy = time.Since(began)
+	r.counts.add(deltas, nil, began)
+	return r.blockError(b, err)
 }
 
 // eachExit calls do with the exits of one type, until it fails.
@@ -394,7 +342,7 @@ func (r *Run) receive(ctx context.Context, e *edge, s *spool) error {
 	const op = "receive edge"
 	in := r.job.Receive[e.ID]
 	name := e.From + " to " + e.To
-	var rows int64
+	rows, schema := int64(0), r.schemaHash(e)
 	for {
 		f, err := in.Recv(ctx)
 		if errors.Is(err, io.EOF) {
@@ -414,7 +362,7 @@ func (r *Run) receive(ctx context.Context, e *edge, s *spool) error {
 		}
 		switch h.Kind {
 		case frame.Data:
-			if t := r.edgeType[e.idx]; t != nil && t.Hash() != h.Schema {
+			if e.Schema != "" && schema != h.Schema {
 				return errs.E(errs.Corrupt, op, "%s: the peer sends another schema", name).
 					WithHint("the slices of one run must be of one bundle")
 			}
@@ -433,76 +381,23 @@ func (r *Run) receive(ctx context.Context, e *edge, s *spool) error {
 	}
 }
 
-// reach lists the exits that the chunks of a trunk can get to.
-func (r *Run) reach(t *trunk) map[int]bool {
-	set := map[int]bool{}
-	var visit func(b *block)
-	follow := func(e *edge) {
-		switch {
-		case e.exit >= 0:
-			set[e.exit] = true
-		case e.to.exit >= 0:
-			set[e.to.exit] = true
-		default:
-			visit(e.to)
-		}
-	}
-	seen := map[*block]bool{}
-	visit = func(b *block) {
-		if seen[b] {
-			return
-		}
-		seen[b] = true
-		for _, es := range [][]*edge{b.out, b.rejected, b.unmatched} {
-			for _, e := range es {
-				follow(e)
-			}
-		}
-	}
-	switch {
-	case t.source != nil:
-		visit(t.source)
-	case t.total != nil:
-		for _, es := range [][]*edge{t.total.out, t.total.rejected} {
-			for _, e := range es {
-				follow(e)
-			}
-		}
-	case t.in.cut != nil:
-		if t.in.to.exit >= 0 {
-			set[t.in.to.exit] = true
-		}
-		visit(t.in.to)
-	default:
-		follow(t.in)
-		visit(t.in.to)
-	}
-	// Rejects of an aggregate or a sink happen in the trunk that feeds it.
-	for _, b := range r.g.blocks {
-		if b.exit >= 0 && set[b.exit] {
-			for _, e := range b.rejected {
-				follow(e)
-			}
-		}
-	}
-	return set
-}
-
 func (r *Run) runTrunks(ctx context.Context) error {
-	last := make([]int, len(r.exits))
+	lastExit, lastBlock := make([]int, len(r.exits)), make([]int, len(r.g.blocks))
 	for i := range r.g.trunks {
-		for x := range r.reach(&r.g.trunks[i]) {
-			last[x] = i
+		t := &r.g.trunks[i]
+		t.reach = r.g.reach(t)
+		for x := range t.reach.exits {
+			lastExit[x] = i
+		}
+		for _, b := range t.reach.through {
+			lastBlock[b.Number] = i
 		}
 	}
 	for i := range r.g.trunks {
-		if err := r.runTrunk(ctx, &r.g.trunks[i], i); err != nil {
+		if err := r.runWhole(ctx, i, lastBlock); err != nil {
 			return err
 		}
-		if err := r.runLate(ctx); err != nil {
-			return err
-		}
-		for x, l := range last {
+		for x, l := range lastExit {
 			if e, ok := r.exits[x].(*edgeExit); ok && l == i {
 				if err := e.end(ctx); err != nil {
 					return err
@@ -511,4 +406,72 @@ func (r *Run) runTrunks(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// runWhole runs a trunk, and then the rows that its steps have held back.
+func (r *Run) runWhole(ctx context.Context, number int, last []int) (err error) {
+	t := &r.g.trunks[number]
+	for _, b := range append([]*block{t.total}, t.reach.through...) {
+		if b != nil && b.holder != nil && !b.sealed && err == nil {
+			b.sealed = true
+			r.forget(b)
+			err = r.alone(b, func(*delta) error { return b.holder.Seal(ctx) })
+		}
+	}
+	switch {
+	case err != nil:
+	case t.total != nil:
+		err = r.drain(ctx, t.total, number, true)
+	default:
+		err = r.runTrunk(ctx, t, nil)
+	}
+	for _, b := range t.reach.through {
+		if b.holder != nil && err == nil {
+			err = r.drain(ctx, b, number, last[b.Number] == number)
+		}
+		if last[b.Number] == number {
+			r.forget(b)
+		}
+	}
+	r.forget(t.source)
+	return err
+}
+
+// forget drops the memory that the workers have for a block.
+func (r *Run) forget(b *block) {
+	for _, w := range r.workers {
+		if b != nil {
+			w.insts[b.Number] = nil
+		}
+	}
+}
+
+// drain carries on the rows that a step puts out by itself. split tells them from those of other steps.
+func (r *Run) drain(ctx context.Context, b *block, split int, last bool) error {
+	for {
+		var results operator.Results
+		err := r.alone(b, func(*delta) (err error) {
+			results, err = b.holder.Drain(ctx, last)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		if results == nil {
+			break
+		}
+		if err := r.runTrunk(ctx, &trunk{total: b}, &resultsRoot{b: b, split: split, results: results}); err != nil {
+			return err
+		}
+	}
+	if b.Limited { // The counts are those of the pipeline as it was written.
+		c, deltas := r.counts.of(b), make([]delta, len(r.g.blocks))
+		deltas[b.Number].out, deltas[b.out[0].to.Number].in = c.In-c.Out, c.In-c.Out
+		r.counts.add(deltas, nil, time.Now())
+	}
+	if !last {
+		return nil
+	}
+	r.forget(b)
+	return r.blockError(b, b.holder.Close())
 }

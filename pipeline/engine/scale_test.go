@@ -9,7 +9,6 @@ import (
 
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/engine/dynamic"
 )
 
 // To compile and to start a pipeline costs as much as it has steps. Where a step is compared
@@ -35,7 +34,7 @@ func TestManySteps(t *testing.T) {
 	if err != nil || r.Plans == nil {
 		t.Fatal(err, r.Diags.Render())
 	}
-	res, err := engine.RunLocal(t.Context(), r.Plans[0], dir, nil, dynamic.New(r.Plans[0]), engine.LocalOptions{Workers: 1})
+	res, err := engine.RunLocal(t.Context(), r.Plans[0], dir, nil, engine.Program{}, engine.LocalOptions{Workers: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

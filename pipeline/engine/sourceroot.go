@@ -8,7 +8,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/format/plaintext"
-	"github.com/runink/runink/sdk"
+	"github.com/runink/runink/pipeline/format/records"
 )
 
 // sourceRoot reads the text of one split in chunks.
@@ -17,27 +17,27 @@ type sourceRoot struct {
 	b      *block
 	rd     Reader
 	text   *plaintext.Text
-	opened *Opened
+	opened *opened
 	chunks *chunker
 	found  []string // see notes
 }
 
 // openSplit begins to read a split, whose first row gets the offset base.
 func (r *Run) openSplit(ctx context.Context, b *block, split Split, base int64) (splitRoot, error) {
-	d, columns := r.table.Sources[b.Name].(*columnSource)
+	columns := b.columnar != nil
 	if src, ok := r.job.Inputs[b.Name].(Ranger); ok && columns && split.Parts {
 		rd, err := newRemote(ctx, src, split, r.job.Scratch)
 		if err != nil {
 			return nil, err
 		}
-		return r.newColumnRoot(b, d, rd, split, base)
+		return r.newColumnRoot(b, rd, split, base)
 	}
 	rd, err := r.job.Inputs[b.Name].Open(ctx, split, 0)
 	if err != nil {
 		return nil, err
 	}
 	if columns {
-		return r.newColumnRoot(b, d, rd, split, base)
+		return r.newColumnRoot(b, rd, split, base)
 	}
 	s := &sourceRoot{r: r, b: b, rd: rd}
 	if err := s.open(split.Path, base); err != nil {
@@ -55,7 +55,7 @@ func (r *Run) openSplit(ctx context.Context, b *block, split Split, base int64) 
 // place on belongs to the first part.
 func (s *sourceRoot) narrow(ctx context.Context, part Split) error {
 	c := s.chunks
-	if !s.text.Same || !s.opened.Lines || s.opened.Reshaped {
+	if !s.text.Same || !s.opened.Lines || s.opened.reshaped {
 		if part.From > 0 {
 			c.held, c.at, c.end = nil, 0, true
 		}
@@ -108,11 +108,7 @@ func (s *sourceRoot) open(path string, base int64) error {
 		return err
 	}
 	in := &Lookahead{rest: s.text, path: path}
-	d, ok := s.r.table.Sources[s.b.Name].(TextDecoder)
-	if !ok {
-		return errNoStage(s.b)
-	}
-	if s.opened, err = d.Open(in); err != nil {
+	if s.opened, err = s.b.text(in); err != nil {
 		return err
 	}
 	if s.opened.layout != "" {
@@ -123,7 +119,12 @@ func (s *sourceRoot) open(path string, base int64) error {
 	return nil
 }
 
-func (s *sourceRoot) notes() []string { return s.found }
+func (s *sourceRoot) notes() []string {
+	if s.opened.Later == nil {
+		return s.found
+	}
+	return append(s.opened.Later(), s.found...)
+}
 
 func (s *sourceRoot) end() int64 { return s.chunks.off }
 
@@ -151,11 +152,12 @@ func (s *sourceRoot) close() error {
 // load decodes a chunk and carries its rows on, in pieces that bound what the steps hold.
 func (s *sourceRoot) load(w *worker, c chunk) error {
 	in := w.inst(s.b)
-	if in.dec == nil || in.decodes != s {
-		in.dec, in.decodes = s.opened.Decoder(), s
+	if in.decodes != s {
+		in.decoder, in.decodes = s.opened.decoder(), s
 	}
-	d := w.delta(s.b)
-	copies := copier{to: w.r.copiesTo(s.b), written: s.opened.Written}
+	dec, d := in.decoder, w.delta(s.b)
+	dec.Origins.Source, dec.Origins.Seq = s.b.Name, c.seq
+	copies := copier{to: s.b.copiesTo, written: s.opened.written}
 	for data, base := *c.data, c.base; len(data) > 0; {
 		n, err := copies.next(w, s.b, data)
 		if err != nil {
@@ -164,20 +166,16 @@ func (s *sourceRoot) load(w *worker, c chunk) error {
 		if data, base = data[n:], base+int64(n); len(data) == 0 {
 			break
 		}
-		most := copies.most(s.r.piece)
-		n, err = s.decode(in, c.seq, data, base, most)
-		if err != nil {
-			return err
-		}
+		n = dec.Decode(data, base, copies.most(s.r.piece))
 		before := d.in
-		d.in += int64(in.out.Len() + len(in.out.Meta().Rejects))
+		d.in += int64(dec.Rows.Len + len(dec.Rejects))
 		d.bytes += int64(n)
-		w.cur = s.b
-		if err := w.emit(s.b, in, in.out); err != nil {
+		if err = in.rejectAll(&dec.Origins, dec.Rejects); err == nil {
+			err = in.Emit(&dec.Rows)
+		}
+		if err != nil {
 			if p, ok := errors.AsType[*stepPanic](err); ok && p.offset >= 0 {
-				if _, err := s.decode(in, c.seq, data, base, most); err == nil {
-					p.record = before + recordAt(in.out.Meta(), p.offset)
-				}
+				p.record = before + recordAt(dec, p.offset)
 			}
 			return err
 		}
@@ -187,23 +185,15 @@ func (s *sourceRoot) load(w *worker, c chunk) error {
 	return nil
 }
 
-// decode reads the next rows of a chunk into in.out, not more than most, and returns their length in bytes.
-func (s *sourceRoot) decode(in *inst, seq uint64, data []byte, base int64, most int) (int, error) {
-	in.out.Reset()
-	m := in.out.Meta()
-	m.Source, m.Split, m.Seq, m.Base, m.Raw = s.b.Name, 0, seq, base, data
-	return in.dec.DecodeChunk(data, most, in.out)
-}
-
 // recordAt returns the number of the record at an offset among those of a batch, from 1.
-func recordAt(m *sdk.Head, offset int64) int64 {
+func recordAt(dec *records.Decoder, offset int64) int64 {
 	n := int64(1)
-	for _, o := range m.Origins {
+	for _, o := range dec.Origins.List {
 		if o.Offset < offset {
 			n++
 		}
 	}
-	for _, r := range m.Rejects {
+	for _, r := range dec.Rejects {
 		if r.Origin.Offset < offset {
 			n++
 		}

@@ -15,7 +15,7 @@ import (
 // splitRoot reads one split of a source.
 type splitRoot interface {
 	root
-	// notes say what was found that differs from the plain case.
+	// notes say what was found that differs from the plain case. There may be more once the rows were read.
 	notes() []string
 	// end is the offset behind the last row, once next has returned io.EOF.
 	end() int64
@@ -30,6 +30,7 @@ type splitsRoot struct {
 	cur    *openedSplit
 	split  Split // that cur reads
 	base   int64
+	mu     sync.Mutex // for noted
 	noted  []string
 	begun  bool // some split was no empty file
 	apart  bool // other slices read other splits
@@ -39,6 +40,7 @@ type splitsRoot struct {
 // while one opens the next split.
 type openedSplit struct {
 	splitRoot
+	tell  func(notes []string)
 	mu    sync.Mutex
 	users int // chunks on their way, and the root while it reads the split
 }
@@ -55,6 +57,7 @@ func (s *openedSplit) done() error {
 	last := s.users == 0
 	s.mu.Unlock()
 	if last {
+		s.tell(s.notes())
 		return s.close()
 	}
 	return nil
@@ -66,7 +69,7 @@ func (r *Run) newSourceRoot(ctx context.Context, b *block) (root, error) {
 		return nil, err
 	}
 	nameSplits(splits)
-	s := &splitsRoot{r: r, b: b, splits: share(splits, r.g.slice), apart: r.g.slice.Copies > 1}
+	s := &splitsRoot{r: r, b: b, splits: share(splits, r.g.Slice.Slice), apart: r.g.Copies > 1}
 	s.begun = s.apart && len(splits) > 1
 	return s, s.open(ctx)
 }
@@ -88,7 +91,7 @@ func (s *splitsRoot) open(ctx context.Context) error {
 		if err != nil {
 			return s.inFile(split, err)
 		}
-		s.cur, s.begun = &openedSplit{splitRoot: cur, users: 1}, true
+		s.cur, s.begun = &openedSplit{splitRoot: cur, users: 1, tell: func(notes []string) { s.note(split, notes) }}, true
 		s.r.files.add(s.b.Name, s.base, split)
 		s.note(split, cur.notes())
 		return nil
@@ -98,7 +101,9 @@ func (s *splitsRoot) open(ctx context.Context) error {
 
 // note tells once what was found, however many files have it.
 func (s *splitsRoot) note(split Split, notes []string) {
-	notes = slices.DeleteFunc(notes, func(n string) bool { return slices.Contains(s.noted, n) })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	notes = slices.DeleteFunc(slices.Clone(notes), func(n string) bool { return slices.Contains(s.noted, n) })
 	if len(notes) == 0 || s.r.job.Note == nil {
 		return
 	}

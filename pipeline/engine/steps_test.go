@@ -8,8 +8,9 @@ import (
 	"testing"
 
 	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/engine/dynamic"
 	"github.com/runink/runink/pipeline/engine/enginetest"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/vector"
 )
 
 // A step's function is called by several workers at once, as docs/pipelines/go-steps.md says; what it may use
@@ -17,26 +18,17 @@ import (
 func TestWorkersCallAStepAtOnce(t *testing.T) {
 	const workers = 3
 	data := enginetest.Data("csv", 30000, 3)
-	run := func(step func(env *engine.Env)) string {
+	run := func(step func(env *operator.Setup)) string {
 		t.Helper()
 		p := enginetest.Pipeline(false, "csv")
 		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, "trips.csv"), []byte(data), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		build := func(env *engine.Env) (*engine.Table, error) {
-			table, err := dynamic.New(p)(env)
-			if err == nil {
-				typ := table.Steps["open"].In().(*engine.RowType[dynamic.Row])
-				table.Steps["open"] = engine.Filter(typ, func() func(*dynamic.Row) (bool, error) {
-					return func(*dynamic.Row) (bool, error) {
-						step(env)
-						return true, nil
-					}
-				})
-			}
-			return table, err
-		}
+		build := engine.Program{Steps: enginetest.Watched("open", func(s *operator.Setup, _ *vector.Batch, _ int) error {
+			step(s)
+			return nil
+		})}
 		if _, err := engine.RunLocal(t.Context(), p, dir, nil, build, engine.LocalOptions{Workers: workers}); err != nil {
 			t.Fatal(err)
 		}
@@ -49,7 +41,7 @@ func TestWorkersCallAStepAtOnce(t *testing.T) {
 	var inside atomic.Int32
 	met := make(chan struct{})
 	calls := int64(0)
-	got := run(func(env *engine.Env) {
+	got := run(func(env *operator.Setup) {
 		if inside.Add(1) == workers { // nobody leaves before
 			close(met)
 		}
@@ -60,7 +52,7 @@ func TestWorkersCallAStepAtOnce(t *testing.T) {
 		}
 		atomic.StoreInt64(&calls, env.Ctx.Counters()["calls"])
 	})
-	if want := run(func(*engine.Env) {}); got != want || strings.Count(got, "\n") < 20000 || calls == 0 {
+	if want := run(func(*operator.Setup) {}); got != want || strings.Count(got, "\n") < 20000 || calls == 0 {
 		t.Errorf("%d and %d bytes, %d calls", len(got), len(want), calls)
 	}
 }

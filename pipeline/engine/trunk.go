@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/format"
-	"github.com/runink/runink/sdk"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk/frame"
 )
 
@@ -25,55 +27,50 @@ type root interface {
 
 // chunk is what next returns: one of its parts is set, by root.
 type chunk struct {
-	seq  uint64
-	data *[]byte // source: bytes from offset base on
-	base int64
-	of   *openedSplit
-	f    []byte // frame
-	// partners are rows of a right side from disk, for the rows of f.
-	partners []record
-	before   uint64 // rows of the join that come before those of f
-	part     format.ColumnPart
-	from     int // total: results [from, to)
-	to       int
+	seq   uint64
+	data  *[]byte // source: bytes from offset base on
+	base  int64
+	of    *openedSplit
+	f     []byte // frame
+	parts []format.ColumnPart
+	task  operator.Task
 }
 
-// totalRows is how many results of an aggregate make a chunk. It bounds what the steps behind
-// it hold (see piece), and is the same in every slice, because samples depend on it.
-const totalRows = 512
-
-func (r *Run) newRoot(ctx context.Context, t *trunk, split int) (root, error) {
-	switch {
-	case t.late != nil:
-		return r.newLateRoot(t)
-	case t.source != nil:
+func (r *Run) newRoot(ctx context.Context, t *trunk) (root, error) {
+	if t.source != nil {
+		// Output waits in memory for its turn, so a trunk that may write much takes small chunks.
+		switch r.partsEach = 64; {
+		case slices.ContainsFunc(t.reach.through, func(b *block) bool { return b.Asks() || b.Step.Func != "" }):
+			r.partsEach = 1
+		case t.reach.writes:
+			r.partsEach = 4
+		}
 		return r.newSourceRoot(ctx, t.source)
-	case t.total != nil:
-		return &totalRoot{r: r, b: t.total, split: split, total: r.totals[t.total.Name]}, nil
 	}
 	s := t.in.cut
 	if s == nil {
 		s = r.spools[t.in]
 	}
 	s.activate()
-	return &frameRoot{r: r, e: t.in, in: s, batches: map[*worker]Batch{}}, nil
+	return &frameRoot{r: r, e: t.in, in: s, codec: r.codec(t.in)}, nil
 }
 
-// runTrunk carries every chunk of a trunk through it. Its number in the slice is a split of what an
-// aggregate makes.
-func (r *Run) runTrunk(ctx context.Context, t *trunk, number int) (err error) {
-	src, err := r.newRoot(ctx, t, number)
-	if err != nil {
-		return r.blockError(t.source, err)
+// runTrunk carries every chunk of a trunk through it. Without a root it makes that of the trunk.
+func (r *Run) runTrunk(ctx context.Context, t *trunk, src root) (err error) {
+	if src == nil {
+		if src, err = r.newRoot(ctx, t); err != nil {
+			return r.blockError(t.source, err)
+		}
 	}
+	first := cmp.Or(t.source, t.total)
 	pool := sync.Pool{New: func() any {
 		return &result{
 			slots: make([]slot, len(r.exits)), used: make([]bool, len(r.exits)), deltas: make([]delta, len(r.g.blocks)),
 		}
 	}}
-	write := func(res *result, all bool) error {
+	write := func(res *result) error {
 		for i, used := range res.used {
-			if !used || !all && !inPieces(res.slots[i]) {
+			if !used {
 				continue
 			}
 			if err := r.exits[i].commit(ctx, res.slots[i]); err != nil {
@@ -86,7 +83,7 @@ func (r *Run) runTrunk(ctx context.Context, t *trunk, number int) (err error) {
 	}
 	var output *held
 	ord := newOrder(r.job.Workers*2+2, func(res *result) error {
-		if err := write(res, true); err != nil {
+		if err := write(res); err != nil {
 			return err
 		}
 		output.release(res)
@@ -96,7 +93,7 @@ func (r *Run) runTrunk(ctx context.Context, t *trunk, number int) (err error) {
 		pool.Put(res)
 		return r.blockError(t.source, r.judge(t.source, false))
 	})
-	output = newHeld(ctx, &r.job, ord, func(res *result) error { return write(res, false) })
+	output = newHeld(ctx, &r.job, ord, write)
 	stop := context.AfterFunc(ctx, ord.wake)
 	defer stop()
 
@@ -117,7 +114,7 @@ func (r *Run) runTrunk(ctx context.Context, t *trunk, number int) (err error) {
 		if err != nil {
 			done = true
 			res := pool.Get().(*result)
-			res.seq, res.err = c.seq, r.blockError(t.source, err)
+			res.seq, res.err = c.seq, r.blockError(first, err)
 			ord.done(res)
 			return chunk{}, false
 		}
@@ -126,10 +123,9 @@ func (r *Run) runTrunk(ctx context.Context, t *trunk, number int) (err error) {
 	asking, stopAsking := context.WithCancelCause(ctx)
 	defer stopAsking(nil)
 	var wg sync.WaitGroup
-	for n := range r.job.Workers {
+	for _, w := range r.workers {
 		wg.Go(func() {
-			w := newWorker(r, output)
-			w.number, w.asking = n, asking
+			w.held, w.asking = output, asking
 			for {
 				c, ok := take()
 				if !ok {
@@ -137,14 +133,9 @@ func (r *Run) runTrunk(ctx context.Context, t *trunk, number int) (err error) {
 				}
 				w.res = pool.Get().(*result)
 				w.res.seq, w.res.began = c.seq, time.Now()
-				w.cur = t.source
-				w.res.err = w.guard(func() error {
-					if err := src.load(w, c); err != nil {
-						return err
-					}
-					w.res.prepare()
-					return nil
-				})
+				w.cur, w.since, w.position = first, w.res.began.Sub(started), (r.chunks+c.seq+1)<<rowBits
+				w.res.err = w.guard(func() error { return src.load(w, c) })
+				w.enter(w.cur)
 				failure := w.res.err // done gives the result away
 				if failure != nil && asking.Err() != nil && w.cur != nil && w.cur.Asks() {
 					w.res.err = context.Cause(asking) // the failure that has cut this chunk off
@@ -157,6 +148,7 @@ func (r *Run) runTrunk(ctx context.Context, t *trunk, number int) (err error) {
 		})
 	}
 	wg.Wait()
+	r.chunks += ord.issued
 	err = ord.failed()
 	r.settle(err)
 	if err == nil && ctx.Err() != nil {
@@ -179,66 +171,36 @@ func (r *Run) exitBlock(i int) *block {
 	return s.edge.to
 }
 
-// totalRoot reads the result of an aggregate.
-type totalRoot struct {
-	r     *Run
-	b     *block
-	split int
-	total Total
-	at    int
+// rowBits is the part of a position that counts the rows of a chunk; the rest counts chunks.
+const rowBits = 34
+
+// resultsRoot reads the rows that a step puts out by itself.
+type resultsRoot struct {
+	b       *block
+	split   int
+	results operator.Results
 }
 
-func (t *totalRoot) next(context.Context) (chunk, error) {
-	n := t.total.Len()
-	if t.at >= n {
-		return chunk{}, io.EOF
-	}
-	c := chunk{from: t.at, to: min(t.at+totalRows, n)}
-	t.at = c.to
-	return c, nil
+func (t *resultsRoot) next(context.Context) (chunk, error) {
+	task, err := t.results.Next()
+	return chunk{task: task}, err
 }
 
-func (t *totalRoot) close() error { return nil }
+func (t *resultsRoot) close() error { return t.results.Close() }
 
-func (t *totalRoot) load(w *worker, c chunk) error {
-	w.cur = t.b
+func (t *resultsRoot) load(w *worker, c chunk) (err error) {
 	in := w.inst(t.b)
-	in.out.Reset()
-	m := in.out.Meta()
-	m.Source, m.Split, m.Seq, m.Base = t.b.Name, t.split, c.seq, 0
-	if err := t.total.Fill(in.out, c.from, c.to); err != nil {
-		return err
-	}
-	// A group has no bytes in a source: for whoever rejects it, they are the row as JSON.
-	// A row that JSON cannot express has none.
-	for _, e := range t.b.out {
-		if !e.raw {
-			continue
-		}
-		typ := t.r.types[t.b.Name]
-		var raw []byte
-		for i := range in.out.Len() {
-			row, err := typ.AppendJSON(raw, in.out, i)
-			if err != nil {
-				continue
-			}
-			m.Origins[i].Pos, m.Origins[i].Len = uint32(len(raw)), uint32(len(row)-len(raw))
-			raw = row
-		}
-		m.Raw = raw
-		break
-	}
-	return w.emit(t.b, in, in.out)
+	in.from.Split = t.split
+	defer in.caught(&err)
+	return c.task(in)
 }
 
 // frameRoot reads an edge from another slice or from an earlier trunk.
 type frameRoot struct {
-	r  *Run
-	e  *edge
-	in *spool
-
-	mu      sync.Mutex
-	batches map[*worker]Batch
+	r     *Run
+	e     *edge
+	in    *spool
+	codec vector.Codec
 }
 
 func (f *frameRoot) next(ctx context.Context) (chunk, error) {
@@ -259,73 +221,45 @@ func (f *frameRoot) next(ctx context.Context) (chunk, error) {
 
 func (f *frameRoot) close() error { return nil }
 
-func (f *frameRoot) batch(w *worker) Batch {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	b := f.batches[w]
-	if b == nil {
-		b = f.r.edgeType[f.e.idx].New()
-		f.batches[w] = b
-	}
-	return b
-}
-
+// load makes the rows that edgeExit.encode wrote. Those of no source are called after the block that sent them.
 func (f *frameRoot) load(w *worker, c chunk) error {
 	w.cur = f.e.to
-	if f.e.Schema == "" {
-		h, err := frame.ParseHeader(c.f)
-		if err != nil {
-			return errs.E(errs.Corrupt, "read edge", "%w", err)
-		}
-		return f.loadRejects(w, frame.NewCols(c.f[frame.HeaderSize:], h.Rows))
-	}
-	b := f.batch(w)
-	if err := f.r.decodeFrame(c.f, f.r.edgeType[f.e.idx], f.e.From, b); err != nil {
-		return err
-	}
-	return w.deliver(f.e, b)
-}
-
-// decodeFrame makes the rows that edgeExit.encode wrote. Those of no source are called after from.
-func (r *Run) decodeFrame(data []byte, typ Type, from string, b Batch) error {
-	h, err := frame.ParseHeader(data)
+	h, err := frame.ParseHeader(c.f)
 	if err != nil {
-		return errs.E(errs.Corrupt, "read rows", "%w", err)
+		return errs.E(errs.Corrupt, "read edge", "%w", err)
 	}
-	cols := frame.NewCols(data[frame.HeaderSize:], h.Rows)
-	b.Reset()
-	m := b.Meta()
-	m.Source, m.Split, m.Seq = from, int(h.Split&0xffff), h.Seq
-	if src := r.g.plan.Numbered(int(h.Split >> 16)); src != nil {
-		m.Source = src.Name
+	cols := frame.NewCols(c.f[frame.HeaderSize:], h.Rows)
+	if f.e.Schema == "" {
+		return f.loadRejects(w, cols)
 	}
-	typ.Decode(cols, b)
-	var offsets, lens []byte
+	b, from := &w.received, &w.origins
+	from.Source, from.Split, from.Seq, from.Original, from.Lasting = f.e.From, int(h.Split&0xffff), h.Seq, nil, false
+	if src := f.r.job.Plan.Numbered(int(h.Split >> 16)); src != nil {
+		from.Source = src.Name
+	}
+	if source := f.r.g.byName[from.Source]; f.e.cut != nil && source != nil && source.columnar != nil && h.Flags&frame.HasRaw == 0 {
+		from.Original, from.Lasting = source.reread.original, true
+	}
+	f.codec.Read(cols, b, len(f.e.Use))
+	offsets, originals := &w.offsets, &w.originals
 	if h.Flags&frame.HasOrigins != 0 {
-		offsets = cols.Fixed(8)
+		vector.ReadColumn(cols, offsets, vector.Type{Width: 8})
+	} else {
+		offsets.Repeat(&vector.Vector{N: []int64{-1}}, cols.Rows())
 	}
-	if h.Flags&frame.HasRaw != 0 {
-		lens, m.Raw = cols.Strings()
-		if l := r.sentLayouts(); l != nil {
-			l.readColumn(cols, m.Source)
-		}
+	if h.Flags&frame.HasRaw == 0 {
+		originals = nil
+	} else if vector.ReadColumn(cols, originals, vector.Type{Kind: vector.Text}); f.r.sentLayouts() != nil {
+		f.r.layouts.readColumn(cols, from.Source)
 	}
 	if err := cols.Close(); err != nil {
-		return errs.E(errs.Corrupt, "read rows", "from %s: %w", from, err)
+		return errs.E(errs.Corrupt, "read rows", "from %s: %w", f.e.From, err)
 	}
-	pos := uint32(0)
-	for i := range b.Len() {
-		o := sdk.Origin{Offset: -1}
-		if offsets != nil {
-			o.Offset = int64(frame.U64(offsets, i))
-		}
-		if lens != nil {
-			o.Pos, o.Len = pos, uint32(frame.Len(lens, i))
-			pos += o.Len
-		}
-		m.Origins = append(m.Origins, o)
+	from.Attach(offsets.N, originals)
+	if b.From = from; b.Len == 0 {
+		return nil
 	}
-	return nil
+	return w.deliver(f.e, b)
 }
 
 // loadRejects writes the lines of an edge of rejected rows to their dlq.

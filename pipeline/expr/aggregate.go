@@ -1,6 +1,7 @@
 package expr
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -10,13 +11,15 @@ import (
 )
 
 // Aggregates are the functions of an aggregate step.
-var Aggregates = []string{"count", "sum", "mean", "min", "max", "first", "last", "count_distinct", "median", "percentile", "stddev", "list"}
+var Aggregates = []string{"count", "sum", "mean", "min", "max", "first", "last", "count_distinct", "median", "percentile", "stddev", "corr", "list"}
 
 // Aggregate is one call of an aggregate step.
 type Aggregate struct {
 	Func string  // one of Aggregates; a median is a percentile
-	Arg  *Node   // nil for count
+	Arg  *Node   // nil for count()
 	Part float64 // percentile: from 0 to 1
+	// Other is the second argument of corr. It is null where Arg is.
+	Other *Node
 	// DerivedNull says that the argument can be null by an operator, and is no plain column or function that gives null.
 	DerivedNull bool
 }
@@ -31,10 +34,11 @@ func ParseAggregate(src string, fields []plan.Field, params []plan.Param) (Aggre
 	a := Aggregate{Func: strings.TrimSpace(name)}
 	switch a.Func {
 	case "count":
-		if strings.TrimSpace(arg) != "" {
-			return a, fmt.Errorf("%q: count takes nothing", src)
+		if strings.TrimSpace(arg) == "" {
+			return a, nil
 		}
-		return a, nil
+	case "corr":
+		return parseCorrelation(arg, fields, params)
 	case "median":
 		a.Func, a.Part = "percentile", 0.5
 	case "percentile":
@@ -64,27 +68,55 @@ func ParseAggregate(src string, fields []plan.Field, params []plan.Param) (Aggre
 		return a, fmt.Errorf("%q: %s of a %s", src, a.Func, n.Kind)
 	}
 	a.Arg = n
-	v := a.value()
+	v := a.Value()
 	plain := v.Nullable && (v.Op == OpField || v.Op == OpCall || v.Name == "coalesce")
-	if a.Arg = passNulls(n); a.Float() {
+	if a.Arg = PassNulls(n); a.Float() {
 		a.Arg = toFloat(a.Arg)
 	}
 	a.DerivedNull = a.Arg.Nullable && !plain
 	return a, nil
 }
 
-// SplitPart cuts the arguments of percentile(delay, 0.9) at the last comma.
+func parseCorrelation(args string, fields []plan.Field, params []plan.Param) (Aggregate, error) {
+	first, second := SplitPart(args)
+	x, err := Parse(first, fields, params)
+	y, other := Parse(second, fields, params)
+	if err = errors.Join(err, other); err != nil {
+		return Aggregate{}, err
+	}
+	if !numeric(x.Kind) || !numeric(y.Kind) {
+		return Aggregate{}, fmt.Errorf("corr of a %s and a %s", x.Kind, y.Kind)
+	}
+	x, y = together(toFloat(x), toFloat(y))
+	return Aggregate{Func: "corr", Arg: x, Other: y}, nil
+}
+
+// SplitPart cuts the arguments of percentile(delay, 0.9) at the last comma outside brackets and quotes.
 func SplitPart(args string) (value, part string) {
-	i := strings.LastIndexByte(args, ',')
-	if i < 0 {
+	depth, last, code := 0, -1, []rune(args)
+	for i := 0; i < len(code); i++ {
+		switch code[i] {
+		case '"', '\'', '`':
+			i = textEnd(code, i)
+		case '(', '[':
+			depth++
+		case ')', ']':
+			depth--
+		case ',':
+			if depth == 0 {
+				last = i
+			}
+		}
+	}
+	if last < 0 {
 		return args, ""
 	}
-	return args[:i], strings.TrimSpace(args[i+1:])
+	return string(code[:last]), strings.TrimSpace(string(code[last+1:]))
 }
 
 // Float reports whether the result is a float whatever the numbers are.
 func (a Aggregate) Float() bool {
-	return a.Func == "mean" || a.Func == "percentile" || a.Func == "stddev"
+	return a.Func == "mean" || a.Func == "percentile" || a.Func == "stddev" || a.Func == "corr"
 }
 
 // Counts reports whether the result is a number of rows or values.
@@ -95,7 +127,7 @@ func (a Aggregate) NeverNull() bool { return a.Counts() || a.Func == "list" }
 
 // Least is how many values it takes to have a result.
 func (a Aggregate) Least() int64 {
-	if a.Func == "stddev" {
+	if a.Func == "stddev" || a.Func == "corr" {
 		return 2
 	}
 	return 1
@@ -109,14 +141,14 @@ func (a Aggregate) Exact() bool { return a.Func == "sum" && a.Arg.Kind != Float 
 
 // Column returns the name of the column that the call takes, "" if it takes something else.
 func (a Aggregate) Column() string {
-	if n := a.value(); n != nil && n.Op == OpField {
+	if n := a.Value(); n != nil && n.Op == OpField {
 		return n.Name
 	}
 	return ""
 }
 
-// value is the argument without the conversion to float.
-func (a Aggregate) value() *Node {
+// Value is the argument without the conversion to float.
+func (a Aggregate) Value() *Node {
 	if a.Arg != nil && a.Arg.Op == OpFloat {
 		return a.Arg.Args[0]
 	}

@@ -161,6 +161,9 @@ func settle(n *Node, k Kind, before []*Node) (*Node, error) {
 		if err := text.CheckLayout(n.Text); err != nil {
 			return nil, err
 		}
+	case Zone:
+		_, err := ops.Zone(n.Text)
+		return n, err
 	case Unit:
 		if !slices.Contains(ops.Units, n.Text) {
 			return nil, fmt.Errorf("%q is no unit; write one of %s", n.Text, strings.Join(ops.Units, ", "))
@@ -211,24 +214,18 @@ func constantCall(n *Node) (*Node, error) {
 	return out, err
 }
 
-// nullTest makes the test whether n is null.
+// nullTest makes the test whether n is null. A value that never is may be tested, because the next file may have gaps.
 func nullTest(n *Node) (*Node, error) {
-	if !n.Nullable {
-		return nil, fmt.Errorf("this %s is never null; remove the test", n.Kind)
-	}
 	return &Node{Op: OpIsNull, Kind: Bool, Args: []*Node{n}}, nil
 }
 
 // orElse makes l ?? r.
 func orElse(l, r *Node) (*Node, error) {
-	if !l.Nullable {
-		return nil, fmt.Errorf("the value before ?? is never null; remove ?? and what is behind it")
-	}
 	l, r = unify(l, r)
 	if l.Kind != r.Kind {
 		return nil, fmt.Errorf("?? does not fit %s and %s; both sides need one type", l.Kind, r.Kind)
 	}
-	return &Node{Op: OpElse, Kind: l.Kind, Type: resultType(l, r), Scale: l.Scale, Nullable: r.Nullable, Args: []*Node{l, r}}, nil
+	return &Node{Op: OpElse, Kind: l.Kind, Type: resultType(l, r), Scale: l.Scale, Nullable: l.Nullable && r.Nullable, Args: []*Node{l, r}}, nil
 }
 
 func coalesce(args []*Node) (*Node, error) {
@@ -236,10 +233,7 @@ func coalesce(args []*Node) (*Node, error) {
 		return nil, fmt.Errorf("coalesce takes two or more values, not %d", len(args))
 	}
 	n := args[0]
-	for i, a := range args[1:] {
-		if !n.Nullable {
-			return nil, fmt.Errorf("value %d of coalesce is never null; remove the values behind it", i+1)
-		}
+	for _, a := range args[1:] {
 		var err error
 		if n, err = orElse(n, a); err != nil {
 			return nil, fmt.Errorf("coalesce takes values of one type, not %s and %s", args[0].Kind, a.Kind)

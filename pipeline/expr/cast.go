@@ -12,8 +12,6 @@ import (
 type Conversion struct {
 	// Func is the function of package ops that does it.
 	Func string
-	// From is the Go type it takes, one of those that stand for all of their kind.
-	From string
 	// Bits are those of the number that is made or, where text is made, was read. With a decimal
 	// they are its digits behind the point; from one to another, how many more there are.
 	Bits int
@@ -21,23 +19,23 @@ type Conversion struct {
 	CanFail bool
 }
 
-// family names the conversions of a plan type and the Go type they use.
-func family(typ string) (name, goType string) {
+// family names the conversions of a plan type.
+func family(typ string) string {
 	if typ == "date" {
-		return "Date", "time.Time"
+		return "Date"
 	}
 	k, _ := KindOf(typ)
 	switch {
 	case k == Int && strings.HasPrefix(typ, "uint"):
-		return "Uint", "uint64"
+		return "Uint"
 	case k == Int:
-		return "Int", "int64"
+		return "Int"
 	case k == Float:
-		return "Float", "float64"
+		return "Float"
 	case k == String:
-		return "Text", "string"
+		return "Text"
 	}
-	return map[Kind]string{Bool: "Bool", Time: "Time", Duration: "Duration", Decimal: "Decimal", JSON: "JSON"}[k], k.GoType()
+	return map[Kind]string{Bool: "Bool", Time: "Time", Duration: "Duration", Decimal: "Decimal", JSON: "JSON"}[k]
 }
 
 func bits(typ string) int {
@@ -72,9 +70,8 @@ func Cast(column *plan.Field, to string) (Conversion, bool) {
 	if column.Layout == time.DateOnly {
 		from = "date"
 	}
-	src, goType := family(from)
-	dst, _ := family(to)
-	c := Conversion{Func: dst + "From" + src, From: goType, Bits: bits(to)}
+	src, dst := family(from), family(to)
+	c := Conversion{Func: dst + "From" + src, Bits: bits(to)}
 	if dst == "Text" {
 		c.Bits = bits(from)
 	}
@@ -105,4 +102,25 @@ func Cast(column *plan.Field, to string) (Conversion, bool) {
 		}
 	}
 	return c, false
+}
+
+// Comparable reports whether columns of two types can be keys of one join, or be united.
+func Comparable(a, b string) bool { return Common(a, b) != "" }
+
+// Common returns a type that has the values of two others, or "". They must be the same, or integers.
+func Common(a, b string) string {
+	x, _ := KindOf(a)
+	y, _ := KindOf(b)
+	wide := func(typ string) bool { return typ == "uint" || typ == "uint64" }
+	switch {
+	case a == b:
+		return a
+	case x != Int || y != Int:
+		return ""
+	case a[0] == 'u' && b[0] == 'u' && (wide(a) || wide(b)):
+		return "uint64"
+	case wide(a) || wide(b):
+		return ""
+	}
+	return "int64"
 }

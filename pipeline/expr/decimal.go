@@ -87,12 +87,12 @@ func product(l, r *Node) (*Node, error) {
 }
 
 var (
-	formDecimal     = &Form{"ops.DecimalOf", ops.DecimalOf}
-	formDecimalText = &Form{"ops.DecimalOfString", ops.DecimalOfString}
-	formTryDecimal  = &Form{"ops.TryDecimal", ops.TryDecimal}
-	formRound       = &Form{"ops.RoundUnits", ops.RoundUnits}
-	formFormat      = &Form{"ops.FormatDecimal", ops.FormatDecimal}
-	formWhole       = &Form{"ops.WholeUnits", ops.WholeUnits}
+	formDecimal     = &Form{Call: ops.DecimalOf}
+	formDecimalText = &Form{Call: ops.DecimalOfString}
+	formTryDecimal  = &Form{Call: ops.TryDecimal}
+	formRound       = &Form{Call: ops.RoundUnits, Wide: ops.RoundWide}
+	formFormat      = &Form{Call: ops.FormatDecimal, Wide: ops.FormatWide}
+	formWhole       = &Form{Call: ops.WholeUnits, Wide: ops.WholeWide}
 )
 
 func number(v int) *Node { return &Node{Op: OpConst, Kind: Int, Int: int64(v)} }

@@ -1,8 +1,7 @@
 // Package expr turns the expressions of a plan into small typed trees.
 //
 // The syntax and the types are those of expr-lang/expr, whose parser it uses; what comes
-// out is a Node, from which package dynamic makes closures and Go (in this package) makes
-// source text. Only what both can do is accepted, so an expression that parses here runs
+// out is a Node, which package eval calculates. An expression that parses here runs
 // everywhere. All integers calculate as int64 and an overflow is an error of the row; "/"
 // always gives a float; a null that meets an operator is an error of the row, "??" and
 // "== nil" test for it.
@@ -12,6 +11,7 @@ package expr
 
 import (
 	"fmt"
+	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -44,11 +44,12 @@ const (
 	Group                           // the number of one of its groups
 	Layout                          // how a time is written
 	Unit                            // a part of a time
+	Zone                            // a time zone
 )
 
 var kindNames = [...]string{
 	"", "bool", "int", "float", "string", "time", "duration", "decimal", "JSON",
-	"pattern in quotes", "replacement in quotes", "number of a group", "layout in quotes", "unit in quotes",
+	"pattern in quotes", "replacement in quotes", "number of a group", "layout in quotes", "unit in quotes", "zone in quotes",
 }
 
 // String returns the kind's name.
@@ -269,6 +270,23 @@ func toFloat(n *Node) *Node {
 	return &Node{Op: OpFloat, Kind: Float, Nullable: n.Nullable, Args: []*Node{n}}
 }
 
+// asSingle rounds a number that stands in the expression as the float32 column was that it is compared with, so that 1.3 equals 1.3.
+func asSingle(n, other *Node) *Node {
+	if single := float64(float32(n.Float)); n.Op == OpConst && n.Kind == Float && other.Op == OpField && other.Type == "float32" && !math.IsInf(single, 0) {
+		return &Node{Op: OpConst, Kind: Float, Float: single}
+	}
+	return n
+}
+
+// Third reports whether only engines that read plans of version 3 know the expression.
+func (n *Node) Third() (third bool) {
+	n.walk(func(m *Node) {
+		third = third || m.Op == OpCall && slices.Contains([]string{"local", "utc", "addMonths", "monthsBetween", "daysBetween"}, m.Name) ||
+			(m.Op == OpElse || m.Op == OpIsNull) && !m.Args[0].Nullable
+	})
+	return third
+}
+
 func numeric(k Kind) bool { return k == Int || k == Float || k == Decimal }
 
 func (p *builder) binary(a *ast.BinaryNode) (*Node, error) {
@@ -304,7 +322,7 @@ func (p *builder) binary(a *ast.BinaryNode) (*Node, error) {
 		return make(OpOr, Bool, l, r)
 	case "==", "!=", "<", "<=", ">", ">=":
 		l, r = unify(l, r)
-		if l.Kind != r.Kind || (l.Kind == Bool || l.Kind == JSON) && op != "==" && op != "!=" {
+		if l, r = asSingle(l, r), asSingle(r, l); l.Kind != r.Kind || (l.Kind == Bool || l.Kind == JSON) && op != "==" && op != "!=" {
 			for _, k := range []Kind{l.Kind, r.Kind} {
 				if (k == Time || k == Duration) && (l.Kind == String || r.Kind == String) {
 					return nil, fmt.Errorf("%w; make a %s of the text with %s(…)", bad, k, k)
@@ -414,7 +432,7 @@ func (p *builder) in(l *Node, right ast.Node) (*Node, error) {
 		}
 		switch l.Kind {
 		case Float:
-			x = toFloat(x)
+			x = asSingle(toFloat(x), l)
 		case Decimal:
 			x = toDecimal(x)
 			scale = max(scale, x.Scale)
@@ -454,4 +472,11 @@ func (p *builder) conditional(a *ast.ConditionalNode) (*Node, error) {
 		return nil, fmt.Errorf("?: needs a condition and two values of one type, has %s, %s and %s", cond.Kind, yes.Kind, no.Kind)
 	}
 	return &Node{Op: OpIf, Kind: yes.Kind, Type: resultType(yes, no), Scale: yes.Scale, Nullable: yes.Nullable || no.Nullable, Args: []*Node{cond, yes, no}}, nil
+}
+
+// Equal reports whether two expressions calculate the same.
+func (n *Node) Equal(m *Node) bool {
+	return n.Op == m.Op && n.Kind == m.Kind && n.Name == m.Name && n.Scale == m.Scale && n.Form == m.Form && n.Nullable == m.Nullable &&
+		n.Bool == m.Bool && n.Int == m.Int && math.Float64bits(n.Float) == math.Float64bits(m.Float) && n.Text == m.Text && n.Time.Equal(m.Time) &&
+		slices.EqualFunc(n.Args, m.Args, (*Node).Equal)
 }

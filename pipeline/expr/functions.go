@@ -2,6 +2,7 @@ package expr
 
 import (
 	"math"
+	"math/big"
 	"reflect"
 	"regexp"
 	"strings"
@@ -13,7 +14,7 @@ import (
 )
 
 // Function is a function of expressions. The table below is its only registration: the
-// type check, the closures, generated code and docs/pipelines/expressions.md are made from it.
+// type check, the engine's calls and docs/pipelines/expressions.md are made from it.
 type Function struct {
 	Group    string
 	Usage    string // the name, and in brackets what it takes
@@ -29,8 +30,9 @@ type Example struct{ Expr, Value string }
 // results are the types that kinds calculate with. A leading *error means that it can reject
 // the row, a bool behind the result says whether there is one: else it is null.
 type Form struct {
-	Go   string // as generated code writes it
 	Call any
+	// Wide does the same for integers and decimals of more than 64 bits. Without it, these reject the row.
+	Wide any
 }
 
 // Name returns the function's name.
@@ -52,7 +54,7 @@ var kindOfType = sync.OnceValue(func() map[reflect.Type]Kind {
 		reflect.TypeFor[bool](): Bool, reflect.TypeFor[int64](): Int, reflect.TypeFor[float64](): Float,
 		reflect.TypeFor[string](): String, reflect.TypeFor[time.Time](): Time, reflect.TypeFor[time.Duration](): Duration,
 		reflect.TypeFor[sdk.JSON](): JSON, reflect.TypeFor[*regexp.Regexp](): Pattern, reflect.TypeFor[ops.Template](): Template, reflect.TypeFor[ops.Group](): Group,
-		reflect.TypeFor[ops.Layout](): Layout, reflect.TypeFor[ops.Unit](): Unit,
+		reflect.TypeFor[ops.Layout](): Layout, reflect.TypeFor[ops.Unit](): Unit, reflect.TypeFor[*time.Location](): Zone,
 	}
 })
 
@@ -84,126 +86,143 @@ const (
 func Functions() []Function { return functions }
 
 var functions = []Function{
-	{groupText, "len(text)", "number of characters", []Example{{`len("größe")`, `5`}}, []Form{{"ops.Len", ops.Len}}},
-	{groupText, "lower(text)", "in lower case", []Example{{`lower("Oslo")`, `"oslo"`}}, []Form{{"strings.ToLower", strings.ToLower}}},
-	{groupText, "upper(text)", "in upper case", []Example{{`upper("Oslo")`, `"OSLO"`}}, []Form{{"strings.ToUpper", strings.ToUpper}}},
-	{groupText, "trim(text)", "without spaces and line ends around it", []Example{{`trim("  a b ")`, `"a b"`}}, []Form{{"strings.TrimSpace", strings.TrimSpace}}},
-	{groupText, "trimPrefix(text, prefix)", "without the prefix, if the text has it", []Example{{`trimPrefix("nr-17", "nr-")`, `"17"`}}, []Form{{"strings.TrimPrefix", strings.TrimPrefix}}},
-	{groupText, "trimSuffix(text, suffix)", "without the suffix, if the text has it", []Example{{`trimSuffix("12 km", " km")`, `"12"`}}, []Form{{"strings.TrimSuffix", strings.TrimSuffix}}},
-	{groupText, "hasPrefix(text, prefix)", "the same as `text startsWith prefix`", []Example{{`hasPrefix("nr-17", "nr-")`, `true`}}, []Form{{"strings.HasPrefix", strings.HasPrefix}}},
-	{groupText, "hasSuffix(text, suffix)", "the same as `text endsWith suffix`", []Example{{`hasSuffix("nr-17", "nr-")`, `false`}}, []Form{{"strings.HasSuffix", strings.HasSuffix}}},
-	{groupText, "indexOf(text, part)", "place of the part's first character, -1 if the text does not have the part", []Example{{`indexOf("größe", "e")`, `4`}, {`indexOf("a", "b")`, `-1`}}, []Form{{"ops.IndexOf", ops.IndexOf}}},
+	{groupText, "len(text)", "number of characters", []Example{{`len("größe")`, `5`}}, []Form{{Call: ops.Len}}},
+	{groupText, "lower(text)", "in lower case", []Example{{`lower("Oslo")`, `"oslo"`}}, []Form{{Call: strings.ToLower}}},
+	{groupText, "upper(text)", "in upper case", []Example{{`upper("Oslo")`, `"OSLO"`}}, []Form{{Call: strings.ToUpper}}},
+	{groupText, "trim(text)", "without spaces and line ends around it", []Example{{`trim("  a b ")`, `"a b"`}}, []Form{{Call: strings.TrimSpace}}},
+	{groupText, "trimPrefix(text, prefix)", "without the prefix, if the text has it", []Example{{`trimPrefix("nr-17", "nr-")`, `"17"`}}, []Form{{Call: strings.TrimPrefix}}},
+	{groupText, "trimSuffix(text, suffix)", "without the suffix, if the text has it", []Example{{`trimSuffix("12 km", " km")`, `"12"`}}, []Form{{Call: strings.TrimSuffix}}},
+	{groupText, "hasPrefix(text, prefix)", "the same as `text startsWith prefix`", []Example{{`hasPrefix("nr-17", "nr-")`, `true`}}, []Form{{Call: strings.HasPrefix}}},
+	{groupText, "hasSuffix(text, suffix)", "the same as `text endsWith suffix`", []Example{{`hasSuffix("nr-17", "nr-")`, `false`}}, []Form{{Call: strings.HasSuffix}}},
+	{groupText, "indexOf(text, part)", "place of the part's first character, -1 if the text does not have the part", []Example{{`indexOf("größe", "e")`, `4`}, {`indexOf("a", "b")`, `-1`}}, []Form{{Call: ops.IndexOf}}},
 	{
 		groupText, "substring(text, place, length)", "that many characters from a place on; without a length, the rest. A negative place counts from the end",
 		[]Example{{`substring("2024-05", 0, 4)`, `"2024"`}, {`substring("2024-05", -2)`, `"05"`}},
-		[]Form{{"ops.Substring", ops.Substring}, {"ops.From", ops.From}},
+		[]Form{{Call: ops.Substring}, {Call: ops.From}},
 	},
 	{
 		groupText, "splitPart(text, separator, n)", "part `n` of the text between separators, the empty text if there are fewer. A negative `n` counts from the end",
 		[]Example{{`splitPart("a/b/c", "/", 0)`, `"a"`}, {`splitPart("a/b/c", "/", -1)`, `"c"`}},
-		[]Form{{"ops.SplitPart", ops.SplitPart}},
+		[]Form{{Call: ops.SplitPart}},
 	},
-	{groupText, "replace(text, old, new)", "with every `old` replaced", []Example{{`replace("1 234 567", " ", "")`, `"1234567"`}}, []Form{{"strings.ReplaceAll", strings.ReplaceAll}}},
-	{groupText, "padLeft(text, width, with)", "filled up on the left to `width` characters, at most 10,000", []Example{{`padLeft("42", 5, "0")`, `"00042"`}}, []Form{{"ops.PadLeft", ops.PadLeft}}},
-	{groupText, "padRight(text, width, with)", "filled up on the right", []Example{{`padRight("42", 5, ".")`, `"42..."`}}, []Form{{"ops.PadRight", ops.PadRight}}},
+	{groupText, "replace(text, old, new)", "with every `old` replaced", []Example{{`replace("1 234 567", " ", "")`, `"1234567"`}}, []Form{{Call: strings.ReplaceAll}}},
+	{groupText, "padLeft(text, width, with)", "filled up on the left to `width` characters, at most 10,000", []Example{{`padLeft("42", 5, "0")`, `"00042"`}}, []Form{{Call: ops.PadLeft}}},
+	{groupText, "padRight(text, width, with)", "filled up on the right", []Example{{`padRight("42", 5, ".")`, `"42..."`}}, []Form{{Call: ops.PadRight}}},
 	{
 		groupText, "extract(text, pattern, group)", "a group of the pattern's first match; null if there is none. Without a number, the first group, or the whole match if the pattern has no group",
 		[]Example{{`extract("order 17 of 20", "[0-9]+")`, `"17"`}, {`extract("order 17 of 20", "([0-9]+) of ([0-9]+)", 2)`, `"20"`}, {`extract("none", "[0-9]+")`, `null`}},
-		[]Form{{"ops.Extract", ops.Extract}, {"ops.ExtractGroup", ops.ExtractGroup}},
+		[]Form{{Call: ops.Extract}, {Call: ops.ExtractGroup}},
 	},
 	{
 		groupText, "replacePattern(text, pattern, new)", "with every match of the pattern replaced; `$1` in `new` is the first group, `$0` the whole match",
 		[]Example{{`replacePattern("31.12.2024", "([0-9]+)[.]([0-9]+)[.]([0-9]+)", "$3-$2-$1")`, `"2024-12-31"`}, {`replacePattern("a1b22", "[0-9]+", "$0x")`, `"a1xb22x"`}},
-		[]Form{{"ops.ReplacePattern", ops.ReplacePattern}},
+		[]Form{{Call: ops.ReplacePattern}},
 	},
 
-	{groupNumber, "abs(x)", "without sign", []Example{{`abs(-3)`, `3`}, {`abs(-1.5)`, `1.5`}}, []Form{{"ops.AbsInt", ops.AbsInt}, {"math.Abs", math.Abs}}},
-	{groupNumber, "sign(x)", "-1, 0 or 1", []Example{{`sign(-12)`, `-1`}, {`sign(0.5)`, `1`}}, []Form{{"ops.Sign", ops.Sign[int64]}, {"ops.Sign", ops.Sign[float64]}}},
-	{groupNumber, "min(a, b)", "the smaller one", []Example{{`min(2, 3)`, `2`}, {`min(2, 1.5)`, `1.5`}}, []Form{{"ops.Min", ops.Min[int64]}, {"ops.Min", ops.Min[float64]}}},
-	{groupNumber, "max(a, b)", "the larger one", []Example{{`max(2, 3)`, `3`}, {`max(2, 2.5)`, `2.5`}}, []Form{{"ops.Max", ops.Max[int64]}, {"ops.Max", ops.Max[float64]}}},
-	{groupNumber, "floor(x)", "the next whole number below", []Example{{`floor(-1.5)`, `-2`}}, []Form{{"math.Floor", math.Floor}}},
-	{groupNumber, "ceil(x)", "the next whole number above", []Example{{`ceil(1.2)`, `2`}}, []Form{{"math.Ceil", math.Ceil}}},
+	{groupNumber, "abs(x)", "without sign", []Example{{`abs(-3)`, `3`}, {`abs(-1.5)`, `1.5`}}, []Form{{Call: ops.AbsInt}, {Call: math.Abs}}},
+	{groupNumber, "sign(x)", "-1, 0 or 1", []Example{{`sign(-12)`, `-1`}, {`sign(0.5)`, `1`}}, []Form{{Call: ops.Sign[int64]}, {Call: ops.Sign[float64]}}},
+	{groupNumber, "min(a, b)", "the smaller one", []Example{{`min(2, 3)`, `2`}, {`min(2, 1.5)`, `1.5`}}, []Form{{Call: ops.Min[int64]}, {Call: ops.Min[float64]}}},
+	{groupNumber, "max(a, b)", "the larger one", []Example{{`max(2, 3)`, `3`}, {`max(2, 2.5)`, `2.5`}}, []Form{{Call: ops.Max[int64]}, {Call: ops.Max[float64]}}},
+	{groupNumber, "floor(x)", "the next whole number below", []Example{{`floor(-1.5)`, `-2`}}, []Form{{Call: math.Floor}}},
+	{groupNumber, "ceil(x)", "the next whole number above", []Example{{`ceil(1.2)`, `2`}}, []Form{{Call: math.Ceil}}},
 	{
 		groupNumber, "round(x, digits)", "rounded to that many digits behind the point, without `digits` to a whole number. Halves go away from zero, negative digits round to tens and hundreds",
 		[]Example{{`round(2.5)`, `3`}, {`round(3.14159, 2)`, `3.14`}, {`round(1250, -2)`, `1300`}},
-		[]Form{{"math.Round", math.Round}, {"ops.RoundTo", ops.RoundTo}},
+		[]Form{{Call: math.Round}, {Call: ops.RoundTo}},
 	},
-	{groupNumber, "sqrt(x)", "square root", []Example{{`sqrt(9)`, `3`}}, []Form{{"math.Sqrt", math.Sqrt}}},
-	{groupNumber, "exp(x)", "e to the power of x", []Example{{`exp(0)`, `1`}}, []Form{{"math.Exp", math.Exp}}},
-	{groupNumber, "log(x)", "natural logarithm", []Example{{`log(exp(2))`, `2`}}, []Form{{"math.Log", math.Log}}},
-	{groupNumber, "log10(x)", "logarithm to base 10", []Example{{`log10(1000)`, `3`}}, []Form{{"math.Log10", math.Log10}}},
+	{groupNumber, "sqrt(x)", "square root", []Example{{`sqrt(9)`, `3`}}, []Form{{Call: math.Sqrt}}},
+	{groupNumber, "exp(x)", "e to the power of x", []Example{{`exp(0)`, `1`}}, []Form{{Call: math.Exp}}},
+	{groupNumber, "log(x)", "natural logarithm", []Example{{`log(exp(2))`, `2`}}, []Form{{Call: math.Log}}},
+	{groupNumber, "log10(x)", "logarithm to base 10", []Example{{`log10(1000)`, `3`}}, []Form{{Call: math.Log10}}},
 
-	{groupTime, "year(time)", "year", []Example{{`year(date("2024-02-29"))`, `2024`}}, []Form{{"ops.Year", ops.Year}}},
-	{groupTime, "month(time)", "month, 1 to 12", []Example{{`month(date("2024-02-29"))`, `2`}}, []Form{{"ops.Month", ops.Month}}},
-	{groupTime, "day(time)", "day of the month", []Example{{`day(date("2024-02-29"))`, `29`}}, []Form{{"ops.Day", ops.Day}}},
-	{groupTime, "weekday(time)", "day of the week: Monday is 1, Sunday is 7", []Example{{`weekday(date("2024-02-29"))`, `4`}}, []Form{{"ops.Weekday", ops.Weekday}}},
-	{groupTime, "hour(time)", "hour, 0 to 23", []Example{{`hour(time("2024-02-29 18:05:30"))`, `18`}}, []Form{{"ops.Hour", ops.Hour}}},
-	{groupTime, "minute(time)", "minute, 0 to 59", []Example{{`minute(time("2024-02-29 18:05:30"))`, `5`}}, []Form{{"ops.Minute", ops.Minute}}},
-	{groupTime, "second(time)", "second, 0 to 59", []Example{{`second(time("2024-02-29 18:05:30"))`, `30`}}, []Form{{"ops.Second", ops.Second}}},
+	{groupTime, "year(time)", "year", []Example{{`year(date("2024-02-29"))`, `2024`}}, []Form{{Call: ops.Year}}},
+	{groupTime, "month(time)", "month, 1 to 12", []Example{{`month(date("2024-02-29"))`, `2`}}, []Form{{Call: ops.Month}}},
+	{groupTime, "day(time)", "day of the month", []Example{{`day(date("2024-02-29"))`, `29`}}, []Form{{Call: ops.Day}}},
+	{groupTime, "weekday(time)", "day of the week: Monday is 1, Sunday is 7", []Example{{`weekday(date("2024-02-29"))`, `4`}}, []Form{{Call: ops.Weekday}}},
+	{groupTime, "hour(time)", "hour, 0 to 23", []Example{{`hour(time("2024-02-29 18:05:30"))`, `18`}}, []Form{{Call: ops.Hour}}},
+	{groupTime, "minute(time)", "minute, 0 to 59", []Example{{`minute(time("2024-02-29 18:05:30"))`, `5`}}, []Form{{Call: ops.Minute}}},
+	{groupTime, "second(time)", "second, 0 to 59", []Example{{`second(time("2024-02-29 18:05:30"))`, `30`}}, []Form{{Call: ops.Second}}},
 	{
 		groupTime, "truncate(time, unit)", "start of the time's `microsecond`, `millisecond`, `second`, `minute`, `hour`, `day`, `week` (from Monday), `month`, `quarter` or `year`",
 		[]Example{{`truncate(time("2024-02-29 18:05:30"), "hour")`, `"2024-02-29T18:00:00Z"`}, {`truncate(date("2024-02-29"), "month")`, `"2024-02-01T00:00:00Z"`}},
-		[]Form{{"ops.Truncate", ops.Truncate}},
+		[]Form{{Call: ops.Truncate}},
 	},
 	{
 		groupTime, "format(time, layout)", "text in a layout of Go's [time package](https://pkg.go.dev/time#pkg-constants): write the time 2006-01-02 15:04:05 the way you want to have it",
 		[]Example{{`format(date("2024-02-29"), "02.01.2006")`, `"29.02.2024"`}, {`format(date("2024-02-29"), "Jan 2")`, `"Feb 29"`}},
-		[]Form{{"ops.Format", ops.Format}},
+		[]Form{{Call: ops.Format}},
 	},
-	{groupTime, "hours(duration)", "the duration in hours", []Example{{`hours(time("2024-03-01 12:00") - date("2024-02-29"))`, `36`}}, []Form{{"ops.Hours", ops.Hours}}},
-	{groupTime, "minutes(duration)", "the duration in minutes", []Example{{`minutes(duration("1h30m"))`, `90`}}, []Form{{"ops.Minutes", ops.Minutes}}},
-	{groupTime, "seconds(duration)", "the duration in seconds", []Example{{`seconds(duration("1.5s"))`, `1.5`}}, []Form{{"ops.Seconds", ops.Seconds}}},
+	{
+		groupTime, "local(time, zone)", "what clocks in a zone show at that time, as a time without a zone. So `date(local(at, \"Europe/Berlin\"))` is the local day",
+		[]Example{{`hour(local(time("2024-03-31 01:30"), "Europe/Berlin"))`, `3`}, {`date(local(time("2024-03-30 23:30"), "Europe/Berlin"))`, `"2024-03-31"`}},
+		[]Form{{Call: ops.Local}},
+	},
+	{
+		groupTime, "utc(time, zone)", "the time at which clocks in a zone show this. Of an hour that they show twice it is the later one; one that they skip counts from before the change",
+		[]Example{{`utc(time("2024-07-01 12:00"), "America/New_York")`, `"2024-07-01T16:00:00Z"`}, {`utc(time("2024-11-03 01:30"), "America/New_York")`, `"2024-11-03T06:30:00Z"`}, {`utc(time("2024-03-31 02:30"), "Europe/Berlin")`, `"2024-03-31T01:30:00Z"`}},
+		[]Form{{Call: ops.UTC}},
+	},
+	{
+		groupTime, "addMonths(time, n)", "the same day and time `n` months later, or the last day of a month that is shorter",
+		[]Example{{`addMonths(date("2024-01-31"), 1)`, `"2024-02-29T00:00:00Z"`}, {`addMonths(date("2024-02-29"), -12)`, `"2023-02-28T00:00:00Z"`}},
+		[]Form{{Call: ops.AddMonths}},
+	},
+	{groupTime, "monthsBetween(from, to)", "how many months begin after `from` and up to `to`; negative if `to` is earlier", []Example{{`monthsBetween(date("2024-01-31"), date("2024-03-01"))`, `2`}}, []Form{{Call: ops.MonthsBetween}}},
+	{groupTime, "daysBetween(from, to)", "the same for days", []Example{{`daysBetween(date("2024-03-01"), date("9999-12-31"))`, `2913113`}}, []Form{{Call: ops.DaysBetween}}},
+	{groupTime, "hours(duration)", "the duration in hours", []Example{{`hours(time("2024-03-01 12:00") - date("2024-02-29"))`, `36`}}, []Form{{Call: ops.Hours}}},
+	{groupTime, "minutes(duration)", "the duration in minutes", []Example{{`minutes(duration("1h30m"))`, `90`}}, []Form{{Call: ops.Minutes}}},
+	{groupTime, "seconds(duration)", "the duration in seconds", []Example{{`seconds(duration("1.5s"))`, `1.5`}}, []Form{{Call: ops.Seconds}}},
 
-	{groupJSON, "split(text, separator)", "list of the parts between separators; the empty text has none", []Example{{`split("a;b", ";")`, `["a","b"]`}}, []Form{{"ops.Split", ops.Split}}},
-	{groupJSON, "join(list, separator)", "text of the elements with a separator between them", []Example{{`join(split("a;b", ";"), " and ")`, `"a and b"`}}, []Form{{"ops.JoinList", ops.JoinList}}},
-	{groupJSON, "count(list)", "number of elements of a list, or of keys of an object", []Example{{`count(split("a;b", ";"))`, `2`}}, []Form{{"ops.Count", ops.Count}}},
+	{groupJSON, "split(text, separator)", "list of the parts between separators; the empty text has none", []Example{{`split("a;b", ";")`, `["a","b"]`}}, []Form{{Call: ops.Split}}},
+	{groupJSON, "join(list, separator)", "text of the elements with a separator between them", []Example{{`join(split("a;b", ";"), " and ")`, `"a and b"`}}, []Form{{Call: ops.JoinList}}},
+	{groupJSON, "count(list)", "number of elements of a list, or of keys of an object", []Example{{`count(split("a;b", ";"))`, `2`}}, []Form{{Call: ops.Count}}},
 	{
 		groupJSON, "get(json, path)", "text of a part of a JSON value, null if there is none. For a column `order`, `order.items[0].name` is the same as `get(order, \"items.0.name\")`",
 		[]Example{{`get(json("{\"user\": {\"name\": \"Ada\"}}"), "user.name")`, `"Ada"`}, {`get(split("a;b", ";"), "2")`, `null`}},
-		[]Form{{"ops.Get", ops.Get}},
+		[]Form{{Call: ops.Get}},
 	},
 
 	{
 		groupConvert, "int(x)", "a number without its fraction, or a text as an integer",
 		[]Example{{`int(-1.7)`, `-1`}, {`int("42")`, `42`}, {`int(42)`, `42`}},
-		[]Form{{"ops.Same", ops.Same[int64]}, {"ops.IntOf", ops.IntOf}, {"ops.IntOfString", ops.IntOfString}},
+		[]Form{{Call: ops.Same[int64]}, {Call: ops.IntOf}, {Call: ops.IntOfString}},
 	},
 	{
 		groupConvert, "float(x)", "an integer or a text as a float",
 		[]Example{{`float("1.5")`, `1.5`}, {`float(2)`, `2`}},
-		[]Form{{"ops.Same", ops.Same[float64]}, {"ops.FloatOfString", ops.FloatOfString}},
+		[]Form{{Call: ops.Same[float64]}, {Call: ops.FloatOfString}},
 	},
 	{
 		groupConvert, "string(x)", "text of any value",
 		[]Example{{`string(1.5)`, `"1.5"`}, {`string(17)`, `"17"`}, {`string(true)`, `"true"`}, {`string("a")`, `"a"`}, {`string(json("[1, 2]"))`, `"[1,2]"`}, {`string(date("2024-02-29"))`, `"2024-02-29T00:00:00Z"`}, {`string(duration("90m"))`, `"1h30m0s"`}},
-		[]Form{{"ops.FormatInt", ops.FormatInt}, {"ops.FormatFloat", ops.FormatFloat}, {"ops.FormatBool", ops.FormatBool}, {"ops.Same", ops.Same[string]}, {"ops.FormatTime", ops.FormatTime}, {"ops.FormatDuration", ops.FormatDuration}, {"ops.FormatJSON", ops.FormatJSON}},
+		[]Form{{Call: ops.FormatInt, Wide: (*big.Int).String}, {Call: ops.FormatFloat}, {Call: ops.FormatBool}, {Call: ops.Same[string]}, {Call: ops.FormatTime}, {Call: ops.FormatDuration}, {Call: ops.FormatJSON}},
 	},
 	{
 		groupConvert, "decimal(x, digits)", "a number or a text as a decimal with that many digits behind the point. A number is rounded, halves away from zero; a text that has more digits rejects the row",
 		[]Example{{`decimal("12.5", 2)`, `12.50`}, {`decimal(2.675, 2)`, `2.68`}, {`decimal(7, 2) * 1.19`, `8.3300`}},
 		nil,
 	},
-	{groupConvert, "json(text)", "a text that is JSON as its value", []Example{{`json("[1, 2]")`, `[1,2]`}}, []Form{{"ops.JSONOfString", ops.JSONOfString}}},
+	{groupConvert, "json(text)", "a text that is JSON as its value", []Example{{`json("[1, 2]")`, `[1,2]`}}, []Form{{Call: ops.JSONOfString}}},
 	{
 		groupConvert, "time(text, layout)", "time of a text in a layout, see `format`; without a layout, of a text in ISO 8601. A time without zone is in UTC",
 		[]Example{{`time("2024-02-29 18:05")`, `"2024-02-29T18:05:00Z"`}, {`time("29/02/2024", "02/01/2006")`, `"2024-02-29T00:00:00Z"`}},
-		[]Form{{"ops.TimeOf", ops.TimeOf}, {"ops.TimeOfLayout", ops.TimeOfLayout}},
+		[]Form{{Call: ops.TimeOf}, {Call: ops.TimeOfLayout}},
 	},
 	{
 		groupConvert, "date(x)", "day of a time, or of a text in ISO 8601. As a column of its own it is written without the time of day",
 		[]Example{{`date("2024-02-29")`, `"2024-02-29"`}, {`date(time("2024-02-29 18:05"))`, `"2024-02-29"`}},
-		[]Form{{"ops.DateOf", ops.DateOf}, {"ops.Date", ops.Date}},
+		[]Form{{Call: ops.DateOf}, {Call: ops.Date}},
 	},
-	{groupConvert, "duration(text)", "duration of a text with the units `h m s ms us ns`", []Example{{`duration("1h30m")`, `"1h30m0s"`}}, []Form{{"ops.DurationOf", ops.DurationOf}}},
-	{groupConvert, "tryInt(text)", "the same as `int`, but null where `int` would reject the row", []Example{{`tryInt("42")`, `42`}, {`tryInt("n/a")`, `null`}}, []Form{{"ops.TryInt", ops.TryInt}}},
-	{groupConvert, "tryFloat(text)", "the same as `float`, but null where `float` would reject the row", []Example{{`tryFloat("1.5")`, `1.5`}, {`tryFloat("")`, `null`}}, []Form{{"ops.TryFloat", ops.TryFloat}}},
+	{groupConvert, "duration(text)", "duration of a text with the units `h m s ms us ns`", []Example{{`duration("1h30m")`, `"1h30m0s"`}}, []Form{{Call: ops.DurationOf}}},
+	{groupConvert, "tryInt(text)", "the same as `int`, but null where `int` would reject the row", []Example{{`tryInt("42")`, `42`}, {`tryInt("n/a")`, `null`}}, []Form{{Call: ops.TryInt}}},
+	{groupConvert, "tryFloat(text)", "the same as `float`, but null where `float` would reject the row", []Example{{`tryFloat("1.5")`, `1.5`}, {`tryFloat("")`, `null`}}, []Form{{Call: ops.TryFloat}}},
 	{groupConvert, "tryDecimal(text, digits)", "the same as `decimal`, but null where `decimal` would reject the row", []Example{{`tryDecimal("12.5", 2)`, `12.50`}, {`tryDecimal("n/a", 2)`, `null`}}, nil},
 	{
 		groupConvert, "tryTime(text, layout)", "the same as `time`, but null where `time` would reject the row",
 		[]Example{{`tryTime("2024-02-30")`, `null`}, {`tryTime("29.2.24", "2.1.06")`, `"2024-02-29T00:00:00Z"`}},
-		[]Form{{"ops.TryTime", ops.TryTime}, {"ops.TryTimeLayout", ops.TryTimeLayout}},
+		[]Form{{Call: ops.TryTime}, {Call: ops.TryTimeLayout}},
 	},
-	{groupConvert, "tryDuration(text)", "the same as `duration`, but null where `duration` would reject the row", []Example{{`tryDuration("90s")`, `"1m30s"`}, {`tryDuration("soon")`, `null`}}, []Form{{"ops.TryDuration", ops.TryDuration}}},
+	{groupConvert, "tryDuration(text)", "the same as `duration`, but null where `duration` would reject the row", []Example{{`tryDuration("90s")`, `"1m30s"`}, {`tryDuration("soon")`, `null`}}, []Form{{Call: ops.TryDuration}}},
 
 	{groupNull, "isNull(x)", "the same as `x == nil`", []Example{{`isNull(tryInt("n/a"))`, `true`}}, nil},
 	{groupNull, "coalesce(a, b, …)", "the first value that is not null", []Example{{`coalesce(tryInt("n/a"), tryInt("7"), 0)`, `7`}, {`coalesce(tryInt("n/a"), tryInt(""))`, `null`}}, nil},
@@ -211,7 +230,7 @@ var functions = []Function{
 
 // textOperators are operators that work as functions do.
 var textOperators = map[string]*Form{
-	"contains":   {"strings.Contains", strings.Contains},
-	"startsWith": {"strings.HasPrefix", strings.HasPrefix},
-	"endsWith":   {"strings.HasSuffix", strings.HasSuffix},
+	"contains":   {Call: strings.Contains},
+	"startsWith": {Call: strings.HasPrefix},
+	"endsWith":   {Call: strings.HasSuffix},
 }

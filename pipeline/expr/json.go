@@ -109,8 +109,8 @@ func (p *builder) inList(x *Node, right ast.Node) (*Node, error) {
 }
 
 var inForms = []Form{
-	{"ops.Includes", ops.Includes[string]},
-	{"ops.Includes", ops.Includes[int64]},
-	{"ops.Includes", ops.Includes[float64]},
-	{"ops.Includes", ops.Includes[bool]},
+	{Call: ops.Includes[string]},
+	{Call: ops.Includes[int64]},
+	{Call: ops.Includes[float64]},
+	{Call: ops.Includes[bool]},
 }

@@ -36,7 +36,11 @@ func (p *builder) node(a ast.Node) (*Node, error) {
 // that leaves its range, a division by zero, a null that meets an operator, text that is
 // no number. A null that is the result of n counts unless nullable is true.
 func (n *Node) CanFail(nullable bool) bool {
-	fails := n.Nullable && !nullable || n.meetsNull()
+	return n.Nullable && !nullable || n.MeetsNull() || n.FailsOnValues()
+}
+
+// FailsOnValues is CanFail for rows without nulls.
+func (n *Node) FailsOnValues() (fails bool) {
 	n.walk(func(m *Node) {
 		switch m.Op {
 		case OpAdd, OpSub, OpMul, OpNeg, OpMod, OpScale:

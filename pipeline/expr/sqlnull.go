@@ -1,25 +1,45 @@
 package expr
 
-// The argument of an aggregate follows SQL's rules for nulls: an operator or function
+// The argument of an aggregate, and every expression under @nulls(sql), follows SQL's rules for nulls: an operator or function
 // of a null gives null, `and` and `or` give what the other side decides, and a null condition chooses the second result.
-// The engines know only the rule that such a null is an error, so the argument is rewritten to test for nulls first.
+// The engine knows only the rule that such a null is an error, so the expression is rewritten to test for nulls first.
 
-// passNulls returns an expression that is null where n would meet a null and fail.
-func passNulls(n *Node) *Node {
-	if !n.meetsNull() {
+// PassNulls returns an expression that is null where n would meet a null and fail.
+func PassNulls(n *Node) *Node {
+	if !n.MeetsNull() {
 		return n
 	}
-	null, value := splitNull(n)
+	return nullIf(splitNull(n))
+}
+
+// Holds returns a condition that is false where n is null.
+func Holds(n *Node) *Node {
+	if !n.Nullable && !n.MeetsNull() {
+		return n
+	}
+	yes, _ := truth(n)
+	return yes
+}
+
+// together returns two values that are null where one of them is.
+func together(a, b *Node) (x, y *Node) {
+	firstNull, first := splitNull(a)
+	secondNull, second := splitNull(b)
+	null := either(firstNull, secondNull)
+	return nullIf(null, first), nullIf(null, second)
+}
+
+func nullIf(null, value *Node) *Node {
 	if null == nil {
 		return value
 	}
-	out := choice(n, null, &Node{Op: OpNull, Kind: n.Kind, Type: n.Type, Scale: n.Scale, Nullable: true}, value)
+	out := choice(value, null, &Node{Op: OpNull, Kind: value.Kind, Type: value.Type, Scale: value.Scale, Nullable: true}, value)
 	out.Nullable = true
 	return out
 }
 
-// meetsNull reports whether a part of n can get a null that it does not take.
-func (n *Node) meetsNull() (meets bool) {
+// MeetsNull reports whether a part of n can get a null that it does not take.
+func (n *Node) MeetsNull() (meets bool) {
 	n.walk(func(m *Node) {
 		for i, a := range m.Args {
 			meets = meets || a.Nullable && !m.takesNull(i)
@@ -30,7 +50,7 @@ func (n *Node) meetsNull() (meets bool) {
 
 // splitNull returns the condition under which n is null, and n's value otherwise. The condition is nil if n is never null.
 func splitNull(n *Node) (null, value *Node) {
-	if !n.Nullable && !n.meetsNull() {
+	if !n.Nullable && !n.MeetsNull() {
 		return nil, n
 	}
 	switch n.Op {

@@ -4,12 +4,13 @@ import (
 	"io"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk"
 )
 
 // Columnar is a format of files that hold columns and say at their end where those are, such as
 // Parquet. Such a file is read at several places at once, and files of it cannot be joined byte by
-// byte. Columns pass in the form of package frame.
+// byte. Columns are read into vectors, and written in the form of package frame.
 type Columnar interface {
 	// Look returns the columns of a whole file that a source can read, and its first rows.
 	Look(in io.ReaderAt, size int64, rows int) (*Table, error)
@@ -53,15 +54,24 @@ type Divided interface {
 	Only(from, to int64)
 }
 
+// Seeker is a ColumnReader that does not even read unused columns. Whoever needs all of a row reads it again.
+type Seeker interface {
+	ColumnReader
+	// SeekRow has Next go on at or before a row.
+	SeekRow(row int64)
+}
+
 // ColumnPart is some rows of a file. One goroutine uses it, beside others that use other parts.
 type ColumnPart interface {
 	// First is the number of its first row in the file, from 0.
 	First() int64
 	Rows() int
-	// Append appends the columns of the part's rows from..to (exclusive). Rejected rows are
+	// Following is how many of the next parts share pages with this one, so that one worker reads them fastest.
+	Following() int
+	// Fill makes b the part's rows from..to (exclusive), which are valid until Close. Rejected rows are
 	// among them, with values of no use; the offset of their origin is their number in the file.
-	Append(dst []byte, from, to int) ([]byte, []sdk.Reject, error)
-	// AppendJSON appends a row of the part as an object that holds what the file has.
+	Fill(b *vector.Batch, from, to int) ([]sdk.Reject, error)
+	// AppendJSON appends a row of the part as an object that holds what the file has. It is called after Fill.
 	AppendJSON(dst []byte, row int) []byte
 	// Close says that the part is not used any more.
 	Close()

@@ -30,6 +30,8 @@ type Column struct {
 	Given string
 	// Beside is true where the name of a folder has a value that the source does not ask for.
 	Beside bool
+	// Unused is true where nobody reads the values, so they are not judged either.
+	Unused bool
 	// Field is what the plan says of the column. It is not set where only the text of the values
 	// is asked for.
 	Field plan.Field
@@ -133,6 +135,8 @@ type Text struct {
 	Start int
 	// Notes say in words what was found that differs from the plain case.
 	Notes []string
+	// Later returns the notes about what the records have shown so far. It may be nil, and several goroutines may call it.
+	Later func() []string
 	// Next returns the end (exclusive) of the first record that ends at or after least,
 	// where data[0] starts a record, or -1 if more data is needed to tell. last is true when
 	// there is no more.

@@ -85,7 +85,7 @@ func TestCaseRunsWithoutTheConnectors(t *testing.T) {
 	}
 	c := must(golden.Find(dsl, r.Plans))(t)[0][0]
 	p := c.Plan(r.Plans[0], out)
-	must(engine.RunLocal(t.Context(), p, dir, nil, stock.New(p), engine.LocalOptions{Inputs: c.Inputs}))(t)
+	must(engine.RunLocal(t.Context(), p, dir, nil, stock.Program(), engine.LocalOptions{Inputs: c.Inputs}))(t)
 	if differences := must(c.Compare(p, out))(t); len(differences) > 0 {
 		t.Error(strings.Join(differences, "\n"))
 	}

@@ -8,7 +8,6 @@ import (
 	"unicode"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/gomod"
 )
 
@@ -74,7 +73,7 @@ func (t *Table) Struct(name string, remarks ...string) string {
 }
 
 func goType(f *plan.Field) string {
-	typ := expr.GoType(f.Type)
+	typ := valueType(f.Type)
 	if typ == "int64" {
 		typ = "int"
 	}

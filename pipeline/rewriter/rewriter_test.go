@@ -95,13 +95,9 @@ func write(t *testing.T, p *plan.Plan, input string) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	table, err := stock.New(p)(env)
-	if err != nil {
-		t.Fatal(err)
-	}
 	var out bytes.Buffer
 	run, err := engine.New(engine.Job{
-		Plan: p, Slice: p.Slices[0].Name, Table: table, Env: env,
+		Plan: p, Slice: p.Slices[0].Name, Program: stock.Program(), Env: env,
 		Inputs: map[string]engine.Source{"in": &engine.FileSource{Path: input}}, Outputs: map[string]io.Writer{"out": &out},
 	})
 	if err == nil {

@@ -33,7 +33,6 @@ import (
 	"github.com/runink/runink/pipeline/edge"
 	"github.com/runink/runink/pipeline/edge/grpcedge"
 	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/engine/dynamic"
 	"github.com/runink/runink/pipeline/runtime"
 )
 
@@ -140,7 +139,7 @@ type node struct {
 	epoch uint64
 	grpc  bool // edges by gRPC, else by socketpairs
 	ca    *authority
-	build engine.Builder // nil: dynamic
+	build engine.Program
 	// memory is each slice's; 0: more than enough. scratch is a folder with a file for each slice,
 	// by its name; "": the node has no disk.
 	memory  int64
@@ -276,18 +275,15 @@ func (n *node) start(ctx context.Context) func() map[string]*result {
 	}
 }
 
-func (n *node) load(slice string) (*plan.Plan, engine.Builder, error) {
+func (n *node) load(slice string) (*plan.Plan, engine.Program, error) {
 	p := n.plan
 	if n.parts != nil && n.parts(slice) {
 		var err error
 		if p, err = plan.ReadPart(bytes.NewReader(p.Parts()), slice); err != nil || p == nil {
-			return nil, nil, fmt.Errorf("part of %s: %v, %w", slice, p, err)
+			return nil, n.build, fmt.Errorf("part of %s: %v, %w", slice, p, err)
 		}
 	}
-	if n.build != nil {
-		return p, n.build, nil
-	}
-	return p, dynamic.New(p), nil
+	return p, n.build, nil
 }
 
 func (n *node) serve(name string, agent *slicechan.Conn, r *result) {

@@ -6,10 +6,9 @@ import (
 	"testing"
 
 	"github.com/runink/runink/internal/slicechan"
-	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/engine/dynamic"
 	"github.com/runink/runink/pipeline/engine/enginetest"
-	"github.com/runink/runink/sdk"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/vector"
 )
 
 // The totals arrive before Done or Fail, and a new agent gets them although the former one acknowledged them.
@@ -19,13 +18,11 @@ func TestMetricsReachEveryAgent(t *testing.T) {
 			p := enginetest.Pipeline(false, "jsonl")
 			n := &node{t: t, plan: p, dir: withData(t, 100), run: "r1", epoch: 1}
 			var calls atomic.Int64
-			n.build = func(env *engine.Env) (*engine.Table, error) {
-				return replaceStep(p, "open", func(*sdk.Batch[dynamic.Row]) error {
-					calls.Add(1)
-					env.Ctx.Counter("calls").Add(1)
-					return stepErr
-				})(env)
-			}
+			n.build.Steps = enginetest.Watched("open", func(s *operator.Setup, _ *vector.Batch, _ int) error {
+				calls.Add(1)
+				s.Ctx.Counter("calls").Add(1)
+				return stepErr
+			})
 			heard := []int64{0} // by agent
 			n.ups = func(_ string, c *slicechan.Conn, u slicechan.Up) bool {
 				if u.Metrics != nil {

@@ -47,9 +47,8 @@ type Bundle struct {
 	// or the variable RUNINK_PLAN names, else plan.json beside the binary or in the folder
 	// above.
 	Plan []byte
-	// Build makes the plan's table; For makes a builder for a plan that was read. One is set.
-	Build engine.Builder
-	For   func(*plan.Plan) engine.Builder
+	// Program has the formats and the Go steps.
+	Program engine.Program
 	// Network opens edges between nodes; nil where the plan can have none.
 	Network edge.Network
 	// Models serves @llm steps; nil where the plan can have none.
@@ -143,7 +142,7 @@ func (b Bundle) command(ctx context.Context, name string, args []string) error {
 			return err
 		}
 		log := slog.New(slog.NewJSONHandler(os.Stderr, nil))
-		load := func(slice string) (*plan.Plan, engine.Builder, error) { return b.part(*planFile, slice) }
+		load := func(slice string) (*plan.Plan, engine.Program, error) { return b.part(*planFile, slice) }
 		return Slice(ctx, Config{Load: load, Network: b.Network, Models: b.Models, Log: log}, slicechan.NewConn(f))
 	}
 	p, build, err := b.load(*planFile)
@@ -215,38 +214,31 @@ func (b Bundle) command(ctx context.Context, name string, args []string) error {
 	return errs.E(errs.Invalid, "run", "unknown command %q", name)
 }
 
-// load reads the plan and makes its builder.
-func (b Bundle) load(file string) (*plan.Plan, engine.Builder, error) {
+// load reads the plan.
+func (b Bundle) load(file string) (*plan.Plan, engine.Program, error) {
 	const op = "read plan"
 	raw := b.Plan
 	if raw == nil {
 		var err error
 		if raw, err = readPlan(file); err != nil {
-			return nil, nil, err
+			return nil, b.Program, err
 		}
 	}
 	p := &plan.Plan{}
 	if err := json.Unmarshal(raw, p); err != nil {
-		return nil, nil, errs.E(errs.Corrupt, op, "%w", err)
+		return nil, b.Program, errs.E(errs.Corrupt, op, "%w", err)
 	}
 	if err := p.Validate(); err != nil {
-		return nil, nil, errs.E(errs.Invalid, op, "%w", err)
+		return nil, b.Program, errs.E(errs.Invalid, op, "%w", err)
 	}
-	return p, b.builder(p), nil
-}
-
-func (b Bundle) builder(p *plan.Plan) engine.Builder {
 	p.Index()
-	if b.Build != nil {
-		return b.Build
-	}
-	return b.For(p)
+	return p, b.Program, nil
 }
 
 // part is load of what a slice needs of the plan, from the file that the node made of it: of
 // a plan of hundreds of slices, to read it all would be most of what a slice does. Without
 // such a file, or where one is named, it is the whole plan.
-func (b Bundle) part(file, slice string) (*plan.Plan, engine.Builder, error) {
+func (b Bundle) part(file, slice string) (*plan.Plan, engine.Program, error) {
 	if file != "" {
 		return b.load(file)
 	}
@@ -256,16 +248,17 @@ func (b Bundle) part(file, slice string) (*plan.Plan, engine.Builder, error) {
 		return b.load("")
 	}
 	if err != nil {
-		return nil, nil, errs.E(errs.Unavailable, "read plan", "%w", err)
+		return nil, b.Program, errs.E(errs.Unavailable, "read plan", "%w", err)
 	}
 	p, err := plan.ReadPart(f, slice)
 	if err = errors.Join(err, f.Close()); err != nil {
-		return nil, nil, errs.E(errs.Corrupt, "read plan", "%s: %w", name, err).WithHint("the node makes it of the bundle: have the node fetch the bundle again")
+		return nil, b.Program, errs.E(errs.Corrupt, "read plan", "%s: %w", name, err).WithHint("the node makes it of the bundle: have the node fetch the bundle again")
 	}
 	if p == nil {
 		return b.load("")
 	}
-	return p, b.builder(p), nil
+	p.Index()
+	return p, b.Program, nil
 }
 
 // resultsTo returns what takes the result of a command. Where that is standard output, steps get

@@ -36,7 +36,7 @@ const connectTimeout = 2 * time.Minute
 // Config is what Slice needs beside the channel.
 type Config struct {
 	// Load returns the plan, or the part of it that holds the slice, and the plan's builder.
-	Load    func(slice string) (*plan.Plan, engine.Builder, error)
+	Load    func(slice string) (*plan.Plan, engine.Program, error)
 	Network edge.Network                // nil where this program opens no edge between nodes
 	Models  func(llm.Setup) llm.Session // nil where it asks no model
 	Log     *slog.Logger
@@ -179,8 +179,8 @@ func (s *slice) limits() {
 // run does the slice's work. After an error its edges may be open still, for the caller to give up.
 func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 	s.limits()
-	var build engine.Builder
-	if s.plan, build, err = s.cfg.Load(s.spec.Slice); err != nil {
+	var program engine.Program
+	if s.plan, program, err = s.cfg.Load(s.spec.Slice); err != nil {
 		return nil, err
 	}
 	text, err := engine.Resolve(s.plan, s.spec.Params)
@@ -195,7 +195,7 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 	if err != nil {
 		return nil, err
 	}
-	env.Slice, env.MaskKey = s.spec.Slice, s.spec.MaskKey
+	env.MaskKey = s.spec.MaskKey
 	ctx, refuse := context.WithCancelCause(ctx)
 	defer refuse(nil)
 	if err := s.offerTokens(ctx, env, refuse); err != nil {
@@ -225,12 +225,8 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 	if err := s.checkMaskKey(); err != nil {
 		return nil, err
 	}
-	table, err := build(env)
-	if err != nil {
-		return nil, err
-	}
 	job := engine.Job{
-		Plan: s.plan, Slice: s.spec.Slice, Run: s.spec.Run, Epoch: s.spec.Epoch, Table: table, Env: env,
+		Plan: s.plan, Slice: s.spec.Slice, Run: s.spec.Run, Epoch: s.spec.Epoch, Program: program, Env: env,
 		Seal:  sealer,
 		Quiet: true, Mask: s.spec.Mask,
 		Note: func(source, what string) {

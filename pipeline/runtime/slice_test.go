@@ -18,9 +18,9 @@ import (
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/engine/dynamic"
 	"github.com/runink/runink/pipeline/engine/enginetest"
-	"github.com/runink/runink/sdk"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/vector"
 )
 
 func withData(t testing.TB, rows int) (dir string) {
@@ -35,7 +35,7 @@ func withData(t testing.TB, rows int) (dir string) {
 // local runs the plan in one piece and returns its files by block.
 func local(t testing.TB, p *plan.Plan, dir string) map[string]string {
 	t.Helper()
-	res, err := engine.RunLocal(context.Background(), p, dir, nil, dynamic.New(p), engine.LocalOptions{})
+	res, err := engine.RunLocal(context.Background(), p, dir, nil, engine.Program{}, engine.LocalOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -312,32 +312,6 @@ func TestAgentRestart(t *testing.T) {
 	}
 }
 
-// replaceStep makes a table whose step does f before its own work.
-func replaceStep(p *plan.Plan, name string, f func(b *sdk.Batch[dynamic.Row]) error) engine.Builder {
-	return func(env *engine.Env) (*engine.Table, error) {
-		t, err := dynamic.New(p)(env)
-		if err != nil {
-			return nil, err
-		}
-		old, ok := t.Steps[name].(engine.Stage)
-		if !ok {
-			return t, nil // the table is of a slice without it
-		}
-		typ := old.In().(*engine.RowType[dynamic.Row])
-		out := old.Out().(*engine.RowType[dynamic.Row])
-		t.Steps[name] = &engine.StageOf[dynamic.Row, dynamic.Row]{From: typ, To: out, Make: func() func(in, out *sdk.Batch[dynamic.Row]) error {
-			run := old.Runner()
-			return func(in, out *sdk.Batch[dynamic.Row]) error {
-				if err := f(in); err != nil {
-					return err
-				}
-				return run.Run(in, out)
-			}
-		}}
-		return t, nil
-	}
-}
-
 // The panic of a Go step in a slice is told with the author's line and the row's place. What
 // it said may hold the row, and is in the slice's log only.
 func TestPanicOfAStepNamesItsPlace(t *testing.T) {
@@ -353,18 +327,10 @@ func TestPanicOfAStepNamesItsPlace(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := enginetest.Pipeline(true, "jsonl")
 			n := &node{t: t, plan: p, dir: withData(t, 5000), run: "r1", epoch: 1}
-			stock := enginetest.Pipeline(true, "jsonl")
-			n.build = func(env *engine.Env) (*engine.Table, error) {
-				table, err := dynamic.New(stock)(env)
-				if err == nil && table.Steps["scored"] != nil {
-					from, to := table.Steps["scored"].In().(*engine.RowType[dynamic.Row]), table.Steps["scored"].Out().(*engine.RowType[dynamic.Row])
-					table.Steps["scored"] = engine.Map(from, to, func(*dynamic.Row, *dynamic.Row) error {
-						tc.panics(canary)
-						return nil
-					})
-				}
-				return table, err
-			}
+			n.build.Steps = enginetest.Watched("scored", func(*operator.Setup, *vector.Batch, int) error {
+				tc.panics(canary)
+				return nil
+			})
 			p.Blocks[2].Step.Func, p.Blocks[2].Step.GoPkg = "Scored", "github.com/runink/runink/pipeline/runtime_test"
 			got := n.start(t.Context())()
 			f := got["score"].fail
@@ -391,13 +357,11 @@ func TestStopEndsTheSlice(t *testing.T) {
 	n := &node{t: t, plan: p, dir: withData(t, 5000), run: "r1", epoch: 1}
 	entered := make(chan struct{})
 	var once sync.Once
-	n.build = func(env *engine.Env) (*engine.Table, error) {
-		return replaceStep(p, "open", func(*sdk.Batch[dynamic.Row]) error {
-			once.Do(func() { close(entered) })
-			<-env.Ctx.Done()
-			return nil
-		})(env)
-	}
+	n.build.Steps = enginetest.Watched("open", func(s *operator.Setup, _ *vector.Batch, _ int) error {
+		once.Do(func() { close(entered) })
+		<-s.Ctx.Done()
+		return nil
+	})
 	ready := make(chan *slicechan.Conn, 1)
 	n.onSpec = func(c *slicechan.Conn) { ready <- c }
 	wait := n.start(t.Context())
@@ -422,9 +386,9 @@ func TestRegionRestartsWithHigherEpoch(t *testing.T) {
 		ca := newAuthority(t)
 		n := &node{t: t, plan: p, dir: dir, run: "r1", epoch: 1, grpc: grpc, ca: ca}
 		var once sync.Once
-		n.build = replaceStep(p, "scored", func(in *sdk.Batch[dynamic.Row]) error {
+		n.build.Steps = enginetest.Watched("scored", func(_ *operator.Setup, in *vector.Batch, _ int) error {
 			var err error
-			if in.Seq >= 3 {
+			if in.From.Seq >= 3 {
 				once.Do(func() { err = errs.E(errs.Internal, "test", "killed") })
 			}
 			return err
@@ -433,7 +397,7 @@ func TestRegionRestartsWithHigherEpoch(t *testing.T) {
 		if got["score"].err == nil || got["sum"].err == nil {
 			t.Fatalf("score %v, sum %v", got["score"].err, got["sum"].err)
 		}
-		n.epoch, n.build = 2, nil
+		n.epoch, n.build.Steps = 2, nil
 		checkDone(t, p, n.start(t.Context())(), want)
 	}
 }
@@ -443,7 +407,7 @@ func TestCancelledSliceReturns(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	n := &node{t: t, plan: p, dir: withData(t, 2000), run: "r1", epoch: 1}
-	n.build = replaceStep(p, "open", func(*sdk.Batch[dynamic.Row]) error { cancel(); return nil })
+	n.build.Steps = enginetest.Watched("open", func(*operator.Setup, *vector.Batch, int) error { cancel(); return nil })
 	for name, r := range n.start(ctx)() {
 		if r.done != nil && name == "sum" {
 			t.Errorf("slice %s is done", name)

@@ -64,6 +64,6 @@ func Run(ctx context.Context, dir, dsl string, m Mode) (*plan.Plan, error) {
 
 // execute is the only call of the engine.
 func execute(ctx context.Context, p *plan.Plan, dir string, opt engine.LocalOptions) error {
-	_, err := engine.RunLocal(ctx, p, dir, nil, stock.New(p), opt)
+	_, err := engine.RunLocal(ctx, p, dir, nil, stock.Program(), opt)
 	return err
 }

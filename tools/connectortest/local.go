@@ -45,5 +45,5 @@ func Run(t *testing.T, dir, dsl string) (res *engine.LocalResult, err error) {
 	}
 	o := &connect.Outside{Plan: r.Plans[0], Log: os.Stderr, Kept: kept}
 	defer func() { err = errors.Join(err, o.Close()) }()
-	return engine.RunLocal(t.Context(), r.Plans[0], dir, nil, stock.New(r.Plans[0]), engine.LocalOptions{Outside: o, TempDir: t.TempDir()})
+	return engine.RunLocal(t.Context(), r.Plans[0], dir, nil, stock.Program(), engine.LocalOptions{Outside: o, TempDir: t.TempDir()})
 }

@@ -21,6 +21,8 @@ const deviation = "CASE WHEN count({0}) < 2 OR bool_and(isfinite({0}::DOUBLE)) T
 
 var aggregateForms = []aggregateForm{
 	{takes: "i", dsl: "count()", sql: "count(*)", gives: integer},
+	{takes: "ifdsbt", dsl: "count({0})", sql: "count({0})", gives: integer},
+	{takes: "s", dsl: "corr(len({0}), len({0}) % 3)", sql: "finite(corr(length({0}), length({0}) % 3))", gives: float, inexact: true},
 	{takes: "ifdsbt", dsl: "count_distinct({0})", sql: "count(DISTINCT {0})", gives: integer},
 	{takes: "id", dsl: "sum({0})", sql: "sum({0})"},
 	{takes: "id", dsl: "sum({0})", sql: "sum({0})"},
@@ -43,6 +45,8 @@ func (f aggregateForm) openResult(k kind) string {
 	switch {
 	case strings.HasPrefix(f.dsl, "median"), strings.HasPrefix(f.dsl, "percentile"): // what lies between infinite values
 		return fmt.Sprintf("max(abs({0}::DOUBLE)) FILTER (NOT isnan({0}::DOUBLE)) > least(1e5 * greatest(abs(%s), 1), 1e150) AND count({0}) > 1", f.sql)
+	case strings.HasPrefix(f.dsl, "corr"):
+		return "abs(" + f.sql + ") < 1e-5"
 	case f.inexact:
 		return fmt.Sprintf("%s > least(1e5 * greatest(abs(%s), 1), 1e150) AND count({0}) > 1", largest, f.sql)
 	case k == float && f.gives == 0 && !f.inOrder: // zero and minus zero are equal

@@ -13,7 +13,7 @@ func join(t *trial, d dice, name string, in stream) stream {
 	if len(left) == 0 {
 		return in
 	}
-	kind := pick(d, "inner", "inner", "left", "left", "semi", "anti")
+	kind := pick(d, "inner", "inner", "left", "left", "semi", "anti", "right", "full")
 	if in.rows > 20_000 {
 		kind = "semi"
 	}
@@ -35,6 +35,10 @@ func join(t *trial, d dice, name string, in stream) stream {
 	}
 	args := []string{"with=" + right.name, "on=[" + list(on) + "]", "kind=" + kind}
 	from := fmt.Sprintf("%s l %%s JOIN %s r ON %s", in.name, right.name, strings.Join(equal, " AND "))
+	if c, ok := d.column(in.where(string(integer))); ok && d.oneIn(4) && slices.Contains(names(right.columns), name+"r_id") && !slices.Contains(dropped, name+"r_id") {
+		args = append(args, fmt.Sprintf(`where="(%s ?? 0) < %sr_id"`, c.name, name))
+		from += fmt.Sprintf(" AND coalesce(%s, 0) < %sr_id", c.name, name)
+	}
 	if d.oneIn(2) && kind == "inner" {
 		args = append(args, "on_error=skip")
 	} else if kind == "inner" {
@@ -46,16 +50,26 @@ func join(t *trial, d dice, name string, in stream) stream {
 		t.table(name, "FROM "+from, kind)
 		return out
 	}
+	values := names(out.columns)
+	for i := range out.columns {
+		if c := &out.columns[i]; kind == "right" || kind == "full" {
+			// The rows that only the right side has bring their own keys.
+			if k := slices.Index(names(left), c.name); k >= 0 {
+				values[i] = fmt.Sprintf("coalesce(%[1]s, %[2]s) AS %[1]s", c.name, dropped[k])
+			}
+			c.serial, c.stored = false, ""
+		}
+	}
 	for _, c := range right.columns {
 		if !slices.Contains(dropped, c.name) {
 			c.nullable, c.serial = c.nullable || kind == "left", false
-			out.columns = append(out.columns, c)
+			out.columns, values = append(out.columns, c), append(values, c.name)
 		}
 	}
 	if !left[0].serial {
 		out.rows *= max(right.rows/2, 1)
 	}
-	t.table(name, "SELECT l._order * 10000 + coalesce(r._order, 0) AS _order, %s FROM "+from, list(names(out.columns)), kind)
+	t.table(name, "SELECT coalesce(l._order, (SELECT coalesce(max(_order), 0) + 1 FROM %s)) * 10000 + coalesce(r._order, 0) AS _order, %s FROM "+from, in.name, list(values), kind)
 	return out
 }
 

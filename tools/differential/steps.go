@@ -14,6 +14,7 @@ type stepMaker func(t *trial, d dice, name string, in stream) stream
 var steps = []stepMaker{
 	filter, filter, filter, derive, derive, derive, derive, aggregate, aggregate, aggregate, join, join, join,
 	cast, cast, sortRows, sortRows, selectColumns, selectColumns, rename, distinct, limit, union, explode, sample,
+	window, window, top, pivot, unpivot,
 }
 
 // The kinds that can be sorted, and those that can be keys.
@@ -85,7 +86,7 @@ func (t *trial) derive(name string, in stream, order []string, terms map[string]
 	var caveats []caveat
 	for _, target := range order {
 		x := terms[target]
-		if !x.givesNull {
+		if copies := slices.Contains(names(in.columns), x.dsl); !x.givesNull && !copies {
 			x.rejects, x.nullable = x.rejectsOrNull(), false
 		}
 		args, rejects, caveats = append(args, target+`="`+x.dsl+`"`), append(rejects, x.rejects), append(caveats, x.caveats...)

@@ -1,15 +1,10 @@
-// Package stock makes the tables of plans that need no Go code of their own, with every format that
-// Runink has. What links it is larger, and starts more slowly, than what links package dynamic only.
+// Package stock is the program of plans without Go steps, with every format.
 package stock
 
 import (
-	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine"
-	"github.com/runink/runink/pipeline/engine/dynamic"
 	"github.com/runink/runink/pipeline/format/formats"
 )
 
-// New is dynamic.New for plans with any format.
-func New(p *plan.Plan) engine.Builder {
-	return dynamic.With(formats.All)(p)
-}
+// Program returns it.
+func Program() engine.Program { return engine.Program{Formats: formats.All} }

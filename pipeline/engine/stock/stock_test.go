@@ -28,7 +28,7 @@ func run(t testing.TB, dir, dsl string, opt engine.LocalOptions) (*engine.LocalR
 	if r.Diags.HasErrors() {
 		t.Fatalf("%s\n%s", dsl, r.Diags.Render())
 	}
-	return engine.RunLocal(t.Context(), r.Plans[0], dir, nil, stock.New(r.Plans[0]), opt)
+	return engine.RunLocal(t.Context(), r.Plans[0], dir, nil, stock.Program(), opt)
 }
 
 func put(t testing.TB, dir, name string, data []byte) {

@@ -25,7 +25,7 @@ func Count(v sdk.JSON) int64 {
 
 // Includes returns whether a list has the element.
 func Includes[T string | int64 | float64 | bool](list sdk.JSON, x T) bool {
-	want := element(x)
+	want := Element(x)
 	found := false
 	jsonl.Each(string(list), func(e string) bool {
 		found = e == want
@@ -35,7 +35,8 @@ func Includes[T string | int64 | float64 | bool](list sdk.JSON, x T) bool {
 }
 
 // element writes a value as lists hold it.
-func element(x any) string {
+// Element returns an element of a list as JSON.
+func Element(x any) string {
 	switch x := x.(type) {
 	case string:
 		return string(jsonl.AppendString(nil, x))

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"regexp/syntax"
 	"slices"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -13,16 +14,20 @@ import (
 // It reads ASCII texts with a deterministic automaton, which takes one lookup a byte and is many times faster than package regexp
 // (BenchmarkMatch). That package judges other texts, and all texts if the expression has no small automaton.
 type Matcher struct {
-	re    *regexp.Regexp
-	start uint8
-	next  [][256]uint8 // by state and byte
-	atEnd [256]bool    // by state: a text that ends here matches
+	re     *regexp.Regexp
+	prefix string // what each match begins with, if a match may begin anywhere
+	start  uint8
+	next   [][256]uint8 // by state and byte
+	atEnd  [256]bool    // by state: a text that ends here matches
 	// shifts is next for an automaton of few states, else nil. The word of a byte has six bits for each state, and a state is
 	// the place of its bits. So a step is one shift, which waits for no lookup and needs no branch.
 	shifts *[256]uint64
 }
 
-const stateBits = 6
+const (
+	stateBits   = 6
+	leastPrefix = 3
+)
 
 // The states in which the automaton stops.
 const (
@@ -41,6 +46,9 @@ func MustMatcher(pattern string) *Matcher {
 	if parsed, err := syntax.Parse(pattern, syntax.Perl); err == nil {
 		if prog, err := syntax.Compile(parsed.Simplify()); err == nil && len(prog.Inst) <= maxInstructions && !slices.ContainsFunc(prog.Inst, looksAround) {
 			(&automaton{Matcher: m, prog: prog, numbers: map[string]uint8{}}).build()
+			if !slices.ContainsFunc(prog.Inst, func(in syntax.Inst) bool { return in.Op == syntax.InstEmptyWidth }) {
+				m.prefix, _ = m.re.LiteralPrefix()
+			}
 		}
 	}
 	if len(m.next) <= 64/stateBits {
@@ -69,6 +77,13 @@ func looksAround(in syntax.Inst) bool {
 
 // MatchString reports whether s contains a match.
 func (m *Matcher) MatchString(s string) bool {
+	if len(m.prefix) >= leastPrefix { // Package strings finds it many bytes at a time.
+		at := strings.Index(s, m.prefix)
+		if at < 0 {
+			return false
+		}
+		s = s[at:]
+	}
 	var state uint8
 	if m.shifts != nil {
 		state = m.shift(s)

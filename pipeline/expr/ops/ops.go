@@ -1,6 +1,6 @@
 // Package ops holds the operations of expressions that Go's operators do not do as
-// expressions promise: checked integers, nulls, conversions. Generated code and the
-// closures of package dynamic both call it, so an expression means the same in both.
+// expressions promise: checked integers, nulls, conversions. Each works on one row, and
+// package eval calls it for the rows of a batch.
 //
 // Every operation that can fail takes a pointer to the expression's error, keeps the
 // first one and then returns a zero value. Nothing here allocates without an error.

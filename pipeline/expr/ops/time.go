@@ -112,3 +112,12 @@ func DateOf(e *error, s string) time.Time {
 
 // DurationOf reads a duration such as 1h30m.
 func DurationOf(e *error, s string) time.Duration { return DurationFromText(e, s, 0) }
+
+// Between returns a-b. A duration holds about 292 years.
+func Between(e *error, a, b time.Time) time.Duration {
+	d := a.Sub(b)
+	if !b.Add(d).Equal(a) {
+		fail(e, fmt.Errorf("%w: the times are more than 292 years apart; daysBetween counts their days", ErrOverflow))
+	}
+	return d
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
+	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk"
 )
 
@@ -13,6 +14,7 @@ import (
 type Part struct {
 	Number int64 // of its first row in the file
 	Count  int
+	More   int // see Following
 	Load   func() (*Rows, error)
 	Free   func() // gives back what Load took; nil: nothing
 
@@ -34,12 +36,15 @@ func (p *Part) load() (err error) {
 	return err
 }
 
-// Append implements format.ColumnPart.
-func (p *Part) Append(dst []byte, from, to int) ([]byte, []sdk.Reject, error) {
+// Following implements format.ColumnPart.
+func (p *Part) Following() int { return p.More }
+
+// Fill implements format.ColumnPart.
+func (p *Part) Fill(b *vector.Batch, from, to int) ([]sdk.Reject, error) {
 	if err := p.load(); err != nil {
-		return dst, nil, err
+		return nil, err
 	}
-	return p.rows.Append(dst, from, to)
+	return p.rows.Fill(b, from, to)
 }
 
 // AppendJSON implements format.ColumnPart.

@@ -3,18 +3,17 @@ package columns
 import (
 	"bytes"
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
 	"strconv"
-	"unicode/utf8"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk"
 )
 
@@ -68,8 +67,8 @@ type Rows struct {
 	bad   map[int]sdk.Reject
 }
 
-// Append appends the columns of the rows from..to (exclusive), as format.ColumnPart does.
-func (p *Rows) Append(dst []byte, from, to int) (out []byte, rejects []sdk.Reject, err error) {
+// Fill is that of format.ColumnPart.
+func (p *Rows) Fill(b *vector.Batch, from, to int) (rejects []sdk.Reject, err error) {
 	var at *Column
 	defer func() {
 		if x := recover(); x != nil { // a value that its page does not have
@@ -77,15 +76,17 @@ func (p *Rows) Append(dst []byte, from, to int) (out []byte, rejects []sdk.Rejec
 		}
 	}()
 	clear(p.bad)
+	b.Reset(len(p.Columns), to-from)
 	for i, c := range p.Columns {
-		at = c
-		dst = p.column(dst, c, p.Pages[i], p.From+from, p.From+to)
+		if at = c; !c.Unused {
+			w := filler{c: c, p: p, out: b.Own(i), base: p.From + from}
+			w.fill(p.Pages[i], to-from)
+		}
 	}
 	if len(p.bad) == 0 {
-		return dst, nil, nil
+		return nil, nil
 	}
-	rejects = slices.SortedFunc(maps.Values(p.bad), func(a, b sdk.Reject) int { return cmp.Compare(a.Origin.Offset, b.Origin.Offset) })
-	return dst, rejects, nil
+	return slices.SortedFunc(maps.Values(p.bad), func(a, b sdk.Reject) int { return cmp.Compare(a.Origin.Offset, b.Origin.Offset) }), nil
 }
 
 // Damaged is the error of a file that does not hold what it says.
@@ -107,169 +108,6 @@ func (p *Rows) reject(row int, r sdk.Reject) {
 	}
 	r.Origin.Offset = p.Number + int64(row-p.From)
 	p.bad[row] = r
-}
-
-// column appends one column, in the form of package frame.
-func (p *Rows) column(dst []byte, c *Column, pages []*Page, from, to int) []byte {
-	rows := to - from
-	nulls := -1
-	if c.Field.Nullable {
-		nulls = len(dst)
-		dst = append(dst, make([]byte, rows)...)
-	}
-	fixed := rows * c.Form.Width()
-	switch c.Form.Family {
-	case "string", "list", "json":
-		fixed = rows * 4 // the lengths
-	case "time":
-		fixed += rows * 4 // the nanoseconds
-	}
-	start := len(dst)
-	dst = slices.Grow(dst, fixed)[:start+fixed]
-	w := &filler{c: c, p: p, dst: dst, start: start, rows: rows, nulls: nulls}
-	if !c.there {
-		p.slots = append(p.slots[:0], make([]int32, rows)...)
-		for i := range p.slots {
-			p.slots[i] = -1
-		}
-		w.values(&Values{}, p.slots, 0, from)
-		return w.dst
-	}
-	for _, pg := range pages {
-		if pg.From >= to || pg.To <= from {
-			continue
-		}
-		p.slots = pg.slots(p.slots[:0], from, to)
-		w.values(pg.Values, p.slots, max(pg.From, from)-from, from)
-	}
-	return w.dst
-}
-
-// filler writes the values of one column.
-type filler struct {
-	c     *Column
-	p     *Rows
-	dst   []byte
-	start int // of the fixed bytes in dst
-	rows  int
-	nulls int // where they are in dst, -1 for none
-}
-
-// values writes values by their slots, from row at on. base is the row of the row group that row 0
-// is.
-func (w *filler) values(v *Values, slots []int32, at, base int) {
-	c := w.c
-	fixed := w.dst[w.start:]
-	switch {
-	case c.convert != nil || c.nan:
-	case c.Form.Width() == 0:
-		w.texts(v, slots, at, base)
-		return
-	case c.Form.Family == "time":
-		for i, s := range slots {
-			if s < 0 {
-				w.missing(at+i, base)
-				continue
-			}
-			sec, nsec := c.Kind.time(v, s)
-			binary.LittleEndian.PutUint64(fixed[(at+i)*8:], sec)
-			binary.LittleEndian.PutUint32(fixed[w.rows*8+(at+i)*4:], nsec)
-		}
-		return
-	case c.Form.Width() == 8:
-		for i, s := range slots {
-			if s < 0 {
-				w.missing(at+i, base)
-				continue
-			}
-			binary.LittleEndian.PutUint64(fixed[(at+i)*8:], v.N[s])
-		}
-		return
-	}
-	for i, s := range slots {
-		if s < 0 || c.absent(v, s) {
-			w.missing(at+i, base)
-			continue
-		}
-		d := datum{}
-		switch {
-		case c.convert != nil:
-			var ok bool
-			if d, ok = c.convert(v, s); !ok {
-				w.p.reject(base+at+i, sdk.Reject{Kind: sdk.KindDecode, Field: c.Name, Err: c.wrong})
-				d = datum{}
-			}
-		case c.Form.Width() == 0:
-			d.s = string(v.Text(s))
-		default:
-			d.n = v.N[s]
-		}
-		w.put(at+i, d)
-	}
-}
-
-// absent reports whether a value of the file stands for a missing one.
-func (c *Column) absent(v *Values, i int32) bool {
-	if c.nan {
-		return math.IsNaN(math.Float64frombits(v.N[i]))
-	}
-	return c.nulls != nil && v.Ends != nil && c.missing(v.Text(i))
-}
-
-func (w *filler) texts(v *Values, slots []int32, at, base int) {
-	c := w.c
-	for i, s := range slots {
-		if s < 0 || c.nulls != nil && c.missing(v.Text(s)) {
-			w.missing(at+i, base)
-			continue
-		}
-		b := v.Text(s)
-		if !v.Plain && !utf8.Valid(b) {
-			w.p.reject(base+at+i, sdk.Reject{Kind: sdk.KindDecode, Field: c.Name, Err: errBytes})
-			b = nil
-		}
-		binary.LittleEndian.PutUint32(w.dst[w.start+(at+i)*4:], uint32(len(b)))
-		w.dst = append(w.dst, b...)
-	}
-}
-
-// errBytes is the error of a binary value that is no text.
-var errBytes = fmt.Errorf("the bytes are no text in UTF-8")
-
-// missing writes what a missing value stands for, or refuses its row.
-func (w *filler) missing(row, base int) {
-	c := w.c
-	if c.Missing != "" {
-		w.p.reject(base+row, sdk.Reject{Kind: sdk.KindContract, Rule: c.Missing, Field: c.Name})
-	}
-	if w.nulls >= 0 && c.null {
-		w.dst[w.nulls+row] = 1
-	}
-	w.put(row, c.fresh)
-}
-
-// put writes one value.
-func (w *filler) put(row int, d datum) {
-	fixed, le := w.dst[w.start:], binary.LittleEndian
-	switch c := w.c; c.Form.Width() {
-	case 0:
-		le.PutUint32(fixed[row*4:], uint32(len(d.s)))
-		w.dst = append(w.dst, d.s...)
-	case 8:
-		le.PutUint64(fixed[row*8:], d.n)
-		if c.Form.Family == "time" {
-			le.PutUint32(fixed[w.rows*8+row*4:], d.nsec)
-		}
-	case 4:
-		if c.Form.Family == "float" {
-			d.n = uint64(math.Float32bits(float32(math.Float64frombits(d.n))))
-		}
-		le.PutUint32(fixed[row*4:], uint32(d.n))
-	case 2:
-		le.PutUint16(fixed[row*2:], uint16(d.n))
-	default:
-		fixed[row] = byte(d.n)
-	}
 }
 
 // AppendJSON appends a row of the part as an object. A value that JSON has no number for is text.

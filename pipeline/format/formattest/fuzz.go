@@ -11,7 +11,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
-	"github.com/runink/runink/sdk/frame"
+	"github.com/runink/runink/pipeline/vector"
 )
 
 // types are those that a contract can have. Every column of a file is read as each.
@@ -63,44 +63,20 @@ func read(t *testing.T, columnar format.Columnar, file []byte, typ byte) {
 			}
 			break
 		}
-		b, _, err := p.Append(nil, 0, p.Rows())
-		if err != nil {
+		var b vector.Batch
+		if _, err := p.Fill(&b, 0, p.Rows()); err != nil {
 			p.Close()
 			break
 		}
-		c := frame.NewCols(b, uint32(p.Rows()))
-		for _, col := range src.Columns {
-			skip(c, &col.Field)
-		}
-		if err := c.Close(); err != nil {
-			t.Fatal(err)
+		for _, v := range b.Cols {
+			if new(vector.Vector).Append(v, nil); v.Len() != p.Rows() { // a text outside its page would panic
+				t.Fatalf("a column has %d of %d rows", v.Len(), p.Rows())
+			}
 		}
 		p.AppendJSON(nil, p.Rows()-1)
 		p.Close()
 	}
 	if err := r.Close(); err != nil {
 		t.Fatal(err)
-	}
-}
-
-// skip reads past a column.
-func skip(c *frame.Cols, f *plan.Field) {
-	if f.Nullable {
-		c.Fixed(1)
-	}
-	switch f.Type {
-	case "string", "json", "[]int64", "[]string", "[]float64", "[]bool":
-		c.Strings()
-	case "bool", "int8", "uint8":
-		c.Fixed(1)
-	case "int16", "uint16":
-		c.Fixed(2)
-	case "int32", "uint32", "float32":
-		c.Fixed(4)
-	case "time":
-		c.Fixed(8)
-		c.Fixed(4)
-	default:
-		c.Fixed(8)
 	}
 }

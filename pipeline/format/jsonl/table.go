@@ -27,6 +27,8 @@ type Table struct {
 	joined bool // objects follow each other without a line end
 
 	given []givenKey
+
+	left leftOut
 }
 
 // Text says how the file is read.
@@ -62,7 +64,10 @@ func Open(src *format.Source, head format.Head) (*Table, error) {
 	if start := bytes.TrimSpace(head.Data); records == 0 && len(start) > 0 && start[0] != '{' && start[0] != '[' {
 		t.text.Notes = append(t.text.Notes, "the file does not begin with a JSON object; if it is CSV, say format=csv on @source")
 	}
-	t.noteUnsampled(found.names)
+	t.text.Later = t.left.all
+	for _, key := range found.names {
+		t.left.add(t.Unsampled(key))
+	}
 	wanted := map[string]int{}
 	for _, c := range t.Columns {
 		wanted[plan.NameWords(c.Name)]++
@@ -99,18 +104,6 @@ func Open(src *format.Source, head format.Head) (*Table, error) {
 	return t, nil
 }
 
-// maxUnsampled bounds the notes about keys that are left out: some files have values as keys.
-const maxUnsampled = 20
-
-func (t *Table) noteUnsampled(keys []string) {
-	n := 0
-	for _, key := range keys {
-		if note := t.Unsampled(key); note != "" && n < maxUnsampled {
-			t.text.Notes, n = append(t.text.Notes, note), n+1
-		}
-	}
-}
-
 // next is format.Text.Next: a record is a line.
 func next(data []byte, least int, last bool) int {
 	if least < len(data) {
@@ -144,7 +137,7 @@ const maxOthers = 10_000
 // Key returns the column's. Lines mostly have the same keys in the same order, so it is one
 // comparison a key.
 func (s *Scanner) Alias() bool {
-	if len(s.t.alias)+len(s.t.words) == 0 {
+	if len(s.t.alias)+len(s.t.words)+len(s.t.Sampled) == 0 {
 		return false
 	}
 	if s.at < len(s.others) && s.others[s.at].key == string(s.key) {
@@ -162,6 +155,9 @@ func (s *Scanner) Alias() bool {
 	}
 	if column == string(s.key) {
 		column = "" // it was asked for already
+	}
+	if column == "" {
+		s.t.left.add(s.t.Unsampled(string(s.key)))
 	}
 	if len(s.others) < maxOthers {
 		if s.known == nil {

@@ -66,29 +66,36 @@ var errHalf = errors.New(`the text has half of a character, such as \ud83d witho
 
 // String reads text into v. It returns false for null and after an error.
 func (s *Scanner) String(v *string) bool {
+	b, ok := s.Text()
+	if ok {
+		*v = s.slab.String(b)
+	}
+	return ok
+}
+
+// Text is String without a copy. The bytes are valid until the next call.
+func (s *Scanner) Text() ([]byte, bool) {
 	if s.err != nil || s.p >= len(s.b) || s.b[s.p] != '"' {
 		if s.err != nil || s.null() {
-			return false
+			return nil, false
 		}
 		if at := s.p; s.p < len(s.b) && (s.b[at] == '-' || s.b[at]-'0' <= 9) {
 			if n := s.number(); text.IsNumber(n) { // a text as it stands, such as a postcode
-				*v = s.slab.String(n)
-				return true
+				return n, true
 			}
 			s.p = at
 		}
 		s.other("text")
-		return false
+		return nil, false
 	}
 	b, plain := s.quoted(&s.buf)
 	if !plain && s.half {
 		s.failField(errHalf)
 	}
 	if s.err != nil || s.t.null != nil && contains(s.t.null, b) {
-		return false
+		return nil, false
 	}
-	*v = s.slab.String(b)
-	return true
+	return b, true
 }
 
 // numeric returns the bytes of a number. It may be in quotes: so protobuf writes integers of

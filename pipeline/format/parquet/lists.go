@@ -144,7 +144,7 @@ func (c *chunk) nextLists(raw *storedPage) error {
 		return err
 	}
 	if buf != nil {
-		c.stored.free.Put(buf)
+		c.stored.put(buf)
 	}
 	if c.stored.rows == 0 {
 		there = c.lists.end(rows, there)

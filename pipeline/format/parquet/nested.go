@@ -106,7 +106,7 @@ func (l *cursor) load() error {
 		return fmt.Errorf("null parts: %w", err)
 	}
 	if l.buf != nil {
-		l.stored.free.Put(l.buf)
+		l.stored.put(l.buf)
 	}
 	l.slot = 0
 	l.values, l.index, l.buf, err = l.valuesOf(raw, bytes.Count(l.defined, []byte{byte(l.maxDefined)}))

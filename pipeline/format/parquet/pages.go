@@ -10,6 +10,7 @@ import (
 	pqformat "github.com/parquet-go/parquet-go/format"
 
 	"github.com/runink/runink/pipeline/format/columns"
+	"github.com/runink/runink/pipeline/vector"
 )
 
 // page is one whose memory is used again.
@@ -30,12 +31,13 @@ type chunk struct {
 	rows     int
 	size     int // rows of a part
 
-	mu     sync.Mutex
-	stored *stored
-	held   []*page         // in order
-	read   int             // rows
-	words  *columns.Values // the dictionary
-	known  int             // its values
+	mu      sync.Mutex
+	stored  *stored
+	held    []*page         // in order
+	read    int             // rows
+	words   *columns.Values // the dictionary
+	wordsIn *[]byte         // what it lies in
+	known   int             // its values
 }
 
 // take returns the pages with the rows [from, to), which must be given back.
@@ -79,19 +81,19 @@ func (c *chunk) next() error {
 	}
 	if raw.rows < 0 {
 		c.known = int(raw.head.DictionaryPageHeader.V.NumValues)
-		c.words, _, err = c.decode(raw, pqformat.Plain, c.known) // its buffer stays with it
+		c.words, c.wordsIn, err = c.decode(raw, pqformat.Plain, c.known)
 		return err
 	}
 	if c.lists != nil {
 		return c.nextLists(raw)
 	}
 	if raw.rows == 0 {
-		c.stored.free.Put(raw.buf)
+		c.stored.put(raw.buf)
 		return nil
 	}
 	p := &page{Page: columns.Page{From: c.read, To: c.read + raw.rows}}
 	count := raw.rows
-	if c.optional && len(raw.levels) > 0 {
+	if c.optional && len(raw.levels) > 0 && !allThere(raw.levels, raw.rows) {
 		there, err := runs(make([]byte, 0, raw.rows), raw.levels, 1, raw.rows)
 		if err != nil {
 			return fmt.Errorf("null rows: %w", err)
@@ -128,10 +130,10 @@ func (c *chunk) valuesOf(raw *storedPage, count int) (v *columns.Values, index [
 	case how == pqformat.RLEDictionary || how == oldDictionary:
 		v = c.words
 		index, err = c.indexes(raw.data, count)
-		c.stored.free.Put(raw.buf)
+		c.stored.put(raw.buf)
 	case how == pqformat.RLE && c.typ.Kind() == parquet.Boolean:
 		v, err = flags(raw.data, count)
-		c.stored.free.Put(raw.buf)
+		c.stored.put(raw.buf)
 	default:
 		v, buf, err = c.decode(raw, how, count)
 	}
@@ -168,7 +170,7 @@ func (c *chunk) decode(raw *storedPage, how pqformat.Encoding, count int) (*colu
 		return nil, nil, err
 	}
 	if buf != raw.buf {
-		c.stored.free.Put(raw.buf)
+		c.stored.put(raw.buf)
 	}
 	v := c.stores().load(in, count)
 	if v.Len() < count {
@@ -201,10 +203,13 @@ func (c *chunk) indexes(data []byte, count int) ([]int32, error) {
 	if err != nil {
 		return nil, fmt.Errorf("indexes of the dictionary: %w", err)
 	}
-	for _, i := range index {
-		if uint32(i) >= uint32(c.known) {
-			return nil, fmt.Errorf("value %d of a dictionary of %d", i, c.known)
-		}
+	// One subtraction for each is negative for an index beyond the dictionary, or the index itself is.
+	outside, last := int32(0), int32(c.known-1)
+	for _, pair := range vector.Cast[[2]int32](index) {
+		outside |= pair[0] | pair[1] | (last - pair[0]) | (last - pair[1])
+	}
+	if odd := index[len(index)-1]; outside|odd|(last-odd) < 0 {
+		return nil, fmt.Errorf("a value beyond a dictionary of %d", c.known)
 	}
 	return index, nil
 }
@@ -226,7 +231,7 @@ func (c *chunk) give(list []*page) {
 	for _, p := range list {
 		if p.uses--; p.uses == 0 {
 			if p.buf != nil {
-				c.stored.free.Put(p.buf)
+				c.stored.put(p.buf)
 			}
 			if index := p.Index; index != nil {
 				c.stored.slots.Put(&index) // its own variable: a pointer into the page would keep that
@@ -238,6 +243,9 @@ func (c *chunk) give(list []*page) {
 		c.held = c.held[1:]
 	}
 	if len(c.held) == 0 && c.read >= c.rows {
-		c.words = nil
+		if c.wordsIn != nil {
+			c.stored.put(c.wordsIn)
+		}
+		c.words, c.wordsIn = nil, nil
 	}
 }

@@ -12,7 +12,7 @@ type part struct {
 }
 
 func (p *part) columns() *columns.Part {
-	return &columns.Part{Number: p.first, Count: p.to - p.from, Load: p.load, Free: p.free}
+	return &columns.Part{Number: p.first, Count: p.to - p.from, More: (p.g.rows - p.to + p.r.size - 1) / p.r.size, Load: p.load, Free: p.free}
 }
 
 // load gets the pages of all columns. Parts begin with different columns, so that workers do not

@@ -123,6 +123,17 @@ func (r *reader) Notes() []string { return r.notes }
 // Only implements format.Divided: row groups are whole.
 func (r *reader) Only(from, to int64) { r.from, r.to = from, to }
 
+// SeekRow implements format.Seeker: it goes to the start of the row's group.
+func (r *reader) SeekRow(row int64) {
+	r.first, r.group, r.open = 0, 0, nil
+	for _, g := range r.file.RowGroups() {
+		if r.first+g.NumRows() > row {
+			return
+		}
+		r.first, r.group = r.first+g.NumRows(), r.group+1
+	}
+}
+
 // begins is the place of a row group's first byte. Not all writers say it.
 func begins(g *pqformat.RowGroup) int64 {
 	at := int64(math.MaxInt64)
@@ -162,6 +173,9 @@ func (r *reader) begin(rg parquet.RowGroup) *group {
 	g := &group{rows: int(rg.NumRows()), chunks: make([]*chunk, len(r.columns))}
 	meta := r.file.Metadata().RowGroups[r.group].Columns
 	for i, c := range r.columns {
+		if c.Unused {
+			continue
+		}
 		if c.kind.shape != nil {
 			g.chunks[i] = r.nestedChunk(c, meta, g.rows)
 		} else if c.leaf >= 0 {

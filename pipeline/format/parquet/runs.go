@@ -4,6 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"slices"
+
+	"github.com/parquet-go/bitpack"
 )
 
 var errWidth = errors.New("numbers of more than 32 bits")
@@ -21,6 +24,7 @@ func runs[T byte | int32](dst []T, src []byte, width, count int) ([]T, error) {
 		return append(dst, make([]T, count)...), nil
 	}
 	mask := uint64(1)<<width - 1
+	dst = slices.Grow(dst, count)
 	for len(dst) < end {
 		head, n := binary.Uvarint(src)
 		if n <= 0 {
@@ -35,8 +39,10 @@ func runs[T byte | int32](dst []T, src []byte, width, count int) ([]T, error) {
 			}
 			v := T(word(src[:size]) & mask)
 			src = src[size:]
-			for range min(head>>1, left) {
-				dst = append(dst, v)
+			at := len(dst)
+			dst = dst[:at+int(min(head>>1, left))]
+			for i := at; i < len(dst); i++ {
+				dst[i] = v
 			}
 			continue
 		}
@@ -45,6 +51,11 @@ func runs[T byte | int32](dst []T, src []byte, width, count int) ([]T, error) {
 		n = int(min(left, uint64(len(packed)*8/width)))
 		if n == 0 && head>>1 > 0 {
 			return dst, io.ErrUnexpectedEOF
+		}
+		if words, ok := any(dst).([]int32); ok && len(src) >= bitpack.PaddingInt32 {
+			bitpack.Unpack(words[len(dst):len(dst)+n], packed[:len(packed)+bitpack.PaddingInt32], uint(width))
+			dst = dst[:len(dst)+n]
+			continue
 		}
 		for i := range n {
 			at := i * width
@@ -57,6 +68,18 @@ func runs[T byte | int32](dst []T, src []byte, width, count int) ([]T, error) {
 		}
 	}
 	return dst, nil
+}
+
+// allThere reports whether the levels of a page say that each of its rows has a value.
+func allThere(levels []byte, rows int) bool {
+	for rows > 0 {
+		head, n := binary.Uvarint(levels)
+		if n <= 0 || head&1 != 0 || n == len(levels) || levels[n] != 1 {
+			return false
+		}
+		levels, rows = levels[n+1:], rows-int(min(head>>1, uint64(rows)))
+	}
+	return true
 }
 
 // word reads up to 8 bytes.

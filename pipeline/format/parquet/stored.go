@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/bits"
 	"sync"
 
 	"github.com/klauspost/compress/snappy"
@@ -28,20 +29,22 @@ const maxRows = maxPage / 4
 type storage struct {
 	in   io.ReaderAt
 	zstd *zstd.Decoder // several goroutines may use it
-	free sync.Pool     // of *[]byte
+	free [64]sync.Pool // of *[]byte, by size class
 	// slots are those of *[]int32: indexes of dictionaries.
 	slots sync.Pool
 }
 
-// get returns a buffer of some size.
+// get returns a buffer of some size. Pages of several columns differ much in size, so each power of two has a pool.
 func (s *storage) get(size int) *[]byte {
-	b, _ := s.free.Get().(*[]byte)
+	b, _ := s.free[bits.Len(uint(size))].Get().(*[]byte)
 	if b == nil || cap(*b) < size {
-		return new(make([]byte, size, size+size/4))
+		return new(make([]byte, size, min(size+size/8, 1<<bits.Len(uint(size))-1)))
 	}
 	*b = (*b)[:size]
 	return b
 }
+
+func (s *storage) put(b *[]byte) { s.free[bits.Len(uint(cap(*b)))].Put(b) }
 
 // stored reads the pages of one column of a row group.
 //
@@ -145,7 +148,7 @@ func (s *stored) load(p *storedPage, at int64, kinds int) error {
 			return err
 		}
 		p.repeats, p.levels = bytes.Clone(p.repeats), bytes.Clone(p.levels)
-		s.free.Put(packed)
+		s.put(packed)
 	} else {
 		p.buf, data = packed, data[plain:]
 	}

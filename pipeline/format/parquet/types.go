@@ -15,6 +15,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/columns"
+	"github.com/runink/runink/pipeline/vector"
 )
 
 // kind is what a column of a file is to a pipeline, and how it is stored.
@@ -204,14 +205,14 @@ func julian(v encoding.Values, _ int) columns.Values {
 
 func texts(v encoding.Values, _ int) columns.Values {
 	data, ends := v.Data()
-	out := columns.Values{Data: data, Ends: ends, Plain: true}
-	for _, c := range data {
-		if c >= 0x80 {
-			out.Plain = false
-			break
-		}
+	bits := uint64(0)
+	for _, w := range vector.Cast[uint64](data) {
+		bits |= w
 	}
-	return out
+	for _, c := range data[len(data)&^7:] {
+		bits |= uint64(c)
+	}
+	return columns.Values{Data: data, Ends: ends, Plain: bits&0x8080808080808080 == 0}
 }
 
 // written makes text of values of a fixed width.

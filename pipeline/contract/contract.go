@@ -1,0 +1,119 @@
+// Package contract holds rows against the rules of their fields.
+package contract
+
+import (
+	"math"
+	"slices"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/plan/rule"
+	"github.com/runink/runink/pipeline/expr/ops"
+	"github.com/runink/runink/pipeline/vector"
+)
+
+// Rule is one rule of one field.
+type Rule struct {
+	Name, Field string
+	Column      int
+	// breaking calls broken for each row that breaks the rule. It may do so for nulls, too.
+	breaking func(v *vector.Vector, broken func(row int))
+}
+
+// Rules returns the rules of some fields, in the order in which they count. Whether a field that cannot be null was there
+// only the decoders know, so they see to required. Here a null breaks that rule and no other.
+func Rules(fields []plan.Field) (all []Rule, err error) {
+	for column := range fields {
+		f := &fields[column]
+		for _, r := range f.Rules {
+			breaking, err := compile(f, r)
+			if err != nil {
+				return nil, errs.E(errs.Invalid, "read contract", "field %s: %w", f.Name, err).WithField(f.Name)
+			}
+			if r.Name != "required" || f.Nullable {
+				all = append(all, Rule{r.Name, f.Name, column, breaking})
+			}
+		}
+	}
+	return all, nil
+}
+
+func compile(f *plan.Field, r plan.Rule) (func(*vector.Vector, func(int)), error) {
+	parsed, err := rule.Parse(f, r)
+	if err != nil {
+		return nil, err
+	}
+	args := &vector.Vector{Kind: vector.TypeOf(f.Type).Kind, N: make([]int64, len(parsed.Args))}
+	for i, a := range parsed.Args {
+		args.SetValue(i, a)
+	}
+	switch {
+	case r.Name == "required":
+		return each(func(v *vector.Vector, i int) bool { return !v.IsNull(i) }), nil
+	case r.Name == "pattern":
+		m := ops.MustMatcher(parsed.Pattern.String())
+		return each(func(v *vector.Vector, i int) bool { return m.MatchString(v.String(i)) }), nil
+	case r.Name == "enum" && args.Kind == vector.Text:
+		return each(func(v *vector.Vector, i int) bool { return slices.Contains(r.Args, v.String(i)) }), nil
+	case r.Name == "enum":
+		return each(func(v *vector.Vector, i int) bool {
+			at := slices.Index(args.N, v.N[i])
+			return at >= 0 && args.High(at) == v.High(i)
+		}), nil
+	case r.Name == "min" || r.Name == "max":
+		return bounded(args, r.Name == "max"), nil
+	}
+	return nil, errs.E(errs.Unimplemented, "read rule", "%s of %s", r.Name, f.Type)
+}
+
+func each(holds func(v *vector.Vector, i int) bool) func(*vector.Vector, func(int)) {
+	return func(v *vector.Vector, broken func(int)) {
+		for i := range v.N {
+			if !holds(v, i) {
+				broken(i)
+			}
+		}
+	}
+}
+
+// bounded is min, or max if upper is set. A NaN breaks only min.
+func bounded(bound *vector.Vector, upper bool) func(*vector.Vector, func(int)) {
+	if bound.Kind == vector.Float {
+		limit := bound.Float(0)
+		return each(func(v *vector.Vector, i int) bool {
+			f := v.Float(i)
+			return upper && (f <= limit || math.IsNaN(f)) || !upper && f >= limit
+		})
+	}
+	slow, flip := each(func(v *vector.Vector, i int) bool { return vector.CompareValues(v, i, bound, 0, upper) >= 0 }), -int64(vector.Bit(upper))
+	return func(v *vector.Vector, broken func(int)) {
+		if len(v.Hi)+len(bound.Hi) > 0 {
+			slow(v, broken)
+			return
+		}
+		limit := bound.N[0] ^ flip
+		for i, w := range v.N {
+			if w^flip < limit {
+				broken(i)
+			}
+		}
+	}
+}
+
+// Check returns the first rule that each row breaks, or nothing if no row breaks any. It may use buf.
+func Check(buf []*Rule, rules []Rule, b *vector.Batch) []*Rule {
+	buf = buf[:0]
+	for k := range rules {
+		r := &rules[k]
+		v := b.Cols[r.Column]
+		r.breaking(v, func(row int) {
+			if v.IsNull(row) && r.Name != "required" {
+				return
+			}
+			if buf = vector.Grown(buf, b.Len); buf[row] == nil {
+				buf[row] = r
+			}
+		})
+	}
+	return buf
+}

@@ -1,0 +1,46 @@
+package enginetest
+
+import (
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/operator/all"
+	"github.com/runink/runink/pipeline/vector"
+)
+
+// Watched returns the steps of a program in which a built-in step calls f for each row before its own work, as if f were
+// a user's code. An error of f ends the run.
+func Watched(block string, f func(s *operator.Setup, b *vector.Batch, row int) error) map[string]operator.Bind {
+	return map[string]operator.Bind{block: func(s *operator.Setup) (operator.Operator, error) {
+		own, step := *s, *s.Block.Step
+		own.Block, step.Func = new(*s.Block), ""
+		own.Block.Step = &step
+		op, err := all.Bind(&own)
+		return &watched{op, s, f}, err
+	}}
+}
+
+type watched struct {
+	operator.Operator
+	setup *operator.Setup
+	f     func(*operator.Setup, *vector.Batch, int) error
+}
+
+// Use implements operator.Operator.
+func (w *watched) Use(out []bool) [][]bool {
+	w.Operator.Use(out)
+	return [][]bool{operator.Every(w.setup.In(0))}
+}
+
+// Worker implements operator.Operator.
+func (w *watched) Worker(number, input int) operator.Push {
+	push := w.Operator.Worker(number, input)
+	return func(in *vector.Batch, out operator.Output) (err error) {
+		at := &operator.Progress{Batch: in}
+		for out.Track(at); at.Row < in.Len && err == nil; at.Row++ {
+			err = w.f(w.setup, in, at.Row)
+		}
+		if out.Track(nil); err != nil {
+			return err
+		}
+		return push(in, out)
+	}
+}

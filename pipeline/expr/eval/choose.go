@@ -1,0 +1,88 @@
+package eval
+
+import "github.com/runink/runink/pipeline/vector"
+
+// choose is `condition ? a : b`.
+func choose(kind vector.Kind, condition Test, a, b Value) Value {
+	var m merger
+	return func(s *Scope, rows []int32) *vector.Vector {
+		yes := condition(s, rows)
+		switch len(yes) {
+		case 0:
+			return b(s, rows)
+		case len(rows):
+			return a(s, rows)
+		}
+		m.rest = vector.Without(m.rest, rows, yes)
+		return m.merge(s, kind, a(s, yes), yes, b(s, m.rest))
+	}
+}
+
+// orElse is `a ?? b`.
+func orElse(kind vector.Kind, a, b Value) Value {
+	var (
+		m     merger
+		there []int32
+	)
+	return func(s *Scope, rows []int32) *vector.Vector {
+		v := a(s, rows)
+		if len(v.Null) == 0 {
+			return v
+		}
+		m.rest = selectNulls(m.rest, v, rows)
+		there = vector.Without(there, rows, m.rest)
+		return m.merge(s, kind, v, there, b(s, m.rest))
+	}
+}
+
+// merger makes one vector of some rows of another and the rest of a third.
+type merger struct {
+	out  vector.Vector
+	rest []int32
+}
+
+func (m *merger) merge(s *Scope, kind vector.Kind, a *vector.Vector, some []int32, b *vector.Vector) *vector.Vector {
+	m.out.Reset(kind, s.batch.Len)
+	clear(m.out.N)
+	m.take(a, some)
+	m.take(b, m.rest)
+	return &m.out
+}
+
+func (m *merger) take(src *vector.Vector, rows []int32) {
+	if m.out.Kind == vector.Text || len(src.Hi)+len(src.Null) > 0 {
+		for _, i := range rows {
+			m.out.Set(int(i), src, int(i))
+		}
+		return
+	}
+	for _, i := range rows {
+		m.out.N[i] = src.N[i]
+	}
+}
+
+func selectNulls(dst []int32, v *vector.Vector, rows []int32) []int32 {
+	if len(v.Null) == 0 {
+		return rows[:0:0]
+	}
+	dst = vector.Sized(dst, len(rows))
+	n := 0
+	for _, i := range rows {
+		dst[n] = i
+		n += vector.Bit(v.Null[i])
+	}
+	return dst[:n]
+}
+
+// truth makes a column of truth values of a condition.
+func truth(t Test) Value {
+	var out vector.Vector
+	return func(s *Scope, rows []int32) *vector.Vector {
+		out.Reset(vector.Int, s.batch.Len)
+		clear(out.N)
+		for _, i := range t(s, rows) {
+			out.N[i] = 1
+		}
+		return &out
+	}
+}

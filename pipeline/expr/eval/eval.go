@@ -1,0 +1,236 @@
+// Package eval evaluates expressions a column at a time.
+//
+// Each part of an expression gets the rows that count, as an ascending list, so `and`, `or`, `?:` and `??` leave out
+// what they do not need. A row keeps the first error that it meets. Outside the rows that count, and in rows that have
+// failed, a result has values of no meaning.
+package eval
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/ops"
+	"github.com/runink/runink/pipeline/vector"
+)
+
+// Scope is a batch and the errors of its rows.
+type Scope struct {
+	batch  *vector.Batch
+	errs   []error
+	failed int
+	good   []int32
+}
+
+// Begin takes the next batch, and returns all its rows.
+func (s *Scope) Begin(b *vector.Batch) []int32 {
+	if s.failed > 0 {
+		clear(s.errs)
+	}
+	s.batch, s.failed = b, 0
+	return vector.Rows(b.Len)
+}
+
+// Fail gives a row an error, unless it has one.
+func (s *Scope) Fail(row int32, err error) {
+	if s.failed == 0 {
+		s.errs = vector.Sized(s.errs, s.batch.Len)
+	}
+	if s.errs[row] == nil {
+		s.errs[row] = err
+		s.failed++
+	}
+}
+
+// Errors returns the error of each row, or nothing if no row has one.
+func (s *Scope) Errors() []error {
+	if s.failed == 0 {
+		return nil
+	}
+	return s.errs
+}
+
+// Good returns those of some rows that have no error. The list is valid until the next call.
+func (s *Scope) Good(rows []int32) []int32 {
+	if s.failed == 0 {
+		return rows
+	}
+	s.good = vector.Sized(s.good, len(rows)+1)[:0]
+	for _, i := range rows {
+		if s.errs[i] == nil {
+			s.good = append(s.good, i)
+		}
+	}
+	return s.good
+}
+
+// Value returns a vector with a row for each of the batch. One worker uses it, and its result is valid until its next call.
+type Value func(s *Scope, rows []int32) *vector.Vector
+
+// Test returns those of some rows for which a condition holds, in the same way.
+type Test func(s *Scope, rows []int32) []int32
+
+// Compiler makes Values and Tests for batches of one schema.
+type Compiler struct {
+	Fields []plan.Field
+	// Param returns the value of a parameter of the run.
+	Param func(name string) any
+}
+
+func kindOf(n *expr.Node) vector.Kind {
+	switch n.Kind {
+	case expr.Float:
+		return vector.Float
+	case expr.Time:
+		return vector.Time
+	case expr.String, expr.JSON:
+		return vector.Text
+	}
+	return vector.Int
+}
+
+// Value compiles an expression. Unless nulls is set, a null result is an error of its row.
+func (c *Compiler) Value(n *expr.Node, nulls bool) Value {
+	if one := c.constant(n); one != nil {
+		return repeated(one)
+	}
+	return c.value(n, nulls && n.Nullable)
+}
+
+func (c *Compiler) value(n *expr.Node, nulls bool) Value {
+	switch n.Op {
+	case expr.OpField:
+		at := plan.FieldIndex(c.Fields, n.Name)
+		return unlessNull(func(s *Scope, _ []int32) *vector.Vector { return s.batch.Cols[at] }, nulls || !n.Nullable, n.Name)
+	case expr.OpNull:
+		one := &vector.Vector{Kind: kindOf(n), N: []int64{0}, Null: []bool{true}}
+		return unlessNull(repeated(one), nulls, "the value")
+	case expr.OpIf:
+		return choose(kindOf(n), c.Test(n.Args[0]), c.Value(n.Args[1], nulls), c.Value(n.Args[2], nulls))
+	case expr.OpElse:
+		return orElse(kindOf(n), c.Value(n.Args[0], true), c.Value(n.Args[1], nulls))
+	case expr.OpCall:
+		return unlessNull(c.call(n), nulls || !n.Nullable, "the result of "+n.Name)
+	case expr.OpFloat:
+		return toFloat(c.Value(n.Args[0], nulls), n.Args[0].Scale)
+	case expr.OpScale:
+		return c.scale(n, nulls)
+	}
+	if n.Kind == expr.Bool {
+		return truth(c.Test(n))
+	}
+	return c.arithmetic(n)
+}
+
+// constant returns one row with the value of an expression that reads no field and cannot fail, and else nil.
+func (c *Compiler) constant(n *expr.Node) *vector.Vector {
+	one := &vector.Vector{Kind: kindOf(n), N: []int64{0}}
+	switch {
+	case n.Op == expr.OpParam:
+		one.SetValue(0, c.Param(n.Name))
+	case n.Op == expr.OpConst:
+		one.SetValue(0, literal(n))
+	case n.Nullable || len(n.Args) == 0:
+		return nil
+	default:
+		for _, a := range n.Args {
+			if a.Op != expr.OpConst && a.Op != expr.OpParam && !onlyLiterals(a) {
+				return nil
+			}
+		}
+		s := &Scope{}
+		if one = c.value(n, false)(s, s.Begin(&vector.Batch{Len: 1})); s.failed > 0 {
+			return nil
+		}
+	}
+	return one
+}
+
+// onlyLiterals looks one level down, which keeps the compilation of long expressions linear.
+func onlyLiterals(n *expr.Node) bool {
+	for _, a := range n.Args {
+		if a.Op != expr.OpConst && a.Op != expr.OpParam {
+			return false
+		}
+	}
+	return len(n.Args) > 0
+}
+
+func literal(n *expr.Node) any {
+	switch n.Kind {
+	case expr.Bool:
+		return n.Bool
+	case expr.Float:
+		return n.Float
+	case expr.String, expr.JSON:
+		return n.Text
+	case expr.Time:
+		return n.Time
+	case expr.Duration:
+		return time.Duration(n.Int)
+	}
+	return n.Int
+}
+
+func repeated(one *vector.Vector) Value {
+	var all, view vector.Vector
+	return func(s *Scope, _ []int32) *vector.Vector {
+		if all.Len() < s.batch.Len || all.Len() == 0 {
+			all.Repeat(one, s.batch.Len)
+		}
+		view.Slice(&all, 0, s.batch.Len)
+		return &view
+	}
+}
+
+// unlessNull makes a null an error of its row, unless nulls are allowed.
+func unlessNull(value Value, allowed bool, name string) Value {
+	if allowed {
+		return value
+	}
+	var (
+		err  error
+		view vector.Vector
+	)
+	return func(s *Scope, rows []int32) *vector.Vector {
+		v := value(s, rows)
+		if len(v.Null) == 0 {
+			return v
+		}
+		for _, i := range rows {
+			if !v.Null[i] {
+				continue
+			}
+			if err == nil {
+				err = fmt.Errorf("%s is %w", name, ops.ErrNull)
+			}
+			s.Fail(i, err)
+		}
+		view = vector.Vector{Kind: v.Kind, N: v.N, Hi: v.Hi, Data: v.Data, Entries: v.Entries}
+		return &view
+	}
+}
+
+// Fit makes it an error of a row if a value does not fit a column's type.
+func Fit(value Value, n *expr.Node, typ string) Value {
+	t := vector.TypeOf(typ)
+	switch _, decimal := plan.Scale(typ); {
+	case t.Kind == vector.Float && n.Kind == expr.Int:
+		return toFloat(value, 0)
+	case t.Kind == vector.Float && t.Width == 4:
+		return lift1(value, vector.Float, func(_ *error, f float64) float64 { return float64(float32(f)) }, true)
+	case t.Kind != vector.Int || n.Kind == expr.Bool:
+		return value
+	case decimal:
+		return within(value, decimalBounds(plan.MaxDigits), ops.ErrDigits)
+	}
+	return within(value, integerBounds(t), ops.ErrOverflow)
+}
+
+// Fits reports whether all integers or decimals of a vector are values of a type.
+func Fits(v *vector.Vector, typ string) bool {
+	s := &Scope{}
+	Fit(Column(0), &expr.Node{Kind: expr.Decimal}, typ)(s, s.Begin(&vector.Batch{Cols: []*vector.Vector{v}, Len: v.Len()}))
+	return s.failed == 0
+}

@@ -1,0 +1,218 @@
+package eval
+
+import (
+	"cmp"
+	"math"
+
+	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/ops"
+	"github.com/runink/runink/pipeline/vector"
+)
+
+// The loops of this file write each row to the result and then count it or not. A branch would be mispredicted for a
+// condition that holds for about half of the rows, which takes five times as long.
+
+// Test compiles a condition.
+func (c *Compiler) Test(n *expr.Node) Test {
+	var out []int32
+	switch n.Op {
+	case expr.OpNot:
+		a := c.Test(n.Args[0])
+		return func(s *Scope, rows []int32) []int32 {
+			yes := a(s, rows)
+			if len(yes) == 0 {
+				return rows
+			}
+			out = vector.Without(out, rows, yes)
+			return out
+		}
+	case expr.OpAnd:
+		a, b := c.Test(n.Args[0]), c.Test(n.Args[1])
+		return func(s *Scope, rows []int32) []int32 {
+			if rows = a(s, rows); len(rows) == 0 {
+				return rows
+			}
+			return b(s, rows)
+		}
+	case expr.OpOr:
+		return either([]Test{c.Test(n.Args[0]), c.Test(n.Args[1])})
+	case expr.OpIn:
+		return c.in(n)
+	case expr.OpIsNull:
+		a := c.Value(n.Args[0], true)
+		return func(s *Scope, rows []int32) []int32 {
+			v := a(s, rows)
+			if len(v.Null) == 0 {
+				return rows[:0]
+			}
+			out = selectNulls(out, v, rows)
+			return out
+		}
+	case expr.OpMatch:
+		a, pattern := c.Value(n.Args[0], false), ops.MustMatcher(n.Text)
+		return func(s *Scope, rows []int32) []int32 {
+			v, k := a(s, rows), 0
+			out = vector.Sized(out, len(rows))
+			for _, i := range rows {
+				out[k] = i
+				k += vector.Bit(pattern.MatchString(v.String(int(i))))
+			}
+			return out[:k]
+		}
+	case expr.OpEq, expr.OpNe, expr.OpLt, expr.OpLe, expr.OpGt, expr.OpGe:
+		return c.compare(n.Op, c.Value(n.Args[0], false), n.Args[1])
+	}
+	a := c.Value(n, false)
+	return func(s *Scope, rows []int32) []int32 {
+		out = selectRange(out, a(s, rows).N, rows, 1, 1)
+		return out
+	}
+}
+
+// either gives each test the rows that those before it have not taken.
+func either(tests []Test) Test {
+	var left, spare, out []int32
+	return func(s *Scope, rows []int32) []int32 {
+		rest := rows
+		for _, t := range tests {
+			yes := t(s, rest)
+			if len(yes) == len(rest) {
+				return rows
+			}
+			if len(yes) > 0 {
+				left, spare = vector.Without(spare, rest, yes), left
+				rest = left
+			}
+		}
+		out = vector.Without(out, rows, rest)
+		return out
+	}
+}
+
+// longList is the length from which a list of constants is looked up by hash.
+const longList = 8
+
+func (c *Compiler) in(n *expr.Node) Test {
+	var (
+		subject *vector.Vector
+		tests   []Test
+		table   vector.KeyTable
+		probe   vector.Probe
+	)
+	for _, element := range n.Args[1:] {
+		if one := c.constant(element); one != nil && len(n.Args) > longList && one.Kind != vector.Float {
+			table.Add(&probe, []*vector.Vector{one}, 1)
+		} else {
+			tests = append(tests, c.compare(expr.OpEq, func(*Scope, []int32) *vector.Vector { return subject }, element))
+		}
+	}
+	if table.Len() > 0 {
+		var (
+			some vector.Vector
+			out  []int32
+		)
+		tests = append([]Test{func(_ *Scope, rows []int32) []int32 {
+			some.Pick(subject, rows)
+			out = out[:0]
+			for k, number := range table.Find(&probe, []*vector.Vector{&some}, len(rows)) {
+				if number >= 0 {
+					out = append(out, rows[k])
+				}
+			}
+			return out
+		}}, tests...)
+	}
+	value, anyOf := c.Value(n.Args[0], false), either(tests)
+	return func(s *Scope, rows []int32) []int32 {
+		if len(n.Args) == 1 {
+			return rows[:0]
+		}
+		subject = value(s, rows)
+		return anyOf(s, rows)
+	}
+}
+
+// outcomes has a bit for each result of a comparison that makes an operator true: unordered, less, greater and equal.
+var outcomes = map[expr.Op]uint{expr.OpLt: 2, expr.OpGt: 4, expr.OpEq: 8, expr.OpLe: 10, expr.OpGe: 12, expr.OpNe: 7}
+
+// outcome returns the bit of outcomes for two values.
+func outcome[T cmp.Ordered](holds uint, a, b T) int {
+	return int(holds >> (uint(vector.Bit(a <= b)+2*vector.Bit(a >= b)) & 3) & 1)
+}
+
+func (c *Compiler) compare(op expr.Op, left Value, r *expr.Node) Test {
+	var out []int32
+	one, right, holds := c.constant(r), c.Value(r, false), outcomes[op]
+	return func(s *Scope, rows []int32) []int32 {
+		a := left(s, rows)
+		switch {
+		case one == nil || len(a.Hi)+len(one.Hi) > 0 || a.Kind == vector.Float:
+		case a.Kind != vector.Text:
+			out = compareWord(out, op, a.N, rows, one.N[0])
+			return out
+		case op == expr.OpEq || op == expr.OpNe:
+			if span, ok := a.Entry(one.String(0)); ok {
+				out = compareWord(out, op, a.N, rows, span)
+			} else {
+				out = a.SelectText(out, rows, one.String(0), op == expr.OpEq)
+			}
+			return out
+		}
+		out = compareVectors(out, holds, a, right(s, rows), rows)
+		return out
+	}
+}
+
+func compareWord(dst []int32, op expr.Op, words []int64, rows []int32, c int64) []int32 {
+	switch {
+	case op == expr.OpLt && c == math.MinInt64, op == expr.OpGt && c == math.MaxInt64:
+		return dst[:0]
+	case op == expr.OpEq:
+		return selectRange(dst, words, rows, c, c)
+	case op == expr.OpNe:
+		return selectRange(dst, words, rows, c+1, c-1)
+	case op == expr.OpLt:
+		return selectRange(dst, words, rows, math.MinInt64, c-1)
+	case op == expr.OpLe:
+		return selectRange(dst, words, rows, math.MinInt64, c)
+	case op == expr.OpGt:
+		return selectRange(dst, words, rows, c+1, math.MaxInt64)
+	}
+	return selectRange(dst, words, rows, c, math.MaxInt64)
+}
+
+// selectRange returns the rows whose word is from low up to high. The range may wrap around.
+func selectRange(dst []int32, words []int64, rows []int32, low, high int64) []int32 {
+	dst = vector.Sized(dst, len(rows))
+	n, width := 0, uint64(high-low)
+	for _, i := range rows {
+		dst[n] = i
+		n += vector.Bit(uint64(words[i]-low) <= width)
+	}
+	return dst[:n]
+}
+
+func compareVectors(dst []int32, holds uint, a, b *vector.Vector, rows []int32) []int32 {
+	dst = vector.Sized(dst, len(rows))
+	switch {
+	case a.Kind == vector.Float:
+		return compareNumbers(dst, holds, a.Floats(), b.Floats(), rows)
+	case a.Kind != vector.Text && len(a.Hi)+len(b.Hi) == 0:
+		return compareNumbers(dst, holds, a.N, b.N, rows)
+	}
+	n := 0
+	for _, i := range rows {
+		dst[n] = i
+		n += outcome(holds, vector.CompareValues(a, int(i), b, int(i), false), 0)
+	}
+	return dst[:n]
+}
+
+func compareNumbers[T cmp.Ordered](dst []int32, holds uint, a, b []T, rows []int32) []int32 {
+	n := 0
+	for _, i := range rows {
+		dst[n] = i
+		n += outcome(holds, a[i], b[i])
+	}
+	return dst[:n]
+}

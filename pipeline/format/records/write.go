@@ -1,0 +1,122 @@
+package records
+
+import (
+	"strconv"
+	"time"
+	"unsafe"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format/csv"
+	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/pipeline/format/text"
+	"github.com/runink/runink/pipeline/vector"
+	"github.com/runink/runink/sdk"
+)
+
+// Writer writes rows of some fields. Several workers may use it at once. Its errors are *sdk.RowError.
+type Writer struct {
+	fields []field
+	keys   []string // of JSON, each with a comma before and a colon behind it
+}
+
+// NewWriter returns the writer of some fields.
+func NewWriter(fields []plan.Field) *Writer {
+	w := &Writer{}
+	for i := range fields {
+		w.fields = append(w.fields, newField(&fields[i]))
+		w.keys = append(w.keys, ","+string(jsonl.AppendString(nil, fields[i].Name))+":")
+	}
+	return w
+}
+
+// AppendJSON appends a row as an object, without a line end.
+func (w *Writer) AppendJSON(dst []byte, b *vector.Batch, row int) (_ []byte, err error) {
+	start := len(dst)
+	for i, v := range b.Cols {
+		if v == nil {
+			continue
+		}
+		if dst, err = w.AppendValue(append(dst, w.keys[i]...), i, v, row); err != nil {
+			return dst, err
+		}
+	}
+	if len(dst) == start {
+		return append(dst, "{}"...), nil
+	}
+	dst[start] = '{'
+	return append(dst, '}'), nil
+}
+
+// AppendValue appends the value of a column as JSON.
+func (w *Writer) AppendValue(dst []byte, column int, v *vector.Vector, row int) ([]byte, error) {
+	switch f := &w.fields[column]; {
+	case v.IsNull(row):
+		return append(dst, "null"...), nil
+	case f.class == plain:
+		return jsonl.AppendString(dst, v.String(row)), nil
+	case f.class == instant || f.class == duration:
+		dst, err := f.appendText(append(dst, '"'), v, row)
+		return append(dst, '"'), err
+	default:
+		return f.appendText(dst, v, row)
+	}
+}
+
+// appendText appends a value that is not null and no plain text.
+func (f *field) appendText(dst []byte, v *vector.Vector, row int) (_ []byte, err error) {
+	switch w := v.N[row]; f.class {
+	case signed:
+		return strconv.AppendInt(dst, w, 10), nil
+	case unsigned:
+		return strconv.AppendUint(dst, uint64(w), 10), nil
+	case truth:
+		return strconv.AppendBool(dst, w != 0), nil
+	case decimal:
+		return text.AppendDecimal(dst, w, f.scale), nil
+	case instant:
+		return text.AppendTime(dst, v.Time(row), f.shown), nil
+	case duration:
+		return text.AppendDuration(dst, time.Duration(w), f.Stored), nil
+	case float:
+		dst, err = text.AppendFloat(dst, v.Float(row), 8*f.typ.Width)
+	default:
+		dst, err = jsonl.AppendNested(dst, v.String(row), f.elem)
+	}
+	if err != nil {
+		return dst, &sdk.RowError{Field: f.Name, Err: err}
+	}
+	return dst, nil
+}
+
+// Header returns the first line of a CSV file.
+func (w *Writer) Header(sep byte) []byte {
+	var names []string
+	for _, f := range w.fields {
+		names = append(names, f.Name)
+	}
+	return csv.AppendHeader(nil, names, sep)
+}
+
+// AppendCSV appends a row as a record, without a line end.
+func (w *Writer) AppendCSV(dst []byte, b *vector.Batch, row int, sep byte) (_ []byte, err error) {
+	for i, v := range b.Cols {
+		if i > 0 {
+			dst = append(dst, sep)
+		}
+		switch f, from := &w.fields[i], len(dst); {
+		case v.IsNull(row):
+		case f.class == plain:
+			dst = csv.AppendString(dst, v.String(row), sep)
+		default:
+			if dst, err = f.appendText(dst, v, row); err != nil {
+				return dst, err
+			}
+			if f.class == nested || f.class == instant { // these may need quotes
+				end := len(dst)
+				dst = csv.AppendString(dst, unsafe.String(unsafe.SliceData(dst[from:]), end-from), sep)
+				dst = append(dst[:from], dst[end:]...)
+			}
+		}
+	}
+	return dst, nil
+}

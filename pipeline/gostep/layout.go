@@ -1,0 +1,204 @@
+// Package gostep calls the steps that are written in Go, and copies rows between vectors and their structs.
+package gostep
+
+import (
+	"reflect"
+	"time"
+	"unsafe"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/vector"
+)
+
+// layout says where a struct of type T has the fields of a schema.
+type layout[T any] []slot
+
+// slot is one field of a struct. Values are copied a field at a time, so the type is looked at once for a batch.
+type slot struct {
+	vector.Type
+	offset   uintptr
+	nullable bool
+}
+
+func layoutOf[T any](fields []plan.Field) (layout[T], error) {
+	t := reflect.TypeFor[T]()
+	l := make(layout[T], len(fields))
+	for i, f := range fields {
+		s := slot{Type: vector.TypeOf(f.Type), nullable: f.Nullable}
+		field, ok := t.FieldByName(f.GoName)
+		for at, k := t, 0; ok && k < len(field.Index); k++ {
+			if ok = at.Kind() == reflect.Struct; ok {
+				s.offset, at = s.offset+at.Field(field.Index[k]).Offset, at.Field(field.Index[k]).Type
+			}
+		}
+		if !ok || !s.holds(field.Type) {
+			return nil, errs.E(errs.Invalid, "bind step", "%s has no field %s of type %s", t, f.GoName, f.Type).
+				WithHint("the bundle's binary and its plan are of different builds; build again")
+		}
+		l[i] = s
+	}
+	return l, nil
+}
+
+// holds reports whether a field of a Go type has the slot's memory layout.
+func (s slot) holds(t reflect.Type) bool {
+	if (t.Kind() == reflect.Pointer) != s.nullable {
+		return false
+	}
+	if s.nullable {
+		t = t.Elem()
+	}
+	switch k := t.Kind(); s.Kind {
+	case vector.Text:
+		return k == reflect.String
+	case vector.Time:
+		return t.ConvertibleTo(reflect.TypeFor[time.Time]())
+	case vector.Float:
+		return (k == reflect.Float32 || k == reflect.Float64) && int(t.Size()) == s.Width
+	default:
+		return k >= reflect.Bool && k <= reflect.Uint64 && int(t.Size()) == s.Width
+	}
+}
+
+// strided is one field of some structs.
+type strided struct {
+	first unsafe.Pointer
+	step  uintptr
+}
+
+func fieldOf[T any](rows []T, s slot) strided {
+	return strided{unsafe.Add(unsafe.Pointer(&rows[0]), s.offset), unsafe.Sizeof(rows[0])}
+}
+
+func at[V any](s strided, i int) *V { return (*V)(unsafe.Add(s.first, uintptr(i)*s.step)) }
+
+// structs returns the rows of a batch, in the memory of rows. Steps may keep their strings and pointers.
+func (l layout[T]) structs(rows []T, b *vector.Batch) []T {
+	if rows = vector.Grown(rows[:0], b.Len); b.Len == 0 {
+		return rows
+	}
+	for i, s := range l {
+		to, v := fieldOf(rows, s), b.Cols[i]
+		switch {
+		case s.Kind == vector.Text:
+			putTexts(target[string](to, v, s.nullable), v)
+		case s.Kind == vector.Time:
+			to = target[time.Time](to, v, s.nullable)
+			for k := range v.N {
+				*at[time.Time](to, k) = v.Time(k)
+			}
+		case s.Width == 8:
+			put[int64](to, v.N, v, s.nullable)
+		case s.Kind == vector.Float:
+			put[float32](to, v.Floats(), v, s.nullable)
+		case s.Width == 4:
+			put[int32](to, v.N, v, s.nullable)
+		case s.Width == 2:
+			put[int16](to, v.N, v, s.nullable)
+		default:
+			put[int8](to, v.N, v, s.nullable)
+		}
+	}
+	return rows
+}
+
+// target returns where the values of a field go. For one that can be null, that is new memory which the field points to.
+func target[V any](field strided, v *vector.Vector, nullable bool) strided {
+	if !nullable {
+		return field
+	}
+	values := make([]V, v.Len())
+	for i := range values {
+		if !v.IsNull(i) {
+			*at[*V](field, i) = &values[i]
+		}
+	}
+	return fieldOf(values, slot{})
+}
+
+func put[V int8 | int16 | int32 | int64 | float32, W int64 | float64](field strided, words []W, v *vector.Vector, nullable bool) {
+	to := target[V](field, v, nullable)
+	for i, w := range words {
+		*at[V](to, i) = V(w)
+	}
+}
+
+func putTexts(to strided, v *vector.Vector) {
+	own := vector.Vector{N: v.N}
+	if len(v.Data) <= 2*v.TextSize(nil)+256 {
+		own.Data = append(own.Data, v.Data...)
+	} else {
+		own = vector.Vector{}
+		own.Append(v, nil)
+	}
+	for i := range own.N {
+		*at[string](to, i) = own.String(i)
+	}
+}
+
+// columns sets the columns in use of a batch that has the length of rows.
+func (l layout[T]) columns(b *vector.Batch, rows []T, use []bool) {
+	for i, s := range l {
+		if !use[i] {
+			continue
+		}
+		from, v := fieldOf(rows, s), b.Own(i)
+		v.Reset(s.Kind, len(rows))
+		switch {
+		case s.Kind == vector.Text:
+			from = source[string](from, v, s.nullable)
+			for k := range rows {
+				v.SetString(k, *at[string](from, k))
+			}
+		case s.Kind == vector.Time:
+			from = source[time.Time](from, v, s.nullable)
+			for k := range rows {
+				if !v.IsNull(k) {
+					v.SetTime(k, *at[time.Time](from, k))
+				}
+			}
+		case s.Width == 8:
+			if get[int64](v.N, from, v, s.nullable); s.Unsigned {
+				v.MarkUnsigned()
+			}
+		case s.Kind == vector.Float:
+			get[float32](v.Floats(), from, v, s.nullable)
+		case s.Width == 4 && s.Unsigned:
+			get[uint32](v.N, from, v, s.nullable)
+		case s.Width == 4:
+			get[int32](v.N, from, v, s.nullable)
+		case s.Width == 2 && s.Unsigned:
+			get[uint16](v.N, from, v, s.nullable)
+		case s.Width == 2:
+			get[int16](v.N, from, v, s.nullable)
+		case s.Unsigned:
+			get[uint8](v.N, from, v, s.nullable)
+		default:
+			get[int8](v.N, from, v, s.nullable)
+		}
+	}
+}
+
+// source returns where the values of a field are. For one that can be null, it collects them and sets the nulls of v.
+func source[V any](field strided, v *vector.Vector, nullable bool) strided {
+	if !nullable {
+		return field
+	}
+	values := make([]V, v.Len())
+	for i := range values {
+		if p := *at[*V](field, i); p != nil {
+			values[i] = *p
+		} else {
+			v.SetNull(i)
+		}
+	}
+	return fieldOf(values, slot{})
+}
+
+func get[V int8 | int16 | int32 | int64 | uint8 | uint16 | uint32 | float32, W int64 | float64](words []W, field strided, v *vector.Vector, nullable bool) {
+	from := source[V](field, v, nullable)
+	for i := range words {
+		words[i] = W(*at[V](from, i))
+	}
+}

@@ -1,0 +1,26 @@
+package infer
+
+import (
+	"fmt"
+
+	"github.com/runink/runink/internal/plan"
+)
+
+// valueType returns the Go type of a column's values.
+func valueType(typ string) string {
+	switch typ {
+	case "time":
+		return "time.Time"
+	case "duration":
+		return "time.Duration"
+	case "json":
+		return "sdk.JSON"
+	}
+	if elem, ok := plan.Element(typ); ok {
+		return "sdk.List[" + elem + "]"
+	}
+	if scale, ok := plan.Scale(typ); ok {
+		return fmt.Sprintf("sdk.Decimal[sdk.P%d]", scale)
+	}
+	return typ
+}

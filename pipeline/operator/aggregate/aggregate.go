@@ -1,0 +1,70 @@
+// Package aggregate is the step aggregate, and the grouping of other steps.
+package aggregate
+
+import (
+	"slices"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/eval"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/vector"
+)
+
+func bind(s *operator.Setup) (operator.Operator, error) {
+	keys, err := operator.Columns(s.In(0), s.Block.Step.Key...)
+	if err != nil {
+		return nil, err
+	}
+	g := NewGrouping(s, keys)
+	for _, e := range s.Block.Step.Exprs {
+		call, err := expr.ParseAggregate(e.Expr, s.In(0), s.Plan.Params)
+		if err != nil {
+			return nil, errs.E(errs.Invalid, "read "+e.Name, "%w", err)
+		}
+		g.Call(call)
+	}
+	if len(g.outputs) != len(s.Out()) {
+		return nil, errs.E(errs.Invalid, "read results", "the output has %d fields, and the step makes %d", len(s.Out()), len(g.outputs))
+	}
+	return g, nil
+}
+
+// NewGrouping returns a step whose output begins with some columns of the input as keys.
+func NewGrouping(s *operator.Setup, keys []int) *Grouping {
+	g := &Grouping{Setup: s, keys: keys, reads: operator.With(make([]bool, len(s.In(0))), keys...)}
+	for i := range keys {
+		g.outputs = append(g.outputs, key(i))
+	}
+	return g
+}
+
+func key(i int) output {
+	return func(t *table, _ *vector.Vector) (*vector.Vector, error) { return t.keys.Keys.Cols[i], nil }
+}
+
+// firstRows keeps the first row of each key.
+type firstRows struct{ *Grouping }
+
+// FirstRows returns a step that keeps the first row of each key.
+func FirstRows(s *operator.Setup, keys []int) operator.Holder {
+	return firstRows{&Grouping{Setup: s, keys: keys}}
+}
+
+// Use implements operator.Operator.
+func (f firstRows) Use(out []bool) [][]bool {
+	f.outputs = make([]output, len(out))
+	for column, used := range out {
+		kind := vector.TypeOf(f.In(0)[column].Type).Kind
+		// A float is kept as the first row has it, although a key makes no difference between 0 and -0.
+		switch at := slices.Index(f.keys, column); {
+		case !used:
+		case at >= 0 && kind != vector.Float:
+			f.outputs[column] = key(at)
+		default:
+			f.args = append(f.args, argument{value: func() eval.Value { return eval.Column(column) }})
+			f.outputs[column] = resultOf(f.state("", func() state { return &pick{kind: kind, nulls: true} }, len(f.args)-1))
+		}
+	}
+	return [][]bool{operator.With(out, f.keys...)}
+}

@@ -1,0 +1,160 @@
+package aggregate
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/plan/rule"
+	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/operator"
+)
+
+// Def is the step.
+var Def = operator.Def{
+	Name: "aggregate", Usage: `aggregate(key=[a], n="count()", m="mean(x)")`, Others: []string{"group", "group_by"}, Shared: []string{"key"}, Check: check, Bind: bind,
+	Doc: "One row for each key: the key columns, then the results. `count()` counts rows, and `count(x)` values. `sum mean min max first last count_distinct median stddev` take an expression, `percentile(x, 0.9)` also a part from 0 to 1. `corr(x, y)` is the correlation of the rows that have both. `list(x)` makes a list of text, numbers or truth values in the order of the stream. All of them leave nulls out. `first` and `last` follow the order of the stream. `stddev` is the sample standard deviation, null for a single value. `percentile` interpolates between two values. Sums are exact, and one of floats is rounded once. `key=[]` makes one row of all rows, and none if there are no rows",
+}
+
+func check(c *operator.Call) {
+	key := c.Head.Arg("key")
+	if key == nil {
+		c.Need("key=", `@step("aggregate", key=["origin"], flights="count()"), or key=[] for one row of all rows`)
+	}
+	args := c.Args()
+	if len(args) == 0 {
+		c.Need("a call", `@step("aggregate", key=["origin"], flights="count()")`)
+	}
+	if c.In == nil || key == nil {
+		return
+	}
+	out, ok := CheckKeys(c)
+	for _, a := range args {
+		call := CheckCall(c, a)
+		switch {
+		case call == nil || !c.NewName(a):
+			ok = false
+		case plan.FieldIndex(out, a.Key) >= 0:
+			c.Diags.Add(lang.CodeDuplicate, a.KeyPos, len(a.Key), "%q is a key field already", a.Key).WithHint("give the result another name")
+			ok = false
+		default:
+			out = append(out, call.Field)
+			c.MadeOf(a.Key, call.Reads...)
+			c.Step.Exprs = append(c.Step.Exprs, plan.Named{Name: a.Key, Expr: call.Text, Type: call.Field.Type})
+		}
+	}
+	if ok && len(out) > 0 {
+		c.Makes(out)
+	}
+}
+
+// CheckKeys reads key=, and returns the first columns of the output.
+func CheckKeys(c *operator.Call) (out []plan.Field, ok bool) {
+	out, ok = c.Keys()
+	for _, f := range out {
+		if c.MadeOf(f.Name, f.Name); strings.HasPrefix(f.Type, "float") {
+			c.Third()
+		}
+	}
+	return out, ok
+}
+
+// CheckCall reads one call, such as mean(delay), and returns nil after an error.
+func CheckCall(c *operator.Call, a *lang.Arg) *operator.Expr {
+	v := a.Value
+	src, text, ok := c.Parameters(v)
+	if !ok {
+		return nil
+	}
+	name, nameAt, arg, argAt, ok := operator.Function(src)
+	switch {
+	case !ok:
+		c.Wrong(lang.CodeExpr, v, "%q is no aggregate", v.Text).WithHint("write count(), or another aggregate of a field, such as mean(delay)")
+		return nil
+	case !slices.Contains(expr.Aggregates, name):
+		c.Diags.Add(lang.CodeExpr, v.At(nameAt), len(name), "unknown aggregate %q", name).
+			WithHint("%s", cmp.Or(lang.DidYouMean(name, expr.Aggregates), "the aggregates are "+strings.Join(expr.Aggregates, ", ")))
+		return nil
+	case name == "count" && arg == "":
+		return &operator.Expr{Text: "count()", Field: plan.Field{Name: a.Key, Type: "int64"}}
+	}
+	values := checkValues(c, v, name, nameAt, arg, argAt)
+	if values == nil {
+		return nil
+	}
+	n := values[0]
+	call, err := expr.ParseAggregate(strings.TrimSpace(src), c.In, c.Params())
+	if err != nil {
+		hint := name + " takes numbers; cast makes them of text"
+		if name == "min" || name == "max" {
+			hint = "min and max take numbers, text, times and durations"
+		}
+		c.Diags.Add(lang.CodeType, v.At(argAt), len(arg), "%s does not fit %s, %s", name, arg, rule.Article(n.PlanType())).WithHint("%s", hint)
+		return nil
+	}
+	if (name == "min" || name == "max") && n.Op == expr.OpCall && n.Name == "get" {
+		c.Diags.Add(lang.CodeType, v.At(argAt), len(arg), "%s is text, as every part of JSON is, so %s compares letters", arg, name).Warn().
+			WithHint("for numbers write %s(float(%s)), and for text %[1]s(string(%s))", name, arg)
+	}
+	if name == "count" || name == "corr" {
+		c.Third()
+	}
+	e := &operator.Expr{Text: text, Field: resultField(c, a, call, n)}
+	for _, n := range values {
+		e.Reads = append(e.Reads, n.Fields()...)
+		// Pipelines name the exit of a sum, a mean and a derived null, so these keep one even where no row can take it.
+		c.CanReject(call.DerivedNull || n.CanFail(call.SkipsNull()) && !(n.Op == expr.OpField && n.Nullable) || name == "sum" || name == "mean")
+	}
+	return e
+}
+
+// checkValues reads the expressions that a call takes of each row.
+func checkValues(c *operator.Call, v lang.Value, name string, nameAt int, arg string, argAt int) []*expr.Node {
+	value, last := expr.SplitPart(arg)
+	switch p, err := strconv.ParseFloat(last, 64); {
+	case name == "percentile" && (err != nil || !(p >= 0 && p <= 1)):
+		c.Diags.Add(lang.CodeExpr, v.At(argAt), max(len(arg), 1), "percentile takes a field and a part from 0 to 1").
+			WithHint("write percentile(delay, 0.9) for the value that nine of ten rows are below")
+		return nil
+	case name == "corr" && last == "":
+		c.Diags.Add(lang.CodeExpr, v.At(argAt), max(len(arg), 1), "corr takes two fields").WithHint("write corr(delay, distance)")
+		return nil
+	case name == "corr":
+		x, y := c.Part(v, argAt, value), c.Part(v, argAt+len(arg)-len(last), last)
+		if x == nil || y == nil {
+			return nil
+		}
+		return []*expr.Node{x, y}
+	case name == "percentile":
+		arg = value
+	}
+	if arg == "" {
+		c.Diags.Add(lang.CodeExpr, v.At(nameAt), len(v.Text)-nameAt, "%s needs a field", name).WithHint("write %s(delay)", name)
+	} else if n := c.Part(v, argAt, arg); n != nil {
+		return []*expr.Node{n}
+	}
+	return nil
+}
+
+// resultField returns the column of a call of n. Null rows are left out; where too few are left, so is the result.
+func resultField(c *operator.Call, a *lang.Arg, call expr.Aggregate, n *expr.Node) plan.Field {
+	f := plan.Field{Name: a.Key, Type: n.PlanType(), Nullable: !call.NeverNull() && (call.SkipsNull() || call.Least() > 1)}
+	if f.Nullable && call.DerivedNull && call.Least() == 1 {
+		f.Nullable = c.AllowsNull(a, "%s is null for a group without a value, and a later block takes no null, so such a group is rejected")
+	}
+	switch {
+	case call.Counts():
+		f.Type = "int64"
+	case call.Float():
+		f.Type = "float64"
+	case call.Func == "list":
+		f.Type = "[]" + n.PlanType()
+	case n.Op == expr.OpField && call.Func != "sum":
+		column := &c.In[plan.FieldIndex(c.In, n.Name)]
+		f.Type, f.Layout, f.Stored = n.Type, column.Layout, column.Stored
+	}
+	return f
+}

@@ -1,0 +1,193 @@
+package aggregate
+
+import (
+	"encoding/binary"
+	"math"
+	"math/big"
+
+	"github.com/runink/runink/pipeline/vector"
+)
+
+// floatSum adds floats without rounding, so that the sum is the same in any order and is rounded once.
+//
+// A group has two floats: the rounded sum, and the sum of its rounding errors (Knuth's TwoSum). They hold most sums
+// exactly. What they cannot hold goes to a big.Float of the group.
+type floatSum struct {
+	pairs  []floatPair
+	rests  map[int32]*rest
+	saved  vector.Vector
+	others vector.Vector
+}
+
+type floatPair struct{ sum, errors float64 }
+
+type rest struct {
+	finite  big.Float
+	special float64 // the sum of the infinities and NaNs
+}
+
+// exactBits hold any sum of products of two floats.
+const exactBits = 2*(1024+1074) + 192
+
+func exactly(x float64) *big.Float { return new(big.Float).SetPrec(exactBits).SetFloat64(x) }
+
+func twoSum(a, b float64) (sum, rounding float64) {
+	sum = a + b
+	part := sum - a
+	return sum, (a - (sum - part)) + (b - part)
+}
+
+func (s *floatSum) resize(groups int) {
+	if groups == 0 {
+		s.pairs, s.rests = s.pairs[:0], nil
+	}
+	s.pairs = vector.Grown(s.pairs, groups)
+}
+
+func (s *floatSum) add(groups []int32, args []*vector.Vector, _ int64) {
+	s.addAll(groups, args[0].Floats())
+}
+
+func (s *floatSum) addAll(groups []int32, values []float64) {
+	pairs := s.pairs
+	for i, x := range values {
+		p := &pairs[groups[i]]
+		sum, rounding := twoSum(p.sum, x)
+		errors, lost := twoSum(p.errors, rounding)
+		if lost == 0 {
+			p.sum, p.errors = sum, errors
+			continue
+		}
+		// The errors go, too. Their last digits would send the next values here as well.
+		r := s.rest(groups[i])
+		r.add(x)
+		r.add(p.errors)
+		p.errors = 0
+	}
+}
+
+func (s *floatSum) rest(group int32) *rest {
+	if s.rests[group] == nil {
+		if s.rests == nil {
+			s.rests = map[int32]*rest{}
+		}
+		s.rests[group] = &rest{}
+		s.rests[group].finite.SetPrec(exactBits)
+	}
+	return s.rests[group]
+}
+
+func (r *rest) add(x float64) {
+	if math.IsNaN(x) || math.IsInf(x, 0) {
+		r.special += x
+	} else {
+		r.finite.Add(&r.finite, big.NewFloat(x))
+	}
+}
+
+// exact returns the sum of a group, or nil if it has a value that is not finite.
+func (s *floatSum) exact(group int) *big.Float {
+	z := exactly(s.pairs[group].sum)
+	z.Add(z, big.NewFloat(s.pairs[group].errors))
+	switch r := s.rests[int32(group)]; {
+	case r == nil:
+		return z
+	case r.special == 0:
+		return z.Add(z, &r.finite)
+	}
+	return nil
+}
+
+// total returns the float nearest to the sum of a group.
+func (s *floatSum) total(group int) float64 {
+	switch r := s.rests[int32(group)]; {
+	case r == nil:
+		return s.pairs[group].sum + s.pairs[group].errors
+	case math.IsNaN(r.special):
+		return math.NaN()
+	case r.special != 0:
+		return r.special
+	}
+	f, _ := s.exact(group).Float64()
+	return f
+}
+
+func (s *floatSum) save(dst []*vector.Vector) []*vector.Vector {
+	s.saved.Reset(vector.Float, len(s.pairs))
+	for g, p := range s.pairs {
+		s.saved.N[g] = vector.FloatWord(p.sum)
+		s.saved.SetHigh(g, vector.FloatWord(p.errors))
+	}
+	s.others.Reset(vector.Text, len(s.pairs))
+	clear(s.others.N)
+	for g, r := range s.rests {
+		s.others.SetBytes(int(g), r.finite.Append(binary.LittleEndian.AppendUint64(nil, math.Float64bits(r.special)), 'p', 0))
+	}
+	return append(dst, &s.saved, &s.others)
+}
+
+func (s *floatSum) merge(groups []int32, saved []*vector.Vector) []*vector.Vector {
+	s.addAll(groups, saved[0].Floats())
+	s.addAll(groups, vector.Cast[float64](saved[0].Hi))
+	for i, g := range groups {
+		if saved[1].N[i]&vector.MaxText == 0 {
+			continue
+		}
+		b, r := saved[1].Bytes(i), s.rest(g)
+		r.special += math.Float64frombits(binary.LittleEndian.Uint64(b))
+		finite, _, err := big.ParseFloat(string(b[8:]), 0, exactBits, big.ToNearestEven)
+		if err != nil {
+			panic(err) // save has written it
+		}
+		r.finite.Add(&r.finite, finite)
+	}
+	return saved[2:]
+}
+
+func (s *floatSum) size() int64 { return int64(16*len(s.pairs) + 160*len(s.rests)) }
+
+// productSum adds the products of two floats without rounding.
+type productSum struct {
+	rounded, errors floatSum
+	high, low       []float64
+}
+
+func (s *productSum) resize(groups int) {
+	s.rounded.resize(groups)
+	s.errors.resize(groups)
+}
+
+func (s *productSum) add(groups []int32, args []*vector.Vector, _ int64) {
+	s.high, s.low = vector.Sized(s.high, len(groups)), vector.Sized(s.low, len(groups))
+	ys := args[1].Floats()
+	for i, x := range args[0].Floats() {
+		y := ys[i]
+		p := float64(x * y)
+		if size := math.Abs(p); size > 1e-270 && size < 1e300 {
+			s.high[i], s.low[i] = p, math.FMA(x, y, -p)
+			continue
+		}
+		// Two floats do not hold this product. One of values that are not finite is of no use.
+		if s.high[i], s.low[i] = 0, 0; x != 0 && y != 0 && !math.IsNaN(p) && !math.IsInf(x, 0) && !math.IsInf(y, 0) {
+			r, product := s.rounded.rest(groups[i]), exactly(x)
+			r.finite.Add(&r.finite, product.Mul(product, big.NewFloat(y)))
+		}
+	}
+	s.rounded.addAll(groups, s.high)
+	s.errors.addAll(groups, s.low)
+}
+
+func (s *productSum) exact(group int) *big.Float {
+	z := s.rounded.exact(group)
+	return z.Add(z, s.errors.exact(group))
+}
+
+func (s *productSum) save(dst []*vector.Vector) []*vector.Vector {
+	return s.errors.save(s.rounded.save(dst))
+}
+
+func (s *productSum) merge(groups []int32, saved []*vector.Vector) []*vector.Vector {
+	return s.errors.merge(groups, s.rounded.merge(groups, saved))
+}
+
+func (s *productSum) size() int64 { return s.rounded.size() + s.errors.size() }

@@ -1,0 +1,296 @@
+package aggregate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+	"sync/atomic"
+
+	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/eval"
+	"github.com/runink/runink/pipeline/expr/ops"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/spill"
+	"github.com/runink/runink/pipeline/vector"
+)
+
+// Grouping is a step that makes a row of each key, in the order in which the keys first came.
+//
+// Each worker has a table of groups. One that grows too large is emptied into partitions by the hash of the keys, and at
+// the end each partition is merged by one worker.
+type Grouping struct {
+	*operator.Setup
+	keys    []int
+	reads   []bool
+	args    []argument
+	states  []stateSpec
+	outputs []output // nil for a column that nobody reads
+
+	account    *spill.Account
+	partitions spill.Partitions
+	divided    atomic.Bool
+	results    *spill.Sorter
+	drained    bool
+
+	mu     sync.Mutex
+	tables []*table
+}
+
+// table is some groups. Saved, it is a batch of the keys, the first positions, and the columns of the states.
+type table struct {
+	keys   vector.KeyTable
+	first  vector.Vector // the position of each group's first row
+	states []state
+
+	probe   vector.Probe
+	scatter spill.Scatter
+	rows    vector.Batch
+}
+
+func (g *Grouping) newTable() *table {
+	t := &table{}
+	for _, s := range g.states {
+		t.states = append(t.states, s.make())
+	}
+	return t
+}
+
+func (t *table) resize() {
+	t.first.Resize(t.keys.Len())
+	for _, s := range t.states {
+		s.resize(t.keys.Len())
+	}
+}
+
+func (t *table) clear() {
+	t.keys.Clear()
+	t.resize()
+}
+
+func (t *table) size() int64 {
+	n := t.keys.Size() + t.first.Size()
+	for _, s := range t.states {
+		n += s.size()
+	}
+	return n
+}
+
+func (t *table) save() *vector.Batch {
+	cols := append(append([]*vector.Vector{}, t.keys.Keys.Cols...), &t.first)
+	for _, s := range t.states {
+		cols = s.save(cols)
+	}
+	return &vector.Batch{Cols: cols, Len: t.keys.Len()}
+}
+
+func (t *table) merge(saved *vector.Batch, keys int) {
+	groups, fresh := t.keys.Add(&t.probe, saved.Cols[:keys], saved.Len)
+	t.resize()
+	for _, row := range fresh {
+		t.first.N[groups[row]] = math.MaxInt64
+	}
+	for i, position := range saved.Cols[keys].N {
+		t.first.N[groups[i]] = min(t.first.N[groups[i]], position)
+	}
+	rest := saved.Cols[keys+1:]
+	for _, s := range t.states {
+		rest = s.merge(groups, rest)
+	}
+}
+
+// Use implements operator.Operator.
+func (g *Grouping) Use([]bool) [][]bool { return [][]bool{g.reads} }
+
+// Open implements operator.Holder.
+func (g *Grouping) Open(a *spill.Account) {
+	const op = "aggregate on disk"
+	g.account, g.partitions.Store = a, spill.NewStore(a, op)
+	g.results = spill.NewSorter(a, op, []vector.SortKey{{Column: len(g.outputs)}})
+}
+
+// Worker implements operator.Operator.
+func (g *Grouping) Worker(int, int) operator.Push {
+	var (
+		scope     eval.Scope
+		all, kept vector.Batch // the keys, then the arguments
+		values    []eval.Value
+		args      []*vector.Vector
+	)
+	for _, a := range g.args {
+		values = append(values, a.value())
+	}
+	t := g.newTable()
+	g.mu.Lock()
+	g.tables = append(g.tables, t)
+	g.mu.Unlock()
+	return func(in *vector.Batch, out operator.Output) error {
+		rows := scope.Begin(in)
+		all.Like(in, 0)
+		all.Cols = in.Columns(all.Cols, g.keys)
+		for i, value := range values {
+			all.Cols = append(all.Cols, value(&scope, rows))
+			if scope.Errors() == nil {
+				continue
+			}
+			for _, row := range rows {
+				if sum := g.args[i].sum; sum != "" && errors.Is(scope.Errors()[row], ops.ErrOverflow) {
+					return sumTooLarge(sum)
+				}
+			}
+			rows = scope.Good(vector.Rows(in.Len))
+		}
+		if err := operator.RejectEach(out, in, scope.Errors()); err != nil || len(rows) == 0 {
+			return err
+		}
+		b := kept.Keep(&all, rows, nil)
+		position := int64(out.Position(b.Len))
+		groups, fresh := t.keys.Add(&t.probe, b.Cols[:len(g.keys)], b.Len)
+		t.resize()
+		for _, row := range fresh {
+			t.first.N[groups[row]] = position + int64(row)
+		}
+		for i, s := range t.states {
+			args = args[:0]
+			for _, a := range g.states[i].args {
+				args = append(args, b.Cols[len(g.keys)+a])
+			}
+			s.add(groups, args, position)
+		}
+		size := t.size()
+		if g.account.Note(size); size < g.account.Work() {
+			return nil
+		}
+		return g.empty(t)
+	}
+}
+
+// empty moves the groups of a table into the partitions.
+func (g *Grouping) empty(t *table) error {
+	if t.keys.Len() == 0 {
+		return nil
+	}
+	g.divided.Store(true)
+	defer t.clear()
+	return g.partitions.Add(&t.scatter, t.save(), t.keys.Hashes)
+}
+
+// Seal implements operator.Holder.
+func (g *Grouping) Seal(ctx context.Context) error {
+	tables := g.tables
+	if g.tables = nil; len(tables) == 0 {
+		return nil
+	}
+	// Merging more groups than this takes one worker longer than dividing them takes all.
+	const fewGroups = 1 << 16
+	groups, size := 0, int64(0)
+	for _, t := range tables[1:] {
+		groups, size = groups+t.keys.Len(), size+t.size()
+	}
+	if !g.divided.Load() && groups < fewGroups && size < g.account.Work() {
+		for _, t := range tables[1:] {
+			if t.keys.Len() > 0 {
+				tables[0].merge(t.save(), len(g.keys))
+			}
+		}
+		return g.finish(tables[0], g.results.Writer())
+	}
+	err := g.account.Parallel(ctx, len(tables), func() func(int) error {
+		return func(i int) error { return g.empty(tables[i]) }
+	})
+	if err != nil {
+		return err
+	}
+	clear(tables)
+	err = g.account.Parallel(ctx, spill.Fanout, func() func(int) error {
+		t, w := g.newTable(), g.results.Writer()
+		return func(i int) error { return g.mergePartition(t, w, &g.partitions, i) }
+	})
+	return errors.Join(err, g.partitions.Store.Close())
+}
+
+var errTooLarge = errors.New("the partition does not fit")
+
+func (g *Grouping) mergePartition(t *table, w *spill.SortWriter, p *spill.Partitions, i int) error {
+	defer p.Store.Free(p.Of[i])
+	t.clear()
+	err := p.Store.Each(&spill.Buffer{}, p.Of[i], func(b *vector.Batch) error {
+		if t.merge(b, len(g.keys)); t.size() > 2*g.account.Work() && t.keys.Len() > 1 && p.Depth < spill.MaxDepth {
+			return errTooLarge
+		}
+		return nil
+	})
+	if err == nil {
+		return g.finish(t, w)
+	}
+	if !errors.Is(err, errTooLarge) {
+		return err
+	}
+	keys := make([]int, len(g.keys))
+	for k := range keys {
+		keys[k] = k
+	}
+	smaller, err := p.Divide(p.Of[i], keys)
+	for k := 0; k < spill.Fanout && err == nil; k++ {
+		err = g.mergePartition(t, w, smaller, k)
+	}
+	return err
+}
+
+// finish hands the results of complete groups to the sort by their first rows.
+func (g *Grouping) finish(t *table, w *spill.SortWriter) (err error) {
+	if t.keys.Len() == 0 {
+		return nil
+	}
+	t.rows.Reset(len(g.outputs)+1, t.keys.Len())
+	t.rows.Cols[len(g.outputs)] = &t.first
+	for i, result := range g.outputs {
+		if result == nil {
+			continue
+		}
+		if t.rows.Cols[i], err = result(t, t.rows.Own(i)); err != nil {
+			return err
+		}
+	}
+	return w.Add(&t.rows)
+}
+
+// Drain implements operator.Holder.
+func (g *Grouping) Drain(ctx context.Context, _ bool) (operator.Results, error) {
+	if g.drained {
+		return nil, nil
+	}
+	g.drained = true
+	return operator.Sorted(ctx, g.results, len(g.outputs), g.emit)
+}
+
+// emit rejects the groups whose result does not fit its column, such as a null where there can be none.
+func (g *Grouping) emit(b *vector.Batch, out operator.Output) error {
+	var scope eval.Scope
+	rows, fields := scope.Begin(b), g.Out()
+	for i, v := range b.Cols {
+		if v != nil && v.Kind == vector.Int && i >= len(g.keys) && (fields[i].Type != "int64" || len(v.Hi) > 0) {
+			eval.InField(fields[i].Name, eval.Fit(eval.Column(i), &expr.Node{Kind: expr.Decimal}, fields[i].Type))(&scope, rows)
+		}
+		if v == nil || fields[i].Nullable {
+			continue
+		}
+		for row, null := range v.Null {
+			if null {
+				scope.Fail(int32(row), fmt.Errorf("%s: %[1]s is %w", fields[i].Name, ops.ErrNull))
+			}
+		}
+		v.Null = v.Null[:0]
+	}
+	if err := operator.RejectEach(out, b, scope.Errors()); err != nil {
+		return err
+	}
+	return out.Emit(new(vector.Batch).Keep(b, scope.Good(rows), nil))
+}
+
+// Close implements operator.Holder.
+func (g *Grouping) Close() error {
+	g.tables = nil
+	return errors.Join(g.partitions.Store.Close(), g.results.Close())
+}

@@ -1,0 +1,65 @@
+// Package all lists the steps that are built in.
+package all
+
+import (
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/operator/aggregate"
+	"github.com/runink/runink/pipeline/operator/ask"
+	"github.com/runink/runink/pipeline/operator/cast"
+	"github.com/runink/runink/pipeline/operator/countkeys"
+	"github.com/runink/runink/pipeline/operator/derive"
+	"github.com/runink/runink/pipeline/operator/distinct"
+	"github.com/runink/runink/pipeline/operator/explode"
+	"github.com/runink/runink/pipeline/operator/filter"
+	"github.com/runink/runink/pipeline/operator/join"
+	"github.com/runink/runink/pipeline/operator/limit"
+	"github.com/runink/runink/pipeline/operator/pivot"
+	"github.com/runink/runink/pipeline/operator/rename"
+	"github.com/runink/runink/pipeline/operator/sample"
+	selection "github.com/runink/runink/pipeline/operator/select"
+	"github.com/runink/runink/pipeline/operator/sort"
+	"github.com/runink/runink/pipeline/operator/top"
+	"github.com/runink/runink/pipeline/operator/union"
+	"github.com/runink/runink/pipeline/operator/unpivot"
+	"github.com/runink/runink/pipeline/operator/window"
+)
+
+// Steps are in the order of docs/reference/language.md.
+var Steps = []*operator.Def{
+	&filter.Def,
+	&selection.Def,
+	&derive.Def,
+	&aggregate.Def,
+	&sort.Def,
+	&limit.Def,
+	&rename.Def,
+	&distinct.Def,
+	&union.Def,
+	&join.Def,
+	&sample.Def,
+	&cast.Def,
+	&explode.Def,
+	&window.Def,
+	&top.Def,
+	&pivot.Def,
+	&unpivot.Def,
+	&ask.Def,
+	&countkeys.Def,
+}
+
+// Bind makes the operator of a built-in step.
+func Bind(s *operator.Setup) (operator.Operator, error) {
+	st := s.Block.Step
+	if st.Func != "" || st.Kind == plan.StepMap || st.Kind == plan.StepPred || st.Kind == plan.StepFlatMap {
+		return nil, errs.E(errs.Unimplemented, "bind step", "a %s step in Go needs the bundle's own binary", st.Kind)
+	}
+	for _, d := range Steps {
+		if d.Name == string(st.Kind) && d.Bind != nil {
+			return d.Bind(s)
+		}
+	}
+	return nil, errs.E(errs.Unimplemented, "bind step", "this version of the engine does not know %q steps", st.Kind).
+		WithHint("the plan was made by a newer runink: install that version here, too")
+}

@@ -1,0 +1,152 @@
+package all_test
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/pipeline/compile"
+	"github.com/runink/runink/pipeline/engine"
+)
+
+const byValue = `Feature: sales
+
+  @param("run", default="{year}")
+  Scenario: a file for each value
+
+    @source("file://sales.csv", name="sales")
+    Given the sales
+
+    @sink("file://out/{land}/{year}.csv", name="csv")
+    Then there is a file for each country and year
+
+    @sink("file://arrays/${run}-{land}.json", name="array")
+    And an array for each country
+
+    @dlq("file://rejected.jsonl", name="bad")
+`
+
+// files returns what stands below a folder, by path.
+func files(t *testing.T, dir string) map[string]string {
+	t.Helper()
+	out := map[string]string{}
+	err := filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		b, err := os.ReadFile(path)
+		rel, bad := filepath.Rel(dir, path)
+		out[rel] = string(b)
+		if err != nil {
+			return err
+		}
+		return bad
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+func TestFileForEachValue(t *testing.T) {
+	var in strings.Builder
+	in.WriteString("land,year,amount\nPerú,2024,1\n../x,2024,2\n,2024,3\n.hidden,2023,4\n")
+	for i := range 30000 {
+		in.WriteString([]string{"Chile", "Perú"}[i%2] + ",2025," + strings.Repeat("9", i%9+1) + "\n")
+	}
+	dir := t.TempDir()
+	put(t, dir, "sales.csv", in.String())
+	r, err := compile.Source(t.Context(), dir, "p.dsl", []byte(byValue))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Diags.HasErrors() {
+		t.Fatal(r.Diags.Render())
+	}
+	p := r.Plans[0]
+	res, err := engine.RunLocal(t.Context(), p, dir, nil, engine.Program{}, engine.LocalOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if res.Outputs[0].Rows != 30003 || res.Outputs[1].Rows != 30003 {
+		t.Errorf("outputs %+v", res.Outputs)
+	}
+	got := files(t, dir)
+	for name, want := range map[string]string{
+		"out/Perú/2024.csv":           "land,year,amount\nPerú,2024,1\n",
+		"out/%2E.%2Fx/2024.csv":       "land,year,amount\n../x,2024,2\n",
+		"out/%2Ehidden/2023.csv":      "land,year,amount\n.hidden,2023,4\n",
+		"arrays/{year}-%2E.%2Fx.json": "[\n{\"land\":\"../x\",\"year\":2024,\"amount\":2}\n]\n",
+	} {
+		if got[name] != want {
+			t.Errorf("%s is %q, want %q", name, got[name], want)
+		}
+	}
+	if n := strings.Count(got["out/Chile/2025.csv"], "\n"); n != 15001 {
+		t.Errorf("%d lines of Chile", n)
+	}
+	var list []any
+	if err := json.Unmarshal([]byte(got["arrays/{year}-Perú.json"]), &list); err != nil || len(list) != 15001 {
+		t.Errorf("%d rows of Perú, %v", len(list), err)
+	}
+	if bad := got["rejected.jsonl"]; strings.Count(bad, "\n") != 2 || !strings.Contains(bad, "no value that could name the file") {
+		t.Errorf("rejected %s", bad)
+	}
+	if len(got) != 2+5+4 {
+		t.Errorf("%d files", len(got))
+	}
+}
+
+// Names are those that other programs look for, that a star finds, and that a disk takes.
+func TestNamesOfFiles(t *testing.T) {
+	longest := strings.Repeat("x", 255-len(".jsonl"))
+	dir := t.TempDir()
+	put(t, dir, "in.csv", "x\n_a\nb=c#'[]\n"+longest+"\n"+longest+"y\n")
+	const dsl = `@source("file://in.csv", name="in")
+
+@sink("file://out/{x}.jsonl", name="files")
+
+@sink("file://hive/x={x}/a.jsonl", name="folders", from="in")
+
+@dlq("file://rejected.jsonl", from=["in", "files", "folders"])
+`
+	r, err := compile.Source(t.Context(), dir, "p.dsl", []byte(dsl))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Diags.HasErrors() {
+		t.Fatal(r.Diags.Render())
+	}
+	if _, err := engine.RunLocal(t.Context(), r.Plans[0], dir, nil, engine.Program{}, engine.LocalOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	got := files(t, dir)
+	for _, name := range []string{"out/%5Fa.jsonl", "out/b=c#'[].jsonl", "out/" + longest + ".jsonl", "hive/x=_a/a.jsonl", "hive/x=b%3Dc%23%27%5B%5D/a.jsonl", "hive/x=" + longest + "y/a.jsonl"} {
+		if got[name] == "" {
+			t.Errorf("%s is missing", name)
+		}
+	}
+	if bad := got["rejected.jsonl"]; strings.Count(bad, "\n") != 1 || !strings.Contains(bad, "too long to name a file") {
+		t.Errorf("rejected %s", bad)
+	}
+}
+
+func TestTableWithALogIsRefusedByName(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.MkdirAll(filepath.Join(dir, "t", "_delta_log"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	put(t, dir, "t/_delta_log/00000000000000000000.json", "{}")
+	put(t, dir, "t/a.csv", "a\n1\n")
+	for _, path := range []string{"t", "t/*.csv"} {
+		r, err := compile.Source(t.Context(), dir, "p.dsl", []byte(`@source("file://`+path+`", name="in", format=csv, on_error=fail)`+"\n\n"+`@sink("file://out.csv")`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := r.Diags.Render(); !r.Diags.HasErrors() || !strings.Contains(got, "Delta Lake") {
+			t.Errorf("%s: %s", path, got)
+		}
+	}
+}

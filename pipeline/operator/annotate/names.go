@@ -1,0 +1,153 @@
+// Package annotate names the records that steps write annotations about.
+package annotate
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/internal/annotation"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/pii"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format/records"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/vector"
+	"github.com/runink/runink/sdk"
+)
+
+// Cells are the columns that a step reads of a row (plan.Annotates.Reads), as JSON.
+type Cells struct {
+	line   []byte
+	ByName map[string]json.RawMessage
+}
+
+// Cells reads the cells of a row of the step's input. Its error rejects the row.
+func (n *Names) Cells(in *vector.Batch, row int) (c Cells, err error) {
+	n.project.Apply(&n.read, in)
+	if c.line, err = n.writer.AppendJSON(nil, &n.read, row); err != nil {
+		return c, err
+	}
+	return c, json.Unmarshal(c.line, &c.ByName)
+}
+
+// text returns a cell without the quotes of JSON. ok is false for null.
+func (c Cells) text(column string) (text string, ok bool) {
+	raw := c.ByName[column]
+	if json.Unmarshal(raw, &text) != nil {
+		text = string(raw)
+	}
+	return text, string(raw) != "null"
+}
+
+// masked returns a copy of the cells in which the pii columns have the text of their masks.
+func (c Cells) masked(env operator.Env, fields []plan.Field) Cells {
+	out := Cells{line: []byte{'{'}, ByName: maps.Clone(c.ByName)}
+	for i, f := range fields {
+		if text, ok := c.text(f.Name); ok && f.PII != "" {
+			out.ByName[f.Name] = appendString(nil, env.Masked(f.Mask, text))
+		}
+		if i > 0 {
+			out.line = append(out.line, ',')
+		}
+		out.line = append(append(appendString(out.line, f.Name), ':'), out.ByName[f.Name]...)
+	}
+	out.line = append(out.line, '}')
+	return out
+}
+
+// Names names the records of a step by their key, and finds the subjects that they belong to. One worker uses it.
+type Names struct {
+	*operator.Setup
+	fields  []plan.Field
+	project *operator.Projection
+	writer  *records.Writer
+	read    vector.Batch
+}
+
+// NewNames returns the names of a step that annotates.
+func NewNames(s *operator.Setup) *Names {
+	fields := s.Plan.Schemas[s.Block.Annotates.Reads].Fields
+	return &Names{Setup: s, fields: fields, project: operator.Project(s.In(0), fields), writer: records.NewWriter(fields)}
+}
+
+func isPII(f plan.Field) bool { return f.PII != "" }
+
+// Subjects returns pii.Subject of the row's pii columns, and of annotation.KeyPart of the columns keys.
+func (n *Names) Subjects(c Cells, keys []string) []string {
+	var out []string
+	for _, f := range n.fields {
+		text, _ := c.text(f.Name)
+		if text != "" && f.PII != "" {
+			out = append(out, pii.Subject(text))
+		}
+		if text != "" && slices.Contains(keys, f.Name) {
+			out = append(out, pii.Subject(annotation.KeyPart(f.Name, text)))
+		}
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+// key returns the name of a row such as "day=2024-05-01,shop=4", or "" if the step has no key. A null is its column's
+// name alone. hide gives the text that stands for the value of a pii column.
+func (n *Names) key(c Cells, hide func(f plan.Field, text string) string) string {
+	var parts []string
+	for _, name := range n.Block.Annotates.Key {
+		text, ok := c.text(name)
+		if i := slices.IndexFunc(n.fields, func(f plan.Field) bool { return f.Name == name && isPII(f) }); i >= 0 {
+			text = hide(n.fields[i], text)
+		}
+		if ok {
+			name = annotation.KeyPart(name, text)
+		}
+		parts = append(parts, name)
+	}
+	return strings.Join(parts, ",")
+}
+
+// About completes an annotation with the row that it was made of.
+func (n *Names) About(a annotation.Annotation, c Cells, origin sdk.Origin) operator.Remark {
+	a.Step, a.Subjects = n.Block.Name, n.Subjects(c, nil)
+	x := operator.Remark{Annotation: a, Origin: origin, Values: c.line}
+	if a.Ref.Kind != annotation.OnRecord {
+		return x
+	}
+	x.Ref.Record = n.key(c, func(f plan.Field, text string) string {
+		if f.PII == plan.UnknownPII { // a guess changes only what viewers get
+			return text
+		}
+		return pii.Subject(text)
+	})
+	if !slices.ContainsFunc(n.fields, isPII) {
+		return x
+	}
+	if key := n.key(c, func(f plan.Field, text string) string { return n.Env.Masked(f.Mask, text) }); key != x.Ref.Record {
+		x.Masked.Record = key
+	}
+	if x.Ref.Record == "" && origin.Offset < 0 {
+		x.MaskedValues = c.masked(n.Env, n.fields).line
+	}
+	return x
+}
+
+// ProtectAnswer masks the pii columns of a model's answer for viewers, and adds their values to the subjects.
+func (n *Names) ProtectAnswer(x *operator.Remark) error {
+	fields := n.Plan.Schemas[n.Block.Step.LLM.Answer].Fields
+	if !slices.ContainsFunc(fields, isPII) {
+		return nil
+	}
+	var answer Cells
+	if err := json.Unmarshal(x.Value, &answer.ByName); err != nil {
+		return errs.E(errs.Internal, "mask an answer", "%w", err)
+	}
+	x.Masked.Value = answer.masked(n.Env, fields).line
+	x.Subjects = append(x.Subjects, (&Names{fields: fields}).Subjects(answer, nil)...)
+	return nil
+}
+
+func appendString(dst []byte, s string) []byte {
+	b, _ := json.Marshal(s) // a string always marshals
+	return append(dst, b...)
+}

@@ -1,0 +1,194 @@
+// Package ask is the step @llm.
+package ask
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/runink/runink/internal/annotation"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/contract"
+	"github.com/runink/runink/pipeline/format/records"
+	"github.com/runink/runink/pipeline/llm"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/operator/annotate"
+	"github.com/runink/runink/pipeline/vector"
+	"github.com/runink/runink/sdk"
+)
+
+type asking struct {
+	*operator.Setup
+	answer   []plan.Field
+	rules    []contract.Rule
+	decoders sync.Pool
+	step     llm.Step
+	model    string // provider:model
+}
+
+func bind(s *operator.Setup) (_ operator.Operator, err error) {
+	a := &asking{Setup: s, answer: s.Plan.Schemas[s.Block.Step.LLM.Answer].Fields}
+	if a.rules, err = contract.Rules(a.answer); err != nil {
+		return nil, err
+	}
+	schema, err := records.NewSchema(a.answer, nil, false)
+	a.decoders.New = func() any { return schema.JSON(nil) }
+	return a, err
+}
+
+// Use implements operator.Operator.
+func (a *asking) Use([]bool) [][]bool { return [][]bool{operator.Every(a.In(0))} }
+
+// Connect implements operator.Opener.
+func (a *asking) Connect() error {
+	if a.Models == nil {
+		return errs.E(errs.Unimplemented, "ask a model", "this program cannot connect to language models").WithHint("upgrade the cluster's nodes to one version")
+	}
+	l := a.Block.Step.LLM
+	model, err := a.Env.Expand(l.Model)
+	budget, berr := a.Env.Expand(l.Budget)
+	if err = errors.Join(err, berr); err != nil {
+		return err
+	}
+	a.model = l.Provider + ":" + model
+	a.step, err = a.Models.Open(a.Ctx, llm.Task{
+		Block: a.Block.Name, Provider: l.Provider, Model: model, Prompt: l.Prompt, Inputs: l.Input, Output: a.answer,
+		Label: l.Label, Budget: budget, MaxTokens: l.MaxTokens, Auth: a.Block.Auth(), Personal: a.Plan.HasPII(),
+		Check: func(answer []byte) error { return a.decode(answer, func(*vector.Batch) error { return nil }) },
+	})
+	return err
+}
+
+// decode holds an answer against its contract and gives it to use, as one row.
+func (a *asking) decode(answer []byte, use func(*vector.Batch) error) error {
+	var fields map[string]json.RawMessage
+	line := &bytes.Buffer{}
+	if json.Unmarshal(answer, &fields) != nil || fields == nil || json.Compact(line, answer) != nil {
+		return &sdk.RowError{Rule: "json", Err: errors.New("the answer is not a JSON object")}
+	}
+	for _, f := range a.answer {
+		if v := fields[f.Name]; !f.Nullable && (v == nil || string(v) == "null") {
+			return &sdk.RowError{Rule: "required", Field: f.Name, Err: errors.New("the answer has no value for this field")}
+		}
+	}
+	d := a.decoders.Get().(*records.Decoder)
+	defer a.decoders.Put(d)
+	if d.Decode(line.Bytes(), 0, 1); len(d.Rejects) > 0 {
+		return &sdk.RowError{Rule: "type", Field: d.Rejects[0].Field, Err: d.Rejects[0].Err}
+	}
+	if broken := contract.Check(nil, a.rules, &d.Rows); len(broken) > 0 {
+		return a.broken(broken[0])
+	}
+	return use(&d.Rows)
+}
+
+// broken says what is wrong with an answer, in words that let the model repair it.
+func (a *asking) broken(r *contract.Rule) error {
+	rule, rules := r.Name, a.answer[r.Column].Rules
+	if args := rules[slices.IndexFunc(rules, func(x plan.Rule) bool { return x.Name == r.Name })].Args; len(args) > 0 {
+		rule += "=" + strings.Join(args, "|")
+	}
+	return &sdk.RowError{Rule: r.Name, Field: r.Field, Err: fmt.Errorf("the answer breaks the rule %s", rule)}
+}
+
+// Worker implements operator.Operator.
+func (a *asking) Worker(int, int) operator.Push {
+	w := &worker{asking: a, names: annotate.NewNames(a.Setup), writer: records.NewWriter(a.answer), project: operator.Project(a.In(0), a.Out())}
+	return w.push
+}
+
+type worker struct {
+	*asking
+	names   *annotate.Names
+	writer  *records.Writer
+	project *operator.Projection
+
+	kept, answers, made vector.Batch
+}
+
+func (w *worker) push(in *vector.Batch, out operator.Output) error {
+	l := w.Block.Step.LLM
+	var questions []llm.Row
+	cells, failed := make([]annotate.Cells, in.Len), make([]error, in.Len)
+	for i := range cells {
+		if cells[i], failed[i] = w.names.Cells(in, i); failed[i] != nil {
+			continue
+		}
+		q := llm.Row{Subjects: w.names.Subjects(cells[i], w.Block.Annotates.Key)}
+		for _, column := range l.Input {
+			q.Values = append(q.Values, cells[i].ByName[column])
+		}
+		questions = append(questions, q)
+	}
+	results, err := w.step.Ask(out.Context(), questions)
+	if err != nil {
+		return err
+	}
+	said := annotation.Annotation{
+		Type: l.AnnotationType, SourceModel: w.model, Prompt: llm.PromptReference(l.Prompt), Time: time.Now().UTC(),
+		Ref: annotation.Ref{Kind: annotation.OnRecord},
+	}
+	var (
+		remarks []operator.Remark
+		rows    []int32
+	)
+	w.answers.Clear()
+	for i := range cells {
+		if failed[i] != nil {
+			continue
+		}
+		r := results[0]
+		if results, failed[i] = results[1:], r.Err; r.Err == nil {
+			failed[i] = w.decode(r.Answer, func(answer *vector.Batch) (err error) {
+				if said.Value, err = w.writer.AppendJSON(nil, answer, 0); err == nil {
+					w.answers.Append(answer, nil)
+				}
+				return err
+			})
+		}
+		if failed[i] != nil {
+			continue
+		}
+		said.Confidence, said.ConfidenceOrigin = r.Confidence, r.Origin
+		x := w.names.About(said, cells[i], in.Origin(i))
+		if err := w.names.ProtectAnswer(&x); err != nil {
+			return err
+		}
+		remarks, rows = append(remarks, x), append(rows, int32(i))
+	}
+	if err := out.Annotate(in.From, remarks); err != nil {
+		return err
+	}
+	if err := operator.RejectEach(out, in, failed); err != nil || len(rows) == 0 {
+		return err
+	}
+	return out.Emit(w.join(w.kept.Keep(in, rows, nil), remarks))
+}
+
+// join makes the output of the rows that have an answer.
+func (w *worker) join(in *vector.Batch, remarks []operator.Remark) *vector.Batch {
+	w.project.Apply(&w.made, in)
+	for i, f := range w.answer {
+		if at := plan.FieldIndex(w.Out(), f.Name); at >= 0 {
+			w.made.Cols[at] = w.answers.Cols[i]
+		}
+	}
+	if at := plan.FieldIndex(w.Out(), w.Block.Step.LLM.Confidence); at >= 0 {
+		v := w.made.Own(at)
+		v.Reset(vector.Float, in.Len)
+		for i := range remarks {
+			if c := remarks[i].Confidence; c != nil {
+				v.N[i] = vector.FloatWord(*c)
+			} else {
+				v.SetNull(i)
+			}
+		}
+	}
+	return &w.made
+}

@@ -1,0 +1,6 @@
+package ask
+
+import "github.com/runink/runink/pipeline/operator"
+
+// Def is the step.
+var Def = operator.Def{Name: "llm", Bind: bind}

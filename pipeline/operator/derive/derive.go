@@ -1,0 +1,35 @@
+// Package derive is the step derive.
+package derive
+
+import (
+	"slices"
+
+	"github.com/runink/runink/pipeline/expr/eval"
+	"github.com/runink/runink/pipeline/operator"
+)
+
+func bind(s *operator.Setup) (operator.Operator, error) {
+	in, out := s.In(0), s.Out()
+	op := &operator.Compute{Projection: operator.Project(in, out)}
+	for _, e := range s.Block.Step.Exprs {
+		n, err := s.Value(e.Name, e.Expr, in)
+		if err != nil {
+			return nil, err
+		}
+		at, err := operator.Columns(out, e.Name)
+		if err != nil {
+			return nil, err
+		}
+		reads, err := operator.Columns(in, n.Fields()...)
+		if err != nil {
+			return nil, err
+		}
+		f := &out[at[0]]
+		op.Columns = append(op.Columns, operator.Computed{
+			Column: at[0], Reads: reads, CanFail: n.CanFail(f.Nullable),
+			Value: func() eval.Value { return eval.Fit(s.Compiler(in).Value(n, f.Nullable), n, f.Type) },
+		})
+	}
+	slices.SortStableFunc(op.Columns, func(a, b operator.Computed) int { return a.Column - b.Column })
+	return op, nil
+}

@@ -1,0 +1,18 @@
+// Package distinct is the step distinct.
+package distinct
+
+import (
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/operator/aggregate"
+)
+
+func bind(s *operator.Setup) (operator.Operator, error) {
+	names := s.Block.Step.Key
+	if len(names) == 0 {
+		for _, f := range s.In(0) {
+			names = append(names, f.Name)
+		}
+	}
+	keys, err := operator.Columns(s.In(0), names...)
+	return aggregate.FirstRows(s, keys), err
+}

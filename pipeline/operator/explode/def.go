@@ -1,0 +1,45 @@
+package explode
+
+import (
+	"cmp"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/plan/rule"
+	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/operator"
+)
+
+// Def is the step.
+var Def = operator.Def{
+	Name: "explode", Usage: `explode(field="tags")`, Others: []string{"unnest", "flatten"}, Check: check, Bind: bind,
+	Doc: "One row for each element of the column's list, which is then a column of elements. A row whose list is empty or null gives none, or with `outer=true` one with a null",
+}
+
+func check(c *operator.Call) {
+	c.Args("field", "outer")
+	field, outer := c.Head.Arg("field"), c.Head.Arg("outer")
+	if field == nil {
+		c.Need("field=", `@step("explode", field="tags")`)
+		return
+	}
+	if outer != nil && outer.Value.Text != "true" && outer.Value.Text != "false" {
+		c.Wrong(lang.CodeValue, outer.Value, "outer= is true or false, not %q", outer.Value.Text).WithHint("write outer=true to keep the rows without elements")
+	}
+	v := field.Value
+	if c.In == nil || c.Column(v.At(0), v.Text) == nil {
+		return
+	}
+	out := c.Keeps()
+	f := &out[plan.FieldIndex(out, v.Text)]
+	element, list := plan.Element(f.Type)
+	if !list && f.Type != "json" {
+		c.Wrong(lang.CodeType, v, "%q is %s and has no elements", v.Text, rule.Article(f.Type)).
+			WithHint("explode takes a column of lists; the function split makes one of a text")
+		return
+	}
+	if f.Type, f.Nullable = cmp.Or(element, "json"), outer != nil && outer.Value.Text == "true"; f.Nullable {
+		c.Third()
+	}
+	c.Step.Fields = []string{f.Name}
+	c.Makes(out)
+}

@@ -1,0 +1,90 @@
+// Package explode is the step explode.
+package explode
+
+import (
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr/ops"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/vector"
+	"github.com/runink/runink/sdk"
+)
+
+type explode struct {
+	column int
+	kind   vector.Kind
+	// elements appends the elements of a list.
+	elements func(v *vector.Vector, list string)
+	// outer keeps a row without elements, with a null.
+	outer bool
+	use   []bool
+}
+
+func bind(s *operator.Setup) (operator.Operator, error) {
+	at, err := operator.Columns(s.In(0), s.Block.Step.Fields...)
+	if err != nil || len(at) != 1 {
+		return nil, errs.E(errs.Invalid, "read field", "explode has fields %q", s.Block.Step.Fields)
+	}
+	f := &s.Out()[at[0]]
+	e := &explode{column: at[0], kind: vector.TypeOf(f.Type).Kind, outer: f.Nullable, elements: parts}
+	switch element, _ := plan.Element(s.In(0)[at[0]].Type); element {
+	case "string":
+		e.elements = elements[string]
+	case "int64":
+		e.elements = elements[int64]
+	case "float64":
+		e.elements = elements[float64]
+	case "bool":
+		e.elements = elements[bool]
+	}
+	return e, nil
+}
+
+func elements[T sdk.Element](v *vector.Vector, list string) {
+	for _, x := range sdk.List[T](list).Values() {
+		v.Resize(v.Len() + 1)
+		v.SetValue(v.Len()-1, x)
+	}
+}
+
+func parts(v *vector.Vector, list string) {
+	for _, x := range ops.Parts(sdk.JSON(list)) {
+		v.Resize(v.Len() + 1)
+		v.SetString(v.Len()-1, string(x))
+	}
+}
+
+// Use implements operator.Operator.
+func (e *explode) Use(out []bool) [][]bool {
+	e.use = out
+	return [][]bool{operator.With(out, e.column)}
+}
+
+// Worker implements operator.Operator.
+func (e *explode) Worker(int, int) operator.Push {
+	var (
+		values vector.Vector
+		made   vector.Batch
+		rows   []int32
+	)
+	return func(in *vector.Batch, out operator.Output) error {
+		values.Reset(e.kind, 0)
+		rows = rows[:0]
+		lists := in.Cols[e.column]
+		for i := range in.Len {
+			if !lists.IsNull(i) {
+				e.elements(&values, lists.String(i))
+			}
+			if e.outer && values.Len() == len(rows) {
+				values.Resize(len(rows) + 1)
+				values.SetNull(len(rows))
+			}
+			for len(rows) < values.Len() {
+				rows = append(rows, int32(i))
+			}
+		}
+		made.Pick(in, rows, e.use)
+		made.Cols[e.column] = &values
+		return out.Emit(&made)
+	}
+}

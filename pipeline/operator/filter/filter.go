@@ -1,0 +1,46 @@
+// Package filter is the step filter.
+package filter
+
+import (
+	"slices"
+
+	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/expr/eval"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/vector"
+)
+
+type filter struct {
+	*operator.Setup
+	where *expr.Node
+	use   []bool
+}
+
+func bind(s *operator.Setup) (operator.Operator, error) {
+	where, err := s.Condition("where", s.Block.Step.Where, s.In(0))
+	return &filter{Setup: s, where: where}, err
+}
+
+// Use implements operator.Operator.
+func (f *filter) Use(out []bool) [][]bool {
+	f.use = out
+	in := slices.Clone(out)
+	operator.Mark(in, f.In(0), f.where)
+	return [][]bool{in}
+}
+
+// Worker implements operator.Operator.
+func (f *filter) Worker(int, int) operator.Push {
+	var (
+		scope eval.Scope
+		kept  vector.Batch
+	)
+	holds := f.Compiler(f.In(0)).Test(f.where)
+	return func(in *vector.Batch, out operator.Output) error {
+		rows := scope.Good(holds(&scope, scope.Begin(in)))
+		if err := operator.RejectEach(out, in, scope.Errors()); err != nil {
+			return err
+		}
+		return out.Emit(kept.Keep(in, rows, f.use))
+	}
+}

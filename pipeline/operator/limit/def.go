@@ -1,0 +1,18 @@
+package limit
+
+import "github.com/runink/runink/pipeline/operator"
+
+// Def is the step.
+var Def = operator.Def{
+	Name: "limit", Usage: `limit(n=10)`, Others: []string{"head", "take"}, Check: check, Bind: bind,
+	Doc: "The first rows of the stream. The other rows are still read, so bad ones are still rejected",
+}
+
+func check(c *operator.Call) {
+	c.Passes()
+	if args := c.Args("n"); len(args) == 0 {
+		c.Need("n=", `@step("limit", n=10)`)
+	} else {
+		c.Step.N = c.Rows(args[0])
+	}
+}

@@ -1,0 +1,33 @@
+// Package limit is the step limit.
+package limit
+
+import (
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/vector"
+)
+
+type limit struct{ operator.Ordering }
+
+func bind(s *operator.Setup) (operator.Operator, error) {
+	n := s.Block.Step.N
+	if n < 1 {
+		return nil, errs.E(errs.Invalid, "read limit", "n is %d", n)
+	}
+	return &limit{operator.Ordering{Fields: s.In(0), Most: n}}, nil
+}
+
+// First implements operator.Limiter.
+func (l *limit) First() int64 { return l.Most }
+
+// Worker implements operator.Operator. A worker gets its rows in the order of the stream, so its first ones are enough.
+func (l *limit) Worker(number, input int) operator.Push {
+	keep, seen := l.Ordering.Worker(number, input), int64(0)
+	return func(in *vector.Batch, out operator.Output) error {
+		if seen >= l.Most {
+			return nil
+		}
+		seen += int64(in.Len)
+		return keep(in, out)
+	}
+}

@@ -1,0 +1,81 @@
+// Package pivot is the step pivot, which is an aggregate with one call for each value of a column.
+package pivot
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/plan/rule"
+	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/operator/aggregate"
+)
+
+// Def is the step.
+var Def = operator.Def{
+	Name: "pivot", Usage: `pivot(key=[shop], column=month, values=[jan, feb], value="sum(amount)")`, Shared: []string{"key"}, Check: check,
+	Doc: "One row for each key: the key columns, then a column for each of `values`. It has the result of a call of `aggregate` for the rows whose `column` has that value. Rows with another value count in no column",
+}
+
+const example = `@step("pivot", key=[shop], column=month, values=[jan, feb], value="sum(amount)")`
+
+func check(c *operator.Call) {
+	c.Args("key", "column", "values", "value")
+	column, values, value := c.Head.Arg("column"), c.Head.Arg("values"), c.Head.Arg("value")
+	if c.Head.Arg("key") == nil || column == nil || values == nil || value == nil || len(values.Value.Elems()) == 0 {
+		c.Need("key=, column=, values= and value=", example)
+		return
+	}
+	if c.In == nil {
+		return
+	}
+	out, ok := aggregate.CheckKeys(c)
+	by, call := c.Column(column.Value.At(0), column.Value.Text), aggregate.CheckCall(c, value)
+	if !ok || by == nil || call == nil {
+		return
+	}
+	name, _, first, _, _ := operator.Function(call.Text)
+	rest := ""
+	if name == "percentile" || name == "corr" {
+		first, rest = expr.SplitPart(first)
+		rest = ", " + rest
+	}
+	for _, v := range values.Value.Elems() {
+		equal := equals(by, v.Text)
+		if n, err := expr.Parse(equal, c.In, nil); err != nil || len(n.Fields()) != 1 || by.Type != "string" && !scalar(by, v.Text) {
+			c.Wrong(lang.CodeType, v, "%q is no value of %q, which is %s", v.Text, by.Name, rule.Article(by.Type)).
+				WithHint("pivot takes text, numbers and truth values; derive makes them of other columns")
+			return
+		}
+		if v.Text == "" || plan.FieldIndex(out, v.Text) >= 0 {
+			c.Wrong(lang.CodeDuplicate, v, "the output cannot have one more column %q", v.Text).WithHint("name each value once, and none like a key")
+			return
+		}
+		f := call.Field
+		f.Name, f.Nullable = v.Text, !strings.HasPrefix(name, "count") && name != "list"
+		out = append(out, f)
+		c.MadeOf(f.Name, append([]string{by.Name}, call.Reads...)...)
+		text := fmt.Sprintf("%s(%s ? (%s) : nil%s)", name, equal, cmp.Or(first, "1"), rest)
+		c.Step.Exprs = append(c.Step.Exprs, plan.Named{Name: f.Name, Expr: text, Type: f.Type})
+	}
+	c.Step.Kind = plan.StepAggregate
+	c.Third()
+	c.Makes(out)
+}
+
+func scalar(f *plan.Field, text string) bool {
+	_, err := rule.Value(f.Type, f.Layout, text)
+	return err == nil
+}
+
+// equals returns the condition that a column has a value.
+func equals(f *plan.Field, value string) string {
+	if f.Type == "string" {
+		value = strconv.Quote(value)
+	}
+	return "`" + strings.ReplaceAll(f.Name, "`", "``") + "` == " + value
+}

@@ -1,0 +1,8 @@
+// Package selection is the step select.
+package selection
+
+import "github.com/runink/runink/pipeline/operator"
+
+func bind(s *operator.Setup) (operator.Operator, error) {
+	return operator.Project(s.In(0), s.Out()), nil
+}

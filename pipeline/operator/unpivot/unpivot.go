@@ -1,0 +1,101 @@
+// Package unpivot is the step unpivot.
+package unpivot
+
+import (
+	"slices"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/lang"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/vector"
+)
+
+// Def is the step.
+var Def = operator.Def{
+	Name: "unpivot", Usage: `unpivot(fields=[jan, feb], column="month", value="amount")`, Others: []string{"melt"}, Check: check, Bind: bind,
+	Doc: "One row for each of those columns that is not null: the other columns, then the column's name and its value. The columns need one type",
+}
+
+func check(c *operator.Call) {
+	c.Args("fields", "column", "value")
+	fields, column, value := c.Head.Arg("fields"), c.Head.Arg("column"), c.Head.Arg("value")
+	if fields == nil || column == nil || value == nil || len(fields.Value.Elems()) == 0 {
+		c.Need("fields=, column= and value=", `@step("unpivot", fields=[jan, feb], column="month", value="amount")`)
+		return
+	}
+	if c.In == nil {
+		return
+	}
+	turned, ok := c.Columns(fields, "field")
+	if !ok {
+		return
+	}
+	values := plan.Field{Name: value.Value.Text, Type: turned[0].Type, Layout: turned[0].Layout, Stored: turned[0].Stored}
+	for _, f := range turned {
+		if values.Type = expr.Common(values.Type, f.Type); values.Type == "" || f.Layout != values.Layout {
+			c.Wrong(lang.CodeType, fields.Value, "%q and %q have different types", turned[0].Name, f.Name).WithHint("give them one type with the step cast")
+			return
+		}
+		c.Step.Fields, values.Stored = append(c.Step.Fields, f.Name), values.StoredWith(&f)
+	}
+	out := slices.DeleteFunc(c.Keeps(), func(f plan.Field) bool { return slices.Contains(c.Step.Fields, f.Name) })
+	for _, a := range []*lang.Arg{column, value} {
+		if a.Value.Text == "" || plan.FieldIndex(out, a.Value.Text) >= 0 {
+			c.Wrong(lang.CodeDuplicate, a.Value, "%s= needs a name that no other column has", a.Key).WithHint("choose another name")
+			return
+		}
+		out = append(out, plan.Field{Name: a.Value.Text, Type: "string"})
+	}
+	out[len(out)-1] = values
+	c.MadeOf(column.Value.Text)
+	c.MadeOf(values.Name, c.Step.Fields...)
+	c.Third()
+	c.Makes(out)
+}
+
+type unpivot struct {
+	others *operator.Projection
+	names  []string
+	turned []int
+}
+
+func bind(s *operator.Setup) (operator.Operator, error) {
+	out, names := s.Out(), s.Block.Step.Fields
+	turned, err := operator.Columns(s.In(0), names...)
+	return &unpivot{operator.Project(s.In(0), out[:len(out)-2]), names, turned}, err
+}
+
+// Use implements operator.Operator.
+func (u *unpivot) Use(out []bool) [][]bool {
+	return [][]bool{operator.With(u.others.Reads(out), u.turned...)}
+}
+
+// Worker implements operator.Operator.
+func (u *unpivot) Worker(int, int) operator.Push {
+	var (
+		others, made  vector.Batch
+		names, values vector.Vector
+		rows          []int32
+	)
+	return func(in *vector.Batch, out operator.Output) error {
+		rows = rows[:0]
+		names.Reset(vector.Text, in.Len*len(u.turned))
+		values.Reset(in.Cols[u.turned[0]].Kind, names.Len())
+		for row := range in.Len {
+			for i, column := range u.turned {
+				if v := in.Cols[column]; !v.IsNull(row) {
+					names.SetString(len(rows), u.names[i])
+					values.Set(len(rows), v, row)
+					rows = append(rows, int32(row))
+				}
+			}
+		}
+		names.Resize(len(rows))
+		values.Resize(len(rows))
+		u.others.Apply(&others, in)
+		made.Pick(&others, rows, nil)
+		made.Cols = append(made.Cols, &names, &values)
+		return out.Emit(&made)
+	}
+}

@@ -1,0 +1,143 @@
+package window
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr/eval"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/vector"
+)
+
+type window struct {
+	operator.Ordering
+	groups    int // of the keys
+	rows      int // of a moving aggregate; 0 for a running one
+	functions []function
+}
+
+func bind(s *operator.Setup) (operator.Operator, error) {
+	st := s.Block.Step
+	keys, err := operator.GroupOrder(s.In(0), st)
+	if err != nil {
+		return nil, err
+	}
+	w := &window{Ordering: operator.Ordering{Fields: s.In(0), Keys: keys}, groups: len(st.Key), rows: int(min(st.N, math.MaxInt32))}
+	for _, e := range st.Exprs {
+		f, err := parse(e.Expr, s.In(0))
+		if err != nil {
+			return nil, errs.E(errs.Invalid, "read "+e.Name, "%w", err)
+		}
+		f.field.Name = e.Name
+		w.functions = append(w.functions, f)
+	}
+	return w, nil
+}
+
+// Use implements operator.Operator.
+func (w *window) Use(out []bool) [][]bool {
+	in := out[:len(w.Fields)]
+	for _, f := range w.functions {
+		if f.column >= 0 {
+			in = operator.With(in, f.column)
+		}
+	}
+	return w.Ordering.Use(in)
+}
+
+// Drain implements operator.Holder.
+func (w *window) Drain(ctx context.Context, _ bool) (operator.Results, error) {
+	if !w.Begin() {
+		return nil, nil
+	}
+	return operator.Groups(ctx, w.Sorter, w.Account, w.Keys[:w.groups], 0, w.task)
+}
+
+// frame is the rows from..to (exclusive) of one key.
+type frame struct {
+	from, to int
+	// lastPeer has, for each row of the batch, the last one of its key that is equal to it in the order.
+	lastPeer []int32
+}
+
+func (w *window) task(rows *vector.Batch, ends []int32, out operator.Output) error {
+	lastPeer := make([]int32, rows.Len)
+	for i := rows.Len - 1; i >= 0; i-- {
+		if lastPeer[i] = int32(i); i+1 < rows.Len && vector.Compare(w.Keys, rows, i, rows, i+1) == 0 {
+			lastPeer[i] = lastPeer[i+1]
+		}
+	}
+	made := &vector.Batch{Cols: slices.Clone(rows.Cols[:len(w.Fields)]), Len: rows.Len}
+	for _, f := range w.functions {
+		v, err := w.column(f, rows, ends, lastPeer)
+		if err != nil {
+			return err
+		}
+		made.Cols = append(made.Cols, v)
+	}
+	return out.Emit(made)
+}
+
+func (w *window) column(f function, rows *vector.Batch, ends, lastPeer []int32) (*vector.Vector, error) {
+	// For a result that is a value of the column, the words are rows at first, or -1 for a null.
+	out := &vector.Vector{Kind: vector.TypeOf(f.field.Type).Kind, N: make([]int64, rows.Len)}
+	a := &accumulator{function: f, out: out}
+	if f.column >= 0 {
+		a.in = rows.Cols[f.column]
+		a.scale, _ = plan.Scale(w.Fields[f.column].Type)
+	}
+	from := 0
+	for _, end := range ends {
+		switch at := (frame{from, int(end), lastPeer}); {
+		case slices.Contains(ranks, f.name):
+			rank(out.N, f.name, at)
+		case slices.Contains(shifts, f.name):
+			shift(out.N, f, at)
+		default:
+			a.aggregate(at, w.rows)
+		}
+		from = int(end)
+	}
+	switch {
+	case f.name == "sum" && out.Kind == vector.Int && !eval.Fits(out, f.field.Type):
+		return nil, errs.E(errs.Invalid, "", "%s: the sum does not fit 64 bits, or the digits of a decimal", f.field.Name).WithHint("cast the column to float64 first")
+	case f.column < 0 || f.name == "count" || f.name == "sum" || f.name == "mean":
+		return out, nil
+	}
+	picked := make([]int32, rows.Len)
+	for i, row := range out.N {
+		picked[i] = int32(row)
+	}
+	out.PickOrNull(a.in, picked)
+	return out, nil
+}
+
+func rank(out []int64, name string, at frame) {
+	for i := at.from; i < at.to; i++ {
+		switch {
+		case i == at.from:
+			out[i] = 1
+		case name != "row_number" && at.lastPeer[i] == at.lastPeer[i-1]:
+			out[i] = out[i-1]
+		case name == "dense_rank":
+			out[i] = out[i-1] + 1
+		default:
+			out[i] = int64(i-at.from) + 1
+		}
+	}
+}
+
+func shift(out []int64, f function, at frame) {
+	for i := at.from; i < at.to; i++ {
+		other := i + f.rows
+		if f.name == "lag" {
+			other = i - f.rows
+		}
+		if out[i] = int64(other); other < at.from || other >= at.to {
+			out[i] = -1
+		}
+	}
+}

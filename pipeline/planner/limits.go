@@ -1,0 +1,25 @@
+package planner
+
+import (
+	"fmt"
+
+	"github.com/runink/runink/pipeline/operator"
+)
+
+// fuseLimits tells a step, such as sort, that its only reader passes on only the first rows.
+func fuseLimits(s *Slice) {
+	for _, b := range s.Blocks {
+		op, ok := b.Op.(operator.Limitable)
+		if !ok || len(b.Outputs) != 1 || len(b.Rules)+len(b.Quality) > 0 {
+			continue
+		}
+		e := b.Outputs[0]
+		if e.Dst == nil || len(e.Dst.Inputs) != 1 || e.When != "" || e.Otherwise {
+			continue
+		}
+		if reader, ok := e.Dst.Op.(operator.Limiter); ok {
+			op.Limit(reader.First())
+			b.Limited, b.Notes = true, append(b.Notes, fmt.Sprintf("keeps only the first %d rows, for %s", reader.First(), e.To))
+		}
+	}
+}

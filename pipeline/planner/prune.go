@@ -1,0 +1,100 @@
+package planner
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/operator"
+)
+
+// prune finds the columns that somebody reads or judges, from the last block to the first. The others are never decoded.
+// All columns of an edge to another slice count, because its frames have them.
+func prune(s *Slice) {
+	for _, e := range s.Edges {
+		e.Use = make([]bool, len(s.Plan.Schemas[e.Schema].Fields))
+		if e.Dst == nil {
+			e.Use = operator.Every(s.Plan.Schemas[e.Schema].Fields)
+		}
+	}
+	for _, b := range slices.Backward(s.Blocks) {
+		b.Use = judged(b)
+		var unmatched []bool
+		for _, e := range b.Outputs {
+			if e.Send == nil {
+				continue
+			}
+			reads := e.Send.Reads(e.Use)
+			if e.Condition != nil {
+				operator.Mark(reads, s.emitted(e), e.Condition)
+			}
+			if e.Port == "" {
+				b.Use = union(b.Use, reads)
+			} else {
+				unmatched = union(reads, unmatched)
+			}
+		}
+		in := [][]bool{b.Use}
+		if b.Op != nil {
+			in = b.Op.Use(b.Use)
+			in[0] = union(slices.Clone(in[0]), unmatched)
+		}
+		for _, e := range b.Inputs {
+			if e.Read != nil {
+				e.Use = e.Read.Reads(in[e.Input])
+			}
+		}
+		if b.Kind == plan.KindSource && slices.Contains(b.Use, false) {
+			b.Notes = append(b.Notes, describeUse(b))
+		}
+	}
+}
+
+// judged returns the columns that a block needs whatever its readers are.
+func judged(b *Block) []bool {
+	switch {
+	case b.Kind == plan.KindSink:
+		return operator.Every(b.Fields)
+	case b.Kind == plan.KindSource && b.Contract != "" && b.Contract != b.Name: // a contract that the user wrote
+		return operator.Every(b.Fields)
+	case b.Op != nil && (b.Step.Gathers() || b.Step.JoinKind == "right" || b.Step.JoinKind == "full") && mayBeRejected(b):
+		return operator.Every(b.Fields) // a dead letter holds a row that a step has made, since it has no record
+	}
+	use := make([]bool, len(b.Fields))
+	for _, r := range b.Rules {
+		use[r.Column] = true
+	}
+	for i, q := range b.Quality {
+		if b.Holds[i] != nil {
+			operator.Mark(use, b.Fields, b.Holds[i])
+		} else if q.Metric == plan.MetricFreshness {
+			use[plan.FieldIndex(b.Fields, q.Columns[0])] = true
+		}
+	}
+	return use
+}
+
+func mayBeRejected(b *Block) bool {
+	return slices.ContainsFunc(b.Outputs, func(e *Edge) bool { return e.Original || e.Port == "rejected" })
+}
+
+func union(set, more []bool) []bool {
+	for i, used := range more {
+		set[i] = set[i] || used
+	}
+	return set
+}
+
+func describeUse(b *Block) string {
+	var names []string
+	for i, f := range b.Fields {
+		if b.Use[i] {
+			names = append(names, f.Name)
+		}
+	}
+	if len(names) == 0 {
+		return fmt.Sprintf("decodes none of its %d columns", len(b.Fields))
+	}
+	return fmt.Sprintf("decodes %d of its %d columns: %s", len(names), len(b.Fields), strings.Join(names, ", "))
+}

@@ -1,0 +1,124 @@
+package vector
+
+import "encoding/binary"
+
+// Gather sets dst[i] to src[rows[i]], and returns dst with the length of rows.
+func Gather[T any](dst, src []T, rows []int32) []T {
+	dst = Sized(dst, len(rows))
+	for i, k := range rows {
+		dst[i] = src[k]
+	}
+	return dst
+}
+
+// Pick makes the vector some rows of src, whose texts it borrows.
+func (v *Vector) Pick(src *Vector, rows []int32) {
+	v.Reset(src.Kind, len(rows))
+	v.BorrowData(src.Data)
+	Gather(v.N, src.N, rows)
+	v.Entries = src.Entries
+	if len(src.Hi) > 0 {
+		v.Hi = Gather(v.Hi, src.Hi, rows)
+	}
+	if len(src.Null) > 0 {
+		v.Null = Gather(v.Null, src.Null, rows)
+	}
+}
+
+// PickOrNull is Pick where a negative row stands for a null.
+func (v *Vector) PickOrNull(src *Vector, rows []int32) {
+	v.Reset(src.Kind, len(rows))
+	v.BorrowData(src.Data)
+	for i, k := range rows {
+		if k < 0 || src.IsNull(int(k)) {
+			v.SetNull(i)
+			continue
+		}
+		v.N[i] = src.N[k]
+		v.SetHigh(i, src.High(int(k)))
+	}
+}
+
+// Slice makes the vector the rows from..to (exclusive) of src, whose memory it borrows.
+func (v *Vector) Slice(src *Vector, from, to int) {
+	v.Reset(src.Kind, 0)
+	v.BorrowWords(src.N[from:to])
+	v.BorrowData(src.Data)
+	if len(src.Hi) > 0 {
+		v.Hi = append(v.Hi, src.Hi[from:to]...)
+	}
+	if len(src.Null) > 0 {
+		v.Null = append(v.Null, src.Null[from:to]...)
+	}
+}
+
+// Append copies some rows of src behind those of the vector; nil stands for all.
+func (v *Vector) Append(src *Vector, rows []int32) {
+	had := len(v.N)
+	v.Kind = src.Kind
+	v.N = appendRows(v.N, src.N, rows)
+	v.Hi = appendOptional(v.Hi, src.Hi, rows, had, len(v.N))
+	v.Null = appendOptional(v.Null, src.Null, rows, had, len(v.N))
+	if v.Kind == Text {
+		v.Data = OwnTexts(v.Data, v.N[had:], src.Data)
+	}
+}
+
+func appendRows[T any](dst, src []T, rows []int32) []T {
+	had := len(dst)
+	if rows == nil {
+		dst = extended(dst, len(src))
+		copy(dst[had:], src)
+		return dst
+	}
+	dst = extended(dst, len(rows))
+	Gather(dst[had:], src, rows)
+	return dst
+}
+
+func appendOptional[T any](dst, src []T, rows []int32, had, n int) []T {
+	switch {
+	case len(src) > 0:
+		return appendRows(Grown(dst, had), src, rows)
+	case len(dst) > 0:
+		return Grown(dst, n)
+	}
+	return dst
+}
+
+// OwnTexts appends the texts that spans have in data to dst, and changes the spans to refer to dst.
+func OwnTexts(dst []byte, spans []int64, data []byte) []byte {
+	size := 0
+	for _, w := range spans {
+		size += int(w & MaxText)
+	}
+	at := len(dst)
+	dst = extended(dst, size)
+	for i, w := range spans {
+		from, n := int(w>>lengthBits), int(w&MaxText)
+		// Two words are copied faster than a call copies fewer bytes. Later texts overwrite what is too much.
+		if n <= 16 && from+16 <= len(data) && at+16 <= len(dst) {
+			*(*[16]byte)(dst[at:]) = [16]byte(data[from:])
+		} else {
+			copy(dst[at:], data[from:from+n])
+		}
+		spans[i] = Span(at, n)
+		at += n
+	}
+	return dst
+}
+
+// shortText returns the n bytes at an offset as a word; n is at most 8.
+func shortText(data []byte, from, n int) uint64 {
+	if from+8 <= len(data) {
+		return binary.LittleEndian.Uint64(data[from:]) & (1<<(8*uint(n)) - 1)
+	}
+	return lastText(data[from : from+n])
+}
+
+func lastText(b []byte) (w uint64) {
+	for i, c := range b {
+		w |= uint64(c) << (8 * i)
+	}
+	return w
+}

@@ -1,0 +1,169 @@
+package vector
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math"
+	"math/bits"
+)
+
+// The fractional parts of the square roots of 2, 3 and 5, made odd.
+const (
+	hashStart  = 0x6a09e667f3bcc909
+	hashFactor = 0xbb67ae8584caa73b
+	hashNull   = 0x3c6ef372fe94f82b
+)
+
+func fold(h, word uint64) uint64 {
+	hi, lo := bits.Mul64(h^word, hashFactor)
+	return hi ^ lo
+}
+
+// Hash returns a hash of each of the n rows of some columns. It depends on the values alone: not on the process, the
+// width of an integer or the batch, so that other machines can find the same keys. Floats must be Canonical.
+func Hash(dst []uint64, keys []*Vector, n int) []uint64 {
+	dst = fill(Sized(dst, n), hashStart)
+	for _, v := range keys {
+		if v.Kind == Text {
+			hashTexts(dst, v)
+		} else {
+			for i, w := range v.N[:len(dst)] {
+				dst[i] = fold(dst[i], uint64(w))
+			}
+		}
+		for i, hi := range v.Hi {
+			if hi != 0 {
+				dst[i] = fold(dst[i], uint64(hi))
+			}
+		}
+		for i, null := range v.Null {
+			dst[i] ^= hashNull * uint64(Bit(null))
+		}
+	}
+	return dst
+}
+
+func hashTexts(dst []uint64, v *Vector) {
+	data := v.Data
+	for i, w := range v.N[:len(dst)] {
+		from, n := int(w>>lengthBits), int(w&MaxText)
+		h := dst[i] + uint64(n)*hashNull
+		if n <= 8 {
+			dst[i] = fold(h, shortText(data, from, n))
+			continue
+		}
+		b := data[from : from+n]
+		last := binary.LittleEndian.Uint64(b[n-8:])
+		for ; len(b) > 8; b = b[8:] {
+			h = fold(h, binary.LittleEndian.Uint64(b))
+		}
+		dst[i] = fold(h, last)
+	}
+}
+
+// Canonical makes the vector the floats of src with one word for each value: no negative zero, and one NaN.
+func (v *Vector) Canonical(src *Vector) {
+	v.Reset(Float, src.Len())
+	v.Null = append(v.Null, src.Null...)
+	out := v.Floats()
+	for i, f := range src.Floats() {
+		switch {
+		case math.IsNaN(f):
+			f = math.NaN()
+		case f == 0:
+			f = 0
+		}
+		out[i] = f
+	}
+}
+
+// Same reports whether two rows have the same words or texts. Two nulls are the same.
+func Same(a *Vector, i int, b *Vector, k int) bool {
+	if a.IsNull(i) != b.IsNull(k) {
+		return false
+	}
+	if a.Kind == Text {
+		return bytes.Equal(a.Bytes(i), b.Bytes(k))
+	}
+	return a.N[i] == b.N[k] && a.High(i) == b.High(k)
+}
+
+// AllSame reports whether each row i of a is the Same as row others[i] of b. It leaves out rows whose other is negative.
+func AllSame(a, b *Vector, others []int32) bool {
+	if len(a.Null)+len(b.Null)+len(a.Hi)+len(b.Hi) > 0 {
+		for i, k := range others {
+			if k >= 0 && !Same(a, i, b, int(k)) {
+				return false
+			}
+		}
+		return true
+	}
+	if a.Kind == Text {
+		return allSameTexts(a, b, others)
+	}
+	differ, words := int64(0), a.N[:len(others)]
+	for i, k := range others {
+		if k >= 0 {
+			differ |= words[i] ^ b.N[k]
+		}
+	}
+	return differ == 0
+}
+
+func allSameTexts(a, b *Vector, others []int32) bool {
+	differ, words := uint64(0), a.N[:len(others)]
+	for i, k := range others {
+		if k < 0 {
+			continue
+		}
+		x, y := words[i], b.N[k]
+		if (x^y)&MaxText != 0 {
+			return false
+		}
+		p, q, n := int(x>>lengthBits), int(y>>lengthBits), int(x&MaxText)
+		switch le := binary.LittleEndian; {
+		case n <= 8:
+			differ |= shortText(a.Data, p, n) ^ shortText(b.Data, q, n)
+		case n <= 16:
+			differ |= (le.Uint64(a.Data[p:]) ^ le.Uint64(b.Data[q:])) | (le.Uint64(a.Data[p+n-8:]) ^ le.Uint64(b.Data[q+n-8:]))
+		case !bytes.Equal(a.Data[p:p+n], b.Data[q:q+n]):
+			return false
+		}
+	}
+	return differ == 0
+}
+
+// Entry returns the span that all rows with a text have, -1 if no row can have it. It is false if the vector has no small
+// dictionary that tells.
+func (v *Vector) Entry(text string) (span int64, ok bool) {
+	if len(v.Entries) == 0 || len(v.Entries) > len(v.N)/8 || text == "" {
+		return 0, false
+	}
+	span = -1
+	for i, end := range v.Entries[1:] {
+		if from := v.Entries[i]; string(v.Data[from:end]) == text {
+			if span >= 0 {
+				return 0, false
+			}
+			span = Span(int(from), len(text))
+		}
+	}
+	return span, true
+}
+
+// SelectText returns those of some rows whose text is, or is not, the given one.
+func (v *Vector) SelectText(dst, rows []int32, text string, equal bool) []int32 {
+	dst = Sized(dst, len(rows))
+	lead := min(len(text), 8)
+	n, length, first, data := 0, int64(len(text)), lastText([]byte(text[:lead])), v.Data
+	for _, i := range rows {
+		w := v.N[i]
+		same := uint64(w&MaxText^length)|(shortText(data, int(w>>lengthBits), min(lead, int(w&MaxText)))^first) == 0
+		if length > 8 && same {
+			same = string(v.Bytes(int(i))) == text
+		}
+		dst[n] = i
+		n += Bit(same == equal)
+	}
+	return dst[:n]
+}
