@@ -31,3 +31,16 @@ func rowErrorOf(err error) *RowError {
 	}
 	return nil
 }
+
+// Temporary marks an error as one that can pass, so that a step with @retry is called again. It returns nil for nil.
+func Temporary(err error) error {
+	if err == nil {
+		return nil
+	}
+	return temporary{err}
+}
+
+type temporary struct{ error }
+
+func (t temporary) Temporary() bool { return true }
+func (t temporary) Unwrap() error   { return t.error }

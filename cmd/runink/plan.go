@@ -13,6 +13,7 @@ import (
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/quality"
+	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/llm"
 )
 
@@ -21,8 +22,8 @@ func newPlanCmd() *cobra.Command {
 		Use:   "plan FILE.dsl",
 		Short: "Show what a pipeline becomes: slices, edges, constraints",
 		Long: `Plan compiles a pipeline and shows how it will run: which blocks are fused into which
-slice, which edges cross slices, what each slice needs of its node, and where rejected
-rows go. It runs nothing.`,
+slice, which edges cross slices, what each slice needs of its node, where rejected
+rows go, and which work the planner saves. It runs nothing.`,
 		Example: `  runink plan flights.dsl
   runink plan -o json flights.dsl | jq '.[0].slices'`,
 		Args: cobra.ExactArgs(1),
@@ -103,6 +104,15 @@ func printPlan(w io.Writer, p *plan.Plan) error {
 		}
 		fmt.Fprintf(w, "%s %s connects to %s%s\n", b.Kind, b.Name, strings.Join(b.Outside.Hosts, ", "), promise)
 	}
+	notes, err := engine.Notes(p)
+	if err != nil {
+		return err
+	}
+	for _, b := range p.Blocks {
+		for _, note := range notes[b.Name] {
+			fmt.Fprintf(w, "%s %s %s\n", b.Kind, b.Name, note)
+		}
+	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "\nSLICE\tREGION\tCPU\tMEMORY\tPLACEMENT\tBLOCKS")
 	for _, s := range p.Slices {
@@ -110,7 +120,7 @@ func printPlan(w io.Writer, p *plan.Plan) error {
 	}
 	fmt.Fprintln(t, "\nBLOCK\tKIND\tREADS\tMAKES\tREJECTS\tWHAT")
 	for _, b := range p.Blocks {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", b.Name, blockKind(b), blockReads(p, b), orDash(b.Out), blockRejects(p, b), orDash(b.Prose))
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", b.Name, blockKind(b), blockReads(p, b), orDash(b.Out), blockRejects(p, b), orDash(cmp.Or(b.Prose, b.Reason)))
 	}
 	fmt.Fprintln(t, "\nEDGE\tFROM\tTO\tCARRIES\tWAY")
 	for _, e := range p.Edges {

@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -247,6 +248,9 @@ type localCount struct {
 	Bytes    int64            `json:"bytes"`
 	Why      string           `json:"why,omitempty"`     // the most frequent reason of rejection
 	WhyRows  int64            `json:"whyRows,omitempty"` // rows rejected for it
+	Seconds  float64          `json:"seconds"`           // that workers have spent in the block
+	Memory   int64            `json:"memory,omitempty"`  // the most bytes of rows that it has held
+	Spilled  int64            `json:"spilled,omitempty"` // bytes that it has written to temporary files
 }
 
 type localOutput struct {
@@ -260,8 +264,9 @@ func printLocal(c *cobra.Command, p *plan.Plan, res *engine.LocalResult) error {
 	out := localResult{Counts: map[string]localCount{}, Metrics: res.Metrics, Quality: res.Quality}
 	shown := map[string]*v1.BlockCount{} // what reads files, and what rejected rows
 	for name, n := range res.Counts {
-		out.Counts[name] = localCount{In: n.In, Out: n.Out, Rejected: n.Rejected, Bytes: n.Bytes, Why: n.Why, WhyRows: n.WhyRows}
-		if n.Bytes > 0 && !p.Find(name).Kind.Output() || len(n.Rejected) > 0 {
+		u := res.Usage[name]
+		out.Counts[name] = localCount{In: n.In, Out: n.Out, Rejected: n.Rejected, Bytes: n.Bytes, Why: n.Why, WhyRows: n.WhyRows, Seconds: u.Busy.Seconds(), Memory: u.Memory, Spilled: u.Spilled}
+		if kind := p.Find(name).Kind; n.Bytes > 0 && !kind.Output() || kind == plan.KindDiscard || len(n.Rejected) > 0 {
 			shown[name] = &v1.BlockCount{In: n.In, Out: n.Out, Rejected: n.Rejected, Why: n.Why, WhyRows: n.WhyRows}
 		}
 	}
@@ -281,9 +286,26 @@ func printLocal(c *cobra.Command, p *plan.Plan, res *engine.LocalResult) error {
 			fmt.Fprintln(w)
 		}
 		printCounts(w, shown)
+		printUsage(w, p, res)
 		printQuality(w, runs.QualityOf(res.Quality))
 		printMetrics(w, res.Metrics)
 	})
+}
+
+// manyRows is the input of a block from which the summary says where time and memory went.
+const manyRows = 100_000
+
+func printUsage(w io.Writer, p *plan.Plan, res *engine.LocalResult) {
+	if !slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return res.Counts[b.Name].In >= manyRows || res.Usage[b.Name].Spilled > 0 }) {
+		return
+	}
+	fmt.Fprintln(w)
+	row(w, "BLOCK", "ROWS", "TIME", "MEMORY", "SPILLED")
+	for _, b := range p.Blocks {
+		if u, n := res.Usage[b.Name], res.Counts[b.Name]; n.In > 0 {
+			row(w, b.Name, n.In, u.Busy.Round(time.Millisecond), size(u.Memory), size(u.Spilled))
+		}
+	}
 }
 
 func printMetrics(w io.Writer, bySlice map[string][]sdk.Metric) {

@@ -323,7 +323,16 @@ func (f *form) step(s *Step) {
 	if f.version >= 3 {
 		f.str(&s.Row)
 		f.bool(&s.Blocking)
+		f.bool(&s.Method)
+		formList(f, &s.Settings, (*form).named)
+		formOpt(f, &s.Retry, (*form).retry)
 	}
+}
+
+func (f *form) retry(r *Retry) {
+	f.int(&r.Times)
+	f.int64(&r.Backoff)
+	f.int64(&r.Budget)
 }
 
 func (f *form) named(n *Named) {

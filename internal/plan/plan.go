@@ -150,6 +150,8 @@ const (
 	StepMap       StepKind = "map"     // func(In) (Out, error) or func(*In, *Out) error
 	StepPred      StepKind = "pred"    // func(In) bool
 	StepFlatMap   StepKind = "flatmap" // func(In, func(Out)) error
+	StepBatch     StepKind = "batch"   // func([]In) ([]Out, error); with Pointers, func(*sdk.Batch[In], *sdk.Batch[Out]) error
+	StepBytes     StepKind = "bytes"   // func(io.Reader, io.Writer) error
 	StepJoin      StepKind = "join"    // func(In, Right) (Out, error), or with *Right
 	StepFilter    StepKind = "filter"  // filter(where=)
 	StepSelect    StepKind = "select"  // select(fields=[…])
@@ -296,7 +298,7 @@ type Step struct {
 	Context  bool     `json:"context,omitempty"`  // takes a leading *sdk.Context
 
 	Where  string   `json:"where,omitempty"`  // filter, join; see Named for what an expression is
-	Fields []string `json:"fields,omitempty"` // select; explode: one
+	Fields []string `json:"fields,omitempty"` // select; explode: one; bytes: the key of each column
 	Exprs  []Named  `json:"exprs,omitempty"`  // derive: field = expression; aggregate: field = call; rename: new = old; cast: field = itself; join: field = that of the right side
 	Key    []string `json:"key,omitempty"`    // aggregate, distinct, count-keys
 
@@ -316,6 +318,18 @@ type Step struct {
 	Row string `json:"row,omitempty"`
 	// Blocking is true of a step that gathers and has no kind above.
 	Blocking bool `json:"blocking,omitempty"`
+
+	// Method says that Func is a type with the method Step. Settings have the texts for its fields, with parameters.
+	Method   bool    `json:"method,omitempty"`
+	Settings []Named `json:"settings,omitempty"`
+	Retry    *Retry  `json:"retry,omitempty"`
+}
+
+// Retry says how a Go step is called again after an error that can pass.
+type Retry struct {
+	Times   int   `json:"times"`
+	Backoff int64 `json:"backoff"` // nanoseconds before the first time; they double
+	Budget  int64 `json:"budget"`  // nanoseconds from the first call, after which none begins
 }
 
 // Gathers reports whether the step must have seen every row before it puts out its first.

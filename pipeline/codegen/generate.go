@@ -102,6 +102,8 @@ func (g *gen) step(b *plan.Block) error {
 	names := append(slices.Clone(b.In), b.Out)
 	if b.Step.Row != "" {
 		names = []string{b.Step.Row}
+	} else if b.Step.Kind == plan.StepBytes {
+		names = nil
 	}
 	for _, name := range names {
 		goType := g.plan.Schemas[name].GoType
@@ -111,33 +113,51 @@ func (g *gen) step(b *plan.Block) error {
 		}
 		types = append(types, g.user(goType[:at])+goType[at:])
 	}
-	st, in, out := b.Step, types[0], types[len(types)-1]
-	call := g.user(st.GoPkg) + "." + st.Func + "("
+	st, in, out := b.Step, "", ""
+	if len(types) > 0 {
+		in, out = types[0], types[len(types)-1]
+	}
+	named := g.user(st.GoPkg) + "." + st.Func
+	call := named + "("
+	if st.Method {
+		call = "step.Step("
+	}
 	if st.Context {
 		call += "ctx, "
 	}
 	var bind, params, body string
-	switch {
+	switch row := "row *" + in; {
 	case st.Kind == plan.StepMap && st.Pointers:
-		bind, params, body = "Map", fmt.Sprintf("out *%s) error", out), "return "+call+"row, out)"
+		bind, params, body = "Map", fmt.Sprintf("%s, out *%s) error", row, out), "return "+call+"row, out)"
 	case st.Kind == plan.StepMap:
-		bind, params, body = "Map", fmt.Sprintf("out *%s) (err error)", out), "*out, err = "+call+"*row)\nreturn err"
+		bind, params, body = "Map", fmt.Sprintf("%s, out *%s) (err error)", row, out), "*out, err = "+call+"*row)\nreturn err"
 	case st.Kind == plan.StepPred:
-		bind, params, body = "Filter", ") bool", "return "+call+"*row)"
+		bind, params, body = "Filter", row+") bool", "return "+call+"*row)"
 	case st.Kind == plan.StepFlatMap:
-		bind, params, body = "FlatMap", fmt.Sprintf("emit func(%s)) error", out), "return "+call+"*row, emit)"
+		bind, params, body = "FlatMap", fmt.Sprintf("%s, emit func(%s)) error", row, out), "return "+call+"*row, emit)"
+	case st.Kind == plan.StepBatch && st.Pointers:
+		bind, params, body = "Batches", fmt.Sprintf("in *sdk.Batch[%s], out *sdk.Batch[%s]) error", in, out), "return "+call+"in, out)"
+	case st.Kind == plan.StepBatch:
+		bind, params, body = "Slices", fmt.Sprintf("rows []%s) ([]%s, error)", in, out), "return "+call+"rows)"
+	case st.Kind == plan.StepBytes:
+		g.imports["io"] = "io"
+		bind, params, body = "Bytes", "r io.Reader, w io.Writer) error", "return "+call+"r, w)"
 	case st.Kind == plan.StepJoin && len(types) == 3:
 		partner := "gostep.OrZero(right)"
 		if st.Pointers {
 			partner = "right"
 		}
-		bind, params, body = "Join", fmt.Sprintf("right *%s, out *%s) (err error)", types[1], out), "*out, err = "+call+"*row, "+partner+")\nreturn err"
+		bind, params, body = "Join", fmt.Sprintf("%s, right *%s, out *%s) (err error)", row, types[1], out), "*out, err = "+call+"*row, "+partner+")\nreturn err"
 	default:
 		return errs.E(errs.Unimplemented, op, "a %s step", st.Kind)
 	}
-	g.line("program.Steps[%q] = %s.%s(func(ctx *%s.Context, row *%s, %s {", b.Name, g.ours("pipeline/gostep"), bind, g.ours("sdk"), in, params)
+	before, behind := "", ""
+	if st.Method {
+		before, behind = fmt.Sprintf("gostep.Of(func(step *%s) operator.Bind {\nreturn ", named), "\n})"
+	}
+	g.line("program.Steps[%q] = %s%s.%s(func(ctx *%s.Context, %s {", b.Name, before, g.ours("pipeline/gostep"), bind, g.ours("sdk"), params)
 	g.at(b)
-	g.line("%s\n%s\n})", body, endLine)
+	g.line("%s\n%s\n})%s", body, endLine, behind)
 	return nil
 }
 

@@ -18,7 +18,7 @@ func (s *scenario) goAnnotates(b *block) {
 			s.diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "@annotate on %s, which is no Go step", b.Name).
 				WithHint("put it on the Go step that calls ctx.Annotate; an @llm step annotates without it")
 		case b.Step.Kind != plan.StepMap:
-			s.notBuilt(m.Pos, m.Width(), "@annotate on a Go step that filters or joins")
+			s.notBuilt(m.Pos, m.Width(), "@annotate on a Go step that does not make one row of each")
 		case !b.Step.Context:
 			s.diags.Add(lang.CodeSignature, m.Pos, m.Width(), "%s cannot annotate: it takes no *sdk.Context", b.Step.Func).
 				WithHint("give the function a leading *sdk.Context, and call its method Annotate")

@@ -14,7 +14,7 @@ import (
 const sdkPath = gomod.SDK
 
 // shapes is what a step's function may look like, for hints.
-const shapes = "func(In) (Out, error), func(*In, *Out) error, func(In) bool, and with with= func(In, Right) (Out, error) or func(In, *Right) (Out, error)"
+const shapes = "func(In) (Out, error), func(*In, *Out) error, func(In) bool, func(In, func(Out)) error, func([]In) ([]Out, error), func(io.Reader, io.Writer) error, and with with= func(In, Right) (Out, error) or func(In, *Right) (Out, error)"
 
 // binding is a Go function bound to a step.
 type binding struct {
@@ -24,6 +24,7 @@ type binding struct {
 	out     *schema // nil: the output is the input
 	canFail bool
 	fn      *types.Func
+	owner   *types.Struct // of a method
 }
 
 // hasGoSteps reports whether any step is written in Go.
@@ -68,16 +69,18 @@ func (s *scenario) bind(head *lang.Annotation) *binding {
 		return nil
 	}
 	fn, ok := obj.(*types.Func)
-	if !ok {
-		if tn, isType := obj.(*types.TypeName); isType {
-			s.notBuilt(at, len(name), "a type as a step: %s", tn.Name())
+	var owner *types.Struct
+	if tn, isType := obj.(*types.TypeName); isType {
+		if fn = s.stepMethod(tn, at); fn == nil {
 			return nil
 		}
+		owner = tn.Type().Underlying().(*types.Struct)
+	} else if !ok {
 		s.diags.Add(lang.CodeSignature, at, len(name), "%s is not a function", name).WithHint("a step is %s", shapes)
 		return nil
 	}
 	sig := fn.Type().(*types.Signature)
-	b := &binding{fn: fn, step: plan.Step{Func: name, GoPkg: pkg.path}}
+	b := &binding{fn: fn, owner: owner, step: plan.Step{Func: name, GoPkg: pkg.path, Method: owner != nil}}
 	bad := func(format string, args ...any) *binding {
 		d := s.diags.Add(lang.CodeSignature, at, len(name), format, args...)
 		d.Note("%s: func %s%s", s.world.pos(fn.Pos()), name, strings.TrimPrefix(types.TypeString(sig, shortName), "func"))
@@ -97,8 +100,11 @@ func (s *scenario) bind(head *lang.Annotation) *binding {
 		b.step.Context = true
 		params = params[1:]
 	}
-	if len(params) > 0 && types.TypeString(params[0], nil) == "context.Context" && (len(params) != 3 || !types.IsInterface(params[1])) {
-		return bad("%s takes a context.Context, and a step an *sdk.Context, which is one", name)
+	if len(params) > 0 && types.TypeString(params[0], nil) == "context.Context" {
+		if b.step.Context || !isBytes(params[1:]) {
+			return bad("%s takes a context.Context, and a step an *sdk.Context, which is one", name)
+		}
+		b.step.Context, params = true, params[1:]
 	}
 	return s.shape(b, head, params, results, at, bad)
 }
@@ -111,12 +117,15 @@ func (s *scenario) shape(b *binding, head *lang.Annotation, params, results []ty
 	switch {
 	case len(params) == 0:
 		return bad("%s takes no row", name)
-	case len(params) == 3 && types.TypeString(params[0], nil) == "context.Context":
-		s.notBuilt(at, len(name), "steps over bytes: %s", name)
-		return nil
-	case isSDKType(params[0], "Batch"):
-		s.notBuilt(at, len(name), "batch steps: %s", name)
-		return nil
+	case isBytes(params) && len(results) == 1 && lastErr && with == nil:
+		b.step.Kind, b.step.Blocking = plan.StepBytes, true
+		return b
+	case len(params) == 2 && isSDKType(params[0], "Batch") && isSDKType(params[1], "Batch") && len(results) == 1 && lastErr:
+		b.step.Kind, b.step.Pointers, b.canFail = plan.StepBatch, true, true
+		b.in, b.out = s.row(b, rowOfBatch(params[0]), bad), s.row(b, rowOfBatch(params[1]), bad)
+	case len(params) == 1 && element(params[0]) != nil && len(results) == 2 && element(results[0]) != nil && lastErr:
+		b.step.Kind = plan.StepBatch
+		b.in, b.out = s.row(b, element(params[0]), bad), s.row(b, element(results[0]), bad)
 	case isPointer(params[0]) && len(params) == 2 && isPointer(params[1]) && len(results) == 1 && lastErr:
 		b.step.Kind, b.step.Pointers, b.canFail = plan.StepMap, true, true
 		b.in = s.row(b, params[0].(*types.Pointer).Elem(), bad)
@@ -131,8 +140,8 @@ func (s *scenario) shape(b *binding, head *lang.Annotation, params, results []ty
 		b.step.Kind, b.canFail = plan.StepMap, true
 		b.in, b.out = s.row(b, params[0], bad), s.row(b, results[0], bad)
 	case len(params) == 2 && isEmit(params[1]) && len(results) == 1 && lastErr:
-		s.notBuilt(at, len(name), "flat map steps: %s", name)
-		return nil
+		b.step.Kind, b.canFail = plan.StepFlatMap, true
+		b.in, b.out = s.row(b, params[0], bad), s.row(b, params[1].Underlying().(*types.Signature).Params().At(0).Type(), bad)
 	case len(params) == 3 && isEmit(params[2]):
 		s.notBuilt(at, len(name), "steps with keyed state: %s", name)
 		return nil
@@ -212,6 +221,22 @@ func isBool(t types.Type) bool { return types.Identical(t, types.Typ[types.Bool]
 func isEmit(t types.Type) bool {
 	sig, ok := t.Underlying().(*types.Signature)
 	return ok && sig.Params().Len() == 1 && sig.Results().Len() == 0
+}
+
+func isBytes(params []types.Type) bool {
+	return len(params) == 2 && types.TypeString(params[0], nil) == "io.Reader" && types.TypeString(params[1], nil) == "io.Writer"
+}
+
+// element returns that of a slice, or nil.
+func element(t types.Type) types.Type {
+	if s, ok := t.Underlying().(*types.Slice); ok {
+		return s.Elem()
+	}
+	return nil
+}
+
+func rowOfBatch(t types.Type) types.Type {
+	return types.Unalias(t.(*types.Pointer).Elem()).(*types.Named).TypeArgs().At(0)
 }
 
 func isContext(t types.Type) bool { return isSDKType(t, "Context") }

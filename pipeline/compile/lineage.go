@@ -34,6 +34,9 @@ func (s *scenario) lineage() {
 // goLineage reads from a Go step's code which input fields each output field is made of. What
 // is not followed stays unknown.
 func (s *scenario) goLineage(b *block) {
+	if b.Step.Method || b.Step.Kind != plan.StepMap && b.Step.Kind != plan.StepJoin {
+		return
+	}
 	pkg := s.world.packages["."]
 	var decl *ast.FuncDecl
 	for _, f := range pkg.files {

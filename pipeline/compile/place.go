@@ -140,7 +140,7 @@ func (s *scenario) nameOf(b *lang.Block) string {
 	switch {
 	case a == nil:
 		return ""
-	case b.Head.Name == "llm":
+	case b.Head.Name == "llm", b.Head.Name == "discard":
 		return b.Head.Name
 	case b.Head.Name == "step":
 		return a.Value.Text

@@ -218,7 +218,7 @@ func (s *scenario) collect() {
 			b.Kind = plan.KindStep
 		}
 		switch b.Kind {
-		case plan.KindSource, plan.KindStep, plan.KindSink, plan.KindDLQ:
+		case plan.KindSource, plan.KindStep, plan.KindSink, plan.KindDLQ, plan.KindDiscard:
 		default:
 			continue // CheckFile answered it
 		}
@@ -251,7 +251,7 @@ func (s *scenario) name(b *block) {
 		}
 	case arg == nil: // reported
 		b.Name = fmt.Sprintf("%s-%d", b.Kind, b.index)
-	case b.asks():
+	case b.asks(), b.Kind == plan.KindDiscard:
 		b.Name = head.Name
 	case b.Kind == plan.KindStep:
 		b.Name, pos, width = arg.Value.Text, arg.Value.At(0), len(arg.Value.Text)
@@ -278,7 +278,9 @@ func (s *scenario) name(b *block) {
 		b.Name = fmt.Sprintf("%s-%d", b.Name, b.index)
 	}
 	s.byName[b.Name] = b
-	if arg != nil && b.Kind != plan.KindStep && !b.broken() {
+	if arg != nil && b.Kind == plan.KindDiscard {
+		b.Reason = arg.Value.Text
+	} else if arg != nil && b.Kind != plan.KindStep && !b.broken() {
 		s.uri(b, arg.Value)
 	}
 }
@@ -455,13 +457,13 @@ func withoutParams(s string) string {
 
 // modifiers reads what stands beside the head, merged with the sections' defaults.
 func (s *scenario) modifiers(b *block) {
-	for _, name := range []string{"contract", "dlq", "requires", "affinity", "parallel", "annotate"} {
+	for _, name := range []string{"contract", "dlq", "requires", "affinity", "parallel", "annotate", "retry"} {
 		if m := b.ast.Mod(name); len(m) > 1 {
 			s.diags.Add(lang.CodeArgs, m[1].Pos, m[1].Width(), "@%s twice in a block", name).
 				Note("the first is at %s", m[0].Pos).WithHint("remove one of them")
 		}
 	}
-	if b.Kind == plan.KindSink || b.Kind == plan.KindDLQ {
+	if b.Kind.Shared() {
 		for _, m := range b.ast.Mod("contract") {
 			s.diags.Add(lang.CodeMisplaced, m.Pos, m.Width(), "@contract on a @%s", b.Kind).WithHint("put it on the block whose output it judges")
 		}

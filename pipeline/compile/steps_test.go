@@ -26,8 +26,7 @@ func TestBuiltinLineage(t *testing.T) {
 	}
 }
 
-// A derived column can be null where its expression is written to give one. A null that only
-// comes from a column rejects the row, as it did before there were such functions.
+// A derived column can be null where its expression is written to give one, or only copies a column.
 func TestDerivedNulls(t *testing.T) {
 	p := mustPlan(t, folder(t, map[string]string{}), head+`@step("derive", name="x", a="opt", b="opt ?? n", c="tryInt(name)", d="n > 1 ? n : nil", e="len(name)")
 
@@ -35,7 +34,7 @@ func TestDerivedNulls(t *testing.T) {
 
 @dlq("file://r.jsonl")
 `)
-	want := map[string]bool{"n": false, "name": false, "opt": true, "a": false, "b": false, "c": true, "d": true, "e": false}
+	want := map[string]bool{"n": false, "name": false, "opt": true, "a": true, "b": false, "c": true, "d": true, "e": false}
 	for _, f := range p.Schemas["x"].Fields {
 		if null, ok := want[f.Name]; !ok || null != f.Nullable {
 			t.Errorf("%s can be null: %t", f.Name, f.Nullable)

@@ -15,6 +15,7 @@ import (
 // the blocks below.
 func (s *scenario) wire(b *block, current *stream, sources *int) *stream {
 	defer s.goAnnotates(b)
+	defer s.retry(b)
 	switch b.Kind {
 	case plan.KindSource:
 		s.source(b)
@@ -37,6 +38,13 @@ func (s *scenario) wire(b *block, current *stream, sources *int) *stream {
 			s.namesFiles(b)
 			s.mask(b)
 		}
+		s.condition(b)
+		for _, st := range b.inputs {
+			st.readers = append(st.readers, b)
+		}
+	case plan.KindDiscard:
+		b.inputs = s.reads(b, current, *sources)
+		b.in, s.third = s.united(b), true
 		s.condition(b)
 		for _, st := range b.inputs {
 			st.readers = append(st.readers, b)
@@ -156,11 +164,7 @@ func (s *scenario) reads(b *block, current *stream, sources int) []*stream {
 	if b.broken() {
 		return nil
 	}
-	what := "step"
-	if b.Kind == plan.KindSink {
-		what = "sink"
-	}
-	d := s.diags.Add(lang.CodeAmbiguous, b.Pos, b.ast.Head.Width(), "%s %q does not say what it reads", what, b.Name)
+	d := s.diags.Add(lang.CodeAmbiguous, b.Pos, b.ast.Head.Width(), "%s %q does not say what it reads", b.Kind, b.Name)
 	if sources == 0 {
 		d.Note("there is no source above it").WithHint("put a @source above it")
 	} else {
@@ -176,7 +180,7 @@ func (s *scenario) reference(b *block, v lang.Value) *stream {
 	switch {
 	case s.severalNamed(v.At(0), name):
 		return nil
-	case of == nil || of.Kind == plan.KindSink || of.Kind == plan.KindDLQ:
+	case of == nil || of.Kind != plan.KindSource && of.Kind != plan.KindStep:
 		d := s.diags.Add(lang.CodeStream, v.At(0), max(len(name), 1), "unknown stream %q", name)
 		if hint := columnOf(b.ast.Head, "from"); hint != "" && !isBlockName(name) {
 			d.WithHint("%s", hint)
@@ -301,6 +305,7 @@ func (s *scenario) step(b *block) {
 func (s *scenario) goStep(b *block, upstream *schema) {
 	head := b.ast.Head
 	fn := head.Positional(0).Value
+	b.binding = s.bind(head)
 	for i := range head.Args {
 		a := &head.Args[i]
 		if a.Column {
@@ -314,8 +319,12 @@ func (s *scenario) goStep(b *block, upstream *schema) {
 			s.notBuilt(a.KeyPos, len(a.Key), "key= of a Go step (keyed state)")
 		case "within", "reads", "writes": // CheckFile answered it
 		default:
-			d := s.diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "step %s takes no key %q", fn.Text, a.Key)
-			d.WithHint("%s", orElse(lang.DidYouMean(a.Key, []string{"name", "from", "with", "on", "when", "on_error"}), "a function takes no keys; parameters of a step need a type, which is not built yet"))
+			if b.binding != nil && b.binding.owner != nil {
+				s.setting(b.binding, a)
+			} else if b.binding != nil {
+				s.diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "step %s takes no key %q", fn.Text, a.Key).
+					WithHint("%s", orElse(lang.DidYouMean(a.Key, stepKeys), "a function takes no keys; a type with a method Step takes them in its fields"))
+			}
 		}
 	}
 	with := head.Arg("with")
@@ -326,7 +335,6 @@ func (s *scenario) goStep(b *block, upstream *schema) {
 		}
 		b.right = right
 	}
-	b.binding = s.bind(head)
 	if b.binding == nil {
 		if with != nil {
 			b.Step = &plan.Step{}
@@ -339,7 +347,10 @@ func (s *scenario) goStep(b *block, upstream *schema) {
 	if b.binding.canFail {
 		b.fails = append(b.fails, failure{"rejected", []string{"step"}})
 	}
-	if upstream != nil {
+	s.third = s.third || b.Step.Method || b.Step.Kind == plan.StepBatch || b.Step.Kind == plan.StepBytes
+	if b.Step.Kind == plan.StepBytes && upstream != nil {
+		b.in, b.out, b.Step.Fields = upstream, upstream, jsonKeys(upstream)
+	} else if upstream != nil {
 		s.fit(fn, b.Step.Func, b.in, upstream, b.inputs[0].block.Name)
 		if b.Step.Kind == plan.StepPred && len(b.in.Fields) < len(upstream.Fields) {
 			// A filter keeps the columns that its function does not name.
@@ -491,6 +502,9 @@ func (s *scenario) outputContract(b *block, a *lang.Annotation) {
 	c := s.contract(b, a)
 	if c == nil || b.out == nil {
 		return
+	}
+	if b.Step != nil && b.Step.Kind == plan.StepBytes { // only the contract says what it writes
+		b.out = c
 	}
 	if c.Digest != b.out.Digest || len(c.Fields) != len(b.out.Fields) {
 		if b.out.GoType != c.GoType {

@@ -86,6 +86,9 @@ func (r *ExampleResult) run(env *Env, program Program) (err error) {
 	if err != nil {
 		return err
 	}
+	if e, ok := op.(operator.Ender); ok {
+		defer func() { err = joined(err, e.End()) }()
+	}
 	out, schemas := &collected{ctx: env.Ctx}, env.plan.Schemas
 	holder, holds := op.(operator.Holder)
 	if holds {

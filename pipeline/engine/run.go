@@ -255,6 +255,11 @@ func (r *Run) Run(ctx context.Context) (*Outcome, error) {
 		if b.holder != nil {
 			err = joined(err, b.holder.Close())
 		}
+		if op, ok := b.Op.(operator.Ender); ok {
+			if ended := op.End(); ended != nil {
+				err = joined(err, r.blockError(b, ended))
+			}
+		}
 		err = joined(err, b.reread.close())
 	}
 	if err != nil {

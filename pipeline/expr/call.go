@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/expr-lang/expr/ast"
@@ -130,7 +131,7 @@ func (s Signature) takes() string {
 	return strings.Join(list, ", ")
 }
 
-var templateGroup = regexp.MustCompile(`\$([0-9]+)`)
+var templateGroup = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\$([0-9]+)`) })
 
 // settle checks a value that must stand in the expression itself; before are the function's
 // values in front of it.
@@ -146,7 +147,7 @@ func settle(n *Node, k Kind, before []*Node) (*Node, error) {
 	case Group:
 		return n, inPattern(n.Int, before)
 	case Template:
-		for _, m := range templateGroup.FindAllStringSubmatch(n.Text, -1) {
+		for _, m := range templateGroup().FindAllStringSubmatch(n.Text, -1) {
 			var group int64
 			if _, err := fmt.Sscan(m[1], &group); err != nil {
 				return nil, err
@@ -156,7 +157,7 @@ func settle(n *Node, k Kind, before []*Node) (*Node, error) {
 			}
 		}
 		// Package regexp would take $1x for a group of the name 1x.
-		n.Text = templateGroup.ReplaceAllString(n.Text, "$${$1}")
+		n.Text = templateGroup().ReplaceAllString(n.Text, "$${$1}")
 	case Layout:
 		if err := text.CheckLayout(n.Text); err != nil {
 			return nil, err

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"unicode"
 
 	"github.com/expr-lang/expr/ast"
@@ -87,7 +88,9 @@ func isColumn(name string, fields []plan.Field) bool {
 
 // beforeText are the signs and words behind which a text in backquotes can stand: the first release
 // took all of them for texts.
-var beforeText = regexp.MustCompile(`(==|!=|[<>,[]|\b(matches|contains|startsWith|endsWith))\s*$`)
+var beforeText = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(==|!=|[<>,[]|\b(matches|contains|startsWith|endsWith))\s*$`)
+})
 
 // isText reports whether backquotes that hold no column's name hold a text, and not a misspelt one.
 func isText(s, before string, fields []plan.Field) bool {
@@ -95,7 +98,7 @@ func isText(s, before string, fields []plan.Field) bool {
 	for _, f := range fields {
 		names = append(names, f.Name)
 	}
-	return beforeText.MatchString(before) && spell.Nearest(s, names) == ""
+	return beforeText().MatchString(before) && spell.Nearest(s, names) == ""
 }
 
 // plainQuotes makes quotes of those that word processors make of them, outside of texts in

@@ -14,6 +14,7 @@ import (
 // step is an operator whose code reads every column.
 type step struct {
 	*operator.Setup
+	owner
 	use    []bool
 	worker func() operator.Push
 }
@@ -88,7 +89,17 @@ func each[In, Out any](call func(ctx *sdk.Context, row *In, at int, r *results[O
 				for i := range rows {
 					at.Row = i
 					made, said := len(r.rows), len(notes.remarks)
-					if err := call(notes.ctx, &rows[i], i, r); err != nil {
+					var err error
+					if s.Block.Step.Retry == nil {
+						err = call(notes.ctx, &rows[i], i, r)
+					} else {
+						err = retried(s, out, func() error {
+							r.rows, r.of, notes.remarks = r.rows[:made], r.of[:made], notes.remarks[:said]
+							row := rows[i]
+							return call(notes.ctx, &row, i, r)
+						})
+					}
+					if err != nil {
 						r.fail(i, made, err)
 						notes.remarks = notes.remarks[:said]
 					}
@@ -152,6 +163,7 @@ func Filter[T any](fn func(*sdk.Context, *T) bool) operator.Bind {
 // joining is a join whose output a function makes.
 type joining struct {
 	*join.Join
+	owner
 	use []bool
 }
 
@@ -194,7 +206,8 @@ func Join[Left, Right, Out any](fn func(*sdk.Context, *Left, *Right, *Out) error
 						partner, next = &next[0], next[1:]
 					}
 					at.Row = int(rows[i])
-					if err := fn(s.Ctx, &lefts[i], partner, r.add(at.Row)); err != nil {
+					made := r.add(at.Row)
+					if err := retried(s, out, func() error { return fn(s.Ctx, &lefts[i], partner, made) }); err != nil {
 						r.fail(at.Row, len(r.rows)-1, err)
 					}
 				}

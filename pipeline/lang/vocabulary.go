@@ -98,7 +98,16 @@ var vocabulary = map[string]*spec{
 		head: true, block: true, built: true, pos: []Key{{"uri", "`file://` and a path that ends with `.jsonl`"}},
 		keys: []Key{nameKey, {"from", "Whose rejected rows it takes: `\"X\"`, `\"X.rejected\"` or `\"X.unmatched\"`"}},
 	},
-	"discard": {head: true, block: true},
+	"discard": {
+		doc:  "Drops the rows that it takes, and counts them. With `when=otherwise` it says that rows which no condition takes are not wanted",
+		head: true, block: true, built: true, pos: []Key{{"reason", "Why they are dropped"}},
+		keys: []Key{nameKey, fromKey, whenKey},
+	},
+	"retry": {
+		doc:   "Calls a Go step again after an error that can pass ([go-steps.md](../pipelines/go-steps.md#errors-and-output))",
+		block: true, built: true, pos: []Key{{"times", "How often it is called again, at most 1,000"}},
+		keys: []Key{{"backoff", "The wait before the first time, 1s by default. It doubles, up to an hour"}, {"budget", "No call begins later than this after the first, 5m by default"}},
+	},
 	"llm": {
 		doc:  "Asks a language model about each row, adds the answer to the row and records it as an annotation ([language.md](../pipelines/language.md#steps-that-ask-a-language-model))",
 		head: true, block: true, built: true, pos: []Key{{"model", "`PROVIDER:MODEL`, such as `openai:gpt-4o-mini`"}},
@@ -210,7 +219,6 @@ var vocabulary = map[string]*spec{
 	},
 
 	"use":        {section: true, block: true, open: true},
-	"retry":      {section: true, block: true, open: true},
 	"window":     {section: true, block: true, open: true},
 	"checkpoint": {section: true, block: true, open: true},
 }

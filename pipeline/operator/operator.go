@@ -65,6 +65,9 @@ type Limitable interface{ Limit(n int64) }
 // Opener is an Operator that connects to another system before the first row.
 type Opener interface{ Connect() error }
 
+// Ender is an Opener that is told when its slice ends, well or not.
+type Ender interface{ End() error }
+
 // Output takes what a step makes of a batch.
 type Output interface {
 	// Emit passes rows on.

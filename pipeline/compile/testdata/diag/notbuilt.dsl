@@ -4,7 +4,7 @@ Feature: later
   @checkpoint(every=30s)
   Scenario: things that are not built
 
-    @source("s3://bucket/a.csv", name="a") @contract("contracts.Flight")
+    @source("s3://bucket/a.csv", name="a") @retry(3) @contract("contracts.Flight")
     Given a
 
     @source("file://a.lines", name="b") @contract("contracts.Flight")
@@ -16,15 +16,6 @@ Feature: later
     @step("filter", from="f", where="true", reads="x")
     Then one
 
-    @step("Split", from="f")
-    Then two
-
-    @step("Bytes", from="f")
-    Then three
-
-    @step("Stateful", from="f")
-    Then four
-
     @step("JoinAirport", from="f", with="f", on="origin", kind=left, within=1h)
     Then five
 
@@ -34,8 +25,6 @@ Feature: later
 
     @step("limit", n=1)
     Then seven
-
-    @discard("why")
 
     @sink("file://out/{origin}.parquet", from="f.rejected")
     @secret("s", as="auth")

@@ -34,3 +34,10 @@ type Stateful struct{}
 func (Stateful) Step(f contracts.Flight) (Located, error) { return Located{}, nil }
 
 var NotAFunc = 1
+
+type Tuned struct {
+	Least int
+	Small int8
+}
+
+func (Tuned) Step(f contracts.Flight) (contracts.Flight, error) { return f, nil }

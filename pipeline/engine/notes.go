@@ -1,0 +1,44 @@
+package engine
+
+import (
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/operator/all"
+	"github.com/runink/runink/pipeline/planner"
+)
+
+// Notes returns what the planner will do to each block of a plan. It needs no Go step and no model.
+func Notes(p *plan.Plan) (map[string][]string, error) {
+	bind := func(s *operator.Setup) (operator.Operator, error) {
+		if s.Block.Step.Func != "" || s.Block.Asks() {
+			return readsAll{s}, nil
+		}
+		return all.Bind(s)
+	}
+	notes := map[string][]string{}
+	for _, slice := range p.Slices {
+		if slice.Publish || slice.List || slice.Copy > 0 {
+			continue
+		}
+		s, err := planner.Prepare(setupOf(p, nil), slice.Name, bind)
+		if err != nil {
+			return nil, err
+		}
+		for _, b := range s.Blocks {
+			notes[b.Name] = append(notes[b.Name], b.Notes...)
+		}
+	}
+	return notes, nil
+}
+
+// readsAll stands for a step that is only planned.
+type readsAll struct{ *operator.Setup }
+
+func (r readsAll) Use([]bool) (in [][]bool) {
+	for i := range r.Block.In {
+		in = append(in, operator.Every(r.In(i)))
+	}
+	return in
+}
+
+func (readsAll) Worker(int, int) operator.Push { return nil }
