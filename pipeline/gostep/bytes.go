@@ -132,7 +132,8 @@ func (in *inputLines) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-func (in *inputLines) add(b *vector.Batch) (err error) {
+func (in *inputLines) add(numbered *vector.Batch) (err error) {
+	b := &vector.Batch{Len: numbered.Len, Cols: numbered.Cols[:in.columns]}
 	for row := range b.Len {
 		if in.text, err = in.json.AppendJSON(in.text, b, row); err != nil {
 			return errs.E(errs.Invalid, "", "a row of the input has a value that JSON lacks, such as NaN").WithHint("filter such rows out before the step")
