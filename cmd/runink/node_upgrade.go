@@ -395,6 +395,8 @@ func (u *nodeUpgrade) replace(ctx context.Context, n *v1.Node, ours bool) (*v1.N
 			return "it is " + n.GetState() + ", without a session", nil
 		case p.GetFailed() == req.GetRequestId(), arrived() && n.GetState() == "drained":
 			return "", nil
+		case p.GetDigest() == "": // a new agent that is still hashing its program would refuse the request
+			return "it has not said what it runs", nil
 		case p.GetUpgrading() == "" && !arrived() && time.Since(asked) > askAgain:
 			asked = time.Now()
 			if _, err := u.nodes.Upgrade(ctx, req); err != nil {
