@@ -142,6 +142,7 @@ func firstPipeline(file, stem string, t *infer.Table) string {
 # Steps stand between source and sink, for example:
 #   @step("aggregate", key=["COLUMN"], rows="count()")
 #   When rows are counted
+@nulls(sql)
 Feature: %s
 
   Scenario: Copy the rows

@@ -46,7 +46,7 @@ func (s *scenario) expr(v lang.Value, in *schema, stream, want string) *operator
 	e.CanFail = n.CanFail(e.Field.Nullable)
 	if s.nulls == plan.NullsSQL {
 		e.Field.Nullable, e.CanFail = want == "" && expr.PassNulls(n).Nullable, n.FailsOnValues()
-		s.sqlMatters = s.sqlMatters || n.MeetsNull()
+		s.sqlMatters = s.sqlMatters || n.MeetsNull() || n.Nullable
 	}
 	return e
 }

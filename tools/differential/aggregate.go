@@ -3,7 +3,6 @@ package differential
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -19,10 +18,16 @@ type aggregateForm struct {
 // deviation is NaN where DuckDB's own raises an error.
 const deviation = "CASE WHEN count({0}) < 2 OR bool_and(isfinite({0}::DOUBLE)) THEN stddev_samp({0}::DOUBLE) FILTER (abs({0}::DOUBLE) < 1e150) ELSE 'nan'::DOUBLE END"
 
+// correlation leaves out the values for which its result is open.
+const (
+	correlation = "CASE WHEN count({0}::DOUBLE + {1}) > 1 THEN finite(corr({0}::DOUBLE, {1}::DOUBLE) FILTER (" + moderate + ")) END"
+	moderate    = "({0} = 0 OR abs({0}::DOUBLE) BETWEEN 1e-3 AND 1e5) AND abs({1}::DOUBLE) < 1e5"
+)
+
 var aggregateForms = []aggregateForm{
 	{takes: "i", dsl: "count()", sql: "count(*)", gives: integer},
 	{takes: "ifdsbt", dsl: "count({0})", sql: "count({0})", gives: integer},
-	{takes: "s", dsl: "corr(len({0}), len({0}) % 3)", sql: "finite(corr(length({0}), length({0}) % 3))", gives: float, inexact: true},
+	{takes: "if", dsl: "corr({0}, {1})", sql: correlation, gives: float, inexact: true},
 	{takes: "ifdsbt", dsl: "count_distinct({0})", sql: "count(DISTINCT {0})", gives: integer},
 	{takes: "id", dsl: "sum({0})", sql: "sum({0})"},
 	{takes: "id", dsl: "sum({0})", sql: "sum({0})"},
@@ -43,10 +48,10 @@ func (f aggregateForm) openResult(k kind) string {
 	// Rounding errors grow with the largest value, whatever the size of the result is.
 	const largest = "max(abs({0}::DOUBLE)) FILTER (isfinite({0}::DOUBLE))"
 	switch {
+	case f.sql == correlation:
+		return "NOT bool_and(" + moderate + ") AND count({0}::DOUBLE + {1}) > 1"
 	case strings.HasPrefix(f.dsl, "median"), strings.HasPrefix(f.dsl, "percentile"): // what lies between infinite values
 		return fmt.Sprintf("max(abs({0}::DOUBLE)) FILTER (NOT isnan({0}::DOUBLE)) > least(1e5 * greatest(abs(%s), 1), 1e150) AND count({0}) > 1", f.sql)
-	case strings.HasPrefix(f.dsl, "corr"):
-		return "abs(" + f.sql + ") < 1e-5"
 	case f.inexact:
 		return fmt.Sprintf("%s > least(1e5 * greatest(abs(%s), 1), 1e150) AND count({0}) > 1", largest, f.sql)
 	case k == float && f.gives == 0 && !f.inOrder: // zero and minus zero are equal
@@ -55,77 +60,123 @@ func (f aggregateForm) openResult(k kind) string {
 	return ""
 }
 
-func aggregate(t *trial, d dice, name string, in stream) stream {
-	out := stream{name: name, rows: in.rows, mixed: in.mixed, columns: d.columns(in.where(keys), pick(d, 1, 2, 3))}
-	if d.oneIn(4) {
-		out.columns = nil
+// column returns the column for the result, whose argument has a type.
+func (f aggregateForm) column(name string, argument valueType) column {
+	if f.gives != 0 {
+		argument = valueType{kind: f.gives}
 	}
-	key := names(out.columns)
-	g := grouping{args: []string{"key=[" + list(key) + "]"}, values: map[string]string{}}
-	out.put(g.add(d.fork(), name+"_0", in))
-	for i, d := range d.parts(1, 4) {
-		out.put(g.add(d, fmt.Sprint(name, "_", i+1), in))
-	}
-	t.step("aggregate", name, in.name, g.args...)
-	groups := "HAVING count(*) > 0"
-	if len(key) > 0 {
-		groups = "GROUP BY " + list(key)
-	}
-	rows := t.checked(name, in.name, g.arguments, g.rejects, g.ofRows)
-	t.table(name+"_groups", "SELECT min(_order) AS _order, %s FROM %s %s", list(append(key, g.results...)), rows, groups)
-	return t.project(out, t.checked(name, name+"_groups", nil, nil, g.ofGroups), g.values)
+	argument.inexact = f.inexact
+	return column{name: name, valueType: argument}
 }
 
-// grouping collects the parts of an aggregate step.
+// tooLarge is the caveat of an exact sum.
+func tooLarge(sum column) caveat {
+	if sum.kind == decimal {
+		return caveat{noteMayFail, beyond(sum.name, sum.scale, narrowDigits)}
+	}
+	return caveat{noteMayFail, sum.name + " NOT BETWEEN -9223372036854775808 AND 9223372036854775807"}
+}
+
+func aggregate(t *trial, d dice, name string, in stream) stream {
+	g := newGrouping(d, name, in)
+	add := func(d dice, name string) {
+		f, args := g.pick(d, pick(d, 0, 0, 1, 2))
+		g.args = append(g.args, name+`="`+fill(f.dsl, args, func(x term) string { return x.dsl })+`"`)
+		g.add(name, f, args)
+	}
+	add(d.fork(), name+"_0")
+	for i, d := range d.parts(1, 4) {
+		add(d, fmt.Sprint(name, "_", i+1))
+	}
+	return g.finish(t, "aggregate")
+}
+
+func pivot(t *trial, d dice, name string, in stream) stream {
+	g, values := newGrouping(d, name, in), []string{"a", "b", "ab"}
+	by, ok := d.column(in.where(string(text)))
+	if !ok || slices.ContainsFunc(values, func(v string) bool { return slices.Contains(g.key, v) }) {
+		return in
+	}
+	f, args := g.pick(d, pick(d, 0, 0, 1))
+	g.args = append(g.args, "column="+by.name, "values=["+list(values)+"]", `value="`+fill(f.dsl, args, func(x term) string { return x.dsl })+`"`)
+	f.sql = strings.Replace(f.sql, "count(*)", "count({0})", 1)
+	for _, value := range values {
+		chosen, x := fmt.Sprintf("(%s = '%s')", by.name, value), args[0]
+		if !strings.Contains(f.dsl, "{0}") {
+			x = constant(integer, "1", "1")
+		}
+		x.value, x.rejects = "CASE WHEN "+chosen+" THEN "+x.value+" END", when(chosen, x.rejects)
+		g.add(value, f, append([]term{x}, args[1:]...))
+	}
+	return g.finish(t, "pivot")
+}
+
+// grouping collects the parts of a step that makes groups.
 type grouping struct {
-	args               []string // of the step
+	in, out            stream
+	key, args          []string // of the step
 	arguments, rejects []string // SQL about rows
 	results            []string // SQL about groups
 	ofRows, ofGroups   []caveat
 	values             map[string]string
 }
 
-// add adds a result and returns its column.
-func (g *grouping) add(d dice, name string, in stream) column {
-	f := pick(d, slices.DeleteFunc(slices.Clone(aggregateForms), func(f aggregateForm) bool { return f.inOrder && in.mixed })...)
-	s, depth := scope{in, true}, pick(d, 0, 0, 1, 2)
+func newGrouping(d dice, name string, in stream) *grouping {
+	g := &grouping{in: in, out: in.next(name), values: map[string]string{}}
+	if g.out.columns = d.columns(in.where(keys), pick(d, 1, 2, 3)); d.oneIn(4) {
+		g.out.columns = nil
+	}
+	g.key = names(g.out.columns)
+	g.args = []string{"key=[" + list(g.key) + "]"}
+	return g
+}
+
+// pick chooses a function and its arguments, of which there is at least one.
+func (g *grouping) pick(d dice, depth int) (aggregateForm, []term) {
+	f := pick(d, slices.DeleteFunc(slices.Clone(aggregateForms), func(f aggregateForm) bool { return f.inOrder && g.in.mixed })...)
 	if !strings.Contains(f.dsl, "{0}") {
 		depth = 0
 	}
-	k := kind(pick(d, []byte(f.takes)...))
-	if c, ok := d.column(in.where(f.takes)); ok && depth == 0 {
+	s, k := scope{g.in, true}, kind(pick(d, []byte(f.takes)...))
+	if c, ok := d.column(g.in.where(f.takes)); ok && depth == 0 {
 		k = c.kind
 	}
-	x := s.term(d, k, depth)
-	argument := strings.NewReplacer("{0}", name+"_argument")
-	g.args = append(g.args, name+`="`+strings.ReplaceAll(f.dsl, "{0}", x.dsl)+`"`)
-	g.arguments, g.ofRows = append(g.arguments, x.value+" AS "+name+"_argument"), append(g.ofRows, x.caveats...)
-	g.results, g.values[name] = append(g.results, argument.Replace(f.sql)+" AS "+name), name
+	args := []term{s.term(d, k, depth)}
+	if strings.Contains(f.dsl, "{1}") { // which is not calculated where the first is null, or the other way round
+		args = []term{s.term(d, k, 0), s.term(d, integer, 0)}
+	}
+	return f, args
+}
+
+// add adds a result.
+func (g *grouping) add(name string, f aggregateForm, args []term) {
+	var columns []term
+	for i, x := range args {
+		columns = append(columns, term{value: fmt.Sprint(name, "_argument", i)})
+		g.arguments, g.ofRows = append(g.arguments, x.value+" AS "+columns[i].value), append(g.ofRows, x.caveats...)
+	}
+	x, c := args[0], f.column(name, args[0].valueType)
+	g.out.put(c)
+	g.results, g.values[name] = append(g.results, fillSQL(f.sql, columns)+" AS "+name), name
 	if when := f.openResult(x.kind); when != "" {
-		g.results, g.ofGroups = append(g.results, argument.Replace(when)+" AS "+name+"_open"), append(g.ofGroups, open(name+"_open"))
+		g.results, g.ofGroups = append(g.results, fillSQL(when, columns)+" AS "+name+"_open"), append(g.ofGroups, open(name+"_open"))
 	}
-	exactSum := strings.HasPrefix(f.dsl, "sum") && !f.inexact
 	switch {
-	case exactSum: // whether a term rejects the row or fails the run depends on its fault
-		g.ofRows = append(g.ofRows, open(x.rejects))
-		limit := name + " NOT BETWEEN -9223372036854775808 AND 9223372036854775807"
-		if x.kind == decimal {
-			limit = beyond(name, x.scale, narrowDigits)
-		}
-		g.ofGroups = append(g.ofGroups, caveat{noteMayFail, limit})
-	case x.rejects != "": // an operator that has a null need not calculate its other operands
-		g.rejects = append(g.rejects, x.rejects)
-		nulls := []string{strconv.FormatBool(x.givesNull)}
-		for _, c := range in.columns {
-			if strings.Contains(x.dsl, c.name) {
-				nulls = append(nulls, c.name+" IS NULL")
-			}
-		}
-		g.ofRows = append(g.ofRows, open(when(anyOf(nulls...), x.rejects)))
+	case strings.HasPrefix(f.dsl, "sum") && !f.inexact: // whether a term rejects the row or fails the run depends on its fault
+		g.ofRows, g.ofGroups = append(g.ofRows, open(x.rejects)), append(g.ofGroups, tooLarge(c))
+	case x.rejects != "":
+		g.rejects, g.ofRows = append(g.rejects, x.rejects), append(g.ofRows, scope{g.in, true}.undecided(x))
 	}
-	c := column{name: name, valueType: valueType{kind: f.gives, inexact: f.inexact}}
-	if f.gives == 0 {
-		c.valueType = valueType{kind: x.kind, scale: x.scale, nullable: x.nullable, inexact: f.inexact}
+}
+
+func (g *grouping) finish(t *trial, step string) stream {
+	name := g.out.name
+	t.step(step, name, g.in.name, g.args...)
+	groups := "HAVING count(*) > 0"
+	if len(g.key) > 0 {
+		groups = "GROUP BY " + list(g.key)
 	}
-	return c
+	rows := t.checked(name, g.in.name, g.arguments, g.rejects, g.ofRows)
+	t.table(name+"_groups", "SELECT min(_order) AS _order, %s FROM %s %s", list(slices.Concat(g.key, g.results)), rows, groups)
+	return t.project(g.out, t.checked(name, name+"_groups", nil, nil, g.ofGroups), g.values)
 }

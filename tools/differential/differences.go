@@ -30,7 +30,8 @@ var differences = []difference{
 	{expressions, "An overflow in the argument of another function rejects the row, which then counts in no result of its group.", ""},
 	{reference, "`key=[]` makes one row of all rows, and none if there are no rows", ""},
 	{language, "`list(x)` of no values is the empty list", ""},
-	// sortRows
+	{language, "`corr` is null, not NaN, if one side has only one value", ""},
+	// orderBy
 	{language, "`sort` puts NaN behind all numbers in both directions", ""},
 	// join gives the right side no empty key
 	{files, "A missing key has no partner in a join, and neither has the empty text of a plain `string`.", ""},

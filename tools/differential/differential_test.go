@@ -47,7 +47,7 @@ func startJudge(t *testing.T) *judge {
 // TestAgainstDuckDB runs RUNINK_TRIALS trials, whose seeds count up from RUNINK_SEED. It ends after RUNINK_DIFFERENCES
 // trials that differ.
 func TestAgainstDuckDB(t *testing.T) {
-	first, trials, most := setting(t, "RUNINK_SEED", 700), setting(t, "RUNINK_TRIALS", 200), setting(t, "RUNINK_DIFFERENCES", 3)
+	first, trials, most := setting(t, "RUNINK_SEED", 1), setting(t, "RUNINK_TRIALS", 200), setting(t, "RUNINK_DIFFERENCES", 3)
 	j := startJudge(t)
 	var done, open, empty, differing uint64
 	for ; done < trials && differing < most; done++ {

@@ -36,9 +36,10 @@ const (
 	zerosDiffer = "{0} = {1} AND signbit({0}) != signbit({1})"
 	// The docs do not say whether a decimal may be written 007, .5, 5. or 1e3.
 	oddNumber = "regexp_matches(trim_space({0}), '^[+-]?(0[0-9]|[.][0-9]|[0-9]+[.]$|[0-9.]+[eE][+-]?[0-9])')"
+	// Databases of time zones differ about the far past.
+	otherRules = "year({0}) NOT BETWEEN 1969 AND 9998"
 	// A duration has nanoseconds in 64 bits, and files have the years 1 to 9999.
 	longDuration = "abs(epoch_us({0}) - epoch_us({1})) > 2e15"
-	oddYear      = "year({0}) NOT BETWEEN 1900 AND 9998"
 	timeBeyond   = " NOT BETWEEN TIMESTAMP '0001-01-01' AND TIMESTAMP '9999-12-31 23:59:59.999999'"
 )
 
@@ -111,11 +112,6 @@ var forms = slices.Concat(operators(), []form{
 	{signature: "n>u", dsl: "(duration('90m') * {0})", sql: "(5400000000 * {0})"},
 	{signature: "u>u", dsl: "duration(string({0}))", sql: "{0}"},
 	{signature: "n>u", dsl: "(tryDuration(string({0}) + 's') ?? duration('1h'))", sql: "coalesce(1000000 * {0}, 3600000000)"},
-	{signature: "tn>t", dsl: "addMonths({0}, {1})", sql: "({0} + to_months(({1})::INTEGER))", open: "{0} + to_months(({1})::INTEGER)" + timeBeyond},
-	{signature: "tt>i", dsl: "monthsBetween({0}, {1})", sql: "date_diff('month', {0}, {1})"},
-	{signature: "tt>i", dsl: "daysBetween({0}, {1})", sql: "date_diff('day', ({0})::DATE, ({1})::DATE)"},
-	{signature: "t>t", dsl: "local({0}, 'Europe/Berlin')", sql: "timezone('Europe/Berlin', timezone('UTC', {0}))", open: oddYear},
-	{signature: "t>t", dsl: "utc({0}, 'America/New_York')", sql: "timezone('UTC', timezone('America/New_York', {0}))", open: oddYear},
 	{signature: "t>i", dsl: "year({0})", sql: "year({0})"},
 	{signature: "t>i", dsl: "month({0})", sql: "month({0})"},
 	{signature: "t>i", dsl: "day({0})", sql: "day({0})"},
@@ -124,6 +120,11 @@ var forms = slices.Concat(operators(), []form{
 	{signature: "t>i", dsl: "minute({0})", sql: "minute({0})"},
 	{signature: "t>i", dsl: "second({0})", sql: "second({0})"},
 	{signature: "t>s", dsl: "format({0}, '02.01.2006 15:04')", sql: "strftime({0}, '%d.%m.%Y %H:%M')"},
+	{signature: "t>t", dsl: "local({0}, 'Europe/Berlin')", sql: "timezone('Europe/Berlin', timezone('UTC', {0}))", open: otherRules},
+	{signature: "t>t", dsl: "utc({0}, 'America/New_York')", sql: "timezone('UTC', timezone('America/New_York', {0}))", open: otherRules},
+	{signature: "tn>t", dsl: "addMonths({0}, {1})", sql: "({0} + to_months(({1})::INTEGER))", open: "{0} + to_months(({1})::INTEGER)" + timeBeyond},
+	{signature: "tt>i", dsl: "monthsBetween({0}, {1})", sql: "date_diff('month', {0}, {1})"},
+	{signature: "tt>i", dsl: "daysBetween({0}, {1})", sql: "(({1})::DATE - ({0})::DATE)"},
 	{signature: "u>f", dsl: "hours({0})", sql: "({0} / 36e8)", is: inexact},
 	{signature: "u>f", dsl: "minutes({0})", sql: "({0} / 6e7)", is: inexact},
 	{signature: "u>f", dsl: "seconds({0})", sql: "({0} / 1e6)", is: inexact},

@@ -1,83 +1,109 @@
 package differential
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 )
 
-// join joins the stream with a new source, whose keys have the types and mostly the values of the stream's.
+// join joins the stream with a new source, whose keys mostly have the types and the values of the stream's.
 func join(t *trial, d dice, name string, in stream) stream {
-	suitable := slices.DeleteFunc(in.where(keys), func(c column) bool { return c.stored == "" && c.kind != text && c.kind != truth })
+	suitable := slices.DeleteFunc(in.where(keys), func(c column) bool { return c.stored == "" && (c.kind == decimal || c.kind == instant) })
 	left := d.columns(suitable, pick(d, 1, 1, 2, 3))
-	if len(left) == 0 {
+	kind := pick(d, "inner", "inner", "inner", "left", "left", "right", "full", "semi", "anti", "cross")
+	switch {
+	case len(left) == 0:
 		return in
-	}
-	kind := pick(d, "inner", "inner", "left", "left", "semi", "anti", "right", "full")
-	if in.rows > 20_000 {
+	case in.rows > 20_000, kind == "cross" && in.rows > 1000:
 		kind = "semi"
+	case kind == "cross":
+		left = nil
 	}
 	var given []column
-	var on, equal, dropped []string
+	var on []string
+	equal, rightKey := []string{"true"}, map[string]string{} // by the name of the left key
 	for i, l := range left {
 		key := name + "r_id"
 		if !l.serial || i > 0 {
 			given = append(given, keyFor(d.fork(), fmt.Sprint(name, "r_key", i), l))
 			key = given[len(given)-1].name
 		}
-		on, equal, dropped = append(on, `"`+l.name+"="+key+`"`), append(equal, l.name+" = "+key), append(dropped, key)
+		on, equal, rightKey[l.name] = append(on, `"`+l.name+"="+key+`"`), append(equal, l.name+" = "+key), key
 	}
 	// Two large sides would give too many rows, unless the key is an id.
-	large := left[0].serial && in.rows > 1000 || in.rows < 20 && d.oneIn(40)
-	right := t.source(d.fork(), name+"r", given, large)
+	byID := len(left) > 0 && left[0].serial
+	right := t.source(d.fork(), name+"r", given, byID && in.rows > 1000 || in.rows < 25 && kind != "cross" && d.oneIn(40))
 	if d, ok := d.part(); ok && d.oneIn(4) {
 		right = filter(t, d, name+"_filtered", right)
 	}
-	args := []string{"with=" + right.name, "on=[" + list(on) + "]", "kind=" + kind}
-	from := fmt.Sprintf("%s l %%s JOIN %s r ON %s", in.name, right.name, strings.Join(equal, " AND "))
-	if c, ok := d.column(in.where(string(integer))); ok && d.oneIn(4) && slices.Contains(names(right.columns), name+"r_id") && !slices.Contains(dropped, name+"r_id") {
-		args = append(args, fmt.Sprintf(`where="(%s ?? 0) < %sr_id"`, c.name, name))
-		from += fmt.Sprintf(" AND coalesce(%s, 0) < %sr_id", c.name, name)
+	pair := in.next(name)
+	for _, c := range right.columns {
+		if !slices.ContainsFunc(left, func(l column) bool { return rightKey[l.name] == c.name }) {
+			c.serial = false
+			pair.columns = append(pair.columns, c)
+		}
+	}
+	args := []string{"with=" + right.name, "kind=" + kind}
+	if len(on) > 0 {
+		args = append(args, "on=["+list(on)+"]")
+	}
+	from := func(kind string) string {
+		return fmt.Sprintf("%s l %s JOIN %s r ON %s", in.name, kind, right.name, strings.Join(equal, " AND "))
+	}
+	if d, ok := d.part(); ok && d.oneIn(4) {
+		// A row that is rejected for one pair may already have matched in another.
+		s := t.scope(pair)
+		x := s.condition(d)
+		t.checked(name, "(SELECT "+list(names(pair.columns))+" FROM "+from("INNER")+")", nil, nil, append(x.caveats, open(s.needed(x))))
+		args, equal = append(args, `where="`+x.dsl+`"`), append(equal, x.value)
 	}
 	if d.oneIn(2) && kind == "inner" {
 		args = append(args, "on_error=skip")
 	} else if kind == "inner" {
-		t.notes = append(t.notes, fmt.Sprintf("SELECT '%s' AS _note FROM "+from, name, "ANTI"))
+		t.notes = append(t.notes, fmt.Sprintf("SELECT '%s' AS _note FROM %s", name, from("ANTI")))
 	}
 	t.step("join", name, in.name, args...)
-	out := in.next(name)
 	if kind == "semi" || kind == "anti" {
-		t.table(name, "FROM "+from, kind)
-		return out
+		t.table(name, "FROM %s", from(kind))
+		return in.next(name)
 	}
-	values := names(out.columns)
-	for i := range out.columns {
-		if c := &out.columns[i]; kind == "right" || kind == "full" {
-			// The rows that only the right side has bring their own keys.
-			if k := slices.Index(names(left), c.name); k >= 0 {
-				values[i] = fmt.Sprintf("coalesce(%[1]s, %[2]s) AS %[1]s", c.name, dropped[k])
-			}
-			c.serial, c.stored = false, ""
+	if !byID {
+		pair.rows *= max(right.rows/2, 1)
+	}
+	pair.rows += right.rows
+	columns := pairColumns(pair, len(in.columns), kind, rightKey)
+	t.table(name, "SELECT (row_number() OVER (ORDER BY l._order NULLS LAST, r._order))::HUGEINT AS _order, %s FROM %s",
+		list(columns), from(strings.Replace(kind, "cross", "inner", 1)))
+	return pair
+}
+
+// pairColumns returns the SQL of a join's columns, and notes which of them an outer join makes null.
+func pairColumns(pair stream, ofLeft int, kind string, rightKey map[string]string) []string {
+	var columns []string
+	for i := range pair.columns {
+		c, value := &pair.columns[i], pair.columns[i].name
+		key, isKey := rightKey[c.name]
+		switch {
+		case i >= ofLeft:
+			c.nullable = c.nullable || kind == "left" || kind == "full"
+		case kind != "right" && kind != "full":
+		case isKey:
+			value = fmt.Sprintf("CASE WHEN l._order IS NULL THEN %s ELSE %[2]s END AS %[2]s", key, c.name)
+			c.stored = ""
+		default:
+			c.nullable = true
 		}
+		columns = append(columns, value)
 	}
-	for _, c := range right.columns {
-		if !slices.Contains(dropped, c.name) {
-			c.nullable, c.serial = c.nullable || kind == "left", false
-			out.columns, values = append(out.columns, c), append(values, c.name)
-		}
-	}
-	if !left[0].serial {
-		out.rows *= max(right.rows/2, 1)
-	}
-	t.table(name, "SELECT coalesce(l._order, (SELECT coalesce(max(_order), 0) + 1 FROM %s)) * 10000 + coalesce(r._order, 0) AS _order, %s FROM "+from, in.name, list(values), kind)
-	return out
+	return columns
 }
 
 // keyFor makes the column of the right side that is compared with l.
 func keyFor(d dice, name string, l column) column {
-	stored := l.stored
-	if stored == "" {
-		stored = map[kind]string{text: "string", truth: "bool"}[l.kind]
+	stored := cmp.Or(l.stored, map[kind]string{integer: "int64", text: "string", truth: "bool"}[l.kind])
+	if d.oneIn(3) && l.kind == integer {
+		stored = "int64"
 	}
 	s, _ := storageOf(stored)
 	c := newColumn(d, name, s)

@@ -53,13 +53,10 @@ func (t *trial) project(out stream, from string, values map[string]string) strea
 }
 
 func filter(t *trial, d dice, name string, in stream) stream {
-	s := scope{stream: in}
-	x := s.root(d, truth)
-	for try := 0; try < 3 && !strings.Contains(x.dsl, "_"); try++ { // a constant keeps all rows or none
-		x = s.root(d, truth)
-	}
+	s := t.scope(in)
+	x := s.condition(d)
 	t.step("filter", name, in.name, `where="`+x.dsl+`"`)
-	t.table(name, "FROM %s WHERE %s", t.checked(name, in.name, nil, []string{x.rejectsOrNull()}, x.caveats), x.value)
+	t.table(name, "FROM %s WHERE %s", t.checked(name, in.name, nil, []string{s.needed(x)}, x.with(s.undecided(x)).caveats), x.value)
 	return in.next(name)
 }
 
@@ -72,7 +69,7 @@ func derive(t *trial, d dice, name string, in stream) stream {
 			target = old.name
 		}
 		order = append(order, target)
-		terms[target] = scope{stream: in}.root(d, pick(d, integer, integer, float, float, text, text, decimal, truth, instant, texts))
+		terms[target] = t.scope(in).root(d, pick(d, integer, integer, float, float, text, text, decimal, truth, instant, texts))
 	}
 	return t.derive(name, in, order, terms)
 }
@@ -86,10 +83,10 @@ func (t *trial) derive(name string, in stream, order []string, terms map[string]
 	var caveats []caveat
 	for _, target := range order {
 		x := terms[target]
-		if copies := slices.Contains(names(in.columns), x.dsl); !x.givesNull && !copies {
+		if copies := slices.Contains(names(in.columns), x.dsl); !x.givesNull && !copies && !t.sqlNulls {
 			x.rejects, x.nullable = x.rejectsOrNull(), false
 		}
-		args, rejects, caveats = append(args, target+`="`+x.dsl+`"`), append(rejects, x.rejects), append(caveats, x.caveats...)
+		args, rejects, caveats = append(args, target+`="`+x.dsl+`"`), append(rejects, x.rejects), append(caveats, x.with(t.scope(in).undecided(x)).caveats...)
 		values[target] = x.value
 		out.put(column{valueType: x.valueType, name: target})
 	}
@@ -120,37 +117,6 @@ func rename(t *trial, d dice, name string, in stream) stream {
 	return t.project(out, in.name, values)
 }
 
-func sortRows(t *trial, d dice, name string, in stream) stream {
-	var by, order []string
-	for _, c := range d.columns(in.where(sortable), 3) {
-		direction := pick(d, [2]string{"", "ASC"}, [2]string{"-", "DESC"})
-		key := c.name
-		if c.kind == float { // DuckDB would return the key for the column, which has lost the sign of zero
-			order, key = append(order, "isnan("+c.name+") NULLS LAST"), c.name+" + 0"
-		}
-		by, order = append(by, `"`+direction[0]+c.name+`"`), append(order, key+" "+direction[1]+" NULLS LAST")
-	}
-	if len(by) == 0 {
-		return in
-	}
-	t.step("sort", name, in.name, "by=["+list(by)+"]")
-	t.table(name, "SELECT * REPLACE ((row_number() OVER (ORDER BY %s, _order))::HUGEINT AS _order) FROM %s", list(order), in.name)
-	if d, ok := d.part(); ok && d.oneIn(3) { // which the planner fuses with it
-		return limit(t, d, name+"_top", in.next(name))
-	}
-	return in.next(name)
-}
-
-func limit(t *trial, d dice, name string, in stream) stream {
-	if in.mixed {
-		return in
-	}
-	n := pick(d, 1, 2, 5, 100, 2049)
-	t.step("limit", name, in.name, fmt.Sprint("n=", n))
-	t.table(name, "FROM %s ORDER BY _order LIMIT %d", in.name, n)
-	return in.next(name)
-}
-
 func distinct(t *trial, d dice, name string, in stream) stream {
 	key := names(d.columns(in.where(sortable), 3))
 	args := []string{"key=[" + list(key) + "]"}
@@ -169,7 +135,7 @@ func distinct(t *trial, d dice, name string, in stream) stream {
 func union(t *trial, d dice, name string, in stream) stream {
 	other := filter(t, d, name+"_other", in)
 	t.step("union", name, "["+in.name+", "+other.name+"]")
-	t.table(name, "FROM %s UNION ALL FROM %s", in.name, other.name)
+	t.table(name, "SELECT * REPLACE (2 * _order AS _order) FROM %s UNION ALL SELECT * REPLACE (2 * _order + 1 AS _order) FROM %s", in.name, other.name)
 	out := in.next(name)
 	out.rows, out.mixed = 2*in.rows, true
 	return out
@@ -179,14 +145,38 @@ func explode(t *trial, d dice, name string, in stream) stream {
 	c, ok := d.column(in.where(string(texts)))
 	if !ok {
 		c.name = name + "_list"
-		x := scope{stream: in}.call(d, formsOf(texts, false)[0], 1)
+		x := t.scope(in).call(d, formsOf(texts, false)[0], 1)
 		in = t.derive(name+"_lists", in, []string{c.name}, map[string]term{c.name: x})
 	}
-	t.step("explode", name, in.name, "field="+c.name)
-	t.table(name, "SELECT * REPLACE (unnest(%[1]s) AS %[1]s, _order * 100000 + generate_subscripts(%[1]s, 1) AS _order) FROM %[2]s", c.name, in.name)
+	args, elements, outer := []string{"field=" + c.name}, c.name, d.oneIn(3)
+	if outer {
+		args, elements = append(args, "outer=true"), fmt.Sprintf("CASE WHEN len(%[1]s) > 0 THEN %[1]s ELSE [NULL] END", c.name)
+	}
+	t.step("explode", name, in.name, args...)
+	t.table(name, "SELECT * REPLACE (unnest(%[1]s) AS %[2]s, _order * 100000 + generate_subscripts(%[1]s, 1) AS _order) FROM %[3]s", elements, c.name, in.name)
 	out := in.next(name)
 	out.rows *= 3
-	out.put(column{valueType: valueType{kind: text}, name: c.name})
+	out.put(column{valueType: valueType{kind: text, nullable: outer}, name: c.name})
+	return out
+}
+
+func unpivot(t *trial, d dice, name string, in stream) stream {
+	first, ok := d.column(slices.DeleteFunc(slices.Clone(in.columns), func(c column) bool { return c.stored == "" }))
+	if !ok {
+		return in
+	}
+	signed := func(c column) bool { return strings.HasPrefix(c.stored, "int") }
+	turned := names(d.columns(slices.DeleteFunc(slices.Clone(in.columns), func(c column) bool {
+		return c.stored != first.stored && !(c.kind == text && first.kind == text) && !(signed(c) && signed(first))
+	}), 4))
+	out := in.next(name)
+	out.rows *= len(turned)
+	out.columns = slices.DeleteFunc(out.columns, func(c column) bool { return slices.Contains(turned, c.name) })
+	out.put(column{valueType: valueType{kind: text}, name: name + "_column", stored: "string"})
+	out.put(column{valueType: valueType{kind: first.kind, scale: first.scale}, name: name + "_value"})
+	t.step("unpivot", name, in.name, "fields=["+list(turned)+"]", `column="`+name+`_column"`, `value="`+name+`_value"`)
+	t.table(name, "SELECT * REPLACE (_order * 10 + list_position(['%[1]s'], %[2]s_column) AS _order) FROM %[3]s UNPIVOT (%[2]s_value FOR %[2]s_column IN (%[4]s))",
+		strings.Join(turned, "', '"), name, in.name, list(turned))
 	return out
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/runink/runink/tools/duckdb"
@@ -30,6 +31,17 @@ func (x term) rejectsOrNull() string { return anyOf(x.rejects, x.value+" IS NULL
 type scope struct {
 	stream
 	sqlNulls bool // an operator of a null gives null, instead of rejecting the row
+}
+
+func (t *trial) scope(s stream) scope { return scope{s, t.sqlNulls} }
+
+// condition makes a truth value that mostly reads a column, because a constant keeps all rows or none.
+func (s scope) condition(d dice) term {
+	x := s.root(d, truth)
+	for try := 0; try < 3 && !strings.Contains(x.dsl, "_"); try++ {
+		x = s.root(d, truth)
+	}
+	return x
 }
 
 // term makes an expression of a kind with at most that many operators above each other.
@@ -150,6 +162,20 @@ func (s scope) needed(x term) string {
 		return x.rejects
 	}
 	return x.rejectsOrNull()
+}
+
+// undecided is the caveat that, under SQL's rules, an operator that has a null need not calculate its other operands.
+func (s scope) undecided(x term) caveat {
+	if !s.sqlNulls {
+		return open("")
+	}
+	nulls := []string{strconv.FormatBool(x.givesNull)}
+	for _, c := range s.columns {
+		if strings.Contains(x.dsl, c.name) {
+			nulls = append(nulls, c.name+" IS NULL")
+		}
+	}
+	return open(when(anyOf(nulls...), x.rejects))
 }
 
 // when limits a rejection to the rows for which its operand is calculated.

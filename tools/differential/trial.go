@@ -77,15 +77,16 @@ func list(items []string) string { return strings.Join(items, ", ") }
 
 // trial is one pipeline with its data and its SQL.
 type trial struct {
-	mode    scripttest.Mode
-	blocks  []string
-	files   map[string]string // contracts
-	inputs  []string          // statements that write the files of the sources
-	tables  []string          // NAME AS (QUERY)
-	notes   []string          // queries with a row for each rejection, which has the name of the step, and for each caveat that holds
-	result  stream
-	format  string // of the sink
-	float32 bool   // a column may have this type, whose text DuckDB would read as another number
+	mode     scripttest.Mode
+	sqlNulls bool
+	blocks   []string
+	files    map[string]string // contracts
+	inputs   []string          // statements that write the files of the sources
+	tables   []string          // NAME AS (QUERY)
+	notes    []string          // queries with a row for each rejection, which has the name of the step, and for each caveat that holds
+	result   stream
+	format   string // of the sink
+	float32  bool   // a column may have this type, whose text DuckDB would read as another number
 }
 
 // caveat is a condition of SQL under which a row loosens the comparison of its whole trial.
@@ -105,6 +106,9 @@ func newTrial(seed uint64, c *cuts) *trial {
 	t := &trial{files: map[string]string{}, mode: scripttest.Modes[0]}
 	if d, ok := d.part(); ok {
 		t.mode = pick(d, scripttest.Modes...)
+	}
+	if d, ok := d.part(); ok && d.oneIn(2) {
+		t.sqlNulls, t.blocks = true, []string{"@nulls(sql)\nScenario: trial"}
 	}
 	s := t.source(d.fork(), "main", nil, d.oneIn(15))
 	for i, d := range d.parts(1, 4) {

@@ -2,32 +2,13 @@
 
 @source("file://data/facts.parquet")
 
-@source("file://data/facts.parquet", name="again")
+@step("filter", where="v3 != nil")
 
-@step("aggregate", from="facts", key=[id6], most="max(v3)", name="largest")
+@step("top", n=2, by=["-v3"], key=[id6])
 
-@step("join", from="again", with="largest", on="id6=id6", on_error=skip)
+@step("rename", largest2_v3="v3")
 
-@step(
-  "aggregate",
-  key=[id6],
-  most="max(v3)",
-  ties="sum(v3 == most ? 1 : 0)",
-  below="max(v3 < most ? v3 : nil)",
-  name="both"
-)
-
-@step("derive", largest2_v3="most")
-
-@step("select", fields=[id6, largest2_v3], name="firsts")
-
-@step("filter", from="both", where="ties > 1 or below != nil")
-
-@step("derive", largest2_v3="ties > 1 ? most : (below ?? most)")
-
-@step("select", fields=[id6, largest2_v3], name="seconds")
-
-@step("union", from=[firsts, seconds])
+@step("select", fields=[id6, largest2_v3])
 
 @sink("file://out/result.parquet")
 

@@ -2,18 +2,9 @@
 
 @source("file://data/facts.parquet")
 
-@step(
-  "aggregate",
-  key=[id2, id4],
-  n="count()",
-  x="sum(v1)",
-  y="sum(v2)",
-  xx="sum(v1 * v1)",
-  yy="sum(v2 * v2)",
-  xy="sum(v1 * v2)"
-)
+@step("aggregate", key=[id2, id4], r="corr(v1, v2)")
 
-@step("derive", r2="(n * xy - x * y) ** 2 / (n * xx - x * x) / (n * yy - y * y)")
+@step("derive", r2="r == nil ? nil : r ** 2")
 
 @step("select", fields=[id2, id4, r2])
 

@@ -1,0 +1,136 @@
+package differential
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// ordering is a list of columns to sort by.
+type ordering struct{ dsl, sql []string }
+
+func orderBy(d dice, columns []column) ordering {
+	var o ordering
+	for _, c := range columns {
+		direction, key := pick(d, [2]string{"", "ASC"}, [2]string{"-", "DESC"}), c.name
+		if c.kind == float { // DuckDB would return the key for the column, which has lost the sign of zero
+			o.sql, key = append(o.sql, "isnan("+c.name+") NULLS LAST"), c.name+" + 0"
+		}
+		o.dsl, o.sql = append(o.dsl, `"`+direction[0]+c.name+`"`), append(o.sql, key+" "+direction[1]+" NULLS LAST")
+	}
+	return o
+}
+
+// sorted returns a query for the rows in a stable order, with these further columns.
+func sorted(from string, order []string, more ...string) string {
+	number := fmt.Sprintf("* REPLACE ((row_number() OVER (ORDER BY %s))::HUGEINT AS _order)", list(append(slices.Clone(order), "_order")))
+	return fmt.Sprintf("(SELECT %s FROM %s)", list(append([]string{number}, more...)), from)
+}
+
+func sortRows(t *trial, d dice, name string, in stream) stream {
+	by := orderBy(d, d.columns(in.where(sortable), 3))
+	if len(by.dsl) == 0 {
+		return in
+	}
+	t.step("sort", name, in.name, "by=["+list(by.dsl)+"]")
+	t.table(name, "FROM %s", sorted(in.name, by.sql))
+	if d, ok := d.part(); ok && d.oneIn(3) { // which the planner fuses with it
+		return limit(t, d, name+"_top", in.next(name))
+	}
+	return in.next(name)
+}
+
+func limit(t *trial, d dice, name string, in stream) stream {
+	if in.mixed {
+		return in
+	}
+	n := pick(d, 1, 2, 5, 100, 2049)
+	t.step("limit", name, in.name, fmt.Sprint("n=", n))
+	t.table(name, "FROM %s ORDER BY _order LIMIT %d", in.name, n)
+	return in.next(name)
+}
+
+// partitions picks key= and by= of a step that sorts by both. It returns them, the PARTITION BY of SQL, and the order of the rows.
+func partitions(d dice, in stream) (args []string, partition string, order []string) {
+	key := names(d.columns(in.where(keys), 2))
+	if d.oneIn(4) || len(key) == 0 {
+		key = nil
+	} else {
+		args, partition = []string{"key=[" + list(key) + "]"}, "PARTITION BY "+list(key)
+	}
+	by := orderBy(d, d.columns(slices.DeleteFunc(in.where(sortable), func(c column) bool { return slices.Contains(key, c.name) }), 2))
+	if len(by.dsl) == 0 || in.mixed {
+		return nil, "", nil
+	}
+	return append(args, "by=["+list(by.dsl)+"]"), partition, append(key, by.sql...)
+}
+
+func top(t *trial, d dice, name string, in stream) stream {
+	args, partition, order := partitions(d, in)
+	if args == nil {
+		return in
+	}
+	n := pick(d, 1, 2, 3, 1000)
+	t.step("top", name, in.name, append(args, fmt.Sprint("n=", n))...)
+	t.table(name, "FROM %s QUALIFY row_number() OVER (%s ORDER BY _order) <= %d", sorted(in.name, order), partition, n)
+	return in.next(name)
+}
+
+// windowForms have {rows} for a window in the order of the rows, {peers} for one in which equal rows have one place,
+// and {frame} for that of the step's aggregates.
+var windowForms = []aggregateForm{
+	{takes: "i", dsl: "row_number()", sql: "row_number() OVER ({rows})", gives: integer},
+	{takes: "i", dsl: "rank()", sql: "rank() OVER ({peers})", gives: integer},
+	{takes: "i", dsl: "dense_rank()", sql: "dense_rank() OVER ({peers})", gives: integer},
+	{takes: "ifdsbtl", dsl: "lag({0})", sql: "lag({0}) OVER ({rows})"},
+	{takes: "ifdsbtl", dsl: "lead({0}, 3)", sql: "lead({0}, 3) OVER ({rows})"},
+	{takes: "i", dsl: "count()", sql: "count(*) OVER ({frame})", gives: integer},
+	{takes: "ifdsbt", dsl: "count({0})", sql: "count({0}) OVER ({frame})", gives: integer},
+	{takes: "id", dsl: "sum({0})", sql: "sum({0}) OVER ({frame})"},
+	{takes: "f", dsl: "sum({0})", sql: "sum({0}) OVER ({frame})", inexact: true},
+	{takes: "ifd", dsl: "mean({0})", sql: "avg({0}::DOUBLE) OVER ({frame})", gives: float, inexact: true},
+	{takes: "ifdst", dsl: "min({0})", sql: "min({0}) OVER ({frame})"},
+	{takes: "ifdst", dsl: "max({0})", sql: "max({0}) OVER ({frame})"},
+	{takes: "ifdsbt", dsl: "first({0})", sql: "arg_min({0}, _order) OVER ({frame})"},
+	{takes: "ifdsbt", dsl: "last({0})", sql: "arg_max({0}, _order) OVER ({frame})"},
+}
+
+func window(t *trial, d dice, name string, in stream) stream {
+	args, partition, order := partitions(d, in)
+	if args == nil {
+		return in
+	}
+	rows, peers := partition+" ORDER BY _order", partition+" ORDER BY _peer"
+	frame := peers
+	if n := pick(d, 1, 2, 3, 100); d.oneIn(2) {
+		args, frame = append(args, fmt.Sprint("rows=", n)), fmt.Sprintf("%s ROWS %d PRECEDING", rows, n-1)
+	}
+	out, values := in.next(name), map[string]string{}
+	var results []string
+	var caveats []caveat
+	for i, d := range d.parts(1, 3) {
+		f := pick(d, windowForms...)
+		x, ok := d.column(in.where(f.takes))
+		if !ok {
+			continue
+		}
+		c := f.column(fmt.Sprint(name, "_", i), x.valueType)
+		fill := strings.NewReplacer("{0}", x.name, "{rows}", rows, "{peers}", peers, "{frame}", frame)
+		args, results, values[c.name] = append(args, c.name+`="`+fill.Replace(f.dsl)+`"`), append(results, fill.Replace(f.sql)+" AS "+c.name), c.name
+		switch function, _, _ := strings.Cut(f.dsl, "("); {
+		case f.inexact:
+			caveats = append(caveats, open(fill.Replace("isfinite({0}::DOUBLE) AND abs({0}::DOUBLE) > 1e6")))
+		case function == "sum":
+			caveats = append(caveats, tooLarge(c))
+		case x.kind == float && (function == "min" || function == "max"): // zero and minus zero are equal
+			c.inexact = true
+		}
+		out.put(c)
+	}
+	if len(results) == 0 {
+		return in
+	}
+	t.step("window", name, in.name, args...)
+	t.table(name+"_results", "SELECT *, %s FROM %s", list(results), sorted(in.name, order, "dense_rank() OVER (ORDER BY "+list(order)+") AS _peer"))
+	return t.project(out, t.checked(name, name+"_results", nil, nil, caveats), values)
+}
