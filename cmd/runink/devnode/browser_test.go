@@ -92,12 +92,14 @@ func TestWebPageInABrowser(t *testing.T) {
 	b.Enter("#key", regexp.MustCompile(`rk_\S+`).FindString(d.typed("apikey", "create", "--herd", "dev", "--role", "runner")))
 	b.See("#runs", "no runs yet")
 
-	b.Open(page + "runs/" + submit("reviews.dsl"))
+	slow := submit("reviews.dsl")
+	b.Open(page + "runs/" + slow)
 	const rows = `Number(document.querySelector('#rows td.number')?.innerText.replace(/\D/g, ''))`
 	b.Wait("(window.first = " + rows + ") > 0")
 	b.Wait(rows + " > window.first")
 	b.Look("running")
 	b.TabTo(".actions a")
+	d.typed("watch", slow) // on a busy machine it takes longer than the browser waits
 	b.See(runState, "succeeded")
 	if !b.Is("document.activeElement.matches('.actions a')") {
 		t.Error("an update took the focus away")
