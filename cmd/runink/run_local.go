@@ -248,7 +248,7 @@ type localCount struct {
 	Bytes    int64            `json:"bytes"`
 	Why      string           `json:"why,omitempty"`     // the most frequent reason of rejection
 	WhyRows  int64            `json:"whyRows,omitempty"` // rows rejected for it
-	Seconds  float64          `json:"seconds"`           // that workers have spent in the block
+	Seconds  float64          `json:"seconds,omitempty"` // that workers have spent in the block
 	Memory   int64            `json:"memory,omitempty"`  // the most bytes of rows that it has held
 	Spilled  int64            `json:"spilled,omitempty"` // bytes that it has written to temporary files
 }
@@ -263,6 +263,9 @@ type localOutput struct {
 func printLocal(c *cobra.Command, p *plan.Plan, res *engine.LocalResult) error {
 	out := localResult{Counts: map[string]localCount{}, Metrics: res.Metrics, Quality: res.Quality}
 	shown := map[string]*v1.BlockCount{} // what reads files, and what rejected rows
+	if !slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return res.Counts[b.Name].In >= manyRows || res.Usage[b.Name].Spilled > 0 }) {
+		res.Usage = nil
+	}
 	for name, n := range res.Counts {
 		u := res.Usage[name]
 		out.Counts[name] = localCount{In: n.In, Out: n.Out, Rejected: n.Rejected, Bytes: n.Bytes, Why: n.Why, WhyRows: n.WhyRows, Seconds: u.Busy.Seconds(), Memory: u.Memory, Spilled: u.Spilled}
@@ -296,7 +299,7 @@ func printLocal(c *cobra.Command, p *plan.Plan, res *engine.LocalResult) error {
 const manyRows = 100_000
 
 func printUsage(w io.Writer, p *plan.Plan, res *engine.LocalResult) {
-	if !slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return res.Counts[b.Name].In >= manyRows || res.Usage[b.Name].Spilled > 0 }) {
+	if res.Usage == nil {
 		return
 	}
 	fmt.Fprintln(w)

@@ -41,7 +41,7 @@ func (o *Outside) client(b *plan.Block, uri string, files ...*os.File) (*Client,
 	e := connector.Endpoint{Block: b.Name, Sink: b.Kind == plan.KindSink, URI: uri, Options: b.Outside.Options, Auth: o.Secrets[b.Auth()], Resume: b.Outside.Resume}
 	if e.Sink && len(b.In) > 0 {
 		for _, f := range o.Plan.Schemas[b.In[0]].Fields {
-			e.Columns = append(e.Columns, connector.Column{Name: f.Name, Type: f.Type, Nullable: f.Nullable, Layout: f.Layout})
+			e.Columns = append(e.Columns, connector.Column{Name: f.Name, Type: f.Type, Nullable: f.Nullable, Layout: f.TextLayout()})
 		}
 	}
 	c, err := New(program, e, Options{Log: o.Log, Egress: o.Egress, Files: files})

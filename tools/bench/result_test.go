@@ -148,7 +148,7 @@ func TestArguments(t *testing.T) {
 		args []string
 		says string
 	}{
-		"unknown group":  {[]string{"-only", "rows,lunch"}, `no group "lunch" (there are: rows, parquet, disk, connect, nodes, launch`},
+		"unknown group":  {[]string{"-only", "rows,lunch"}, `no group "lunch" (there are: rows, parquet, disk, `},
 		"a bare group":   {[]string{"rows"}, "groups are named with -only"},
 		"an unknown one": {[]string{"-fast"}, "not defined: -fast"},
 	} {

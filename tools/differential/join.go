@@ -9,7 +9,7 @@ import (
 
 // join joins the stream with a new source, whose keys mostly have the types and the values of the stream's.
 func join(t *trial, d dice, name string, in stream) stream {
-	suitable := slices.DeleteFunc(in.where(keys), func(c column) bool { return c.stored == "" && (c.kind == decimal || c.kind == instant) })
+	suitable := slices.DeleteFunc(in.where(keys), func(c column) bool { return c.stored == "" && c.kind != text && c.kind != truth })
 	left := d.columns(suitable, pick(d, 1, 1, 2, 3))
 	kind := pick(d, "inner", "inner", "inner", "left", "left", "right", "full", "semi", "anti", "cross")
 	switch {
@@ -101,8 +101,8 @@ func pairColumns(pair stream, ofLeft int, kind string, rightKey map[string]strin
 
 // keyFor makes the column of the right side that is compared with l.
 func keyFor(d dice, name string, l column) column {
-	stored := cmp.Or(l.stored, map[kind]string{integer: "int64", text: "string", truth: "bool"}[l.kind])
-	if d.oneIn(3) && l.kind == integer {
+	stored := cmp.Or(l.stored, map[kind]string{text: "string", truth: "bool"}[l.kind])
+	if d.oneIn(3) && l.kind == integer && stored != "uint64" { // no type has the values of both
 		stored = "int64"
 	}
 	s, _ := storageOf(stored)

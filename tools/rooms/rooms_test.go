@@ -180,9 +180,9 @@ func TestSbatchLinksNoAPI(t *testing.T) {
 	}
 }
 
-// Nodes have no files of time zones, so the program that runs schedules has them built in. Slices need none.
-func TestZonesAreInOneProgram(t *testing.T) {
-	for program, want := range map[string]bool{"runink": true, "runink-engine": false, "runink-engine-net": false} {
+// Nodes have no files of time zones, so the programs that run schedules and expressions have them built in.
+func TestZonesAreBuiltIn(t *testing.T) {
+	for program, want := range map[string]bool{"runink-node": true, "runink-engine": true, "runink-sbatch": false} {
 		has := slices.ContainsFunc(list(t, filepath.Join("..", ".."), "-deps", "./cmd/"+program), func(p pkg) bool { return p.ImportPath == "time/tzdata" })
 		if has != want {
 			t.Errorf("%s has the time zones: %t", program, has)

@@ -110,7 +110,7 @@ func unit(ctx context.Context, t *tally, long []longTest) error {
 // racy are the packages that run under the race detector. Those that take longest come first.
 var racy = []string{
 	"./controlplane/apiserver/...", "./controlplane/barn/...", "./agent/...", "./controlplane/runs/...", "./controlplane/services/...",
-	"./pipeline/engine/...",
+	"./pipeline/engine/...", "./pipeline/operator/...", "./pipeline/spill/...",
 }
 
 // notRaced are tests that send thousands of requests one after the other, or measure the memory and time of a request,

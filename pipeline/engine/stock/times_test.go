@@ -187,3 +187,16 @@ func TestFilesWithOtherUnitsAreUnited(t *testing.T) {
 		t.Errorf("the file has %s", got)
 	}
 }
+
+func TestTextsOfStoredTimes(t *testing.T) {
+	dir := timesFolder(t)
+	for file, want := range map[string]string{
+		"out.csv":   "utc_ms,local_ms,clock_ms,wait_s\n2026-01-01T00:00:00.001Z,2026-01-01T00:00:00.001,17:00:00.001,1m31s\n",
+		"out.jsonl": `{"utc_ms":"2026-01-01T00:00:00.001Z","local_ms":"2026-01-01T00:00:00.001","clock_ms":"17:00:00.001","wait_s":"1m31s"}` + "\n",
+	} {
+		through(t, dir, "in.parquet", `@step("select", fields=[utc_ms, local_ms, clock_ms, wait_s])`, file)
+		if got := string(get(t, dir, file)); !strings.HasPrefix(got, want) {
+			t.Errorf("%s has\n%s", file, got)
+		}
+	}
+}

@@ -221,9 +221,7 @@ func (s *Schema) JSON(t *jsonl.Table) *Decoder {
 		sc.Reset(data, d.records.Base, &d.records.Slab)
 		for d.records.Len() < limit && sc.NextLine() {
 			row := d.begin(sc.Origin())
-			for i, none := range unused {
-				seen[i] = none
-			}
+			copy(seen, unused)
 			for next := 0; sc.NextKey(); {
 				i := next
 				if i >= len(s.fields) || string(sc.Key()) != s.fields[i].Name {

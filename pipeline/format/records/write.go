@@ -1,11 +1,13 @@
 package records
 
 import (
+	"math/big"
 	"strconv"
 	"time"
 	"unsafe"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/format/csv"
 	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/format/text"
@@ -72,6 +74,9 @@ func (f *field) appendText(dst []byte, v *vector.Vector, row int) (_ []byte, err
 	case truth:
 		return strconv.AppendBool(dst, w != 0), nil
 	case decimal:
+		if v.High(row) != 0 { // in the dead letter of a result that does not fit
+			return append(dst, ops.FormatWide(v.Big(new(big.Int), row), int64(f.scale))...), nil
+		}
 		return text.AppendDecimal(dst, w, f.scale), nil
 	case instant:
 		return text.AppendTime(dst, v.Time(row), f.shown), nil
