@@ -13,8 +13,8 @@ import (
 	"github.com/runink/runink/pipeline/lang"
 )
 
-// The rules here judge each row by itself. All but freshness become a condition, so that both engines measure them with
-// the code that they have for expressions.
+// The rules here judge each row by itself. All but freshness become a condition, so that the engine measures them with
+// its code for expressions.
 
 // quoted is a column in an expression.
 func quoted(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }

@@ -1,7 +1,7 @@
 // Package rule reads the values that people write into a pipeline: arguments of contract
 // rules, parameters and their defaults, cells of examples.
 //
-// The compiler, both engines, the code generator and the control plane all ask this package,
+// The compiler, the engine and the control plane all ask this package,
 // so that none of them refuses what another one accepted. It does no I/O.
 package rule
 
