@@ -101,8 +101,9 @@ func Program(ctx context.Context, o Options) error {
 		"-overlay", overlay, "-modfile", modfile, "-mod=mod",
 		"-trimpath", "-buildvcs=false", link, "-o", out, "./"+folder)
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOOS="+or(o.OS, "linux"), "GOARCH="+or(o.Arch, "amd64"))
-	// Asked to end, it removes its temporary folder; killed, it leaves that.
+	// A go command that is interrupted early leaves its temporary folder, so that lies in ours.
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOOS="+or(o.OS, "linux"), "GOARCH="+or(o.Arch, "amd64"), "GOTMPDIR="+tmp)
+	// Interrupted, it waits for its compilers; killed, it does not.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = 10 * time.Second
 	var stderr bytes.Buffer
