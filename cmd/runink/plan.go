@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/quality"
 	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/format/formats"
 	"github.com/runink/runink/pipeline/llm"
 )
 
@@ -44,7 +45,7 @@ rows go, and which work the planner saves. It runs nothing.`,
 				if i > 0 {
 					fmt.Fprintln(c.OutOrStdout())
 				}
-				if err := printPlan(c.OutOrStdout(), p); err != nil {
+				if err := printPlan(c.OutOrStdout(), p, r.Dir); err != nil {
 					return err
 				}
 			}
@@ -56,7 +57,7 @@ rows go, and which work the planner saves. It runs nothing.`,
 	return c
 }
 
-func printPlan(w io.Writer, p *plan.Plan) error {
+func printPlan(w io.Writer, p *plan.Plan, dir string) error {
 	title := []string{p.Name}
 	for _, t := range []string{p.Feature, p.Scenario} {
 		if t != "" {
@@ -104,7 +105,7 @@ func printPlan(w io.Writer, p *plan.Plan) error {
 		}
 		fmt.Fprintf(w, "%s %s connects to %s%s\n", b.Kind, b.Name, strings.Join(b.Outside.Hosts, ", "), promise)
 	}
-	notes, err := engine.Notes(p)
+	notes, err := engine.Notes(p, dir, formats.All)
 	if err != nil {
 		return err
 	}

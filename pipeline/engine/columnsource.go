@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr/eval"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/scratch"
 	"github.com/runink/runink/pipeline/vector"
@@ -16,16 +18,17 @@ import (
 
 // columnRoot reads the parts of a source's file.
 type columnRoot struct {
-	r     *Run
-	b     *block
-	rd    Reader
-	file  format.ColumnReader
-	temp  scratch.File // holds what came from a pipe
-	base  int64        // the offset of the first row
-	seen  int64        // rows of the parts so far
-	again *fileRows    // reads rows again; nil where a part has all of them
-	given int          // parts
-	none  bool         // another slice reads the file
+	r       *Run
+	b       *block
+	rd      Reader
+	file    format.ColumnReader
+	temp    scratch.File // holds what came from a pipe
+	base    int64        // the offset of the first row
+	seen    int64        // rows of the parts so far
+	again   *fileRows    // reads rows again; nil where a part has all of them
+	given   int          // parts
+	skipped int64        // rows since the last chunk
+	none    bool         // another slice reads the file
 }
 
 // anywhere is a Reader of a file: it can be read at any place.
@@ -46,6 +49,7 @@ func (r *Run) newColumnRoot(b *block, rd Reader, split Split, base int64) (split
 	var err error
 	whole := b.want.In(split.Path)
 	used := *whole
+	used.Defers = true
 	used.Columns = slices.Clone(whole.Columns)
 	for i := range used.Columns {
 		used.Columns[i].Unused = !b.Use[i]
@@ -55,6 +59,17 @@ func (r *Run) newColumnRoot(b *block, rd Reader, split Split, base int64) (split
 	}
 	if _, ok := c.file.(format.Seeker); ok {
 		c.again = b.reread.add(base, rd, func() (format.ColumnReader, error) { return b.columnar.Open(whole, in, in.Size()) })
+	}
+	if b.Pushed != nil {
+		compiler := eval.Compiler{Fields: b.Fields, Param: r.job.Env.Param}
+		excludes := compiler.Excludes(b.Pushed, r.job.Plan.Nulls == plan.NullsSQL)
+		b.columnar.(format.Bounded).Skip(c.file, func(group *vector.Bounds) bool {
+			if !excludes(group) {
+				return false
+			}
+			c.skipped, c.seen = c.skipped+group.Rows, c.seen+group.Rows
+			return true
+		})
 	}
 	if split.To > 0 {
 		c.narrow(split)
@@ -97,6 +112,9 @@ func (c *columnRoot) next(context.Context) (ch chunk, err error) {
 	}
 	for most := min(c.r.partsEach, 1+c.given/(2*c.r.job.Workers)); len(ch.parts) < most; c.given++ {
 		p, err := c.file.Next()
+		if ch.skipped, c.skipped = ch.skipped+c.skipped, 0; errors.Is(err, io.EOF) && ch.skipped > 0 {
+			break
+		}
 		if errors.Is(err, io.EOF) {
 			err = cmp.Or(c.rd.Verify(), err)
 		}
@@ -128,6 +146,10 @@ func (c *columnRoot) close() error {
 }
 
 func (c *columnRoot) load(w *worker, ch chunk) (err error) {
+	if d := w.delta(c.b); ch.skipped > 0 { // The counts are those of the pipeline as it was written.
+		d.in, d.out = d.in+ch.skipped, d.out+ch.skipped
+		w.delta(c.b.out[0].to).in += ch.skipped
+	}
 	for _, p := range ch.parts {
 		if err == nil {
 			err = c.loadPart(w.inst(c.b), p, ch.seq)
@@ -182,8 +204,13 @@ func (c *columnRoot) loadPart(in *inst, p format.ColumnPart, seq uint64) error {
 // decodedBytes is about the size of the decoded columns.
 func decodedBytes(b *vector.Batch) (n int64) {
 	for _, v := range b.Cols {
-		if v != nil {
+		switch {
+		case v == nil:
+		case v.Deferred == nil || v.Kind != vector.Text:
 			n += int64(8*b.Len + v.TextSize(nil))
+		default:
+			ends := v.Deferred.Ends
+			n += int64(8*b.Len + int(ends[len(ends)-1]-ends[0])*b.Len/v.Deferred.Len())
 		}
 	}
 	return n

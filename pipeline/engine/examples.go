@@ -147,6 +147,7 @@ func (c *collected) Unmatched(*vector.Batch, []int32) error {
 	return nil
 }
 
+func (c *collected) Drops(int) bool      { return false }
 func (c *collected) Position(int) uint64 { return 1 }
 func (c *collected) Made(b *vector.Batch, _ uint64) {
 	b.From, b.Index = &vector.Origins{First: -1}, nil

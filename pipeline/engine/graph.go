@@ -48,6 +48,8 @@ type edge struct {
 	exit int
 	// cut is the spool between two trunks of this slice, nil for other edges.
 	cut *spool
+	// previews shows the rows to a swapped join before they enter the cut.
+	previews operator.Push
 }
 
 // builds reports whether the edge is the right side of a join in this slice. A step that counts keys takes its two inputs in any order.
@@ -120,6 +122,7 @@ func newGraph(s *planner.Slice) (*graph, error) {
 	g.levels()
 	g.makeTrunks()
 	g.delay()
+	g.swap()
 	g.makeExits()
 	return g, nil
 }

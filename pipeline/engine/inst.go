@@ -35,6 +35,7 @@ type inst struct {
 	readers  []reader  // by edge of the output, if some have conditions
 	rows     []int32
 	kept     vector.Batch
+	loaded   vector.Batch
 }
 
 // reader is what chooses the rows of an edge.
@@ -98,6 +99,9 @@ func (in *inst) Made(b *vector.Batch, seq uint64) {
 
 // Emit implements operator.Output. It checks and routes what a source or step has made.
 func (in *inst) Emit(rows *vector.Batch) (err error) {
+	if len(in.b.Rules)+len(in.b.Quality) > 0 {
+		rows = in.loaded.Load(rows, nil)
+	}
 	if rows.Len > 0 && len(in.b.Rules) > 0 {
 		rows, err = in.check(rows)
 	}

@@ -59,8 +59,7 @@ func (in *inst) Unmatched(rows *vector.Batch, missed []int32) error {
 		}
 		return nil
 	}
-	if len(b.unmatched) == 0 && b.OnError == "skip" {
-		w.count(b, &r, len(missed))
+	if in.Drops(len(missed)) {
 		return nil
 	}
 	for _, row := range missed {
@@ -76,6 +75,15 @@ func (in *inst) Unmatched(rows *vector.Batch, missed []int32) error {
 		}
 	}
 	return nil
+}
+
+// Drops implements operator.Output.
+func (in *inst) Drops(n int) bool {
+	if len(in.b.unmatched) > 0 || in.b.OnError != "skip" {
+		return false
+	}
+	in.w.count(in.b, &sdk.Reject{Kind: sdk.KindUnmatched}, n)
+	return true
 }
 
 // count counts rows that are rejected alike.

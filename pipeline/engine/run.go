@@ -107,7 +107,7 @@ const askingWorkers = 4
 // are complete, and writes the headers of outputs. Nothing is read yet.
 func New(job Job) (*Run, error) {
 	r := &Run{job: job, blockNumber: map[string]int{}, spools: map[*edge]*spool{}}
-	s, err := planner.Prepare(setupOf(job.Plan, job.Env), job.Slice, job.Program.bind)
+	s, err := planner.Prepare(setupOf(job.Plan, job.Env), job.Slice, job.Program.bind, planFiles{job.Program, job.Inputs})
 	if bad, ok := errors.AsType[*planner.BlockError](err); ok {
 		return nil, r.blockError(&block{Block: &planner.Block{Block: bad.Block}}, bad.Err)
 	}

@@ -34,6 +34,8 @@ type chunk struct {
 	f     []byte // frame
 	parts []format.ColumnPart
 	task  operator.Task
+	// skipped rows lie before the parts, and a filter would have dropped them.
+	skipped int64
 }
 
 func (r *Run) newRoot(ctx context.Context, t *trunk) (root, error) {

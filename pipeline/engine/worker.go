@@ -7,6 +7,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/running"
+	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/spill"
 	"github.com/runink/runink/pipeline/vector"
 )
@@ -119,6 +120,13 @@ func (w *worker) push(e *edge, rows *vector.Batch) error {
 	if e.Send.Apply(sent, rows); e.exit < 0 {
 		return w.deliver(e, sent)
 	}
+	if sent.Load(sent, nil); e.previews != nil {
+		read := &w.links[e.Number][1]
+		e.Read.Apply(read, sent)
+		if err := e.previews(read, nil); err != nil {
+			return err
+		}
+	}
 	var offsets, originals vector.Vector // not the worker's, which may hold the origins of rows
 	f, err := w.r.exits[e.exit].(*edgeExit).encode(sent, &offsets, &originals)
 	if err != nil {
@@ -138,6 +146,9 @@ func (w *worker) deliver(e *edge, sent *vector.Batch) (err error) {
 	}
 	rows := &w.links[e.Number][1]
 	e.Read.Apply(rows, sent)
+	if op, ok := b.Op.(operator.Deferrer); !ok || !op.Defers(e.Input) {
+		rows.Load(rows, nil)
+	}
 	w.enter(b)
 	if in := w.inst(b); b.Op == nil {
 		err = in.write(rows)

@@ -23,6 +23,12 @@ type Columnar interface {
 	Refuse(columns []byte, rows int, fields []plan.Field) ([]error, error)
 }
 
+// Bounded is a Columnar whose files say between which values the columns of groups of rows lie.
+type Bounded interface {
+	// Skip has one of the format's readers leave out the groups that a function calls useless. It is called before Next.
+	Skip(file ColumnReader, useless func(*vector.Bounds) bool)
+}
+
 // Table is what a file holds.
 type Table struct {
 	Fields []plan.Field

@@ -45,6 +45,8 @@ type Source struct {
 	// Sampled has the names of all columns of a source without a contract, as plan.NameWords has them. It is nil for a
 	// source with a contract, which leaves columns out on purpose.
 	Sampled map[string]bool
+	// Defers says that the reader takes deferred columns.
+	Defers bool
 }
 
 // SourceOf returns what the plan says of a source block.

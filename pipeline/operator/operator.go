@@ -10,6 +10,7 @@ import (
 	"context"
 
 	"github.com/runink/runink/internal/annotation"
+	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/spill"
 	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk"
@@ -62,6 +63,20 @@ type Limiter interface{ First() int64 }
 // Limitable is an Operator that works less if it knows that only its first rows are read.
 type Limitable interface{ Limit(n int64) }
 
+// Deferrer is an Operator that may take batches with deferred columns. It loads those that it looks at, and passes the
+// others on. Defers is called before Worker.
+type Deferrer interface{ Defers(input int) bool }
+
+// Filter is an Operator that does nothing but keep the rows for which a condition holds.
+type Filter interface{ Condition() *expr.Node }
+
+// Swapper is a Holder of its second input that keeps fewer rows if it has seen its first input.
+type Swapper interface {
+	CanSwap() bool
+	// Swap returns what all workers call with the batches of the first input, before any of the second. They come again later.
+	Swap() Push
+}
+
 // Opener is an Operator that connects to another system before the first row.
 type Opener interface{ Connect() error }
 
@@ -76,6 +91,8 @@ type Output interface {
 	Reject(b *vector.Batch, row int, err error) error
 	// Unmatched hands over the rows of the first input for which a join has found no partner.
 	Unmatched(b *vector.Batch, rows []int32) error
+	// Drops counts n such rows in place of Unmatched, if nobody wants them. It reports whether it has.
+	Drops(n int) bool
 	// Position returns the first of n ascending numbers. They are greater than 0, and greater for a later batch of the stream.
 	Position(n int) uint64
 	// Made gives origins to rows that come from no record. They are batch number seq of the step.

@@ -57,6 +57,9 @@ func (p *Projection) Apply(dst, src *vector.Batch) {
 // Use implements Operator, for steps that do nothing else.
 func (p *Projection) Use(out []bool) [][]bool { return [][]bool{p.Reads(out)} }
 
+// Defers implements Deferrer.
+func (p *Projection) Defers(int) bool { return true }
+
 // Worker implements Operator.
 func (p *Projection) Worker(int, int) Push {
 	var rows vector.Batch

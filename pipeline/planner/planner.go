@@ -33,6 +33,10 @@ type Block struct {
 	Holds []*expr.Node
 	// Limited says that the step makes only the rows that its reader passes on.
 	Limited bool
+	// Pushed is the condition of the filter that reads a source.
+	Pushed *expr.Node
+	// Swapped says that a join is to see its first input first.
+	Swapped bool
 
 	Inputs, Outputs []*Edge // Outputs are of all ports
 	// Notes say what the passes have done.
@@ -67,8 +71,16 @@ func (e *BlockError) Error() string { return e.Err.Error() }
 // Unwrap returns the cause.
 func (e *BlockError) Unwrap() error { return e.Err }
 
+// Files is what is known of the files of sources.
+type Files interface {
+	// Skips reports whether the format has bounds for groups of rows.
+	Skips(source *plan.Block) bool
+	// Bytes returns the size of all files, or -1.
+	Bytes(source *plan.Block) int64
+}
+
 // Prepare binds the steps of a slice and runs the passes. run has all of a Setup but what is about one block.
-func Prepare(run operator.Setup, slice string, bind operator.Bind) (*Slice, error) {
+func Prepare(run operator.Setup, slice string, bind operator.Bind, files Files) (*Slice, error) {
 	s, err := cut(run.Plan, slice)
 	if err != nil {
 		return nil, err
@@ -89,6 +101,8 @@ func Prepare(run operator.Setup, slice string, bind operator.Bind) (*Slice, erro
 	}
 	fuseLimits(s)
 	prune(s)
+	pushFilters(s, files)
+	chooseSides(s, files)
 	return s, nil
 }
 

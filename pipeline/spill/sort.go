@@ -45,6 +45,7 @@ type SortWriter struct {
 	spare  vector.Batch
 	bound  vector.Batch // with a Limit: a row before which so many come that no later one counts
 	order  []int32
+	words  []uint64
 	sorter vector.Sorter
 	buf    Buffer
 }
@@ -62,8 +63,12 @@ func (w *SortWriter) Add(b *vector.Batch) error {
 	var rows []int32
 	if w.bound.Len > 0 {
 		rows = w.order[:0]
-		for i := range b.Len {
-			if vector.Compare(w.s.keys, b, i, &w.bound, 0) < 0 {
+		first := w.s.keys[0]
+		w.words = vector.OrderWords(w.words, w.bound.Cols[first.Column], first.Descending)
+		most := w.words[0]
+		w.words = vector.OrderWords(w.words, b.Cols[first.Column], first.Descending)
+		for i, word := range w.words {
+			if word < most || word == most && vector.Compare(w.s.keys, b, i, &w.bound, 0) < 0 {
 				rows = append(rows, int32(i))
 			}
 		}

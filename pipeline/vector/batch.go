@@ -103,13 +103,17 @@ func (b *Batch) Reset(columns, n int) {
 
 // Own makes column i a vector of the batch's own, and returns it with what it held last.
 func (b *Batch) Own(i int) *Vector {
+	b.Cols[i] = b.spare(i)
+	return b.Cols[i]
+}
+
+func (b *Batch) spare(i int) *Vector {
 	if i >= len(b.own) {
 		b.own = Grown(b.own, len(b.Cols))
 	}
 	if b.own[i] == nil {
 		b.own[i] = &Vector{}
 	}
-	b.Cols[i] = b.own[i]
 	return b.own[i]
 }
 
@@ -133,8 +137,17 @@ func (b *Batch) Pick(src *Batch, rows []int32, use []bool) {
 	b.LikeRows(src, rows, len(src.Cols))
 	for i, c := range src.Cols {
 		if c != nil && (use == nil || use[i]) {
-			b.Own(i).Pick(c, rows)
+			b.PickColumn(i, c, rows)
 		}
+	}
+}
+
+// PickColumn makes column i some rows of a column of the batch that LikeRows was called with.
+func (b *Batch) PickColumn(i int, src *Vector, rows []int32) {
+	if src.Deferred != nil {
+		b.Cols[i] = src
+	} else {
+		b.Own(i).Pick(src, rows)
 	}
 }
 

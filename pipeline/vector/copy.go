@@ -16,7 +16,6 @@ func (v *Vector) Pick(src *Vector, rows []int32) {
 	v.Reset(src.Kind, len(rows))
 	v.BorrowData(src.Data)
 	Gather(v.N, src.N, rows)
-	v.Entries = src.Entries
 	if len(src.Hi) > 0 {
 		v.Hi = Gather(v.Hi, src.Hi, rows)
 	}

@@ -133,24 +133,6 @@ func allSameTexts(a, b *Vector, others []int32) bool {
 	return differ == 0
 }
 
-// Entry returns the span that all rows with a text have, -1 if no row can have it. It is false if the vector has no small
-// dictionary that tells.
-func (v *Vector) Entry(text string) (span int64, ok bool) {
-	if len(v.Entries) == 0 || len(v.Entries) > len(v.N)/8 || text == "" {
-		return 0, false
-	}
-	span = -1
-	for i, end := range v.Entries[1:] {
-		if from := v.Entries[i]; string(v.Data[from:end]) == text {
-			if span >= 0 {
-				return 0, false
-			}
-			span = Span(int(from), len(text))
-		}
-	}
-	return span, true
-}
-
 // SelectText returns those of some rows whose text is, or is not, the given one.
 func (v *Vector) SelectText(dst, rows []int32, text string, equal bool) []int32 {
 	dst = Sized(dst, len(rows))

@@ -55,6 +55,34 @@ func floatOrder(w int64, descending bool) uint64 {
 	return uint64(w^(w>>63|math.MinInt64)) ^ -uint64(Bit(descending))
 }
 
+// OrderWords returns a word for each row that is never greater than that of a row which a sort puts behind it.
+func OrderWords(dst []uint64, v *Vector, descending bool) []uint64 {
+	dst = Sized(dst, v.Len())
+	switch flip := -uint64(Bit(descending)); v.Kind {
+	case Float:
+		for i, w := range v.N {
+			dst[i] = floatOrder(w, descending)
+		}
+	case Text:
+		for i, w := range v.N {
+			dst[i] = bits.ReverseBytes64(shortText(v.Data, int(w>>lengthBits), min(int(w&MaxText), 8))) ^ flip
+		}
+	default:
+		for i, w := range v.N {
+			dst[i] = uint64(w) ^ 1<<63 ^ flip
+		}
+		for i, hi := range v.Hi {
+			if hi != 0 && v.Kind == Int {
+				dst[i] = -uint64(Bit(hi > 0)) ^ flip
+			}
+		}
+	}
+	for i, null := range v.Null {
+		dst[i] |= -uint64(Bit(null))
+	}
+	return dst
+}
+
 // Sorter sorts rows by radix, one word of their keys at a time. It looks at a further word only among rows that are equal
 // in those before. One worker uses it.
 type Sorter struct {

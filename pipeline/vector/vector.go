@@ -30,8 +30,8 @@ type Vector struct {
 	Hi   []int64
 	Null []bool
 	Data []byte
-	// Entries, if there are any, are the bounds of the texts of a dictionary in Data. Each row has the span of one of them.
-	Entries []uint32
+	// Deferred, if it is set, stands for N. Only steps that ask for such columns get them.
+	Deferred *Deferred
 
 	// While N or Data is borrowed, the vector's own memory waits here.
 	ownN               []int64
@@ -49,6 +49,9 @@ const (
 // Span returns the word of the text at Data[offset:offset+length].
 func Span(offset, length int) int64 { return int64(offset)<<lengthBits | int64(length) }
 
+// Unspan takes a span apart.
+func Unspan(span int64) (offset, length int) { return int(span >> lengthBits), int(span & MaxText) }
+
 // Len returns the number of rows.
 func (v *Vector) Len() int { return len(v.N) }
 
@@ -61,7 +64,7 @@ func (v *Vector) Reset(kind Kind, n int) {
 		v.Data, v.borrowsD = v.ownData, false
 	}
 	v.Kind, v.N, v.Hi, v.Null, v.Data = kind, Sized(v.N, n), v.Hi[:0], v.Null[:0], v.Data[:0]
-	v.Entries = nil
+	v.Deferred = nil
 }
 
 // Sized returns n elements of undefined content, in the memory of s if that is large enough.

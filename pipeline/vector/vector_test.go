@@ -117,3 +117,68 @@ func TestHashesAreStable(t *testing.T) {
 		t.Errorf("the hashes add up to %#x, want %#x", sum, want)
 	}
 }
+
+func TestOrderWordsAgreeWithCompare(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		v, descending := drawBatch(t).Cols[0], rapid.Bool().Draw(t, "descending")
+		words := OrderWords(nil, v, descending)
+		for i := 1; i < len(words); i++ {
+			if c := CompareValues(v, i-1, v, i, descending); c <= 0 && words[i-1] > words[i] || c >= 0 && words[i-1] < words[i] {
+				t.Fatalf("rows %d and %d compare as %d, and have the words %x and %x", i-1, i, c, words[i-1], words[i])
+			}
+		}
+	})
+}
+
+// drawKeys returns a column of some records: plain, with nulls, or deferred with a dictionary.
+func drawKeys(t *rapid.T, kind Kind, low int64, records int) *Vector {
+	values, out := &Vector{}, &Vector{}
+	values.Reset(kind, rapid.IntRange(1, 6).Draw(t, "values"))
+	ends := []uint32{0}
+	for i := range values.N {
+		if values.N[i] = low + rapid.SampledFrom([]int64{0, 1, 2, 3, 40, 90}).Draw(t, "value"); kind == Text {
+			values.SetString(i, strings.Repeat("a", int(values.N[i]-low)))
+		}
+		ends = append(ends, uint32(len(values.Data)))
+	}
+	codes := rapid.SliceOfN(rapid.Int32Range(0, int32(values.Len()-1)), records, records).Draw(t, "codes")
+	switch form := rapid.IntRange(0, 2).Draw(t, "form"); {
+	case form == 0 && kind == Text:
+		out.Defer(kind, Deferred{Ends: ends, Codes: codes, Dictionary: values}, values.Data)
+	case form == 0:
+		out.Defer(kind, Deferred{Words: values.N, Codes: codes, Dictionary: values}, nil)
+	default:
+		if form == 1 {
+			values.SetNull(0)
+		}
+		out.Pick(values, codes)
+	}
+	return out
+}
+
+func TestNumberingAgreesWithKeyTable(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var (
+			numbering Numbering
+			table     KeyTable
+		)
+		kinds := rapid.SliceOfN(rapid.SampledFrom([]Kind{Int, Int, Text}), 0, 3).Draw(t, "kinds")
+		low := rapid.SampledFrom([]int64{0, -2, math.MinInt64, math.MaxInt64 - 90, math.MaxInt64 - 2}).Draw(t, "low")
+		for range rapid.IntRange(1, 8).Draw(t, "batches") {
+			b, columns := &Batch{Len: rapid.IntRange(1, 20).Draw(t, "records")}, []int{}
+			for i, kind := range kinds {
+				b.Cols, columns = append(b.Cols, drawKeys(t, kind, low, b.Len)), append(columns, i)
+			}
+			b = new(Batch).Keep(b, Rows(b.Len)[rapid.IntRange(0, b.Len-1).Draw(t, "first"):], nil)
+			got, gotFresh := numbering.Number(b, columns, 1<<20)
+			want, wantFresh := table.Add(&Probe{}, new(Batch).Load(b, nil).Cols, b.Len)
+			if !slices.Equal(got, want) || !slices.Equal(gotFresh, wantFresh) {
+				t.Fatalf("got %v, new %v\nwant %v, new %v", got, gotFresh, want, wantFresh)
+			}
+			if rapid.IntRange(0, 5).Draw(t, "clear") == 5 {
+				numbering.Clear()
+				table.Clear()
+			}
+		}
+	})
+}

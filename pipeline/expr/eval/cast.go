@@ -7,11 +7,6 @@ import (
 	"github.com/runink/runink/sdk"
 )
 
-// Column is the Value of a column of the batch, with its nulls.
-func Column(at int) Value {
-	return func(s *Scope, _ []int32) *vector.Vector { return s.batch.Cols[at] }
-}
-
 // Cast converts a value to a kind. A null stays null.
 func Cast(value Value, c expr.Conversion, to vector.Kind) Value {
 	return conversions()[c.Func](value, to, c.Bits)

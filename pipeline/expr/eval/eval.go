@@ -18,6 +18,7 @@ import (
 // Scope is a batch and the errors of its rows.
 type Scope struct {
 	batch  *vector.Batch
+	loaded vector.Batch // the deferred columns that were needed
 	errs   []error
 	failed int
 	good   []int32
@@ -29,6 +30,7 @@ func (s *Scope) Begin(b *vector.Batch) []int32 {
 		clear(s.errs)
 	}
 	s.batch, s.failed = b, 0
+	s.loaded.Reset(len(b.Cols), b.Len)
 	return vector.Rows(b.Len)
 }
 
@@ -76,6 +78,8 @@ type Compiler struct {
 	Fields []plan.Field
 	// Param returns the value of a parameter of the run.
 	Param func(name string) any
+
+	byEntry bool // the test at hand is part of one of a single column
 }
 
 func kindOf(n *expr.Node) vector.Kind {
@@ -101,8 +105,7 @@ func (c *Compiler) Value(n *expr.Node, nulls bool) Value {
 func (c *Compiler) value(n *expr.Node, nulls bool) Value {
 	switch n.Op {
 	case expr.OpField:
-		at := plan.FieldIndex(c.Fields, n.Name)
-		return unlessNull(func(s *Scope, _ []int32) *vector.Vector { return s.batch.Cols[at] }, nulls || !n.Nullable, n.Name)
+		return unlessNull(Column(c.field(n)), nulls || !n.Nullable, n.Name)
 	case expr.OpNull:
 		one := &vector.Vector{Kind: kindOf(n), N: []int64{0}, Null: []bool{true}}
 		return unlessNull(repeated(one), nulls, "the value")
@@ -207,7 +210,7 @@ func unlessNull(value Value, allowed bool, name string) Value {
 			}
 			s.Fail(i, err)
 		}
-		view = vector.Vector{Kind: v.Kind, N: v.N, Hi: v.Hi, Data: v.Data, Entries: v.Entries}
+		view = vector.Vector{Kind: v.Kind, N: v.N, Hi: v.Hi, Data: v.Data}
 		return &view
 	}
 }

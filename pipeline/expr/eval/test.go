@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/vector"
@@ -14,6 +15,18 @@ import (
 
 // Test compiles a condition.
 func (c *Compiler) Test(n *expr.Node) Test {
+	if c.byEntry {
+		return c.test(n)
+	}
+	name, ok := onlyField(n, "")
+	if !ok || name == "" {
+		return c.test(n)
+	}
+	within := Compiler{Fields: c.Fields, Param: c.Param, byEntry: true}
+	return byEntry(plan.FieldIndex(c.Fields, name), within.test(n))
+}
+
+func (c *Compiler) test(n *expr.Node) Test {
 	var out []int32
 	switch n.Op {
 	case expr.OpNot:
@@ -132,8 +145,18 @@ func (c *Compiler) in(n *expr.Node) Test {
 	}
 }
 
-// outcomes has a bit for each result of a comparison that makes an operator true: unordered, less, greater and equal.
-var outcomes = map[expr.Op]uint{expr.OpLt: 2, expr.OpGt: 4, expr.OpEq: 8, expr.OpLe: 10, expr.OpGe: 12, expr.OpNe: 7}
+// The results of a comparison.
+const (
+	unordered = 1 << iota
+	less
+	greater
+	equal
+)
+
+// outcomes has the results that make an operator true.
+var outcomes = map[expr.Op]uint{
+	expr.OpLt: less, expr.OpGt: greater, expr.OpEq: equal, expr.OpLe: less | equal, expr.OpGe: greater | equal, expr.OpNe: unordered | less | greater,
+}
 
 // outcome returns the bit of outcomes for two values.
 func outcome[T cmp.Ordered](holds uint, a, b T) int {
@@ -151,11 +174,7 @@ func (c *Compiler) compare(op expr.Op, left Value, r *expr.Node) Test {
 			out = compareWord(out, op, a.N, rows, one.N[0])
 			return out
 		case op == expr.OpEq || op == expr.OpNe:
-			if span, ok := a.Entry(one.String(0)); ok {
-				out = compareWord(out, op, a.N, rows, span)
-			} else {
-				out = a.SelectText(out, rows, one.String(0), op == expr.OpEq)
-			}
+			out = a.SelectText(out, rows, one.String(0), op == expr.OpEq)
 			return out
 		}
 		out = compareVectors(out, holds, a, right(s, rows), rows)

@@ -27,6 +27,7 @@ type Column struct {
 	wrong   error   // why a value does not convert
 	nulls   [][]byte
 	guessed bool // no contract has chosen the type
+	defers  bool
 	nan     bool // NaN is a missing value
 }
 
@@ -39,7 +40,7 @@ type datum struct {
 
 // New returns column i of a source, which the file does not have until From says so.
 func New(src *format.Source, i int) (*Column, error) {
-	c := &Column{Column: src.Columns[i], guessed: src.Sampled != nil}
+	c := &Column{Column: src.Columns[i], guessed: src.Sampled != nil, defers: src.Defers}
 	if c.Given != "" {
 		c.Field.Default = &c.Given
 	}
@@ -110,6 +111,17 @@ func (c *Column) From(op, name string, k Kind) error {
 		c.wrong = errGap
 	}
 	return nil
+}
+
+// MayReject reports whether a row can be rejected for this column, apart from bytes that are no text. nulls says that the
+// file may have some.
+func (c *Column) MayReject(nulls bool) bool {
+	return c.convert != nil || c.Missing != "" && (nulls || c.nan || c.nulls != nil)
+}
+
+// AsStored reports whether all values that are not null are those of the file.
+func (c *Column) AsStored(nulls bool) bool {
+	return c.convert == nil && !c.nan && c.nulls == nil && (c.null || !nulls)
 }
 
 // wrongType is the error of a value that does not convert. It quotes none.

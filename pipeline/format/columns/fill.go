@@ -3,6 +3,7 @@ package columns
 import (
 	"errors"
 	"math"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/runink/runink/pipeline/vector"
@@ -34,6 +35,9 @@ func (w *filler) fill(pages []*Page, rows int) {
 	for pages[len(pages)-1].From >= end {
 		pages = pages[:len(pages)-1]
 	}
+	if c.defers && !(t.Unsigned && t.Width == 8) && w.deferTo(pages, rows) {
+		return
+	}
 	if t.Kind == vector.Text && c.convert == nil && c.fresh.s == "" && pages[0].Values != nil {
 		w.borrows = true
 		for _, pg := range pages {
@@ -42,9 +46,6 @@ func (w *filler) fill(pages []*Page, rows int) {
 		if w.borrows {
 			w.out.BorrowData(pages[0].Values.Data)
 		}
-	}
-	if w.borrows && pages[0].Index != nil {
-		w.out.Entries = pages[0].Values.Ends
 	}
 	for _, pg := range pages {
 		from, to := max(pg.From, w.base), min(pg.To, end)
@@ -58,10 +59,41 @@ func (w *filler) fill(pages []*Page, rows int) {
 	}
 }
 
+// isPlain reports whether the values of a page need no look at each.
+func (w *filler) isPlain(pg *Page) bool {
+	c, v := w.c, pg.Values
+	return pg.There == nil && c.convert == nil && !c.nan && v.Nsec == nil && c.Kind.Second <= 1 && (w.out.Kind != vector.Text || v.Plain && c.nulls == nil)
+}
+
+// deferTo leaves the values where they are if one page or dictionary has them all, and reports whether that is so.
+func (w *filler) deferTo(pages []*Page, rows int) bool {
+	first := pages[0]
+	v, from := first.Values, w.base-first.From
+	for _, pg := range pages {
+		if pg.Values != v || !w.isPlain(pg) || pg != first && pg.Index == nil {
+			return false
+		}
+	}
+	d := vector.Deferred{Words: vector.Cast[int64](v.N), Ends: v.Ends}
+	switch {
+	case first.Index != nil:
+		d.Codes, d.Dictionary = slices.Clip(first.Index[from:min(from+rows, len(first.Index))]), v
+		for _, pg := range pages[1:] {
+			d.Codes = append(d.Codes, pg.Index[:min(rows-len(d.Codes), len(pg.Index))]...)
+		}
+	case w.out.Kind == vector.Text:
+		d.Ends = d.Ends[from : from+rows+1]
+	default:
+		d.Words = d.Words[from : from+rows]
+	}
+	w.out.Defer(w.out.Kind, d, v.Data)
+	return true
+}
+
 // plain takes rows of a page without a look at each, and reports whether it could.
 func (w *filler) plain(pg *Page, from, to int) bool {
-	c, v := w.c, pg.Values
-	if pg.There != nil || c.convert != nil || c.nan || v.Nsec != nil || c.Kind.Second > 1 {
+	v := pg.Values
+	if !w.isPlain(pg) {
 		return false
 	}
 	out := w.out.N[from-w.base : to-w.base]
@@ -73,8 +105,6 @@ func (w *filler) plain(pg *Page, from, to int) bool {
 		w.out.BorrowWords(words[from:to])
 	case w.out.Kind != vector.Text:
 		copy(out, words[from:to])
-	case !v.Plain || c.nulls != nil:
-		return false
 	case pg.Index != nil:
 		for i, s := range pg.Index[from:to] {
 			out[i] = vector.Span(int(v.Ends[s]), int(v.Ends[s+1]-v.Ends[s]))

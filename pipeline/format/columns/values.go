@@ -69,7 +69,7 @@ type Values struct {
 	Nsec []uint32 // of times that have parts of their own
 	Data []byte   // texts
 	Ends []uint32 // text i is Data[Ends[i]:Ends[i+1]]
-	// Plain is true where every text is ASCII.
+	// Plain is true where every text is known to be UTF-8.
 	Plain bool
 	Has   []byte // of nested values
 }

@@ -24,6 +24,7 @@ type Scanner struct {
 	t       *Table
 	b       []byte
 	p       int
+	stop    int // no record begins from here on
 	line    int
 	end     int
 	base    int64
@@ -44,7 +45,7 @@ func NewScanner(t *Table) *Scanner { return &Scanner{t: t} }
 
 // Reset starts on a chunk of whole records whose first byte has the offset base.
 func (s *Scanner) Reset(data []byte, base int64, slab *sdk.Slab) {
-	s.b, s.p, s.base, s.slab, s.err = data, 0, base, slab, nil
+	s.b, s.p, s.stop, s.base, s.slab, s.err = data, 0, len(data), base, slab, nil
 }
 
 // Next moves to the next record and splits it. It returns false at the end of the chunk.
@@ -53,7 +54,7 @@ func (s *Scanner) Reset(data []byte, base int64, slab *sdk.Slab) {
 // A line without any value is a record only where every column can be null: no other row
 // is written like that.
 func (s *Scanner) Next() bool {
-	for s.p < len(s.b) {
+	for s.p < s.stop {
 		s.line, s.err, s.missing = s.p, nil, -1
 		broken := false
 		s.p, broken = recordEnd(s.b, s.line, s.t.sep, true)
@@ -226,18 +227,8 @@ func (s *Scanner) Pos() int { return s.p }
 func (s *Scanner) Field(i int) ([]byte, bool) {
 	s.column = i
 	if at := s.t.index[i]; s.err == nil && at >= 0 && at < len(s.fields) {
-		b, c := s.fields[at], &s.t.Columns[i]
-		if s.t.nullWords == nil && len(b) > 0 && b[0] > ' ' && b[0] < utf8.RuneSelf {
-			return b, true // as most are
-		}
-		text := c.Text && s.quotes && s.quoted[at] // in quotes, it is what it says
-		nulls := s.t.nullWords
-		if c.Text {
-			nulls = s.t.null
-		} else if len(b) > 0 && len(bytes.TrimSpace(b)) == 0 {
-			b = nil // spaces are no number
-		}
-		if (len(b) > 0 || text) && (nulls == nil || text || !isNull(b, nulls)) {
+		b := s.fields[at]
+		if s.t.nullWords == nil && len(b) > 0 && b[0] > ' ' && b[0] < utf8.RuneSelf || s.t.isValue(i, b, s.quotes && s.quoted[at]) {
 			return b, true
 		}
 	}
@@ -249,6 +240,17 @@ func (s *Scanner) Field(i int) ([]byte, bool) {
 	}
 	return nil, false
 }
+
+// isValue reports whether a field does not stand for a missing value of a column.
+func (t *Table) isValue(column int, b []byte, quoted bool) bool {
+	if t.Columns[column].Text {
+		return quoted || len(b) > 0 && (t.null == nil || !isNull(b, t.null)) // in quotes, it is what it says
+	}
+	return len(bytes.TrimSpace(b)) > 0 && (t.nullWords == nil || !isNull(b, t.nullWords)) // spaces are no number
+}
+
+// Choose says which column the value methods read, in place of Field.
+func (s *Scanner) Choose(column int) { s.column = column }
 
 func (s *Scanner) failValue(b []byte, err error) bool {
 	if s.err == nil {

@@ -87,7 +87,7 @@ func hasLeaf(c *parquet.Column, such func(*parquet.Column) bool) bool {
 }
 
 // mayBeNull reports whether an optional column has nulls, or does not say that it has none. Many
-// writers make every column optional. Who writes bounds of a column counts its nulls, too.
+// writers make every column optional.
 func mayBeNull(f *parquet.File, k *kind, c *parquet.Column) bool {
 	leaf := c.Index()
 	if k.lists != nil {
@@ -96,7 +96,7 @@ func mayBeNull(f *parquet.File, k *kind, c *parquet.Column) bool {
 		leaf = k.shape.leaves[0].Index()
 	}
 	for _, g := range f.Metadata().RowGroups {
-		if s := g.Columns[leaf].MetaData.Statistics; s.NullCount > 0 || s.MinValue == nil {
+		if hasNulls(&g.Columns[leaf].MetaData.Statistics) {
 			return true
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/columns"
+	"github.com/runink/runink/pipeline/vector"
 )
 
 // Rows of a part: as many as have about partSize bytes in the file, within bounds.
@@ -32,6 +33,8 @@ type reader struct {
 	size    int // rows of a part
 
 	from, to int64 // where the row groups begin that are read; to is 0 if all are
+
+	useless func(*vector.Bounds) bool // nil: no group is
 
 	first int64 // number of the next row
 	group int   // the row group that is given out
@@ -154,7 +157,8 @@ func (r *reader) Next() (format.ColumnPart, error) {
 			return nil, io.EOF
 		}
 		g := r.file.RowGroups()[r.group]
-		if at := begins(&r.file.Metadata().RowGroups[r.group]); r.to > 0 && (at < r.from || at >= r.to) {
+		meta := &r.file.Metadata().RowGroups[r.group]
+		if at := begins(meta); r.to > 0 && (at < r.from || at >= r.to) || r.skips(meta) {
 			r.first += g.NumRows()
 			r.group++
 			continue

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 	"unsafe"
 
 	"github.com/parquet-go/parquet-go"
@@ -212,7 +214,8 @@ func texts(v encoding.Values, _ int) columns.Values {
 	for _, c := range data[len(data)&^7:] {
 		bits |= uint64(c)
 	}
-	return columns.Values{Data: data, Ends: ends, Plain: bits&0x8080808080808080 == 0}
+	within := func(end uint32) bool { return int(end) < len(data) && !utf8.RuneStart(data[end]) }
+	return columns.Values{Data: data, Ends: ends, Plain: bits&0x8080808080808080 == 0 || utf8.Valid(data) && !slices.ContainsFunc(ends, within)}
 }
 
 // written makes text of values of a fixed width.

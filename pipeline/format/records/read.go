@@ -137,9 +137,12 @@ func (d *Decoder) begin(o sdk.Origin) int {
 
 // end empties the row of a record that was rejected.
 func (d *Decoder) end(row int) {
-	if d.records.Len() > row {
-		return
+	if d.records.Len() == row {
+		d.empty(row)
 	}
+}
+
+func (d *Decoder) empty(row int) {
 	for _, i := range d.used {
 		v := d.Rows.Cols[i]
 		if v.SetHigh(row, 0); len(v.Null) > 0 {
@@ -150,23 +153,38 @@ func (d *Decoder) end(row int) {
 
 // CSV returns a decoder of the records of a CSV file.
 func (s *Schema) CSV(t *csv.Table) *Decoder {
-	d, sc := &Decoder{Schema: s}, csv.NewScanner(t)
+	sc := csv.NewScanner(t)
+	d := s.byRecord(sc)
+	if lines := sc.Lines(); lines != nil {
+		d.read = (&cellReader{Decoder: d, sc: sc, lines: lines}).read
+	}
+	return d
+}
+
+// byRecord returns a decoder of CSV that reads each record alone.
+func (s *Schema) byRecord(sc *csv.Scanner) *Decoder {
+	d := &Decoder{Schema: s}
 	d.read = func(data []byte, limit int) int {
 		sc.Reset(data, d.records.Base, &d.records.Slab)
 		for d.records.Len() < limit && sc.Next() {
-			row := d.begin(sc.Origin())
-			for _, i := range s.used {
-				f, v := &s.fields[i], d.Rows.Cols[i]
-				if b, ok := sc.Field(i); !ok || !f.fromCSV(sc, b, v, row) {
-					v.Set(row, f.fresh, 0)
-				}
-			}
-			csv.Finish(sc, &d.records)
-			d.end(row)
+			d.fromCSV(sc)
 		}
 		return sc.Pos()
 	}
 	return d
+}
+
+// fromCSV reads the record at which a scanner is.
+func (d *Decoder) fromCSV(sc *csv.Scanner) {
+	row := d.begin(sc.Origin())
+	for _, i := range d.used {
+		f, v := &d.fields[i], d.Rows.Cols[i]
+		if b, ok := sc.Field(i); !ok || !f.fromCSV(sc, b, v, row) {
+			v.Set(row, f.fresh, 0)
+		}
+	}
+	csv.Finish(sc, &d.records)
+	d.end(row)
 }
 
 func (f *field) fromCSV(sc *csv.Scanner, b []byte, v *vector.Vector, row int) (ok bool) {

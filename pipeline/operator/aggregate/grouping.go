@@ -40,7 +40,7 @@ type Grouping struct {
 
 // table is some groups. Saved, it is a batch of the keys, the first positions, and the columns of the states.
 type table struct {
-	keys   vector.KeyTable
+	keys   vector.Numbering
 	first  vector.Vector // the position of each group's first row
 	states []state
 
@@ -110,6 +110,9 @@ func (g *Grouping) Open(a *spill.Account) {
 	g.results = spill.NewSorter(a, op, []vector.SortKey{{Column: len(g.outputs)}})
 }
 
+// Defers implements operator.Deferrer.
+func (g *Grouping) Defers(int) bool { return true }
+
 // Worker implements operator.Operator.
 func (g *Grouping) Worker(int, int) operator.Push {
 	var (
@@ -117,7 +120,11 @@ func (g *Grouping) Worker(int, int) operator.Push {
 		all, kept vector.Batch // the keys, then the arguments
 		values    []eval.Value
 		args      []*vector.Vector
+		keys      []int
 	)
+	for i := range g.keys {
+		keys = append(keys, i)
+	}
 	for _, a := range g.args {
 		values = append(values, a.value())
 	}
@@ -146,7 +153,7 @@ func (g *Grouping) Worker(int, int) operator.Push {
 		}
 		b := kept.Keep(&all, rows, nil)
 		position := int64(out.Position(b.Len))
-		groups, fresh := t.keys.Add(&t.probe, b.Cols[:len(g.keys)], b.Len)
+		groups, fresh := t.keys.Number(b, keys, g.account.Work()/4)
 		t.resize()
 		for _, row := range fresh {
 			t.first.N[groups[row]] = position + int64(row)

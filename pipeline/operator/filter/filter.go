@@ -29,6 +29,12 @@ func (f *filter) Use(out []bool) [][]bool {
 	return [][]bool{in}
 }
 
+// Condition implements operator.Filter.
+func (f *filter) Condition() *expr.Node { return f.where }
+
+// Defers implements operator.Deferrer.
+func (f *filter) Defers(int) bool { return true }
+
 // Worker implements operator.Operator.
 func (f *filter) Worker(int, int) operator.Push {
 	var (

@@ -166,17 +166,48 @@ func (x *index) findDense(numbers []int32, keys *vector.Vector) {
 	}
 }
 
-// findLikely looks up the whole keys of the rows that have a number by their first column.
-func (x *index) findLikely(s *search, numbers []int32) {
-	rows, n := vector.Sized(s.keyless, len(numbers)), 0
-	for i, number := range numbers {
-		rows[n] = int32(i)
-		n += vector.Bit(number >= 0)
+// siftDense returns the rows whose key has a bit. It does not look at second words.
+func (x *index) siftDense(dst []int32, keys *vector.Vector) []int32 {
+	dst = vector.Sized(dst, keys.Len())
+	words, low, last, n := x.words, x.low, uint64(len(x.words)-1), 0
+	for i, key := range keys.N {
+		at := uint64(key - low)
+		dst[n] = int32(i)
+		n += int(words[min(at/32, last)].bits >> (at % 32) & 1)
 	}
-	s.keyless = rows
-	s.piece.Pick(&vector.Batch{Cols: s.keys}, rows[:n], nil)
-	for k, number := range x.table.Find(&s.probe, s.piece.Cols, n) {
-		numbers[rows[k]] = number
+	return dst[:n]
+}
+
+// sifts reports whether the bits alone tell which rows of a batch have a partner.
+func (x *index) sifts(b *vector.Batch, side *side) bool {
+	return x.words != nil && len(side.keys) == 1 && len(b.Cols[side.keys[0]].Null)+len(b.Cols[side.keys[0]].Hi) == 0
+}
+
+// sift returns the rows of a batch that have a partner.
+func (x *index) sift(s *search, b *vector.Batch, side *side) []int32 {
+	if x.sifts(b, side) {
+		s.keyed = x.siftDense(s.keyed, b.Cols[side.keys[0]])
+		return s.keyed
+	}
+	numbers := x.find(s, b, side).numbers
+	s.keyed = s.keyed[:0]
+	for row, number := range numbers {
+		if number >= 0 {
+			s.keyed = append(s.keyed, int32(row))
+		}
+	}
+	return s.keyed
+}
+
+// findLikely looks up the whole keys of the rows whose first column has a bit.
+func (x *index) findLikely(s *search, numbers []int32) {
+	s.keyless = x.siftDense(s.keyless, s.keys[0])
+	for i := range numbers {
+		numbers[i] = -1
+	}
+	s.piece.Pick(&vector.Batch{Cols: s.keys}, s.keyless, nil)
+	for k, number := range x.table.Find(&s.probe, s.piece.Cols, len(s.keyless)) {
+		numbers[s.keyless[k]] = number
 	}
 }
 
@@ -187,8 +218,10 @@ func (x *index) find(s *search, b *vector.Batch, side *side) matches {
 	if x.words != nil {
 		s.numbers = vector.Sized(s.numbers, b.Len)
 		numbers = s.numbers
-		if x.findDense(numbers, s.keys[0]); len(s.keys) > 1 {
+		if len(s.keys) > 1 {
 			x.findLikely(s, numbers)
+		} else {
+			x.findDense(numbers, s.keys[0])
 		}
 	} else {
 		numbers = x.table.Find(&s.probe, s.keys, b.Len)

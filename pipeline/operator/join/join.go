@@ -143,6 +143,9 @@ func (j *Join) Use(out []bool) [][]bool {
 // onlyAsks reports whether the join needs to know no more than that a partner exists.
 func (j *Join) onlyAsks() bool { return (j.semi || j.anti) && j.where == nil && j.Combine == nil }
 
+// Defers implements operator.Deferrer.
+func (j *Join) Defers(input int) bool { return input == 1 || j.disk == nil && j.Combine == nil }
+
 // Worker implements operator.Operator.
 func (j *Join) Worker(_, input int) operator.Push {
 	if input == 1 {
@@ -151,8 +154,14 @@ func (j *Join) Worker(_, input int) operator.Push {
 	if j.disk != nil {
 		return j.disk.holder()
 	}
+	var loaded vector.Batch
 	p := j.newProber()
 	return func(in *vector.Batch, out operator.Output) error {
-		return p.join(&operator.Progress{Batch: in}, &j.rows, j.index.find(&p.search, in, &j.left), out)
+		at := &operator.Progress{Batch: in}
+		keys := loaded.Load(in, j.left.keys)
+		if (j.inner || j.semi) && j.where == nil && (j.index.starts == nil || j.onlyAsks()) && j.index.sifts(keys, &j.left) {
+			return p.joinSifted(at, keys.Cols[j.left.keys[0]], out)
+		}
+		return p.join(at, &j.rows, j.index.find(&p.search, keys, &j.left), out)
 	}
 }

@@ -25,6 +25,7 @@ type prober struct {
 	missed        []int32
 	failed        []error // by row of the stream; empty if none has
 	made          vector.Batch
+	keys          vector.Vector
 }
 
 func (j *Join) newProber() *prober {
@@ -83,10 +84,28 @@ func (p *prober) joinSingle(at *operator.Progress, right *vector.Batch, m matche
 			}
 		}
 	}
-	if k < n && p.inner {
+	p.miss(n, out)
+	return p.emit(at, right, out)
+}
+
+// joinSifted is joinSingle for an index that sifts, where rows without a partner are left out. Those cost only a look at a bit.
+func (p *prober) joinSifted(at *operator.Progress, keys *vector.Vector, out operator.Output) error {
+	p.lefts, p.missed = p.index.siftDense(p.lefts, keys), p.missed[:0]
+	if p.rights = vector.Sized(p.rights, len(p.lefts)); !p.onlyAsks() {
+		p.keys.Pick(keys, p.lefts)
+		if p.index.findDense(p.rights, &p.keys); p.index.rows != nil {
+			vector.Gather(p.rights, p.index.rows, p.rights)
+		}
+	}
+	p.miss(keys.Len(), out)
+	return p.emit(at, &p.rows, out)
+}
+
+// miss notes the rows of an inner join that are not among the pairs, of n in all.
+func (p *prober) miss(n int, out operator.Output) {
+	if len(p.lefts) < n && p.inner && !out.Drops(n-len(p.lefts)) {
 		p.missed = vector.Without(p.missed, vector.Rows(n), p.lefts)
 	}
-	return p.emit(at, right, out)
 }
 
 // test keeps the pairs for which the further condition holds. An error rejects the row of the stream.
@@ -173,7 +192,7 @@ func (p *prober) gather(in *vector.Batch, lefts []int32, right *vector.Batch, ri
 		case k < 0 && all:
 			p.made.Cols[i] = in.Cols[i]
 		case k < 0:
-			p.made.Own(i).Pick(in.Cols[i], lefts)
+			p.made.PickColumn(i, in.Cols[i], lefts)
 		case right.Len == 0:
 			p.made.Own(i).Repeat(null(&p.pair[i]), len(rights))
 		case p.keepsLeft:

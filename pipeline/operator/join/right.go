@@ -21,6 +21,7 @@ const onDisk = "join on disk"
 type kept struct {
 	account *spill.Account
 	store   *spill.Store
+	wanted  wanted
 
 	mu     sync.Mutex
 	pieces []piece
@@ -87,11 +88,17 @@ func (j *Join) collector() operator.Push {
 	var (
 		buf          spill.Buffer
 		keyed, other []int32
-		some         vector.Batch
+		loaded, some vector.Batch
+		asked        vector.Batch
+		look         search
 	)
 	s := j.newScatterer()
 	return func(in *vector.Batch, out operator.Output) error {
-		if !j.keepsRight {
+		in = loaded.Load(in, j.right.keys)
+		if in = asked.Keep(in, j.withPartner(&look, in), nil); in.Len == 0 {
+			return nil
+		}
+		if in = in.Load(in, nil); !j.keepsRight {
 			rows := j.right.keyed(&keyed, in)
 			if j.onlyAsks() && len(j.right.keys) == 1 {
 				other = withoutRuns(other, in.Cols[j.right.keys[0]], rows)
@@ -148,7 +155,7 @@ func (j *Join) Seal(ctx context.Context) error {
 	} else if j.tooLarge.Load() || bytes > j.account.Work() {
 		return j.sealOnDisk(ctx)
 	}
-	j.scatterers = nil
+	j.scatterers, j.wanted.asked = nil, index{}
 	blocks := make([]spill.Block, len(j.pieces))
 	for i, p := range j.pieces {
 		blocks[i] = p.block

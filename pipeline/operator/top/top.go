@@ -3,6 +3,7 @@ package top
 
 import (
 	"context"
+	"math"
 
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/vector"
@@ -43,6 +44,55 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 		t.Most = st.N
 	}
 	return t, err
+}
+
+// mostSieved is the greatest n for which rows are sieved.
+const mostSieved = 64
+
+// Worker implements operator.Operator. It leaves out most rows that cannot count before they are sorted: for each key it
+// has the first words in the order of the n best rows that it has seen, and a row with a greater word than all is no use.
+func (t *top) Worker(number, input int) operator.Push {
+	push := t.Ordering.Worker(number, input)
+	if t.groups == 0 || t.n == 0 || t.n > mostSieved {
+		return push
+	}
+	var (
+		table       vector.Numbering
+		columns     []int
+		words, best []uint64 // best has n for each key, ascending
+		rows        []int32
+		kept        vector.Batch
+	)
+	for _, k := range t.Keys[:t.groups] {
+		columns = append(columns, k.Column)
+	}
+	by, n := t.Keys[t.groups], int(t.n)
+	return func(in *vector.Batch, out operator.Output) error {
+		if table.Size()+8*int64(len(best)) > t.Account.Work() {
+			table.Clear()
+			best = best[:0]
+		}
+		groups, _ := table.Number(in, columns, t.Account.Work()/4)
+		for len(best) < n*table.Len() {
+			best = append(best, math.MaxUint64)
+		}
+		words, rows = vector.OrderWords(words, in.Cols[by.Column], by.Descending), vector.Sized(rows, in.Len)
+		likely := 0
+		for i, word := range words {
+			rows[likely] = int32(i)
+			likely += vector.Bit(word <= best[(int(groups[i])+1)*n-1])
+		}
+		for _, i := range rows[:likely] {
+			word, own := words[i], best[int(groups[i])*n:][:n]
+			for k, other := range own {
+				own[k], word = min(word, other), max(word, other)
+			}
+		}
+		if likely == 0 {
+			return nil
+		}
+		return push(kept.Keep(in, rows[:likely], nil), out)
+	}
 }
 
 // Drain implements operator.Holder.

@@ -1,0 +1,39 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format"
+)
+
+// planFiles tells the planner about the files of a slice's sources.
+type planFiles struct {
+	program Program
+	inputs  map[string]Source
+}
+
+// Skips implements planner.Files.
+func (f planFiles) Skips(source *plan.Block) bool {
+	_, ok := f.program.columnar(source.Format).(format.Bounded)
+	return ok
+}
+
+// Bytes implements planner.Files. It asks no other system, and leaves errors to the reading.
+func (f planFiles) Bytes(source *plan.Block) (sum int64) {
+	in, ok := f.inputs[source.Name].(*FileSource)
+	if !ok || in.Path == StdinPath {
+		return -1
+	}
+	splits, err := in.Splits(context.Background())
+	if err != nil {
+		return -1
+	}
+	for _, s := range splits {
+		if !s.Parts {
+			return -1
+		}
+		sum += s.Size
+	}
+	return sum
+}

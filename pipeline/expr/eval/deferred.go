@@ -1,0 +1,107 @@
+package eval
+
+import (
+	"github.com/runink/runink/pipeline/expr"
+	"github.com/runink/runink/pipeline/vector"
+)
+
+// Column returns a column of the batch. Of a deferred one it loads only the rows that count, if those are few.
+func Column(at int) Value {
+	var (
+		some, all vector.Vector
+		records   []int32
+	)
+	return func(s *Scope, rows []int32) *vector.Vector {
+		v := s.batch.Cols[at]
+		switch {
+		case v.Deferred == nil:
+			return v
+		case s.loaded.Cols[at] != nil:
+			return s.loaded.Cols[at]
+		case len(rows) > s.batch.Len/4 || s.batch.Index == nil && v.Deferred.Codes == nil && v.Kind != vector.Text:
+			return s.batch.Loaded(at, s.loaded.Own(at))
+		}
+		all.Reset(v.Kind, s.batch.Len)
+		all.BorrowData(v.Data)
+		if clear(all.N); len(rows) == 0 {
+			return &all
+		}
+		if s.batch.Index == nil {
+			some.Load(v, rows)
+		} else {
+			records = vector.Gather(records, s.batch.Index, rows)
+			some.Load(v, records)
+		}
+		for k, row := range rows {
+			all.N[row] = some.N[k]
+		}
+		return &all
+	}
+}
+
+// onlyField returns the one field that an expression reads. It is false for one that reads several.
+func onlyField(n *expr.Node, name string) (_ string, ok bool) {
+	if n.Op == expr.OpField {
+		return n.Name, name == "" || name == n.Name
+	}
+	for i := len(n.Args) - 1; i >= 0; i-- { // Chains grow to the left, so this order finds a second field soon.
+		if name, ok = onlyField(n.Args[i], name); !ok {
+			return "", false
+		}
+	}
+	return name, true
+}
+
+// mostEntries is the size of the largest dictionary whose entries are tested.
+const mostEntries = 1 << 14
+
+// byEntry makes a test of one column once for each entry, where the column has a dictionary.
+func byEntry(column int, t Test) Test {
+	var (
+		dictionary any
+		holds      []uint8 // by entry; empty if some entry is an error
+		entries    vector.Batch
+		scope      Scope
+		out        []int32
+	)
+	return func(s *Scope, rows []int32) []int32 {
+		v := s.batch.Cols[column]
+		d := v.Deferred
+		if d == nil || d.Codes == nil || d.Len() > mostEntries {
+			return t(s, rows)
+		}
+		if d.Dictionary != dictionary {
+			entries.Reset(len(s.batch.Cols), d.Len())
+			entries.Own(column).Entries(v)
+			dictionary, holds = d.Dictionary, vector.Grown(holds[:0], d.Len())
+			for _, entry := range t(&scope, scope.Begin(&entries)) {
+				holds[entry] = 1
+			}
+			if scope.failed > 0 {
+				holds = holds[:0]
+			}
+		}
+		if len(holds) == 0 {
+			return t(s, rows)
+		}
+		out = selectCodes(out, holds, d.Codes, s.batch.Index, rows)
+		return out
+	}
+}
+
+func selectCodes(dst []int32, holds []uint8, codes, records, rows []int32) []int32 {
+	dst = vector.Sized(dst, len(rows))
+	n := 0
+	if records == nil {
+		for _, i := range rows {
+			dst[n] = i
+			n += int(holds[codes[i]])
+		}
+		return dst[:n]
+	}
+	for _, i := range rows {
+		dst[n] = i
+		n += int(holds[codes[records[i]]])
+	}
+	return dst[:n]
+}

@@ -1,0 +1,76 @@
+package parquet
+
+import (
+	"math"
+	"slices"
+
+	"github.com/parquet-go/parquet-go"
+	pqformat "github.com/parquet-go/parquet-go/format"
+
+	"github.com/runink/runink/pipeline/format"
+	"github.com/runink/runink/pipeline/format/columns"
+	"github.com/runink/runink/pipeline/vector"
+)
+
+// Skip implements format.Bounded.
+func (Format) Skip(file format.ColumnReader, useless func(*vector.Bounds) bool) {
+	file.(*reader).useless = useless
+}
+
+// skips reports whether nobody wants the rows of a group. One in which a row may be rejected is always read.
+func (r *reader) skips(g *pqformat.RowGroup) bool {
+	if r.useless == nil {
+		return false
+	}
+	b := &vector.Bounds{Rows: g.NumRows, Cols: make([]*vector.Vector, len(r.columns)), Nulls: make([]bool, len(r.columns))}
+	for i, c := range r.columns {
+		if c.Unused {
+			continue
+		}
+		var stats pqformat.Statistics
+		if c.leaf >= 0 {
+			stats = g.Columns[c.leaf].MetaData.Statistics
+		}
+		b.Nulls[i] = c.leaf < 0 || c.some && hasNulls(&stats)
+		if c.MayReject(b.Nulls[i]) {
+			return false
+		}
+		if c.leaf >= 0 && c.AsStored(b.Nulls[i]) {
+			b.Cols[i] = c.bounds(&stats)
+		}
+		b.Nulls[i] = c.Field.Nullable && (b.Nulls[i] || b.Cols[i] == nil)
+	}
+	return r.useless(b)
+}
+
+// hasNulls reports whether a column has nulls, or does not say that it has none. Who writes bounds counts nulls, too.
+func hasNulls(s *pqformat.Statistics) bool { return s.NullCount > 0 || s.MinValue == nil }
+
+// bounds returns the two rows of vector.Bounds, or nil.
+func (c *column) bounds(s *pqformat.Statistics) *vector.Vector {
+	var ends []uint32
+	switch physical, width := c.typ.Kind(), c.typ.Length()/8; {
+	case s.MinValue == nil || s.MaxValue == nil || c.kind.load == nil || c.Form.Family == "duration":
+		return nil
+	case physical == parquet.ByteArray && c.typ.LogicalType() != nil && is[*pqformat.StringType](c.typ.LogicalType().Value):
+		ends = []uint32{0, uint32(len(s.MinValue)), uint32(len(s.MinValue) + len(s.MaxValue))}
+	case c.Form.Width() == 0 || len(s.MinValue) != width || len(s.MaxValue) != width:
+		return nil
+	case !slices.Contains([]parquet.Kind{parquet.Int32, parquet.Int64, parquet.Float, parquet.Double}, physical):
+		return nil
+	}
+	values := c.kind.load(c.typ.NewValues(slices.Concat(s.MinValue, s.MaxValue), ends), 2)
+	if values.Len() != 2 {
+		return nil
+	}
+	rows := columns.Rows{Columns: []*columns.Column{c.Column}, Pages: [][]*columns.Page{{{To: 2, Values: &values}}}}
+	var b vector.Batch
+	if rejects, err := rows.Fill(&b, 0, 2); err != nil || len(rejects) > 0 { // such as a text that was cut within a character
+		return nil
+	}
+	v := b.Loaded(0, &vector.Vector{})
+	if v.Kind == vector.Float && math.IsNaN(v.Float(1)) || vector.CompareValues(v, 0, v, 1, false) > 0 {
+		return nil
+	}
+	return v
+}
