@@ -20,6 +20,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/heap"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/quality"
 	"github.com/runink/runink/pipeline/builder"
@@ -36,6 +37,7 @@ import (
 // runLocal runs a pipeline here. Built-in steps run in this process; Go steps in a program
 // that is built of them, as in a slice.
 func runLocal(c *cobra.Command, file string, f runFlags) error {
+	heap.Postpone()
 	const op = "run locally"
 	if filepath.Ext(file) != ".dsl" {
 		return errs.E(errs.Invalid, op, "%s is no .dsl", file).WithHint("name the pipeline's .dsl: bundles run in a cluster")

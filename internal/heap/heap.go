@@ -1,4 +1,4 @@
-// Package heap sets how much garbage a long-lived process gathers before it collects.
+// Package heap sets how much garbage a process gathers before it collects.
 package heap
 
 import (
@@ -21,6 +21,13 @@ func Floor(bytes int) (release func()) {
 	floor := make([]byte, bytes)
 	return func() { runtime.KeepAlive(floor) }
 }
+
+// Postpone puts off the next collection until the heap has about 30 MB. A short run would collect five times while its heap
+// grows to that, and find little. Only the first call counts.
+var Postpone = sync.OnceFunc(func() {
+	usual := debug.SetGCPercent(700)
+	runtime.AddCleanup(new(*int), func(percent int) { debug.SetGCPercent(percent) }, usual)
+})
 
 // What server and agent may gather: measured under load, a server grew by 20 MB and an
 // agent by 13 MB.

@@ -204,7 +204,13 @@ func (x *edgeExit) encode(b *vector.Batch, offsets, originals *vector.Vector) ([
 	if raw {
 		h.Flags |= frame.HasRaw
 	}
-	f := frame.Append(make([]byte, 0, frame.HeaderSize+b.Len*8*(len(x.codec)+2)+len(originals.Data)), h)
+	size := frame.HeaderSize + b.Len*12*(len(x.codec)+1) + len(originals.Data)
+	for _, v := range b.Cols {
+		if v != nil {
+			size += v.TextSize(nil)
+		}
+	}
+	f := frame.Append(make([]byte, 0, size), h)
 	f = append(x.codec.Append(f, b), vector.Cast[byte](offsets.N)...)
 	if raw {
 		if f = vector.AppendColumn(f, originals, vector.Type{Kind: vector.Text}); x.layouts != nil {

@@ -31,11 +31,25 @@ type Scatter struct {
 	rows  []int32
 }
 
-// Add writes a block to each partition, so the batch should have about the size of Budget.Work.
+// scatterBytes is how much is divided at once. Each partition reads some rows of all of it, so it has to stay in the cache.
+const scatterBytes = 2 << 20
+
+// Add writes blocks to each partition, so the batch should not be small.
 func (p *Partitions) Add(s *Scatter, b *vector.Batch, hashes []uint64) error {
+	pieces := int(b.Size()/scatterBytes) + 1
+	for i := range pieces {
+		from, to := i*b.Len/pieces, (i+1)*b.Len/pieces
+		if err := p.add(s, b, from, hashes[from:to]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *Partitions) add(s *Scatter, b *vector.Batch, first int, hashes []uint64) error {
 	const golden = 0x9e3779b97f4a7c15 // Hash tables use the upper bits of a hash as it is.
 	var ends [Fanout + 1]int32
-	s.parts, s.rows = vector.Sized(s.parts, b.Len), vector.Sized(s.rows, b.Len)
+	s.parts, s.rows = vector.Sized(s.parts, len(hashes)), vector.Sized(s.rows, len(hashes))
 	for i, h := range hashes {
 		part := uint8(h * golden << (fanoutBits * p.Depth) >> (64 - fanoutBits))
 		s.parts[i] = part
@@ -45,7 +59,7 @@ func (p *Partitions) Add(s *Scatter, b *vector.Batch, hashes []uint64) error {
 		ends[i+1] += ends[i]
 	}
 	for i, part := range s.parts {
-		s.rows[ends[part]] = int32(i)
+		s.rows[ends[part]] = int32(first + i)
 		ends[part]++
 	}
 	from := int32(0)

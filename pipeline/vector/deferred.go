@@ -20,7 +20,10 @@ func (d *Deferred) Len() int { return max(len(d.Words), len(d.Ends)-1) }
 func (v *Vector) Defer(kind Kind, d Deferred, data []byte) {
 	v.Reset(kind, 0)
 	v.BorrowData(data)
-	v.Deferred = &d
+	if v.ownDeferred == nil {
+		v.ownDeferred = &Deferred{}
+	}
+	v.Deferred, *v.ownDeferred = v.ownDeferred, d
 }
 
 // Entries makes the vector all values of a deferred column.

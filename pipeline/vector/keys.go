@@ -23,6 +23,7 @@ type Probe struct {
 	hashes  []uint64
 	numbers []int32
 	fresh   []int32
+	spans   []int64
 	touched uint64
 }
 
@@ -44,11 +45,10 @@ func (t *KeyTable) Len() int { return len(t.Hashes) }
 // Size returns the bytes that the table takes.
 func (t *KeyTable) Size() int64 { return t.Keys.Size() + 8*int64(len(t.Hashes)+len(t.slots)) }
 
-// Clear forgets the keys and keeps the memory.
+// Clear forgets the keys and keeps the memory. It begins again with few slots, since those stay in the cache.
 func (t *KeyTable) Clear() {
 	t.Keys.Clear()
-	t.Hashes = t.Hashes[:0]
-	clear(t.slots)
+	t.Hashes, t.slots = t.Hashes[:0], t.slots[:0]
 }
 
 // Reserve makes room for n keys.
@@ -57,7 +57,10 @@ func (t *KeyTable) Reserve(n int) {
 		return
 	}
 	size := bits.Len(uint(n + n/2 + 8))
-	t.slots, t.shift = make([]uint64, 1<<size), uint(64-size)
+	if size < 18 { // A greater step saves moving the keys, and wastes little.
+		size += size & 1
+	}
+	t.slots, t.shift = Grown(t.slots[:0], 1<<size), uint(64-size)
 	for number, h := range t.Hashes {
 		s := h >> t.shift
 		for t.slots[s] != 0 {
@@ -152,8 +155,24 @@ func (t *KeyTable) Find(p *Probe, keys []*Vector, n int) []int32 {
 	return numbers
 }
 
+// touchTexts loads the texts that a batch is compared with, as touch does.
+func (p *Probe) touchTexts(v *Vector) {
+	p.spans = Sized(p.spans, len(p.numbers))
+	for i, k := range p.numbers {
+		p.spans[i] = v.N[max(k, 0)]
+	}
+	sum, last := byte(0), int64(len(v.Data)-1)
+	for _, w := range p.spans {
+		sum += v.Data[min(w>>lengthBits, last)]
+	}
+	p.touched = uint64(sum)
+}
+
 func (t *KeyTable) allSame(p *Probe) bool {
 	for c, v := range p.Keys.Cols {
+		if own := t.Keys.Cols[c]; len(own.Data) > 4*cachedSlots {
+			p.touchTexts(own)
+		}
 		if !AllSame(v, t.Keys.Cols[c], p.numbers) {
 			return false
 		}

@@ -36,6 +36,7 @@ type Vector struct {
 	// While N or Data is borrowed, the vector's own memory waits here.
 	ownN               []int64
 	ownData            []byte
+	ownDeferred        *Deferred
 	borrowsN, borrowsD bool
 }
 

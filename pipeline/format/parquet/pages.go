@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/parquet-go/parquet-go"
@@ -163,7 +164,7 @@ func (c *chunk) decode(raw *storedPage, how pqformat.Encoding, count int) (*colu
 	in := c.typ.NewValues(to, ends)
 	if how == pqformat.DeltaBinaryPacked && c.typ.Kind() == parquet.Int32 {
 		in, err = narrowDeltas(to, raw.data)
-	} else {
+	} else if how != pqformat.Plain || c.typ.Kind() != parquet.Int64 && c.typ.Kind() != parquet.Double { // those are as they are stored
 		in, err = c.typ.Decode(in, raw.data, enc)
 	}
 	if err != nil {
@@ -195,7 +196,7 @@ func (c *chunk) indexes(data []byte, count int) ([]int32, error) {
 	if len(data) == 0 || c.words == nil {
 		return nil, errors.New("no dictionary")
 	}
-	room, _ := c.stored.slots.Get().(*[]int32)
+	room, _ := slots.Get().(*[]int32)
 	if room == nil || cap(*room) < count {
 		room = new(make([]int32, 0, count))
 	}
@@ -203,15 +204,22 @@ func (c *chunk) indexes(data []byte, count int) ([]int32, error) {
 	if err != nil {
 		return nil, fmt.Errorf("indexes of the dictionary: %w", err)
 	}
-	// One subtraction for each is negative for an index beyond the dictionary, or the index itself is.
-	outside, last := int32(0), int32(c.known-1)
-	for _, pair := range vector.Cast[[2]int32](index) {
-		outside |= pair[0] | pair[1] | (last - pair[0]) | (last - pair[1])
-	}
-	if odd := index[len(index)-1]; outside|odd|(last-odd) < 0 {
+	if !within(index, c.known) {
 		return nil, fmt.Errorf("a value beyond a dictionary of %d", c.known)
 	}
 	return index, nil
+}
+
+// within reports whether all indexes are from 0 to n-1. It adds to two at once what sets the highest bit of one that is too great.
+func within(index []int32, n int) bool {
+	const tops = 1<<63 | 1<<31
+	more, found := uint64(1<<31-n)*(1<<32+1), uint64(0)
+	blocks := vector.Cast[[4]uint64](index)
+	for i := range blocks {
+		b := &blocks[i]
+		found |= b[0] | b[1] | b[2] | b[3] | (b[0] + more) | (b[1] + more) | (b[2] + more) | (b[3] + more)
+	}
+	return found&tops == 0 && !slices.ContainsFunc(index[8*len(blocks):], func(i int32) bool { return i < 0 || int(i) >= n })
 }
 
 // flags reads truth values that are written in runs, behind the length of those.
@@ -234,7 +242,7 @@ func (c *chunk) give(list []*page) {
 				c.stored.put(p.buf)
 			}
 			if index := p.Index; index != nil {
-				c.stored.slots.Put(&index) // its own variable: a pointer into the page would keep that
+				slots.Put(&index) // its own variable: a pointer into the page would keep that
 			}
 		}
 	}

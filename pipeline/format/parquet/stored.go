@@ -29,22 +29,35 @@ const maxRows = maxPage / 4
 type storage struct {
 	in   io.ReaderAt
 	zstd *zstd.Decoder // several goroutines may use it
-	free [64]sync.Pool // of *[]byte, by size class
-	// slots are those of *[]int32: indexes of dictionaries.
-	slots sync.Pool
 }
 
-// get returns a buffer of some size. Pages of several columns differ much in size, so each power of two has a pool.
-func (s *storage) get(size int) *[]byte {
-	b, _ := s.free[bits.Len(uint(size))].Get().(*[]byte)
-	if b == nil || cap(*b) < size {
-		return new(make([]byte, size, min(size+size/8, 1<<bits.Len(uint(size))-1)))
+// Buffers are shared by all files, because the kernel takes longer to give fresh memory than a page takes to decompress.
+var (
+	buffers [4 * 64]sync.Pool // of *[]byte, by size class
+	slots   sync.Pool         // of *[]int32: indexes of dictionaries
+)
+
+// sizeClass returns the pool for a size, and the capacity of its buffers. Each power of two has four.
+func sizeClass(size int) (class, capacity int) {
+	shift := max(bits.Len(uint(size))-3, 8)
+	steps := (size + 1<<shift - 1) >> shift
+	return 4*(shift-8) + steps, steps << shift
+}
+
+func (*storage) get(size int) *[]byte {
+	class, capacity := sizeClass(size)
+	b, _ := buffers[class].Get().(*[]byte)
+	if b == nil {
+		return new(make([]byte, size, capacity))
 	}
 	*b = (*b)[:size]
 	return b
 }
 
-func (s *storage) put(b *[]byte) { s.free[bits.Len(uint(cap(*b)))].Put(b) }
+func (*storage) put(b *[]byte) {
+	class, _ := sizeClass(cap(*b))
+	buffers[class].Put(b)
+}
 
 // stored reads the pages of one column of a row group.
 //

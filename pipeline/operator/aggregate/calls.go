@@ -205,6 +205,13 @@ func (g *Grouping) moment(x, y int) func(t *table, group int, n int64) *big.Floa
 
 func rounded() *big.Float { return new(big.Float).SetPrec(64) }
 
+// root returns the square root of a number that may be beyond the range of floats.
+func root(x *big.Float) float64 {
+	exponent := x.MantExp(x)
+	f, _ := x.Float64()
+	return math.Ldexp(math.Sqrt(math.Ldexp(f, exponent&1)), exponent>>1)
+}
+
 func (g *Grouping) deviation(x int) output {
 	moment := g.moment(x, x)
 	return floatResult(g.counter(x), 2, func(t *table, group int, n int64) float64 {
@@ -212,8 +219,7 @@ func (g *Grouping) deviation(x int) output {
 		if m == nil {
 			return math.NaN()
 		}
-		f, _ := rounded().Sqrt(rounded().Quo(m, big.NewFloat(float64(n)*float64(n-1)))).Float64()
-		return f
+		return root(rounded().Quo(m, big.NewFloat(float64(n)*float64(n-1))))
 	})
 }
 
@@ -225,8 +231,8 @@ func (g *Grouping) correlation(x, y int) output {
 		if a == nil || b == nil || a.Sign() == 0 || b.Sign() == 0 {
 			return math.NaN()
 		}
-		f, _ := rounded().Quo(both(t, group, n), rounded().Sqrt(rounded().Mul(a, b))).Float64()
-		return f
+		c := both(t, group, n)
+		return math.Copysign(root(rounded().Quo(rounded().Mul(c, c), rounded().Mul(a, b))), float64(c.Sign()))
 	})
 	return func(t *table, buf *vector.Vector) (*vector.Vector, error) {
 		out, err := all(t, buf)

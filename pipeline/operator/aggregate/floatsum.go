@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 	"math/big"
+	"slices"
 
 	"github.com/runink/runink/pipeline/vector"
 )
@@ -88,7 +89,9 @@ func (r *rest) add(x float64) {
 // exact returns the sum of a group, or nil if it has a value that is not finite.
 func (s *floatSum) exact(group int) *big.Float {
 	z := exactly(s.pairs[group].sum)
-	z.Add(z, big.NewFloat(s.pairs[group].errors))
+	if e := s.pairs[group].errors; e != 0 {
+		z.Add(z, big.NewFloat(e))
+	}
 	switch r := s.rests[int32(group)]; {
 	case r == nil:
 		return z
@@ -174,11 +177,16 @@ func (s *productSum) add(groups []int32, args []*vector.Vector, _ int64) {
 		}
 	}
 	s.rounded.addAll(groups, s.high)
-	s.errors.addAll(groups, s.low)
+	if slices.ContainsFunc(s.low, func(f float64) bool { return f != 0 }) {
+		s.errors.addAll(groups, s.low)
+	}
 }
 
 func (s *productSum) exact(group int) *big.Float {
 	z := s.rounded.exact(group)
+	if s.errors.pairs[group] == (floatPair{}) && s.errors.rests[int32(group)] == nil {
+		return z
+	}
 	return z.Add(z, s.errors.exact(group))
 }
 

@@ -121,6 +121,7 @@ func (g *Grouping) Worker(int, int) operator.Push {
 		values    []eval.Value
 		args      []*vector.Vector
 		keys      []int
+		pace      pace
 	)
 	for i := range g.keys {
 		keys = append(keys, i)
@@ -166,11 +167,34 @@ func (g *Grouping) Worker(int, int) operator.Push {
 			s.add(groups, args, position)
 		}
 		size := t.size()
-		if g.account.Note(size); size < g.account.Work() {
+		if g.account.Note(size); !pace.full(size, g.account.Work(), b.Len, t.keys.Len()) {
 			return nil
 		}
 		return g.empty(t)
 	}
+}
+
+// pace says when a worker's table is emptied. If a table that fits the cache joins about as many rows into a group as a
+// large one, as with sorted keys or with distinct ones, it stays small.
+type pace struct {
+	rows  int
+	large float64 // rows for each group in the last large table; 0 while the table is a large one
+}
+
+const cachedTable = 1 << 20
+
+func (p *pace) full(size, most int64, rows, groups int) bool {
+	if p.rows += rows; size < most && (p.large == 0 || size < cachedTable) {
+		return false
+	}
+	switch each := float64(p.rows) / float64(groups); {
+	case p.large == 0:
+		p.large = each
+	case each < 0.7*p.large:
+		p.large = 0
+	}
+	p.rows = 0
+	return true
 }
 
 // empty moves the groups of a table into the partitions.

@@ -14,13 +14,11 @@ Scenario: q11
 
   @step("join", from="partsupp", with="suppliers", on="ps_suppkey=s_suppkey", kind=semi)
 
-  @step("aggregate", key=[ps_partkey], value="sum(ps_supplycost * ps_availqty)")
+  @step("aggregate", key=[ps_partkey], value="sum(ps_supplycost * ps_availqty)", name="stock")
 
-  @step("derive", one="1", name="stock")
+  @step("aggregate", key=[], total="sum(value)", name="whole")
 
-  @step("aggregate", key=[one], total="sum(value)", name="whole")
-
-  @step("join", from="stock", with="whole", on="one=one", on_error=skip)
+  @step("join", from="stock", with="whole", kind=cross)
 
   @step("filter", where="value > total * ${fraction}")
 

@@ -4,7 +4,7 @@
 
 @source("file://data/orders.parquet")
 
-@step("derive", from="customer", cntrycode="substring(c_phone, 0, 2)", one="1")
+@step("derive", from="customer", cntrycode="substring(c_phone, 0, 2)")
 
 @step(
   "filter",
@@ -12,15 +12,13 @@
   name="customers"
 )
 
-@step("aggregate", key=[one], usual="mean(c_acctbal)", name="average")
+@step("aggregate", key=[], usual="mean(c_acctbal)", name="average")
 
-@step("join", from="customers", with="average", on="one=one", on_error=skip)
+@step("join", from="customers", with="average", kind=cross)
 
 @step("filter", where="c_acctbal > usual", name="rich")
 
-@step("distinct", from="orders", key=[o_custkey], name="buyers")
-
-@step("join", from="rich", with="buyers", on="c_custkey=o_custkey", kind=anti)
+@step("join", from="rich", with="orders", on="c_custkey=o_custkey", kind=anti)
 
 @step("aggregate", key=[cntrycode], numcust="count()", totacctbal="sum(c_acctbal)")
 
