@@ -52,10 +52,10 @@ func (r *cellReader) column(i, first int) {
 	f, v, data := &r.fields[i], r.Rows.Cols[i], r.chunk.Data
 	r.lines.Spans(r.spans, i)
 	r.chunk.N = r.spans
-	out, numbers := v.N[first:], r.lines.PlainNumbers()
+	out, floats, numbers := v.N[first:], v.Floats()[first:], r.lines.PlainNumbers()
 	for k, span := range r.spans {
 		from, n := vector.Unspan(span)
-		ok := false
+		ok, size := false, -1
 		switch {
 		case span == csv.Missing && (f.class != plain || f.fresh.N[0] == 0):
 			if ok = true; f.class != plain || f.fresh.IsNull(0) {
@@ -66,17 +66,13 @@ func (r *cellReader) column(i, first int) {
 		case f.class == plain:
 			out[k], ok = span, true
 		case f.class == signed && f.typ.Width >= 4:
-			var x uint64
-			x, ok = text.ShortUint(data[from:], n)
-			out[k] = int64(x)
+			out[k], size = text.ShortInt(data[from:])
 		case f.class == float && f.typ.Width == 8 && numbers:
-			var x float64
-			x, ok = text.ShortFloat(data[from:], n)
-			out[k] = vector.FloatWord(x)
+			floats[k], size = text.ShortFloat(data[from:])
 		case f.class == decimal && numbers:
-			out[k], ok = text.ShortDecimal(data[from:], n, f.scale)
+			out[k], size = text.ShortDecimal(data[from:], f.scale)
 		}
-		if !ok {
+		if !ok && size != n {
 			r.sc.Choose(i)
 			read := f.fromCSV(r.sc, r.chunk.Bytes(k), v, first+k)
 			r.lines.Odd[k] = r.lines.Failed() || !read

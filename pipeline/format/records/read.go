@@ -227,7 +227,9 @@ func (f *field) fromCSV(sc *csv.Scanner, b []byte, v *vector.Vector, row int) (o
 }
 
 // JSON returns a decoder of JSON lines. Without a Table, every value may be missing.
-func (s *Schema) JSON(t *jsonl.Table) *Decoder {
+func (s *Schema) JSON(t *jsonl.Table) *Decoder { return s.json(t, true) }
+
+func (s *Schema) json(t *jsonl.Table, quick bool) *Decoder {
 	d, sc := &Decoder{Schema: s}, jsonl.NewScanner(t)
 	// A bit says that a field has a value. Those that nobody reads need none.
 	unused := slices.Repeat([]uint64{1<<64 - 1}, len(s.fields)/64+1)
@@ -235,9 +237,13 @@ func (s *Schema) JSON(t *jsonl.Table) *Decoder {
 		unused[i/64] &^= 1 << (i % 64)
 	}
 	seen := slices.Clone(unused)
+	var usual *jsonl.Usual
+	if quick {
+		usual = d.usualLines(sc, t)
+	}
 	d.read = func(data []byte, limit int) int {
 		sc.Reset(data, d.records.Base, &d.records.Slab)
-		for d.records.Len() < limit && sc.NextLine() {
+		for d.readUsual(usual, limit) && sc.NextLine() {
 			row := d.begin(sc.Origin())
 			copy(seen, unused)
 			for next := 0; sc.NextKey(); {

@@ -5,76 +5,70 @@ import (
 	"math/bits"
 )
 
-// The functions of this file read the usual numbers eight bytes at a time. The number is the first n bytes of b, behind which
-// they may look. For all other text they are false, and the caller takes the long way.
+// The functions of this file read the number at the start of a text eight bytes at a time, and return how many bytes it
+// has. That is 0 for a long or unusual number, and near the end of the text. The caller checks that the number ends there.
 
-const (
-	zeros = 0x3030303030303030
-	tops  = 0x8080808080808080
-)
+const ahead = 24
 
-// eight returns the number of the first n digits of a word, from 1 to 8. bad is not 0 if a byte is no digit.
-func eight(w uint64, n int) (v, bad uint64) {
-	w = (w ^ zeros) << (uint(64-8*n) & 63)
-	v = (w * (10<<8 + 1) >> 8) & 0x00ff00ff00ff00ff
-	v = (v * (100<<16 + 1) >> 16) & 0x0000ffff0000ffff
-	return v * (10000<<32 + 1) >> 32, (w + 0x7676767676767676 | w) & tops
+// eight returns the number of the first digits of a text, at most 8, and how many there are.
+func eight(b []byte) (v uint64, n int) {
+	w := binary.LittleEndian.Uint64(b) ^ 0x3030303030303030
+	n = bits.TrailingZeros64((w+0x7676767676767676|w)&0x8080808080808080) / 8
+	v = (w << (uint(64-8*n) & 63) * (10<<8 + 1) >> 8) & 0x00ff00ff00ff00ff
+	return ((v * (100<<16 + 1) >> 16) & 0x0000ffff0000ffff) * (10000<<32 + 1) >> 32, n
 }
 
-// ShortUint is Uint for up to 8 digits.
-func ShortUint(b []byte, n int) (v uint64, ok bool) {
-	if uint(n-1) >= 8 || len(b) < 8 || b[0] == '0' && n > 1 {
-		return 0, false
+// minus is 1 for a minus sign, and else 0.
+func minus(c byte) int { return int((uint32(c^'-') - 1) >> 31) }
+
+// ShortInt is Int for up to 8 digits.
+func ShortInt(b []byte) (int64, int) {
+	if len(b) < ahead {
+		return 0, 0
 	}
-	v, bad := eight(binary.LittleEndian.Uint64(b), n)
-	return v, bad == 0
+	sign := minus(b[0])
+	v, n := eight(b[sign:])
+	if v < least[n&15] {
+		return 0, 0
+	}
+	return (int64(v) ^ -int64(sign)) + int64(sign), sign + n
 }
 
-// ShortNumber reads a number without exponent, of up to 7 digits before the point and 8 behind it. It returns them as one
-// integer, and how many of them stood behind the point.
-func ShortNumber(b []byte, n int) (v uint64, behind int, negative, ok bool) {
-	if len(b) < 24 {
-		return 0, 0, false, false
-	}
-	if negative = b[0] == '-'; negative {
-		b, n = b[1:], n-1
-	}
-	w := binary.LittleEndian.Uint64(b)
-	digit := w ^ zeros
-	whole := bits.TrailingZeros64((digit+0x7676767676767676|digit)&tops) / 8
-	if uint(whole-1) >= 7 || whole > n || b[0] == '0' && whole > 1 {
-		return 0, 0, false, false
-	}
-	if v, _ = eight(w, whole); whole == n {
-		return v, 0, negative, true
-	}
-	if behind = n - whole - 1; b[whole] != '.' || uint(behind-1) >= 8 {
-		return 0, 0, false, false
-	}
-	rest, bad := eight(binary.LittleEndian.Uint64(b[whole+1:]), behind)
-	return v*tens[behind] + rest, behind, negative, bad == 0
-}
+// least is the least number of so many digits without a leading zero.
+var least = [16]uint64{1<<64 - 1, 0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7}
 
 var tens = [...]uint64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11}
 
-// ShortFloat is Float of 64 bits for what ShortNumber takes.
-func ShortFloat(b []byte, n int) (float64, bool) {
-	v, behind, negative, ok := ShortNumber(b, n)
-	f := float64(int64(v)) / pow10[behind]
-	if negative {
-		f = -f
+// shortNumber reads up to 7 digits before the point and 8 behind it as one integer.
+func shortNumber(b []byte) (v uint64, behind, sign, n int) {
+	if len(b) < ahead {
+		return 0, 0, 0, 0
 	}
-	return f, ok
+	sign = minus(b[0])
+	if v, n = eight(b[sign:]); v < least[n&15] || n == 8 {
+		return 0, 0, 0, 0
+	}
+	if n += sign; b[n] != '.' {
+		return v, 0, sign, n
+	}
+	rest, behind := eight(b[n+1:])
+	if behind == 0 {
+		return 0, 0, 0, 0
+	}
+	return v*tens[behind] + rest, behind, sign, n + 1 + behind
 }
 
-// ShortDecimal is Decimal for what ShortNumber takes.
-func ShortDecimal(b []byte, n, scale int) (int64, bool) {
-	v, behind, negative, ok := ShortNumber(b, n)
+// ShortFloat is Float of 64 bits.
+func ShortFloat(b []byte) (float64, int) {
+	v, behind, sign, n := shortNumber(b)
+	return float64(int64(v)) / pow10[behind] * float64(1-2*sign), n
+}
+
+// ShortDecimal is Decimal.
+func ShortDecimal(b []byte, scale int) (int64, int) {
+	v, behind, sign, n := shortNumber(b)
 	if scale >= len(tens) || behind > scale {
-		return 0, false
+		return 0, 0
 	}
-	if v *= tens[scale-behind]; negative {
-		v = -v
-	}
-	return int64(v), ok
+	return int64(v*tens[scale-behind]) * int64(1-2*sign), n
 }
