@@ -1,7 +1,7 @@
 package spill
 
 import (
-	"slices"
+	"context"
 	"sync"
 	"sync/atomic"
 
@@ -202,18 +202,49 @@ func Total(blocks []Block) (bytes int64, rows int) {
 
 // Join makes b the rows of some blocks, in memory of the size that they need.
 func (s *Store) Join(b *vector.Batch, blocks []Block) error {
+	return s.join(b, blocks, func(columns []int) error { return s.joinColumns(b, blocks, columns) })
+}
+
+// JoinAtOnce is Join by all workers, of which each copies some columns.
+func (s *Store) JoinAtOnce(ctx context.Context, b *vector.Batch, blocks []Block) error {
+	if s.file != nil { // each would read all of it
+		return s.Join(b, blocks)
+	}
+	return s.join(b, blocks, func(columns []int) error {
+		return s.account.Parallel(ctx, len(columns), func() func(int) error {
+			return func(i int) error { return s.joinColumns(b, blocks, columns[i:i+1]) }
+		})
+	})
+}
+
+// join gives b empty columns, which fill then fills.
+func (s *Store) join(b *vector.Batch, blocks []Block, fill func(columns []int) error) error {
+	if b.Clear(); len(blocks) == 0 {
+		return nil
+	}
+	first, err := s.Get(&Buffer{}, blocks[0])
+	if err != nil {
+		return err
+	}
+	var columns []int
 	bytes, rows := Total(blocks)
-	b.Clear()
-	return s.Each(&Buffer{}, blocks, func(some *vector.Batch) error {
-		first := b.Len == 0
-		if b.Append(some, nil); !first || some.Len == rows {
-			return nil
+	b.Reset(len(first.Cols), rows)
+	for i, some := range first.Cols {
+		if some == nil {
+			continue
 		}
-		for _, v := range b.Cols {
-			if v != nil {
-				v.N = slices.Grow(v.N, rows-some.Len)
-				v.Data = slices.Grow(v.Data, int(float64(bytes)*float64(len(v.Data))/float64(some.Size())*1.05))
-			}
+		v := b.Own(i)
+		v.Reset(some.Kind, rows)
+		v.N, v.Data = v.N[:0], vector.Sized(v.Data, int(float64(bytes)*float64(len(some.Data))/float64(first.Size())*1.05))[:0]
+		columns = append(columns, i)
+	}
+	return fill(columns)
+}
+
+func (s *Store) joinColumns(b *vector.Batch, blocks []Block, columns []int) error {
+	return s.Each(&Buffer{}, blocks, func(some *vector.Batch) error {
+		for _, i := range columns {
+			b.Cols[i].Append(some.Cols[i], nil)
 		}
 		return nil
 	})

@@ -3,6 +3,7 @@ package vector
 import (
 	"math/bits"
 	"slices"
+	"sync/atomic"
 )
 
 // KeyTable numbers keys, which are rows of some columns. Two nulls are the same key, and so are equal floats and two NaNs.
@@ -29,18 +30,23 @@ type Probe struct {
 
 // Hash takes the next keys, and returns their hashes.
 func (p *Probe) Hash(keys []*Vector, n int) []uint64 {
-	p.Keys.Reset(len(keys), n)
-	for i, v := range keys {
-		if p.Keys.Cols[i] = v; v.Kind == Float {
-			p.Keys.Own(i).Canonical(v)
-		}
-	}
+	p.Keys.canonical(keys, n)
 	p.hashes, p.numbers = Hash(p.hashes, p.Keys.Cols, n), Sized(p.numbers, n)
 	return p.hashes
 }
 
+// canonical makes the batch some columns, with canonical floats.
+func (b *Batch) canonical(keys []*Vector, n int) {
+	b.Reset(len(keys), n)
+	for i, v := range keys {
+		if b.Cols[i] = v; v.Kind == Float {
+			b.Own(i).Canonical(v)
+		}
+	}
+}
+
 // Len returns the number of keys.
-func (t *KeyTable) Len() int { return len(t.Hashes) }
+func (t *KeyTable) Len() int { return t.Keys.Len }
 
 // Size returns the bytes that the table takes.
 func (t *KeyTable) Size() int64 { return t.Keys.Size() + 8*int64(len(t.Hashes)+len(t.slots)) }
@@ -126,6 +132,34 @@ func (t *KeyTable) Add(p *Probe, keys []*Vector, n int) (numbers, fresh []int32)
 	}
 	p.fresh = fresh
 	return numbers, fresh
+}
+
+// Adopt makes the rows of some columns the keys of an empty table, without a copy. The table keeps them, and takes no more.
+// Several workers may then call enter at once, each for other rows. It sets the number of each: that of a row with the same
+// key, which is the same for all such rows.
+func (t *KeyTable) Adopt(keys *Batch) (enter func(p *Probe, from int, numbers []int32)) {
+	t.Reserve(keys.Len)
+	t.Keys.canonical(keys.Cols, keys.Len)
+	slots, shift, mask := t.slots, t.shift&63, uint64(len(t.slots)-1)
+	return func(p *Probe, from int, numbers []int32) {
+		p.Keys.Slice(&t.Keys, from, from+len(numbers))
+		p.hashes = Hash(p.hashes, p.Keys.Cols, len(numbers))
+		for _, h := range p.hashes { // as touch does
+			p.touched += atomic.LoadUint64(&slots[h>>shift])
+		}
+		for i, h := range p.hashes {
+			for s := h >> shift; ; s = (s + 1) & mask {
+				if atomic.LoadUint64(&slots[s]) == 0 && atomic.CompareAndSwapUint64(&slots[s], 0, h<<32|uint64(from+i+1)) {
+					numbers[i] = int32(from + i)
+					break
+				}
+				if e := atomic.LoadUint64(&slots[s]); uint32(e>>32) == uint32(h) && t.same(p, i, int32(e)-1) {
+					numbers[i] = int32(e) - 1
+					break
+				}
+			}
+		}
+	}
 }
 
 // Find returns the number of each row's key, -1 for one that the table lacks. Several workers may call it at once.

@@ -38,8 +38,15 @@ func (w *Writer) AppendJSON(dst []byte, b *vector.Batch, row int) (_ []byte, err
 		if v == nil {
 			continue
 		}
-		if dst, err = w.AppendValue(append(dst, w.keys[i]...), i, v, row); err != nil {
-			return dst, err
+		switch dst = append(dst, w.keys[i]...); { // The usual values save two calls.
+		case len(v.Null) == 0 && w.fields[i].class == signed:
+			dst = text.AppendInt(dst, v.N[row])
+		case len(v.Null) == 0 && w.fields[i].class == plain:
+			dst = jsonl.AppendString(dst, v.String(row))
+		default:
+			if dst, err = w.AppendValue(dst, i, v, row); err != nil {
+				return dst, err
+			}
 		}
 	}
 	if len(dst) == start {
@@ -68,7 +75,7 @@ func (w *Writer) AppendValue(dst []byte, column int, v *vector.Vector, row int) 
 func (f *field) appendText(dst []byte, v *vector.Vector, row int) (_ []byte, err error) {
 	switch w := v.N[row]; f.class {
 	case signed:
-		return strconv.AppendInt(dst, w, 10), nil
+		return text.AppendInt(dst, w), nil
 	case unsigned:
 		return strconv.AppendUint(dst, uint64(w), 10), nil
 	case truth:

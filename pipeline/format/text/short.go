@@ -3,10 +3,11 @@ package text
 import (
 	"encoding/binary"
 	"math/bits"
+	"strconv"
 )
 
-// The functions of this file read the number at the start of a text eight bytes at a time, and return how many bytes it
-// has. That is 0 for a long or unusual number, and near the end of the text. The caller checks that the number ends there.
+// This file reads and writes digits eight at a time. Its readers take the number at the start of a text, and return
+// how many bytes it has. That is 0 for a long or unusual number, and near the end of the text. The caller checks that the number ends there.
 
 const ahead = 24
 
@@ -71,4 +72,28 @@ func ShortDecimal(b []byte, scale int) (int64, int) {
 		return 0, 0
 	}
 	return int64(v*tens[scale-behind]) * int64(1-2*sign), n
+}
+
+// spread returns the 8 digits of a number in the bytes of a word, the first in the lowest.
+func spread(v uint64) uint64 {
+	w := v/10000 | v%10000<<32
+	high := (w * 10486 >> 20) & 0x0000007f0000007f // each half divided by 100
+	w = high | (w-100*high)<<16
+	high = (w * 103 >> 10) & 0x000f000f000f000f // each quarter divided by 10
+	return high | (w-10*high)<<8
+}
+
+// appendDigits appends the first n digits of such a word.
+func appendDigits(dst []byte, digits uint64, n int) []byte {
+	return binary.LittleEndian.AppendUint64(dst, digits|0x3030303030303030)[:len(dst)+n]
+}
+
+// AppendInt is that of package strconv for the base 10.
+func AppendInt(dst []byte, v int64) []byte {
+	if uint64(v) >= 1e8 {
+		return strconv.AppendInt(dst, v, 10)
+	}
+	digits := spread(uint64(v))
+	zeros := bits.TrailingZeros64(digits|1<<56) / 8
+	return appendDigits(dst, digits>>(8*zeros), 8-zeros)
 }

@@ -9,6 +9,7 @@ package text
 import (
 	"errors"
 	"math"
+	"math/bits"
 	"strconv"
 	"unsafe"
 )
@@ -262,16 +263,8 @@ func appendShort(dst []byte, f float64) ([]byte, bool) {
 		dst = append(dst, '-')
 	}
 	whole, fraction := n/scale, n%scale
-	dst = append(strconv.AppendUint(dst, whole, 10), '.')
-	digits := [shortDigits]byte{}
-	for i := shortDigits - 1; i >= 0; i-- {
-		digits[i], fraction = byte('0'+fraction%10), fraction/10
-	}
-	end := shortDigits
-	for digits[end-1] == '0' {
-		end--
-	}
-	return append(dst, digits[:end]...), true
+	digits := spread(fraction) >> (8 * (8 - shortDigits))
+	return appendDigits(append(AppendInt(dst, int64(whole)), '.'), digits, 8-bits.LeadingZeros64(digits)/8), true
 }
 
 // AppendFloat appends the shortest decimal that reads back as f, as encoding/json writes
@@ -289,7 +282,7 @@ func AppendFloat(dst []byte, f float64, bits int) ([]byte, error) {
 	}
 	// Whole numbers of moderate size are the common case and need no shortest search.
 	if i := int64(f); format == 'f' && abs < 1<<53 && float64(i) == f && (i != 0 || !math.Signbit(f)) {
-		return strconv.AppendInt(dst, i, 10), nil
+		return AppendInt(dst, i), nil
 	}
 	if bits == 64 && format == 'f' && abs > 0 && abs < maxShort {
 		if short, ok := appendShort(dst, f); ok {

@@ -106,7 +106,7 @@ func (d *disk) drain(ctx context.Context) (operator.Results, error) {
 	r.found = spill.NewSorter(d.account, onDisk, []vector.SortKey{{Column: d.leftColumn()}, {Column: d.positionColumn()}})
 	err := d.account.Parallel(ctx, spill.Fanout, func() func(int) error {
 		m := &matcher{disk: d, to: r.found.Writer()}
-		return func(i int) error { return m.match(d.left, &d.partitions, i, 0) }
+		return func(i int) error { return m.match(ctx, d.left, &d.partitions, i, 0) }
 	})
 	var cuts *vector.Batch
 	if err == nil {
@@ -131,7 +131,7 @@ type matcher struct {
 }
 
 // match pairs partition i of both sides. parent is the number of right rows in the partition that they were divided from.
-func (m *matcher) match(left, right *spill.Partitions, i, parent int) error {
+func (m *matcher) match(ctx context.Context, left, right *spill.Partitions, i, parent int) error {
 	defer func() {
 		left.Store.Free(left.Of[i])
 		left.Of[i] = nil
@@ -143,7 +143,7 @@ func (m *matcher) match(left, right *spill.Partitions, i, parent int) error {
 	}
 	// Dividing is of no use once most rows have one key.
 	if bytes+indexBytes*int64(rows) > 2*m.account.Work() && right.Depth < spill.MaxDepth && (parent == 0 || rows < parent/2) {
-		return m.divide(left, right, i, rows)
+		return m.divide(ctx, left, right, i, rows)
 	}
 	for len(blocks) > 0 {
 		n, size := 0, int64(0)
@@ -154,7 +154,9 @@ func (m *matcher) match(left, right *spill.Partitions, i, parent int) error {
 			return err
 		}
 		blocks = blocks[n:]
-		m.index.build(&m.search, &m.rows, &m.right, true)
+		if err := m.index.build(ctx, nil, &m.search, &m.rows, &m.right, true); err != nil {
+			return err
+		}
 		if err := left.Store.Each(&m.buf, left.Of[i], m.probe); err != nil {
 			return err
 		}
@@ -162,14 +164,14 @@ func (m *matcher) match(left, right *spill.Partitions, i, parent int) error {
 	return nil
 }
 
-func (m *matcher) divide(left, right *spill.Partitions, i, rows int) error {
+func (m *matcher) divide(ctx context.Context, left, right *spill.Partitions, i, rows int) error {
 	lefts, err := left.Divide(left.Of[i], m.keys.keys)
 	if err != nil {
 		return err
 	}
 	rights, err := right.Divide(right.Of[i], m.right.keys)
 	for k := 0; k < spill.Fanout && err == nil; k++ {
-		err = m.match(lefts, rights, k, rows)
+		err = m.match(ctx, lefts, rights, k, rows)
 		rights.Store.Free(rights.Of[k])
 	}
 	return err

@@ -1,9 +1,12 @@
 package join
 
 import (
+	"cmp"
+	"context"
 	"math/bits"
 	"slices"
 
+	"github.com/runink/runink/pipeline/spill"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -63,11 +66,15 @@ type search struct {
 // indexBytes is about the memory that an index takes for a row, beside a copy of the keys.
 const indexBytes = 32
 
-// build indexes some rows. Without withRows it only tells whether a key is there.
-func (x *index) build(s *search, b *vector.Batch, side *side, withRows bool) {
+// keysAtOnce is how many keys enter a table in one piece.
+const keysAtOnce = 2048
+
+// build indexes some rows, which it may keep. Without withRows it only tells whether a key is there. The workers of a
+// budget share the work; it may be nil.
+func (x *index) build(ctx context.Context, workers *spill.Budget, s *search, b *vector.Batch, side *side, withRows bool) error {
 	x.words, x.partners = nil, partners{}
 	if x.table.Clear(); b.Len == 0 {
-		return
+		return nil
 	}
 	rows := side.keyed(&s.keyed, b)
 	keys := &vector.Batch{Cols: b.Columns(nil, side.keys), Len: b.Len}
@@ -82,26 +89,30 @@ func (x *index) build(s *search, b *vector.Batch, side *side, withRows bool) {
 		}
 		count = 0
 	}
-	if count > 0 && !withRows {
-		return
+	if !withRows {
+		for from := 0; count == 0 && from < keys.Len; from += keysAtOnce {
+			s.piece.Slice(keys, from, min(from+keysAtOnce, keys.Len))
+			x.table.Add(&s.probe, s.piece.Cols, s.piece.Len)
+		}
+		return nil
 	}
 	numbers := make([]int32, keys.Len)
 	if count > 0 {
 		x.findDense(numbers, keys.Cols[0])
-	} else {
-		if withRows {
-			x.table.Reserve(keys.Len)
-		}
-		for from := 0; from < keys.Len; from += 2048 {
-			s.piece.Slice(keys, from, min(from+2048, keys.Len))
-			some, _ := x.table.Add(&s.probe, s.piece.Cols, s.piece.Len)
-			copy(numbers[from:], some)
-		}
-		count = x.table.Len()
-	}
-	if withRows {
 		x.partners = group(numbers, rows, count)
+		return nil
 	}
+	enter := x.table.Adopt(keys)
+	err := cmp.Or(workers, &spill.Budget{}).Parallel(ctx, (keys.Len+keysAtOnce-1)/keysAtOnce, func() func(int) error {
+		var p vector.Probe
+		return func(i int) error {
+			enter(&p, i*keysAtOnce, numbers[i*keysAtOnce:min((i+1)*keysAtOnce, keys.Len)])
+			return nil
+		}
+	})
+	// Where keys repeat, some numbers have no row.
+	x.partners = group(numbers, rows, keys.Len+vector.Bit(!slices.Equal(numbers, vector.Rows(keys.Len))))
+	return err
 }
 
 // group sorts rows by their numbers, of which there are count.

@@ -95,8 +95,9 @@ func (j *Join) collector() operator.Push {
 	s := j.newScatterer()
 	return func(in *vector.Batch, out operator.Output) error {
 		in = loaded.Load(in, j.right.keys)
-		if in = asked.Keep(in, j.withPartner(&look, in), nil); in.Len == 0 {
-			return nil
+		partnered, err := j.withPartner(out.Context(), &look, in)
+		if in = asked.Keep(in, partnered, nil); err != nil || in.Len == 0 {
+			return err
 		}
 		if in = in.Load(in, nil); !j.keepsRight {
 			rows := j.right.keyed(&keyed, in)
@@ -161,10 +162,12 @@ func (j *Join) Seal(ctx context.Context) error {
 		blocks[i] = p.block
 	}
 	j.pieces = nil
-	if err := j.store.Join(&j.rows, blocks); err != nil {
+	if err := j.store.JoinAtOnce(ctx, &j.rows, blocks); err != nil {
 		return err
 	}
-	j.index.build(&search{}, &j.rows, &j.right, !j.onlyAsks())
+	if err := j.index.build(ctx, j.account.Budget, &search{}, &j.rows, &j.right, !j.onlyAsks()); err != nil {
+		return err
+	}
 	if j.keepsRight {
 		j.matched = make([]atomic.Uint32, j.rows.Len/32+1)
 	}

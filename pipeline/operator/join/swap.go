@@ -1,6 +1,7 @@
 package join
 
 import (
+	"context"
 	"sync"
 
 	"github.com/runink/runink/pipeline/operator"
@@ -40,19 +41,19 @@ func (j *Join) Swap() operator.Push {
 }
 
 // withPartner returns the rows of the right side that have a partner, or all if the join does not know the stream.
-func (j *Join) withPartner(s *search, in *vector.Batch) []int32 {
+func (j *Join) withPartner(ctx context.Context, s *search, in *vector.Batch) (_ []int32, err error) {
 	w := &j.wanted
 	if !w.swapped {
-		return vector.Rows(in.Len)
+		return vector.Rows(in.Len), nil
 	}
 	w.once.Do(func() {
 		var all side
 		for i := range j.left.keys {
 			all.keys = append(all.keys, i)
 		}
-		w.asked.build(s, &w.keys, &all, false)
+		err = w.asked.build(ctx, nil, s, &w.keys, &all, false)
 		j.account.Note(w.keys.Size() + indexBytes*int64(w.keys.Len))
 		w.keys = vector.Batch{}
 	})
-	return w.asked.sift(s, in, &j.right)
+	return w.asked.sift(s, in, &j.right), err
 }

@@ -1,0 +1,21 @@
+package text
+
+import (
+	"strconv"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+func TestAppendInt(t *testing.T) {
+	check := func(v int64) {
+		if got := string(AppendInt([]byte("x"), v)); got != "x"+strconv.FormatInt(v, 10) {
+			t.Fatalf("%d is written as %s", v, got)
+		}
+	}
+	for v := range int64(10_002) {
+		check(v - 1)
+		check(v*10_000 + 9_999 - v)
+	}
+	rapid.Check(t, func(t *rapid.T) { check(rapid.Int64().Draw(t, "v")) })
+}
