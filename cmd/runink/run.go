@@ -35,6 +35,7 @@ type runFlags struct {
 	local     bool
 	dryRun    bool
 	reread    bool
+	usage bool
 }
 
 func newRunCmd() *cobra.Command {
@@ -101,6 +102,7 @@ With --wait it shows the program's output instead, and exits with its code.`,
 	fl.StringVar(&f.idFile, "id-file", "", "write the run's id to this file")
 	fl.BoolVarP(&f.wait, "wait", "w", false, "follow the run until it ends")
 	fl.BoolVar(&f.local, "local", false, "run in this process instead")
+	fl.BoolVar(&f.usage, "usage", false, "show time, memory and spilled bytes of each block also after a small local run")
 	fl.BoolVar(&f.reread, "reread", false, "read also what earlier runs have read of sources with resume=true")
 	fl.BoolVar(&f.dryRun, "dry-run", false, "say where it would run; no run is recorded")
 	return c

@@ -13,7 +13,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -115,6 +114,9 @@ func runLocal(c *cobra.Command, file string, f runFlags) error {
 	}
 	if res == nil {
 		return err
+	}
+	if !f.usage && !slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return res.Counts[b.Name].In >= manyRows || res.Usage[b.Name].Spilled > 0 }) {
+		res.Usage = nil
 	}
 	return cmp.Or(err, printLocal(c, p, res))
 }
@@ -265,12 +267,11 @@ type localOutput struct {
 func printLocal(c *cobra.Command, p *plan.Plan, res *engine.LocalResult) error {
 	out := localResult{Counts: map[string]localCount{}, Metrics: res.Metrics, Quality: res.Quality}
 	shown := map[string]*v1.BlockCount{} // what reads files, and what rejected rows
-	if !slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return res.Counts[b.Name].In >= manyRows || res.Usage[b.Name].Spilled > 0 }) {
-		res.Usage = nil
-	}
+	usage := map[string]*v1.BlockCount{}
 	for name, n := range res.Counts {
 		u := res.Usage[name]
 		out.Counts[name] = localCount{In: n.In, Out: n.Out, Rejected: n.Rejected, Bytes: n.Bytes, Why: n.Why, WhyRows: n.WhyRows, Seconds: u.Busy.Seconds(), Memory: u.Memory, Spilled: u.Spilled}
+		usage[name] = &v1.BlockCount{In: n.In, BusyMicros: u.Busy.Microseconds(), Memory: u.Memory, Spilled: u.Spilled}
 		if kind := p.Find(name).Kind; n.Bytes > 0 && !kind.Output() || kind == plan.KindDiscard || len(n.Rejected) > 0 {
 			shown[name] = &v1.BlockCount{In: n.In, Out: n.Out, Rejected: n.Rejected, Why: n.Why, WhyRows: n.WhyRows}
 		}
@@ -291,27 +292,18 @@ func printLocal(c *cobra.Command, p *plan.Plan, res *engine.LocalResult) error {
 			fmt.Fprintln(w)
 		}
 		printCounts(w, shown)
-		printUsage(w, p, res)
+		var blocks []string
+for _, b := range p.Blocks {
+blocks = append(blocks, b.Name)
+}
+printUsage(w, blocks, usage)
 		printQuality(w, runs.QualityOf(res.Quality))
 		printMetrics(w, res.Metrics)
 	})
 }
 
-// manyRows is the input of a block from which the summary says where time and memory went.
+// manyRows is the input of a block from which the summary says where time and memory went without being asked.
 const manyRows = 100_000
-
-func printUsage(w io.Writer, p *plan.Plan, res *engine.LocalResult) {
-	if res.Usage == nil {
-		return
-	}
-	fmt.Fprintln(w)
-	row(w, "BLOCK", "ROWS", "TIME", "MEMORY", "SPILLED")
-	for _, b := range p.Blocks {
-		if u, n := res.Usage[b.Name], res.Counts[b.Name]; n.In > 0 {
-			row(w, b.Name, n.In, u.Busy.Round(time.Millisecond), size(u.Memory), size(u.Spilled))
-		}
-	}
-}
 
 func printMetrics(w io.Writer, bySlice map[string][]sdk.Metric) {
 	if len(bySlice) == 0 {

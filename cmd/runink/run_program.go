@@ -63,7 +63,7 @@ func (f *programFlags) addNeeds(c *cobra.Command) {
 func checkRunFlags(c *cobra.Command, program bool) error {
 	other, what := needsFlags+" nodes name tty", "a program after --"
 	if program {
-		other, what = "param input secret scenario local reread", "a pipeline"
+		other, what = "param input secret scenario local reread usage", "a pipeline"
 	}
 	for name := range strings.FieldsSeq(other) {
 		if c.Flags().Changed(name) {

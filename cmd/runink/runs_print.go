@@ -10,6 +10,7 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/overview"
 	"github.com/runink/runink/internal/quality"
 )
 
@@ -42,6 +43,7 @@ func printRun(w io.Writer, r *v1.Run) {
 	if len(r.Counts) > 0 {
 		fmt.Fprintln(w)
 		printCounts(w, r.Counts)
+		printUsage(w, slices.Sorted(maps.Keys(r.Counts)), r.Counts)
 	}
 	printQuality(w, r.Quality)
 	if len(r.Outputs) > 0 {
@@ -60,6 +62,20 @@ func printCounts(w io.Writer, counts map[string]*v1.BlockCount) {
 			why += fmt.Sprintf(" (%d)", c.WhyRows)
 		}
 		row(w, b, c.In, c.Out, rejections(c), why)
+	}
+}
+
+// printUsage shows where time and memory went, if that was measured.
+func printUsage(w io.Writer, blocks []string, counts map[string]*v1.BlockCount) {
+	blocks = slices.DeleteFunc(blocks, func(b string) bool { return counts[b].GetBusyMicros() == 0 })
+	if len(blocks) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
+	row(w, "BLOCK", "ROWS", "TIME", "MEMORY", "SPILLED")
+	for _, b := range blocks {
+		c := counts[b]
+		row(w, b, c.In, overview.Busy(c.BusyMicros), size(c.Memory), size(c.Spilled))
 	}
 }
 

@@ -22,7 +22,8 @@ import (
 //   - 2: the cluster's state version itself, in tables and snapshots; retention, runs that are deleted,
 //     operators on record, schedules, notices, sessions of people who log in, authorities and keys that seal secrets that
 //     are replaced, logs that are stored with their runs.
-//   - 3: quotas of stored bytes, audit records that are held for each herd, herds that are deleted with all they own.
+//   - 3: quotas of stored bytes, audit records that are held for each herd, herds that are deleted with all they own,
+//     time and memory of blocks.
 const StateVersion = 3
 
 const (

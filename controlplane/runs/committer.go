@@ -160,6 +160,9 @@ func totals(all []model.NamedSlice) map[string]model.Count {
 		for b, c := range s.Counts {
 			t := out[b]
 			t.In, t.Out, t.Bytes = t.In+c.In, t.Out+c.Out, t.Bytes+c.Bytes
+			t.Usage.BusyMicros += c.Usage.BusyMicros
+			t.Usage.Memory += c.Usage.Memory
+			t.Usage.Spilled += c.Usage.Spilled
 			if c.WhyRows > t.WhyRows || c.WhyRows == t.WhyRows && c.Why < t.Why {
 				t.Why, t.WhyRows = c.Why, c.WhyRows
 			}

@@ -36,10 +36,11 @@ func toTime(t time.Time) *timestamppb.Timestamp {
 	return timestamppb.New(t)
 }
 
-func fromStatus(s *apiv1.SliceStatus) lifecycle.SliceReport {
+// fromStatus leaves out what replicas of an earlier state version would drop.
+func fromStatus(s *apiv1.SliceStatus, version uint16) lifecycle.SliceReport {
 	r := lifecycle.SliceReport{
 		Run: s.Run, Slice: s.Slice, Epoch: s.Epoch, Phase: s.Phase, Detail: s.Detail,
-		Started: fromTime(s.Started), Ended: fromTime(s.Ended), Silent: s.Silent,
+		Started: fromTime(s.Started), Ended: fromTime(s.Ended), Silent: s.Silent && version >= 2,
 	}
 	if e := s.Exit; e != nil {
 		r.Exit = &model.Exit{Reason: e.Reason, Code: e.Code, Signal: e.Signal, Message: e.Message, Hint: e.Hint, Block: e.Block, Kind: e.Kind}
@@ -49,7 +50,11 @@ func fromStatus(s *apiv1.SliceStatus) lifecycle.SliceReport {
 		if r.Counts == nil {
 			r.Counts = map[string]model.Count{}
 		}
-		r.Counts[b] = model.Count{In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.Why, WhyRows: c.WhyRows, Measures: c.Measures}
+		n := model.Count{In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.Why, WhyRows: c.WhyRows, Measures: c.Measures}
+if version >= 3 {
+n.Usage = model.BlockUsage{BusyMicros: c.BusyMicros, Memory: c.Memory, Spilled: c.Spilled}
+}
+r.Counts[b] = n
 	}
 	for _, p := range s.Parts {
 		r.Parts = append(r.Parts, model.Part{Block: p.Block, Slice: s.Slice, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest})
@@ -75,7 +80,10 @@ func toCounts(in map[string]model.Count) map[string]*apiv1.BlockCount {
 	}
 	out := make(map[string]*apiv1.BlockCount, len(in))
 	for b, c := range in {
-		out[b] = &apiv1.BlockCount{In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.Why, WhyRows: c.WhyRows}
+		out[b] = &apiv1.BlockCount{
+In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.Why, WhyRows: c.WhyRows,
+BusyMicros: c.Usage.BusyMicros, Memory: c.Usage.Memory, Spilled: c.Usage.Spilled,
+}
 	}
 	return out
 }

@@ -375,8 +375,7 @@ func (s *session) record(ctx context.Context, all map[lifecycle.AttemptKey]*apiv
 	version := min(v.StateVersion(), 2)
 	reports := make([]lifecycle.SliceReport, 0, len(all))
 	for _, st := range all {
-		r := fromStatus(st)
-		r.Silent = r.Silent && version >= 2 // a replica of the release before would leave it out of its state
+		r := fromStatus(st, v.StateVersion())
 		if spec, ok, err := s.t.m.tables.Specs.Get(v, model.SpecPrefix+st.Run); err != nil {
 			return err
 		} else if ok && spec.Trace != nil {

@@ -72,6 +72,18 @@ func Size(n int64) string {
 	return fmt.Sprintf("%.1f %s", f, units[i])
 }
 
+// Busy writes the time of a block: "0.04 ms", "37 ms" or "12.5 s".
+func Busy(micros int64) string {
+	switch ms := float64(micros) / 1e3; {
+	case ms < 10:
+		return fmt.Sprintf("%.2f ms", ms)
+	case ms < 1000:
+		return fmt.Sprintf("%.0f ms", ms)
+	default:
+		return fmt.Sprintf("%.1f s", ms/1e3)
+	}
+}
+
 // Duration writes "under 0.1 s", "0.4 s", "42 s", "3 min 05 s", "2 h 07 min" or "3 d 04 h".
 func Duration(d time.Duration) string {
 	s := int64(d.Seconds())

@@ -163,6 +163,10 @@ type Count struct {
 	Why      string           `json:"why,omitempty"`      // the most frequent reason of rejection
 	WhyRows  int64            `json:"why_rows,omitempty"` // rows rejected for it
 	Measures []int64          `json:"measures,omitempty"` // by quality rule of the block; see quality.Count
+
+	BusyMicros int64 `json:"busy,omitempty"`    // of all workers together
+	Memory     int64 `json:"memory,omitempty"`  // the most bytes of rows that it has held
+	Spilled    int64 `json:"spilled,omitempty"` // bytes written to disk
 }
 
 // Progress is sent at most a few times a second; only the newest matters.

@@ -184,7 +184,7 @@ func (s *slice) refused(r *engine.Refusal) (*slicechan.Done, error) {
 		counts[out.Block] = count
 		done.Parts = append(done.Parts, slicechan.Part{Block: out.Block, Rows: count.Out, Bytes: count.Bytes, Digest: "sha256:" + hex.EncodeToString(sum.Sum(nil))})
 	}
-	done.Counts = wireCounts(counts)
+	done.Counts = wireCounts(counts, nil)
 	return done, nil
 }
 

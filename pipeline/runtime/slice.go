@@ -327,7 +327,7 @@ func (s *slice) reportProgress(r *engine.Run, steps *sdk.Context) (stop func()) 
 				continue
 			}
 			last = sum
-			if _, err := s.out.send(slicechan.Up{Progress: &slicechan.Progress{Counts: wireCounts(counts), Times: wireTimes(r)}}); err != nil {
+			if _, err := s.out.send(slicechan.Up{Progress: &slicechan.Progress{Counts: wireCounts(counts, r.Usage()), Times: wireTimes(r)}}); err != nil {
 				s.log.Warn("progress was not sent", "error", err)
 				return
 			}
@@ -340,10 +340,20 @@ func (s *slice) reportProgress(r *engine.Run, steps *sdk.Context) (stop func()) 
 	}
 }
 
-func wireCounts(counts map[string]engine.Count) map[string]slicechan.Count {
+// usageBlocks is the most blocks of a slice that reports their usage. The counts of a larger one may fill the packet.
+const usageBlocks = 256
+
+func wireCounts(counts map[string]engine.Count, usage map[string]engine.Usage) map[string]slicechan.Count {
+	if len(counts) > usageBlocks {
+		usage = nil
+	}
 	m := make(map[string]slicechan.Count, len(counts))
 	for name, c := range counts {
-		m[name] = slicechan.Count{In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.Why, WhyRows: c.WhyRows, Measures: c.Measures}
+		u := usage[name]
+m[name] = slicechan.Count{
+In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.Why, WhyRows: c.WhyRows, Measures: c.Measures,
+BusyMicros: u.Busy.Microseconds(), Memory: u.Memory, Spilled: u.Spilled,
+}
 	}
 	return m
 }
@@ -405,7 +415,7 @@ func (s *slice) done(o *engine.Outcome, times *slicechan.Times) (*slicechan.Done
 			return nil, &engine.BlockError{Block: name, Err: errs.E(errs.Exhausted, "finish output", "%s: %w", name, err)}
 		}
 	}
-	d := &slicechan.Done{Counts: wireCounts(o.Counts), Times: times}
+	d := &slicechan.Done{Counts: wireCounts(o.Counts, o.Usage), Times: times}
 	for _, p := range o.Parts {
 		d.Parts = append(d.Parts, slicechan.Part{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest})
 	}

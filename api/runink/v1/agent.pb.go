@@ -920,6 +920,9 @@ type BlockCount struct {
 	Why           string                 `protobuf:"bytes,5,opt,name=why,proto3" json:"why,omitempty"`                                                                                      // the most frequent reason of rejection
 	WhyRows       int64                  `protobuf:"varint,6,opt,name=why_rows,json=whyRows,proto3" json:"why_rows,omitempty"`                                                              // rows rejected for it
 	Measures      []int64                `protobuf:"varint,7,rep,packed,name=measures,proto3" json:"measures,omitempty"`                                                                    // one for each quality rule of the block; only in reports of agents
+	BusyMicros    int64                  `protobuf:"varint,8,opt,name=busy_micros,json=busyMicros,proto3" json:"busy_micros,omitempty"`                                                     // time that workers have spent in the block, all together; 0: not measured
+	Memory        int64                  `protobuf:"varint,9,opt,name=memory,proto3" json:"memory,omitempty"`                                                                               // the most bytes of rows that it has held, added up over its slices
+	Spilled       int64                  `protobuf:"varint,10,opt,name=spilled,proto3" json:"spilled,omitempty"`                                                                            // bytes that it has written to temporary files
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1001,6 +1004,27 @@ func (x *BlockCount) GetMeasures() []int64 {
 		return x.Measures
 	}
 	return nil
+}
+
+func (x *BlockCount) GetBusyMicros() int64 {
+	if x != nil {
+		return x.BusyMicros
+	}
+	return 0
+}
+
+func (x *BlockCount) GetMemory() int64 {
+	if x != nil {
+		return x.Memory
+	}
+	return 0
+}
+
+func (x *BlockCount) GetSpilled() int64 {
+	if x != nil {
+		return x.Spilled
+	}
+	return 0
 }
 
 type OutputPart struct {
@@ -2918,7 +2942,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"userMicros\x12#\n" +
 	"\rsystem_micros\x18\x02 \x01(\x03R\fsystemMicros\x12\x1f\n" +
 	"\vpeak_memory\x18\x03 \x01(\x03R\n" +
-	"peakMemory\"\x8b\x02\n" +
+	"peakMemory\"\xde\x02\n" +
 	"\n" +
 	"BlockCount\x12\x0e\n" +
 	"\x02in\x18\x01 \x01(\x03R\x02in\x12\x10\n" +
@@ -2927,7 +2951,12 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x05bytes\x18\x04 \x01(\x03R\x05bytes\x12\x10\n" +
 	"\x03why\x18\x05 \x01(\tR\x03why\x12\x19\n" +
 	"\bwhy_rows\x18\x06 \x01(\x03R\awhyRows\x12\x1a\n" +
-	"\bmeasures\x18\a \x03(\x03R\bmeasures\x1a;\n" +
+	"\bmeasures\x18\a \x03(\x03R\bmeasures\x12\x1f\n" +
+	"\vbusy_micros\x18\b \x01(\x03R\n" +
+	"busyMicros\x12\x16\n" +
+	"\x06memory\x18\t \x01(\x03R\x06memory\x12\x18\n" +
+	"\aspilled\x18\n" +
+	" \x01(\x03R\aspilled\x1a;\n" +
 	"\rRejectedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"d\n" +

@@ -104,6 +104,12 @@ func TestWebPageInABrowser(t *testing.T) {
 	if !b.Is("document.activeElement.matches('.actions a')") {
 		t.Error("an update took the focus away")
 	}
+	if !b.Is(`/search\s+[\d.]+ m?s/.test(document.querySelector('#usage').innerText)`) {
+		t.Error("the page does not show the time of the filter")
+	}
+	if out := d.typed("ps", slow); !regexp.MustCompile(`SPILLED\n(.*\n)*search +400000 +[\d.]+ m?s `).MatchString(out) {
+		t.Errorf("runink ps does not show the time of the filter:\n%s", out)
+	}
 	b.Look("succeeded")
 	b.Enter("#outputs a[href$=rejected]", "")
 	b.See(".sample", "search")

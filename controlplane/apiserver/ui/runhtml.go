@@ -36,6 +36,7 @@ func (v *runView) live() g.Node {
 			return h.Section(h.Class("wide"), h.ID("graph"), h.H2(g.Text("Pipeline")), h.Div(h.Class("scroll"), v.Graph.svg()))
 		}),
 		g.Iff(len(v.Blocks) > 0, v.rows),
+		g.Iff(slices.ContainsFunc(v.Blocks, blockRow.measured), v.usage),
 		g.Iff(len(v.GetQuality()) > 0, v.quality),
 		g.Iff(len(v.GetOutputs()) > 0, v.outputs),
 		section("slices", "Slices", []string{"Slice", "State", "Node", "Region|number wide", "Attempt|number", "Message|wide rest"}, g.Map(v.Slices, sliceRow.html)),
@@ -99,6 +100,26 @@ func (v *runView) rows() g.Node {
 			g.If(known, cell("text wide", g.Text(reads))), number(b.In), number(b.Out), cell("number wide", orDash(v.rate(b))),
 			cell(alarming("number", b.Rejected > 0), g.Text(count(b.Rejected))), cell("text wide", g.Text(b.Why)),
 		)
+	}))
+}
+
+func (b blockRow) measured() bool { return b.BusyMicros > 0 }
+
+func (v *runView) usage() g.Node {
+	size := func(n int64) g.Node {
+		if n == 0 {
+			return cell("number", orDash(""))
+		}
+		return cell("number", g.Text(overview.Size(n)))
+	}
+	columns := []string{"Block", "Time|number", "Memory|number", "Spilled|number", "Share of the time|wide rest"}
+	var all int64
+	for _, b := range v.Blocks {
+		all += b.BusyMicros
+	}
+	return section("usage", "Time and memory", columns, g.Map(v.Blocks, func(b blockRow) g.Node {
+		return g.If(b.measured(), h.Tr(rowHead(g.Text(b.Name)), cell("number", g.Text(overview.Busy(b.BusyMicros))), size(b.Memory), size(b.Spilled),
+			cell("wide", g.Textf("%.0f %%", 100*float64(b.BusyMicros)/float64(all)))))
 	}))
 }
 

@@ -29,6 +29,8 @@ type blockRow struct {
 	Reads             []string // names of the blocks that its rows come from
 	In, Out, Rejected int64
 	Why               string // most were rejected
+
+	BusyMicros, Memory, Spilled int64
 }
 
 type sliceRow struct {
@@ -76,7 +78,7 @@ func (v runView) WhyTitle() string {
 }
 
 func blockOf(name string, c *v1.BlockCount) blockRow {
-	b := blockRow{Name: name, In: c.GetIn(), Out: c.GetOut(), Why: c.GetWhy()}
+	b := blockRow{Name: name, In: c.GetIn(), Out: c.GetOut(), Why: c.GetWhy(), BusyMicros: c.GetBusyMicros(), Memory: c.GetMemory(), Spilled: c.GetSpilled()}
 	for _, n := range c.GetRejected() {
 		b.Rejected += n
 	}
