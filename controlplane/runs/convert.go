@@ -51,10 +51,10 @@ func fromStatus(s *apiv1.SliceStatus, version uint16) lifecycle.SliceReport {
 			r.Counts = map[string]model.Count{}
 		}
 		n := model.Count{In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.Why, WhyRows: c.WhyRows, Measures: c.Measures}
-if version >= 3 {
-n.Usage = model.BlockUsage{BusyMicros: c.BusyMicros, Memory: c.Memory, Spilled: c.Spilled}
-}
-r.Counts[b] = n
+		if version >= 3 {
+			n.Usage = model.BlockUsage{BusyMicros: c.BusyMicros, Memory: c.Memory, Spilled: c.Spilled}
+		}
+		r.Counts[b] = n
 	}
 	for _, p := range s.Parts {
 		r.Parts = append(r.Parts, model.Part{Block: p.Block, Slice: s.Slice, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest})
@@ -81,9 +81,9 @@ func toCounts(in map[string]model.Count) map[string]*apiv1.BlockCount {
 	out := make(map[string]*apiv1.BlockCount, len(in))
 	for b, c := range in {
 		out[b] = &apiv1.BlockCount{
-In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.Why, WhyRows: c.WhyRows,
-BusyMicros: c.Usage.BusyMicros, Memory: c.Usage.Memory, Spilled: c.Usage.Spilled,
-}
+			In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.Why, WhyRows: c.WhyRows,
+			BusyMicros: c.Usage.BusyMicros, Memory: c.Usage.Memory, Spilled: c.Usage.Spilled,
+		}
 	}
 	return out
 }

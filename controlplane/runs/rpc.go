@@ -121,7 +121,14 @@ func (m *Manager) specOf(ctx context.Context, v barn.View, req *apiv1.SubmitRunR
 	if err == nil && m.cfg.OneNode {
 		admission.Waive(s)
 	}
-	return s, err
+	if err != nil {
+		return nil, err
+	}
+	t, err := m.leading("submit run")
+	if err != nil {
+		return nil, err
+	}
+	return t.placement.FirstFit(v, admission.MemoryChoices(s, p))
 }
 
 // onPaper says where a run would be placed now. It records nothing.

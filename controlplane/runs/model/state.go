@@ -220,14 +220,14 @@ type Count struct {
 	Why      string           `json:"why,omitempty"`
 	WhyRows  int64            `json:"why_rows,omitempty"`
 	Measures []int64          `json:"measures,omitempty"` // by quality rule of the block; only in state version 2
-	Usage BlockUsage `json:"usage,omitzero"` // from state version 3 on
+	Usage    BlockUsage       `json:"usage,omitzero"`     // from state version 3 on
 }
 
 // BlockUsage is what a block has taken.
 type BlockUsage struct {
 	BusyMicros int64 `json:"busy,omitempty"`
-	Memory int64 `json:"memory,omitempty"`
-	Spilled int64 `json:"spilled,omitempty"`
+	Memory     int64 `json:"memory,omitempty"`
+	Spilled    int64 `json:"spilled,omitempty"`
 }
 
 // Part is one staged output, stored on a majority of the control nodes.

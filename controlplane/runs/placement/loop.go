@@ -3,6 +3,7 @@ package placement
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -80,12 +81,46 @@ func (l *Loop) Try(v barn.View, spec *model.Spec) ([]scheduler.Placement, []sche
 	if err := p.load(v); err != nil {
 		return nil, nil, err
 	}
+	placed, unplaced := p.try(spec)
+	return placed, unplaced, nil
+}
+
+func (p *placer) try(spec *model.Spec) ([]scheduler.Placement, []scheduler.Unplaced) {
 	var groups []scheduler.Group
 	for i := range spec.Regions {
 		groups = append(groups, groupOf(spec, i))
 	}
-	placed, unplaced := scheduler.Place(p.st, groups)
-	return placed, unplaced, nil
+	return scheduler.Place(p.st, groups)
+}
+
+// FirstFit returns the first of some forms of a run that can be placed at once. If the run must wait in any case, that is the
+// first for which the nodes and the quota have room when nothing else runs, or else the last.
+func (l *Loop) FirstFit(v barn.View, choices []*model.Spec) (*model.Spec, error) {
+	if len(choices) == 1 {
+		return choices[0], nil
+	}
+	p := &placer{cfg: &l.cfg}
+	if err := p.load(v); err != nil {
+		return nil, err
+	}
+	return p.firstFit(choices), nil
+}
+
+func (p *placer) firstFit(choices []*model.Spec) *model.Spec {
+	for range 2 {
+		for _, spec := range choices {
+			if _, unplaced := p.try(spec); len(unplaced) == 0 {
+				return spec
+			}
+		}
+		for _, slices := range p.placed {
+			for key := range slices {
+				run, slice, _ := strings.Cut(key, "/")
+				p.st.Release(run, slice)
+			}
+		}
+	}
+	return choices[len(choices)-1]
 }
 
 // forecast keeps the last result of scheduler.Forecast, which many users may ask for at once.
