@@ -464,9 +464,9 @@ func (t *attempt) statusLocked(phase, detail string) *apiv1.SliceStatus {
 		s.Counts = make(map[string]*apiv1.BlockCount, len(counts))
 		for b, c := range counts {
 			s.Counts[b] = &apiv1.BlockCount{
-In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.Why, WhyRows: c.WhyRows, Measures: c.Measures,
-BusyMicros: c.BusyMicros, Memory: c.Memory, Spilled: c.Spilled,
-}
+				In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.Why, WhyRows: c.WhyRows, Measures: c.Measures,
+				BusyMicros: c.BusyMicros, Memory: c.Memory, Spilled: c.Spilled,
+			}
 		}
 	}
 	if phase != "exited" || t.rec.Exit == nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/runink/runink/controlplane/runs/admission"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/quality"
 	"github.com/runink/runink/pipeline/engine"
@@ -24,7 +25,8 @@ func newPlanCmd() *cobra.Command {
 		Short: "Show what a pipeline becomes: slices, edges, constraints",
 		Long: `Plan compiles a pipeline and shows how it will run: which blocks are fused into which
 slice, which edges cross slices, what each slice needs of its node, where rejected
-rows go, and which work the planner saves. It runs nothing.`,
+rows go, and which work the planner saves. It runs nothing. A slice without memory=
+can have a range of memory: it gets the upper end if the run's inputs are large.`,
 		Example: `  runink plan flights.dsl
   runink plan -o json flights.dsl | jq '.[0].slices'`,
 		Args: cobra.ExactArgs(1),
@@ -117,7 +119,11 @@ func printPlan(w io.Writer, p *plan.Plan, dir string) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "\nSLICE\tREGION\tCPU\tMEMORY\tPLACEMENT\tBLOCKS")
 	for _, s := range p.Slices {
-		fmt.Fprintf(t, "%s\t%d\t%s\t%s\t%s\t%s\n", s.Name, s.Region, planCPU(s.Requires), planMemory(s.Requires), slicePlacement(s), strings.Join(s.Blocks, ", "))
+		memory := planMemory(s.Requires)
+		if extra := admission.ExtraMemory(p, &s); extra > 0 {
+			memory += " to " + planMemory(plan.Requires{Memory: plan.DefaultMemory + extra})
+		}
+		fmt.Fprintf(t, "%s\t%d\t%s\t%s\t%s\t%s\n", s.Name, s.Region, planCPU(s.Requires), memory, slicePlacement(s), strings.Join(s.Blocks, ", "))
 	}
 	fmt.Fprintln(t, "\nBLOCK\tKIND\tREADS\tMAKES\tREJECTS\tWHAT")
 	for _, b := range p.Blocks {
@@ -125,7 +131,7 @@ func printPlan(w io.Writer, p *plan.Plan, dir string) error {
 	}
 	fmt.Fprintln(t, "\nEDGE\tFROM\tTO\tCARRIES\tWAY")
 	for _, e := range p.Edges {
-		if e.Port != "" {
+		if e.Letters() {
 			continue // shown with the block
 		}
 		way := "in memory"
@@ -240,7 +246,7 @@ func blockReads(p *plan.Plan, b plan.Block) string {
 	}
 	var in []string
 	for _, e := range p.Edges {
-		if e.To != b.Name || e.Port != "" || e.Copy > 0 {
+		if e.To != b.Name || e.Letters() || e.Copy > 0 {
 			continue
 		}
 		s := e.From

@@ -35,7 +35,7 @@ type runFlags struct {
 	local     bool
 	dryRun    bool
 	reread    bool
-	usage bool
+	usage     bool
 }
 
 func newRunCmd() *cobra.Command {

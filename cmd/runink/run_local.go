@@ -293,10 +293,10 @@ func printLocal(c *cobra.Command, p *plan.Plan, res *engine.LocalResult) error {
 		}
 		printCounts(w, shown)
 		var blocks []string
-for _, b := range p.Blocks {
-blocks = append(blocks, b.Name)
-}
-printUsage(w, blocks, usage)
+		for _, b := range p.Blocks {
+			blocks = append(blocks, b.Name)
+		}
+		printUsage(w, blocks, usage)
 		printQuality(w, runs.QualityOf(res.Quality))
 		printMetrics(w, res.Metrics)
 	})

@@ -141,7 +141,7 @@ func lineageOf(o runs.Outcome) (json.RawMessage, error) {
 func lineageEdges(edges []plan.Edge, counts map[string]model.Count, at map[string]int) []governance.Edge {
 	into := map[string]int{}
 	for _, e := range edges {
-		if e.Port == "" {
+		if !e.Letters() {
 			into[e.To]++
 		}
 	}
@@ -150,14 +150,14 @@ func lineageEdges(edges []plan.Edge, counts map[string]model.Count, at map[strin
 	for _, e := range edges {
 		var rows int64
 		switch {
-		case e.Port != "":
+		case e.Letters():
 			rows = rejectedBy(edges, e, counts[e.From].Rejected)
 		case into[e.To] == 1:
 			rows = counts[e.To].In
 		default:
 			rows = counts[e.From].Out
 		}
-		if rows == 0 && (e.Port != "" || into[e.To] > 1) {
+		if rows == 0 && (e.Letters() || into[e.To] > 1) {
 			continue
 		}
 		k := [2]int{at[e.From], at[e.To]}

@@ -1,5 +1,6 @@
 # What each user of each account has reserved and used. Run it with:
 # runink accounting > jobs.jsonl && runink run --local usage.dsl
+@nulls(sql)
 Feature: Use of the cluster
 
   Scenario: Hours by account and user

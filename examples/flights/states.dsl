@@ -1,5 +1,6 @@
 # The ten states from which flights leave latest, of two files and without Go. Run it with:
 # runink run --local states.dsl
+@nulls(sql)
 Feature: Late flights by state
 
   Scenario: The latest ten

@@ -1,5 +1,5 @@
 # A model gives each support ticket a topic. README.md says how to run it.
-@herd("support") @owner("support@example.org")
+@herd("support") @owner("support@example.org") @nulls(sql)
 Feature: The topics of support tickets
 
   @param("sure", type=float, default=0.7)

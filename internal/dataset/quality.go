@@ -24,7 +24,7 @@ func upstreamOf(p *plan.Plan, block string) map[string]bool {
 	upstream := map[string]bool{block: true}
 	for queue := []string{block}; len(queue) > 0; queue = queue[1:] {
 		for _, e := range p.Edges {
-			if e.To == queue[0] && e.Port == "" && !upstream[e.From] {
+			if e.To == queue[0] && !e.Letters() && !upstream[e.From] {
 				upstream[e.From], queue = true, append(queue, e.From)
 			}
 		}

@@ -6,6 +6,8 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 )
 
 // The masks that a contract can choose for a column. The default is Redact.
@@ -40,4 +42,21 @@ func Mask(how, value string, key []byte) string {
 func Subject(value string) string {
 	sum := sha256.Sum256([]byte("runink subject\x00" + strings.ToLower(strings.TrimSpace(value))))
 	return hex.EncodeToString(sum[:12])
+}
+
+// HasWord reports whether a text has one of some values where no letter or digit touches it. No value may be empty.
+func HasWord(text string, values []string) bool {
+	inWord := func(r rune, _ int) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }
+	for _, value := range values {
+		for from := 0; ; from++ {
+			at := strings.Index(text[from:], value)
+			if at < 0 {
+				break
+			}
+			if from += at; !inWord(utf8.DecodeLastRuneInString(text[:from])) && !inWord(utf8.DecodeRuneInString(text[from+len(value):])) {
+				return true
+			}
+		}
+	}
+	return false
 }

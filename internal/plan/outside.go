@@ -16,6 +16,8 @@ type Outside struct {
 	// Namespace and Name are the dataset's by OpenLineage's naming rules.
 	Namespace string `json:"namespace,omitempty"`
 	Name      string `json:"name,omitempty"`
+	// Retry is nil where a request that fails is not repeated.
+	Retry *Retry `json:"retry,omitempty"`
 }
 
 // ConnectorMemory is what a slice with a connector gets beside its memory, in bytes.

@@ -300,6 +300,9 @@ func (f *form) outside(o *Outside) {
 	f.bool(&o.Resume)
 	f.str(&o.Namespace)
 	f.str(&o.Name)
+	if f.version >= 3 {
+		formOpt(f, &o.Retry, (*form).retry)
+	}
 }
 
 func (f *form) step(s *Step) {

@@ -325,13 +325,6 @@ type Step struct {
 	Retry    *Retry  `json:"retry,omitempty"`
 }
 
-// Retry says how a Go step is called again after an error that can pass.
-type Retry struct {
-	Times   int   `json:"times"`
-	Backoff int64 `json:"backoff"` // nanoseconds before the first time; they double
-	Budget  int64 `json:"budget"`  // nanoseconds from the first call, after which none begins
-}
-
 // Gathers reports whether the step must have seen every row before it puts out its first.
 func (s *Step) Gathers() bool {
 	switch s.Kind {

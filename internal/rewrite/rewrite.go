@@ -35,12 +35,17 @@ type Request struct {
 	// Subjects are values of pii.Subject. A row is left out if a pii column or one of Columns has such a value.
 	Subjects []string
 	Columns  []string
+	// Words are in lower case. A row is also left out if one of the columns Quotes has such a word.
+	Words, Quotes []string
 	// MaxRows ends the copy after so many rows, if it is above 0.
 	MaxRows int64
 }
 
 // Result counts the rows of a part.
-type Result struct{ Kept, Dropped int64 }
+type Result struct {
+	Kept, Dropped int64
+	ByWords       int64 // of the dropped ones
+}
 
 // Of returns the request that copies a part of a sink as it is. uri is the sink's, with the run's parameters.
 func Of(p *plan.Plan, sink *plan.Block, uri string) Request {

@@ -55,7 +55,7 @@ func (s *scenario) annotates(b *block, a *lang.Annotation, also []string) {
 // several records or streams.
 func (b *block) dataset() string {
 	for len(b.inputs) == 1 {
-		if b = b.inputs[0].block; b.Step != nil && b.Step.Kind == plan.StepAggregate {
+		if b = b.inputs[0].block; b.Step != nil && (b.Step.Kind == plan.StepAggregate || len(b.inputs) > 0 && b.inputs[0].port == "rejected") {
 			break
 		}
 	}

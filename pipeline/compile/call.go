@@ -68,7 +68,7 @@ func (c *call) Join(kinds ...string) (name string, fields []plan.Field) {
 		return "", nil
 	}
 	b.rightIn = b.right.schema
-	return strings.ReplaceAll(snakeCase(b.right.block.Name), "-", "_"), plainFields(b.rightIn)
+	return strings.NewReplacer("-", "_", ".", "_").Replace(snakeCase(b.right.block.Name)), plainFields(b.rightIn)
 }
 
 func (c *call) MadeOfRight(field, from string) {

@@ -129,7 +129,9 @@ func (s *scenario) sampleOf(b *block) (connect.Sample, error) {
 		variable = plan.SecretVariable(path) // a local run looks there, too
 		e.Auth = os.Getenv(variable)
 	}
-	look, err := connect.Look(s.world.ctx, e, Sampling(cmp.Or(b.How().Form, b.Format), namesArchive(b)))
+	how := Sampling(cmp.Or(b.How().Form, b.Format), namesArchive(b))
+	how.Retry = b.Outside.Retry
+	look, err := connect.Look(s.world.ctx, e, how)
 	if err != nil && variable != "" && e.Auth == "" {
 		hint := orElse(errs.HintOf(err), "write a contract")
 		return look, errs.E(errs.KindOf(err), "look without its secret", "%w", err).WithHint("%s; or set the variable %s to the secret's value", hint, variable)

@@ -328,7 +328,7 @@ func (s *scenario) nameSlices() {
 		sl := &s.slices[i]
 		name := sl.Blocks[0]
 		for _, b := range sl.Blocks {
-			if s.byName[b].Kind == plan.KindStep {
+			if s.byName[b].Kind == plan.KindStep && !s.byName[b].isPort() {
 				name = b
 				break
 			}

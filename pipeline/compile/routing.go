@@ -1,6 +1,7 @@
 package compile
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -60,7 +61,7 @@ func (s *scenario) covered(b *block) {
 }
 
 func (s *scenario) edge(from *stream, to *block, input int) {
-	e := plan.Edge{From: from.block.Name, To: to.Name, Input: input}
+	e := plan.Edge{From: from.block.Name, Port: from.port, To: to.Name, Input: input}
 	if from.schema != nil {
 		e.Schema = from.schema.Name
 	}
@@ -86,6 +87,7 @@ func (s *scenario) failures() {
 	}
 	for _, b := range s.blocks {
 		beside := serving[b]
+		s.unusedPort(b)
 		if len(b.fails) == 0 {
 			if b.OnError != "" && b.Kind != plan.KindDLQ {
 				b.OnError = "" // nothing can fail: no exit is needed
@@ -130,15 +132,14 @@ func (s *scenario) leaveOutEmpty() {
 // exits makes the edges of a block's failures to dead letters.
 func (s *scenario) exits(b, beside, everything *block, named map[string]*block) {
 	explicit := b.OnError == "dlq"
+	b.OnError = ""
 	var open []string // kinds without an exit
 	for _, f := range merged(b.fails) {
-		to := beside
-		for _, d := range []*block{named[b.Name+"."+f.port], named[b.Name], everything} {
-			if to == nil {
-				to = d
-			}
+		to := cmp.Or(beside, named[b.Name+"."+f.port], named[b.Name])
+		if to == nil && s.readsPort(b, f.port) != nil {
+			continue
 		}
-		if to == nil {
+		if to = cmp.Or(to, everything); to == nil {
 			open = append(open, f.kinds...)
 			continue
 		}

@@ -76,11 +76,13 @@ type block struct {
 	annotated     *schema            // see plan.Annotates.Reads
 	contractRules []*lang.Annotation // the quality rules of its contracts
 	counts        bool               // the compiler has added it for a quality rule
+	portAt        lang.Value         // of the step of a port: where its first reader names it
 }
 
 // stream is the output of a source or step.
 type stream struct {
 	block   *block
+	port    string  // only in the input of the step of a port
 	schema  *schema // nil when it could not be found out; then nothing more is reported on it
 	readers []*block
 }

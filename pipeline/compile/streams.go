@@ -15,7 +15,11 @@ import (
 // the blocks below.
 func (s *scenario) wire(b *block, current *stream, sources *int) *stream {
 	defer s.goAnnotates(b)
-	defer s.retry(b)
+	if b.Kind == plan.KindStep {
+		defer s.retry(b)
+	} else {
+		s.retry(b) // also for the look at a source's columns
+	}
 	switch b.Kind {
 	case plan.KindSource:
 		s.source(b)
@@ -196,9 +200,11 @@ func (s *scenario) reference(b *block, v lang.Value) *stream {
 		s.diags.Add(lang.CodeStream, v.At(len(name)+1), max(len(port), 1), "unknown port %q", port).
 			WithHint("%s", orElse(lang.DidYouMean(port, []string{"rejected", "late", "unmatched"}), "the ports are rejected, late and unmatched"))
 		return nil
-	case hasPort:
-		s.notBuilt(v.At(0), len(v.Text), "reading a port in a step or sink")
+	case port == "late":
+		s.notBuilt(v.At(0), len(v.Text), "the port late, which belongs to windows of time")
 		return nil
+	case hasPort:
+		return s.port(of, port, b, v)
 	}
 	return of.stream
 }

@@ -10,11 +10,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -64,6 +66,9 @@ type Client struct {
 	files    []*os.File // that it inherits from descriptor 3 on
 	env      []string   // beside this process's
 	log      io.Writer
+	block    string
+	retry    *plan.Retry
+	ranges   atomic.Bool // the source's splits can be read at any place
 
 	mu  sync.Mutex // one request at a time
 	cmd *exec.Cmd  // nil: it does not run
@@ -76,7 +81,8 @@ type Options struct {
 	Log io.Writer // takes what the connector writes to standard error; nil: nobody
 	// Egress is where a slice's connections are asked for; nil: the connector makes them itself.
 	Egress *os.File
-	Files  []*os.File // of a publication
+	Files  []*os.File  // of a publication
+	Retry  *plan.Retry // nil: no request is repeated
 }
 
 // New returns the client of an endpoint. The connector starts with the first request.
@@ -85,7 +91,7 @@ func New(program string, e connector.Endpoint, o Options) (*Client, error) {
 	if err != nil {
 		return nil, errs.E(errs.Internal, "start connector", "%w", err)
 	}
-	c := &Client{program: program, endpoint: raw, files: o.Files, log: o.Log}
+	c := &Client{program: program, endpoint: raw, files: o.Files, log: o.Log, block: e.Block, retry: o.Retry}
 	if o.Egress != nil {
 		c.files = append(c.files[:len(c.files):len(c.files)], o.Egress)
 		c.env = []string{fmt.Sprintf("%s=%d", connector.EgressEnv, firstFD+len(c.files)-1), "GOMEMLIMIT=" + memory}
@@ -254,8 +260,12 @@ func (c *Client) Plan(ctx context.Context) (connector.Facts, error) {
 
 // Splits lists what there is to read.
 func (c *Client) Splits(ctx context.Context) (connector.Listing, error) {
-	var l connector.Listing
-	err := c.ask(ctx, wire.Request{Op: wire.OpSplits}, &l)
+	return c.list(ctx, wire.Request{Op: wire.OpSplits})
+}
+
+func (c *Client) list(ctx context.Context, r wire.Request) (l connector.Listing, err error) {
+	err = c.retried(ctx, func() error { return c.ask(ctx, r, &l) })
+	c.ranges.Store(l.Ranges)
 	return l, err
 }
 
@@ -268,14 +278,12 @@ func (c *Client) Types(ctx context.Context) ([]connector.Column, error) {
 
 // Resume lists what there is to read beyond a position.
 func (c *Client) Resume(ctx context.Context, from connector.Position) (connector.Listing, error) {
-	var l connector.Listing
-	err := c.ask(ctx, wire.Request{Op: wire.OpSplits, Position: &from.At, Note: from.Note}, &l)
-	return l, err
+	return c.list(ctx, wire.Request{Op: wire.OpSplits, Position: &from.At, Note: from.Note})
 }
 
 // Check asks whether the endpoint, a sink, would take rows.
 func (c *Client) Check(ctx context.Context) error {
-	return c.ask(ctx, wire.Request{Op: wire.OpCheck}, nil)
+	return c.retried(ctx, func() error { return c.ask(ctx, wire.Request{Op: wire.OpCheck}, nil) })
 }
 
 // Read returns the bytes of a split; length -1: to its end. One split is read at a time: the next request
@@ -298,11 +306,14 @@ func (c *Client) read(ctx context.Context, s connector.Split, offset, length int
 		r.Range = &[2]int64{offset, length}
 	}
 	c.mu.Lock()
-	if err := c.request(r); err != nil {
+	out := &reading{c: c, request: r}
+	for err = c.request(r); c.again(ctx, &out.tries, err); {
+		err = c.request(r)
+	}
+	if err != nil {
 		c.mu.Unlock()
 		return nil, err
 	}
-	out := &reading{c: c}
 	out.under(ctx)
 	return out, nil
 }
@@ -314,6 +325,12 @@ type reading struct {
 	stop func() bool
 	done bool  // the answer was read to its end
 	err  error // what Read returns from then on
+
+	// For @retry: the bytes that were passed on, and the tries since the last of them.
+	request wire.Request
+	got     int64
+	sum     maphash.Hash
+	tries   tries
 }
 
 // under has the reading end with ctx, and no longer with the context before.
@@ -327,8 +344,8 @@ func (r *reading) under(ctx context.Context) {
 	}
 }
 
-// Read implements io.Reader. io.EOF says that the split was read to its end.
-func (r *reading) Read(p []byte) (int, error) {
+// receive reads the answer to one request.
+func (r *reading) receive(p []byte) (int, error) {
 	if r.err != nil {
 		return 0, r.err
 	}

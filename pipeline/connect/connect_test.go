@@ -92,6 +92,12 @@ func TestMain(m *testing.M) {
 	case "runink-connect-whole":
 		connector.Main(ranged{})
 		return
+	case "runink-connect-flaky":
+		connector.Main(flaky{})
+		return
+	case "runink-connect-seekable":
+		connector.Main(seekable{})
+		return
 	}
 	os.Exit(m.Run())
 }
@@ -104,7 +110,7 @@ func world(t *testing.T) (dir string) {
 		t.Fatal(err)
 	}
 	bin := t.TempDir()
-	for _, name := range []string{"folder", "whole"} {
+	for _, name := range []string{"folder", "whole", "flaky", "seekable"} {
 		if err := os.Symlink(self, filepath.Join(bin, "runink-connect-"+name)); err != nil {
 			t.Fatal(err)
 		}

@@ -32,6 +32,7 @@ type Sampling struct {
 	Indexed bool
 	// Joined: the texts are JSON lines, so one sample can have several of them.
 	Joined bool
+	Retry  *plan.Retry // as in Options
 }
 
 // maxJoined is how many texts one sample has: each is a request or more.
@@ -46,7 +47,7 @@ func Look(ctx context.Context, e connector.Endpoint, how Sampling) (s Sample, er
 	if err != nil {
 		return s, err
 	}
-	c, err := New(program, e, Options{Log: os.Stderr})
+	c, err := New(program, e, Options{Log: os.Stderr, Retry: how.Retry})
 	if err != nil {
 		return s, err
 	}

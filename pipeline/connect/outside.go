@@ -44,7 +44,7 @@ func (o *Outside) client(b *plan.Block, uri string, files ...*os.File) (*Client,
 			e.Columns = append(e.Columns, connector.Column{Name: f.Name, Type: f.Type, Nullable: f.Nullable, Layout: f.TextLayout()})
 		}
 	}
-	c, err := New(program, e, Options{Log: o.Log, Egress: o.Egress, Files: files})
+	c, err := New(program, e, Options{Log: o.Log, Egress: o.Egress, Files: files, Retry: b.Outside.Retry})
 	if err != nil {
 		return nil, err
 	}

@@ -13,12 +13,15 @@ import (
 
 // Publish makes files visible that the connector inherited, in their order. Parts say how large they are. It returns the
 // rows that the other system refused and that were left out; strict: they are an error instead.
-func (c *Client) Publish(ctx context.Context, id string, parts []wire.Part, strict bool) ([]connector.Refused, error) {
-	p, err := c.publish(ctx, id, parts, strict)
-	if err != nil {
-		return nil, err
-	}
-	return p.wait()
+func (c *Client) Publish(ctx context.Context, id string, parts []wire.Part, strict bool) (refused []connector.Refused, err error) {
+	err = c.retried(ctx, func() error {
+		p, err := c.publish(ctx, id, parts, strict)
+		if err == nil {
+			refused, err = p.wait()
+		}
+		return err
+	})
+	return refused, err
 }
 
 // Follow is Publish of files that are still being written. Publishing.End says how they have ended. If ctx ends first, the

@@ -63,6 +63,7 @@ func (s *Source) Splits(ctx context.Context) ([]engine.Split, error) {
 		return nil, err
 	}
 	s.splits = l.Splits
+	s.client.ranges.Store(l.Ranges) // another slice may have made the list
 	var out []engine.Split
 	for i, x := range l.Splits {
 		out = append(out, engine.Split{Index: i, Size: x.Size, Name: x.Name, Path: x.Name, Parts: l.Ranges})

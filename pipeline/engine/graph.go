@@ -137,7 +137,7 @@ func earliest(e *edge) int {
 	switch {
 	case e.from == nil || e.from.Kind == plan.KindSource:
 		return 0
-	case isAggregate(e.from) && e.Port == "":
+	case isAggregate(e.from): // it also rejects rows of its result
 		return e.from.level + 1
 	default:
 		return e.from.level
@@ -173,18 +173,18 @@ func (g *graph) levels() {
 			continue
 		}
 		first := true
-		for _, e := range b.out {
+		for _, e := range slices.Concat(b.out, b.rejected) {
 			if l, ok := need(e); ok && (first || l < b.level) {
 				b.level, first = l, false
 			}
 		}
 	}
 	for _, e := range g.edges {
-		if e.from == nil || e.to == nil || e.Input != 0 || e.to.Kind != plan.KindStep || e.Port == "rejected" {
+		if e.from == nil || e.to == nil || e.Input != 0 || e.to.Kind != plan.KindStep {
 			continue
 		}
 		at := e.from.level
-		if isAggregate(e.from) {
+		if isAggregate(e.from) && e.Port == "" {
 			at++
 		}
 		if at < e.to.level {

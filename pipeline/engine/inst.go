@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/contract"
 	"github.com/runink/runink/pipeline/expr/eval"
 	"github.com/runink/runink/pipeline/format/records"
@@ -84,10 +85,12 @@ func (in *inst) Track(at *operator.Progress) {
 }
 
 // Made implements operator.Output. For whoever rejects such a row, its record is the row as JSON, if JSON can express it.
-func (in *inst) Made(b *vector.Batch, seq uint64) {
-	in.from = vector.Origins{Source: in.b.Name, Split: in.from.Split, Seq: seq, First: -1, Original: func(dst []byte, o sdk.Origin) ([]byte, error) {
+func (in *inst) Made(b *vector.Batch, seq uint64) { in.makes(b, in.b.Name, in.b.Fields, seq) }
+
+func (in *inst) makes(b *vector.Batch, block string, fields []plan.Field, seq uint64) {
+	in.from = vector.Origins{Source: block, Split: in.from.Split, Seq: seq, First: -1, Original: func(dst []byte, o sdk.Origin) ([]byte, error) {
 		if in.json == nil {
-			in.json = records.NewWriter(in.b.Fields)
+			in.json = records.NewWriter(fields)
 		}
 		if row, err := in.json.AppendJSON(dst, b, int(o.Pos)); err == nil {
 			return row, nil

@@ -42,32 +42,27 @@ func (in *inst) reject(from *vector.Origins, r *sdk.Reject) error {
 	return w.deadLetter(b, b.rejected, from, r)
 }
 
-// Unmatched implements operator.Output. The rows go to typed readers of that port, or else they are rejected.
+// Unmatched implements operator.Output. The rows go to the readers of that port, or else they are rejected.
 func (in *inst) Unmatched(rows *vector.Batch, missed []int32) error {
 	w, b := in.w, in.b
 	r := sdk.Reject{Kind: sdk.KindUnmatched}
-	if slices.ContainsFunc(b.unmatched, func(e *edge) bool { return e.Schema != "" }) {
-		w.delta(b).rejected[kindIndex(r.Kind)] += int64(len(missed))
-		in.kept.Pick(rows, missed, nil)
-		for _, e := range b.unmatched {
-			if e.Schema == "" {
-				continue
-			}
-			if err := w.push(e, &in.kept); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
 	if in.Drops(len(missed)) {
 		return nil
+	}
+	if len(b.unmatched) > 0 {
+		w.count(b, &r, len(missed))
+	}
+	if i := slices.IndexFunc(b.unmatched, func(e *edge) bool { return !e.Letters() }); i >= 0 {
+		in.kept.Pick(rows, missed, nil)
+		if err := w.push(b.unmatched[i], &in.kept); err != nil || len(b.unmatched) == 1 {
+			return err
+		}
 	}
 	for _, row := range missed {
 		var err error
 		if r.Origin = rows.Origin(int(row)); len(b.unmatched) == 0 {
 			err = in.reject(rows.From, &r)
 		} else {
-			w.count(b, &r, 1)
 			err = w.deadLetter(b, b.unmatched, rows.From, &r)
 		}
 		if err != nil {
@@ -103,6 +98,7 @@ func (w *worker) deadLetter(b *block, to []*edge, from *vector.Origins, r *sdk.R
 			return err
 		}
 	}
+	row := w.r.letter(b.Name, from.Source, r, w.original)
 	var sealer *seal.RowSealer
 	if w.r.job.Seal != nil {
 		if sealer, err = w.r.job.Seal(); err != nil {
@@ -110,9 +106,12 @@ func (w *worker) deadLetter(b *block, to []*edge, from *vector.Origins, r *sdk.R
 		}
 	}
 	for _, e := range to {
+		if !e.Letters() {
+			continue
+		}
 		if e.to == nil {
 			s := w.slot(e.exit).(*frameSlot)
-			s.lines = append(s.lines, w.r.appendReject(nil, b.Name, from.Source, r, w.original, sealer))
+			s.lines = append(s.lines, row.Append(nil, sealer))
 			s.rows++
 			continue
 		}
@@ -126,13 +125,17 @@ func (w *worker) deadLetter(b *block, to []*edge, from *vector.Origins, r *sdk.R
 		}
 		s := w.slot(e.to.exit).(*byteSlot)
 		at := len(s.buf)
-		s.buf = w.r.appendReject(s.buf, b.Name, from.Source, r, w.original, sealer)
+		s.buf = row.Append(s.buf, sealer)
 		s.rows++
 		w.delta(e.to).out++
 		w.delta(e.to).bytes += int64(len(s.buf) - at)
 		if err := w.held.add(w.res, len(s.buf)-at); err != nil {
 			return err
 		}
+	}
+	// This comes last, because the readers of the port may reject rows, which overwrites w.original.
+	if i := slices.IndexFunc(to, func(e *edge) bool { return e.Port == "rejected" && !e.Letters() }); i >= 0 {
+		return w.toPort(to[i], &row)
 	}
 	return nil
 }
@@ -178,16 +181,14 @@ func (r *Run) rejectError(source string, rej *sdk.Reject, words bool) error {
 	return err.WithHint(exits)
 }
 
-// appendReject appends the line of a rejected row (package deadletter), its content sealed
-// unless sealer is nil.
-func (r *Run) appendReject(dst []byte, block string, source string, rej *sdk.Reject, original []byte, sealer *seal.RowSealer) []byte {
+// letter returns what is kept of a rejected row.
+func (r *Run) letter(block, source string, rej *sdk.Reject, original []byte) deadletter.Row {
 	file, at := r.files.find(source, rej.Origin.Offset)
 	from, _ := r.layouts.find(source, rej.Origin.Offset)
-	row := deadletter.Row{
+	return deadletter.Row{
 		Kind: rej.Kind, Rule: rej.Rule, Field: rej.Field, Step: block, Source: source, File: file, Offset: max(at, -1),
 		Err: rej.Err, Original: original, Layout: from.layout,
 	}
-	return row.Append(dst, sealer)
 }
 
 // appendString appends s as a JSON string.

@@ -136,7 +136,12 @@ func (r *Run) runTrunk(ctx context.Context, t *trunk, src root) (err error) {
 				w.res = pool.Get().(*result)
 				w.res.seq, w.res.began = c.seq, time.Now()
 				w.cur, w.since, w.position = first, w.res.began.Sub(started), (r.chunks+c.seq+1)<<rowBits
-				w.res.err = w.guard(func() error { return src.load(w, c) })
+				w.res.err = w.guard(func() error {
+					if err := src.load(w, c); err != nil {
+						return err
+					}
+					return w.emptyPorts()
+				})
 				w.enter(w.cur)
 				failure := w.res.err // done gives the result away
 				if failure != nil && asking.Err() != nil && w.cur != nil && w.cur.Asks() {

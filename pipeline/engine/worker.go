@@ -41,6 +41,7 @@ type worker struct {
 	cur      *block
 	since    time.Duration
 	position uint64
+	ports    []*portRows
 
 	// For frames.
 	received           vector.Batch

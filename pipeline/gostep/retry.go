@@ -13,10 +13,10 @@ func retried(s *operator.Setup, out operator.Output, call func() error) error {
 	if r == nil {
 		return call()
 	}
-	began, wait := time.Now(), time.Duration(r.Backoff)
-	for again := 0; ; again, wait = again+1, min(2*wait, max(time.Hour, wait)) {
+	for again, began := 0, time.Now(); ; again++ {
 		err := call()
-		if again == r.Times || !passes(err) || time.Since(began)+wait > time.Duration(r.Budget) {
+		wait, ok := r.Wait(again, time.Since(began))
+		if !ok || !passes(err) {
 			return err
 		}
 		select {

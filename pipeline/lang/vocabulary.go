@@ -36,7 +36,7 @@ type spec struct {
 
 var (
 	nameKey      = Key{"name", "The name by which others refer to the block. Without it, the name of the function or file is taken"}
-	fromKey      = Key{"from", "The streams that the block reads, `from=orders` or `from=[a, b]`. Without it, it reads the nearest step above"}
+	fromKey      = Key{"from", "The streams that the block reads, `from=orders` or `from=[a, b]`, or a [port](../pipelines/language.md#ports) such as `from=\"orders.rejected\"`. Without it, it reads the nearest step above"}
 	whenKey      = Key{"when", "A condition: only rows for which it is true come here. `otherwise` takes the rows that no sibling took"}
 	onErrorKey   = Key{"on_error", "What becomes of rejected rows: `dlq` (default), `fail` or `skip`"}
 	annotatedKey = Key{"key", "The columns by which an annotation names its record. Without it, the record's position does"}
@@ -104,9 +104,9 @@ var vocabulary = map[string]*spec{
 		keys: []Key{nameKey, fromKey, whenKey},
 	},
 	"retry": {
-		doc:   "Calls a Go step again after an error that can pass ([go-steps.md](../pipelines/go-steps.md#errors-and-output))",
+		doc:   "Calls a Go step ([go-steps.md](../pipelines/go-steps.md#errors-and-output)) or a connector ([connectors.md](../pipelines/connectors.md#retries)) again after an error that can pass",
 		block: true, built: true, pos: []Key{{"times", "How often it is called again, at most 1,000"}},
-		keys: []Key{{"backoff", "The wait before the first time, 1s by default. It doubles, up to an hour"}, {"budget", "No call begins later than this after the first, 5m by default"}},
+		keys: []Key{{"backoff", "The wait before the first time, 1s by default. It doubles, up to an hour"}, {"budget", "No call begins later than this after the first, or after a connector's first failure; 5m by default"}},
 	},
 	"llm": {
 		doc:  "Asks a language model about each row, adds the answer to the row and records it as an annotation ([language.md](../pipelines/language.md#steps-that-ask-a-language-model))",

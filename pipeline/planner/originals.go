@@ -27,7 +27,7 @@ func rejecting(p *plan.Plan) map[string]bool {
 		}
 		handsOn := b.Kind == plan.KindStep && !b.Step.Gathers()
 		may[b.Name] = b.OnError == "dlq" || slices.ContainsFunc(out[b.Name], func(e *plan.Edge) bool {
-			return e.Port != "" || handsOn && e.Input == 0 && may[e.To]
+			return e.Letters() || e.Port == "rejected" || handsOn && e.Input == 0 && may[e.To]
 		})
 	}
 	return may

@@ -181,6 +181,9 @@ func (s *Slice) bind(b *Block, setup *operator.Setup, bind operator.Bind) (err e
 
 // emitted returns the fields of the rows that a block hands to an edge.
 func (s *Slice) emitted(e *Edge) []plan.Field {
+	if e.Port == "rejected" {
+		return s.Plan.Schemas[e.Schema].Fields
+	}
 	if e.Port == "unmatched" && len(e.Src.In) > 0 {
 		return s.Plan.Schemas[e.Src.In[0]].Fields
 	}

@@ -22,16 +22,18 @@ func prune(s *Slice) {
 		b.Use = judged(b)
 		var unmatched []bool
 		for _, e := range b.Outputs {
-			if e.Send == nil {
+			if e.Send == nil || e.Port == "rejected" {
 				continue
 			}
 			reads := e.Send.Reads(e.Use)
 			if e.Condition != nil {
 				operator.Mark(reads, s.emitted(e), e.Condition)
 			}
-			if e.Port == "" {
+			// The output of a built-in join begins with the columns of its stream, and it keeps only those in use on disk.
+			if e.Port == "" || b.Step.Func == "" {
 				b.Use = union(b.Use, reads)
-			} else {
+			}
+			if e.Port != "" {
 				unmatched = union(reads, unmatched)
 			}
 		}

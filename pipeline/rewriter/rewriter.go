@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
@@ -38,7 +39,7 @@ func Rewrite(req rewrite.Request, part *io.SectionReader, out io.Writer) (rewrit
 		c.subjects[s] = true
 	}
 	for i, f := range req.Fields {
-		if len(req.Subjects) > 0 && (f.PII != "" || slices.Contains(req.Columns, f.Name)) {
+		if len(req.Subjects) > 0 && (f.PII != "" || slices.Contains(req.Columns, f.Name) || slices.Contains(req.Quotes, f.Name)) {
 			c.searched = append(c.searched, i)
 		}
 		if req.Mask && f.PII != "" {
@@ -75,6 +76,10 @@ func (c *copying) judge(record cells) (keep bool, err error) {
 		}
 		if ok && c.subjects[pii.Subject(text)] {
 			c.Dropped++
+			return false, nil
+		}
+		if ok && slices.Contains(c.Quotes, c.Fields[i].Name) && pii.HasWord(strings.ToLower(text), c.Words) {
+			c.Dropped, c.ByWords = c.Dropped+1, c.ByWords+1
 			return false, nil
 		}
 	}

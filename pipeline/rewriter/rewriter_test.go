@@ -211,3 +211,14 @@ func TestDamagedPartIsNotCopied(t *testing.T) {
 		}
 	}
 }
+
+// A column that quotes rejected rows holds a subject among other text.
+func TestSubjectInAQuotedRow(t *testing.T) {
+	data, req := part(t, "out.csv", "Person", []person{{1, "a", nil, "x,ANN@example.org,7"}, {2, "b", nil, "y,joann@example.org,8"}})
+	req.Subjects, req.Words, req.Quotes = []string{pii.Subject("ann@example.org")}, []string{"ann@example.org"}, []string{"note"}
+	var out bytes.Buffer
+	res, err := rewriter.Rewrite(req, io.NewSectionReader(bytes.NewReader(data), 0, int64(len(data))), &out)
+	if err != nil || res != (rewrite.Result{Kept: 1, Dropped: 1, ByWords: 1}) || !bytes.Contains(out.Bytes(), []byte("joann")) {
+		t.Errorf("%+v, %v:\n%s", res, err, &out)
+	}
+}

@@ -350,10 +350,10 @@ func wireCounts(counts map[string]engine.Count, usage map[string]engine.Usage) m
 	m := make(map[string]slicechan.Count, len(counts))
 	for name, c := range counts {
 		u := usage[name]
-m[name] = slicechan.Count{
-In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.Why, WhyRows: c.WhyRows, Measures: c.Measures,
-BusyMicros: u.Busy.Microseconds(), Memory: u.Memory, Spilled: u.Spilled,
-}
+		m[name] = slicechan.Count{
+			In: c.In, Out: c.Out, Rejected: c.Rejected, Bytes: c.Bytes, Why: c.Why, WhyRows: c.WhyRows, Measures: c.Measures,
+			BusyMicros: u.Busy.Microseconds(), Memory: u.Memory, Spilled: u.Spilled,
+		}
 	}
 	return m
 }

@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/services/annotations"
@@ -58,21 +56,6 @@ func (s *subject) inAnnotation(line []byte) (verdict, error) {
 	return other, nil
 }
 
-// inText reports whether a text in lower case has a value that no letter or digit touches.
-func (s *subject) inText(text string) bool {
-	inWord := func(r rune, _ int) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }
-	for _, value := range s.values {
-		for from := 0; ; from++ {
-			at := strings.Index(text[from:], value)
-			if at < 0 {
-				break
-			}
-			if from += at; !inWord(utf8.DecodeLastRuneInString(text[:from])) && !inWord(utf8.DecodeRuneInString(text[from+len(value):])) {
-				return true
-			}
-		}
-	}
-	return false
-}
+func (s *subject) inText(text string) bool { return pii.HasWord(text, s.values) }
 
 func isBlank(line []byte) bool { return len(bytes.TrimSpace(line)) == 0 }

@@ -180,13 +180,17 @@ func (w *sweep) sink(ctx context.Context, req rewrite.Request) copier {
 		if w.searches(*f) {
 			req.Columns = append(req.Columns, f.Name)
 		}
+		if f.PII == plan.RejectedPII { // it quotes a whole row
+			req.Words, req.Quotes = w.values, append(req.Quotes, f.Name)
+		}
 		f.PII = ""
 	}
-	if req.Columns == nil {
+	if req.Columns == nil && req.Quotes == nil {
 		return nil
 	}
 	return func(part *os.File, out io.Writer) (res tally, err error) {
 		res.Result, err = rewrite.Run(ctx, w.h.Engine, part, req, out)
+		res.byWords = res.ByWords
 		return res, err
 	}
 }

@@ -26,7 +26,7 @@ Feature: later
     @step("limit", n=1)
     Then seven
 
-    @sink("file://out/{origin}.parquet", from="f.rejected")
+    @sink("file://out/{origin}.parquet", from="f.late")
     @secret("s", as="auth")
     And stored
 
