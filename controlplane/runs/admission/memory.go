@@ -7,8 +7,8 @@ import (
 	"github.com/runink/runink/internal/plan"
 )
 
-// What the blocks of a slice without memory= add to plan.DefaultMemory. With less they spill and collect garbage more often:
-// at the default a copy of TPC-H's lineitem to Parquet takes 49 MiB, and most of its time goes to the collector.
+// What the blocks of a slice without memory= add to plan.DefaultMemory. The default leaves little room: a copy of
+// TPC-H's lineitem to Parquet takes 49 MiB of it, and Q9 takes 50 MiB and twice the processor time that it takes with 256 MiB.
 const (
 	holderMemory = 64 << 20 // a step that keeps rows
 	writerMemory = 64 << 20 // a sink that keeps a group of rows
