@@ -21,6 +21,7 @@ func TestLineageOfRejectedRows(t *testing.T) {
 		},
 		Edges: []plan.Edge{
 			{From: "a", To: "j"},
+			{From: "a", To: "j", Copy: 1},
 			{From: "j", To: "out"},
 			{From: "a", Port: "rejected", To: "bad"},
 			{From: "j", Port: "rejected", To: "bad"},
