@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"unsafe"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/format/jsonl"
@@ -65,6 +66,9 @@ type Rows struct {
 
 	slots []int32 // of the column at hand
 	bad   map[int]sdk.Reject
+
+	text    []byte
+	counted []counted // by column
 }
 
 // Fill is that of format.ColumnPart.
@@ -112,7 +116,7 @@ func (p *Rows) reject(row int, r sdk.Reject) {
 
 // AppendJSON appends a row of the part as an object. A value that JSON has no number for is text.
 func (p *Rows) AppendJSON(dst []byte, row int) []byte {
-	dst = append(dst, '{')
+	dst, p.counted = append(dst, '{'), vector.Grown(p.counted, len(p.Columns))
 	for i, c := range p.Columns {
 		if !c.there {
 			continue
@@ -121,14 +125,15 @@ func (p *Rows) AppendJSON(dst []byte, row int) []byte {
 			dst = append(dst, ',')
 		}
 		dst = append(jsonl.AppendString(dst, c.Name), ':')
-		s, ok := c.Text(p.Pages[i], p.From+row)
+		var ok bool
+		p.text, ok = c.appendText(p.text[:0], p.Pages[i], p.From+row, &p.counted[i])
 		switch family := c.Kind.Form.Family; {
 		case !ok:
 			dst = append(dst, "null"...)
-		case family == "bool", family == "list", family != "string" && text.IsNumber([]byte(s)):
-			dst = append(dst, s...)
+		case family == "bool", family == "list", family != "string" && text.IsNumber(p.text):
+			dst = append(dst, p.text...)
 		default:
-			dst = jsonl.AppendString(dst, s)
+			dst = jsonl.AppendString(dst, unsafe.String(unsafe.SliceData(p.text), len(p.text)))
 		}
 	}
 	return append(dst, '}')
@@ -136,19 +141,39 @@ func (p *Rows) AppendJSON(dst []byte, row int) []byte {
 
 // Text returns the value of a row as CSV has it, false for null.
 func (c *Column) Text(pages []*Page, row int) (string, bool) {
-	for _, pg := range pages {
-		if row < pg.From || row >= pg.To {
-			continue
-		}
-		slot := pg.slots(nil, row, row+1)[0]
-		if slot < 0 {
-			return "", false
-		}
-		b, err := c.Kind.AppendText(nil, pg.Values, slot)
-		if err != nil { // a float that is no number
-			return strconv.FormatFloat(math.Float64frombits(pg.Values.N[slot]), 'g', -1, 64), true
-		}
-		return string(b), true
+	b, ok := c.appendText(nil, pages, row, &counted{})
+	return string(b), ok
+}
+
+// counted is how many of a page's first rows have a value. Rows are mostly asked for in their order.
+type counted struct {
+	page         *Page
+	rows, values int
+}
+
+func (c *Column) appendText(dst []byte, pages []*Page, row int, before *counted) ([]byte, bool) {
+	at := slices.IndexFunc(pages, func(pg *Page) bool { return row >= pg.From && row < pg.To })
+	if at < 0 {
+		return dst, false
 	}
-	return "", false
+	pg := pages[at]
+	slot := row - pg.From
+	if pg.There != nil {
+		if pg.There[slot] != 1 {
+			return dst, false
+		}
+		if before.page != pg || before.rows > slot {
+			*before = counted{page: pg}
+		}
+		before.rows, before.values = slot, before.values+bytes.Count(pg.There[before.rows:slot], []byte{1})
+		slot = before.values
+	}
+	if pg.Index != nil {
+		slot = int(pg.Index[slot])
+	}
+	b, err := c.Kind.AppendText(dst, pg.Values, int32(slot))
+	if err != nil { // a float that is no number
+		b = strconv.AppendFloat(dst, math.Float64frombits(pg.Values.N[slot]), 'g', -1, 64)
+	}
+	return b, true
 }

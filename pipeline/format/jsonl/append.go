@@ -2,6 +2,7 @@ package jsonl
 
 import (
 	"unicode/utf8"
+	"unsafe"
 
 	"github.com/runink/runink/pipeline/format/text"
 )
@@ -13,7 +14,7 @@ const hexDigits = "0123456789abcdef"
 func AppendString(dst []byte, s string) []byte {
 	dst = append(dst, '"')
 	start := 0
-	for i := 0; i < len(s); {
+	for i := plainText(unsafe.Slice(unsafe.StringData(s), len(s))); i < len(s); {
 		c := s[i]
 		if c >= ' ' && c != '"' && c != '\\' && c < utf8.RuneSelf {
 			i++

@@ -3,6 +3,7 @@ package text
 import (
 	"strconv"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 )
@@ -18,4 +19,13 @@ func TestAppendInt(t *testing.T) {
 		check(v*10_000 + 9_999 - v)
 	}
 	rapid.Check(t, func(t *rapid.T) { check(rapid.Int64().Draw(t, "v")) })
+}
+
+func TestAppendDate(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		day := time.Unix(rapid.Int64Range(-1e11, 3e11).Draw(t, "seconds"), 5).UTC()
+		if got := string(AppendTime(nil, day, time.DateOnly)); got != day.Format(time.DateOnly) {
+			t.Fatalf("%v is written as %s", day, got)
+		}
+	})
 }

@@ -237,6 +237,14 @@ func Epoch(b []byte, unit string) (time.Time, error) {
 // place for is written behind the seconds, where Time reads it.
 func AppendTime(dst []byte, t time.Time, layout string) []byte {
 	t = t.UTC()
+	if layout == time.DateOnly {
+		if year, month, day := t.Date(); year >= 0 && year <= 9999 {
+			digits := spread(uint64(year*10000 + int(month)*100 + day))
+			dst = append(appendDigits(dst, digits, 4), '-')
+			dst = append(appendDigits(dst, digits>>32, 2), '-')
+			return appendDigits(dst, digits>>48, 2)
+		}
+	}
 	if layout == "" {
 		layout = time.RFC3339Nano
 	} else if t.Nanosecond() != 0 {
