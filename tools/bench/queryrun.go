@@ -139,7 +139,11 @@ func (r *queryRun) runink(ctx context.Context, q query, result string) (cost, er
 	for name, value := range q.params {
 		argv = append(argv, "--param", name+"="+value)
 	}
-	s, err := spend(ctx, r.b.dir, []string{"GOMAXPROCS=" + strconv.Itoa(queryThreads), "TMPDIR=" + r.b.dir}, argv...)
+	env := []string{"GOMAXPROCS=" + strconv.Itoa(queryThreads), "TMPDIR=" + r.b.dir}
+	if r.b.scale >= 10 {
+		env = append(env, "GOMEMLIMIT=896MiB") // 1 GiB with the program's own pages
+	}
+	s, err := spend(ctx, r.b.dir, env, argv...)
 	if err != nil {
 		return cost{}, err
 	}
