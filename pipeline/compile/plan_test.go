@@ -79,7 +79,7 @@ func TestFusion(t *testing.T) {
 		},
 		{
 			"a step with demands", head + `@step("filter", where="n > 0") @requires(memory=1Gi)` + "\n\n" + `@sink("file://o.csv")` + "\n\n" + `@dlq("file://r.jsonl")`,
-			"a0[a r] filter0[filter o]",
+			"a0[a r] filter0[filter o r]",
 		},
 		{
 			"the defaults written out are no difference", head + `@step("filter", where="n > 0") @requires(memory=64Mi, cpu=100m)` + "\n\n" + `@sink("file://o.csv")` + "\n\n" + `@dlq("file://r.jsonl")`,
@@ -87,15 +87,15 @@ func TestFusion(t *testing.T) {
 		},
 		{
 			"defaults of the scenario, nearest wins", `@requires(memory=1Gi, cpu=2)` + "\nScenario: s\n" + head + `@step("filter", where="n > 0") @requires(cpu=1)` + "\n\n" + `@sink("file://o.csv")` + "\n\n" + `@dlq("file://r.jsonl")`,
-			"a0[a r] filter0[filter o]",
+			"a0[a r] filter0[filter o r]",
 		},
 		{
 			"a sink with demands of its own", head + `@sink("file://o.csv") @requires(disk=1Gi)` + "\n\n" + `@sink("file://p.csv")` + "\n\n" + `@dlq("file://r.jsonl")`,
-			"a0[a p r] o0[o]",
+			"a0[a p r] o0[o r]",
 		},
 		{
 			"a sink fed by two slices runs in both", head + `@step("filter", name="f", where="n > 0") @requires(cpu=1)` + "\n\n" + `@step("filter", name="g", from="a", where="n > 1") @requires(cpu=2)` + "\n\n" + `@sink("file://o.csv", from=["f", "g"])` + "\n\n" + `@dlq("file://r.jsonl")`,
-			"a0[a r] f0[f o] g0[g o]",
+			"a0[a r] f0[f o r] g0[g o r]",
 		},
 		{
 			"a Parquet sink fed by two slices has its own", head + `@step("filter", name="f", where="n > 0") @requires(cpu=1)` + "\n\n" + `@step("filter", name="g", from="a", where="n > 1") @requires(cpu=2)` + "\n\n" + `@sink("file://o.parquet", from=["f", "g"])` + "\n\n" + `@dlq("file://r.jsonl")`,
@@ -110,7 +110,7 @@ func TestFusion(t *testing.T) {
 			// slices that wait for each other.
 			"no cycle of slices", head + `@step("filter", name="b", where="n > 0") @requires(cpu=2)` + "\n\n" +
 				`@step("filter", name="d", from=["a", "b"], where="n > 1")` + "\n\n" + `@sink("file://o.csv")` + "\n\n" + `@dlq("file://r.jsonl")`,
-			"a0[a r] b0[b] d0[d o]",
+			"a0[a r] b0[b] d0[d o r]",
 		},
 		{
 			"two regions", head + `@sink("file://o.csv")` + "\n\n" + `@source("file://b.csv") @contract("contracts.Row")` + "\n\n" + `@sink("file://p.csv", from="b")` + "\n\n" + `@dlq("file://r.jsonl")`,
@@ -138,11 +138,11 @@ func TestSecretsSeparateSlices(t *testing.T) {
 	rest := "\n\n@sink(\"file://o.csv\")\n\n@dlq(\"file://r.jsonl\")\n"
 	for _, c := range []struct{ name, a, b, c, want string }{
 		{"none", ``, ``, ``, "a0[a A B C o r]"},
-		{"one step has one", `@secret("k", as="env:K")`, ``, ``, "a0[a r] a-20[A] b0[B C o]"},
-		{"all the same", `@secret("k", as="env:K")`, `@secret("k", as="env:K")`, `@secret("k", as="env:K")`, "a0[a r] a-20[A B C o]"},
-		{"the same in another order", `@secret("k", as="env:K") @secret("l", as="file")`, `@secret("l", as="file") @secret("k", as="env:K")`, ``, "a0[a r] a-20[A B] c0[C o]"},
-		{"different", `@secret("k", as="env:K")`, `@secret("l", as="env:L")`, `@secret("k", as="env:K")`, "a0[a r] a-20[A] b0[B] c0[C o]"},
-		{"the same otherwise delivered", `@secret("k", as="env:K")`, `@secret("k", as="file")`, ``, "a0[a r] a-20[A] b0[B] c0[C o]"},
+		{"one step has one", `@secret("k", as="env:K")`, ``, ``, "a0[a r] a-20[A] b0[B C o r]"},
+		{"all the same", `@secret("k", as="env:K")`, `@secret("k", as="env:K")`, `@secret("k", as="env:K")`, "a0[a r] a-20[A B C o r]"},
+		{"the same in another order", `@secret("k", as="env:K") @secret("l", as="file")`, `@secret("l", as="file") @secret("k", as="env:K")`, ``, "a0[a r] a-20[A B] c0[C o r]"},
+		{"different", `@secret("k", as="env:K")`, `@secret("l", as="env:L")`, `@secret("k", as="env:K")`, "a0[a r] a-20[A] b0[B] c0[C o r]"},
+		{"the same otherwise delivered", `@secret("k", as="env:K")`, `@secret("k", as="file")`, ``, "a0[a r] a-20[A] b0[B] c0[C o r]"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p := mustPlan(t, dir, head+"@step(\"A\") "+c.a+"\n\n@step(\"B\") "+c.b+"\n\n@step(\"C\") "+c.c+rest)
@@ -168,9 +168,9 @@ func TestEgressSeparatesSlices(t *testing.T) {
 	})
 	for _, c := range []struct{ name, a, b, want string }{
 		{"none", ``, ``, "a0[a A B o r]"},
-		{"one step connects", `@egress("x:1")`, ``, "a0[a r] a-20[A] b0[B o]"},
-		{"the same in another order", `@egress("x:1") @egress("y:1")`, `@egress("y:1") @egress("x:1")`, "a0[a r] a-20[A B o]"},
-		{"elsewhere", `@egress("x:1")`, `@egress("x:2")`, "a0[a r] a-20[A] b0[B o]"},
+		{"one step connects", `@egress("x:1")`, ``, "a0[a r] a-20[A] b0[B o r]"},
+		{"the same in another order", `@egress("x:1") @egress("y:1")`, `@egress("y:1") @egress("x:1")`, "a0[a r] a-20[A B o r]"},
+		{"elsewhere", `@egress("x:1")`, `@egress("x:2")`, "a0[a r] a-20[A] b0[B o r]"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p := mustPlan(t, dir, head+"@step(\"A\") "+c.a+"\n\n@step(\"B\") "+c.b+"\n\n@sink(\"file://o.csv\")\n\n@dlq(\"file://r.jsonl\")\n")

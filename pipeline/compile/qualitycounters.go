@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
 )
 
@@ -35,7 +36,7 @@ func (s *scenario) unmatchedValues(r *ruleOf) {
 	step := &plan.Step{Kind: plan.StepCountKeys, With: right.block.Name}
 	var theirs []string
 	for _, v := range on.Value.Elems() {
-		pair, ok := s.equality(r.block, v, r.block.out, r.block.stream, right)
+		pair, ok := s.equality(r.block, v, r.block.out, r.block.stream, right, expr.Unitable)
 		if !ok {
 			return
 		}

@@ -191,8 +191,7 @@ func (s *scenario) sinkFailures() {
 		s.unnamed(b)
 		if f := formats.Find(b.Format); len(b.Files) > 0 || f != nil && slices.ContainsFunc(b.in.Fields, f.Rejects) {
 			b.fails = append(b.fails, failure{"rejected", []string{"encode"}})
-		} else if f != nil && f.Columns != nil && slices.ContainsFunc(b.in.Fields, func(f plan.Field) bool { return f.Stored != "" }) {
-			// A duration may not fit its unit, though one that was read in that unit does.
+		} else if f != nil && slices.ContainsFunc(b.in.Fields, f.SeldomRejects) {
 			b.fails, b.seldom = append(b.fails, failure{"rejected", []string{"encode"}}), append(b.seldom, "encode")
 		}
 		if b.refuses {

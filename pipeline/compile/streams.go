@@ -411,13 +411,13 @@ func (s *scenario) join(b *block, upstream *schema, right *stream, kinds ...stri
 		if len(b.inputs) > 0 {
 			from = b.inputs[0]
 		}
-		pair, _ := s.equality(b, v, upstream, from, right)
+		pair, _ := s.equality(b, v, upstream, from, right, expr.Comparable)
 		b.Step.On = append(b.Step.On, pair)
 	}
 }
 
-// equality reads one element of on=. sound is false if a field was not found, or the two differ in type.
-func (s *scenario) equality(b *block, v lang.Value, upstream *schema, from, right *stream) (pair plan.JoinOn, sound bool) {
+// equality reads one element of on=. sound is false if a field was not found, or their types do not fit.
+func (s *scenario) equality(b *block, v lang.Value, upstream *schema, from, right *stream, fit func(a, b string) bool) (pair plan.JoinOn, sound bool) {
 	left, rest, ok := strings.Cut(v.Text, "=")
 	at := len(left) + 1
 	if !ok {
@@ -426,7 +426,7 @@ func (s *scenario) equality(b *block, v lang.Value, upstream *schema, from, righ
 	lf := s.joinField(b, v, 0, left, upstream, from)
 	rf := s.joinField(b, v, at, rest, schemaOf(right), right)
 	found := lf != nil && rf != nil
-	sound = found && expr.Comparable(lf.Type, rf.Type)
+	sound = found && fit(lf.Type, rf.Type)
 	if s.third = s.third || sound && lf.Type != rf.Type; found && !sound {
 		s.diags.Add(lang.CodeType, v.At(0), len(v.Text), "on: %q is %s and %q is %s", left, article(lf.Type), rest, article(rf.Type)).
 			WithHint("nothing converts silently; give both the same type in their contracts, or convert one by the step cast")

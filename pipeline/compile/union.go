@@ -34,7 +34,7 @@ func (s *scenario) differ(b *block, x, y *stream, diff []string) *lang.Diagnosti
 func differences(x, y *stream, exact bool) []string {
 	var out []string
 	for _, f := range x.schema.Fields {
-		if g := y.schema.field(f.Name); g != nil && (!expr.Comparable(g.Type, f.Type) || exact && (g.Type != f.Type || g.Nullable != f.Nullable)) {
+		if g := y.schema.field(f.Name); g != nil && (!expr.Unitable(g.Type, f.Type) || exact && (g.Type != f.Type || g.Nullable != f.Nullable)) {
 			out = append(out, fmt.Sprintf("%q is %s in %q and %s in %q", f.Name, goTypeName(f), x.block.Name, goTypeName(*g), y.block.Name))
 		}
 	}

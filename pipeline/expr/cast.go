@@ -104,8 +104,15 @@ func Cast(column *plan.Field, to string) (Conversion, bool) {
 	return c, false
 }
 
-// Comparable reports whether columns of two types can be keys of one join, or be united.
-func Comparable(a, b string) bool { return Common(a, b) != "" }
+// Comparable reports whether columns of two types can be keys of one join. Integers of all types can.
+func Comparable(a, b string) bool {
+	x, _ := KindOf(a)
+	y, _ := KindOf(b)
+	return x == Int && y == Int || Unitable(a, b)
+}
+
+// Unitable reports whether one type has the values of two others.
+func Unitable(a, b string) bool { return Common(a, b) != "" }
 
 // Common returns a type that has the values of two others, or "". They must be the same, or integers.
 func Common(a, b string) string {

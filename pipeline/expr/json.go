@@ -2,6 +2,7 @@ package expr
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -81,7 +82,11 @@ func (p *builder) member(a *ast.MemberNode) (*Node, error) {
 	if n.Kind != JSON {
 		return nil, fmt.Errorf("only JSON values have parts, and this is of type %s", n.Kind)
 	}
-	return p.callOf("get", []*Node{n, {Op: OpConst, Kind: String, Text: strings.Join(path, ".")}}, nil)
+	get, err := p.callOf("get", []*Node{n, {Op: OpConst, Kind: String, Text: strings.Join(path, ".")}}, nil)
+	if err == nil && slices.ContainsFunc(path, func(key string) bool { return key == "" || strings.Contains(key, ".") }) {
+		get.Form = &Form{Call: ops.GetKeys(path)}
+	}
+	return get, err
 }
 
 // inList makes x in column, where the column holds lists.

@@ -47,6 +47,15 @@ func (d *Def) Rejects(f plan.Field) bool {
 	return d.Lacks != nil && d.Lacks(f) || d.Lines != nil && NotInJSON(f)
 }
 
+// SeldomRejects reports whether a sink can reject a row although a pipeline need not say what becomes of it. A duration may not
+// fit its unit, though one that was read in that unit does. A text has the numbers of JSON.
+func (d *Def) SeldomRejects(f plan.Field) bool {
+	if d.Columns != nil {
+		return f.Stored != ""
+	}
+	return NotInJSON(f)
+}
+
 // NotInJSON is true for floats: JSON has no NaN and no infinity.
 func NotInJSON(f plan.Field) bool { return f.Type == "float64" || f.Type == "float32" }
 

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strconv"
@@ -61,6 +62,31 @@ func whole(s string) string {
 		return s[:i]
 	}
 	return s
+}
+
+// asInJSON writes a number as JSON does: without spaces, a plus and zeros before it, and with digits on both sides of a point.
+// What is no number stays none.
+func asInJSON(s string) []byte {
+	s, sign := strings.TrimSpace(s), ""
+	if rest, negative := strings.CutPrefix(s, "-"); negative {
+		s, sign = rest, "-"
+	} else {
+		s = strings.TrimPrefix(s, "+")
+	}
+	const digits = "0123456789"
+	rest := strings.TrimLeft(s, digits)
+	before := s[:len(s)-len(rest)]
+	if behind, point := strings.CutPrefix(rest, "."); point && strings.TrimLeft(behind, digits) == behind {
+		if behind == "" || behind[0]|0x20 == 'e' {
+			rest = behind
+		}
+	} else if point {
+		before = "0" + before
+	}
+	if before == "" {
+		return nil
+	}
+	return []byte(sign + cmp.Or(strings.TrimLeft(before, "0"), "0") + rest)
 }
 
 // IntFromText parses a decimal integer.
@@ -292,7 +318,7 @@ func DecimalFromFloat(e *error, v float64, scale int) int64 {
 
 // DecimalFromText parses a number.
 func DecimalFromText(e *error, v string, scale int) int64 {
-	n, err := text.Decimal([]byte(strings.TrimPrefix(strings.TrimSpace(v), "+")), scale)
+	n, err := text.Decimal(asInJSON(v), scale)
 	if err != nil {
 		unfit(e, v, decimalName(scale))
 	}

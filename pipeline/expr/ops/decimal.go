@@ -84,7 +84,7 @@ func DecimalOf(e *error, f float64, digits int64) int64 {
 
 // DecimalOfString parses a number that has no more digits behind the point.
 func DecimalOfString(e *error, s string, digits int64) int64 {
-	n, err := text.Decimal([]byte(strings.TrimPrefix(strings.TrimSpace(s), "+")), int(digits))
+	n, err := text.Decimal(asInJSON(s), int(digits))
 	if err != nil {
 		fail(e, fmt.Errorf("%w %q to a decimal: %w", ErrConvert, s, err))
 	}

@@ -13,6 +13,11 @@ import (
 // false where there is none, or null.
 func Get(v sdk.JSON, path string) (string, bool) { return jsonl.Find(string(v), path) }
 
+// GetKeys returns Get for keys that may have points themselves. It ignores the path.
+func GetKeys(keys []string) func(sdk.JSON, string) (string, bool) {
+	return func(v sdk.JSON, _ string) (string, bool) { return jsonl.FindKeys(string(v), keys) }
+}
+
 // Count returns the number of elements of a list, or of keys of an object.
 func Count(v sdk.JSON) int64 {
 	n := int64(0)
@@ -34,7 +39,6 @@ func Includes[T string | int64 | float64 | bool](list sdk.JSON, x T) bool {
 	return found
 }
 
-// element writes a value as lists hold it.
 // Element returns an element of a list as JSON.
 func Element(x any) string {
 	switch x := x.(type) {

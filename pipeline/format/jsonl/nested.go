@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -148,22 +149,52 @@ func Each(v string, f func(text string) bool) {
 
 // Find returns a part of a value as text: without quotes if it is a string. A path has the keys of
 // objects and the places of elements, from 0 on, with points between them; "" is the value itself.
-// It is false where there is no such part, or null.
-func Find(v, path string) (string, bool) {
-	for path != "" {
-		var step string
-		step, path, _ = strings.Cut(path, ".")
-		found := false
-		walk(v, func(key []byte, at int, text string) bool {
-			if found = key != nil && string(key) == step || key == nil && strconv.Itoa(at) == step; found {
-				v = text
-			}
-			return !found
-		})
-		if !found {
-			return "", false
+// A point may also be part of a key, where the shorter key leads nowhere. It is false where there is no such part, or null.
+func Find(v, path string) (string, bool) { return valueText(partAt(v, path)) }
+
+// FindKeys is Find for a path whose keys and places are known one by one.
+func FindKeys(v string, keys []string) (string, bool) {
+	part := v
+	for _, key := range keys {
+		part = partOf(part, key)
+	}
+	if part == "" && !slices.Contains(keys, "") {
+		return Find(v, strings.Join(keys, ".")) // pipelines write a['b.c'] for a.b.c, too
+	}
+	return valueText(part)
+}
+
+// partAt returns the JSON at a path, "" if there is none.
+func partAt(v, path string) string {
+	if path == "" {
+		return v
+	}
+	for end := 0; v != ""; end++ {
+		point := strings.IndexByte(path[end:], '.')
+		if point < 0 {
+			return partOf(v, path)
+		}
+		end += point
+		if part := partAt(partOf(v, path[:end]), path[end+1:]); part != "" {
+			return part
 		}
 	}
+	return ""
+}
+
+// partOf returns the JSON at a key of an object or a place of a list, "" if there is none.
+func partOf(v, step string) (part string) {
+	walk(v, func(key []byte, at int, text string) bool {
+		if key != nil && string(key) == step || key == nil && strconv.Itoa(at) == step {
+			part = text
+		}
+		return part == ""
+	})
+	return part
+}
+
+// valueText returns a value without quotes if it is a string. It is false for none and for null.
+func valueText(v string) (string, bool) {
 	switch {
 	case v == "" || v == "null":
 		return "", false

@@ -84,7 +84,10 @@ func checkKeys(c *operator.Call, out, right []plan.Field) {
 			c.Wrong(lang.CodeType, c.Head.Arg("on").Value.Elems()[i], "%q is %s, and floats are no keys", on.Left, rule.Article(out[l].Type)).
 				WithHint("two floats that print alike may differ; derive an integer or text first")
 		}
-		if f := &out[l]; outer {
+		if f := &out[l]; outer && !expr.Unitable(f.Type, right[r].Type) {
+			c.Wrong(lang.CodeType, c.Head.Arg("on").Value.Elems()[i], "%q gets the keys of both sides, and no type holds all values of %s and %s", on.Left, f.Type, right[r].Type).
+				WithHint("give both the same type by the step cast")
+		} else if outer {
 			f.Type, f.Nullable, f.Stored = expr.Common(f.Type, right[r].Type), c.In[l].Nullable || right[r].Nullable, f.StoredWith(&right[r])
 			if f.Layout != right[r].Layout {
 				f.Layout = ""

@@ -15,7 +15,7 @@ Scenario: rows without an exit
   @sink("file://out.jsonl")
   Then stored
 
-  @sink("file://copy.csv") @dlq("file://never.jsonl")
+  @sink("file://copy.avro") @dlq("file://never.jsonl")
   Then stored
 
   @dlq("file://some.jsonl", from=["JoinAirport.rejected", "copy", "nobody"])
