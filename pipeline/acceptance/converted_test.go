@@ -11,7 +11,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/pipeline/compile"
+	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/engine/stock"
 )
 
 func sampleOf(t *testing.T, name string) string {
@@ -103,5 +106,39 @@ func TestSmallEngineLinksNoExtras(t *testing.T) {
 		if strings.Contains(string(out), "\n"+name+"\n") {
 			t.Errorf("runink-engine links %s", name)
 		}
+	}
+}
+
+// A file that breaks off behind good rows ends the run with its name, and the outputs of the run before stay.
+func TestCutFilePublishesNothing(t *testing.T) {
+	for suffix, whole := range map[string]string{
+		"csv.gz":  gzipped(t, "id\n"+strings.Repeat("1\n22\n", 1000)),
+		"csv.bz2": sampleOf(t, "unpack/testdata/rows.csv.bz2"),
+		"csv.xz":  sampleOf(t, "unpack/testdata/rows.csv.xz"),
+		"csv.zip": zipped(t, "a.csv", "id\n1\n"),
+		"xlsx":    sampleOf(t, "xlsx/testdata/orders.xlsx"),
+		"xml":     `<all><p id="1"/><p id="2"/><p id="3"/></all>`,
+		"json":    `[{"id":1},{"id":2},{"id":3}]`,
+	} {
+		t.Run(suffix, func(t *testing.T) {
+			dir := t.TempDir()
+			write(t, dir, "in/1."+suffix, whole)
+			write(t, dir, "p.dsl", copyOf("in", ""))
+			r, err := compile.Compile(t.Context(), filepath.Join(dir, "p.dsl"))
+			if err != nil || r.Diags.HasErrors() {
+				t.Fatal(err, r.Diags.Render())
+			}
+			for _, size := range []int{len(whole) / 2, len(whole) - 1} {
+				write(t, dir, "in/2."+suffix, whole[:size])
+				write(t, dir, "out.jsonl", "as before")
+				_, err = engine.RunLocal(t.Context(), r.Plans[0], dir, nil, stock.Program(), engine.LocalOptions{})
+				if err == nil || !strings.Contains(err.Error(), "2."+suffix) || errs.HintOf(err) == "" {
+					t.Errorf("cut at byte %d: %v", size, err)
+				}
+				if left, err := os.ReadDir(dir); len(left) != 3 || lines(t, dir, "out.jsonl")[0] != "as before" {
+					t.Errorf("cut at byte %d: the folder has %v, %v", size, left, err)
+				}
+			}
+		})
 	}
 }

@@ -95,8 +95,8 @@ func Check(t *testing.T, path string, update bool) {
 	}
 }
 
-// run returns the sections that a run gives, and its error, which is one of them.
-func (s *script) run(t *testing.T, m Mode) (map[string]string, error) {
+// folder makes one with the inputs.
+func (s *script) folder(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	for name, data := range s.inputs {
@@ -105,6 +105,13 @@ func (s *script) run(t *testing.T, m Mode) (map[string]string, error) {
 			t.Fatal(err)
 		}
 	}
+	return dir
+}
+
+// run returns the sections that a run gives, and its error, which is one of them.
+func (s *script) run(t *testing.T, m Mode) (map[string]string, error) {
+	t.Helper()
+	dir := s.folder(t)
 	p, failure := Run(t.Context(), dir, s.dsl, m)
 	got, err := s.outputs(dir, p)
 	if err != nil {

@@ -3,7 +3,9 @@ package xlsx_test
 import (
 	"archive/zip"
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"io"
 	"io/fs"
 	"os"
@@ -120,6 +122,15 @@ func TestBadWorkbooks(t *testing.T) {
 				t.Errorf("got %v, want %q with a hint", err, tc.want)
 			}
 		})
+	}
+}
+
+func TestSheetWithoutEnd(t *testing.T) {
+	file := sample(t, "orders")
+	// The list at the end of an archive has the unpacked size of a file 22 bytes before its name.
+	binary.LittleEndian.PutUint32(file[bytes.LastIndex(file, []byte("xl/worksheets/sheet1.xml"))-22:], 2<<30)
+	if _, _, err := read(bytes.NewReader(file), plan.Reading{}); !errors.Is(err, errs.Exhausted) || errs.HintOf(err) == "" {
+		t.Errorf("got %v", err)
 	}
 }
 
