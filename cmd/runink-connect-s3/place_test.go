@@ -97,18 +97,18 @@ func TestPlanRefuses(t *testing.T) {
 		sink               bool
 		field              string
 	}{
-		"no bucket":                 {uri: "s3://", field: "uri"},
-		"credentials in the URI":    {uri: "s3://key:planted@sales/a", field: "uri"},
-		"a parameter as the bucket": {uri: "s3://${bucket}/a", field: "uri"},
-		"a bad pattern":             {uri: "s3://sales/a[", field: "uri"},
-		"two stars":                 {uri: "s3://sales/**/a", field: "uri"},
-		"a folder to write":         {uri: "s3://sales/out/", sink: true, field: "uri"},
-		"a bucket for each value":   {uri: "s3://{country}/sales.csv", sink: true, field: "uri"},
-		"an unknown option":         {uri: "s3://sales/a", option: "regoin", value: "x", field: "regoin"},
-		"no region":                 {uri: "s3://sales/a", field: "region"},
-		"no address":                {uri: "s3://sales/a", option: "endpoint", value: "minio:9000", field: "endpoint"},
-		"credentials elsewhere":     {uri: "s3://sales/a", option: "endpoint", value: "http://a:planted@minio", field: "endpoint"},
-		"no truth value":            {uri: "s3://sales/a", option: "path_style", value: "perhaps", field: "region"},
+		"no bucket":                        {uri: "s3://", field: "uri"},
+		"credentials in the URI":           {uri: "s3://key:planted@sales/a", field: "uri"},
+		"a parameter as the bucket":        {uri: "s3://${bucket}/a", field: "uri"},
+		"a bad pattern":                    {uri: "s3://sales/a[", field: "uri"},
+		"an open bracket behind two stars": {uri: "s3://sales/**/a[", field: "uri"},
+		"a folder to write":                {uri: "s3://sales/out/", sink: true, field: "uri"},
+		"a bucket for each value":          {uri: "s3://{country}/sales.csv", sink: true, field: "uri"},
+		"an unknown option":                {uri: "s3://sales/a", option: "regoin", value: "x", field: "regoin"},
+		"no region":                        {uri: "s3://sales/a", field: "region"},
+		"no address":                       {uri: "s3://sales/a", option: "endpoint", value: "minio:9000", field: "endpoint"},
+		"credentials elsewhere":            {uri: "s3://sales/a", option: "endpoint", value: "http://a:planted@minio", field: "endpoint"},
+		"no truth value":                   {uri: "s3://sales/a", option: "path_style", value: "perhaps", field: "region"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := connector.Endpoint{URI: tt.uri, Sink: tt.sink, Options: map[string]string{}}

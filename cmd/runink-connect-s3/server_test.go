@@ -143,6 +143,7 @@ func testNames(t *testing.T, b *bucket) {
 	for uri, want := range map[string][]string{
 		"day=1/a.csv":          {"day=1/a.csv"},
 		"day=*/a.csv":          {"day=1/a.csv", "day=2/a.csv"},
+		"day=2/**/a.csv":       {"day=2/a.csv", "day=2/sub/a.csv"},
 		"day=[2-9]/*.csv":      {"day=2/a.csv"},
 		"day=?/.*":             {"day=2/.hidden.csv"},
 		"day=2/":               {"day=2/a.csv", "day=2/sub/a.csv"},

@@ -133,6 +133,7 @@ func testNames(t *testing.T, f *folder) {
 	for path, want := range map[string][]string{
 		"day=1/a.csv":          {"day=1/a.csv"},
 		"day=*/a.csv":          {"day=1/a.csv", "day=2/a.csv"},
+		"day=2/**/a.csv":       {"day=2/a.csv", "day=2/sub/a.csv"},
 		"day=[2-9]/*.csv":      {"day=2/a.csv"},
 		"day=2/":               {"day=2/a.csv", "day=2/sub/a.csv"},
 		"sales[1].csv":         {"sales[1].csv"},

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 	"unicode"
@@ -132,11 +131,11 @@ func lookOutside(c *cobra.Command, uri string, how plan.Reading, rows int) (t *i
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, os.Remove(s.File)) }()
+	defer func() { err = errors.Join(err, s.Remove()) }()
 	if s.Hollow {
 		rows = 0
 	}
-	if t, err = infer.File(s.File, format, how, rows); err != nil {
+	if t, err = infer.Files(s.Files(), format, how, rows); err != nil {
 		return nil, err
 	}
 	t.Whole = t.Whole && !s.More

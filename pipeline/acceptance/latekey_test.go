@@ -1,6 +1,8 @@
 package acceptance
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -12,5 +14,94 @@ func TestKeyBehindTheSampleIsNamed(t *testing.T) {
 	got := run(t, dir, copyOf("in.jsonl", ""))
 	if got.err != nil || strings.Count(got.notes, "is left out") != 1 || !strings.Contains(got.notes, `column "coupon" is left out`) {
 		t.Errorf("the run says %q, %v", got.notes, got.err)
+	}
+}
+
+// sampledFiles is how many texts of a source are looked at.
+const sampledFiles = 100
+
+// behindSample writes files that are looked at, and one more.
+func behindSample(t *testing.T, dir, suffix, sampled, late string) {
+	t.Helper()
+	for i := range sampledFiles {
+		write(t, dir, fmt.Sprintf("in/%03d.%s", i, suffix), sampled)
+	}
+	write(t, dir, "in/late."+suffix, late)
+}
+
+func TestValuesBehindTheSample(t *testing.T) {
+	const sql, rounded, gaps, twice = "@nulls(sql)\n", "would lose digits", "has missing values", "two keys for column"
+	for _, tc := range []struct {
+		name, above, suffix, sampled, late string
+		row, rejected, note                string
+	}{
+		{"a long integer in CSV", "", "csv", "x\n1.5\n", "x\n9007199254740993\n", "", rounded, ""},
+		{"a long amount with a comma", "", "csv", "x;y\n1,5;a\n", "x;y\n1234567890123456,78;a\n", "", rounded, ""},
+		{"a long integer in JSON", "", "jsonl", `{"x":1.5}`, `{"x":9007199254740993}`, "", rounded, ""},
+		{"in quotes", "", "jsonl", `{"x":1.5}`, `{"x":"9007199254740993"}`, "", rounded, ""},
+		{"in a list", "", "jsonl", `{"x":[1.5]}`, `{"x":[12345678901234567891]}`, "", rounded, ""},
+		{"in a list in CSV", "", "csv", "x,y\n[1.5],a\n", "x,y\n[12345678901234567891],a\n", "", rounded, ""},
+		{"a float with all its digits", "", "csv", "x\n1.5\n", "x\n0.10000000000000001\n", `{"x":0.1}`, "", ""},
+		{"a thousand or one", "", "csv", "x;y\n5;a\n", "x;y\n1.000;a\n", "", "may be a thousand", ""},
+		{"one beside a float", "", "csv", "x;y\n5;0.5\n", "x;y\n1.000;1\n", `{"x":1,"y":1}`, "", ""},
+		{"a fraction of a second", "", "csv", "x\n2024-01-31 10:00:00\n", "x\n2024-01-31 10:00:00.25\n", `{"x":"2024-01-31 10:00:00.25"}`, "", ""},
+		{"a time among dates", "", "csv", "x\n2024-01-31\n", "x\n2024-01-31 10:00:00\n", "", "not a time", ""},
+		{"a null among texts", "", "jsonl", `{"x":"a"}`, `{"x":null}`, `{"x":""}`, "", gaps},
+		{"an empty field among texts", "", "csv", "x,y\n1,a\n", "x,y\n1,\n", `{"x":1,"y":""}`, "", gaps},
+		{"a bad record is no gap", "", "csv", "x,y\n1,a\n", "x,y\nb,a\n", "", "not a whole number", ""},
+		{"a null among numbers", "", "jsonl", `{"x":1}`, `{"x":null}`, "", "missing", ""},
+		{"nulls as in SQL", sql, "jsonl", `{"x":1,"y":"a"}`, `{"x":null}`, `{"x":null,"y":null}`, "", `no key "y"`},
+		{"empty fields as in SQL", sql, "csv", "x,y,z\n1,a,b\n", "x,y,z\n,,b\n", `{"x":null,"y":null,"z":"b"}`, "", ""},
+		{"a second spelling behind the name", "", "jsonl", `{"a_b":1}`, `{"a_b":2}` + strings.Repeat("\n{\"a_b\":2}", 200) + "\n" + `{"a_b":3,"A_B":4}`, `{"a_b":3}`, "", twice},
+		{"and before it", "", "jsonl", `{"a_b":1}`, `{"a_b":2}` + strings.Repeat("\n{\"a_b\":2}", 200) + "\n" + `{"A_B":4,"a_b":3}`, `{"a_b":3}`, "", twice},
+		{"another way to write words", "", "jsonl", `{"a_b":1}`, `{"a_b":3,"aB":4}`, `{"a_b":3}`, "", `column "aB" is left out`},
+		{"a second spelling in CSV", "", "csv", "id\n1\n", "ID,id\n2,3\n", `{"id":3}`, "", `column "ID" is left out`},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			dir := t.TempDir()
+			behindSample(t, dir, tc.suffix, tc.sampled, tc.late)
+			got := run(t, dir, tc.above+copyOf("in", ""))
+			if got.err != nil {
+				t.Fatal(got.err)
+			}
+			if late := got.rows[sampledFiles:]; tc.row == "" && len(late) > 0 || tc.row != "" && !slices.Contains(late, tc.row) {
+				t.Errorf("got %.300s, want %s", fmt.Sprint(late), tc.row)
+			}
+			if bad := strings.Join(got.bad, ""); !strings.Contains(bad, tc.rejected) || tc.rejected == "" && bad != "" {
+				t.Errorf("rejected %s, want %q", bad, tc.rejected)
+			}
+			if !strings.Contains(got.notes, tc.note) || tc.note == "" && strings.Contains(got.notes, "column") {
+				t.Errorf("the run says %q, want %q", got.notes, tc.note)
+			}
+		})
+	}
+}
+
+// The columns of a large file fit the same Go step as those of a small one.
+func TestGapsYieldToAStepWithoutNulls(t *testing.T) {
+	dir := module(t)
+	write(t, dir, "steps.go", "package steps\n\ntype Row struct{ X int64 }\n\nfunc Positive(r Row) bool { return r.X > 0 }\n")
+	behindSample(t, dir, "csv", "x\n1\n", "x\n2\n")
+	write(t, dir, "p.dsl", "@nulls(sql)\n"+strings.Replace(copyOf("in", ""), "    @sink", "    @step(\"Positive\")\n\n    @sink", 1))
+	if said := warnings(t, dir); said != "" {
+		t.Errorf("the compiler says %s", said)
+	}
+}
+
+func TestLongNumbersAreNoSilentText(t *testing.T) {
+	for file, text := range map[string]string{
+		"long.csv":       "x\n1\n12345678901234567891\n",
+		"negative.csv":   "x\n-12345678901234567891\n1\n",
+		"mixed.csv":      "x\n9007199254740993\n1.5\n",
+		"long.jsonl":     `{"x":12345678901234567891}`,
+		"mixed.jsonl":    `{"x":1.5}` + "\n" + `{"x":9007199254740993}`,
+		"fraction.jsonl": `{"x":1.000000000000000001}`,
+	} {
+		dir := t.TempDir()
+		write(t, dir, file, text)
+		write(t, dir, "p.dsl", copyOf(file, ""))
+		if said := warnings(t, dir); !strings.Contains(said, `column "x" is text, because`) || !strings.Contains(said, "more digits than a float keeps") {
+			t.Errorf("%s: the compiler says %q", file, said)
+		}
 	}
 }

@@ -89,12 +89,18 @@ func Source(ctx context.Context, dir, name string, src []byte) (*Result, error) 
 }
 
 func source(ctx context.Context, dir, name string, src []byte, bounded bool) (*Result, error) {
-	r, derivedNulls, err := attempt(ctx, dir, name, src, options{bounded: bounded})
-	if err != nil || !r.Diags.HasErrors() || !derivedNulls {
+	o := options{bounded: bounded}
+	r, nulls, err := attempt(ctx, dir, name, src, o)
+	if err == nil && r.Diags.HasErrors() && nulls.gaps { // a Go step or a contract may take no null
+		o.sampledNulls = true
+		r, nulls, err = attempt(ctx, dir, name, src, o)
+	}
+	if err != nil || !r.Diags.HasErrors() || !nulls.derivedNulls {
 		return r, err
 	}
 	// Earlier releases typed a result such as sum(a * b) as never null, and the blocks behind it may rely on that.
-	again, _, err := attempt(ctx, dir, name, src, options{bounded: bounded, resultsNeverNull: true})
+	o.resultsNeverNull = true
+	again, _, err := attempt(ctx, dir, name, src, o)
 	if err != nil || !again.Diags.HasErrors() {
 		return again, err
 	}
@@ -105,10 +111,17 @@ func source(ctx context.Context, dir, name string, src []byte, bounded bool) (*R
 type options struct {
 	bounded          bool // it will be a bundle, so resolve ends where the columns of all steps are too many
 	resultsNeverNull bool // an aggregate rejects a group whose result would be a derived null
+	sampledNulls     bool // a column of a source can be null only if its sample has a null
 }
 
-// attempt compiles once. derivedNulls says that an aggregate has a result that expr.Aggregate.DerivedNull can make null.
-func attempt(ctx context.Context, dir, name string, src []byte, o options) (r *Result, derivedNulls bool, err error) {
+// assumed says which nulls a compilation has allowed that the options can forbid.
+type assumed struct {
+	derivedNulls bool // an aggregate has a result that expr.Aggregate.DerivedNull can make null
+	gaps         bool // a source may have missing values behind its sample
+}
+
+// attempt compiles once.
+func attempt(ctx context.Context, dir, name string, src []byte, o options) (r *Result, nulls assumed, err error) {
 	r = &Result{Dir: dir, Diags: &lang.Diagnostics{}}
 	r.File = lang.Parse(name, src, r.Diags)
 	lang.CheckFile(r.File, r.Diags)
@@ -123,29 +136,29 @@ func attempt(ctx context.Context, dir, name string, src []byte, o options) (r *R
 		s := newScenario(r.File, sc, world, r.Diags)
 		s.options = o
 		s.resolve()
-		derivedNulls = derivedNulls || s.derivedNulls
+		nulls = assumed{nulls.derivedNulls || s.derivedNulls, nulls.gaps || s.gaps}
 		scenarios = append(scenarios, s)
 	}
 	world.reportErrors()
 	if err := ctx.Err(); err != nil {
-		return nil, false, errs.Wrap("compile", err)
+		return nil, nulls, errs.Wrap("compile", err)
 	}
 	if r.Diags.HasErrors() {
-		return r, derivedNulls, nil
+		return r, nulls, nil
 	}
 	for _, s := range scenarios {
 		p := s.plan()
 		p.Name = planName(name, s.ast, len(scenarios) > 1)
 		p.CodeDigest = codeDigest(name, src, world)
 		if err := p.Validate(); err != nil {
-			return nil, false, errs.E(errs.Internal, "compile", "%s: the plan is inconsistent: %w", name, err).
+			return nil, nulls, errs.E(errs.Internal, "compile", "%s: the plan is inconsistent: %w", name, err).
 				WithHint("this is a defect of the compiler; report it with the .dsl")
 		}
 		p.Index()
 		r.Plans = append(r.Plans, p)
 		r.Examples = append(r.Examples, s.examples)
 	}
-	return r, derivedNulls, nil
+	return r, nulls, nil
 }
 
 func headerPos(f *lang.File, sc *lang.Scenario) plan.Pos {

@@ -61,6 +61,10 @@ func (s *scenario) parse(v lang.Value, at int, src string, in *schema, stream st
 		s.exprError(v, at, src, err)
 		return nil
 	}
+	if n.OrdersParts() {
+		s.diags.Add(lang.CodeType, v.At(at), len(src), "parts of JSON are text, so the expression compares letters").Warn().
+			WithHint("write float(…) around each part for numbers, and string(…) for text")
+	}
 	s.third = s.third || n.Third()
 	return n
 }

@@ -39,8 +39,8 @@ func (s *scenario) inferred(b *block) *schema {
 		if err != nil {
 			return none("it cannot be looked at: "+err.Error(), "%s", orElse(errs.HintOf(err), "write a contract"))
 		}
-		defer os.Remove(look.File)
-		t, err := infer.FilesKnowing([]string{look.File}, b.Format, b.How(), look.Columns)
+		defer look.Remove()
+		t, err := infer.FilesKnowing(look.Files(), b.Format, b.How(), look.Columns)
 		if err == nil {
 			t.Whole = t.Whole && !look.More
 			err = t.Complete(look.Names, look.Columns, b.How())
@@ -86,6 +86,9 @@ func (s *scenario) columnsOf(b *block, t *infer.Table, err error, file string, n
 		if strings.HasPrefix(n, "column ") {
 			s.diags.Add(lang.CodeContract, pos, width, "source %q: %s", b.Name, n).Warn()
 		}
+	}
+	if s.nulls == plan.NullsSQL && !s.sampledNulls && t.AllowGaps() {
+		s.gaps = true
 	}
 	sc := &schema{}
 	sc.Name, sc.Contract, sc.Fields = b.Name, true, t.Fields

@@ -121,7 +121,7 @@ func (s *scenario) refused(b *block, err error, bad func(string, ...any) *lang.D
 	bad("%v", e.Err).WithHint("%s", hint)
 }
 
-// sampleOf looks at what a connector reads. The caller removes the file.
+// sampleOf looks at what a connector reads. The caller removes the sample.
 func (s *scenario) sampleOf(b *block) (connect.Sample, error) {
 	e := connector.Endpoint{Block: b.Name, URI: b.URI, Options: b.Outside.Options}
 	variable := ""
@@ -143,7 +143,7 @@ func (s *scenario) sampleOf(b *block) (connect.Sample, error) {
 func Sampling(format string, archive bool) connect.Sampling {
 	switch {
 	case archive || format == "xlsx": // only the whole file can be read
-		return connect.Sampling{Size: 1 << 60, Indexed: true}
+		return connect.Sampling{Indexed: true, Whole: true}
 	case formats.Find(format).Converted: // the sample is of the converted text, which is shorter
 		return connect.Sampling{Size: 16 * infer.SampleSize}
 	}

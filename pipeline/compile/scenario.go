@@ -24,11 +24,11 @@ type scenario struct {
 	ast   *lang.Scenario
 	world *goWorld
 	options
-	derivedNulls bool   // see attempt
-	third        bool   // some step or expression needs plan version 3
-	nulls        string // as @nulls says
-	sqlMatters   bool   // some expression has other results by them
-	diags        *lang.Diagnostics
+	assumed
+	third      bool   // some step or expression needs plan version 3
+	nulls      string // as @nulls says
+	sqlMatters bool   // some expression has other results by them
+	diags      *lang.Diagnostics
 
 	herd, owner, module string
 	params              parameters
@@ -123,6 +123,7 @@ func (s *scenario) resolve() {
 			return
 		}
 	}
+	s.jsonParts()
 	s.files()
 	s.unreadSecrets()
 	s.unusedEgress()

@@ -346,6 +346,40 @@ func TestLookAtNothing(t *testing.T) {
 	}
 }
 
+// The files of a source unite by name, although only some are looked at. An empty first one tells nothing.
+func TestFilesUnite(t *testing.T) {
+	world(t)
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, "in"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	want := "id,fax,coupon\n"
+	for i := range 40 {
+		text, row := "id,fax\n1,a\n", "1,a,\n"
+		switch i {
+		case 0:
+			text, row = "", ""
+		case 39:
+			text, row = "coupon,id\nSPRING,2.5\n", "2.5,,SPRING\n"
+		}
+		if err := os.WriteFile(filepath.Join(dir, "in", fmt.Sprintf("%02d.csv", i)), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		want += row
+	}
+	temp := t.TempDir()
+	t.Setenv("TMPDIR", temp)
+	if _, err := run(t, dir, "@source(\"folder://DIR/in\", on_error=fail)\n\n@sink(\"file://out.csv\")\n"); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := os.ReadFile(filepath.Join(dir, "out.csv")); string(got) != want {
+		t.Errorf("got %q, %v", got, err)
+	}
+	if left, err := os.ReadDir(temp); len(left) > 0 || err != nil {
+		t.Errorf("the samples %v are left, %v", left, err)
+	}
+}
+
 // Several texts make one sample, each with whole lines, until it has its size.
 func TestLookAtSeveral(t *testing.T) {
 	world(t)
@@ -361,7 +395,7 @@ func TestLookAtSeveral(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := os.ReadFile(s.File)
-		if err = errors.Join(err, os.Remove(s.File)); err != nil || string(got) != want || s.More != (size < 100) {
+		if err = errors.Join(err, s.Remove()); err != nil || string(got) != want || s.More != (size < 100) {
 			t.Errorf("%d bytes: %q, %t, %v; want %q", size, got, s.More, err, want)
 		}
 	}

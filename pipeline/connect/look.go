@@ -13,23 +13,35 @@ import (
 
 // Sample is the beginning of what a connector reads.
 type Sample struct {
-	File string // the caller removes it
+	File string // the caller calls Remove
+	// Others are the beginnings of some further files, from all over the list. They have the names of those.
+	Others []string
 	// Hollow: only the beginning and the end of the file are there, between zeros. They have its columns, and
 	// perhaps no rows.
 	Hollow bool
-	// More: the source has other files or partitions, of which nothing is there.
+	// More: the source has other files or partitions, of which nothing or only a part is there.
 	More bool
 	// Names are those of all files or partitions.
 	Names []string
 	// Columns are what is known of them, whatever the sample has. A type may be missing.
 	Columns []plan.Field
+
+	dir string // of Others
 }
+
+// Files returns File and Others.
+func (s *Sample) Files() []string { return append([]string{s.File}, s.Others...) }
+
+// Remove deletes the files.
+func (s *Sample) Remove() error { return errors.Join(os.Remove(s.File), os.RemoveAll(s.dir)) }
 
 // Sampling says what to look at.
 type Sampling struct {
 	Size int64 // of a text, in bytes
 	// Indexed: the format has an index at the end of each file.
 	Indexed bool
+	// Whole: of such a file, no part can be left out. Size does not count.
+	Whole bool
 	// Joined: the texts are JSON lines, so one sample can have several of them.
 	Joined bool
 	Retry  *plan.Retry // as in Options
@@ -75,16 +87,7 @@ func Look(ctx context.Context, e connector.Endpoint, how Sampling) (s Sample, er
 		return s, errs.E(errs.Unavailable, op, "%w", err)
 	}
 	first := l.Splits[0]
-	part := func(offset, length, most int64) error {
-		r, err := c.Read(ctx, first, offset, length)
-		if err != nil {
-			return err
-		}
-		_, err = io.Copy(io.NewOffsetWriter(f, offset), io.LimitReader(r, most))
-		return errors.Join(err, r.Close())
-	}
-	const all = 1 << 62
-	s = Sample{File: f.Name(), Hollow: how.Indexed && l.Ranges && first.Size > 2*how.Size, More: len(l.Splits) > 1}
+	s = Sample{File: f.Name(), Hollow: how.hollow(l, first), More: len(l.Splits) > 1}
 	for _, split := range l.Splits {
 		s.Names = append(s.Names, split.Name)
 	}
@@ -92,7 +95,11 @@ func Look(ctx context.Context, e connector.Endpoint, how Sampling) (s Sample, er
 		s.Columns = append(s.Columns, plan.Field{Name: t.Name, Type: t.Type, Nullable: t.Nullable, Layout: t.Layout})
 	}
 	several := how.Joined && len(l.Splits) > 1
+	if len(types) == 0 { // first, because what is kept of the first split keeps the connector busy
+		err = s.lookAtOthers(ctx, c, l, how)
+	}
 	switch {
+	case err != nil:
 	case keep != nil && !how.Indexed && !(several && 0 <= first.Size && first.Size <= how.Size):
 		kept, err = keep.look(ctx, c, l, how.Size+1, f, several)
 		if err == nil && !kept { // the first text is short
@@ -102,22 +109,45 @@ func Look(ctx context.Context, e connector.Endpoint, how Sampling) (s Sample, er
 		}
 	case how.Joined:
 		s.More, err = join(ctx, c, l.Splits, f, how.Size+1)
-	case !how.Indexed:
-		err = part(0, -1, how.Size+1)
-	case s.Hollow:
-		err = errors.Join(part(0, how.Size, all), part(first.Size-how.Size, how.Size, all))
 	default:
-		err = part(0, -1, all)
+		err = how.copy(ctx, c, l, first, f)
 	}
 	info, statErr := f.Stat()
 	err = errors.Join(err, statErr, f.Close())
-	if err == nil && info.Size() == 0 {
+	if err == nil && info.Size() == 0 && len(s.Others) == 0 {
 		err = errs.E(errs.Invalid, op, "%s is empty, so its columns are not known", e.URI).WithHint("try again when it has rows, or write a contract")
 	}
 	if err != nil {
-		return s, errors.Join(err, os.Remove(f.Name()))
+		return s, errors.Join(err, s.Remove())
 	}
 	return s, nil
+}
+
+// hollow reports whether the middle of a split is left out.
+func (how Sampling) hollow(l connector.Listing, split connector.Split) bool {
+	return how.Indexed && !how.Whole && l.Ranges && split.Size > 2*how.Size
+}
+
+// copy writes the sample of one split.
+func (how Sampling) copy(ctx context.Context, c *Client, l connector.Listing, split connector.Split, f *os.File) error {
+	part := func(offset, length, most int64) error {
+		r, err := c.Read(ctx, split, offset, length)
+		if err != nil {
+			return err
+		}
+		_, err = io.Copy(io.NewOffsetWriter(f, offset), io.LimitReader(r, most))
+		return errors.Join(err, r.Close())
+	}
+	const all = 1 << 62
+	switch {
+	case !how.Indexed && l.Ranges && split.Size > how.Size:
+		return part(0, how.Size+1, all)
+	case !how.Indexed:
+		return part(0, -1, how.Size+1)
+	case how.hollow(l, split):
+		return errors.Join(part(0, how.Size, all), part(split.Size-how.Size, how.Size, all))
+	}
+	return part(0, -1, all)
 }
 
 // join writes one text after the other, up to a size, and reports whether it left some out.

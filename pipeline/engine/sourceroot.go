@@ -119,12 +119,7 @@ func (s *sourceRoot) open(path string, base int64) error {
 	return nil
 }
 
-func (s *sourceRoot) notes() []string {
-	if s.opened.Later == nil {
-		return s.found
-	}
-	return append(s.opened.Later(), s.found...)
-}
+func (s *sourceRoot) notes() []string { return append(s.opened.Later.All(), s.found...) }
 
 func (s *sourceRoot) end() int64 { return s.chunks.off }
 

@@ -177,7 +177,7 @@ var functions = []Function{
 	{groupJSON, "join(list, separator)", "text of the elements with a separator between them", []Example{{`join(split("a;b", ";"), " and ")`, `"a and b"`}}, []Form{{Call: ops.JoinList}}},
 	{groupJSON, "count(list)", "number of elements of a list, or of keys of an object", []Example{{`count(split("a;b", ";"))`, `2`}}, []Form{{Call: ops.Count}}},
 	{
-		groupJSON, "get(json, path)", "text of a part of a JSON value, null if there is none. For a column `order`, `order.items[0].name` is the same as `get(order, \"items.0.name\")`. A key with other signs stands in brackets: `attrs['http.status']`",
+		groupJSON, "get(json, path)", "text of a part of a JSON value, null if there is none. For a column `order`, `order.items[0].name` is the same as `get(order, \"items.0.name\")`. A key with other signs stands in brackets: `attrs['http.status']`. Numbers are text here too, so write `float(order.total)` before you sort or compare them",
 		[]Example{{`get(json("{\"user\": {\"name\": \"Ada\"}}"), "user.name")`, `"Ada"`}, {`get(split("a;b", ";"), "2")`, `null`}},
 		[]Form{{Call: ops.Get}},
 	},

@@ -89,6 +89,19 @@ func (p *builder) member(a *ast.MemberNode) (*Node, error) {
 	return get, err
 }
 
+// IsPart reports whether n is a part of JSON, perhaps with a value for its absence.
+func (n *Node) IsPart() bool {
+	return n.Op == OpCall && n.Name == "get" || n.Op == OpElse && n.Args[0].IsPart()
+}
+
+// OrdersParts reports whether n asks which of two parts of JSON is greater.
+func (n *Node) OrdersParts() (orders bool) {
+	n.walk(func(m *Node) {
+		orders = orders || slices.Contains([]Op{OpLt, OpLe, OpGt, OpGe}, m.Op) && m.Args[0].IsPart() && m.Args[1].IsPart()
+	})
+	return orders
+}
+
 // inList makes x in column, where the column holds lists.
 func (p *builder) inList(x *Node, right ast.Node) (*Node, error) {
 	list, err := p.node(right)

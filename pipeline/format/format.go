@@ -137,8 +137,7 @@ type Text struct {
 	Start int
 	// Notes say in words what was found that differs from the plain case.
 	Notes []string
-	// Later returns the notes about what the records have shown so far. It may be nil, and several goroutines may call it.
-	Later func() []string
+	Later Later
 	// Next returns the end (exclusive) of the first record that ends at or after least,
 	// where data[0] starts a record, or -1 if more data is needed to tell. last is true when
 	// there is no more.

@@ -1,32 +1,33 @@
-package jsonl
+package format
 
 import (
 	"slices"
 	"sync"
 )
 
-// maxLeftOut bounds the notes about keys that are left out: some files have values as keys.
-const maxLeftOut = 20
+// maxLater bounds the notes about one file: some files have values as keys.
+const maxLater = 20
 
-// leftOut has the notes about the keys of a file that are no columns. The scanners of all workers add to it.
-type leftOut struct {
+// Later has the notes about what the records of a file have shown so far. All workers add to it.
+type Later struct {
 	mu    sync.Mutex
 	notes []string
 }
 
-// add takes a note, "" for none.
-func (l *leftOut) add(note string) {
+// Add takes a note, "" for none.
+func (l *Later) Add(note string) {
 	if note == "" {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.notes) < maxLeftOut && !slices.Contains(l.notes, note) {
+	if len(l.notes) < maxLater && !slices.Contains(l.notes, note) {
 		l.notes = append(l.notes, note)
 	}
 }
 
-func (l *leftOut) all() []string {
+// All returns the notes in an order that does not depend on the workers.
+func (l *Later) All() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Sorted(slices.Values(l.notes))

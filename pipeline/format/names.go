@@ -62,9 +62,11 @@ func (s *Source) Bind(op string, names []string) (index []int, notes []string, e
 		}
 		notes = append(notes, note)
 	}
-	for _, n := range names {
+	for i, n := range names {
 		if note := s.Unsampled(n); note != "" {
 			notes = append(notes, note)
+		} else if s.Sampled != nil && free[i] && slices.ContainsFunc(index, func(at int) bool { return at >= 0 && plan.NameWords(names[at]) == plan.NameWords(n) }) {
+			notes = append(notes, s.LeftOut(n)) // it stands beside another spelling of its name
 		}
 	}
 	return index, notes, nil
@@ -72,7 +74,15 @@ func (s *Source) Bind(op string, names []string) (index []int, notes []string, e
 
 // Unsampled returns the note about a column of a file that is left out because the sample did not have it, "" for any other.
 func (s *Source) Unsampled(name string) string {
-	if s.Sampled == nil || name == "" || s.Sampled[plan.NameWords(name)] {
+	if s.Sampled[plan.NameWords(name)] {
+		return ""
+	}
+	return s.LeftOut(name)
+}
+
+// LeftOut returns the note about a column of a file that no column of the source takes, "" if a contract has chosen these.
+func (s *Source) LeftOut(name string) string {
+	if s.Sampled == nil || name == "" {
 		return ""
 	}
 	return fmt.Sprintf("column %.100q is left out, because it is none of those that were found when the pipeline was compiled; a contract can name it as optional", name)

@@ -59,7 +59,8 @@ type Table struct {
 	typed bool             // the file says its types
 	signs map[string]signs // by column: what stands between the digits of its numbers
 
-	markers map[string]map[string]bool // by column: the words in it that may stand for a missing value
+	declared map[string]bool            // columns of which a connector has said whether they can be null
+	markers  map[string]map[string]bool // by column: the words in it that may stand for a missing value
 }
 
 // ForContract returns what a source with a contract has to say of the file. Its null= holds for all columns, so

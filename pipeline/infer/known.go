@@ -25,10 +25,21 @@ func (t *Table) Complete(paths []string, known []plan.Field, said plan.Reading) 
 	return nil
 }
 
+// AllowGaps lets each column be null that only a part of a text speaks for, and reports whether there was one.
+func (t *Table) AllowGaps() (some bool) {
+	for i := range t.Fields {
+		if f := &t.Fields[i]; !t.Whole && !t.typed && !f.Nullable && !t.declared[f.Name] {
+			f.Nullable, some = true, true
+		}
+	}
+	return some
+}
+
 // Known gives columns what is known of them, whatever the first rows look like. A type may be missing. said is what the source
 // says of how it is read.
 func (t *Table) Known(columns []plan.Field, said plan.Reading) {
 	guessed := slices.Clone(t.Fields)
+	t.declared = map[string]bool{}
 	for _, c := range columns {
 		named := func(f plan.Field) bool { return f.Name == c.Name }
 		i := slices.IndexFunc(t.Fields, named)
@@ -36,7 +47,7 @@ func (t *Table) Known(columns []plan.Field, said plan.Reading) {
 			continue
 		}
 		f := &t.Fields[i]
-		f.Nullable = f.Nullable || c.Nullable
+		f.Nullable, t.declared[f.Name] = f.Nullable || c.Nullable, true
 		if c.Type != "" {
 			guessed = slices.DeleteFunc(guessed, named)
 			t.declare(f, c)

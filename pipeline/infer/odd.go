@@ -15,7 +15,7 @@ type odd struct {
 	sign                   rune
 	below                  string   // a number with a minus behind it or in brackets
 	pointed                string   // a number with nothing behind its point
-	long                   string   // a fraction of more digits than a float keeps
+	long                   string   // a number of more digits than a float keeps
 	others                 []string // different ones; there is no single reason where three are
 	count                  int      // of others
 	code                   bool     // some value is one, such as 01234
@@ -41,9 +41,9 @@ func (o *odd) add(s, was string, before int) {
 	switch {
 	case isFloat(s):
 		o.numbers++
-	case noNumber == nil && strings.Contains(s, "."):
+	case noNumber == nil:
 		o.numbers++
-		o.long = s
+		o.long, o.code = s, o.code || !strings.Contains(s, ".")
 	case strings.Trim(s, "0123456789") == "":
 		o.code, o.others = true, make([]string, maxOthers)
 	case noTime == nil:
@@ -93,6 +93,8 @@ func (o *odd) why() string {
 		return fmt.Sprintf(", because %.40s may be a number below zero or a code; a contract says which", o.below)
 	case o.pointed != "" && o.numbers > 1:
 		return fmt.Sprintf(", because %.40s may be a number or an item of a list; a contract says which", o.pointed)
+	case o.long != "" && !strings.Contains(o.long, "."):
+		return fmt.Sprintf(", because %.40s has more digits than a float keeps; if it is a number and no code, a contract says its type", o.long)
 	case o.long != "":
 		return fmt.Sprintf(", because %.40s has more digits than a float keeps; the step cast makes floats of it", o.long)
 	}

@@ -222,12 +222,23 @@ func (c *column) look(s string) meaning {
 	if len(c.can) > 0 {
 		was, before = c.can[0].name, c.values-1
 	}
-	c.can = slices.DeleteFunc(c.can, func(t *typ) bool { return !t.fits(trimmed) })
+	c.narrow(trimmed, func(t *typ) bool { return !t.fits(trimmed) })
 	c.nested = c.nested || trimmed[0] == '{' || trimmed[0] == '['
 	if len(c.can) == 0 {
 		c.odd.add(trimmed, was, before)
 	}
 	return isValue
+}
+
+// narrow drops the types that a value does not fit, and remembers a number that is too long for a float.
+func (c *column) narrow(s string, unfit func(*typ) bool) {
+	c.can = slices.DeleteFunc(c.can, func(t *typ) bool {
+		drop := unfit(t)
+		if drop && t.name == "float64" && text.IsNumber([]byte(s)) {
+			c.odd.long = s
+		}
+		return drop
+	})
 }
 
 // withZero writes the zero that Oracle and SAS leave out before a fraction: 0.5 for .5.
@@ -299,7 +310,7 @@ func (c *column) lookJSON(raw []byte) meaning {
 	default:
 		c.number = true
 		keep("int64", "float64", "json")
-		c.can = slices.DeleteFunc(c.can, func(t *typ) bool { return t.name != "json" && !t.fits(string(raw)) })
+		c.narrow(string(raw), func(t *typ) bool { return t.name != "json" && !t.fits(string(raw)) })
 	}
 	return isValue
 }

@@ -8,7 +8,7 @@ import (
 
 // Names is what a source reads of a system with names such as sales/2024/may.csv: one of them, all below a folder, if it is
 // empty or ends with a slash, or those that match a pattern. In a pattern * stands for any letters, ? for one and [ab] for
-// one of these, none of them for a slash.
+// one of these, none of them for a slash. ** stands for any number of folders, and **.csv for **/*.csv.
 type Names string
 
 // Folder reports whether everything below a folder is meant.
@@ -21,9 +21,6 @@ func (n Names) Pattern() bool { return !n.Folder() && strings.ContainsAny(string
 func (n Names) Check() error {
 	if !strings.ContainsAny(string(n), "*?[") {
 		return nil
-	}
-	if strings.Contains(string(n), "**") {
-		return InvalidField("uri", "end the URI with a slash: that reads everything below", "** is not a pattern")
 	}
 	if _, err := path.Match(string(n), ""); err != nil {
 		return InvalidField("uri", "close the bracket", "%q is not a pattern", string(n))
@@ -49,8 +46,7 @@ func (n Names) Has(name string) bool {
 	if !n.Pattern() {
 		return name == string(n)
 	}
-	names, patterns := strings.Split(name, "/"), strings.Split(string(n), "/")
-	return len(names) == len(patterns) && matches(names, patterns)
+	return matches(strings.Split(name, "/"), n.parts(), false)
 }
 
 // Below reports whether a folder, named without a slash at its end, may hold names that the source reads.
@@ -58,24 +54,41 @@ func (n Names) Below(folder string) bool {
 	if n.Folder() {
 		return strings.HasPrefix(string(n), folder+"/") || n.Has(folder)
 	}
-	names, patterns := strings.Split(folder, "/"), strings.Split(string(n), "/")
-	return len(names) < len(patterns) && matches(names, patterns)
+	return matches(strings.Split(folder, "/"), n.parts(), true)
 }
 
-// matches compares the parts of a path with as many of a pattern.
-func matches(names, patterns []string) bool {
-	for i, name := range names {
-		if Hidden(patterns[i], name) {
-			return false
+const anyFolders = "**"
+
+// parts splits a pattern at its slashes. The last part is never **.
+func (n Names) parts() (parts []string) {
+	for part := range strings.SplitSeq(string(n), "/") {
+		if part != anyFolders && strings.HasPrefix(part, anyFolders) {
+			parts, part = append(parts, anyFolders), part[1:]
 		}
-		if name == "" && patterns[i] != "" { // it stands for a folder
-			return false
-		}
-		if ok, err := path.Match(patterns[i], name); !ok || err != nil {
-			return false
-		}
+		parts = append(parts, part)
 	}
-	return true
+	if parts[len(parts)-1] == anyFolders {
+		parts = append(parts, "*")
+	}
+	return slices.CompactFunc(parts, func(a, b string) bool { return a == anyFolders && b == anyFolders })
+}
+
+// matches compares the parts of a path with those of a pattern, or those of a folder with its beginning.
+func matches(names, patterns []string, folder bool) bool {
+	switch {
+	case len(names) == 0:
+		return folder == (len(patterns) > 0)
+	case len(patterns) == 0:
+		return false
+	case patterns[0] == anyFolders:
+		return matches(names, patterns[1:], folder) || takes("*", names[0]) && matches(names[1:], patterns, folder)
+	}
+	return takes(patterns[0], names[0]) && matches(names[1:], patterns[1:], folder)
+}
+
+func takes(pattern, name string) bool {
+	ok, err := path.Match(pattern, name)
+	return ok && err == nil && !Hidden(pattern, name) && (name != "" || pattern == "") // an empty name stands for a folder
 }
 
 // Hidden reports whether a part of a pattern passes over a name that it would match: one that begins with a dot, or with an

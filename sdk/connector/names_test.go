@@ -19,6 +19,11 @@ func TestNames(t *testing.T) {
 		"day=2/_*":        {"day=2/_SUCCESS"},
 		"day=2/":          {"day=2/a.csv", "day=2/sub/a.csv"},
 		"":                {"day=1/a.csv", "day=1/b.csv", "day=2/a.csv", "day=2/sub/a.csv", "sales[1].csv", "sales1.csv", "_land=x/a.csv"},
+		"**/a.csv":        {"day=1/a.csv", "day=2/a.csv", "day=2/sub/a.csv", "_land=x/a.csv"},
+		"day=2/**":        {"day=2/a.csv", "day=2/sub/a.csv"},
+		"day=2/**.csv":    {"day=2/a.csv", "day=2/sub/a.csv"},
+		"**/**/sub/*":     {"day=2/sub/a.csv"},
+		"**/sales1.*":     {"sales1.csv"},
 		"sales[12].csv":   {"sales1.csv"},
 	} {
 		var got []string
@@ -35,6 +40,7 @@ func TestNames(t *testing.T) {
 		"":               {{"day=1", "day=1/x"}, {".x", "_x", "day=1/_temporary"}},
 		"day=1/x/":       {{"day=1", "day=1/x", "day=1/x/y"}, {"day=2", "day=1/y", "day=1/x/_y"}},
 		"day=*/[ab]/*.c": {{"day=1", "day=2/a"}, {"x", "day=2/c", "day=1/a/x"}},
+		"a/**/*.csv":     {{"a", "a/x", "a/x/y"}, {"b", "a/_temporary", "a/x/.y"}},
 		"a/b.csv":        {{"a"}, {"b", "a/b.csv"}},
 	} {
 		for i, want := range []bool{true, false} {
@@ -57,7 +63,7 @@ func TestNames(t *testing.T) {
 			t.Errorf("%q: %t, %t", name, names[0].Has(name), names[1].Has(name))
 		}
 	}
-	for _, names := range []Names{"a[", "**/a"} {
+	for _, names := range []Names{"a[", "**/a["} {
 		if names.Check() == nil {
 			t.Errorf("%q is a pattern", names)
 		}

@@ -2,17 +2,34 @@ package csv
 
 import (
 	"bytes"
+	"slices"
 	"strings"
+
+	"github.com/runink/runink/pipeline/format"
 )
 
 // integer returns a whole number in the form that package text takes: without spaces, plus
 // sign, leading zeros, separators of thousands and a fraction of zeros.
 func (s *Scanner) integer(b []byte) []byte {
+	if s.t.mayBeThousands(b) {
+		return nil
+	}
 	n := s.number(b)
 	if i := bytes.IndexByte(n, '.'); i >= 0 && len(bytes.Trim(n[i+1:], "0")) == 0 {
 		return n[:i]
 	}
 	return n
+}
+
+// mayBeThousands reports whether a whole number such as 1.000 has two meanings: files with semicolons come from countries that
+// write a thousand so, and no column of the sample has shown what a point means.
+func (t *Table) mayBeThousands(b []byte) bool {
+	if !t.Reading.Inferred || t.sep != ';' || t.Reading.Decimal+t.Reading.Thousands != "" {
+		return false
+	}
+	before, ok := bytes.CutSuffix(bytes.TrimLeft(bytes.Trim(b, spaces), "-"), []byte(".000"))
+	return ok && 0 < len(before) && len(before) <= 3 && before[0] != '0' &&
+		!slices.ContainsFunc(t.Columns, func(c format.Column) bool { return c.Field.Type == "float64" })
 }
 
 // code reports whether a text may be more than a number: 01234, +41, 12- and (1) are also written for

@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/format/text"
 	"github.com/runink/runink/sdk"
@@ -295,14 +296,18 @@ func Uint[T ~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64](s *Scanner, b []byte, 
 // Float reads a number into any float type.
 func Float[T ~float32 | ~float64](s *Scanner, b []byte, v *T, bits int) bool {
 	if s.t.plainNumbers {
-		if n, err := text.Float(b, bits); err == nil {
+		if n, err := text.Float(b, bits); err == nil && (s.t.Sampled == nil || text.Keeps(b, n)) {
 			*v = T(n)
 			return true
 		}
 	}
-	n, err := text.Float(s.number(b), bits)
+	number := s.number(b)
+	n, err := text.Float(number, bits)
 	if err != nil {
 		return s.failValue(b, s.t.why(b, err, "not a number"))
+	}
+	if s.t.Sampled != nil && !text.Keeps(number, n) {
+		return s.failValue(b, text.ErrRounded)
 	}
 	*v = T(n)
 	return true
@@ -324,7 +329,7 @@ func Decimal[T ~int64](s *Scanner, b []byte, v *T, scale int) bool {
 // Nested reads JSON text, as jsonl.Nested does.
 func Nested[T ~string](s *Scanner, b []byte, v *T, elem string) bool {
 	if s.json == nil {
-		s.json = jsonl.NewScanner(nil)
+		s.json = jsonl.NewScanner(&jsonl.Table{Source: format.Source{Sampled: s.t.Sampled}})
 	}
 	text, err := s.json.Parse(b, s.slab, elem)
 	if err != nil {

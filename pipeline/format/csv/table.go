@@ -358,6 +358,9 @@ func (t *Table) why(b []byte, err error, not string) error {
 	if t.Reading.Inferred && code(b) {
 		return errors.New("it may be a code and no number; write a contract that says what the column holds")
 	}
+	if t.mayBeThousands(b) {
+		return errors.New(`it may be a thousand or a decimal number; say decimal=",", thousands="." or decimal="." on @source`)
+	}
 	if len(b) > 0 && len(b) <= 32 {
 		comma := bytes.IndexByte(b, ',') >= 0
 		switch {

@@ -27,8 +27,6 @@ type Table struct {
 	joined bool // objects follow each other without a line end
 
 	given []givenKey
-
-	left leftOut
 }
 
 // Text says how the file is read.
@@ -64,9 +62,8 @@ func Open(src *format.Source, head format.Head) (*Table, error) {
 	if start := bytes.TrimSpace(head.Data); records == 0 && len(start) > 0 && start[0] != '{' && start[0] != '[' {
 		t.text.Notes = append(t.text.Notes, "the file does not begin with a JSON object; if it is CSV, say format=csv on @source")
 	}
-	t.text.Later = t.left.all
 	for _, key := range found.names {
-		t.left.add(t.Unsampled(key))
+		t.text.Later.Add(t.Unsampled(key))
 	}
 	wanted := map[string]int{}
 	for _, c := range t.Columns {
@@ -157,7 +154,7 @@ func (s *Scanner) Alias() bool {
 		column = "" // it was asked for already
 	}
 	if column == "" {
-		s.t.left.add(s.t.Unsampled(string(s.key)))
+		s.t.text.Later.Add(s.t.LeftOut(string(s.key)))
 	}
 	if len(s.others) < maxOthers {
 		if s.known == nil {

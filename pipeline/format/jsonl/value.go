@@ -163,7 +163,7 @@ func (s *Scanner) Uint64(v *uint64, bits int) bool {
 // Float64 reads a number; bits 32 rounds it to a float32's precision.
 func (s *Scanner) Float64(v *float64, bits int) bool {
 	if s.err == nil && bits == 64 {
-		if f, used := text.ScanFloat(s.b[s.p:]); used > 0 {
+		if f, used := text.ScanFloat(s.b[s.p:]); used > 0 && (s.t.Sampled == nil || text.Keeps(s.b[s.p:s.p+used], f)) {
 			s.p += used
 			*v = f
 			return true
@@ -174,6 +174,9 @@ func (s *Scanner) Float64(v *float64, bits int) bool {
 		return false
 	}
 	n, err := text.Float(b, bits)
+	if err == nil && s.t.Sampled != nil && !text.Keeps(b, n) {
+		err = text.ErrRounded
+	}
 	if err != nil {
 		s.badNumber(b, err)
 		return false

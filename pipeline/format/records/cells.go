@@ -57,7 +57,7 @@ func (r *cellReader) column(i, first int) {
 		from, n := vector.Unspan(span)
 		ok, size := false, -1
 		switch {
-		case span == csv.Missing && (f.class != plain || f.fresh.N[0] == 0):
+		case span == csv.Missing && (f.class != plain || f.fresh.N[0] == 0 && !r.surprises.awaitsGap(i, f)):
 			if ok = true; f.class != plain || f.fresh.IsNull(0) {
 				v.Set(first+k, f.fresh, 0)
 			}

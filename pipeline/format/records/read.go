@@ -103,6 +103,8 @@ type Decoder struct {
 	read    func(data []byte, limit int) int
 	records sdk.Batch[struct{}]
 	room    int // rows that the vectors have
+
+	surprises surprises
 }
 
 // Decode reads whole records until there are limit good ones, and returns their size. The first byte has the offset base.
@@ -140,6 +142,9 @@ func (d *Decoder) end(row int) {
 	if d.records.Len() == row {
 		d.empty(row)
 	}
+	if len(d.surprises.pending) > 0 {
+		d.surprises.tell(d.fields, d.records.Len() > row)
+	}
 }
 
 func (d *Decoder) empty(row int) {
@@ -155,6 +160,7 @@ func (d *Decoder) empty(row int) {
 func (s *Schema) CSV(t *csv.Table) *Decoder {
 	sc := csv.NewScanner(t)
 	d := s.byRecord(sc)
+	d.surprises = s.surprisesOf(&t.Source, t.Text())
 	if lines := sc.Lines(); lines != nil {
 		d.read = (&cellReader{Decoder: d, sc: sc, lines: lines}).read
 	}
@@ -181,6 +187,7 @@ func (d *Decoder) fromCSV(sc *csv.Scanner) {
 		f, v := &d.fields[i], d.Rows.Cols[i]
 		if b, ok := sc.Field(i); !ok || !f.fromCSV(sc, b, v, row) {
 			v.Set(row, f.fresh, 0)
+			d.surprises.missing(i, f)
 		}
 	}
 	csv.Finish(sc, &d.records)
@@ -231,6 +238,9 @@ func (s *Schema) JSON(t *jsonl.Table) *Decoder { return s.json(t, true) }
 
 func (s *Schema) json(t *jsonl.Table, quick bool) *Decoder {
 	d, sc := &Decoder{Schema: s}, jsonl.NewScanner(t)
+	if t != nil {
+		d.surprises = s.surprisesOf(&t.Source, t.Text())
+	}
 	// A bit says that a field has a value. Those that nobody reads need none.
 	unused := slices.Repeat([]uint64{1<<64 - 1}, len(s.fields)/64+1)
 	for _, i := range s.used {
@@ -247,22 +257,25 @@ func (s *Schema) json(t *jsonl.Table, quick bool) *Decoder {
 			row := d.begin(sc.Origin())
 			copy(seen, unused)
 			for next := 0; sc.NextKey(); {
-				i := next
+				i, alias := next, false
 				if i >= len(s.fields) || string(sc.Key()) != s.fields[i].Name {
-					if i = s.find(sc); i < 0 {
+					if i, alias = s.find(sc); i < 0 {
 						continue
 					}
 				}
-				if next = i + 1; !s.fields[i].used {
+				next = i + 1
+				f, bit := &s.fields[i], uint64(1)<<(i%64)
+				if seen[i/64]&bit != 0 && (!f.used || d.surprises.twice(i) && alias) { // the exact name counts
 					sc.Raw()
-				} else if s.fields[i].fromJSON(sc, d.Rows.Cols[i], row) {
-					seen[i/64] |= 1 << (i % 64)
+				} else if f.fromJSON(sc, d.Rows.Cols[i], row) {
+					seen[i/64] |= bit
 				}
 			}
 			for word, has := range seen {
 				for lacks := ^has; lacks != 0; lacks &= lacks - 1 {
 					i := 64*word + bits.TrailingZeros64(lacks)
 					d.Rows.Cols[i].Set(row, s.fields[i].fresh, 0)
+					d.surprises.missing(i, &s.fields[i])
 				}
 			}
 			jsonl.Finish(sc, &d.records, seen[0], seen[1:])
@@ -274,15 +287,15 @@ func (s *Schema) json(t *jsonl.Table, quick bool) *Decoder {
 }
 
 // find returns the field of a key that was not expected. If there is none, it skips the value and returns -1.
-func (s *Schema) find(sc *jsonl.Scanner) int {
+func (s *Schema) find(sc *jsonl.Scanner) (i int, alias bool) {
 	if i, ok := s.index[string(sc.Key())]; ok {
-		return i
+		return i, false
 	}
 	if sc.Alias() {
-		return s.index[string(sc.Key())]
+		return s.index[string(sc.Key())], true
 	}
 	sc.Skip()
-	return -1
+	return -1, false
 }
 
 func (f *field) fromJSON(sc *jsonl.Scanner, v *vector.Vector, row int) (ok bool) {

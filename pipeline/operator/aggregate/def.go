@@ -95,7 +95,7 @@ func CheckCall(c *operator.Call, a *lang.Arg) *operator.Expr {
 		c.Diags.Add(lang.CodeType, v.At(argAt), len(arg), "%s does not fit %s, %s", name, arg, rule.Article(n.PlanType())).WithHint("%s", hint)
 		return nil
 	}
-	if (name == "min" || name == "max") && n.Op == expr.OpCall && n.Name == "get" {
+	if (name == "min" || name == "max") && n.IsPart() {
 		c.Diags.Add(lang.CodeType, v.At(argAt), len(arg), "%s is text, as every part of JSON is, so %s compares letters", arg, name).Warn().
 			WithHint("for numbers write %s(float(%s)), and for text %[1]s(string(%s))", name, arg)
 	}
