@@ -90,6 +90,7 @@ func (s *scenario) columnsOf(b *block, t *infer.Table, err error, file string, n
 	if s.nulls == plan.NullsSQL && !s.sampledNulls && t.AllowGaps() {
 		s.gaps = true
 	}
+	b.numbersAsTexts = t.NumbersAsTexts()
 	sc := &schema{}
 	sc.Name, sc.Contract, sc.Fields = b.Name, true, t.Fields
 	if b.Format == "csv" && slices.ContainsFunc(t.Fields, isNumber) {

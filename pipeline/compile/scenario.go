@@ -71,6 +71,8 @@ type block struct {
 	binding          *binding
 	fromFields       map[string][]ref // lineage of output fields; nil value: unknown
 
+	numbersAsTexts []string // of a source without a contract: the columns whose sample has only such
+
 	answer        *schema            // of an @llm step: its output contract
 	row           *schema            // see plan.Step.Row
 	annotated     *schema            // see plan.Annotates.Reads
@@ -123,7 +125,7 @@ func (s *scenario) resolve() {
 			return
 		}
 	}
-	s.jsonParts()
+	s.comparedLetters()
 	s.files()
 	s.unreadSecrets()
 	s.unusedEgress()

@@ -59,6 +59,7 @@ type Table struct {
 	typed bool             // the file says its types
 	signs map[string]signs // by column: what stands between the digits of its numbers
 
+	digits   []string                   // columns whose texts are all written as numbers
 	declared map[string]bool            // columns of which a connector has said whether they can be null
 	markers  map[string]map[string]bool // by column: the words in it that may stand for a missing value
 }

@@ -2,6 +2,7 @@ package infer
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -39,7 +40,7 @@ func (c *columns) at(name string) int {
 		}
 		i = len(c.list)
 		c.index[name] = i
-		c.list = append(c.list, &column{name: name, can: allTypes(), markers: map[string]bool{}, written: written{styles: c.styles}})
+		c.list = append(c.list, &column{name: name, can: allTypes(), markers: map[string]bool{}, written: written{styles: c.styles}, quoted: newQuoted()})
 	}
 	return i
 }
@@ -59,6 +60,7 @@ type column struct {
 	markers map[string]bool // words that usually stand for a missing value
 	written written
 	odd     odd
+	quoted  quoted
 	seen    map[string]meaning
 	points  points
 }
@@ -298,6 +300,9 @@ func (c *column) lookJSON(raw []byte) meaning {
 		if digits := raw[1 : len(raw)-1]; len(digits) > 1 && digits[0] == '0' && len(bytes.Trim(digits, "0123456789")) == 0 {
 			c.odd.code = true
 		}
+		if c.quoted.areNumbers() {
+			c.quoted.add(textOf(raw))
+		}
 		if c.word == "" {
 			c.word = textOf(raw)
 		}
@@ -334,6 +339,9 @@ func (t *Table) types(cols *columns) {
 			t.Notes = append(t.Notes, fmt.Sprintf(`column %q is text: %s may be a thousand or a decimal number; say decimal=",", thousands="." or decimal="." on @source`, c.name, c.written.grouped))
 		} else if c.values > 0 {
 			t.settle(c, &f, style)
+		}
+		if f.Type == "string" && c.word != "" && c.quoted.areNumbers() {
+			t.digits = append(t.digits, f.Name)
 		}
 		t.markers[f.Name] = c.markers
 		t.signs[f.Name] = c.written.signsOf(&f, style)
@@ -399,7 +407,7 @@ func (t *Table) settle(c *column, f *plan.Field, style int) {
 	case c.number && c.word != "" && !c.odd.code:
 		why = fmt.Sprintf(", because %.40q stands among its numbers; the step cast makes numbers of it", c.word)
 	default:
-		why = c.odd.why()
+		why = cmp.Or(c.odd.why(), c.quoted.why())
 	}
 	if why != "" {
 		t.Notes = append(t.Notes, fmt.Sprintf("column %q is text%s", c.name, why))

@@ -179,7 +179,7 @@ func (g *grouper) headless(run []*Annotation) {
 	d := g.diags.Add(CodeBlock, run[0].Pos, run[0].Width(), "a block needs a head: @source, @step, @llm, @sink or @dlq")
 	for _, a := range run {
 		if vocabulary[a.Name].section {
-			d.WithHint("@%s above Feature: or Scenario: must stand directly above it, without a blank line", a.Name)
+			d.WithHint("@%s above Feature: or Scenario: must stand directly above it, without a blank line; if the file has neither, write `Scenario: NAME` there", a.Name)
 			return
 		}
 	}

@@ -5,10 +5,10 @@ import (
 	"testing"
 )
 
-func TestOrderOfPartsOfJSON(t *testing.T) {
+func TestOrderOfTextsThatMayBeNumbers(t *testing.T) {
 	const part = `@step("derive", n="a.n")` + "\n\n"
 	dir := t.TempDir()
-	write(t, dir, "in.jsonl", `{"id":1,"a":{"n":9,"m":100}}`)
+	write(t, dir, "in.jsonl", `{"id":1,"a":{"n":9,"m":100},"quoted":"9","zip":"01067","word":"a"}`)
 	for steps, warns := range map[string]bool{
 		`@step("aggregate", key=[], most="max(a.n)")`:                         true,
 		`@step("aggregate", key=[], most="max(a.n ?? '0')")`:                  true,
@@ -17,6 +17,8 @@ func TestOrderOfPartsOfJSON(t *testing.T) {
 		`@step("filter", where="a.n == a.m or string(a.n) < a.m")`:            false,
 		part + `@step("aggregate", key=[], least="min(n)")`:                   true,
 		part + `@step("sort", by=["-n"])`:                                     true,
+		`@step("sort", by=[quoted])`:                                          true,
+		`@step("sort", by=[zip, word])`:                                       false,
 		part + `@step("sort", by=["id"])`:                                     false,
 		part + `@step("rename", m="n")` + "\n\n" + `@step("sort", by=[m])`:    true,
 		part + `@step("cast", n=float64)` + "\n\n" + `@step("sort", by=[n])`:  false,
@@ -25,6 +27,21 @@ func TestOrderOfPartsOfJSON(t *testing.T) {
 		write(t, dir, "p.dsl", strings.Replace(copyOf("in.jsonl", ""), "    @sink", steps+"\n\n@sink", 1))
 		if said := warnings(t, dir); strings.Contains(said, "compares letters") != warns || strings.Contains(said, "error[") {
 			t.Errorf("%s: the compiler says %q", steps, said)
+		}
+	}
+}
+
+func TestAmountsInQuotesAreNoSilentText(t *testing.T) {
+	dir := t.TempDir()
+	for texts, warns := range map[string]bool{
+		"7 12.5": true, "12,5 1.234,5": true, "$12 $7": true, "5% 10%": true,
+		"1 2": false, "1.5 soon": false, "10.0.0.1 10.0.0.2": false, "1.2.3 1.10": false, "007 1.5": false, "$ €": false,
+	} {
+		first, second, _ := strings.Cut(texts, " ")
+		write(t, dir, "in.jsonl", `{"x":"`+first+`"}`+"\n"+`{"x":"`+second+`"}`)
+		write(t, dir, "p.dsl", copyOf("in.jsonl", ""))
+		if said := warnings(t, dir); strings.Contains(said, "has its numbers as texts") != warns {
+			t.Errorf("%s: the compiler says %q", texts, said)
 		}
 	}
 }

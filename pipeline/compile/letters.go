@@ -10,31 +10,31 @@ import (
 	"github.com/runink/runink/pipeline/operator"
 )
 
-// jsonParts follows the columns that hold a part of JSON, and warns where a step orders by one. Such a column is text even
-// if it holds numbers, so 9 comes behind 100.
-func (s *scenario) jsonParts() {
-	parts := map[ref]bool{}
+// comparedLetters follows the columns of text that may hold numbers, and warns where a step orders by one: 9 comes behind
+// 100 there. These are parts of JSON, and numbers that a file has in quotes.
+func (s *scenario) comparedLetters() {
+	doubtful := map[ref]bool{}
 	for _, b := range s.blocks {
+		for _, column := range b.numbersAsTexts {
+			doubtful[ref{b.Name, column}] = true
+		}
 		if b.Step == nil || b.binding != nil || b.in == nil || b.out == nil {
 			continue
 		}
-		isPart := func(column string) bool {
-			return slices.ContainsFunc(b.inputs, func(in *stream) bool { return parts[ref{in.block.Name, column}] })
-		}
 		for _, column := range orderedBy(b.Step) {
-			if isPart(column) {
-				s.diags.Add(lang.CodeType, b.Pos, b.ast.Head.Width(), "%q is text, as every part of JSON is, so step %q compares letters", column, b.Name).Warn().
-					WithHint("derive it with float(…) around the part for numbers, and with string(…) for text")
+			if slices.ContainsFunc(b.inputs, func(in *stream) bool { return doubtful[ref{in.block.Name, column}] }) {
+				s.diags.Add(lang.CodeType, b.Pos, b.ast.Head.Width(), "%q is text that may hold numbers, and step %q compares letters", column, b.Name).Warn().
+					WithHint("derive it by float(…) for the order of numbers, or by string(…) for that of texts")
 			}
 		}
 		for _, f := range b.out.Fields {
-			is := slices.ContainsFunc(b.fromFields[f.Name], func(r ref) bool { return parts[r] })
+			is := slices.ContainsFunc(b.fromFields[f.Name], func(r ref) bool { return doubtful[r] })
 			if at := slices.IndexFunc(b.Step.Exprs, func(e plan.Named) bool { return e.Name == f.Name }); at >= 0 && b.Step.Kind == plan.StepDerive {
 				n, err := expr.Parse(b.Step.Exprs[at].Expr, b.in.Fields, s.params.list)
 				is = err == nil && (n.IsPart() || is && n.Op == expr.OpField)
 			}
 			if is && f.Type == "string" {
-				parts[ref{b.Name, f.Name}] = true
+				doubtful[ref{b.Name, f.Name}] = true
 			}
 		}
 	}
