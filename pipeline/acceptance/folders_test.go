@@ -2,6 +2,7 @@ package acceptance
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,9 +12,11 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/engine/stock"
+	"github.com/runink/runink/pipeline/infer"
 )
 
 // copyOf is a pipeline without a contract that writes what it reads. keys are more keys of @source.
@@ -138,6 +141,19 @@ func TestTypedFilesUnite(t *testing.T) {
 				t.Errorf("got %s, rejected %s, %v", got.rows, got.bad, got.err)
 			}
 		})
+	}
+}
+
+// Of a connector's large file only the ends are there.
+func TestHollowFileGivesItsColumns(t *testing.T) {
+	dir, hollow := t.TempDir(), []byte(oneRow(t, 2, parquet.Int(64), int64(7)))
+	footer := int(binary.LittleEndian.Uint32(hollow[len(hollow)-8:]))
+	clear(hollow[4 : len(hollow)-8-footer])
+	write(t, dir, "1", oneRow(t, 1, nil, nil))
+	write(t, dir, "2", string(hollow))
+	got, err := infer.Files([]string{filepath.Join(dir, "1"), filepath.Join(dir, "2")}, "parquet", plan.Reading{}, 5)
+	if err != nil || len(got.Fields) != 2 || len(got.Rows) != 1 {
+		t.Errorf("got %+v, %v", got, err)
 	}
 }
 

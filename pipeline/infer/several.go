@@ -37,6 +37,8 @@ func Files(files []string, formatName string, how plan.Reading, rows int) (*Tabl
 		size, shown := otherSize, min(rows, 1)
 		if err != nil || t.Sampled == 0 {
 			size, shown = SampleSize, rows
+		} else if t.typed {
+			shown = 0 // a connector's sample may have the schema and no rows
 		}
 		said := how
 		if size == otherSize {
