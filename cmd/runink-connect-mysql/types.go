@@ -104,12 +104,12 @@ func (x column) engine() (typ, layout string) {
 		return "", ""
 	case "DECIMAL":
 		switch {
-		case x.digits > plan.MaxDigits:
-			return "", ""
-		case x.scale == 0:
+		case x.scale == 0 && x.digits <= plan.MaxDigits:
 			return "int64", ""
+		case x.scale == 0: // often an identifier, for which an integer is the better type
+			return "", ""
 		}
-		return plan.Decimal(x.scale), ""
+		return plan.DecimalOf(x.digits, x.scale), ""
 	case "FLOAT", "DOUBLE":
 		return "float64", ""
 	case "JSON":

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -109,8 +110,5 @@ func numeric(modifier int32) string {
 		return measured
 	}
 	digits, scale := int(modifier-least)>>16, int(modifier-least)&0x7ff // a negative scale is a large one here
-	if digits > plan.MaxDigits || scale > digits {
-		return "string"
-	}
-	return plan.Decimal(scale)
+	return cmp.Or(plan.DecimalOf(digits, scale), "string")
 }

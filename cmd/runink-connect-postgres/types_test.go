@@ -25,7 +25,7 @@ func testDeclared(t *testing.T, s *schema) {
 	s.exec(t, `CREATE TABLE declared.t (n int, wide numeric, narrow numeric, whole numeric, price money, at timestamptz, local timestamp, day date, code text, word text);
 		INSERT INTO declared.t SELECT n, 1.5, 1.5, 1, 1, NULL, '2024-05-31 08:15:00', NULL, '1.1', '1' FROM generate_series(1, 20000) n;
 		INSERT INTO declared.t VALUES (0, 12345678901234567.89, 1234567890123456.78, 9007199254740993, 12.5, '2024-05-31 08:15:00.5+02', '2024-05-31 08:15:00.25', '2024-05-31', '1.10', 'NA')`)
-	const want = `{"n":0,"wide":"12345678901234567.89","narrow":1234567890123456.78,"whole":9007199254740993,"price":12.50,"at":"2024-05-31T06:15:00.5Z",` +
+	const want = `{"n":0,"wide":12345678901234567.89,"narrow":1234567890123456.78,"whole":9007199254740993,"price":12.50,"at":"2024-05-31T06:15:00.5Z",` +
 		`"local":"2024-05-31 08:15:00.25","day":"2024-05-31","code":"1.10","word":"NA"}` + "\n"
 	if got, err := run(); err != nil || got != want {
 		t.Errorf("%v:\n%swant\n%s", err, got, want)

@@ -14,14 +14,17 @@ import (
 
 var (
 	integerType = regexp.MustCompile(`^(u?)int(8|16|32|64)?$`)
-	exactType   = regexp.MustCompile(`^(?:decimal|numeric|number)\(\s*\d+\s*,\s*(\d+)\s*\)$`)
+	exactType   = regexp.MustCompile(`^(?:decimal|numeric|number)\(\s*(\d+)\s*,\s*(\d+)\s*\)$`)
 )
 
 // OwnType translates the types of SQL databases and Spark that other tools report. Other names are returned as they are.
 func OwnType(typ string) string {
 	typ = strings.ToLower(typ)
 	if m := exactType.FindStringSubmatch(typ); m != nil {
-		return "decimal(" + m[1] + ")"
+		if digits, err := strconv.Atoi(m[1]); err != nil || digits > plan.MaxDigits {
+			return "decimal(38," + m[2] + ")"
+		}
+		return "decimal(" + m[2] + ")"
 	}
 	base, _, _ := strings.Cut(typ, "(")
 	switch base {
@@ -71,6 +74,9 @@ func fits(typ, into string) bool {
 			return bits <= room && (hasSign || !signed)
 		}
 		return into == "float64" && bits <= 53
+	}
+	if scale, ok := plan.Scale(typ); ok {
+		return into == plan.WideDecimal(scale)
 	}
 	return typ == "float32" && into == "float64"
 }

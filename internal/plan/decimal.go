@@ -4,28 +4,41 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
+	"math/big"
+	"math/bits"
 	"strconv"
+	"strings"
 )
 
-// Units returns the value of a decimal with scale digits behind the point, in units of its last
-// digit. b is a number as JSON writes it. Nothing is rounded.
-func Units(b []byte, scale int) (int64, error) {
-	exp := scale
+// significant returns the digits of a number as JSON writes it, and the power of ten by which they are to be multiplied
+// for units of the last of scale digits behind the point. It is false if the exponent is no integer.
+func significant(b []byte, scale int) (whole, fraction []byte, exp int, minus, ok bool) {
+	exp = scale
 	if i := bytes.IndexAny(b, "eE"); i >= 0 {
-		e, err := strconv.Atoi(string(b[i+1:]))
+		e, err := strconv.ParseInt(string(b[i+1:]), 10, 32)
 		if err != nil {
-			return 0, errDigits
+			return nil, nil, 0, false, false
 		}
-		b, exp = b[:i], exp+e
+		b, exp = b[:i], exp+int(e)
 	}
-	s, minus := bytes.CutPrefix(b, []byte{'-'})
-	whole, fraction, _ := bytes.Cut(s, []byte{'.'})
+	b, minus = bytes.CutPrefix(b, []byte{'-'})
+	whole, fraction, _ = bytes.Cut(b, []byte{'.'})
 	if fraction = bytes.TrimRight(fraction, "0"); len(fraction) == 0 {
 		exp += len(whole)
 		whole = bytes.TrimRight(whole, "0")
 		exp -= len(whole)
 	}
-	exp -= len(fraction)
+	return whole, fraction, exp - len(fraction), minus, true
+}
+
+// Units returns the value of a decimal with scale digits behind the point, in units of its last
+// digit. b is a number as JSON writes it. Nothing is rounded.
+func Units(b []byte, scale int) (int64, error) {
+	whole, fraction, exp, minus, ok := significant(b, scale)
+	if !ok {
+		return 0, errDigits
+	}
 	var n int64
 	for _, part := range [2][]byte{whole, fraction} {
 		for _, c := range part {
@@ -36,7 +49,7 @@ func Units(b []byte, scale int) (int64, error) {
 		}
 	}
 	if exp < 0 && n != 0 {
-		return 0, fmt.Errorf("more than %d digits behind the point", scale)
+		return 0, tooFine(scale)
 	}
 	if n != 0 && (exp > MaxDigits || n >= limits[MaxDigits-max(exp, 0)]) {
 		return 0, errDigits
@@ -57,4 +70,75 @@ var limits = func() (p [MaxDigits + 1]int64) {
 	return p
 }()
 
-var errDigits = errors.New("a decimal has at most 18 digits")
+var (
+	errDigits     = errors.New("a decimal has at most 18 digits")
+	errWideDigits = errors.New("a decimal has at most 38 digits")
+)
+
+func tooFine(scale int) error { return fmt.Errorf("more than %d digits behind the point", scale) }
+
+// Wide is the integer High·2⁶⁴ + Low. High is 0 for every value of an int64.
+type Wide struct{ Low, High int64 }
+
+// WideOf returns an integer, false if two words do not hold it.
+func WideOf(x *big.Int) (Wide, bool) {
+	if x.IsInt64() {
+		return Wide{Low: x.Int64()}, true
+	}
+	var z big.Int
+	low := int64(z.And(x, z.SetUint64(math.MaxUint64)).Uint64())
+	z.Rsh(z.Sub(x, z.SetInt64(low)), 64)
+	return Wide{low, z.Int64()}, z.IsInt64()
+}
+
+// Big sets z to the integer.
+func (w Wide) Big(z *big.Int) *big.Int {
+	var low big.Int
+	return z.Add(z.Lsh(z.SetInt64(w.High), 64), low.SetInt64(w.Low))
+}
+
+// Fits reports whether the integer has at most so many digits, which are at most WideDigits.
+func (w Wide) Fits(digits int) bool {
+	high, low := uint64(w.High+w.Low>>63), uint64(w.Low)
+	if w.High < 0 || w.High == 0 && w.Low < 0 {
+		var borrow uint64
+		low, borrow = bits.Sub64(0, low, 0)
+		high = -high - borrow
+	}
+	limit := wideLimits[digits]
+	return high < limit[0] || high == limit[0] && low < limit[1]
+}
+
+// wideLimits are the powers of ten without a sign, the upper word first.
+var wideLimits = func() (p [WideDigits + 1][2]uint64) {
+	p[0][1] = 1
+	for i := range WideDigits {
+		carry, low := bits.Mul64(p[i][1], 10)
+		p[i+1] = [2]uint64{p[i][0]*10 + carry, low}
+	}
+	return p
+}()
+
+// WideUnits is Units for a wide decimal.
+func WideUnits(b []byte, scale int) (Wide, error) {
+	if n, err := Units(b, scale); err == nil {
+		return Wide{Low: n}, nil
+	}
+	whole, fraction, exp, minus, ok := significant(b, scale)
+	digits := strings.TrimLeft(string(whole)+string(fraction), "0")
+	switch {
+	case ok && exp < 0:
+		return Wide{}, tooFine(scale)
+	case !ok || len(digits)+exp > WideDigits:
+		return Wide{}, errWideDigits
+	}
+	n, ok := new(big.Int).SetString(digits+strings.Repeat("0", exp), 10)
+	if !ok {
+		return Wide{}, strconv.ErrSyntax
+	}
+	if minus {
+		n.Neg(n)
+	}
+	w, _ := WideOf(n) // two words hold 38 digits
+	return w, nil
+}

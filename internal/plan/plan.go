@@ -102,13 +102,13 @@ type Schema struct {
 type Field struct {
 	Name     string `json:"name"`              // json tag, else snake_case of the Go name
 	GoName   string `json:"go_name,omitempty"` // field name of the Go struct
-	Type     string `json:"type"`              // string int int8…int64 uint…uint64 float32 float64 bool time duration json []string… decimal(2)
+	Type     string `json:"type"`              // string int int8…int64 uint…uint64 float32 float64 bool time duration json []string… decimal(2) decimal(38,2)
 	Nullable bool   `json:"nullable,omitempty"`
 	Layout   string `json:"layout,omitempty"` // time layout as of package time; empty is ISO 8601
 	// Epoch is the unit of a time that is a number since 1970: s, ms, us, ns, or auto, which
 	// tells them apart by their size.
 	Epoch string `json:"epoch,omitempty"`
-	// Stored is the unit and zone of a time or a duration in files with types, such as "ns local". See Storage.
+	// Stored says how files with types hold the values, where Type does not: "ns local", "uuid", "list(int32)". See ParseStored.
 	Stored string `json:"stored,omitempty"`
 	// Default is what a missing value stands for; nil: nothing.
 	Default *string `json:"default,omitempty"`

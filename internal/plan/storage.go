@@ -17,7 +17,12 @@ type Storage struct {
 	// Zone of a time is "" for UTC, Local, or the name of the zone in which readers show it. That of a duration is
 	// "", Clock or ClockUTC.
 	Zone string
+	// Int96 says that Parquet files have the time in the 12 bytes that Spark and Hive write, which hold every time. Other
+	// formats go by Unit.
+	Int96 bool
 }
+
+const int96 = "int96"
 
 // Zones that are no names.
 const (
@@ -33,6 +38,9 @@ var (
 
 // ParseStorage reads Field.Stored of a field of a type, false if it does not fit.
 func ParseStorage(typ, stored string) (Storage, bool) {
+	if stored == int96 {
+		return Storage{Unit: time.Microsecond, Int96: true}, typ == "time"
+	}
 	unit, zone, _ := strings.Cut(stored, " ")
 	i, s := slices.Index(unitNames[:], unit), Storage{Zone: zone}
 	if i < 0 {
@@ -63,6 +71,9 @@ func (f *Field) Storage() Storage {
 // Stored returns Field.Stored for a field of a type. It is empty where that means the same, so that the plan keeps
 // its version. A zone whose name is of no known form is taken for UTC.
 func (s Storage) Stored(typ string) string {
+	if s.Int96 && s.Zone == "" {
+		return int96
+	}
 	i := slices.Index(units[:], s.Unit)
 	if i < 0 {
 		return ""
@@ -80,13 +91,10 @@ func (s Storage) Stored(typ string) string {
 // IsClock reports whether a duration is a time of day.
 func (s Storage) IsClock() bool { return s.Zone == Clock || s.Zone == ClockUTC }
 
-// StoredWith returns Stored for a column that has the values of two fields of one type: the finer unit, and the zone
-// if they agree on it.
-func (f *Field) StoredWith(other *Field) string {
-	if f.Stored == other.Stored {
-		return f.Stored
-	}
+// storageWith is StoredWith for times and durations: the finer unit, and the zone if they agree on it.
+func (f *Field) storageWith(other *Field) string {
 	a, b := f.Storage(), other.Storage()
+	a.Int96 = false
 	if a.Zone != b.Zone {
 		a.Zone = ""
 	}

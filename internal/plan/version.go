@@ -39,7 +39,7 @@ func (p *Plan) Stamp(third bool) {
 		p.Version = 3
 	}
 	for _, s := range p.Schemas {
-		if slices.ContainsFunc(s.Fields, func(f Field) bool { return f.Stored != "" }) {
+		if slices.ContainsFunc(s.Fields, func(f Field) bool { return f.Stored != "" || IsWide(f.Type) }) {
 			p.Version = 3
 		}
 	}

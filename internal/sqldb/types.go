@@ -1,6 +1,7 @@
 package sqldb
 
 import (
+	"errors"
 	"strconv"
 	"strings"
 
@@ -22,13 +23,13 @@ const (
 // greatest absolute value as the database writes it, and scale the number of digits behind the point.
 func Exact(greatest string, scale int) string {
 	whole, _, _ := strings.Cut(greatest, ".")
-	switch _, err := strconv.ParseInt(whole, 10, 64); {
-	case err != nil: // too large, NaN, Infinity, or no value at all
+	_, err := strconv.ParseInt(whole, 10, 64)
+	switch digits := len(strings.TrimLeft(whole, "0")) + scale; {
+	case err != nil && !errors.Is(err, strconv.ErrRange), digits > plan.WideDigits: // NaN, Infinity, or no value at all
 		return "string"
-	case scale == 0:
+	case err == nil && scale == 0:
 		return "int64"
-	case len(strings.TrimLeft(whole, "0"))+scale <= plan.MaxDigits:
-		return plan.Decimal(scale)
+	default:
+		return plan.DecimalOf(digits, scale)
 	}
-	return "string"
 }

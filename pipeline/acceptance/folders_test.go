@@ -128,6 +128,8 @@ func TestTypedFilesUnite(t *testing.T) {
 		{"an integer, then a float", long, double, int64(1 << 53), 1.5, "9007199254740992", "1.5"},
 		{"an integer that no float has", long, double, int64(1<<53 + 1), 1.5, "", "1.5"},
 		{"decimals of two scales", parquet.Decimal(1, 12, parquet.Int64Type), parquet.Decimal(3, 12, parquet.Int64Type), int64(15), int64(2125), "1.500", "2.125"},
+		{"an integer, then a decimal", long, parquet.Decimal(2, 12, parquet.Int64Type), int64(1<<63 - 1), int64(150), "9223372036854775807.00", "1.50"},
+		{"integers with and without a sign", long, parquet.Uint(64), int64(-1), uint64(1<<64 - 1), "-1", "18446744073709551615"},
 		{"a date, then a time", parquet.Date(), parquet.Timestamp(parquet.Millisecond), int32(1), int64(1000), `"1970-01-02T00:00:00Z"`, `"1970-01-01T00:00:01Z"`},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

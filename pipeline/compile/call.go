@@ -58,6 +58,17 @@ func (c *call) AllowsNull(a *lang.Arg, warning string) bool {
 	return !c.s.resultsNeverNull
 }
 
+func (c *call) Widened(typ string) string { return c.s.widened(typ) }
+
+func (s *scenario) widened(typ string) string {
+	scale, decimal := plan.Scale(typ)
+	if !decimal || plan.IsWide(typ) || s.narrowResults {
+		return typ
+	}
+	s.wideResults = true
+	return plan.WideDecimal(scale)
+}
+
 func (c *call) Join(kinds ...string) (name string, fields []plan.Field) {
 	b, with := c.b, c.b.ast.Head.Arg("with").Value
 	if b.right = c.s.reference(b, with); b.right != nil {

@@ -90,19 +90,24 @@ func Source(ctx context.Context, dir, name string, src []byte) (*Result, error) 
 
 func source(ctx context.Context, dir, name string, src []byte, bounded bool) (*Result, error) {
 	o := options{bounded: bounded}
-	r, nulls, err := attempt(ctx, dir, name, src, o)
-	if err == nil && r.Diags.HasErrors() && nulls.gaps { // a Go step or a contract may take no null
+	r, met, err := attempt(ctx, dir, name, src, o)
+	if err == nil && r.Diags.HasErrors() && met.gaps { // a Go step or a contract may take no null
 		o.sampledNulls = true
-		r, nulls, err = attempt(ctx, dir, name, src, o)
+		r, met, err = attempt(ctx, dir, name, src, o)
 	}
-	if err != nil || !r.Diags.HasErrors() || !nulls.derivedNulls {
+	if err != nil || !r.Diags.HasErrors() {
 		return r, err
 	}
-	// Earlier releases typed a result such as sum(a * b) as never null, and the blocks behind it may rely on that.
-	o.resultsNeverNull = true
-	again, _, err := attempt(ctx, dir, name, src, o)
-	if err != nil || !again.Diags.HasErrors() {
-		return again, err
+	// Earlier releases typed a result such as sum(a * b) as never null and with 18 digits, and the blocks behind it may
+	// rely on that.
+	for _, earlier := range [][2]bool{{true, false}, {false, true}, {true, true}} {
+		o.resultsNeverNull, o.narrowResults = earlier[0], earlier[1]
+		if o.resultsNeverNull && !met.derivedNulls || o.narrowResults && !met.wideResults {
+			continue
+		}
+		if again, _, err := attempt(ctx, dir, name, src, o); err != nil || !again.Diags.HasErrors() {
+			return again, err
+		}
 	}
 	return r, nil
 }
@@ -112,16 +117,18 @@ type options struct {
 	bounded          bool // it will be a bundle, so resolve ends where the columns of all steps are too many
 	resultsNeverNull bool // an aggregate rejects a group whose result would be a derived null
 	sampledNulls     bool // a column of a source can be null only if its sample has a null
+	narrowResults    bool // sums and products of narrow decimals are narrow
 }
 
-// assumed says which nulls a compilation has allowed that the options can forbid.
+// assumed says what a compilation has allowed that the options can forbid.
 type assumed struct {
 	derivedNulls bool // an aggregate has a result that expr.Aggregate.DerivedNull can make null
 	gaps         bool // a source may have missing values behind its sample
+	wideResults  bool // a sum or a product of narrow decimals is wide
 }
 
 // attempt compiles once.
-func attempt(ctx context.Context, dir, name string, src []byte, o options) (r *Result, nulls assumed, err error) {
+func attempt(ctx context.Context, dir, name string, src []byte, o options) (r *Result, met assumed, err error) {
 	r = &Result{Dir: dir, Diags: &lang.Diagnostics{}}
 	r.File = lang.Parse(name, src, r.Diags)
 	lang.CheckFile(r.File, r.Diags)
@@ -136,29 +143,29 @@ func attempt(ctx context.Context, dir, name string, src []byte, o options) (r *R
 		s := newScenario(r.File, sc, world, r.Diags)
 		s.options = o
 		s.resolve()
-		nulls = assumed{nulls.derivedNulls || s.derivedNulls, nulls.gaps || s.gaps}
+		met = assumed{met.derivedNulls || s.derivedNulls, met.gaps || s.gaps, met.wideResults || s.wideResults}
 		scenarios = append(scenarios, s)
 	}
 	world.reportErrors()
 	if err := ctx.Err(); err != nil {
-		return nil, nulls, errs.Wrap("compile", err)
+		return nil, met, errs.Wrap("compile", err)
 	}
 	if r.Diags.HasErrors() {
-		return r, nulls, nil
+		return r, met, nil
 	}
 	for _, s := range scenarios {
 		p := s.plan()
 		p.Name = planName(name, s.ast, len(scenarios) > 1)
 		p.CodeDigest = codeDigest(name, src, world)
 		if err := p.Validate(); err != nil {
-			return nil, nulls, errs.E(errs.Internal, "compile", "%s: the plan is inconsistent: %w", name, err).
+			return nil, met, errs.E(errs.Internal, "compile", "%s: the plan is inconsistent: %w", name, err).
 				WithHint("this is a defect of the compiler; report it with the .dsl")
 		}
 		p.Index()
 		r.Plans = append(r.Plans, p)
 		r.Examples = append(r.Examples, s.examples)
 	}
-	return r, nulls, nil
+	return r, met, nil
 }
 
 func headerPos(f *lang.File, sc *lang.Scenario) plan.Pos {

@@ -38,6 +38,9 @@ func (s *scenario) expr(v lang.Value, in *schema, stream, want string) *operator
 	}
 	e := &operator.Expr{Text: text, Reads: n.Fields(), Copies: n.Op == expr.OpField && n.Nullable}
 	e.Field = plan.Field{Type: n.PlanType(), Layout: n.Layout(), Stored: storedOf(n, in), Nullable: want == "" && n.GivesNull()}
+	if n.Multiplies() {
+		e.Field.Type = s.widened(e.Field.Type)
+	}
 	if want != "" && e.Field.Type != want {
 		s.diags.Add(lang.CodeExpr, v.At(0), len(v.Text), "the expression is %s and must be %s", article(e.Field.Type), article(want)).
 			WithHint("compare something, for example %s > 0", text)

@@ -178,6 +178,10 @@ func planType(t types.Type) string {
 			if places, ok := n.TypeArgs().At(0).Underlying().(*types.Array); ok {
 				return plan.Decimal(int(places.Len()))
 			}
+		case gomod.SDK + ".WideDecimal":
+			if places, ok := n.TypeArgs().At(0).Underlying().(*types.Array); ok {
+				return plan.WideDecimal(int(places.Len()))
+			}
 		}
 	}
 	b, ok := types.Unalias(t).(*types.Basic)

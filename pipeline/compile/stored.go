@@ -10,7 +10,7 @@ import (
 // storedOf returns plan.Field.Stored for the value of an expression. A value that is passed on keeps it, and a time that
 // is moved or cut keeps its zone.
 func storedOf(n *expr.Node, in *schema) string {
-	if n.Kind != expr.Time && n.Kind != expr.Duration || n.Layout() != "" {
+	if n.Layout() != "" {
 		return ""
 	}
 	field := func(n *expr.Node) *plan.Field { return &plan.Field{Type: n.PlanType(), Stored: storedOf(n, in)} }

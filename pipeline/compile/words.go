@@ -27,13 +27,13 @@ func word(f *plan.Field, name, arg string, bad func(string, ...any) *lang.Diagno
 		}
 		f.Epoch = arg
 	case "stored":
-		s, ok := plan.ParseStorage(f.Type, arg)
+		stored, ok := plan.ParseStored(f.Type, arg)
 		if !ok {
 			bad("stored=%s does not fit %s", arg, rule.Article(f.Type)).
-				WithHint("write a unit, s, ms, us or ns, and behind a space: for a time.Time local or a zone, for a time.Duration clock")
+				WithHint("write a unit, s, ms, us or ns, and behind a space: for a time.Time local or a zone, for a time.Duration clock; for other types, runink contract infer shows what a file has")
 			return
 		}
-		f.Stored = s.Stored(f.Type)
+		f.Stored = stored
 	}
 }
 

@@ -39,7 +39,7 @@ func (r *Run) encoderOf(b *block) (enc encoder, _ error) {
 	case f == nil:
 		return nil, errs.E(errs.Unimplemented, "write sink", "this program has no format %q", b.Format)
 	case f.Columns != nil:
-		enc = &columnEncoder{fields: b.Fields, codec: vector.NewCodec(b.Fields, nil), format: f.Columns}
+		enc = &columnEncoder{fields: r.storedFields(b), codec: vector.NewCodec(b.Fields, nil), format: f.Columns}
 	default:
 		enc = &lineEncoder{put: w.AppendJSON, file: f.Lines.Write}
 	}

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"slices"
+
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pii"
 	"github.com/runink/runink/internal/plan"
@@ -13,6 +15,17 @@ func (e *Env) Masked(how, value string) string { return pii.Mask(how, value, e.M
 // masks reports whether a sink masks its pii columns.
 func (r *Run) masks(b *block) bool {
 	return (b.Mask || r.job.Mask) && r.job.Plan.WritesPII(b.Block.Block)
+}
+
+// storedFields returns the fields of a sink as its file holds them. A mask is text, whatever it stands for.
+func (r *Run) storedFields(b *block) []plan.Field {
+	fields := slices.Clone(b.Fields)
+	for i := range fields {
+		if f := &fields[i]; f.PII != "" && f.Type == "string" && r.masks(b) {
+			f.Stored = ""
+		}
+	}
+	return fields
 }
 
 func (r *Run) checkMask(b *block) error {

@@ -17,6 +17,8 @@ type Conversion struct {
 	Bits int
 	// CanFail reports whether there are values that do not convert.
 	CanFail bool
+	// Wide is the type that is made, if that or the one that is read is a wide decimal.
+	Wide string
 }
 
 // family names the conversions of a plan type.
@@ -83,6 +85,9 @@ func Cast(column *plan.Field, to string) (Conversion, bool) {
 			c.Bits = have
 		}
 		c.CanFail = dst != "Text" && dst != "Float"
+		if plan.IsWide(from) || plan.IsWide(to) {
+			c.Wide = to
+		}
 		// Narrower numbers are another cast away.
 		return c, slices.Contains(conversions[dst], src) && (dst != "Int" && dst != "Float" || bits(to) == 64)
 	}
@@ -114,7 +119,8 @@ func Comparable(a, b string) bool {
 // Unitable reports whether one type has the values of two others.
 func Unitable(a, b string) bool { return Common(a, b) != "" }
 
-// Common returns a type that has the values of two others, or "". They must be the same, or integers.
+// Common returns a type that has the values of two others, or "". They must be the same, integers, or decimals with
+// as many digits behind the point.
 func Common(a, b string) string {
 	x, _ := KindOf(a)
 	y, _ := KindOf(b)
@@ -122,6 +128,11 @@ func Common(a, b string) string {
 	switch {
 	case a == b:
 		return a
+	case x == Decimal && y == Decimal:
+		if scale, _ := plan.Scale(a); a == plan.Decimal(scale) && b == plan.WideDecimal(scale) || b == plan.Decimal(scale) {
+			return plan.WideDecimal(scale)
+		}
+		return ""
 	case x != Int || y != Int:
 		return ""
 	case a[0] == 'u' && b[0] == 'u' && (wide(a) || wide(b)):

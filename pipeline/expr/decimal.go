@@ -2,6 +2,7 @@ package expr
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/runink/runink/internal/plan"
@@ -21,8 +22,18 @@ func power(digits int) int64 {
 	return p
 }
 
-// Unit is by what a decimal's integer is divided for its value.
-func (n *Node) Unit() int64 { return power(n.Scale) }
+// anyDecimal reports whether a decimal, or one that it is calculated from, is such.
+func (n *Node) anyDecimal(such func(*Node) bool) bool {
+	return n.Kind == Decimal && (such(n) || slices.ContainsFunc(n.Args, func(a *Node) bool { return a.anyDecimal(such) }))
+}
+
+// wide reports whether only a wide decimal holds the values of a node.
+func (n *Node) wide() bool {
+	return n.anyDecimal(func(m *Node) bool { return m.Scale > plan.MaxDigits || plan.IsWide(m.Type) })
+}
+
+// Multiplies reports whether the node is a decimal that a product goes into, so that it can have the digits of two.
+func (n *Node) Multiplies() bool { return n.anyDecimal(func(m *Node) bool { return m.Op == OpMul }) }
 
 // toDecimal makes a decimal of an integer, or of a number that stands in the expression.
 func toDecimal(n *Node) *Node {
@@ -45,13 +56,16 @@ func toDecimal(n *Node) *Node {
 
 // rescale gives a decimal more digits behind the point.
 func rescale(n *Node, scale int) *Node {
+	if scale-n.Scale > plan.MaxDigits { // a factor is one word
+		n = rescale(n, scale-plan.MaxDigits)
+	}
 	factor := power(scale - n.Scale)
 	switch {
 	case n.Scale == scale:
 		return n
 	case n.Op == OpConst && (n.Int*factor)/factor == n.Int:
 		return &Node{Op: OpConst, Kind: Decimal, Int: n.Int * factor, Scale: scale}
-	case n.Op == OpScale:
+	case n.Op == OpScale && (n.Int*factor)/factor == n.Int:
 		return &Node{Op: OpScale, Kind: Decimal, Int: n.Int * factor, Scale: scale, Nullable: n.Nullable, Args: n.Args}
 	}
 	return &Node{Op: OpScale, Kind: Decimal, Int: factor, Scale: scale, Nullable: n.Nullable, Args: []*Node{n}}
@@ -80,8 +94,8 @@ func product(l, r *Node) (*Node, error) {
 	if l.Kind == Float || r.Kind == Float {
 		return &Node{Op: OpMul, Kind: Float, Args: []*Node{toFloat(l), toFloat(r)}}, nil
 	}
-	if l.Scale+r.Scale > plan.MaxDigits {
-		return nil, fmt.Errorf("the product has %d digits behind the point, and a decimal has %d at most; round one side first", l.Scale+r.Scale, plan.MaxDigits)
+	if l.Scale+r.Scale > plan.WideDigits {
+		return nil, fmt.Errorf("the product has %d digits behind the point, and a decimal has %d at most; round one side first", l.Scale+r.Scale, plan.WideDigits)
 	}
 	return &Node{Op: OpMul, Kind: Decimal, Scale: l.Scale + r.Scale, Args: []*Node{l, r}}, nil
 }
@@ -90,6 +104,9 @@ var (
 	formDecimal     = &Form{Call: ops.DecimalOf}
 	formDecimalText = &Form{Call: ops.DecimalOfString}
 	formTryDecimal  = &Form{Call: ops.TryDecimal}
+	formWide        = &Form{Call: ops.WideOf}
+	formWideText    = &Form{Call: ops.WideOfString}
+	formTryWide     = &Form{Call: ops.TryWide}
 	formRound       = &Form{Call: ops.RoundUnits, Wide: ops.RoundWide}
 	formFormat      = &Form{Call: ops.FormatDecimal, Wide: ops.FormatWide}
 	formWhole       = &Form{Call: ops.WholeUnits, Wide: ops.WholeWide}
@@ -99,8 +116,8 @@ func number(v int) *Node { return &Node{Op: OpConst, Kind: Int, Int: int64(v)} }
 
 // digits reads the number of digits behind the point that a function is given.
 func digits(n *Node) (int, error) {
-	if n.Op != OpConst || n.Kind != Int || n.Int < 0 || n.Int > plan.MaxDigits {
-		return 0, fmt.Errorf("the number of digits behind the point must stand here itself, from 0 to %d", plan.MaxDigits)
+	if n.Op != OpConst || n.Kind != Int || n.Int < 0 || n.Int > plan.WideDigits {
+		return 0, fmt.Errorf("the number of digits behind the point must stand here itself, from 0 to %d", plan.WideDigits)
 	}
 	return int(n.Int), nil
 }
@@ -121,12 +138,18 @@ func decimalCall(name string, args []*Node) (*Node, error) {
 		if err != nil {
 			return nil, err
 		}
-		switch x := args[0]; x.Kind {
-		case String:
+		switch x := args[0]; {
+		case x.Kind == String && needsWide(x, scale):
+			n := call(formWideText, Decimal, scale, x, args[1])
+			n.Type = plan.WideDecimal(scale)
+			return n, nil
+		case x.Kind == String:
 			return call(formDecimalText, Decimal, scale, x, args[1]), nil
-		case Float:
+		case x.Kind == Float && needsWide(x, scale):
+			return call(formWide, Decimal, scale, x, args[1]), nil
+		case x.Kind == Float:
 			return call(formDecimal, Decimal, scale, x, args[1]), nil
-		case Int, Decimal:
+		case x.Kind == Int || x.Kind == Decimal:
 			return rounded(call, toDecimal(x), scale), nil
 		}
 		return nil, fmt.Errorf("decimal takes a number or a text, not a %s", args[0].Kind)
@@ -138,6 +161,9 @@ func decimalCall(name string, args []*Node) (*Node, error) {
 		scale, err := digits(args[1])
 		if err != nil {
 			return nil, err
+		}
+		if scale > plan.MaxDigits {
+			return call(formTryWide, Decimal, scale, args...), nil
 		}
 		return call(formTryDecimal, Decimal, scale, args...), nil
 	}
@@ -169,6 +195,16 @@ func decimalCall(name string, args []*Node) (*Node, error) {
 		return call(intForm(name), Int, 0, args[0]), nil
 	}
 	return nil, nil
+}
+
+// needsWide reports whether the function decimal makes a wide one: for many digits behind the point, or of a long number in
+// quotes, which is how an expression writes one.
+func needsWide(x *Node, scale int) bool {
+	if scale > plan.MaxDigits || x.Op != OpConst {
+		return scale > plan.MaxDigits
+	}
+	n, err := text.WideDecimal([]byte(x.Text), scale)
+	return err == nil && !n.Fits(plan.MaxDigits)
 }
 
 // rounded gives a decimal that many digits behind the point.

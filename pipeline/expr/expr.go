@@ -122,7 +122,7 @@ type Node struct {
 	Kind     Kind
 	Args     []*Node
 	Name     string
-	Type     string // field: plan type; also of a call that makes a list
+	Type     string // field: plan type; also of a call that makes a list or a wide decimal
 	Scale    int    // decimal
 	Nullable bool   // whether the value can be null
 	Form     *Form  // call
@@ -265,7 +265,7 @@ func toFloat(n *Node) *Node {
 	case n.Kind != Int && n.Kind != Decimal:
 		return n
 	case n.Op == OpConst:
-		return &Node{Op: OpConst, Kind: Float, Float: float64(n.Int) / float64(n.Unit())}
+		return &Node{Op: OpConst, Kind: Float, Float: float64(n.Int) / math.Pow10(n.Scale)}
 	}
 	return &Node{Op: OpFloat, Kind: Float, Nullable: n.Nullable, Args: []*Node{n}}
 }
@@ -281,7 +281,7 @@ func asSingle(n, other *Node) *Node {
 // Third reports whether only engines that read plans of version 3 know the expression.
 func (n *Node) Third() (third bool) {
 	n.walk(func(m *Node) {
-		third = third || m.Op == OpCall && slices.Contains([]string{"local", "utc", "addMonths", "monthsBetween", "daysBetween"}, m.Name) ||
+		third = third || m.Scale > plan.MaxDigits || plan.IsWide(m.Type) || m.Op == OpCall && slices.Contains([]string{"local", "utc", "addMonths", "monthsBetween", "daysBetween"}, m.Name) ||
 			(m.Op == OpElse || m.Op == OpIsNull) && !m.Args[0].Nullable
 	})
 	return third

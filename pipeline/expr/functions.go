@@ -51,7 +51,7 @@ type Signature struct {
 
 var kindOfType = sync.OnceValue(func() map[reflect.Type]Kind {
 	return map[reflect.Type]Kind{
-		reflect.TypeFor[bool](): Bool, reflect.TypeFor[int64](): Int, reflect.TypeFor[float64](): Float,
+		reflect.TypeFor[bool](): Bool, reflect.TypeFor[int64](): Int, reflect.TypeFor[*big.Int](): Int, reflect.TypeFor[float64](): Float,
 		reflect.TypeFor[string](): String, reflect.TypeFor[time.Time](): Time, reflect.TypeFor[time.Duration](): Duration,
 		reflect.TypeFor[sdk.JSON](): JSON, reflect.TypeFor[*regexp.Regexp](): Pattern, reflect.TypeFor[ops.Template](): Template, reflect.TypeFor[ops.Group](): Group,
 		reflect.TypeFor[ops.Layout](): Layout, reflect.TypeFor[ops.Unit](): Unit, reflect.TypeFor[*time.Location](): Zone,
@@ -119,10 +119,10 @@ var functions = []Function{
 		[]Form{{Call: ops.ReplacePattern}},
 	},
 
-	{groupNumber, "abs(x)", "without sign", []Example{{`abs(-3)`, `3`}, {`abs(-1.5)`, `1.5`}}, []Form{{Call: ops.AbsInt}, {Call: math.Abs}}},
-	{groupNumber, "sign(x)", "-1, 0 or 1", []Example{{`sign(-12)`, `-1`}, {`sign(0.5)`, `1`}}, []Form{{Call: ops.Sign[int64]}, {Call: ops.Sign[float64]}}},
-	{groupNumber, "min(a, b)", "the smaller one", []Example{{`min(2, 3)`, `2`}, {`min(2, 1.5)`, `1.5`}}, []Form{{Call: ops.Min[int64]}, {Call: ops.Min[float64]}}},
-	{groupNumber, "max(a, b)", "the larger one", []Example{{`max(2, 3)`, `3`}, {`max(2, 2.5)`, `2.5`}}, []Form{{Call: ops.Max[int64]}, {Call: ops.Max[float64]}}},
+	{groupNumber, "abs(x)", "without sign", []Example{{`abs(-3)`, `3`}, {`abs(-1.5)`, `1.5`}}, []Form{{Call: ops.AbsInt, Wide: ops.AbsWide}, {Call: math.Abs}}},
+	{groupNumber, "sign(x)", "-1, 0 or 1", []Example{{`sign(-12)`, `-1`}, {`sign(0.5)`, `1`}}, []Form{{Call: ops.Sign[int64], Wide: ops.SignWide}, {Call: ops.Sign[float64]}}},
+	{groupNumber, "min(a, b)", "the smaller one", []Example{{`min(2, 3)`, `2`}, {`min(2, 1.5)`, `1.5`}}, []Form{{Call: ops.Min[int64], Wide: ops.MinWide}, {Call: ops.Min[float64]}}},
+	{groupNumber, "max(a, b)", "the larger one", []Example{{`max(2, 3)`, `3`}, {`max(2, 2.5)`, `2.5`}}, []Form{{Call: ops.Max[int64], Wide: ops.MaxWide}, {Call: ops.Max[float64]}}},
 	{groupNumber, "floor(x)", "the next whole number below", []Example{{`floor(-1.5)`, `-2`}}, []Form{{Call: math.Floor}}},
 	{groupNumber, "ceil(x)", "the next whole number above", []Example{{`ceil(1.2)`, `2`}}, []Form{{Call: math.Ceil}}},
 	{
@@ -132,8 +132,8 @@ var functions = []Function{
 	},
 	{groupNumber, "sqrt(x)", "square root", []Example{{`sqrt(9)`, `3`}}, []Form{{Call: math.Sqrt}}},
 	{groupNumber, "exp(x)", "e to the power of x", []Example{{`exp(0)`, `1`}}, []Form{{Call: math.Exp}}},
-	{groupNumber, "log(x)", "natural logarithm", []Example{{`log(exp(2))`, `2`}}, []Form{{Call: math.Log}}},
-	{groupNumber, "log10(x)", "logarithm to base 10", []Example{{`log10(1000)`, `3`}}, []Form{{Call: math.Log10}}},
+	{groupNumber, "log(x)", "natural logarithm", []Example{{`log(exp(2))`, `2`}}, []Form{{Call: ops.Log}}},
+	{groupNumber, "log10(x)", "logarithm to base 10", []Example{{`log10(1000)`, `3`}}, []Form{{Call: ops.Log10}}},
 
 	{groupTime, "year(time)", "year", []Example{{`year(date("2024-02-29"))`, `2024`}}, []Form{{Call: ops.Year}}},
 	{groupTime, "month(time)", "month, 1 to 12", []Example{{`month(date("2024-02-29"))`, `2`}}, []Form{{Call: ops.Month}}},

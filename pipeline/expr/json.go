@@ -21,6 +21,9 @@ func (n *Node) PlanType() string {
 	case Float:
 		return "float64"
 	case Decimal:
+		if n.wide() {
+			return plan.WideDecimal(n.Scale)
+		}
 		return plan.Decimal(n.Scale)
 	case JSON:
 		if n.Type != "" {

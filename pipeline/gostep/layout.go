@@ -3,6 +3,7 @@ package gostep
 
 import (
 	"reflect"
+	"strings"
 	"time"
 	"unsafe"
 
@@ -57,6 +58,9 @@ func (s slot) holds(t reflect.Type) bool {
 	case vector.Float:
 		return (k == reflect.Float32 || k == reflect.Float64) && int(t.Size()) == s.Width
 	default:
+		if s.Wide {
+			return k == reflect.Struct && t.Size() == unsafe.Sizeof(plan.Wide{}) && strings.HasPrefix(t.Name(), "WideDecimal[")
+		}
 		return k >= reflect.Bool && k <= reflect.Uint64 && int(t.Size()) == s.Width
 	}
 }
@@ -87,6 +91,11 @@ func (l layout[T]) structs(rows []T, b *vector.Batch) []T {
 			to = target[time.Time](to, v, s.nullable)
 			for k := range v.N {
 				*at[time.Time](to, k) = v.Time(k)
+			}
+		case s.Wide:
+			to = target[plan.Wide](to, v, s.nullable)
+			for k := range v.N {
+				*at[plan.Wide](to, k) = v.Wide(k)
 			}
 		case s.Width == 8:
 			put[int64](to, v.N, v, s.nullable)
@@ -157,6 +166,11 @@ func (l layout[T]) columns(b *vector.Batch, rows []T, use []bool) {
 				if !v.IsNull(k) {
 					v.SetTime(k, *at[time.Time](from, k))
 				}
+			}
+		case s.Wide:
+			from = source[plan.Wide](from, v, s.nullable)
+			for k := range rows {
+				v.SetWide(k, *at[plan.Wide](from, k))
 			}
 		case s.Width == 8:
 			if get[int64](v.N, from, v, s.nullable); s.Unsigned {

@@ -2,6 +2,7 @@ package gostep
 
 import (
 	"math"
+	"math/big"
 	"reflect"
 	"testing"
 	"time"
@@ -28,6 +29,7 @@ type every struct {
 	Note   *string
 	Closed *time.Time
 	Share  *float64
+	Total  *sdk.WideDecimal[sdk.P2]
 }
 
 var everyField = []plan.Field{
@@ -43,12 +45,17 @@ var everyField = []plan.Field{
 	{GoName: "Note", Type: "string", Nullable: true},
 	{GoName: "Closed", Type: "time", Nullable: true},
 	{GoName: "Share", Type: "float64", Nullable: true},
+	{GoName: "Total", Type: "decimal(38,2)", Nullable: true},
 }
 
 func TestStructsKeepEveryType(t *testing.T) {
 	at := time.Date(2024, 5, 1, 2, 3, 4, 5, time.UTC)
+	total, err := sdk.WideDecimalOf[sdk.P2](new(big.Int).Lsh(big.NewInt(-3), 63))
+	if err != nil {
+		t.Fatal(err)
+	}
 	rows := []every{
-		{true, -128, math.MaxUint64, 65535, 1.3, "größe", at, 1250, new(int32(-7)), new(""), &at, new(0.5)},
+		{true, -128, math.MaxUint64, 65535, 1.3, "größe", at, 1250, new(int32(-7)), new(""), &at, new(0.5), &total},
 		{At: time.Time{}.UTC()},
 	}
 	l, err := layoutOf[every](everyField)
@@ -59,8 +66,8 @@ func TestStructsKeepEveryType(t *testing.T) {
 	b.Reset(len(everyField), len(rows))
 	l.columns(&b, rows, operator.Every(everyField))
 	for i, want := range []string{
-		"true,-128,18446744073709551615,65535,1.3,größe,2024-05-01T02:03:04.000000005Z,12.50,-7,\"\",2024-05-01T02:03:04.000000005Z,0.5",
-		"false,0,0,0,0,\"\",0001-01-01T00:00:00Z,0.00,,,,",
+		"true,-128,18446744073709551615,65535,1.3,größe,2024-05-01T02:03:04.000000005Z,12.50,-7,\"\",2024-05-01T02:03:04.000000005Z,0.5,-276701161105643274.24",
+		"false,0,0,0,0,\"\",0001-01-01T00:00:00Z,0.00,,,,,",
 	} {
 		if got, err := records.NewWriter(everyField).AppendCSV(nil, &b, i, ','); err != nil || string(got) != want {
 			t.Errorf("row %d is %s, %v\nwant %s", i, got, err, want)

@@ -87,7 +87,7 @@ func tags(f *plan.Field) string {
 	tag := fmt.Sprintf("json:%q", f.Name)
 	if f.Layout != "" {
 		tag += fmt.Sprintf(" contract:%q", "layout="+f.Layout)
-	} else if f.Stored != "" {
+	} else if f.Stored != "" && (f.Type == "string" || valueType(f.Type) != "string") {
 		tag += fmt.Sprintf(" contract:%q", "stored="+f.Stored)
 	}
 	return tag

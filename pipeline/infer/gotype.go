@@ -19,7 +19,13 @@ func valueType(typ string) string {
 	if elem, ok := plan.Element(typ); ok {
 		return "sdk.List[" + elem + "]"
 	}
-	if scale, ok := plan.Scale(typ); ok {
+	switch scale, ok := plan.Scale(typ); {
+	case !ok:
+	case scale > plan.MaxDigits: // package sdk has no such type, and the text keeps every digit
+		return "string"
+	case plan.IsWide(typ):
+		return fmt.Sprintf("sdk.WideDecimal[sdk.P%d]", scale)
+	default:
 		return fmt.Sprintf("sdk.Decimal[sdk.P%d]", scale)
 	}
 	return typ

@@ -251,6 +251,9 @@ func columnar(def *format.Def, r, in io.Reader, how plan.Reading, rows int) (*Ta
 	}
 	for i := range found.Fields {
 		f := &found.Fields[i]
+		if slices.Contains(how.Bytes, f.Name) {
+			f.ReadAsBytes()
+		}
 		f.Nullable = f.Nullable || f.Type == "string" && len(null) > 0 || strings.HasPrefix(f.Type, "float") && slices.Contains(null, "NaN")
 	}
 	t := &Table{

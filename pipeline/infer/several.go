@@ -185,6 +185,10 @@ func (t *Table) join(o *Table, name string) {
 		if t.long != nil {
 			t.long[f.Name] = long
 		}
+		if slices.Contains(t.Reading.Bytes, f.Name) {
+			f.ReadAsBytes()
+			g.ReadAsBytes()
+		}
 		number := numberOf(f, g)
 		switch was := typeName(f); {
 		case o.blank[g.Name]:
@@ -193,10 +197,11 @@ func (t *Table) join(o *Table, name string) {
 			delete(t.blank, f.Name)
 		case was == typeName(g):
 			f.Stored = f.StoredWith(g)
-		case number != "" && !(long && number == "float64"):
-			f.Type = number
+		case number.Type != "" && !(long && number.Type == "float64"):
+			f.Type, f.Stored = number.Type, number.Stored
 		case isNested(f) && isNested(g):
-			f.Type = "json"
+			f.Type, f.Stored = "json", f.Shape().StoredAs("json")
+			f.Stored = f.StoredWith(g)
 		case t.typed && f.Type == "time" && g.Type == "time": // dates and times
 			f.Layout, f.Stored = "", cmp.Or(f.Stored, g.Stored)
 		case !t.typed && (f.Type == "string" || g.Type == "string" && !o.codes[g.Name]): // a run rejects what does not fit
@@ -210,26 +215,35 @@ func (t *Table) join(o *Table, name string) {
 	}
 }
 
-// numberOf returns the type for the numbers of two columns, "" if there is none. Where it cannot hold a value of a file
-// that says its types, a run rejects the row.
-func numberOf(f, g *plan.Field) string {
+// numberOf returns the type for the numbers of two columns, and how it is stored. The type is "" if there is none. Where it
+// cannot hold a value of a file that says its types, a run rejects the row.
+func numberOf(f, g *plan.Field) plan.Field {
 	a, aExact := plan.Scale(f.Type)
 	b, bExact := plan.Scale(g.Type)
 	switch {
 	case !isNumber(f) && !aExact || !isNumber(g) && !bExact:
-		return ""
+		return plan.Field{}
 	case strings.HasPrefix(f.Type, "float") || strings.HasPrefix(g.Type, "float"):
-		return "float64"
-	case aExact && (!bExact || a >= b):
-		return f.Type
-	case bExact:
-		return g.Type
+		return plan.Field{Type: "float64"}
+	case aExact || bExact:
+		return plan.DecimalField(min(max(wholeDigits(f), wholeDigits(g))+max(a, b), plan.WideDigits), max(a, b))
 	case f.Type != "uint64" && g.Type != "uint64":
-		return "int64"
+		return plan.Field{Type: "int64"}
 	case f.Type[0] == 'u' && g.Type[0] == 'u':
-		return "uint64"
+		return plan.Field{Type: "uint64"}
 	}
-	return ""
+	return plan.DecimalField(wholeDigits(&plan.Field{Type: "uint64"}), 0)
+}
+
+// wholeDigits is how many digits a decimal or an integer can have before the point.
+func wholeDigits(f *plan.Field) int {
+	if scale, ok := plan.Scale(f.Type); ok {
+		return f.Digits() - scale
+	}
+	if strings.HasSuffix(f.Type, "64") {
+		return 20
+	}
+	return 10
 }
 
 func typeName(f *plan.Field) string { return strings.TrimSpace(f.Type + " " + f.Layout) }

@@ -98,7 +98,7 @@ func (e *exported) setType(f *plan.Field, typ string) {
 	case list:
 		e.LogicalType, e.Items = "array", &exported{LogicalType: logical(elem)}
 	case exact:
-		e.LogicalType, e.PhysicalType = "number", fmt.Sprintf("decimal(%d,%d)", plan.MaxDigits, scale)
+		e.LogicalType, e.PhysicalType = "number", fmt.Sprintf("decimal(%d,%d)", plan.Digits(typ), scale)
 	case logical(typ) != "integer" || integerType.MatchString(typ):
 		e.LogicalType = logical(typ)
 	default:

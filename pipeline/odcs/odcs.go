@@ -161,10 +161,10 @@ func (p *property) typed() (plan.Field, error) {
 	}
 	digits, err := strconv.Atoi(m[1])
 	scale, serr := strconv.Atoi(m[2])
-	if err != nil || serr != nil || digits > plan.MaxDigits || scale > digits {
-		return f, fmt.Errorf("physicalType %s: a decimal has at most %d digits", p.PhysicalType, plan.MaxDigits)
+	if err != nil || serr != nil || plan.DecimalOf(digits, scale) == "" {
+		return f, fmt.Errorf("physicalType %s: a decimal has at most %d digits", p.PhysicalType, plan.WideDigits)
 	}
-	return plan.Field{Type: plan.Decimal(scale)}, nil
+	return plan.Field{Type: plan.DecimalOf(digits, scale)}, nil
 }
 
 func (p *property) field() (plan.Field, error) {
@@ -183,11 +183,10 @@ func (p *property) field() (plan.Field, error) {
 		if c.Property != keyStored {
 			continue
 		}
-		s, ok := plan.ParseStorage(f.Type, fmt.Sprint(c.Value))
-		if !ok {
-			return f, fmt.Errorf("%s: %v is no unit and zone of a timestamp, such as ms or \"ns local\"", keyStored, c.Value)
+		var ok bool
+		if f.Stored, ok = plan.ParseStored(f.Type, fmt.Sprint(c.Value)); !ok {
+			return f, fmt.Errorf("%s: %v does not fit the type %s; a timestamp takes a unit and a zone, such as ms or \"ns local\"", keyStored, c.Value, f.Type)
 		}
-		f.Stored = s.Stored(f.Type)
 	}
 	if p.Required {
 		f.Rules = append(f.Rules, plan.Rule{Name: "required"})
@@ -277,14 +276,14 @@ func Write(name string, fields []plan.Field) ([]byte, error) {
 		case list:
 			p.LogicalType, p.Items = "array", &property{LogicalType: logical(elem)}
 		case exact:
-			p.LogicalType, p.PhysicalType = "number", fmt.Sprintf("decimal(%d,%d)", plan.MaxDigits, scale)
+			p.LogicalType, p.PhysicalType = "number", fmt.Sprintf("decimal(%d,%d)", f.Digits(), scale)
 		default:
 			p.LogicalType = logical(f.Type)
 		}
+		if f.Stored != "" && f.Type != "duration" { // which is text in a contract
+			p.Custom = append(p.Custom, customProperty{keyStored, f.Stored})
+		}
 		if f.Type == "time" {
-			if f.Stored != "" {
-				p.Custom = append(p.Custom, customProperty{keyStored, f.Stored})
-			}
 			if f.Layout != "" && !strings.Contains(f.Layout, "15") {
 				p.LogicalType = "date"
 			}

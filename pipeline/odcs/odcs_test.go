@@ -91,7 +91,7 @@ func TestReadRefuses(t *testing.T) {
 		"kind: Pod":                   "kind",
 		"\t":                          "read contract",
 		contract("logicalType: time"): "logicalType",
-		contract("logicalType: number, physicalType: 'decimal(38,2)'"):          "18 digits",
+		contract("logicalType: number, physicalType: 'decimal(39,2)'"):          "38 digits",
 		contract("logicalType: string, logicalTypeOptions: {maxLength: 3}"):     "maxLength",
 		contract("logicalType: date, logicalTypeOptions: {format: EEE, d MMM}"): "read contract",
 	} {

@@ -43,6 +43,9 @@ type Compiler interface {
 	Params() []plan.Param
 	// AllowsNull reports whether a column may be null that could not in earlier releases. It may not if a later block takes no null.
 	AllowsNull(a *lang.Arg, warning string) bool
+	// Widened returns the type for sums or products of values of a type: a wide decimal for a decimal, unless a later block
+	// takes only the narrow one of earlier releases.
+	Widened(typ string) string
 
 	// Join reads with=, on= and kind=, which is inner or one of kinds. It returns the right side, without fields if they are unknown.
 	Join(kinds ...string) (name string, fields []plan.Field)

@@ -154,11 +154,7 @@ func appendCell(dst []byte, f *plan.Field, cell *string) ([]byte, error) {
 	dst = frame.AppendBool(dst, cell == nil)
 	form := columns.FormOf(f.Type)
 	if cell == nil {
-		size := cmp.Or(form.Width(), 4)
-		if form.Family == "time" {
-			size += 4
-		}
-		return append(dst, make([]byte, size)...), nil
+		return append(dst, make([]byte, cmp.Or(form.Width(), 4)+form.Rest())...), nil
 	}
 	if form.Family == "time" {
 		t, err := timeOf(f, *cell)
@@ -171,6 +167,8 @@ func appendCell(dst []byte, f *plan.Field, cell *string) ([]byte, error) {
 		return append(frame.AppendU32(dst, uint32(len(v))), v...), nil
 	case bool:
 		return frame.AppendBool(dst, v), nil
+	case plan.Wide:
+		return frame.AppendU64(frame.AppendU64(dst, uint64(v.Low)), uint64(v.High)), nil
 	case int64:
 		n = uint64(v)
 	case uint64:

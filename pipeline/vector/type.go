@@ -16,6 +16,7 @@ type Type struct {
 	Kind     Kind
 	Width    int // bytes of a number in a frame
 	Unsigned bool
+	Wide     bool // a frame has the second words behind the first ones
 }
 
 // TypeOf returns the type for a name of the plan.
@@ -23,7 +24,7 @@ func TypeOf(name string) Type {
 	if _, list := plan.Element(name); list || name == "string" || name == "json" {
 		return Type{Kind: Text}
 	}
-	t := Type{Width: 8, Unsigned: strings.HasPrefix(name, "uint")}
+	t := Type{Width: 8, Unsigned: strings.HasPrefix(name, "uint"), Wide: plan.IsWide(name)}
 	switch name {
 	case "time":
 		t.Kind = Time
@@ -116,6 +117,9 @@ func AppendColumn(dst []byte, v *Vector, t Type) []byte {
 			return Grown(dst, len(dst)+4*len(v.N))
 		}
 		return appendNarrow(dst, v.Hi, func(w int64) uint32 { return uint32(w) })
+	case t.Wide:
+		dst = append(dst, Cast[byte](v.N)...)
+		return Grown(append(dst, Cast[byte](v.Hi)...), len(dst)+8*len(v.N))
 	case t.Width == 8:
 		return append(dst, Cast[byte](v.N)...)
 	case t.Kind == Float:
@@ -197,6 +201,11 @@ func ReadColumn(cols *frame.Cols, v *Vector, t Type) {
 	if t.Kind == Time {
 		for i, nsec := range Cast[uint32](cols.Fixed(4)) {
 			v.SetHigh(i, int64(nsec))
+		}
+	}
+	if t.Wide {
+		for i, hi := range Cast[int64](cols.Fixed(8)) {
+			v.SetHigh(i, hi)
 		}
 	}
 	if t.Unsigned && t.Width == 8 {

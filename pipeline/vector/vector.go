@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 	"unsafe"
+
+	"github.com/runink/runink/internal/plan"
 )
 
 // Kind says what the words of a vector mean.
@@ -249,7 +251,7 @@ func (v *Vector) Set(i int, src *Vector, k int) {
 	v.SetHigh(i, src.High(k))
 }
 
-// SetValue sets a string, bool, int64, uint64, float64, time.Time or time.Duration, or a null for nil.
+// SetValue sets a string, bool, int64, uint64, plan.Wide, float64, time.Time or time.Duration, or a null for nil.
 func (v *Vector) SetValue(i int, value any) {
 	switch x := value.(type) {
 	case nil:
@@ -262,6 +264,8 @@ func (v *Vector) SetValue(i int, value any) {
 		v.N[i] = x
 	case uint64:
 		v.SetUint(i, x)
+	case plan.Wide:
+		v.SetWide(i, x)
 	case float64:
 		v.N[i] = FloatWord(x)
 	case time.Time:

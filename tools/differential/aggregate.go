@@ -72,7 +72,7 @@ func (f aggregateForm) column(name string, argument valueType) column {
 // tooLarge is the caveat of an exact sum.
 func tooLarge(sum column) caveat {
 	if sum.kind == decimal {
-		return caveat{noteMayFail, beyond(sum.name, sum.scale, narrowDigits)}
+		return caveat{noteMayFail, beyond(sum.name, sum.scale, wideDigits)}
 	}
 	return caveat{noteMayFail, sum.name + " NOT BETWEEN -9223372036854775808 AND 9223372036854775807"}
 }

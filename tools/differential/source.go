@@ -42,6 +42,9 @@ var storages = []storage{
 		"9999999999999999.99", "-9999999999999999.99", "0.01", "-0.05", "30370005.00",
 	}},
 	{"decimal(3)", "DECIMAL(9,3)", `number, physicalType: "decimal(9,3)"`, valueType{kind: decimal, scale: 3}, halves, []string{"999999.999", "-0.005", "2.675"}},
+	{"decimal(38,2)", "DECIMAL(38,2)", `number, physicalType: "decimal(38,2)"`, valueType{kind: decimal, scale: 2}, halves, []string{
+		"92233720368547758.08", "-92233720368547758.09", "184467440737095516.16", "-1234567890123456789012.34", "0.01",
+	}},
 	{"string", "VARCHAR", "string", valueType{kind: text}, []string{"a", "b", "ab", "A", "a,b", "b;a;b", "12", "-3", "1.5", "true"}, []string{
 		"", " ", " a ", "ä", "Ä😀", "e\u0301", "日本", "\"", "a\"b'", "a\nb", "\t1", "\\", "a\x00", "NA", "null", "007", "+4", "2.0", "1e3", ";", "2024-02-29", "2023-02-29",
 		"9223372036854775808", `{"a": "b"}`, "a text of more than sixteen bytes", "a text of more than sixteen bytes, too",

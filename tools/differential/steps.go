@@ -217,6 +217,7 @@ var conversions = []conversion{
 	{decimal, "int64", "CASE WHEN {0} = trunc({0}) THEN try_cast({0} AS BIGINT) END"},
 	{decimal, "decimal(3)", "CASE WHEN {0} = round({0}, 3) THEN try_cast({0} AS DECIMAL(18,3)) END"},
 	{decimal, "decimal(2)", "CASE WHEN {0} = round({0}, 2) THEN try_cast({0} AS DECIMAL(18,2)) END"},
+	{decimal, "decimal(38,2)", "CASE WHEN {0} = round({0}, 2) THEN {0}::DECIMAL(38,2) END"},
 	{decimal, "string", "{0}"},
 	{text, "int64", "text_integer(regexp_replace(trim_space({0}), '([0-9])[.]0*$', '\\1'))"},
 	{text, "float64", "text_float(trim_space({0}))"},

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math/big"
 	"slices"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -22,10 +23,28 @@ type Result struct {
 
 // sales is a row of the report.
 type sales struct {
-	Day     int32  `parquet:"day,date"`
-	Country string `parquet:"country"`
-	Orders  int64  `parquet:"orders"`
-	Amount  int64  `parquet:"amount,decimal(2:18)"`
+	Day     int32
+	Country string
+	Orders  int64
+	Amount  int64
+}
+
+// reportOf returns the rows of the report's file.
+func reportOf(file []byte) (report []string, err error) {
+	rows, err := parquet.Read[struct {
+		Day     int32    `parquet:"day,date"`
+		Country string   `parquet:"country"`
+		Orders  int64    `parquet:"orders"`
+		Amount  [16]byte `parquet:"amount,decimal(2:38)"`
+	}](bytes.NewReader(file), int64(len(file)))
+	for _, row := range rows {
+		cents := new(big.Int).SetBytes(row.Amount[:])
+		if !cents.IsInt64() {
+			return nil, fmt.Errorf("the amount of %s is negative or too large", row.Country)
+		}
+		report = append(report, sales{row.Day, row.Country, row.Orders, cents.Int64()}.String())
+	}
+	return report, err
 }
 
 func (s sales) String() string {
@@ -80,12 +99,8 @@ func (s *Shop) Result(ctx context.Context) (r Result, err error) {
 	if err != nil {
 		return r, fmt.Errorf("read the report: %w", err)
 	}
-	rows, err := parquet.Read[sales](bytes.NewReader(file), int64(len(file)))
-	if err != nil {
+	if r.Report, err = reportOf(file); err != nil {
 		return r, fmt.Errorf("read the report: %w", err)
-	}
-	for _, row := range rows {
-		r.Report = append(r.Report, row.String())
 	}
 	if r.Large, err = s.news(ctx); err != nil {
 		return r, fmt.Errorf("read the messages: %w", err)

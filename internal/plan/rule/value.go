@@ -15,7 +15,7 @@ import (
 var ParamTypes = []string{"string", "int", "float", "bool", "duration", "time"}
 
 // Value reads text as a value of a plan type. It returns a string, bool, int64, uint64,
-// float64, time.Duration or time.Time; of a decimal the int64 that counts its last digit. Floats are finite, and a float32 is rounded to its
+// float64, time.Duration or time.Time; of a decimal the int64 or plan.Wide that counts its last digit. Floats are finite, and a float32 is rounded to its
 // width. layout is that of a time, as of package time; "" is RFC 3339.
 func Value(typ, layout, text string) (any, error) {
 	var v any
@@ -59,6 +59,9 @@ func laterValue(typ, text string) (any, error) {
 		}
 		if _, err := strconv.ParseFloat(text, 64); err != nil {
 			return nil, err
+		}
+		if plan.IsWide(typ) {
+			return plan.WideUnits([]byte(text), scale)
 		}
 		return plan.Units([]byte(text), scale)
 	}

@@ -69,7 +69,9 @@ func integers(op expr.Op, left, right Value, wide bool) Value {
 				}
 			}
 			if err = calculateBig(op, a.Big(&x, i), b.Big(&y, i)); err == nil && !((wide || x.IsInt64()) && out.SetBig(i, &x)) {
-				err = ops.ErrOverflow
+				if err = ops.ErrOverflow; wide {
+					err = ops.ErrWideDigits
+				}
 			}
 			if err != nil {
 				s.Fail(row, err)

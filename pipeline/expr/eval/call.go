@@ -97,6 +97,8 @@ func giving[R any](f any, c calling) Value {
 		return two(c, f)
 	case func(*big.Int, int64) R:
 		return two(c, f)
+	case func(*big.Int, *big.Int) R:
+		return two(c, f)
 	case func(float64, float64) R:
 		return two(c, f)
 	case func(float64, int64) R:

@@ -1,6 +1,7 @@
 package eval
 
 import (
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/vector"
@@ -9,7 +10,33 @@ import (
 
 // Cast converts a value to a kind. A null stays null.
 func Cast(value Value, c expr.Conversion, to vector.Kind) Value {
+	if c.Wide != "" {
+		return castWide(value, c, to)
+	}
 	return conversions()[c.Func](value, to, c.Bits)
+}
+
+// castWide converts from or to a wide decimal.
+func castWide(value Value, c expr.Conversion, to vector.Kind) Value {
+	more := c.Bits
+	switch c.Func {
+	case "DecimalFromFloat":
+		return by(ops.WideFromFloat)(value, to, c.Bits)
+	case "DecimalFromText":
+		return by(ops.WideFromText)(value, to, c.Bits)
+	case "TextFromDecimal":
+		return by(ops.TextFromWide)(value, to, c.Bits)
+	case "FloatFromDecimal":
+		return toFloat(value, c.Bits)
+	case "IntFromDecimal":
+		more = -more
+	}
+	if more > 0 && more <= plan.MaxDigits {
+		value = integers(expr.OpMul, value, repeated(&vector.Vector{N: []int64{ops.Power(more).Int64()}}), true)
+	} else if more != 0 {
+		value = by(ops.WideFromWide)(value, to, more)
+	}
+	return Fit(value, &expr.Node{Kind: expr.Decimal}, c.Wide)
 }
 
 type conversion func(value Value, to vector.Kind, bits int) Value

@@ -225,6 +225,8 @@ func Fit(value Value, n *expr.Node, typ string) Value {
 		return lift1(value, vector.Float, func(_ *error, f float64) float64 { return float64(float32(f)) }, true)
 	case t.Kind != vector.Int || n.Kind == expr.Bool:
 		return value
+	case t.Wide:
+		return within(value, decimalBounds(plan.WideDigits), ops.ErrWideDigits)
 	case decimal:
 		return within(value, decimalBounds(plan.MaxDigits), ops.ErrDigits)
 	}

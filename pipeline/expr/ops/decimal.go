@@ -3,6 +3,7 @@ package ops
 import (
 	"fmt"
 	"math"
+	"math/big"
 	"strconv"
 	"strings"
 
@@ -43,7 +44,7 @@ func ScaleBy(e *error, factor int64) func(int64) int64 {
 // RoundUnits takes digits off the end, halves away from zero.
 func RoundUnits(v, digits int64) int64 {
 	if digits > plan.MaxDigits {
-		return 0
+		return RoundWide(big.NewInt(v), digits).Int64()
 	}
 	unit := tens(digits)
 	whole, rest := v/unit, v%unit
@@ -57,7 +58,12 @@ func RoundUnits(v, digits int64) int64 {
 }
 
 // WholeUnits returns a decimal without its fraction.
-func WholeUnits(v, scale int64) int64 { return v / tens(scale) }
+func WholeUnits(v, scale int64) int64 {
+	if scale > plan.MaxDigits {
+		return 0
+	}
+	return v / tens(scale)
+}
 
 // FormatDecimal writes a decimal with all its digits.
 func FormatDecimal(v, scale int64) string { return string(text.AppendDecimal(nil, v, int(scale))) }

@@ -44,3 +44,19 @@ func RoundTo(v float64, digits int64) float64 {
 	}
 	return math.Round(scaled) / unit
 }
+
+// Log is math.Log, which on amd64 is wrong for floats below the normal range.
+func Log(v float64) float64 {
+	if v > 0 && v < 0x1p-1022 {
+		return math.Log(v*0x1p64) - 64*math.Ln2
+	}
+	return math.Log(v)
+}
+
+// Log10 is Log to base 10.
+func Log10(v float64) float64 {
+	if v > 0 && v < 0x1p-1022 {
+		return Log(v) / math.Ln10
+	}
+	return math.Log10(v)
+}

@@ -3,6 +3,10 @@ package ops
 import (
 	"fmt"
 	"math/big"
+	"slices"
+	"strconv"
+
+	"github.com/runink/runink/pipeline/format/text"
 )
 
 // Integers and decimals of more than 64 bits.
@@ -16,13 +20,74 @@ func Quotient(a, b *big.Int) float64 {
 	return f
 }
 
-// ErrDigits is the overflow of a column of decimals.
-var ErrDigits = fmt.Errorf("%w: a decimal has at most 18 digits; round it, as in round(a * b, 2), or calculate with float(a)", ErrOverflow)
+// The overflows of columns of decimals.
+var (
+	ErrDigits     = fmt.Errorf("%w: the column's decimals have at most 18 digits; the step cast makes a decimal(38,2), which has 38", ErrOverflow)
+	ErrWideDigits = fmt.Errorf("%w: a decimal has at most 38 digits; round it, as in round(a, 2) * b, or calculate with float(a)", ErrOverflow)
+)
 
 // FormatWide is FormatDecimal.
-func FormatWide(v *big.Int, scale int64) string {
-	return new(big.Rat).SetFrac(v, Power(int(scale))).FloatString(int(scale))
+func FormatWide(v *big.Int, scale int64) string { return string(text.AppendBig(nil, v, int(scale))) }
+
+// AbsWide is AbsInt.
+func AbsWide(v *big.Int) *big.Int { return v.Abs(v) }
+
+// SignWide is Sign.
+func SignWide(v *big.Int) int64 { return int64(v.Sign()) }
+
+// MinWide is Min.
+func MinWide(a, b *big.Int) *big.Int { return slices.MinFunc([]*big.Int{a, b}, (*big.Int).Cmp) }
+
+// MaxWide is Max.
+func MaxWide(a, b *big.Int) *big.Int { return slices.MaxFunc([]*big.Int{a, b}, (*big.Int).Cmp) }
+
+// WideOf is DecimalOf.
+func WideOf(e *error, f float64, digits int64) *big.Int {
+	exact, ok := new(big.Rat).SetString(strconv.FormatFloat(f, 'f', -1, 64))
+	if !ok {
+		fail(e, fmt.Errorf("%w %v to a decimal", ErrConvert, f))
+		return new(big.Int)
+	}
+	return WideOfString(e, exact.FloatString(int(digits)), digits) // FloatString rounds halves away from zero
 }
+
+// WideOfString is DecimalOfString.
+func WideOfString(e *error, s string, digits int64) *big.Int {
+	n, err := text.WideDecimal(asInJSON(s), int(digits))
+	if err != nil {
+		fail(e, fmt.Errorf("%w %q to a decimal: %w", ErrConvert, s, err))
+	}
+	return n.Big(new(big.Int))
+}
+
+// TryWide is TryDecimal.
+func TryWide(s string, digits int64) (*big.Int, bool) {
+	var err error
+	v := WideOfString(&err, s, digits)
+	return v, err == nil
+}
+
+// WideFromFloat is DecimalFromFloat.
+func WideFromFloat(e *error, v float64, scale int) *big.Int {
+	return WideOfString(e, strconv.FormatFloat(v, 'f', -1, 64), int64(scale))
+}
+
+// WideFromText is DecimalFromText.
+func WideFromText(e *error, v string, scale int) *big.Int { return WideOfString(e, v, int64(scale)) }
+
+// WideFromWide is DecimalFromDecimal. Its caller checks the number of digits.
+func WideFromWide(e *error, v *big.Int, more int) *big.Int {
+	if more >= 0 {
+		return v.Mul(v, Power(more))
+	}
+	if _, rest := v.QuoRem(v, Power(-more), new(big.Int)); rest.Sign() != 0 {
+		fail(e, fmt.Errorf("%w a decimal to one with %d digits fewer", ErrConvert, -more))
+	}
+	return v
+}
+
+// TextFromWide is TextFromDecimal.
+func TextFromWide(_ *error, v *big.Int, scale int) string { return FormatWide(v, int64(scale)) }
 
 // WholeWide is WholeUnits.
 func WholeWide(v *big.Int, scale int64) *big.Int { return v.Quo(v, Power(int(scale))) }

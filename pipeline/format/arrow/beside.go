@@ -12,13 +12,49 @@ import (
 
 // A Parquet file can hold a schema of Arrow, which says what Parquet has no type for: durations, and the names of zones.
 
-// EncodeSchema returns the message that begins a stream of the fields. Its lists have no nulls, as those of the Parquet writer.
-func EncodeSchema(fields []plan.Field) ([]byte, error) {
-	of := schemaOf(fields).Fields()
-	for i := range of {
-		if list, ok := of[i].Type.(*arrow.ListType); ok {
-			of[i].Type = arrow.ListOfField(arrow.Field{Name: "element", Type: list.Elem()})
+// storedField is the field of Arrow for what the Parquet writer makes of a shape.
+func storedField(s *plan.Shape, name string, nullable bool) arrow.Field {
+	f := arrow.Field{Name: name, Nullable: nullable}
+	switch {
+	case s.Type == plan.List:
+		f.Type = arrow.ListOfField(storedField(&s.Of[0], "element", true))
+	case s.Type == plan.Map:
+		f.Type = arrow.MapOf(storedField(&s.Of[0], "key", false).Type, storedField(&s.Of[1], "value", true).Type)
+	case s.Type == plan.Struct:
+		members := make([]arrow.Field, len(s.Of))
+		for i := range members {
+			members[i] = storedField(&s.Of[i], s.Of[i].Name, true)
 		}
+		f.Type = arrow.StructOf(members...)
+	case s.Stored == plan.UUID:
+		f.Type = &arrow.FixedSizeBinaryType{ByteWidth: 16}
+		f.Metadata = arrow.NewMetadata([]string{extension, extensionData}, []string{uuidType, ""})
+	case s.Stored == plan.Interval:
+		f.Type = &arrow.FixedSizeBinaryType{ByteWidth: 12}
+	case s.FixedLength() > 0:
+		f.Type = &arrow.FixedSizeBinaryType{ByteWidth: s.FixedLength()}
+	case s.Stored == plan.Bytes || s.Stored == plan.Binary:
+		f.Type = arrow.BinaryTypes.Binary
+	case s.Storage().Int96:
+		f.Type = &arrow.TimestampType{Unit: arrow.Nanosecond}
+	case s.Type == "duration" && s.Stored == "":
+		f.Type = arrow.BinaryTypes.String
+	default:
+		leaf := s.Field
+		if leaf.Type == "time" || leaf.Storage().IsClock() {
+			leaf.Stored = columns.WithoutSeconds(&leaf).Stored(leaf.Type)
+		}
+		plain := fieldOf(&leaf)
+		f.Type, f.Metadata = plain.Type, plain.Metadata
+	}
+	return f
+}
+
+// EncodeSchema returns the message that begins a stream of the columns of a Parquet file.
+func EncodeSchema(shapes []plan.Shape) ([]byte, error) {
+	of := make([]arrow.Field, len(shapes))
+	for i := range of {
+		of[i] = storedField(&shapes[i], shapes[i].Name, shapes[i].Nullable)
 	}
 	var b bytes.Buffer
 	if err := ipc.NewWriter(&b, ipc.WithSchema(arrow.NewSchema(of, nil))).Close(); err != nil {

@@ -28,6 +28,9 @@ func (f Format) Look(in io.ReaderAt, size int64, rows int) (t *format.Table, err
 			t.Notes = append(t.Notes, fmt.Sprintf("column %q %v, which this version cannot read, and is left out", x.Name, err))
 			continue
 		}
+		if k.Note != "" {
+			t.Notes = append(t.Notes, fmt.Sprintf("column %q %s", x.Name, k.Note))
+		}
 		if k.Type == "" { // nulls only
 			k, t.Untyped = columns.KindOf("string"), append(t.Untyped, x.Name)
 		}

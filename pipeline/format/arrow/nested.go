@@ -6,6 +6,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/columns"
 )
 
@@ -35,8 +36,8 @@ func (c *cells) json(i int, dst []byte) ([]byte, byte) {
 	return c.AppendJSON(dst, &one, 0)
 }
 
-func nested(a arrow.Array, json func(i int, dst []byte) ([]byte, byte)) *cells {
-	return &cells{Kind: columns.NestedKind(), null: a.IsNull, nested: json}
+func nested(a arrow.Array, k columns.Kind, json func(i int, dst []byte) ([]byte, byte)) *cells {
+	return &cells{Kind: k, null: a.IsNull, nested: json}
 }
 
 // add appends a part of a nested value.
@@ -51,7 +52,7 @@ func list(a array.ListLike) (*cells, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := nested(a, func(i int, dst []byte) ([]byte, byte) {
+	return nested(a, columns.ListOf(&of.Kind), func(i int, dst []byte) ([]byte, byte) {
 		l := columns.Begin(dst, '[')
 		from, to := a.ValueOffsets(i)
 		for k := from; k < to; k++ {
@@ -59,23 +60,20 @@ func list(a array.ListLike) (*cells, error) {
 			add(l, of, int(k))
 		}
 		return l.End(']')
-	})
-	if !of.Nested && of.Type != "" {
-		c.Kind = columns.ListOf(of.Form)
-	}
-	return c, nil
+	}), nil
 }
 
 func object(a *array.Struct) (*cells, error) {
 	fields := a.DataType().(*arrow.StructType).Fields()
-	of := make([]*cells, len(fields))
+	of, members := make([]*cells, len(fields)), make([]plan.Shape, len(fields))
 	for i := range of {
 		var err error
 		if of[i], err = cellsOf(fields[i], a.Field(i)); err != nil {
 			return nil, err
 		}
+		members[i] = of[i].Shape(fields[i].Name)
 	}
-	return nested(a, func(i int, dst []byte) ([]byte, byte) {
+	return nested(a, columns.ShapedKind(plan.Struct, members...), func(i int, dst []byte) ([]byte, byte) {
 		o := columns.Begin(dst, '{')
 		for k, c := range of {
 			o.Name(fields[k].Name)
@@ -98,7 +96,7 @@ func mapping(a *array.Map) (*cells, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nested(a, func(i int, dst []byte) ([]byte, byte) {
+	return nested(a, columns.ShapedKind(plan.Map, keys.Shape(""), items.Shape("")), func(i int, dst []byte) ([]byte, byte) {
 		o := columns.Begin(dst, '{')
 		from, to := a.ValueOffsets(i)
 		for k := from; k < to; k++ {
@@ -131,7 +129,7 @@ func union(a array.Union) (*cells, error) {
 		}
 		return child, i
 	}
-	c := nested(a, func(i int, dst []byte) ([]byte, byte) {
+	c := nested(a, columns.NestedKind(), func(i int, dst []byte) ([]byte, byte) {
 		child, i := at(i)
 		return child.json(i, dst)
 	})

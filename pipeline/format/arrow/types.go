@@ -2,7 +2,6 @@ package arrow
 
 import (
 	"cmp"
-	"encoding/hex"
 	"fmt"
 	"math"
 	"math/big"
@@ -13,6 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/format/columns"
 )
 
@@ -52,7 +52,8 @@ func cellsOf(f arrow.Field, a arrow.Array) (*cells, error) {
 	name, _ := f.Metadata.GetValue(extension)
 	switch b, fixed := a.(*array.FixedSizeBinary); {
 	case name == uuidType && fixed && b.DataType().(*arrow.FixedSizeBinaryType).ByteWidth == 16:
-		return text(a, func(i int, dst []byte) []byte { return columns.AppendUUID(dst, b.Value(i)) }), nil
+		c = text(a, func(i int, dst []byte) []byte { return columns.AppendUUID(dst, b.Value(i)) })
+		c.Stored = plan.UUID
 	case name == jsonType && c.Type == "string":
 		c.Kind = columns.KindOf("json")
 	}
@@ -86,7 +87,12 @@ func texts(a numbers[string]) *cells {
 
 // raw writes bytes as PostgreSQL does.
 func raw(a numbers[[]byte]) *cells {
-	return text(a, func(i int, dst []byte) []byte { return hex.AppendEncode(append(dst, `\x`...), a.Value(i)) })
+	c := text(a, func(i int, dst []byte) []byte { return columns.AppendHex(dst, a.Value(i)) })
+	c.Stored = plan.Bytes
+	if t, fixed := a.DataType().(*arrow.FixedSizeBinaryType); fixed {
+		c.Stored = plan.FixedBytes(t.ByteWidth)
+	}
+	return c
 }
 
 func times(a *array.Timestamp) *cells {
@@ -111,21 +117,23 @@ func durations(a arrow.Array, zone string, value func(i int) int64) *cells {
 
 func decimals(a arrow.Array, value func(i int) *big.Int) *cells {
 	t := a.DataType().(arrow.DecimalType)
-	scale := int(t.GetScale())
-	switch {
-	case scale < 0: // the last digits are zeros, which the file does not have
-		zeros := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(-scale)), nil)
-		return text(a, func(i int, dst []byte) []byte { return new(big.Int).Mul(value(i), zeros).Append(dst, 10) })
-	case t.GetPrecision() > plan.MaxDigits:
-		return text(a, func(i int, dst []byte) []byte { return columns.AppendDigits(dst, value(i), scale) })
-	}
-	return number(plan.Decimal(scale), a, func(i int) uint64 {
+	digits, scale := int(t.GetPrecision()), int(t.GetScale())
+	zeros := max(-scale, 0) // the last digits are zeros, which the file does not have
+	c := &cells{Kind: columns.DecimalKind(max(digits+zeros, scale), scale+zeros), null: a.IsNull}
+	c.value = func(i int, v *columns.Values) {
 		n := value(i)
-		if !n.IsInt64() {
+		if c.Type == "string" {
+			v.AppendDigits(n, scale)
+			return
+		}
+		if zeros > 0 {
+			n.Mul(n, ops.Power(zeros))
+		}
+		if w, ok := plan.WideOf(n); !ok || !v.AppendDecimal(w, c.Form) {
 			panic("a decimal has more digits than its column says")
 		}
-		return uint64(n.Int64())
-	})
+	}
+	return c
 }
 
 // read is the table of types.

@@ -41,7 +41,7 @@ func typeOf(f *plan.Field) arrow.DataType {
 		}
 		return arrow.PrimitiveTypes.Float64
 	case "decimal":
-		return &arrow.Decimal128Type{Precision: plan.MaxDigits, Scale: int32(form.Scale)}
+		return &arrow.Decimal128Type{Precision: int32(f.Digits()), Scale: int32(form.Scale)}
 	case "time":
 		if columns.IsDate(f) {
 			return arrow.FixedWidthTypes.Date32
@@ -89,14 +89,18 @@ type fileWriter struct {
 	}
 }
 
+func fieldOf(f *plan.Field) arrow.Field {
+	x := arrow.Field{Name: f.Name, Type: typeOf(f), Nullable: f.Nullable}
+	if f.Type == "json" {
+		x.Metadata = arrow.NewMetadata([]string{extension, extensionData}, []string{jsonType, ""})
+	}
+	return x
+}
+
 func schemaOf(fields []plan.Field) *arrow.Schema {
-	var of []arrow.Field
+	of := make([]arrow.Field, len(fields))
 	for i := range fields {
-		x := arrow.Field{Name: fields[i].Name, Type: typeOf(&fields[i]), Nullable: fields[i].Nullable}
-		if fields[i].Type == "json" {
-			x.Metadata = arrow.NewMetadata([]string{extension, extensionData}, []string{jsonType, ""})
-		}
-		of = append(of, x)
+		of[i] = fieldOf(&fields[i])
 	}
 	return arrow.NewSchema(of, nil)
 }
@@ -192,7 +196,7 @@ func (w *fileWriter) appender(to array.Builder, f *plan.Field, v *columns.Values
 	case *array.Float64Builder:
 		return func(k int) { b.Append(math.Float64frombits(v.N[k])) }
 	case *array.Decimal128Builder:
-		return func(k int) { b.Append(decimal128.FromI64(int64(v.N[k]))) }
+		return func(k int) { b.Append(decimal128.New(columns.Twos(v.Wide(k)), v.N[k])) }
 	case *array.Date32Builder:
 		return func(k int) { b.Append(arrow.Date32(v.Day(k))) }
 	case *array.TimestampBuilder:

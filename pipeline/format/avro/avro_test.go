@@ -53,7 +53,7 @@ var want = []formattest.Column{
 	{Name: "weight", Type: "*float64", Cell: func(i int) string { return every(i%3 == 0, fmt.Sprint(float64(i)/8)) }},
 	{Name: "name", Type: "*string", Cell: func(i int) string { return every(i%4 == 1, fmt.Sprint("Łódź ", i)) }},
 	{Name: "total", Type: "decimal(2)", Cell: func(i int) string { return strconv.FormatFloat(float64(i*37-500)/100, 'f', 2, 64) }},
-	{Name: "huge", Type: "string", Cell: func(i int) string { return []string{"", "-"}[i%2] + fmt.Sprintf("1000000000000000000%02d.0001", i) }},
+	{Name: "huge", Type: "decimal(38,4)", Cell: func(i int) string { return []string{"", "-"}[i%2] + fmt.Sprintf("1000000000000000000%02d.0001", i) }},
 	{Name: "day", Type: "time", Cell: func(i int) string { return time.Date(1969, 12, 30+i, 0, 0, 0, 0, time.UTC).Format(time.DateOnly) }},
 	{Name: "at_ms", Type: "time", Cell: at},
 	{Name: "at_us", Type: "time", Cell: at},

@@ -95,7 +95,7 @@ func header(head []byte) (*file, error) {
 	for _, x := range record.Fields() {
 		f.fields = append(f.fields, field{x.Name(), known.node(x.Type())})
 	}
-	known[record.FullName()].nested = known.record(record)
+	known.record(known[record.FullName()], record)
 	switch f.codec {
 	case "", "null", "deflate", "snappy", "bzip2", "xz":
 	case "zstandard":

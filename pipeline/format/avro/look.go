@@ -2,6 +2,7 @@ package avro
 
 import (
 	"errors"
+	"fmt"
 	"io"
 
 	"github.com/runink/runink/internal/errs"
@@ -19,6 +20,9 @@ func (Format) Look(in io.ReaderAt, size int64, rows int) (*format.Table, error) 
 	defer f.close()
 	t := &format.Table{}
 	for _, x := range f.fields {
+		if x.Note != "" {
+			t.Notes = append(t.Notes, fmt.Sprintf("column %q %s", x.name, x.Note))
+		}
 		typ := x.Type
 		if typ == "" { // nulls only
 			typ, t.Untyped = "string", append(t.Untyped, x.name)

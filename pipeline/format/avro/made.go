@@ -104,7 +104,7 @@ func typeOf(f *plan.Field) any {
 		}
 		return "double"
 	case "decimal":
-		return decimal(plan.MaxDigits, form.Scale)
+		return decimal(f.Digits(), form.Scale)
 	case "time":
 		if columns.IsDate(f) {
 			return logical("int", "date")

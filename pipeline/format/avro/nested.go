@@ -5,6 +5,7 @@ import (
 
 	"github.com/hamba/avro/v2"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/columns"
 )
 
@@ -76,10 +77,7 @@ func (n *node) add(in *input, to *columns.Nested) {
 }
 
 func list(of *node) *node {
-	n := &node{Kind: columns.NestedKind()}
-	if !of.Nested && of.Type != "" {
-		n.Kind = columns.ListOf(of.Form)
-	}
+	n := &node{Kind: columns.ListOf(&of.Kind)}
 	n.nested = func(in *input, dst []byte) ([]byte, byte) {
 		l := columns.Begin(dst, '[')
 		in.items(func() {
@@ -92,7 +90,7 @@ func list(of *node) *node {
 }
 
 func object(of *node) *node {
-	return &node{Kind: columns.NestedKind(), nested: func(in *input, dst []byte) ([]byte, byte) {
+	return &node{Kind: columns.ShapedKind(plan.Map, columns.KindOf("string").Shape(""), of.Shape("")), nested: func(in *input, dst []byte) ([]byte, byte) {
 		o := columns.Begin(dst, '{')
 		in.items(func() {
 			o.Name(string(in.bytes()))
@@ -102,12 +100,16 @@ func object(of *node) *node {
 	}}
 }
 
-func (s schemas) record(t *avro.RecordSchema) func(*input, []byte) ([]byte, byte) {
+// record completes the node of a record. Where that stands within itself, it has no shape yet and is stored as JSON.
+func (s schemas) record(n *node, t *avro.RecordSchema) {
 	var of []field
+	var members []plan.Shape
 	for _, f := range t.Fields() {
-		of = append(of, field{f.Name(), s.node(f.Type())})
+		x := s.node(f.Type())
+		of, members = append(of, field{f.Name(), x}), append(members, x.Shape(f.Name()))
 	}
-	return func(in *input, dst []byte) ([]byte, byte) {
+	n.Kind = columns.ShapedKind(plan.Struct, members...)
+	n.nested = func(in *input, dst []byte) ([]byte, byte) {
 		o := columns.Begin(dst, '{')
 		for _, f := range of {
 			o.Name(f.name)

@@ -59,7 +59,7 @@ func (s schemas) node(schema avro.Schema) *node {
 	case *avro.RecordSchema:
 		n := &node{Kind: columns.NestedKind()}
 		s[t.FullName()] = n
-		n.nested = s.record(t)
+		s.record(n, t)
 		return n
 	case *avro.UnionSchema:
 		n := &node{}
@@ -175,7 +175,9 @@ func primitive(t *avro.PrimitiveSchema) *node {
 	case avro.Double:
 		return number("float64", (*input).double)
 	case avro.Bytes:
-		return texts(func(in *input, dst []byte) []byte { return columns.AppendHex(dst, in.bytes()) })
+		n := texts(func(in *input, dst []byte) []byte { return columns.AppendHex(dst, in.bytes()) })
+		n.Stored = plan.Bytes
+		return n
 	}
 	return texts(text)
 }
@@ -187,21 +189,23 @@ const jsonType = "json"
 
 func fixed(t *avro.FixedSchema) *node {
 	read := func(in *input) []byte { return in.take(int64(t.Size())) }
-	write := columns.AppendHex
+	write, stored := columns.AppendHex, plan.FixedBytes(t.Size())
 	switch l := logical(t.Logical(), t.Prop("logicalType")); {
 	case l == avro.Decimal && t.Logical() != nil:
 		return decimal(t.Logical(), read)
 	case l == avro.Duration && t.Size() == 12:
-		write = columns.AppendPackedInterval
+		write, stored = columns.AppendPackedInterval, plan.Interval
 	case l == avro.UUID && t.Size() == 16:
-		write = columns.AppendUUID
+		write, stored = columns.AppendUUID, plan.UUID
 	}
-	return texts(func(in *input, dst []byte) []byte {
+	n := texts(func(in *input, dst []byte) []byte {
 		if b := read(in); len(b) == t.Size() {
 			return write(dst, b)
 		}
 		return dst
 	})
+	n.Stored = stored
+	return n
 }
 
 func enum(symbols []string) *node {
@@ -218,16 +222,13 @@ func enum(symbols []string) *node {
 // decimal reads integers in two's complement, which count a number's last digit.
 func decimal(l avro.LogicalSchema, read func(*input) []byte) *node {
 	t := l.(*avro.DecimalLogicalSchema)
-	if t.Precision() > plan.MaxDigits {
-		return texts(func(in *input, dst []byte) []byte {
-			return columns.AppendDigits(dst, columns.Signed(read(in)), t.Scale())
-		})
-	}
-	return number(plan.Decimal(t.Scale()), func(in *input) uint64 {
-		n := columns.Signed(read(in))
-		if !n.IsInt64() {
+	n := &node{Kind: columns.DecimalKind(t.Precision(), t.Scale())}
+	n.value = func(in *input, v *columns.Values) {
+		if n.Type == "string" {
+			v.AppendDigits(columns.Signed(read(in)), t.Scale())
+		} else if w, ok := columns.BigEndian(read(in)); !v.AppendDecimal(w, n.Form) || !ok {
 			in.fail(errValue)
 		}
-		return uint64(n.Int64())
-	})
+	}
+	return n
 }

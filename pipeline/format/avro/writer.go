@@ -116,7 +116,7 @@ func (w *fileWriter) encoder(f *plan.Field, v *columns.Values) func(dst []byte, 
 		}
 		return func(dst []byte, k int) []byte { return appendBytes(dst, twos(new(big.Int).SetUint64(v.N[k]))) }
 	case "decimal":
-		return func(dst []byte, k int) []byte { return appendBytes(dst, twos(big.NewInt(int64(v.N[k])))) }
+		return func(dst []byte, k int) []byte { return appendBytes(dst, twos(v.Wide(k).Big(new(big.Int)))) }
 	case "float":
 		if form.Bits == 32 {
 			return func(dst []byte, k int) []byte {

@@ -1,32 +1,20 @@
 package columns
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/hex"
+	"errors"
 	"fmt"
+	"math"
 	"math/big"
-	"strings"
+
+	"github.com/runink/runink/internal/plan"
 )
 
 // AppendUUID writes the 16 bytes of a UUID as text.
 func AppendUUID(dst, b []byte) []byte {
 	return fmt.Appendf(dst, "%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
-}
-
-// AppendDigits writes a decimal number, counted in its last digit, with all digits.
-func AppendDigits(dst []byte, n *big.Int, scale int) []byte {
-	digits := n.String()
-	if digits[0] == '-' {
-		dst, digits = append(dst, '-'), digits[1:]
-	}
-	if missing := scale + 1 - len(digits); missing > 0 {
-		digits = strings.Repeat("0", missing) + digits
-	}
-	dst = append(dst, digits[:len(digits)-scale]...)
-	if scale > 0 {
-		dst = append(append(dst, '.'), digits[len(digits)-scale:]...)
-	}
-	return dst
 }
 
 // Signed reads a big-endian integer in two's complement.
@@ -46,3 +34,54 @@ func AppendPackedInterval(dst, b []byte) []byte {
 	unit := func(i int) uint32 { return binary.LittleEndian.Uint32(b[i:]) }
 	return AppendInterval(dst, int64(unit(0)), int64(unit(4)), float64(unit(8))/1e3)
 }
+
+// AppendStored appends the bytes that a text stands for in a field that is stored as something else than a string.
+func AppendStored(dst, text []byte, f *plan.Field) ([]byte, error) {
+	at := len(dst)
+	switch f.Stored {
+	case "", plan.Binary:
+		return append(dst, text...), nil
+	case plan.Interval:
+		return appendInterval(dst, string(text))
+	case plan.UUID:
+		if len(text) != 36 || text[8] != '-' || text[13] != '-' || text[18] != '-' || text[23] != '-' {
+			return dst, errUUID
+		}
+		for _, part := range [][]byte{text[:8], text[9:13], text[14:18], text[19:23], text[24:]} {
+			var err error
+			if dst, err = hex.AppendDecode(dst, part); err != nil {
+				return dst[:at], errUUID
+			}
+		}
+		return dst, nil
+	}
+	digits, marked := bytes.CutPrefix(text, []byte(`\x`))
+	dst, err := hex.AppendDecode(dst, digits)
+	if !marked || err != nil {
+		return dst[:at], errHex
+	}
+	if n := f.FixedLength(); n > 0 && len(dst)-at != n {
+		return dst[:at], fmt.Errorf("the value has %d bytes, and the file is written with %d%s", len(dst)-at, n, asText)
+	}
+	return dst, nil
+}
+
+func appendInterval(dst []byte, text string) ([]byte, error) {
+	var months, days uint32
+	var seconds float64
+	_, err := fmt.Sscanf(text, "P%dM%dDT%fS", &months, &days, &seconds)
+	le := binary.LittleEndian
+	out := le.AppendUint32(le.AppendUint32(le.AppendUint32(dst, months), days), uint32(math.Round(seconds*1e3)))
+	if err != nil || string(AppendPackedInterval(nil, out[len(dst):])) != text {
+		return dst, errInterval
+	}
+	return out, nil
+}
+
+const asText = `; cast the column to "string" to write it as text`
+
+var (
+	errUUID     = errors.New("the text is no UUID, which the file is written with" + asText)
+	errHex      = errors.New(`the text is not \x and two hexadecimal digits for each byte, and the file is written with bytes` + asText)
+	errInterval = errors.New("the text is no interval such as P1M2DT3.5S, which the file is written with" + asText)
+)

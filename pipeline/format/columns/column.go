@@ -33,9 +33,9 @@ type Column struct {
 
 // datum is one value in the parts that a frame has.
 type datum struct {
-	n    uint64
-	nsec uint32
-	s    string
+	n  uint64
+	hi int64 // nanoseconds, or the second word of a decimal
+	s  string
 }
 
 // New returns column i of a source, which the file does not have until From says so.
@@ -84,10 +84,12 @@ func datumOf(v any) datum {
 		return datum{n: uint64(v)}
 	case uint64:
 		return datum{n: v}
+	case plan.Wide:
+		return datum{n: uint64(v.Low), hi: v.High}
 	case float64:
 		return datum{n: math.Float64bits(v)}
 	case time.Time:
-		return datum{n: frame.SecOf(v), nsec: frame.NsecOf(v)}
+		return datum{n: frame.SecOf(v), hi: int64(frame.NsecOf(v))}
 	case time.Duration:
 		return datum{n: uint64(v)}
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 	"unicode/utf8"
@@ -12,22 +13,27 @@ import (
 	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/format/text"
-	"github.com/runink/runink/sdk"
 	"github.com/runink/runink/sdk/frame"
 )
 
 // convert makes the field's value of value i, false where it has none that means the same.
 type convert func(v *Values, i int32) (datum, bool)
 
+// numbers are the families of numbers.
+var numbers = []string{"int", "uint", "float", "decimal"}
+
 // conversion returns how values of a file become those of a field, by the rules of the step cast:
 // nil where nothing changes, false where no value converts.
 func conversion(k *Kind, f *plan.Field) (convert, bool) {
 	from, to := k.Form, FormOf(f.Type)
-	if from.Family == to.Family && from.Bits <= to.Bits && from.Scale == to.Scale && from.Elem == to.Elem && to.Family != "list" && to.Family != "json" {
+	if from.Family == to.Family && from.Bits <= to.Bits && from.Scale == to.Scale && (to.Wide || !from.Wide) && from.Elem == to.Elem && to.Family != "list" && to.Family != "json" {
 		return nil, true
 	}
 	if k.Nested {
 		return fromNested(k, to)
+	}
+	if to.Wide || from.Wide && slices.Contains(numbers, to.Family) {
+		return wideConversion(k, to)
 	}
 	bits := to.Bits
 	switch to.Family {
@@ -125,7 +131,7 @@ func nested(k *Kind, elem string) (convert, bool) {
 		return nil, false
 	}
 	return func(v *Values, i int32) (datum, bool) {
-		s, err := jsonl.NewScanner(nil).Parse(v.Text(i), &sdk.Slab{}, elem)
+		s, err := new(ListReader).parse(v.Text(i), elem)
 		return datum{s: s}, err == nil
 	}, true
 }
@@ -217,7 +223,7 @@ func (k *Kind) AppendText(dst []byte, v *Values, i int32) ([]byte, error) {
 	case "bool":
 		return strconv.AppendBool(dst, v.N[i] != 0), nil
 	case "decimal":
-		return text.AppendDecimal(dst, int64(v.N[i]), k.Form.Scale), nil
+		return text.AppendWide(dst, v.Wide(int(i)), k.Form.Scale), nil
 	case "duration":
 		return text.AppendDuration(dst, time.Duration(v.N[i]), k.Stored), nil
 	}

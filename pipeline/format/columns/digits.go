@@ -14,7 +14,7 @@ import (
 func keepingDigits(k *Kind, to Form, convert convert) convert {
 	from := k.Form.Family
 	switch {
-	case from == "string" && slices.Contains([]string{"int", "uint", "float", "decimal"}, to.Family):
+	case from == "string" && slices.Contains(numbers, to.Family):
 		return func(v *Values, i int32) (datum, bool) {
 			d, ok := convert(v, i)
 			return d, ok && text.IsNumber(v.Text(i)) // which 007 and +41 are not
@@ -29,7 +29,7 @@ func exactFloats(k *Kind, to convert) convert {
 	const sure = 1e15 // a float keeps 15 digits
 	return func(v *Values, i int32) (datum, bool) {
 		d, ok := to(v, i)
-		if n := int64(v.N[i]); !ok || n < sure && (n >= 0 || n > -sure && k.Form.Family != "uint") {
+		if n := int64(v.N[i]); !ok || len(v.Hi) == 0 && n < sure && (n >= 0 || n > -sure && k.Form.Family != "uint") {
 			return d, ok
 		}
 		was, err := k.AppendText(nil, v, i)

@@ -62,7 +62,7 @@ func (w *filler) fill(pages []*Page, rows int) {
 // isPlain reports whether the values of a page need no look at each.
 func (w *filler) isPlain(pg *Page) bool {
 	c, v := w.c, pg.Values
-	return pg.There == nil && c.convert == nil && !c.nan && v.Nsec == nil && c.Kind.Second <= 1 && (w.out.Kind != vector.Text || v.Plain && c.nulls == nil)
+	return pg.There == nil && c.convert == nil && !c.nan && v.Nsec == nil && len(v.Hi) == 0 && c.Kind.Second <= 1 && (w.out.Kind != vector.Text || v.Plain && c.nulls == nil)
 }
 
 // deferTo leaves the values where they are if one page or dictionary has them all, and reports whether that is so.
@@ -140,7 +140,9 @@ func (w *filler) values(v *Values, slots []int32, at int) {
 			out.N[row] = int64(sec)
 			out.SetHigh(row, int64(nsec))
 		case out.Kind != vector.Text:
-			out.N[row] = int64(v.N[s])
+			if out.N[row] = int64(v.N[s]); int(s) < len(v.Hi) {
+				out.SetHigh(row, v.Hi[s])
+			}
 		case !v.Plain && !utf8.Valid(v.Text(s)):
 			w.p.reject(w.base+row, sdk.Reject{Kind: sdk.KindDecode, Field: c.Name, Err: errBytes})
 			out.N[row] = 0
@@ -184,6 +186,6 @@ func (w *filler) put(row int, d datum) {
 		out.N[row] = vector.FloatWord(float64(float32(math.Float64frombits(d.n))))
 	default:
 		out.N[row] = int64(d.n)
-		out.SetHigh(row, int64(d.nsec))
+		out.SetHigh(row, d.hi)
 	}
 }

@@ -1,6 +1,8 @@
 package columns
 
 import (
+	"bytes"
+	"encoding/json"
 	"math"
 	"strconv"
 	"strings"
@@ -18,6 +20,9 @@ type ListReader struct {
 
 // parse returns a list of elem without spaces, or any JSON value if elem is "".
 func (r *ListReader) parse(b []byte, elem string) (string, error) {
+	if elem == "" && string(bytes.TrimSpace(b)) == "null" { // which the scanner takes for a missing value
+		return "null", nil
+	}
 	if r.scanner == nil {
 		r.scanner = jsonl.NewScanner(nil)
 	}
@@ -47,13 +52,19 @@ func (r *ListReader) Each(b []byte, elem string, f func(n uint64, text string)) 
 		default:
 			text := element[1 : end-1]
 			if strings.Contains(text, `\`) {
-				text, _ = jsonl.Find(element, "")
+				text, err = Unquoted([]byte(element))
 			}
 			f(0, text)
 		}
 		rest = rest[end+1:]
 	}
 	return err
+}
+
+// Unquoted returns the text of a string of JSON.
+func Unquoted(quoted []byte) (text string, err error) {
+	err = json.Unmarshal(quoted, &text)
+	return text, err
 }
 
 // elementEnd returns the length of the element with which the rest of a parsed list begins.

@@ -24,7 +24,8 @@ func WidenLists(c format.Columnar, fields []plan.Field, in io.ReaderAt, size int
 		}
 		for i, pages := range r.Pages {
 			if slices.ContainsFunc(pages, func(p *Page) bool { return p.Values != nil && slices.Contains(p.Values.Has, HoldsGap) }) {
-				fields[slices.IndexFunc(fields, func(f plan.Field) bool { return f.Name == lists[i].Name })].Type = "json"
+				f := &fields[plan.FieldIndex(fields, lists[i].Name)]
+				f.Type, f.Stored = "json", lists[i].Shape().StoredAs("json")
 			}
 		}
 	})

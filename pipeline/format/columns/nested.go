@@ -1,9 +1,11 @@
 package columns
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/jsonl"
 )
 
@@ -48,9 +50,41 @@ func NestedKind() Kind {
 	return k
 }
 
+// ListOf returns the kind of lists of such elements: its type has all of them.
+func ListOf(element *Kind) Kind {
+	k := NestedKind()
+	switch f := element.Form; {
+	case element.Nested:
+	case f.Family == "string" || f.Family == "time" || f.Family == "duration":
+		k.Type = "[]string"
+	case f.Family == "int" || f.Family == "uint" && f.Bits < 64:
+		k.Type = "[]int64"
+	case f.Family == "float":
+		k.Type = "[]float64"
+	case f.Family == "bool":
+		k.Type = "[]bool"
+	}
+	return k.with(plan.List, element.Shape(""))
+}
+
+// ShapedKind returns the kind of maps or structs of such parts.
+func ShapedKind(typ string, of ...plan.Shape) Kind { return NestedKind().with(typ, of...) }
+
+func (k Kind) with(typ string, of ...plan.Shape) Kind {
+	k.Form, k.Stored = FormOf(k.Type), plan.Shape{Field: plan.Field{Type: typ}, Of: of}.StoredAs(k.Type)
+	return k
+}
+
+// Shape returns the kind as a part of a nested value. One that has nulls only is text.
+func (k Kind) Shape(name string) plan.Shape {
+	f := k.Field(name)
+	f.Type = cmp.Or(f.Type, "string")
+	return f.Shape()
+}
+
 // Reset makes the values empty again, for a column of another kind.
 func (v *Values) Reset(k *Kind) {
-	*v = Values{N: v.N[:0], Nsec: v.Nsec[:0], Data: v.Data[:0], Ends: v.Ends[:0], Has: v.Has[:0]}
+	*v = Values{N: v.N[:0], Nsec: v.Nsec[:0], Hi: v.Hi[:0], Data: v.Data[:0], Ends: v.Ends[:0], Has: v.Has[:0]}
 	if k.Form.Width() > 0 {
 		v.Ends = nil
 	} else {

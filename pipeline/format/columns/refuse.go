@@ -23,7 +23,7 @@ func DayOf(sec int64) int64 {
 	return sec / 86400
 }
 
-// Refuse says why a file cannot hold a row, as format.Columnar does. A time may not fit its plan.Storage, and a Go step can
+// Refuse says why a file cannot hold a row, as format.Columnar does. A value may not fit plan.Field.Stored, and a Go step can
 // make JSON that is none. Columns behind the last one that can have such a value are not looked at.
 func Refuse(columns []byte, rows int, fields []plan.Field) ([]error, error) {
 	for len(fields) > 0 && !refusable(&fields[len(fields)-1]) {
@@ -46,6 +46,9 @@ func Refuse(columns []byte, rows int, fields []plan.Field) ([]error, error) {
 			r.times(sec, nsec)
 		case "duration":
 			r.durations(c.Fixed(8))
+		case "decimal":
+			low, high := c.Fixed(8), c.Fixed(form.Rest())
+			r.decimals(low, high)
 		default:
 			c.Fixed(form.Width())
 		}
@@ -58,7 +61,7 @@ func Refuse(columns []byte, rows int, fields []plan.Field) ([]error, error) {
 
 func refusable(f *plan.Field) bool {
 	_, list := plan.Element(f.Type)
-	return list || f.Type == "json" || f.Type == "time" || f.Stored != ""
+	return list || f.Type == "json" || f.Type == "time" || f.Stored != "" && f.Type != "string"
 }
 
 // refusals collects the first fault of each row.
@@ -131,6 +134,19 @@ func (r *refusals) durations(col []byte) {
 			r.refuse(k, fmt.Errorf("the duration is no whole number of %ss, in which the file is written", unitName(s.Unit)))
 		} else if s.IsClock() && (d < 0 || d > 24*time.Hour) {
 			r.refuse(k, errClock)
+		}
+	}
+}
+
+func (r *refusals) decimals(low, high []byte) {
+	digits := r.field.Digits()
+	for k := 0; k < len(low)/8 && r.field.Stored != ""; k++ {
+		w := plan.Wide{Low: int64(frame.U64(low, k))}
+		if len(high) > 0 {
+			w.High = int64(frame.U64(high, k))
+		}
+		if !w.Fits(digits) {
+			r.refuse(k, fmt.Errorf("the decimal has more than the %d digits with which the file is written; cast the column to %q", digits, r.field.Type))
 		}
 	}
 }

@@ -19,6 +19,15 @@ type Kind struct {
 	Second int64
 	// Nested: the values are lists or objects as JSON, and Values.Has says what else they hold.
 	Nested bool
+	// Note says why the values are text, though the file has another type for them. It follows the column's name.
+	Note string
+}
+
+// StoredKind returns the kind of a type of the plan that the file stores in some way.
+func StoredKind(typ, stored string) Kind {
+	k := KindOf(typ)
+	k.Stored = stored
+	return k
 }
 
 // KindOf returns the kind of a type of the plan.
@@ -29,13 +38,14 @@ type Form struct {
 	Family string // string int uint float bool time duration decimal list json
 	Bits   int
 	Scale  int    // of a decimal
+	Wide   bool   // a decimal has two words
 	Elem   string // of a list
 }
 
 // FormOf takes the name of a type apart.
 func FormOf(typ string) Form {
 	if scale, ok := plan.Scale(typ); ok {
-		return Form{Family: "decimal", Bits: 64, Scale: scale}
+		return Form{Family: "decimal", Bits: 64, Scale: scale, Wide: plan.IsWide(typ)}
 	}
 	if elem, ok := plan.Element(typ); ok {
 		return Form{Family: "list", Elem: elem}
@@ -63,10 +73,22 @@ func (f Form) Width() int {
 	return f.Bits / 8
 }
 
+// Rest is the bytes that each value has in a second part of its column in a frame.
+func (f Form) Rest() int {
+	switch {
+	case f.Wide:
+		return 8
+	case f.Family == "time":
+		return 4
+	}
+	return 0
+}
+
 // Values are values of a column that are not null. Which slices are set depends on its kind.
 type Values struct {
 	N    []uint64 // integers, truth values, bits of floats, times in their unit or in seconds, durations, decimals in their last digit
 	Nsec []uint32 // of times that have parts of their own
+	Hi   []int64  // the second words of wide decimals, as in plan.Wide; it may end before N does
 	Data []byte   // texts
 	Ends []uint32 // text i is Data[Ends[i]:Ends[i+1]]
 	// Plain is true where every text is known to be UTF-8.
@@ -101,20 +123,4 @@ func (v *Values) AppendText() {
 		v.Ends = []uint32{0}
 	}
 	v.Ends = append(v.Ends, uint32(len(v.Data)))
-}
-
-// ListOf returns the kind of lists of such elements: its type has all of them.
-func ListOf(element Form) Kind {
-	typ := "json"
-	switch f := element; {
-	case f.Family == "string" || f.Family == "time" || f.Family == "duration":
-		typ = "[]string"
-	case f.Family == "int" || f.Family == "uint" && f.Bits < 64:
-		typ = "[]int64"
-	case f.Family == "float":
-		typ = "[]float64"
-	case f.Family == "bool":
-		typ = "[]bool"
-	}
-	return Kind{Type: typ, Form: FormOf(typ), Nested: true}
 }

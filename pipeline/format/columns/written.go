@@ -1,10 +1,12 @@
 package columns
 
 import (
+	"bytes"
 	"math"
 	"time"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/vector"
 	"github.com/runink/runink/sdk/frame"
 )
 
@@ -32,6 +34,9 @@ func Written(c *frame.Cols, f *plan.Field) (v *Values, nulls []byte, err error) 
 	v.N = make([]uint64, c.Rows())
 	for k := range v.N {
 		v.N[k] = widened(col, k, form)
+	}
+	if form.Wide {
+		v.Hi = vector.Cast[int64](bytes.Clone(c.Fixed(8)))
 	}
 	if form.Family == "time" {
 		nsec := c.Fixed(4)

@@ -15,7 +15,7 @@ import (
 )
 
 // types are those that a contract can have. Every column of a file is read as each.
-var types = []string{"string", "int8", "int64", "uint16", "uint64", "float32", "float64", "bool", "time", "duration", "decimal(2)", "json", "[]int64", "[]string"}
+var types = []string{"string", "int8", "int64", "uint16", "uint64", "float32", "float64", "bool", "time", "duration", "decimal(2)", "decimal(38,2)", "json", "[]int64", "[]string"}
 
 // Fuzz reads mutations of the samples that match a pattern. A file may come from anywhere: whatever is in it, reading ends
 // with rows or an error, and the rows are whole.

@@ -55,25 +55,19 @@ func durations(n []uint64, unit time.Duration) columns.Values {
 }
 
 // arrowMetadata returns the metadata of a file, which has a schema of Arrow only where a column needs it.
-func arrowMetadata(leaves []leaf) ([]pqformat.KeyValue, error) {
-	var fields []plan.Field
+func arrowMetadata(fields []field) ([]pqformat.KeyValue, error) {
+	var shapes []plan.Shape
 	needed := false
-	for _, l := range leaves {
-		f, s := l.field, l.storage
-		switch {
-		case f.Type == "duration" && s.Unit == 0:
-			f.Type = "string"
-		case f.Type == "duration":
-			needed = needed || !s.IsClock()
-		case f.Type == "time":
-			needed = needed || s.Zone != "" && s.Zone != plan.Local
+	for _, f := range fields {
+		shapes = append(shapes, f.shape)
+		for _, l := range f.leaves {
+			s := l.storage
+			needed = needed || l.field.Type == "duration" && s.Unit != 0 && !s.IsClock() || l.field.Type == "time" && s.Zone != "" && s.Zone != plan.Local
 		}
-		f.Stored = s.Stored(f.Type)
-		fields = append(fields, f)
 	}
 	if !needed {
 		return nil, nil
 	}
-	message, err := arrow.EncodeSchema(fields)
+	message, err := arrow.EncodeSchema(shapes)
 	return []pqformat.KeyValue{{Key: arrowKey, Value: base64.StdEncoding.EncodeToString(message)}}, err
 }

@@ -2,12 +2,14 @@ package parquet
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"math"
 	"unicode/utf8"
 
 	pqformat "github.com/parquet-go/parquet-go/format"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/columns"
 )
 
@@ -19,7 +21,13 @@ const boundBytes = 64
 // Floats with a NaN have none. Readers disagree on its place in the order, and those that put it last would
 // skip the row group when they look for it.
 func bounds(v *columns.Values, l *leaf) (least, most []byte) {
-	if len(v.Ends) > 1 {
+	switch fixed := int(l.element.TypeLength.V); {
+	case len(v.Ends) <= 1:
+	case l.physical() == pqformat.Int96 || l.field.Stored == plan.Interval || fixed > boundBytes: // no order, or not to be cut
+		return nil, nil
+	case l.form.Wide:
+		return wideBounds(v)
+	default:
 		return textBounds(v)
 	}
 	if len(v.N) == 0 {
@@ -32,7 +40,7 @@ func bounds(v *columns.Values, l *leaf) (least, most []byte) {
 		if lo, hi, ok = floatBounds(v.N, physical == pqformat.Float); !ok {
 			return nil, nil
 		}
-	case l.unsigned:
+	case l.form.Family == "uint":
 		lo, hi = extremes[uint64](v.N)
 	default:
 		lo, hi = extremes[int64](v.N)
@@ -76,6 +84,20 @@ func floatBounds(values []uint64, single bool) (least, most uint64, ok bool) {
 		return uint64(math.Float32bits(float32(lo))), uint64(math.Float32bits(float32(hi))), true
 	}
 	return math.Float64bits(lo), math.Float64bits(hi), true
+}
+
+// wideBounds compares integers in two's complement, whose first byte has the sign.
+func wideBounds(v *columns.Values) (least, most []byte) {
+	compare := func(a, b []byte) int { return cmp.Or(cmp.Compare(int8(a[0]), int8(b[0])), bytes.Compare(a, b)) }
+	least, most = v.Text(0), v.Text(0)
+	for i := 1; i < len(v.Ends)-1; i++ {
+		if n := v.Text(int32(i)); compare(n, most) > 0 {
+			most = n
+		} else if compare(n, least) < 0 {
+			least = n
+		}
+	}
+	return bytes.Clone(least), bytes.Clone(most)
 }
 
 func textBounds(v *columns.Values) (least, most []byte) {

@@ -6,6 +6,7 @@ import (
 	"github.com/parquet-go/parquet-go/encoding"
 	pqformat "github.com/parquet-go/parquet-go/format"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/columns"
 )
 
@@ -14,11 +15,11 @@ func leafKind(c *parquet.Column, hex bool) (kind, error) {
 	t := c.Type()
 	switch old := t.ConvertedType(); {
 	case old != nil && *old == deprecated.Interval:
-		return kindAs("string", written(12, columns.AppendPackedInterval)), nil
+		return storedAs(plan.Interval, written(12, columns.AppendPackedInterval)), nil
 	case isFixedBytes(c):
-		return kindAs("string", written(max(t.Length(), 1), columns.AppendHex)), nil
+		return storedAs(plan.FixedBytes(t.Length()), written(max(t.Length(), 1), columns.AppendHex)), nil
 	case isEncoded(c), hex && isUnsaid(c):
-		return kindAs("string", hexTexts), nil
+		return storedAs(plan.Bytes, hexTexts), nil
 	}
 	return typeOf(c)
 }

@@ -1,10 +1,14 @@
 package parquet
 
 import (
+	"encoding/binary"
 	"math"
 	"slices"
 	"time"
 
+	pqformat "github.com/parquet-go/parquet-go/format"
+
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/columns"
 	"github.com/runink/runink/sdk/frame"
 )
@@ -12,7 +16,7 @@ import (
 // cells are a column of a row group as Parquet has it: the values that are there, and levels that say where.
 // https://github.com/apache/parquet-format#nested-encoding
 type cells struct {
-	// Values has numbers in N, with the bits of their physical type; signed integers fill all 64. Texts are in Data.
+	// Values has numbers in N, with the bits of their physical type; signed integers fill all 64. All others are in Data.
 	columns.Values
 	// defined has a level for each row, or for each element of lists and each row without any. It is empty if each row
 	// has one value. repeats is as long for lists, with 0 where a row begins.
@@ -26,14 +30,14 @@ func (c *cells) count() int { return max(len(c.N), len(c.Ends)-1) }
 // load makes the cells of a column. They may share its texts.
 func (c *cells) load(l *leaf, col *columnBytes, rows int) error {
 	c.N, c.Data, c.Ends, c.defined, c.repeats = c.N[:0], c.own[:0], append(c.Ends[:0], 0), c.defined[:0], c.repeats[:0]
-	if l.isList() {
-		return c.loadLists(l, col, rows)
-	}
 	if hasNull(col.nulls) {
 		c.defined = sized(c.defined, rows)
 		for k, null := range col.nulls {
 			c.defined[k] = 1 - min(null, 1)
 		}
+	}
+	if isChanged(&l.field) || l.form.Wide || l.physical() == pqformat.Int96 || l.form.Family == "duration" && l.storage.Unit == 0 {
+		return c.loadBytes(l, col, rows)
 	}
 	if l.isText() {
 		c.loadTexts(col, rows, l.form.Family == "json")
@@ -48,13 +52,6 @@ func (c *cells) load(l *leaf, col *columnBytes, rows int) error {
 			n += int(there)
 		}
 		c.N = c.N[:n]
-	}
-	if l.form.Family == "duration" && l.storage.Unit == 0 {
-		for _, n := range c.N {
-			c.Data = append(c.Data, time.Duration(n).String()...)
-			c.AppendText()
-		}
-		c.N, c.own = c.N[:0], c.Data
 	}
 	return nil
 }
@@ -137,34 +134,38 @@ func extend(n []uint64, bits uint, signed bool) {
 	}
 }
 
-// loadLists makes the cells of a column of lists. A list without elements is defined as far as the list, and a
-// row that is null is not defined at all.
-func (c *cells) loadLists(l *leaf, col *columnBytes, rows int) error {
-	there, texts := l.defined(), col.rest
-	var lists columns.ListReader
-	for k := range rows {
-		n, first := col.textLen(k), len(c.defined)
-		err := lists.Each(texts[:n], l.form.Elem, func(n uint64, text string) {
-			if l.form.Elem == "string" {
-				c.Data = append(c.Data, text...)
-				c.AppendText()
-			} else {
-				c.N = append(c.N, n)
-			}
-			c.defined, c.repeats = append(c.defined, there), append(c.repeats, 1)
-		})
-		if err != nil {
-			return err
+// loadShred makes the cells of a leaf of nested values.
+func (c *cells) loadShred(l *leaf, s *shred) error {
+	err := c.load(l, &s.columnBytes, s.count)
+	if c.defined = append(c.defined, s.defined...); l.repeated > 0 {
+		c.repeats = append(c.repeats, s.repeats...)
+	}
+	return err
+}
+
+// loadBytes makes the cells of values that Parquet has as bytes and frames do not.
+func (c *cells) loadBytes(l *leaf, col *columnBytes, rows int) (err error) {
+	texts := col.rest
+	for k := 0; k < rows && err == nil; k++ {
+		switch {
+		case len(c.defined) > 0 && c.defined[k] == 0:
+			continue
+		case l.isText():
+			n := frame.Len(col.fixed, k)
+			c.Data, err = columns.AppendStored(c.Data, texts[:n], &l.field)
+			texts = texts[n:]
+		case l.form.Wide:
+			w := plan.Wide{Low: int64(frame.U64(col.fixed, k)), High: int64(frame.U64(col.rest, k))}
+			c.Data = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(c.Data, uint64(columns.Twos(w))), uint64(w.Low))
+		case l.storage.Int96:
+			sec := int64(frame.U64(col.fixed, k))
+			day := columns.DayOf(sec)
+			c.Data = frame.AppendU32(frame.AppendU64(c.Data, uint64(sec-day*86400)*1e9+uint64(frame.U32(col.rest, k))), uint32(day+julianEpoch))
+		default:
+			c.Data = append(c.Data, time.Duration(frame.U64(col.fixed, k)).String()...)
 		}
-		if len(c.defined) == first {
-			level := there - 1
-			if l.field.Nullable && col.nulls[k] != 0 {
-				level = 0
-			}
-			c.defined, c.repeats = append(c.defined, level), append(c.repeats, 0)
-		}
-		c.repeats[first], texts = 0, texts[n:]
+		c.AppendText()
 	}
 	c.own = c.Data
-	return nil
+	return err
 }

@@ -8,8 +8,8 @@
 // Only columns that the source names are read. types.go says what a column of a file is to a
 // pipeline; github.com/parquet-go/parquet-go knows the encodings.
 //
-// A file is written in row groups that are encoded at the same time. leaves.go says what a field is in
-// the file. Each column of a row group becomes cells, gets a dictionary if its values repeat, and is cut
+// A file is written in row groups that are encoded at the same time. field.go and leaves.go say what a field is
+// in the file, and shred.go takes nested values apart. Each column of a row group becomes cells, gets a dictionary if its values repeat, and is cut
 // into pages. Of the library, the writer uses only the structs of the format and their Thrift encoding.
 package parquet
 

@@ -26,6 +26,7 @@ const (
 // encoder makes the pages of one column of a row group after another. They are data pages of version 1, which
 // every reader knows.
 type encoder struct {
+	shredder   shredder
 	cells      cells
 	dictionary dictionary
 	zstd       *zstd.Encoder
@@ -50,20 +51,13 @@ func (e *encoder) release() {
 	idleEncoders.Put(e)
 }
 
-// appendChunk appends the pages of a column and describes them in meta, with offsets into dst.
-func (e *encoder) appendChunk(dst []byte, meta *pqformat.ColumnMetaData, l *leaf, col *columnBytes, rows int) ([]byte, error) {
+// appendChunk appends the pages of the cells and describes them in meta, with offsets into dst.
+func (e *encoder) appendChunk(dst []byte, meta *pqformat.ColumnMetaData, l *leaf, rows int) (_ []byte, err error) {
 	c := &e.cells
-	err := c.load(l, col, rows)
-	if err != nil {
-		return dst, err
-	}
 	levels := max(len(c.defined), rows)
 	*meta = pqformat.ColumnMetaData{
 		Type: l.physical(), Codec: pqformat.Zstd, NumValues: int64(levels), Encoding: []pqformat.Encoding{pqformat.Plain, pqformat.RLE},
-		Statistics: pqformat.Statistics{NullCount: int64(levels - c.count())},
-	}
-	for _, part := range l.schema() {
-		meta.PathInSchema = append(meta.PathInSchema, part.Name)
+		Statistics: pqformat.Statistics{NullCount: int64(levels - c.count())}, PathInSchema: l.path,
 	}
 	distinct, coded := &c.Values, l.physical() != pqformat.Boolean && e.dictionary.build(c)
 	if coded {
@@ -103,7 +97,7 @@ func (c *cells) pageEnd(from place, l *leaf, coded bool) place {
 	if len(c.defined) == 0 {
 		return place{from.level + values, from.value + values}
 	}
-	to, there, last := from, l.defined(), from.value+values
+	to, there, last := from, l.defined, from.value+values
 	if last == c.count() {
 		last++ // the nulls behind the last value need no page of their own
 	}
@@ -126,11 +120,11 @@ func (e *encoder) fillPage(from, to place, l *leaf, coded bool) pqformat.DataPag
 		NumValues: int32(levels), Encoding: pqformat.Plain, DefinitionLevelEncoding: pqformat.RLE, RepetitionLevelEncoding: pqformat.RLE,
 		Statistics: pqformat.Statistics{NullCount: int64(levels - (to.value - from.value))},
 	}
-	if l.isList() {
-		page = withLength(page, func(b []byte) []byte { return appendRuns(b, c.repeats[from.level:to.level], 1) })
+	if l.repeated > 0 {
+		page = withLength(page, func(b []byte) []byte { return appendRuns(b, c.repeats[from.level:to.level], bits.Len8(l.repeated)) })
 	}
 	if len(c.defined) > 0 {
-		page = withLength(page, func(b []byte) []byte { return appendRuns(b, c.defined[from.level:to.level], bits.Len8(l.defined())) })
+		page = withLength(page, func(b []byte) []byte { return appendRuns(b, c.defined[from.level:to.level], bits.Len8(l.defined)) })
 	} else if l.field.Nullable {
 		page = withLength(page, func(b []byte) []byte { return appendRun(b, 1, levels, 1) })
 	}
@@ -184,6 +178,8 @@ func appendPlain(dst []byte, v *columns.Values, from, to int, t pqformat.Type) [
 			dst = append(le.AppendUint32(dst, uint32(len(text))), text...)
 		}
 		return dst
+	case t == pqformat.FixedLenByteArray || t == pqformat.Int96:
+		return append(dst, v.Data[v.Ends[from]:v.Ends[to]]...)
 	case t == pqformat.Boolean:
 		return appendBits(dst, v.N[from:to], 1)
 	}

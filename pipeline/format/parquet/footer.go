@@ -51,16 +51,18 @@ type (
 )
 
 // encode returns the last bytes of the file.
-func (f *footer) encode(leaves []leaf) ([]byte, error) {
-	before := beforeGroups{Version: 2, Rows: f.rows, Schema: []pqformat.SchemaElement{{Name: "row", NumChildren: thrift.New(int32(len(leaves)))}}}
-	metadata, err := arrowMetadata(leaves)
+func (f *footer) encode(fields []field) ([]byte, error) {
+	before := beforeGroups{Version: 2, Rows: f.rows, Schema: []pqformat.SchemaElement{{Name: "row", NumChildren: thrift.New(int32(len(fields)))}}}
+	metadata, err := arrowMetadata(fields)
 	if err != nil {
 		return nil, err
 	}
 	behind := behindGroups{Metadata: metadata, CreatedBy: "runink"}
-	for i := range leaves {
-		before.Schema = append(before.Schema, leaves[i].schema()...)
-		behind.Orders = append(behind.Orders, pqformat.ColumnOrder{Value: &pqformat.TypeDefinedOrder{}})
+	for _, f := range fields {
+		before.Schema = append(before.Schema, f.schema...)
+		for range f.leaves {
+			behind.Orders = append(behind.Orders, pqformat.ColumnOrder{Value: &pqformat.TypeDefinedOrder{}})
+		}
 	}
 	out, errBefore := thrift.Marshal(&thrift.CompactProtocol{}, &before)
 	end, errBehind := thrift.Marshal(&thrift.CompactProtocol{}, &behind)

@@ -1,6 +1,7 @@
 package parquet
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/parquet-go/parquet-go/deprecated"
@@ -11,34 +12,33 @@ import (
 	"github.com/runink/runink/pipeline/format/columns"
 )
 
-// leaf says how a field is written.
-type leaf struct {
-	field   plan.Field
-	form    columns.Form
-	storage plan.Storage // of a time or a duration
+// framed says how package frame holds the values of a field.
+type framed struct {
+	field plan.Field
+	form  columns.Form
 	// fixed and rest are the bytes that a row has in those parts of columnBytes, beside its text.
 	fixed, rest int
-
-	element  pqformat.SchemaElement // of the values, which in a list are its elements
-	unsigned bool                   // the values are integers without a sign
 }
 
-func leafOf(f *plan.Field) leaf {
-	l := leaf{field: *f, form: columns.FormOf(f.Type), storage: storageOf(f)}
-	l.fixed, l.unsigned = l.form.Width(), l.form.Family == "uint"
-	switch {
-	case l.isText():
-		l.fixed = 4
-	case l.form.Family == "time":
-		l.rest = 4
-	}
-	if l.isList() {
-		l.element = elementOf(&plan.Field{Name: "element", Type: l.form.Elem})
-	} else {
-		l.element = elementOf(f)
-	}
-	return l
+func framedOf(f *plan.Field) framed {
+	form := columns.FormOf(f.Type)
+	return framed{field: *f, form: form, fixed: cmp.Or(form.Width(), 4), rest: form.Rest()}
 }
+
+// isText reports whether frames hold the field as texts, which they do with lists, too.
+func (f *framed) isText() bool { return f.form.Width() == 0 }
+
+// leaf says how values without parts are written, which are a column of the file.
+type leaf struct {
+	framed
+	storage plan.Storage // of a time or a duration
+	element pqformat.SchemaElement
+	path    []string
+	// The levels of a value that is there, and of the innermost list that it is in.
+	defined, repeated byte
+}
+
+func (l *leaf) physical() pqformat.Type { return l.element.Type.V }
 
 // storageOf is how a time or a duration is written. Parquet has no seconds, but a plain duration is a number in any unit.
 func storageOf(f *plan.Field) plan.Storage {
@@ -48,43 +48,8 @@ func storageOf(f *plan.Field) plan.Storage {
 	return columns.WithoutSeconds(f)
 }
 
-// isText reports whether frames hold the field as texts, which they do with lists, too.
-func (l *leaf) isText() bool { return l.form.Width() == 0 }
-
-func (l *leaf) isList() bool { return l.form.Family == "list" }
-
-func (l *leaf) physical() pqformat.Type { return l.element.Type.V }
-
-// defined is the level of definition of a value that is there.
-func (l *leaf) defined() (level byte) {
-	if l.field.Nullable {
-		level++
-	}
-	if l.isList() {
-		level++
-	}
-	return level
-}
-
-// schema returns the parts of the file's schema that the field has, the outermost first.
-// https://github.com/apache/parquet-format/blob/master/LogicalTypes.md#lists
-func (l *leaf) schema() []pqformat.SchemaElement {
-	if !l.isList() {
-		return []pqformat.SchemaElement{l.element}
-	}
-	one := thrift.New[int32](1)
-	return []pqformat.SchemaElement{
-		{
-			Name: l.field.Name, RepetitionType: repetition(&l.field), NumChildren: one,
-			ConvertedType: thrift.New(deprecated.List), LogicalType: pqformat.LogicalType{Value: &pqformat.ListType{}},
-		},
-		{Name: "list", RepetitionType: thrift.New(pqformat.Repeated), NumChildren: one},
-		l.element,
-	}
-}
-
-func repetition(f *plan.Field) thrift.Null[pqformat.FieldRepetitionType] {
-	if f.Nullable {
+func repetition(nullable bool) thrift.Null[pqformat.FieldRepetitionType] {
+	if nullable {
 		return thrift.New(pqformat.Optional)
 	}
 	return thrift.New(pqformat.Required)
@@ -93,10 +58,11 @@ func repetition(f *plan.Field) thrift.Null[pqformat.FieldRepetitionType] {
 // elementOf is the table of types that are written. Each has its converted type as well, for old readers.
 // Parquet has no type for a duration: it is a number where it has a unit (see arrowKey), else text as in CSV.
 func elementOf(f *plan.Field) pqformat.SchemaElement {
-	e := pqformat.SchemaElement{Name: f.Name, RepetitionType: repetition(f)}
+	e := pqformat.SchemaElement{Name: f.Name, RepetitionType: repetition(f.Nullable)}
 	as := func(physical pqformat.Type, logical pqformat.LogicalTypeValue, converted deprecated.ConvertedType) {
 		e.Type, e.LogicalType.Value, e.ConvertedType = thrift.New(physical), logical, thrift.New(converted)
 	}
+	fixed := func(n int) { e.Type, e.TypeLength = thrift.New(pqformat.FixedLenByteArray), thrift.New(int32(n)) }
 	switch form, s := columns.FormOf(f.Type), storageOf(f); {
 	case form.Family == "int" || form.Family == "uint":
 		physical, converted := pqformat.Int32, deprecated.Uint8
@@ -117,8 +83,15 @@ func elementOf(f *plan.Field) pqformat.SchemaElement {
 	case f.Type == "bool":
 		e.Type = thrift.New(pqformat.Boolean)
 	case form.Family == "decimal":
-		e.Scale, e.Precision = thrift.New(int32(form.Scale)), thrift.New[int32](plan.MaxDigits)
+		e.Scale, e.Precision = thrift.New(int32(form.Scale)), thrift.New(int32(f.Digits()))
 		as(pqformat.Int64, &pqformat.DecimalType{Scale: e.Scale.V, Precision: e.Precision.V}, deprecated.Decimal)
+		if form.Wide {
+			fixed(16)
+		} else if e.Precision.V <= 9 {
+			e.Type = thrift.New(pqformat.Int32)
+		}
+	case s.Int96:
+		e.Type = thrift.New(pqformat.Int96)
 	case columns.IsDate(f):
 		as(pqformat.Int32, &pqformat.DateType{}, deprecated.Date)
 	case f.Type == "time" || s.IsClock():
@@ -127,6 +100,16 @@ func elementOf(f *plan.Field) pqformat.SchemaElement {
 		e.Type = thrift.New(pqformat.Int64)
 	case f.Type == "json":
 		as(pqformat.ByteArray, &pqformat.JsonType{}, deprecated.Json)
+	case f.Stored == plan.UUID:
+		e.LogicalType.Value = &pqformat.UUIDType{}
+		fixed(16)
+	case f.Stored == plan.Interval:
+		e.ConvertedType = thrift.New(deprecated.Interval)
+		fixed(12)
+	case f.FixedLength() > 0:
+		fixed(f.FixedLength())
+	case f.Stored == plan.Bytes || f.Stored == plan.Binary:
+		e.Type = thrift.New(pqformat.ByteArray)
 	default:
 		as(pqformat.ByteArray, &pqformat.StringType{}, deprecated.UTF8)
 	}

@@ -70,7 +70,7 @@ func listType(c *parquet.Column, hex bool) (kind, error) {
 	if err != nil {
 		return kind{}, err
 	}
-	return kind{Kind: columns.ListOf(of.Form), lists: &lists{listed: l, of: &of}}, nil
+	return kind{Kind: columns.ListOf(&of.Kind), lists: &lists{listed: l, of: &of}}, nil
 }
 
 // add takes a page and returns the rows that end in it: their texts, and whether they are there.

@@ -37,13 +37,16 @@ func (Format) Look(in io.ReaderAt, size int64, rows int) (*format.Table, error) 
 			continue
 		}
 		k = beside.refine(c.Name(), k)
+		if k.Note != "" {
+			t.Notes = append(t.Notes, fmt.Sprintf("column %q %s", c.Name(), k.Note))
+		}
 		field := k.Field(c.Name())
 		field.Nullable = c.Optional() && mayBeNull(f, &k, c)
 		t.Fields, t.Reading.Nested = append(t.Fields, field), t.Reading.Nested || k.shape != nil
 		switch {
 		case is[*pqformat.NullType](logicalOf(c)):
 			t.Untyped = append(t.Untyped, c.Name())
-		case hasLeaf(c, isUnsaid):
+		case hasLeaf(c, isUnsaid) && !hasLeaf(c, isEncoded):
 			unsaid = append(unsaid, field)
 		case hasLeaf(c, isFixedBytes) || hasLeaf(c, isEncoded):
 			t.Reading.Bytes = append(t.Reading.Bytes, c.Name())
@@ -58,6 +61,9 @@ func (Format) Look(in io.ReaderAt, size int64, rows int) (*format.Table, error) 
 	}
 	if len(t.Fields) == 0 {
 		return nil, errs.E(errs.Invalid, op, "the file has no column that this version can read")
+	}
+	for _, name := range t.Reading.Bytes {
+		t.Fields[plan.FieldIndex(t.Fields, name)].ReadAsBytes()
 	}
 	said := withBytes{names: t.Reading.Bytes}
 	columns.WidenLists(said, t.Fields, in, size)

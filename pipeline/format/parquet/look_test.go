@@ -66,7 +66,7 @@ var want = map[string]struct {
 	}},
 	"price": {"decimal(2)", cents},
 	"total": {"decimal(2)", cents},
-	"exact": {"string", cents},
+	"exact": {"decimal(38,2)", cents},
 }
 
 // Lists of pyarrow are lists, also those that begin in one page and end in another.

@@ -24,10 +24,10 @@ type columnBytes struct {
 }
 
 // split finds the columns of a body.
-func split(dst []columnBytes, body []byte, rows int, leaves []leaf) error {
+func split(dst []columnBytes, body []byte, rows int, fields []field) error {
 	c := frame.NewCols(body, uint32(rows))
-	for i := range leaves {
-		l, col := &leaves[i], &dst[i]
+	for i := range fields {
+		l, col := &fields[i], &dst[i]
 		if l.field.Nullable {
 			col.nulls = c.Fixed(1)
 		}
@@ -49,7 +49,7 @@ func (c *columnBytes) textLen(row int) int {
 }
 
 // take moves the first rows of from to the end of c.
-func (c *columnBytes) take(from *columnBytes, rows int, l *leaf) {
+func (c *columnBytes) take(from *columnBytes, rows int, l *framed) {
 	if l.isText() {
 		c.takeTexts(from, rows)
 	} else {
@@ -109,24 +109,24 @@ func newRowGroup(columns int) *rowGroup {
 func (g *rowGroup) full() bool { return g.rows >= groupRows || g.bytes >= groupBytes }
 
 // take moves as many of the rows into the group as it has room for, and returns how many.
-func (g *rowGroup) take(from []columnBytes, rows int, leaves []leaf) int {
+func (g *rowGroup) take(from []columnBytes, rows int, fields []field) int {
 	rows = min(rows, groupRows-g.rows)
 	if g.bytes+size(from) >= groupBytes {
-		rows = g.room(from, rows, leaves)
+		rows = g.room(from, rows, fields)
 	}
-	for i := range leaves {
-		g.columns[i].take(&from[i], rows, &leaves[i])
+	for i := range fields {
+		g.columns[i].take(&from[i], rows, &fields[i].framed)
 	}
 	g.rows, g.bytes = g.rows+rows, size(g.columns)
 	return rows
 }
 
 // room returns how many of the rows it takes to reach groupBytes, or all.
-func (g *rowGroup) room(from []columnBytes, rows int, leaves []leaf) int {
+func (g *rowGroup) room(from []columnBytes, rows int, fields []field) int {
 	each := 0
 	var texts []*columnBytes
-	for i := range leaves {
-		l := &leaves[i]
+	for i := range fields {
+		l := &fields[i]
 		if each += l.fixed + l.rest; l.field.Nullable {
 			each++
 		}
@@ -145,20 +145,37 @@ func (g *rowGroup) room(from []columnBytes, rows int, leaves []leaf) int {
 }
 
 // encode makes the pages.
-func (g *rowGroup) encode(leaves []leaf) error {
+func (g *rowGroup) encode(fields []field) error {
 	e, err := takeEncoder()
 	if err != nil {
 		return err
 	}
 	defer e.release()
-	for i := range leaves {
-		var chunk pqformat.ColumnChunk
-		if g.pages, err = e.appendChunk(g.pages, &chunk.MetaData, &leaves[i], &g.columns[i], g.rows); err != nil {
-			return fmt.Errorf("column %s: %w", leaves[i].field.Name, err)
+	for i := range fields {
+		if err := g.encodeField(e, &fields[i], &g.columns[i]); err != nil {
+			return fmt.Errorf("column %s: %w", fields[i].field.Name, err)
 		}
-		g.chunks = append(g.chunks, chunk)
 	}
 	return nil
+}
+
+func (g *rowGroup) encodeField(e *encoder, f *field, col *columnBytes) (err error) {
+	if f.isNested() {
+		e.shredder.begin(f)
+		err = e.shredder.rows(col, g.rows)
+	}
+	for i := 0; i < len(f.leaves) && err == nil; i++ {
+		if f.isNested() {
+			err = e.cells.loadShred(&f.leaves[i], &e.shredder.shreds[i])
+		} else {
+			err = e.cells.load(&f.leaves[i], col, g.rows)
+		}
+		if err == nil {
+			g.chunks = append(g.chunks, pqformat.ColumnChunk{})
+			g.pages, err = e.appendChunk(g.pages, &g.chunks[len(g.chunks)-1].MetaData, &f.leaves[i], g.rows)
+		}
+	}
+	return err
 }
 
 // reset empties the group. Each column keeps the room of its largest rows, so the buffers are dropped when

@@ -6,6 +6,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 	pqformat "github.com/parquet-go/parquet-go/format"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format/columns"
 )
 
@@ -47,7 +48,24 @@ type branch struct {
 func nestedKind(c *parquet.Column, hex bool) (kind, error) {
 	b := &shaper{hex: hex}
 	root := b.field(c)
-	return kind{Kind: columns.NestedKind(), shape: &shape{root: root, leaves: b.leaves}}, b.err
+	if b.err != nil {
+		return kind{}, b.err
+	}
+	k := columns.NestedKind()
+	k.Stored = b.stored(root).StoredAs(k.Type)
+	return kind{Kind: k, shape: &shape{root: root, leaves: b.leaves}}, nil
+}
+
+// stored returns a branch as a plan has it.
+func (s *shaper) stored(b *branch) plan.Shape {
+	if b.is == isValue {
+		return s.leaves[b.from].kind.Shape(b.name)
+	}
+	out := plan.Shape{Field: plan.Field{Name: b.name, Type: [...]string{isStruct: plan.Struct, isList: plan.List, isMap: plan.Map}[b.is]}}
+	for _, p := range b.of {
+		out.Of = append(out.Of, s.stored(p))
+	}
+	return out
 }
 
 // shaper makes a shape. It keeps the first error.

@@ -3,8 +3,8 @@ package parquet
 import (
 	"encoding/binary"
 	"fmt"
+	"iter"
 	"math"
-	"math/big"
 	"slices"
 	"strings"
 	"time"
@@ -34,6 +34,11 @@ func kindAs(typ string, load func(encoding.Values, int) columns.Values) kind {
 	return kind{Kind: columns.KindOf(typ), load: load}
 }
 
+// storedAs returns the kind of texts that stand for bytes.
+func storedAs(stored string, load func(encoding.Values, int) columns.Values) kind {
+	return kind{Kind: columns.StoredKind("string", stored), load: load}
+}
+
 // kindOf returns what a column is to a pipeline. An error says what it is instead. With hex, bytes of
 // which the file says nothing are no text.
 func kindOf(c *parquet.Column, hex bool) (kind, error) {
@@ -60,7 +65,7 @@ func typeOf(c *parquet.Column) (kind, error) {
 	case *pqformat.JsonType:
 		return kindAs("json", texts), nil
 	case *pqformat.UUIDType:
-		return kindAs("string", written(16, columns.AppendUUID)), nil
+		return storedAs(plan.UUID, written(16, columns.AppendUUID)), nil
 	case *pqformat.IntType:
 		name := "int"
 		if !t.IsSigned {
@@ -75,10 +80,8 @@ func typeOf(c *parquet.Column) (kind, error) {
 		}
 		return kindAs(fmt.Sprintf("%s%d", name, t.BitWidth), load), nil
 	case *pqformat.DecimalType:
-		if scale := int(t.Scale); t.Precision <= plan.MaxDigits {
-			return kindAs(plan.Decimal(scale), exact(physical)), nil
-		}
-		return kindAs("string", decimals(physical, int(t.Scale))), nil
+		k := columns.DecimalKind(int(t.Precision), int(t.Scale))
+		return kind{Kind: k, load: decimals(physical, k, int(t.Scale))}, nil
 	case *pqformat.DateType:
 		return kind{Kind: columns.Kind{Type: "time", Form: columns.FormOf("time"), Second: 1, Layout: time.DateOnly}, load: days}, nil
 	case *pqformat.TimestampType:
@@ -109,13 +112,13 @@ func typeOf(c *parquet.Column) (kind, error) {
 	case parquet.Int64:
 		return kindAs("int64", longs), nil
 	case parquet.Int96: // only ever a timestamp
-		return kindAs("time", julian), nil
+		return kind{Kind: columns.StoredKind("time", plan.Storage{Int96: true}.Stored("time")), load: julian}, nil
 	case parquet.Float:
 		return kindAs("float32", floats), nil
 	case parquet.Double:
 		return kindAs("float64", longs), nil
 	case parquet.ByteArray:
-		return kindAs("string", texts), nil
+		return storedAs(plan.Binary, texts), nil
 	}
 	return kind{}, fmt.Errorf("has the type %s", strings.ToLower(c.Type().String()))
 }
@@ -192,14 +195,16 @@ func sinceMidnight(physical parquet.Kind, unit time.Duration) func(encoding.Valu
 	}
 }
 
+// julianEpoch is the Julian day of 1970-01-01.
+const julianEpoch = 2440588
+
 // julian reads INT96: nanoseconds of the day, then the Julian day.
 func julian(v encoding.Values, _ int) columns.Values {
-	const epoch = 2440588 // Julian day of 1970-01-01
 	in := v.Int96()
 	out := columns.Values{N: make([]uint64, len(in)), Nsec: make([]uint32, len(in))}
 	for i, x := range in {
 		ns := int64(uint64(x[1])<<32 | uint64(x[0]))
-		out.N[i] = uint64((int64(int32(x[2]))-epoch)*86400 + ns/1e9)
+		out.N[i] = uint64((int64(int32(x[2]))-julianEpoch)*86400 + ns/1e9)
 		out.Nsec[i] = uint32(ns % 1e9)
 	}
 	return out
@@ -255,60 +260,41 @@ func halves(v encoding.Values, _ int) columns.Values {
 	return out
 }
 
-// decimals writes decimal numbers out: the text keeps every digit.
-func decimals(physical parquet.Kind, scale int) func(encoding.Values, int) columns.Values {
-	return func(v encoding.Values, count int) columns.Values {
-		out := columns.Values{Ends: make([]uint32, 1, count+1), Plain: true}
-		for _, n := range unscaled(physical, v) {
-			out.Data = columns.AppendDigits(out.Data, n, scale)
-			out.Ends = append(out.Ends, uint32(len(out.Data)))
-		}
-		return out
-	}
-}
-
-// exact reads decimals that an integer of 64 bits holds, counted in their last digit.
-func exact(physical parquet.Kind) func(encoding.Values, int) columns.Values {
-	switch physical {
-	case parquet.Int32:
+// decimals reads decimals of a kind, counted in their last digit.
+func decimals(physical parquet.Kind, k columns.Kind, scale int) func(encoding.Values, int) columns.Values {
+	switch {
+	case k.Type == "string":
+	case physical == parquet.Int32:
 		return ints
-	case parquet.Int64:
+	case physical == parquet.Int64:
 		return longs
 	}
-	return func(v encoding.Values, count int) columns.Values {
-		out := columns.Values{N: make([]uint64, 0, count)}
-		for _, n := range unscaled(physical, v) {
-			if !n.IsInt64() {
+	return func(v encoding.Values, count int) (out columns.Values) {
+		if out.Reset(&k); k.Type != "string" {
+			out.N = make([]uint64, 0, count)
+		}
+		for b := range byteValues(v) {
+			if k.Type == "string" {
+				out.AppendDigits(columns.Signed(b), scale)
+			} else if w, ok := columns.BigEndian(b); !ok || !out.AppendDecimal(w, k.Form) {
 				panic("a decimal has more digits than its column says") // take makes an error of it
 			}
-			out.N = append(out.N, uint64(n.Int64()))
 		}
 		return out
 	}
 }
 
-// unscaled returns decimals without their point.
-func unscaled(physical parquet.Kind, v encoding.Values) []*big.Int {
-	var all []*big.Int
-	data, ends := v.Data()
-	switch physical {
-	case parquet.Int32:
-		for _, n := range v.Int32() {
-			all = append(all, big.NewInt(int64(n)))
+// byteValues yields values that are bytes of any length, or of one. It panics for others.
+func byteValues(v encoding.Values) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		if v.Kind() == encoding.ByteArray {
+			data, ends := v.ByteArray()
+			for i := 1; i < len(ends) && yield(data[ends[i-1]:ends[i]]); i++ {
+			}
+			return
 		}
-	case parquet.Int64:
-		for _, n := range v.Int64() {
-			all = append(all, big.NewInt(n))
-		}
-	case parquet.ByteArray:
-		for i := 1; i < len(ends); i++ {
-			all = append(all, columns.Signed(data[ends[i-1]:ends[i]]))
-		}
-	default:
-		_, width := v.FixedLenByteArray()
-		for ; width > 0 && len(data) >= width; data = data[width:] {
-			all = append(all, columns.Signed(data[:width]))
+		for data, width := v.FixedLenByteArray(); width > 0 && len(data) >= width && yield(data[:width]); {
+			data = data[width:]
 		}
 	}
-	return all
 }

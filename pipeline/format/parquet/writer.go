@@ -9,7 +9,6 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/format"
-	"github.com/runink/runink/pipeline/format/columns"
 )
 
 const writeOp = "write Parquet file"
@@ -18,7 +17,7 @@ const writeOp = "write Parquet file"
 // same time and written in order. The bytes of the file depend on the rows and on calls of Flush only.
 type fileWriter struct {
 	w      io.Writer
-	leaves []leaf
+	fields []field
 	footer footer
 	size   int64 // bytes written
 	err    error // the first failure, after which nothing is written
@@ -31,16 +30,7 @@ type fileWriter struct {
 
 // Create implements format.Columnar.
 func (Format) Create(w io.Writer, fields []plan.Field) (format.ColumnWriter, error) {
-	out := &fileWriter{w: w, given: make([]columnBytes, len(fields))}
-	for i := range fields {
-		out.leaves = append(out.leaves, leafOf(&fields[i]))
-	}
-	return out, nil
-}
-
-// Refuse implements format.Columnar.
-func (Format) Refuse(c []byte, rows int, fields []plan.Field) ([]error, error) {
-	return columns.Refuse(c, rows, fields)
+	return &fileWriter{w: w, fields: fieldsOf(fields), given: make([]columnBytes, len(fields))}, nil
 }
 
 // Write implements format.ColumnWriter.
@@ -48,14 +38,14 @@ func (w *fileWriter) Write(body []byte, rows int) error {
 	if w.err != nil {
 		return w.err
 	}
-	if err := split(w.given, body, rows, w.leaves); err != nil {
+	if err := split(w.given, body, rows, w.fields); err != nil {
 		return w.fail(err)
 	}
 	for rows > 0 && w.err == nil {
 		if w.filling == nil {
 			w.filling = w.emptyGroup()
 		}
-		rows -= w.filling.take(w.given, rows, w.leaves)
+		rows -= w.filling.take(w.given, rows, w.fields)
 		if w.filling.full() {
 			w.encode()
 		}
@@ -66,7 +56,7 @@ func (w *fileWriter) Write(body []byte, rows int) error {
 
 func (w *fileWriter) emptyGroup() *rowGroup {
 	if len(w.free) == 0 {
-		return newRowGroup(len(w.leaves))
+		return newRowGroup(len(w.fields))
 	}
 	g := w.free[len(w.free)-1]
 	w.free = w.free[:len(w.free)-1]
@@ -83,7 +73,7 @@ func background() int {
 func (w *fileWriter) encode() {
 	g := w.filling
 	w.filling, w.busy = nil, append(w.busy, g)
-	go func() { g.done <- g.encode(w.leaves) }()
+	go func() { g.done <- g.encode(w.fields) }()
 	for most := background(); len(w.busy) > most; {
 		w.commit()
 	}
@@ -143,7 +133,7 @@ func (w *fileWriter) Close() error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	end, err := w.footer.encode(w.leaves)
+	end, err := w.footer.encode(w.fields)
 	if err != nil {
 		return w.fail(err)
 	}

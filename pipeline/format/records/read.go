@@ -39,6 +39,7 @@ const (
 	unsigned
 	float
 	decimal
+	wide
 	truth
 	plain
 	nested
@@ -51,6 +52,8 @@ func newField(f *plan.Field) field {
 	out.elem, _ = plan.Element(f.Type)
 	scale, isDecimal := plan.Scale(f.Type)
 	switch out.scale = scale; {
+	case out.typ.Wide:
+		out.class = wide
 	case isDecimal:
 		out.class = decimal
 	case f.Type == "bool":
@@ -203,6 +206,10 @@ func (f *field) fromCSV(sc *csv.Scanner, b []byte, v *vector.Vector, row int) (o
 		return csv.Int(sc, b, &v.N[row], 8*f.typ.Width)
 	case decimal:
 		return csv.Decimal(sc, b, &v.N[row], f.scale)
+	case wide:
+		var x plan.Wide
+		x, ok = sc.WideDecimal(b, f.scale)
+		v.SetWide(row, x)
 	case float:
 		var x float64
 		ok = csv.Float(sc, b, &x, 8*f.typ.Width)
@@ -309,6 +316,11 @@ func (f *field) fromJSON(sc *jsonl.Scanner, v *vector.Vector, row int) (ok bool)
 		return sc.Int64(&v.N[row], 8*f.typ.Width)
 	case decimal:
 		return jsonl.Decimal(sc, &v.N[row], f.scale)
+	case wide:
+		var x plan.Wide
+		if x, ok = sc.WideDecimal(f.scale); ok {
+			v.SetWide(row, x)
+		}
 	case float:
 		var x float64
 		if ok = sc.Float64(&x, 8*f.typ.Width); ok {

@@ -1,13 +1,11 @@
 package records
 
 import (
-	"math/big"
 	"strconv"
 	"time"
 	"unsafe"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/expr/ops"
 	"github.com/runink/runink/pipeline/format/csv"
 	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/pipeline/format/text"
@@ -80,11 +78,8 @@ func (f *field) appendText(dst []byte, v *vector.Vector, row int) (_ []byte, err
 		return strconv.AppendUint(dst, uint64(w), 10), nil
 	case truth:
 		return strconv.AppendBool(dst, w != 0), nil
-	case decimal:
-		if v.High(row) != 0 { // in the dead letter of a result that does not fit
-			return append(dst, ops.FormatWide(v.Big(new(big.Int), row), int64(f.scale))...), nil
-		}
-		return text.AppendDecimal(dst, w, f.scale), nil
+	case decimal, wide: // the dead letter of a result that does not fit its column has two words, too
+		return text.AppendWide(dst, v.Wide(row), f.scale), nil
 	case instant:
 		return text.AppendTime(dst, v.Time(row), f.shown), nil
 	case duration:

@@ -1,6 +1,7 @@
 package text
 
 import (
+	"math/big"
 	"strconv"
 
 	"github.com/runink/runink/internal/plan"
@@ -21,8 +22,36 @@ func AppendDecimal(dst []byte, n int64, scale int) []byte {
 	if n < 0 {
 		dst, u = append(dst, '-'), -u
 	}
+	return withPoint(strconv.AppendUint(dst, u, 10), len(dst), scale)
+}
+
+// WideDecimal is Decimal for up to 38 digits.
+func WideDecimal(b []byte, scale int) (plan.Wide, error) {
+	if !IsNumber(b) {
+		return plan.Wide{}, ErrSyntax
+	}
+	return plan.WideUnits(b, scale)
+}
+
+// AppendWide is AppendDecimal for two words.
+func AppendWide(dst []byte, n plan.Wide, scale int) []byte {
+	if n.High == 0 {
+		return AppendDecimal(dst, n.Low, scale)
+	}
+	return AppendBig(dst, n.Big(new(big.Int)), scale)
+}
+
+// AppendBig is AppendDecimal for any number of digits.
+func AppendBig(dst []byte, n *big.Int, scale int) []byte {
 	at := len(dst)
-	dst = strconv.AppendUint(dst, u, 10)
+	if n.Sign() < 0 {
+		at++
+	}
+	return withPoint(n.Append(dst, 10), at, scale)
+}
+
+// withPoint puts the point into the digits that begin at an offset.
+func withPoint(dst []byte, at, scale int) []byte {
 	if scale == 0 {
 		return dst
 	}

@@ -167,7 +167,7 @@ func (g *Grouping) exactSum(x int, field *plan.Field) output {
 
 func sumTooLarge(column string) error {
 	return errs.E(errs.Invalid, "", "%s: the sum does not fit 64 bits, or the digits of a decimal", column).
-		WithHint("sum floats, as in sum(float(x)), which keep about 16 digits; or use a larger unit")
+		WithHint("sum(decimal(x, 0)) has 38 digits, unless a later block takes only 18; sum(float(x)) has no limit and keeps about 16 digits")
 }
 
 // exactMean divides the exact sum of integers or decimals.

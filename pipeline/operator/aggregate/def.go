@@ -152,7 +152,9 @@ func resultField(c *operator.Call, a *lang.Arg, call expr.Aggregate, n *expr.Nod
 		f.Type = "float64"
 	case call.Func == "list":
 		f.Type = "[]" + n.PlanType()
-	case n.Op == expr.OpField && call.Func != "sum":
+	case call.Func == "sum" || n.Multiplies():
+		f.Type = c.Widened(f.Type)
+	case n.Op == expr.OpField:
 		column := &c.In[plan.FieldIndex(c.In, n.Name)]
 		f.Type, f.Layout, f.Stored = n.Type, column.Layout, column.Stored
 	}

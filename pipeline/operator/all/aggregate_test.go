@@ -88,7 +88,7 @@ func TestSumIsWholeOrFailsTheRun(t *testing.T) {
 		{"below 64 bits", small + small, "", "total"},
 		{"beyond 64 bits on disk", large + others.String() + large, "", "total"},
 		{"one term is too large", row(0, 1, 1, "1") + row(0, 6e18, 2, "1"), "", "total"},
-		{"beyond 18 digits", strings.Repeat(row(0, 1, 1, "6000000000000000"), 2), "", "money"},
+		{"beyond 18 digits", strings.Repeat(row(0, 1, 1, "6000000000000000"), 200), `{"k":0,"total":200,"money":1200000000000000000.00,"rows":200}`, ""},
 		{"too large only on the way", large + large + small, `{"k":0,"total":6000000000000000000,"money":3.00,"rows":3}`, ""},
 		{"the same on disk", large + large + others.String() + small + small + small, `{"k":0,"total":-6000000000000000000,"money":5.00,"rows":5}`, ""},
 	} {

@@ -17,7 +17,7 @@ import (
 // Def is the step.
 var Def = operator.Def{
 	Name: "cast", Usage: `cast(x="int64", …)`, Others: []string{"convert"}, Check: check, Bind: bind,
-	Doc: "The same columns; `x` has the new type: `string bool time date duration json`, `int int8 … int64`, `uint uint8 … uint64`, `float32 float64`, `decimal(2)` with two digits behind the point. If a value does not fit the new type, the row is rejected: `1.5` is not an integer, `300` is not an int8. Text is read as in CSV files. Null stays null",
+	Doc: "The same columns; `x` has the new type: `string bool time date duration json`, `int int8 … int64`, `uint uint8 … uint64`, `float32 float64`, `decimal(2)` with two digits behind the point and 18 in all, `decimal(38,2)` with 38. If a value does not fit the new type, the row is rejected: `1.5` is not an integer, `300` is not an int8. Text is read as in CSV files. Null stays null",
 }
 
 // columnTypes are the plan types that cast can make.
@@ -58,7 +58,7 @@ func check(c *operator.Call) {
 			} else if strings.HasPrefix(to, "[]") {
 				hint = "derive makes lists of text, with the function split"
 			} else if m := regexp.MustCompile(sqlDecimal).FindStringSubmatch(to); m != nil {
-				hint = "write decimal(" + m[1] + "): it has up to 18 digits, that many of them behind the point"
+				hint = "write decimal(" + m[1] + ") for up to 18 digits or decimal(38," + m[1] + ") for up to 38, that many of them behind the point"
 			}
 			c.Diags.Add(lang.CodeValue, a.Value.At(0), max(len(to), 1), "%q is no type of a column", to).WithHint("%s", hint)
 			broken = true

@@ -106,7 +106,11 @@ func hash(hashes []keycount.Hash, c *keycount.Column, v *vector.Vector, from int
 		}
 	default:
 		for i, w := range v.N[from:][:len(hashes)] {
-			hashes[i] = hashes[i].Int(c, uint64(w))
+			if high := v.High(from + i); high != 0 {
+				hashes[i] = hashes[i].Text(c, string(vector.Cast[byte]([]int64{w, high})))
+			} else {
+				hashes[i] = hashes[i].Int(c, uint64(w))
+			}
 		}
 	}
 }

@@ -37,9 +37,21 @@ func check(c *operator.Call) {
 			WithHint("explode takes a column of lists; the function split makes one of a text")
 		return
 	}
+	f.Stored = elementStored(f.Shape(), cmp.Or(element, "json"))
 	if f.Type, f.Nullable = cmp.Or(element, "json"), outer != nil && outer.Value.Text == "true"; f.Nullable {
 		c.Third()
 	}
 	c.Step.Fields = []string{f.Name}
 	c.Makes(out)
+}
+
+// elementStored returns plan.Field.Stored for a column of a type that has the elements of a list.
+func elementStored(list plan.Shape, typ string) string {
+	switch {
+	case list.Type != plan.List:
+		return ""
+	case list.Of[0].Type == typ:
+		return list.Of[0].Stored
+	}
+	return list.Of[0].StoredAs(typ)
 }

@@ -13,6 +13,7 @@ type accumulator struct {
 	in, out      *vector.Vector // in is nil for count()
 	scale        int
 	heads, tails []partial
+	overflow     bool // a sum has left two words
 }
 
 // partial is what an aggregate knows of some rows in a row.
@@ -45,9 +46,11 @@ func (a *accumulator) join(x, y partial) partial {
 	case "sum", "mean":
 		low := x.low + y.low
 		if (x.low^low)&(y.low^low) < 0 {
-			x.high += y.low>>63 | 1
+			y.high += y.low>>63 | 1
 		}
-		if x.low, x.high = low, x.high+y.high; a.in.Kind == vector.Float {
+		high := x.high + y.high
+		a.overflow = a.overflow || (x.high^high)&(y.high^high) < 0
+		if x.low, x.high = low, high; a.in.Kind == vector.Float {
 			x.sum += y.sum
 		}
 	case "min", "max":

@@ -70,9 +70,11 @@ func parse(src string, fields []plan.Field) (f function, err error) {
 	case (name == "sum" || name == "mean") && !number, (name == "min" || name == "max") && n.Kind == expr.JSON:
 		return f, fmt.Errorf("%s does not fit %s, %s", name, n.Name, rule.Article(in.Type))
 	case name == "sum":
-		f.field.Type = n.PlanType()
+		if f.field.Type, f.field.Stored = n.PlanType(), ""; n.Kind == expr.Decimal {
+			f.field.Type = plan.WideDecimal(n.Scale)
+		}
 	case name == "mean":
-		f.field.Type = "float64"
+		f.field.Type, f.field.Stored = "float64", ""
 	}
 	return f, nil
 }

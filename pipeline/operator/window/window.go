@@ -102,7 +102,7 @@ func (w *window) column(f function, rows *vector.Batch, ends, lastPeer []int32) 
 		from = int(end)
 	}
 	switch {
-	case f.name == "sum" && out.Kind == vector.Int && !eval.Fits(out, f.field.Type):
+	case a.overflow || f.name == "sum" && out.Kind == vector.Int && !eval.Fits(out, f.field.Type):
 		return nil, errs.E(errs.Invalid, "", "%s: the sum does not fit 64 bits, or the digits of a decimal", f.field.Name).WithHint("cast the column to float64 first")
 	case f.column < 0 || f.name == "count" || f.name == "sum" || f.name == "mean":
 		return out, nil

@@ -64,7 +64,7 @@
 
 @step("explode", name="e2", from="f", fields="gate")
 
-@step("derive", name="v1", from="f", a="origin in gate", b="split(origin, '-') < split(gate, '-')", c="decimal(price, 19)", d="decimal(price, 12) * decimal(price, 12)", e="delay.name", g="1.5 in split(origin, '-')")
+@step("derive", name="v1", from="f", a="origin in gate", b="split(origin, '-') < split(gate, '-')", c="decimal(price, 39)", d="decimal(price, 20) * decimal(price, 20)", e="delay.name", g="1.5 in split(origin, '-')")
 
 @sink("file://samples.csv", from=["m1", "m2", "m3", "c1", "c2", "c3", "e1", "e2", "v1"])
 

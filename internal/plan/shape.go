@@ -1,0 +1,179 @@
+package plan
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Shape is the schema that a list or a JSON value has in files with types. Every part of a value can be null, except the
+// key of a map.
+//
+// Its text is Field.Stored, as in "struct(id int32; at time[ns local]; tags map(string; list(date)))". It has no comma
+// and no quote, so that it can stand in the tag of a Go struct. Names are escaped as in URLs.
+type Shape struct {
+	// Field has the name of a struct's member, and List, Map, Struct or the type of a value without parts.
+	Field
+	// Of has the element of a list, the key and the value of a map, or the members of a struct.
+	Of []Shape
+}
+
+// The types of shapes that have parts.
+const (
+	List   = "list"
+	Map    = "map"
+	Struct = "struct"
+)
+
+// A value with a larger shape is stored as JSON text. The depth keeps the levels of Parquet within a byte.
+const (
+	maxShapeDepth = 100
+	maxShapeText  = 64 << 10
+)
+
+func isNested(typ string) bool {
+	_, list := Element(typ)
+	return list || typ == "json"
+}
+
+// Shape returns how the field is stored. The shape has no parts if the values have none, or are stored as JSON text.
+func (f *Field) Shape() Shape {
+	s := Shape{Field: Field{Type: f.Type, Layout: f.Layout, Stored: f.Stored}}
+	if element, list := Element(f.Type); list {
+		s = Shape{Field: Field{Type: List}, Of: []Shape{{Field: Field{Type: element}}}}
+	}
+	if isNested(f.Type) && f.Stored != "" {
+		s.Stored = ""
+		if said, ok := parseShape(f.Stored, 0); ok && len(said.Of) > 0 {
+			s = said
+		}
+	}
+	s.Name = f.Name
+	return s
+}
+
+// StoredAs returns Field.Stored for a field of a type. It is empty where the type says as much, or the shape is of no use.
+func (s Shape) StoredAs(typ string) string {
+	text := s.String()
+	element, _ := Element(typ)
+	if len(s.Of) == 0 || text == List+"("+element+")" || len(text) > maxShapeText {
+		return ""
+	}
+	if _, ok := parseShape(text, 0); !ok {
+		return ""
+	}
+	return text
+}
+
+// String returns the text of the shape.
+func (s Shape) String() string {
+	var parts []string
+	for _, p := range s.Of {
+		if parts = append(parts, p.String()); s.Type == Struct {
+			parts[len(parts)-1] = url.QueryEscape(p.Name) + " " + parts[len(parts)-1]
+		}
+	}
+	switch {
+	case len(parts) > 0:
+		return s.Type + "(" + strings.Join(parts, "; ") + ")"
+	case s.Layout == time.DateOnly:
+		return "date"
+	case s.Stored != "":
+		return strings.Replace(s.Type, ",", " ", 1) + "[" + s.Stored + "]"
+	}
+	return strings.Replace(s.Type, ",", " ", 1)
+}
+
+func parseShape(text string, depth int) (s Shape, ok bool) {
+	typ, inner, _ := strings.Cut(text, "(")
+	if typ != List && typ != Map && typ != Struct {
+		return parseLeaf(text)
+	}
+	if inner, ok = strings.CutSuffix(inner, ")"); !ok || depth == maxShapeDepth {
+		return Shape{}, false
+	}
+	s.Type = typ
+	names := map[string]bool{}
+	for _, part := range splitParts(inner) {
+		name := ""
+		if typ == Struct {
+			var err error
+			name, part, _ = strings.Cut(part, " ")
+			if name, err = url.QueryUnescape(name); err != nil || name == "" || names[name] {
+				return Shape{}, false
+			}
+			names[name] = true
+		}
+		p, ok := parseShape(part, depth+1)
+		if !ok {
+			return Shape{}, false
+		}
+		p.Name = name
+		s.Of = append(s.Of, p)
+	}
+	return s, typ == Struct || typ == List && len(s.Of) == 1 || typ == Map && len(s.Of) == 2 && len(s.Of[0].Of) == 0
+}
+
+// splitParts cuts a text at the semicolons outside of brackets.
+func splitParts(text string) (parts []string) {
+	depth, from := 0, 0
+	for i, c := range text {
+		switch {
+		case c == '(':
+			depth++
+		case c == ')':
+			depth--
+		case c == ';' && depth == 0:
+			parts, from = append(parts, strings.TrimSpace(text[from:i])), i+1
+		}
+	}
+	return append(parts, strings.TrimSpace(text[from:]))
+}
+
+var leafTypes = []string{
+	"string", "bool", "time", "duration", "json", "float32", "float64",
+	"int8", "int16", "int32", "int64", "uint8", "uint16", "uint32", "uint64",
+}
+
+func parseLeaf(text string) (s Shape, ok bool) {
+	if text == "date" {
+		return Shape{Field: Field{Type: "time", Layout: time.DateOnly}}, true
+	}
+	typ, stored, said := strings.Cut(text, "[")
+	s.Type = strings.Replace(typ, " ", ",", 1)
+	if _, decimal := Scale(s.Type); !decimal && !slices.Contains(leafTypes, s.Type) {
+		return s, false
+	}
+	if !said {
+		return s, true
+	}
+	if stored, ok = strings.CutSuffix(stored, "]"); !ok || s.Type == "json" {
+		return s, false
+	}
+	s.Stored, ok = ParseStored(s.Type, stored)
+	return s, ok
+}
+
+// with returns the shape that holds the values of two, false if there is none. The members of structs unite by name.
+func (s Shape) with(o Shape) (_ Shape, ok bool) {
+	if s.Type != o.Type || s.Layout != o.Layout {
+		return s, false
+	}
+	if len(s.Of) == 0 {
+		s.Stored = s.StoredWith(&o.Field)
+		return s, true
+	}
+	s.Of = slices.Clone(s.Of)
+	for i, p := range o.Of {
+		if s.Type == Struct {
+			i = slices.IndexFunc(s.Of, func(m Shape) bool { return m.Name == p.Name })
+		}
+		if i < 0 {
+			s.Of = append(s.Of, p)
+		} else if s.Of[i], ok = s.Of[i].with(p); !ok {
+			return s, false
+		}
+	}
+	return s, true
+}

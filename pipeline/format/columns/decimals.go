@@ -1,0 +1,101 @@
+package columns
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+	"math/big"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/expr/ops"
+	"github.com/runink/runink/pipeline/format/text"
+)
+
+// DecimalKind returns the kind of DECIMAL(digits, scale). It is text where no type of decimals holds the values.
+func DecimalKind(digits, scale int) Kind {
+	f := plan.DecimalField(digits, scale)
+	if f.Type == "" {
+		k := KindOf("string")
+		k.Note = fmt.Sprintf("is text, because it has the type decimal(%d, %d) and a decimal has at most %d digits; cast converts the values that fit", digits, scale, plan.WideDigits)
+		return k
+	}
+	return StoredKind(f.Type, f.Stored)
+}
+
+// Wide returns decimal i.
+func (v *Values) Wide(i int) plan.Wide {
+	if i < len(v.Hi) {
+		return plan.Wide{Low: int64(v.N[i]), High: v.Hi[i]}
+	}
+	return plan.Wide{Low: int64(v.N[i])}
+}
+
+// AppendDecimal appends a decimal of a form, and reports whether that has so many digits.
+func (v *Values) AppendDecimal(w plan.Wide, f Form) bool {
+	if w.High != 0 {
+		v.Hi = append(append(v.Hi, make([]int64, len(v.N)-len(v.Hi))...), w.High)
+	}
+	v.N = append(v.N, uint64(w.Low))
+	return w.High == 0 || f.Wide && w.Fits(plan.WideDigits)
+}
+
+// WideOf returns the integer that has these two words in two's complement.
+func WideOf(high int64, low uint64) plan.Wide {
+	return plan.Wide{Low: int64(low), High: high - int64(low)>>63}
+}
+
+// Twos returns the upper word of an integer in two's complement. The lower one is Low.
+func Twos(w plan.Wide) int64 { return w.High + w.Low>>63 }
+
+// BigEndian reads an integer in two's complement, false if two words do not hold it.
+func BigEndian(b []byte) (plan.Wide, bool) {
+	var all [16]byte
+	if len(b) > len(all) {
+		return plan.WideOf(Signed(b))
+	}
+	if len(b) > 0 && b[0] >= 0x80 {
+		binary.BigEndian.PutUint64(all[:], math.MaxUint64)
+		binary.BigEndian.PutUint64(all[8:], math.MaxUint64)
+	}
+	copy(all[len(all)-len(b):], b)
+	return WideOf(int64(binary.BigEndian.Uint64(all[:])), binary.BigEndian.Uint64(all[8:])), true
+}
+
+// wideConversion is conversion where the file or the field has wide decimals. It goes by way of their text.
+func wideConversion(k *Kind, to Form) (convert, bool) {
+	from := k.Form.Family
+	if from != "int" && from != "uint" && from != "float" && from != "decimal" && from != "string" {
+		return nil, false
+	}
+	return func(v *Values, i int32) (datum, bool) {
+		if from == "decimal" && to.Family == "decimal" && k.Form.Scale == to.Scale {
+			return datum{n: v.N[i]}, v.Wide(int(i)).Fits(plan.MaxDigits)
+		}
+		var d datum
+		b, err := k.AppendText(nil, v, i)
+		switch s := string(b); {
+		case err != nil:
+		case to.Wide:
+			w, _ := plan.WideOf(ops.WideFromText(&err, s, to.Scale)) // two words hold 38 digits
+			d = datumOf(w)
+		case to.Family == "decimal":
+			d = datumOf(ops.DecimalFromText(&err, s, to.Scale))
+		case to.Family == "int":
+			d = datumOf(ops.IntFromText(&err, s, to.Bits))
+		case to.Family == "uint":
+			d = datumOf(ops.UintFromText(&err, s, to.Bits))
+		default:
+			d = datumOf(ops.FloatFromText(&err, s, to.Bits))
+		}
+		return d, err == nil
+	}, true
+}
+
+// AppendDigits appends a decimal that is text, because no type holds it. A negative scale is the number of zeros at its end.
+func (v *Values) AppendDigits(n *big.Int, scale int) {
+	if scale < 0 {
+		n, scale = n.Mul(n, ops.Power(-scale)), 0
+	}
+	v.Data = text.AppendBig(v.Data, n, scale)
+	v.AppendText()
+}

@@ -1,0 +1,19 @@
+package jsonl
+
+import (
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/format/text"
+)
+
+// WideDecimal is Decimal for up to 38 digits.
+func (s *Scanner) WideDecimal(scale int) (plan.Wide, bool) {
+	b, ok := s.numeric()
+	if !ok {
+		return plan.Wide{}, false
+	}
+	n, err := text.WideDecimal(b, scale)
+	if err != nil {
+		s.badNumber(b, err)
+	}
+	return n, err == nil
+}

@@ -1,0 +1,22 @@
+package sdk
+
+import (
+	"math/big"
+	"strings"
+	"testing"
+)
+
+func TestWideDecimal(t *testing.T) {
+	for _, want := range []string{"0.00", "-0.05", "92233720368547758.08", "-92233720368547758.09", "-" + strings.Repeat("9", 36) + ".99"} {
+		units, _ := new(big.Int).SetString(strings.Replace(want, ".", "", 1), 10)
+		if d, err := WideDecimalOf[P2](units); err != nil || d.String() != want || d.Units().Cmp(units) != 0 {
+			t.Errorf("%s became %s, %v", want, d, err)
+		}
+	}
+	if d, err := WideDecimalOf[P2](big.NewInt(-1250)); err != nil || d != Decimal[P2](-1250).Wide() || d.Float64() != -12.5 {
+		t.Errorf("-12.50 is %v, %v", d, err)
+	}
+	if d, err := WideDecimalOf[P2](tenTo(38)); err == nil {
+		t.Errorf("39 digits became %s", d)
+	}
+}
