@@ -232,3 +232,14 @@ func TestNullOfJSONIsAValue(t *testing.T) {
 		run(t, dir, copyOf(file, "")).has(t, `{"gaps":1}`, `{"gaps":null}`, `{"gaps":null}`)
 	}
 }
+
+func TestFilesOfPolars(t *testing.T) {
+	rows := []string{`{"longs":[1,2],"city":"Oslo"}`, `{"longs":null,"city":null}`}
+	for name, want := range map[string][]string{"parquet/testdata/polars.parquet": rows, "arrow/testdata/polars.arrow": rows, "arrow/testdata/polars-empty.arrow": {""}} {
+		file, err := os.ReadFile("../format/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		run(t, folder(t, map[string]string{"in": string(file)}), copyOf("in", "")).has(t, want...)
+	}
+}

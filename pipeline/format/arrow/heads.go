@@ -45,7 +45,11 @@ func locate(in io.ReaderAt, size int64) (*stream, error) {
 	if string(tail[4:]) != Magic || footer > size-footerEnd-int64(len(head)) {
 		return nil, damaged("its end", io.ErrUnexpectedEOF)
 	}
-	return &stream{in, int64(len(head)), size - footerEnd - footer}, nil
+	s := &stream{in, int64(len(head)), size - footerEnd - footer}
+	if err := s.reorder(footer); err != nil {
+		return nil, damaged("its schema", err)
+	}
+	return s, nil
 }
 
 // errHead is the error of a message whose head cannot be what it says. The library would allocate what it claims to have.

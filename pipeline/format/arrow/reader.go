@@ -57,7 +57,7 @@ func open(in io.ReaderAt, size int64) (*stream, *ipc.Reader, error) {
 	if err := s.heads(func(*head) bool { return false }); err != nil {
 		return nil, nil, damaged("its schema", err)
 	}
-	r, err := ipc.NewReader(io.NewSectionReader(in, s.from, s.to-s.from),
+	r, err := ipc.NewReader(io.NewSectionReader(s.in, s.from, s.to-s.from),
 		ipc.WithAllocator(&allocator{}), ipc.WithBodySizeLimit(size), ipc.WithMetadataSizeLimit(size))
 	if err != nil {
 		return nil, nil, damaged("its schema", err)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/parquet-go/parquet-go"
@@ -95,6 +96,9 @@ func hasLeaf(c *parquet.Column, such func(*parquet.Column) bool) bool {
 // mayBeNull reports whether an optional column has nulls, or does not say that it has none. Many
 // writers make every column optional.
 func mayBeNull(f *parquet.File, k *kind, c *parquet.Column) bool {
+	if !c.Leaf() && strings.HasPrefix(f.Metadata().CreatedBy, "Polars") { // it counts only the nulls within lists
+		return true
+	}
 	leaf := c.Index()
 	if k.lists != nil {
 		leaf = k.lists.leaf.Index()

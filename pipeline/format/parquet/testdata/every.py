@@ -1,10 +1,11 @@
-"""Makes files with a column of every type that a copy keeps. It needs what make.py needs."""
+"""Makes files with a column of every type that a copy keeps. It needs polars, and what make.py needs."""
 
 import datetime as dt
 import uuid
 from decimal import Decimal as D
 
 import duckdb
+import polars
 import pyarrow as pa
 import pyarrow.parquet as pq
 
@@ -59,3 +60,8 @@ duckdb.sql(f"""copy (select * from (values
     (interval '1 month 2 days 3.5 seconds', uuid '{ID}', 1.5::decimal(4, 1), {{'id': uuid '{ID}', 'doc': '[1]'::json, 'at': timestamptz '2024-05-01 12:00:00Z'}}),
     (null, null, null, null)
 ) as t(span, id, small, event)) to 'every-duckdb.parquet'""")
+
+frame = polars.DataFrame({"longs": [[1, 2], None], "city": ["Oslo", None]}, schema_overrides={"city": polars.Categorical})
+frame.write_parquet("polars.parquet")
+frame.write_ipc("../../arrow/testdata/polars.arrow")
+frame.clear().write_ipc("../../arrow/testdata/polars-empty.arrow")
