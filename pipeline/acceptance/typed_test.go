@@ -243,3 +243,13 @@ func TestFilesOfPolars(t *testing.T) {
 		run(t, folder(t, map[string]string{"in": string(file)}), copyOf("in", "")).has(t, want...)
 	}
 }
+
+func TestLateNullInAListOfASmallFile(t *testing.T) {
+	contract := "package contracts\n\nimport \"github.com/runink/runink/sdk\"\n\ntype Row struct {\n\tScores sdk.JSON `contract:\"stored=list(int64)\"`\n}\n"
+	dir := folder(t, map[string]string{"contracts/c.go": contract, "in.jsonl": strings.Repeat(`{"scores":[1]}`+"\n", 130_000) + `{"scores":[1,null]}` + "\n"})
+	run(t, dir, strings.Replace(through("in.jsonl", "", "lists.parquet"), ")", `) @contract("contracts.Row")`, 1)).has(t)
+	got := run(t, dir, copyOf("lists.parquet", ""))
+	if got.err != nil || len(got.rows) != 130_001 || got.rows[130_000] != `{"scores":[1,null]}` {
+		t.Errorf("%d rows, rejected %s, %v", len(got.rows), got.bad, got.err)
+	}
+}

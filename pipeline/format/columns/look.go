@@ -8,8 +8,13 @@ import (
 	"github.com/runink/runink/pipeline/format"
 )
 
-// listRows is how many rows say whether lists have nulls. No format says so in its metadata.
-const listRows = 100_000
+// listRows is how many rows say whether lists have nulls. No format says so in its metadata. Of a file up to smallFile,
+// which is read quickly, more do.
+const (
+	listRows      = 100_000
+	smallFile     = 16 << 20
+	smallFileRows = 2_000_000
+)
 
 // WidenLists makes JSON columns of those lists in which an element of the first rows is null: the types of lists take none.
 func WidenLists(c format.Columnar, fields []plan.Field, in io.ReaderAt, size int64) {
@@ -17,8 +22,12 @@ func WidenLists(c format.Columnar, fields []plan.Field, in io.ReaderAt, size int
 	if len(lists) == 0 {
 		return
 	}
+	rows := listRows
+	if size <= smallFile {
+		rows = smallFileRows
+	}
 	// The rows before an error tell enough. Of a large remote file the middle is not here, and a run reports real damage.
-	_ = Each(c, lists, in, size, listRows, func(r *Rows, row int) {
+	_ = Each(c, lists, in, size, rows, func(r *Rows, row int) {
 		if row != r.From {
 			return
 		}
