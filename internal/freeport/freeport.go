@@ -12,23 +12,31 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"sync"
 	"syscall"
 )
 
 const first, ports = 20000, 12000
 
-// Loopback returns "127.0.0.1:PORT" with a port that nobody has now. Two callers at a time get
-// different ones most likely; nothing is reserved.
+// claims are abstract sockets, one for each port that this process has given out. They end with the process.
+var claims sync.Map
+
+// Loopback returns "127.0.0.1:PORT" with a port that nobody has now. No other caller gets it while this process lives, so
+// it stays free while its server restarts.
 func Loopback() (string, error) {
-	for {
+	for range ports {
 		addr := fmt.Sprintf("127.0.0.1:%d", first+rand.IntN(ports))
-		l, err := net.Listen("tcp4", addr)
-		if errors.Is(err, syscall.EADDRINUSE) {
-			continue
+		claim, err := net.Listen("unix", "@freeport/"+addr)
+		if err == nil {
+			claims.Store(addr, claim)
+			var l net.Listener
+			if l, err = net.Listen("tcp4", addr); err == nil {
+				return addr, l.Close()
+			}
 		}
-		if err != nil {
+		if !errors.Is(err, syscall.EADDRINUSE) {
 			return "", err
 		}
-		return addr, l.Close()
 	}
+	return "", errors.New("no port of the loopback interface is free")
 }

@@ -19,7 +19,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/runink/runink/internal/fault"
 	"github.com/runink/runink/tools/operator"
 )
 
@@ -332,11 +331,11 @@ func TestDevOnceFails(t *testing.T) {
 
 // A terminal sends Ctrl-C to every process of the foreground group while slices run.
 func TestDevInterrupted(t *testing.T) {
-	// One slice's launch takes its time, so that there are slices to end.
-	d := start(t, []string{fault.Env + "=keeper.launch.before-release=delay:3s@4"}, example(t))
+	d := start(t, nil, absolute(t, repository, "tools", "e2e", "testdata", "exits", "endless.dsl"))
 	d.see(isReady)
 	w := look(t, d)
-	d.eventually("four slices", func() bool { w.again(t); return w.slices() >= 4 })
+	d.see(`: running on n1`)
+	d.eventually("a slice", func() bool { w.again(t); return w.slices() > 0 })
 	d.interrupt()
 	err := d.wait()
 	if d.cmd.ProcessState.ExitCode() != 130 {
