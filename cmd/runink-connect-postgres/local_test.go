@@ -117,7 +117,7 @@ func testLocal(t *testing.T, s *schema) {
 `},
 		"skip":    {onError: "on_error=skip", rows: "1 5"},
 		"fail":    {onError: "on_error=fail", fails: "row 2, column name: value too long for type character varying(5) (22001); nothing was written"},
-		"nothing": {fails: `sink "out" can reject rows (refused), and nothing takes them`},
+		"nothing": {fails: `sink "out" can reject rows (encode, refused), and nothing takes them`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if err := os.Remove(letters); err != nil && !errors.Is(err, os.ErrNotExist) {

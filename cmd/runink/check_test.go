@@ -11,6 +11,8 @@ import (
 
 // A module with the replace line of release 76f79f6 runs, and the command that check prints makes it work with the go
 // command too.
+//
+//test:covers sdk pipeline/gomod pipeline/builder
 func TestOlderReplaceOfTheSDK(t *testing.T) {
 	checkout, err := filepath.Abs("../..")
 	if err != nil {

@@ -130,6 +130,8 @@ func examplesOfHelp() []string {
 
 // TestExamplesOfHelpWork types the examples of --help, which are those of the man pages, at a
 // cluster that has what they name. Names of other clusters become those of this one.
+//
+//test:covers cmd/runink
 func TestExamplesOfHelpWork(t *testing.T) {
 	examples := examplesOfHelp()
 	for line := range parsedOnly {

@@ -150,6 +150,8 @@ func sendWire(ctx context.Context, cl *apiclient.Client, m protoreflect.MethodDe
 }
 
 // Each list of each request is sent too long, and as long as it may be. The descriptors name them, so a new one is tried too.
+//
+//test:covers api controlplane/apiserver
 func TestEveryListOfEveryRPCIsBounded(t *testing.T) {
 	c := oneNode(t)
 	t.Cleanup(heap.Floor(128 << 20)) // Collecting after each request would be most of the test's time.

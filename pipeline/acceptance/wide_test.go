@@ -15,6 +15,8 @@ import (
 
 // Output that is much larger than its source is written while it is made, as soon as it is its turn. The files are the
 // same, whenever that was.
+//
+//test:covers pipeline/engine pipeline/format
 func TestLargeOutputIsTheSame(t *testing.T) {
 	dir := t.TempDir()
 	var first, rows strings.Builder

@@ -149,6 +149,8 @@ func TestBundleReplacesOnlyOnSuccess(t *testing.T) {
 
 // A module is built with the sdk and the engine of this program, whatever its go.mod says of
 // them and wherever that leads.
+//
+//test:covers sdk pipeline/gomod pipeline/builder
 func TestModulesThatNameTheSDK(t *testing.T) {
 	t.Setenv("GOPROXY", "off")
 	for name, lines := range map[string]string{

@@ -36,7 +36,7 @@ var differences = []difference{
 	// join gives the right side no empty key
 	{files, "A missing key has no partner in a join, and neither has the empty text of a plain `string`.", ""},
 	// trial.sink
-	{expressions, "JSON has neither, so a JSON sink rejects such a row.", ""},
+	{expressions, "A sink of CSV or JSON rejects such a row.", ""},
 	// conversions
 	{reference, "If a value does not fit the new type, the row is rejected: `1.5` is not an integer", ""},
 

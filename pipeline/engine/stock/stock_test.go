@@ -96,11 +96,14 @@ func TestCopy(t *testing.T) {
 	}
 }
 
-// A Parquet file has microseconds. A row with more is not cut, but rejected with its values.
+// A time from text is written in microseconds. A row with more is not cut, but rejected with its values.
 func TestNanosecondsAreRejected(t *testing.T) {
 	dir := t.TempDir()
 	put(t, dir, "in.parquet", get(t, sample, "int96.parquet"))
-	res, err := run(t, dir, copies("in.parquet", "out.parquet"), engine.LocalOptions{})
+	if _, err := run(t, dir, copies("in.parquet", "in.jsonl"), engine.LocalOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	res, err := run(t, dir, copies("in.jsonl", "out.parquet"), engine.LocalOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +111,7 @@ func TestNanosecondsAreRejected(t *testing.T) {
 		t.Errorf("%d rows are written", rows)
 	}
 	first, _, _ := strings.Cut(string(get(t, dir, "rejected.jsonl")), "\n")
-	for _, part := range []string{`"kind":"encode"`, `"field":"at"`, `"offset":1`, `2026-01-01T00:00:00.000000001Z`} {
+	for _, part := range []string{`"kind":"encode"`, `"field":"at"`, `2026-01-01T00:00:00.000000001Z`} {
 		if !strings.Contains(first, part) {
 			t.Errorf("the first dead letter has no %s: %s", part, first)
 		}
