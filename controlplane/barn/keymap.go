@@ -1,6 +1,6 @@
 package barn
 
-import "github.com/tidwall/btree"
+import "github.com/runink/runink/internal/sorted"
 
 // keymap is the map of keys to values, in two layers. While there is little, all of it is in memory and
 // stored is nil. Beyond memoryLimit, memory has what changed since stored, a version of the tables, and hides
@@ -8,7 +8,7 @@ import "github.com/tidwall/btree"
 //
 // Like the tree in it, it has one writer at a time, and its copies are versions of their own that cost nothing.
 type keymap struct {
-	memory *btree.Map[string, Value]
+	memory sorted.Map[string, Value]
 	bytes  int // of keys and values in memory
 	stored *stored
 	marks  int // keys in memory that are removed
@@ -24,11 +24,9 @@ const marksLimit = 1000
 
 func newMap() *keymap { return layered(nil) }
 
-// layered is a map with the content of s. Each batch publishes a version, so a write copies the nodes between the
-// root and its key. With nodes of 15 keys that takes half the time and memory of the library's own choice, 63, among
-// 100,000 keys, and a read the same.
+// layered is a map with the content of s.
 func layered(s *stored) *keymap {
-	m := &keymap{memory: btree.NewMap[string, Value](8), stored: s}
+	m := &keymap{memory: sorted.NewMap[string, Value](), stored: s}
 	if s != nil {
 		m.keys = s.keys
 	}
@@ -120,27 +118,24 @@ func (m *keymap) Ascend(start string, fn func(key string, v Value) bool) {
 		m.memory.Ascend(start, fn)
 		return
 	}
-	mem := m.memory.Iter()
-	inMemory, disk := mem.Seek(start), m.stored.from(start)
-	for {
-		key, v, onDisk := disk.entry()
-		switch {
-		case inMemory && (!onDisk || mem.Key() <= key):
-			if onDisk && mem.Key() == key {
-				disk.next()
-			}
-			if v = mem.Value(); !v.isRemoved() && !fn(mem.Key(), v) {
-				return
-			}
-			inMemory = mem.Next()
-		case onDisk:
+	disk, more := m.stored.from(start), true
+	m.memory.Ascend(start, func(key string, v Value) bool {
+		for other, stored, ok := disk.entry(); ok && other <= key; other, stored, ok = disk.entry() {
 			disk.next()
-			if !fn(key, v) {
-				return
+			if more = other == key || fn(other, stored); !more {
+				return false
 			}
-		default:
+		}
+		more = v.isRemoved() || fn(key, v)
+		return more
+	})
+	for more {
+		key, v, ok := disk.entry()
+		if !ok {
 			return
 		}
+		disk.next()
+		more = fn(key, v)
 	}
 }
 

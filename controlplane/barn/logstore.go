@@ -19,13 +19,20 @@ import (
 // returns to Raft, which would go on; and it says since when a write has been under way,
 // so that the watchdog notices one that hangs.
 type logStore struct {
-	w     *wal.WAL
+	w     durableLog
 	last  recentLog
 	meta  *logMeta
 	h     *health
 	order sync.Mutex   // of changes of the log: a full segment is changed before the next one
 	begun atomic.Int64 // of the write under way, nanoseconds since base; 0: none
 	base  time.Time
+}
+
+// durableLog is a wal.WAL. As a field's type, that would have every importer of Barn compile its generic map.
+type durableLog interface {
+	raft.LogStore
+	raft.StableStore
+	Close() error
 }
 
 var (

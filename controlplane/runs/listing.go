@@ -1,18 +1,18 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/tidwall/btree"
-
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/sorted"
 )
 
 // listLive stands for all phases that are not final, in a listKey.
@@ -77,7 +77,7 @@ type listing struct {
 	at      uint64        // log index that the rest is as of, exactly
 	ahead   []barn.Event  // read from watcher, and not applied: later than at
 	runs    map[string]listed
-	sets    map[listKey]*btree.Set[string] // keys below newestPrefix
+	sets    map[listKey]sorted.Set[string] // keys below newestPrefix
 }
 
 // listKey names a set of runs; an empty field stands for any.
@@ -210,7 +210,7 @@ func (l *listing) read(ctx context.Context, b *barn.Barn) (barn.View, error) {
 		return v, err
 	}
 	l.watcher, l.at, l.ahead = w, v.Index(), nil
-	l.runs, l.sets = map[string]listed{}, map[listKey]*btree.Set[string]{}
+	l.runs, l.sets = map[string]listed{}, map[listKey]sorted.Set[string]{}
 	v.Range(model.NewestPrefix, func(key string, herd barn.Value) bool {
 		id := runOfNewest(key)
 		state, _ := v.Get(model.StatePrefix + id)
@@ -277,9 +277,9 @@ func (l *listing) put(id string, run listed) {
 	}
 	for _, k := range run.sets() {
 		if l.sets[k] == nil {
-			l.sets[k] = &btree.Set[string]{}
+			l.sets[k] = sorted.NewSet(cmp.Less[string])
 		}
-		l.sets[k].Insert(run.key)
+		l.sets[k].Set(run.key)
 	}
 }
 

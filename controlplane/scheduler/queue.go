@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidwall/btree"
+	"github.com/runink/runink/internal/sorted"
 )
 
 // Queue holds the groups that wait, so that deciding about them costs what changed and not
@@ -54,7 +54,7 @@ type waiting struct {
 type line struct {
 	shape   string
 	bound   bool // to what other regions of its run have on nodes: it is of one group
-	groups  *btree.BTreeG[*waiting]
+	groups  sorted.Set[*waiting]
 	refused *Unplaced // the answer to the one that was asked for last; nil while open at first
 	gaveUp  bool      // the last search may have missed a place
 	kept    Plan      // for its first group
@@ -85,7 +85,7 @@ func (q *Queue) Add(at int64, g Group, free bool) {
 	}
 	l := q.shapes[shape]
 	if l == nil {
-		l = &line{shape: shape, bound: !free, groups: btree.NewBTreeGOptions(lessWaiting, btree.Options{NoLocks: true, Degree: 16})}
+		l = &line{shape: shape, bound: !free, groups: sorted.NewSet(lessWaiting)}
 		q.shapes[shape] = l
 		q.open[l] = struct{}{}
 		q.jobs += b2i(g.Job != nil)

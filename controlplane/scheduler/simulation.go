@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tidwall/btree"
+	"github.com/runink/runink/internal/sorted"
 )
 
 // Simulation moves a State and a Queue through time, with the passes that a leader would make. It owns both.
@@ -16,7 +16,7 @@ type Simulation struct {
 
 	st     *State
 	q      *Queue
-	ending btree.Map[int64, []string] // runs, by the time of their ends
+	ending sorted.Map[int64, []string] // runs, by the time of their ends
 }
 
 func (s *Simulation) endAt(at int64, run string) {
@@ -26,7 +26,7 @@ func (s *Simulation) endAt(at int64, run string) {
 
 // NewSimulation begins at the State's time. The jobs that are placed end at their time limits.
 func NewSimulation(st *State, q *Queue) *Simulation {
-	s := &Simulation{st: st, q: q}
+	s := &Simulation{st: st, q: q, ending: sorted.NewMap[int64, []string]()}
 	st.jobs.Scan(func(e ends) bool {
 		s.endAt(max(e.at, st.now+1), e.Run)
 		return true

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
+	"github.com/runink/runink/internal/sorted"
 )
 
 // State is what Place reads: nodes, herds and what is placed, indexed so that placing a
@@ -17,7 +17,7 @@ type State struct {
 	quotas  map[string]Resources // by herd
 	charged ledger
 	runs    map[string][]*slot
-	jobs    *btree.BTreeG[ends] // the slices of jobs, by their ends
+	jobs    sorted.Set[ends] // the slices of jobs, by their ends
 	policy  *Policy
 	now     int64
 
@@ -26,7 +26,7 @@ type State struct {
 	index *index // nil when a node came or went since
 	// order has the nodes that take slices, least loaded first. Only pipelines need it, so it follows the nodes in moved when
 	// it is read.
-	order *btree.BTreeG[orderKey]
+	order sorted.Set[orderKey]
 	moved []*node
 }
 
@@ -90,11 +90,10 @@ func compareEnds(a, b ends) int {
 
 // NewState returns an empty State.
 func NewState() *State {
-	unlocked := btree.Options{NoLocks: true, Degree: 16}
 	return &State{
 		nodes: map[string]*node{}, quotas: map[string]Resources{}, runs: map[string][]*slot{}, charged: ledger{}, policy: &Policy{},
-		order: btree.NewBTreeGOptions(lessOrder, unlocked),
-		jobs:  btree.NewBTreeGOptions(func(a, b ends) bool { return compareEnds(a, b) < 0 }, unlocked),
+		order: sorted.NewSet(lessOrder),
+		jobs:  sorted.NewSet(func(a, b ends) bool { return compareEnds(a, b) < 0 }),
 	}
 }
 
@@ -238,7 +237,7 @@ func (s *State) indexed() *index {
 	return s.index
 }
 
-func (s *State) ordered() *btree.BTreeG[orderKey] {
+func (s *State) ordered() sorted.Set[orderKey] {
 	for _, n := range s.moved {
 		s.order.Delete(orderKey{n.load, n})
 		if n.load, n.moved = dominant(n.used, n.Capacity), false; n.Excluded == "" {

@@ -5,18 +5,18 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
+	"github.com/runink/runink/internal/sorted"
 )
 
 // work is a State with what one call has placed so far.
 type work struct {
 	st      *State
-	index   *index                  // has the nodes as this call leaves them, until close
-	order   *btree.BTreeG[orderKey] // a copy of the State's, made when a pipeline needs it
-	touched []*node                 // that this call has placed on
-	ending  []ends                  // the slices of jobs that it has placed
-	charged ledger                  // added by this call
-	runs    map[string][]*Placed    // placed by this call
+	index   *index               // has the nodes as this call leaves them, until close
+	order   sorted.Set[orderKey] // a copy of the State's, made when a pipeline needs it
+	touched []*node              // that this call has placed on
+	ending  []ends               // the slices of jobs that it has placed
+	charged ledger               // added by this call
+	runs    map[string][]*Placed // placed by this call
 
 	// refused holds, by shape, what found no place since the last group that did. A queue is
 	// full of equal groups, and as nothing changed the answer to one is that to all.
@@ -87,7 +87,7 @@ func (w *work) accept(g *Group, nodes []*node) *Placement {
 }
 
 // ordered returns the nodes that take slices, least loaded first.
-func (w *work) ordered() *btree.BTreeG[orderKey] {
+func (w *work) ordered() sorted.Set[orderKey] {
 	if w.order == nil {
 		w.order = w.st.ordered().Copy()
 		for _, n := range w.touched {

@@ -9,7 +9,7 @@ import (
 	"time"
 	"unique"
 
-	"github.com/tidwall/btree"
+	"github.com/runink/runink/internal/sorted"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -44,7 +44,7 @@ type briefJob struct {
 type briefCache struct {
 	mu      sync.Mutex
 	watcher *barn.Watcher // nil: the cache is empty
-	jobs    *btree.Map[uint64, briefJob]
+	jobs    sorted.Map[uint64, briefJob]
 	changed map[uint64]uint64 // by job: the log index of a change that jobs lacks
 	index   uint64            // of the state in jobs
 	used    time.Time
@@ -91,7 +91,7 @@ func (c *briefCache) follow() {
 }
 
 // read returns the live jobs of v or of a later state, and that state.
-func (c *briefCache) read(ctx context.Context, b *barn.Barn, v barn.View) (_ *btree.Map[uint64, briefJob], _ barn.View, err error) {
+func (c *briefCache) read(ctx context.Context, b *barn.Barn, v barn.View) (_ sorted.Map[uint64, briefJob], _ barn.View, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.used = time.Now(); v.Index() < c.index {
@@ -106,7 +106,7 @@ func (c *briefCache) read(ctx context.Context, b *barn.Barn, v barn.View) (_ *bt
 		if c.watcher, err = b.Watch(ctx, "/job/", v.Cursor()); err != nil {
 			return nil, v, err
 		}
-		c.jobs, c.changed = &btree.Map[uint64, briefJob]{}, map[uint64]uint64{}
+		c.jobs, c.changed = sorted.NewMap[uint64, briefJob](), map[uint64]uint64{}
 		v.Range(string(liveJobs), func(k string, _ barn.Value) bool {
 			id, _ := jobInKey(k, string(liveJobs))
 			c.changed[id] = 0
@@ -160,7 +160,7 @@ func (s *server) listBriefly(stream grpc.ServerStreamingServer[v1.ListJobsRespon
 	if l.ended {
 		err = w.addEnded(live)
 	}
-	live.Scan(func(_ uint64, j briefJob) bool {
+	live.Ascend(0, func(_ uint64, j briefJob) bool {
 		for i := 0; err == nil && i < len(j.rows); i++ {
 			err = w.add(&j.rows[i])
 		}
@@ -191,7 +191,7 @@ type briefWriter struct {
 	size  int
 }
 
-func (w *briefWriter) addEnded(live *btree.Map[uint64, briefJob]) error {
+func (w *briefWriter) addEnded(live sorted.Map[uint64, briefJob]) error {
 	ids, err := endedJobs.List(w.l.v, "")
 	if err != nil {
 		return err
@@ -201,7 +201,7 @@ func (w *briefWriter) addEnded(live *btree.Map[uint64, briefJob]) error {
 		ids = append(ids, id)
 		return true
 	})
-	live.Scan(func(id uint64, j briefJob) bool {
+	live.Ascend(0, func(id uint64, j briefJob) bool {
 		if j.dropped {
 			ids = append(ids, id)
 		}
