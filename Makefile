@@ -103,15 +103,17 @@ disk: metal ## build build/runink-disk.img: a whole disk, with a partition for t
 
 NODES ?= 3
 
-CLUSTER_PROGRAMS := ./cmd/runink ./cmd/runink-node ./cmd/runink-engine ./cmd/runink-engine-net $(TOOLS)
+IMAGE_PROGRAMS := ./cmd/runink-node ./cmd/runink-engine ./cmd/runink-engine-net ./tools/image
+HOST_PROGRAMS := ./cmd/runink ./tools/qemucluster
 
-# A part of Go's library is compiled while packages and modules are downloaded.
+# Downloads and writing the image leave processors idle, so something is compiled beside each.
 .PHONY: qemu-cluster
 qemu-cluster: ## boot NODES=3 appliance nodes in QEMU, run the example, leave the cluster up
-	$(GOBUILD) net/http go/types & trap wait EXIT; tools/setup.sh $(QEMU_PACKAGES) && go list -deps $(CLUSTER_PROGRAMS) >/dev/null
-	$(GOBUILD) -o bin/ $(CLUSTER_PROGRAMS)
-	$(NAME_TOOLS)
-	$(WRITE_IMAGE) -out build/image
+	$(GOBUILD) net/http go/types & trap wait EXIT; tools/setup.sh $(QEMU_PACKAGES) && go list -deps $(IMAGE_PROGRAMS) $(HOST_PROGRAMS) >/dev/null
+	$(GOBUILD) -o bin/ $(IMAGE_PROGRAMS)
+	mv bin/image bin/runink-image
+	$(WRITE_IMAGE) -out build/image & trap wait EXIT; $(GOBUILD) -o bin/ $(HOST_PROGRAMS) && wait $$!
+	mv bin/qemucluster bin/qemu-cluster
 	@exec bin/qemu-cluster up -nodes $(NODES)
 
 .PHONY: qemu-down
