@@ -48,6 +48,7 @@ type worker struct {
 	origins            vector.Origins
 	offsets, originals vector.Vector
 	original           []byte
+	leaving            [2]vector.Vector // the offsets and originals of rows that are sent
 }
 
 func newWorker(r *Run, number int) *worker {
@@ -128,8 +129,7 @@ func (w *worker) push(e *edge, rows *vector.Batch) error {
 			return err
 		}
 	}
-	var offsets, originals vector.Vector // not the worker's, which may hold the origins of rows
-	f, err := w.r.exits[e.exit].(*edgeExit).encode(sent, &offsets, &originals)
+	f, err := w.r.exits[e.exit].(*edgeExit).encode(sent, &w.leaving[0], &w.leaving[1])
 	if err != nil {
 		return err
 	}

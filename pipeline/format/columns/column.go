@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/pipeline/format"
+	"github.com/runink/runink/pipeline/format/jsonl"
 	"github.com/runink/runink/sdk/frame"
 )
 
@@ -19,9 +20,10 @@ type Column struct {
 	format.Column
 	Form  Form
 	Kind  Kind
-	there bool  // the file has it
-	fresh datum // what a missing value stands for
-	null  bool  // a missing value is null
+	key   []byte // its name as the key of a JSON object
+	there bool   // the file has it
+	fresh datum  // what a missing value stands for
+	null  bool   // a missing value is null
 
 	convert convert // nil where the values of the file are of the field's type
 	wrong   error   // why a value does not convert
@@ -44,7 +46,7 @@ func New(src *format.Source, i int) (*Column, error) {
 	if c.Given != "" {
 		c.Field.Default = &c.Given
 	}
-	c.Form = FormOf(c.Field.Type)
+	c.Form, c.key = FormOf(c.Field.Type), append(jsonl.AppendString(nil, c.Name), ':')
 	c.null = c.Field.Nullable && c.Field.Default == nil
 	var err error
 	if c.fresh, err = freshOf(&c.Field); err != nil && c.Given != "" {

@@ -124,7 +124,7 @@ func (p *Rows) AppendJSON(dst []byte, row int) []byte {
 		if dst[len(dst)-1] != '{' {
 			dst = append(dst, ',')
 		}
-		dst = append(jsonl.AppendString(dst, c.Name), ':')
+		dst = append(dst, c.key...)
 		var ok bool
 		p.text, ok = c.appendText(p.text[:0], p.Pages[i], p.From+row, &p.counted[i])
 		switch family := c.Kind.Form.Family; {
