@@ -8,7 +8,7 @@ import (
 	"github.com/runink/runink/sdk"
 )
 
-// Usual reads the lines that have one value for each column and need none of the scanner's rules. It is twice as fast.
+// Usual reads the lines that have one value for each column and need none of the scanner's rules.
 type Usual struct {
 	s       *Scanner
 	columns []UsualColumn
@@ -175,7 +175,11 @@ func (u *Usual) value(cols []*vector.Vector, key *usualKey, row, at int) int {
 // lookUp returns the key with which a text begins, or nil.
 func (u *Usual) lookUp(b []byte) *usualKey {
 	n := plainText(b[1:])
-	if b[0] != '"' || n+3 > len(b) || b[n+1] != '"' || b[n+2] != ':' {
+	if b[0] != '"' || n+4 > len(b) || b[n+1] != '"' {
+		return nil
+	}
+	size := n + 3 + vector.Bit(b[n+2] == ' ')
+	if b[size-1] != ':' {
 		return nil
 	}
 	word := binary.LittleEndian.Uint64(b[1:]) & (1<<(8*min(n, 8)) - 1)
@@ -183,9 +187,9 @@ func (u *Usual) lookUp(b []byte) *usualKey {
 	if *recent != nil && (*recent).begins(b) {
 		return *recent
 	}
-	key := u.keys[string(b[:n+3])]
+	key := u.keys[string(b[:size])]
 	if key == nil && len(u.keys) < maxOthers {
-		whole := string(b[:n+3])
+		whole := string(b[:size])
 		u.s.key = []byte(whole[1 : n+1])
 		key = &usualKey{keyText: newKeyText([]byte(whole), u.s.key), next: &u.start}
 		key.column, u.keys[whole] = u.find(), key
