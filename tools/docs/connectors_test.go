@@ -39,7 +39,7 @@ func TestConnectors(t *testing.T) {
 // TestConnectorOfThePage builds the connector of docs/develop/adding-connectors.md as a module of its own, and reads an
 // archive with it.
 //
-//test:covers sdk/connector pipeline/connect docs/pipelines/connectors.md
+//test:covers sdk/connector pipeline/connect docs/develop/adding-connectors.md
 func TestConnectorOfThePage(t *testing.T) {
 	page := text(t, filepath.Join(root, "docs/develop/adding-connectors.md"))
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(page, -1)
