@@ -2,6 +2,7 @@ package qemu
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -87,7 +88,7 @@ func RunTests(ctx context.Context, run TestRun, on func(guestproto.Event)) error
 		return errs.Wrap(op, err)
 	}
 	if _, err := m.PowerOn(ctx); err != nil {
-		return errs.Wrap(op, err)
+		return errs.Wrap(op, cmp.Or(context.Cause(ctx), err))
 	}
 	err = m.Wait(ctx)
 	m.PowerCut()
