@@ -30,7 +30,7 @@ var matrix = []rule{
 	{"slice", []string{"internal", "netpol"}},
 	{"agent", []string{"api", "internal", "slice", "netpol"}},
 	{"controlplane/barn", []string{"internal"}},
-	{"controlplane/scheduler", []string{"api"}},
+	{"controlplane/scheduler", []string{"api", "internal/sorted"}},
 	{"controlplane/identity", []string{"api", "internal", "controlplane/barn"}},
 	{"controlplane/secrets", []string{"api", "internal", "controlplane/barn"}},
 	{"controlplane/governance", []string{"api", "internal", "controlplane/barn"}},
