@@ -35,6 +35,8 @@ var differences = []difference{
 	{language, "`sort` puts NaN behind all numbers in both directions", ""},
 	// join gives the right side no empty key
 	{files, "A missing key has no partner in a join, and neither has the empty text of a plain `string`.", ""},
+	// scope.call
+	{language, "A constant that is compared with a `float32` column is rounded as the column was", ""},
 	// trial.sink
 	{expressions, "A sink of CSV or JSON rejects such a row.", ""},
 	// conversions

@@ -259,6 +259,9 @@ func (s scope) call(d dice, f form, depth int) term {
 	if f.open != "" {
 		x = x.with(open(fillSQL(f.open, args)))
 	}
+	if constant := func(a term) bool { return !strings.Contains(a.dsl, "_") }; f.signature == "ff>b" && constant(args[0]) != constant(args[1]) {
+		x = x.with(open(fillSQL("({0} <> {1} AND try_cast({0} AS FLOAT) = try_cast({1} AS FLOAT))", args))) // the column may be a float32
+	}
 	if x.kind == decimal && f.is&(fails|givesNull) != 0 {
 		x = withScale(x, x.scale)
 	}

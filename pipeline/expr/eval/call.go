@@ -107,6 +107,8 @@ func giving[R any](f any, c calling) Value {
 		return two(c, f)
 	case func(*error, string, int64) R:
 		return lift2(c.args[0], c.args[1], c.kind, f)
+	case func(*error, *big.Int, int64) R:
+		return lift2(c.args[0], c.args[1], c.kind, f)
 	case func(*error, float64, int64) R:
 		return lift2(c.args[0], c.args[1], c.kind, f)
 	case func(time.Time, ops.Layout) R:

@@ -90,7 +90,12 @@ func WideFromWide(e *error, v *big.Int, more int) *big.Int {
 func TextFromWide(_ *error, v *big.Int, scale int) string { return FormatWide(v, int64(scale)) }
 
 // WholeWide is WholeUnits.
-func WholeWide(v *big.Int, scale int64) *big.Int { return v.Quo(v, Power(int(scale))) }
+func WholeWide(e *error, v *big.Int, scale int64) int64 {
+	if !v.Quo(v, Power(int(scale))).IsInt64() {
+		fail(e, ErrOverflow)
+	}
+	return v.Int64()
+}
 
 // RoundWide is RoundUnits.
 func RoundWide(v *big.Int, digits int64) *big.Int {
