@@ -368,13 +368,10 @@ func grep(arg string) (string, error) {
 	return found, err
 }
 
-// execute copies this program and runs the copy.
+// execute runs a file that the process has written.
 func execute(p string) (string, error) {
-	b, err := os.ReadFile("/proc/self/exe")
-	if err != nil {
-		return "", err
-	}
-	if err := os.WriteFile(p, b, 0o700); err != nil {
+	// A copy of the program would not fit the /tmp of a slice.
+	if err := os.WriteFile(p, []byte("#!/proc/self/exe\n"), 0o700); err != nil {
 		return "", err
 	}
 	defer os.Remove(p)
