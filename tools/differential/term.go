@@ -255,7 +255,9 @@ func (s scope) call(d dice, f form, depth int) term {
 		args = append(args, s.argument(d.fork(), letter, depth))
 	}
 	x := combine(f.result(), f.dsl, f.sql, args...)
-	x.inexact, x.scale = f.is&inexact != 0, cmp.Or(f.scale, args[0].scale)
+	if x.inexact = f.is&inexact != 0; x.kind == decimal {
+		x.scale = cmp.Or(f.scale, args[0].scale)
+	}
 	if f.open != "" {
 		x = x.with(open(fillSQL(f.open, args)))
 	}
