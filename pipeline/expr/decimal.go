@@ -174,7 +174,9 @@ func decimalCall(name string, args []*Node) (*Node, error) {
 	case name == "string" && len(args) == 1:
 		return call(formFormat, String, 0, args[0], number(args[0].Scale)), nil
 	case name == "int" && len(args) == 1:
-		return call(formWhole, Int, 0, args[0], number(args[0].Scale)), nil
+		n := call(formWhole, Int, 0, args[0], number(args[0].Scale))
+		n.fails = args[0].wide()
+		return n, nil
 	case name == "round" && len(args) <= 2:
 		scale := 0
 		if len(args) == 2 {
