@@ -117,8 +117,7 @@ func Address() (string, error) {
 	return "", errors.New("no address but loopback's")
 }
 
-// ForkBomb makes processes that make processes, until that is refused. It returns how this
-// process was refused; the others go on.
+// ForkBomb makes processes until that is refused, and returns how it was refused. The others stay.
 //
 // They are made by fork(2) without exec, so that each costs next to nothing and it is
 // their number that meets a limit. A child makes system calls and nothing else: of the
@@ -129,10 +128,10 @@ func ForkBomb() error {
 		if e != 0 {
 			return fmt.Errorf("fork refused after %d: %w", n, e)
 		}
+		// The children do not fork in turn. A refused fork costs as much as a granted one, and on an emulated
+		// processor the slice's neighbours would give it up before it has reported.
 		for pid == 0 {
-			if _, _, e := syscall.RawSyscall(syscall.SYS_FORK, 0, 0, 0); e != 0 {
-				syscall.RawSyscall(syscall.SYS_PAUSE, 0, 0, 0)
-			}
+			syscall.RawSyscall(syscall.SYS_PAUSE, 0, 0, 0)
 		}
 	}
 	return errors.New("nothing refused a million processes")
