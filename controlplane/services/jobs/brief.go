@@ -9,7 +9,6 @@ import (
 	"time"
 	"unique"
 
-	"github.com/runink/runink/internal/sorted"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -18,6 +17,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/sorted"
 )
 
 // briefRow is a row as BriefJobs needs it.
