@@ -194,7 +194,7 @@ KILLS ?= 200
 
 .PHONY: soak-publishers
 soak-publishers: setup ## kill the publisher of each connector KILLS times, by SEED, and look for rows that are lost or double
-	RUNINK_KILLS=$(KILLS) RUNINK_SEED=$(SEED) go test ./cmd/runink-connect-... -run '^(TestServer|TestKilled)$$/^killed' -v -p 1 -timeout 24h
+	RUNINK_KILLS=$(KILLS) RUNINK_SEED=$(SEED) go test ./cmd/runink-connect-... -run '^(TestServer|TestPostgresServer|TestKilled)$$/^killed' -v -p 1 -timeout 24h
 
 TRIALS ?= 100000
 

@@ -112,7 +112,8 @@ func (s *schema) rows(t *testing.T, query string) string {
 	return out.String()
 }
 
-func TestServer(t *testing.T) {
+//test:covers internal/sqldb sdk/connector tools/connectortest
+func TestPostgresServer(t *testing.T) {
 	alone(t)
 	server := servers.StartPostgres(t)
 	for name, test := range map[string]func(*testing.T, *schema){

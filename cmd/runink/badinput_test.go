@@ -264,6 +264,8 @@ func refused(t *testing.T, err error, kind errs.Kind, field, word string) {
 // TestFullDiskOfAControlNode fills the disk a control node keeps its state on: what would
 // need room is refused early and changes nothing, what is there can be read, and with room
 // again the cluster takes up where it was.
+//
+//test:covers controlplane/artifacts controlplane/barn
 func TestFullDiskOfAControlNode(t *testing.T) {
 	c := startRealCluster(t, "600m")
 	badFiles(t, c.work)

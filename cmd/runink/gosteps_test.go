@@ -43,6 +43,8 @@ const goDSL = `@source("file://in.csv", name="in") @contract("contracts.Row")
 
 // A panic below a Go step is told with the row and the lines of the author's module, whatever
 // package of it and of the standard library they called.
+//
+//test:covers sdk pipeline/gostep pipeline/codegen pipeline/compile pipeline/builder pipeline/runtime
 func TestPanicInAGoStep(t *testing.T) {
 	dir := goModule(t, map[string]string{
 		"daily/p.dsl": goDSL + "\nExamples: Step\n  | n | -> n |\n  | 9 | 9    |\n",
@@ -109,6 +111,8 @@ func Step(in, out *contracts.Row) error {
 
 // The right side of a join that is a pointer is nil where nothing matched, also in Examples,
 // and what a step writes to it stays in that call.
+//
+//test:covers sdk pipeline/gostep pipeline/codegen pipeline/compile pipeline/builder pipeline/runtime
 func TestLeftJoinWithAPointer(t *testing.T) {
 	dir := goModule(t, map[string]string{
 		"steps.go": `package orders
@@ -167,6 +171,8 @@ Examples: Join
 
 // Columns may be called like keys of a step, words of Go and of expressions, and packages that
 // generated code imports: in contracts, in steps of both kinds and in Examples.
+//
+//test:covers sdk pipeline/gostep pipeline/codegen pipeline/compile pipeline/builder pipeline/runtime pipeline/lang
 func TestColumnsNamedLikeWords(t *testing.T) {
 	const header = "name,kind,key,on,from,with,when,type,func,in,sdk,engine,text,err,row\n"
 	dir := goModule(t, map[string]string{
@@ -253,6 +259,8 @@ Scenario: s
 // A step that prints spoils neither data on standard output nor the results of examples. One that
 // ends the program fails the run, whatever its status: the error names the step, and neither
 // half-written outputs nor files of secrets stay.
+//
+//test:covers sdk pipeline/gostep pipeline/codegen pipeline/compile pipeline/builder pipeline/runtime
 func TestGoStepsThatPrintAndExit(t *testing.T) {
 	memory, err := os.MkdirTemp("/dev/shm", "runink-test-")
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/pipeline/llm/llmtest"
 )
 
+//test:covers sdk pipeline/gostep pipeline/codegen pipeline/compile pipeline/builder pipeline/runtime
 func TestGoStepAnnotates(t *testing.T) {
 	dir := goModule(t, map[string]string{
 		"p.dsl":  strings.Replace(goDSL, `@step("Step")`, `@step("Step") @annotate(key=[n]) @quality("rowCount", mustBeGreaterThan=1)`, 1),

@@ -295,6 +295,7 @@ func TestAnnotationsEmbedded(t *testing.T) {
 	a.compare(10)
 }
 
+//test:covers controlplane/services/annotations
 func TestAnnotationsInPostgres(t *testing.T) {
 	db := servers.StartPostgres(t)
 	a := newAnnotator(t)

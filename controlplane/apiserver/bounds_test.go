@@ -209,6 +209,7 @@ func (r *restClient) post(method, path string, body []byte, header ...string) er
 	return cmp.Or(err, restError(resp, data))
 }
 
+//test:covers api controlplane
 func TestEveryBodyOverHTTPIsBounded(t *testing.T) {
 	c := oneNode(t)
 	n := c.nodes["n1"]
@@ -240,6 +241,7 @@ func TestEveryBodyOverHTTPIsBounded(t *testing.T) {
 	}
 }
 
+//test:covers controlplane/services/openlineage controlplane/governance
 func TestLineageEventsAreBounded(t *testing.T) {
 	c := oneNode(t)
 	r := c.rest(credential{key: c.key("analytics", "runner")}, c.nodes["n1"].addr)

@@ -458,6 +458,8 @@ func (f *flaky) Fresh() error { return f.Sync() }
 // Wherever the maker is cut off, and whatever of its last writes is on the disk: no firmware
 // takes it for one to boot from before it is whole, and the next attempt finishes it without
 // asking, to the same bytes.
+//
+//test:covers internal/nodedisk
 func TestWriteIsCutAnywhere(t *testing.T) {
 	o := options(t, "v1", "n1")
 	o.Names, o.Wipe = []string{"serial:S1"}, "serial:S1"

@@ -23,7 +23,9 @@ var flights = filepath.Join("..", "..", "examples", "flights")
 // The example is built offline, from a folder that knows nothing of this project; its
 // tree stays as it was; another folder and cache give the same bytes; the program's result equals
 // an independent computation.
-func TestFlights(t *testing.T) {
+//
+//test:covers sdk pipeline/gostep pipeline/codegen pipeline/compile pipeline/builder pipeline/runtime examples/flights
+func TestFlightsBundle(t *testing.T) {
 	t.Setenv("GOPROXY", "off")
 	var digests []string
 	var program string

@@ -323,6 +323,8 @@ func lineageOf(p *plan.Plan, block string) string {
 
 // Lineage is what the code says, and unknown where the code is not followed: never less
 // than the truth.
+//
+//test:covers pipeline/compile sdk
 func TestGoLineage(t *testing.T) {
 	const prelude = `package x
 

@@ -39,6 +39,7 @@ func makeDev(t *testing.T, args string) (string, error) {
 	return string(out), err
 }
 
+//test:covers Makefile cmd/runink/dev.go
 func TestFlagsOfBothReleases(t *testing.T) {
 	dir, outputs := t.TempDir(), filepath.Join(t.TempDir(), "new")
 	stale := filepath.Join(dir, "stale")

@@ -12,7 +12,9 @@ type server interface {
 }
 
 // A server that was stopped starts again with its data.
-func TestRestart(t *testing.T) {
+//
+//test:covers tools/servers
+func TestServersRestart(t *testing.T) {
 	for name, start := range map[string]func() server{
 		"s3":       func() server { return servers.StartS3(t) },
 		"postgres": func() server { return servers.StartPostgres(t) },

@@ -81,6 +81,8 @@ func trialModule(t *testing.T, pkgs ...string) (dir string) {
 
 // Tests of whole machines that fail are run once more by a real `go test`, and what that comes
 // to counts.
+//
+//test:covers tools/testall/again.go
 func TestSecondTries(t *testing.T) {
 	whole := func(string) bool { return true }
 	for name, tt := range map[string]struct {

@@ -82,6 +82,8 @@ func (d *dev) pipelines() func(file string) string {
 const runState = ".title .state"
 
 // A data person logs in, watches a run to its end, and mends a run that failed, all by keyboard.
+//
+//test:covers controlplane/apiserver/ui/static
 func TestWebPageInABrowser(t *testing.T) {
 	d := start(t, nil)
 	d.see(isUp)
@@ -187,6 +189,8 @@ func TestWebPageInABrowser(t *testing.T) {
 }
 
 // An operator opens the address that `runink dev` prints, finds out why runs wait, cancels one, and removes the cause.
+//
+//test:covers controlplane/apiserver/ui/static
 func TestPagesOfOperatorsInABrowser(t *testing.T) {
 	d := start(t, nil)
 	d.see(isUp)

@@ -32,6 +32,8 @@ const cleaning = `@source("file://raw.csv", name="raw", on_error=fail) @contract
 `
 
 // A team finds its dataset, learns whom a change would break before it runs, and describes the dataset on the page.
+//
+//test:covers controlplane/apiserver/ui/static controlplane/services/catalog
 func TestCatalogAsItsUsersSeeIt(t *testing.T) {
 	d := start(t, nil)
 	dir := t.TempDir()

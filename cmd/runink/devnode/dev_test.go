@@ -273,6 +273,8 @@ const isReady = `Not enforced on this machine`
 const isUp = `Ctrl-C ends it`
 
 // The example runs, what this host cannot enforce is said, and nothing is left.
+//
+//test:covers cmd/runink/dev.go cmd/runink/dev_cluster.go cmd/runink/dev_pipeline.go
 func TestDevOnce(t *testing.T) {
 	d := start(t, nil, "--once", example(t))
 	d.see(isReady)
