@@ -16,6 +16,7 @@ type term struct {
 	dsl, value string
 	rejects    string // a condition of SQL under which it rejects the row; "" is never
 	caveats    []caveat
+	widened    bool // it is an integer or a decimal in the place of a float
 	givesNull  bool // it has nil or a function that gives null
 }
 
@@ -267,7 +268,8 @@ func (s scope) call(d dice, f form, depth int) term {
 	if x.kind == decimal && f.is&(fails|givesNull) != 0 {
 		x = withScale(x, x.scale)
 	}
-	if f.is&givesNull != 0 { // it also takes a null
+	// float() of such a value counts as the null itself.
+	if f.is&givesNull != 0 || f.dsl == "float({0})" && args[0].widened && args[0].givesNull && args[0].nullable { // it also takes a null
 		x.rejects, x.nullable, x.givesNull = args[0].rejects, true, true
 		return x
 	}
@@ -300,6 +302,7 @@ func asFloat(x term) term {
 	if x.kind == decimal { // DuckDB divides the whole part and the fraction separately
 		x = x.with(open(fmt.Sprintf("abs(%s) > 9e%d", x.value, 15-x.scale)))
 	}
+	x.widened = x.kind != float
 	x.kind, x.scale, x.value = float, 0, "("+x.value+")::DOUBLE"
 	return x
 }
