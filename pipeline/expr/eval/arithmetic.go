@@ -163,7 +163,7 @@ func floats(op expr.Op, left, right Value) Value {
 			}
 		default:
 			for _, i := range rows {
-				out[i] = math.Pow(a[i], b[i])
+				out[i] = ops.Pow(a[i], b[i])
 			}
 		}
 		return &v

@@ -53,6 +53,14 @@ func Log(v float64) float64 {
 	return math.Log(v)
 }
 
+// Pow is math.Pow, which takes the logarithm of v for a fraction in the exponent.
+func Pow(v, exponent float64) float64 {
+	if v > 0 && v < 0x1p-1022 {
+		return math.Pow(v*0x1p64, exponent) * math.Pow(0x1p-64, exponent)
+	}
+	return math.Pow(v, exponent)
+}
+
 // Log10 is Log to base 10.
 func Log10(v float64) float64 {
 	if v > 0 && v < 0x1p-1022 {
