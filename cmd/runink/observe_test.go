@@ -20,6 +20,8 @@ func hint(err error) string { return errs.HintOf(err) }
 
 // TestWatchingACluster types what tells of a cluster, at a cluster: events, decisions,
 // versions, lineage, and the words that a shell completes.
+//
+//test:covers controlplane/runs
 func TestWatchingACluster(t *testing.T) {
 	c := startRealCluster(t, "600m")
 	badFiles(t, c.work)

@@ -63,6 +63,8 @@ const ticketPipeline = `@source("file://tickets.jsonl") @contract("contracts.Tic
 `
 
 // A bundle's own program asks, annotates, measures and masks as the stock program does.
+//
+//test:covers pipeline/llm pipeline/builder
 func TestProgramAsksModels(t *testing.T) {
 	server := llmtest.Start(t, func(w http.ResponseWriter, r *llmtest.Request) {
 		r.Answer(w, llmtest.Label("topic", r.Field("body"), 0.5)...)

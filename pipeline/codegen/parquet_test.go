@@ -14,6 +14,8 @@ import (
 
 // Parquet files read and written by generated code have the bytes of those that the engine
 // interprets a plan for, also where values do not fit the contract.
+//
+//test:covers pipeline/format pipeline/builder
 func TestProgramHasItsFormats(t *testing.T) {
 	module := t.TempDir()
 	put(t, module, "go.mod", "module example.com/parquet\n\ngo 1.26\n")

@@ -69,6 +69,8 @@ var texts = map[string]struct {
 
 // The node's keys may be flags, words, or one line in quotes as `runink token create -q`
 // prints it; on each kind of medium they are all of them, as they were given.
+//
+//test:covers image internal/nodecfg
 func TestWords(t *testing.T) {
 	img := metal(t)
 	pin := "sha256:" + strings.Repeat("a", 64)
