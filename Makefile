@@ -38,7 +38,7 @@ include tools/servers/servers.mk
 # Debian packages, beside Go, git, gcc and make: for booting machines in QEMU, for writing media, and for the tests.
 QEMU_PACKAGES := qemu-system-x86
 MEDIA_PACKAGES := xorriso mtools grub-common grub-pc-bin grub-efi-amd64-bin ipxe
-TEST_PACKAGES := curl iproute2 nftables e2fsprogs wireguard-tools wireguard-go ovmf ipxe-qemu debootstrap \
+TEST_PACKAGES := curl iproute2 nftables e2fsprogs wireguard-tools wireguard-go ovmf ipxe-qemu debootstrap squashfs-tools cryptsetup-bin skopeo strace \
   bash-completion zsh fish jq python3-minimal snakemake toil mpich netpipe-mpich2 netpipe-openmpi
 
 # Node comes with npm, except Debian's, whose npm conflicts with the Node packages of others.
@@ -103,7 +103,7 @@ disk: metal ## build build/runink-disk.img: a whole disk, with a partition for t
 
 NODES ?= 3
 
-IMAGE_PROGRAMS := ./cmd/runink-node ./cmd/runink-engine ./cmd/runink-engine-net ./tools/image
+IMAGE_PROGRAMS := ./cmd/runink-node ./cmd/runink-engine ./cmd/runink-engine-net ./cmd/runink-job ./tools/image
 HOST_PROGRAMS := ./cmd/runink ./tools/qemucluster
 
 # Downloads and writing the image leave processors idle, so something is compiled beside each.

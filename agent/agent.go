@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -9,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -17,12 +19,15 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/runink/runink/agent/ports"
+	"github.com/runink/runink/agent/systems"
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/nodeclock"
 	"github.com/runink/runink/internal/slicechan"
+	"github.com/runink/runink/internal/system"
 	"github.com/runink/runink/netpol"
 	"github.com/runink/runink/slice/keeper"
 	"github.com/runink/runink/slice/volume"
@@ -71,9 +76,19 @@ type Config struct {
 	Programs Programs
 	// Relay makes connections to the outside, where this node's network has none; optional.
 	Relay *egress.Relay
-	// Jobs says that the node is an ordinary host, which can run batch jobs.
+	// Jobs says that the node is an ordinary host, which can run batch jobs on its own folders.
 	Jobs bool
-	// Settings is the folder with a host's list of GPUs and its health program. It is read only with Jobs.
+	// OwnUser, on a developer's machine, is the recorded uid that stands for the user who runs the node; 0: none.
+	OwnUser uint32
+	// Systems is the folder below which the node mounts systems for batch jobs, where everybody may enter; empty: it has none.
+	Systems string
+	// Hooks says that the node runs the programs of systems as root. Whoever writes one controls the node.
+	Hooks bool
+	// OpenPorts opens or closes the ports of users in the node's firewall; it is needed where the node runs jobs.
+	OpenPorts func(open bool) error
+	// Peers is for connections to other nodes: it fetches systems from them, and carries the connections of users.
+	Peers *tls.Config
+	// Settings is the folder with a host's list of GPUs and its hooks.
 	Settings string
 	// ClockConfirmed says whether this node's clock is known to be right; optional.
 	ClockConfirmed func() bool
@@ -95,6 +110,9 @@ type Config struct {
 	Log   *slog.Logger
 }
 
+// RunsJobs reports whether the node runs batch jobs of any kind.
+func (c *Config) RunsJobs() bool { return c.Jobs || c.Systems != "" }
+
 // Agent runs slices for the control plane. Make one with New, then call Run once.
 type Agent struct {
 	jobTools jobTools
@@ -103,6 +121,12 @@ type Agent struct {
 	gpus     []gpu // found once, because running jobs rely on their numbers
 	gpuErr   error
 	health   healthProgram
+	claims   claims
+	ports    *ports.Router
+
+	systems      *systems.Cache // nil without Config.Systems
+	inUse        sync.Map       // *attempt to the *apiv1.SystemVersion of its job
+	systemHealth sync.Map       // the keys are the *healthProgram of systems
 
 	cfg       Config
 	processID string
@@ -167,15 +191,23 @@ func New(cfg Config) (*Agent, error) {
 		attempts: map[string]*attempt{}, unstored: unstored{wake: make(chan struct{}, 1)},
 		forwarder: forwarder{logs: map[string]*unsent{}, wake: make(chan struct{}, 1)},
 	}
-	if cfg.Jobs {
+	if a.ports = a.newRouter(); cfg.RunsJobs() {
+		if err := a.claims.init(); err != nil {
+			return nil, err
+		}
 		a.roots.agentDir, a.roots.unpacking = cfg.Dir, map[string]chan struct{}{}
 		a.gpus, a.gpuErr = findGPUs(cfg.Settings, os.DirFS("/"))
-		a.health.init(filepath.Join(cfg.Settings, healthFile), a.scaled(healthEvery), a.scaled(healthTimeout))
+		a.health.init(hook{file: filepath.Join(cfg.Settings, system.Health)}, a.scaled(healthEvery), a.scaled(healthTimeout))
 	}
 	if err := forgetFormerBoot(cfg.Dir); err != nil {
 		return nil, err
 	}
 	var err error
+	if cfg.Systems != "" {
+		if a.systems, err = a.newSystems(); err != nil {
+			return nil, err
+		}
+	}
 	if a.cache, err = openCache(filepath.Join(cfg.Dir, "cache"), cfg.Engine, a.bundlesInUse, cfg.Log); err != nil {
 		return nil, err
 	}
@@ -224,9 +256,19 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.wg.Go(func() { a.storeLogs(ctx) })
 	a.wg.Go(func() { a.forward(ctx, a.dialReceiver) })
 	a.wg.Go(func() { a.watchDisk(ctx, spaceOf) })
-	if a.cfg.Jobs {
+	if a.systems != nil {
+		a.wg.Go(func() { a.systems.Run(ctx) })
+	}
+	if a.cfg.RunsJobs() {
 		a.wg.Go(func() { a.health.watch(ctx) })
 		a.wg.Go(func() { a.tendRoots(ctx) })
+		a.wg.Go(func() {
+			a.ports.ServeHost(ctx, func(err error) {
+				if err != nil {
+					a.cfg.Log.Warn("the users of this host do not reach the ports of their jobs", "err", err)
+				}
+			})
+		})
 	}
 	return a.sessions(ctx)
 }
@@ -342,6 +384,9 @@ func (a *Agent) start(t *attempt, as *apiv1.SliceAssignment, phase string) error
 	if as.Job {
 		t.scratchSize = as.GetLimits().GetDisk()
 	}
+	t.limit = make(chan int64, 1)
+	t.wantLimit(as.TimeLimitSeconds)
+	t.reclaim()
 	t.wantSignals(as.Signals)
 	if as.IdleMilliCpu > 0 {
 		t.idleCPU = make(chan int64, 1)
@@ -361,6 +406,9 @@ func (a *Agent) start(t *attempt, as *apiv1.SliceAssignment, phase string) error
 func (a *Agent) reconcile(ctx context.Context, d *apiv1.DesiredState) error {
 	if err := a.cfg.Network.SetPeers(d.Peers); err != nil {
 		return err
+	}
+	if a.cfg.RunsJobs() {
+		a.ports.SetNodes(append(slices.Clip(d.Peers), &apiv1.Peer{Node: a.cfg.Node, Addresses: a.cfg.Addresses(), Prefix: a.cfg.Prefix.String(), SubmitHost: d.SubmitHost}))
 	}
 	want := map[string]*apiv1.SliceAssignment{}
 	for _, as := range d.Slices {
@@ -383,6 +431,7 @@ func (a *Agent) reconcile(ctx context.Context, d *apiv1.DesiredState) error {
 		t := a.attempts[id]
 		a.mu.Unlock()
 		if t != nil {
+			t.wantLimit(as.TimeLimitSeconds)
 			t.want()
 			t.wantSignals(as.Signals)
 			t.wantIdleCPU(as)

@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/runink/runink/agent/systems"
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
@@ -25,6 +26,8 @@ import (
 // assignment to its reported exit; a new agent starts the same goroutine from the record
 // on disk.
 type attempt struct {
+	system systems.Mount // of a job that this agent has launched on one
+
 	a   *Agent
 	id  string // keeper.Key
 	dir string // <agent>/attempts/<escaped id>: record and staging files
@@ -38,6 +41,7 @@ type attempt struct {
 
 	job     bool                    // it is a batch job
 	signals chan []slicechan.Signal // for the job
+	limit   chan int64              // its newest time limit
 	allowed []string                // what the job may reach outside the cluster
 	process atomic.Pointer[os.File] // a pidfd of the job's first process while it runs
 
@@ -96,6 +100,7 @@ func (t *attempt) awaitLeader(ctx context.Context) error {
 // run is the attempt's life. It returns when the exit is reported or ctx ends.
 func (t *attempt) run(ctx context.Context, as *apiv1.SliceAssignment) {
 	defer close(t.done)
+	defer t.a.inUse.Delete(t)
 	exit, err := t.live(ctx, as)
 	if err != nil {
 		if t.a.life.Err() != nil {
@@ -120,6 +125,7 @@ func (t *attempt) run(ctx context.Context, as *apiv1.SliceAssignment) {
 	for _, l := range t.logs {
 		l.finish()
 	}
+	t.release()
 	t.report("exited", "")
 	t.dropStaging(as)
 }
@@ -199,6 +205,9 @@ func (t *attempt) live(ctx context.Context, as *apiv1.SliceAssignment) (*keeper.
 		}
 		if t.job && exit.Reason == keeper.ReasonOOM {
 			t.tellOwner(ctx, "out of memory on node "+t.a.cfg.Node+": "+exit.Detail+"; raise --mem")
+		}
+		if err := t.afterJob(ctx, exit); err != nil {
+			return nil, err
 		}
 		if err := fault.Hit("agent.exit.known", as.Herd); err != nil {
 			return nil, err
@@ -329,6 +338,7 @@ func (t *attempt) serveChannel(ctx context.Context, f *os.File, metrics *sliceMe
 		serving, over := context.WithCancel(ctx)
 		defer over()
 		t.a.wg.Go(func() { t.sendSignals(serving, conn) })
+		t.a.wg.Go(func() { t.keepLimit(serving, conn) })
 	}
 	tokens := newTokenLimit()
 	for {
@@ -480,7 +490,7 @@ func (t *attempt) statusLocked(phase, detail string) *apiv1.SliceStatus {
 	s.Ended = timestamppb.New(e.Ended)
 	s.Exit = exitOf(e, t.rec.Done, t.rec.Fail)
 	if t.job {
-		s.Exit = jobExit(e, t.rec.Done, t.rec.Fail, t.rec.Dropped)
+		s.Exit = jobExit(e, &t.rec)
 	}
 	if s.Exit.Reason == exitSuccess {
 		for _, p := range t.rec.Done.Parts {

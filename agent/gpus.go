@@ -10,9 +10,11 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job/cores"
 )
 
 // gpuFile, in Config.Settings, replaces the search. Each line is the type of one GPU, followed by its device files.
@@ -22,6 +24,7 @@ const gpuFile = "gpus"
 type gpu struct {
 	kind    string
 	devices []string
+	node    int32 // of NUMA, or cores.Anywhere
 }
 
 // findGPUs returns the GPUs that the operator has listed, or else those of machine, the host's file system.
@@ -40,7 +43,7 @@ func findGPUs(settings string, machine fs.FS) ([]gpu, error) {
 		if len(words) == 0 {
 			continue
 		}
-		g := gpu{words[0], words[1:]}
+		g := gpu{words[0], words[1:], cores.Anywhere}
 		if !regexp.MustCompile(`^[a-z0-9][a-z0-9_.-]{0,31}$`).MatchString(g.kind) || len(g.devices) == 0 ||
 			slices.ContainsFunc(g.devices, func(d string) bool { return !path.IsAbs(d) || path.Clean(d) != d }) {
 			return nil, fmt.Errorf("%s:%d: expected a type in lower case and device files, such as: h100 /dev/nvidia0", file, i+1)
@@ -64,11 +67,15 @@ func gpusOnPCI(machine fs.FS) (all []gpu, err error) {
 	}
 	cards, err := fs.Glob(machine, "sys/bus/pci/devices/*")
 	for _, card := range cards {
+		node := int32(cores.Anywhere)
+		if n, err := strconv.ParseInt(read(card+"/numa_node"), 10, 32); err == nil {
+			node = int32(n)
+		}
 		switch read(card + "/vendor") {
 		case "0x10de":
 			about := read("proc/driver/nvidia/gpus/" + path.Base(card) + "/information")
 			if m := regexp.MustCompile(`(?s)Model:\s*([^\n]*).*Device Minor:\s*(\d+)`).FindStringSubmatch(about); m != nil {
-				all = append(all, gpu{cmp.Or(gpuKind(m[1]), "nvidia"), []string{"/dev/nvidia" + m[2]}})
+				all = append(all, gpu{cmp.Or(gpuKind(m[1]), "nvidia"), []string{"/dev/nvidia" + m[2]}, node})
 			}
 		case "0x1002":
 			render, globErr := fs.Glob(machine, card+"/drm/renderD*")
@@ -76,7 +83,7 @@ func gpusOnPCI(machine fs.FS) (all []gpu, err error) {
 			if _, noCompute := fs.Stat(machine, "dev/kfd"); noCompute == nil && len(render) == 1 {
 				// Only cards for servers have a name, and reading it may fail on others.
 				name, _ := fs.ReadFile(machine, card+"/product_name")
-				all = append(all, gpu{cmp.Or(gpuKind(string(name)), "amd"), []string{"/dev/dri/" + path.Base(render[0])}})
+				all = append(all, gpu{cmp.Or(gpuKind(string(name)), "amd"), []string{"/dev/dri/" + path.Base(render[0])}, node})
 			}
 		}
 	}

@@ -27,9 +27,9 @@ func TestFindGPUs(t *testing.T) {
 		machine[name] = &fstest.MapFile{Data: []byte(text)}
 	}
 	for listed, want := range map[string]string{
-		"":                                  "[{h100 [/dev/nvidia1]} {rtx4090 [/dev/nvidia0]} {mi250x [/dev/dri/renderD129]}]",
+		"":                                  "[{h100 [/dev/nvidia1] -1} {rtx4090 [/dev/nvidia0] -1} {mi250x [/dev/dri/renderD129] -1}]",
 		"# none\n":                          "[]",
-		"a /dev/x /dev/c # 0\n\nb /dev/y\n": "[{a [/dev/x /dev/c]} {b [/dev/y]}]",
+		"a /dev/x /dev/c # 0\n\nb /dev/y\n": "[{a [/dev/x /dev/c] -1} {b [/dev/y] -1}]",
 		"a /dev/x\n/dev/y\n":                "gpus:2: expected a type",
 		"a /dev/x\na /dev/x\n":              "gpus:2: an earlier GPU has /dev/x",
 	} {

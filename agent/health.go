@@ -1,32 +1,24 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"os/exec"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
 )
 
-// healthFile, in Config.Settings, is an operator's program. While it fails, the node takes no new work.
-const healthFile = "health"
-
 const (
 	healthEvery   = 30 * time.Second
 	healthTimeout = time.Minute
 	healthPoll    = time.Second // how soon a changed program is run
-	maxReason     = 200         // bytes of its output
 )
 
-// healthProgram runs the program and holds its latest result.
+// healthProgram runs an operator's program and holds its latest result. While it fails, the node takes no new work.
 type healthProgram struct {
-	file           string
+	hook
 	every, timeout time.Duration
 
 	mu     sync.Mutex
@@ -34,9 +26,9 @@ type healthProgram struct {
 }
 
 // init counts a node that has a program as unhealthy until the program has passed once.
-func (h *healthProgram) init(file string, every, timeout time.Duration) {
-	h.file, h.every, h.timeout = file, every, timeout
-	if _, err := os.Lstat(file); !errors.Is(err, fs.ErrNotExist) {
+func (h *healthProgram) init(program hook, every, timeout time.Duration) {
+	h.hook, h.every, h.timeout = program, every, timeout
+	if h.exists() {
 		h.result = errors.New("health program: waiting for its first result")
 	}
 }
@@ -59,7 +51,7 @@ func (h *healthProgram) watch(ctx context.Context) {
 	var version syscall.Timespec
 	for {
 		var st syscall.Stat_t
-		if err := syscall.Lstat(h.file, &st); errors.Is(err, fs.ErrNotExist) {
+		if err := syscall.Lstat(h.path(), &st); errors.Is(err, fs.ErrNotExist) {
 			h.set(nil)
 		} else if st.Ctim != version || time.Since(ran) >= h.every {
 			h.set(h.run(ctx))
@@ -74,27 +66,21 @@ func (h *healthProgram) watch(ctx context.Context) {
 func (h *healthProgram) run(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(ctx, h.timeout)
 	defer cancel()
-	var out firstBytes
-	cmd := exec.CommandContext(limited, h.file)
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, &out, time.Second
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	done := make(chan error, 1)
-	go func() { done <- cmd.Run() }()
+	done := h.start(limited, nil)
+	late := fmt.Errorf("health program: %w", tooLate(h.timeout))
 	select {
 	case err := <-done:
-		if err == nil || errors.Is(err, exec.ErrWaitDelay) {
+		if err == nil {
 			return nil
+		} else if limited.Err() == nil {
+			return fmt.Errorf("health program: %w", err)
+		} else if ctx.Err() == nil {
+			return late
 		}
-		if limited.Err() == nil {
-			text := strings.Join(strings.FieldsFunc(strings.ToValidUTF8(string(out), ""), func(r rune) bool { return r <= ' ' }), " ")
-			return errors.New("health program: " + cmp.Or(text, err.Error()))
-		}
-		done <- err
+		return h.err()
 	case <-limited.Done():
 	}
-	// A program that waits for a dead disk survives the kill. The node is unhealthy meanwhile, and no second one starts.
-	late := fmt.Errorf("health program: it did not finish within %s", h.timeout)
+	// The node is unhealthy while a program survives its kill, and no second one starts.
 	if ctx.Err() == nil {
 		h.set(late)
 	}
@@ -104,12 +90,4 @@ func (h *healthProgram) run(ctx context.Context) error {
 	case <-ctx.Done():
 		return h.err()
 	}
-}
-
-// firstBytes keeps the beginning of an output.
-type firstBytes []byte
-
-func (b *firstBytes) Write(p []byte) (int, error) {
-	*b = append(*b, p[:min(len(p), maxReason-len(*b))]...)
-	return len(p), nil
 }

@@ -20,7 +20,7 @@ func TestHealthProgram(t *testing.T) {
 	}
 	do(os.WriteFile(dir+"/health", []byte("#!/bin/sh\n. "+dir+"/state\n"), 0o755))
 	var h healthProgram
-	h.init(dir+"/health", time.Millisecond, time.Second)
+	h.init(hook{file: dir + "/health"}, time.Millisecond, time.Second)
 	if h.err() == nil {
 		t.Error("the node is healthy before its program has run")
 	}

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -16,7 +17,7 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
-	"github.com/runink/runink/internal/slicechan"
+	"github.com/runink/runink/internal/job/cores"
 	"github.com/runink/runink/slice/keeper"
 	"github.com/runink/runink/slice/sandbox"
 )
@@ -26,6 +27,40 @@ const (
 	// jobGrace is how long the keeper leaves a job's first process to end the job in order.
 	jobGrace = job.KillWait + 5*time.Second
 )
+
+// jobRecord is what serving a job and ending it need, under another agent too.
+type jobRecord struct {
+	System *apiv1.SystemVersion `json:"system,omitempty"`
+	Env    []string             `json:"env,omitempty"` // of its hooks; nil: it has neither hooks nor a system
+
+	UID      uint32        `json:"uid,omitempty"`
+	Nodes    []string      `json:"nodes,omitempty"`
+	Network  string        `json:"network,omitempty"`
+	Key      []byte        `json:"key,omitempty"` // on the node's network
+	CPUs     []int32       `json:"cpus,omitempty"`
+	Launched time.Duration `json:"launched,omitempty"` // since the boot
+}
+
+// jobRecord returns nil before the launch, and for a job that an earlier release has launched.
+func (t *attempt) jobRecord() *jobRecord {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.rec.Job
+}
+
+// recordLaunch gives a job its processors, and records what it has.
+func (t *attempt) recordLaunch(l *apiv1.JobLaunch) error {
+	if l.Network != job.NodeNetwork {
+		l.Script.Key = nil
+	} else if len(l.Script.Key) == 0 {
+		return errors.New("the job was submitted before the upgrade, and has no key for the node's network; submit it again")
+	}
+	r := *cmp.Or(t.jobRecord(), &jobRecord{})
+	r.UID, r.Nodes, r.Network, r.Key, r.Launched = l.User.GetUid(), job.Nodes(l.Job), l.Network, l.Script.Key, keeper.Boottime()
+	err := t.claim(l, &r)
+	l.Cpus = r.CPUs
+	return errors.Join(err, t.update(func(rec *record) { rec.Job = &r }))
+}
 
 // launchJob has the keeper start a batch job. Its first process reads the JobLaunch from its first descriptor.
 func (t *attempt) launchJob(ctx context.Context, as *apiv1.SliceAssignment) (*keeper.Handle, error) {
@@ -38,14 +73,17 @@ func (t *attempt) launchJob(ctx context.Context, as *apiv1.SliceAssignment) (*ke
 		return nil, err
 	}
 	l.Gpus = as.Gpus
+	root, err := t.beforeJob(ctx, l)
+	if err != nil {
+		return nil, err
+	}
 	ls := t.launchSpec(as, tools)
 	ls.Kind, ls.Args, ls.Env = sandbox.Program, []string{sandbox.BundleDir + "/" + job.InitName}, []string{"GOMAXPROCS=1"}
 	ls.Limits.Pids, ls.Limits.TmpBytes = jobPids, ls.Limits.Memory
-	if ls.TimeLimit > 0 {
-		ls.TimeLimit += t.a.scaled(jobGrace)
-	}
+	ls.TimeLimit = 0 // see keepLimit
 	ls.Host = &sandbox.Host{
-		Name: t.a.cfg.Node, UID: l.User.GetUid(), GID: l.User.GetGid(), Groups: l.User.GetGroups(),
+		Name: t.a.cfg.Node, System: root, UID: l.User.GetUid(), GID: l.User.GetGid(), Groups: l.User.GetGroups(),
+		Own:    l.User.GetUid() == t.a.cfg.OwnUser,
 		Mounts: []sandbox.Mount{{Path: filepath.Dir(job.Socket), ReadOnly: true}},
 	}
 	files := jobFiles{nil}
@@ -53,9 +91,10 @@ func (t *attempt) launchJob(ctx context.Context, as *apiv1.SliceAssignment) (*ke
 	if err := t.furnishJob(ctx, l, ls, &files); err != nil {
 		return nil, err
 	}
-	if err := t.connectJob(as, l, ls); err != nil {
+	if err := cmp.Or(t.connectJob(as, l, ls), t.recordLaunch(l)); err != nil {
 		return nil, t.nodeFault(err)
 	}
+	ls.CPUs = cores.List(l.Cpus)
 	if files[0], err = inMemory(l); err != nil {
 		return nil, err
 	}
@@ -108,8 +147,9 @@ func (t *attempt) warnJob(ctx context.Context, kill func(context.Context) error)
 	return true
 }
 
-// jobExit tells how a job ended. dropped is why the leader wanted it to end, if it did.
-func jobExit(e *keeper.Exit, done *slicechan.Done, fail *slicechan.Fail, dropped string) *apiv1.SliceExit {
+// jobExit tells how a job ended.
+func jobExit(e *keeper.Exit, r *record) *apiv1.SliceExit {
+	done, fail := r.Done, r.Fail
 	x := exitOf(e, nil, fail)
 	if done != nil && done.Script != nil && e.Reason != keeper.ReasonOOM {
 		s := done.Script
@@ -125,8 +165,12 @@ func jobExit(e *keeper.Exit, done *slicechan.Done, fail *slicechan.Fail, dropped
 	} else if fail != nil && e.Reason == keeper.ReasonExited {
 		x.Reason, x.Code = exitReasons[keeper.ReasonFailed], 0
 	}
-	if dropped != "" {
-		x.Reason, x.Message = exitReasons[keeper.ReasonKilled], dropped
+	if r.TimedOut {
+		x.Reason, x.Hint = exitReasons[keeper.ReasonTimeLimit], "raise --time"
+	} else if r.Dropped != "" {
+		x.Reason, x.Message = exitReasons[keeper.ReasonKilled], r.Dropped
+	} else if r.Fault != "" {
+		x.Reason, x.Message = exitReasons[keeper.ReasonLost], r.Fault
 	}
 	x.Usage = usageOf(e.Usage)
 	return x

@@ -25,6 +25,8 @@ import (
 const (
 	// fileServerWait is how long a job waits for the first mount of an export.
 	fileServerWait = 5 * time.Minute
+	// fuseDevice is by which Apptainer mounts its images.
+	fuseDevice = "/dev/fuse"
 	// tellTimeout bounds the attempt to write into a job's error file.
 	tellTimeout = 10 * time.Second
 )
@@ -78,6 +80,17 @@ func (t *attempt) furnishJob(ctx context.Context, l *apiv1.JobLaunch, ls *keeper
 		}
 		l.Script.Env = append(l.Script.Env, libraryPath(l.Script.Env))
 	}
+	if l.UserNamespaces {
+		ls.Kind = sandbox.NestingProgram
+		if _, err := os.Stat(fuseDevice); err == nil {
+			h.Devices = append(h.Devices, fuseDevice)
+		}
+		if keeper.OnAppliance() { // On a host, udev does that.
+			if err := os.Chmod(fuseDevice, 0o666); err != nil {
+				return t.nodeFault(err)
+			}
+		}
+	}
 	if spec.GetScratch() > 0 {
 		scratch, err := t.scratchDisk(ctx, spec.Scratch, ownerOf(l))
 		if err != nil {
@@ -92,7 +105,7 @@ func (t *attempt) furnishJob(ctx context.Context, l *apiv1.JobLaunch, ls *keeper
 	for _, f := range folders {
 		h.Mounts = append(h.Mounts, sandbox.Mount{Path: f.Path, ReadOnly: f.ReadOnly, FD: files.add(f.Mount)})
 	}
-	h.Files = append(h.Files, userFiles(l.User, h.Root != 0)...)
+	h.Files = append(h.Files, userFiles(l.User, l.Groups, h.Root != 0 || h.System != "")...)
 	return nil
 }
 
@@ -111,9 +124,9 @@ func ownerOf(l *apiv1.JobLaunch) volume.User {
 	return volume.User{UID: l.User.GetUid(), GID: l.User.GetGid(), Groups: l.User.GetGroups()}
 }
 
-// userFiles gives names to a user and groups that the job's system does not know. The cluster records no names of
-// groups, so the primary group is called as the user is, and the others by their number.
-func userFiles(u *apiv1.User, ownRoot bool) (files []sandbox.File) {
+// userFiles gives names to a user and groups that the job's system does not know. Without a recorded name,
+// the primary group is called as the user is, and the others by their number.
+func userFiles(u *apiv1.User, named []*apiv1.Group, ownRoot bool) (files []sandbox.File) {
 	if _, err := user.LookupId(fmt.Sprint(u.Uid)); err != nil || ownRoot {
 		files = append(files, sandbox.File{Path: "/etc/passwd", Before: fmt.Sprintf("%s:x:%d:%d::%s:/bin/sh\n", u.Name, u.Uid, u.Gid, u.Home)})
 	}
@@ -123,7 +136,9 @@ func userFiles(u *apiv1.User, ownRoot bool) (files []sandbox.File) {
 			continue
 		}
 		name := fmt.Sprint("group", gid)
-		if gid == u.Gid {
+		if at := slices.IndexFunc(named, func(g *apiv1.Group) bool { return g.Gid == gid }); at >= 0 {
+			name = named[at].Name
+		} else if gid == u.Gid {
 			name = u.Name
 		}
 		groups += fmt.Sprintf("\n%s:x:%d:%s", name, gid, u.Name)

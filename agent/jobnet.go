@@ -1,48 +1,119 @@
 package agent
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"sync"
+	"time"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/agent/ports"
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/netpol"
 	"github.com/runink/runink/slice/keeper"
+	"github.com/runink/runink/slice/sandbox"
 )
 
-// connectJob gives a job its network, the names of its nodes and the list of what it may reach outside. A job on one node
-// has only its loopback.
+// connectJob gives a job its network, the names of its nodes and of the submit hosts, and the list of what it may reach outside.
 func (t *attempt) connectJob(as *apiv1.SliceAssignment, l *apiv1.JobLaunch, ls *keeper.LaunchSpec) error {
-	l.Egress = as.GetEgress().GetAllowed()
+	if l.Network == job.NodeNetwork {
+		return t.shareNetwork(l, ls.Host)
+	} else if l.Network == job.OpenNetwork {
+		ls.Host.Files = append(ls.Host.Files, sandbox.File{Path: resolvConf, Before: "nameserver 127.0.0.1\n"})
+	} else {
+		l.Egress = as.GetEgress().GetAllowed()
+	}
 	var hosts strings.Builder
 	hosts.WriteString("127.0.0.1 localhost\n::1 localhost\n")
-	for _, f := range job.Forwards(l.Egress) {
-		fmt.Fprintln(&hosts, f.Local.Addr(), f.Host)
-	}
+	nodes := job.Nodes(l.Job)
 	n, several, err := t.network(as)
-	if !several {
-		ls.Host.Hosts = hosts.String() + "127.0.0.1 " + t.a.cfg.Node + "\n"
+	if err != nil {
 		return err
+	} else if several && len(l.Addresses) != len(nodes) {
+		return fmt.Errorf("the job has %d nodes and %d addresses", len(nodes), len(l.Addresses))
 	}
-	if len(l.Addresses) != len(l.Job.Shares) {
-		return fmt.Errorf("the job has %d nodes and %d addresses", len(l.Job.Shares), len(l.Addresses))
-	}
-	for i, share := range l.Job.Shares {
+	for i := 0; several && i < len(nodes); i++ {
 		addr, err := netip.ParseAddr(l.Addresses[i])
 		if err != nil {
 			return err
 		}
 		n.Job = append(n.Job, addr)
-		fmt.Fprintln(&hosts, netpol.JobAddress(i), share.Node)
+		fmt.Fprintln(&hosts, netpol.JobAddress(i), namesOf(nodes[i], l))
 	}
-	ls.Net, ls.Host.Hosts = n, hosts.String()
+	if !several {
+		fmt.Fprintln(&hosts, "127.0.0.1", namesOf(t.a.cfg.Node, l))
+	}
+	// A name must have one address. That of a node of the job comes first, and then that of a rule.
+	for _, f := range job.Forwards(l.Egress) {
+		if !slices.Contains(nodes, f.Host) {
+			nodes = append(nodes, f.Host)
+			fmt.Fprintln(&hosts, f.Local.Addr(), f.Host)
+		}
+	}
+	for _, host := range t.a.ports.Nodes() {
+		if addresses := host.IPv4(); host.Submits && len(addresses) > 0 && !slices.Contains(nodes, host.Name) {
+			fmt.Fprintln(&hosts, addresses[0], namesOf(host.Name, l))
+		}
+	}
+	if ls.Host.Hosts = hosts.String(); !several {
+		return nil
+	}
+	ls.Net = n
 	return t.a.cfg.Network.AddSlice(t.policy(as, n))
+}
+
+const resolvConf = "/etc/resolv.conf"
+
+// namesOf adds to a node's name the longer one by which the job's submitter knows it.
+func namesOf(node string, l *apiv1.JobLaunch) string {
+	for _, e := range l.Script.GetEnv() {
+		if long, ok := strings.CutPrefix(string(e), "SLURM_SUBMIT_HOST="); ok && strings.HasPrefix(long, node+".") && !strings.ContainsAny(long, " \t\n#") {
+			return node + " " + long
+		}
+	}
+	return node
+}
+
+// shareNetwork gives a job the network of its nodes. Their names resolve also where the site's DNS does not know them.
+func (t *attempt) shareNetwork(l *apiv1.JobLaunch, h *sandbox.Host) error {
+	nodes, hosts := job.Nodes(l.Job), "127.0.0.1 localhost\n::1 localhost\n"
+	l.Addresses = make([]string, len(nodes))
+	for _, n := range t.a.ports.Nodes() {
+		addresses := append(n.IPv4(), n.Addresses...)
+		if at := slices.Index(nodes, n.Name); len(addresses) > 0 && (at >= 0 || n.Submits) {
+			if hosts += fmt.Sprintln(addresses[0], namesOf(n.Name, l)); at >= 0 {
+				l.Addresses[at] = addresses[0].String()
+			}
+		}
+	}
+	if at := slices.Index(l.Addresses, ""); at >= 0 {
+		return fmt.Errorf("the address of node %s is not known", nodes[at])
+	}
+	own, hostsErr := os.ReadFile("/etc/hosts")
+	servers, err := os.ReadFile(resolvConf)
+	for _, err := range []error{hostsErr, err} {
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+	}
+	for line := range strings.Lines(string(own)) {
+		// Debian gives the host's name a loopback address. A name that has an address already must not get a second one.
+		if words := strings.Fields(line); len(words) > 1 && !strings.HasPrefix(line, "127.") && !strings.Contains(hosts, words[0]+" ") {
+			hosts += line
+		}
+	}
+	h.NodeNetwork, h.Hosts, h.Files = true, hosts, append(h.Files, sandbox.File{Path: resolvConf, Before: string(servers) + "\n"})
+	return nil
 }
 
 // jobPeers returns the addresses of a job's other slices. A bad address opens nothing.
@@ -60,7 +131,15 @@ func (t *attempt) serveJob(ctx context.Context, pidfd *os.File) (stop func()) {
 	t.process.Store(pidfd)
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	if pidfd != nil && len(t.allowed) > 0 {
+	r, closePorts := cmp.Or(t.jobRecord(), &jobRecord{}), func() {}
+	if pidfd != nil && r.UID != 0 && r.Network != job.NodeNetwork {
+		if stop, err := t.servePorts(ctx, pidfd, r); err == nil {
+			closePorts = stop
+		} else if !errors.Is(err, unix.ESRCH) {
+			t.log.Warn("the job and the submit hosts do not reach each other", "err", err)
+		}
+	}
+	if pidfd != nil && len(t.allowed) > 0 && r.Network == "" {
 		wg.Go(func() {
 			if err := t.jobEgress(ctx, pidfd); err != nil && ctx.Err() == nil {
 				t.log.Warn("the job gets no connections to the outside", "err", err)
@@ -70,8 +149,45 @@ func (t *attempt) serveJob(ctx context.Context, pidfd *os.File) (stop func()) {
 	return func() {
 		t.process.Store(nil)
 		cancel()
+		t.a.wg.Go(closePorts) // The kernel takes its time to close the sockets.
 		wg.Wait()
 	}
+}
+
+func (t *attempt) servePorts(ctx context.Context, pidfd *os.File, r *jobRecord) (stop func(), err error) {
+	address, err := netip.ParseAddr(t.address)
+	if err != nil {
+		return nil, err
+	}
+	run, _, _ := t.key()
+	j := &ports.Job{
+		UID: r.UID, Herd: t.herd, Run: run, Address: ports.AddressOf(address), Nodes: r.Nodes, Adopted: !t.fresh,
+		Enter: func(f func() error) error { return inSlice(pidfd, f) },
+	}
+	if r.Network == job.OpenNetwork {
+		j.Outside = t.jobDialer("0.0.0.0/0:*").Dial
+	}
+	return t.a.ports.Serve(ctx, j)
+}
+
+func (t *attempt) jobDialer(rules ...egress.Rule) *egress.Dialer {
+	d := &egress.Dialer{Herd: t.herd, AnyHost: true, Through: t.a.cfg.Relay, Rules: rules}
+	d.Inside = func(a netip.Addr) bool { return t.a.inside()(a) } // nodes may join while the job runs
+	for _, rule := range t.allowed {
+		d.Rules = append(d.Rules, egress.Rule(rule))
+	}
+	return d
+}
+
+// newRouter returns the node's part in the connections between users and their jobs.
+func (a *Agent) newRouter() *ports.Router {
+	return ports.New(ports.Config{
+		Node: a.cfg.Node, TLS: a.cfg.Peers, Timeout: a.scaled(3 * time.Second), Log: a.cfg.Log,
+		Vouch: func(ctx context.Context, node string, uid uint32) error {
+			_, err := apiv1.NewJobServiceClient(a.cfg.API).Vouch(ctx, &apiv1.VouchRequest{Node: node, Uid: uid})
+			return err
+		},
+	})
 }
 
 // jobEgress listens inside the job. A job outlives its agent, so it cannot inherit the socket as a pipeline does.
@@ -85,11 +201,7 @@ func (t *attempt) jobEgress(ctx context.Context, pidfd *os.File) error {
 	}
 	defer l.Close()
 	defer context.AfterFunc(ctx, func() { l.Close() })()
-	d := &egress.Dialer{Herd: t.herd, AnyHost: true, Through: t.a.cfg.Relay}
-	d.Inside = func(a netip.Addr) bool { return t.a.inside()(a) } // nodes may join while the job runs
-	for _, rule := range t.allowed {
-		d.Rules = append(d.Rules, egress.Rule(rule))
-	}
+	d := t.jobDialer()
 	for {
 		c, err := l.AcceptUnix()
 		if err != nil {

@@ -14,8 +14,8 @@ import (
 )
 
 // servePlain answers sbatch beside the socket of JobService, with the same limits, until stop is called.
-func servePlain(ctx context.Context, socket string, jobs apiv1.JobServiceServer) (stop func(), err error) {
-	l, err := listenForUsers(plain.Beside(socket))
+func servePlain(ctx context.Context, socket string, own uint32, jobs apiv1.JobServiceServer) (stop func(), err error) {
+	l, err := listenForUsers(plain.Beside(socket), own)
 	if err != nil {
 		return nil, err
 	}
@@ -26,7 +26,7 @@ func servePlain(ctx context.Context, socket string, jobs apiv1.JobServiceServer)
 }
 
 // listenForUsers makes a socket that every local user can connect to.
-func listenForUsers(socket string) (*userListener, error) {
+func listenForUsers(socket string, own uint32) (*userListener, error) {
 	if err := errors.Join(publicFolder(filepath.Dir(socket)), os.RemoveAll(socket)); err != nil {
 		return nil, err
 	}
@@ -37,5 +37,5 @@ func listenForUsers(socket string) (*userListener, error) {
 	if err := os.Chmod(socket, 0o666); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
-	return &userListener{UnixListener: l, open: map[userAddr]int{}}, nil
+	return &userListener{UnixListener: l, own: userAddr(own), open: map[userAddr]int{}}, nil
 }

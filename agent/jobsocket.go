@@ -1,10 +1,12 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"sync"
 
@@ -31,7 +33,7 @@ const (
 // ServeJobs answers the Slurm commands of local users at a socket until ctx ends. The kernel says which user calls, and
 // the leader decides whether this node may vouch for that user.
 func (a *Agent) ServeJobs(ctx context.Context, socket string) error {
-	l, err := listenForUsers(socket)
+	l, err := listenForUsers(socket, a.cfg.OwnUser)
 	if err != nil {
 		return err
 	}
@@ -40,7 +42,7 @@ func (a *Agent) ServeJobs(ctx context.Context, socket string) error {
 		grpc.StaticStreamWindowSize(socketWindow), grpc.StaticConnWindowSize(socketWindow), grpc.NumStreamWorkers(callWorkers))
 	leader := apiv1.NewJobServiceClient(a.cfg.API)
 	jobs := jobProxy{leader: leader, submitter: &submitter{leader: leader}, waits: make(chan struct{}, openWaits)}
-	stopPlain, err := servePlain(ctx, socket, jobs)
+	stopPlain, err := servePlain(ctx, socket, a.cfg.OwnUser, jobs)
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
@@ -69,6 +71,7 @@ func (u userAddr) String() string { return fmt.Sprint("uid ", uint32(u)) }
 // userListener gives each connection its user as the remote address, and counts the connections of each user.
 type userListener struct {
 	*net.UnixListener
+	own  userAddr // stands for root; see Config.OwnUser
 	mu   sync.Mutex
 	open map[userAddr]int
 }
@@ -84,6 +87,7 @@ func (l *userListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
+		user = cmp.Or(user, l.own)
 		conn := &userConn{Conn: c, user: user, leave: sync.OnceFunc(func() { l.count(user, -1) })}
 		if l.count(user, 1) <= userConnections {
 			return conn, nil
@@ -127,14 +131,14 @@ func (c *userConn) Close() error {
 	return c.Conn.Close()
 }
 
-// callerUID returns the user of a call. Without one it returns root's uid, which the leader refuses.
+// callerUID returns the user of a call. Without one it returns a uid that nobody can have.
 func callerUID(ctx context.Context) uint32 {
 	if p, ok := peer.FromContext(ctx); ok {
 		if user, ok := p.Addr.(userAddr); ok {
 			return uint32(user)
 		}
 	}
-	return 0
+	return math.MaxUint32
 }
 
 // jobProxy passes the calls of users on. Launch is left out: it is the node's own.

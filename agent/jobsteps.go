@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -12,7 +13,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
@@ -160,17 +160,27 @@ func (c *leaderCaller) Recv() (*apiv1.StepInput, error) {
 
 // enterJob relays a call to the first process of a job.
 func (a *Agent) enterJob(ctx context.Context, run string, first *apiv1.StepInput, caller job.Caller) error {
-	pidfd := a.jobProcess(run)
+	pidfd, r := a.jobProcess(run)
 	if pidfd == nil {
 		return errs.E(errs.Unavailable, "", "the job does not run on node %s at present", a.cfg.Node)
 	}
+	dial := func(ctx context.Context, address string) (net.Conn, error) {
+		if r.Network == job.NodeNetwork {
+			return (&net.Dialer{}).DialContext(ctx, "tcp", address)
+		}
+		return dialInSlice(ctx, pidfd, "tcp", address)
+	}
 	if port := first.GetOpen().GetPort(); port != 0 {
+		if r.Network == job.NodeNetwork { // The port might be that of any service of the node.
+			return errs.E(errs.Unimplemented, "", "the job has the network of its node").WithHint("run the model's server in a partition without --network node")
+		}
 		return a.connectPort(ctx, pidfd, port, caller)
 	}
-	conn, err := grpc.NewClient("passthrough:///"+job.LocalSteps, grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-			return dialInSlice(ctx, pidfd, "tcp", address)
-		}))
+	secure, err := job.Credentials(r.Key)
+	if err != nil {
+		return err
+	}
+	conn, err := grpc.NewClient("passthrough:///"+job.LocalSteps, grpc.WithTransportCredentials(secure), grpc.WithContextDialer(dial))
 	if err != nil {
 		return err
 	}
@@ -185,13 +195,13 @@ func (a *Agent) enterJob(ctx context.Context, run string, first *apiv1.StepInput
 }
 
 // jobProcess returns the first process of a run's job on this node, or nil.
-func (a *Agent) jobProcess(run string) *os.File {
+func (a *Agent) jobProcess(run string) (*os.File, *jobRecord) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, t := range a.attempts {
 		if of, _, _ := t.key(); of == run && t.process.Load() != nil {
-			return t.process.Load()
+			return t.process.Load(), cmp.Or(t.jobRecord(), &jobRecord{})
 		}
 	}
-	return nil
+	return nil, nil
 }

@@ -38,9 +38,10 @@ type submitter struct {
 }
 
 type gatheredJob struct {
-	req  *apiv1.SubmitJobRequest
-	id   uint64              // 0 unless a batch got it accepted
-	turn chan []*gatheredJob // gets the batch that this job's caller sends, or nil when another caller has sent it
+	req    *apiv1.SubmitJobRequest
+	id     uint64 // 0 unless a batch got it accepted
+	notice string
+	turn   chan []*gatheredJob // gets the batch that this job's caller sends, or nil when another caller has sent it
 }
 
 func (s *submitter) submit(ctx context.Context, req *apiv1.SubmitJobRequest) (*apiv1.SubmitJobResponse, error) {
@@ -60,7 +61,7 @@ func (s *submitter) submit(ctx context.Context, req *apiv1.SubmitJobRequest) (*a
 		s.send(ctx, batch)
 	}
 	if own.id != 0 {
-		return &apiv1.SubmitJobResponse{Id: own.id}, nil
+		return &apiv1.SubmitJobResponse{Id: own.id, Notice: own.notice}, nil
 	}
 	// A call of its own gives the reason. The request id keeps a job that was accepted after all from being made twice.
 	return s.leader.Submit(ctx, req)
@@ -78,6 +79,9 @@ func (s *submitter) send(ctx context.Context, batch []*gatheredJob) {
 	for i, j := range batch {
 		if err == nil && len(resp.Ids) == len(batch) {
 			j.id = resp.Ids[i]
+		}
+		if err == nil && len(resp.Notices) == len(batch) {
+			j.notice = resp.Notices[i]
 		}
 		j.turn <- nil
 	}

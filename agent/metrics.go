@@ -15,6 +15,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/runink/runink/agent/ports"
+	"github.com/runink/runink/agent/systems"
 	"github.com/runink/runink/slice/keeper"
 )
 
@@ -107,7 +109,7 @@ func (c *collector) rows(id string, of []string, send func(string, prometheus.Va
 	}
 }
 
-// ServeMetrics serves /metrics over mTLS on l until ctx ends.
+// ServeMetrics serves /metrics, the node's systems and the ports of its jobs over mTLS on l until ctx ends.
 func (a *Agent) ServeMetrics(ctx context.Context, l net.Listener, cfg *tls.Config) error {
 	reg := prometheus.NewRegistry()
 	for _, c := range []prometheus.Collector{newCollector(a), nodeCollector{a}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})} {
@@ -122,6 +124,12 @@ func (a *Agent) ServeMetrics(ctx context.Context, l net.Listener, cfg *tls.Confi
 	})
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(all, promhttp.HandlerOpts{ErrorHandling: promhttp.HTTPErrorOnError}))
+	if a.systems != nil {
+		mux.Handle(systems.Route, a.systems)
+	}
+	if a.cfg.RunsJobs() {
+		mux.Handle(ports.Route, a.ports)
+	}
 	srv := &http.Server{
 		Handler: mux, ReadHeaderTimeout: a.scaled(5 * time.Second), IdleTimeout: a.scaled(time.Minute),
 		BaseContext: func(net.Listener) context.Context { return ctx },

@@ -103,6 +103,9 @@ func (n *NodeNetwork) NotEnforced() []string {
 // RemoveSlice closes it again. An unknown address is no error.
 func (n *NodeNetwork) RemoveSlice(addr netip.Addr) error { return n.policy.Remove(addr) }
 
+// OpenPorts implements Config.OpenPorts.
+func (n *NodeNetwork) OpenPorts(open bool) error { return n.policy.OpenPorts(open) }
+
 // PublicKey is the device's key.
 func (n *NodeNetwork) PublicKey() []byte { return n.public[:] }
 

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -33,6 +34,11 @@ type record struct {
 	Done     *slicechan.Done     `json:"done,omitempty"`
 	Fail     *slicechan.Fail     `json:"fail,omitempty"`
 	Exit     *keeper.Exit        `json:"exit,omitempty"`
+	Job      *jobRecord          `json:"job,omitempty"`
+	// Fault says by which fault of the node a job has ended.
+	Fault string `json:"fault,omitempty"`
+	// TimedOut says that the agent has killed a job for its time limit.
+	TimedOut bool `json:"timed_out,omitempty"`
 	// Stored is true once every part of Done is on a majority of control nodes.
 	Stored bool `json:"stored,omitempty"`
 }
@@ -59,7 +65,8 @@ func (r *record) take(n *record) {
 	if n.Exit != nil {
 		r.Exit = n.Exit
 	}
-	r.Stored = r.Stored || n.Stored
+	r.Job, r.Fault = cmp.Or(n.Job, r.Job), cmp.Or(n.Fault, r.Fault)
+	r.Stored, r.TimedOut = r.Stored || n.Stored, r.TimedOut || n.TimedOut
 }
 
 // since is what changed in r after old was a copy of it. What its pointers lead to is never
@@ -71,6 +78,9 @@ func (r *record) since(old *record) *record {
 	}
 	if r.Dropped == old.Dropped {
 		n.Dropped = ""
+	}
+	if r.Job == old.Job {
+		n.Job = nil
 	}
 	if r.Progress == old.Progress {
 		n.Progress = nil

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/nodecfg"
 )
 
 // Kept back from slices: what PID 1, netd, server, agent and keeper need on a small node.
@@ -38,7 +39,7 @@ func describeNode(dir string) (*apiv1.Hello, error) {
 		BootId: boot,
 		Capacity: &apiv1.Resources{
 			MilliCpu: int64(runtime.NumCPU())*1000 - reservedMilliCPU,
-			Memory:   mem - reservedMemory,
+			Memory:   mem - max(reservedMemory, nodecfg.Reserve(mem)), // the cgroup of all slices has no more
 			Disk:     int64(fs.Bavail) * fs.Bsize,
 		},
 	}, nil

@@ -18,6 +18,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodeclock"
 	"github.com/runink/runink/slice/keeper"
+	"github.com/runink/runink/slice/volume"
 )
 
 // coalesce is how long what a slice does before its end waits for more news, for it is news for
@@ -87,12 +88,19 @@ func (a *Agent) session(ctx context.Context, within time.Duration, welcomed func
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
+	if a.systems != nil {
+		if err := a.systems.Refresh(ctx); err != nil {
+			a.cfg.Log.Debug("the systems of this node are not known", "err", err)
+		}
+	}
 	hello, err := a.hello(ctx)
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
+	inMemory := a.systemsInMemory()
+	hello.Capacity.Memory = max(0, hello.Capacity.Memory-inMemory)
 	s := &session{
-		a: a, stream: stream, notEnforced: hello.NotEnforced, failing: hello.Failing, program: hello.Program,
+		a: a, stream: stream, notEnforced: hello.NotEnforced, failing: hello.Failing, program: hello.Program, inMemory: inMemory,
 		desired: make(chan *apiv1.DesiredState, 1), dead: make(chan *apiv1.DesiredState, 1),
 		recorded: make(chan uint64, 1), logs: map[string]context.CancelFunc{},
 	}
@@ -166,6 +174,7 @@ type session struct {
 	notEnforced []string
 	failing     []string
 	program     *apiv1.Program
+	inMemory    int64                    // what it was not offered, for systems
 	desired     chan *apiv1.DesiredState // capacity 1, newest wins: each is whole
 	dead        chan *apiv1.DesiredState // the same, for what it acknowledges
 	recorded    chan uint64              // the same: the newest report that is
@@ -202,6 +211,9 @@ func (s *session) heartbeats(ctx context.Context) error {
 			}
 			if now := s.a.cfg.Failing(); !slices.Equal(now, s.failing) {
 				return errs.E(errs.Unavailable, "hold session", "what this node does not do has changed, from %q to %q", s.failing, now)
+			}
+			if s.a.systemsInMemory() != s.inMemory {
+				return errs.E(errs.Unavailable, "hold session", "the memory that systems take has changed")
 			}
 			if now := s.a.program(); !proto.Equal(now, s.program) {
 				return errs.E(errs.Unavailable, "hold session", "the upgrade of this node has gone on")
@@ -256,12 +268,16 @@ func (a *Agent) healthy(ctx context.Context) (*keeper.Capabilities, error) {
 	if err != nil {
 		return nil, err
 	}
-	return caps, cmp.Or(a.cfg.Health(), a.gpuErr, a.health.err())
+	return caps, cmp.Or(a.cfg.Health(), a.gpuErr, a.health.err(), a.checkSystems())
 }
 
 // notEnforced is what this node does not keep, by those who would.
 func (a *Agent) notEnforced(caps *keeper.Capabilities) []string {
-	return slices.Concat(caps.NotEnforced, a.cfg.Network.NotEnforced(), a.cfg.NotEnforced())
+	all := slices.Concat(caps.NotEnforced, a.cfg.Network.NotEnforced(), a.cfg.NotEnforced())
+	if a.systems != nil && a.systems.Room() > 0 && !volume.Verifies() {
+		all = append(all, unverified)
+	}
+	return all
 }
 
 // reports sends statuses, one report at a time: what changes before it is recorded is in the next.
@@ -445,7 +461,8 @@ func (a *Agent) hello(ctx context.Context) (*apiv1.Hello, error) {
 	}
 	h.Node, h.Version, h.ImageDigest, h.Jobs = a.cfg.Node, a.cfg.Version, a.cfg.Image, a.cfg.Jobs
 	h.NotEnforced, h.Failing, h.Program = a.notEnforced(caps), a.cfg.Failing(), a.program()
-	if a.cfg.Jobs {
+	h.Systems, h.Hooks = a.systems != nil, a.cfg.Hooks
+	if a.cfg.RunsJobs() {
 		if h.Capacity.Disk, err = a.scratchCapacity(); err != nil {
 			return nil, fmt.Errorf("describe this node: %w", err)
 		}

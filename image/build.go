@@ -10,19 +10,21 @@ import (
 	"log/slog"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
+	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/internal/nodecfg"
 )
 
 // The most that kernel and initramfs may weigh together, in bytes.
 const (
-	MaxCompressed = 40 << 20 // of the cloud image
-	MaxMetal      = 56 << 20 // of the metal image
+	MaxCompressed = 44 << 20 // of the cloud image
+	MaxMetal      = 60 << 20 // of the metal image
 )
 
 // Names of the files Build writes.
@@ -40,7 +42,7 @@ const EnginePath = "usr/lib/runink/runink-engine"
 // Options of Build.
 type Options struct {
 	Binary    string    // path of the static binary that becomes /init
-	Engine    string    // path of the stock engine, which becomes EnginePath, and its NetEngine beside it; "": none
+	Engine    string    // path of the stock engine, which becomes EnginePath; its NetEngine and job.Program are beside it; "": none
 	Out       string    // folder for the results, made if absent
 	Cache     string    // folder for downloads, made if absent
 	Level     int       // zstd level of the initramfs; 10 while developing, 19 for a release
@@ -224,13 +226,13 @@ type engineFile struct {
 	data []byte
 }
 
-// readEngines reads the stock engines; none where file is "".
+// readEngines reads the stock engines and the first process of jobs; none where file is "".
 func readEngines(file string) ([]engineFile, error) {
 	if file == "" {
 		return nil, nil
 	}
-	engines := []engineFile{{path: EnginePath}, {path: nodecfg.NetEngine(EnginePath)}}
-	for i, f := range []string{file, nodecfg.NetEngine(file)} {
+	engines := []engineFile{{path: EnginePath}, {path: nodecfg.NetEngine(EnginePath)}, {path: path.Join(path.Dir(EnginePath), job.Program)}}
+	for i, f := range []string{file, nodecfg.NetEngine(file), filepath.Join(filepath.Dir(file), job.Program)} {
 		var err error
 		if engines[i].data, _, err = readBinary(f); err != nil {
 			return nil, err

@@ -22,6 +22,10 @@ import (
 var wantedModules = []string{
 	// Slices: their network and their root.
 	"veth", "dummy", "overlay", "wireguard",
+	// Jobs: their systems, shared folders and scratch disks. The kernel would ask a program for the ciphers.
+	"loop", "dm_verity", "squashfs", "nfsv4", "vxlan", "xts", "cts", "ecb", "cbc", "sha512_generic",
+	// Their connections to submit hosts, and Apptainer's images.
+	"nfnetlink_queue", "nft_compat", "xt_NFQUEUE", "nft_redir", "tcp_diag", "fuse",
 	// Network policy.
 	"nf_tables", "nf_conntrack", "nf_conntrack_netlink", "nft_ct", "nft_nat", "nft_masq", "nft_chain_nat",
 	"nft_reject", "nft_reject_inet", "nft_fib_inet", "nft_limit", "nft_log", "nf_log_syslog",

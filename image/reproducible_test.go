@@ -24,6 +24,7 @@ const (
 	binaryFile  = "runink"
 	stockFile   = "runink-engine"
 	netFile     = "runink-engine-net"
+	jobFile     = "runink-job"
 	imageFolder = "image"
 	metalFolder = "metal"
 	isoFile     = "runink.iso"
@@ -105,7 +106,7 @@ func ship(ctx context.Context, src, dir, cache string, level int) error {
 
 // shipCloud is the part of ship that virtual machines boot.
 func shipCloud(ctx context.Context, src, dir, cache string, level int) error {
-	for pkg, file := range map[string]string{"./cmd/runink-node": binaryFile, "./cmd/runink-engine": stockFile, "./cmd/runink-engine-net": netFile} {
+	for pkg, file := range map[string]string{"./cmd/runink-node": binaryFile, "./cmd/runink-engine": stockFile, "./cmd/runink-engine-net": netFile, "./cmd/runink-job": jobFile} {
 		if err := GoBuild(ctx, src, pkg, filepath.Join(dir, file)); err != nil {
 			return err
 		}

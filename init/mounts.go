@@ -76,9 +76,9 @@ func (m *machine) setKernel(context.Context) error {
 		{"kernel/dmesg_restrict", "1"},
 		{"kernel/kptr_restrict", "2"},
 		{"kernel/unprivileged_bpf_disabled", "1"},
-		{"kernel/perf_event_paranoid", "3"},
-		{"kernel/ctrl-alt-del", "0"}, // it sends us SIGINT
-		{"kernel/core_pattern", "|/bin/false"},
+		{"kernel/perf_event_paranoid", "2"}, // jobs measure their own programs; the filter of pipelines refuses the call
+		{"kernel/ctrl-alt-del", "0"},        // it sends us SIGINT
+		{"kernel/core_pattern", "core"},     // only a job can raise its limit on core files above 0
 		{"fs/protected_hardlinks", "1"},
 		{"fs/protected_symlinks", "1"},
 		{"fs/protected_regular", "2"},

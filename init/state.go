@@ -9,7 +9,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/diskfs/go-diskfs/backend/file"
 	"github.com/diskfs/go-diskfs/filesystem/ext4"
 	"github.com/google/uuid"
 	"golang.org/x/sys/unix"
@@ -215,16 +214,7 @@ func makeDisk(dev *os.File, size int64) error {
 	if !ok {
 		return errs.E(errs.Corrupt, "read label", "it is not what was written there")
 	}
-	_, err := ext4.Create(file.New(dev, false), size, 0, sectorSize, &ext4.Params{
-		UUID:       &id,
-		InodeCount: inodes(size),
-		Checksum:   true,
-		VolumeName: "runink-state",
-		// Room that go-diskfs keeps for a larger file system Linux refuses; without it, it
-		// finds its own (meta_bg).
-		Features: []ext4.FeatureOpt{ext4.WithFeatureMetadataChecksums(true), ext4.WithFeatureReservedGDTBlocksForExpansion(false)},
-	})
-	if err != nil {
+	if err := nodedisk.MakeExt4(dev, size, ext4.Params{UUID: &id, VolumeName: "runink-state"}); err != nil {
 		return errs.E(errs.Internal, "make ext4", "%w", err)
 	}
 	if err := fault.Hit("init.disk.file-system-written"); err != nil {
@@ -234,21 +224,6 @@ func makeDisk(dev *os.File, size int64) error {
 		return err
 	}
 	return writeSector(dev, madeOffset, nodedisk.Label(nodedisk.StateMade, id))
-}
-
-// inodes is how many a state of size bytes gets: one for 64 KiB, and as many in each group as
-// fill whole blocks. go-diskfs rounds to eight, and a block of 4 KiB holds sixteen: a table
-// that ends in half a block Linux takes for damage when it comes by, seconds after the
-// mount, and the file system is read-only from then on. e2fsck sees nothing wrong with it.
-func inodes(size int64) uint32 {
-	block := int64(4096)
-	if size < 512<<20 { // as go-diskfs chooses
-		block = 1024
-	}
-	groups := (size/block + 8*block - 1) / (8 * block) // a group has one block of bitmap
-	const perBlock, ratio = 16, 65536
-	each := (size/ratio/groups + perBlock) / perBlock * perBlock
-	return uint32(min(each*groups, 1<<32-1))
 }
 
 func writeSector(dev *os.File, at int64, sector []byte) error {

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
@@ -113,6 +114,25 @@ func (p *Policy) Netboot(iface string) error {
 	}
 	p.netboot = &iface
 	return nil
+}
+
+// OpenPorts opens or closes the ports of users, for a job that has the node's network. Unless the policy is Exclusive, that is
+// the matter of the host's firewall.
+func (p *Policy) OpenPorts(open bool) error {
+	if !p.cfg.Exclusive {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	jobs := &nftables.Chain{Table: table(), Name: chainJobs}
+	p.conn.FlushChain(jobs)
+	for _, protocol := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {
+		above := &expr.Cmp{Op: expr.CmpOpGte, Register: 1, Data: binaryutil.BigEndian.PutUint16(FirstUserPort)}
+		if open {
+			p.conn.AddRule(&nftables.Rule{Table: jobs.Table, Chain: jobs, Exprs: slices.Concat(l4(protocol), payload(expr.PayloadBaseTransportHeader, 1, 2, 2), []expr.Any{above}, accept())})
+		}
+	}
+	return errs.Wrap("open the node's ports to a job", p.conn.Flush())
 }
 
 // Add opens the policy for a slice, before it is launched. A slice with the same address is

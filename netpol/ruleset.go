@@ -35,6 +35,7 @@ import (
 //	chain input { hook input; policy accept [drop];
 //	    iifname "rk-*" drop;  iifname "wg-runink" drop
 //	    [ iif lo, established and related, ICMP, DHCP answers, the node's ports: accept ]
+//	    [ jump jobs, which Policy.OpenPorts fills ]
 //	    [ with Netboot: iifname @netboot udp dport 67, 69, 4011, tcp dport 7465: accept ]
 //	}
 //	chain output { hook output; policy accept; oifname "rk-*" drop; oifname "wg-runink" drop }
@@ -47,6 +48,7 @@ const (
 	chainEdge    = "edge"
 	chainInput   = "input"
 	chainOutput  = "output"
+	chainJobs    = "jobs"
 	mapSources   = "sources"
 	mapEdges     = "edges"
 	mapPeers     = "peers"
@@ -154,6 +156,8 @@ func load(c *nftables.Conn, cfg Config) error {
 		for _, p := range append([]uint16{nodecfg.PortAPI, nodecfg.PortRaft, nodecfg.PortMetrics}, cfg.TCP...) {
 			add(in, l4(unix.IPPROTO_TCP), dport(p), accept())
 		}
+		c.AddChain(&nftables.Chain{Table: t, Name: chainJobs})
+		add(in, []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: chainJobs}})
 		if cfg.Netboot {
 			on := netbootSet(t)
 			if err := c.AddSet(on, nil); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/cmd/runink/devnode"
 	"github.com/runink/runink/cmd/runink/nodecmd"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job/plain"
 	"github.com/runink/runink/internal/nodecfg"
 )
 
@@ -36,6 +37,9 @@ start with the same folder goes on with the same cluster.
 The cluster's processes have namespaces of their own, and one port on loopback leads to its
 API. Linux lets root make them, and on most distributions plain users, too. Dev lists what this
 machine cannot enforce: as a plain user for example the limits of CPU and memory.
+
+It takes batch jobs too. They see the home folder and the current one, and run as the user who
+started it, with or without sudo.
 
 With FILE.dsl it runs that pipeline first, and with --once it ends after that.`,
 		Example: `  runink dev
@@ -139,12 +143,14 @@ func (d *devCluster) howTo(w io.Writer, page, file, herd string) {
 		file = "FILE.dsl"
 	}
 	fmt.Fprintf(w, "The cluster is up; its API is at https://%s\nIts web page, for this machine's browser:\n\n  %s\n\nUse it from another terminal:\n\n  export %s=%s\n", d.address, page, envConfig, d.folder.config())
+	fmt.Fprintf(w, "  export %s=%s PATH=%s:$PATH\n", plain.SocketVariable, filepath.Join(d.jobsFolder(), filepath.Base(plain.AgentSocket)), d.commandsFolder())
 	if len(d.unset) > 0 {
 		fmt.Fprintf(w, "  unset %s\n", strings.Join(d.unset, " "))
 	}
 	fmt.Fprintf(w, `  runink run %s --herd %s --wait
   runink ps --all
   runink artifact list RUN
+  sbatch --wrap hostname
 
 `, file, herd)
 	if d.folder.discard {

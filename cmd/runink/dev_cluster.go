@@ -89,6 +89,9 @@ func (d *devCluster) run(file, herd string, f devFlags) (err error) {
 	if f.once {
 		return nil
 	}
+	if err := d.takeJobs(ctx, herd); err != nil {
+		return interrupted(ctx, err)
+	}
 	late.Stop()
 	if err := d.folder.giveOperator(); err != nil {
 		return errs.E(errs.Internal, "dev", "give the operator's files to the user of sudo: %w", err)
@@ -145,7 +148,7 @@ func (d *devCluster) start(ctx context.Context) (*devnode.Process, context.Conte
 		return nil, nil, err
 	}
 	node, err := devnode.Start(devnode.Config{
-		Dir: d.folder.path, Discard: d.folder.discard, Binary: d.binary, Engine: d.engine,
+		Dir: d.folder.path, Discard: d.folder.discard, Binary: d.binary, Engine: d.engine, OwnUser: devOwnUser(),
 		Node: nodecfg.Config{
 			Cluster: devName, Node: devNode, Role: nodecfg.RoleControlWorker, CA: cc.CA, Operator: cc.Operator, TimeScale: 1,
 		},

@@ -5,11 +5,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/runink/runink/cmd/runink/devnode"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -81,7 +81,7 @@ func (f *devFolder) open() error {
 	if err := os.Chmod(f.path, 0o755); err != nil {
 		return errs.E(errs.Invalid, op, "%w", err).WithField("--keep")
 	}
-	for _, dir := range []string{"log", "state", "operator"} {
+	for _, dir := range []string{"log", "state", "operator", devnode.JobsFolder} {
 		if err := os.MkdirAll(filepath.Join(f.path, dir), 0o700); err != nil {
 			return errs.E(errs.Invalid, op, "%w", err).WithField("--keep")
 		}
@@ -91,15 +91,14 @@ func (f *devFolder) open() error {
 
 // devFolderHas reports whether a start that was interrupted may have left a file of that name.
 func devFolderHas(name string) bool {
-	return name == "lock" || name == "log" || name == "state" || name == "operator"
+	return name == "lock" || name == "log" || name == "state" || name == "operator" || name == devnode.JobsFolder
 }
 
 // giveOperator makes the operator's files those of the user who started this with sudo: the
 // terminal that uses the cluster need not be root's.
 func (f *devFolder) giveOperator() error {
-	uid, errUID := strconv.Atoi(os.Getenv("SUDO_UID"))
-	gid, errGID := strconv.Atoi(os.Getenv("SUDO_GID"))
-	if errUID != nil || errGID != nil || os.Geteuid() != 0 {
+	uid, gid := sudoer()
+	if uid == 0 {
 		return nil // there was no sudo
 	}
 	return filepath.WalkDir(filepath.Dir(f.config()), func(path string, _ fs.DirEntry, err error) error {

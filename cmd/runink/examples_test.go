@@ -17,6 +17,12 @@ import (
 // parsedOnly are examples that are not typed at the server of TestExamplesOfHelpWork, and why.
 // TestExamplesOfHelpAreAccepted still parses them.
 var parsedOnly = map[string]string{
+	"runink system put debian --from debian.tar":                "TestSystemsOnHosts, with its own system",
+	"runink system put debian --from-host":                      "it packs gigabytes of this host; TestSystemsOnHosts packs a folder in the same way",
+	"runink system delete debian":                               "no system was put",
+	"runink user sync --groups analytics":                       "it wants groups of this host; the tests of package getent have their own",
+	"runink user sync --groups staff,students --herd analytics": "as above",
+
 	"runink show 1hkz3v0c8q2m4x7a/late":                                                                                             "as above; TestSpreadsheetsHereAndOnTheCluster shows an output",
 	"runink artifact get 1hkz3v0c8q2m4x7a/late | head":                                                                              "no run has outputs without an agent; TestFlightsOnThreeNodes fetches them",
 	"runink artifact get 1hkz3v0c8q2m4x7a/late -o late.jsonl":                                                                       "as above",

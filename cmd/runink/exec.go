@@ -40,7 +40,7 @@ type jobWay struct {
 // wayToJobs uses the agent's socket on a host that has one, unless a context is named. Root has no jobs there.
 func wayToJobs(c *cobra.Command) jobWay {
 	if _, err := os.Stat(job.Socket); err == nil && flagOrEnv(c, "context", envContext) == "" && os.Geteuid() != 0 {
-		return jobWay{jobcall.Local("unix://" + job.Socket), true}
+		return jobWay{jobcall.Local("unix://"+job.Socket, nil), true}
 	}
 	return jobWay{dial: func() (grpc.ClientConnInterface, func() error, error) {
 		api, err := dialAPI(c)

@@ -17,7 +17,7 @@ func TestPrintUnits(t *testing.T) {
 		t.Fatalf("%d %s", status, stderr)
 	}
 	for _, want := range []string{
-		"# /etc/systemd/system/" + host.KeeperUnit, "# /etc/systemd/system/" + host.SliceUnit, "Delegate=cpu memory pids",
+		"# /etc/systemd/system/" + host.KeeperUnit, "# /etc/systemd/system/" + host.SliceUnit, "Delegate=cpu cpuset memory pids",
 		"--engine /opt/engine --advertise 10.0.0.7\n", "TimeoutStopSec=30\n",
 	} {
 		if !strings.Contains(out, want) {

@@ -174,13 +174,14 @@ set HERD --mail). Port 465 begins with TLS, and others with STARTTLS. The passwo
 				return err
 			}
 			return emit(c, out, func(w io.Writer) {
-				row(w, "SERVER", "FROM", "USER")
-				row(w, out.Address, out.From, out.User)
+				row(w, "SERVER", "FROM", "USER", "JOB DOMAINS")
+				row(w, out.Address, out.From, out.User, strings.Join(out.JobDomains, ","))
 			})
 		}),
 	}
 	f := c.Flags()
 	f.StringVar(&s.From, "from", "", "sender of the mail")
+	f.StringSliceVar(&s.JobDomains, "job-domains", nil, "`DOMAINS` to which batch jobs may send mail; the first completes the names of users")
 	f.StringVar(&s.User, "user", "", "user to log in as")
 	f.StringVar(&password, "password", "", "HERD/PATH of the secret with the password")
 	f.StringVar(&ca, "ca", "", "PEM file with the authorities of the server's certificate (default: those that browsers trust)")

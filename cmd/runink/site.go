@@ -13,6 +13,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
 )
 
 // siteKind is a kind of record of SiteService, with the commands put, list and delete.
@@ -75,21 +76,28 @@ func (k siteKind) commands() (all, put *cobra.Command) {
 func newUserCmd() *cobra.Command {
 	u := &v1.User{}
 	var groups []int32
+	var running map[string]string
+	limits := &v1.UserLimits{}
 	c, put := siteKind{
 		name: "user", short: "Say which Unix users may submit batch jobs", sample: "ada", flags: "--uid 2001 --gid 2000 --herds analytics",
 		required: []string{"uid", "gid", "herds"},
 		build: func(name string) (*v1.Site, error) {
 			u.Name, u.Home = name, cmp.Or(u.Home, "/home/"+name)
+			var err error
+			if limits.Running, err = parseResources("--max-running", running); len(running) > 0 || limits.Jobs != 0 || limits.Submitted != 0 {
+				u.Limits = limits
+			}
 			for _, g := range groups {
 				u.Groups = append(u.Groups, uint32(g)) // the server refuses what a negative id becomes
 			}
-			return &v1.Site{Users: []*v1.User{u}}, nil
+			return &v1.Site{Users: []*v1.User{u}}, err
 		},
 		only: func(s *v1.Site) *v1.Site { return &v1.Site{Users: s.Users} },
 		table: func(w io.Writer, s *v1.Site) {
-			row(w, "NAME", "UID", "GID", "GROUPS", "HOME", "LOGINS", "HERDS")
+			row(w, "NAME", "UID", "GID", "GROUPS", "HOME", "LOGINS", "HERDS", "LIMITS")
 			for _, u := range s.Users {
-				row(w, u.Name, fmt.Sprint(u.Uid), fmt.Sprint(u.Gid), strings.Trim(fmt.Sprint(u.Groups), "[]"), u.Home, strings.Join(u.Logins, ","), strings.Join(u.Herds, ","))
+				row(w, u.Name, fmt.Sprint(u.Uid), fmt.Sprint(u.Gid), strings.Trim(fmt.Sprint(u.Groups), "[]"), u.Home, strings.Join(u.Logins, ","), strings.Join(u.Herds, ","),
+					userLimitsText(u.Limits))
 			}
 		},
 	}.commands()
@@ -101,7 +109,31 @@ func newUserCmd() *cobra.Command {
 	f.Int64Var(&u.Shares, "shares", 1, "the user's part in fair share, among the users of each herd")
 	f.StringSliceVar(&u.Logins, "logins", nil, "`IDENTITIES` that may run programs as the user from any machine, such as user:ada@example.org")
 	f.StringSliceVar(&u.Herds, "herds", nil, "the herds that the user's jobs may run in, as with sbatch --account; the first is the default")
+	f.Int64Var(&limits.Jobs, "max-jobs", 0, "the most jobs of the user that run at once; 0: no limit")
+	f.StringToStringVar(&running, "max-running", nil, "`AMOUNTS` that the user's running jobs may have together, such as cpu=64,gpu=4")
+	f.Int64Var(&limits.Submitted, "max-submitted", 0, "the most jobs and arrays of the user that wait or run; 0: no limit")
+	c.AddCommand(newUserSyncCmd())
 	return c
+}
+
+func userLimitsText(l *v1.UserLimits) string {
+	text := strings.TrimSuffix(resourcesText(l.GetRunning()), "none")
+	if l.GetJobs() > 0 {
+		text += fmt.Sprint(",jobs=", l.Jobs)
+	}
+	if l.GetSubmitted() > 0 {
+		text += fmt.Sprint(",submitted=", l.Submitted)
+	}
+	return cmp.Or(strings.TrimPrefix(text, ","), "none")
+}
+
+// notEnforcedIn lists what the jobs of a partition may do beyond the usual.
+func notEnforcedIn(p *v1.Partition) string {
+	text := map[string]string{job.OpenNetwork: "egress", job.NodeNetwork: "egress,ports"}[p.Network]
+	if p.UserNamespaces {
+		text += ",namespaces"
+	}
+	return cmp.Or(strings.TrimPrefix(text, ","), "-")
 }
 
 func newMountCmd() *cobra.Command {
@@ -136,7 +168,7 @@ func newPartitionCmd() *cobra.Command {
 	var memory string
 	var share float64
 	c, put := siteKind{
-		name: "partition", short: "Say which hosts run batch jobs, and with which limits", sample: "batch", flags: "--nodes-with pool=batch --default",
+		name: "partition", short: "Say which nodes run batch jobs, and with which limits", sample: "batch", flags: "--nodes-with pool=batch --default",
 		required: []string{"nodes-with"},
 		build: func(name string) (_ *v1.Site, err error) {
 			p.Name, p.MaxTimeSeconds, p.MilliCpu = name, wholeSeconds(maxTime), int64(math.Round(share*1000))
@@ -146,15 +178,18 @@ func newPartitionCmd() *cobra.Command {
 		},
 		only: func(s *v1.Site) *v1.Site { return &v1.Site{Partitions: s.Partitions} },
 		table: func(w io.Writer, s *v1.Site) {
-			row(w, "NAME", "NODES WITH", "DEFAULT", "MAX TIME", "MEMORY PER CPU", "CPU SHARE", "RANK", "HERDS", "DOWN")
+			row(w, "NAME", "NODES WITH", "DEFAULT", "MAX TIME", "MEMORY PER CPU", "CPU SHARE", "RANK", "HERDS", "DOWN", "SYSTEM", "NOT ENFORCED")
 			for _, p := range s.Partitions {
 				row(w, p.Name, p.Selector, p.IsDefault, secondsText(p.MaxTimeSeconds), fmt.Sprint(p.MemoryPerCpu>>20, "Mi"), float64(p.MilliCpu)/1000,
-					classText(p.Class), cmp.Or(strings.Join(p.Herds, ","), "*"), p.Down)
+					classText(p.Class), cmp.Or(strings.Join(p.Herds, ","), "*"), p.Down, cmp.Or(p.System, "host"), notEnforcedIn(p))
 			}
 		},
 	}.commands()
 	f := put.Flags()
 	f.StringVar(&p.Selector, "nodes-with", "", "the `LABEL` of its nodes, KEY or KEY=VALUE")
+	f.StringVar(&p.System, "system", "", "the `SYSTEM` that its jobs see, which nodes that boot the image need (default: the folders of each host)")
+	f.StringVar(&p.Network, "network", "", "`open` lets jobs reach any address outside the cluster; node gives them whole nodes with their network")
+	f.BoolVar(&p.UserNamespaces, "user-namespaces", false, "let jobs make user namespaces, which Apptainer needs")
 	f.BoolVar(&p.IsDefault, "default", false, "use it for jobs that name no partition")
 	f.DurationVar(&maxTime, "max-time", 0, "the longest time limit; 0: none")
 	f.DurationVar(&defaultTime, "default-time", 0, "the time limit of jobs that give none (default: --max-time)")

@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/release"
+	"github.com/runink/runink/internal/system"
 )
 
 // artifactService answers ArtifactService.
@@ -137,9 +138,9 @@ func (s *artifactService) Upload(stream grpc.ClientStreamingServer[v1.UploadBlob
 }
 
 // mayOwn reports whether a caller's blobs may be a herd's: there is such a herd, or it is an operator
-// who uploads a release for nodes.
+// who uploads a release or a system for nodes.
 func mayOwn(v barn.View, p Principal, herd string) (bool, error) {
-	if herd == release.Owner {
+	if herd == release.Owner || herd == system.Owner {
 		return p.Role == OperatorRole, nil
 	}
 	_, ok, err := identity.ReadHerd(v, herd)
@@ -236,7 +237,7 @@ func (s *artifactService) mayRead(ctx context.Context, v barn.View, p Principal,
 		return hidden, false, err
 	case !p.IsNode():
 		return s.userMayRead(ctx, v, p, b, req.Run)
-	case b.OwnedBy(release.Owner):
+	case b.OwnedBy(release.Owner), b.OwnedBy(system.Owner):
 		return hidden, true, nil
 	}
 	ok, err = s.p.runs.Fetches(v, p.Name, req.Run, req.Digest)

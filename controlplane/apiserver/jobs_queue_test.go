@@ -121,8 +121,8 @@ func TestQueueRules(t *testing.T) {
 		})
 		q.must(second(q.jobs.Change(q.ctx(), &v1.ChangeJobRequest{CallerUid: ada, Id: long, Action: "update", Update: &v1.JobUpdate{TimeLimitSeconds: proto.Int64(60)}})))
 		q.becomes(long, "COMPLETED")
-		if _, err := q.jobs.Change(q.ctx(), &v1.ChangeJobRequest{CallerUid: ada, Id: running, Action: "update", Update: &v1.JobUpdate{TimeLimitSeconds: proto.Int64(60)}}); err == nil {
-			t.Error("the time limit of a running job was changed")
+		if _, err := q.jobs.Change(q.ctx(), &v1.ChangeJobRequest{CallerUid: ada, Id: running, Action: "update", Update: &v1.JobUpdate{TimeLimitSeconds: proto.Int64(2000)}}); err == nil {
+			t.Error("a user has raised the time limit of a running job")
 		}
 	})
 	q.sub(t, "limits", func(t *testing.T) {

@@ -79,6 +79,7 @@ func (s *session) desired(ctx context.Context) (*apiv1.DesiredState, error) {
 		return nil, err
 	}
 	d.Drain, d.AcknowledgedTo, d.LogBytes, d.LogReceiver = ns.Draining, to, keep.LogBytes, receiver.Address
+	d.SubmitHost = ns.Submits()
 	for _, k := range acked {
 		d.Acknowledged = append(d.Acknowledged, &apiv1.SliceKey{Run: k.Run, Slice: k.Slice, Epoch: k.Epoch})
 	}
@@ -233,7 +234,7 @@ func (s *session) peers(v barn.View) ([]*apiv1.Peer, error) {
 		if err != nil {
 			return nil, err
 		}
-		p := &apiv1.Peer{Node: m.Name, WireguardKey: m.WireGuard, Addresses: m.Addresses, Prefix: m.Prefix.String()}
+		p := &apiv1.Peer{Node: m.Name, WireguardKey: m.WireGuard, Addresses: m.Addresses, Prefix: m.Prefix.String(), SubmitHost: ns.Submits()}
 		if len(ns.Addresses) > 0 {
 			p.Addresses = ns.Addresses
 		}

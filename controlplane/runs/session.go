@@ -165,8 +165,13 @@ func (s *session) open(ctx context.Context, hello *apiv1.Hello) error {
 		Capacity: scheduler.ResourcesOf(hello.Capacity), NotEnforced: hello.NotEnforced, Failing: hello.Failing,
 		Addresses: hello.Addresses, WireGuard: hello.WireguardKey,
 	}
-	if hello.Jobs {
-		p.Labels = map[string]string{model.LabelJobs: "true"}
+	for label, has := range map[string]bool{model.LabelJobs: hello.Jobs, model.LabelSystems: hello.Systems, model.LabelHooks: hello.Systems && hello.Hooks} {
+		if has && p.Labels == nil {
+			p.Labels = map[string]string{}
+		}
+		if has {
+			p.Labels[label] = "true"
+		}
 	}
 	for _, st := range hello.Slices {
 		k := keyOf(st)

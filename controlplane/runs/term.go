@@ -228,6 +228,7 @@ type neighbours map[string]neighbour
 type neighbour struct {
 	draining bool
 	reach    string
+	submits  bool
 }
 
 // changed takes over a node's state and says whose DesiredState it may change.
@@ -237,10 +238,10 @@ func (n neighbours) changed(node string, e barn.Event) (self, others bool) {
 		delete(n, node)
 		return true, true
 	}
-	now := neighbour{ns.Draining, strings.Join(ns.Addresses, " ") + " " + string(ns.WireGuard)}
+	now := neighbour{ns.Draining, strings.Join(ns.Addresses, " ") + " " + string(ns.WireGuard), ns.Submits()}
 	was, had := n[node]
 	n[node] = now
-	return !had || was.draining != now.draining, !had || was.reach != now.reach
+	return !had || was.draining != now.draining, !had || was.reach != now.reach || was.submits != now.submits
 }
 
 func ignoreEnd(ctx context.Context, err error) error {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// payer names a sum of what is in use: that of a herd, of a QOS, of one user in a QOS, or (the zero value) of the cluster.
+// payer names a sum of what is in use: that of a herd, of a QOS, of one user, of one user in a QOS, or (the zero value) of the cluster.
 type payer struct{ herd, qos, user string }
 
 type charge struct {
@@ -34,15 +34,20 @@ func (l ledger) add(p *Placed, first bool, sign int64) {
 	if needs.Named != "" {
 		book(payer{}, Resources{Named: needs.Named}, 0)
 	}
-	if p.Job == nil || p.Job.QOS == "" {
+	if p.Job == nil {
 		return
 	}
 	var jobs int64
 	if needs.MilliCPU = 0; first {
 		jobs, needs.MilliCPU = 1, 1000*p.Job.CPUs
 	}
-	book(payer{qos: p.Job.QOS}, needs, jobs)
-	book(payer{qos: p.Job.QOS, user: p.Job.User}, needs, jobs)
+	if p.Job.User != "" {
+		book(payer{user: p.Job.User}, needs, jobs)
+	}
+	if p.Job.QOS != "" {
+		book(payer{qos: p.Job.QOS}, needs, jobs)
+		book(payer{qos: p.Job.QOS, user: p.Job.User}, needs, jobs)
+	}
 }
 
 func (w *work) inUse(who payer) charge {
@@ -117,11 +122,21 @@ func (w *work) overJobLimit(g *Group) (string, []Reason) {
 			return fmt.Sprintf("the job needs %s, and %s are free", r.Wanted, r.Available), []Reason{r}
 		}
 	}
+	needs.MilliCPU = 1000 * j.CPUs
+	if own, limited := policy.Users[j.User]; limited {
+		used := w.inUse(payer{user: j.User})
+		if own.Jobs > 0 && used.jobs >= own.Jobs {
+			return fmt.Sprintf("user %s may run %d jobs at once, and runs %d", j.User, own.Jobs, used.jobs),
+				[]Reason{{Dimension: OverOwnJobs, Wanted: "jobs 1", Available: fmt.Sprint("0 of ", own.Jobs)}}
+		}
+		if rs := beyond(OverOwnUse, needs, used.Resources, own.Running); rs != nil {
+			return fmt.Sprintf("the job needs %s, and the limit of user %s leaves %s", rs[0].Wanted, j.User, rs[0].Available), rs
+		}
+	}
 	if j.QOS == "" {
 		return "", nil
 	}
 	qos, user := policy.QOS[j.QOS], w.inUse(payer{qos: j.QOS, user: j.User})
-	needs.MilliCPU = 1000 * j.CPUs
 	if qos.JobsPerUser > 0 && user.jobs >= qos.JobsPerUser {
 		return fmt.Sprintf("QOS %s lets each user run %d jobs at once, and %s runs %d", j.QOS, qos.JobsPerUser, j.User, user.jobs),
 			[]Reason{{Dimension: OverUserJobs, Wanted: "jobs 1", Available: fmt.Sprint("0 of ", qos.JobsPerUser)}}

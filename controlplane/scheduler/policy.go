@@ -12,11 +12,12 @@ const Million = 1_000_000
 // submission, with backfill. A Policy is not changed after SetPolicy.
 type Policy struct {
 	Weights    Weights
-	CPUs       int64                `json:",omitempty"` // of the cluster, for the size of jobs
-	Partitions map[string]Class     `json:",omitempty"`
-	QOS        map[string]QOS       `json:",omitempty"`
-	Borrow     map[string]Resources `json:",omitempty"` // by herd: what its jobs may use beyond its quota
-	Licences   Named                `json:",omitempty"`
+	CPUs       int64                 `json:",omitempty"` // of the cluster, for the size of jobs
+	Partitions map[string]Class      `json:",omitempty"`
+	QOS        map[string]QOS        `json:",omitempty"`
+	Borrow     map[string]Resources  `json:",omitempty"` // by herd: what its jobs may use beyond its quota
+	Users      map[string]UserLimits `json:",omitempty"`
+	Licences   Named                 `json:",omitempty"`
 	// FairShare has the factors of users, by herd and user. The user "" stands for a herd's pipelines. Others have Million.
 	FairShare    map[string]map[string]int64 `json:",omitempty"`
 	Reservations []Reservation               `json:",omitempty"`
@@ -43,6 +44,12 @@ type QOS struct {
 	Class
 	JobsPerUser    int64
 	PerUser, Total Resources
+}
+
+// UserLimits bound the running jobs of one user, in the way of a QOS.
+type UserLimits struct {
+	Jobs    int64
+	Running Resources
 }
 
 // Reservation keeps nodes for the jobs that name it, from Start until End.

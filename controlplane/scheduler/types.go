@@ -109,6 +109,8 @@ const (
 	OverQuota    = "quota"
 	OverLicences = "licences"
 	OverUserJobs = "qos-user-jobs"
+	OverOwnJobs  = "user-jobs"
+	OverOwnUse   = "user"
 	OverUserUse  = "qos-user"
 	OverQOSUse   = "qos"
 	NotBegun     = "reservation-time"

@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/services/openlineage"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/controlplane/services/slicetokens"
+	"github.com/runink/runink/controlplane/services/systems"
 	"github.com/runink/runink/controlplane/services/traces"
 )
 
@@ -33,6 +34,7 @@ func All() []service.Definition {
 		openlineage.Service(),
 		site.Service(),
 		slicetokens.Service(),
+		systems.Service(),
 		traces.Service(),
 	}
 }

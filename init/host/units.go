@@ -95,7 +95,7 @@ ExecStart=%[2]s keeper --delegated --config %[3]s%[4]s
 Slice=%[5]s
 # The slices live in this unit's group, below the folder "herds": to stop or restart this unit
 # ends them, and the control plane is told.
-Delegate=cpu memory pids
+Delegate=cpu cpuset memory pids
 Restart=always
 RestartSec=1
 # It ends its slices itself, in order; what it leaves is killed.

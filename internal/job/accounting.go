@@ -29,7 +29,7 @@ func Total(j *v1.Job) *v1.JobShare {
 		all.Memory = j.Memory
 	}
 	for _, s := range j.Shares {
-		all.Memory += s.Memory
+		all.Memory, all.Tasks = all.Memory+s.Memory, all.Tasks+s.Tasks
 		for name, n := range s.Named {
 			all.Named[name] += n
 		}

@@ -41,5 +41,5 @@ const (
 
 // Commands returns the names of Slurm's commands, which the runink program answers to.
 func Commands() []string {
-	return []string{"sacct", "sacctmgr", "salloc", "sbatch", "scancel", "scontrol", "sinfo", "sprio", "squeue", "srun", "sshare", "sstat"}
+	return []string{"sacct", "sacctmgr", "salloc", "sbatch", "sbcast", "scancel", "scontrol", "sdiag", "seff", "sinfo", "sprio", "squeue", "sreport", "srun", "sshare", "sstat"}
 }

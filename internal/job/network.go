@@ -18,6 +18,12 @@ const (
 	EgressSocket = "@runink-egress"
 )
 
+// The networks that a partition can give to its jobs, beside one of their own.
+const (
+	OpenNetwork = "open"
+	NodeNetwork = "node"
+)
+
 // Forward makes a server outside the cluster reachable for programs that know no proxy, such as the clients of licence
 // servers. Inside the job its name resolves to a loopback address.
 type Forward struct {

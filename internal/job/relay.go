@@ -69,3 +69,11 @@ func Opening(recv func() (*v1.StepInput, error)) (*v1.StepInput, error) {
 	}
 	return first, nil
 }
+
+// NodesOf returns the node of each task of a step.
+func NodesOf(g *v1.StepGrant) (nodes []string) {
+	for _, t := range g.Tasks {
+		nodes = append(nodes, t.Node)
+	}
+	return nodes
+}

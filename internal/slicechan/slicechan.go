@@ -39,6 +39,8 @@ type Down struct {
 	Stop    *Stop    `json:"stop,omitempty"`
 	Signals []Signal `json:"signals,omitempty"`
 	Token   *Token   `json:"token,omitempty"`
+	// TimeLimit is that of a batch job, in seconds from its start; 0: none.
+	TimeLimit *int64 `json:"time_limit,omitempty"`
 }
 
 // Up is a message from the slice to the agent. Exactly one field beside Seq is set.

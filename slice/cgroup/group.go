@@ -82,6 +82,14 @@ func (g *Group) SetCPU(milli int64) error {
 	return g.m.Update(g.tree.resources(Limits{MilliCPU: milli}))
 }
 
+// Confine keeps the group on a list of processors, if the tree has the controller cpuset.
+func (g *Group) Confine(cpus string) error {
+	if cpus == "" || !g.tree.can("cpuset") {
+		return nil
+	}
+	return write(g.dir, "cpuset.cpus", cpus)
+}
+
 // Reserve gives the group a share of busy processors in proportion to milli, until Remove. The kernel weighs only siblings
 // against each other, so a herd weighs as much as its slices together.
 func (g *Group) Reserve(milli int64) error {

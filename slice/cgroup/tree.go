@@ -66,6 +66,10 @@ func Open(root string) (*Tree, error) {
 			want = append(want, c)
 		}
 	}
+	// Jobs are confined to their processors only where whoever owns the folders above has passed that on.
+	if given, err := words(filepath.Join(filepath.Dir(root), "cgroup.controllers")); err == nil && slices.Contains(given, "cpuset") && filepath.Dir(root) != mount {
+		want = append(want, "cpuset")
+	}
 	// From the mount point down to and including the root, so that herds can pass them on.
 	// A folder above the root that is not ours to write may have them enabled already; what
 	// counts is what arrives.

@@ -169,6 +169,12 @@ func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) (err error)
 			return fmt.Errorf("send the slice its spec: %w", err)
 		}
 	}
+	if s.group != nil {
+		if err := s.group.Confine(spec.CPUs); err != nil {
+			p.Abandon()
+			return err
+		}
+	}
 	// Before anything of the bundle runs, so that even a keeper that dies now reports it.
 	if err := put(rec); err != nil {
 		p.Abandon()

@@ -57,7 +57,7 @@ func (k *Keeper) shapeOf(l *LaunchSpec, files int) shape {
 	if k.cfg.ParkFor == 0 || !k.ownUsers || l.Net != nil || len(l.Secrets) > 0 || files > sandbox.MaxResumeFiles {
 		return shape{}
 	}
-	if h := l.Host; h != nil && (h.Root != 0 || slices.ContainsFunc(h.Mounts, func(m sandbox.Mount) bool { return m.FD != 0 })) {
+	if h := l.Host; h != nil && (h.Own || h.Root != 0 || slices.ContainsFunc(h.Mounts, func(m sandbox.Mount) bool { return m.FD != 0 })) {
 		return shape{}
 	}
 	var st unix.Stat_t

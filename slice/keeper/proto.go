@@ -53,6 +53,9 @@ type LaunchSpec struct {
 
 	Limits Limits `json:"limits"`
 
+	// CPUs are the only processors that the slice may run on, as in cpuset.cpus; empty: all.
+	CPUs string `json:"cpus,omitempty"`
+
 	// Net is nil for a slice without any network but its own loopback.
 	Net *Net `json:"net,omitempty"`
 

@@ -70,6 +70,12 @@ func (s *Source) Unpack(to *os.Root, room func(bytes int64) error) error {
 
 const layoutFile = "oci-layout"
 
+// IsLayout reports whether a folder is an OCI image layout.
+func IsLayout(folder string) bool {
+	_, err := os.Stat(path.Join(folder, layoutFile))
+	return err == nil
+}
+
 func (s *Source) readFolder(folder fs.FS) error {
 	if _, err := fs.Stat(folder, layoutFile); err == nil {
 		return s.readImage(func(name string) (io.ReadCloser, error) { return openRegular(folder, name) })

@@ -84,8 +84,11 @@ func judges(kind Kind) [][]bpf.Instruction {
 		}, routes, all[opening])
 		all[requesting] = oneOf(offArg1, slices.Concat(requests[:], programRequests[:]), errno(unix.ENOTTY))
 	}
-	if kind == GPUProgram {
+	if kind == GPUProgram || kind == NestingProgram {
 		all[requesting] = all[allowing]
+	}
+	if kind == NestingProgram { // A network of its own would open the kernel's packet filter to it.
+		all[cloning][1] = bpf.JumpIf{Cond: bpf.JumpBitsSet, Val: unix.CLONE_NEWNET, SkipTrue: 1}
 	}
 	return all
 }
@@ -112,6 +115,9 @@ func instructions(kind Kind) ([]bpf.Instruction, error) {
 	}
 	for _, nr := range calls {
 		of[nr] = allowing
+	}
+	if kind == NestingProgram {
+		of[unix.SYS_UNSHARE] = cloning
 	}
 	decision, err := decide(ranges(of), judges(kind))
 	if err != nil {

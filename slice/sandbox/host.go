@@ -18,6 +18,10 @@ type Host struct {
 	UID    uint32   `json:"uid"`
 	GID    uint32   `json:"gid"`
 	Groups []uint32 `json:"groups,omitempty"`
+	// Own makes UID and GID stand for the keeper's own user and group, without other groups. It is for a developer's machine.
+	Own bool `json:"own,omitempty"`
+	// System is a folder whose system folders take the place of the host's; empty: none.
+	System string `json:"system,omitempty"`
 	// Root is the descriptor of a detached mount that replaces the host's system folders; 0: none.
 	Root int `json:"root,omitempty"`
 	// Mounts appear at their own paths. A folder must come before the folders inside it.
@@ -27,6 +31,8 @@ type Host struct {
 	// Libraries are files of the host, which appear read-only in LibraryDir.
 	Libraries []string `json:"libraries,omitempty"`
 	Files     []File   `json:"files,omitempty"`
+	// NodeNetwork gives the slice the network namespace of the node.
+	NodeNetwork bool `json:"node_network,omitempty"`
 	// Hosts replaces the content of /etc/hosts, unless it is empty.
 	Hosts string `json:"hosts,omitempty"`
 }
@@ -63,6 +69,9 @@ func (h *Host) Validate(first, end int) error {
 	for _, f := range h.Files {
 		paths = append(paths, f.Path)
 	}
+	if h.System != "" {
+		paths = append(paths, h.System)
+	}
 	for _, p := range paths {
 		if !path.IsAbs(p) || path.Clean(p) != p || p == "/" || strings.ContainsRune(p, 0) {
 			return fmt.Errorf("%q is not an absolute path below /", p)
@@ -75,6 +84,8 @@ func (h *Host) Validate(first, end int) error {
 	}
 	return nil
 }
+
+func (s *Spec) ownsNetwork() bool { return s.Netns == nil && (s.Host == nil || !s.Host.NodeNetwork) }
 
 func (h *Host) gids() []uint32 {
 	return slices.Compact(slices.Sorted(slices.Values(append([]uint32{h.GID}, h.Groups...))))

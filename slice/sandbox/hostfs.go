@@ -11,13 +11,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/runink/runink/internal/system"
 	"github.com/runink/runink/netpol"
 )
-
-// systemFolders hold a distribution's programs and settings.
-func systemFolders() []string {
-	return []string{"/bin", "/etc", "/lib", "/lib32", "/lib64", "/opt", "/sbin", "/usr"}
-}
 
 // sysFolders returns the parts of /sys that a slice sees: the topology of the processors, and where GPU libraries look for cards.
 func sysFolders(h *Host) []string {
@@ -43,7 +39,7 @@ type placed struct {
 // the host is out of sight. /proc comes last, because it leads to the keeper's memory until the program is executed.
 func (b *builder) hostFilesystems() {
 	h := b.s.Host
-	system, links := b.systemMounts()
+	folders, links := b.systemMounts()
 	own := b.ownMounts()
 	proc := b.newFS("proc")
 	b.setAttr("flags of /proc", proc, safe|unix.MOUNT_ATTR_NOEXEC)
@@ -56,7 +52,12 @@ func (b *builder) hostFilesystems() {
 
 	dev, sys := b.newFolders(), b.newFolders()
 	b.place(placed{tree: dev, at: "/dev"}, placed{tree: sys, at: "/sys"})
-	b.place(system...)
+	b.place(folders...)
+	if b.s.CgroupFD >= 0 { // Runtimes and MPI libraries read their processors and memory there. The slice sees only its own group.
+		group := b.newFS("cgroup2")
+		b.setAttr("flags of the cgroup", group, safe|unix.MOUNT_ATTR_NOEXEC|unix.MOUNT_ATTR_RDONLY)
+		b.place(placed{tree: group, at: "/sys/fs/cgroup"})
+	}
 	for _, l := range append(links, b.ownLinks()...) {
 		b.makeFolders(path.Dir(l.name))
 		b.do("make "+l.name, unix.SYS_SYMLINK, b.text(l.target), b.text(l.name))
@@ -82,16 +83,18 @@ func (b *builder) newFolders() value {
 type link struct{ name, target string }
 
 func (b *builder) systemMounts() (mounts []placed, links []link) {
-	folders := sysFolders(b.s.Host)
-	if b.s.Host.Root == 0 {
-		folders = append(folders, systemFolders()...)
-	}
-	for _, dir := range folders {
-		if target, err := os.Readlink(dir); err == nil {
-			links = append(links, link{dir, target})
-		} else if !errors.Is(err, fs.ErrNotExist) {
-			mounts = append(mounts, b.folder(Mount{Path: dir, ReadOnly: true}))
+	take := func(root string, folders []string) {
+		for _, dir := range folders {
+			if target, err := os.Readlink(root + dir); err == nil {
+				links = append(links, link{dir, target})
+			} else if !errors.Is(err, fs.ErrNotExist) {
+				m := b.folder(Mount{Path: root + dir, ReadOnly: true})
+				mounts = append(mounts, placed{tree: m.tree, at: dir})
+			}
 		}
+	}
+	if take("", sysFolders(b.s.Host)); b.s.Host.Root == 0 {
+		take(b.s.Host.System, system.Folders())
 	}
 	return mounts, links
 }
@@ -136,6 +139,11 @@ func (b *builder) ownLinks() []link {
 	names := []string{"lo"}
 	if b.s.Netns != nil {
 		names = append(names, netpol.SliceDevice)
+	} else if b.s.Host.NodeNetwork {
+		cards, _ := filepath.Glob("/sys/class/net/*/device") // it fails only for a bad pattern
+		for _, card := range cards {
+			names = append(names, path.Base(path.Dir(card)))
+		}
 	}
 	for _, name := range names {
 		b.makeFolders("/sys/devices/virtual/net/" + name)
@@ -196,7 +204,7 @@ func (b *builder) extendFiles() {
 		{Path: "/etc/profile", After: "\nPATH=" + BundleDir + "/bin:$PATH\n"}, // it replaces the PATH of login shells
 	}
 	for i, f := range append(always, b.s.Host.Files...) {
-		if _, err := os.Lstat(f.Path); err != nil && b.s.Host.Root == 0 {
+		if _, err := os.Lstat(b.s.Host.System + f.Path); err != nil && b.s.Host.Root == 0 {
 			continue
 		}
 		what, name := "extend "+f.Path, fmt.Sprint(dir, "/", i)

@@ -48,7 +48,7 @@ type Spec struct {
 	// only the caller's own user, for a keeper that is not root.
 	ID int
 
-	// Host is nil for a slice that sees nothing of the node. It needs an ID.
+	// Host is nil for a slice that sees nothing of the node. It needs an ID, unless it is Own.
 	Host *Host
 
 	Bundle string   // folder of the node
@@ -173,7 +173,7 @@ func (l *Launcher) Start(s *Spec) (*Process, error) {
 	if filter == nil {
 		return nil, fmt.Errorf("%q is no kind of slice", s.Kind)
 	}
-	if s.Host != nil && s.ID == 0 {
+	if s.Host != nil && s.ID == 0 && !s.Host.Own {
 		return nil, errors.New("only a keeper that is root can run programs as a user of the host")
 	}
 	for name := range s.Secrets {
@@ -238,7 +238,7 @@ func (l *Launcher) clone(s *Spec, process *Process) error {
 		p.clone.flags |= unix.CLONE_INTO_CGROUP
 		p.clone.cgroup = uint64(s.CgroupFD)
 	}
-	if s.Netns == nil {
+	if s.ownsNetwork() {
 		p.clone.flags |= unix.CLONE_NEWNET
 	}
 	netns := -1 // its number, for the job is not over when Start is, and the file may be closed then

@@ -19,19 +19,40 @@ const Program Kind = "program"
 // GPUProgram is a Program that may make any request of ioctl(2), because the drivers of GPUs have hundreds of their own.
 const GPUProgram Kind = "gpu-program"
 
+// NestingProgram is a GPUProgram that may also make namespaces other than those of the network, and mount in them.
+const NestingProgram Kind = "nesting-program"
+
 // allowed lists the system calls of each kind, those that limited judges by an argument apart. All
 // others fail: those in privileged with EPERM, and the rest with ENOSYS, on which libraries use an
 // older call. A new kind of slice gets a list of its own, so that a wider one widens no other.
 var allowed = map[Kind][]uint32{
-	Pipeline: pipelineCalls, Program: programCalls, GPUProgram: programCalls,
+	Pipeline: pipelineCalls, Program: programCalls, GPUProgram: programCalls, NestingProgram: nestingCalls,
 }
 
-// Numerical libraries place memory on NUMA nodes, and databases use asynchronous I/O. MPI libraries copy large messages
-// between processes, which the kernel allows only within the slice's pid namespace and user.
+// nestingCalls need capabilities, which a slice has only in a user namespace that it has made.
+var nestingCalls = slices.Concat(programCalls, []uint32{
+	unix.SYS_MOUNT, unix.SYS_UMOUNT2, unix.SYS_PIVOT_ROOT, unix.SYS_CHROOT, unix.SYS_MOVE_MOUNT, unix.SYS_OPEN_TREE, unix.SYS_FSOPEN,
+	unix.SYS_FSCONFIG, unix.SYS_FSMOUNT, unix.SYS_FSPICK, unix.SYS_MOUNT_SETATTR, unix.SYS_SETNS, unix.SYS_SETHOSTNAME, unix.SYS_SETGROUPS,
+})
+
+// programCalls are what an ordinary user may call, unless it could harm another job or the node. The kernel confines each of
+// them to the slice's pid namespace and user. Keyrings are left out because all jobs of a user would share them, and
+// io_uring because its requests pass by this filter.
 var programCalls = slices.Concat(pipelineCalls, []uint32{
-	unix.SYS_MBIND, unix.SYS_GET_MEMPOLICY, unix.SYS_SET_MEMPOLICY, unix.SYS_TEE, unix.SYS_IOPRIO_GET,
-	unix.SYS_IO_SETUP, unix.SYS_IO_DESTROY, unix.SYS_IO_SUBMIT, unix.SYS_IO_CANCEL, unix.SYS_IO_GETEVENTS,
-	unix.SYS_PROCESS_VM_READV, unix.SYS_PROCESS_VM_WRITEV,
+	// memory
+	unix.SYS_MBIND, unix.SYS_GET_MEMPOLICY, unix.SYS_SET_MEMPOLICY, unix.SYS_SET_MEMPOLICY_HOME_NODE, unix.SYS_MIGRATE_PAGES, unix.SYS_MOVE_PAGES,
+	unix.SYS_REMAP_FILE_PAGES, unix.SYS_PKEY_ALLOC, unix.SYS_PKEY_FREE, unix.SYS_PKEY_MPROTECT, unix.SYS_FUTEX_WAITV,
+	// files
+	unix.SYS_TEE, unix.SYS_VMSPLICE, unix.SYS_SYNC, unix.SYS_SYNCFS, unix.SYS_NAME_TO_HANDLE_AT, unix.SYS_SETFSUID, unix.SYS_SETFSGID,
+	unix.SYS_IO_SETUP, unix.SYS_IO_DESTROY, unix.SYS_IO_SUBMIT, unix.SYS_IO_CANCEL, unix.SYS_IO_GETEVENTS, unix.SYS_IO_PGETEVENTS,
+	// Scheduling: without capabilities and with RLIMIT_RTPRIO at 0, a process can only lower its own rank.
+	unix.SYS_SCHED_SETSCHEDULER, unix.SYS_SCHED_SETPARAM, unix.SYS_SCHED_SETATTR, unix.SYS_SCHED_RR_GET_INTERVAL,
+	unix.SYS_IOPRIO_GET, unix.SYS_IOPRIO_SET,
+	// debuggers, sanitizers, profilers and MPI libraries
+	unix.SYS_PTRACE, unix.SYS_PROCESS_VM_READV, unix.SYS_PROCESS_VM_WRITEV, unix.SYS_KCMP, unix.SYS_PIDFD_GETFD, unix.SYS_PERSONALITY,
+	unix.SYS_PERF_EVENT_OPEN,
+	// Without capabilities, these only read the clock's state.
+	unix.SYS_ADJTIMEX, unix.SYS_CLOCK_ADJTIME,
 })
 
 var pipelineCalls = []uint32{
@@ -132,12 +153,14 @@ var privileged = [...]uint32{
 // others reach drivers, which are a large part of the kernel.
 var requests = [...]uint32{unix.TCGETS, unix.TIOCGWINSZ, unix.TIOCINQ, unix.TIOCOUTQ, fionbio, fioclex, fionclex}
 
-// programRequests are further requests of the kind Program: it uses its pseudo-terminals, and reads its network interfaces.
+// programRequests are further requests of the kind Program: it uses its pseudo-terminals and its counters of
+// perf_event_open(2), and reads its network interfaces.
 var programRequests = [...]uint32{
 	unix.TCSETS, unix.TCSETSW, unix.TCSETSF, unix.TCGETS2, unix.TCSETS2, unix.TCSETSW2, unix.TCSETSF2, unix.TCFLSH, unix.TCXONC, unix.TCSBRK,
 	unix.TIOCSWINSZ, unix.TIOCGPGRP, unix.TIOCSPGRP, unix.TIOCGSID, unix.TIOCSCTTY, unix.TIOCNOTTY, unix.TIOCGPTN, unix.TIOCSPTLCK, unix.TIOCGPTPEER,
 	unix.SIOCGIFCONF, unix.SIOCGIFNAME, unix.SIOCGIFINDEX, unix.SIOCGIFFLAGS, unix.SIOCGIFADDR, unix.SIOCGIFNETMASK, unix.SIOCGIFBRDADDR,
 	unix.SIOCGIFHWADDR, unix.SIOCGIFMTU,
+	unix.PERF_EVENT_IOC_ENABLE, unix.PERF_EVENT_IOC_DISABLE, unix.PERF_EVENT_IOC_RESET, unix.PERF_EVENT_IOC_ID, unix.PERF_EVENT_IOC_SET_OUTPUT,
 }
 
 // Of asm-generic/ioctls.h, which package unix does not have.

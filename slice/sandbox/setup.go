@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"strconv"
@@ -35,19 +36,21 @@ func compile(s *Spec, fds []uintptr, bundle int, filter []unix.SockFilter) *prog
 	b.exactly(1)
 
 	b.section = "become root of the user namespace"
-	if s.Host != nil {
-		b.hostGroups() // before the mounts, whose paths may be open to one of these groups only
-	} else if s.ID != 0 {
-		b.do("groups", unix.SYS_SETGROUPS, num(0), num(0))
+	if h := s.Host; h == nil || !h.Own { // Otherwise the namespace has only the slice's user, with all capabilities so far.
+		if h != nil {
+			b.hostGroups() // before the mounts, whose paths may be open to one of these groups only
+		} else if s.ID != 0 {
+			b.do("groups", unix.SYS_SETGROUPS, num(0), num(0))
+		}
+		b.do("gid", unix.SYS_SETRESGID, num(0), num(0), num(0))
+		b.do("uid", unix.SYS_SETRESUID, num(0), num(0), num(0))
 	}
-	b.do("gid", unix.SYS_SETRESGID, num(0), num(0), num(0))
-	b.do("uid", unix.SYS_SETRESUID, num(0), num(0), num(0))
 	b.section = ""
 	b.do("session", unix.SYS_SETSID)
 	// Not among the clone flags: clone makes the namespace with the *parent's* cgroup as its
 	// root, and the slice would read its own path, herd and run, relative to it.
 	b.do("cgroup namespace", unix.SYS_UNSHARE, num(unix.CLONE_NEWCGROUP))
-	if s.Netns == nil {
+	if s.ownsNetwork() {
 		b.loopback()
 	}
 	b.filesystems()
@@ -202,13 +205,12 @@ type rlimit struct {
 // rlimits bound what no cgroup does.
 func rlimits(s *Spec) []rlimit {
 	l := []rlimit{
-		{unix.RLIMIT_CORE, 0},
 		{unix.RLIMIT_MSGQUEUE, 0},
 		{unix.RLIMIT_NICE, 0},
 		{unix.RLIMIT_RTPRIO, 0},
 	}
 	if s.Host == nil { // a user's programs keep the limits of the keeper's unit
-		l = append(l, rlimit{unix.RLIMIT_NOFILE, 4096}, rlimit{unix.RLIMIT_MEMLOCK, 64 << 10})
+		l = append(l, rlimit{unix.RLIMIT_CORE, 0}, rlimit{unix.RLIMIT_NOFILE, 4096}, rlimit{unix.RLIMIT_MEMLOCK, 64 << 10})
 	}
 	if s.FileBytes > 0 {
 		l = append(l, rlimit{unix.RLIMIT_FSIZE, uint64(s.FileBytes)})
@@ -230,7 +232,9 @@ func idMap(first, self int) string {
 // mapIDs gives a new process its users and groups.
 func mapIDs(pid, id int, h *Host) error {
 	uids, gids := idMap(id, os.Geteuid()), idMap(id, os.Getegid())
-	if h != nil {
+	if h != nil && h.Own {
+		uids, gids = fmt.Sprintln(h.UID, os.Geteuid(), 1), fmt.Sprintln(h.GID, os.Getegid(), 1)
+	} else if h != nil {
 		uids, gids = hostMap(id, h.UID), hostMap(id, h.gids()...)
 	}
 	dir := "/proc/" + strconv.Itoa(pid)

@@ -10,8 +10,13 @@ import (
 	"os/exec"
 	"unsafe"
 
+	"github.com/diskfs/go-diskfs/filesystem/ext4"
 	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/internal/nodedisk"
 )
+
+const mke2fs = "/sbin/mke2fs"
 
 // ScratchBytes returns how much of a disk a scratch folder of that size takes, with the tables of its file system.
 func ScratchBytes(size int64) int64 { return (size + size/32 + 8<<20) &^ 4095 }
@@ -20,19 +25,22 @@ func ScratchBytes(size int64) int64 { return (size + size/32 + 8<<20) &^ 4095 }
 // that should have no name. The kernel encrypts contents and names (fscrypt) with a random key, which only the kernel
 // keeps, and only while the folder is mounted.
 func Scratch(ctx context.Context, disk *os.File, size int64, u User) (mount *os.File, err error) {
-	if err := unix.Fallocate(int(disk.Fd()), 0, 0, ScratchBytes(size)); err != nil {
-		return nil, fmt.Errorf("reserve %d MiB: %w", size>>20, err)
+	// In memory, any signal undoes a call, so each one takes a small part.
+	const part = 8 << 20
+	for done, all := int64(0), ScratchBytes(size); done < all; {
+		if err := unix.Fallocate(int(disk.Fd()), 0, done, min(max(part, all/1024), all-done)); err == nil {
+			done += max(part, all/1024)
+		} else if err != unix.EINTR {
+			return nil, fmt.Errorf("reserve %d MiB: %w", size>>20, err)
+		}
 	}
 	loop, err := newLoop(disk)
 	if err != nil {
 		return nil, fmt.Errorf("make a loop device: %w", err)
 	}
 	defer loop.Close()
-	// Without a journal and spare blocks, because nothing here has to survive a crash.
-	mkfs := exec.CommandContext(ctx, "/sbin/mke2fs", "-q", "-t", "ext4", "-T", "default", "-b", "4096", "-i", "16384", "-m", "0",
-		"-O", "encrypt,^has_journal,^resize_inode", "-E", "nodiscard,lazy_itable_init=1", loop.Name())
-	if out, err := mkfs.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("mke2fs of the package e2fsprogs: %w: %s", err, bytes.TrimSpace(out))
+	if err := format(ctx, loop, disk, ScratchBytes(size)); err != nil {
+		return nil, err
 	}
 	err = inNamespace(context.Background(), func() error {
 		if err := enterNew("ext4", "source="+loop.Name(), "noinit_itable", "nobarrier"); err != nil {
@@ -52,6 +60,22 @@ func Scratch(ctx context.Context, disk *os.File, size int64, u User) (mount *os.
 		return err
 	})
 	return mount, err
+}
+
+// format makes a file system without a journal and spare blocks, because nothing there has to survive a crash. Where there is
+// mke2fs it is used, because it leaves the tables of a large disk unwritten.
+func format(ctx context.Context, loop, disk *os.File, size int64) error {
+	mkfs := exec.CommandContext(ctx, mke2fs, "-q", "-t", "ext4", "-T", "default", "-b", "4096", "-i", "16384", "-m", "0",
+		"-O", "encrypt,^has_journal,^resize_inode", "-E", "nodiscard,lazy_itable_init=1", loop.Name())
+	out, err := mkfs.CombinedOutput()
+	if errors.Is(err, os.ErrNotExist) {
+		features := []ext4.FeatureOpt{ext4.WithFeatureEncryptInodes(true), ext4.WithFeatureHasJournal(false)}
+		err = errors.Join(nodedisk.MakeExt4(disk, size, ext4.Params{SectorsPerBlock: 8, Features: features}), disk.Sync())
+	}
+	if err != nil {
+		return fmt.Errorf("make its file system: %w %s", err, bytes.TrimSpace(out))
+	}
+	return nil
 }
 
 // newLoop returns a block device for a file. The device goes away with its last user.

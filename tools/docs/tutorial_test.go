@@ -109,7 +109,7 @@ func firstTerminal(t *testing.T, dir string, env []string) (config string, end f
 	}
 	lines := bufio.NewScanner(out)
 	for lines.Scan() && !strings.HasPrefix(lines.Text(), "Ctrl-C ends it") {
-		if after, ok := strings.CutPrefix(strings.TrimSpace(lines.Text()), "export "); ok {
+		if after, ok := strings.CutPrefix(strings.TrimSpace(lines.Text()), "export "); ok && config == "" {
 			config = after
 		}
 	}

@@ -75,11 +75,16 @@ touch /run/boot_id
 mkdir /run/proc
 mount -t proc proc /run/proc
 mount --bind /run/boot_id /proc/sys/kernel/random/boot_id
+hostname "$3"
+if [ -e /dev/fuse ]; then mknod -m 666 /run/fuse c 10 229; mount --bind /run/fuse /dev/fuse; fi
+{ echo 127.0.0.1 localhost; echo ::1 localhost; for i in $(seq 30); do echo 10.77.0.$i n$i; done; } >/run/hosts
+chmod 644 /run/hosts
+mount --bind /run/hosts /etc/hosts
 `
 
 // in prepares a command in the node's namespaces.
 func (n *Node) in(ctx context.Context, args ...string) *exec.Cmd {
-	enter := []string{"--target", strconv.Itoa(n.holder.Process.Pid), "--mount", "--net", "--", "setpriv", "--bounding-set", without, "--"}
+	enter := []string{"--target", strconv.Itoa(n.holder.Process.Pid), "--mount", "--net", "--uts", "--", "setpriv", "--bounding-set", without, "--"}
 	cmd := exec.CommandContext(ctx, "nsenter", append(enter, args...)...)
 	cmd.Env = append(os.Environ(), clockEnv+"="+n.clockFile())
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -100,12 +105,12 @@ func (n *Node) plug(ctx context.Context, disk string, number int) error {
 		return err
 	}
 	n.holder = exec.Command("sleep", "infinity")
-	n.holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
+	n.holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS | syscall.CLONE_NEWUTS, Pdeathsig: syscall.SIGKILL}
 	if err := n.holder.Start(); err != nil {
 		return err
 	}
 	n.cgroup = fmt.Sprintf("netcluster-%d-%s", os.Getpid(), n.Name)
-	if out, err := n.in(ctx, "sh", "-c", mounts, "mounts", disk, n.cgroup).CombinedOutput(); err != nil {
+	if out, err := n.in(ctx, "sh", "-c", mounts, "mounts", disk, n.cgroup, n.Name).CombinedOutput(); err != nil {
 		return fmt.Errorf("mounts of %s: %w\n%s", n.Name, err, out)
 	}
 	name := fmt.Sprintf("port%d", number)

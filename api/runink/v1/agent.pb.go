@@ -213,8 +213,10 @@ type Hello struct {
 	// What this node was told to do beside its work and does not, one sentence each.
 	Failing       []string `protobuf:"bytes,11,rep,name=failing,proto3" json:"failing,omitempty"`
 	Program       *Program `protobuf:"bytes,12,opt,name=program,proto3" json:"program,omitempty"`
-	Jobs          bool     `protobuf:"varint,13,opt,name=jobs,proto3" json:"jobs,omitempty"` // it can run batch jobs
-	Gpus          []string `protobuf:"bytes,14,rep,name=gpus,proto3" json:"gpus,omitempty"`  // the type of each GPU, such as h100; the position is the number of the GPU
+	Jobs          bool     `protobuf:"varint,13,opt,name=jobs,proto3" json:"jobs,omitempty"`       // it can run batch jobs on its own folders
+	Systems       bool     `protobuf:"varint,15,opt,name=systems,proto3" json:"systems,omitempty"` // it can run batch jobs on systems
+	Hooks         bool     `protobuf:"varint,16,opt,name=hooks,proto3" json:"hooks,omitempty"`     // it runs the hooks of systems
+	Gpus          []string `protobuf:"bytes,14,rep,name=gpus,proto3" json:"gpus,omitempty"`        // the type of each GPU, such as h100; the position is the number of the GPU
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -329,6 +331,20 @@ func (x *Hello) GetProgram() *Program {
 func (x *Hello) GetJobs() bool {
 	if x != nil {
 		return x.Jobs
+	}
+	return false
+}
+
+func (x *Hello) GetSystems() bool {
+	if x != nil {
+		return x.Systems
+	}
+	return false
+}
+
+func (x *Hello) GetHooks() bool {
+	if x != nil {
+		return x.Hooks
 	}
 	return false
 }
@@ -1493,6 +1509,7 @@ type DesiredState struct {
 	AcknowledgedTo uint64 `protobuf:"varint,6,opt,name=acknowledged_to,json=acknowledgedTo,proto3" json:"acknowledged_to,omitempty"`
 	LogBytes       int64  `protobuf:"varint,7,opt,name=log_bytes,json=logBytes,proto3" json:"log_bytes,omitempty"`         // how much the node keeps of the logs of ended slices; 0: 256 MiB
 	LogReceiver    string `protobuf:"bytes,8,opt,name=log_receiver,json=logReceiver,proto3" json:"log_receiver,omitempty"` // where the node sends logs, fluent://host:port; empty: nowhere
+	SubmitHost     bool   `protobuf:"varint,9,opt,name=submit_host,json=submitHost,proto3" json:"submit_host,omitempty"`   // users log in to this node
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1583,6 +1600,13 @@ func (x *DesiredState) GetLogReceiver() string {
 	return ""
 }
 
+func (x *DesiredState) GetSubmitHost() bool {
+	if x != nil {
+		return x.SubmitHost
+	}
+	return false
+}
+
 type SliceKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
@@ -1650,6 +1674,7 @@ type Peer struct {
 	WireguardKey  []byte                 `protobuf:"bytes,2,opt,name=wireguard_key,json=wireguardKey,proto3" json:"wireguard_key,omitempty"`
 	Addresses     []string               `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	Prefix        string                 `protobuf:"bytes,4,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	SubmitHost    bool                   `protobuf:"varint,5,opt,name=submit_host,json=submitHost,proto3" json:"submit_host,omitempty"` // users log in to it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1710,6 +1735,13 @@ func (x *Peer) GetPrefix() string {
 		return x.Prefix
 	}
 	return ""
+}
+
+func (x *Peer) GetSubmitHost() bool {
+	if x != nil {
+		return x.SubmitHost
+	}
+	return false
 }
 
 type SliceAssignment struct {
@@ -2871,7 +2903,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\tforgotten\x18\x05 \x01(\v2\x14.runink.v1.ForgottenH\x00R\tforgottenB\t\n" +
 	"\amessage\"4\n" +
 	"\tForgotten\x12'\n" +
-	"\x0facknowledged_to\x18\x01 \x01(\x04R\x0eacknowledgedTo\"\xaf\x03\n" +
+	"\x0facknowledged_to\x18\x01 \x01(\x04R\x0eacknowledgedTo\"\xdf\x03\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x18\n" +
@@ -2884,7 +2916,9 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x06slices\x18\t \x03(\v2\x16.runink.v1.SliceStatusR\x06slices\x12\x18\n" +
 	"\afailing\x18\v \x03(\tR\afailing\x12,\n" +
 	"\aprogram\x18\f \x01(\v2\x12.runink.v1.ProgramR\aprogram\x12\x12\n" +
-	"\x04jobs\x18\r \x01(\bR\x04jobs\x12\x12\n" +
+	"\x04jobs\x18\r \x01(\bR\x04jobs\x12\x18\n" +
+	"\asystems\x18\x0f \x01(\bR\asystems\x12\x14\n" +
+	"\x05hooks\x18\x10 \x01(\bR\x05hooks\x12\x12\n" +
 	"\x04gpus\x18\x0e \x03(\tR\x04gpusJ\x04\b\n" +
 	"\x10\v\"\xde\x01\n" +
 	"\tHeartbeat\x12\x10\n" +
@@ -2990,7 +3024,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x0fclock_confirmed\x18\x04 \x01(\bR\x0eclockConfirmed\x12 \n" +
 	"\vauthorities\x18\x05 \x01(\x04R\vauthorities\"\x1d\n" +
 	"\tStatusAck\x12\x10\n" +
-	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xbd\x02\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xde\x02\n" +
 	"\fDesiredState\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x122\n" +
 	"\x06slices\x18\x02 \x03(\v2\x1a.runink.v1.SliceAssignmentR\x06slices\x12%\n" +
@@ -2999,16 +3033,20 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\facknowledged\x18\x05 \x03(\v2\x13.runink.v1.SliceKeyR\facknowledged\x12'\n" +
 	"\x0facknowledged_to\x18\x06 \x01(\x04R\x0eacknowledgedTo\x12\x1b\n" +
 	"\tlog_bytes\x18\a \x01(\x03R\blogBytes\x12!\n" +
-	"\flog_receiver\x18\b \x01(\tR\vlogReceiver\"H\n" +
+	"\flog_receiver\x18\b \x01(\tR\vlogReceiver\x12\x1f\n" +
+	"\vsubmit_host\x18\t \x01(\bR\n" +
+	"submitHost\"H\n" +
 	"\bSliceKey\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x14\n" +
 	"\x05slice\x18\x02 \x01(\tR\x05slice\x12\x14\n" +
-	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\"u\n" +
+	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\"\x96\x01\n" +
 	"\x04Peer\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
 	"\rwireguard_key\x18\x02 \x01(\fR\fwireguardKey\x12\x1c\n" +
 	"\taddresses\x18\x03 \x03(\tR\taddresses\x12\x16\n" +
-	"\x06prefix\x18\x04 \x01(\tR\x06prefix\"\x99\a\n" +
+	"\x06prefix\x18\x04 \x01(\tR\x06prefix\x12\x1f\n" +
+	"\vsubmit_host\x18\x05 \x01(\bR\n" +
+	"submitHost\"\x99\a\n" +
 	"\x0fSliceAssignment\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\x05R\x06region\x12\x12\n" +

@@ -28,7 +28,7 @@ type JobSpec struct {
 	state                   protoimpl.MessageState `protogen:"open.v1"`
 	Name                    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                                                            // for people
 	Herd                    string                 `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"`                                                                            // Slurm's account; empty: the user's first herd
-	Partition               string                 `protobuf:"bytes,3,opt,name=partition,proto3" json:"partition,omitempty"`                                                                  // empty: the default partition
+	Partition               string                 `protobuf:"bytes,3,opt,name=partition,proto3" json:"partition,omitempty"`                                                                  // empty: the default partition; of several with commas, the cluster keeps the one where it waits or runs
 	Tasks                   int32                  `protobuf:"varint,4,opt,name=tasks,proto3" json:"tasks,omitempty"`                                                                         // 0: not given, which is one
 	CpusPerTask             int32                  `protobuf:"varint,5,opt,name=cpus_per_task,json=cpusPerTask,proto3" json:"cpus_per_task,omitempty"`                                        // 0: not given, which is one
 	Memory                  int64                  `protobuf:"varint,6,opt,name=memory,proto3" json:"memory,omitempty"`                                                                       // bytes on each node; 0: by memory_per_cpu; -1: all of the node
@@ -71,9 +71,12 @@ type JobSpec struct {
 	Scratch    int64  `protobuf:"varint,51,opt,name=scratch,proto3" json:"scratch,omitempty"`       // bytes of encrypted disk at /tmp on each node
 	Allocation bool   `protobuf:"varint,60,opt,name=allocation,proto3" json:"allocation,omitempty"` // it has no script, as a job of salloc; set by the cluster
 	// Bytes for each GPU. A node on which the job has GPUs gets these instead of the partition's default.
-	MemoryPerGpu  int64 `protobuf:"varint,70,opt,name=memory_per_gpu,json=memoryPerGpu,proto3" json:"memory_per_gpu,omitempty"`
-	CpusPerGpu    int32 `protobuf:"varint,71,opt,name=cpus_per_gpu,json=cpusPerGpu,proto3" json:"cpus_per_gpu,omitempty"` // a node gives it at least so many CPUs for each GPU
-	MinCpus       int32 `protobuf:"varint,72,opt,name=min_cpus,json=minCpus,proto3" json:"min_cpus,omitempty"`            // each node gives it at least so many CPUs
+	MemoryPerGpu int64 `protobuf:"varint,70,opt,name=memory_per_gpu,json=memoryPerGpu,proto3" json:"memory_per_gpu,omitempty"`
+	CpusPerGpu   int32 `protobuf:"varint,71,opt,name=cpus_per_gpu,json=cpusPerGpu,proto3" json:"cpus_per_gpu,omitempty"` // a node gives it at least so many CPUs for each GPU
+	MinCpus      int32 `protobuf:"varint,72,opt,name=min_cpus,json=minCpus,proto3" json:"min_cpus,omitempty"`            // each node gives it at least so many CPUs
+	// When mail is sent. ARRAY_TASKS sends it for each element instead of the whole array.
+	MailOn        []string `protobuf:"bytes,80,rep,name=mail_on,json=mailOn,proto3" json:"mail_on,omitempty"`
+	MailTo        string   `protobuf:"bytes,81,opt,name=mail_to,json=mailTo,proto3" json:"mail_to,omitempty"` // addresses or names with commas; empty: the user's name
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -409,6 +412,20 @@ func (x *JobSpec) GetMinCpus() int32 {
 	return 0
 }
 
+func (x *JobSpec) GetMailOn() []string {
+	if x != nil {
+		return x.MailOn
+	}
+	return nil
+}
+
+func (x *JobSpec) GetMailTo() string {
+	if x != nil {
+		return x.MailTo
+	}
+	return ""
+}
+
 type JobDependency struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`          // as in Slurm
@@ -540,6 +557,7 @@ type JobScript struct {
 	Kind          string `protobuf:"bytes,10,opt,name=kind,proto3" json:"kind,omitempty"`
 	Terminal      bool   `protobuf:"varint,11,opt,name=terminal,proto3" json:"terminal,omitempty"`                          // the program gets a terminal
 	AwaitAttach   bool   `protobuf:"varint,12,opt,name=await_attach,json=awaitAttach,proto3" json:"await_attach,omitempty"` // the program starts when somebody has attached to the job, or after a minute
+	Key           []byte `protobuf:"bytes,13,opt,name=key,proto3" json:"key,omitempty"`                                     // by which the job's processes know each other on the network of its nodes; set by the cluster
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -621,6 +639,13 @@ func (x *JobScript) GetAwaitAttach() bool {
 		return x.AwaitAttach
 	}
 	return false
+}
+
+func (x *JobScript) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
 }
 
 type SubmitJobRequest struct {
@@ -710,7 +735,8 @@ func (x *SubmitJobRequest) GetDryRun() bool {
 
 type SubmitJobResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"` // of the job or array; 0 after a dry run
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`        // of the job or array; 0 after a dry run
+	Notice        string                 `protobuf:"bytes,2,opt,name=notice,proto3" json:"notice,omitempty"` // for people: what the job asks for and does not get
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -750,6 +776,13 @@ func (x *SubmitJobResponse) GetId() uint64 {
 		return x.Id
 	}
 	return 0
+}
+
+func (x *SubmitJobResponse) GetNotice() string {
+	if x != nil {
+		return x.Notice
+	}
+	return ""
 }
 
 type SubmitManyJobsRequest struct {
@@ -799,6 +832,7 @@ func (x *SubmitManyJobsRequest) GetJobs() []*SubmitJobRequest {
 type SubmitManyJobsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ids           []uint64               `protobuf:"varint,1,rep,packed,name=ids,proto3" json:"ids,omitempty"` // in the order of the request; 0: not accepted, and Submit with the same request says why
+	Notices       []string               `protobuf:"bytes,2,rep,name=notices,proto3" json:"notices,omitempty"` // in the same order, as in SubmitJobResponse
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -836,6 +870,13 @@ func (*SubmitManyJobsResponse) Descriptor() ([]byte, []int) {
 func (x *SubmitManyJobsResponse) GetIds() []uint64 {
 	if x != nil {
 		return x.Ids
+	}
+	return nil
+}
+
+func (x *SubmitManyJobsResponse) GetNotices() []string {
+	if x != nil {
+		return x.Notices
 	}
 	return nil
 }
@@ -1992,16 +2033,18 @@ func (x *ChangeJobRequest) GetUpdate() *JobUpdate {
 	return nil
 }
 
-// JobUpdate replaces the fields of a JobSpec that it sets. The last four can change only before the job has started.
+// JobUpdate replaces the fields of a JobSpec that it sets. Partition, QOS, nice value and dependencies can change only
+// before the job has started. After that, only an operator can raise the time limit.
 type JobUpdate struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Name             *string                `protobuf:"bytes,1,opt,name=name,proto3,oneof" json:"name,omitempty"`                                                    // for people
 	Comment          *string                `protobuf:"bytes,2,opt,name=comment,proto3,oneof" json:"comment,omitempty"`                                              // for people
 	Throttle         *int32                 `protobuf:"varint,3,opt,name=throttle,proto3,oneof" json:"throttle,omitempty"`                                           // of an array
-	TimeLimitSeconds *int64                 `protobuf:"varint,4,opt,name=time_limit_seconds,json=timeLimitSeconds,proto3,oneof" json:"time_limit_seconds,omitempty"` // 0: the default
+	TimeLimitSeconds *int64                 `protobuf:"varint,4,opt,name=time_limit_seconds,json=timeLimitSeconds,proto3,oneof" json:"time_limit_seconds,omitempty"` // 0: the default; from an operator, none
 	Partition        *string                `protobuf:"bytes,5,opt,name=partition,proto3,oneof" json:"partition,omitempty"`                                          // where it waits
 	Qos              *string                `protobuf:"bytes,6,opt,name=qos,proto3,oneof" json:"qos,omitempty"`                                                      // one of its account's
 	Nice             *int32                 `protobuf:"varint,7,opt,name=nice,proto3,oneof" json:"nice,omitempty"`                                                   // is subtracted from its priority
+	Dependencies     *JobDependencies       `protobuf:"bytes,8,opt,name=dependencies,proto3" json:"dependencies,omitempty"`                                          // replace all that it had
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -2085,6 +2128,74 @@ func (x *JobUpdate) GetNice() int32 {
 	return 0
 }
 
+func (x *JobUpdate) GetDependencies() *JobDependencies {
+	if x != nil {
+		return x.Dependencies
+	}
+	return nil
+}
+
+// JobDependencies has the fields of JobSpec that say what a job waits for.
+type JobDependencies struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	List          []*JobDependency       `protobuf:"bytes,1,rep,name=list,proto3" json:"list,omitempty"`            // empty: none
+	Any           bool                   `protobuf:"varint,2,opt,name=any,proto3" json:"any,omitempty"`             // one of them is enough
+	Singleton     bool                   `protobuf:"varint,3,opt,name=singleton,proto3" json:"singleton,omitempty"` // it also waits for earlier jobs of the same user and name
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobDependencies) Reset() {
+	*x = JobDependencies{}
+	mi := &file_runink_v1_job_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobDependencies) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobDependencies) ProtoMessage() {}
+
+func (x *JobDependencies) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobDependencies.ProtoReflect.Descriptor instead.
+func (*JobDependencies) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *JobDependencies) GetList() []*JobDependency {
+	if x != nil {
+		return x.List
+	}
+	return nil
+}
+
+func (x *JobDependencies) GetAny() bool {
+	if x != nil {
+		return x.Any
+	}
+	return false
+}
+
+func (x *JobDependencies) GetSingleton() bool {
+	if x != nil {
+		return x.Singleton
+	}
+	return false
+}
+
 type ChangeJobResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2093,7 +2204,7 @@ type ChangeJobResponse struct {
 
 func (x *ChangeJobResponse) Reset() {
 	*x = ChangeJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[23]
+	mi := &file_runink_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2105,7 +2216,7 @@ func (x *ChangeJobResponse) String() string {
 func (*ChangeJobResponse) ProtoMessage() {}
 
 func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[23]
+	mi := &file_runink_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2118,7 +2229,7 @@ func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobResponse.ProtoReflect.Descriptor instead.
 func (*ChangeJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 type ListPartitionsRequest struct {
@@ -2130,7 +2241,7 @@ type ListPartitionsRequest struct {
 
 func (x *ListPartitionsRequest) Reset() {
 	*x = ListPartitionsRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[24]
+	mi := &file_runink_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2142,7 +2253,7 @@ func (x *ListPartitionsRequest) String() string {
 func (*ListPartitionsRequest) ProtoMessage() {}
 
 func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[24]
+	mi := &file_runink_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2155,7 +2266,7 @@ func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListPartitionsRequest) GetCallerUid() uint32 {
@@ -2181,7 +2292,7 @@ type ListPartitionsResponse struct {
 
 func (x *ListPartitionsResponse) Reset() {
 	*x = ListPartitionsResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[25]
+	mi := &file_runink_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2193,7 +2304,7 @@ func (x *ListPartitionsResponse) String() string {
 func (*ListPartitionsResponse) ProtoMessage() {}
 
 func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[25]
+	mi := &file_runink_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2206,7 +2317,7 @@ func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListPartitionsResponse) GetPartitions() []*PartitionNodes {
@@ -2275,7 +2386,7 @@ type PartitionNodes struct {
 
 func (x *PartitionNodes) Reset() {
 	*x = PartitionNodes{}
-	mi := &file_runink_v1_job_proto_msgTypes[26]
+	mi := &file_runink_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2287,7 +2398,7 @@ func (x *PartitionNodes) String() string {
 func (*PartitionNodes) ProtoMessage() {}
 
 func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[26]
+	mi := &file_runink_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2300,7 +2411,7 @@ func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionNodes.ProtoReflect.Descriptor instead.
 func (*PartitionNodes) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PartitionNodes) GetPartition() *Partition {
@@ -2337,7 +2448,7 @@ type JobNode struct {
 
 func (x *JobNode) Reset() {
 	*x = JobNode{}
-	mi := &file_runink_v1_job_proto_msgTypes[27]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2349,7 +2460,7 @@ func (x *JobNode) String() string {
 func (*JobNode) ProtoMessage() {}
 
 func (x *JobNode) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[27]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2362,7 +2473,7 @@ func (x *JobNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobNode.ProtoReflect.Descriptor instead.
 func (*JobNode) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *JobNode) GetName() string {
@@ -2459,7 +2570,7 @@ type JobPrioritiesRequest struct {
 
 func (x *JobPrioritiesRequest) Reset() {
 	*x = JobPrioritiesRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[28]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2471,7 +2582,7 @@ func (x *JobPrioritiesRequest) String() string {
 func (*JobPrioritiesRequest) ProtoMessage() {}
 
 func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[28]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2484,7 +2595,7 @@ func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesRequest.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *JobPrioritiesRequest) GetCallerUid() uint32 {
@@ -2512,7 +2623,7 @@ type JobPrioritiesResponse struct {
 
 func (x *JobPrioritiesResponse) Reset() {
 	*x = JobPrioritiesResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[29]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2524,7 +2635,7 @@ func (x *JobPrioritiesResponse) String() string {
 func (*JobPrioritiesResponse) ProtoMessage() {}
 
 func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[29]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2537,7 +2648,7 @@ func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesResponse.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *JobPrioritiesResponse) GetWeights() *PriorityWeights {
@@ -2583,7 +2694,7 @@ type JobPriority struct {
 
 func (x *JobPriority) Reset() {
 	*x = JobPriority{}
-	mi := &file_runink_v1_job_proto_msgTypes[30]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2595,7 +2706,7 @@ func (x *JobPriority) String() string {
 func (*JobPriority) ProtoMessage() {}
 
 func (x *JobPriority) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[30]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2608,7 +2719,7 @@ func (x *JobPriority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPriority.ProtoReflect.Descriptor instead.
 func (*JobPriority) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *JobPriority) GetId() uint64 {
@@ -2718,7 +2829,7 @@ type FairShare struct {
 
 func (x *FairShare) Reset() {
 	*x = FairShare{}
-	mi := &file_runink_v1_job_proto_msgTypes[31]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2730,7 +2841,7 @@ func (x *FairShare) String() string {
 func (*FairShare) ProtoMessage() {}
 
 func (x *FairShare) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[31]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2743,7 +2854,7 @@ func (x *FairShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FairShare.ProtoReflect.Descriptor instead.
 func (*FairShare) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *FairShare) GetHerd() string {
@@ -2805,7 +2916,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2817,7 +2928,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2830,7 +2941,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ExplainJobRequest) GetCallerUid() uint32 {
@@ -2860,7 +2971,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[33]
+	mi := &file_runink_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2872,7 +2983,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[33]
+	mi := &file_runink_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2885,7 +2996,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ExplainJobResponse) GetSummary() string {
@@ -2932,7 +3043,7 @@ type LaunchJobRequest struct {
 
 func (x *LaunchJobRequest) Reset() {
 	*x = LaunchJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[34]
+	mi := &file_runink_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2944,7 +3055,7 @@ func (x *LaunchJobRequest) String() string {
 func (*LaunchJobRequest) ProtoMessage() {}
 
 func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[34]
+	mi := &file_runink_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2957,7 +3068,7 @@ func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchJobRequest.ProtoReflect.Descriptor instead.
 func (*LaunchJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LaunchJobRequest) GetKey() *SliceKey {
@@ -2968,24 +3079,31 @@ func (x *LaunchJobRequest) GetKey() *SliceKey {
 }
 
 type JobLaunch struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Job           *Job                   `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`                          // with its node
-	Script        *JobScript             `protobuf:"bytes,2,opt,name=script,proto3" json:"script,omitempty"`                    // what to run
-	User          *User                  `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`                        // as whom
-	Mounts        []*Mount               `protobuf:"bytes,4,rep,name=mounts,proto3" json:"mounts,omitempty"`                    // what it sees, by path
-	Cluster       string                 `protobuf:"bytes,5,opt,name=cluster,proto3" json:"cluster,omitempty"`                  // its name
-	Share         int32                  `protobuf:"varint,6,opt,name=share,proto3" json:"share,omitempty"`                     // the position of this node in job.shares
-	Addresses     []string               `protobuf:"bytes,7,rep,name=addresses,proto3" json:"addresses,omitempty"`              // of the job's slices, in the order of job.shares
-	Gpus          []int32                `protobuf:"varint,8,rep,packed,name=gpus,proto3" json:"gpus,omitempty"`                // the numbers of this node's GPUs that the job has; the agent sets them
-	Egress        []string               `protobuf:"bytes,20,rep,name=egress,proto3" json:"egress,omitempty"`                   // the herd's allow-list; the agent sets it
-	AmdGpus       bool                   `protobuf:"varint,21,opt,name=amd_gpus,json=amdGpus,proto3" json:"amd_gpus,omitempty"` // the job's GPUs on this node are AMD's; the agent sets it
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Job            *Job                   `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`                                               // with its node
+	Script         *JobScript             `protobuf:"bytes,2,opt,name=script,proto3" json:"script,omitempty"`                                         // what to run
+	User           *User                  `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`                                             // as whom
+	Mounts         []*Mount               `protobuf:"bytes,4,rep,name=mounts,proto3" json:"mounts,omitempty"`                                         // what it sees, by path
+	Cluster        string                 `protobuf:"bytes,5,opt,name=cluster,proto3" json:"cluster,omitempty"`                                       // its name
+	Share          int32                  `protobuf:"varint,6,opt,name=share,proto3" json:"share,omitempty"`                                          // the position of this node in job.shares
+	Addresses      []string               `protobuf:"bytes,7,rep,name=addresses,proto3" json:"addresses,omitempty"`                                   // of the job's slices, in the order of job.shares
+	Gpus           []int32                `protobuf:"varint,8,rep,packed,name=gpus,proto3" json:"gpus,omitempty"`                                     // the numbers of this node's GPUs that the job has; the agent sets them
+	Egress         []string               `protobuf:"bytes,20,rep,name=egress,proto3" json:"egress,omitempty"`                                        // the herd's allow-list; the agent sets it
+	AmdGpus        bool                   `protobuf:"varint,21,opt,name=amd_gpus,json=amdGpus,proto3" json:"amd_gpus,omitempty"`                      // the job's GPUs on this node are AMD's; the agent sets it
+	Groups         []*Group               `protobuf:"bytes,23,rep,name=groups,proto3" json:"groups,omitempty"`                                        // those of the user that have a recorded name
+	MemoryPerCpu   int64                  `protobuf:"varint,24,opt,name=memory_per_cpu,json=memoryPerCpu,proto3" json:"memory_per_cpu,omitempty"`     // bytes, of its partition
+	System         *SystemVersion         `protobuf:"bytes,22,opt,name=system,proto3" json:"system,omitempty"`                                        // that it sees; unset: the folders of the host
+	OwnCpus        bool                   `protobuf:"varint,25,opt,name=own_cpus,json=ownCpus,proto3" json:"own_cpus,omitempty"`                      // its partition gives each job processors of its own
+	Cpus           []int32                `protobuf:"varint,26,rep,packed,name=cpus,proto3" json:"cpus,omitempty"`                                    // the numbers of those on this node; the agent sets them; empty: it shares all
+	Network        string                 `protobuf:"bytes,27,opt,name=network,proto3" json:"network,omitempty"`                                      // as in Partition
+	UserNamespaces bool                   `protobuf:"varint,28,opt,name=user_namespaces,json=userNamespaces,proto3" json:"user_namespaces,omitempty"` // as in Partition
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *JobLaunch) Reset() {
 	*x = JobLaunch{}
-	mi := &file_runink_v1_job_proto_msgTypes[35]
+	mi := &file_runink_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2997,7 +3115,7 @@ func (x *JobLaunch) String() string {
 func (*JobLaunch) ProtoMessage() {}
 
 func (x *JobLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[35]
+	mi := &file_runink_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3010,7 +3128,7 @@ func (x *JobLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLaunch.ProtoReflect.Descriptor instead.
 func (*JobLaunch) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *JobLaunch) GetJob() *Job {
@@ -3083,11 +3201,228 @@ func (x *JobLaunch) GetAmdGpus() bool {
 	return false
 }
 
+func (x *JobLaunch) GetGroups() []*Group {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *JobLaunch) GetMemoryPerCpu() int64 {
+	if x != nil {
+		return x.MemoryPerCpu
+	}
+	return 0
+}
+
+func (x *JobLaunch) GetSystem() *SystemVersion {
+	if x != nil {
+		return x.System
+	}
+	return nil
+}
+
+func (x *JobLaunch) GetOwnCpus() bool {
+	if x != nil {
+		return x.OwnCpus
+	}
+	return false
+}
+
+func (x *JobLaunch) GetCpus() []int32 {
+	if x != nil {
+		return x.Cpus
+	}
+	return nil
+}
+
+func (x *JobLaunch) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *JobLaunch) GetUserNamespaces() bool {
+	if x != nil {
+		return x.UserNamespaces
+	}
+	return false
+}
+
+type VouchRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // that has asked the caller for a connection
+	Uid           uint32                 `protobuf:"varint,2,opt,name=uid,proto3" json:"uid,omitempty"`  // in whose name
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VouchRequest) Reset() {
+	*x = VouchRequest{}
+	mi := &file_runink_v1_job_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VouchRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VouchRequest) ProtoMessage() {}
+
+func (x *VouchRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VouchRequest.ProtoReflect.Descriptor instead.
+func (*VouchRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *VouchRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *VouchRequest) GetUid() uint32 {
+	if x != nil {
+		return x.Uid
+	}
+	return 0
+}
+
+type VouchResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VouchResponse) Reset() {
+	*x = VouchResponse{}
+	mi := &file_runink_v1_job_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VouchResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VouchResponse) ProtoMessage() {}
+
+func (x *VouchResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VouchResponse.ProtoReflect.Descriptor instead.
+func (*VouchResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{38}
+}
+
+type DrainCallerRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"` // for people
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainCallerRequest) Reset() {
+	*x = DrainCallerRequest{}
+	mi := &file_runink_v1_job_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainCallerRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainCallerRequest) ProtoMessage() {}
+
+func (x *DrainCallerRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainCallerRequest.ProtoReflect.Descriptor instead.
+func (*DrainCallerRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *DrainCallerRequest) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+type DrainCallerResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainCallerResponse) Reset() {
+	*x = DrainCallerResponse{}
+	mi := &file_runink_v1_job_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainCallerResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainCallerResponse) ProtoMessage() {}
+
+func (x *DrainCallerResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainCallerResponse.ProtoReflect.Descriptor instead.
+func (*DrainCallerResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{40}
+}
+
 var File_runink_v1_job_proto protoreflect.FileDescriptor
 
 const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/run.proto\x1a\x14runink/v1/site.proto\"\xc4\x0f\n" +
+	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/run.proto\x1a\x14runink/v1/site.proto\x1a\x17runink/v1/systems.proto\"\xd2\x10\n" +
 	"\aJobSpec\x12\x1e\n" +
 	"\x04name\x18\x01 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x01\x18\x80\bR\x04name\x12\x12\n" +
@@ -3140,7 +3475,10 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x0ememory_per_gpu\x18F \x01(\x03B\x0e\xbaH\v\"\t\x18\x80\x80\x80\x80\x80 (\x00R\fmemoryPerGpu\x12-\n" +
 	"\fcpus_per_gpu\x18G \x01(\x05B\v\xbaH\b\x1a\x06\x18\x80\x80\x04(\x00R\n" +
 	"cpusPerGpu\x12&\n" +
-	"\bmin_cpus\x18H \x01(\x05B\v\xbaH\b\x1a\x06\x18\x80\x80\x04(\x00R\aminCpus\x1a:\n" +
+	"\bmin_cpus\x18H \x01(\x05B\v\xbaH\b\x1a\x06\x18\x80\x80\x04(\x00R\aminCpus\x12i\n" +
+	"\amail_on\x18P \x03(\tBP\xbaHM\x92\x01J\x10\b\"FrDR\x05BEGINR\x03ENDR\x04FAILR\aREQUEUER\n" +
+	"TIME_LIMITR\x0eINVALID_DEPENDR\vARRAY_TASKSR\x06mailOn\x12!\n" +
+	"\amail_to\x18Q \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x06mailTo\x1a:\n" +
 	"\fPerNodeEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a:\n" +
@@ -3159,7 +3497,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\tJobSignal\x12!\n" +
 	"\x06number\x18\x01 \x01(\x05B\t\xbaH\x06\x1a\x04\x18@(\x01R\x06number\x122\n" +
 	"\x0ebefore_seconds\x18\x02 \x01(\x03B\v\xbaH\b\"\x06\x18\xff\xff\x03(\x00R\rbeforeSeconds\x12\x14\n" +
-	"\x05batch\x18\x03 \x01(\bR\x05batch\"\xd6\x01\n" +
+	"\x05batch\x18\x03 \x01(\bR\x05batch\"\xe8\x01\n" +
 	"\tJobScript\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\fR\x04text\x12\x12\n" +
 	"\x04args\x18\x02 \x03(\fR\x04args\x12\x10\n" +
@@ -3169,7 +3507,8 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	" \x01(\tB\x1c\xbaH\x19r\x17R\x00R\aprogramR\n" +
 	"allocationR\x04kind\x12\x1a\n" +
 	"\bterminal\x18\v \x01(\bR\bterminal\x12!\n" +
-	"\fawait_attach\x18\f \x01(\bR\vawaitAttach\"\xec\x01\n" +
+	"\fawait_attach\x18\f \x01(\bR\vawaitAttach\x12\x10\n" +
+	"\x03key\x18\r \x01(\fR\x03key\"\xec\x01\n" +
 	"\x10SubmitJobRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1d\n" +
@@ -3178,14 +3517,16 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x04spec\x18\x03 \x01(\v2\x12.runink.v1.JobSpecB\x06\xbaH\x03\xc8\x01\x01R\x04spec\x124\n" +
 	"\x06script\x18\x04 \x01(\v2\x14.runink.v1.JobScriptB\x06\xbaH\x03\xc8\x01\x01R\x06script\x12\x12\n" +
 	"\x04hold\x18\x05 \x01(\bR\x04hold\x12\x17\n" +
-	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"#\n" +
+	"\adry_run\x18\x06 \x01(\bR\x06dryRun\";\n" +
 	"\x11SubmitJobResponse\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\"T\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
+	"\x06notice\x18\x02 \x01(\tR\x06notice\"T\n" +
 	"\x15SubmitManyJobsRequest\x12;\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x1b.runink.v1.SubmitJobRequestB\n" +
-	"\xbaH\a\x92\x01\x04\b\x01\x10@R\x04jobs\"*\n" +
+	"\xbaH\a\x92\x01\x04\b\x01\x10@R\x04jobs\"D\n" +
 	"\x16SubmitManyJobsResponse\x12\x10\n" +
-	"\x03ids\x18\x01 \x03(\x04R\x03ids\"\xff\x06\n" +
+	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x18\n" +
+	"\anotices\x18\x02 \x03(\tR\anotices\"\xff\x06\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x19\n" +
 	"\barray_id\x18\x02 \x01(\x04R\aarrayId\x12\x18\n" +
@@ -3296,7 +3637,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x06signal\x18\x06 \x01(\x05B\t\xbaH\x06\x1a\x04\x18@(\x00R\x06signal\x12\x1b\n" +
 	"\tto_script\x18\a \x01(\bR\btoScript\x12\x19\n" +
 	"\bto_steps\x18\b \x01(\bR\atoSteps\x12,\n" +
-	"\x06update\x18\t \x01(\v2\x14.runink.v1.JobUpdateR\x06update\"\xf9\x02\n" +
+	"\x06update\x18\t \x01(\v2\x14.runink.v1.JobUpdateR\x06update\"\xb9\x03\n" +
 	"\tJobUpdate\x12#\n" +
 	"\x04name\x18\x01 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x01\x18\x80\bH\x00R\x04name\x88\x01\x01\x12'\n" +
@@ -3306,7 +3647,8 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\"\b\x18\x80\x86\xb0\x96\x01(\x00H\x03R\x10timeLimitSeconds\x88\x01\x01\x12!\n" +
 	"\tpartition\x18\x05 \x01(\tH\x04R\tpartition\x88\x01\x01\x12\x15\n" +
 	"\x03qos\x18\x06 \x01(\tH\x05R\x03qos\x88\x01\x01\x12 \n" +
-	"\x04nice\x18\a \x01(\x05B\a\xbaH\x04\x1a\x02(\x00H\x06R\x04nice\x88\x01\x01B\a\n" +
+	"\x04nice\x18\a \x01(\x05B\a\xbaH\x04\x1a\x02(\x00H\x06R\x04nice\x88\x01\x01\x12>\n" +
+	"\fdependencies\x18\b \x01(\v2\x1a.runink.v1.JobDependenciesR\fdependenciesB\a\n" +
 	"\x05_nameB\n" +
 	"\n" +
 	"\b_commentB\v\n" +
@@ -3315,7 +3657,11 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"_partitionB\x06\n" +
 	"\x04_qosB\a\n" +
-	"\x05_nice\"\x13\n" +
+	"\x05_nice\"z\n" +
+	"\x0fJobDependencies\x127\n" +
+	"\x04list\x18\x01 \x03(\v2\x18.runink.v1.JobDependencyB\t\xbaH\x06\x92\x01\x03\x10\x80 R\x04list\x12\x10\n" +
+	"\x03any\x18\x02 \x01(\bR\x03any\x12\x1c\n" +
+	"\tsingleton\x18\x03 \x01(\bR\tsingleton\"\x13\n" +
 	"\x11ChangeJobResponse\"6\n" +
 	"\x15ListPartitionsRequest\x12\x1d\n" +
 	"\n" +
@@ -3405,7 +3751,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\bpriority\x18\x04 \x01(\v2\x16.runink.v1.JobPriorityR\bpriority\x124\n" +
 	"\areasons\x18\x05 \x03(\v2\x1a.runink.v1.PlacementReasonR\areasons\"A\n" +
 	"\x10LaunchJobRequest\x12-\n" +
-	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyB\x06\xbaH\x03\xc8\x01\x01R\x03key\"\xbf\x02\n" +
+	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyB\x06\xbaH\x03\xc8\x01\x01R\x03key\"\xb3\x04\n" +
 	"\tJobLaunch\x12 \n" +
 	"\x03job\x18\x01 \x01(\v2\x0e.runink.v1.JobR\x03job\x12,\n" +
 	"\x06script\x18\x02 \x01(\v2\x14.runink.v1.JobScriptR\x06script\x12#\n" +
@@ -3416,7 +3762,21 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\taddresses\x18\a \x03(\tR\taddresses\x12\x12\n" +
 	"\x04gpus\x18\b \x03(\x05R\x04gpus\x12\x16\n" +
 	"\x06egress\x18\x14 \x03(\tR\x06egress\x12\x19\n" +
-	"\bamd_gpus\x18\x15 \x01(\bR\aamdGpus2\xb7\x06\n" +
+	"\bamd_gpus\x18\x15 \x01(\bR\aamdGpus\x12(\n" +
+	"\x06groups\x18\x17 \x03(\v2\x10.runink.v1.GroupR\x06groups\x12$\n" +
+	"\x0ememory_per_cpu\x18\x18 \x01(\x03R\fmemoryPerCpu\x120\n" +
+	"\x06system\x18\x16 \x01(\v2\x18.runink.v1.SystemVersionR\x06system\x12\x19\n" +
+	"\bown_cpus\x18\x19 \x01(\bR\aownCpus\x12\x12\n" +
+	"\x04cpus\x18\x1a \x03(\x05R\x04cpus\x12\x18\n" +
+	"\anetwork\x18\x1b \x01(\tR\anetwork\x12'\n" +
+	"\x0fuser_namespaces\x18\x1c \x01(\bR\x0euserNamespaces\"?\n" +
+	"\fVouchRequest\x12\x1d\n" +
+	"\x04node\x18\x01 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18?R\x04node\x12\x10\n" +
+	"\x03uid\x18\x02 \x01(\rR\x03uid\"\x0f\n" +
+	"\rVouchResponse\"6\n" +
+	"\x12DrainCallerRequest\x12 \n" +
+	"\x06reason\x18\x01 \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x06reason\"\x15\n" +
+	"\x13DrainCallerResponse2\xc1\a\n" +
 	"\n" +
 	"JobService\x12C\n" +
 	"\x06Submit\x12\x1b.runink.v1.SubmitJobRequest\x1a\x1c.runink.v1.SubmitJobResponse\x12Q\n" +
@@ -3432,7 +3792,9 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"Priorities\x12\x1f.runink.v1.JobPrioritiesRequest\x1a .runink.v1.JobPrioritiesResponse\x12F\n" +
 	"\aExplain\x12\x1c.runink.v1.ExplainJobRequest\x1a\x1d.runink.v1.ExplainJobResponse\x12;\n" +
-	"\x06Launch\x12\x1b.runink.v1.LaunchJobRequest\x1a\x14.runink.v1.JobLaunch2[\n" +
+	"\x06Launch\x12\x1b.runink.v1.LaunchJobRequest\x1a\x14.runink.v1.JobLaunch\x12L\n" +
+	"\vDrainCaller\x12\x1d.runink.v1.DrainCallerRequest\x1a\x1e.runink.v1.DrainCallerResponse\x12:\n" +
+	"\x05Vouch\x12\x17.runink.v1.VouchRequest\x1a\x18.runink.v1.VouchResponse2[\n" +
 	"\x10JobStreamService\x12G\n" +
 	"\x06Submit\x12\x1b.runink.v1.SubmitJobRequest\x1a\x1c.runink.v1.SubmitJobResponse(\x010\x01B1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
@@ -3448,7 +3810,7 @@ func file_runink_v1_job_proto_rawDescGZIP() []byte {
 	return file_runink_v1_job_proto_rawDescData
 }
 
-var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_runink_v1_job_proto_goTypes = []any{
 	(*JobSpec)(nil),                // 0: runink.v1.JobSpec
 	(*JobDependency)(nil),          // 1: runink.v1.JobDependency
@@ -3473,126 +3835,141 @@ var file_runink_v1_job_proto_goTypes = []any{
 	(*ReportUsageResponse)(nil),    // 20: runink.v1.ReportUsageResponse
 	(*ChangeJobRequest)(nil),       // 21: runink.v1.ChangeJobRequest
 	(*JobUpdate)(nil),              // 22: runink.v1.JobUpdate
-	(*ChangeJobResponse)(nil),      // 23: runink.v1.ChangeJobResponse
-	(*ListPartitionsRequest)(nil),  // 24: runink.v1.ListPartitionsRequest
-	(*ListPartitionsResponse)(nil), // 25: runink.v1.ListPartitionsResponse
-	(*PartitionNodes)(nil),         // 26: runink.v1.PartitionNodes
-	(*JobNode)(nil),                // 27: runink.v1.JobNode
-	(*JobPrioritiesRequest)(nil),   // 28: runink.v1.JobPrioritiesRequest
-	(*JobPrioritiesResponse)(nil),  // 29: runink.v1.JobPrioritiesResponse
-	(*JobPriority)(nil),            // 30: runink.v1.JobPriority
-	(*FairShare)(nil),              // 31: runink.v1.FairShare
-	(*ExplainJobRequest)(nil),      // 32: runink.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),     // 33: runink.v1.ExplainJobResponse
-	(*LaunchJobRequest)(nil),       // 34: runink.v1.LaunchJobRequest
-	(*JobLaunch)(nil),              // 35: runink.v1.JobLaunch
-	nil,                            // 36: runink.v1.JobSpec.PerNodeEntry
-	nil,                            // 37: runink.v1.JobSpec.PerTaskEntry
-	nil,                            // 38: runink.v1.JobSpec.PerJobEntry
-	nil,                            // 39: runink.v1.JobShare.NamedEntry
-	nil,                            // 40: runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	nil,                            // 41: runink.v1.JobNode.LabelsEntry
-	nil,                            // 42: runink.v1.JobNode.NamedEntry
-	nil,                            // 43: runink.v1.JobNode.AllocatedNamedEntry
-	(*timestamppb.Timestamp)(nil),  // 44: google.protobuf.Timestamp
-	(*Usage)(nil),                  // 45: runink.v1.Usage
-	(*SliceKey)(nil),               // 46: runink.v1.SliceKey
-	(*User)(nil),                   // 47: runink.v1.User
-	(*Reservation)(nil),            // 48: runink.v1.Reservation
-	(*Licence)(nil),                // 49: runink.v1.Licence
-	(*JobAccount)(nil),             // 50: runink.v1.JobAccount
-	(*QOS)(nil),                    // 51: runink.v1.QOS
-	(*Partition)(nil),              // 52: runink.v1.Partition
-	(*PriorityWeights)(nil),        // 53: runink.v1.PriorityWeights
-	(*PlacementReason)(nil),        // 54: runink.v1.PlacementReason
-	(*Mount)(nil),                  // 55: runink.v1.Mount
+	(*JobDependencies)(nil),        // 23: runink.v1.JobDependencies
+	(*ChangeJobResponse)(nil),      // 24: runink.v1.ChangeJobResponse
+	(*ListPartitionsRequest)(nil),  // 25: runink.v1.ListPartitionsRequest
+	(*ListPartitionsResponse)(nil), // 26: runink.v1.ListPartitionsResponse
+	(*PartitionNodes)(nil),         // 27: runink.v1.PartitionNodes
+	(*JobNode)(nil),                // 28: runink.v1.JobNode
+	(*JobPrioritiesRequest)(nil),   // 29: runink.v1.JobPrioritiesRequest
+	(*JobPrioritiesResponse)(nil),  // 30: runink.v1.JobPrioritiesResponse
+	(*JobPriority)(nil),            // 31: runink.v1.JobPriority
+	(*FairShare)(nil),              // 32: runink.v1.FairShare
+	(*ExplainJobRequest)(nil),      // 33: runink.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),     // 34: runink.v1.ExplainJobResponse
+	(*LaunchJobRequest)(nil),       // 35: runink.v1.LaunchJobRequest
+	(*JobLaunch)(nil),              // 36: runink.v1.JobLaunch
+	(*VouchRequest)(nil),           // 37: runink.v1.VouchRequest
+	(*VouchResponse)(nil),          // 38: runink.v1.VouchResponse
+	(*DrainCallerRequest)(nil),     // 39: runink.v1.DrainCallerRequest
+	(*DrainCallerResponse)(nil),    // 40: runink.v1.DrainCallerResponse
+	nil,                            // 41: runink.v1.JobSpec.PerNodeEntry
+	nil,                            // 42: runink.v1.JobSpec.PerTaskEntry
+	nil,                            // 43: runink.v1.JobSpec.PerJobEntry
+	nil,                            // 44: runink.v1.JobShare.NamedEntry
+	nil,                            // 45: runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	nil,                            // 46: runink.v1.JobNode.LabelsEntry
+	nil,                            // 47: runink.v1.JobNode.NamedEntry
+	nil,                            // 48: runink.v1.JobNode.AllocatedNamedEntry
+	(*timestamppb.Timestamp)(nil),  // 49: google.protobuf.Timestamp
+	(*Usage)(nil),                  // 50: runink.v1.Usage
+	(*SliceKey)(nil),               // 51: runink.v1.SliceKey
+	(*User)(nil),                   // 52: runink.v1.User
+	(*Reservation)(nil),            // 53: runink.v1.Reservation
+	(*Licence)(nil),                // 54: runink.v1.Licence
+	(*JobAccount)(nil),             // 55: runink.v1.JobAccount
+	(*QOS)(nil),                    // 56: runink.v1.QOS
+	(*Partition)(nil),              // 57: runink.v1.Partition
+	(*PriorityWeights)(nil),        // 58: runink.v1.PriorityWeights
+	(*PlacementReason)(nil),        // 59: runink.v1.PlacementReason
+	(*Mount)(nil),                  // 60: runink.v1.Mount
+	(*Group)(nil),                  // 61: runink.v1.Group
+	(*SystemVersion)(nil),          // 62: runink.v1.SystemVersion
 }
 var file_runink_v1_job_proto_depIdxs = []int32{
 	1,  // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
 	2,  // 1: runink.v1.JobSpec.signal:type_name -> runink.v1.JobSignal
-	36, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
-	37, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
-	38, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
+	41, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
+	42, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
+	43, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
 	0,  // 5: runink.v1.SubmitJobRequest.spec:type_name -> runink.v1.JobSpec
 	3,  // 6: runink.v1.SubmitJobRequest.script:type_name -> runink.v1.JobScript
 	4,  // 7: runink.v1.SubmitManyJobsRequest.jobs:type_name -> runink.v1.SubmitJobRequest
 	0,  // 8: runink.v1.Job.spec:type_name -> runink.v1.JobSpec
-	44, // 9: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
-	44, // 10: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
-	44, // 11: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
+	49, // 9: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
+	49, // 10: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
+	49, // 11: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
 	10, // 12: runink.v1.Job.shares:type_name -> runink.v1.JobShare
-	45, // 13: runink.v1.Job.usage:type_name -> runink.v1.Usage
-	44, // 14: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
-	44, // 15: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
+	50, // 13: runink.v1.Job.usage:type_name -> runink.v1.Usage
+	49, // 14: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
+	49, // 15: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
 	9,  // 16: runink.v1.Job.steps:type_name -> runink.v1.JobStep
 	8,  // 17: runink.v1.Job.earlier_attempts:type_name -> runink.v1.Job
-	44, // 18: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
-	44, // 19: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
-	45, // 20: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
-	39, // 21: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
-	44, // 22: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
-	44, // 23: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
+	49, // 18: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
+	49, // 19: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
+	50, // 20: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
+	44, // 21: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
+	49, // 22: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
+	49, // 23: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
 	8,  // 24: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
 	13, // 25: runink.v1.ListJobsResponse.brief:type_name -> runink.v1.BriefJobs
 	8,  // 26: runink.v1.BriefJobs.kinds:type_name -> runink.v1.Job
 	8,  // 27: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
 	9,  // 28: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
 	19, // 29: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
-	46, // 30: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
-	45, // 31: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
+	51, // 30: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
+	50, // 31: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
 	22, // 32: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
-	26, // 33: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
-	47, // 34: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
-	48, // 35: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
-	49, // 36: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
-	40, // 37: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	50, // 38: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
-	51, // 39: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
-	52, // 40: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
-	27, // 41: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
-	41, // 42: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
-	42, // 43: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
-	43, // 44: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
-	53, // 45: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
-	30, // 46: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
-	31, // 47: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
-	44, // 48: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
-	30, // 49: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
-	54, // 50: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
-	46, // 51: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
-	8,  // 52: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
-	3,  // 53: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
-	47, // 54: runink.v1.JobLaunch.user:type_name -> runink.v1.User
-	55, // 55: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
-	4,  // 56: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
-	6,  // 57: runink.v1.JobService.SubmitMany:input_type -> runink.v1.SubmitManyJobsRequest
-	11, // 58: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
-	14, // 59: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
-	16, // 60: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
-	18, // 61: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
-	21, // 62: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
-	24, // 63: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
-	28, // 64: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
-	32, // 65: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
-	34, // 66: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
-	4,  // 67: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
-	5,  // 68: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
-	7,  // 69: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
-	12, // 70: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
-	15, // 71: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
-	17, // 72: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
-	20, // 73: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
-	23, // 74: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
-	25, // 75: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
-	29, // 76: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
-	33, // 77: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
-	35, // 78: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
-	5,  // 79: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
-	68, // [68:80] is the sub-list for method output_type
-	56, // [56:68] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	23, // 33: runink.v1.JobUpdate.dependencies:type_name -> runink.v1.JobDependencies
+	1,  // 34: runink.v1.JobDependencies.list:type_name -> runink.v1.JobDependency
+	27, // 35: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
+	52, // 36: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
+	53, // 37: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
+	54, // 38: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
+	45, // 39: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	55, // 40: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
+	56, // 41: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
+	57, // 42: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
+	28, // 43: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
+	46, // 44: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
+	47, // 45: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
+	48, // 46: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
+	58, // 47: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
+	31, // 48: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
+	32, // 49: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
+	49, // 50: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
+	31, // 51: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
+	59, // 52: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
+	51, // 53: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
+	8,  // 54: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
+	3,  // 55: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
+	52, // 56: runink.v1.JobLaunch.user:type_name -> runink.v1.User
+	60, // 57: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
+	61, // 58: runink.v1.JobLaunch.groups:type_name -> runink.v1.Group
+	62, // 59: runink.v1.JobLaunch.system:type_name -> runink.v1.SystemVersion
+	4,  // 60: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
+	6,  // 61: runink.v1.JobService.SubmitMany:input_type -> runink.v1.SubmitManyJobsRequest
+	11, // 62: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
+	14, // 63: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
+	16, // 64: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
+	18, // 65: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
+	21, // 66: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
+	25, // 67: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
+	29, // 68: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
+	33, // 69: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
+	35, // 70: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
+	39, // 71: runink.v1.JobService.DrainCaller:input_type -> runink.v1.DrainCallerRequest
+	37, // 72: runink.v1.JobService.Vouch:input_type -> runink.v1.VouchRequest
+	4,  // 73: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
+	5,  // 74: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
+	7,  // 75: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
+	12, // 76: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
+	15, // 77: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
+	17, // 78: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
+	20, // 79: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
+	24, // 80: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
+	26, // 81: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
+	30, // 82: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
+	34, // 83: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
+	36, // 84: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
+	40, // 85: runink.v1.JobService.DrainCaller:output_type -> runink.v1.DrainCallerResponse
+	38, // 86: runink.v1.JobService.Vouch:output_type -> runink.v1.VouchResponse
+	5,  // 87: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
+	74, // [74:88] is the sub-list for method output_type
+	60, // [60:74] is the sub-list for method input_type
+	60, // [60:60] is the sub-list for extension type_name
+	60, // [60:60] is the sub-list for extension extendee
+	0,  // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_job_proto_init() }
@@ -3603,6 +3980,7 @@ func file_runink_v1_job_proto_init() {
 	file_runink_v1_agent_proto_init()
 	file_runink_v1_run_proto_init()
 	file_runink_v1_site_proto_init()
+	file_runink_v1_systems_proto_init()
 	file_runink_v1_job_proto_msgTypes[1].OneofWrappers = []any{}
 	file_runink_v1_job_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
@@ -3611,7 +3989,7 @@ func file_runink_v1_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_job_proto_rawDesc), len(file_runink_v1_job_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   44,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -30,6 +30,8 @@ const (
 	JobService_Priorities_FullMethodName     = "/runink.v1.JobService/Priorities"
 	JobService_Explain_FullMethodName        = "/runink.v1.JobService/Explain"
 	JobService_Launch_FullMethodName         = "/runink.v1.JobService/Launch"
+	JobService_DrainCaller_FullMethodName    = "/runink.v1.JobService/DrainCaller"
+	JobService_Vouch_FullMethodName          = "/runink.v1.JobService/Vouch"
 )
 
 // JobServiceClient is the client API for JobService service.
@@ -61,6 +63,10 @@ type JobServiceClient interface {
 	Explain(ctx context.Context, in *ExplainJobRequest, opts ...grpc.CallOption) (*ExplainJobResponse, error)
 	// Launch returns what a node needs to start a job that is placed on it.
 	Launch(ctx context.Context, in *LaunchJobRequest, opts ...grpc.CallOption) (*JobLaunch, error)
+	// DrainCaller drains the calling node, whose prolog or epilog has failed.
+	DrainCaller(ctx context.Context, in *DrainCallerRequest, opts ...grpc.CallOption) (*DrainCallerResponse, error)
+	// Vouch succeeds if another node may act for a user: it is a submit host, or has a job of that user.
+	Vouch(ctx context.Context, in *VouchRequest, opts ...grpc.CallOption) (*VouchResponse, error)
 }
 
 type jobServiceClient struct {
@@ -190,6 +196,26 @@ func (c *jobServiceClient) Launch(ctx context.Context, in *LaunchJobRequest, opt
 	return out, nil
 }
 
+func (c *jobServiceClient) DrainCaller(ctx context.Context, in *DrainCallerRequest, opts ...grpc.CallOption) (*DrainCallerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DrainCallerResponse)
+	err := c.cc.Invoke(ctx, JobService_DrainCaller_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *jobServiceClient) Vouch(ctx context.Context, in *VouchRequest, opts ...grpc.CallOption) (*VouchResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(VouchResponse)
+	err := c.cc.Invoke(ctx, JobService_Vouch_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // JobServiceServer is the server API for JobService service.
 // All implementations must embed UnimplementedJobServiceServer
 // for forward compatibility.
@@ -219,6 +245,10 @@ type JobServiceServer interface {
 	Explain(context.Context, *ExplainJobRequest) (*ExplainJobResponse, error)
 	// Launch returns what a node needs to start a job that is placed on it.
 	Launch(context.Context, *LaunchJobRequest) (*JobLaunch, error)
+	// DrainCaller drains the calling node, whose prolog or epilog has failed.
+	DrainCaller(context.Context, *DrainCallerRequest) (*DrainCallerResponse, error)
+	// Vouch succeeds if another node may act for a user: it is a submit host, or has a job of that user.
+	Vouch(context.Context, *VouchRequest) (*VouchResponse, error)
 	mustEmbedUnimplementedJobServiceServer()
 }
 
@@ -261,6 +291,12 @@ func (UnimplementedJobServiceServer) Explain(context.Context, *ExplainJobRequest
 }
 func (UnimplementedJobServiceServer) Launch(context.Context, *LaunchJobRequest) (*JobLaunch, error) {
 	return nil, status.Error(codes.Unimplemented, "method Launch not implemented")
+}
+func (UnimplementedJobServiceServer) DrainCaller(context.Context, *DrainCallerRequest) (*DrainCallerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DrainCaller not implemented")
+}
+func (UnimplementedJobServiceServer) Vouch(context.Context, *VouchRequest) (*VouchResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Vouch not implemented")
 }
 func (UnimplementedJobServiceServer) mustEmbedUnimplementedJobServiceServer() {}
 func (UnimplementedJobServiceServer) testEmbeddedByValue()                    {}
@@ -474,6 +510,42 @@ func _JobService_Launch_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _JobService_DrainCaller_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DrainCallerRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JobServiceServer).DrainCaller(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: JobService_DrainCaller_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JobServiceServer).DrainCaller(ctx, req.(*DrainCallerRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _JobService_Vouch_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(VouchRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JobServiceServer).Vouch(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: JobService_Vouch_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JobServiceServer).Vouch(ctx, req.(*VouchRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // JobService_ServiceDesc is the grpc.ServiceDesc for JobService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -520,6 +592,14 @@ var JobService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Launch",
 			Handler:    _JobService_Launch_Handler,
+		},
+		{
+			MethodName: "DrainCaller",
+			Handler:    _JobService_DrainCaller_Handler,
+		},
+		{
+			MethodName: "Vouch",
+			Handler:    _JobService_Vouch_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

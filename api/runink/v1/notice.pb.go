@@ -253,13 +253,15 @@ func (x *PutNoticesRequest) GetMail() []string {
 }
 
 type MailServer struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Address       string                 `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"` // host:port; port 465 begins with TLS, others with STARTTLS
-	From          string                 `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`       // sender of the mail
-	User          string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`       // that the cluster logs in as; empty: it does not
-	Herd          string                 `protobuf:"bytes,4,opt,name=herd,proto3" json:"herd,omitempty"`       // whose secret has the password
-	Secret        string                 `protobuf:"bytes,5,opt,name=secret,proto3" json:"secret,omitempty"`   // path of that secret
-	Ca            string                 `protobuf:"bytes,6,opt,name=ca,proto3" json:"ca,omitempty"`           // PEM of the authorities that its certificate may be of; empty: those that browsers trust
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Address string                 `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"` // host:port; port 465 begins with TLS, others with STARTTLS
+	From    string                 `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`       // sender of the mail
+	User    string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`       // that the cluster logs in as; empty: it does not
+	Herd    string                 `protobuf:"bytes,4,opt,name=herd,proto3" json:"herd,omitempty"`       // whose secret has the password
+	Secret  string                 `protobuf:"bytes,5,opt,name=secret,proto3" json:"secret,omitempty"`   // path of that secret
+	Ca      string                 `protobuf:"bytes,6,opt,name=ca,proto3" json:"ca,omitempty"`           // PEM of the authorities that its certificate may be of; empty: those that browsers trust
+	// Batch jobs may send mail to addresses of these domains. The first completes a user's name. Empty: jobs send none.
+	JobDomains    []string `protobuf:"bytes,7,rep,name=job_domains,json=jobDomains,proto3" json:"job_domains,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -334,6 +336,13 @@ func (x *MailServer) GetCa() string {
 		return x.Ca
 	}
 	return ""
+}
+
+func (x *MailServer) GetJobDomains() []string {
+	if x != nil {
+		return x.JobDomains
+	}
+	return nil
 }
 
 type SetMailServerRequest struct {
@@ -734,7 +743,7 @@ const file_runink_v1_notice_proto_rawDesc = "" +
 	"\x06secret\x18\x05 \x01(\tR\x06secret\x12\x19\n" +
 	"\x02ca\x18\x06 \x01(\tB\t\xbaH\x06r\x04(\x80\x80\x04R\x02ca\x12>\n" +
 	"\x04late\x18\a \x01(\v2\x19.google.protobuf.DurationB\x0f\xbaH\f\xaa\x01\t\"\x05\b\x80\xe7\x84\x0f*\x00R\x04late\x12\x1c\n" +
-	"\x04mail\x18\b \x03(\tB\b\xbaH\x05\x92\x01\x02\x10\x14R\x04mail\"\x8a\x01\n" +
+	"\x04mail\x18\b \x03(\tB\b\xbaH\x05\x92\x01\x02\x10\x14R\x04mail\"\xbb\x01\n" +
 	"\n" +
 	"MailServer\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x12\n" +
@@ -742,7 +751,9 @@ const file_runink_v1_notice_proto_rawDesc = "" +
 	"\x04user\x18\x03 \x01(\tR\x04user\x12\x12\n" +
 	"\x04herd\x18\x04 \x01(\tR\x04herd\x12\x16\n" +
 	"\x06secret\x18\x05 \x01(\tR\x06secret\x12\x0e\n" +
-	"\x02ca\x18\x06 \x01(\tR\x02ca\"u\n" +
+	"\x02ca\x18\x06 \x01(\tR\x02ca\x12/\n" +
+	"\vjob_domains\x18\a \x03(\tB\x0e\xbaH\v\x92\x01\b\x10@\"\x04r\x02h\x01R\n" +
+	"jobDomains\"u\n" +
 	"\x14SetMailServerRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x125\n" +

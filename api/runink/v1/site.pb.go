@@ -32,6 +32,7 @@ type Site struct {
 	Licences      []*Licence             `protobuf:"bytes,6,rep,name=licences,proto3" json:"licences,omitempty"`         // by name
 	Reservations  []*Reservation         `protobuf:"bytes,7,rep,name=reservations,proto3" json:"reservations,omitempty"` // by name
 	Priority      *PriorityWeights       `protobuf:"bytes,8,opt,name=priority,proto3" json:"priority,omitempty"`         // in Put, unset: they stay as they are
+	Groups        []*Group               `protobuf:"bytes,9,rep,name=groups,proto3" json:"groups,omitempty"`             // by gid
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -122,6 +123,66 @@ func (x *Site) GetPriority() *PriorityWeights {
 	return nil
 }
 
+func (x *Site) GetGroups() []*Group {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+// Group is the name of a Unix group, for jobs whose system does not know it.
+type Group struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // as getent prints it
+	Gid           uint32                 `protobuf:"varint,2,opt,name=gid,proto3" json:"gid,omitempty"`  // never root's
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Group) Reset() {
+	*x = Group{}
+	mi := &file_runink_v1_site_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Group) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Group) ProtoMessage() {}
+
+func (x *Group) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Group.ProtoReflect.Descriptor instead.
+func (*Group) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Group) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Group) GetGid() uint32 {
+	if x != nil {
+		return x.Gid
+	}
+	return 0
+}
+
 // User is a Unix user who may submit jobs. The ids are the same on all hosts.
 type User struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -133,15 +194,16 @@ type User struct {
 	Home   string   `protobuf:"bytes,5,opt,name=home,proto3" json:"home,omitempty"`   // the home folder
 	Herds  []string `protobuf:"bytes,6,rep,name=herds,proto3" json:"herds,omitempty"` // the user's accounts; the first is the default
 	// Identities of the API that may run programs as this user, such as user:ada@example.org or account:lab/ci.
-	Logins        []string `protobuf:"bytes,20,rep,name=logins,proto3" json:"logins,omitempty"`
-	Shares        int64    `protobuf:"varint,7,opt,name=shares,proto3" json:"shares,omitempty"` // among the users of each of those accounts; 0: 1
+	Logins        []string    `protobuf:"bytes,20,rep,name=logins,proto3" json:"logins,omitempty"`
+	Shares        int64       `protobuf:"varint,7,opt,name=shares,proto3" json:"shares,omitempty"` // among the users of each of those accounts; 0: 1
+	Limits        *UserLimits `protobuf:"bytes,8,opt,name=limits,proto3" json:"limits,omitempty"`  // on the user's jobs in all accounts together
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_runink_v1_site_proto_msgTypes[1]
+	mi := &file_runink_v1_site_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -153,7 +215,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[1]
+	mi := &file_runink_v1_site_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -166,7 +228,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{1}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *User) GetName() string {
@@ -225,6 +287,74 @@ func (x *User) GetShares() int64 {
 	return 0
 }
 
+func (x *User) GetLimits() *UserLimits {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+// UserLimits are the limits of one user. A limit of 0 is none.
+type UserLimits struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Jobs          int64                  `protobuf:"varint,1,opt,name=jobs,proto3" json:"jobs,omitempty"`           // that run at once
+	Running       *Resources             `protobuf:"bytes,2,opt,name=running,proto3" json:"running,omitempty"`      // of those jobs; a CPU of a job counts as 1000 milli_cpu
+	Submitted     int64                  `protobuf:"varint,3,opt,name=submitted,proto3" json:"submitted,omitempty"` // jobs and arrays that wait or run
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UserLimits) Reset() {
+	*x = UserLimits{}
+	mi := &file_runink_v1_site_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UserLimits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UserLimits) ProtoMessage() {}
+
+func (x *UserLimits) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_site_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UserLimits.ProtoReflect.Descriptor instead.
+func (*UserLimits) Descriptor() ([]byte, []int) {
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *UserLimits) GetJobs() int64 {
+	if x != nil {
+		return x.Jobs
+	}
+	return 0
+}
+
+func (x *UserLimits) GetRunning() *Resources {
+	if x != nil {
+		return x.Running
+	}
+	return nil
+}
+
+func (x *UserLimits) GetSubmitted() int64 {
+	if x != nil {
+		return x.Submitted
+	}
+	return 0
+}
+
 // Mount is a folder that jobs see: the folder of the hosts at the same path, or an export of an NFS server.
 type Mount struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -240,7 +370,7 @@ type Mount struct {
 
 func (x *Mount) Reset() {
 	*x = Mount{}
-	mi := &file_runink_v1_site_proto_msgTypes[2]
+	mi := &file_runink_v1_site_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -252,7 +382,7 @@ func (x *Mount) String() string {
 func (*Mount) ProtoMessage() {}
 
 func (x *Mount) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[2]
+	mi := &file_runink_v1_site_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -265,7 +395,7 @@ func (x *Mount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mount.ProtoReflect.Descriptor instead.
 func (*Mount) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{2}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Mount) GetName() string {
@@ -310,7 +440,7 @@ func (x *Mount) GetNfsOptions() string {
 	return ""
 }
 
-// Partition is a named set of hosts with limits for jobs.
+// Partition is a named set of nodes with limits for jobs.
 type Partition struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
 	Name               string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                                          // as in sbatch --partition
@@ -324,13 +454,17 @@ type Partition struct {
 	Herds              []string               `protobuf:"bytes,9,rep,name=herds,proto3" json:"herds,omitempty"`                                                        // the accounts that may use it; empty: all
 	Down               bool                   `protobuf:"varint,10,opt,name=down,proto3" json:"down,omitempty"`                                                        // jobs are accepted and do not start
 	Class              *JobClass              `protobuf:"bytes,11,opt,name=class,proto3" json:"class,omitempty"`                                                       // the rank of its jobs
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	System             string                 `protobuf:"bytes,12,opt,name=system,proto3" json:"system,omitempty"`                                                     // that its jobs see; empty: the folders of their hosts
+	// Empty: each job has its own network. open: that, and any address outside. node: jobs get whole nodes with their network.
+	Network        string `protobuf:"bytes,13,opt,name=network,proto3" json:"network,omitempty"`
+	UserNamespaces bool   `protobuf:"varint,14,opt,name=user_namespaces,json=userNamespaces,proto3" json:"user_namespaces,omitempty"` // its jobs may make them, as Apptainer does
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_runink_v1_site_proto_msgTypes[3]
+	mi := &file_runink_v1_site_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -342,7 +476,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[3]
+	mi := &file_runink_v1_site_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -355,7 +489,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{3}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Partition) GetName() string {
@@ -435,6 +569,27 @@ func (x *Partition) GetClass() *JobClass {
 	return nil
 }
 
+func (x *Partition) GetSystem() string {
+	if x != nil {
+		return x.System
+	}
+	return ""
+}
+
+func (x *Partition) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *Partition) GetUserNamespaces() bool {
+	if x != nil {
+		return x.UserNamespaces
+	}
+	return false
+}
+
 // JobClass is the rank that a partition or a QOS gives to its jobs.
 type JobClass struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -449,7 +604,7 @@ type JobClass struct {
 
 func (x *JobClass) Reset() {
 	*x = JobClass{}
-	mi := &file_runink_v1_site_proto_msgTypes[4]
+	mi := &file_runink_v1_site_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -461,7 +616,7 @@ func (x *JobClass) String() string {
 func (*JobClass) ProtoMessage() {}
 
 func (x *JobClass) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[4]
+	mi := &file_runink_v1_site_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -474,7 +629,7 @@ func (x *JobClass) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobClass.ProtoReflect.Descriptor instead.
 func (*JobClass) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *JobClass) GetPriority() int64 {
@@ -518,7 +673,7 @@ type JobAccount struct {
 
 func (x *JobAccount) Reset() {
 	*x = JobAccount{}
-	mi := &file_runink_v1_site_proto_msgTypes[5]
+	mi := &file_runink_v1_site_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -530,7 +685,7 @@ func (x *JobAccount) String() string {
 func (*JobAccount) ProtoMessage() {}
 
 func (x *JobAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[5]
+	mi := &file_runink_v1_site_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -543,7 +698,7 @@ func (x *JobAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobAccount.ProtoReflect.Descriptor instead.
 func (*JobAccount) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *JobAccount) GetName() string {
@@ -589,7 +744,7 @@ type QOS struct {
 
 func (x *QOS) Reset() {
 	*x = QOS{}
-	mi := &file_runink_v1_site_proto_msgTypes[6]
+	mi := &file_runink_v1_site_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -601,7 +756,7 @@ func (x *QOS) String() string {
 func (*QOS) ProtoMessage() {}
 
 func (x *QOS) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[6]
+	mi := &file_runink_v1_site_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -614,7 +769,7 @@ func (x *QOS) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QOS.ProtoReflect.Descriptor instead.
 func (*QOS) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *QOS) GetName() string {
@@ -670,7 +825,7 @@ type Licence struct {
 
 func (x *Licence) Reset() {
 	*x = Licence{}
-	mi := &file_runink_v1_site_proto_msgTypes[7]
+	mi := &file_runink_v1_site_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -682,7 +837,7 @@ func (x *Licence) String() string {
 func (*Licence) ProtoMessage() {}
 
 func (x *Licence) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[7]
+	mi := &file_runink_v1_site_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -695,7 +850,7 @@ func (x *Licence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Licence.ProtoReflect.Descriptor instead.
 func (*Licence) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Licence) GetName() string {
@@ -728,7 +883,7 @@ type Reservation struct {
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_runink_v1_site_proto_msgTypes[8]
+	mi := &file_runink_v1_site_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -740,7 +895,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[8]
+	mi := &file_runink_v1_site_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -753,7 +908,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Reservation) GetName() string {
@@ -821,7 +976,7 @@ type PriorityWeights struct {
 
 func (x *PriorityWeights) Reset() {
 	*x = PriorityWeights{}
-	mi := &file_runink_v1_site_proto_msgTypes[9]
+	mi := &file_runink_v1_site_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -833,7 +988,7 @@ func (x *PriorityWeights) String() string {
 func (*PriorityWeights) ProtoMessage() {}
 
 func (x *PriorityWeights) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[9]
+	mi := &file_runink_v1_site_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -846,7 +1001,7 @@ func (x *PriorityWeights) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PriorityWeights.ProtoReflect.Descriptor instead.
 func (*PriorityWeights) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PriorityWeights) GetAge() uint32 {
@@ -906,7 +1061,7 @@ type GetSiteRequest struct {
 
 func (x *GetSiteRequest) Reset() {
 	*x = GetSiteRequest{}
-	mi := &file_runink_v1_site_proto_msgTypes[10]
+	mi := &file_runink_v1_site_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -918,7 +1073,7 @@ func (x *GetSiteRequest) String() string {
 func (*GetSiteRequest) ProtoMessage() {}
 
 func (x *GetSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[10]
+	mi := &file_runink_v1_site_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -931,7 +1086,7 @@ func (x *GetSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSiteRequest.ProtoReflect.Descriptor instead.
 func (*GetSiteRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{12}
 }
 
 type PutSiteRequest struct {
@@ -945,7 +1100,7 @@ type PutSiteRequest struct {
 
 func (x *PutSiteRequest) Reset() {
 	*x = PutSiteRequest{}
-	mi := &file_runink_v1_site_proto_msgTypes[11]
+	mi := &file_runink_v1_site_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -957,7 +1112,7 @@ func (x *PutSiteRequest) String() string {
 func (*PutSiteRequest) ProtoMessage() {}
 
 func (x *PutSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[11]
+	mi := &file_runink_v1_site_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -970,7 +1125,7 @@ func (x *PutSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSiteRequest.ProtoReflect.Descriptor instead.
 func (*PutSiteRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PutSiteRequest) GetRequestId() string {
@@ -995,7 +1150,7 @@ type PutSiteResponse struct {
 
 func (x *PutSiteResponse) Reset() {
 	*x = PutSiteResponse{}
-	mi := &file_runink_v1_site_proto_msgTypes[12]
+	mi := &file_runink_v1_site_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1007,7 +1162,7 @@ func (x *PutSiteResponse) String() string {
 func (*PutSiteResponse) ProtoMessage() {}
 
 func (x *PutSiteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[12]
+	mi := &file_runink_v1_site_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1020,7 +1175,7 @@ func (x *PutSiteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSiteResponse.ProtoReflect.Descriptor instead.
 func (*PutSiteResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{14}
 }
 
 type DeleteFromSiteRequest struct {
@@ -1035,7 +1190,7 @@ type DeleteFromSiteRequest struct {
 
 func (x *DeleteFromSiteRequest) Reset() {
 	*x = DeleteFromSiteRequest{}
-	mi := &file_runink_v1_site_proto_msgTypes[13]
+	mi := &file_runink_v1_site_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1047,7 +1202,7 @@ func (x *DeleteFromSiteRequest) String() string {
 func (*DeleteFromSiteRequest) ProtoMessage() {}
 
 func (x *DeleteFromSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[13]
+	mi := &file_runink_v1_site_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1060,7 +1215,7 @@ func (x *DeleteFromSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFromSiteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteFromSiteRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteFromSiteRequest) GetRequestId() string {
@@ -1092,7 +1247,7 @@ type DeleteFromSiteResponse struct {
 
 func (x *DeleteFromSiteResponse) Reset() {
 	*x = DeleteFromSiteResponse{}
-	mi := &file_runink_v1_site_proto_msgTypes[14]
+	mi := &file_runink_v1_site_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1104,7 +1259,7 @@ func (x *DeleteFromSiteResponse) String() string {
 func (*DeleteFromSiteResponse) ProtoMessage() {}
 
 func (x *DeleteFromSiteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_site_proto_msgTypes[14]
+	mi := &file_runink_v1_site_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1117,14 +1272,14 @@ func (x *DeleteFromSiteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFromSiteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteFromSiteResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_site_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_site_proto_rawDescGZIP(), []int{16}
 }
 
 var File_runink_v1_site_proto protoreflect.FileDescriptor
 
 const file_runink_v1_site_proto_rawDesc = "" +
 	"\n" +
-	"\x14runink/v1/site.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x16runink/v1/common.proto\"\x86\x03\n" +
+	"\x14runink/v1/site.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x16runink/v1/common.proto\"\xb0\x03\n" +
 	"\x04Site\x12%\n" +
 	"\x05users\x18\x01 \x03(\v2\x0f.runink.v1.UserR\x05users\x12(\n" +
 	"\x06mounts\x18\x02 \x03(\v2\x10.runink.v1.MountR\x06mounts\x124\n" +
@@ -1135,7 +1290,12 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x03qos\x18\x05 \x03(\v2\x0e.runink.v1.QOSR\x03qos\x12.\n" +
 	"\blicences\x18\x06 \x03(\v2\x12.runink.v1.LicenceR\blicences\x12:\n" +
 	"\freservations\x18\a \x03(\v2\x16.runink.v1.ReservationR\freservations\x126\n" +
-	"\bpriority\x18\b \x01(\v2\x1a.runink.v1.PriorityWeightsR\bpriority\"\xeb\x02\n" +
+	"\bpriority\x18\b \x01(\v2\x1a.runink.v1.PriorityWeightsR\bpriority\x12(\n" +
+	"\x06groups\x18\t \x03(\v2\x10.runink.v1.GroupR\x06groups\"Z\n" +
+	"\x05Group\x120\n" +
+	"\x04name\x18\x01 \x01(\tB\x1c\xbaH\x19r\x17\x10\x01\x18\xff\x012\x10^[^:\\x00-\\x1f]+$R\x04name\x12\x1f\n" +
+	"\x03gid\x18\x02 \x01(\rB\r\xbaH\n" +
+	"*\b\x10\x80\x80\x80\x80\b \x00R\x03gid\"\x9a\x03\n" +
 	"\x04User\x12>\n" +
 	"\x04name\x18\x01 \x01(\tB*\xbaH'r%2#^[a-zA-Z0-9_][a-zA-Z0-9_.@-]{0,63}$R\x04name\x12\x1f\n" +
 	"\x03uid\x18\x02 \x01(\rB\r\xbaH\n" +
@@ -1147,7 +1307,13 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x04home\x18\x05 \x01(\tB\v\xbaH\br\x06\x18\x80\b:\x01/R\x04home\x12\x1e\n" +
 	"\x05herds\x18\x06 \x03(\tB\b\xbaH\x05\x92\x01\x02\b\x01R\x05herds\x12L\n" +
 	"\x06logins\x18\x14 \x03(\tB4\xbaH1\x92\x01.\x10\x10\"*r(2&^(user|operator|account|key):.{1,256}$R\x06logins\x12#\n" +
-	"\x06shares\x18\a \x01(\x03B\v\xbaH\b\"\x06\x18\xc0\x84=(\x00R\x06shares\"\xe0\x01\n" +
+	"\x06shares\x18\a \x01(\x03B\v\xbaH\b\"\x06\x18\xc0\x84=(\x00R\x06shares\x12-\n" +
+	"\x06limits\x18\b \x01(\v2\x15.runink.v1.UserLimitsR\x06limits\"\x84\x01\n" +
+	"\n" +
+	"UserLimits\x12\x1b\n" +
+	"\x04jobs\x18\x01 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x04jobs\x12.\n" +
+	"\arunning\x18\x02 \x01(\v2\x14.runink.v1.ResourcesR\arunning\x12)\n" +
+	"\tsubmitted\x18\x03 \x01(\x03B\v\xbaH\b\"\x06\x18\xa0\x8d\x06(\x00R\tsubmitted\"\xe0\x01\n" +
 	"\x05Mount\x12?\n" +
 	"\x04name\x18\x01 \x01(\tB+\xbaH(r&2$^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$R\x04name\x12\x1c\n" +
 	"\x04path\x18\x02 \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x04path\x12\x1b\n" +
@@ -1155,7 +1321,7 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x05herds\x18\x04 \x03(\tR\x05herds\x12\x1a\n" +
 	"\x03nfs\x18\x05 \x01(\tB\b\xbaH\x05r\x03\x18\xff\x01R\x03nfs\x12)\n" +
 	"\vnfs_options\x18\x06 \x01(\tB\b\xbaH\x05r\x03\x18\xff\x01R\n" +
-	"nfsOptions\"\xf5\x03\n" +
+	"nfsOptions\"\xee\x04\n" +
 	"\tPartition\x12<\n" +
 	"\x04name\x18\x01 \x01(\tB(\xbaH%r#2!^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$R\x04name\x127\n" +
 	"\bselector\x18\x02 \x01(\tB\x1b\xbaH\x18r\x162\x14^[^=, ]+(=[^=, ]+)?$R\bselector\x12\x1d\n" +
@@ -1173,7 +1339,10 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x05herds\x18\t \x03(\tR\x05herds\x12\x12\n" +
 	"\x04down\x18\n" +
 	" \x01(\bR\x04down\x12)\n" +
-	"\x05class\x18\v \x01(\v2\x13.runink.v1.JobClassR\x05class\"\xbc\x01\n" +
+	"\x05class\x18\v \x01(\v2\x13.runink.v1.JobClassR\x05class\x12\x1f\n" +
+	"\x06system\x18\f \x01(\tB\a\xbaH\x04r\x02\x18@R\x06system\x12-\n" +
+	"\anetwork\x18\r \x01(\tB\x13\xbaH\x10r\x0eR\x00R\x04openR\x04nodeR\anetwork\x12'\n" +
+	"\x0fuser_namespaces\x18\x0e \x01(\bR\x0euserNamespaces\"\xbc\x01\n" +
 	"\bJobClass\x12)\n" +
 	"\bpriority\x18\x01 \x01(\x03B\r\xbaH\n" +
 	"\"\b\x18\xff\xff\xff\xff\x0f(\x00R\bpriority\x12\x1f\n" +
@@ -1247,51 +1416,56 @@ func file_runink_v1_site_proto_rawDescGZIP() []byte {
 	return file_runink_v1_site_proto_rawDescData
 }
 
-var file_runink_v1_site_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_runink_v1_site_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_runink_v1_site_proto_goTypes = []any{
 	(*Site)(nil),                   // 0: runink.v1.Site
-	(*User)(nil),                   // 1: runink.v1.User
-	(*Mount)(nil),                  // 2: runink.v1.Mount
-	(*Partition)(nil),              // 3: runink.v1.Partition
-	(*JobClass)(nil),               // 4: runink.v1.JobClass
-	(*JobAccount)(nil),             // 5: runink.v1.JobAccount
-	(*QOS)(nil),                    // 6: runink.v1.QOS
-	(*Licence)(nil),                // 7: runink.v1.Licence
-	(*Reservation)(nil),            // 8: runink.v1.Reservation
-	(*PriorityWeights)(nil),        // 9: runink.v1.PriorityWeights
-	(*GetSiteRequest)(nil),         // 10: runink.v1.GetSiteRequest
-	(*PutSiteRequest)(nil),         // 11: runink.v1.PutSiteRequest
-	(*PutSiteResponse)(nil),        // 12: runink.v1.PutSiteResponse
-	(*DeleteFromSiteRequest)(nil),  // 13: runink.v1.DeleteFromSiteRequest
-	(*DeleteFromSiteResponse)(nil), // 14: runink.v1.DeleteFromSiteResponse
-	(*Resources)(nil),              // 15: runink.v1.Resources
+	(*Group)(nil),                  // 1: runink.v1.Group
+	(*User)(nil),                   // 2: runink.v1.User
+	(*UserLimits)(nil),             // 3: runink.v1.UserLimits
+	(*Mount)(nil),                  // 4: runink.v1.Mount
+	(*Partition)(nil),              // 5: runink.v1.Partition
+	(*JobClass)(nil),               // 6: runink.v1.JobClass
+	(*JobAccount)(nil),             // 7: runink.v1.JobAccount
+	(*QOS)(nil),                    // 8: runink.v1.QOS
+	(*Licence)(nil),                // 9: runink.v1.Licence
+	(*Reservation)(nil),            // 10: runink.v1.Reservation
+	(*PriorityWeights)(nil),        // 11: runink.v1.PriorityWeights
+	(*GetSiteRequest)(nil),         // 12: runink.v1.GetSiteRequest
+	(*PutSiteRequest)(nil),         // 13: runink.v1.PutSiteRequest
+	(*PutSiteResponse)(nil),        // 14: runink.v1.PutSiteResponse
+	(*DeleteFromSiteRequest)(nil),  // 15: runink.v1.DeleteFromSiteRequest
+	(*DeleteFromSiteResponse)(nil), // 16: runink.v1.DeleteFromSiteResponse
+	(*Resources)(nil),              // 17: runink.v1.Resources
 }
 var file_runink_v1_site_proto_depIdxs = []int32{
-	1,  // 0: runink.v1.Site.users:type_name -> runink.v1.User
-	2,  // 1: runink.v1.Site.mounts:type_name -> runink.v1.Mount
-	3,  // 2: runink.v1.Site.partitions:type_name -> runink.v1.Partition
-	5,  // 3: runink.v1.Site.accounts:type_name -> runink.v1.JobAccount
-	6,  // 4: runink.v1.Site.qos:type_name -> runink.v1.QOS
-	7,  // 5: runink.v1.Site.licences:type_name -> runink.v1.Licence
-	8,  // 6: runink.v1.Site.reservations:type_name -> runink.v1.Reservation
-	9,  // 7: runink.v1.Site.priority:type_name -> runink.v1.PriorityWeights
-	4,  // 8: runink.v1.Partition.class:type_name -> runink.v1.JobClass
-	15, // 9: runink.v1.JobAccount.borrow:type_name -> runink.v1.Resources
-	4,  // 10: runink.v1.QOS.class:type_name -> runink.v1.JobClass
-	15, // 11: runink.v1.QOS.max_per_user:type_name -> runink.v1.Resources
-	15, // 12: runink.v1.QOS.max_total:type_name -> runink.v1.Resources
-	0,  // 13: runink.v1.PutSiteRequest.site:type_name -> runink.v1.Site
-	10, // 14: runink.v1.SiteService.Get:input_type -> runink.v1.GetSiteRequest
-	11, // 15: runink.v1.SiteService.Put:input_type -> runink.v1.PutSiteRequest
-	13, // 16: runink.v1.SiteService.Delete:input_type -> runink.v1.DeleteFromSiteRequest
-	0,  // 17: runink.v1.SiteService.Get:output_type -> runink.v1.Site
-	12, // 18: runink.v1.SiteService.Put:output_type -> runink.v1.PutSiteResponse
-	14, // 19: runink.v1.SiteService.Delete:output_type -> runink.v1.DeleteFromSiteResponse
-	17, // [17:20] is the sub-list for method output_type
-	14, // [14:17] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	2,  // 0: runink.v1.Site.users:type_name -> runink.v1.User
+	4,  // 1: runink.v1.Site.mounts:type_name -> runink.v1.Mount
+	5,  // 2: runink.v1.Site.partitions:type_name -> runink.v1.Partition
+	7,  // 3: runink.v1.Site.accounts:type_name -> runink.v1.JobAccount
+	8,  // 4: runink.v1.Site.qos:type_name -> runink.v1.QOS
+	9,  // 5: runink.v1.Site.licences:type_name -> runink.v1.Licence
+	10, // 6: runink.v1.Site.reservations:type_name -> runink.v1.Reservation
+	11, // 7: runink.v1.Site.priority:type_name -> runink.v1.PriorityWeights
+	1,  // 8: runink.v1.Site.groups:type_name -> runink.v1.Group
+	3,  // 9: runink.v1.User.limits:type_name -> runink.v1.UserLimits
+	17, // 10: runink.v1.UserLimits.running:type_name -> runink.v1.Resources
+	6,  // 11: runink.v1.Partition.class:type_name -> runink.v1.JobClass
+	17, // 12: runink.v1.JobAccount.borrow:type_name -> runink.v1.Resources
+	6,  // 13: runink.v1.QOS.class:type_name -> runink.v1.JobClass
+	17, // 14: runink.v1.QOS.max_per_user:type_name -> runink.v1.Resources
+	17, // 15: runink.v1.QOS.max_total:type_name -> runink.v1.Resources
+	0,  // 16: runink.v1.PutSiteRequest.site:type_name -> runink.v1.Site
+	12, // 17: runink.v1.SiteService.Get:input_type -> runink.v1.GetSiteRequest
+	13, // 18: runink.v1.SiteService.Put:input_type -> runink.v1.PutSiteRequest
+	15, // 19: runink.v1.SiteService.Delete:input_type -> runink.v1.DeleteFromSiteRequest
+	0,  // 20: runink.v1.SiteService.Get:output_type -> runink.v1.Site
+	14, // 21: runink.v1.SiteService.Put:output_type -> runink.v1.PutSiteResponse
+	16, // 22: runink.v1.SiteService.Delete:output_type -> runink.v1.DeleteFromSiteResponse
+	20, // [20:23] is the sub-list for method output_type
+	17, // [17:20] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_site_proto_init() }
@@ -1306,7 +1480,7 @@ func file_runink_v1_site_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_site_proto_rawDesc), len(file_runink_v1_site_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

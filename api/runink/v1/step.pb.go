@@ -120,6 +120,7 @@ type StepInput struct {
 	//	*StepInput_Signal
 	//	*StepInput_Resize
 	//	*StepInput_Pmi
+	//	*StepInput_Pmix
 	//	*StepInput_Release
 	//	*StepInput_Provider
 	Message       isStepInput_Message `protobuf_oneof:"message"`
@@ -220,6 +221,15 @@ func (x *StepInput) GetPmi() *TaskData {
 	return nil
 }
 
+func (x *StepInput) GetPmix() *TaskData {
+	if x != nil {
+		if x, ok := x.Message.(*StepInput_Pmix); ok {
+			return x.Pmix
+		}
+	}
+	return nil
+}
+
 func (x *StepInput) GetRelease() *JobEnd {
 	if x != nil {
 		if x, ok := x.Message.(*StepInput_Release); ok {
@@ -280,6 +290,10 @@ type StepInput_Pmi struct {
 	Pmi *TaskData `protobuf:"bytes,6,opt,name=pmi,proto3,oneof"` // an answer for an MPI task
 }
 
+type StepInput_Pmix struct {
+	Pmix *TaskData `protobuf:"bytes,11,opt,name=pmix,proto3,oneof"` // an answer for a task that speaks PMIx
+}
+
 type StepInput_Release struct {
 	Release *JobEnd `protobuf:"bytes,7,opt,name=release,proto3,oneof"` // ends the allocation, or the session
 }
@@ -299,6 +313,8 @@ func (*StepInput_Signal) isStepInput_Message() {}
 func (*StepInput_Resize) isStepInput_Message() {}
 
 func (*StepInput_Pmi) isStepInput_Message() {}
+
+func (*StepInput_Pmix) isStepInput_Message() {}
 
 func (*StepInput_Release) isStepInput_Message() {}
 
@@ -690,6 +706,7 @@ type StepGrant struct {
 	Tasks         []*StepTask            `protobuf:"bytes,2,rep,name=tasks,proto3" json:"tasks,omitempty"`                                   // by rank
 	CpusPerTask   int32                  `protobuf:"varint,3,opt,name=cpus_per_task,json=cpusPerTask,proto3" json:"cpus_per_task,omitempty"` // of the step
 	Variables     []string               `protobuf:"bytes,4,rep,name=variables,proto3" json:"variables,omitempty"`                           // of the job, as NAME=VALUE
+	Pmix          bool                   `protobuf:"varint,5,opt,name=pmix,proto3" json:"pmix,omitempty"`                                    // the job's first node knows PMIx and binding
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -752,11 +769,19 @@ func (x *StepGrant) GetVariables() []string {
 	return nil
 }
 
+func (x *StepGrant) GetPmix() bool {
+	if x != nil {
+		return x.Pmix
+	}
+	return false
+}
+
 type StepTask struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`         // where it runs
 	Share         int32                  `protobuf:"varint,2,opt,name=share,proto3" json:"share,omitempty"`      // the position of the node in the job
 	Gpus          []int32                `protobuf:"varint,3,rep,packed,name=gpus,proto3" json:"gpus,omitempty"` // positions among the job's GPUs on the node; empty: all
+	Cpus          []int32                `protobuf:"varint,4,rep,packed,name=cpus,proto3" json:"cpus,omitempty"` // positions among the job's CPUs on the node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -812,18 +837,28 @@ func (x *StepTask) GetGpus() []int32 {
 	return nil
 }
 
+func (x *StepTask) GetCpus() []int32 {
+	if x != nil {
+		return x.Cpus
+	}
+	return nil
+}
+
 type StepLaunch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Args          [][]byte               `protobuf:"bytes,1,rep,name=args,proto3" json:"args,omitempty"`          // the program and its arguments
-	Env           [][]byte               `protobuf:"bytes,2,rep,name=env,proto3" json:"env,omitempty"`            // NAME=VALUE
-	Outside       bool                   `protobuf:"varint,3,opt,name=outside,proto3" json:"outside,omitempty"`   // the caller is outside the job, so env lacks the job's variables
-	Inherit       bool                   `protobuf:"varint,4,opt,name=inherit,proto3" json:"inherit,omitempty"`   // env is added to that of the job's script
-	Dir           string                 `protobuf:"bytes,5,opt,name=dir,proto3" json:"dir,omitempty"`            // empty: the job's
-	Umask         uint32                 `protobuf:"varint,6,opt,name=umask,proto3" json:"umask,omitempty"`       // of the tasks
-	Stack         uint64                 `protobuf:"varint,7,opt,name=stack,proto3" json:"stack,omitempty"`       // their soft limit in bytes; 0: unchanged
-	Inputs        []string               `protobuf:"bytes,8,rep,name=inputs,proto3" json:"inputs,omitempty"`      // the file that each rank reads; empty: the caller's standard input
-	Pmi           bool                   `protobuf:"varint,9,opt,name=pmi,proto3" json:"pmi,omitempty"`           // the tasks get a socket for PMI
-	Terminal      *TerminalSize          `protobuf:"bytes,10,opt,name=terminal,proto3" json:"terminal,omitempty"` // if set, rank 0 gets a terminal
+	Args          [][]byte               `protobuf:"bytes,1,rep,name=args,proto3" json:"args,omitempty"`                       // the program and its arguments
+	Env           [][]byte               `protobuf:"bytes,2,rep,name=env,proto3" json:"env,omitempty"`                         // NAME=VALUE
+	Outside       bool                   `protobuf:"varint,3,opt,name=outside,proto3" json:"outside,omitempty"`                // the caller is outside the job, so env lacks the job's variables
+	Inherit       bool                   `protobuf:"varint,4,opt,name=inherit,proto3" json:"inherit,omitempty"`                // env is added to that of the job's script
+	Dir           string                 `protobuf:"bytes,5,opt,name=dir,proto3" json:"dir,omitempty"`                         // empty: the job's
+	Umask         uint32                 `protobuf:"varint,6,opt,name=umask,proto3" json:"umask,omitempty"`                    // of the tasks
+	Stack         uint64                 `protobuf:"varint,7,opt,name=stack,proto3" json:"stack,omitempty"`                    // their soft limit in bytes; 0: unchanged
+	Inputs        []string               `protobuf:"bytes,8,rep,name=inputs,proto3" json:"inputs,omitempty"`                   // the file that each rank reads; empty: the caller's standard input
+	Pmi           bool                   `protobuf:"varint,9,opt,name=pmi,proto3" json:"pmi,omitempty"`                        // the tasks get a socket for PMI
+	Terminal      *TerminalSize          `protobuf:"bytes,10,opt,name=terminal,proto3" json:"terminal,omitempty"`              // if set, rank 0 gets a terminal
+	Pmix          string                 `protobuf:"bytes,11,opt,name=pmix,proto3" json:"pmix,omitempty"`                      // the secret name of the step in PMIx; empty: the tasks get no server
+	CpuBind       string                 `protobuf:"bytes,12,opt,name=cpu_bind,json=cpuBind,proto3" json:"cpu_bind,omitempty"` // as srun's option; empty: tasks are bound if together they have all CPUs of the job on a node
+	GpuBind       string                 `protobuf:"bytes,13,opt,name=gpu_bind,json=gpuBind,proto3" json:"gpu_bind,omitempty"` // as srun's option
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -928,6 +963,27 @@ func (x *StepLaunch) GetTerminal() *TerminalSize {
 	return nil
 }
 
+func (x *StepLaunch) GetPmix() string {
+	if x != nil {
+		return x.Pmix
+	}
+	return ""
+}
+
+func (x *StepLaunch) GetCpuBind() string {
+	if x != nil {
+		return x.CpuBind
+	}
+	return ""
+}
+
+func (x *StepLaunch) GetGpuBind() string {
+	if x != nil {
+		return x.GpuBind
+	}
+	return ""
+}
+
 type TerminalSize struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Rows          uint32                 `protobuf:"varint,1,opt,name=rows,proto3" json:"rows,omitempty"`       // lines
@@ -983,7 +1039,7 @@ func (x *TerminalSize) GetColumns() uint32 {
 type TaskData struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Rank          int32                  `protobuf:"varint,1,opt,name=rank,proto3" json:"rank,omitempty"` // of the task
-	Data          []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`  // the next bytes, or one line of PMI
+	Data          []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`  // the next bytes, one line of PMI, or one message of PMIx
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1104,6 +1160,7 @@ type StepOutput struct {
 	//	*StepOutput_Stdout
 	//	*StepOutput_Stderr
 	//	*StepOutput_Pmi
+	//	*StepOutput_Pmix
 	//	*StepOutput_InputTaken
 	//	*StepOutput_TaskEnd
 	//	*StepOutput_Attached
@@ -1214,6 +1271,15 @@ func (x *StepOutput) GetPmi() *TaskData {
 	return nil
 }
 
+func (x *StepOutput) GetPmix() *TaskData {
+	if x != nil {
+		if x, ok := x.Message.(*StepOutput_Pmix); ok {
+			return x.Pmix
+		}
+	}
+	return nil
+}
+
 func (x *StepOutput) GetInputTaken() int64 {
 	if x != nil {
 		if x, ok := x.Message.(*StepOutput_InputTaken); ok {
@@ -1289,6 +1355,10 @@ type StepOutput_Pmi struct {
 	Pmi *TaskData `protobuf:"bytes,7,opt,name=pmi,proto3,oneof"` // a request of an MPI task
 }
 
+type StepOutput_Pmix struct {
+	Pmix *TaskData `protobuf:"bytes,13,opt,name=pmix,proto3,oneof"` // a request of a task that speaks PMIx
+}
+
 type StepOutput_InputTaken struct {
 	InputTaken int64 `protobuf:"varint,8,opt,name=input_taken,json=inputTaken,proto3,oneof"` // how many pieces of input the fastest task has read
 }
@@ -1318,6 +1388,8 @@ func (*StepOutput_Stdout) isStepOutput_Message() {}
 func (*StepOutput_Stderr) isStepOutput_Message() {}
 
 func (*StepOutput_Pmi) isStepOutput_Message() {}
+
+func (*StepOutput_Pmix) isStepOutput_Message() {}
 
 func (*StepOutput_InputTaken) isStepOutput_Message() {}
 
@@ -1523,14 +1595,15 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\x15ListenForStepsRequest\",\n" +
 	"\bStepCall\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
-	"\x03run\x18\x02 \x01(\tR\x03run\"\xa1\x03\n" +
+	"\x03run\x18\x02 \x01(\tR\x03run\"\xcc\x03\n" +
 	"\tStepInput\x12)\n" +
 	"\x04open\x18\x01 \x01(\v2\x13.runink.v1.StepOpenH\x00R\x04open\x12/\n" +
 	"\x06launch\x18\x02 \x01(\v2\x15.runink.v1.StepLaunchH\x00R\x06launch\x12\x16\n" +
 	"\x05input\x18\x03 \x01(\fH\x00R\x05input\x12\x18\n" +
 	"\x06signal\x18\x04 \x01(\x05H\x00R\x06signal\x121\n" +
 	"\x06resize\x18\x05 \x01(\v2\x17.runink.v1.TerminalSizeH\x00R\x06resize\x12'\n" +
-	"\x03pmi\x18\x06 \x01(\v2\x13.runink.v1.TaskDataH\x00R\x03pmi\x12-\n" +
+	"\x03pmi\x18\x06 \x01(\v2\x13.runink.v1.TaskDataH\x00R\x03pmi\x12)\n" +
+	"\x04pmix\x18\v \x01(\v2\x13.runink.v1.TaskDataH\x00R\x04pmix\x12-\n" +
 	"\arelease\x18\a \x01(\v2\x11.runink.v1.JobEndH\x00R\arelease\x128\n" +
 	"\bprovider\x18\n" +
 	" \x01(\v2\x1a.runink.v1.LLMRouteRequestH\x00R\bprovider\x12\x1a\n" +
@@ -1572,16 +1645,18 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"overcommit\x12\"\n" +
 	"\rgpus_per_task\x18\v \x01(\x05R\vgpusPerTask\x12\"\n" +
 	"\rgpus_per_node\x18\f \x01(\x05R\vgpusPerNode\x12\x12\n" +
-	"\x04gpus\x18\r \x01(\x05R\x04gpus\"\x90\x01\n" +
+	"\x04gpus\x18\r \x01(\x05R\x04gpus\"\xa4\x01\n" +
 	"\tStepGrant\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x05R\x06number\x12)\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x13.runink.v1.StepTaskR\x05tasks\x12\"\n" +
 	"\rcpus_per_task\x18\x03 \x01(\x05R\vcpusPerTask\x12\x1c\n" +
-	"\tvariables\x18\x04 \x03(\tR\tvariables\"H\n" +
+	"\tvariables\x18\x04 \x03(\tR\tvariables\x12\x12\n" +
+	"\x04pmix\x18\x05 \x01(\bR\x04pmix\"\\\n" +
 	"\bStepTask\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05share\x18\x02 \x01(\x05R\x05share\x12\x12\n" +
-	"\x04gpus\x18\x03 \x03(\x05R\x04gpus\"\x83\x02\n" +
+	"\x04gpus\x18\x03 \x03(\x05R\x04gpus\x12\x12\n" +
+	"\x04cpus\x18\x04 \x03(\x05R\x04cpus\"\xcd\x02\n" +
 	"\n" +
 	"StepLaunch\x12\x12\n" +
 	"\x04args\x18\x01 \x03(\fR\x04args\x12\x10\n" +
@@ -1594,7 +1669,10 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\x06inputs\x18\b \x03(\tR\x06inputs\x12\x10\n" +
 	"\x03pmi\x18\t \x01(\bR\x03pmi\x123\n" +
 	"\bterminal\x18\n" +
-	" \x01(\v2\x17.runink.v1.TerminalSizeR\bterminal\"<\n" +
+	" \x01(\v2\x17.runink.v1.TerminalSizeR\bterminal\x12\x12\n" +
+	"\x04pmix\x18\v \x01(\tR\x04pmix\x12\x19\n" +
+	"\bcpu_bind\x18\f \x01(\tR\acpuBind\x12\x19\n" +
+	"\bgpu_bind\x18\r \x01(\tR\agpuBind\"<\n" +
 	"\fTerminalSize\x12\x12\n" +
 	"\x04rows\x18\x01 \x01(\rR\x04rows\x12\x18\n" +
 	"\acolumns\x18\x02 \x01(\rR\acolumns\"2\n" +
@@ -1604,7 +1682,7 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\x06JobEnd\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x16\n" +
 	"\x06signal\x18\x02 \x01(\x05R\x06signal\x12\x1b\n" +
-	"\ttimed_out\x18\x03 \x01(\bR\btimedOut\"\x81\x04\n" +
+	"\ttimed_out\x18\x03 \x01(\bR\btimedOut\"\xac\x04\n" +
 	"\n" +
 	"StepOutput\x12\x14\n" +
 	"\x04call\x18\x01 \x01(\tH\x00R\x04call\x122\n" +
@@ -1613,7 +1691,8 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\x05grant\x18\x04 \x01(\v2\x14.runink.v1.StepGrantH\x00R\x05grant\x12-\n" +
 	"\x06stdout\x18\x05 \x01(\v2\x13.runink.v1.TaskDataH\x00R\x06stdout\x12-\n" +
 	"\x06stderr\x18\x06 \x01(\v2\x13.runink.v1.TaskDataH\x00R\x06stderr\x12'\n" +
-	"\x03pmi\x18\a \x01(\v2\x13.runink.v1.TaskDataH\x00R\x03pmi\x12!\n" +
+	"\x03pmi\x18\a \x01(\v2\x13.runink.v1.TaskDataH\x00R\x03pmi\x12)\n" +
+	"\x04pmix\x18\r \x01(\v2\x13.runink.v1.TaskDataH\x00R\x04pmix\x12!\n" +
 	"\vinput_taken\x18\b \x01(\x03H\x00R\n" +
 	"inputTaken\x12/\n" +
 	"\btask_end\x18\t \x01(\v2\x12.runink.v1.TaskEndH\x00R\ataskEnd\x121\n" +
@@ -1679,35 +1758,37 @@ var file_runink_v1_step_proto_depIdxs = []int32{
 	8,  // 1: runink.v1.StepInput.launch:type_name -> runink.v1.StepLaunch
 	9,  // 2: runink.v1.StepInput.resize:type_name -> runink.v1.TerminalSize
 	10, // 3: runink.v1.StepInput.pmi:type_name -> runink.v1.TaskData
-	11, // 4: runink.v1.StepInput.release:type_name -> runink.v1.JobEnd
-	16, // 5: runink.v1.StepInput.provider:type_name -> runink.v1.LLMRouteRequest
-	5,  // 6: runink.v1.StepOpen.step:type_name -> runink.v1.StepShape
-	6,  // 7: runink.v1.StepOpen.part:type_name -> runink.v1.StepGrant
-	4,  // 8: runink.v1.StepOpen.signal:type_name -> runink.v1.StepSignal
-	7,  // 9: runink.v1.StepGrant.tasks:type_name -> runink.v1.StepTask
-	9,  // 10: runink.v1.StepLaunch.terminal:type_name -> runink.v1.TerminalSize
-	13, // 11: runink.v1.StepOutput.failure:type_name -> runink.v1.StepFailure
-	6,  // 12: runink.v1.StepOutput.grant:type_name -> runink.v1.StepGrant
-	10, // 13: runink.v1.StepOutput.stdout:type_name -> runink.v1.TaskData
-	10, // 14: runink.v1.StepOutput.stderr:type_name -> runink.v1.TaskData
-	10, // 15: runink.v1.StepOutput.pmi:type_name -> runink.v1.TaskData
-	14, // 16: runink.v1.StepOutput.task_end:type_name -> runink.v1.TaskEnd
-	15, // 17: runink.v1.StepOutput.attached:type_name -> runink.v1.Attached
-	11, // 18: runink.v1.StepOutput.job_end:type_name -> runink.v1.JobEnd
-	17, // 19: runink.v1.TaskEnd.usage:type_name -> runink.v1.Usage
-	2,  // 20: runink.v1.StepService.Open:input_type -> runink.v1.StepInput
-	0,  // 21: runink.v1.StepService.Listen:input_type -> runink.v1.ListenForStepsRequest
-	12, // 22: runink.v1.StepService.Answer:input_type -> runink.v1.StepOutput
-	2,  // 23: runink.v1.StepService.Connect:input_type -> runink.v1.StepInput
-	12, // 24: runink.v1.StepService.Open:output_type -> runink.v1.StepOutput
-	1,  // 25: runink.v1.StepService.Listen:output_type -> runink.v1.StepCall
-	2,  // 26: runink.v1.StepService.Answer:output_type -> runink.v1.StepInput
-	12, // 27: runink.v1.StepService.Connect:output_type -> runink.v1.StepOutput
-	24, // [24:28] is the sub-list for method output_type
-	20, // [20:24] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	10, // 4: runink.v1.StepInput.pmix:type_name -> runink.v1.TaskData
+	11, // 5: runink.v1.StepInput.release:type_name -> runink.v1.JobEnd
+	16, // 6: runink.v1.StepInput.provider:type_name -> runink.v1.LLMRouteRequest
+	5,  // 7: runink.v1.StepOpen.step:type_name -> runink.v1.StepShape
+	6,  // 8: runink.v1.StepOpen.part:type_name -> runink.v1.StepGrant
+	4,  // 9: runink.v1.StepOpen.signal:type_name -> runink.v1.StepSignal
+	7,  // 10: runink.v1.StepGrant.tasks:type_name -> runink.v1.StepTask
+	9,  // 11: runink.v1.StepLaunch.terminal:type_name -> runink.v1.TerminalSize
+	13, // 12: runink.v1.StepOutput.failure:type_name -> runink.v1.StepFailure
+	6,  // 13: runink.v1.StepOutput.grant:type_name -> runink.v1.StepGrant
+	10, // 14: runink.v1.StepOutput.stdout:type_name -> runink.v1.TaskData
+	10, // 15: runink.v1.StepOutput.stderr:type_name -> runink.v1.TaskData
+	10, // 16: runink.v1.StepOutput.pmi:type_name -> runink.v1.TaskData
+	10, // 17: runink.v1.StepOutput.pmix:type_name -> runink.v1.TaskData
+	14, // 18: runink.v1.StepOutput.task_end:type_name -> runink.v1.TaskEnd
+	15, // 19: runink.v1.StepOutput.attached:type_name -> runink.v1.Attached
+	11, // 20: runink.v1.StepOutput.job_end:type_name -> runink.v1.JobEnd
+	17, // 21: runink.v1.TaskEnd.usage:type_name -> runink.v1.Usage
+	2,  // 22: runink.v1.StepService.Open:input_type -> runink.v1.StepInput
+	0,  // 23: runink.v1.StepService.Listen:input_type -> runink.v1.ListenForStepsRequest
+	12, // 24: runink.v1.StepService.Answer:input_type -> runink.v1.StepOutput
+	2,  // 25: runink.v1.StepService.Connect:input_type -> runink.v1.StepInput
+	12, // 26: runink.v1.StepService.Open:output_type -> runink.v1.StepOutput
+	1,  // 27: runink.v1.StepService.Listen:output_type -> runink.v1.StepCall
+	2,  // 28: runink.v1.StepService.Answer:output_type -> runink.v1.StepInput
+	12, // 29: runink.v1.StepService.Connect:output_type -> runink.v1.StepOutput
+	26, // [26:30] is the sub-list for method output_type
+	22, // [22:26] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_step_proto_init() }
@@ -1724,6 +1805,7 @@ func file_runink_v1_step_proto_init() {
 		(*StepInput_Signal)(nil),
 		(*StepInput_Resize)(nil),
 		(*StepInput_Pmi)(nil),
+		(*StepInput_Pmix)(nil),
 		(*StepInput_Release)(nil),
 		(*StepInput_Provider)(nil),
 	}
@@ -1744,6 +1826,7 @@ func file_runink_v1_step_proto_init() {
 		(*StepOutput_Stdout)(nil),
 		(*StepOutput_Stderr)(nil),
 		(*StepOutput_Pmi)(nil),
+		(*StepOutput_Pmix)(nil),
 		(*StepOutput_InputTaken)(nil),
 		(*StepOutput_TaskEnd)(nil),
 		(*StepOutput_Attached)(nil),

@@ -363,6 +363,12 @@ func TestDevStaysUntilInterrupted(t *testing.T) {
 
 	id := regexp.MustCompile(`[0-9a-z]{16}`).FindString(d.typed("ps", "--all"))
 	outputs := t.TempDir()
+	d.typed("mount", "put", "outputs", "--at", outputs)
+	job := exec.CommandContext(d.ctx, "sh", "-c", d.see(`export RUNINK_JOB_SOCKET=.*`)[0]+"; sbatch -QW --wrap 'srun hostname; squeue -ho %t'; cat slurm-1.out")
+	job.Dir = outputs
+	if out, err := job.CombinedOutput(); err != nil || string(out) != "n1\nR\n" {
+		t.Errorf("a first job: %v\n%s", err, out)
+	}
 	for _, name := range []string{"late", "rest", "rejected"} {
 		d.typed("artifact", "get", id+"/"+name, "-o", filepath.Join(outputs, name+".jsonl"))
 	}

@@ -2,10 +2,11 @@ package devnode
 
 import (
 	"errors"
-	"io"
 	"net"
 	"os"
 	"sync"
+
+	"github.com/runink/runink/internal/egress"
 )
 
 // forward accepts connections on an inherited listener and joins each to a connection of its
@@ -53,7 +54,7 @@ func forward(wg *sync.WaitGroup, fd uintptr, to string) (stop func(), err error)
 					return // the server does not listen: as if this port did not
 				}
 				defer drop(out)
-				join(in.(*net.TCPConn), out.(*net.TCPConn))
+				egress.Join(in, in, out)
 			})
 		}
 	})
@@ -66,21 +67,4 @@ func forward(wg *sync.WaitGroup, fd uintptr, to string) (stop func(), err error)
 		}
 		open = nil
 	}, nil
-}
-
-// join copies both ways until both have ended.
-func join(a, b *net.TCPConn) {
-	var wg sync.WaitGroup
-	for _, d := range [][2]*net.TCPConn{{a, b}, {b, a}} {
-		wg.Go(func() {
-			_, err := io.Copy(d[0], d[1])
-			if err != nil {
-				d[1].Close()
-			}
-			if d[0].CloseWrite() != nil {
-				d[0].Close()
-			}
-		})
-	}
-	wg.Wait()
 }

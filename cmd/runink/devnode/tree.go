@@ -20,6 +20,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/internal/nodecfg"
 )
 
@@ -34,12 +35,16 @@ type Config struct {
 	Binary  string // this program
 	Engine  string // the stock engine, with the one for edges between nodes beside it
 	Node    nodecfg.Config
+	// OwnUser is the recorded uid that stands for the user who has started the tree; 0: that user has no jobs.
+	OwnUser uint32
 }
 
 // Folders in Config.Dir.
 const (
 	logFolder   = "log"
 	stateFolder = "state"
+	// JobsFolder has the socket of Slurm's commands.
+	JobsFolder = "jobs"
 )
 
 // Descriptors that the tree inherits beside the usual three.
@@ -178,6 +183,10 @@ func (t *tree) prepare() error {
 	if err := unix.Mount("tmpfs", "/run", "tmpfs", safe, "mode=0755"); err != nil {
 		return fmt.Errorf("mount /run of the tree: %w", err)
 	}
+	sockets := filepath.Dir(job.Socket)
+	if err := errors.Join(os.Mkdir(sockets, 0o755), unix.Mount(filepath.Join(t.cfg.Dir, JobsFolder), sockets, "", unix.MS_BIND, "")); err != nil {
+		return fmt.Errorf("share the socket of jobs: %w", err)
+	}
 	mount, err := cgroupMount()
 	if err == nil && mount == "" {
 		mount, err = mountCgroup()
@@ -258,6 +267,7 @@ func (t *tree) components() []*component {
 		}},
 		{name: "agent", argv: []string{
 			t.cfg.Binary, "agent", "--unenforced", "--node-dir", at(nodecfg.NodeDir), "--dir", at(nodecfg.AgentDir), "--engine", t.cfg.Engine,
+			"--jobs", "--own-user", fmt.Sprint(t.cfg.OwnUser), "--settings", state,
 		}, relay: os.NewFile(relayFD, "relay")},
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
@@ -27,9 +26,13 @@ const patience = time.Minute
 type Dialer func() (_ grpc.ClientConnInterface, release func() error, _ error)
 
 // Local dials a gRPC target on this host: the agent's socket, or the first process of this job.
-func Local(target string) Dialer {
+func Local(target string, key []byte) Dialer {
 	return func() (grpc.ClientConnInterface, func() error, error) {
-		conn, err := grpc.NewClient(target, grpc.WithTransportCredentials(insecure.NewCredentials()))
+		secure, err := job.Credentials(key)
+		if err != nil {
+			return nil, nil, err
+		}
+		conn, err := grpc.NewClient(target, grpc.WithTransportCredentials(secure))
 		return conn, conn.Close, err
 	}
 }

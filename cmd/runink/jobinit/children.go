@@ -9,6 +9,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job/cores"
 )
 
 // everybody is the pid by which kill(2) and wait4(2) mean all other processes of the job.
@@ -40,7 +41,8 @@ type program struct {
 	terminal  bool // files[0] becomes its controlling terminal
 	task      bool
 	umask     uint32
-	stack     uint64 // the soft limit; 0: unchanged
+	cpus      []int32 // empty: all
+	stack     uint64  // the soft limit, from an srun that sets no variables for limits; 0: unchanged
 }
 
 // start returns the bare error number if the program cannot be executed.
@@ -52,37 +54,33 @@ func (c *Children) start(p program) (*child, error) {
 	}
 	// A child inherits umask and limits, and Go has no way to set them between fork and exec.
 	defer syscall.Umask(syscall.Umask(int(p.umask)))
-	if p.task {
-		if err := inheritLimits(p.stack); err != nil {
-			return nil, err
-		}
+	env, limits := takeLimits(p.env)
+	if _, given := limits[syscall.RLIMIT_STACK]; !given && p.stack != 0 {
+		limits[syscall.RLIMIT_STACK] = p.stack
 	}
-	attr := &syscall.ProcAttr{Dir: p.dir, Env: p.env, Sys: &syscall.SysProcAttr{Setsid: true, Setctty: p.terminal}}
+	restore, err := limits.lend()
+	if err != nil {
+		return nil, err
+	}
+	attr := &syscall.ProcAttr{Dir: p.dir, Env: env, Sys: &syscall.SysProcAttr{Setsid: true, Setctty: p.terminal}}
 	for _, f := range p.files {
 		attr.Files = append(attr.Files, f.Fd())
 	}
-	pid, err := syscall.ForkExec(p.path, p.args, attr)
-	if err != nil {
+	var pid int
+	err = cores.On(p.cpus, func() (err error) {
+		pid, err = syscall.ForkExec(p.path, p.args, attr)
+		return err
+	})
+	if restoreErr := restore(); err != nil {
 		return nil, err
+	} else if err = errors.Join(restoreErr, limits.impose(pid)); err != nil {
+		return nil, errors.Join(err, kill(pid, syscall.SIGKILL))
 	}
 	if c.running == nil {
 		c.running = map[int]*child{}
 	}
 	c.running[pid] = &child{pid: pid, task: p.task, ended: make(chan struct{})}
 	return c.running[pid], nil
-}
-
-// inheritLimits sets the limits that scripts raise before they call srun. The Go runtime hides srun's own limit on open
-// files, so tasks get the highest one.
-func inheritLimits(stack uint64) error {
-	var files, stacks syscall.Rlimit
-	if err := errors.Join(syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files), syscall.Getrlimit(syscall.RLIMIT_STACK, &stacks)); err != nil {
-		return err
-	}
-	if stack != 0 {
-		stacks.Cur = min(stack, stacks.Max)
-	}
-	return errors.Join(syscall.Setrlimit(syscall.RLIMIT_NOFILE, &files), syscall.Setrlimit(syscall.RLIMIT_STACK, &stacks))
 }
 
 // Reap collects the children that have ended, and reports whether any are left. Call it after each SIGCHLD.

@@ -9,7 +9,9 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/cores"
 	"github.com/runink/runink/internal/job/notation"
+	"github.com/runink/runink/internal/job/plain"
 )
 
 // commandDir holds Slurm's commands inside a job.
@@ -68,7 +70,7 @@ func (e environment) entering(env ...[][]byte) variables {
 		v.add(list)
 	}
 	maps.DeleteFunc(v, func(name, _ string) bool {
-		return strings.HasPrefix(name, "SLURM_STEP") || strings.HasPrefix(name, "SLURM_ARRAY_")
+		return strings.HasPrefix(name, "SLURM_STEP") || strings.HasPrefix(name, "SLURM_ARRAY_") || name == plain.LoginVariable || name == plain.SocketVariable
 	})
 	v["PATH"] = commandDir + ":" + strings.TrimPrefix(v["PATH"], commandDir+":")
 	v.set(true, e.Job.Spec.WorkDir, "PWD")
@@ -76,7 +78,7 @@ func (e environment) entering(env ...[][]byte) variables {
 	v.set(true, 0, "SLURM_PROCID", "SLURM_LOCALID")
 	if len(e.Egress) > 0 {
 		v.set(true, "http://"+job.Proxy, "HTTP_PROXY", "HTTPS_PROXY", "http_proxy", "https_proxy")
-		v.set(true, strings.Join(append([]string{"localhost", "127.0.0.1", "::1", "198.18.0.0/16"}, e.nodes()...), ","), "NO_PROXY", "no_proxy")
+		v.set(true, strings.Join(append([]string{"localhost", "127.0.0.1", "::1", "198.18.0.0/16", "244.0.0.0/6"}, e.nodes()...), ","), "NO_PROXY", "no_proxy")
 	}
 	e.ofJob(v)
 	e.ofNode(v)
@@ -94,6 +96,8 @@ func (e environment) nodes() (names []string) {
 func (e environment) firstAddress() string {
 	if len(e.Job.Shares) == 1 {
 		return "127.0.0.1"
+	} else if e.Network == job.NodeNetwork {
+		return e.Addresses[0]
 	}
 	return "198.18.0.1"
 }
@@ -126,7 +130,12 @@ func (e environment) ofJob(v variables) {
 	v.set(spec.TasksPerNode > 0, spec.TasksPerNode, "SLURM_NTASKS_PER_NODE")
 	v.set(spec.CpusPerTask > 0, spec.CpusPerTask, "SLURM_CPUS_PER_TASK")
 	v.set(spec.Memory != 0, j.Memory>>20, "SLURM_MEM_PER_NODE")
-	v.set(spec.MemoryPerCpu > 0, spec.MemoryPerCpu>>20, "SLURM_MEM_PER_CPU")
+	perCPU := spec.MemoryPerCpu
+	if perCPU == 0 && spec.Memory == 0 && spec.MemoryPerGpu == 0 {
+		perCPU = e.MemoryPerCpu
+	}
+	v.set(perCPU > 0, perCPU>>20, "SLURM_MEM_PER_CPU")
+	v.set(true, 0, "SLURM_PRIO_PROCESS")
 	v.set(spec.MemoryPerGpu > 0, spec.MemoryPerGpu>>20, "SLURM_MEM_PER_GPU")
 	v.set(spec.CpusPerGpu > 0, spec.CpusPerGpu, "SLURM_CPUS_PER_GPU")
 	v.set(j.Restarts > 0, j.Restarts, "SLURM_RESTART_COUNT")
@@ -149,7 +158,7 @@ func (e environment) ofNode(v variables) {
 	v.set(true, e.Share, "SLURM_NODEID")
 	v.set(true, share.Cpus, "SLURM_CPUS_ON_NODE")
 	v.set(len(e.Gpus) > 0, len(e.Gpus), "SLURM_GPUS_ON_NODE")
-	v.set(len(e.Gpus) > 0, commas(e.Gpus), "SLURM_JOB_GPUS")
+	v.set(len(e.Gpus) > 0, cores.List(e.Gpus), "SLURM_JOB_GPUS")
 	e.showGPUs(v, upTo(len(e.Gpus)))
 }
 
@@ -158,11 +167,11 @@ func (e environment) showGPUs(v variables, positions []int32) {
 	if len(positions) == 0 {
 		return
 	}
-	v.set(true, commas(positions), "ROCR_VISIBLE_DEVICES", "ZE_AFFINITY_MASK")
+	v.set(true, cores.List(positions), "ROCR_VISIBLE_DEVICES", "ZE_AFFINITY_MASK")
 	if e.AmdGpus { // ROCm applies the other variables to the cards that ROCR_VISIBLE_DEVICES has left.
 		positions = upTo(len(positions))
 	}
-	v.set(true, commas(positions), "CUDA_VISIBLE_DEVICES", "GPU_DEVICE_ORDINAL")
+	v.set(true, cores.List(positions), "CUDA_VISIBLE_DEVICES", "GPU_DEVICE_ORDINAL")
 }
 
 // ofStep returns the variables that all tasks of a step on this node have.
@@ -179,6 +188,10 @@ func (e environment) ofStep(g *v1.StepGrant, l *v1.StepLaunch) variables {
 		v.add(l.Env)
 		e.ofNode(v)
 	}
+	maps.DeleteFunc(v, func(name, _ string) bool { // They are of the step that has started this one.
+		return strings.HasPrefix(name, "PMIX_") && !strings.HasPrefix(name, "PMIX_MCA_") && v["PMIX_SERVER_URI3"] != "" && name != "PMIX_SERVER_URI3"
+	})
+	delete(v, "PMIX_SERVER_URI3")
 	shares, counts := sharesOf(g)
 	var nodes []string
 	var here []int32
@@ -197,7 +210,7 @@ func (e environment) ofStep(g *v1.StepGrant, l *v1.StepLaunch) variables {
 	v.set(true, notation.CompressHosts(nodes), "SLURM_STEP_NODELIST")
 	v.set(true, len(nodes), "SLURM_STEP_NUM_NODES", "SLURM_NNODES")
 	v.set(true, slices.Index(shares, e.Share), "SLURM_NODEID")
-	v.set(true, commas(here), "SLURM_GTIDS")
+	v.set(true, cores.List(here), "SLURM_GTIDS")
 	v.set(true, e.firstAddress(), "SLURM_LAUNCH_NODE_IPADDR", "SLURM_SRUN_COMM_HOST")
 	v.set(g.CpusPerTask > 0, g.CpusPerTask, "SLURM_CPUS_PER_TASK")
 	v.set(l.Pmi, pmiFD, "PMI_FD")
@@ -207,24 +220,20 @@ func (e environment) ofStep(g *v1.StepGrant, l *v1.StepLaunch) variables {
 }
 
 // ofTask adds the variables of one task to those of its step.
-func (e environment) ofTask(step variables, t *v1.StepTask, rank, local int, pmi bool) variables {
+func (e environment) ofTask(step variables, gpus []int32, rank, local int, pmi bool) variables {
 	v := maps.Clone(step)
 	v.set(true, rank, "SLURM_PROCID")
 	v.set(true, local, "SLURM_LOCALID")
 	v.set(pmi, rank, "PMI_RANK")
-	e.showGPUs(v, t.Gpus)
+	e.showGPUs(v, gpus)
 	var numbers []int32
 	for position, number := range e.Gpus {
-		if len(t.Gpus) == 0 || slices.Contains(t.Gpus, int32(position)) {
+		if len(gpus) == 0 || slices.Contains(gpus, int32(position)) {
 			numbers = append(numbers, number)
 		}
 	}
-	v.set(len(numbers) > 0, commas(numbers), "SLURM_STEP_GPUS")
+	v.set(len(numbers) > 0, cores.List(numbers), "SLURM_STEP_GPUS")
 	return v
-}
-
-func commas(numbers []int32) string {
-	return strings.ReplaceAll(strings.Trim(fmt.Sprint(numbers), "[]"), " ", ",")
 }
 
 func upTo(n int) (numbers []int32) {

@@ -58,6 +58,15 @@ func run(stop <-chan os.Signal, messages <-chan slicechan.Down) (*slicechan.Scri
 	if err := errors.Join(err, f.Close(), proto.Unmarshal(data, l)); err != nil {
 		return nil, fmt.Errorf("read the job: %w", err)
 	}
+	// The agent greets when the job's network is complete.
+	for greeted := false; !greeted; {
+		select {
+		case d := <-messages:
+			greeted = d.Hello != nil
+		case <-stop:
+			return &slicechan.ScriptEnd{Signal: int32(syscall.SIGTERM)}, nil
+		}
+	}
 	s, err := newSupervisor(l, stop, messages)
 	if err != nil {
 		return nil, err

@@ -17,14 +17,13 @@ const maxTasks = 65536
 
 // room is what is free on one node of the job.
 type room struct {
-	cpus int32
-	gpus []int32
+	cpus, gpus []int32 // positions among those of the job
 }
 
 // rooms returns all resources of a job, by share.
 func rooms(j *v1.Job) (all []room) {
 	for _, s := range j.Shares {
-		all = append(all, room{s.Cpus, upTo(int(job.GPUs(s.Named)))})
+		all = append(all, room{upTo(int(s.Cpus)), upTo(int(job.GPUs(s.Named)))})
 	}
 	return all
 }
@@ -105,8 +104,8 @@ func (r *request) chooseNodes() error {
 
 // capacity returns how many tasks of the step fit a room.
 func (r *request) capacity(free room) int32 {
-	n := free.cpus / max(1, r.CpusPerTask)
-	if r.Overcommit && free.cpus > 0 {
+	n := int32(len(free.cpus)) / max(1, r.CpusPerTask)
+	if r.Overcommit && len(free.cpus) > 0 {
 		n = r.Tasks
 	}
 	if r.GpusPerTask > 0 {
@@ -166,10 +165,15 @@ func (r *request) take(free []room) (tasks []*v1.StepTask, taken []room) {
 			continue
 		}
 		f, gpus := &free[share], max(r.GpusPerNode, n*r.GpusPerTask)
-		taken[share] = room{int32(min(int64(f.cpus), int64(n)*int64(max(1, r.CpusPerTask)))), slices.Clone(f.gpus[:gpus])}
-		f.cpus, f.gpus = f.cpus-taken[share].cpus, f.gpus[gpus:]
+		each := min(int(max(1, r.CpusPerTask)), len(f.cpus))
+		cpus := min(len(f.cpus), int(n)*each)
+		taken[share] = room{slices.Clone(f.cpus[:cpus]), slices.Clone(f.gpus[:gpus])}
+		f.cpus, f.gpus = f.cpus[cpus:], f.gpus[gpus:]
 		for i := range n {
 			t := &v1.StepTask{Node: r.job.Shares[share].Node, Share: int32(share), Gpus: taken[share].gpus}
+			for k := range each { // With --overcommit the tasks take turns.
+				t.Cpus = append(t.Cpus, taken[share].cpus[(int(i)*each+k)%cpus])
+			}
 			if r.GpusPerTask > 0 {
 				t.Gpus = t.Gpus[i*r.GpusPerTask:][:r.GpusPerTask]
 			}
@@ -184,7 +188,7 @@ func (r *request) take(free []room) (tasks []*v1.StepTask, taken []room) {
 
 func giveBack(free, taken []room) {
 	for i, t := range taken {
-		free[i] = room{free[i].cpus + t.cpus, slices.Sorted(slices.Values(slices.Concat(free[i].gpus, t.gpus)))}
+		free[i] = room{slices.Sorted(slices.Values(slices.Concat(free[i].cpus, t.cpus))), slices.Sorted(slices.Values(slices.Concat(free[i].gpus, t.gpus)))}
 	}
 }
 

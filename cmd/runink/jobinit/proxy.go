@@ -8,9 +8,11 @@ import (
 	"net"
 	"net/http"
 	"net/http/httputil"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/sdk/connector"
 )
@@ -24,7 +26,7 @@ type wayOut struct {
 }
 
 // serveEgress starts the job's HTTP proxy and its forwarded ports. They last as long as this process.
-func serveEgress(rules []string, report func(error)) error {
+func serveEgress(rules, nodes []string, report func(error)) error {
 	w := &wayOut{report: report}
 	l, err := net.Listen("tcp", job.Proxy)
 	if err != nil {
@@ -32,6 +34,9 @@ func serveEgress(rules []string, report func(error)) error {
 	}
 	go func() { report((&http.Server{Handler: w.proxy()}).Serve(l)) }()
 	for _, f := range job.Forwards(rules) {
+		if slices.Contains(nodes, f.Host) { // The name leads to the job.
+			continue
+		}
 		l, err := net.Listen("tcp", f.Local.String())
 		if err != nil {
 			// The job does not need every server of its herd.
@@ -113,7 +118,7 @@ func (w *wayOut) proxy() http.HandlerFunc {
 		}
 		defer client.Close()
 		if _, err := io.WriteString(client, "HTTP/1.1 200 Connection established\r\n\r\n"); err == nil {
-			join(client, buffered, server)
+			egress.Join(client, buffered, server)
 		}
 	}
 }
@@ -129,22 +134,8 @@ func (w *wayOut) forward(l net.Listener, address string) error {
 			server, err := w.dial(context.Background(), "tcp", address)
 			if w.report(err); err == nil {
 				defer server.Close()
-				join(client, client, server)
+				egress.Join(client, client, server)
 			}
 		}()
 	}
-}
-
-// join carries bytes both ways until both directions have ended. The programs at the ends see a failure as a closed connection.
-func join(client net.Conn, fromClient io.Reader, server net.Conn) {
-	pour := func(to net.Conn, from io.Reader) {
-		_, err := io.Copy(to, from)
-		if half, ok := to.(interface{ CloseWrite() error }); err != nil || !ok || half.CloseWrite() != nil {
-			to.Close()
-		}
-	}
-	var wg sync.WaitGroup
-	wg.Go(func() { pour(server, fromClient) })
-	pour(client, server)
-	wg.Wait()
 }

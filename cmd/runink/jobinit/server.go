@@ -12,7 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/credentials"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
@@ -24,13 +24,13 @@ import (
 const noticeTime = 5 * time.Second
 
 // Server serves StepService on one node of a job. The first node grants all steps and has the others run their tasks.
-// It asks for no credentials: only the job's own processes and its agents reach the job's network.
 type Server struct {
 	v1.UnimplementedStepServiceServer
 	env       environment
 	children  *Children
 	addresses []string // of the job's servers, by share
 	rpc       *grpc.Server
+	secure    credentials.TransportCredentials
 	console   *console // of the script; nil where there is none
 
 	allocation  allocation
@@ -52,14 +52,16 @@ type Server struct {
 // NewServer returns the server of the share l.Share. The caller reaps the children.
 func NewServer(l *v1.JobLaunch, children *Children, addresses []string) (*Server, error) {
 	env, err := newEnvironment(l, time.Now())
+	secure, keyErr := job.Credentials(l.Script.GetKey())
 	s := &Server{
-		env: env, children: children, addresses: addresses, rpc: grpc.NewServer(),
+		secure: secure,
+		env:    env, children: children, addresses: addresses, rpc: grpc.NewServer(grpc.Creds(secure)),
 		told: make(chan struct{}, 1), over: make(chan struct{}), allocation: allocation{released: make(chan *v1.JobEnd, 1)},
 		peers: map[int32]*grpc.ClientConn{}, free: rooms(l.Job), freed: make(chan struct{}), steps: map[*step]bool{},
 		talk: map[*sender]bool{}, sessions: map[string]*session{},
 	}
 	v1.RegisterStepServiceServer(s.rpc, s)
-	return s, err
+	return s, errors.Join(err, keyErr)
 }
 
 // Serve answers calls until the job has ended or Stop is called.
@@ -178,7 +180,7 @@ func (s *Server) peer(share int32) (conn *grpc.ClientConn, err error) {
 	defer s.mu.Unlock()
 	if conn = s.peers[share]; conn == nil {
 		soon := backoff.Config{BaseDelay: 10 * time.Millisecond, Multiplier: 1.5, MaxDelay: 2 * time.Second}
-		conn, err = grpc.NewClient("passthrough:///"+s.addresses[share], grpc.WithTransportCredentials(insecure.NewCredentials()),
+		conn, err = grpc.NewClient("passthrough:///"+s.addresses[share], grpc.WithTransportCredentials(s.secure),
 			grpc.WithConnectParams(grpc.ConnectParams{Backoff: soon, MinConnectTimeout: 250 * time.Millisecond}))
 		s.peers[share] = conn
 	}

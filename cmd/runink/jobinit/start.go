@@ -3,6 +3,7 @@ package jobinit
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -25,14 +26,21 @@ type script struct {
 
 // prepare opens the files of the job's script.
 func prepare(e environment) (*script, error) {
-	j, vars := e.Job, e.entering(e.Script.Env)
+	j := e.Job
 	syscall.Umask(int(e.Script.Umask))
 	files, err := openFiles(j)
 	if err != nil {
 		return nil, errs.E(errs.Invalid, "", "%w", err).WithHint("correct --output, --error or --input")
 	}
+	login, err := e.loginVariables()
+	if err != nil {
+		if _, err := fmt.Fprintln(files[2], "runink: notice: the job starts without the variables of a login:", err); err != nil {
+			return nil, err
+		}
+	}
+	vars := e.entering(login, e.Script.Env)
 	s := &script{
-		program: program{path: scriptFile, args: texts(e.Script.Args), env: vars.list(), files: files[:], umask: e.Script.Umask},
+		program: program{path: scriptFile, args: texts(e.Script.Args), env: vars.list(), files: files[:], umask: e.Script.Umask, cpus: e.Cpus},
 		console: &console{file: files[1].Name(), attached: make(chan struct{}, 1), written: make(chan struct{})},
 		stdout:  files[1], stderr: files[2],
 	}

@@ -1,6 +1,7 @@
 package jobinit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,7 +34,7 @@ func (x *step) Send(m *v1.StepInput) error {
 
 func (x *step) send(m *v1.StepInput) {
 	for share, send := range x.nodes {
-		if pmi := m.GetPmi(); pmi != nil && (uint(pmi.Rank) >= uint(len(x.grant.Tasks)) || x.grant.Tasks[pmi.Rank].Share != share) {
+		if pmi := cmp.Or(m.GetPmi(), m.GetPmix()); pmi != nil && (uint(pmi.Rank) >= uint(len(x.grant.Tasks)) || x.grant.Tasks[pmi.Rank].Share != share) {
 			continue
 		}
 		if send(m) != nil {
@@ -124,7 +125,7 @@ func (s *Server) reserve(ctx context.Context, r *request, c *sender) (*v1.StepGr
 			free = rooms(s.env.Job)
 		}
 		tasks, taken := r.take(free)
-		g := &v1.StepGrant{Number: s.next, Tasks: tasks, CpusPerTask: r.CpusPerTask}
+		g := &v1.StepGrant{Number: s.next, Tasks: tasks, CpusPerTask: r.CpusPerTask, Pmix: true}
 		if tasks != nil {
 			s.next++
 		}

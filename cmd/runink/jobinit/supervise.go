@@ -1,10 +1,12 @@
 package jobinit
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"syscall"
 	"time"
 
@@ -36,6 +38,7 @@ type supervisor struct {
 
 	end                          *v1.JobEnd // nil while the job lasts
 	timedOut                     bool
+	seconds                      int64 // of the time limit
 	limit, warning, kill, giveUp <-chan time.Time
 }
 
@@ -57,13 +60,18 @@ func newSupervisor(l *v1.JobLaunch, stop <-chan os.Signal, messages <-chan slice
 		}
 		s.stderr, s.server.console = s.script.stderr, s.script.console
 	}
+	if key := l.Script.Key; len(key) > 0 {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(job.KeyFile), 0o700), os.WriteFile(job.KeyFile, key, 0o400)); err != nil {
+			return nil, err
+		}
+	}
 	listener, err := net.Listen("tcp", ":"+job.StepPort)
 	if err != nil {
 		return nil, err
 	}
 	go func() { s.report(s.server.Serve(listener)) }()
 	if len(l.Egress) > 0 {
-		err = serveEgress(l.Egress, s.report)
+		err = serveEgress(l.Egress, job.Nodes(l.Job), s.report)
 	}
 	return s, err
 }
@@ -72,12 +80,7 @@ func newSupervisor(l *v1.JobLaunch, stop <-chan os.Signal, messages <-chan slice
 func (s *supervisor) run() (*v1.JobEnd, error) {
 	children := make(chan os.Signal, 1)
 	signal.Notify(children, syscall.SIGCHLD)
-	if d := time.Duration(s.Job.Spec.TimeLimitSeconds) * time.Second; d > 0 && s.Share == 0 {
-		s.limit = time.After(d)
-		if w := s.Job.Spec.Signal; w != nil {
-			s.warning = time.After(max(earliestWarning, d-time.Duration(w.BeforeSeconds)*time.Second))
-		}
-	}
+	s.setLimit(s.Job.Spec.TimeLimitSeconds)
 	ended, startErr := s.start()
 	if startErr != nil {
 		s.report(startErr)
@@ -118,9 +121,27 @@ func (s *supervisor) run() (*v1.JobEnd, error) {
 			s.deliver(slicechan.Signal{Number: w.Number, Script: w.Batch, Steps: !w.Batch})
 		case d := <-s.messages:
 			s.deliverNew(d.Signals)
+			if d.TimeLimit != nil && *d.TimeLimit != s.seconds {
+				s.setLimit(*d.TimeLimit)
+			}
 		case <-s.kill:
 			s.killAll()
 		}
+	}
+}
+
+// setLimit times the end of the job and the warning before it, on the job's first node.
+func (s *supervisor) setLimit(seconds int64) {
+	if s.seconds = seconds; s.Share != 0 || s.end != nil || s.server.terminating.Load() {
+		return
+	}
+	if s.limit, s.warning = nil, nil; seconds == 0 {
+		return
+	}
+	left := time.Until(s.server.env.started.Add(time.Duration(seconds) * time.Second))
+	s.limit = time.After(left)
+	if w := s.Job.Spec.Signal; w != nil {
+		s.warning = time.After(max(earliestWarning, left-time.Duration(w.BeforeSeconds)*time.Second))
 	}
 }
 

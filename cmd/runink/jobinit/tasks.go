@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +15,9 @@ import (
 	"syscall"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/cores"
+	"github.com/runink/runink/internal/job/pmix"
 )
 
 // pmiFD is the descriptor on which an MPI task reaches srun.
@@ -25,6 +29,7 @@ type part struct {
 	caller   *sender
 	tasks    map[int32]*task // by rank; not changed after the start
 	input    *feed
+	pmix     *pmix.Local // nil: the tasks get none
 	running  sync.WaitGroup
 	gone     atomic.Bool // the caller does not listen any more
 }
@@ -43,18 +48,29 @@ type task struct {
 func (s *Server) startPart(g *v1.StepGrant, l *v1.StepLaunch, c *sender) *part {
 	p := &part{children: s.children, caller: c, tasks: map[int32]*task{}}
 	p.input = newFeed(func(n int64) { p.send(&v1.StepOutput{Message: &v1.StepOutput_InputTaken{InputTaken: n}}) })
-	common, local := s.env.ofStep(g, l), 0
+	common, binder, local := s.env.ofStep(g, l), s.env.binder(g, l), 0
+	pmixErr := p.servePMIx(g, l, s.env.Job.Shares[s.env.Share].Node)
 	for rank, at := range g.Tasks {
 		if at.Share != s.env.Share {
 			continue
 		}
-		t, vars := &task{rank: int32(rank)}, s.env.ofTask(common, at, rank, local, l.Pmi)
-		local++
-		run := program{args: texts(l.Args), env: vars.list(), dir: cmp.Or(l.Dir, s.env.Job.Spec.WorkDir), task: true, umask: l.Umask, stack: l.Stack}
+		cpus, gpus, err := binder.bind(at, local)
+		t, vars := &task{rank: int32(rank)}, s.env.ofTask(common, gpus, rank, local, l.Pmi)
+		if local++; p.pmix != nil {
+			maps.Copy(vars, p.pmix.Variables(rank))
+		}
+		if binder.cpu.Verbose || binder.gpu.Verbose {
+			line := fmt.Appendf(nil, "%s: task %d has CPUs %s and GPUs %s\n", at.Node, rank, cmp.Or(cores.List(cpus), "all"), cmp.Or(cores.List(gpus), "none"))
+			p.send(&v1.StepOutput{Message: &v1.StepOutput_Stderr{Stderr: &v1.TaskData{Rank: t.rank, Data: line}}})
+		}
+		run := program{args: texts(l.Args), env: vars.list(), dir: cmp.Or(l.Dir, s.env.Job.Spec.WorkDir), task: true, umask: l.Umask, stack: l.Stack, cpus: cpus}
 		if l.Inherit {
 			run.umask = s.env.Script.Umask
 		}
-		if err := t.start(s.children, run, vars["PATH"], l); err != nil {
+		if err = cmp.Or(err, pmixErr); err == nil {
+			err = t.start(s.children, run, vars["PATH"], l)
+		}
+		if err != nil {
 			number, _ := errors.AsType[syscall.Errno](err)
 			p.running.Go(func() { p.ended(t, &v1.TaskEnd{Code: int32(cmp.Or(number, syscall.EIO)), Error: err.Error()}) })
 			continue
@@ -66,6 +82,20 @@ func (s *Server) startPart(g *v1.StepGrant, l *v1.StepLaunch, c *sender) *part {
 		p.running.Go(func() { p.follow(t) })
 	}
 	return p
+}
+
+func (p *part) servePMIx(g *v1.StepGrant, l *v1.StepLaunch, node string) (err error) {
+	if l.Pmix == "" {
+		return nil
+	}
+	p.pmix, err = pmix.Listen(pmix.Step{Name: l.Pmix, Nodes: job.NodesOf(g), Here: node}, func(rank int32, message []byte) {
+		p.send(&v1.StepOutput{Message: &v1.StepOutput_Pmix{Pmix: &v1.TaskData{Rank: rank, Data: message}}})
+	}, p.notice)
+	return err
+}
+
+func (p *part) notice(err error) {
+	p.send(&v1.StepOutput{Message: &v1.StepOutput_Notice{Notice: err.Error()}})
 }
 
 func texts(all [][]byte) (out []string) {
@@ -217,7 +247,13 @@ func (p *part) send(m *v1.StepOutput) {
 	}
 }
 
-func (p *part) wait() { p.running.Wait() }
+func (p *part) wait() {
+	if p.running.Wait(); p.pmix != nil {
+		if err := p.pmix.Close(); err != nil {
+			p.notice(err)
+		}
+	}
+}
 
 // receive takes a message of srun. It never waits for a task, so signals pass also when tasks do not read their input.
 func (p *part) receive(m *v1.StepInput) error {
@@ -233,6 +269,10 @@ func (p *part) receive(m *v1.StepInput) error {
 		if t := p.tasks[0]; t != nil && t.terminal != nil {
 			err = resize(t.terminal, m.Resize)
 		}
+	case *v1.StepInput_Pmix:
+		if p.pmix != nil {
+			p.pmix.Answer(m.Pmix.Rank, m.Pmix.Data)
+		}
 	case *v1.StepInput_Pmi:
 		// An answer is short, and a task asks one question at a time, so the socket has room.
 		if t := p.tasks[m.Pmi.Rank]; t != nil && t.pmi != nil {
@@ -240,7 +280,7 @@ func (p *part) receive(m *v1.StepInput) error {
 		}
 	}
 	if err != nil && !errors.Is(err, os.ErrClosed) && !errors.Is(err, syscall.EPIPE) {
-		go p.send(&v1.StepOutput{Message: &v1.StepOutput_Notice{Notice: err.Error()}})
+		go p.notice(err)
 	}
 	return nil
 }

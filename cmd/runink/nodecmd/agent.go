@@ -36,6 +36,7 @@ import (
 type agentFlags struct {
 	config, nodeDir, dir, keeper, engine, netFile, settings string
 	exclusive, unenforced, host, jobs                       bool
+	ownUser                                                 uint32
 	advertise                                               []string
 }
 
@@ -58,7 +59,8 @@ func newAgentCmd() *cobra.Command {
 	fl.BoolVar(&f.exclusive, "exclusive-firewall", true, "make the policy the node's whole firewall")
 	fl.BoolVar(&f.host, "host", false, "this is an ordinary host under systemd: the firewall, the addresses and the clock are its own, and what it does not enforce is said")
 	fl.BoolVar(&f.jobs, "jobs", false, "run batch jobs and serve the Slurm commands of local users, as --host does")
-	fl.StringVar(&f.settings, "settings", "/etc/runink", "folder with the list of GPUs and the health program of a host")
+	fl.Uint32Var(&f.ownUser, "own-user", 0, "the recorded `UID` that stands for the user who runs this node, as under runink dev")
+	fl.StringVar(&f.settings, "settings", "/etc/runink", "folder with the list of GPUs and the hooks of a host")
 	fl.StringSliceVar(&f.advertise, "advertise", nil, "with --host: addresses where other machines reach this one; default: those of its interfaces")
 	fl.BoolVar(&f.unenforced, "unenforced", false, "run even where the kernel has no WireGuard; joined slices then run here only together")
 	return c
@@ -156,15 +158,21 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	if err != nil {
 		return errs.E(errs.Invalid, "start agent", "%s: %w", connector.EgressEnv, err)
 	}
-	jobs := f.host || f.jobs
-	a, err := agent.New(agent.Config{
-		Jobs: jobs, Settings: f.settings, Relay: relay, DialServer: dialServer, Certificates: func() (map[string]time.Time, error) { return certificateEnds(dir) },
+	// Metrics and systems are for the cluster's own: nodes, and operators with their client certificate.
+	mtls, peers := pki.MutualTLS(dir.Roots, func() (*tls.Certificate, error) { return dir.TLSCertificate() }, certificateTime,
+		func(_ pki.Identity, chain []*x509.Certificate) error { return dir.Trusts(chain) })
+	config := agent.Config{
+		Jobs: f.host || f.jobs, OwnUser: f.ownUser, Hooks: !cfg.Role.Control(), Peers: peers, Settings: f.settings, Relay: relay, DialServer: dialServer, Certificates: func() (map[string]time.Time, error) { return certificateEnds(dir) },
 		Node: cfg.Node, Dir: f.dir, Engine: f.engine, Prefix: prefix, TimeScale: cfg.TimeScale,
 		Version: buildinfo.Read().Version, Image: info.Version, Addresses: addresses,
 		NotEnforced: notEnforced, Failing: func() []string { return netbootFailing(cfg, nodecfg.StatusDir) },
-		Keeper: keeper.NewClient(f.keeper), Network: network, API: api,
+		Keeper: keeper.NewClient(f.keeper), Network: network, OpenPorts: network.OpenPorts, API: api,
 		ClockConfirmed: confirmed, OnClusterTime: sessions.Hear, OnAuthorities: due.changed, OnRefused: due.renew, Health: network.Check, Programs: programs, OnState: agentStatus(log), Log: log,
-	})
+	}
+	if _, err := os.Stat("/dev/loop-control"); err == nil && f.ownUser == 0 && (config.Jobs || keeper.OnAppliance()) {
+		config.Systems = filepath.Join(nodecfg.RunDir, "systems")
+	}
+	a, err := agent.New(config)
 	if err != nil {
 		return err
 	}
@@ -172,9 +180,6 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	if err != nil {
 		return err
 	}
-	// Metrics are for the cluster's own: nodes, and operators with their client certificate.
-	mtls, _ := pki.MutualTLS(dir.Roots, func() (*tls.Certificate, error) { return dir.TLSCertificate() }, certificateTime,
-		func(_ pki.Identity, chain []*x509.Certificate) error { return dir.Trusts(chain) })
 	g, ctx := errgroup.WithContext(ctx)
 	if !cfg.Role.Control() { // a control node's server renews its own certificate, and compares clocks
 		o := apiclient.JoinOptions{
@@ -191,7 +196,7 @@ func runAgent(ctx context.Context, f agentFlags) error {
 		identify(ctx)
 		return nil
 	})
-	if jobs {
+	if config.RunsJobs() {
 		g.Go(func() error { return a.ServeJobs(ctx, job.Socket) })
 		g.Go(func() error { return a.ReportUsage(ctx) })
 	}

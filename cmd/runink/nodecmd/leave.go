@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/runink/runink/agent/ports"
 	"github.com/runink/runink/init/host"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
@@ -131,7 +132,7 @@ func removeNetwork() error {
 	if err != nil {
 		return err
 	}
-	if err := policy.Unload(); err != nil {
+	if err := errors.Join(policy.Unload(), ports.Remove()); err != nil {
 		return err
 	}
 	m, err := pki.NodeDir(nodecfg.NodeDir).Member()

@@ -18,17 +18,14 @@ const longestPMIValue = 1024
 // Interface: lines of KEY=VALUE words over an inherited socket, with a key-value store and a barrier.
 type pmiServer struct {
 	store   string
-	aborts  chan pmiAbort
+	abort   func(why error)
 	active  []atomic.Bool // by rank: between init and finalize, when the other tasks depend on this one
 	values  map[string]string
 	arrived int // at the barrier
 }
 
-// pmiAbort says why the step must end.
-type pmiAbort string
-
-func newPMIServer(store string, tasks []*v1.StepTask) *pmiServer {
-	s := &pmiServer{store: store, aborts: make(chan pmiAbort, 1), active: make([]atomic.Bool, len(tasks)), values: map[string]string{}}
+func newPMIServer(store string, tasks []*v1.StepTask, abort func(error)) *pmiServer {
+	s := &pmiServer{store: store, abort: abort, active: make([]atomic.Bool, len(tasks)), values: map[string]string{}}
 	// Without the mapping, MPICH compares host names.
 	if mapping := processMapping(tasks); len(mapping) < longestPMIValue {
 		s.values["PMI_process_mapping"] = mapping
@@ -78,10 +75,7 @@ func (s *pmiServer) serve(rank int32, line string, send func(rank int32, line st
 		send(rank, "cmd="+reply+"\n")
 		return
 	}
-	select {
-	case s.aborts <- pmiAbort(err.Error()):
-	default: // another task has given a reason
-	}
+	s.abort(err)
 }
 
 func (s *pmiServer) answer(rank int32, line string) (string, error) {

@@ -21,10 +21,10 @@ func sacctCommand() command {
 		run:   (*process).sacct,
 		options: cmdline.Syntax{
 			Built: `account|accounts|A= allclusters|L allocations|X allusers|a array brief|b clusters|cluster|M= delimiter= duplicates|D endtime|E=
-				format|fields|o=$SACCT_FORMAT helpformat|e jobs|j= local long|l name= noconvert nodelist|N= noheader|n parsable|p parsable2|P
+				format|fields|o=$SACCT_FORMAT helpformat|e jobs|j= json? local long|l name= noconvert nodelist|N= noheader|n parsable|p parsable2|P
 				partition|r= qos|q= starttime|S= states|state|s= units= user|uid|u= help|h`,
 			Tuning: `use-local-uid verbose|v whole-hetjob?`,
-			Refused: `associations|x= batch-script|B completion|c constraints|C= env-vars federation file|f= flags|F= group|gid|g= json?
+			Refused: `associations|x= batch-script|B completion|c constraints|C= env-vars federation file|f= flags|F= group|gid|g=
 				ncpus|I= nnodes|i= reason|R= timelimit-max|K= timelimit-min|k= truncate|T wckeys|W= yaml?`,
 		},
 	}
@@ -47,14 +47,14 @@ func (p *process) sacct(ctx context.Context, o *options, args []string) error {
 	if err := cmp.Or(noArguments(args), formatErr, err, p.CheckCluster(ctx, o)); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(columns, func(c column[accountRow]) bool { return c.name == "Cluster" }) {
+	if o.Has("json") || slices.ContainsFunc(columns, func(c column[accountRow]) bool { return c.name == "Cluster" }) {
 		site, err := p.site(ctx)
 		if err != nil {
 			return err
 		}
 		p.Cluster = site.Cluster
 	}
-	if len(s.refs) == 0 && !o.Has("user") && !o.Has("allusers") {
+	if len(s.refs) == 0 && !o.Has("user") && !o.Has("allusers") && p.uid != 0 {
 		s.users = []string{decimal(p.uid)}
 	}
 	s.details = true
@@ -64,6 +64,9 @@ func (p *process) sacct(ctx context.Context, o *options, args []string) error {
 	}
 	if err != nil {
 		return err
+	}
+	if o.Has("json") {
+		return printJSON(p, "jobs", slices.DeleteFunc(jobs, s.excludes), p.accountedJSON)
 	}
 	var rows []accountRow
 	for _, j := range jobs {

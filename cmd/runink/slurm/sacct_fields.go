@@ -226,6 +226,7 @@ func (p *process) accountFields(o *options) (fields []field[accountRow], widths 
 	addForJob("SystemComment", 15, func(r accountRow) string { return r.Message })
 	add(`AveDiskRead AveDiskWrite AvePages AveRSS AveVMSize ConsumedEnergy Group MaxDiskRead MaxDiskWrite MaxPages MaxRSSNode
 		MaxRSSTask MaxVMSize MinCPU Priority`, 10, nil)
+	p.addOtherAccountFields(add, addForJob)
 	return fields, widths
 }
 

@@ -24,7 +24,7 @@ func sallocCommand() command {
 		options: cmdline.Syntax{
 			InOrder: true,
 			Built:   allocationOptions + shapeOptions + `chdir|D= cpus-per-task|c= kill-command|K?`,
-			Tuning:  cmdline.TuningOptions + `bell distribution|m= no-bell wait-all-nodes=`,
+			Tuning:  cmdline.TuningOptions + `bell distribution|m= gpu-bind= gpu-freq= no-bell propagate? wait-all-nodes=`,
 			Refused: cmdline.RefusedOptions + `x11? no-shell overcommit|O`,
 		},
 	}

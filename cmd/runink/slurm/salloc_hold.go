@@ -24,7 +24,7 @@ import (
 const (
 	// allocationOptions have no meaning for a step in a job that exists.
 	allocationOptions = ` account|A= begin|b= clusters|M= comment= constraint|C= container= dependency|d= hold|H immediate|I? licenses|L= mem=
-		cpus-per-gpu= mem-per-cpu= mem-per-gpu= mincpus= nice? partition|p= qos|q= reservation= signal= tmp= `
+		cpus-per-gpu= mem-per-cpu= mem-per-gpu= mail-type= mail-user= mincpus= nice? partition|p= qos|q= reservation= signal= tmp= `
 	shapeOptions = ` exclude|x= exclusive? gpus|G= gpus-per-node= gpus-per-task= gres= job-name|J= nodelist|w= nodes|N= ntasks|n=
 		nodefile|F= ntasks-per-gpu= ntasks-per-node|tasks-per-node= quiet|Q time|t= help|h `
 )
@@ -52,7 +52,7 @@ func (p *process) enter(ctx context.Context, open *v1.StepOpen, notice func(stri
 			return nil, nil, err
 		}
 	}
-	return jobcall.Open(ctx, jobcall.Local("unix://"+p.Socket), open, notice)
+	return jobcall.Open(ctx, jobcall.Local("unix://"+p.Socket, nil), open, notice)
 }
 
 func (a *allocation) say(format string, args ...any) {
@@ -84,7 +84,9 @@ func (p *process) allocate(ctx context.Context, o *options, spec *v1.JobSpec) (_
 	defer stop()
 	if err := p.call(ctx, func(ctx context.Context, c v1.JobServiceClient) error {
 		answer, err := c.Submit(ctx, req)
-		a.id = answer.GetId()
+		if a.id = answer.GetId(); answer.GetNotice() != "" {
+			p.Notice("%s", answer.Notice)
+		}
 		return err
 	}); err != nil {
 		return nil, errs.Wrap("Unable to allocate resources", err)

@@ -63,7 +63,7 @@ func (p *process) scancel(ctx context.Context, o *options, args []string) error 
 // reference, so that nothing starts in the room that a cancelled job leaves.
 func (p *process) matching(ctx context.Context, s selection, onlyRunning bool) (refs []reference, err error) {
 	if len(s.users) == 0 && len(s.refs) == 0 {
-		s.users = []string{decimal(p.uid)}
+		s.users = p.me()
 	}
 	jobs, err := p.fetch(ctx, s)
 	if err != nil {

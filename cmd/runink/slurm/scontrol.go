@@ -13,13 +13,13 @@ import (
 )
 
 const scontrolVerbs = "show job|node|partition|reservation|licenses|config|hostnames|hostlist|hostlistsorted [NAME], " +
-	"hold|release|requeue JOB..., update JobId=JOB KEY=VALUE..., explain JOB, or ping"
+	"hold|release|requeue|requeuehold JOB..., update JobId=JOB KEY=VALUE..., explain JOB, or ping"
 
 func scontrolCommand() command {
 	return command{
 		usage:   "[OPTION]... COMMAND\nCommands: " + scontrolVerbs + "\nExample: scontrol show job 12",
 		run:     (*process).scontrol,
-		options: cmdline.Syntax{Built: `all|a clusters|cluster|M= hide local oneliner|o help|h`, Tuning: `details|d future quiet|Q verbose|v`, Refused: `federation json? sibling uid|u= yaml?`},
+		options: cmdline.Syntax{Built: `all|a clusters|cluster|M= hide json? local oneliner|o help|h`, Tuning: `details|d future quiet|Q verbose|v`, Refused: `federation sibling uid|u= yaml?`},
 	}
 }
 
@@ -44,6 +44,11 @@ func (p *process) scontrol(ctx context.Context, o *options, args []string) error
 		return err
 	case "explain":
 		return p.explain(ctx, args[1:])
+	case "requeuehold":
+		if err := p.scontrol(ctx, o, append([]string{"hold"}, args[1:]...)); err != nil {
+			return err
+		}
+		return p.scontrol(ctx, o, append([]string{"requeue"}, args[1:]...))
 	case "hold", "uhold", "release", "requeue":
 		refs, err := parseReferences(strings.NewReplacer("jobid=", "", "job=", "").Replace(strings.ToLower(strings.Join(args[1:], ","))))
 		if err := cmp.Or(err, noSteps(refs)); err != nil {
@@ -61,6 +66,8 @@ func (p *process) show(ctx context.Context, o *options, args []string) error {
 	entity, names, _ := strings.Cut(strings.Replace(strings.Join(args, " "), "=", " ", 1), " ")
 	is := func(word string) bool { return len(entity) >= 3 && strings.HasPrefix(word, strings.ToLower(entity)) }
 	switch {
+	case o.Has("json") && !is("jobs") && !is("nodes") && !is("partitions"):
+		return cmdline.Unsupported("--json for this command").WithHint("it works with show job, show node and show partition")
 	case is("jobs") || is("jobid"):
 		return p.showJobs(ctx, o, names)
 	case is("nodes") || is("nodename"):

@@ -43,6 +43,9 @@ func (p *process) showJobs(ctx context.Context, o *options, ids string) error {
 	if err != nil {
 		return err
 	}
+	if o.Has("json") {
+		return printJSON(p, "jobs", jobs, queuedJSON)
+	}
 	if len(jobs) == 0 {
 		fmt.Fprintln(p.Stdout, "No jobs in the system")
 	}
@@ -108,6 +111,12 @@ func (p *process) showNodes(ctx context.Context, o *options, list string) error 
 	if err := cmp.Or(listErr, err); err != nil {
 		return err
 	}
+	if o.Has("json") {
+		for _, x := range site.Partitions {
+			x.Nodes = slices.DeleteFunc(x.Nodes, func(n *v1.JobNode) bool { return !allows(names, n.Name) })
+		}
+		return p.printNodesJSON(site.Partitions)
+	}
 	nodes, partitions := map[string]*v1.JobNode{}, map[string][]string{}
 	for _, part := range site.Partitions {
 		for _, n := range part.Nodes {
@@ -151,6 +160,9 @@ func (p *process) showPartitions(ctx context.Context, o *options, name string) e
 	named := slices.DeleteFunc(site.Partitions, func(x *v1.PartitionNodes) bool { return name != "" && x.Partition.Name != name })
 	if name != "" && len(named) == 0 {
 		return cmdline.Invalid("Partition %s not found", name).WithHint("`sinfo` lists the partitions")
+	}
+	if o.Has("json") {
+		return printJSON(p, "partitions", named, partitionJSON)
 	}
 	for _, x := range named {
 		cpus, isDefault := 0, "NO"

@@ -65,7 +65,7 @@ func (p *process) selection(o *options, ids []string) (s selection, err error) {
 		}
 	}
 	if o.Has("me") {
-		s.users = []string{decimal(p.uid)}
+		s.users = p.me()
 	}
 	s.states, err = parseStates(o.List("states"))
 	o.Fail("states", err)
@@ -76,6 +76,14 @@ func (p *process) selection(o *options, ids []string) (s selection, err error) {
 		return s, cmdline.Invalid("the job id is empty")
 	}
 	return s, o.Err
+}
+
+// me selects the caller's jobs. Under `runink dev` root has some, with another uid.
+func (p *process) me() []string {
+	if p.uid == 0 {
+		return []string{"root"}
+	}
+	return []string{decimal(p.uid)}
 }
 
 func allows(list []string, values ...string) bool {
@@ -169,7 +177,8 @@ func stateCodes() map[string]string {
 		job.Pending: "PD", job.Running: "R", job.Completing: "CG", job.Completed: "CD", job.Failed: "F", job.Cancelled: "CA",
 		job.Timeout: "TO", job.OutOfMemory: "OOM", job.NodeFail: "NF",
 		"CONFIGURING": "CF", "SUSPENDED": "S", job.Preempted: "PR", job.Requeued: "RQ", "BOOT_FAIL": "BF", "DEADLINE": "DL",
-		"SPECIAL_EXIT": "SE", "STOPPED": "ST", "RESIZING": "RS", "REVOKED": "RV",
+		"SPECIAL_EXIT": "SE", "STOPPED": "ST", "RESIZING": "RS", "REVOKED": "RV", "SIGNALING": "SI", "STAGE_OUT": "SO",
+		"REQUEUE_FED": "RF", "REQUEUE_HOLD": "RH", "RESV_DEL_HOLD": "RD",
 	}
 }
 

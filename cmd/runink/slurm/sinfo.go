@@ -24,10 +24,10 @@ func sinfoCommand() command {
 		usage: "[OPTION]...\nList partitions and nodes. Example: sinfo -N -l",
 		run:   (*process).sinfo,
 		options: cmdline.Syntax{
-			Built: `all|a clusters|cluster|M= dead|d exact|e Format|O= format|o=$SINFO_FORMAT helpformat hide list-reasons|R local long|l noconvert
+			Built: `all|a clusters|cluster|M= dead|d exact|e Format|O= format|o=$SINFO_FORMAT helpformat hide json? list-reasons|R local long|l noconvert
 				Node|N nodes|n= noheader|h partition|p=$SINFO_PARTITION responding|r sort|S=$SINFO_SORT states|t= summarize|s help`,
 			Tuning:  `verbose|v`,
-			Refused: `federation iterate|i= json? reservation|T yaml?`,
+			Refused: `federation iterate|i= reservation|T yaml?`,
 		},
 	}
 }
@@ -61,6 +61,9 @@ func (p *process) sinfo(ctx context.Context, o *options, args []string) error {
 			}
 		}
 	}
+	if o.Has("json") {
+		return p.printNodesJSON(rows)
+	}
 	order := "N"
 	if !o.Has("Node") {
 		rows, order = groupNodes(rows, columns), "R,t"
@@ -89,7 +92,9 @@ func sinfoFormat(o *options) string {
 }
 
 func nodeFilter(o *options) func(*v1.JobNode) bool {
-	const known = "all idle mix mixed alloc allocated drain drained drng draining down comp completing resv reserved maint plnd planned fail unk unknown"
+	const known = `all idle mix mixed alloc allocated drain drained drng draining down comp completing resv reserved maint plnd planned fail
+		unk unknown cloud failg failing futr future inval no_respond npc perfctrs power_down powered_down powering_down powering_up
+		reboot_issued reboot_requested`
 	names, states := cmdline.Value(o, "nodes", notation.ExpandHosts), notation.SplitList(strings.ToLower(o.Text("states")))
 	for _, state := range states {
 		if !slices.Contains(strings.Fields(known), state) {
@@ -160,7 +165,7 @@ func nodeFields() []field[nodeGroup] {
 			return text(g.Nodes[0])
 		}
 	}
-	return []field[nodeGroup]{
+	return append([]field[nodeGroup]{
 		{'P', "Partition", "PARTITION", func(g nodeGroup) string {
 			if g.Partition.IsDefault {
 				return g.Partition.Name + "*"
@@ -198,5 +203,5 @@ func nodeFields() []field[nodeGroup] {
 		{'e', "FreeMem", "FREE_MEM", nil, nil},
 		{'d', "Disk", "TMP_DISK", nil, nil},
 		{'z', "SocketCoreThread", "S:C:T", nil, nil},
-	}
+	}, otherNodeFields(ofNode)...)
 }

@@ -42,7 +42,8 @@ func commands() map[string]command {
 	return map[string]command{
 		"sacct": sacctCommand(), "sbatch": sbatchCommand(), "scancel": scancelCommand(), "scontrol": scontrolCommand(),
 		"sinfo": sinfoCommand(), "squeue": squeueCommand(), "srun": srunCommand(), "salloc": sallocCommand(),
-		"sacctmgr": sacctmgrCommand(), "sprio": sprioCommand(), "sshare": sshareCommand(), "sstat": sstatCommand(),
+		"sacctmgr": sacctmgrCommand(), "sprio": sprioCommand(), "sshare": sshareCommand(), "sstat": sstatCommand(), "seff": seffCommand(),
+		"sbcast": sbcastCommand(), "sdiag": sdiagCommand(), "sreport": sreportCommand(),
 	}
 }
 

@@ -94,12 +94,12 @@ func TestScriptArgumentsAndExport(t *testing.T) {
 	}
 	for option, want := range map[string]string{
 		"":                                  "[A=1 B=2 SLURM_X=3]",
-		"--export=NONE":                     "[SLURM_X=3]",
+		"--export=NONE":                     "[SLURM_GET_USER_ENV=1 SLURM_X=3]",
 		"--export=ALL,B=x=y":                "[A=1 B=x=y SLURM_X=3]",
-		`--export="A,C='x,y',D=it's"`:       "[A=1 C=x,y D=it's SLURM_X=3]",
-		"--export=NONE --ntasks-per-node 2": "[SLURM_NTASKS_PER_NODE=2 SLURM_X=3]",
+		`--export="A,C='x,y',D=it's"`:       "[A=1 C=x,y D=it's SLURM_GET_USER_ENV=1 SLURM_X=3]",
+		"--export=NONE --ntasks-per-node 2": "[SLURM_GET_USER_ENV=1 SLURM_NTASKS_PER_NODE=2 SLURM_X=3]",
 	} {
-		if _, stderr, code := a.run(t, "A=1 B=2 SLURM_X=3 SLURM_NTASKS_PER_NODE=9 sbatch -D sub "+option+" job.sh -n 'a b'", ""); code != 0 {
+		if _, stderr, code := a.run(t, "A=1 B=2 SLURM_X=3 SLURM_NTASKS_PER_NODE=9 sbatch --propagate=NONE -D sub "+option+" job.sh -n 'a b'", ""); code != 0 {
 			t.Fatal(stderr)
 		}
 		sent, _ := a.requests()

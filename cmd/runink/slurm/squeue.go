@@ -25,11 +25,11 @@ func squeueCommand() command {
 		run:   (*process).squeue,
 		options: cmdline.Syntax{
 			Built: `account|accounts|A=$SQUEUE_ACCOUNT all|a array|r$SQUEUE_ARRAY clusters|cluster|M= Format|O=$SQUEUE_FORMAT2
-				format|o=$SQUEUE_FORMAT helpformat hide jobs|j? local long|l me name|names|n=$SQUEUE_NAMES noconvert nodelist|nodes|w= noheader|h
+				format|o=$SQUEUE_FORMAT helpformat hide jobs|j? json? local long|l me name|names|n=$SQUEUE_NAMES noconvert nodelist|nodes|w= noheader|h
 				partition|partitions|p=$SQUEUE_PARTITION qos|q=$SQUEUE_QOS reservation|R= sort|S=$SQUEUE_SORT start
 				states|t=$SQUEUE_STATES user|users|u=$SQUEUE_USERS help`,
 			Tuning:  `array-unique priority|P verbose|v`,
-			Refused: `federation iterate|i= json? licenses|L= sibling steps|s? yaml?`,
+			Refused: `federation iterate|i= licenses|L= sibling steps|s? yaml?`,
 		},
 	}
 }
@@ -58,7 +58,7 @@ func (p *process) squeue(ctx context.Context, o *options, args []string) error {
 	} else {
 		s.states = states
 	}
-	if order = cmp.Or(o.Text("sort"), order); len(s.refs) == 0 && !o.Has("array") && briefIsEnough(columns, order) {
+	if order = cmp.Or(o.Text("sort"), order); len(s.refs) == 0 && !o.Has("array") && !o.Has("json") && briefIsEnough(columns, order) {
 		return p.squeueBriefly(ctx, o, s, fields, columns, order)
 	}
 	jobs, err := p.recentJobs(ctx, s)
@@ -67,6 +67,9 @@ func (p *process) squeue(ctx context.Context, o *options, args []string) error {
 	}
 	if err := cmp.Or(err, sortRows(jobs, fields, order)); err != nil {
 		return err
+	}
+	if o.Has("json") {
+		return printJSON(p, "jobs", jobs, queuedJSON)
 	}
 	printTable(p, o, columns, jobs)
 	return nil
@@ -87,7 +90,7 @@ func (p *process) queueFields(memory func(int64) string) []field[*v1.Job] {
 	limit := func(j *v1.Job) int64 { return cmp.Or(j.Spec.TimeLimitSeconds, math.MaxInt64) }
 	left := func(j *v1.Job) int64 { return max(0, limit(j)-p.elapsed(j)) }
 	asked := func(j *v1.Job) int64 { return cmp.Or(j.Spec.MemoryPerCpu, j.Memory) }
-	return []field[*v1.Job]{
+	return append([]field[*v1.Job]{
 		{'A', "JobID", "JOBID", func(j *v1.Job) string { return decimal(j.Id) }, nil},
 		{'i', "JobArrayID", "JOBID", jobID, nil},
 		{'F', "ArrayJobID", "ARRAY_JOB_ID", func(j *v1.Job) string { return decimal(cmp.Or(j.ArrayId, j.Id)) }, nil},
@@ -138,7 +141,7 @@ func (p *process) queueFields(memory func(int64) string) []field[*v1.Job] {
 		{'Y', "SchedNodes", "SCHEDNODES", always[*v1.Job](null), nil},
 		{'p', "Priority", "PRIORITY", func(j *v1.Job) string { return fmt.Sprintf("%.14f", float64(j.Priority)/math.MaxUint32) }, (*v1.Job).GetPriority},
 		{'Q', "PriorityLong", "PRIORITY", func(j *v1.Job) string { return decimal(j.Priority) }, (*v1.Job).GetPriority},
-	}
+	}, p.otherQueueFields(memory)...)
 }
 
 func nodeOrReason(j *v1.Job) string {

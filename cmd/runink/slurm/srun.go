@@ -19,6 +19,8 @@ import (
 	"github.com/runink/runink/cmd/runink/slurm/cmdline"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/cores"
+	"github.com/runink/runink/internal/job/pmix"
 )
 
 func srunCommand() command {
@@ -29,9 +31,10 @@ func srunCommand() command {
 			InOrder: true,
 			Built: allocationOptions + shapeOptions + `chdir|D= distribution|m= error|e= exact export=$SLURM_EXPORT_ENV input|i= jobid=
 				kill-on-bad-exit|K?$SLURM_KILL_BAD_EXIT label|l$SLURM_LABELIO mpi=$SLURM_MPI_TYPE open-mode=$SLURM_OPEN_MODE output|o= overcommit|O
-				overlap$SLURM_OVERLAP pty relative|r= unbuffered|u$SLURM_UNBUFFEREDIO wait|W= cpus-per-task|c=$SRUN_CPUS_PER_TASK`,
-			Tuning: cmdline.TuningOptions + `accel-bind= cpu-bind|cpu_bind= disable-status|X external-launcher msg-timeout= preserve-env|E
-				quit-on-interrupt slurmd-debug= whole`,
+				overlap$SLURM_OVERLAP propagate? pty relative|r= unbuffered|u$SLURM_UNBUFFEREDIO wait|W=
+				cpu-bind|cpu_bind=$SLURM_CPU_BIND gpu-bind=$SLURM_GPU_BIND whole cpus-per-task|c=$SRUN_CPUS_PER_TASK`,
+			Tuning: cmdline.TuningOptions + `accel-bind= gpu-freq= disable-status|X external-launcher msg-timeout= preserve-env|E
+				quit-on-interrupt slurmd-debug=`,
 			Refused: cmdline.RefusedOptions + `x11? bcast? epilog= het-group= multi-prog prolog= task-epilog= bcast-exclude= compress?
 				no-allocate|Z resv-ports? send-libs? task-prolog= test-only`,
 		},
@@ -47,9 +50,11 @@ type step struct {
 	spec *v1.JobSpec // of its options
 	job  uint64
 
-	call  *jobcall.Call
-	grant *v1.StepGrant
-	pmi   *pmiServer // nil with --mpi=none
+	call   *jobcall.Call
+	grant  *v1.StepGrant
+	pmi    *pmiServer // nil with --mpi=none or pmix
+	pmix   *pmix.Hub  // nil with --mpi=none
+	aborts chan error // has why the tasks of an MPI program must end
 
 	killOnFailure bool
 	limit         time.Duration // 0: none
@@ -58,7 +63,7 @@ type step struct {
 
 func (p *process) srun(ctx context.Context, o *options, args []string) error {
 	if o.Text("mpi") == "list" {
-		fmt.Fprint(p.Stdout, "MPI plugin types are...\n\tnone\n\tpmi2\n")
+		fmt.Fprint(p.Stdout, "MPI plugin types are...\n\tnone\n\tpmi2\n\tpmix\n")
 		return nil
 	}
 	if len(args) == 0 {
@@ -107,7 +112,7 @@ func (p *process) newStep(o *options, args []string) (*step, *v1.StepShape, erro
 		o.Rewrite("open-mode", map[string]string{"a": "append", "t": "truncate"}[mode])
 	}
 	s := &step{
-		process: p, o: o, argv: args, vars: p.Exported(o), spec: p.jobSpec(o, dir), job: cmdline.Value(o, "jobid", parseID),
+		aborts: make(chan error, 1), process: p, o: o, argv: args, vars: p.Exported(o), spec: p.jobSpec(o, dir), job: cmdline.Value(o, "jobid", parseID),
 		killOnFailure: o.Has("kill-on-bad-exit") && o.Choice("kill-on-bad-exit", "", "0", "1") != "0",
 		afterFirst:    time.Duration(cmdline.Value(o, "wait", parseUnsigned)) * time.Second,
 	}
@@ -121,10 +126,12 @@ func (p *process) newStep(o *options, args []string) (*step, *v1.StepShape, erro
 		s.vars["SLURM_JOB_NAME"] = s.spec.Name
 	}
 	cmdline.Value(o, "chdir", os.Stat)
-	if mpi := o.Text("mpi"); !slices.Contains([]string{"", "none", "pmi2"}, mpi) {
-		o.Fail("mpi", cmdline.Unsupported("this MPI interface").WithHint("use pmi2 or none, or start the program with mpirun"))
+	if mpi := o.Text("mpi"); !slices.Contains([]string{"", "none", "pmi2", "pmix", "pmix_v3", "pmix_v4", "pmix_v5"}, mpi) {
+		o.Fail("mpi", cmdline.Unsupported("this MPI interface").WithHint("use pmix, pmi2 or none, or start the program with mpirun"))
 	}
-	// What follows the colon is the order within a node, which needs binding.
+	cmdline.Value(o, "cpu-bind", cores.ParseCPUs)
+	cmdline.Value(o, "gpu-bind", cores.ParseGPUs)
+	// What follows the colon is the order within a node, where tasks always get neighbouring processors.
 	order, _, _ := strings.Cut(strings.ReplaceAll(o.Text("distribution"), ",", ":"), ":")
 	if !slices.Contains([]string{"", "*", "block", "cyclic"}, order) {
 		o.Fail("distribution", cmdline.Unsupported("this distribution").WithHint("use block or cyclic"))
@@ -178,7 +185,11 @@ func (s *step) open(ctx context.Context, shape *v1.StepShape) (inside bool, err 
 	open := &v1.StepOpen{Job: s.job, Purpose: &v1.StepOpen_Step{Step: shape}}
 	var answer *v1.StepOutput
 	if inside = s.steps != "" && !s.outside(); inside {
-		s.call, answer, err = jobcall.Open(ctx, jobcall.Local("passthrough:///"+s.steps), open, s.inform)
+		key, keyErr := os.ReadFile(job.KeyFile)
+		if keyErr != nil && !errors.Is(keyErr, os.ErrNotExist) {
+			return false, keyErr
+		}
+		s.call, answer, err = jobcall.Open(ctx, jobcall.Local("passthrough:///"+s.steps, key), open, s.inform)
 		inside = !errors.Is(err, errs.NotFound)
 	}
 	if !inside {
@@ -213,16 +224,58 @@ func (s *step) run(ctx context.Context, shape *v1.StepShape) error {
 	syscall.Umask(umask)
 	launch := &v1.StepLaunch{
 		Args: cmdline.AsBytes(s.argv), Env: cmdline.AsBytes(s.vars.List()), Outside: !inside, Dir: s.spec.WorkDir, Umask: uint32(umask), Stack: stack.Cur,
-		Inputs: streams.inputs, Pmi: s.o.Text("mpi") != "none",
+		Inputs: streams.inputs, CpuBind: s.cpuBinding(), GpuBind: s.o.Text("gpu-bind"),
+	}
+	if err := s.serveMPI(launch); err != nil {
+		return errors.Join(err, streams.close())
 	}
 	if s.o.Has("pty") {
 		launch.Terminal = jobcall.Size(jobcall.Terminal(s.Stdin))
 	}
-	if launch.Pmi {
-		s.pmi = newPMIServer(s.fullID(), s.grant.Tasks)
-	}
 	err = s.runTasks(ctx, launch, streams)
 	return cmp.Or(streams.close(), err)
+}
+
+// cpuBinding gives each task its own processors also in a step that asks for a part of the job.
+func (s *step) cpuBinding() string {
+	text := s.o.Text("cpu-bind")
+	switch b, _ := cores.ParseCPUs(text); { // newStep has checked it
+	case b.Kind != "":
+	case s.o.Has("whole"):
+		text += ",none"
+	case s.o.Has("exact") || s.o.Has("exclusive") || s.o.Has("cpus-per-task"):
+		text += ",threads"
+	}
+	return text
+}
+
+// serveMPI offers both interfaces unless --mpi chooses one. MPICH takes PMI, and Open MPI takes PMIx.
+func (s *step) serveMPI(launch *v1.StepLaunch) error {
+	mpi := s.o.Text("mpi")
+	if launch.Pmi = mpi == "" || mpi == "pmi2"; launch.Pmi {
+		s.pmi = newPMIServer(s.fullID(), s.grant.Tasks, s.abort)
+	}
+	switch named := strings.HasPrefix(mpi, "pmix"); {
+	case named && !s.grant.Pmix:
+		return cmdline.Unsupported("PMIx on a node of an earlier release").WithHint("start the program with mpirun")
+	// Open MPI 5 does not know PMI, and without PMIx each task would run as a program of its own.
+	case named || mpi == "" || mpi == "pmi2":
+		launch.Pmix = "slurm.pmix." + s.fullID() + "." + rand.Text()
+		s.pmix = pmix.NewHub(pmix.Step{Name: launch.Pmix, Nodes: job.NodesOf(s.grant)}, func(rank int32, message []byte) {
+			s.call.Send(&v1.StepInput{Message: &v1.StepInput_Pmix{Pmix: &v1.TaskData{Rank: rank, Data: message}}})
+		})
+	}
+	return nil
+}
+
+// abort has the step ended for the first error that it is given.
+func (s *step) abort(why error) {
+	if why != nil {
+		select {
+		case s.aborts <- why:
+		default:
+		}
+	}
 }
 
 func (s *step) fullID() string { return decimal(s.job) + "." + decimal(s.grant.Number) }

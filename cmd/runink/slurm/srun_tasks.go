@@ -82,7 +82,7 @@ func (s *step) receive(streams *streams, ended chan<- *v1.TaskEnd) error {
 		} else if err != nil {
 			return errs.E(errs.KindOf(err), "", "step %s is lost, and its tasks are killed: %w", s.fullID(), err).WithHint("`sacct -j %d` shows the state of the job", s.job)
 		}
-		rank := cmp.Or(m.GetStdout().GetRank(), m.GetStderr().GetRank(), m.GetPmi().GetRank(), m.GetTaskEnd().GetRank())
+		rank := cmp.Or(m.GetStdout().GetRank(), m.GetStderr().GetRank(), m.GetPmi().GetRank(), m.GetPmix().GetRank(), m.GetTaskEnd().GetRank())
 		if uint(rank) >= uint(len(s.grant.Tasks)) {
 			return errs.E(errs.Internal, "", "step %s has no task %d", s.fullID(), rank)
 		}
@@ -97,12 +97,18 @@ func (s *step) receive(streams *streams, ended chan<- *v1.TaskEnd) error {
 			s.pmi.serve(rank, string(m.Pmi.Data), func(rank int32, line string) {
 				s.call.Send(&v1.StepInput{Message: &v1.StepInput_Pmi{Pmi: &v1.TaskData{Rank: rank, Data: []byte(line)}}})
 			})
+		case *v1.StepOutput_Pmix:
+			if s.pmix != nil {
+				s.abort(s.pmix.Serve(rank, m.Pmix.Data))
+			}
 		case *v1.StepOutput_TaskEnd:
 			if err := streams.flush(rank); err != nil {
 				m.TaskEnd.Code, m.TaskEnd.Error = max(1, m.TaskEnd.Code), err.Error()
 			}
 			running--
-			ended <- m.TaskEnd
+			if ended <- m.TaskEnd; s.pmix != nil {
+				s.abort(s.pmix.Ended(rank))
+			}
 		}
 	}
 }
@@ -110,12 +116,8 @@ func (s *step) receive(streams *streams, ended chan<- *v1.TaskEnd) error {
 // supervise passes signals on until the step is over.
 func (s *step) supervise(record *v1.JobStep, ended <-chan *v1.TaskEnd, over <-chan error, signals <-chan os.Signal) (highest cmdline.ExitCode, _ error) {
 	var limit, stragglers, kill <-chan time.Time
-	var aborts <-chan pmiAbort
 	if s.limit > 0 {
 		limit = time.After(s.limit)
-	}
-	if s.pmi != nil {
-		aborts = s.pmi.aborts
 	}
 	running := len(s.grant.Tasks)
 	terminate := func(why string) {
@@ -135,8 +137,8 @@ func (s *step) supervise(record *v1.JobStep, ended <-chan *v1.TaskEnd, over <-ch
 			terminate("it has reached its time limit")
 		case <-stragglers:
 			terminate("the time of --wait is over")
-		case why := <-aborts:
-			terminate(string(why))
+		case why := <-s.aborts:
+			terminate(why.Error())
 		case <-kill:
 			s.call.Signal(int(syscall.SIGKILL))
 		case t := <-ended:

@@ -124,6 +124,28 @@ func AmendProgram(tx *barn.Tx, run string, s *model.Spec) error {
 	return errors.Join(err, model.Put(tx, model.SpecPrefix+run, old))
 }
 
+// LimitProgram replaces the time limit of a program, also while it runs. It calls no hook.
+func LimitProgram(tx *barn.Tx, run string, seconds int64) error {
+	spec, _, err := model.ReadRun(tx, "update run", run)
+	if err != nil {
+		return err
+	}
+	spec.Job.Limit = seconds
+	for i := range spec.Slices {
+		spec.Slices[i].TimeSec = seconds
+	}
+	all, err := model.SliceStates(tx, run, 0)
+	for _, s := range all {
+		// The scheduler and the node's session read the limit again when the place is written.
+		key := model.PlacedKey(s.Node, run, s.Name)
+		p, placed, getErr := model.Get[model.Placed](tx, key)
+		if err = errors.Join(err, getErr); placed {
+			err = errors.Join(err, model.Put(tx, key, p))
+		}
+	}
+	return errors.Join(err, model.Put(tx, model.SpecPrefix+run, spec))
+}
+
 // Control changes runs in commands of other packages. Each method calls the hooks, so hooks must not use it.
 type Control struct{ h Hooks }
 

@@ -64,7 +64,7 @@ type NodeState struct {
 	Capacity    scheduler.Resources `json:"capacity"`
 	GPUs        []string            `json:"gpus,omitempty"`         // their types, by number
 	Labels      map[string]string   `json:"labels,omitempty"`       // set by operators
-	AgentLabels map[string]string   `json:"agent_labels,omitempty"` // at most LabelJobs: operators alone say where work is placed
+	AgentLabels map[string]string   `json:"agent_labels,omitempty"` // at most LabelJobs and its like: operators alone say where work is placed
 	NotEnforced []string            `json:"not_enforced,omitempty"`
 	Failing     []string            `json:"failing,omitempty"` // what it does not that it was told to
 	Addresses   []string            `json:"addresses,omitempty"`
@@ -80,6 +80,12 @@ func Labels(r Reader, node string) (map[string]string, error) {
 	ns, _, err := Get[NodeState](r, NodePrefix+node)
 	return ns.Labels, err
 }
+
+// LabelSubmit is the label by which an operator trusts a node to say which user calls.
+const LabelSubmit = "submit-host"
+
+// Submits reports whether the node is a submit host.
+func (n *NodeState) Submits() bool { return n.Labels[LabelSubmit] == "true" }
 
 // AllLabels merges what the agent said with what operators set, who win.
 func (n *NodeState) AllLabels(name string) map[string]string {
@@ -153,5 +159,9 @@ func UsedOn(r Reader, node string) (scheduler.Resources, error) {
 	return sum, err
 }
 
-// LabelJobs is the label of nodes whose agent can run programs. It only narrows the nodes that operators chose.
-const LabelJobs = "runs-jobs"
+// The labels that an agent can give to its node. They only narrow the nodes that operators chose.
+const (
+	LabelSystems = "runs-systems" // it runs jobs on systems
+	LabelHooks   = "runs-hooks"   // it runs the hooks of systems
+	LabelJobs    = "runs-jobs"    // it runs jobs on its own folders
+)

@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
 )
 
 // hostCache spares a burst of submissions from reading all nodes for each job.
@@ -35,8 +36,8 @@ func (c *hostCache) get(v barn.View, maxAge time.Duration) (hosts []runs.Host, e
 	return c.hosts, nil
 }
 
-// size decides what each task of a job gets, and refuses more than its partition, QOS, reservation or herd could ever give.
-func (s *server) size(view *siteView, r *record) error {
+// sizeInOne decides what each task of a job gets, and refuses more than its partition, QOS, reservation or herd could ever give.
+func (s *server) sizeInOne(view *siteView, r *record) error {
 	spec, v := r.Spec, view.View
 	p, partitionErr := partitionOf(view, spec)
 	herd, err := view.herd(spec.Herd)
@@ -49,7 +50,9 @@ func (s *server) size(view *siteView, r *record) error {
 	if err := cmp.Or(qosErr, reservationErr, limitTime(spec, p, qos), checkResourceNames(spec)); err != nil {
 		return err
 	}
-	r.Labels = append([]string{p.Selector, model.LabelJobs}, spec.Labels...)
+	if err := r.chooseNodes(v, p, herd.mounts); err != nil {
+		return err
+	}
 	for _, name := range spec.ExcludedNodes {
 		r.Labels = append(r.Labels, "!"+model.LabelNode+"="+name)
 	}
@@ -62,6 +65,22 @@ func (s *server) size(view *siteView, r *record) error {
 		if err = r.divide(p, reservation, hosts); err == nil {
 			return r.checkLimits(herd, qos)
 		}
+	}
+	return err
+}
+
+// chooseNodes gives a job its system, and the labels of the nodes that can run it.
+func (r *record) chooseNodes(v barn.View, p *v1.Partition, mounts []*v1.Mount) error {
+	if r.System, r.Labels = p.System, append(site.NodeLabels(p), r.Spec.Labels...); p.System == "" {
+		return nil
+	}
+	s, err := site.System(v, p.System)
+	if s.GetCurrent().GetHooks() || s.GetNext().GetHooks() {
+		r.Labels = append(r.Labels, model.LabelHooks)
+	}
+	// Only a host has folders of its own to share.
+	if slices.ContainsFunc(mounts, func(m *v1.Mount) bool { return m.Nfs == "" }) {
+		r.Labels = append(r.Labels, model.LabelJobs)
 	}
 	return err
 }
@@ -79,7 +98,11 @@ func (r *record) divide(p *v1.Partition, reservation *v1.Reservation, all []runs
 		if reservation != nil {
 			where = " of reservation " + reservation.Name
 		}
-		return errs.E(errs.Invalid, "", "no node%s has the labels %s", where, strings.Join(r.Labels, ", ")).WithHint("`sinfo -N -l` lists the nodes")
+		hint := "`sinfo -N -l` lists the nodes"
+		if slices.Contains(r.Labels, model.LabelJobs) {
+			hint += "; a node that boots the image needs a partition with --system, and --nfs for each mount of the account"
+		}
+		return errs.E(errs.Invalid, "", "no node%s has the labels %s", where, strings.Join(r.Labels, ", ")).WithHint("%s", hint)
 	}
 	for i, name := range r.Spec.NodeNames {
 		if !slices.ContainsFunc(z.hosts, func(h runs.Host) bool { return h.Name == name }) || slices.Index(r.Spec.NodeNames, name) < i {
@@ -94,6 +117,7 @@ func (r *record) divide(p *v1.Partition, reservation *v1.Reservation, all []runs
 		return errs.E(errs.Invalid, "", "a job on %d nodes may exclude at most %d", nodes, maxLabels/nodes-2-len(r.Spec.Labels)).WithHint("choose the nodes with --constraint")
 	}
 	z.widen(r.Shares)
+	r.Whole = p.Network == job.NodeNetwork
 	r.CPUs, r.Memory = 0, r.Shares[0].Needs.Memory
 	r.eachShare(func(_ int, s *share) { r.CPUs += s.CPUs })
 	return nil

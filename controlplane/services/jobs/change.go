@@ -43,10 +43,7 @@ func (s *server) Change(ctx context.Context, req *v1.ChangeJobRequest) (*v1.Chan
 		return nil, errs.E(errs.Invalid, "", "the signal has no number or no receiver").WithField("signal").WithHint("set signal, and to_script or to_steps")
 	}
 	if c.Action == "update" {
-		if c.ID != r.ID || req.GetIndexes() != "" {
-			return nil, errs.E(errs.Unimplemented, "", "single elements of an array cannot be updated").WithHint("name the whole array, %d", r.ID)
-		}
-		if c.Update, err = s.prepareUpdate(v, r, req.GetUpdate()); err != nil {
+		if c.Update, err = s.prepareUpdate(v, who, r, req.GetUpdate(), c.ID == r.ID && req.GetIndexes() == ""); err != nil {
 			return nil, err
 		}
 	}
@@ -91,7 +88,7 @@ func (c change) apply(tx *barn.Tx, m barn.Meta, control lifecycle.Control) error
 		}
 		act, err = control.Requeue, c.requireRunning(tasks)
 	case "update":
-		err, tasks = c.Update.apply(tx, m.Time, r, tasks), nil
+		err, tasks = c.update(tx, m, control, r, tasks), nil
 	case "signal":
 		act = func(tx *barn.Tx, _ barn.Meta, run string) error { return control.Signal(tx, run, c.Signal) }
 		err = c.requireRunning(tasks)

@@ -49,8 +49,8 @@ func (t *tally) blocks() string {
 	return reasonNever
 }
 
-// startWaiting records the dependencies of a new job.
-func (r *record) startWaiting(tx *barn.Tx) error {
+// startWaiting records the dependencies of a job.
+func (r *record) startWaiting(tx *barn.Tx, now time.Time) error {
 	r.Blocked = reasonDependency
 	t := tally{Needed: len(r.Spec.Dependencies), Open: len(r.Spec.Dependencies)}
 	if r.Spec.AnyDependency {
@@ -59,7 +59,7 @@ func (r *record) startWaiting(tx *barn.Tx) error {
 	for i, d := range r.Spec.Dependencies {
 		on, err := findAny(tx, d.Job)
 		if err == nil && d.Index != nil {
-			on, err = elementAsJob(tx, on, int(*d.Index), r.Submitted)
+			on, err = elementAsJob(tx, on, int(*d.Index), now)
 		}
 		switch table, at := dependencyKey(r, i, d); {
 		case err != nil:
@@ -102,6 +102,11 @@ func (r *record) unblock(tx *barn.Tx, now time.Time) error {
 		}
 	}
 	r.stopWaiting(tx)
+	if r.Blocked == reasonNever {
+		if err := r.mailInvalid(tx, now); err != nil {
+			return err
+		}
+	}
 	switch {
 	case r.Blocked == reasonNever && r.Spec.KillOnInvalidDependency:
 		r.drop(now, neverSatisfied, func(int) bool { return true })

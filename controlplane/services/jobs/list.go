@@ -23,9 +23,12 @@ const batchBytes = 256 << 10
 
 // List implements JobService.
 func (s *server) List(req *v1.ListJobsRequest, stream grpc.ServerStreamingServer[v1.ListJobsResponse]) error {
-	v, who, err := s.open(stream.Context(), req.GetCallerUid())
+	v, who, err := s.look(stream.Context(), req.GetCallerUid())
 	if err != nil {
 		return err
+	}
+	if who.guest {
+		stream = guestStream{stream}
 	}
 	queue, err := s.viewQueue(v, req.GetForecast())
 	if err != nil {

@@ -25,6 +25,10 @@ func (s *server) openAsUser(ctx context.Context, uid uint32) (barn.View, caller,
 		return v, who, err
 	}
 	c := service.CallerOf(ctx)
+	if c.Node() != "" {
+		_, err := site.User(v, uid) // which refuses root
+		return v, caller{}, err
+	}
 	u, err := site.UserOfLogin(v, c.String())
 	if err != nil {
 		return v, caller{}, err

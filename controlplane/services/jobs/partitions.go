@@ -17,7 +17,7 @@ import (
 
 // ListPartitions implements JobService.
 func (s *server) ListPartitions(ctx context.Context, req *v1.ListPartitionsRequest) (*v1.ListPartitionsResponse, error) {
-	v, who, err := s.open(ctx, req.GetCallerUid())
+	v, who, err := s.look(ctx, req.GetCallerUid())
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +40,6 @@ func (s *server) ListPartitions(ctx context.Context, req *v1.ListPartitionsReque
 			}
 		}
 	}
-	nodes = slices.DeleteFunc(nodes, func(n *v1.Node) bool { return !scheduler.HasLabel(n.Labels, model.LabelJobs) })
 	for _, p := range all {
 		out.Partitions = append(out.Partitions, &v1.PartitionNodes{Partition: p, Nodes: nodesOf(p, nodes, reserved)})
 	}
@@ -77,7 +76,7 @@ func addAccounts(v barn.View, out *v1.ListPartitionsResponse) error {
 func milliPerCPU(p *v1.Partition, hosts []runs.Host) int64 {
 	largest := int64(1)
 	for _, h := range hosts {
-		if scheduler.HasLabel(h.Labels, p.Selector) {
+		if site.InPartition(p, h.Labels) {
 			largest = max(largest, h.Offers.MilliCPU)
 		}
 	}
@@ -92,7 +91,7 @@ func nodesOf(p *v1.Partition, nodes []*v1.Node, reserved map[string]*v1.Reservat
 	}
 	unit := milliPerCPU(p, hosts)
 	for _, n := range nodes {
-		if !scheduler.HasLabel(n.Labels, p.Selector) {
+		if !site.InPartition(p, n.Labels) {
 			continue
 		}
 		cpus := n.Capacity.GetMilliCpu() / unit

@@ -52,7 +52,7 @@ func Policy(r service.Reader, now time.Time) (*scheduler.Policy, error) {
 		return nil, err
 	}
 	p := &scheduler.Policy{
-		Weights:    site.ForScheduler(s.Priority),
+		Weights: site.ForScheduler(s.Priority), Users: map[string]scheduler.UserLimits{},
 		Partitions: map[string]scheduler.Class{}, QOS: map[string]scheduler.QOS{}, Borrow: map[string]scheduler.Resources{},
 	}
 	partitionClass, qosClass := classes(s.Partitions), classes(s.Qos)
@@ -64,6 +64,11 @@ func Policy(r service.Reader, now time.Time) (*scheduler.Policy, error) {
 	for _, x := range s.Qos {
 		p.QOS[x.Name] = scheduler.QOS{
 			Class: qosClass(x), JobsPerUser: x.MaxJobsPerUser, PerUser: scheduler.ResourcesOf(x.MaxPerUser), Total: scheduler.ResourcesOf(x.MaxTotal),
+		}
+	}
+	for _, u := range s.Users {
+		if u.Limits != nil {
+			p.Users[u.Name] = scheduler.UserLimits{Jobs: u.Limits.Jobs, Running: scheduler.ResourcesOf(u.Limits.Running)}
 		}
 	}
 	for _, a := range s.Accounts {

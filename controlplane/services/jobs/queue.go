@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/job"
 )
 
@@ -67,6 +68,10 @@ func advance(tx *barn.Tx, now time.Time, r *record) error {
 		r.Ended = now
 		secrets.Detach(tx, r.Script)
 		liveJobs.Delete(tx, key(r.ID))
+		movable.Delete(tx, key(r.ID))
+		if err := r.mailEnd(tx); err != nil {
+			return err
+		}
 		r.stopWaiting(tx)
 		followers.Delete(tx, key(r.Follows, r.ID))
 		if err := endedJobs.Put(tx, r.endedKey(), r.ID); err != nil {
@@ -173,6 +178,13 @@ func runChanged(tx *barn.Tx, p *lifecycle.ProgramStatus) error {
 	if err != nil {
 		return err
 	}
+	if r.System != "" && t.State == job.Running && (before.State != job.Running || t.Restarts != before.Restarts) {
+		s, _, err := site.Systems.Get(tx, r.System)
+		if err != nil {
+			return err
+		}
+		t.System = s.GetCurrent().GetDigest()
+	}
 	if before.State == job.Pending {
 		r.Waiting--
 	}
@@ -184,8 +196,12 @@ func runChanged(tx *barn.Tx, p *lifecycle.ProgramStatus) error {
 			return err
 		}
 	}
+	if err := r.mailTask(tx, p.Now, before, t); err != nil {
+		return err
+	}
 	if change := t.occupies() - before.occupies(); change != 0 {
 		r.Ran = true
+		movable.Delete(tx, key(r.ID))
 		if err := r.occupy(tx, p.Now, change*int64(r.CPUs)); err != nil {
 			return err
 		}

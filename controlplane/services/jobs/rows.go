@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -28,6 +29,10 @@ func (r *record) row(indexes, state string) *v1.Job {
 func (r *record) taskRow(t task) *v1.Job {
 	out := r.row(strconv.Itoa(t.Index), t.State)
 	out.Id, out.Run, out.Message, out.Usage = t.ID, t.Run, t.Message, t.Usage.API()
+	if t.Limit != nil {
+		out.Spec = proto.CloneOf(r.Spec)
+		out.Spec.TimeLimitSeconds = *t.Limit
+	}
 	if t.Nodes != "" {
 		for i, name := range strings.Split(t.Nodes, ",") {
 			out.Shares[i].Node = name

@@ -27,6 +27,7 @@ import (
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
 )
 
 const (
@@ -34,6 +35,7 @@ const (
 	cmdChange = "jobs.change"
 	cmdEnter  = "jobs.enter"
 	cmdBegin  = "jobs.begin"
+	cmdMove   = "jobs.move"
 )
 
 // Service defines JobService.
@@ -47,6 +49,8 @@ func Service() service.Definition {
 			v1.JobService_Submit_FullMethodName:         usersRule(),
 			v1.JobService_SubmitMany_FullMethodName:     nodes,
 			v1.JobService_Launch_FullMethodName:         nodes,
+			v1.JobService_DrainCaller_FullMethodName:    nodes,
+			v1.JobService_Vouch_FullMethodName:          nodes,
 			v1.JobService_RecordStep_FullMethodName:     nodes,
 			v1.JobService_ReportUsage_FullMethodName:    nodes,
 			v1.JobService_Wait_FullMethodName:           operatorsToo,
@@ -74,6 +78,7 @@ func register(reg *barn.Registry, control lifecycle.Control) {
 	reg.Handle(cmdChange, 1, service.Handler(func(tx *barn.Tx, m barn.Meta, c change) (any, error) {
 		return nil, c.apply(tx, m, control)
 	}), barn.Since(2))
+	reg.Handle(cmdMove, 1, service.Handler(move), barn.Since(3), barn.Unaudited())
 	reg.Handle(cmdBegin, 1, service.Handler(func(tx *barn.Tx, m barn.Meta, ids []uint64) (any, error) {
 		return nil, wake(tx, m.Time, ids)
 	}), barn.Since(2), barn.Unaudited())
@@ -93,6 +98,7 @@ func (s *server) Lead(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.startTimed(ctx) })
 	g.Go(func() error { return s.keepLedger(ctx) })
+	g.Go(func() error { return s.moveToRoom(ctx) })
 	g.Go(func() error { return s.briefs.keep(ctx) })
 	return g.Wait()
 }
@@ -126,10 +132,46 @@ func (s *server) Launch(ctx context.Context, req *v1.LaunchJobRequest) (*v1.JobL
 	cluster, _, clusterErr := identity.ReadCluster(v)
 	script, _, scriptErr := s.h.Secrets.Own(v, r.Script)
 	out := &v1.JobLaunch{Job: r.taskRow(t), Script: &v1.JobScript{}, User: u, Mounts: mounts, Cluster: cluster.Name}
+	partitions, partitionErr := site.Partitions(v)
+	for _, p := range partitions {
+		if p.Name == r.Spec.Partition {
+			out.MemoryPerCpu, out.OwnCpus, out.UserNamespaces = p.MemoryPerCpu, p.MilliCpu == 1000, p.UserNamespaces
+			// Only a job that was given whole nodes can have their network.
+			if out.Network = p.Network; p.Network == job.NodeNetwork && !r.Whole {
+				out.Network = job.OpenNetwork
+			}
+		}
+	}
+	groups, groupErr := site.GroupsOf(v, u)
 	attempt, err := lifecycle.AttemptOf(v, run.ID)
-	if err != nil {
+	if out.Groups, err = groups, cmp.Or(partitionErr, groupErr, err); err != nil {
 		return nil, err
+	}
+	if r.System != "" {
+		if out.System, err = versionOf(v, r.System, t.System); err != nil {
+			return nil, err
+		}
 	}
 	out.Addresses, out.Share = attempt.Addresses, int32(slices.IndexFunc(run.Slices, func(s model.SliceSpec) bool { return s.Name == slice.Name }))
 	return out, cmp.Or(taskErr, mountErr, clusterErr, scriptErr, proto.Unmarshal(script, out.Script))
+}
+
+func versionOf(v barn.View, system, digest string) (*v1.SystemVersion, error) {
+	s, err := site.System(v, system)
+	if err != nil {
+		return nil, err
+	}
+	for _, version := range site.Versions(s) {
+		if version.Digest == digest {
+			return version, nil
+		}
+	}
+	return nil, errs.E(errs.NotFound, "", "system %s was replaced twice since the job was placed", system).WithHint("submit the job again")
+}
+
+// DrainCaller implements JobService.
+func (s *server) DrainCaller(ctx context.Context, req *v1.DrainCallerRequest) (*v1.DrainCallerResponse, error) {
+	c := service.CallerOf(ctx)
+	_, err := s.runs.Drain(ctx, c.String(), "", c.Node(), true, req.GetReason())
+	return &v1.DrainCallerResponse{}, err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
 )
 
 const (
@@ -169,7 +170,8 @@ func (z *sizing) amount(name string, n int64) string {
 // widen gives the shares whole nodes, where the job asks for that: all CPUs and GPUs for --exclusive, all memory for --mem=0.
 // It takes the size of the largest nodes of which there are enough, and prefers those that are ready.
 func (z *sizing) widen(shares []share) {
-	if !z.spec.Exclusive && z.spec.Memory >= 0 {
+	exclusive := z.spec.Exclusive || z.partition.Network == job.NodeNetwork
+	if !exclusive && z.spec.Memory >= 0 {
 		return
 	}
 	nodes := nodesIn(shares)
@@ -192,7 +194,7 @@ func (z *sizing) widen(shares []share) {
 		if z.spec.Memory < 0 {
 			s.Needs.Memory = least("memory")
 		}
-		if z.spec.Exclusive {
+		if exclusive {
 			s.CPUs = max(s.CPUs, int32(least("cpu")/z.unit))
 			counts := map[string]int64{model.GPU: max(least(model.GPU), s.Needs.Get(model.GPU))}
 			asked := s.Needs.Named.Map()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"path"
@@ -17,8 +18,10 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/internal/job/plain"
@@ -34,9 +37,10 @@ func (s *server) Submit(ctx context.Context, req *v1.SubmitJobRequest) (*v1.Subm
 	if err != nil {
 		return nil, err
 	}
-	out := &v1.SubmitJobResponse{}
+	notice, mailErr := admitMail(v, who.user, req.GetSpec())
+	out := &v1.SubmitJobResponse{Notice: notice}
 	payload, err := s.prepare(readSite(v), who, service.CallerOf(ctx).String(), req)
-	if err != nil || req.GetDryRun() {
+	if err = cmp.Or(mailErr, err); err != nil || req.GetDryRun() {
 		return out, err
 	}
 	return out, s.h.ProposeEncoded(ctx, who.principal, cmdSubmit, payload, req.GetRequestId(), &out.Id)
@@ -49,7 +53,7 @@ func (s *server) SubmitMany(ctx context.Context, req *v1.SubmitManyJobsRequest) 
 		who caller
 		err error
 	}
-	users, out := map[uint32]opened{}, &v1.SubmitManyJobsResponse{Ids: make([]uint64, len(req.GetJobs()))}
+	users, out := map[uint32]opened{}, &v1.SubmitManyJobsResponse{Ids: make([]uint64, len(req.GetJobs())), Notices: make([]string, len(req.GetJobs()))}
 	var proposals []func()
 	for i, j := range req.GetJobs() {
 		u, known := users[j.CallerUid]
@@ -64,6 +68,9 @@ func (s *server) SubmitMany(ctx context.Context, req *v1.SubmitManyJobsRequest) 
 			continue
 		}
 		ctx, err := s.h.AsRequest(ctx, v1.JobService_Submit_FullMethodName, j)
+		if err == nil {
+			out.Notices[i], err = admitMail(u.v.View, u.who.user, j.GetSpec())
+		}
 		if err != nil {
 			continue
 		}
@@ -90,6 +97,7 @@ func (s *server) prepare(v *siteView, who caller, via string, req *v1.SubmitJobR
 	if err != nil {
 		return nil, err
 	}
+	req.Script.Key = []byte(rand.Text())
 	script, err := proto.Marshal(req.GetScript())
 	switch {
 	case err != nil:
@@ -128,7 +136,28 @@ func (s *server) admit(v *siteView, who caller, spec *v1.JobSpec) (r *record, er
 	if err := checkFolders(v, spec); err != nil {
 		return nil, err
 	}
-	return r, s.size(v, r)
+	if err := s.size(v, r); err != nil {
+		return nil, err
+	}
+	needs := r.needs()
+	needs.MilliCPU = 1000 * int64(r.CPUs)
+	if name := needs.Over(scheduler.ResourcesOf(u.Limits.GetRunning())); name != "" {
+		return nil, errs.E(errs.Exhausted, "", "the job needs more %s than user %s may have", name, u.Name).WithHint("ask for less, or ask an operator")
+	}
+	return r, nil
+}
+
+// checkSubmitted refuses a job of a user who has as many as the user may submit.
+func checkSubmitted(tx *barn.Tx, uid uint32) error {
+	if tx.StateVersion() < 3 {
+		return nil
+	}
+	u, err := site.User(tx, uid)
+	if most := int(u.GetLimits().GetSubmitted()); most > 0 && keysUpTo(tx, string(namesakes)+key(uint64(uid)), most) == most {
+		return errs.E(errs.Exhausted, "", "AssocMaxSubmitJobLimit: user %s may have %d jobs in the queue", u.Name, most).
+			WithHint("wait until one has ended, or submit them as an array")
+	}
+	return err
 }
 
 // checkDependencies refuses dependencies on what does not exist.
@@ -203,7 +232,7 @@ func (c *sealCheck) submit(tx *barn.Tx, m barn.Meta, payload []byte) (id []byte,
 		return nil, err
 	}
 	r := p.Record
-	if err := cmp.Or(identity.RequireHerd(tx, "submit job", r.Spec.Herd), c.allows(tx, p.Script.Box)); err != nil {
+	if err := cmp.Or(identity.RequireHerd(tx, "submit job", r.Spec.Herd), c.allows(tx, p.Script.Box), checkSubmitted(tx, r.UID)); err != nil {
 		return nil, err
 	}
 	if r.ID, err = nextID(tx); err != nil {
@@ -211,7 +240,7 @@ func (c *sealCheck) submit(tx *barn.Tx, m barn.Meta, payload []byte) (id []byte,
 	}
 	r.Submitted = m.Time
 	tx.Audit(map[string]string{"job": fmt.Sprint(r.ID), "herd": r.Spec.Herd, "via": p.Via})
-	if err := errors.Join(secrets.Attach(tx, m, p.Script), liveJobs.Put(tx, key(r.ID), r.ID), r.startWaiting(tx)); err != nil {
+	if err := errors.Join(secrets.Attach(tx, m, p.Script), liveJobs.Put(tx, key(r.ID), r.ID), r.startWaiting(tx, m.Time), r.offerToMove(tx)); err != nil {
 		return nil, err
 	}
 	return strconv.AppendUint(nil, r.ID, 10), advance(tx, m.Time, r)

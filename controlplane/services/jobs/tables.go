@@ -59,6 +59,10 @@ type record struct {
 	Memory int64    `json:"memory"`
 	Shares []share  `json:"shares"`
 	Labels []string `json:"labels"`
+	System string   `json:"system,omitempty"` // of its partition at its submission
+	Whole  bool     `json:"whole,omitempty"`  // it has whole nodes, because its partition gives it their network
+	// Choices is set for a job that names several partitions.
+	Choices *choices `json:"choices,omitempty"`
 
 	// Left are the indexes that have no task yet. A job that is not an array has the index 0.
 	Left job.Indexes `json:"left,omitempty"`
@@ -101,7 +105,9 @@ type task struct {
 	Run      string      `json:"run"`
 	State    string      `json:"state"`
 	Message  string      `json:"message,omitempty"`
-	Nodes    string      `json:"nodes,omitempty"` // with commas between them
+	Nodes    string      `json:"nodes,omitempty"`  // with commas between them
+	System   string      `json:"system,omitempty"` // the digest of the version that was current when it was placed
+	Limit    *int64      `json:"limit,omitempty"`  // the time limit of this element alone
 	Usage    model.Usage `json:"usage,omitzero"`
 	Code     int32       `json:"code,omitempty"`
 	Signal   int32       `json:"signal,omitempty"`

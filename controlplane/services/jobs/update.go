@@ -2,6 +2,8 @@ package jobs
 
 import (
 	"cmp"
+	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -17,26 +19,55 @@ type update struct {
 	Spec *v1.JobSpec `json:"spec"`
 	// Sized is set if the job asks for something else than before. It has the new CPUs, memory, shares and labels.
 	Sized *record `json:"sized,omitempty"`
+	// Limit is a time limit that needs no new size: that of a job that has started, of single elements, or from an operator.
+	Limit *int64 `json:"limit,omitempty"`
+	Waits bool   `json:"waits,omitempty"` // Spec has new dependencies
 }
 
-// prepareUpdate applies an update to a copy of a job's spec, and checks the result like a new submission.
-func (s *server) prepareUpdate(v barn.View, r *record, u *v1.JobUpdate) (*update, error) {
-	if u == nil {
+// prepareUpdate applies an update to a copy of a job's spec, and checks the result like a new submission. whole is false
+// for single elements of an array.
+func (s *server) prepareUpdate(v barn.View, who caller, r *record, u *v1.JobUpdate, whole bool) (out *update, err error) {
+	switch {
+	case u == nil:
 		return nil, errs.E(errs.Invalid, "", "the update is empty").WithField("update").WithHint("set what should change")
+	case !whole && (u.TimeLimitSeconds == nil || !proto.Equal(u, &v1.JobUpdate{TimeLimitSeconds: u.TimeLimitSeconds})):
+		return nil, errs.E(errs.Unimplemented, "", "of single elements of an array, only the time limit can change").WithHint("name the whole array, %d", r.ID)
+	case v.StateVersion() < 3 && (!whole || u.Dependencies != nil):
+		return nil, errs.E(errs.Unimplemented, "", "this update needs state version 3").WithHint("an operator must upgrade all control nodes first")
 	}
 	spec := proto.CloneOf(r.Spec)
+	out = &update{Spec: spec}
 	set(&spec.Name, u.Name)
 	set(&spec.Comment, u.Comment)
 	set(&spec.Throttle, u.Throttle)
-	resized := set(&spec.TimeLimitSeconds, u.TimeLimitSeconds)
+	if d := u.Dependencies; d != nil {
+		spec.Dependencies, spec.AnyDependency, spec.Singleton, out.Waits = d.List, d.Any, d.Singleton, true
+		if slices.ContainsFunc(d.List, func(on *v1.JobDependency) bool { return on.Job == r.ID }) {
+			return nil, errs.E(errs.Invalid, "", "job %d cannot wait for itself", r.ID)
+		}
+		if err := checkDependencies(v, who, spec); err != nil {
+			return nil, errs.Wrap("dependency", err)
+		}
+	}
+	resized := false
+	if v.StateVersion() >= 3 && (who.user == nil || !whole || r.hasStarted()) {
+		out.Limit = u.TimeLimitSeconds
+	} else {
+		resized = set(&spec.TimeLimitSeconds, u.TimeLimitSeconds)
+	}
 	resized = set(&spec.Partition, u.Partition) || resized
 	resized = set(&spec.Qos, u.Qos) || resized
 	if resized = set(&spec.Nice, u.Nice) || resized; !resized {
-		return &update{Spec: spec}, nil
+		return out, nil
 	}
-	sized := &record{User: r.User, UID: r.UID, Spec: spec}
-	return &update{spec, sized}, s.size(readSite(v), sized)
+	if r.Choices != nil && u.Partition == nil {
+		spec.Partition = strings.Join(r.Choices.Partitions, ",")
+	}
+	out.Sized = &record{User: r.User, UID: r.UID, Spec: spec}
+	return out, s.size(readSite(v), out.Sized)
 }
+
+func (r *record) hasStarted() bool { return r.Active > r.Waiting || r.isArray() && r.Ran }
 
 func set[T any](field, value *T) bool {
 	if value != nil {
@@ -45,26 +76,32 @@ func set[T any](field, value *T) bool {
 	return value != nil
 }
 
-// apply changes the record, and the runs that wait for it.
-func (u *update) apply(tx *barn.Tx, now time.Time, r *record, tasks []task) error {
+// update changes the record, and the runs of the tasks that the change names.
+func (c change) update(tx *barn.Tx, m barn.Meta, control lifecycle.Control, r *record, tasks []task) error {
+	u, now := c.Update, m.Time
 	switch {
 	case r.over():
 		return errs.E(errs.Conflict, "", "job %d has ended", r.ID).WithHint("`sacct -j %d` shows how", r.ID)
-	case u.Sized != nil && (r.Active > r.Waiting || r.isArray() && r.Ran):
-		return errs.E(errs.Unimplemented, "", "job %d has started, so its time limit, partition, QOS and nice value cannot change", r.ID).
+	case (u.Sized != nil || u.Waits) && r.hasStarted():
+		return errs.E(errs.Unimplemented, "", "job %d has started, so its partition, QOS, nice value and dependencies cannot change", r.ID).
 			WithHint("cancel it and submit it again")
 	}
 	before := *r
 	r.Spec.Comment, r.Spec.Throttle = u.Spec.Comment, u.Spec.Throttle
-	if u.Sized != nil {
-		if err := r.leaveLine(tx, now); err != nil {
+	if u.Waits {
+		if err := r.waitAnew(tx, m, control, u.Spec, tasks); err != nil {
 			return err
 		}
-		r.Spec, r.CPUs, r.Memory, r.Shares, r.Labels = u.Spec, u.Sized.CPUs, u.Sized.Memory, u.Sized.Shares, u.Sized.Labels
-		for _, t := range tasks {
-			if err := lifecycle.AmendProgram(tx, t.Run, r.runSpec(t.ID, now)); err != nil {
-				return err
-			}
+		tasks = nil
+	}
+	if u.Sized != nil {
+		if err := r.resize(tx, now, u.Sized, tasks); err != nil {
+			return err
+		}
+	}
+	if u.Limit != nil {
+		if err := c.limit(tx, now, r, tasks); err != nil {
+			return err
 		}
 	}
 	if u.Spec.Name == before.Spec.Name {
@@ -73,4 +110,70 @@ func (u *update) apply(tx *barn.Tx, now time.Time, r *record, tasks []task) erro
 	before.Spec = proto.CloneOf(before.Spec)
 	r.Spec.Name = u.Spec.Name
 	return cmp.Or(before.passName(tx, now), namesakes.Put(tx, r.nameKey()+key(r.ID), r.ID))
+}
+
+// resize gives a job that has not started the spec and the size of another record.
+func (r *record) resize(tx *barn.Tx, now time.Time, to *record, tasks []task) error {
+	if err := r.leaveLine(tx, now); err != nil {
+		return err
+	}
+	r.Spec, r.CPUs, r.Memory, r.Shares = to.Spec, to.CPUs, to.Memory, to.Shares
+	r.Labels, r.System, r.Whole, r.Choices = to.Labels, to.System, to.Whole, to.Choices
+	for _, t := range tasks {
+		if err := lifecycle.AmendProgram(tx, t.Run, r.runSpec(t.ID, now)); err != nil {
+			return err
+		}
+	}
+	return r.offerToMove(tx)
+}
+
+// limit sets the time limit of a job, or of some of its elements.
+func (c change) limit(tx *barn.Tx, now time.Time, r *record, tasks []task) error {
+	seconds, whole := *c.Update.Limit, c.ID == r.ID && len(c.Indexes) == 0
+	if !whole && len(tasks) < max(1, c.Indexes.Count()) {
+		return errs.E(errs.Conflict, "", "not all of these elements are running or about to start").WithHint("name the whole array, %d", r.ID)
+	}
+	raises := func(from int64) bool { return !c.Operator && from > 0 && (seconds == 0 || seconds > from) }
+	if whole && raises(r.Spec.TimeLimitSeconds) || slices.ContainsFunc(tasks, func(t task) bool { return raises(*cmp.Or(t.Limit, &r.Spec.TimeLimitSeconds)) }) {
+		return errs.E(errs.Denied, "", "only an operator can raise the time limit of job %d", c.ID).WithHint("ask an operator")
+	}
+	tx.Audit(map[string]string{"time limit": (time.Duration(seconds) * time.Second).String()})
+	for _, t := range tasks {
+		if t.Limit = nil; !whole {
+			t.Limit = &seconds
+		}
+		if err := cmp.Or(lifecycle.LimitProgram(tx, t.Run, seconds), activeTasks.Put(tx, key(r.ID, t.ID), t)); err != nil {
+			return err
+		}
+	}
+	if !whole {
+		return nil
+	}
+	if r.Spec.TimeLimitSeconds = seconds; r.Choices != nil {
+		r.Choices.TimeLimit = seconds
+	}
+	return r.leaveLine(tx, now)
+}
+
+// waitAnew replaces the dependencies of a job that has not started. The runs that it had are withdrawn.
+func (r *record) waitAnew(tx *barn.Tx, m barn.Meta, control lifecycle.Control, to *v1.JobSpec, tasks []task) error {
+	if r.Ran {
+		return errs.E(errs.Unimplemented, "", "job %d has run before, so its dependencies cannot change", r.ID).WithHint("hold it, and release it later")
+	}
+	for _, t := range tasks {
+		activeTasks.Delete(tx, key(r.ID, t.ID))
+		arrayOf.Delete(tx, key(t.ID))
+		if err := cmp.Or(control.Cancel(tx, m, t.Run), control.DeleteEnded(tx, m, []string{t.Run})); err != nil {
+			return err
+		}
+		r.Left.Add(t.Index)
+	}
+	if err := r.leaveLine(tx, m.Time); err != nil {
+		return err
+	}
+	r.stopWaiting(tx)
+	followers.Delete(tx, key(r.Follows, r.ID))
+	r.Active, r.Waiting, r.Follows, r.Ready, r.Stranded, r.Eligible = 0, 0, 0, nil, false, time.Time{}
+	r.Spec.Dependencies, r.Spec.AnyDependency, r.Spec.Singleton = to.Dependencies, to.AnyDependency, to.Singleton
+	return r.startWaiting(tx, m.Time)
 }

@@ -135,6 +135,7 @@ func reasonOf(w scheduler.Wait) string {
 	return map[string]string{
 		scheduler.OverQuota: "AssocGrp" + word + "Limit", scheduler.OverQOSUse: "QOSGrp" + word + "Limit", scheduler.OverUserUse: "QOSMax" + word + "PerUserLimit",
 		scheduler.OverUserJobs: "QOSMaxJobsPerUserLimit", scheduler.OverLicences: "Licenses", scheduler.NotBegun: "Reservation", scheduler.Closed: "PartitionDown",
+		scheduler.OverOwnJobs: "AssocMaxJobsLimit", scheduler.OverOwnUse: "AssocGrp" + word + "Limit",
 	}[w.Limit.Dimension]
 }
 

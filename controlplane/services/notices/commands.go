@@ -18,6 +18,7 @@ const (
 	CmdGiveUp = "notices.give_up"
 	CmdTell   = "notices.tell"
 	CmdMail   = "notices.mail"
+	CmdPosted = "notices.posted"
 )
 
 // Principal is whose name the leader's own commands carry.
@@ -40,6 +41,7 @@ func Register(reg *barn.Registry, h Hooks) {
 	reg.Handle(CmdTaken, 1, handler(taken), barn.Since(2), barn.Unaudited())
 	reg.Handle(CmdGiveUp, 1, handler(giveUp), barn.Since(2))
 	reg.Handle(CmdMail, 1, handler(h.putMail), barn.Since(2))
+	reg.Handle(CmdPosted, 1, handler(posted), barn.Since(3), barn.Unaudited())
 	reg.Handle(CmdTell, 1, handler(tell), barn.Since(2), barn.Unaudited())
 }
 

@@ -34,6 +34,8 @@ type MailServer struct {
 	Herd    string `json:"herd,omitempty"` // whose secret has the password
 	Secret  string `json:"secret,omitempty"`
 	CA      string `json:"ca,omitempty"` // PEM; empty: what browsers trust
+	// JobDomains are those to which batch jobs may send mail.
+	JobDomains []string `json:"job_domains,omitempty"`
 }
 
 // ReadMail returns the mail server.
@@ -56,6 +58,9 @@ func (h Hooks) putMail(tx *barn.Tx, s MailServer) error {
 	}
 	if err := plainAddress(op, "from", s.From); err != nil {
 		return err
+	}
+	if len(s.JobDomains) > 0 && tx.StateVersion() < 3 {
+		return errs.E(errs.Unimplemented, op, "mail about jobs needs state version 3").WithHint("upgrade all control nodes first")
 	}
 	if (s.User == "") != (s.Secret == "") {
 		return errs.E(errs.Invalid, op, "a user and the secret with the password go together").WithField("secret").WithHint("give both or neither")
@@ -81,6 +86,21 @@ func plainAddress(op, field, text string) error {
 
 // mail sends a notice to a herd's mail addresses.
 func (m *Manager) mail(ctx context.Context, v barn.View, set *Settings, n Notice) error {
+	about, text := "herd "+n.Herd, n.Reason+"\n"
+	if n.Run != "" {
+		about = n.Pipeline + " (" + n.Run + ", herd " + n.Herd + ")"
+	}
+	if n.NextStep != "" {
+		text += "\nNext step: " + n.NextStep + "\n"
+	}
+	if link := m.cfg.Link(v, n.Run); link != "" {
+		text += "\n" + link + "\n"
+	}
+	return m.deliver(ctx, v, Letter{ID: n.ID + "." + n.Herd, To: set.Mail, Subject: "Runink: " + n.Kind + ": " + about, Text: text, Time: n.Time, run: n.Run})
+}
+
+// deliver hands a letter to the mail server.
+func (m *Manager) deliver(ctx context.Context, v barn.View, l Letter) error {
 	const op = "send mail"
 	s, err := ReadMail(v, op)
 	if err != nil {
@@ -114,7 +134,7 @@ func (m *Manager) mail(ctx context.Context, v barn.View, set *Settings, n Notice
 	if port == submissionTLS {
 		conn = tls.Client(conn, secure)
 	}
-	if err := m.converse(ctx, v, conn, s, host, port, secure, set, n); err != nil {
+	if err := m.converse(ctx, v, conn, s, host, port, secure, l); err != nil {
 		if e, ok := errors.AsType[*textproto.Error](err); ok {
 			return errs.E(errs.Conflict, op, "the mail server answered %d %s", e.Code, e.Msg)
 		}
@@ -127,7 +147,7 @@ func (m *Manager) mail(ctx context.Context, v barn.View, set *Settings, n Notice
 }
 
 // converse is the conversation with the mail server (RFC 5321).
-func (m *Manager) converse(ctx context.Context, v barn.View, conn net.Conn, s MailServer, host, port string, secure *tls.Config, set *Settings, n Notice) error {
+func (m *Manager) converse(ctx context.Context, v barn.View, conn net.Conn, s MailServer, host, port string, secure *tls.Config, l Letter) error {
 	c, err := smtp.NewClient(conn, host)
 	if err != nil {
 		return err
@@ -140,7 +160,7 @@ func (m *Manager) converse(ctx context.Context, v barn.View, conn net.Conn, s Ma
 		return errs.E(errs.Denied, "", "the mail server offers no TLS").WithHint("notices are not sent in the clear: use its port for TLS, mostly 465 or 587")
 	}
 	if s.User != "" {
-		password, err := m.cfg.Secret(ctx, s.Herd, s.Secret, n.Run)
+		password, err := m.cfg.Secret(ctx, s.Herd, s.Secret, l.run)
 		if err != nil {
 			return err
 		}
@@ -151,8 +171,11 @@ func (m *Manager) converse(ctx context.Context, v barn.View, conn net.Conn, s Ma
 	if err := c.Mail(s.From); err != nil {
 		return err
 	}
-	for _, to := range set.Mail {
-		if err := c.Rcpt(to); err != nil {
+	for _, to := range l.To {
+		err := c.Rcpt(to)
+		if e, ok := errors.AsType[*textproto.Error](err); ok && e.Code >= 500 {
+			return refusedForGood{errs.E(errs.Conflict, "", "the mail server answered %d %s", e.Code, e.Msg)}
+		} else if err != nil {
 			return err
 		}
 	}
@@ -160,7 +183,7 @@ func (m *Manager) converse(ctx context.Context, v barn.View, conn net.Conn, s Ma
 	if err != nil {
 		return err
 	}
-	if err := letter(w, s.From, set.Mail, n, m.cfg.Link(v, n.Run)); err != nil {
+	if err := l.write(w, s.From); err != nil {
 		return err
 	}
 	if err := w.Close(); err != nil {
@@ -170,27 +193,15 @@ func (m *Manager) converse(ctx context.Context, v barn.View, conn net.Conn, s Ma
 	return nil
 }
 
-// letter writes a notice as a mail.
-func letter(w io.Writer, from string, to []string, n Notice, link string) error {
-	about := "herd " + n.Herd
-	if n.Run != "" {
-		about = n.Pipeline + " (" + n.Run + ", herd " + n.Herd + ")"
-	}
-	subject := strings.Join(strings.Fields("Runink: "+n.Kind+": "+about), " ") // a line end would begin another header
-	_, err := fmt.Fprintf(w, "From: %s\r\nTo: %s\r\nSubject: %s\r\nDate: %s\r\nMessage-ID: <%s.%s@runink>\r\nAuto-Submitted: auto-generated\r\n"+
+func (l Letter) write(w io.Writer, from string) error {
+	subject := strings.Join(strings.Fields(l.Subject), " ") // a line end would begin another header
+	_, err := fmt.Fprintf(w, "From: %s\r\nTo: %s\r\nSubject: %s\r\nDate: %s\r\nMessage-ID: <%s@runink>\r\nAuto-Submitted: auto-generated\r\n"+
 		"MIME-Version: 1.0\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: quoted-printable\r\n\r\n",
-		from, strings.Join(to, ", "), mime.QEncoding.Encode("utf-8", subject), n.Time.Format(time.RFC1123Z), n.ID, n.Herd)
+		from, strings.Join(l.To, ", "), mime.QEncoding.Encode("utf-8", subject), l.Time.Format(time.RFC1123Z), l.ID)
 	if err != nil {
 		return err
 	}
 	q := quotedprintable.NewWriter(w)
-	text := n.Reason + "\n"
-	if n.NextStep != "" {
-		text += "\nNext step: " + n.NextStep + "\n"
-	}
-	if link != "" {
-		text += "\n" + link + "\n"
-	}
-	_, err = io.WriteString(q, text)
+	_, err = io.WriteString(q, l.Text)
 	return errors.Join(err, q.Close())
 }

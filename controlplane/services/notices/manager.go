@@ -68,6 +68,7 @@ func (m *Manager) Lead(ctx context.Context) error {
 	defer cancel()
 	defer m.keep(nil, nil)
 	wg.Go(func() { m.look(ctx) })
+	wg.Go(func() { m.postLetters(ctx) })
 	for {
 		v, err := m.cfg.Barn.View(ctx, barn.Stale)
 		if err != nil {

@@ -90,7 +90,7 @@ func (m *Manager) SetMail(ctx context.Context, principal string, req *apiv1.SetM
 	if _, err := m.cfg.Roots(x.GetCa()); err != nil {
 		return nil, err
 	}
-	s := MailServer{Address: x.GetAddress(), From: x.GetFrom(), User: x.GetUser(), Herd: x.GetHerd(), Secret: x.GetSecret(), CA: x.GetCa()}
+	s := MailServer{Address: x.GetAddress(), From: x.GetFrom(), User: x.GetUser(), Herd: x.GetHerd(), Secret: x.GetSecret(), CA: x.GetCa(), JobDomains: x.GetJobDomains()}
 	return x, m.propose(ctx, principal, CmdMail, req.RequestId, s)
 }
 
@@ -101,7 +101,7 @@ func (m *Manager) GetMail(ctx context.Context) (*apiv1.MailServer, error) {
 		return nil, err
 	}
 	s, err := ReadMail(v, "read the mail server")
-	return &apiv1.MailServer{Address: s.Address, From: s.From, User: s.User, Herd: s.Herd, Secret: s.Secret, Ca: s.CA}, err
+	return &apiv1.MailServer{Address: s.Address, From: s.From, User: s.User, Herd: s.Herd, Secret: s.Secret, Ca: s.CA, JobDomains: s.JobDomains}, err
 }
 
 func hintOr(err error, other string) string {

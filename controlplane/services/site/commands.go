@@ -31,6 +31,11 @@ func put(tx *barn.Tx, meta barn.Meta, s *v1.Site) (any, error) {
 			return nil, err
 		}
 	}
+	for _, g := range s.Groups {
+		if err := groups.Put(tx, uidKey(g.Gid), g); err != nil {
+			return nil, err
+		}
+	}
 	for _, m := range s.Mounts {
 		if err := putMount(tx, m); err != nil {
 			return nil, err
@@ -112,8 +117,16 @@ func putMount(tx *barn.Tx, m *v1.Mount) error {
 // putPartition keeps at most one partition the default.
 func putPartition(tx *barn.Tx, p *v1.Partition) error {
 	tx.Audit(map[string]string{"partition " + p.Name: p.Selector})
+	if p.Network != "" || p.UserNamespaces {
+		tx.Audit(map[string]string{"not enforced in " + p.Name: fmt.Sprintf("network %q, user namespaces %t", p.Network, p.UserNamespaces)})
+	}
 	if p.MaxTimeSeconds > 0 && p.DefaultTimeSeconds > p.MaxTimeSeconds {
 		return errs.E(errs.Invalid, "put partition "+p.Name, "the default time is above the longest").WithField("default_time_seconds").WithHint("lower it")
+	}
+	if p.System != "" {
+		if _, err := System(tx, p.System); err != nil {
+			return err
+		}
 	}
 	all, err := Partitions(tx)
 	if err := cmp.Or(err, requireHerds(tx, "put partition "+p.Name, p.Herds)); err != nil {

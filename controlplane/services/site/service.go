@@ -4,11 +4,13 @@ package site
 
 import (
 	"context"
+	"slices"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
 )
 
 // Service defines SiteService.
@@ -46,7 +48,32 @@ func (s *server) Get(ctx context.Context, _ *v1.GetSiteRequest) (*v1.Site, error
 
 // Put implements SiteService.
 func (s *server) Put(ctx context.Context, req *v1.PutSiteRequest) (*v1.PutSiteResponse, error) {
+	v, err := s.h.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return nil, err
+	}
+	if what := third(req.GetSite()); what != "" && v.StateVersion() < 3 {
+		return nil, errs.E(errs.Unimplemented, "", "%s needs state version 3, and the cluster has %d", what, v.StateVersion()).
+			WithHint("upgrade all control nodes first")
+	}
 	return &v1.PutSiteResponse{}, s.h.Propose(ctx, cmdPut, req.GetSite(), req.GetRequestId(), nil)
+}
+
+// third names a setting that replicas of state version 2 would drop, if there is one.
+func third(s *v1.Site) string {
+	if slices.ContainsFunc(s.GetPartitions(), func(p *v1.Partition) bool { return p.System != "" }) {
+		return "the system of a partition"
+	}
+	if slices.ContainsFunc(s.GetPartitions(), func(p *v1.Partition) bool { return p.Network != "" || p.UserNamespaces }) {
+		return "the network or the user namespaces of a partition"
+	}
+	if slices.ContainsFunc(s.GetUsers(), func(u *v1.User) bool { return u.Limits != nil }) {
+		return "a limit for one user"
+	}
+	if len(s.GetGroups()) > 0 {
+		return "the name of a group"
+	}
+	return ""
 }
 
 // Delete implements SiteService.

@@ -17,6 +17,7 @@ const Prefix = "/site/"
 const (
 	users      service.Table[*v1.User]      = Prefix + "user/"
 	uids       service.Table[string]        = Prefix + "uid/"
+	groups     service.Table[*v1.Group]     = Prefix + "group/" // by gid
 	mounts     service.Table[*v1.Mount]     = Prefix + "mount/"
 	partitions service.Table[*v1.Partition] = Prefix + "partition/"
 )
@@ -32,12 +33,25 @@ func User(r service.Reader, uid uint32) (*v1.User, error) {
 	case err != nil:
 		return nil, err
 	case uid == 0:
-		return nil, errs.E(errs.Denied, "", "root cannot use jobs").WithHint("run the command as an ordinary user")
+		return nil, errs.E(errs.Denied, "", "root cannot use jobs").WithHint("run the command as an ordinary user; root may only look at jobs and change them, on a submit host")
 	case !ok:
 		return nil, errs.E(errs.Denied, "", "uid %d is not a user of this cluster", uid).WithHint("an operator adds it with `runink user put`")
 	}
 	u, _, err := users.Get(r, name)
 	return u, err
+}
+
+// GroupsOf returns the groups of a user that have a recorded name.
+func GroupsOf(r service.Reader, u *v1.User) (all []*v1.Group, err error) {
+	for _, gid := range append([]uint32{u.Gid}, u.Groups...) {
+		g, ok, err := groups.Get(r, uidKey(gid))
+		if err != nil {
+			return nil, err
+		} else if ok {
+			all = append(all, g)
+		}
+	}
+	return all, nil
 }
 
 // Mounts returns the folders that the jobs of a herd see. A folder comes before the folders inside it.
@@ -55,6 +69,8 @@ func Read(r service.Reader) (*v1.Site, error) {
 	u, userErr := users.List(r, "")
 	m, mountErr := mounts.List(r, "")
 	p, partitionErr := Partitions(r)
-	s := &v1.Site{Users: u, Mounts: m, Partitions: p}
-	return s, cmp.Or(userErr, mountErr, partitionErr, readRules(r, s))
+	g, groupErr := groups.List(r, "")
+	slices.SortFunc(g, func(a, b *v1.Group) int { return cmp.Compare(a.Gid, b.Gid) })
+	s := &v1.Site{Users: u, Groups: g, Mounts: m, Partitions: p}
+	return s, cmp.Or(userErr, groupErr, mountErr, partitionErr, readRules(r, s))
 }

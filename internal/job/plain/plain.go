@@ -14,6 +14,9 @@ import (
 // AgentSocket is where a host's agent serves JobService to local users.
 const AgentSocket = "/run/runink-jobs/socket"
 
+// SocketVariable names another socket to the commands, such as that of `runink dev`.
+const SocketVariable = "RUNINK_JOB_SOCKET"
+
 // Beside returns the socket of this protocol, given that of JobService.
 func Beside(socket string) string { return socket + ".json" }
 
@@ -33,7 +36,8 @@ type Wait struct {
 // Answer has an error, or the field that belongs to the request.
 type Answer struct {
 	ID      uint64 `json:"id,omitempty"`
-	End     *End   `json:"end,omitempty"` // nil if the job has not ended yet
+	Notice  string `json:"notice,omitempty"` // about the job that was submitted
+	End     *End   `json:"end,omitempty"`    // nil if the job has not ended yet
 	Cluster string `json:"cluster,omitempty"`
 	Error   *Error `json:"error,omitempty"`
 }

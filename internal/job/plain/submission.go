@@ -53,6 +53,8 @@ type Spec struct {
 	MemoryPerGpu            int64            `json:"memory_per_gpu,omitempty"`
 	CpusPerGpu              int32            `json:"cpus_per_gpu,omitempty"`
 	MinCpus                 int32            `json:"min_cpus,omitempty"`
+	MailOn                  []string         `json:"mail_on,omitempty"`
+	MailTo                  string           `json:"mail_to,omitempty"`
 }
 
 // Script encodes as the JSON of the API's JobScript, which describes the fields.
@@ -76,3 +78,6 @@ type Signal struct {
 	BeforeSeconds int64 `json:"before_seconds,omitempty"`
 	Batch         bool  `json:"batch,omitempty"`
 }
+
+// LoginVariable, with the value 1 in a script's environment, has the job add the variables of a login shell.
+const LoginVariable = "SLURM_GET_USER_ENV"

@@ -107,7 +107,7 @@ func (s Server) answer(ctx context.Context, req request) (plain.Answer, error) {
 			return plain.Answer{}, s.tooLarge()
 		}
 		got, err := s.Jobs.Submit(ctx, &submission)
-		return plain.Answer{ID: got.GetId()}, err
+		return plain.Answer{ID: got.GetId(), Notice: got.GetNotice()}, err
 	case req.Wait != nil:
 		got, err := s.Jobs.Wait(ctx, &v1.WaitForJobRequest{Id: req.Wait.ID, Seconds: req.Wait.Seconds})
 		return plain.Answer{End: endOf(got.GetWorst())}, err

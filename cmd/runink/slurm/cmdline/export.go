@@ -22,7 +22,7 @@ func (e Environment) List() (out []string) {
 func (p *Process) Exported(o *Options) Environment {
 	items, err := splitExport(o.Text("export"))
 	o.Fail("export", err)
-	all := !o.Has("export") || slices.ContainsFunc(items, func(item string) bool { return strings.EqualFold(item, "ALL") })
+	all := exportsAll(o)
 	env := Environment{}
 	for _, e := range p.Env {
 		if name, value, ok := strings.Cut(e, "="); ok && (all || strings.HasPrefix(name, "SLURM") || slices.Contains(items, name)) {
@@ -36,7 +36,13 @@ func (p *Process) Exported(o *Options) Environment {
 			env[name] = value
 		}
 	}
+	exportLimits(o, env)
 	return env
+}
+
+func exportsAll(o *Options) bool {
+	items, _ := splitExport(o.Text("export")) // Exported reports the error
+	return !o.Has("export") || slices.ContainsFunc(items, func(item string) bool { return strings.EqualFold(item, "ALL") })
 }
 
 // splitExport splits at commas. An item or a value that begins with a quote goes on to the matching quote.

@@ -34,7 +34,7 @@ type Process struct {
 // NewProcess describes this process as the command of that name.
 func NewProcess(name string, stdout, stderr io.Writer) *Process {
 	return &Process{
-		Name: name, Env: os.Environ(), Now: time.Now(), Socket: plain.AgentSocket,
+		Name: name, Env: os.Environ(), Now: time.Now(), Socket: cmp.Or(os.Getenv(plain.SocketVariable), plain.AgentSocket),
 		Stdin: os.Stdin, Stdout: bufio.NewWriterSize(stdout, 64<<10), Stderr: stderr,
 	}
 }

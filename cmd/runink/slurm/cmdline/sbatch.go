@@ -17,10 +17,10 @@ import (
 
 // Options that sbatch, srun and salloc treat alike.
 const (
-	TuningOptions = ` acctg-freq= contiguous cores-per-socket= cpu-freq= delay-boot= extra-node-info|B= gpu-bind= gpu-freq=
-		gres-flags= hint= mail-type= mail-user= mem-bind= no-kill|k? ntasks-per-core= ntasks-per-socket= oversubscribe|s prefer= priority=
-		profile= propagate? sockets-per-node= spread-job switches= threads-per-core= time-min= use-min-nodes verbose|v wckey= `
-	RefusedOptions = ` bb= bbf= cluster-constraint= core-spec|S= deadline= gid= gpus-per-socket= mcs-label=
+	TuningOptions = ` acctg-freq= contiguous core-spec|S= cores-per-socket= cpu-freq= delay-boot= extra-node-info|B=
+		gres-flags= hint= mem-bind= no-kill|k? ntasks-per-core= ntasks-per-socket= oversubscribe|s prefer= priority=
+		profile= sockets-per-node= spread-job switches= threads-per-core= time-min= use-min-nodes verbose|v wckey= `
+	RefusedOptions = ` bb= bbf= cluster-constraint= deadline= gid= gpus-per-socket= mcs-label=
 		network= power= reboot thread-spec= tres-per-task= uid= `
 )
 
@@ -40,9 +40,9 @@ func Sbatch() Command {
 				container=$SBATCH_CONTAINER tmp=
 				exclude|x= gpus|G=$SBATCH_GPUS gpus-per-node=$SBATCH_GPUS_PER_NODE gpus-per-task=$SBATCH_GPUS_PER_TASK gres=$SBATCH_GRES
 				cpus-per-gpu=$SBATCH_CPUS_PER_GPU mem-per-gpu=$SBATCH_MEM_PER_GPU mincpus= nodefile|F= ntasks-per-gpu=
-				licenses|L= nice? qos|q=$SBATCH_QOS reservation=$SBATCH_RESERVATION`,
-			Tuning:  TuningOptions + `distribution|m= get-user-env? wait-all-nodes=`,
-			Refused: RefusedOptions + `batch= export-file= overcommit|O`,
+				get-user-env? gpu-bind=$SBATCH_GPU_BIND mail-type= mail-user= licenses|L= nice? propagate? qos|q=$SBATCH_QOS reservation=$SBATCH_RESERVATION`,
+			Tuning:  TuningOptions + `distribution|m= gpu-freq= overcommit|O wait-all-nodes=`,
+			Refused: RefusedOptions + `batch= export-file=`,
 		},
 	}
 }
@@ -56,6 +56,9 @@ func (p *Process) sbatch(ctx context.Context, o *Options, args []string) error {
 		return err
 	}
 	answer, err := p.ask(ctx, plain.Request{Submit: req})
+	if answer.Notice != "" {
+		p.Notice("%s", answer.Notice)
+	}
 	switch {
 	case err != nil:
 		return errs.Wrap("Batch job submission failed", err)
@@ -97,6 +100,12 @@ func (p *Process) submission(o *Options, args []string) (*plain.Submission, erro
 	}
 	if delete(env, "SLURM_OPEN_MODE"); spec.Append {
 		env["SLURM_OPEN_MODE"] = "a" // for srun
+	}
+	if o.Has("gpu-bind") {
+		env["SLURM_GPU_BIND"] = o.Text("gpu-bind")
+	}
+	if o.Has("get-user-env") || !exportsAll(o) {
+		env[plain.LoginVariable] = "1"
 	}
 	umask := syscall.Umask(0o077)
 	syscall.Umask(umask)

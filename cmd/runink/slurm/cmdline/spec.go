@@ -44,7 +44,7 @@ func (p *Process) JobSpec(o *Options, dir string) *plain.Spec {
 		Signal:           Value(o, "signal", parseWarning),
 		Begin:            max(0, begin.Unix()),
 		NoRequeue:        o.Overrides("no-requeue", "requeue"),
-		Dependencies:     Value(o, "dependency", parseDependencies),
+		Dependencies:     Value(o, "dependency", ParseDependencies),
 		AnyDependency:    strings.Contains(o.Text("dependency"), "?"),
 
 		KillOnInvalidDependency: o.Choice("kill-on-invalid-dep", "yes", "no") == "yes",
@@ -62,17 +62,36 @@ func (p *Process) JobSpec(o *Options, dir string) *plain.Spec {
 	if s.Tasks > 0 && s.Tasks < s.Nodes {
 		p.Notice("%d tasks cannot run on %d nodes, so the job gets %[1]d", s.Tasks, s.Nodes)
 	}
-	if !slices.Contains([]string{"", "exclusive", "1", "yes"}, o.Text("exclusive")) {
-		o.Fail("exclusive", Unsupported("nodes that are shared by user or label").WithHint("use --exclusive without a value"))
+	if mode := o.Choice("exclusive", "", "exclusive", "1", "yes", "user", "mcs"); mode == "user" || mode == "mcs" {
+		p.Notice("the job gets whole nodes, which it does not share with the other jobs of its user")
 	}
-	if first, _, several := strings.Cut(s.Partition, ","); several {
-		s.Partition = first
-		p.Notice("a job waits in one partition; Runink uses the first, %s", first)
-	}
+	p.setMail(s, o)
 	setMemory(s, o)
 	setArray(s, o)
-	checkMailTypes(o)
 	return s
+}
+
+// setMail passes over the events that it does not know, as Slurm does.
+func (p *Process) setMail(s *plain.Spec, o *Options) {
+	known := []string{"BEGIN", "END", "FAIL", "REQUEUE", "INVALID_DEPEND", "TIME_LIMIT", "ARRAY_TASKS"}
+	var ignored []string
+	for _, word := range o.List("mail-type") {
+		switch word = strings.ToUpper(strings.TrimSpace(word)); {
+		case word == "NONE":
+			s.MailOn = nil
+		case word == "ALL":
+			s.MailOn = append(s.MailOn, known[:5]...)
+		case slices.Contains(known, word):
+			s.MailOn = append(s.MailOn, word)
+		default:
+			ignored = append(ignored, word)
+		}
+	}
+	if len(ignored) > 0 {
+		p.Notice("no mail is sent for %.80q", strings.Join(ignored, ","))
+	}
+	slices.Sort(s.MailOn)
+	s.MailOn, s.MailTo = slices.Compact(s.MailOn), Value(o, "mail-user", ParseText)
 }
 
 func parseFileName(text string) (string, error) {
@@ -115,13 +134,4 @@ func setArray(s *plain.Spec, o *Options) {
 		o.Err = Invalid("%sInvalid job array specification: %w", o.given["array"].place, err)
 	}
 	s.Array, s.Throttle = indexes.String(), int32(throttle)
-}
-
-func checkMailTypes(o *Options) {
-	const known = "NONE BEGIN END FAIL REQUEUE ALL INVALID_DEPEND STAGE_OUT TIME_LIMIT TIME_LIMIT_90 TIME_LIMIT_80 TIME_LIMIT_50 ARRAY_TASKS"
-	for _, word := range o.List("mail-type") {
-		if !slices.Contains(strings.Fields(known), strings.ToUpper(word)) {
-			o.Fail("mail-type", fmt.Errorf("expected some of %s", known))
-		}
-	}
 }

@@ -100,8 +100,8 @@ func parseWarning(text string) (w *plain.Signal, err error) {
 	return w, err
 }
 
-// parseDependencies reads KIND:ID[:ID…] lists, joined by either commas or question marks.
-func parseDependencies(text string) (all []*plain.Dependency, err error) {
+// ParseDependencies reads KIND:ID[:ID…] lists, joined by either commas or question marks.
+func ParseDependencies(text string) (all []*plain.Dependency, err error) {
 	if strings.Contains(text, ",") && strings.Contains(text, "?") {
 		return nil, errors.New(`use either "," or "?" between dependencies`)
 	}

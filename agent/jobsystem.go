@@ -1,0 +1,143 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/agent/systems"
+	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/system"
+	"github.com/runink/runink/slice/volume"
+)
+
+// unverified is what a node says that has systems and no dm-verity.
+const unverified = "systems: the kernel has no device mapper, so a system is verified when it is fetched, and not when it is read"
+
+func (a *Agent) newSystems() (*systems.Cache, error) {
+	// An agent that was killed has left its mounts.
+	left, err := os.ReadDir(a.cfg.Systems)
+	for _, dir := range left {
+		err = errors.Join(err, volume.UnmountSystem(filepath.Join(a.cfg.Systems, dir.Name())))
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, err
+	}
+	return systems.New(systems.Config{
+		Dir: filepath.Join(a.cfg.Dir, "systems"), Leader: apiv1.NewSystemServiceClient(a.cfg.API),
+		Download: func(ctx context.Context, digest string, offset int64, w io.Writer) error {
+			return a.fetch(ctx, a.cfg.Log, &apiv1.DownloadBlobRequest{Digest: digest, Offset: offset}, w, func(error) {})
+		},
+		Peers: &http.Client{Transport: &http.Transport{TLSClientConfig: a.cfg.Peers, DisableKeepAlives: true}},
+		Rate:  fetchRate, Room: a.roots.room, Mount: a.mountSystem, Verifies: volume.Verifies(), InUse: a.systemsInUse,
+		TimeScale: a.cfg.TimeScale, Log: a.cfg.Log,
+	}), nil
+}
+
+// fetchRate is an eighth of the fastest link, so that the four nodes that a source serves leave half of its link to
+// heartbeats and jobs. It is 0 if no network card tells its speed.
+func fetchRate() (bytes int64) {
+	cards, _ := filepath.Glob("/sys/class/net/*/device") // it fails only for a bad pattern
+	for _, card := range cards {
+		text, err := os.ReadFile(filepath.Join(filepath.Dir(card), "speed"))
+		if megabits, parseErr := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 32); err == nil && parseErr == nil {
+			bytes = max(bytes, megabits*1e6/8/8)
+		}
+	}
+	return bytes
+}
+
+func (a *Agent) systemsInUse() (all []*apiv1.SystemVersion) {
+	a.inUse.Range(func(_, v any) bool {
+		all = append(all, v.(*apiv1.SystemVersion))
+		return true
+	})
+	return all
+}
+
+// systemsInMemory returns what the node's systems may take of its memory, which is nothing if it has a disk.
+func (a *Agent) systemsInMemory() int64 {
+	var fs unix.Statfs_t
+	if a.systems == nil || unix.Statfs(a.cfg.Dir, &fs) != nil || fs.Type != unix.TMPFS_MAGIC {
+		return 0
+	}
+	return a.systems.Room()
+}
+
+// mountedSystem is a mounted version, with its health program running.
+type mountedSystem struct {
+	*volume.System
+	stop func()
+}
+
+func (m *mountedSystem) Root() string { return m.Dir }
+
+func (m *mountedSystem) Close() error {
+	m.stop()
+	return volume.UnmountSystem(m.Dir)
+}
+
+// mountSystem uses a new folder each time, so that no parked sandbox with a damaged mount is taken for one of its successor.
+func (a *Agent) mountSystem(file string, v *apiv1.SystemVersion) (systems.Mount, error) {
+	if err := publicFolder(a.cfg.Systems); err != nil {
+		return nil, err
+	}
+	dir, err := os.MkdirTemp(a.cfg.Systems, "")
+	if err != nil {
+		return nil, err
+	}
+	s, err := volume.MountSystem(file, dir, v.RootHash, v.Blocks)
+	if err != nil {
+		return nil, errors.Join(err, volume.UnmountSystem(dir))
+	}
+	if !v.Hooks || !a.cfg.Hooks {
+		return &mountedSystem{s, func() {}}, nil
+	}
+	health := &healthProgram{}
+	health.init(hook{dir, filepath.Join(system.HookDir, system.Health)}, a.scaled(healthEvery), a.scaled(healthTimeout))
+	ctx, cancel := context.WithCancel(a.life)
+	var watching sync.WaitGroup
+	a.systemHealth.Store(health, nil)
+	watching.Go(func() { health.watch(ctx) })
+	return &mountedSystem{s, func() {
+		cancel()
+		watching.Wait()
+		a.systemHealth.Delete(health)
+	}}, nil
+}
+
+// checkSystems returns why the node's systems keep it from taking new work.
+func (a *Agent) checkSystems() (err error) {
+	if a.systems == nil {
+		return nil
+	}
+	a.systemHealth.Range(func(health, _ any) bool {
+		err = health.(*healthProgram).err()
+		return err == nil
+	})
+	if trouble := a.systems.Check(); trouble != nil {
+		return trouble
+	}
+	return err
+}
+
+// awaitSystem returns the mount of a job's system. The node keeps it until the attempt has ended.
+func (t *attempt) awaitSystem(ctx context.Context, v *apiv1.SystemVersion) (systems.Mount, error) {
+	if t.a.systems == nil {
+		return nil, errors.New("it cannot mount systems")
+	}
+	t.a.inUse.Store(t, v)
+	if !slices.Contains(t.a.systems.Held(), v.Digest) {
+		t.report("preparing", "fetching the system")
+	}
+	return t.a.systems.Await(ctx, v.Digest)
+}

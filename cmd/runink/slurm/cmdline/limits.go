@@ -1,0 +1,28 @@
+package cmdline
+
+import (
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/internal/job/plain"
+)
+
+// exportLimits adds the soft limits of the calling shell to the variables of a job or step, as Slurm does.
+func exportLimits(o *Options, env Environment) {
+	wanted := strings.FieldsFunc(strings.ToUpper(o.Text("propagate")), func(r rune) bool { return r == ',' })
+	for name, resource := range plain.Limits() {
+		delete(env, plain.LimitPrefix+name)
+		if len(wanted) > 0 && !slices.Contains(wanted, name) && !slices.Contains(wanted, "ALL") {
+			continue
+		}
+		// Go raises its own limit on open files, so that one is read from the parent, where the kernel permits it.
+		var limit unix.Rlimit
+		if resource == unix.RLIMIT_NOFILE && unix.Prlimit(os.Getppid(), resource, nil, &limit) == nil || unix.Getrlimit(resource, &limit) == nil {
+			env[plain.LimitPrefix+name] = strconv.FormatUint(limit.Cur, 10)
+		}
+	}
+}

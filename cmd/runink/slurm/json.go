@@ -1,0 +1,163 @@
+package slurm
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job"
+)
+
+// object is a part of the output of --json. Its members have the names and types of version 0.0.38 of Slurm's OpenAPI,
+// which belongs to 22.05. Those that Runink has no value for are absent.
+type object = map[string]any
+
+func printJSON[T any](p *process, name string, rows []T, convert func(T) object) error {
+	list := make([]object, len(rows))
+	for i, row := range rows {
+		list[i] = convert(row)
+	}
+	out := json.NewEncoder(p.Stdout)
+	out.SetIndent("", "  ")
+	return out.Encode(object{
+		"meta":   object{"plugin": object{"type": "openapi/v0.0.38"}, "Slurm": object{"release": "22.05.8", "version": object{"major": 22, "minor": 5, "micro": 8}}},
+		"errors": []any{}, name: list,
+	})
+}
+
+// minutes returns nil for a limit that is not set.
+func minutes(seconds int64) any {
+	if seconds == 0 {
+		return nil
+	}
+	return (seconds + 59) / 60
+}
+
+// taskIndex returns nil unless the row is one element of an array.
+func taskIndex(j *v1.Job) any {
+	if j.ArrayId == 0 || severalElements(j) {
+		return nil
+	}
+	return json.Number(j.Indexes)
+}
+
+func queuedJSON(j *v1.Job) object {
+	s := j.Spec
+	stdin, stdout, stderr := job.Files(j)
+	o := object{
+		"job_id": j.Id, "array_job_id": j.ArrayId, "array_task_id": taskIndex(j), "array_task_string": "", "array_max_tasks": s.Throttle,
+		"name": s.Name, "user_name": j.User, "user_id": j.Uid, "account": s.Herd, "partition": s.Partition, "qos": s.Qos, "resv_name": s.Reservation,
+		"job_state": j.State, "state_reason": cmp.Or(j.Reason, "None"), "state_description": j.Message, "exit_code": j.ExitCode<<8 | j.ExitSignal,
+		"priority": j.Priority, "nice": s.Nice, "restart_cnt": j.Restarts, "requeue": !s.NoRequeue, "batch_flag": !s.Allocation,
+		"submit_time": j.Submitted.GetSeconds(), "eligible_time": j.Eligible.GetSeconds(), "start_time": expectedStart(j).GetSeconds(),
+		"end_time": expectedEnd(j).GetSeconds(), "time_limit": minutes(s.TimeLimitSeconds),
+		"nodes": nodeList(j), "batch_host": j.Node, "node_count": nodeCount(j), "cpus": j.Cpus, "tasks": max(1, job.Total(j).Tasks),
+		"cpus_per_task": max(1, s.CpusPerTask), "memory_per_node": j.Memory >> 20, "tres_req_str": resourceText(j, memoryText), "tres_alloc_str": "",
+		"tres_per_node": strings.TrimPrefix(requestText(s.PerNode), "N/A"), "features": strings.TrimPrefix(featureText(j), null),
+		"dependency": strings.TrimPrefix(dependencyText(j), null), "licenses": strings.TrimPrefix(licenceText(j), null), "comment": s.Comment,
+		"command": s.Command, "current_working_directory": s.WorkDir, "standard_input": stdin, "standard_output": stdout, "standard_error": stderr,
+	}
+	if severalElements(j) {
+		o["array_task_string"] = indexText(j)
+	}
+	if j.Node != "" {
+		o["tres_alloc_str"] = o["tres_req_str"]
+	}
+	return o
+}
+
+func exitJSON(code, signal int32) object {
+	switch {
+	case signal != 0:
+		return object{"status": "SIGNALED", "return_code": code, "signal": object{"signal_id": signal}}
+	case code != 0:
+		return object{"status": "ERROR", "return_code": code}
+	}
+	return object{"status": "SUCCESS", "return_code": 0}
+}
+
+// timesJSON adds the processor time to the other times of a job or step.
+func timesJSON(o object, u *v1.Usage) object {
+	user, system := u.GetUserMicros(), u.GetSystemMicros()
+	for name, micros := range map[string]int64{"user": user, "system": system, "total": user + system} {
+		o[name] = object{"seconds": micros / 1e6, "microseconds": micros % 1e6}
+	}
+	return o
+}
+
+func (p *process) accountedJSON(j *v1.Job) object {
+	all := job.Total(j)
+	requested := []object{{"type": "cpu", "count": j.Cpus}, {"type": "mem", "count": all.Memory >> 20}, {"type": "node", "count": nodeCount(j)}}
+	for _, name := range slices.Sorted(maps.Keys(all.Named)) {
+		kind, rest, _ := strings.Cut(resourceName(name), "/")
+		requested = append(requested, object{"type": kind, "name": rest, "count": all.Named[name]})
+	}
+	allocated, steps := []object{}, []object{}
+	if j.Node != "" {
+		allocated = requested
+	}
+	for _, r := range accountRows(j)[1:] {
+		start, end := of(r, nil, j.Started, r.step.GetStarted()), cmp.Or(r.step.GetEnded(), j.Ended)
+		used := of(r, nil, j.Usage, r.step.GetUsage())
+		steps = append(steps, object{
+			"step":  object{"job_id": j.Id, "id": r.suffix()[1:], "name": of(r, "", "batch", r.step.GetName())},
+			"state": r.state(), "exit_code": of(r, nil, exitJSON(j.ExitCode, j.ExitSignal), exitJSON(r.step.GetExitCode(), r.step.GetExitSignal())),
+			"tasks": object{"count": of(r, 0, 1, r.step.GetTasks())},
+			"time": timesJSON(object{
+				"start": start.GetSeconds(), "end": end.GetSeconds(), "elapsed": max(0, cmp.Or(end.GetSeconds(), p.Now.Unix())-start.GetSeconds()),
+			}, used),
+			"tres": object{"requested": object{"max": []object{{"type": "mem", "count": used.GetPeakMemory()}}}},
+		})
+	}
+	return object{
+		"job_id": j.Id, "array": object{"job_id": j.ArrayId, "task_id": taskIndex(j)}, "name": j.Spec.Name, "user": j.User, "account": j.Spec.Herd,
+		"cluster": p.Cluster, "partition": j.Spec.Partition, "qos": j.Spec.Qos, "nodes": nodeList(j), "allocation_nodes": nodeCount(j),
+		"state": object{"current": accountRow{Job: j}.state(), "reason": cmp.Or(j.Reason, "None")}, "exit_code": exitJSON(j.ExitCode, j.ExitSignal),
+		"comment": object{"job": j.Spec.Comment, "system": j.Message}, "working_directory": j.Spec.WorkDir,
+		"required": object{"CPUs": j.Cpus, "memory": j.Memory >> 20}, "tres": object{"requested": requested, "allocated": allocated}, "steps": steps,
+		"time": timesJSON(object{
+			"submission": j.Submitted.GetSeconds(), "eligible": j.Eligible.GetSeconds(), "start": j.Started.GetSeconds(), "end": j.Ended.GetSeconds(),
+			"elapsed": p.elapsed(j), "limit": minutes(j.Spec.TimeLimitSeconds),
+		}, j.Usage),
+	}
+}
+
+// printNodesJSON prints each node once, with those of its partitions that have it.
+func (p *process) printNodesJSON(partitions []*v1.PartitionNodes) error {
+	var nodes []*v1.JobNode
+	in := map[string][]string{}
+	for _, x := range partitions {
+		for _, n := range x.Nodes {
+			if in[n.Name] = append(in[n.Name], x.Partition.Name); len(in[n.Name]) == 1 {
+				nodes = append(nodes, n)
+			}
+		}
+	}
+	return printJSON(p, "nodes", nodes, func(n *v1.JobNode) object {
+		flags := strings.Split(stateOf(n).flags, "+")
+		return object{
+			"name": n.Name, "hostname": n.Name, "state": strings.ToLower(flags[0]), "state_flags": flags[1:], "reason": nodeReason(n), "partitions": in[n.Name],
+			"cpus": n.Cpus, "alloc_cpus": n.AllocatedCpus, "idle_cpus": n.Cpus - n.AllocatedCpus, "real_memory": n.Memory >> 20, "alloc_memory": n.AllocatedMemory >> 20,
+			"features": strings.TrimPrefix(nodeFeatures(n), null),
+			"gres":     strings.TrimPrefix(gresText(n.Named), null), "gres_used": strings.TrimPrefix(gresText(n.AllocatedNamed), null),
+		}
+	})
+}
+
+func partitionJSON(x *v1.PartitionNodes) object {
+	flags, cpus := []string{}, int32(0)
+	if x.Partition.IsDefault {
+		flags = append(flags, "default")
+	}
+	for _, n := range x.Nodes {
+		cpus += n.Cpus
+	}
+	return object{
+		"name": x.Partition.Name, "state": strings.ToUpper(availability(x)), "flags": flags, "nodes": nodeNames(x), "total_nodes": len(x.Nodes), "total_cpus": cpus,
+		"max_time_limit": minutes(x.Partition.MaxTimeSeconds), "default_time_limit": minutes(x.Partition.DefaultTimeSeconds),
+		"default_memory_per_cpu": x.Partition.MemoryPerCpu >> 20, "allowed_accounts": strings.Join(x.Partition.Herds, ","), "priority_tier": x.Partition.Class.GetTier(),
+	}
+}

@@ -1,0 +1,125 @@
+package slurm
+
+import (
+	"cmp"
+	"strings"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job"
+)
+
+// This file has the rest of Slurm's field names. Tools ask for long lists of them, and one unknown name would fail the call.
+
+// constants returns fields that have the same text in every row, or without a text fields that Runink does not record.
+// An entry of the list is NAME, and may go on with %LETTER and =HEADER.
+func constants[T any](text func(T) string, list string) (fields []field[T]) {
+	for entry := range strings.FieldsSeq(list) {
+		entry, header, _ := strings.Cut(entry, "=")
+		name, letter, _ := strings.Cut(entry, "%")
+		fields = append(fields, field[T]{letter: (letter + "\x00")[0], name: name, header: cmp.Or(header, strings.ToUpper(name)), text: text})
+	}
+	return fields
+}
+
+func oneIf(yes bool) string {
+	if yes {
+		return "1"
+	}
+	return "0"
+}
+
+func (p *process) otherQueueFields(memory func(int64) string) (fields []field[*v1.Job]) {
+	add := func(list string, text func(*v1.Job) string) { fields = append(fields, constants(text, list)...) }
+	add("AccrueTime=ACCRUE_TIME EligibleTime=ELIGIBLE_TIME", func(j *v1.Job) string { return p.timeText(j.Eligible, "N/A") })
+	add("BatchFlag=BATCH_FLAG", func(j *v1.Job) string { return oneIf(!j.Spec.Allocation) })
+	add("Container", func(j *v1.Job) string { return cmp.Or(j.Spec.Container, null) })
+	add("cpus-per-task=CPUS_PER_TASK", func(j *v1.Job) string { return decimal(max(1, j.Spec.CpusPerTask)) })
+	add("exit_code", exitText)
+	add("MaxCPUs=MAX_CPUS", func(j *v1.Job) string { return decimal(j.Cpus) })
+	add("MaxNodes=MAX_NODES", func(j *v1.Job) string { return decimal(max(nodeCount(j), int(j.Spec.MaxNodes))) })
+	add("MinTmpDisk%d=MIN_TMP_DISK", func(j *v1.Job) string {
+		if j.Spec.Scratch == 0 {
+			return "0"
+		}
+		return memory(j.Spec.Scratch)
+	})
+	add("Nodes=NODELIST", nodeList)
+	add("NTPerNode=NTASKS_PER_NODE", func(j *v1.Job) string { return decimal(j.Spec.TasksPerNode) })
+	add("OverSubscribe%h=OVER_SUBSCRIBE", func(j *v1.Job) string { return map[bool]string{true: "NO", false: "OK"}[j.Spec.Exclusive] })
+	add("PendingTime=PENDING_TIME", func(j *v1.Job) string {
+		return decimal(cmp.Or(j.Started.GetSeconds(), j.Ended.GetSeconds(), p.Now.Unix()) - j.Submitted.GetSeconds())
+	})
+	add("Requeue", func(j *v1.Job) string { return oneIf(!j.Spec.NoRequeue) })
+	add("StdIn", func(j *v1.Job) string { name, _, _ := job.Files(j); return name })
+	add("system_comment", func(j *v1.Job) string { return cmp.Or(j.Message, null) })
+
+	// Slurm prints these for a job that does not use the feature.
+	add("Sockets%H=SOCKETS_PER_NODE Cores%I=CORES_PER_SOCKET Threads%J=THREADS_PER_CORE", always[*v1.Job]("*"))
+	add("SCT%z=S:C:T", always[*v1.Job]("*:*:*"))
+	add(`Contiguous%O BoardsPerNode=BOARDS_PER_NODE DelayBoot=DELAY_BOOT MinTime=TIME_MIN NTPerBoard=NTASKS_PER_BOARD Reboot
+		ReqSwitch=REQ_SWITCH SPerBoard=SOCKETS_PER_BOARD Wait4Switch`, always[*v1.Job]("0"))
+	add(`CoreSpec%X=CORE_SPEC cpus-per-tres=CPUS_PER_TRES Deadline HetJobID=HET_JOB_ID HetJobIDSet=HET_JOB_ID_SET HetJobOffset=HET_JOB_OFFSET
+		mem-per-tres=MEM_PER_TRES MCSLabel NTPerCore=NTASKS_PER_CORE NTPerSocket=NTASKS_PER_SOCKET Origin OriginRaw=ORIGIN_RAW
+		PackJobID=HET_JOB_ID PackJobIDSet=HET_JOB_ID_SET PackJobOffset=HET_JOB_OFFSET ResizeTime=RESIZE_TIME tres-bind=TRES_BIND
+		tres-freq=TRES_FREQ tres-per-socket=TRES_PER_SOCKET tres-per-step=TRES_PER_STEP`, always[*v1.Job]("N/A"))
+	add(`WCKey%w admin_comment BurstBuffer=BURST_BUFFER BurstBufferState=BURST_BUFFER_STATE ClusterFeature=CLUSTER_FEATURES Network
+		Prefer`, always[*v1.Job](null))
+	add(`SiblingsActive=ACTIVE_SIBLINGS SiblingsActiveRaw=ACTIVE_SIBLINGS_RAW SiblingsViable=VIABLE_SIBLINGS
+		SiblingsViableRaw=VIABLE_SIBLINGS_RAW`, always[*v1.Job]("NA"))
+	add(`GroupName%g=GROUP GroupID%G=GROUP SelectJobInfo%s AllocNodes=ALLOC_NODES AllocSID=ALLOC_SID AssocID=ASSOC_ID Cluster CPUFreq=CPU_FREQ
+		DerivedEC=DERIVED_EC LastSchedEval=LAST_SCHED_EVAL PreemptTime=PREEMPT_TIME Profile ResvPort=RESERVED_PORTS StepID StepName StepState`, nil)
+	return fields
+}
+
+func otherNodeFields(ofNode func(func(*v1.JobNode) string) func(nodeGroup) string) (fields []field[nodeGroup]) {
+	add := func(list string, text func(nodeGroup) string) { fields = append(fields, constants(text, list)...) }
+	add("features_act%b=ACTIVE_FEATURES", ofNode(nodeFeatures))
+	add("NodeAddr%o=NODE_ADDR", ofNode((*v1.JobNode).GetName))
+	add("StateComplete", ofNode(func(n *v1.JobNode) string { return strings.ToLower(stateOf(n).flags) }))
+	add("PriorityJobFactor%I=PRIO_JOB_FACTOR", func(g nodeGroup) string { return decimal(g.Partition.Class.GetPriority()) })
+	add("PriorityTier%p=PRIO_TIER", func(g nodeGroup) string { return decimal(g.Partition.Class.GetTier()) })
+	add("PreemptMode%M=PREEMPT_MODE", func(g nodeGroup) string { return strings.ToUpper(cmp.Or(g.Partition.Class.GetPreempt(), "off")) })
+	add("MaxCPUsPerNode%B=MAX_CPUS_PER_NODE", always[nodeGroup]("UNLIMITED"))
+	add("Groups%g AllocNodes%S", always[nodeGroup]("all"))
+	add("OverSubscribe%h=OVERSUBS Share=OVERSUBS", always[nodeGroup]("NO"))
+	add("Root%r", always[nodeGroup]("no"))
+	add("Weight%w", always[nodeGroup]("1"))
+	add("Comment Extra", always[nodeGroup](null))
+	add("Sockets%X Cores%Y Threads%Z TimeStamp%H User%u UserLong%U=USER Version%v Cluster%V Port", nil)
+	return fields
+}
+
+// addOtherAccountFields takes the functions of accountFields that add a field for all lines, and for those of jobs.
+func (p *process) addOtherAccountFields(add, addForJob func(names string, width int, text func(accountRow) string)) {
+	waited := func(r accountRow) int64 {
+		if r.Eligible == nil {
+			return 0
+		}
+		return max(0, cmp.Or(r.Started.GetSeconds(), r.Ended.GetSeconds(), p.Now.Unix())-r.Eligible.Seconds)
+	}
+	addForJob("Constraints", 19, func(r accountRow) string { return strings.Join(r.Spec.Labels, "&") })
+	addForJob("Container", 19, func(r accountRow) string { return r.Spec.Container })
+	addForJob("Reserved Planned", 10, func(r accountRow) string { return longDuration(waited(r)) })
+	addForJob("ResvCPU PlannedCPU", 10, func(r accountRow) string { return longDuration(waited(r) * r.cpus()) })
+	addForJob("ResvCPURAW PlannedCPURAW", 10, func(r accountRow) string { return decimal(waited(r) * r.cpus()) })
+	addForJob("StdIn", 20, func(r accountRow) string { name, _, _ := job.Files(r.Job); return name })
+	addForJob("StdOut", 20, func(r accountRow) string { _, name, _ := job.Files(r.Job); return name })
+	addForJob("StdErr", 20, func(r accountRow) string { _, _, name := job.Files(r.Job); return name })
+	add("Suspended", 10, always[accountRow]("00:00:00"))
+	add("TRESUsageInTot", 14, func(r accountRow) string {
+		return of(r, "", "cpu="+longDuration(r.cpuMicros()/1e6), "cpu="+longDuration(r.cpuMicros()/1e6))
+	})
+	add("TRESUsageInMax", 14, func(r accountRow) string {
+		if peak := r.used().GetPeakMemory(); peak > 0 && !r.isJob() {
+			return "mem=" + decimal(peak>>10) + "K"
+		}
+		return ""
+	})
+	// These are empty in Slurm too, unless a site uses them.
+	add("AdminComment BlockID Extra Flags McsLabel WCKey", 10, always[accountRow](""))
+	add(`AssocID AveCPUFreq ConsumedEnergyRaw DBIndex FailedNode GID Layout MaxDiskReadNode MaxDiskReadTask MaxDiskWriteNode MaxDiskWriteTask
+		MaxPagesNode MaxPagesTask MaxVMSizeNode MaxVMSizeTask MinCPUNode MinCPUTask QOSRAW ReqCPUFreq ReqCPUFreqGov ReqCPUFreqMax ReqCPUFreqMin
+		ReservationId SubmitLine WCKeyID TRESUsageInAve TRESUsageInMaxNode TRESUsageInMaxTask TRESUsageInMin TRESUsageInMinNode TRESUsageInMinTask
+		TRESUsageOutAve TRESUsageOutMax TRESUsageOutMaxNode TRESUsageOutMaxTask TRESUsageOutMin TRESUsageOutMinNode TRESUsageOutMinTask
+		TRESUsageOutTot`, 10, nil)
+}

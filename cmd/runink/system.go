@@ -1,0 +1,128 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/system"
+	"github.com/runink/runink/slice/rootfs/pack"
+)
+
+func newSystemCmd() *cobra.Command {
+	put := newSystemPutCmd()
+	list := &cobra.Command{
+		Use: "list", Short: "List the systems, and how many nodes have them", Args: cobra.NoArgs, Example: "  runink system list",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
+			all, err := v1.NewSystemServiceClient(api).List(c.Context(), &v1.ListSystemsRequest{})
+			if err != nil {
+				return err
+			}
+			return emit(c, all, func(w io.Writer) {
+				row(w, "NAME", "VERSION", "NEXT", "SIZE", "NODES", "HOOKS", "FROM")
+				for _, s := range all.Systems {
+					newest := cmp.Or(s.Next, s.Current)
+					row(w, s.Name, versionText(s.Current), versionText(s.Next), fmt.Sprint(newest.Size>>20, "Mi"),
+						fmt.Sprintf("%d/%d", s.NodesWithNewest, s.Nodes), newest.Hooks, newest.Source)
+				}
+			})
+		}),
+	}
+	remove := &cobra.Command{
+		Use: "delete SYSTEM", Short: "Remove a system; running jobs continue", Args: exactArgs(1, "SYSTEM"), Example: "  runink system delete debian",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			_, err := v1.NewSystemServiceClient(api).Delete(c.Context(), &v1.DeleteSystemRequest{Name: args[0]})
+			return err
+		}),
+	}
+	addOutputFlag(put)
+	addOutputFlag(list)
+	c := &cobra.Command{Use: "system", Short: "Keep the userlands that batch jobs see", Example: put.Example}
+	addClientFlags(c)
+	c.AddCommand(put, list, remove)
+	return c
+}
+
+func versionText(v *v1.SystemVersion) string {
+	if v == nil {
+		return "-"
+	}
+	return fmt.Sprintf("%.12s", strings.TrimPrefix(v.Digest, "sha256:"))
+}
+
+func newSystemPutCmd() *cobra.Command {
+	var from string
+	var fromHost bool
+	c := &cobra.Command{
+		Use: "put SYSTEM", Short: "Add a system, or a new version of one", Args: exactArgs(1, "SYSTEM"),
+		Long: `Pack a Linux distribution into one verified file, and store it in the cluster. The nodes of the
+partitions that name the system fetch it. A new version becomes current when nine tenths of them
+have it; running jobs keep theirs. The command needs mksquashfs, and skopeo for a registry.`,
+		Example: "  runink system put debian --from debian.tar\n  runink system put debian --from-host",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) (err error) {
+			if fromHost == (from != "") {
+				return badUsage(c, "give either --from or --from-host")
+			}
+			temp, err := os.MkdirTemp("", "runink-system-")
+			if err != nil {
+				return errs.E(errs.Exhausted, c.CommandPath(), "%w", err).WithHint("set TMPDIR to a folder with room for the system")
+			}
+			defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
+			s, err := putSystem(c, api, args[0], cmp.Or(from, "/"), temp)
+			if err != nil {
+				return err
+			}
+			return emit(c, s, func(w io.Writer) {
+				if s.Next == nil {
+					fmt.Fprintf(w, "system %s has version %s\n", s.Name, versionText(s.Current))
+				} else {
+					fmt.Fprintf(w, "system %s gets version %s when its nodes have fetched it; `runink system list` shows how far they are\n", s.Name, versionText(s.Next))
+				}
+			})
+		}),
+	}
+	c.Flags().StringVar(&from, "from", "", "the `SOURCE`: a folder, a tar or SIF file, an OCI layout, or docker://REGISTRY/IMAGE")
+	c.Flags().BoolVar(&fromHost, "from-host", false, "take the system folders of this machine")
+	return c
+}
+
+func putSystem(c *cobra.Command, api *apiclient.Client, name, from, temp string) (*v1.System, error) {
+	ctx, systems := c.Context(), v1.NewSystemServiceClient(api)
+	all, err := systems.List(ctx, &v1.ListSystemsRequest{})
+	if err != nil {
+		return nil, err
+	}
+	source, err := pack.Open(ctx, from, temp)
+	if err != nil {
+		return nil, err
+	}
+	defer source.Close()
+	for _, s := range all.Systems {
+		if s.Name == name && cmp.Or(s.Next, s.Current).SourceDigest == source.Digest {
+			fmt.Fprintln(c.ErrOrStderr(), "the source has not changed")
+			return s, nil
+		}
+	}
+	p, err := source.Pack(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if n := len(p.LeftOut); n > 0 {
+		fmt.Fprintf(c.ErrOrStderr(), "left out, because no job could read them: %d files and folders, such as /%s\n", n, strings.Join(p.LeftOut[:min(n, 3)], ", /"))
+	}
+	digest, _, err := newUploader(api, system.Owner, c.ErrOrStderr()).file(ctx, name, p.File)
+	if err != nil {
+		return nil, err
+	}
+	return systems.Put(ctx, &v1.PutSystemRequest{Name: name, Version: &v1.SystemVersion{
+		Digest: digest, RootHash: p.RootHash, Blocks: p.Blocks, Hooks: p.Hooks, Source: from, SourceDigest: source.Digest,
+	}})
+}

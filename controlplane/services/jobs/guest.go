@@ -1,0 +1,40 @@
+package jobs
+
+import (
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+)
+
+// guestStream leaves out of a listing what users have written, because a guest belongs to no herd.
+type guestStream struct {
+	grpc.ServerStreamingServer[v1.ListJobsResponse]
+}
+
+// Send implements grpc.ServerStreamingServer.
+func (s guestStream) Send(m *v1.ListJobsResponse) error {
+	m = proto.CloneOf(m)
+	if b := m.Brief; b != nil {
+		clear(b.NameLength)
+		b.Names = ""
+	}
+	for _, j := range append(m.Jobs, m.GetBrief().GetKinds()...) {
+		forGuest(j)
+	}
+	return s.ServerStreamingServer.Send(m)
+}
+
+func forGuest(j *v1.Job) {
+	if j.Message = ""; j.Spec != nil {
+		s := j.Spec
+		s.Name, s.Comment, s.Command, s.WorkDir, s.Input, s.Output, s.Error, s.Container = "", "", "", "", "", "", "", ""
+		s.MailTo = ""
+	}
+	for _, step := range j.Steps {
+		step.Name = ""
+	}
+	for _, earlier := range j.EarlierAttempts {
+		forGuest(earlier)
+	}
+}

@@ -1,0 +1,100 @@
+package systems
+
+import (
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/artifacts"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/system"
+)
+
+const (
+	cmdPut     = "systems.put"
+	cmdPromote = "systems.promote"
+	cmdDelete  = "systems.delete"
+)
+
+func register(reg *barn.Registry) {
+	reg.Handle(cmdPut, 1, service.Handler(put), barn.Since(3))
+	reg.Handle(cmdPromote, 1, service.Handler(promote), barn.Since(3))
+	reg.Handle(cmdDelete, 1, service.Handler(remove), barn.Since(3))
+}
+
+func put(tx *barn.Tx, m barn.Meta, req *v1.PutSystemRequest) (*v1.System, error) {
+	op, v := "put system "+req.Name, req.Version
+	tx.Audit(map[string]string{"system": req.Name, "digest": v.Digest, "source": v.Source})
+	blob, ok, err := artifacts.Lookup(tx, v.Digest)
+	switch {
+	case err != nil:
+		return nil, err
+	case !ok || !blob.OwnedBy(system.Owner):
+		return nil, errs.E(errs.NotFound, op, "blob %s was not uploaded as a system", v.Digest).WithField("version.digest").WithHint("use `runink system put`")
+	case v.Blocks*system.BlockSize > blob.Size:
+		return nil, errs.E(errs.Invalid, op, "the blob has fewer than %d blocks", v.Blocks).WithField("version.blocks").WithHint("use `runink system put`")
+	}
+	v.Size, v.Imported = blob.Size, timestamppb.New(m.Time)
+	return change(tx, req.Name, func(s *v1.System) {
+		if s.Next = v; s.Current == nil {
+			s.Current, s.Next = v, nil
+		}
+	})
+}
+
+// promotion is the payload of cmdPromote. It changes nothing if another version has come since.
+type promotion struct {
+	Name   string `json:"name"`
+	Digest string `json:"digest"`
+}
+
+func promote(tx *barn.Tx, _ barn.Meta, p promotion) (any, error) {
+	tx.Audit(map[string]string{"system": p.Name, "digest": p.Digest})
+	return change(tx, p.Name, func(s *v1.System) {
+		if s.Next.GetDigest() == p.Digest {
+			s.Previous, s.Current, s.Next = s.Current, s.Next, nil
+		}
+	})
+}
+
+func remove(tx *barn.Tx, _ barn.Meta, name string) (any, error) {
+	op := "delete system " + name
+	tx.Audit(map[string]string{"system": name})
+	if _, err := site.System(tx, name); err != nil {
+		return nil, err
+	}
+	partitions, err := site.Partitions(tx)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range partitions {
+		if p.System == name {
+			return nil, errs.E(errs.Conflict, op, "partition %s has it", p.Name).WithHint("give the partition another one with `runink partition put`")
+		}
+	}
+	return change(tx, name, func(s *v1.System) { s.Current, s.Next, s.Previous = nil, nil, nil })
+}
+
+// change edits a system, and keeps the blobs of its versions. A system without a current version is deleted.
+func change(tx *barn.Tx, name string, edit func(*v1.System)) (*v1.System, error) {
+	s, ok, err := site.Systems.Get(tx, name)
+	if err != nil {
+		return nil, err
+	} else if !ok {
+		s = &v1.System{Name: name}
+	}
+	referrer := system.Owner + "-" + name
+	for _, v := range site.Versions(s) {
+		artifacts.Unref(tx, v.Digest, referrer)
+	}
+	if edit(s); s.Current == nil {
+		site.Systems.Delete(tx, name)
+		return s, nil
+	}
+	for _, v := range site.Versions(s) {
+		artifacts.Ref(tx, v.Digest, referrer)
+	}
+	return s, site.Systems.Put(tx, name, s)
+}

@@ -1,0 +1,159 @@
+// Package systems keeps the userlands of partitions, and tells each node from where it fetches them.
+package systems
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/internal/nodecfg"
+)
+
+// Service defines SystemService.
+func Service() service.Definition {
+	operators := service.Rule{Allow: service.AtLeast(service.Operator)}
+	return service.Definition{
+		Desc: &v1.SystemService_ServiceDesc,
+		REST: v1.RegisterSystemServiceHandler,
+		Rules: map[string]service.Rule{
+			v1.SystemService_List_FullMethodName:   operators,
+			v1.SystemService_Put_FullMethodName:    operators,
+			v1.SystemService_Delete_FullMethodName: operators,
+			v1.SystemService_Sync_FullMethodName:   {Allow: service.Nodes()},
+		},
+		New:      func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
+		Commands: register,
+	}
+}
+
+type server struct {
+	v1.UnimplementedSystemServiceServer
+	h      *service.Host
+	runs   *runs.Manager
+	spread spread
+}
+
+// List implements SystemService.
+func (s *server) List(ctx context.Context, _ *v1.ListSystemsRequest) (*v1.ListSystemsResponse, error) {
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	all, err := site.Systems.List(v, "")
+	for _, x := range all {
+		err = cmp.Or(err, s.count(v, x))
+	}
+	return &v1.ListSystemsResponse{Systems: all}, err
+}
+
+// count fills in how many nodes have a system.
+func (s *server) count(v barn.View, x *v1.System) error {
+	hosts, hostErr := runs.Hosts(v)
+	partitions, err := site.Partitions(v)
+	for _, h := range hosts {
+		if h.Ready && slices.Contains(systemsOf(partitions, h.Labels), x.Name) {
+			if x.Nodes++; s.spread.holds(h.Name, cmp.Or(x.Next, x.Current).Digest) {
+				x.NodesWithNewest++
+			}
+		}
+	}
+	return cmp.Or(hostErr, err)
+}
+
+// systemsOf returns the names of the systems that a node with these labels should have.
+func systemsOf(partitions []*v1.Partition, labels map[string]string) (names []string) {
+	for _, p := range partitions {
+		if p.System != "" && site.InPartition(p, labels) && !slices.Contains(names, p.System) {
+			names = append(names, p.System)
+		}
+	}
+	return names
+}
+
+// Put implements SystemService.
+func (s *server) Put(ctx context.Context, req *v1.PutSystemRequest) (*v1.System, error) {
+	out := &v1.System{}
+	return out, s.h.Propose(ctx, cmdPut, req, req.GetRequestId(), out)
+}
+
+// Delete implements SystemService.
+func (s *server) Delete(ctx context.Context, req *v1.DeleteSystemRequest) (*v1.DeleteSystemResponse, error) {
+	return &v1.DeleteSystemResponse{}, s.h.Propose(ctx, cmdDelete, req.GetName(), req.GetRequestId(), nil)
+}
+
+// Sync implements SystemService.
+func (s *server) Sync(ctx context.Context, req *v1.SyncSystemsRequest) (*v1.SyncSystemsResponse, error) {
+	v, err := s.h.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return nil, err
+	}
+	caller, out := service.CallerOf(ctx), &v1.SyncSystemsResponse{}
+	node, nodeErr := s.runs.NodeByName(v, caller.Node())
+	partitions, err := site.Partitions(v)
+	if err := cmp.Or(nodeErr, err); err != nil {
+		return nil, err
+	}
+	// A node that asks before its first session has not said yet that it runs systems.
+	node.Labels[model.LabelSystems] = "true"
+	for _, name := range systemsOf(partitions, node.Labels) {
+		if x, ok, err := site.Systems.Get(v, name); err != nil {
+			return nil, err
+		} else if ok {
+			out.Systems = append(out.Systems, x)
+		}
+	}
+	now := time.Now()
+	from, granted := s.spread.report(&holder{
+		Node: caller.Node(), Serves: !nodecfg.Role(node.Role).Control(), Held: req.GetHeld(), Fetch: req.GetFetch(), Failed: req.GetFailed(),
+		Until: now.Add(s.scaled(silence)),
+	}, now)
+	if granted {
+		out.Source = &v1.SystemSource{Node: from}
+	}
+	if granted && from != "" {
+		// Without an address the fetch fails, and the node is given another source.
+		if n, err := s.runs.NodeByName(v, from); err == nil && len(n.Addresses) > 0 {
+			out.Source.Address = n.Addresses[0]
+		}
+	}
+	return out, nil
+}
+
+func (s *server) scaled(d time.Duration) time.Duration {
+	return time.Duration(float64(d) * s.h.TimeScale)
+}
+
+// Lead implements service.Leader. It makes a version current when nine tenths of its nodes have it.
+func (s *server) Lead(ctx context.Context) error {
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		v, err := s.h.Barn.View(ctx, barn.Stale)
+		if err != nil {
+			return err
+		}
+		all, err := site.Systems.List(v, "")
+		for _, x := range all {
+			if err == nil && x.Next != nil {
+				if err = s.count(v, x); err == nil && 10*x.NodesWithNewest >= 9*x.Nodes {
+					err = s.h.ProposeAs(ctx, "system:systems", cmdPromote, promotion{x.Name, x.Next.Digest}, "", nil)
+				}
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,161 @@
+package systems
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+
+	nodes "github.com/runink/runink/agent/systems"
+	v1 "github.com/runink/runink/api/runink/v1"
+)
+
+// rack is a leader and simulated nodes, whose caches are real and whose network is a function call.
+type rack struct {
+	spread   spread
+	content  []byte
+	version  *v1.SystemVersion
+	servers  sync.Map // of each node, an http.Handler
+	sent     atomic.Int64
+	served   sync.Map // of each node, an *atomic.Int32 with the number of its transfers
+	tooMany  atomic.Bool
+	lying    string // a node that serves other bytes
+	mounting sync.WaitGroup
+}
+
+type leaderOf struct {
+	v1.SystemServiceClient
+	*rack
+	node string
+}
+
+func (l leaderOf) Sync(_ context.Context, req *v1.SyncSystemsRequest, _ ...grpc.CallOption) (*v1.SyncSystemsResponse, error) {
+	out, now := &v1.SyncSystemsResponse{Systems: []*v1.System{{Name: "debian", Current: l.version}}}, time.Now()
+	if from, ok := l.spread.report(&holder{Node: l.node, Serves: true, Held: req.Held, Fetch: req.Fetch, Failed: req.Failed, Until: now.Add(time.Hour)}, now); ok {
+		out.Source = &v1.SystemSource{Node: from, Address: from}
+	}
+	return out, nil
+}
+
+func (r *rack) RoundTrip(req *http.Request) (*http.Response, error) {
+	count, _ := r.served.LoadOrStore(req.URL.Hostname(), &atomic.Int32{})
+	if count.(*atomic.Int32).Add(1) > fanOut {
+		r.tooMany.Store(true)
+	}
+	defer count.(*atomic.Int32).Add(-1)
+	server, _ := r.servers.Load(req.URL.Hostname())
+	w := httptest.NewRecorder()
+	if server.(http.Handler).ServeHTTP(w, req); req.URL.Hostname() == r.lying {
+		w.Body.Bytes()[0]++
+	}
+	return w.Result(), nil
+}
+
+type fakeMount struct{ damaged atomic.Bool }
+
+func (*fakeMount) Root() string             { return "" }
+func (*fakeMount) Close() error             { return nil }
+func (m *fakeMount) Damaged() (bool, error) { return m.damaged.Load(), nil }
+
+func newRack() *rack {
+	r := &rack{content: make([]byte, 16<<10)}
+	rand.Read(r.content)
+	r.version = &v1.SystemVersion{Digest: fmt.Sprintf("sha256:%x", sha256.Sum256(r.content)), Size: int64(len(r.content))}
+	return r
+}
+
+func (r *rack) start(t *testing.T, node, dir string) *nodes.Cache {
+	c := nodes.New(nodes.Config{
+		Dir: dir, Leader: leaderOf{rack: r, node: node}, Peers: &http.Client{Transport: r},
+		Download: func(_ context.Context, _ string, offset int64, w io.Writer) error {
+			n, err := w.Write(r.content[offset:])
+			r.sent.Add(int64(n))
+			return err
+		},
+		Mount: func(file string, _ *v1.SystemVersion) (nodes.Mount, error) {
+			if data, err := os.ReadFile(file); err != nil || !bytes.Equal(data, r.content) {
+				t.Errorf("%s mounts other bytes: %v", node, err)
+			}
+			return &fakeMount{}, nil
+		},
+		Rate: func() int64 { return 0 }, Room: func(int64) error { return nil }, InUse: func() []*v1.SystemVersion { return nil },
+		TimeScale: 0.5, Log: slog.New(slog.DiscardHandler),
+	})
+	mux := http.NewServeMux()
+	mux.Handle(nodes.Route, c)
+	r.servers.Store(node, mux)
+	t.Cleanup(r.mounting.Wait)
+	r.mounting.Go(func() { c.Run(t.Context()) })
+	return c
+}
+
+func TestFiveHundredNodesFetchFromEachOther(t *testing.T) {
+	const count = 500
+	r, dir := newRack(), t.TempDir()
+	r.lying = "n7"
+	var caches []*nodes.Cache
+	for i := range count {
+		caches = append(caches, r.start(t, "n"+strconv.Itoa(i), filepath.Join(dir, strconv.Itoa(i))))
+	}
+	for _, c := range caches {
+		if _, err := c.Await(t.Context(), r.version.Digest); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if copies := r.sent.Load() / r.version.Size; copies > count/20 || r.tooMany.Load() {
+		t.Errorf("the control nodes have sent %d copies; a node has served more than %d at once: %t", copies, fanOut, r.tooMany.Load())
+	}
+}
+
+func TestFetchGoesOnAndIsRepeatedAfterDamage(t *testing.T) {
+	r, dir := newRack(), t.TempDir()
+	err := errors.Join(os.WriteFile(filepath.Join(dir, r.version.Digest+".part"), r.content[:1000], 0o600), os.WriteFile(filepath.Join(dir, "sha256:old"), nil, 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := r.start(t, "n1", dir)
+	first, err := c.Await(t.Context(), r.version.Digest)
+	if files, _ := os.ReadDir(dir); err != nil || len(files) != 1 || r.sent.Load() != r.version.Size-1000 {
+		t.Fatalf("%v; %d bytes were sent, and the node has %v", err, r.sent.Load(), files)
+	}
+	first.(*fakeMount).damaged.Store(true)
+	if err := c.Check(); fmt.Sprint(err) != "system debian: a block is damaged; the node fetches it again" {
+		t.Errorf("the node says: %v", err)
+	}
+	if second, err := c.Await(t.Context(), r.version.Digest); err != nil || second == first || c.Check() != nil || r.sent.Load() != 2*r.version.Size-1000 {
+		t.Errorf("%v, %v; %d bytes were sent", err, c.Check(), r.sent.Load())
+	}
+}
+
+func TestSilentNodesGiveUpTheirTurns(t *testing.T) {
+	var s spread
+	now := time.Now()
+	ask := func(node string) bool {
+		_, granted := s.report(&holder{Node: node, Fetch: "a", Until: now.Add(silence)}, now)
+		return granted
+	}
+	for i := range fanOut {
+		ask(strconv.Itoa(i))
+	}
+	if ask("late") {
+		t.Error("the control nodes serve one more")
+	}
+	if now = now.Add(silence + time.Second); !ask("late") {
+		t.Error("nodes that are gone keep the others waiting")
+	}
+}

@@ -1,0 +1,4 @@
+SystemService/List: [operator]
+SystemService/Put: [operator]
+SystemService/Delete: [operator]
+SystemService/Sync: [node, control]

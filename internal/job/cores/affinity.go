@@ -1,0 +1,44 @@
+package cores
+
+import (
+	"errors"
+	"os"
+	"runtime"
+
+	"golang.org/x/sys/unix"
+)
+
+// Allowed returns the processors on which this thread may run.
+func Allowed() (numbers []int32, err error) {
+	var set unix.CPUSet
+	if err := unix.SchedGetaffinity(0, &set); err != nil {
+		return nil, os.NewSyscallError("sched_getaffinity", err)
+	}
+	for n := 0; len(numbers) < set.Count(); n++ {
+		if set.IsSet(n) {
+			numbers = append(numbers, int32(n))
+		}
+	}
+	return numbers, nil
+}
+
+// On calls start on a thread that is bound to some processors, so that a child of that thread is too. Without
+// processors it only calls start.
+func On(numbers []int32, start func() error) error {
+	if len(numbers) == 0 {
+		return start()
+	}
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	var before, set unix.CPUSet
+	for _, n := range numbers {
+		set.Set(int(n))
+	}
+	if err := errors.Join(unix.SchedGetaffinity(0, &before), unix.SchedSetaffinity(0, &set)); err != nil {
+		return os.NewSyscallError("bind to the processors "+List(numbers), err)
+	}
+	if err := start(); err != nil {
+		return errors.Join(err, unix.SchedSetaffinity(0, &before))
+	}
+	return os.NewSyscallError("sched_setaffinity", unix.SchedSetaffinity(0, &before))
+}

@@ -1,0 +1,160 @@
+package cores
+
+import (
+	"errors"
+	"fmt"
+	"math/big"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Binding is the value of srun's --cpu-bind or --gpu-bind.
+type Binding struct {
+	Kind    string // empty: the default
+	Verbose bool
+	count   int       // of single and per_task
+	sets    [][]int32 // of a map or a mask, for the tasks of a node in turn
+}
+
+// ParseCPUs reads --cpu-bind.
+func ParseCPUs(text string) (Binding, error) {
+	text = strings.NewReplacer("cores", "core", "threads", "thread", "sockets", "socket", "ldoms", "ldom").Replace(strings.ToLower(text))
+	return parse(text, "none", "core", "thread", "rank", "socket", "ldom", "rank_ldom", "map_cpu", "mask_cpu")
+}
+
+// ParseGPUs reads --gpu-bind.
+func ParseGPUs(text string) (Binding, error) {
+	return parse(strings.ToLower(text), "none", "closest", "single", "per_task", "map_gpu", "mask_gpu")
+}
+
+func parse(text string, kinds ...string) (b Binding, err error) {
+	items := slices.DeleteFunc(strings.Split(text, ","), func(item string) bool {
+		b.Verbose = b.Verbose || item == "v" || item == "verbose"
+		return slices.Contains([]string{"", "v", "verbose", "q", "quiet"}, item)
+	})
+	kind, list, given := strings.Cut(strings.Replace(strings.Join(items, ","), "=", ":", 1), ":")
+	if b.Kind = kind; kind == "no" {
+		b.Kind = "none"
+	}
+	switch mask := strings.HasPrefix(kind, "mask_"); {
+	case b.Kind != "" && !slices.Contains(kinds, b.Kind):
+		err = errors.New("expected one of " + strings.Join(kinds, ", "))
+	case mask || strings.HasPrefix(kind, "map_"):
+		b.sets, err = parseSets(list, mask)
+	case kind == "single" || kind == "per_task":
+		if b.count, err = strconv.Atoi(list); err != nil || b.count < 1 || b.count > mostNumber {
+			err = fmt.Errorf("expected a number, as in %s:1", kind)
+		}
+	case given:
+		err = errors.New("only maps, masks, single and per_task take a value")
+	}
+	return b, err
+}
+
+// mostNumber bounds the numbers of a binding, and the length of its list.
+const mostNumber = 1 << 13
+
+// parseSets reads numbers or hexadecimal masks, of which each may be repeated, as in 0*2,1*2.
+func parseSets(list string, masks bool) (sets [][]int32, err error) {
+	for item := range strings.SplitSeq(list, ",") {
+		text, repeat, repeated := strings.Cut(item, "*")
+		times, base := uint64(1), 10
+		if repeated {
+			times, err = strconv.ParseUint(repeat, 10, 16)
+		}
+		text, hex := strings.CutPrefix(text, "0x")
+		if masks || hex {
+			base = 16
+		}
+		n, ok := new(big.Int).SetString(text, base)
+		if err != nil || !ok || times == 0 || len(sets)+int(times) > mostNumber || n.Sign() < count1(masks) ||
+			n.BitLen() > mostNumber || !masks && n.Cmp(big.NewInt(mostNumber)) >= 0 {
+			return nil, fmt.Errorf("%.40q is not a number of a map, or a mask with a bit", item)
+		}
+		var set []int32
+		for i := 0; masks && i < n.BitLen(); i++ {
+			if n.Bit(i) == 1 {
+				set = append(set, int32(i))
+			}
+		}
+		if !masks {
+			set = []int32{int32(n.Int64())}
+		}
+		sets = append(sets, slices.Repeat([][]int32{set}, int(times))...)
+	}
+	return sets, nil
+}
+
+// Task is a task among those of its step on a node.
+type Task struct {
+	Local int     // its number there
+	CPUs  []int32 // that it keeps from other steps, as positions among the job's
+	GPUs  []int32 // that it may use, as positions among the job's
+}
+
+// CPUs returns the processors of a task. job has those of its job on the node.
+func (b Binding) CPUs(job []CPU, t Task) (numbers []int32, err error) {
+	if b.sets != nil {
+		numbers = b.sets[t.Local%len(b.sets)]
+		for _, n := range numbers {
+			if !slices.ContainsFunc(job, func(c CPU) bool { return c.Number == n }) {
+				return nil, fmt.Errorf("--cpu-bind names CPU %d, which the job does not have; maps and masks need --exclusive", n)
+			}
+		}
+		return numbers, nil
+	}
+	for at, c := range job {
+		if len(t.CPUs) == 0 || slices.ContainsFunc(t.CPUs, func(own int32) bool { return b.joins(job[int(own)%len(job)], c) || int(own) == at }) {
+			numbers = append(numbers, c.Number)
+		}
+	}
+	return numbers, nil
+}
+
+// joins reports whether a task that has one processor also gets another.
+func (b Binding) joins(own, other CPU) bool {
+	switch b.Kind {
+	case "none":
+		return true
+	case "core":
+		return own.Core == other.Core
+	case "socket":
+		return own.Socket == other.Socket
+	case "ldom", "rank_ldom":
+		return own.Node == other.Node
+	}
+	return false
+}
+
+// GPUs returns those of t.GPUs that a task sees. Its job has so many processors and GPUs on the node.
+func (b Binding) GPUs(cpus, gpus int, t Task) (positions []int32, err error) {
+	var picks []int32
+	switch b.Kind {
+	case "single":
+		picks = []int32{int32(t.Local / b.count % len(t.GPUs))}
+	case "per_task":
+		for i := range min(b.count, len(t.GPUs)) {
+			picks = append(picks, int32((t.Local*b.count+i)%len(t.GPUs)))
+		}
+	case "map_gpu", "mask_gpu":
+		picks = b.sets[t.Local%len(b.sets)]
+	case "closest": // Choose has put the processors in the order of the GPUs.
+		for i, g := range t.GPUs {
+			from, to := partEnd(int(g), gpus, cpus), partEnd(int(g)+1, gpus, cpus)
+			if slices.ContainsFunc(t.CPUs, func(c int32) bool { return from <= int(c) && int(c) < to }) {
+				picks = append(picks, int32(i))
+			}
+		}
+	}
+	if len(picks) == 0 {
+		return t.GPUs, nil
+	}
+	for _, i := range picks {
+		if int(i) >= len(t.GPUs) {
+			return nil, fmt.Errorf("--gpu-bind names GPU %d, and the task has %d, counted from 0", i, len(t.GPUs))
+		}
+		positions = append(positions, t.GPUs[i])
+	}
+	return positions, nil
+}

@@ -1,0 +1,103 @@
+// Package cores chooses the processors of jobs, and the processors and GPUs of their tasks.
+package cores
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// CPU is a hardware thread.
+type CPU struct {
+	Number       int32
+	Core         int32 // the number of the first thread of its core
+	Socket, Node int32 // Node is the NUMA node
+}
+
+// Read describes some processors of a machine. What sysfs does not tell counts as a core of its own on the first socket.
+func Read(machine fs.FS, numbers []int32) (all []CPU) {
+	first := func(text string, otherwise int32) int32 {
+		digits := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == '-' || r == '\n' })
+		if len(digits) > 0 {
+			if n, err := strconv.ParseInt(digits[0], 10, 32); err == nil {
+				return int32(n)
+			}
+		}
+		return otherwise
+	}
+	for _, n := range numbers {
+		dir := fmt.Sprint("sys/devices/system/cpu/cpu", n)
+		siblings, _ := fs.ReadFile(machine, dir+"/topology/thread_siblings_list")
+		socket, _ := fs.ReadFile(machine, dir+"/topology/physical_package_id")
+		c := CPU{Number: n, Core: first(string(siblings), n), Socket: first(string(socket), 0)}
+		if nodes, _ := fs.Glob(machine, dir+"/node[0-9]*"); len(nodes) > 0 {
+			c.Node = first(strings.TrimPrefix(path.Base(nodes[0]), "node"), 0)
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+// Anywhere is the NUMA node of a GPU whose place is not known.
+const Anywhere = -1
+
+// Choose returns count processors that are not taken, or nil if there are fewer. near has the NUMA node of each of the job's
+// GPUs. The result has an equal part for each of them, in that order. It prefers whole cores, and few NUMA nodes.
+func Choose(all []CPU, taken []int32, count int, near []int32) (chosen []int32) {
+	shared := map[int32]bool{} // the cores on which another job has a thread
+	free := slices.DeleteFunc(slices.Clone(all), func(c CPU) bool {
+		is := slices.Contains(taken, c.Number)
+		shared[c.Core] = shared[c.Core] || is
+		return is
+	})
+	if len(free) < count {
+		return nil
+	}
+	if len(near) == 0 {
+		near = []int32{Anywhere}
+	}
+	for i, node := range near {
+		want := partEnd(i+1, len(near), count) - len(chosen)
+		room := map[int32]int{}
+		for _, c := range free {
+			room[c.Node]++
+		}
+		// After the GPU's node comes the fullest one that holds the part, and then the emptiest.
+		rank := func(c CPU) int {
+			switch {
+			case c.Node == node:
+				return 0
+			case room[c.Node] >= want:
+				return room[c.Node]
+			}
+			return 2*len(all) - room[c.Node]
+		}
+		slices.SortFunc(free, func(a, b CPU) int {
+			return cmp.Or(rank(a)-rank(b), cmp.Compare(a.Node, b.Node), count1(shared[a.Core])-count1(shared[b.Core]), cmp.Compare(a.Core, b.Core), cmp.Compare(a.Number, b.Number))
+		})
+		for _, c := range free[:want] {
+			chosen = append(chosen, c.Number)
+		}
+		free = free[want:]
+	}
+	return chosen
+}
+
+// partEnd returns where the first i of some equal parts of a list end.
+func partEnd(i, parts, length int) int { return (i*length + parts - 1) / parts }
+
+func count1(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// List writes numbers with commas, as cpuset.cpus and the variables of GPUs take them.
+func List(numbers []int32) string {
+	return strings.ReplaceAll(strings.Trim(fmt.Sprint(numbers), "[]"), " ", ",")
+}

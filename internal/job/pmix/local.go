@@ -1,0 +1,185 @@
+package pmix
+
+import (
+	"bytes"
+	"crypto/subtle"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	// maxMessage keeps a request below what an agent takes from srun.
+	maxMessage = 512 << 10
+	headerSize = 16
+	// greetingTime is how long a connection has to say which task it is.
+	greetingTime = time.Minute
+)
+
+// Step is what the tasks are told about their step.
+type Step struct {
+	// Name is the step's namespace. It is also the secret by which a connection shows that it belongs to a task.
+	Name  string
+	Nodes []string // by rank
+	Here  string
+}
+
+// Local serves the tasks of a step on one node.
+type Local struct {
+	step     Step
+	listener net.Listener
+	toHub    func(rank int32, message []byte)
+	info     func() []byte
+
+	mu    sync.Mutex
+	tasks map[int32]net.Conn
+}
+
+// Listen starts a server. It calls toHub with each request that only the Hub can answer. The caller closes it.
+func Listen(step Step, toHub func(rank int32, message []byte), failed func(error)) (*Local, error) {
+	listener, err := net.Listen("tcp4", "127.0.0.1:0")
+	if err != nil {
+		return nil, fmt.Errorf("serve PMIx: %w", err)
+	}
+	l := &Local{step: step, listener: listener, toHub: toHub, info: sync.OnceValue(step.info), tasks: map[int32]net.Conn{}}
+	go func() {
+		for c, err := listener.Accept(); err == nil; c, err = listener.Accept() {
+			go func() {
+				defer c.Close()
+				if err := l.serve(c); err != nil {
+					failed(fmt.Errorf("PMIx: %w", err))
+				}
+			}()
+		}
+	}()
+	return l, nil
+}
+
+// Close refuses further connections. The others end with their tasks.
+func (l *Local) Close() error { return l.listener.Close() }
+
+// Variables returns what leads a task to the server.
+func (l *Local) Variables(rank int) map[string]string {
+	return map[string]string{
+		"PMIX_NAMESPACE": l.step.Name, "PMIX_RANK": strconv.Itoa(rank), "PMIX_HOSTNAME": l.step.Here, "PMIX_VERSION": "3.2.3",
+		"PMIX_SERVER_URI3": "runink.0;tcp4://" + l.listener.Addr().String(), "PMIX_SECURITY_MODE": "native", "PMIX_GDS_MODULE": "hash",
+		"PMIX_BFROP_BUFFER_TYPE": "PMIX_BFROP_BUFFER_NON_DESC",
+	}
+}
+
+// serve passes over connections that are not of a task, and over the end of one. srun reports a task that leaves early.
+func (l *Local) serve(c net.Conn) error {
+	rank, ok := l.greet(c)
+	for ok {
+		var header [headerSize]byte
+		if _, err := io.ReadFull(c, header[:]); err != nil {
+			break
+		}
+		size := binary.BigEndian.Uint32(header[8:])
+		if size > maxMessage {
+			return fmt.Errorf("task %d has sent %d bytes at once, and the limit is %d", rank, size, maxMessage)
+		}
+		message := append(bytes.Clone(header[4:8]), make([]byte, size)...) // its tag, which the answer repeats, and its body
+		if _, err := io.ReadFull(c, message[4:]); err != nil {
+			break
+		}
+		switch r := (&reader{rest: message[4:]}); r.one().u8() {
+		case cmdJobInfo:
+			l.Answer(rank, slices.Concat(message[:4], l.info()))
+		case cmdRegisterEvents: // No event is ever sent: srun ends the step when a task fails.
+			l.Answer(rank, buffer(message[:4]).status(success))
+		case cmdDeregisterEvents:
+		default:
+			l.toHub(rank, message)
+		}
+	}
+	return nil
+}
+
+// greet reads the first message, whose header is in the machine's byte order, and accepts a task of the step.
+func (l *Local) greet(c net.Conn) (rank int32, ok bool) {
+	var header [headerSize]byte
+	err := c.SetDeadline(time.Now().Add(greetingTime))
+	if err == nil {
+		_, err = io.ReadFull(c, header[:])
+	}
+	body := make([]byte, min(binary.NativeEndian.Uint32(header[8:]), 4096))
+	if err == nil {
+		_, err = io.ReadFull(c, body)
+	}
+	_, rest, _ := bytes.Cut(body, []byte{0}) // the name of its kind of credential
+	r := &reader{rest: rest}
+	r.take(uint64(r.u32()))
+	isTool := r.u8() != 0
+	name, rest, _ := bytes.Cut(r.rest, []byte{0})
+	number := (&reader{rest: rest}).u32()
+	if err != nil || isTool || subtle.ConstantTimeCompare(name, []byte(l.step.Name)) != 1 || number >= uint32(len(l.step.Nodes)) {
+		return 0, false
+	}
+	l.mu.Lock()
+	l.tasks[int32(number)] = c
+	l.mu.Unlock()
+	_, err = c.Write(buffer(nil).u32(success).u32(number))
+	return int32(number), errors.Join(err, c.SetDeadline(time.Time{})) == nil
+}
+
+// Answer passes a message on to a task. It closes the connection of a task that does not take it.
+func (l *Local) Answer(rank int32, message []byte) {
+	l.mu.Lock()
+	c := l.tasks[rank]
+	l.mu.Unlock()
+	if c == nil || len(message) < 4 {
+		return
+	}
+	header := append(buffer(nil).u32(0), message[:4]...).u32(uint32(len(message) - 4)).u32(0)
+	go func() { // A stopped task must not hold up the signals for the others. Tags tell the answers apart.
+		if _, err := c.Write(append(header, message[4:]...)); err != nil {
+			c.Close()
+		}
+	}()
+}
+
+// info describes the step, and the place of each task.
+func (s Step) info() []byte {
+	var peers []string
+	var places buffer
+	ids, counts := map[string]uint32{}, map[string]uint16{}
+	for rank, node := range s.Nodes {
+		if counts[node] == 0 {
+			ids[node] = uint32(len(ids))
+		}
+		if node == s.Here {
+			peers = append(peers, strconv.Itoa(rank))
+		}
+		places = places.key("pmix.pblob", typeBytes).bytes(buffer(nil).one().u32(uint32(rank)).
+			key("pmix.lrank", typeUint16).u16(counts[node]).key("pmix.nrank", typeUint16).u16(counts[node]).
+			key("pmix.grank", typeRank).u32(uint32(rank)).key("pmix.apprank", typeRank).u32(uint32(rank)).key("pmix.appnum", typeUint32).u32(0).
+			key("pmix.nodeid", typeUint32).u32(ids[node]).key("pmix.hname", typeString).text(node))
+		counts[node]++
+	}
+	b := buffer(nil).one().text(s.Name)
+	for _, n := range []struct {
+		key   string
+		count int
+	}{
+		{"pmix.job.size", len(s.Nodes)},
+		{"pmix.univ.size", len(s.Nodes)},
+		{"pmix.max.size", len(s.Nodes)},
+		{"pmix.app.size", len(s.Nodes)},
+		{"pmix.job.napps", 1},
+		{"pmix.num.nodes", len(ids)},
+		{"pmix.local.size", len(peers)},
+		{"pmix.node.size", len(peers)},
+	} {
+		b = b.key(n.key, typeUint32).u32(uint32(n.count))
+	}
+	b = b.key("pmix.lldr", typeRank).u32(uint32(slices.Index(s.Nodes, s.Here))).key("pmix.lpeers", typeString).text(strings.Join(peers, ","))
+	return append(b, places...)
+}

@@ -1,0 +1,74 @@
+// Package system describes the file of a system, which is the userland that the jobs of a partition see.
+//
+// The file is a squashfs file system, followed by its hash tree for dm-verity (format 1, SHA-256, no salt and no
+// superblock). So a node that knows the root hash verifies each block when it is read.
+package system
+
+import (
+	"bufio"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+)
+
+// Owner stands in the place of a herd for the blobs of systems. No herd can have this name.
+const Owner = "_system"
+
+// BlockSize is that of the data and of the hash tree.
+const BlockSize = 4096
+
+// HookDir is the folder of a system that may have the programs Health, Prolog and Epilog.
+const HookDir = "/etc/runink"
+
+// The hooks, which run as root on the node.
+const (
+	Health = "health"
+	Prolog = "prolog"
+	Epilog = "epilog"
+)
+
+// Folders returns the folders of a distribution that jobs see.
+func Folders() []string {
+	return []string{"/bin", "/etc", "/lib", "/lib32", "/lib64", "/opt", "/sbin", "/usr"}
+}
+
+// AppendTree appends the hash tree to a file of whole blocks. It returns the root hash and the number of data blocks.
+func AppendTree(f *os.File) (root string, blocks int64, err error) {
+	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		return "", 0, err
+	}
+	if size == 0 || size%BlockSize != 0 {
+		return "", 0, fmt.Errorf("%s has %d bytes, which are no whole blocks", f.Name(), size)
+	}
+	var hashes []byte
+	in, block := bufio.NewReaderSize(io.NewSectionReader(f, 0, size), 1<<20), make([]byte, BlockSize)
+	for range size / BlockSize {
+		if _, err := io.ReadFull(in, block); err != nil {
+			return "", 0, err
+		}
+		hashes = appendHash(hashes, block)
+	}
+	var levels [][]byte
+	for len(hashes) > sha256.Size {
+		level := append(hashes, make([]byte, -len(hashes)&(BlockSize-1))...)
+		levels, hashes = append(levels, level), nil
+		for block := range slices.Chunk(level, BlockSize) {
+			hashes = appendHash(hashes, block)
+		}
+	}
+	for _, level := range slices.Backward(levels) {
+		if _, err := f.Write(level); err != nil {
+			return "", 0, err
+		}
+	}
+	return hex.EncodeToString(hashes), size / BlockSize, nil
+}
+
+func appendHash(dst, block []byte) []byte {
+	sum := sha256.Sum256(block)
+	return append(dst, sum[:]...)
+}

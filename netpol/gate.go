@@ -1,0 +1,240 @@
+package netpol
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
+	"github.com/google/nftables/expr"
+	"github.com/google/nftables/xt"
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/internal/nodecfg"
+)
+
+// The table of a Gate, as nft would show it:
+//
+//	chain hold { hook output priority mangle;
+//	    meta l4proto != tcp accept;  tcp flags & (syn|ack) != syn accept
+//	    meta skuid USER tcp dport { 1024-7459, 7468-65535 } ip daddr @watched queue bypass
+//	    ip daddr EXCEPT accept;  meta skuid USER ip daddr HELD queue
+//	}
+//	chain turn { type nat hook output; meta mark & 0xffff0000 == "rk" redirect to :MARK }
+const (
+	gateTable  = "runink-ports"
+	gateQueue  = 7468
+	watchedSet = "watched"
+	markSuffix = "rk"
+
+	// FirstUserPort is the lowest port on which a user may listen.
+	FirstUserPort = 1024
+	lastOwnPort   = 7467
+)
+
+// Gated says which connections a Gate holds. All addresses are of IPv4.
+type Gated struct {
+	UID uint32 // only those of this user; 0: of all but root
+	// Watched addresses have a use without the gate, so connections to them pass while it is closed. Only the ports of users count.
+	Watched []netip.Addr
+	// Connections to Held networks, other than to those of Except, wait while the gate is closed.
+	Held, Except []netip.Prefix
+}
+
+// Gate holds the first packet of TCP connections that the processes of a network namespace open, until it is decided where
+// each leads. So a caller sees a connection succeed only if somebody listens at its other end.
+type Gate struct {
+	queue *netlink.Conn
+	rules *nftables.Conn
+}
+
+// Opening is a connection that a Gate holds.
+type Opening struct {
+	From, To netip.AddrPort
+	UID      uint32
+	id       []byte
+}
+
+// Of linux/netfilter/nfnetlink_queue.h.
+const (
+	queueVerdict = unix.NFNL_SUBSYS_QUEUE<<8 | 1
+	queueConfig  = unix.NFNL_SUBSYS_QUEUE<<8 | 2
+
+	configCommand, configParams, configMask, configFlags           = 1, 2, 4, 5
+	attrHeader, attrVerdict, attrMark, attrPayload, attrUID        = 1, 2, 3, 10, 16
+	commandBind, copyPacket, flagOwner, verdictDrop, verdictAccept = 1, 2, 1 << 3, 0, 1
+)
+
+// OpenGate opens the gate of the calling thread's network namespace. It holds nothing new until Set is called.
+func OpenGate() (g *Gate, err error) {
+	g = &Gate{}
+	if g.queue, err = netlink.Dial(unix.NETLINK_NETFILTER, nil); err != nil {
+		return nil, err
+	}
+	const headers = 64 // bytes of a packet that hold its ports
+	owner := binaryutil.BigEndian.PutUint32(flagOwner)
+	m, err := queueMessage(queueConfig, netlink.Attribute{Type: configCommand, Data: []byte{commandBind, 0, 0, 0}},
+		netlink.Attribute{Type: configParams, Data: []byte{0, 0, 0, headers, copyPacket}},
+		netlink.Attribute{Type: configFlags, Data: owner}, netlink.Attribute{Type: configMask, Data: owner})
+	if m.Header.Flags |= netlink.Acknowledge; err == nil {
+		_, err = g.queue.Send(m)
+	}
+	if err == nil {
+		_, err = g.queue.Receive() // A packet that comes before the acknowledgement is sent again by its caller.
+	}
+	if err = errors.Join(err, g.queue.SetOption(netlink.NoENOBUFS, true)); err == nil {
+		g.rules, err = nftables.New(nftables.AsLasting())
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("hold connections, which needs the kernel module nfnetlink_queue: %w", err), g.queue.Close())
+	}
+	return g, nil
+}
+
+func queueMessage(kind netlink.HeaderType, attributes ...netlink.Attribute) (netlink.Message, error) {
+	data, err := netlink.MarshalAttributes(attributes)
+	return netlink.Message{
+		Header: netlink.Header{Type: kind, Flags: netlink.Request},
+		Data:   append(binary.BigEndian.AppendUint16([]byte{unix.AF_UNSPEC, unix.NFNETLINK_V0}, gateQueue), data...),
+	}, err
+}
+
+// Set says what the gate holds. replace is for a namespace that may have had a gate before.
+func (g *Gate) Set(what Gated, replace bool) error {
+	c, t := g.rules, &nftables.Table{Name: gateTable, Family: nftables.TableFamilyIPv4}
+	if c.AddTable(t); replace {
+		c.DelTable(t)
+		c.AddTable(t)
+	}
+	watched := &nftables.Set{Table: t, Name: watchedSet, KeyType: nftables.TypeIPAddr}
+	err := c.AddSet(watched, nil)
+	for some := range slices.Chunk(what.Watched, perMessage) {
+		var elements []nftables.SetElement
+		for _, a := range some {
+			elements = append(elements, nftables.SetElement{Key: a.AsSlice()})
+		}
+		err = errors.Join(err, c.SetAddElements(watched, elements))
+	}
+	hold := c.AddChain(&nftables.Chain{Table: t, Name: "hold", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityMangle})
+	turn := c.AddChain(&nftables.Chain{Table: t, Name: "turn", Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityNATDest})
+	add := func(ch *nftables.Chain, parts ...[]expr.Any) {
+		c.AddRule(&nftables.Rule{Table: t, Chain: ch, Exprs: slices.Concat(parts...)})
+	}
+	compare := func(load []expr.Any, op expr.CmpOp, data []byte) []expr.Any {
+		return append(load, &expr.Cmp{Op: op, Register: 1, Data: data})
+	}
+	port := func(op expr.CmpOp, n uint16) []expr.Any {
+		return compare(payload(expr.PayloadBaseTransportHeader, 1, 2, 2), op, binaryutil.BigEndian.PutUint16(n))
+	}
+	to := func() []expr.Any { return payload(expr.PayloadBaseNetworkHeader, 1, 16, 4) }
+	within := func(p netip.Prefix) []expr.Any {
+		mask := binaryutil.BigEndian.PutUint32(^uint32(0) << (32 - p.Bits()))
+		return equal(append(to(), &expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: mask, Xor: make([]byte, 4)}), p.Masked().Addr().AsSlice())
+	}
+	user := compare(meta(expr.MetaKeySKUID), expr.CmpOpNeq, make([]byte, 4))
+	if what.UID != 0 {
+		user = equal(meta(expr.MetaKeySKUID), binaryutil.NativeEndian.PutUint32(what.UID))
+	}
+	add(hold, compare(meta(expr.MetaKeyL4PROTO), expr.CmpOpNeq, []byte{unix.IPPROTO_TCP}), accept())
+	add(hold, notOpening(), accept())
+	add(hold, user, port(expr.CmpOpGte, FirstUserPort), port(expr.CmpOpLt, nodecfg.PortAPI), lookup(to(), watched), enqueue(expr.QueueFlagBypass))
+	add(hold, user, port(expr.CmpOpGt, lastOwnPort), lookup(to(), watched), enqueue(expr.QueueFlagBypass))
+	for _, p := range what.Except {
+		add(hold, within(p), accept())
+	}
+	for _, p := range what.Held {
+		add(hold, user, within(p), enqueue(0))
+	}
+	add(turn, l4(unix.IPPROTO_TCP), meta(expr.MetaKeyMARK), []expr.Any{
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 2, Len: 4, Mask: []byte{0, 0, 0xff, 0xff}, Xor: make([]byte, 4)},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: 2, Data: []byte("\x00\x00" + markSuffix)},
+		&expr.Redir{RegisterProtoMin: 1},
+	})
+	if err := errors.Join(err, c.Flush()); err != nil {
+		return fmt.Errorf("hold connections, which needs the kernel modules nft_compat, xt_NFQUEUE and nft_redir: %w", err)
+	}
+	return nil
+}
+
+// enqueue uses the target of iptables, which more kernels have than the expression of nftables.
+func enqueue(flags expr.QueueFlag) []expr.Any {
+	number := binaryutil.NativeEndian.PutUint16
+	info := xt.Unknown(slices.Concat(number(gateQueue), number(1), number(uint16(flags)), number(0)))
+	return []expr.Any{&expr.Target{Name: "NFQUEUE", Rev: 3, Info: &info}}
+}
+
+// Next waits for connections, until the gate is closed.
+func (g *Gate) Next() (all []Opening, err error) {
+	messages, err := g.queue.Receive()
+	if errors.Is(err, unix.ENOENT) { // The kernel has dropped a packet before its verdict.
+		return nil, nil
+	}
+	for _, m := range messages {
+		if m.Header.Type == netlink.Error || len(m.Data) < 4 {
+			continue
+		}
+		attributes, err := netlink.UnmarshalAttributes(m.Data[4:])
+		if err != nil {
+			return nil, err
+		}
+		var o Opening
+		for _, a := range attributes {
+			switch p := a.Data; a.Type {
+			case attrHeader:
+				o.id = p[:4]
+			case attrUID:
+				o.UID = binary.BigEndian.Uint32(p)
+			case attrPayload:
+				ports := p[p[0]&0xf*4:]
+				o.From = netip.AddrPortFrom(netip.AddrFrom4([4]byte(p[12:])), binary.BigEndian.Uint16(ports))
+				o.To = netip.AddrPortFrom(netip.AddrFrom4([4]byte(p[16:])), binary.BigEndian.Uint16(ports[2:]))
+			}
+		}
+		all = append(all, o)
+	}
+	return all, err
+}
+
+func (g *Gate) decide(o Opening, verdict uint32, more ...netlink.Attribute) error {
+	m, err := queueMessage(queueVerdict, append(more, netlink.Attribute{Type: attrVerdict, Data: append(binaryutil.BigEndian.PutUint32(verdict), o.id...)})...)
+	if err == nil {
+		_, err = g.queue.Send(m)
+	}
+	return err
+}
+
+// Pass lets a connection go where it would without the gate.
+func (g *Gate) Pass(o Opening) error { return g.decide(o, verdictAccept) }
+
+// Delay drops the packet, which the caller's kernel sends again.
+func (g *Gate) Delay(o Opening) error { return g.decide(o, verdictDrop) }
+
+// Turn leads a connection to a port of 127.0.0.1.
+func (g *Gate) Turn(o Opening, port uint16) error {
+	mark := binary.NativeEndian.Uint32(append(binaryutil.BigEndian.PutUint16(port), markSuffix...))
+	return g.decide(o, verdictAccept, netlink.Attribute{Type: attrMark, Data: binaryutil.BigEndian.PutUint32(mark)})
+}
+
+// Refuse leads a connection to a port that is assigned to no service.
+func (g *Gate) Refuse(o Opening) error { return g.Turn(o, 4) }
+
+// Close leaves the table in place, so that the next gate goes on where this one ends.
+func (g *Gate) Close() error { return errors.Join(g.queue.Close(), g.rules.CloseLasting()) }
+
+// RemoveGate removes the table from the calling thread's network namespace, if it is there.
+func RemoveGate() error {
+	c, err := nftables.New()
+	if err != nil {
+		return err
+	}
+	t := &nftables.Table{Name: gateTable, Family: nftables.TableFamilyIPv4}
+	if _, err := c.ListTableOfFamily(t.Name, t.Family); errors.Is(err, unix.ENOENT) {
+		return nil
+	}
+	c.DelTable(t)
+	return c.Flush()
+}

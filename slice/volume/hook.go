@@ -1,0 +1,30 @@
+package volume
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// RunInSystem runs a command as root with a mounted system as its root. The command has the node's devices, processes and
+// network in sight, and an empty /tmp and /run. What it starts or mounts ends with it.
+func RunInSystem(root string, cmd *exec.Cmd) error {
+	return inNamespace(context.Background(), func() error {
+		for _, dir := range []string{"/dev", "/proc", "/sys"} {
+			if err := unix.Mount(dir, root+dir, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
+				return &os.PathError{Op: "bind", Path: dir, Err: err}
+			}
+		}
+		for _, dir := range []string{"/run", "/tmp"} {
+			if err := unix.Mount("tmpfs", root+dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "size=16m"); err != nil {
+				return &os.PathError{Op: "mount", Path: dir, Err: err}
+			}
+		}
+		cmd.Dir = "/"
+		cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: root, Cloneflags: unix.CLONE_NEWPID, Setpgid: true, Pdeathsig: unix.SIGKILL}
+		return cmd.Run()
+	})
+}

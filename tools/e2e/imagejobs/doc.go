@@ -1,0 +1,2 @@
+// Package imagejobs tests batch jobs on machines that have booted the image.
+package imagejobs

@@ -1,0 +1,99 @@
+//go:build cluster
+
+package imagejobs
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/image"
+	"github.com/runink/runink/tools/e2e/topology"
+	"github.com/runink/runink/tools/harness"
+	"github.com/runink/runink/tools/servers"
+	"github.com/runink/runink/tools/smallsystem"
+)
+
+var root = filepath.Join("..", "..", "..")
+
+// shared is the control node n1. The worker n4 is off, and has no disk for its state.
+var shared = topology.Shared{
+	Name: "imagejobs",
+	Config: harness.Config{
+		Bin: filepath.Join(root, "bin", "runink"), Image: filepath.Join(root, "build", "image"), Nodes: 1, Spare: 3,
+		Words: func(node string, _ float64) string { return map[string]string{"n4": "runink.state=none"}[node] },
+	},
+	Needs: []string{filepath.Join(root, "build", "image", image.VmlinuzFile)},
+}
+
+func TestMain(m *testing.M) { shared.Main(m) }
+
+// prolog damages the node's copy of the system before the first attempt of a job that starts in the folder damage.
+const prolog = `#!/bin/sh
+case $SLURM_JOB_WORK_DIR$SLURM_RESTART_COUNT in */damage0)
+	for f in /proc/1/root/var/lib/runink/agent/systems/*; do dd if=/dev/zero of=$f bs=4k seek=1200 count=1 conv=notrunc; done
+	echo 3 >/proc/sys/vm/drop_caches
+esac
+`
+
+//test:covers controlplane/services/systems internal/system agent slice image init cmd/runink/jobinit
+func TestJobsOnADisklessNode(t *testing.T) {
+	c, nfs, system := shared.Cluster(t), servers.StartNFS(t), filepath.Join(t.TempDir(), "system")
+	ctx, cancel := context.WithTimeout(t.Context(), c.Scaled(5*time.Minute))
+	defer cancel()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatalf("%v\n%s", err, c.Describe(30))
+		}
+	}
+	operate := func(line string) string {
+		t.Helper()
+		out, err := c.CLI.Run(ctx, strings.Fields(line)...)
+		must(err)
+		return out
+	}
+	address, err := c.Offer(nfs.Address)
+	_, port, splitErr := net.SplitHostPort(address)
+	must(errors.Join(err, splitErr, smallsystem.Make(ctx, system), os.WriteFile(system+"/etc/runink/prolog", []byte(prolog), 0o700)))
+	must(exec.CommandContext(ctx, "install", "-d", "-o", "2001", nfs.Folder+"/ada", nfs.Folder+"/damage").Run())
+	filer := c.Addr("n1").As4()
+	filer[3] = 1
+
+	operate("system put debian --from " + system)
+	operate("herd put lab")
+	operate("partition put batch --nodes-with node=n4 --system debian --default --cpu-share 0.5 --memory-per-cpu 128Mi")
+	operate("mount put home --at /home --nfs " + net.IP(filer[:]).String() + ":/data --nfs-options port=" + port)
+	operate("user put ada --uid 2001 --gid 2000 --herds lab --logins operator:operator")
+	must(c.Join(ctx, "n4"))
+
+	job := func(flags, script, want string) {
+		t.Helper()
+		args := append(strings.Fields("run --herd lab --wait --chdir /home/ada "+flags), "--", "bash", "-c", script)
+		out, err := c.CLI.Cmd(ctx, args...).CombinedOutput()
+		if !regexp.MustCompile(want).Match(out) {
+			t.Errorf("%s: %v\n%s\nwant %s\n%s", script, err, out, want, c.Describe(8))
+		}
+	}
+	job("", `sbatch -QW -o first.out --wrap 'python3 -c "print(1)"'; id -un; hostname; ls /etc/shadow; cat /etc/runink/prolog`, `ada\nn4\n.*No such file.*\n.*Permission denied`)
+	if out, err := os.ReadFile(nfs.Folder + "/ada/first.out"); err != nil || string(out) != "1\n" {
+		t.Errorf("the file server has %q: %v", out, err)
+	}
+	job("--scratch 64Mi", `head -c 30M /dev/zero >/tmp/x; stat -fc %T /tmp; stat -c %s /tmp/x`, `ext2/ext3\n31457280`)
+	job("", `ulimit -c unlimited; sh -c 'kill -ABRT $$'; ls core`, `core dumped.*\ncore\n`)
+	job("", `python3 -c 'import socket; socket.create_connection(("244.0.0.1", 2000))' 2>&1 | tail -1; cat /sys/fs/cgroup/memory.max`, `Connection refused\n134217728`)
+	operate("partition put batch --nodes-with node=n4 --system debian --default --memory-per-cpu 128Mi")
+	job("", `cat /sys/fs/cgroup/cpuset.cpus; nproc`, `\d\n1\n`)
+	job("--mem 64Mi", `python3 -c 'x = bytearray(b"x") * (200 << 20)'`, `out of memory`)
+	job("", `cd ../damage; sbatch -QW -o out --wrap 'cat /usr/bin/python3* >/dev/null && echo read in attempt $SLURM_RESTART_COUNT'; cat out`, `read in attempt 1`)
+	if out := operate("system list"); !regexp.MustCompile(`debian .* 1/1 +true`).MatchString(out) {
+		t.Errorf("system list prints\n%s", out)
+	}
+}

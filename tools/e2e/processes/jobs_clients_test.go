@@ -1,0 +1,78 @@
+//go:build cluster
+
+package processes
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/tools/smallsystem"
+)
+
+// clients are the environments of conda-forge that TestRealClients needs.
+var clients = map[string]string{
+	"python":    "python=3.12 submitit=1.5.4 dask-jobqueue=0.9.0 parsl=2026.4.20 reportseff=2.10.1 ipykernel openmpi=5.0.11 mpi4py",
+	"r":         "r-clustermq=0.9.8 r-batchtools=0.9.18",
+	"apptainer": "apptainer",
+}
+
+// installClients returns their folder, which other users can reach and later runs find again.
+func installClients(t *testing.T) string {
+	if _, err := exec.LookPath("micromamba"); err != nil {
+		t.Skip("the clients come from conda-forge, and micromamba is not installed")
+	}
+	root := filepath.Join(os.TempDir(), "runink-clients")
+	for name, packages := range clients {
+		installed := filepath.Join(root, name, "packages")
+		if has, err := os.ReadFile(installed); err == nil && string(has) == packages {
+			continue
+		}
+		args := append([]string{"create", "-y", "-q", "-p", filepath.Join(root, name), "-c", "conda-forge"}, strings.Fields(packages)...)
+		if out, err := exec.CommandContext(t.Context(), "micromamba", args...).CombinedOutput(); err != nil {
+			t.Fatalf("micromamba %v: %v\n%s", args, err, out)
+		}
+		if err := os.WriteFile(installed, []byte(packages), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return root
+}
+
+//test:covers agent netpol internal/job internal/system controlplane/services/jobs cmd/runink/jobinit cmd/runink/slurm slice/sandbox
+func TestRealClients(t *testing.T) {
+	root := installClients(t)
+	s := newJobSite(t.Context(), t)
+	s.Type("mount", "put", "clients", "--at", root, "--read-only")
+	s.Type("partition", "put", "all", "--nodes-with", "compute", "--default", "--cpu-share", "0.5", "--user-namespaces")
+	client := func(name, environment, line, want string) {
+		t.Run(name, func(t *testing.T) {
+			// A client's log is shown only if it fails.
+			s.shell(t)(`export USER=ada LOGNAME=ada PATH=$S/bin:`+filepath.Join(root, environment)+`/bin:$PATH; cp $S/clients/* .; ( `+line+` ) 2>log || { cat log *.out; exit 1; }`, want)
+		})
+	}
+	client("submitit", "python", `python with_submitit.py`, `49 \[0, 1, 4\] \[0, 1\]`)
+	client("dask-jobqueue", "python", `python with_dask.py`, `499500 2`)
+	client("Parsl", "python", `python with_parsl.py`, `14`)
+	client("a Jupyter kernel", "python", `python with_jupyter.py`, `n3`)
+	client("reportseff", "python", `id=$(sbatch --parsable -W --wrap 'sleep 1'); reportseff --no-color $id | grep -c COMPLETED`, `1`)
+	client("Open MPI 5", "python", `export OMPI_MCA_mpi_yield_when_idle=1; sbatch -QW -N2 -n4 -o mpi.out --wrap 'srun python allreduce.py; mpirun python allreduce.py'; cat mpi.out`, `4 6\n4 6`)
+	client("clustermq", "r", `Rscript with_clustermq.R`, `2 4 6`)
+	client("batchtools", "r", `Rscript with_batchtools.R`, `1 4 9`)
+
+	system := s.root + "/software/system"
+	if err := smallsystem.Make(t.Context(), system); err != nil {
+		t.Fatal(err)
+	}
+	build := exec.CommandContext(t.Context(), root+"/apptainer/bin/apptainer", "--quiet", "build", system+".sif", system)
+	build.Env = append(os.Environ(), "PATH="+root+"/apptainer/bin:"+os.Getenv("PATH"), "HOME="+t.TempDir())
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	client("Apptainer", "apptainer", `srun -Q apptainer -q exec $S/system.sif cat /etc/version`, `one`)
+	s.Type("system", "put", "sif", "--from", system+".sif")
+	s.Type("partition", "put", "sif", "--nodes-with", "compute", "--system", "sif")
+	client("a system from its file", "apptainer", `srun -Q -p sif cat /etc/version`, `one`)
+}

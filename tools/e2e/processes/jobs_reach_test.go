@@ -1,0 +1,151 @@
+//go:build cluster
+
+package processes
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/tools/netcluster"
+)
+
+// get fetches a page, or prints curl's exit code. That is 7 for a connection that is refused, and 28 where a node's firewall drops it.
+const get = `get() { curl -s --connect-timeout 3 http://$1:$2/$3 || echo "failed with $?"; }; `
+
+//test:covers agent netpol controlplane/services/jobs cmd/runink/jobinit slice/sandbox
+func TestPortsOfJobs(t *testing.T) {
+	s := newJobSite(t.Context(), t)
+	s.Type("herd", "put", "other")
+	s.Type("user", "put", "ada", "--uid", fmt.Sprint(jobUID), "--gid", fmt.Sprint(jobGID), "--herds", "lab,other")
+	s.Type("user", "put", "bob", "--uid", "2002", "--gid", fmt.Sprint(jobGID), "--herds", "lab")
+	asBob := func(line string) string {
+		out, err := s.host.Shell(t.Context(), 2002, jobGID, s.root+"/home", get+"PATH="+s.root+"/software/bin:$PATH; "+line).CombinedOutput()
+		if err != nil {
+			t.Errorf("%s: %v\n%s", line, err, out)
+		}
+		return strings.TrimSpace(string(out))
+	}
+	const serve = `python3 -m http.server `
+	t.Run("between the owner's programs", func(t *testing.T) {
+		sh := s.shell(t)
+		sh(get+`echo hello >page; head -c 20M /dev/urandom >large; get n3 8899 page
+			sbatch -Q -p all -w n3 --wrap 'ip route get 10.77.0.2 | grep -o "244[.0-9]*" >address; `+serve+`--bind $(hostname) 8899'
+			sbatch -Q -w n2 --wrap '`+serve+`8898'
+			await 'get n3 8899 page | grep hello'; await 'get n2 8898 page | grep hello'; get $(cat address) 8899 large | cmp - large; get n3 8897 page`,
+			`failed with 28\nfailed with 28`)
+		if out := asBob(`get n3 8899 page; get n2 8898 page`); out != "failed with 28\nfailed with 7" {
+			t.Errorf("another user gets\n%s", out)
+		}
+		s.restartAgent(t)
+		sh(get+`await 'get n3 8899 page | grep hello'; await 'get n2 8898 page | grep hello'`, "")
+
+		// A job reaches its owner's driver and jobs, and nothing else.
+		sh(get+`export -f get; `+serve+`8800 >/dev/null 2>&1 & echo $! >driver; await 'get n2 8800 page | grep hello'
+			for where in '-w n4' '-w n2' '-N2 -w n2,n4'; do srun -Q -p all $where sh -c 'curl -s n2:8800/page; curl -s 10.77.0.2:8800/page' | sort | uniq -c; done
+			srun -Q -p all -w n4 bash -c 'get $(cat address) 8899 page; get n2 8801 page; get n2 7463; get 10.77.0.1 7460'
+			srun -Q -p all -w n4 -A other bash -c 'get $(cat address) 8899 page'`,
+			`2 hello\n +2 hello\n +4 hello\nhello\n(failed with 7\n){3}failed with 7`)
+		if out := asBob(`srun -Q -p all -w n4 curl -s 10.77.0.2:8800/page 2>/dev/null; echo $?`); out != "7" {
+			t.Errorf("the job of another user gets\n%s", out)
+		}
+		sh(`kill $(cat driver); scancel --me; await '[ -z "$(squeue -h)" ]'`, "")
+	})
+
+	l, err := net.Listen("tcp", netcluster.Operator+":0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	go http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "outside\n") }))
+	for _, network := range []string{"open", "node"} {
+		s.Type("partition", "put", network, "--nodes-with", "compute", "--network", network, "--cpu-share", "0.5", "--memory-per-cpu", "64Mi")
+	}
+	t.Run("open egress", func(t *testing.T) {
+		s.shell(t)(`for p in all open; do srun -Q -p $p -w n3 sh -c 'curl -s `+l.Addr().String()+`; echo $?; curl -s 10.77.0.1:7460; echo $?'; done`, `7\n7\noutside\n0\n7`)
+	})
+	t.Run("the node's network", func(t *testing.T) {
+		s.shell(t)(`sbatch --parsable -p node -N2 -w n[3-4] -o out --wrap 'srun hostname -i | sort; curl -s `+l.Addr().String()+`; echo $SLURM_CPUS_ON_NODE; `+serve+`8700 2>/dev/null' >id
+			await 'curl -s 10.77.0.3:8700'; head -4 out; srun --jobid $(cat id) --overlap -N2 true; curl -s --http2-prior-knowledge 10.77.0.3:7466 || echo refused; scancel --me`,
+			fmt.Sprintf(`10.77.0.3\n10.77.0.4\noutside\n%d\nrefused`, 2*runtime.NumCPU()))
+	})
+	if out := s.Type("partition", "list"); !strings.Contains(out, "egress,ports") {
+		t.Errorf("partition list does not say what is not enforced:\n%s", out)
+	}
+}
+
+//test:covers agent internal/job controlplane/services/jobs controlplane/scheduler cmd/runink/jobinit cmd/runink/slurm slice
+func TestCoresAndAdmins(t *testing.T) {
+	s := newJobSite(t.Context(), t)
+	s.Type("partition", "put", "whole", "--nodes-with", "node=n3", "--memory-per-cpu", "64Mi", "--user-namespaces")
+	asRoot := func(line string) {
+		if out, err := s.host.Shell(t.Context(), 0, 0, s.root+"/home", "set -e; PATH="+s.root+"/software/bin:$PATH; "+line).CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v\n%s", line, err, out)
+		}
+	}
+	t.Run("jobs and tasks have their own cores", func(t *testing.T) {
+		s.shell(t)(`sbatch -QW -p whole -a 1-2 -o %a.out --wrap 'grep Cpus_allowed_list /proc/self/status; nproc; until [ $(cat ?.out | wc -l) = 4 ]; do sleep 0.1; done'
+			sort -u ?.out | wc -l; srun -Q -p whole -n2 grep Cpus_allowed_list /proc/self/status | sort -u | grep -vc '[-,]'
+			srun -Q -p whole -n2 --cpu-bind=none nproc; sbatch -QW -p whole -n2 -o out --wrap 'srun -n1 nproc; srun -n1 --exact nproc'; cat out`, `3\n2\n2\n2\n2\n1`)
+		s.shell(t)(`srun -Q -p all -n2 -N1 --gpus 2 --gpu-bind=map_gpu:1,0 -l sh -c 'echo $CUDA_VISIBLE_DEVICES' | sort`, `0: 1\n1: 0`)
+	})
+	t.Run("user namespaces", func(t *testing.T) {
+		s.shell(t)(`for p in all whole; do srun -Q -p $p sh -c 'unshare -Urm sh -c "mount -t tmpfs x /tmp && id -u"; unshare -Urn true; touch /usr/x; exit 0' 2>&1 | sed 's/.*: //'; done`,
+			`Operation not permitted\nOperation not permitted\nRead-only file system\n0\nOperation not permitted\nRead-only file system`)
+	})
+	t.Run("Open MPI by srun", func(t *testing.T) {
+		s.shell(t)(`export OMPI_MCA_mpi_yield_when_idle=1; for nodes in 1 2; do sbatch -QW -p all -N$nodes -n2 --mem 256M -o out --wrap 'srun NPopenmpi -i -u 1000 -n 2 -o np.out'
+			grep -c 'Integrity check passed' out || cat out; done
+			srun -Q -n2 --mem 256M sh -c '[ $SLURM_PROCID = 1 ] || exec NPopenmpi' 2>&1 | grep -c 'task 1 has ended, and the others wait'`, `\d\d\n\d\d\n1`)
+	})
+	t.Run("time limits and dependencies change", func(t *testing.T) {
+		sh := s.shell(t)
+		sh(`sbatch --parsable -J long -t 1 --signal=B:USR1@90 --wrap 'trap : USR1; touch up; until [ -e go ]; do sleep 0.1; done' >id; await 'ls up'
+			scontrol update JobId=$(cat id) TimeLimit=5 2>&1 | head -1; sbatch --parsable -H --wrap true >next; scontrol update JobId=$(cat next) Dependency=afterok:$(cat id)
+			scontrol release $(cat next); squeue -ho %r -j $(cat next)`, `.*only an operator can raise.*\nDependency`)
+		asRoot(`scontrol update JobId=$(squeue -hn long -o %i) TimeLimit=+10`)
+		sh(`squeue -ho %l -j $(cat id); scontrol update JobId=$(cat next) Dependency=; await 'sacct -j $(cat next) | grep COMPLETED'
+			sbatch --parsable -t 9 -a 1-2 --signal=B:USR1@130 --wrap 'trap "touch warned$SLURM_ARRAY_TASK_ID" USR1; touch up$SLURM_ARRAY_TASK_ID; while :; do sleep 0.1; done' >array
+			await 'ls up1 up2'; scontrol update JobId=$(cat array)_2 TimeLimit=2; await 'ls warned2'; squeue -ho %l -j $(cat array) -S i; ls warned*; scancel --me`, `11:00\n9:00\n2:00\nwarned2`)
+	})
+	t.Run("a job starts in the partition that has room", func(t *testing.T) {
+		s.shell(t)(`sbatch -Q -p whole --exclusive --wrap 'touch up; sleep 999'; await 'ls up'
+			for more in -N1 -N2; do sbatch -QW -p whole,all $more -o out --wrap 'echo $SLURM_JOB_PARTITION'; cat out; done; sbatch -p all,typo --wrap true 2>&1 | head -1; scancel --me`,
+			`all\nall\n.*no partition "typo"`)
+	})
+	t.Run("a login's variables, sbcast and reports", func(t *testing.T) {
+		if err := os.WriteFile(s.root+"/home/.profile", []byte("echo noise; export FROM_LOGIN=yes\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		s.Type("user", "put", "ada", "--uid", fmt.Sprint(jobUID), "--gid", fmt.Sprint(jobGID), "--herds", "lab", "--home", s.root+"/home")
+		s.shell(t)(`seq 200000 >data; LEFT=out sbatch --parsable -W -p all -N2 --export=NONE -o out --wrap 'echo $FROM_LOGIN$LEFT; sbcast data /tmp/; srun cmp data /tmp/data; sbcast data /tmp/data 2>/dev/null; echo $?' >id; cat out
+			sacct --json -j $(cat id) | jq -c '.jobs[0] | [.state.current, .allocation_nodes, .steps[1].step.name]'; sinfo --json | jq '.nodes | length'
+			sreport -nPt seconds cluster AccountUtilizationByUser end=now | cut -d'|' -f2,3; sdiag | grep -c '^Jobs'`, `yes\n1\n\["COMPLETED",2,"sbcast"\]\n3\nlab\|\nlab\|ada\n7`)
+	})
+	t.Run("mail", func(t *testing.T) {
+		sh, box := s.shell(t), s.root+"/home/mail"
+		sh(`sbatch -Q --mail-type=END --wrap true`, `.*notice: no mail is sent about this job, because no operator.*`)
+		server := s.c.Nodes[0].Shell(t.Context(), 0, 0, "/", `exec python3 -u -W ignore -m smtpd -n -c DebuggingServer 127.0.0.1:2525 >`+box)
+		if err := server.Start(); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { t.Log("the mail server has ended:", server.Wait()) })
+		s.Type("notify", "mail-server", "127.0.0.1:2525", "--from", "runink@example.org", "--job-domains", "example.org")
+		sh(`sbatch -Q --mail-type=END --mail-user=ada@example.com --wrap true; sbatch -QW -J one --mail-type=ALL --wrap 'exit 3' 2>/dev/null
+			sbatch -QW -J many -a 1-3 --mail-type=END --wrap true; await 'grep Summary `+box+`'; await 'grep Failed `+box+`'
+			grep -o "Name=.*[^']" `+box+` | sed 's/00:00:../T/' | sort; grep -c 'To: ada@example.org' `+box,
+			`.*is not an address at example.org\nName=many Ended, COMPLETED\nName=one Began, Queued time T\nName=one Failed, Run time T, FAILED, ExitCode 3\n3`)
+	})
+	t.Run("limits for one user", func(t *testing.T) {
+		sh := s.shell(t)
+		sh(`await '[ -z "$(squeue -h)" ]'`, "")
+		s.Type("user", "put", "ada", "--uid", fmt.Sprint(jobUID), "--gid", fmt.Sprint(jobGID), "--herds", "lab", "--max-jobs", "1", "--max-submitted", "2", "--max-running", "cpu=2")
+		sh(`sbatch -c3 --wrap true 2>&1 | head -1; for i in 1 2 3; do sbatch -Q --wrap 'sleep 999' 2>&1 | head -1; done; await 'squeue -ho %r | grep AssocMaxJobsLimit'; scancel --me`,
+			`.*more cpu than user ada may have\n.*AssocMaxSubmitJobLimit.*`)
+	})
+}

@@ -1,0 +1,7 @@
+library(batchtools)
+registry <- makeRegistry("registry")
+registry$cluster.functions <- makeClusterFunctionsSlurm("slurm-simple", scheduler.latency = 0, fs.latency = 5)
+ids <- batchMap(function(x) x^2, x = 1:3)
+ids <- submitJobs(resources = list(walltime = 300, memory = 500, ncpus = 1))
+stopifnot(waitForJobs(sleep = 1))
+cat(unlist(reduceResultsList()))

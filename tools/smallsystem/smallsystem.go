@@ -1,0 +1,28 @@
+// Package smallsystem makes a small userland for tests from this machine's Debian packages: a shell, the usual tools and
+// Python. An emulated node needs minutes for each hundred megabytes.
+package smallsystem
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+)
+
+const script = `set -e; mkdir -p "$1"; cd "$1"; mkdir -p etc/runink usr/bin usr/sbin usr/lib usr/lib64
+	for d in bin sbin lib lib64; do ln -s usr/$d $d; done
+	dpkg -L bash dash coreutils grep sed mawk hostname python3-minimal python3.11-minimal libpython3.11-minimal |
+		sed 's,^/\(s\?bin\)/,/usr/\1/,' | grep -E '^/usr/(bin|lib/python3.11)/' | cut -c2- | tar -cC / --no-recursion -T - | tar -x
+	ln -s mawk usr/bin/awk
+	for lib in $(ldd $(find usr/bin -type f) 2>/dev/null | grep -o '/[^ ]* (0x' | cut -d' ' -f1 | sort -u); do
+		mkdir -p ".$(dirname $lib)"; cp -L $lib .$lib
+	done
+	echo root:x:0:0::/root:/bin/sh >etc/passwd; echo secret >etc/shadow; echo one >etc/version
+	chmod -R a+rX .; chmod 600 etc/shadow`
+
+// Make fills a new folder. Its /etc/version has the word one.
+func Make(ctx context.Context, dir string) error {
+	if out, err := exec.CommandContext(ctx, "bash", "-c", script, "bash", dir).CombinedOutput(); err != nil {
+		return fmt.Errorf("make a small system: %w\n%s", err, out)
+	}
+	return nil
+}
