@@ -15,7 +15,7 @@ import (
 	"github.com/runink/runink/netpol"
 )
 
-// reloadEvery is how soon a submit host has its gate again after something has flushed its firewall.
+// reloadEvery is how soon a submit host has its gate again after it has failed, or something has flushed the firewall.
 const reloadEvery = time.Minute
 
 // ServeHost keeps the gate of this node while it is a submit host, until ctx ends. It calls report with what keeps it from
@@ -24,7 +24,7 @@ func (r *Router) ServeHost(ctx context.Context, report func(error)) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	var g *netpol.Gate
-	stop := func() {}
+	stop, failed := func() {}, make(chan struct{}, 1)
 	defer func() { stop() }()
 	for again := time.Tick(reloadEvery); ; {
 		select {
@@ -39,9 +39,15 @@ func (r *Router) ServeHost(ctx context.Context, report func(error)) {
 		if self, _ := r.Named(r.cfg.Node); !self.Submits {
 			stop()
 			wg.Wait()
-			g = nil
+			g, failed = nil, make(chan struct{}, 1)
 			report(Remove())
 			continue
+		}
+		select {
+		case <-failed: // Its gate has closed, so a new one is opened.
+			stop()
+			g = nil
+		default:
 		}
 		var err error
 		if g == nil {
@@ -52,7 +58,12 @@ func (r *Router) ServeHost(ctx context.Context, report func(error)) {
 			serving, cancel := context.WithCancel(ctx)
 			host := gate{g, r, func(f func() error) error { return f() }, r.fromHost}
 			stop = cancel
-			wg.Go(func() { report(host.serve(serving)) })
+			wg.Go(func() {
+				if err := host.serve(serving); err != nil {
+					report(err)
+					failed <- struct{}{}
+				}
+			})
 		}
 		what := netpol.Gated{Held: []netip.Prefix{Jobs}}
 		for _, n := range r.Nodes() {

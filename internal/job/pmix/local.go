@@ -50,7 +50,14 @@ func Listen(step Step, toHub func(rank int32, message []byte), failed func(error
 	}
 	l := &Local{step: step, listener: listener, toHub: toHub, info: sync.OnceValue(step.info), tasks: map[int32]net.Conn{}}
 	go func() {
-		for c, err := listener.Accept(); err == nil; c, err = listener.Accept() {
+		for {
+			c, err := listener.Accept()
+			if err != nil {
+				if !errors.Is(err, net.ErrClosed) {
+					failed(fmt.Errorf("PMIx takes no further tasks: %w", err))
+				}
+				return
+			}
 			go func() {
 				defer c.Close()
 				if err := l.serve(c); err != nil {
