@@ -6,7 +6,7 @@
 // Nothing relies on it for safety: the keeper enforces the limits, and the kernel kills the job when this process exits.
 //
 // The one on the first node grants CPUs and GPUs to steps, so steps need neither agent nor leader. A caller outside the
-// job reaches it through the leader, which the job's agent calls back, because agents accept no connections. Slurm's
+// job reaches it through the leader, which the job's agent calls back, because the leader never dials a node. Slurm's
 // commands in a job reach the agent by the host's socket and not by an inherited descriptor, which would survive
 // neither a restart of the agent nor a program that closes its descriptors.
 package jobinit

@@ -39,7 +39,7 @@ func StepService(reach Reach) service.Definition {
 	}
 }
 
-// relay joins the stream of a user to a stream of the job's host. Agents accept no connections, so the host has to call.
+// relay joins the stream of a user to a stream of the job's host. The leader never dials a node, so the host has to call.
 type relay struct {
 	v1.UnimplementedStepServiceServer
 	jobs  *server
