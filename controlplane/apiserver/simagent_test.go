@@ -48,6 +48,7 @@ type simAgent struct {
 	deadline time.Time // the keeper's
 	cut      bool      // no session may be held
 	stream   v1.AgentService_SessionClient
+	hangUp   func()
 	seq      uint64
 	lease    time.Duration
 	desired  *v1.DesiredState
@@ -206,7 +207,7 @@ func (a *simAgent) reboot(boot string) {
 	a.slices = map[string]*simSlice{}
 	a.boot, a.deadline = boot, time.Time{}
 	if a.stream != nil {
-		a.stream.CloseSend()
+		a.hangUp()
 	}
 }
 
@@ -222,7 +223,7 @@ func (a *simAgent) session(ctx context.Context) error {
 	for _, sl := range a.slices {
 		hello.Slices = append(hello.Slices, sl.status)
 	}
-	a.stream = s
+	a.stream, a.hangUp = s, cancel
 	boot := a.boot
 	a.mu.Unlock()
 	if err := a.send(s, &v1.AgentMessage{Message: &v1.AgentMessage_Hello{Hello: hello}}); err != nil {

@@ -289,10 +289,12 @@ func TestDeadmanWithStoppedAgent(t *testing.T) {
 	for _, name := range []string{"a", "b", "c"} {
 		s := n.spec(name, "sleep")
 		if name == "c" {
-			s.Args = append(s.Args[:1], "forkbomb") // many processes each
-			s.Limits.Pids, s.Limits.Memory = 40, 512<<20
+			// Several processes, far from the limit: a Go program that is refused a thread ends by itself.
+			s.Args = append(s.Args[:1], "forkbomb", "5")
+			s.Limits.Pids, s.Limits.Memory = 256, 512<<20
 		}
 		h := n.launch(s)
+		n.ready(s.ID)
 		raw, err := h.PidFD.SyscallConn()
 		if err != nil {
 			t.Fatal(err)

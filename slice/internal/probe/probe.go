@@ -153,9 +153,9 @@ func child([]string) int {
 	}
 }
 
-// forkBomb starts children until that is refused, says how many there are and waits for
-// SIGTERM. What the Go runtime needs threads for begins before: one that is refused ends it.
-func forkBomb([]string) int {
+// forkBomb starts children until that is refused, or as many as its argument says. It says how many there are and
+// waits for SIGTERM. What the Go runtime needs threads for begins before: one that is refused ends it.
+func forkBomb(a []string) int {
 	end := make(chan os.Signal, 1)
 	signal.Notify(end, syscall.SIGTERM)
 	debug.SetGCPercent(-1)
@@ -165,10 +165,12 @@ func forkBomb([]string) int {
 		c.Args[0] = os.Args[0]
 		if err := c.Start(); err != nil {
 			fmt.Println("refused", n, err)
-			fmt.Println("ready")
-			<-end
-			return 0
+		} else if len(a) == 0 || n+1 < number(a[0]) {
+			continue
 		}
+		fmt.Println("ready")
+		<-end
+		return 0
 	}
 	fmt.Println("unlimited", n)
 	return 1
