@@ -17,17 +17,17 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.1.4
 # the program of a node.
 TAGS := grpcnotrace
 
-# Everything is compiled one way, without cgo and paths, as what ships is: what one target
-# compiled, the others find in Go's cache.
+# Everything is compiled one way, without cgo, paths and debugging information, as what ships is: what one target
+# compiled, the others find in Go's cache. Debugging information would take a seventh of the compiler's time.
 export CGO_ENABLED := 0
-export GOFLAGS := $(strip $(GOFLAGS) -trimpath -tags=$(TAGS))
+export GOFLAGS := $(strip $(GOFLAGS) -trimpath -gcflags=all=-dwarf=false -tags=$(TAGS))
 
 # Nothing that is run from here asks a cloud's machine for its credentials.
 export AWS_EC2_METADATA_DISABLED := true
 
 # One static binary, the same bytes from the same source wherever it is built. With GOGC, the compiler takes a
 # fifth more memory and a tenth less time.
-GOBUILD := CGO_ENABLED=0 GOGC=400 go build -tags=$(TAGS) -trimpath -buildvcs=false -ldflags "-s -w -buildid="
+GOBUILD := CGO_ENABLED=0 GOGC=400 go build -tags=$(TAGS) -trimpath -gcflags=all=-dwarf=false -buildvcs=false -ldflags "-s -w -buildid="
 
 .PHONY: help
 help: ## list the targets

@@ -9,20 +9,23 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
-// tag leaves gRPC's tracing out, as the Makefile does and says why.
-const tag = "grpcnotrace"
+// These leave gRPC's tracing and debugging information out, as the Makefile does and says why.
+const (
+	tag     = "grpcnotrace"
+	noDWARF = "-gcflags=all=-dwarf=false"
+)
 
 // GoBuild builds the main package pkg of the module in dir into out: static, without
 // paths, version-control stamps or build id, so that the bytes depend on the sources and
 // the toolchain alone. Go's build cache is used.
 func GoBuild(ctx context.Context, dir, pkg, out string) error {
-	return goTool(ctx, dir, "build", "-tags="+tag, "-trimpath", "-buildvcs=false", "-ldflags=-s -w -buildid=", "-o", out, pkg)
+	return goTool(ctx, dir, "build", "-tags="+tag, "-trimpath", noDWARF, "-buildvcs=false", "-ldflags=-s -w -buildid=", "-o", out, pkg)
 }
 
 // GoTest builds the tests of pkg, with build tag vm, into out, for a virtual machine.
 // No file is made for a package without tests.
 func GoTest(ctx context.Context, dir, pkg, out string) error {
-	return goTool(ctx, dir, "test", "-c", "-tags=vm,"+tag, "-trimpath", "-buildvcs=false", "-vet=off", "-ldflags=-s -w", "-o", out, pkg)
+	return goTool(ctx, dir, "test", "-c", "-tags=vm,"+tag, "-trimpath", noDWARF, "-buildvcs=false", "-vet=off", "-ldflags=-s -w", "-o", out, pkg)
 }
 
 func goTool(ctx context.Context, dir, verb string, args ...string) error {

@@ -97,9 +97,9 @@ func Program(ctx context.Context, o Options) error {
 	if o.Layout != 0 {
 		link += " -randlayout=" + strconv.Itoa(o.Layout)
 	}
-	cmd := exec.CommandContext(ctx, "go", "build",
-		"-overlay", overlay, "-modfile", modfile, "-mod=mod",
-		"-trimpath", "-buildvcs=false", link, "-o", out, "./"+folder)
+	cmd := exec.CommandContext(ctx, "go", slices.Concat([]string{"build"}, gomod.CompileFlags(), []string{
+		"-overlay", overlay, "-modfile", modfile, "-mod=mod", "-buildvcs=false", link, "-o", out, "./" + folder,
+	})...)
 	cmd.Dir = dir
 	// A go command that is interrupted early leaves its temporary folder, so that lies in ours.
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOOS="+or(o.OS, "linux"), "GOARCH="+or(o.Arch, "amd64"), "GOTMPDIR="+tmp)

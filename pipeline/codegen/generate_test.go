@@ -53,7 +53,7 @@ func build(t testing.TB, p *plan.Plan, user map[string]string) string {
 	for _, args := range [][]string{{"vet", "."}, {"build", "-o", "bundle", "."}} {
 		cmd := exec.Command("go", args...)
 		cmd.Dir = dir
-		cmd.Env = append(os.Environ(), "GOFLAGS=-mod=mod -trimpath", "GOPROXY=off", "CGO_ENABLED=0")
+		cmd.Env = append(os.Environ(), "GOFLAGS=-mod=mod -trimpath -gcflags=all=-dwarf=false", "GOPROXY=off", "CGO_ENABLED=0")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("go %s: %v\n%s", args[0], err, out)
 		}

@@ -239,8 +239,8 @@ func (w *goWorld) syntheticTime() *types.Package {
 
 // list asks the go command for the export data of packages and all they import.
 func (w *goWorld) list(paths []string) {
-	args := []string{"list", "-e", "-export", "-deps", "-json=ImportPath,Export,Error"}
-	env := os.Environ()
+	args := append([]string{"list", "-e", "-export", "-deps", "-json=ImportPath,Export,Error"}, gomod.CompileFlags()...)
+	env := append(os.Environ(), "CGO_ENABLED=0")
 	if w.modDir != "" {
 		modfile, err := w.withSDK()
 		if err != nil {

@@ -78,7 +78,7 @@ func TestGoInstall(t *testing.T) {
 	env := append(publish(t),
 		"GOPRIVATE=github.com/runink/runink", "GOPROXY=file://"+cache+"/cache/download", "GOSUMDB=off",
 		"GOMODCACHE="+filepath.Join(dir, "modules"), "GOPATH="+dir, "GOBIN=",
-		"GOFLAGS=-trimpath -modcacherw", "CGO_ENABLED=0", "GOWORK=off",
+		"GOFLAGS=-trimpath -gcflags=all=-dwarf=false -modcacherw", "CGO_ENABLED=0", "GOWORK=off",
 	)
 	page := typed(t, "With Go")
 	if out := run(t, dir, env, "bash", "-euc", page[0]+"\nrunink version --client"); !strings.Contains(out, version) {

@@ -20,7 +20,7 @@ mkdir -p "$out" "$root"/{DEBIAN,usr/bin,usr/lib/runink} \
   "$share"/{bash-completion/completions,zsh/vendor-completions,fish/vendor_completions.d,doc/runink/examples/flights}
 
 # Unlike those of `make build`, these programs know their version: that of the tag or commit.
-compile() { go build -tags=grpcnotrace -trimpath -buildvcs=true -ldflags '-s -w -buildid=' -o "$@"; }
+compile() { go build -tags=grpcnotrace -trimpath -gcflags=all=-dwarf=false -buildvcs=true -ldflags '-s -w -buildid=' -o "$@"; }
 compile "$root/usr/bin/" ./cmd/runink
 compile "$root/usr/lib/runink/" ./cmd/runink-engine ./cmd/runink-engine-net ./cmd/runink-job ./cmd/runink-sbatch ./cmd/runink-connect-*
 # These names stay out of /usr/bin, so that Slurm can be installed too.

@@ -15,7 +15,7 @@ import (
 // build makes the packages of a clone and returns the .deb and the .tar.gz.
 func build(t *testing.T, clone string) (deb, archive string) {
 	t.Helper()
-	run(t, clone, []string{"GOFLAGS=-trimpath"}, "make", "package")
+	run(t, clone, []string{"GOFLAGS="}, "make", "package")
 	found, err := filepath.Glob(filepath.Join(clone, "build", "package", "*"))
 	if err != nil || len(found) != 2 || !strings.HasSuffix(found[0], ".tar.gz") || !strings.HasSuffix(found[1], ".deb") {
 		t.Fatalf("make package wrote %v (%v)", found, err)

@@ -229,10 +229,10 @@ func (s suite) again(ctx context.Context, t *tally, importPath string, choice ..
 }
 
 // sharedBuilds makes every build of a test run one that the build of the product has
-// already done most of: without cgo and paths, as `make build` does. What is compiled
-// otherwise is compiled again, with all its dependencies.
+// already done most of: without cgo, paths and debugging information, as `make build` does. What is
+// compiled otherwise is compiled again, with all its dependencies.
 func sharedBuilds() []string {
-	flags := strings.TrimSpace(os.Getenv("GOFLAGS") + " -trimpath")
+	flags := strings.TrimSpace(os.Getenv("GOFLAGS") + " -trimpath -gcflags=all=-dwarf=false")
 	return []string{"CGO_ENABLED=0", "GOFLAGS=" + flags}
 }
 
