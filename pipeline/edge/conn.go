@@ -3,6 +3,7 @@ package edge
 import (
 	"bufio"
 	"context"
+	"encoding/binary"
 	"errors"
 	"io"
 	"net"
@@ -23,7 +24,7 @@ type Conn interface {
 // readBuffer is the size of reads from a socket.
 const readBuffer = 256 << 10
 
-// Producer is the sending end of a socket edge. Its methods are called by one goroutine.
+// Producer is the sending end of a socket edge. Send is safe for concurrent use.
 type Producer struct {
 	c     Conn
 	hello Hello
@@ -106,6 +107,16 @@ func (p *Producer) write(ctx context.Context) {
 // Send implements engine.Sender.
 func (p *Producer) Send(ctx context.Context, f []byte) error { return p.q.Put(ctx, f) }
 
+// Hear returns the next message of the consumer. It must have returned before Close is called.
+func (p *Producer) Hear(ctx context.Context) (m frame.Back, err error) {
+	release := aborts(ctx, p.c)
+	defer release()
+	if err := binary.Read(p.c, binary.LittleEndian, &m); err != nil {
+		return m, cause(ctx, "send on "+p.hello.String(), err)
+	}
+	return m, nil
+}
+
 // Close implements engine.Sender: it waits until every frame is written and the peer has
 // read the End (it then sends one byte).
 func (p *Producer) Close(ctx context.Context) error {
@@ -132,7 +143,7 @@ func (p *Producer) Abort() {
 	})
 }
 
-// Consumer is the receiving end of a socket edge. One goroutine uses it.
+// Consumer is the receiving end of a socket edge. One goroutine calls Recv.
 type Consumer struct {
 	c     Conn
 	r     *bufio.Reader
@@ -181,6 +192,16 @@ func (s *Consumer) Recv(ctx context.Context) ([]byte, error) {
 		}
 	}
 	return f, nil
+}
+
+// Tell sends a message to the producer. It can be called concurrently, until the End has arrived.
+func (s *Consumer) Tell(ctx context.Context, m frame.Back) error {
+	release := aborts(ctx, s.c)
+	defer release()
+	if err := binary.Write(s.c, binary.LittleEndian, &m); err != nil {
+		return cause(ctx, "receive on "+s.want.String(), err)
+	}
+	return nil
 }
 
 // Close closes the socket.

@@ -5,7 +5,7 @@
 // handshake named: the same run, the edge, and this epoch. An older epoch is refused with
 // errs.Fenced. A frame is on its way as soon as the transport takes it; while the
 // transport is busy, further frames collect and leave together, up to a bound, after
-// which the producer waits.
+// which the producer waits. The consumer can send short messages back.
 //
 // It knows addresses and certificates, never clusters. Deadlines come from the caller's
 // context.

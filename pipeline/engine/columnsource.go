@@ -26,6 +26,7 @@ type columnRoot struct {
 	base    int64        // the offset of the first row
 	seen    int64        // rows of the parts so far
 	again   *fileRows    // reads rows again; nil where a part has all of them
+	lasts   bool         // again works until the slice ends
 	given   int          // parts
 	skipped int64        // rows since the last chunk
 	none    bool         // another slice reads the file
@@ -37,7 +38,7 @@ type anywhere interface {
 	Size() int64
 }
 
-func (r *Run) newColumnRoot(b *block, rd Reader, split Split, base int64) (splitRoot, error) {
+func (r *Run) newColumnRoot(ctx context.Context, b *block, rd Reader, split Split, base int64) (splitRoot, error) {
 	c := &columnRoot{r: r, b: b, rd: rd, base: base}
 	in, ok := rd.(anywhere)
 	if !ok {
@@ -58,7 +59,12 @@ func (r *Run) newColumnRoot(b *block, rd Reader, split Split, base int64) (split
 		return nil, errors.Join(err, c.close())
 	}
 	if _, ok := c.file.(format.Seeker); ok {
-		c.again = b.reread.add(base, rd, func() (format.ColumnReader, error) { return b.columnar.Open(whole, in, in.Size()) })
+		c.again = &fileRows{
+			base: base, file: openFile{in, c.closeFile}, reopen: r.reopener(ctx, b, rd, split),
+			read: func(in anywhere) (format.ColumnReader, error) { return b.columnar.Open(whole, in, in.Size()) },
+		}
+		_, local := rd.(*fileReader)
+		c.lasts = b.reread.add(c.again, b.store != 0, local)
 	}
 	if b.Pushed != nil {
 		compiler := eval.Compiler{Fields: b.Fields, Param: r.job.Env.Param}
@@ -134,15 +140,17 @@ func (c *columnRoot) close() error {
 	if c.file != nil {
 		err = c.file.Close()
 	}
-	if c.temp != nil {
-		err = errors.Join(err, c.temp.Close())
-	}
 	if c.again != nil {
-		if err = errors.Join(err, c.b.reread.rest(c.again)); c.again.kept != nil {
-			return err
-		}
+		return errors.Join(err, c.b.reread.rest(c.again))
 	}
-	return errors.Join(err, c.rd.Close())
+	return errors.Join(err, c.closeFile())
+}
+
+func (c *columnRoot) closeFile() error {
+	if c.temp != nil {
+		return errors.Join(c.temp.Close(), c.rd.Close())
+	}
+	return c.rd.Close()
 }
 
 func (c *columnRoot) load(w *worker, ch chunk) (err error) {
@@ -165,8 +173,11 @@ func (c *columnRoot) loadPart(in *inst, p format.ColumnPart, seq uint64) error {
 	in.from = vector.Origins{Source: c.b.Name, Seq: seq, Original: func(dst []byte, o sdk.Origin) ([]byte, error) {
 		return p.AppendJSON(dst, int(o.Offset-c.base-p.First())), nil
 	}}
-	if c.again != nil && (c.again.kept != nil || slices.Contains(c.b.Use, false)) {
-		in.from.Original, in.from.Lasting = c.b.reread.original, c.again.kept != nil
+	if c.lasts {
+		in.from.Store = c.b.store
+	}
+	if c.lasts || c.again != nil && slices.Contains(c.b.Use, false) {
+		in.from.Original = c.b.reread.original
 	}
 	d, rows := in.w.delta(c.b), &in.read
 	for from, to := 0, 0; from < p.Rows(); from = to {

@@ -7,6 +7,7 @@ import (
 	"hash"
 	"io"
 	"slices"
+	"sync/atomic"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
@@ -181,11 +182,12 @@ type edgeExit struct {
 	codec vector.Codec
 	hash  uint64 // of the schema
 	base  frame.Header
-	rows  int64
+	rows  atomic.Int64
 	// source is the number of a source in the plan: with it the reader names the source of
 	// a row that it rejects. The frame's Split is source<<16 + split.
 	source  map[string]int
 	layouts *layouts // nil: none are sent
+	lender  *lender  // nil: the peer cannot ask for records
 }
 
 func (x *edgeExit) slot() slot { return &frameSlot{} }
@@ -195,12 +197,15 @@ func (x *edgeExit) encode(b *vector.Batch, offsets, originals *vector.Vector) ([
 	h, from := x.base, *b.From
 	h.Kind, h.Schema, h.Seq, h.Split, h.Rows = frame.Data, x.hash, from.Seq, uint32(x.source[from.Source])<<16|uint32(from.Split)&0xffff, uint32(b.Len)
 	h.Flags = frame.HasOrigins
-	from.Lasting = from.Lasting && x.e.cut != nil // another slice cannot read the file
+	if !x.e.Original || x.e.cut == nil && x.lender == nil {
+		from.Store = 0
+	}
+	h.Mark = int64(from.Store)
 	rows := vector.Batch{Len: b.Len, From: &from, Index: b.Index}
 	if err := rows.Detach(offsets, originals, x.e.Original); err != nil {
 		return nil, err
 	}
-	raw := x.e.Original && (x.e.cut == nil || len(originals.Data) > 0)
+	raw := x.e.Original && (x.e.cut == nil && from.Store == 0 || len(originals.Data) > 0)
 	if raw {
 		h.Flags |= frame.HasRaw
 	}
@@ -223,11 +228,16 @@ func (x *edgeExit) encode(b *vector.Batch, offsets, originals *vector.Vector) ([
 func (x *edgeExit) commit(ctx context.Context, s slot) error {
 	fs := s.(*frameSlot)
 	for _, f := range fs.frames {
+		if x.lender != nil {
+			if err := x.lender.admit(ctx, f); err != nil {
+				return err
+			}
+		}
 		if err := x.to.Send(ctx, f); err != nil {
 			return err
 		}
 	}
-	x.rows += fs.rows
+	x.rows.Add(fs.rows)
 	if len(fs.lines) == 0 {
 		return nil
 	}
@@ -244,18 +254,30 @@ func (x *edgeExit) commit(ctx context.Context, s slot) error {
 	return x.to.Send(ctx, f)
 }
 
-// end says that nothing follows and waits until the peer has everything.
+// end says that no rows follow.
 func (x *edgeExit) end(ctx context.Context) error {
+	if x.lender != nil && x.lender.lent {
+		return x.mark(ctx, frame.Last)
+	}
+	return x.close(ctx)
+}
+
+// close says that nothing follows and waits until the peer has everything.
+func (x *edgeExit) close(ctx context.Context) error {
+	if err := x.mark(ctx, frame.End); err != nil {
+		return err
+	}
+	return x.to.Close(ctx)
+}
+
+func (x *edgeExit) mark(ctx context.Context, kind frame.Kind) error {
 	h := x.base
-	h.Kind, h.Mark = frame.End, x.rows
+	h.Kind, h.Mark = kind, x.rows.Load()
 	f := frame.Append(nil, h)
 	if err := frame.Seal(f, 0); err != nil {
 		return err
 	}
-	if err := x.to.Send(ctx, f); err != nil {
-		return err
-	}
-	return x.to.Close(ctx)
+	return x.to.Send(ctx, f)
 }
 
 // errNoWriter is a defect of the caller: every sink of the slice needs an output.

@@ -34,6 +34,7 @@ type block struct {
 	text     textReader
 	columnar format.Columnar
 	reread   rereader
+	store    int // the number of reread among the slice's stores; 0: no later block rejects rows
 	copiesTo *block
 
 	masked bool // of a sink

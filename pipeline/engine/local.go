@@ -82,7 +82,7 @@ func RunLocal(ctx context.Context, p *plan.Plan, dir string, params map[string]s
 	if opt.Memory == 0 {
 		opt.Memory = machineMemory() / 2 / int64(len(p.Slices))
 	}
-	l := &local{plan: p, dir: dir, text: text, program: program, opt: opt, sinks: map[string]localSink{}, pipes: map[int]*spool{}}
+	l := &local{plan: p, dir: dir, text: text, program: program, opt: opt, sinks: map[string]localSink{}, pipes: map[int]pipe{}}
 	res, err := l.run(ctx)
 	if err != nil {
 		for _, s := range l.sinks {
@@ -108,7 +108,7 @@ type local struct {
 	program Program
 	opt     LocalOptions
 	sinks   map[string]localSink
-	pipes   map[int]*spool
+	pipes   map[int]pipe
 }
 
 func (l *local) run(ctx context.Context) (*LocalResult, error) {
@@ -150,9 +150,7 @@ func (l *local) run(ctx context.Context) (*LocalResult, error) {
 	}
 	for _, e := range l.plan.Edges {
 		if e.Remote {
-			s := newSpool(scratch.Folder(l.opt.TempDir))
-			s.activate()
-			l.pipes[e.ID] = s
+			l.pipes[e.ID] = newPipe()
 		}
 	}
 	files, datasets := map[string]string{}, map[string]string{}

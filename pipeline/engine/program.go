@@ -75,7 +75,9 @@ func (r *Run) openSource(b *block) error {
 	b.want = format.SourceOf(r.job.Plan, b.Block.Block)
 	if b.columnar = r.job.Program.columnar(b.Format); b.columnar != nil {
 		b.reread.most = r.job.Workers
-		b.reread.keeps = slices.ContainsFunc(b.out, func(e *edge) bool { return e.Original && e.to != nil })
+		if slices.ContainsFunc(b.out, func(e *edge) bool { return e.Original }) {
+			b.store = r.stores.add(&b.reread)
+		}
 		return nil
 	}
 	schema, err := records.NewSchema(b.Fields, b.Use, true)

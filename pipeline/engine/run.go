@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/running"
 	"github.com/runink/runink/internal/seal"
@@ -93,10 +92,12 @@ type Run struct {
 	workers     []*worker
 	chunks      uint64 // of the trunks that have run
 
-	spools  map[*edge]*spool // edges from other slices
-	files   sourceFiles
-	layouts layouts
-	counts  counters
+	spools    map[*edge]*spool // edges from other slices
+	borrowers map[*edge]*borrower
+	stores    recordStores
+	files     sourceFiles
+	layouts   layouts
+	counts    counters
 }
 
 // askingWorkers is the least number of workers of a slice that asks a model. While one waits for the last answers of its
@@ -106,7 +107,7 @@ const askingWorkers = 4
 // New prepares a slice: it binds its steps and formats, checks that inputs, outputs and edges
 // are complete, and writes the headers of outputs. Nothing is read yet.
 func New(job Job) (*Run, error) {
-	r := &Run{job: job, blockNumber: map[string]int{}, spools: map[*edge]*spool{}}
+	r := &Run{job: job, blockNumber: map[string]int{}, spools: map[*edge]*spool{}, borrowers: map[*edge]*borrower{}}
 	s, err := planner.Prepare(setupOf(job.Plan, job.Env), job.Slice, job.Program.bind, planFiles{job.Program, job.Inputs})
 	if bad, ok := errors.AsType[*planner.BlockError](err); ok {
 		return nil, r.blockError(&block{Block: &planner.Block{Block: bad.Block}}, bad.Err)
@@ -188,6 +189,8 @@ func (r *Run) makeExit(s exitSpec) (exit, error) {
 			x.to = e.cut
 		} else if x.to = r.job.Send[e.ID]; x.to == nil {
 			return nil, errNoWriter("outgoing edge", e.From+" to "+e.To)
+		} else if to, ok := x.to.(hearer); ok && e.Original {
+			x.lender = newLender(to, h)
 		}
 		return x, nil
 	}
@@ -221,25 +224,16 @@ func (r *Run) Counts() map[string]Count { return r.counts.snapshot() }
 func (r *Run) Run(ctx context.Context) (*Outcome, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
-	for _, e := range r.g.edges {
-		if e.from != nil {
-			continue
-		}
-		s := newSpool(r.job.Scratch)
-		r.spools[e] = s
-		wg.Go(func() {
-			if err := r.receive(ctx, e, s); err != nil {
-				s.fail(err)
-				cancel(err)
-			}
-		})
-	}
+	r.startEdges(ctx, &wg, cancel)
 	err := r.runTrunks(ctx)
 	if err == nil {
 		err = eachExit(r, (*fileExit).end)
 	}
 	if err == nil {
 		err = r.countKeys()
+	}
+	if err == nil {
+		err = r.endLoans(ctx)
 	}
 	cancel(err)
 	wg.Wait()
@@ -340,50 +334,6 @@ func eachExit[X exit](r *Run, do func(X) error) error {
 		}
 	}
 	return nil
-}
-
-// receive moves frames from a peer to the spool, checks the fence and the number of rows.
-func (r *Run) receive(ctx context.Context, e *edge, s *spool) error {
-	const op = "receive edge"
-	in := r.job.Receive[e.ID]
-	name := e.From + " to " + e.To
-	rows, schema := int64(0), r.schemaHash(e)
-	for {
-		f, err := in.Recv(ctx)
-		if errors.Is(err, io.EOF) {
-			return errs.E(errs.Unavailable, op, "%s: the peer closed before its end", name)
-		}
-		if err != nil {
-			return err
-		}
-		h, _, err := frame.Parse(f)
-		switch {
-		case err != nil:
-			return errs.E(errs.Corrupt, op, "%s: %w", name, err)
-		case h.Run != frame.RunHash(r.job.Run) || h.Edge != uint32(e.ID):
-			return errs.E(errs.Denied, op, "%s: a frame of another run or edge", name)
-		case h.Epoch != r.job.Epoch:
-			return errs.E(errs.Fenced, op, "%s: a frame of epoch %d, this is %d", name, h.Epoch, r.job.Epoch)
-		}
-		switch h.Kind {
-		case frame.Data:
-			if e.Schema != "" && schema != h.Schema {
-				return errs.E(errs.Corrupt, op, "%s: the peer sends another schema", name).
-					WithHint("the slices of one run must be of one bundle")
-			}
-			rows += int64(h.Rows)
-			if err := s.Send(ctx, f); err != nil {
-				return err
-			}
-		case frame.End:
-			if h.Mark != rows {
-				return errs.E(errs.Corrupt, op, "%s: %d rows arrived, %d were sent", name, rows, h.Mark)
-			}
-			return s.Close(ctx)
-		default:
-			return errs.E(errs.Unimplemented, op, "%s: frame kind %d in a bounded run", name, h.Kind)
-		}
-	}
 }
 
 func (r *Run) runTrunks(ctx context.Context) error {

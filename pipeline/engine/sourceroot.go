@@ -30,14 +30,14 @@ func (r *Run) openSplit(ctx context.Context, b *block, split Split, base int64) 
 		if err != nil {
 			return nil, err
 		}
-		return r.newColumnRoot(b, rd, split, base)
+		return r.newColumnRoot(ctx, b, rd, split, base)
 	}
 	rd, err := r.job.Inputs[b.Name].Open(ctx, split, 0)
 	if err != nil {
 		return nil, err
 	}
 	if columns {
-		return r.newColumnRoot(b, rd, split, base)
+		return r.newColumnRoot(ctx, b, rd, split, base)
 	}
 	s := &sourceRoot{r: r, b: b, rd: rd}
 	if err := s.open(split.Path, base); err != nil {

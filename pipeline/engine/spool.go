@@ -32,7 +32,6 @@ type spool struct {
 	rd, wr int64
 	active bool
 	closed bool
-	err    error
 }
 
 // newSpool makes a spool; space is nil where there is no disk.
@@ -50,8 +49,6 @@ func (s *spool) Send(ctx context.Context, f []byte) error {
 	defer s.mu.Unlock()
 	for {
 		switch {
-		case s.err != nil:
-			return s.err
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case s.wr == s.rd && (s.bytes+len(f) <= spoolMemory || len(s.mem) == 0):
@@ -95,16 +92,6 @@ func (s *spool) Close(context.Context) error {
 	return nil
 }
 
-// fail ends the queue with an error that reader and producer get at once.
-func (s *spool) fail(err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.err == nil {
-		s.err = err
-	}
-	s.cond.Broadcast()
-}
-
 // activate tells that the reader has started.
 func (s *spool) activate() {
 	s.mu.Lock()
@@ -127,8 +114,6 @@ func (s *spool) Recv(ctx context.Context) ([]byte, error) {
 	defer s.mu.Unlock()
 	for {
 		switch {
-		case s.err != nil:
-			return nil, s.err
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
 		case len(s.mem) > 0:

@@ -240,12 +240,19 @@ func (f *frameRoot) load(w *worker, c chunk) error {
 		return f.loadRejects(w, cols)
 	}
 	b, from := &w.received, &w.origins
-	from.Source, from.Split, from.Seq, from.Original, from.Lasting = f.e.From, int(h.Split&0xffff), h.Seq, nil, false
+	from.Source, from.Split, from.Seq, from.Original, from.Store = f.e.From, int(h.Split&0xffff), h.Seq, nil, int(h.Mark)
 	if src := f.r.job.Plan.Numbered(int(h.Split >> 16)); src != nil {
 		from.Source = src.Name
 	}
-	if source := f.r.g.byName[from.Source]; f.e.cut != nil && source != nil && source.columnar != nil && h.Flags&frame.HasRaw == 0 {
-		from.Original, from.Lasting = source.reread.original, true
+	if from.Store != 0 {
+		if f.e.cut == nil {
+			from.Store = f.r.borrowers[f.e].store(h.Mark)
+		}
+		store, err := f.r.stores.get(from.Store)
+		if err != nil {
+			return err
+		}
+		from.Original = store.original
 	}
 	f.codec.Read(cols, b, len(f.e.Use))
 	offsets, originals := &w.offsets, &w.originals

@@ -32,8 +32,8 @@ type Origins struct {
 	First int64
 	// Original appends the content of a record without bytes in Raw. It may be nil.
 	Original func(dst []byte, o sdk.Origin) ([]byte, error)
-	// Lasting says that Original works by the offset alone until the slice ends.
-	Lasting bool
+	// Store is not 0 if Original works by the offset alone until the slice ends. It is the engine's number for those records.
+	Store int
 }
 
 // Origin returns the origin of a row. Without a place in a source, Pos is the number of its record.
@@ -69,7 +69,7 @@ func (b *Batch) Detach(offsets, originals *Vector, wanted bool) (err error) {
 	clear(originals.N)
 	for i := range b.Len {
 		o := b.Origin(i)
-		if offsets.N[i] = o.Offset; !wanted || o.Len == 0 && b.From.Lasting {
+		if offsets.N[i] = o.Offset; !wanted || o.Len == 0 && b.From.Store != 0 {
 			continue
 		}
 		at := len(originals.Data)

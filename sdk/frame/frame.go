@@ -47,7 +47,12 @@ const (
 	Barrier   Kind = 2 // checkpoint barrier; Mark is its number
 	Watermark Kind = 3 // Mark is Unix nanoseconds
 	End       Kind = 4 // nothing follows; Mark is the number of rows sent
+	Records   Kind = 5 // original records that the receiver has asked for; Seq is the number of its request
+	Last      Kind = 6 // only Records and the End follow; Mark is the number of rows sent
 )
+
+// Back is a message from the receiver of an edge to its sender. On the wire it is four little-endian words.
+type Back [4]uint64
 
 // Flags of data frames.
 const (
@@ -137,11 +142,11 @@ func ParseHeader(b []byte) (Header, error) {
 		Mark: int64(le.Uint64(b[40:])), Epoch: le.Uint64(b[48:]), Run: le.Uint32(b[56:]), Edge: le.Uint32(b[60:]),
 	}
 	switch {
-	case h.Kind < Data || h.Kind > End:
+	case h.Kind < Data || h.Kind > Last:
 		return h, fmt.Errorf("%w: kind %d", ErrMalformed, h.Kind)
 	case h.Body > MaxBody:
 		return h, fmt.Errorf("%w: body of %d bytes", ErrMalformed, h.Body)
-	case h.Kind != Data && (h.Body != 0 || h.Rows != 0):
+	case h.Kind != Data && (h.Body != 0 && h.Kind != Records || h.Rows != 0):
 		return h, fmt.Errorf("%w: kind %d with a body", ErrMalformed, h.Kind)
 	case h.Flags&^(HasOrigins|HasRaw) != 0 || h.Flags&(HasOrigins|HasRaw) == HasRaw:
 		return h, fmt.Errorf("%w: flags %#x", ErrMalformed, h.Flags)

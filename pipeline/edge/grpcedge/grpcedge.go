@@ -14,6 +14,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -28,6 +29,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
@@ -54,6 +56,8 @@ const (
 	pingPatience = 10 * time.Second
 	// maxBatch is how many bytes of small frames go into one message.
 	maxBatch = 512 << 10
+	// tellsHeader says that the consumer can send messages back, which that of an older release cannot.
+	tellsHeader = "runink-tells"
 )
 
 // codec passes frames through: *[]byte when receiving, [][]byte when sending.
@@ -166,6 +170,9 @@ type incoming struct {
 	whole  atomic.Bool   // the end frame has arrived: only the answer to it is left
 	end    chan struct{} // closed when the producer's stream is over
 	err    error         // why, set before end is closed
+
+	sending sync.Mutex
+	stream  grpc.ServerStream // set before the first frame
 }
 
 // Listen implements edge.Network.
@@ -252,9 +259,13 @@ func (l *listener) carry(s grpc.ServerStream) error {
 	if err != nil {
 		l.refuse(err)
 	}
+	if serr := s.SetHeader(metadata.Pairs(tellsHeader, "1")); serr != nil {
+		return serr
+	}
 	if serr := s.SendMsg([][]byte{{edge.Answer(err)}}); serr != nil || err != nil {
 		return serr
 	}
+	in.stream = s
 	err = in.receive(s)
 	in.err = err
 	close(in.end)
@@ -314,10 +325,28 @@ func (in *incoming) receive(s grpc.ServerStream) error {
 				return s.Context().Err()
 			}
 			if h.Kind == frame.End {
-				return s.SendMsg([][]byte{{edge.Answer(nil)}})
+				return in.send([]byte{edge.Answer(nil)})
 			}
 		}
 	}
+}
+
+func (in *incoming) send(msg []byte) error {
+	in.sending.Lock()
+	defer in.sending.Unlock()
+	return in.stream.SendMsg([][]byte{msg})
+}
+
+// Tell sends a message to the producer. It can be called concurrently, from the first frame until the End.
+func (in *incoming) Tell(_ context.Context, m frame.Back) error {
+	msg, err := binary.Append(nil, binary.LittleEndian, &m)
+	if err == nil {
+		err = in.send(msg)
+	}
+	if err != nil {
+		return errs.E(errs.Unavailable, "receive on "+in.want.Hello.String(), "%w", err).WithHint(unreachable)
+	}
+	return nil
 }
 
 // Receiver implements edge.Listener.
@@ -356,6 +385,33 @@ type producer struct {
 	hello  edge.Hello
 	cancel context.CancelFunc
 	done   chan struct{}
+
+	receiving sync.Mutex
+	tells     bool // the consumer can send messages back
+}
+
+// hearing is a producer whose consumer can send messages back.
+type hearing struct{ *producer }
+
+// Hear returns the next message of the consumer. It must have returned before Close is called.
+func (p hearing) Hear(ctx context.Context) (m frame.Back, err error) {
+	stop := context.AfterFunc(ctx, p.cancel)
+	defer stop()
+	msg, err := p.receive()
+	if err == nil {
+		_, err = binary.Decode(msg, binary.LittleEndian, &m)
+	}
+	if err != nil {
+		return m, p.fail(err)
+	}
+	return m, nil
+}
+
+func (p *producer) receive() (msg []byte, err error) {
+	p.receiving.Lock()
+	defer p.receiving.Unlock()
+	err = p.stream.RecvMsg(&msg)
+	return msg, err
 }
 
 // Dial implements edge.Network.
@@ -408,6 +464,9 @@ func (Network) Dial(ctx, connect context.Context, addr string, id edge.TLS, self
 		defer close(p.done)
 		p.write()
 	}()
+	if p.tells {
+		return hearing{p}, nil
+	}
 	return p, nil
 }
 
@@ -428,6 +487,11 @@ func (p *producer) open(ctx context.Context) error {
 	if len(answer) != 1 {
 		return errs.E(errs.Corrupt, "open edge", "answer of %d bytes", len(answer))
 	}
+	header, err := s.Header()
+	if err != nil {
+		return p.fail(err)
+	}
+	p.tells = len(header.Get(tellsHeader)) > 0
 	return edge.ErrOf(answer[0], p.hello)
 }
 
@@ -451,8 +515,7 @@ func (p *producer) write() {
 				n++
 			}
 			if err := p.stream.SendMsg(fs[:n]); err != nil {
-				var discard []byte
-				if rerr := p.stream.RecvMsg(&discard); rerr != nil { // it has the real reason
+				if _, rerr := p.receive(); rerr != nil { // it has the real reason
 					err = rerr
 				}
 				p.q.Fail(p.fail(err))
@@ -474,8 +537,7 @@ func (p *producer) Close(ctx context.Context) error {
 	<-p.done
 	err := p.q.Err()
 	if err == nil {
-		var end []byte
-		if err = p.stream.RecvMsg(&end); err == nil {
+		if _, err = p.receive(); err == nil {
 			err = p.stream.CloseSend()
 		}
 		if err != nil {

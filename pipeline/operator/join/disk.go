@@ -70,8 +70,8 @@ func (d *disk) holder() operator.Push {
 			return err
 		}
 		from := vector.Origins{Source: in.From.Source, Split: in.From.Split, Seq: in.From.Seq}
-		if in.From.Lasting {
-			from.Original, from.Lasting = in.From.Original, true
+		if in.From.Store != 0 {
+			from.Original, from.Store = in.From.Original, in.From.Store
 		}
 		d.mu.Lock()
 		d.waiting = append(d.waiting, waiting{piece: piece{position, block}, from: from})

@@ -1,0 +1,325 @@
+package acceptance
+
+import (
+	"bytes"
+	"context"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/freeport"
+	"github.com/runink/runink/internal/pki"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicechan"
+	"github.com/runink/runink/pipeline/compile"
+	"github.com/runink/runink/pipeline/edge"
+	"github.com/runink/runink/pipeline/edge/grpcedge"
+	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/engine/stock"
+	"github.com/runink/runink/pipeline/scratch"
+	"github.com/runink/runink/sdk"
+	"github.com/runink/runink/sdk/frame"
+)
+
+// The first file has most rows, and there are more files than a slice keeps open.
+const (
+	originalFiles = 70
+	originalRows  = 40_000
+)
+
+func writeOriginals(t *testing.T) (dir string) {
+	t.Helper()
+	dir = t.TempDir()
+	var rows strings.Builder
+	rows.WriteString("file,n,text\n")
+	for n := range originalRows {
+		fmt.Fprintf(&rows, "%d,%d,%s\n", max(0, (n-originalRows)/10+originalFiles-1), n, strings.Repeat("wide", 50))
+	}
+	write(t, dir, "rows.csv", rows.String())
+	got := run(t, dir, `@source("file://rows.csv", on_error=fail)
+
+@sink("file://in/{file}.parquet", name="files", on_error=fail)
+`)
+	if got.err != nil {
+		t.Fatal(got.err)
+	}
+	return dir
+}
+
+// originalsPipeline rejects the rows whose n is a multiple of every, and their neighbours in later steps. With apart, the
+// steps are in three slices after the source's.
+func originalsPipeline(every int, apart bool) string {
+	dsl := strings.ReplaceAll(`@source("file://in/*.parquet", name="rows")
+
+@step("select", fields=["n"])
+
+@step("derive", name="first", a="1 % (n % EVERY)")@1
+
+@step("filter", where="n >= 0")@2
+
+@step("derive", name="second", b="1 % ((n + 1) % EVERY)")@2
+
+@step("derive", name="third", c="1 % ((n + 2) % EVERY)")@3
+
+@sink("file://out.jsonl")
+
+@dlq("file://bad.jsonl")
+`, "EVERY", fmt.Sprint(every))
+	for n := range 3 {
+		demand := ""
+		if apart {
+			demand = fmt.Sprintf(" @requires(cpu=0.%d)", n+2)
+		}
+		dsl = strings.ReplaceAll(dsl, fmt.Sprint("@", n+1), demand)
+	}
+	return dsl
+}
+
+// The records of a Parquet source stay in its slice. Dead letters of other slices have them all the same.
+func TestOriginalsInOtherSlices(t *testing.T) {
+	dir := writeOriginals(t)
+	for _, every := range []int{7, 9_973} {
+		whole := run(t, dir, originalsPipeline(every, false))
+		if whole.err != nil {
+			t.Fatal(whole.err)
+		}
+		want := withoutPlaces(whole.bad)
+		if len(want) < 3*(originalRows/every) || !strings.Contains(want[0], "widewide") {
+			t.Fatalf("%d dead letters, the first is %s", len(want), want[0])
+		}
+		apart := run(t, dir, originalsPipeline(every, true))
+		if apart.err != nil || !slices.Equal(apart.rows, whole.rows) || !slices.Equal(withoutPlaces(apart.bad), want) {
+			t.Errorf("a local run of slices has %d rows and %d letters, which differ: %v", len(apart.rows), len(apart.bad), apart.err)
+		}
+		for name, connect := range map[string]connectEdge{"socket": socketEdge, "grpc": grpcEdge, "older consumer": deafEdge} {
+			t.Run(fmt.Sprint(name, "/", every), func(t *testing.T) {
+				bad, sent, err := runSlices(t, dir, connect, &engine.FileSource{Path: filepath.Join(dir, "in/*.parquet"), Dir: dir})
+				if err != nil || !slices.Equal(withoutPlaces(bad), want) {
+					t.Fatalf("%d letters, which differ from the %d of one slice: %v", len(bad), len(want), err)
+				}
+				// A row has at most three numbers and its offset on each of three edges.
+				if cheap := sent < originalRows*3*32; cheap != (every > 7 && name != "older consumer") {
+					t.Errorf("the edges carried %d bytes", sent)
+				}
+			})
+		}
+		t.Run(fmt.Sprint("object store/", every), func(t *testing.T) {
+			bad, _, err := runSlices(t, dir, socketEdge, ranged{&engine.FileSource{Path: filepath.Join(dir, "in/*.parquet"), Dir: dir}})
+			if err != nil || !slices.Equal(withoutPlaces(bad), want) {
+				t.Fatalf("%d letters, which differ from the %d of one slice: %v", len(bad), len(want), err)
+			}
+		})
+	}
+}
+
+// A file that is not the one that was read gives no record: the run fails.
+func TestOriginalOfAChangedFile(t *testing.T) {
+	dir := writeOriginals(t)
+	if got := run(t, dir, originalsPipeline(7, true)); got.err != nil {
+		t.Fatal(got.err)
+	}
+	touchAtTheEnd := func(t *testing.T, h edge.Hello) (engine.Sender, engine.Receiver) {
+		s, r := socketEdge(t, h)
+		if h.Slice != "select" {
+			return s, r
+		}
+		return &heldBack{Producer: s.(*edge.Producer), before: func() {
+			if err := os.Chtimes(filepath.Join(dir, "in/9.parquet"), time.Time{}, time.Unix(1, 0)); err != nil {
+				t.Error(err)
+			}
+		}}, r
+	}
+	_, _, err := runSlices(t, dir, touchAtTheEnd, &engine.FileSource{Path: filepath.Join(dir, "in/*.parquet"), Dir: dir})
+	if errs.KindOf(err) != errs.Conflict || !strings.Contains(err.Error(), "9.parquet changed while it was read") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// heldBack keeps the latest data frame until the source has closed its files, and calls before then.
+type heldBack struct {
+	*edge.Producer
+	before func()
+	held   []byte
+}
+
+func (p *heldBack) Send(ctx context.Context, f []byte) error {
+	h, err := frame.ParseHeader(f)
+	if err != nil {
+		return err
+	}
+	switch h.Kind {
+	case frame.Data:
+		if f, p.held = p.held, f; f == nil {
+			return nil
+		}
+	case frame.Last:
+		p.before()
+		if err := p.Producer.Send(ctx, p.held); err != nil {
+			return err
+		}
+	}
+	return p.Producer.Send(ctx, f)
+}
+
+// withoutPlaces sorts dead letters, and cuts off file and offset: only the source's slice knows the names of its files.
+func withoutPlaces(letters []string) []string {
+	out := make([]string, len(letters))
+	for i, l := range letters {
+		out[i] = l[:strings.Index(l, `"source"`)] + l[strings.Index(l, `"error"`):]
+	}
+	slices.Sort(out)
+	return out
+}
+
+// ranged serves files as an object store does.
+type ranged struct{ *engine.FileSource }
+
+func (ranged) Range(_ context.Context, split engine.Split, from, length int64) (io.ReadCloser, error) {
+	b, err := os.ReadFile(split.Name)
+	if err != nil {
+		return nil, err
+	}
+	return io.NopCloser(bytes.NewReader(b[from : from+length])), nil
+}
+
+type connectEdge func(*testing.T, edge.Hello) (engine.Sender, engine.Receiver)
+
+func socketEdge(t *testing.T, h edge.Hello) (engine.Sender, engine.Receiver) {
+	t.Helper()
+	a, b := net.Pipe()
+	var (
+		p       *edge.Producer
+		openErr error
+		wg      sync.WaitGroup
+	)
+	wg.Go(func() { p, openErr = edge.Open(t.Context(), t.Context(), a, h) })
+	c, err := edge.Accept(t.Context(), b, h)
+	if wg.Wait(); err != nil || openErr != nil {
+		t.Fatal(err, openErr)
+	}
+	t.Cleanup(p.Abort)
+	return p, c
+}
+
+// deafEdge has no way back, like an edge to a node of an older release.
+func deafEdge(t *testing.T, h edge.Hello) (engine.Sender, engine.Receiver) {
+	t.Helper()
+	s, r := socketEdge(t, h)
+	return struct{ engine.Sender }{s}, struct{ engine.Receiver }{r}
+}
+
+func grpcEdge(t *testing.T, h edge.Hello) (engine.Sender, engine.Receiver) {
+	t.Helper()
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	ca, err := pki.NewSliceAuthority("test", time.Now())
+	check(err)
+	key, err := pki.NewKey()
+	check(err)
+	cert, err := ca.IssueSlice(pki.SliceID{Run: h.Run, Slice: h.Slice, Epoch: h.Epoch}, key.Public(), time.Now(), time.Hour)
+	check(err)
+	der, err := x509.MarshalPKCS8PrivateKey(key)
+	check(err)
+	id := edge.TLS{Cert: pki.EncodeCerts(cert), Key: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), CA: pki.EncodeCerts(ca.Cert())}
+	addr, err := freeport.Loopback()
+	check(err)
+	uri := slicechan.SliceURI(h.Run, h.Slice, h.Epoch)
+	l, err := grpcedge.Network{}.Listen(t.Context(), addr, id, []edge.Peer{{Hello: h, URI: uri}})
+	check(err)
+	t.Cleanup(func() { check(l.Close()) })
+	s, err := grpcedge.Network{}.Dial(t.Context(), t.Context(), addr, id, h, uri)
+	check(err)
+	return s, l.Receiver(h.Edge)
+}
+
+// counted counts the bytes of an edge, and keeps its way back.
+type counted struct {
+	engine.Receiver
+	bytes *atomic.Int64
+}
+
+func (c counted) Recv(ctx context.Context) ([]byte, error) {
+	f, err := c.Receiver.Recv(ctx)
+	c.bytes.Add(int64(len(f)))
+	return f, err
+}
+
+func (c counted) Tell(ctx context.Context, m frame.Back) error {
+	if t, ok := c.Receiver.(interface {
+		Tell(context.Context, frame.Back) error
+	}); ok {
+		return t.Tell(ctx, m)
+	}
+	return errors.ErrUnsupported
+}
+
+// runSlices runs the slices of p.dsl side by side. It returns their dead letters and the bytes on their edges, or the first error.
+func runSlices(t *testing.T, dir string, connect connectEdge, source engine.Source) (bad []string, sent int64, err error) {
+	t.Helper()
+	compiled, err := compile.Compile(t.Context(), filepath.Join(dir, "p.dsl"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := compiled.Plans[0]
+	if len(p.Slices) != 4 {
+		t.Fatalf("the plan has %d slices", len(p.Slices))
+	}
+	var onEdges atomic.Int64
+	send, receive := map[int]engine.Sender{}, map[int]engine.Receiver{}
+	for _, e := range p.Edges {
+		if e.Remote {
+			from := p.Slices[slices.IndexFunc(p.Slices, func(s plan.Slice) bool { return slices.Contains(s.Blocks, e.From) })]
+			s, r := connect(t, edge.Hello{Run: "r", Edge: e.ID, Epoch: 1, Slice: from.Name})
+			send[e.ID], receive[e.ID] = s, counted{r, &onEdges}
+		}
+	}
+	ctx, fail := context.WithCancelCause(t.Context())
+	defer fail(nil)
+	letters := make([]strings.Builder, len(p.Slices))
+	var wg sync.WaitGroup
+	for i, s := range p.Slices {
+		env, err := engine.NewEnv(p, nil, sdk.NewContext(ctx, nil, nil, nil))
+		if err != nil {
+			t.Fatal(err)
+		}
+		outputs := map[string]io.Writer{}
+		for _, b := range p.Blocks {
+			if outputs[b.Name] = io.Discard; b.Kind == plan.KindDLQ {
+				outputs[b.Name] = &letters[i]
+			}
+		}
+		r, err := engine.New(engine.Job{
+			Plan: p, Slice: s.Name, Run: "r", Epoch: 1, Program: stock.Program(), Env: env, Workers: 3, Scratch: scratch.Folder(t.TempDir()),
+			Inputs: map[string]engine.Source{"rows": source}, Outputs: outputs, Send: send, Receive: receive,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		wg.Go(func() {
+			if _, err := r.Run(ctx); err != nil {
+				fail(err)
+			}
+		})
+	}
+	wg.Wait()
+	for i := range letters {
+		bad = slices.AppendSeq(bad, strings.FieldsFuncSeq(letters[i].String(), func(r rune) bool { return r == '\n' }))
+	}
+	return bad, onEdges.Load(), context.Cause(ctx)
+}

@@ -1,0 +1,39 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/runink/runink/sdk/frame"
+)
+
+// pipe is both ends of an edge between two slices of one process.
+type pipe struct {
+	*spool
+	back chan frame.Back
+}
+
+func newPipe() pipe {
+	p := pipe{newSpool(nil), make(chan frame.Back, lentWindow)}
+	p.activate()
+	return p
+}
+
+// Tell implements teller.
+func (p pipe) Tell(ctx context.Context, m frame.Back) error {
+	select {
+	case p.back <- m:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// Hear implements hearer.
+func (p pipe) Hear(ctx context.Context) (frame.Back, error) {
+	select {
+	case m := <-p.back:
+		return m, nil
+	case <-ctx.Done():
+		return frame.Back{}, context.Cause(ctx)
+	}
+}
