@@ -111,6 +111,7 @@ func (s *scenario) notBuilt(pos plan.Pos, width int, format string, args ...any)
 func (s *scenario) resolve() {
 	s.section()
 	s.collect()
+	s.herdsOfBlocks()
 	var current *stream
 	sources := 0
 	columns, bounded := 0, s.bounded && !s.isLocal()
@@ -153,11 +154,7 @@ func (s *scenario) section() {
 		}
 		switch a.Name {
 		case "herd":
-			s.herd = arg.Value.Text
-			if slug(s.herd) != s.herd {
-				s.diags.Add(lang.CodeValue, arg.Value.Pos, arg.Value.Width(), "%q is no name of a herd", s.herd).
-					WithHint("herds are lower case letters, digits and -, at most 40: %q", slug(s.herd))
-			}
+			s.herd = s.herdName(arg.Value)
 		case "nulls":
 			if s.nulls = arg.Value.Text; s.nulls != plan.NullsSQL && s.nulls != "reject" {
 				s.diags.Add(lang.CodeValue, arg.Value.Pos, arg.Value.Width(), "the rules for nulls are sql or reject, not %q", s.nulls).

@@ -22,16 +22,15 @@ type Key struct{ Name, Doc string }
 // spec describes one annotation of the language. A key that is in `later`, or an
 // annotation that is not built, is answered with CodeNotBuilt: it is no typing error.
 type spec struct {
-	doc        string
-	head       bool     // heads a block
-	block      bool     // may stand in a block
-	section    bool     // may stand above Feature: or Scenario:
-	blockLater bool     // may stand in a block in a later version
-	built      bool     // in this version
-	pos        []Key    // positional values
-	keys       []Key    // keys that are built
-	later      []string // keys of the language that are not
-	open       bool     // takes any other key: parameters of a step
+	doc     string
+	head    bool     // heads a block
+	block   bool     // may stand in a block
+	section bool     // may stand above Feature: or Scenario:
+	built   bool     // in this version
+	pos     []Key    // positional values
+	keys    []Key    // keys that are built
+	later   []string // keys of the language that are not
+	open    bool     // takes any other key: parameters of a step
 }
 
 var (
@@ -188,7 +187,7 @@ var vocabulary = map[string]*spec{
 			{"spread", "`node`: the slice shares no node with another one of the run"},
 		},
 	},
-	"herd":   {doc: "The herd that the pipeline belongs to, whose quota and secrets it uses", blockLater: true, section: true, built: true, pos: []Key{{"name", "The name of the herd"}}},
+	"herd":   {doc: "The herd that the pipeline belongs to, whose quota and secrets it uses", block: true, section: true, built: true, pos: []Key{{"name", "The name of the herd"}}},
 	"secret": {doc: "Gives a Go step, an `@llm` step, or a source or sink with a connector, a secret of the herd", block: true, built: true, pos: []Key{{"path", "The path of the secret, such as `warehouse/password`"}}, keys: []Key{{"as", "`env:NAME` for a variable of the environment, `file`, or `auth` for a connector or a language model. Without it, the step asks for the secret by `ctx.Secret`"}}},
 	"egress": {doc: "Lets a Go step connect to a host outside the cluster, by `ctx.Dial` ([go-steps.md](../pipelines/go-steps.md#connections))", block: true, built: true, pos: []Key{{"address", "`HOST:PORT`, such as `api.example.org:443`"}}},
 	"nulls":  {doc: "Chooses what a null does in expressions ([expressions.md](../pipelines/expressions.md#nulls))", section: true, built: true, pos: []Key{{"rules", "`sql`: an operator gives a null for it, and a condition that is null does not hold. `reject` (default): it rejects the row"}}},
@@ -282,11 +281,6 @@ func CheckAnnotation(a *Annotation, where Where, diags *Diagnostics) bool {
 	if s == nil {
 		diags.Add(CodeAnnotation, a.Pos, a.Width(), "unknown annotation @%s", a.Name).
 			WithHint("%s", orElse(DidYouMean(a.Name, AnnotationNames()), "the annotations are listed in docs/reference/language.md"))
-		return false
-	}
-	if where == InBlock && s.blockLater {
-		diags.Add(CodeNotBuilt, a.Pos, a.Width(), "not built yet: @%s on a block", a.Name).
-			WithHint(notBuiltHint)
 		return false
 	}
 	if where == InBlock && !s.block {

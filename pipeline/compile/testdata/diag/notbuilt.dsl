@@ -31,7 +31,6 @@ Feature: later
     And stored
 
     @sink("kafka://user:secret@host/topic", from="f", name="k")
-    @herd("other")
     And stored
 
   Examples: agg from "testdata/x"
