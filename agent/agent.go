@@ -117,6 +117,7 @@ func (c *Config) RunsJobs() bool { return c.Jobs || c.Systems != "" }
 type Agent struct {
 	jobTools jobTools
 	roots    jobRoots
+	hardware hardware
 	nfs      volume.NFS
 	gpus     []gpu // found once, because running jobs rely on their numbers
 	gpuErr   error
@@ -197,6 +198,7 @@ func New(cfg Config) (*Agent, error) {
 		}
 		a.roots.agentDir, a.roots.unpacking = cfg.Dir, map[string]chan struct{}{}
 		a.gpus, a.gpuErr = findGPUs(cfg.Settings, os.DirFS("/"))
+		a.hardware.machine = os.DirFS("/")
 		a.health.init(hook{file: filepath.Join(cfg.Settings, system.Health)}, a.scaled(healthEvery), a.scaled(healthTimeout))
 	}
 	if err := forgetFormerBoot(cfg.Dir); err != nil {
@@ -261,6 +263,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	if a.cfg.RunsJobs() {
 		a.wg.Go(func() { a.health.watch(ctx) })
+		a.wg.Go(func() { a.hardware.watch(ctx, a.scaled(healthEvery)) })
 		a.wg.Go(func() { a.tendRoots(ctx) })
 		a.wg.Go(func() {
 			a.ports.ServeHost(ctx, func(err error) {

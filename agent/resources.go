@@ -3,6 +3,7 @@ package agent
 import (
 	"bytes"
 	"fmt"
+	"io/fs"
 	"os"
 	"runtime"
 	"strconv"
@@ -27,12 +28,12 @@ func describeNode(dir string) (*apiv1.Hello, error) {
 	if err != nil {
 		return nil, err
 	}
-	mem, err := totalMemory()
+	mem, err := totalMemory(os.DirFS("/"))
 	if err != nil {
 		return nil, err
 	}
-	var fs unix.Statfs_t
-	if err := unix.Statfs(dir, &fs); err != nil {
+	var disk unix.Statfs_t
+	if err := unix.Statfs(dir, &disk); err != nil {
 		return nil, fmt.Errorf("statfs %s: %w", dir, err)
 	}
 	return &apiv1.Hello{
@@ -40,14 +41,14 @@ func describeNode(dir string) (*apiv1.Hello, error) {
 		Capacity: &apiv1.Resources{
 			MilliCpu: int64(runtime.NumCPU())*1000 - reservedMilliCPU,
 			Memory:   mem - max(reservedMemory, nodecfg.Reserve(mem)), // the cgroup of all slices has no more
-			Disk:     int64(fs.Bavail) * fs.Bsize,
+			Disk:     int64(disk.Bavail) * disk.Bsize,
 		},
 	}, nil
 }
 
 // totalMemory reads MemTotal of proc_meminfo(5), in bytes.
-func totalMemory() (int64, error) {
-	b, err := os.ReadFile("/proc/meminfo")
+func totalMemory(machine fs.FS) (int64, error) {
+	b, err := fs.ReadFile(machine, "proc/meminfo")
 	if err != nil {
 		return 0, err
 	}

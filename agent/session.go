@@ -268,7 +268,7 @@ func (a *Agent) healthy(ctx context.Context) (*keeper.Capabilities, error) {
 	if err != nil {
 		return nil, err
 	}
-	return caps, cmp.Or(a.cfg.Health(), a.gpuErr, a.health.err(), a.checkSystems())
+	return caps, cmp.Or(a.cfg.Health(), a.gpuErr, a.hardware.err(), a.health.err(), a.checkSystems())
 }
 
 // notEnforced is what this node does not keep, by those who would.

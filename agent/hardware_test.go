@@ -1,0 +1,60 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/fstest"
+	"testing/synctest"
+	"time"
+)
+
+func TestBuiltInHealthChecks(t *testing.T) {
+	const (
+		meminfo = "proc/meminfo"
+		count   = "sys/devices/system/edac/mc/mc1/ue_count"
+		cabled  = "sys/class/infiniband/mlx5_0/ports/1/state"
+		spare   = "sys/class/infiniband/mlx5_0/ports/2/state"
+		card    = "proc/driver/nvidia/gpus/0000:3b:00.0/information"
+	)
+	well := map[string]string{
+		meminfo: "MemTotal:       8388608 kB\n", count: "0\n", cabled: "4: ACTIVE\n", spare: "1: DOWN\n",
+		card: "Model: NVIDIA H100\nDevice Minor: 0\n", "sys/bus/pci/devices/0000:3b:00.0/vendor": "0x10de\n",
+	}
+	for _, tt := range []struct{ name, file, text, want string }{
+		{"a page is taken out of use", meminfo, "MemTotal: 8388604 kB\n", "<nil>"},
+		{"memory is lost", meminfo, "MemTotal: 4194304 kB\n", "the node has 4096 MiB of memory, and had 8192"},
+		{"memory errors", count, "2\n", "the memory controller mc1 has counted uncorrected errors: 2"},
+		{"a port goes down", cabled, "2: INIT\n", "RDMA ports that were active are down: mlx5_0/1"},
+		{"a port disappears", cabled, "", "RDMA ports that were active are down: mlx5_0/1"},
+		{"a GPU disappears", card, "", "the node has 0 of its 1 GPUs"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				machine := fstest.MapFS{}
+				for file, text := range well {
+					machine[file] = &fstest.MapFile{Data: []byte(text)}
+				}
+				h := &hardware{machine: machine}
+				ctx, stop := context.WithCancel(t.Context())
+				var watching sync.WaitGroup
+				defer watching.Wait()
+				defer stop()
+				watching.Go(func() { h.watch(ctx, healthEvery) })
+				for _, step := range []struct{ text, want string }{{well[tt.file], "<nil>"}, {tt.text, tt.want}, {well[tt.file], "<nil>"}} {
+					synctest.Wait()
+					if machine[tt.file] = (&fstest.MapFile{Data: []byte(step.text)}); step.text == "" {
+						delete(machine, tt.file)
+					}
+					synctest.Wait()
+					time.Sleep(healthEvery)
+					synctest.Wait()
+					if got := fmt.Sprint(h.err()); got != step.want {
+						t.Errorf("with %q the result is %s, want %s", step.text, got, step.want)
+					}
+				}
+			})
+		})
+	}
+}
