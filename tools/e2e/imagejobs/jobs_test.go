@@ -5,6 +5,7 @@ package imagejobs
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/image"
+	"github.com/runink/runink/tools/e2e/slurmscripts"
 	"github.com/runink/runink/tools/e2e/topology"
 	"github.com/runink/runink/tools/harness"
 	"github.com/runink/runink/tools/servers"
@@ -46,7 +48,7 @@ esac
 //test:covers controlplane/services/systems internal/system agent slice image init cmd/runink/jobinit
 func TestJobsOnADisklessNode(t *testing.T) {
 	c, nfs, system := shared.Cluster(t), servers.StartNFS(t), filepath.Join(t.TempDir(), "system")
-	ctx, cancel := context.WithTimeout(t.Context(), c.Scaled(5*time.Minute))
+	ctx, cancel := context.WithTimeout(t.Context(), c.Scaled(8*time.Minute))
 	defer cancel()
 	must := func(err error) {
 		t.Helper()
@@ -62,11 +64,13 @@ func TestJobsOnADisklessNode(t *testing.T) {
 	}
 	address, err := c.Offer(nfs.Address)
 	_, port, splitErr := net.SplitHostPort(address)
-	must(errors.Join(err, splitErr, smallsystem.Make(ctx, system), os.WriteFile(system+"/etc/runink/prolog", []byte(prolog), 0o700)))
+	must(errors.Join(err, splitErr, smallsystem.Make(ctx, system)))
 	must(exec.CommandContext(ctx, "install", "-d", "-o", "2001", nfs.Folder+"/ada", nfs.Folder+"/damage").Run())
 	filer := c.Addr("n1").As4()
 	filer[3] = 1
 
+	operate("system put login --from " + system) // A control node takes no jobs of a system with hooks.
+	must(os.WriteFile(system+"/etc/runink/prolog", []byte(prolog), 0o700))
 	operate("system put debian --from " + system)
 	operate("herd put lab")
 	operate("partition put batch --nodes-with node=n4 --system debian --default --cpu-share 0.5 --memory-per-cpu 128Mi")
@@ -95,5 +99,18 @@ func TestJobsOnADisklessNode(t *testing.T) {
 	job("", `cd ../damage; sbatch -QW -o out --wrap 'cat /usr/bin/python3* >/dev/null && echo read in attempt $SLURM_RESTART_COUNT'; cat out`, `read in attempt 1`)
 	if out := operate("system list"); !regexp.MustCompile(`debian .* 1/1 +true`).MatchString(out) {
 		t.Errorf("system list prints\n%s", out)
+	}
+
+	// A job on the control node is the user's shell, so that the scripts have the whole worker.
+	must(exec.CommandContext(ctx, "cp", "-r", filepath.Join("..", "processes", "testdata", "jobs"), nfs.Folder+"/scripts").Run())
+	operate("partition put login --nodes-with node=n1 --system login --cpu-share 0.5 --memory-per-cpu 128Mi")
+	operate("partition put batch --nodes-with node=n4 --system debian --default --cpu-share 0.4 --memory-per-cpu 64Mi")
+	for i, name := range slurmscripts.Names() {
+		if name == "05-gpu" {
+			continue // The image has no drivers for GPUs.
+		}
+		line, want := slurmscripts.Case(name)
+		const shell = `unset ${!SLURM_*}; await() { until eval "$1" >/dev/null 2>&1; do sleep 1; done; }; S=/home/scripts; mkdir work%d; cd work%[1]d; echo begin; %s`
+		job("--partition login", fmt.Sprintf(shell, i, line), `(?m)^begin\n`+want+`$`)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/tools/e2e/slurmscripts"
 	"github.com/runink/runink/tools/netcluster"
 )
 
@@ -100,29 +101,6 @@ func (s *jobSite) shell(t *testing.T) func(line, want string) {
 	}
 }
 
-// slurmScripts are the scripts of testdata/jobs with their results on Slurm 22.05: the exit code of sbatch --wait, and
-// the output of a command afterwards.
-var slurmScripts = map[string]struct{ then, want string }{
-	"01-single":         {"cat *; stat -c %u:%g hello.out", `0\njob hello in work\d+\nsame directory as sbatch: yes\nhas an id\n2001:2000`},
-	"02-array":          {"cat sweep_3.out; ls | wc -l", `0\ntask 3 of 6 \(0..5\): rate 1\nids ok\n6`},
-	"03-chain":          {"await 'grep . sum.txt'; cat chain.log sum.txt; sacct -nXP --name never -o state; test ! -e never", `0\nsubmitted 4 jobs\n30\nCANCELLED`},
-	"04-ranks":          {"cat ranks.out", `0\nrank 0 of 4 step 0 threads 1\nrank 1 .*\nrank 2 .*\nrank 3 .*\n0: second\n1: second\nsrun said 9`},
-	"05-gpu":            {"cat gpu.out", `0\ndevices: 1\non node: 1\ncpus per task: 2`},
-	"06-wrap":           {"cat wrapper.out", `0\nsbatch --wait gave 0\nsbatch --wait gave 3\ncode 0\ncode 3`},
-	"07-heredoc":        {"cat generate.out", `0\nsample A as sample_A\nsample B as sample_B`},
-	"08-environment":    {"cat env.out env.err", `0\ntool 1.0\nno conda, using the system`},
-	"09-checkpoint":     {"grep -v CANCELLED checkpoint.out", `0\nstart at step 0, restart 0\nsignal, saving at step \d+\n(Terminated\n)?start at step \d+, restart 1\ndone at step 10`},
-	"10-names-and-mail": {"cat names.*.out names.*.err", `0\nto output\nfiles are named as asked\nto error`},
-	"11-exclusive":      {"tail -3 whole.out", `0\nlogin shell\nall cpus of the node\nnodes: 1`},
-	"12-export":         {"cat export.out", `0\nsample s1\nfrom the shell: yes\n2 arguments: 1=first 2=second one\nstep sees s1`},
-	"13-header":         {"cat header.out", `0\nheader\nheader\|7:00\|two words\|RUNNING`},
-	"14-crlf":           {"cat windows.out", `0\nnever runs`}, // Slurm refuses its line ends
-	"15-python":         {"cat python.out", `4\npython with 2 cpus`},
-}
-
-// patientSleep makes the first attempt of 09-checkpoint wait for its signal at step 5, however slow the machine is.
-const patientSleep = `sleep() { [ "$step$SLURM_RESTART_COUNT" != 5 ] || set 999; command sleep "$@"; }; export -f sleep; `
-
 //test:covers controlplane/services/jobs cmd/runink/jobinit cmd/runink/slurm cmd/runink/jobcall internal/job agent
 //test:covers controlplane/scheduler slice
 func TestBatchJobs(t *testing.T) {
@@ -133,12 +111,12 @@ func TestBatchJobs(t *testing.T) {
 	stubborn := s.shell(t)
 	script := func(name string) {
 		t.Run(name, func(t *testing.T) {
-			s.shell(t)(patientSleep+`FROM_SHELL=yes sbatch --wait --export=ALL,SAMPLE=s1 $S/`+name+`.sbatch first "second one" >/dev/null 2>&1; echo $?; `+slurmScripts[name].then, slurmScripts[name].want)
+			s.shell(t)(slurmscripts.Case(name))
 		})
 	}
 	script("11-exclusive")
 	stubborn(`sbatch --parsable --wrap 'trap "" TERM; touch up; sleep 999' >id; await 'ls up'; scancel $(cat id)`, "")
-	for name := range slurmScripts {
+	for _, name := range slurmscripts.Names() {
 		if name != "11-exclusive" {
 			script(name)
 		}
