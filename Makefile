@@ -116,6 +116,12 @@ qemu-cluster: ## boot NODES=3 appliance nodes in QEMU, run the example, leave th
 	mv bin/qemucluster bin/qemu-cluster
 	@exec bin/qemu-cluster up -nodes $(NODES)
 
+.PHONY: qemu-jobs
+qemu-jobs: ## give the nodes of qemu-cluster a system, and run a first batch job there; as root
+	tools/setup.sh squashfs-tools python3-minimal mawk nfs-ganesha nfs-ganesha-vfs
+	@test -x bin/qemu-cluster || $(GOBUILD) -o bin/qemu-cluster ./tools/qemucluster
+	@exec bin/qemu-cluster jobs
+
 .PHONY: qemu-down
 qemu-down: ## end the cluster that qemu-cluster left up
 	@test -x bin/qemu-cluster || $(GOBUILD) -o bin/qemu-cluster ./tools/qemucluster

@@ -3,6 +3,7 @@
 // cluster up.
 //
 //	bin/qemu-cluster up -nodes 3
+//	bin/qemu-cluster jobs
 //	bin/qemu-cluster down
 //	bin/qemu-cluster shop
 //
@@ -21,6 +22,7 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -37,7 +39,7 @@ import (
 func main() { demo.Main(run) }
 
 func run(ctx context.Context, args []string) error {
-	commands := map[string]func(context.Context, demo.Options) error{"up": up, "daemon": daemon, "down": down}
+	commands := map[string]func(context.Context, demo.Options) error{"up": up, "jobs": jobs, "daemon": daemon, "down": down}
 	if len(args) == 0 {
 		args = []string{""}
 	}
@@ -45,7 +47,7 @@ func run(ctx context.Context, args []string) error {
 		return shop(args[1:])
 	}
 	if commands[args[0]] == nil {
-		return errs.E(errs.Invalid, "", "there is no command %q", args[0]).WithHint("qemu-cluster up, qemu-cluster down or qemu-cluster shop; each has -help")
+		return errs.E(errs.Invalid, "", "there is no command %q", args[0]).WithHint("qemu-cluster up, qemu-cluster jobs, qemu-cluster down or qemu-cluster shop; each has -help")
 	}
 	o, err := demo.Parse(args[0], args[1:], os.Stdout)
 	if err != nil {
@@ -70,6 +72,10 @@ func shop(args []string) error {
 const readyMark = "READY"
 
 func pidFile(o demo.Options) string { return filepath.Join(o.Dir, "daemon.pid") }
+
+func operatorOf(o demo.Options) *operator.CLI {
+	return &operator.CLI{Bin: o.Bin, Config: filepath.Join(o.Dir, "operator", "config.json")}
+}
 
 // running returns the daemon's pid, 0 if there is none.
 func running(o demo.Options) (int, error) {
@@ -117,7 +123,7 @@ func up(ctx context.Context, o demo.Options) error {
 	user := ctx
 	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
-	cli := &operator.CLI{Bin: o.Bin, Config: filepath.Join(o.Dir, "operator", "config.json")}
+	cli := operatorOf(o)
 	stop, err := bootAndCompile(ctx, o, cli, say)
 	if err != nil {
 		return interrupted(user, o, err)
@@ -141,6 +147,7 @@ func up(ctx context.Context, o demo.Options) error {
 	if o.Example != "" {
 		fmt.Printf("  bin/runink run %s --herd %s --wait\n", o.Example, operator.Herd)
 	}
+	fmt.Println("Give its nodes a system and run a first batch job with: make qemu-jobs")
 	fmt.Println("End it with: make qemu-down")
 	return nil
 }
@@ -229,6 +236,8 @@ func startDaemon(ctx context.Context, o demo.Options, say func(string, ...any)) 
 
 // daemon owns the machines until it is told to end.
 func daemon(ctx context.Context, o demo.Options) error {
+	asked := make(chan os.Signal, 1)
+	signal.Notify(asked, nfsSignal)
 	c, err := harness.New(ctx, harness.Config{
 		Dir: o.Dir, Bin: o.Bin, Image: o.Image, Nodes: o.Nodes,
 		Progress: func(s string) { fmt.Println(s) },
@@ -247,8 +256,7 @@ func daemon(ctx context.Context, o demo.Options) error {
 		return err
 	}
 	fmt.Println(readyMark)
-	<-ctx.Done()
-	return nil
+	return serveNFS(ctx, o, c, asked)
 }
 
 func down(ctx context.Context, o demo.Options) error {

@@ -1,4 +1,4 @@
-// Package smallsystem makes a small userland for tests from this machine's Debian packages: a shell, the usual tools and
+// Package smallsystem makes a small userland for tests and examples from this machine's Debian packages: a shell, the usual tools and
 // Python. An emulated node needs minutes for each hundred megabytes.
 package smallsystem
 

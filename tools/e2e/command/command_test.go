@@ -185,7 +185,7 @@ func (d *demonstration) awaitProcesses(ctx context.Context, n int) {
 // TestUpAndDown brings a cluster up as `make qemu-cluster` does, with a worker beside the
 // control nodes, reads what that printed, and ends it, twice.
 //
-//test:covers tools/qemucluster tools/harness tools/operator qemu Makefile
+//test:covers tools/qemucluster tools/harness tools/operator tools/smallsystem qemu Makefile
 func TestUpAndDown(t *testing.T) {
 	d := newDemonstration(t)
 	b, err := d.command("up", "-nodes", "4").CombinedOutput()
@@ -200,7 +200,7 @@ func TestUpAndDown(t *testing.T) {
 		"The first rows of the result", `"origin":"JFK"`,
 		"Rejected rows, by reason", "airports  contract  1336", "flights   contract  3",
 		"Lineage", "late.jsonl  18 rows", "JoinAirport (step)  19997 rows", "airports.csv  2040 rows",
-		"Go on with:", "bin/runink node list", "make qemu-down",
+		"Go on with:", "bin/runink node list", "make qemu-jobs", "make qemu-down",
 	} {
 		i := bytes.Index(b[at:], []byte(want))
 		if i < 0 {
@@ -217,6 +217,9 @@ func TestUpAndDown(t *testing.T) {
 	}
 	if len(list.Nodes) != 4 || list.Nodes[3].Role != "worker" || list.Nodes[3].State != "ready" {
 		t.Errorf("nodes are %+v; a fourth, which only works, is expected", list.Nodes)
+	}
+	if b, err := d.command("jobs").CombinedOutput(); err != nil || !bytes.Contains(b, []byte("Python says 42")) {
+		t.Errorf("jobs: %v\n%s", err, b)
 	}
 	procs, sockets := d.mine()
 	if len(procs) < 5 {

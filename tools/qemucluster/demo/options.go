@@ -37,6 +37,7 @@ func Parse(command string, args []string, out io.Writer) (Options, error) {
 	fs.SetOutput(io.Discard) // wrong flags are told once, by main
 	fs.Usage = func() {
 		fmt.Fprintf(fs.Output(), "usage: qemu-cluster %s [flags]\n\n  qemu-cluster up -nodes 5 -example=   # machines only\n"+
+			"  qemu-cluster jobs                    # give them a system, and run a batch job\n"+
 			"  qemu-cluster down                    # end them\n  qemu-cluster shop -nodes 0           # examples/shop without machines\n\n", command)
 		fs.PrintDefaults()
 	}
