@@ -157,10 +157,14 @@ It keeps the cluster's state on the disk with serial runink-state. A machine tha
 told its disk as well: runink.install=path:/dev/sda to boot from it, too, or
 runink.state=path:/dev/sdb for the state alone.
 
-When its console shows a fingerprint:
+Or type this as root on a host under systemd that has runink:
+
+  %s
+
+When the node shows a fingerprint:
 
   runink cluster bootstrap --node n1 --address ADDRESS --fingerprint FINGERPRINT
-`, name, cfg.file(name, ""), line)
+`, name, cfg.file(name, ""), line, joinCommand(line))
 	})
 }
 

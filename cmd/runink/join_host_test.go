@@ -36,7 +36,7 @@ func TestJoinHostRefusals(t *testing.T) {
 		root bool
 	}{
 		{"no node yet", []string{"join"}, "/var/lib/runink/config.json", false},
-		{"a control node", append(good, "--role", "control+worker", "--token", "x"), "an ordinary host can only be a worker yet", true},
+		{"a control node without an agent", append(good, "--role", "control", "--token", "x"), "cannot have the role control alone", true},
 		{"another folder", append(good, "--state-dir", "/srv/runink"), "the units' state is in", true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -176,9 +176,15 @@ func (u *nodeUpgrade) well(ctx context.Context) ([]*v1.Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	list, err := u.nodes.List(ctx, &v1.ListNodesRequest{})
+	if err != nil {
+		return nil, err
+	}
+	// The offer may be the one that the control nodes get: an image, or programs where all of them are hosts.
+	forControl := u.offer.image || !slices.ContainsFunc(list.GetNodes(), func(n *v1.Node) bool { return controls(n) == 1 && isAppliance(n) })
 	has, newest := max(st.GetStateVersion(), 1), max(st.GetNewestStateVersion(), 1)
 	switch {
-	case len(st.GetUpgradeFirst()) > 0 && (has < sinceUpgrades || !u.offer.image): // an image may be for those
+	case len(st.GetUpgradeFirst()) > 0 && (has < sinceUpgrades || !forControl):
 		return nil, errs.E(errs.Conflict, opUpgrade, "control nodes run an older release or are away: %s", strings.Join(st.GetUpgradeFirst(), ", ")).
 			WithHint("upgrade or start them first (docs/operate/upgrade.md)")
 	case len(st.GetVotersAway()) > 0:
@@ -187,16 +193,12 @@ func (u *nodeUpgrade) well(ctx context.Context) ([]*v1.Node, error) {
 	case u.offer.stateVersion < has:
 		return nil, errs.E(errs.Conflict, opUpgrade, "%s understands state version %d, and the cluster has %d", u.offer.name(), u.offer.stateVersion, has).
 			WithHint("take the release of the control nodes, or a later one: `runink version` shows it")
-	case u.offer.stateVersion > newest && !u.offer.image:
+	case u.offer.stateVersion > newest && !forControl:
 		return nil, errs.E(errs.Conflict, opUpgrade, "%s understands state version %d, and control node %s only %d", u.offer.name(), u.offer.stateVersion, st.GetAnsweredBy(), newest).
 			WithHint("upgrade the control nodes first (docs/operate/upgrade.md)")
 	case has < sinceUpgrades:
 		return nil, errs.E(errs.Conflict, opUpgrade, "the cluster has state version %d, and upgrades need %d", has, sinceUpgrades).
 			WithHint("it rises when no control node holds it back with runink.stateversion (docs/operate/upgrade.md)")
-	}
-	list, err := u.nodes.List(ctx, &v1.ListNodesRequest{})
-	if err != nil {
-		return nil, err
 	}
 	for _, n := range list.GetNodes() {
 		if runsSlices(n) && !slices.Contains([]string{"ready", "draining", "drained"}, n.GetState()) {
@@ -257,11 +259,17 @@ func controls(n *v1.Node) int {
 	return 0
 }
 
+// isAppliance reports whether a node boots the image. A control node without an agent says nothing of itself, and a host
+// under systemd always has one, which names its program.
+func isAppliance(n *v1.Node) bool {
+	return n.GetImageDigest() != "" || controls(n) == 1 && n.GetProgram() == nil
+}
+
 // cannot says why a node cannot be upgraded by this command, and what to do instead; other: it gets its
 // releases in another way than the nodes that this command is for.
 func (u *nodeUpgrade) cannot(n *v1.Node) (why string, other bool) {
 	p := n.GetProgram()
-	appliance := n.GetImageDigest() != "" || n.GetRole() != string(nodecfg.RoleWorker) // a host under systemd is a worker only
+	appliance := isAppliance(n)
 	switch {
 	case appliance && !u.offer.image:
 		return imageNext, true

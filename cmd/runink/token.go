@@ -57,7 +57,7 @@ an ordinary host that node.`,
 			return emit(c, resp, func(w io.Writer) {
 				fmt.Fprintf(w, "Token %s admits node %s as %s, once, until %s.\nStart the machine with this on its kernel command line:\n\n  %s\n",
 					resp.GetId(), node, role, when(resp.GetExpires()), resp.GetCommandLine())
-				if role == string(nodecfg.RoleWorker) { // which is all that such a host can be
+				if nodecfg.Role(role).Worker() { // such a host always has an agent
 					fmt.Fprintf(w, "\nOr type this as root on a host under systemd that has runink:\n\n  %s\n", joinCommand(resp.GetCommandLine()))
 				}
 			})
@@ -82,6 +82,9 @@ func joinCommand(line string) string {
 		} else {
 			flags += " --" + key + " " + value
 		}
+	}
+	if token == "" {
+		return "runink join" + flags
 	}
 	return "RUNINK_TOKEN=" + token + " runink join" + flags
 }

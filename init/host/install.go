@@ -33,8 +33,19 @@ func Systemctl(ctx context.Context, args ...string) error {
 	return nil
 }
 
-// startNames are the units that are enabled and started; the slice comes with them.
-func startNames() []string { return []string{WatchdogUnit, KeeperUnit, AgentUnit} }
+// startNames are the units that are enabled and started, in their order; the slice comes with them.
+func (s Systemd) startNames() []string {
+	if s.Controls() {
+		return []string{ServerUnit, WatchdogUnit, KeeperUnit, AgentUnit}
+	}
+	return []string{WatchdogUnit, KeeperUnit, AgentUnit}
+}
+
+// Controls reports whether the host has the unit of a control node.
+func (s Systemd) Controls() bool {
+	_, err := os.Lstat(filepath.Join(s.Dir, ServerUnit))
+	return err == nil
+}
 
 // Install writes the units that differ from what is there, enables all and starts those that do
 // not run. It restarts nothing: a keeper takes its slices along. It returns what it changed, a
@@ -48,7 +59,7 @@ func (s Systemd) Install(ctx context.Context, units []Unit) (did []string, err e
 			return
 		}
 		if enabled {
-			err = errors.Join(err, s.Run(context.WithoutCancel(ctx), append([]string{"--quiet", "disable"}, startNames()...)...))
+			err = errors.Join(err, s.Run(context.WithoutCancel(ctx), append([]string{"--quiet", "disable"}, s.startNames()...)...))
 		}
 		for name, old := range before {
 			file := filepath.Join(s.Dir, name)
@@ -87,19 +98,19 @@ func (s Systemd) Install(ctx context.Context, units []Unit) (did []string, err e
 			return nil, errs.Wrap(op, err)
 		}
 	}
-	if err := s.Run(ctx, append([]string{"--quiet", "is-enabled"}, startNames()...)...); err != nil {
+	if err := s.Run(ctx, append([]string{"--quiet", "is-enabled"}, s.startNames()...)...); err != nil {
 		enabled = true // or a part of them
-		if err := s.Run(ctx, append([]string{"--quiet", "enable"}, startNames()...)...); err != nil {
+		if err := s.Run(ctx, append([]string{"--quiet", "enable"}, s.startNames()...)...); err != nil {
 			return nil, errs.Wrap(op, err)
 		}
-		did = append(did, "enabled "+strings.Join(startNames(), ", "))
+		did = append(did, "enabled "+strings.Join(s.startNames(), ", "))
 		// systemctl does not sync its links, and the watchdog's reboot does not either.
 		if err := fsx.SyncDir(filepath.Join(s.Dir, "multi-user.target.wants")); err != nil {
 			return nil, errs.E(errs.Unavailable, op, "%w", err)
 		}
 	}
 	// Whether they come up is not decided here: they are started again until they do.
-	if err := s.Run(ctx, append([]string{"start", "--no-block"}, startNames()...)...); err != nil {
+	if err := s.Run(ctx, append([]string{"start", "--no-block"}, s.startNames()...)...); err != nil {
 		return nil, errs.Wrap(op, err)
 	}
 	more, err := s.spareLinks(ctx)
@@ -113,15 +124,15 @@ func (s Systemd) Install(ctx context.Context, units []Unit) (did []string, err e
 }
 
 // Remove stops and removes the units: an upgrade that is under way, then the agent, which reports what is over, then the
-// keeper, which ends its slices, and the watchdog last. It returns what it removed; none: there
-// was nothing.
+// keeper, which ends its slices, the watchdog, and the server last. It returns what it
+// removed; none: there was nothing.
 func (s Systemd) Remove(ctx context.Context) (did []string, err error) {
 	const op = "remove units"
 	if did, err = s.removeNetworkFile(); err != nil {
 		return nil, err
 	}
 	var there []string
-	for _, name := range []string{TrialUnit, AgentUnit, KeeperUnit, WatchdogUnit, SliceUnit} {
+	for _, name := range []string{TrialUnit, AgentUnit, KeeperUnit, WatchdogUnit, ServerUnit, SliceUnit} {
 		switch _, err := os.Lstat(filepath.Join(s.Dir, name)); {
 		case err == nil:
 			there = append(there, name)
@@ -153,7 +164,7 @@ func (s Systemd) Remove(ctx context.Context) (did []string, err error) {
 
 // Installed reports whether the units, or a part of them, are there.
 func (s Systemd) Installed() bool {
-	for _, name := range append(startNames(), SliceUnit) {
+	for _, name := range append(s.startNames(), SliceUnit) {
 		if _, err := os.Lstat(filepath.Join(s.Dir, name)); err == nil {
 			return true
 		}

@@ -184,7 +184,7 @@ func TestUnitsAreWellFormed(t *testing.T) {
 	}
 	dir := t.TempDir()
 	args := []string{"verify", "--man=no", "--recursive-errors=no"}
-	for _, u := range Units(UnitOptions{Binary: "/bin/true", Engine: "/bin/true", TimeScale: 1}) {
+	for _, u := range Units(UnitOptions{Binary: "/bin/true", Engine: "/bin/true", Control: true, TimeScale: 1}) {
 		f := filepath.Join(dir, u.Name)
 		if err := os.WriteFile(f, []byte(u.Text), 0o644); err != nil {
 			t.Fatal(err)

@@ -16,6 +16,8 @@ const (
 	KeeperUnit   = "runink-keeper.service"
 	AgentUnit    = "runink-agent.service"
 	WatchdogUnit = "runink-watchdog.service"
+	// ServerUnit is there on a control node.
+	ServerUnit = "runink-server.service"
 	// TrialUnit is there while an upgrade is under way.
 	TrialUnit = "runink-upgrade.service"
 )
@@ -29,6 +31,7 @@ type UnitOptions struct {
 	Engine     string   // absolute path of runink-engine; runink-engine-net is beside it
 	Advertise  []string // addresses where other machines reach this one; none: its interfaces'
 	Unenforced bool     // run with what this host lacks
+	Control    bool     // the host runs a replica of the control plane
 	TimeScale  float64
 }
 
@@ -49,7 +52,7 @@ func Units(o UnitOptions) []Unit {
 		advertise = " --advertise " + quote(strings.Join(o.Advertise, ","))
 	}
 	bin := quote(o.Binary)
-	return []Unit{
+	units := []Unit{
 		{SliceUnit, `# Written by "runink join"; "runink leave" removes it.
 [Unit]
 Description=Runink node
@@ -128,6 +131,29 @@ MemoryMin=192M
 WantedBy=multi-user.target
 `, KeeperUnit, bin, nodecfg.HostConfig, quote(o.Engine), advertise, unenforced, SliceUnit, scaled(20*time.Second))},
 	}
+	if !o.Control {
+		return units
+	}
+	return append(units, Unit{ServerUnit, fmt.Sprintf(`# Written by "runink join"; "runink leave" removes it.
+[Unit]
+Description=Runink server: this node's replica of the control plane
+Wants=network-online.target
+After=network-online.target
+# So it stops after the agent, which reports to it.
+Before=%s
+StartLimitIntervalSec=0
+
+[Service]
+ExecStart=%s server --host --config %s --engine %s%s
+Slice=%s
+Restart=always
+RestartSec=1
+TimeoutStopSec=%s
+OOMScoreAdjust=-900
+
+[Install]
+WantedBy=multi-user.target
+`, AgentUnit, bin, nodecfg.HostConfig, quote(o.Engine), advertise, SliceUnit, scaled(30*time.Second))})
 }
 
 // trialUnit decides whether the node keeps new programs. It runs the old one, which is known to work, and

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -304,7 +305,7 @@ func (r *Replacer) trial(ctx context.Context) (why string, err error) {
 
 // unitsRun says which of the node's units does not run; "" if all do.
 func (r *Replacer) unitsRun(ctx context.Context) string {
-	for _, name := range startNames() {
+	for _, name := range r.Systemd.startNames() {
 		if err := r.Systemd.Run(ctx, "--quiet", "is-active", name); err != nil {
 			return name + " does not run"
 		}
@@ -316,7 +317,7 @@ func (r *Replacer) unitsRun(ctx context.Context) string {
 func (r *Replacer) restart(ctx context.Context, replace func() error) error {
 	const op = "restart the node"
 	ctx = context.WithoutCancel(ctx) // whoever stops this would leave a node without its units
-	for _, name := range []string{AgentUnit, KeeperUnit, WatchdogUnit} {
+	for _, name := range slices.Backward(r.Systemd.startNames()) {
 		if err := r.Systemd.Run(ctx, "stop", name); err != nil {
 			return errs.Wrap(op, err)
 		}
@@ -330,7 +331,7 @@ func (r *Replacer) restart(ctx context.Context, replace func() error) error {
 		err = errors.Join(err, errs.E(errs.Unavailable, op, "%w", rerr))
 	}
 	// Also after an error: some programs are better than none.
-	return errors.Join(err, errs.Wrap(op, r.Systemd.Run(ctx, append([]string{"start", "--no-block"}, startNames()...)...)))
+	return errors.Join(err, errs.Wrap(op, r.Systemd.Run(ctx, append([]string{"start", "--no-block"}, r.Systemd.startNames()...)...)))
 }
 
 // over removes the trial unit.

@@ -31,8 +31,9 @@ are flags.
 
 On an ordinary host it runs as root, looks first whether the host can keep a node's promises,
 and refuses, with nothing changed, if not. Then it joins, and installs and starts systemd's
-units for agent, keeper and watchdog. It may be run again: without flags it takes what it was
-told before, and only does what is missing. ` + "`runink leave`" + ` undoes it.
+units for agent, keeper and watchdog, and with --role control+worker for a server. The first node
+of a cluster has --operator in place of a token. It may be run again: without flags it takes what
+it was told before, and only does what is missing. ` + "`runink leave`" + ` undoes it.
 
 On a machine that is a node already it renews the certificate if that is due.`,
 		Example: `  RUNINK_TOKEN=rt_… runink join --cluster prod --node n4 --role worker \

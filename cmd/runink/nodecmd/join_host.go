@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -37,8 +38,8 @@ func (h *hostFlags) add(c *cobra.Command) {
 }
 
 // options are what the units need to know. The programs are checked: root will run them.
-func (h *hostFlags) options(f *nodeFlags, timeScale float64) (host.UnitOptions, error) {
-	o := host.UnitOptions{Advertise: f.advertise, Unenforced: h.unenforced, TimeScale: timeScale}
+func (h *hostFlags) options(f *nodeFlags, role nodecfg.Role, timeScale float64) (host.UnitOptions, error) {
+	o := host.UnitOptions{Advertise: f.advertise, Unenforced: h.unenforced, Control: role.Control(), TimeScale: timeScale}
 	self, err := os.Executable()
 	if err == nil {
 		o.Binary, err = filepath.EvalSymlinks(self)
@@ -98,7 +99,11 @@ func (h *hostFlags) print(c *cobra.Command, f *nodeFlags) error {
 	case err != nil:
 		return err
 	}
-	o, err := h.options(f, f.cfg.TimeScale)
+	role := nodecfg.Role(f.role)
+	if !c.Flags().Changed("role") && Systemd().Controls() {
+		role = nodecfg.RoleControl
+	}
+	o, err := h.options(f, role, f.cfg.TimeScale)
 	if err != nil {
 		return err
 	}
@@ -122,9 +127,9 @@ func joinHost(c *cobra.Command, f *nodeFlags, h *hostFlags) error {
 	if os.Geteuid() != 0 {
 		return errs.E(errs.Denied, op, "this user is not root").WithHint("sudo --preserve-env=RUNINK_TOKEN runink join …; only the certificate, without the node's processes: --units=false")
 	}
-	if cfg.Role != nodecfg.RoleWorker {
-		return errs.E(errs.Unimplemented, op, "an ordinary host can only be a worker yet, and its role is %s", cfg.Role).WithField("--role").
-			WithHint("control nodes boot the appliance image (docs/operate/boot.md)")
+	if !cfg.Role.Worker() {
+		return errs.E(errs.Invalid, op, "an ordinary host cannot have the role %s alone, because its agent upgrades it", cfg.Role).WithField("--role").
+			WithHint("use --role control+worker, and `runink node drain` to keep work off it")
 	}
 	if f.state != nodecfg.StateDir {
 		return errs.E(errs.Invalid, op, "the units' state is in %s", nodecfg.StateDir).WithField("--state-dir").WithHint("leave it out, or make %s a mount", nodecfg.StateDir)
@@ -132,7 +137,7 @@ func joinHost(c *cobra.Command, f *nodeFlags, h *hostFlags) error {
 	if err := h.recall(c, f, nodecfg.HostJoinFile); err != nil {
 		return err
 	}
-	o, err := h.options(f, cfg.TimeScale)
+	o, err := h.options(f, cfg.Role, cfg.TimeScale)
 	if err != nil {
 		return err
 	}
@@ -140,7 +145,9 @@ func joinHost(c *cobra.Command, f *nodeFlags, h *hostFlags) error {
 		return err
 	}
 	// From here on something is changed.
-	if err := joined(c, f, cfg); err != nil {
+	err = joined(c, f, cfg)
+	founds := errors.Is(err, apiclient.ErrAwaitsBootstrap)
+	if err != nil && !founds {
 		return err
 	}
 	// This host is a node by now, and keeps its key whatever fails: the next call goes on.
@@ -162,7 +169,29 @@ func joinHost(c *cobra.Command, f *nodeFlags, h *hostFlags) error {
 	for _, l := range host.Flags("/", host.ClockKept()) {
 		fmt.Fprintf(out, "not enforced: %s\n  to mend it: %s\n", l.Sentence, l.Hint)
 	}
-	return awaitAgent(c.Context(), out, cfg)
+	if founds {
+		return awaitOperator(c.Context(), out, cfg, f.addresses(slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))))
+	}
+	if _, err := awaitState(c.Context(), cfg, "agent", func(s nodecfg.Status) bool { return s.State == nodecfg.StateReady }); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "node %s is ready\n", cfg.Node)
+	return nil
+}
+
+// awaitOperator waits until the server of a cluster's first node listens, and prints the command that founds the cluster.
+func awaitOperator(ctx context.Context, out io.Writer, cfg nodecfg.Config, addresses []netip.Addr) error {
+	s, err := awaitState(ctx, cfg, "server", func(s nodecfg.Status) bool { return s.State == nodecfg.StateWaiting })
+	if err != nil {
+		return err
+	}
+	address := "ADDRESS"
+	if len(addresses) > 0 {
+		address = addresses[0].String()
+	}
+	fmt.Fprintf(out, "node %s waits for its operator. Where `runink cluster init` was typed, found the cluster with:\n\n  runink cluster bootstrap --node %[1]s --address %s --fingerprint %s\n",
+		cfg.Node, address, s.Detail[nodecfg.DetailFingerprint])
+	return nil
 }
 
 // loadHost is load on an ordinary host: without flags it is what an earlier join was told.
@@ -230,6 +259,8 @@ func joined(c *cobra.Command, f *nodeFlags, cfg nodecfg.Config) error {
 	case err == nil:
 		fmt.Fprintf(c.OutOrStdout(), "node %s is a member of cluster %s (%s), prefix %s\n", m.Node, m.Cluster, m.ClusterID, m.Prefix)
 		return nil
+	case errors.Is(err, apiclient.ErrAwaitsBootstrap):
+		return err
 	case errors.Is(err, errs.Unavailable), errors.Is(err, errs.Timeout), c.Context().Err() != nil:
 		// The token may have been burned for this key: the same key gets the same answer again.
 		if _, kerr := os.Stat(o.NodeDir.Path("key.pem")); kerr == nil {
@@ -242,27 +273,26 @@ func joined(c *cobra.Command, f *nodeFlags, cfg nodecfg.Config) error {
 // readyPatience bounds how long join waits for the node to be ready, before the time scale.
 const readyPatience = 60 * time.Second
 
-// awaitAgent waits for what the agent says of itself.
-func awaitAgent(ctx context.Context, out io.Writer, cfg nodecfg.Config) error {
+// awaitState waits until what a component says of itself is as wanted.
+func awaitState(ctx context.Context, cfg nodecfg.Config, component string, wanted func(nodecfg.Status) bool) (nodecfg.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(cfg.TimeScale*float64(readyPatience)))
 	defer cancel()
 	last := "it has not said anything yet"
 	for {
-		s, err := nodecfg.ReadStatus(nodecfg.StatusDir, "agent")
+		s, err := nodecfg.ReadStatus(nodecfg.StatusDir, component)
 		switch {
-		case err == nil && s.State == nodecfg.StateReady:
-			fmt.Fprintf(out, "node %s is ready\n", cfg.Node)
-			return nil
+		case err == nil && wanted(s):
+			return s, nil
 		case err == nil:
 			last = string(s.State) + ", " + s.Message
 		case !errors.Is(err, errs.NotFound):
-			return err
+			return s, err
 		}
 		select {
 		case <-time.After(200 * time.Millisecond):
 		case <-ctx.Done():
-			return errs.E(errs.Timeout, "join", "the units are installed and started, and the agent is not ready: %s", last).
-				WithHint("it goes on trying: systemctl status runink-agent runink-keeper runink-watchdog")
+			return s, errs.E(errs.Timeout, "join", "the units are installed and started, and the %s is not ready: %s", component, last).
+				WithHint("it goes on trying: systemctl status 'runink-*'")
 		}
 	}
 }

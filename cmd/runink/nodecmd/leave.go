@@ -31,7 +31,7 @@ func newLeaveCmd() *cobra.Command {
 firewall table. What the node is stays in ` + nodecfg.StateDir + `, so that it can join again without
 a token; --purge removes that, too. The cluster forgets a node by ` + "`runink node remove NAME`" + `.
 
-It refuses while slices run here: drain the node first.`,
+It refuses while slices run here: drain the node first. A control node leaves only with --force.`,
 		Example: "  runink leave\n  runink leave --purge",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -50,6 +50,10 @@ It refuses while slices run here: drain the node first.`,
 				return err
 			} else if busy && !force {
 				return errs.E(errs.Conflict, op, "slices run on this host").WithHint("`runink node drain NAME --reason …` and wait, or --force ends them; the control plane places them elsewhere")
+			}
+			if !force && (Systemd().Controls() || purge && exists(nodecfg.BarnDir)) {
+				return errs.E(errs.Conflict, op, "this host holds a replica of the cluster's state, and the cluster may need its vote").
+					WithHint("`runink node remove NAME` first, or for the last control node `runink cluster backup FILE`; then add --force")
 			}
 			did, err := Systemd().Remove(c.Context())
 			for _, line := range did {
@@ -81,7 +85,7 @@ It refuses while slices run here: drain the node first.`,
 			return nil
 		},
 	}
-	c.Flags().BoolVar(&force, "force", false, "end the slices that run here")
+	c.Flags().BoolVar(&force, "force", false, "end the slices that run here, and leave as a control node")
 	c.Flags().BoolVar(&purge, "purge", false, "remove key, certificate, caches and logs of the node, too")
 	return c
 }

@@ -1,6 +1,7 @@
 package nodecmd
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/runink/runink/controlplane/apiserver"
+	"github.com/runink/runink/init/host"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/heap"
 	"github.com/runink/runink/internal/nodecfg"
@@ -20,7 +22,8 @@ import (
 
 func newServerCmd() *cobra.Command {
 	var f nodeFlags
-	var oneNode bool
+	var oneNode, onHost bool
+	var engine string
 	c := &cobra.Command{
 		Use:   "server",
 		Short: "Run a control-plane replica (started by PID 1 or systemd)",
@@ -46,9 +49,11 @@ func newServerCmd() *cobra.Command {
 				KEKFile: f.path(nodecfg.KEKFile), Listen: f.listen, RaftListen: f.raftPort,
 				Addresses:  func() []netip.Addr { return f.addresses(log) },
 				Extensions: []apiserver.Extension{apiserver.Pipelines(apiserver.PipelineOptions{OneNode: oneNode})}, Status: tell, Log: log,
-				Image: imageInfo(log).Version, Engine: nodecfg.NetEngine(EngineOf(self)),
+				Image: imageInfo(log).Version, Engine: nodecfg.NetEngine(cmp.Or(engine, EngineOf(self))),
 			}
-			if appliance {
+			if onHost {
+				o.ClockConfirmed = host.ClockKept
+			} else if appliance {
 				clock := nodeclock.OfNode()
 				o.SetClock, o.CertificateTime = setClock(nodeclock.Operator, true), clock.CertificateClock()
 				o.ClusterTime, o.ClockConfirmed = clusterTime(log), clock.Confirmed
@@ -66,6 +71,8 @@ func newServerCmd() *cobra.Command {
 	}
 	f.add(c)
 	c.Flags().BoolVar(&oneNode, "one-node", false, "the cluster is this node alone, for development: slices that ask for a node of their own share it, and their runs say so")
+	c.Flags().BoolVar(&onHost, "host", false, "this is an ordinary host, whose clock is not ours to set")
+	c.Flags().StringVar(&engine, "engine", "", "stock engine, with FILE-net beside it; default: the one that came with this program")
 	c.AddCommand(newRecoverKEKCmd())
 	return c
 }

@@ -1,0 +1,61 @@
+//go:build cluster
+
+package systemd
+
+import (
+	"context"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+// A host founds a cluster by the commands that the one before prints, and runs a job. Then it becomes a control node of a
+// cluster of an appliance, and is upgraded.
+//
+//test:covers init/host cmd/runink/nodecmd cmd/runink/node_upgrade.go cmd/runink/cluster.go cmd/runink/token.go
+func TestHostAsControlNode(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
+	defer cancel()
+	s := newSite(ctx, t, 2<<30, "", debian)
+	s.sh.up(ctx, t)
+	typed := func(line, want string) string {
+		t.Helper()
+		out := s.sh.run(ctx, t, "export HOME=/root; "+line)
+		found := regexp.MustCompile(want).FindString(out)
+		if found == "" {
+			t.Fatalf("%s\nprints no %q:\n%s", line, want, out)
+		}
+		return found
+	}
+	joining := typed("runink cluster init lab --timescale 3", `runink join .*`)
+	typed(typed(joining, `runink cluster bootstrap .*`), `lab`)
+	typed("runink join", `the units are installed already(.*\n)*node n1 is ready`)
+	const site = `runink node label n1 pool=batch; runink partition put batch --nodes-with pool=batch --default; runink herd put lab
+		install -d -o 2001 /home/ada; runink mount put home --at /home; runink user put ada --uid 2001 --gid 2000 --herds lab --logins operator:operator
+		`
+	const job = `runink run --herd lab --wait --mem 128Mi --chdir /home/ada -- sh -c 'echo $(id -un) on $(hostname)'`
+	typed(site+job, `ada on n1`)
+	typed("systemctl restart runink-server; until runink herd list; do sleep 1; done; "+job, `ada on n1`)
+
+	if status, out := s.sh.try(ctx, t, "runink leave --purge"); status == 0 || !strings.Contains(out, "holds a replica of the cluster's state") {
+		t.Fatalf("the last control node leaves without --force: status %d\n%s", status, out)
+	}
+	typed("runink leave --purge --force", `stopped and removed runink-server.service`)
+	if left := s.sh.run(ctx, t, traces); left != "" {
+		t.Fatalf("left behind:\n%s", left)
+	}
+
+	token, err := s.CLI.Run(ctx, "token", "create", "--node", debian, "--role", "control+worker")
+	if err != nil {
+		t.Fatal(err)
+	}
+	typed(regexp.MustCompile(`RUNINK_TOKEN=.*`).FindString(token), `node n2 is ready`)
+	for status := (struct{ Voters int }{}); status.Voters != 2; time.Sleep(200 * time.Millisecond) {
+		if err := s.CLI.JSON(ctx, &status, "cluster", "status"); err != nil && ctx.Err() != nil {
+			t.Fatalf("the host does not vote: %v", err)
+		}
+	}
+	upgraded(ctx, t, s)
+	typed(`cmp /proc/$(systemctl show --value --property MainPID runink-server)/exe /usr/local/bin/runink && echo same`, `same`)
+}
