@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/runink/runink/cmd/runink/jobinit"
-	"github.com/runink/runink/cmd/runink/slurm"
+	"github.com/runink/runink/agent/jobinit"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/slurm"
 )
 
 func main() {

@@ -6,7 +6,7 @@ import (
 	"context"
 	"os"
 
-	"github.com/runink/runink/cmd/runink/slurm/cmdline"
+	"github.com/runink/runink/internal/slurm/cmdline"
 )
 
 func main() {

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/cmd/runink/jobcall"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slurm/jobcall"
 )
 
 const (

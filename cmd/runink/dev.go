@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/runink/runink/cmd/runink/devnode"
 	"github.com/runink/runink/cmd/runink/nodecmd"
+	"github.com/runink/runink/init/devnode"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job/plain"
 	"github.com/runink/runink/internal/nodecfg"

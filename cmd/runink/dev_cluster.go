@@ -16,7 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/runink/runink/cmd/runink/devnode"
+	"github.com/runink/runink/init/devnode"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
 )

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/runink/runink/cmd/runink/devnode"
+	"github.com/runink/runink/init/devnode"
 	"github.com/runink/runink/internal/errs"
 )
 

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/runink/runink/cmd/runink/devnode"
+	"github.com/runink/runink/init/devnode"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
 )

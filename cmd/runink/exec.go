@@ -14,9 +14,9 @@ import (
 	"google.golang.org/grpc"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/cmd/runink/jobcall"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/slurm/jobcall"
 )
 
 // programExit ends the command with the exit code of a user's program, and without a message.

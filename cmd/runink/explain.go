@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/cmd/runink/slurm"
 	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/slurm"
 )
 
 func newExplainCmd() *cobra.Command {

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/cmd/runink/slurmconf"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slurm/slurmconf"
 )
 
 func newImportSlurmCmd() *cobra.Command {

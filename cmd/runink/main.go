@@ -13,11 +13,11 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/runink/runink/cmd/runink/jobinit"
-	"github.com/runink/runink/cmd/runink/slurm"
+	"github.com/runink/runink/agent/jobinit"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/slurm"
 )
 
 func main() {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/runink/runink/cmd/runink/simulate"
 	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/controlplane/simulate"
 	"github.com/runink/runink/internal/errs"
 )
 

@@ -67,7 +67,7 @@ func permitted(uid int, chosen []string) error {
 
 // wholeInUnit are the packages of the part unit whose tests boot machines, start a cluster's own programs or other
 // people's servers, or have replicas: their deadlines go by the clock of a busy host.
-var wholeInUnit = []string{"init", "qemu", "cmd/runink/devnode", "controlplane/apiserver", "controlplane/barn", "internal/apiclient"}
+var wholeInUnit = []string{"init", "qemu", "init/devnode", "controlplane/apiserver", "controlplane/barn", "internal/apiclient"}
 
 func isWhole(pkg string) bool {
 	return slices.Contains(wholeInUnit, pkg) || strings.HasPrefix(pkg, "cmd/runink-connect-")

@@ -45,7 +45,7 @@ case $SLURM_JOB_WORK_DIR$SLURM_RESTART_COUNT in */damage0)
 esac
 `
 
-//test:covers controlplane/services/systems internal/system agent slice image init cmd/runink/jobinit
+//test:covers controlplane/services/systems internal/system agent slice image init agent/jobinit
 func TestJobsOnADisklessNode(t *testing.T) {
 	c, nfs, system := shared.Cluster(t), servers.StartNFS(t), filepath.Join(t.TempDir(), "system")
 	ctx, cancel := context.WithTimeout(t.Context(), c.Scaled(8*time.Minute))

@@ -41,7 +41,7 @@ func installClients(t *testing.T) string {
 	return root
 }
 
-//test:covers agent netpol internal/job internal/system controlplane/services/jobs cmd/runink/jobinit cmd/runink/slurm slice/sandbox
+//test:covers agent netpol internal/job internal/system controlplane/services/jobs agent/jobinit internal/slurm slice/sandbox
 func TestRealClients(t *testing.T) {
 	root := installClients(t)
 	s := newJobSite(t.Context(), t)

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-//test:covers controlplane/services/jobs cmd/runink/jobinit cmd/runink/slurm cmd/runink/jobcall internal/job agent
-//test:covers cmd/runink/slurmconf
+//test:covers controlplane/services/jobs agent/jobinit internal/slurm internal/slurm/jobcall internal/job agent
+//test:covers internal/slurm/slurmconf
 func TestWorkflowEngines(t *testing.T) {
 	s := newJobSite(t.Context(), t)
 	// An engine's log is shown only if the engine fails. With CI, Snakemake pauses less.
@@ -59,7 +59,7 @@ func TestWorkflowEngines(t *testing.T) {
 	t.Run("a job runs by an imported configuration", s.importFromSlurm)
 }
 
-//test:covers controlplane/services/jobs cmd/runink/jobinit cmd/runink/slurm cmd/runink/jobcall internal/job agent
+//test:covers controlplane/services/jobs agent/jobinit internal/slurm internal/slurm/jobcall internal/job agent
 //test:covers controlplane/scheduler
 func TestBadDaysOfTheQueue(t *testing.T) {
 	s := newJobSite(t.Context(), t)

@@ -18,7 +18,7 @@ import (
 // get fetches a page, or prints curl's exit code. That is 7 for a connection that is refused, and 28 where a node's firewall drops it.
 const get = `get() { curl -s --connect-timeout 3 http://$1:$2/$3 || echo "failed with $?"; }; `
 
-//test:covers agent netpol controlplane/services/jobs cmd/runink/jobinit slice/sandbox
+//test:covers agent netpol controlplane/services/jobs agent/jobinit slice/sandbox
 func TestPortsOfJobs(t *testing.T) {
 	s := newJobSite(t.Context(), t)
 	s.Type("herd", "put", "other")
@@ -79,7 +79,7 @@ func TestPortsOfJobs(t *testing.T) {
 	}
 }
 
-//test:covers agent internal/job controlplane/services/jobs controlplane/scheduler cmd/runink/jobinit cmd/runink/slurm slice
+//test:covers agent internal/job controlplane/services/jobs controlplane/scheduler agent/jobinit internal/slurm slice
 func TestCoresAndAdmins(t *testing.T) {
 	s := newJobSite(t.Context(), t)
 	s.Type("partition", "put", "whole", "--nodes-with", "node=n3", "--memory-per-cpu", "64Mi", "--user-namespaces")

@@ -101,7 +101,7 @@ func (s *jobSite) shell(t *testing.T) func(line, want string) {
 	}
 }
 
-//test:covers controlplane/services/jobs cmd/runink/jobinit cmd/runink/slurm cmd/runink/jobcall internal/job agent
+//test:covers controlplane/services/jobs agent/jobinit internal/slurm internal/slurm/jobcall internal/job agent
 //test:covers controlplane/scheduler slice
 func TestBatchJobs(t *testing.T) {
 	s := newJobSite(t.Context(), t)

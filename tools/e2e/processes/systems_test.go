@@ -72,7 +72,7 @@ func TestSystemsOnHosts(t *testing.T) {
 	sh(`await 'sinfo -hRp debian -o "%D %E" | grep "3 health program: the disk is slow"'`, "")
 }
 
-//test:covers controlplane/services/jobs cmd/runink/slurm cmd/runink/jobinit slice/sandbox
+//test:covers controlplane/services/jobs internal/slurm agent/jobinit slice/sandbox
 func TestWhatUsersAndAdminsMayDo(t *testing.T) {
 	s := newJobSite(t.Context(), t)
 	sh := s.shell(t)

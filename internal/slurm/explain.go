@@ -1,0 +1,36 @@
+package slurm
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+// shownReasons bounds the nodes in an explanation. Its summary counts all of them.
+const shownReasons = 20
+
+// PrintExplanation writes why a job waits, with times in the zone of now.
+func PrintExplanation(w io.Writer, e *v1.ExplainJobResponse, now time.Time) {
+	fmt.Fprintf(w, "Why:      %s\nNeeds:    %s\n", printable(e.Summary), e.Remedy)
+	if e.ExpectedStart != nil {
+		at := e.ExpectedStart.AsTime().In(now.Location())
+		fmt.Fprintf(w, "Expected: %s, in %s\n", at.Format(cmdline.TimeLayout), max(0, at.Sub(now)).Round(time.Second))
+	} else if e.Priority != nil {
+		fmt.Fprintln(w, "Expected: unknown; it waits for work without a time limit, for a change by an operator, or behind too many jobs")
+	}
+	if p := e.Priority; p != nil {
+		fmt.Fprintf(w, "Priority: %d in tier %d = age %d + fair share %d + size %d + partition %d + QOS %d - nice %d\n",
+			p.Priority, p.Tier, p.Age, p.FairShare, p.Size, p.Partition, p.Qos, p.Nice)
+	}
+	for _, r := range e.Reasons[:min(len(e.Reasons), shownReasons)] {
+		if r.Node != "" && r.Wanted != "" {
+			fmt.Fprintf(w, "  %s: %s: wants %s; has %s\n", r.Node, r.Dimension, printable(r.Wanted), cmp.Or(r.Available, "none"))
+		} else if r.Node != "" {
+			fmt.Fprintf(w, "  %s: %s\n", r.Node, r.Dimension)
+		}
+	}
+}

@@ -1,0 +1,184 @@
+package slurm
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/notation"
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+// null is Slurm's word for a text that is not set.
+const null = "(null)"
+
+func severalElements(j *v1.Job) bool { return strings.ContainsAny(j.Indexes, ",-") }
+
+// jobID returns 12, 12_3 or 12_[4-9%2].
+func jobID(j *v1.Job) string {
+	switch {
+	case j.ArrayId == 0:
+		return decimal(j.Id)
+	case severalElements(j):
+		return decimal(j.ArrayId) + "_[" + indexText(j) + "]"
+	}
+	return decimal(j.ArrayId) + "_" + j.Indexes
+}
+
+func indexText(j *v1.Job) string {
+	if severalElements(j) && j.Spec.Throttle > 0 {
+		return j.Indexes + "%" + decimal(j.Spec.Throttle)
+	}
+	return cmp.Or(j.Indexes, "N/A")
+}
+
+// elapsed returns the seconds that the job's last attempt has run.
+func (p *process) elapsed(j *v1.Job) int64 {
+	if j.Started == nil || j.State == job.Pending {
+		return 0
+	}
+	return max(0, cmp.Or(j.Ended.GetSeconds(), p.Now.Unix())-j.Started.Seconds)
+}
+
+// expectedStart returns when a job started, the scheduler's estimate, or the job's begin time if it waits for that.
+func expectedStart(j *v1.Job) *timestamppb.Timestamp {
+	if j.Reason == "BeginTime" && j.ExpectedStart == nil {
+		return &timestamppb.Timestamp{Seconds: j.Spec.Begin}
+	}
+	return cmp.Or(j.Started, j.ExpectedStart)
+}
+
+// expectedEnd returns when a job ended, or when it reaches its time limit.
+func expectedEnd(j *v1.Job) *timestamppb.Timestamp {
+	if start := cmp.Or(j.Started, j.ExpectedStart); j.Ended == nil && start != nil && j.Spec.TimeLimitSeconds > 0 {
+		return &timestamppb.Timestamp{Seconds: start.Seconds + j.Spec.TimeLimitSeconds}
+	}
+	return j.Ended
+}
+
+func (p *process) timeText(t *timestamppb.Timestamp, unset string) string {
+	switch {
+	case t == nil:
+		return unset
+	case p.Getenv("SLURM_TIME_FORMAT") == "%s":
+		return decimal(t.Seconds)
+	}
+	return time.Unix(t.Seconds, 0).In(p.Now.Location()).Format(cmdline.TimeLayout)
+}
+
+// longDuration returns [D-]HH:MM:SS.
+func longDuration(seconds int64) string {
+	text := fmt.Sprintf("%02d:%02d:%02d", seconds%cmdline.Day/cmdline.Hour, seconds%cmdline.Hour/cmdline.Minute, seconds%cmdline.Minute)
+	if seconds >= cmdline.Day {
+		return decimal(seconds/cmdline.Day) + "-" + text
+	}
+	return text
+}
+
+// shortDuration leaves out leading zeros, down to M:SS.
+func shortDuration(seconds int64) string {
+	return strings.TrimPrefix(strings.TrimPrefix(longDuration(seconds), "00:"), "0")
+}
+
+func limitText(seconds int64, format func(int64) string) string {
+	if seconds == 0 {
+		return "UNLIMITED"
+	}
+	return format(seconds)
+}
+
+// memoryText uses the largest unit that is exact.
+func memoryText(bytes int64) string {
+	n, units := bytes>>20, "MGT"
+	for n > 0 && n%1024 == 0 && len(units) > 1 {
+		n, units = n/1024, units[1:]
+	}
+	return decimal(n) + units[:1]
+}
+
+// memoryFormat applies --noconvert and --units.
+func memoryFormat(o *options) func(int64) string {
+	unit := strings.ToUpper(o.Choice("units", "k", "m", "g", "t"))
+	if unit == "" && !o.Has("noconvert") {
+		return memoryText
+	}
+	unit = cmp.Or(unit, "M")
+	size := int64(1024) << (10 * max(0, strings.Index("KMGT", unit)))
+	return func(bytes int64) string {
+		return strings.TrimSuffix(fmt.Sprintf("%.2f", float64(bytes)/float64(size)), ".00") + unit
+	}
+}
+
+func nodeList(j *v1.Job) string {
+	if len(j.Shares) <= 1 {
+		return j.Node
+	}
+	return notation.CompressHosts(job.Nodes(j))
+}
+
+func nodeCount(j *v1.Job) int { return max(1, len(j.Shares)) }
+
+// resourceText returns what a job gets on all its nodes, in the form of Slurm's TRES.
+func resourceText(j *v1.Job, memory func(int64) string) string {
+	all := job.Total(j)
+	text := fmt.Sprintf("cpu=%d,mem=%s,node=%d", j.Cpus, memory(all.Memory), nodeCount(j))
+	for _, name := range slices.Sorted(maps.Keys(all.Named)) {
+		text += "," + resourceName(name) + "=" + decimal(all.Named[name])
+	}
+	return text
+}
+
+// resourceName turns gpu/h100 into gres/gpu:h100, and licence/matlab into license/matlab.
+func resourceName(name string) string {
+	if licence, ok := strings.CutPrefix(name, "licence/"); ok {
+		return "license/" + licence
+	}
+	return "gres/" + strings.Replace(name, "/", ":", 1)
+}
+
+// requestText returns named resources as they were asked for, such as gres:gpu:2.
+func requestText(named map[string]int64) string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(named)) {
+		parts = append(parts, strings.Replace(resourceName(name), "/", ":", 1)+":"+decimal(named[name]))
+	}
+	return cmp.Or(strings.Join(parts, ","), "N/A")
+}
+
+// exitText returns CODE:SIGNAL, with Slurm's numbers for a job that was out of memory or could not start.
+func exitText(j *v1.Job) string {
+	switch {
+	case j.State == job.OutOfMemory:
+		return "0:125"
+	case j.Reason == "JobLaunchFailure":
+		return "0:53"
+	}
+	return fmt.Sprintf("%d:%d", j.ExitCode, j.ExitSignal)
+}
+
+// dependencyText returns the dependencies of a job that is pending.
+func dependencyText(j *v1.Job) string {
+	if j.State != job.Pending || len(j.Spec.Dependencies) == 0 && !j.Spec.Singleton {
+		return null
+	}
+	var parts []string
+	for _, d := range j.Spec.Dependencies {
+		parts = append(parts, job.DependencyText(d))
+	}
+	if j.Spec.Singleton {
+		parts = append(parts, "singleton")
+	}
+	if j.Spec.AnyDependency {
+		return strings.Join(parts, "?")
+	}
+	return strings.Join(parts, ",")
+}
+
+func featureText(j *v1.Job) string { return cmp.Or(strings.Join(j.Spec.Labels, "&"), null) }

@@ -1,0 +1,245 @@
+package slurm
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/notation"
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+// accountRow is the line of a job, of its script, which Slurm calls the step batch, or of a step of srun.
+type accountRow struct {
+	*v1.Job
+	batch bool
+	step  *v1.JobStep
+}
+
+// accountRows returns the lines of one attempt of a job.
+func accountRows(j *v1.Job) []accountRow {
+	rows := []accountRow{{Job: j}}
+	if j.Started == nil || j.State == job.Pending {
+		return rows
+	}
+	if !j.Spec.Allocation {
+		rows = append(rows, accountRow{Job: j, batch: true})
+	}
+	for _, step := range j.Steps {
+		if step.Attempt == j.Restarts {
+			rows = append(rows, accountRow{Job: j, step: step})
+		}
+	}
+	return rows
+}
+
+func (r accountRow) isJob() bool { return !r.batch && r.step == nil }
+
+// of chooses by the kind of the line.
+func of[T any](r accountRow, ofJob, ofBatch, ofStep T) T {
+	switch {
+	case r.batch:
+		return ofBatch
+	case r.step != nil:
+		return ofStep
+	}
+	return ofJob
+}
+
+func (r accountRow) suffix() string { return of(r, "", ".batch", "."+decimal(r.step.GetNumber())) }
+
+// stopped reports whether the cluster or a user ended the job. Only the lines of steps show the signal then.
+func (r accountRow) stopped() bool {
+	return r.State == job.Cancelled || r.State == job.Timeout || r.State == job.NodeFail || r.State == job.Requeued || r.State == job.Preempted
+}
+
+func (r accountRow) state() string {
+	switch step := r.step; {
+	case step != nil && step.Ended == nil && r.Ended == nil:
+		return job.Running
+	case step != nil && (step.Ended == nil || step.ExitSignal != 0), r.batch && r.stopped():
+		return job.Cancelled
+	case step != nil && step.ExitCode != 0:
+		return job.Failed
+	case step != nil:
+		return job.Completed
+	case r.State == job.Completing: // Slurm's accounting has no such state, so its readers would take it for an end
+		return job.Running
+	}
+	return r.State
+}
+
+func stepExit(step *v1.JobStep) string {
+	return fmt.Sprintf("%d:%d", step.GetExitCode(), step.GetExitSignal())
+}
+
+func (r accountRow) exit() string {
+	if r.isJob() && r.stopped() {
+		return "0:0"
+	}
+	return of(r, exitText(r.Job), exitText(r.Job), stepExit(r.step))
+}
+
+// derivedExit returns the highest exit code of the job's steps.
+func (r accountRow) derivedExit() string {
+	var worst *v1.JobStep
+	for _, line := range accountRows(r.Job) {
+		if cmp.Or(line.step.GetExitCode()-worst.GetExitCode(), line.step.GetExitSignal()-worst.GetExitSignal()) > 0 {
+			worst = line.step
+		}
+	}
+	return stepExit(worst)
+}
+
+// period returns a job with the start and the end of the line. A step that was killed with its job has not reported an end.
+func (r accountRow) period() *v1.Job {
+	if r.step == nil {
+		return r.Job
+	}
+	return &v1.Job{Started: r.step.Started, Ended: cmp.Or(r.step.Ended, r.Ended)}
+}
+
+func (r accountRow) cpus() int64 {
+	first := r.Cpus
+	if len(r.Shares) > 0 {
+		first = r.Shares[0].Cpus
+	}
+	return int64(of(r, r.Cpus, first, r.step.GetCpus()))
+}
+
+// used returns what the line has consumed. Nodes measure whole jobs, so the script has the processor time that no step
+// has reported, and the peak memory of the job.
+func (r accountRow) used() *v1.Usage {
+	if !r.batch || r.Usage == nil {
+		return of(r, r.Usage, nil, r.step.GetUsage())
+	}
+	left := &v1.Usage{UserMicros: r.Usage.UserMicros, SystemMicros: r.Usage.SystemMicros, PeakMemory: r.Usage.PeakMemory}
+	for _, line := range accountRows(r.Job) {
+		left.UserMicros = max(0, left.UserMicros-line.step.GetUsage().GetUserMicros())
+		left.SystemMicros = max(0, left.SystemMicros-line.step.GetUsage().GetSystemMicros())
+	}
+	return left
+}
+
+func (r accountRow) cpuMicros() int64 {
+	used := r.used()
+	return used.GetUserMicros() + used.GetSystemMicros()
+}
+
+// cpuText returns MM:SS.mmm below an hour, as Slurm does.
+func cpuText(micros int64) string {
+	seconds := micros / 1e6
+	if micros == 0 || seconds >= cmdline.Hour {
+		return longDuration(seconds)
+	}
+	return fmt.Sprintf("%02d:%02d.%03d", seconds/cmdline.Minute, seconds%cmdline.Minute, micros%1e6/1e3)
+}
+
+// accountFields returns the fields of sacct and sstat with their default widths.
+func (p *process) accountFields(o *options) (fields []field[accountRow], widths map[string]int) {
+	widths, memory := map[string]int{}, memoryFormat(o)
+	add := func(names string, width int, text func(accountRow) string) {
+		for name := range strings.FieldsSeq(names) {
+			fields, widths[name] = append(fields, field[accountRow]{name: name, text: text}), width
+		}
+	}
+	addForJob := func(names string, width int, text func(accountRow) string) {
+		add(names, width, func(r accountRow) string {
+			if !r.isJob() {
+				return ""
+			}
+			return text(r)
+		})
+	}
+	minutes := func(seconds int64) string { return decimal(seconds / cmdline.Minute) }
+	add("JobID", -12, func(r accountRow) string { return jobID(r.Job) + r.suffix() })
+	add("JobIDRaw", -12, func(r accountRow) string { return decimal(r.Id) + r.suffix() })
+	add("JobName", 10, func(r accountRow) string { return of(r, r.Spec.Name, "batch", r.step.GetName()) })
+	addForJob("User", 9, func(r accountRow) string { return r.User })
+	addForJob("UID", 6, func(r accountRow) string { return decimal(r.Uid) })
+	add("Account", 10, func(r accountRow) string { return r.Spec.Herd })
+	add("Cluster", 10, func(accountRow) string { return p.Cluster })
+	addForJob("Partition", 10, func(r accountRow) string { return r.Spec.Partition })
+	addForJob("QOS", 10, func(r accountRow) string { return r.Spec.Qos })
+	addForJob("Reservation", 20, func(r accountRow) string { return r.Spec.Reservation })
+	add("State", 10, accountRow.state)
+	add("ExitCode", 8, accountRow.exit)
+	addForJob("DerivedExitCode", 15, accountRow.derivedExit)
+	addForJob("Reason", 22, func(r accountRow) string { return cmp.Or(r.Reason, "None") })
+	addForJob("Restarts", 8, func(r accountRow) string { return decimal(r.Restarts) })
+	add("Submit", 19, func(r accountRow) string {
+		return p.timeText(of(r, r.Submitted, r.Started, r.step.GetStarted()), "Unknown")
+	})
+	add("Eligible", 19, func(r accountRow) string {
+		return p.timeText(of(r, r.Eligible, r.Started, r.step.GetStarted()), "Unknown")
+	})
+	add("Start", 19, func(r accountRow) string { return p.timeText(r.period().Started, "Unknown") })
+	add("End", 19, func(r accountRow) string { return p.timeText(r.period().Ended, "Unknown") })
+	add("Elapsed", 10, func(r accountRow) string { return longDuration(p.elapsed(r.period())) })
+	add("ElapsedRaw", 10, func(r accountRow) string { return decimal(p.elapsed(r.period())) })
+	add("CPUTime", 10, func(r accountRow) string { return longDuration(p.elapsed(r.period()) * r.cpus()) })
+	add("CPUTimeRAW", 10, func(r accountRow) string { return decimal(p.elapsed(r.period()) * r.cpus()) })
+	addForJob("Timelimit", 10, func(r accountRow) string { return limitText(r.Spec.TimeLimitSeconds, longDuration) })
+	addForJob("TimelimitRaw", 10, func(r accountRow) string { return limitText(r.Spec.TimeLimitSeconds, minutes) })
+	add("AllocCPUS NCPUS", 10, func(r accountRow) string { return decimal(r.cpus()) })
+	add("ReqCPUS", 8, func(r accountRow) string {
+		asked := int64(max(1, r.Spec.Tasks, int32(nodeCount(r.Job))) * max(1, r.Spec.CpusPerTask))
+		return decimal(of(r, asked, r.cpus(), r.cpus()))
+	})
+	add("NNodes ReqNodes AllocNodes", 8, func(r accountRow) string { return decimal(of(r, nodeCount(r.Job), 1, len(r.stepNodes()))) })
+	add("NTasks", 8, func(r accountRow) string { return of(r, "", "1", decimal(r.step.GetTasks())) })
+	add("NodeList", 15, func(r accountRow) string {
+		return cmp.Or(of(r, nodeList(r.Job), r.Node, notation.CompressHosts(r.stepNodes())), "None assigned")
+	})
+	addForJob("ReqMem", 10, func(r accountRow) string { return memory(job.Total(r.Job).Memory) })
+	addForJob("ReqTRES", 10, func(r accountRow) string { return resourceText(r.Job, memory) })
+	add("AllocTRES", 10, func(r accountRow) string {
+		if r.Started == nil {
+			return ""
+		}
+		script := &v1.Job{Spec: &v1.JobSpec{}, Cpus: int32(r.cpus()), Memory: r.Memory, Shares: r.Shares[:min(1, len(r.Shares))]}
+		return of(r, resourceText(r.Job, memory), resourceText(script, memory), fmt.Sprintf("cpu=%d,node=%d", r.cpus(), len(r.stepNodes())))
+	})
+	add("TotalCPU", 10, func(r accountRow) string { return cpuText(r.cpuMicros()) })
+	add("UserCPU", 10, func(r accountRow) string { return cpuText(r.used().GetUserMicros()) })
+	add("SystemCPU", 10, func(r accountRow) string { return cpuText(r.used().GetSystemMicros()) })
+	add("AveCPU", 10, func(r accountRow) string {
+		each := cpuText(r.cpuMicros() / int64(max(1, r.step.GetTasks())))
+		return of(r, "", each, each)
+	})
+	add("MaxRSS", 10, func(r accountRow) string {
+		switch peak := r.used().GetPeakMemory(); {
+		case peak == 0 || r.isJob() && !o.Has("allocations"): // scripts expect it on the lines of steps
+			return ""
+		case o.Has("units"):
+			return memory(peak)
+		case o.Has("noconvert"):
+			return decimal(peak)
+		default:
+			return decimal(peak>>10) + "K"
+		}
+	})
+	addForJob("WorkDir", 20, func(r accountRow) string { return r.Spec.WorkDir })
+	addForJob("Comment", 14, func(r accountRow) string { return r.Spec.Comment })
+	addForJob("SystemComment", 15, func(r accountRow) string { return r.Message })
+	add(`AveDiskRead AveDiskWrite AvePages AveRSS AveVMSize ConsumedEnergy Group MaxDiskRead MaxDiskWrite MaxPages MaxRSSNode
+		MaxRSSTask MaxVMSize MinCPU Priority`, 10, nil)
+	p.addOtherAccountFields(add, addForJob)
+	return fields, widths
+}
+
+// stepNodes returns the nodes of a step of srun.
+func (r accountRow) stepNodes() (names []string) {
+	all := job.Nodes(r.Job)
+	for _, at := range r.step.GetShares() {
+		if int(at) < len(all) {
+			names = append(names, all[at])
+		}
+	}
+	if len(names) == 0 {
+		return []string{r.Node}
+	}
+	return names
+}

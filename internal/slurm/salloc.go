@@ -1,0 +1,104 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/slurm/cmdline"
+	"github.com/runink/runink/internal/slurm/jobcall"
+)
+
+func sallocCommand() command {
+	return command{
+		usage: "[OPTION]... [PROGRAM [ARGUMENT]...]\nAllocate nodes while a program or shell runs here. Example: salloc -N 2 -t 30",
+		run:   (*process).salloc, usageCode: 255,
+		options: cmdline.Syntax{
+			InOrder: true,
+			Built:   allocationOptions + shapeOptions + `chdir|D= cpus-per-task|c= kill-command|K?`,
+			Tuning:  cmdline.TuningOptions + `bell distribution|m= gpu-bind= gpu-freq= no-bell propagate? wait-all-nodes=`,
+			Refused: cmdline.RefusedOptions + `x11? no-shell overcommit|O`,
+		},
+	}
+}
+
+func (p *process) salloc(ctx context.Context, o *options, args []string) error {
+	dir, err := syscall.Getwd()
+	if err != nil {
+		return errs.Wrap("find the current folder", err)
+	}
+	spec, onRevocation := p.jobSpec(o, dir), syscall.SIGTERM
+	if o.Text("kill-command") != "" {
+		onRevocation = syscall.Signal(cmdline.Value(o, "kill-command", cmdline.ParseSignal))
+	}
+	if o.Err != nil {
+		return o.Err
+	}
+	if len(args) == 0 {
+		args, spec.Name = []string{cmp.Or(p.Getenv("SHELL"), "/bin/sh")}, cmp.Or(spec.Name, "interactive")
+	}
+	spec.Name = cmp.Or(spec.Name, stepName(args))
+	cmd := exec.Command(args[0], args[1:]...)
+	if cmd.Err != nil {
+		return cmd.Err
+	}
+	a, err := p.allocate(ctx, o, spec)
+	if err != nil {
+		return err
+	}
+	a.say("Granted job allocation %d", a.id)
+	cmd.Env = slices.Clone(p.Env)
+	if p.Getenv("SLURM_JOB_ID") != "" { // the variables of the surrounding job do not describe this one
+		cmd.Env = slices.DeleteFunc(cmd.Env, func(e string) bool { return strings.HasPrefix(e, "SLURM_") })
+	}
+	cmd.Env = append(slices.Concat(cmd.Env, a.variables), "SLURM_SUBMIT_DIR="+a.submitDir, "SLURM_SUBMIT_HOST="+a.submitHost)
+	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = spec.WorkDir, p.Stdin, p.rawStdout, p.rawStderr
+	err = a.runCommand(cmd, onRevocation)
+	a.say("Relinquishing job allocation %d", a.id)
+	return a.release(ctx, err)
+}
+
+// runCommand returns the exit code of salloc's command.
+func (a *allocation) runCommand(cmd *exec.Cmd, onRevocation syscall.Signal) error {
+	signals := make(chan os.Signal, 4)
+	signal.Notify(signals, syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM)
+	defer signal.Stop(signals)
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- cmd.Wait() }()
+	pass := func(sig os.Signal) {
+		if err := cmd.Process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
+			a.Report(err)
+		}
+	}
+	for revoked := a.over; ; {
+		select {
+		case sig := <-signals:
+			if sig == syscall.SIGHUP || sig == syscall.SIGTERM { // the terminal sends the others to the command too
+				pass(sig)
+			}
+		case <-revoked:
+			revoked = nil
+			fmt.Fprintf(a.Stderr, "%s: Job allocation %d has been revoked.\n", a.Name, a.id)
+			if a.o.Has("kill-command") {
+				pass(onRevocation)
+			}
+		case err := <-ended:
+			if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+				status := exit.Sys().(syscall.WaitStatus)
+				return cmdline.ExitCode(jobcall.Code(int32(status.ExitStatus()), int32(max(0, status.Signal()))))
+			}
+			return err
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+func sbcastCommand() command {
+	return command{
+		usage: "[OPTION]... SOURCE DEST\nCopy a file to each node of a job. Example: sbcast model.bin /tmp/model.bin",
+		run:   (*process).sbcast,
+		options: cmdline.Syntax{
+			Built: `force|f$SBCAST_FORCE jobid|j= preserve|p$SBCAST_PRESERVE help|h`, Tuning: `compress|C? fanout|F= size|s= timeout|t= verbose|v`, Refused: `exclude= send-libs?`,
+		},
+	}
+}
+
+// receiveFile writes beside the destination and renames, so that the nodes may share its folder with each other and with the source.
+const receiveFile = `set -e; new=$1.$SLURMD_NODENAME.$$; trap 'rm -f "$new"' EXIT
+[ "$3" = true ] || [ ! -e "$1" ] || { echo "sbcast: error: $1 exists on $SLURMD_NODENAME; --force replaces it" >&2; exit 1; }
+cat >"$new"; chmod "$2" "$new"; [ -z "$4" ] || touch -d "@$4" "$new"; mv -T "$new" "$1"`
+
+// sbcast is a step with one task on each node, which reads the file from its input.
+func (p *process) sbcast(ctx context.Context, o *options, args []string) error {
+	id := cmp.Or(o.Text("jobid"), p.Getenv("SLURM_JOB_ID"))
+	if len(args) != 2 {
+		return cmdline.Invalid("expected a source and a destination").WithHint("for example: sbcast model.bin /tmp/model.bin")
+	} else if id == "" {
+		return cmdline.Invalid("there is no job to copy to").WithHint("call sbcast in a job, or give --jobid")
+	}
+	source, err := os.Open(args[0])
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	info, err := source.Stat()
+	if err != nil {
+		return err
+	} else if !info.Mode().IsRegular() {
+		return cmdline.Invalid("%s is not a regular file", args[0])
+	}
+	to, modified := args[1], ""
+	if strings.HasSuffix(to, "/") {
+		to += filepath.Base(args[0])
+	}
+	if o.Has("preserve") {
+		modified = decimal(info.ModTime().Unix())
+	}
+	id, _, _ = strings.Cut(id, ".")
+	p.Name, p.Stdin = "srun", source
+	return cmdline.ExitCode(min(1, p.main(ctx, []string{
+		"--jobid", id, "--job-name=sbcast", "--overlap", "--mpi=none", "--ntasks-per-node=1", "--cpus-per-task=1", "--",
+		"/bin/sh", "-c", receiveFile, "sh", to, fmt.Sprintf("%o", info.Mode().Perm()), fmt.Sprint(o.Has("force")), modified,
+	})))
+}

@@ -1,0 +1,100 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job/notation"
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+const scontrolVerbs = "show job|node|partition|reservation|licenses|config|hostnames|hostlist|hostlistsorted [NAME], " +
+	"hold|release|requeue|requeuehold JOB..., update JobId=JOB KEY=VALUE..., explain JOB, or ping"
+
+func scontrolCommand() command {
+	return command{
+		usage:   "[OPTION]... COMMAND\nCommands: " + scontrolVerbs + "\nExample: scontrol show job 12",
+		run:     (*process).scontrol,
+		options: cmdline.Syntax{Built: `all|a clusters|cluster|M= hide json? local oneliner|o help|h`, Tuning: `details|d future quiet|Q verbose|v`, Refused: `federation sibling uid|u= yaml?`},
+	}
+}
+
+func (p *process) scontrol(ctx context.Context, o *options, args []string) error {
+	if err := p.CheckCluster(ctx, o); err != nil {
+		return err
+	}
+	if len(args) == 0 {
+		return cmdline.Unsupported("scontrol without a command").WithHint("use %s", scontrolVerbs)
+	}
+	verb := strings.ToLower(args[0])
+	switch verb {
+	case "show":
+		return p.show(ctx, o, args[1:])
+	case "update":
+		return p.update(ctx, args[1:])
+	case "ping":
+		site, err := p.site(ctx)
+		if err == nil {
+			fmt.Fprintf(p.Stdout, "Slurmctld(primary) at %s is UP\n", site.Cluster)
+		}
+		return err
+	case "explain":
+		return p.explain(ctx, args[1:])
+	case "requeuehold":
+		if err := p.scontrol(ctx, o, append([]string{"hold"}, args[1:]...)); err != nil {
+			return err
+		}
+		return p.scontrol(ctx, o, append([]string{"requeue"}, args[1:]...))
+	case "hold", "uhold", "release", "requeue":
+		refs, err := parseReferences(strings.NewReplacer("jobid=", "", "job=", "").Replace(strings.ToLower(strings.Join(args[1:], ","))))
+		if err := cmp.Or(err, noSteps(refs)); err != nil {
+			return err
+		}
+		if len(refs) == 0 {
+			return cmdline.Invalid("%s needs a job id", verb)
+		}
+		return p.change(ctx, &v1.ChangeJobRequest{Action: strings.TrimPrefix(verb, "u")}, refs, func(error) bool { return false })
+	}
+	return cmdline.Unsupported("scontrol "+verb).WithHint("use %s", scontrolVerbs)
+}
+
+func (p *process) show(ctx context.Context, o *options, args []string) error {
+	entity, names, _ := strings.Cut(strings.Replace(strings.Join(args, " "), "=", " ", 1), " ")
+	is := func(word string) bool { return len(entity) >= 3 && strings.HasPrefix(word, strings.ToLower(entity)) }
+	switch {
+	case o.Has("json") && !is("jobs") && !is("nodes") && !is("partitions"):
+		return cmdline.Unsupported("--json for this command").WithHint("it works with show job, show node and show partition")
+	case is("jobs") || is("jobid"):
+		return p.showJobs(ctx, o, names)
+	case is("nodes") || is("nodename"):
+		return p.showNodes(ctx, o, names)
+	case is("partitions") || is("partitionname"):
+		return p.showPartitions(ctx, o, names)
+	case is("reservations") || is("reservationname"):
+		return p.showReservations(ctx, o, names)
+	case is("licenses") || is("licences"):
+		return p.showLicences(ctx, o, names)
+	case is("config"):
+		return p.showConfig(ctx)
+	case !is("hostnames") && !is("hostlistsorted"):
+		return cmdline.Unsupported("scontrol show "+entity).WithHint("use %s", scontrolVerbs)
+	}
+	hosts, err := cmdline.ParseNodes(cmp.Or(names, p.Getenv("SLURM_JOB_NODELIST")))
+	switch {
+	case err != nil:
+		return err
+	case len(hosts) == 0:
+		return cmdline.Invalid("the host list is empty").WithHint("give one, such as n[1-3]")
+	case is("hostnames"):
+		fmt.Fprintln(p.Stdout, strings.Join(hosts, "\n"))
+		return nil
+	case !is("hostlist"):
+		slices.SortFunc(hosts, compareNatural)
+	}
+	fmt.Fprintln(p.Stdout, notation.CompressHosts(hosts))
+	return nil
+}

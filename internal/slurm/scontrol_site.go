@@ -1,0 +1,81 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job/notation"
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+func (p *process) showReservations(ctx context.Context, o *options, name string) error {
+	site, err := p.site(ctx)
+	if err != nil {
+		return err
+	}
+	named := slices.DeleteFunc(site.Reservations, func(x *v1.Reservation) bool { return name != "" && x.Name != name })
+	if name != "" && len(named) == 0 {
+		return cmdline.Invalid("Reservation %s not found", name).WithHint("`scontrol show reservations` lists them")
+	} else if len(named) == 0 {
+		fmt.Fprintln(p.Stdout, "No reservations in the system")
+	}
+	at := func(seconds int64) string { return p.timeText(&timestamppb.Timestamp{Seconds: seconds}, "") }
+	for _, x := range named {
+		state, flags := "INACTIVE", "SPEC_NODES"
+		if x.Start <= p.Now.Unix() {
+			state = "ACTIVE"
+		}
+		if x.Maintenance {
+			flags = "MAINT," + flags
+		}
+		var r record
+		r.add("ReservationName=%s StartTime=%s EndTime=%s Duration=%s", x.Name, at(x.Start), at(x.End), longDuration(x.End-x.Start))
+		r.add("Nodes=%s NodeCnt=%d Flags=%s", notation.CompressHosts(x.Nodes), len(x.Nodes), flags)
+		r.add("Users=%s Accounts=%s State=%s", cmp.Or(strings.Join(x.Users, ","), null), cmp.Or(strings.Join(x.Herds, ","), null), state)
+		p.printRecord(o, r)
+	}
+	return nil
+}
+
+func (p *process) showLicences(ctx context.Context, o *options, name string) error {
+	site, err := p.site(ctx)
+	if err != nil {
+		return err
+	}
+	if len(site.Licences) == 0 {
+		fmt.Fprintln(p.Stdout, "No licenses configured in Slurm.")
+	}
+	for _, l := range site.Licences {
+		if used := site.LicencesUsed[l.Name]; name == "" || l.Name == name {
+			var r record
+			r.add("LicenseName=%s", l.Name)
+			r.add("Total=%d Used=%d Free=%d Reserved=0 Remote=no", l.Count, used, max(0, l.Count-used))
+			p.printRecord(o, r)
+		}
+	}
+	return nil
+}
+
+// explain prints what a job waits for. Slurm has no such command.
+func (p *process) explain(ctx context.Context, args []string) error {
+	refs, err := parseReferences(strings.Join(args, ","))
+	if err == nil && len(refs) != 1 {
+		err = cmdline.Invalid("explain needs one job id")
+	}
+	if err != nil {
+		return err
+	}
+	return p.call(ctx, func(ctx context.Context, c v1.JobServiceClient) error {
+		e, err := c.Explain(ctx, &v1.ExplainJobRequest{Id: refs[0].id})
+		if err == nil {
+			PrintExplanation(p.Stdout, e, p.Now)
+		}
+		return err
+	})
+}

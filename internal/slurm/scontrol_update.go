@@ -1,0 +1,89 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+// update changes jobs, as in scontrol update JobId=12 TimeLimit=30.
+func (p *process) update(ctx context.Context, args []string) error {
+	var refs []reference
+	u, sign := &v1.JobUpdate{}, int64(0)
+	if len(args) > 1 && strings.EqualFold(args[0], "job") {
+		args = append([]string{"JobId=" + args[1]}, args[2:]...)
+	}
+	for _, arg := range args {
+		key, text, _ := strings.Cut(arg, "=")
+		text, err := cmdline.ParseText(text)
+		switch strings.ToLower(key) {
+		case "jobid", "job":
+			refs, err = parseReferences(text)
+			err = cmp.Or(err, noSteps(refs))
+		case "name", "jobname":
+			u.Name = &text
+		case "comment":
+			u.Comment = &text
+		case "partition":
+			u.Partition = &text
+		case "qos":
+			u.Qos = &text
+		case "timelimit", "timelimit+", "timelimit-":
+			if strings.HasSuffix(key, "+") || strings.HasPrefix(text, "+") {
+				sign = 1
+			} else if strings.HasSuffix(key, "-") || strings.HasPrefix(text, "-") {
+				sign = -1
+			}
+			u.TimeLimitSeconds, err = parsed(strings.TrimLeft(text, "+-"), cmdline.ParseLimit)
+		case "dependency":
+			u.Dependencies, err = parseDependencies(text)
+		case "nice":
+			u.Nice, err = parsed(text, cmdline.ParseNice)
+		case "arraytaskthrottle":
+			u.Throttle, err = parsed(text, cmdline.ParseNice)
+		case "nodename", "partitionname", "reservationname":
+			return cmdline.Unsupported("scontrol update of " + key).WithHint("operators use `runink node drain`, `runink partition put` and `runink reservation put`")
+		default:
+			return cmdline.Unsupported("scontrol update of " + printable(key)).WithHint("use JobId with Name, Comment, ArrayTaskThrottle, TimeLimit, Dependency, Partition, QOS or Nice")
+		}
+		if err != nil {
+			return cmdline.Invalid("%.80s: %w", arg, err)
+		}
+	}
+	if len(refs) == 0 {
+		return cmdline.Invalid("update needs a job").WithHint("for example: scontrol update JobId=12 TimeLimit=30")
+	}
+	if sign != 0 {
+		jobs, err := p.recentJobs(ctx, selection{refs: refs})
+		if err != nil {
+			return err
+		} else if len(refs) > 1 || len(jobs) == 0 || jobs[0].Spec.TimeLimitSeconds == 0 {
+			return cmdline.Invalid("a change of the time limit by + or - needs one job that has a limit").WithHint("give the new limit")
+		}
+		if *u.TimeLimitSeconds = jobs[0].Spec.TimeLimitSeconds + sign**u.TimeLimitSeconds; *u.TimeLimitSeconds <= 0 {
+			return cmdline.Invalid("the job's time limit is not that long").WithHint("scancel ends a job")
+		}
+	}
+	return p.change(ctx, &v1.ChangeJobRequest{Action: "update", Update: u}, refs, func(error) bool { return false })
+}
+
+// parseDependencies takes an empty text or 0 for none.
+func parseDependencies(text string) (*v1.JobDependencies, error) {
+	d := &v1.JobDependencies{Any: strings.Contains(text, "?"), Singleton: strings.Contains(strings.ToLower(text), "singleton")}
+	if text == "" || text == "0" {
+		return d, nil
+	}
+	list, err := cmdline.ParseDependencies(text)
+	for _, on := range list {
+		d.List = append(d.List, &v1.JobDependency{Kind: on.Kind, Job: on.Job, Index: on.Index})
+	}
+	return d, err
+}
+
+func parsed[T any](text string, parse func(string) (T, error)) (*T, error) {
+	v, err := parse(text)
+	return &v, err
+}

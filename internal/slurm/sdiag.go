@@ -1,0 +1,58 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+func sdiagCommand() command {
+	return command{
+		usage:   "[OPTION]...\nCount the jobs since midnight UTC.",
+		run:     (*process).sdiag,
+		options: cmdline.Syntax{Built: `all|a clusters|cluster|M= help|h`, Tuning: `sort-by-id|i sort-by-time|t sort-by-time2|T`, Refused: `reset|r json? yaml?`},
+	}
+}
+
+// sdiag leaves out the figures about slurmctld's threads, cycles and calls, which Runink does not have.
+func (p *process) sdiag(ctx context.Context, o *options, args []string) error {
+	if err := cmp.Or(noArguments(args), p.CheckCluster(ctx, o)); err != nil {
+		return err
+	}
+	since := p.Now.Truncate(24 * time.Hour)
+	jobs, err := p.fetch(ctx, selection{since: since})
+	if err != nil {
+		return err
+	}
+	counts := map[string]int{}
+	for _, j := range jobs {
+		indexes, err := job.ParseIndexes(cmp.Or(j.Indexes, "0"))
+		if err != nil {
+			return err
+		}
+		if counts[diagnosed(j)] += indexes.Count(); j.Submitted.GetSeconds() >= since.Unix() {
+			counts["submitted"] += indexes.Count()
+		}
+		if j.Started.GetSeconds() >= since.Unix() {
+			counts["started"]++
+		}
+	}
+	const rule, layout = "*******************************************************", "Mon Jan 02 15:04:05 2006"
+	fmt.Fprintf(p.Stdout, "%s\nsdiag output at %s (%d)\nData since      %s (%d)\n%[1]s\n", rule, p.Now.Format(layout), p.Now.Unix(), since.Format(layout), since.Unix())
+	for _, name := range []string{"submitted", "started", "completed", "canceled", "failed", "pending", "running"} {
+		fmt.Fprintf(p.Stdout, "%-16s%d\n", "Jobs "+name+":", counts[name])
+	}
+	return nil
+}
+
+// diagnosed follows Slurm, for which a job has failed only if the cluster has.
+func diagnosed(j *v1.Job) string {
+	return cmp.Or(map[string]string{
+		job.Pending: "pending", job.Running: "running", job.Completing: "running", job.Cancelled: "canceled", job.NodeFail: "failed",
+	}[j.State], "completed")
+}

@@ -1,0 +1,198 @@
+package slurm
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/notation"
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+// reference names a job, some elements of an array, or a step: 12, 12_3, 12_[1-3], 12.batch.
+type reference struct {
+	id      uint64
+	indexes job.Indexes
+	step    string
+}
+
+func parseReferences(lists ...string) (refs []reference, err error) {
+	for _, item := range notation.SplitList(strings.Join(lists, ",")) {
+		text, step, _ := strings.Cut(item, ".")
+		id, indexes, isElement := strings.Cut(strings.TrimSuffix(text, "_*"), "_")
+		r := reference{step: step}
+		if r.id, err = strconv.ParseUint(id, 10, 63); err == nil && isElement {
+			indexes, _, _ = strings.Cut(strings.Trim(indexes, "[]"), "%")
+			r.indexes, err = job.ParseIndexes(indexes)
+		}
+		if err != nil || r.id == 0 {
+			return nil, cmdline.Invalid("Invalid job id %q", item).WithHint("write it as 12, 12_3 or 12_[1-3]")
+		}
+		refs = append(refs, r)
+	}
+	return refs, nil
+}
+
+// selection says which jobs a command is about. An empty list allows everything.
+type selection struct {
+	refs  []reference
+	since time.Time // without refs, it includes the jobs that have ended since then
+	until time.Time // it leaves out the jobs that were submitted later
+	// details asks for steps, earlier attempts and the usage of running jobs.
+	details  bool
+	forecast bool // asks for the expected start of all waiting jobs
+
+	users, names, accounts, partitions, states, nodes, qos, reservations []string
+}
+
+// selection reads the options that squeue, sacct and scancel share.
+func (p *process) selection(o *options, ids []string) (s selection, err error) {
+	s = selection{
+		users: o.List("user"), names: o.List("name"), accounts: o.List("account"), partitions: o.List("partition"),
+		nodes: cmdline.Value(o, "nodelist", notation.ExpandHosts), qos: o.List("qos"), reservations: o.List("reservation"),
+	}
+	// An unset shell variable must not turn "scancel -u $USER -n $NAME" into all jobs of the user.
+	for _, name := range []string{"user", "name", "account", "partition", "nodelist", "states", "qos", "reservation", "jobs"} {
+		if o.Has(name) && len(notation.SplitList(o.Text(name))) == 0 && (name != "jobs" || len(ids) == 0) {
+			o.Fail(name, cmdline.Invalid("the value is empty"))
+		}
+	}
+	if o.Has("me") {
+		s.users = p.me()
+	}
+	s.states, err = parseStates(o.List("states"))
+	o.Fail("states", err)
+	if s.refs, err = parseReferences(slices.Concat(o.All("jobs"), ids)...); err != nil {
+		return s, err
+	}
+	if len(ids) > 0 && len(s.refs) == 0 {
+		return s, cmdline.Invalid("the job id is empty")
+	}
+	return s, o.Err
+}
+
+// me selects the caller's jobs. Under `runink dev` root has some, with another uid.
+func (p *process) me() []string {
+	if p.uid == 0 {
+		return []string{"root"}
+	}
+	return []string{decimal(p.uid)}
+}
+
+func allows(list []string, values ...string) bool {
+	return len(list) == 0 || slices.ContainsFunc(values, func(v string) bool { return slices.Contains(list, v) })
+}
+
+// excludes applies all conditions but the ids and the time.
+func (s selection) excludes(j *v1.Job) bool {
+	return len(s.users) > 0 && !allows(s.users, j.User, decimal(j.Uid)) || !allows(s.names, j.Spec.GetName()) ||
+		!allows(s.accounts, j.Spec.GetHerd()) || !allows(s.partitions, j.Spec.GetPartition()) || !allows(s.states, j.State) ||
+		len(s.nodes) > 0 && !allows(s.nodes, job.Nodes(j)...) || !allows(s.qos, j.Spec.GetQos()) || !allows(s.reservations, j.Spec.GetReservation())
+}
+
+// request returns what asks for the selection, and the selection's references by id.
+func (s selection) request() (*v1.ListJobsRequest, map[uint64][]reference) {
+	req, byID := &v1.ListJobsRequest{Details: s.details, Forecast: s.forecast}, map[uint64][]reference{}
+	for _, r := range s.refs {
+		if byID[r.id] = append(byID[r.id], r); len(byID[r.id]) == 1 {
+			req.Ids = append(req.Ids, r.id)
+		}
+	}
+	if !s.since.IsZero() {
+		req.EndedSince = timestamppb.New(s.since)
+	}
+	if !s.until.IsZero() {
+		req.SubmittedUntil = timestamppb.New(s.until)
+	}
+	if len(s.refs) == 0 {
+		req.Users = s.users
+	}
+	for _, user := range req.Users {
+		if uid, err := strconv.ParseUint(user, 10, 32); err == nil {
+			req.Uids = append(req.Uids, uint32(uid))
+		}
+	}
+	return req, byID
+}
+
+// fetch returns the jobs of a selection's ids or time. The caller applies excludes.
+func (p *process) fetch(ctx context.Context, s selection) ([]*v1.Job, error) {
+	req, byID := s.request()
+	jobs, err := p.list(ctx, req)
+	if err != nil || len(s.refs) == 0 {
+		return jobs, err
+	}
+	var named []*v1.Job
+	for _, j := range jobs {
+		if slices.ContainsFunc(slices.Concat(byID[j.Id], byID[j.ArrayId]), func(r reference) bool { return r.indexes == nil }) {
+			named = append(named, j)
+		} else if j.ArrayId != 0 {
+			all, err := job.ParseIndexes(j.Indexes)
+			if err != nil {
+				return nil, err
+			}
+			kept, _ := all.Split(func(i int) bool {
+				return slices.ContainsFunc(byID[j.ArrayId], func(r reference) bool { return r.indexes.Has(i) })
+			})
+			if j.Indexes = kept.String(); len(kept) > 0 {
+				named = append(named, j)
+			}
+		}
+	}
+	return named, nil
+}
+
+// expandArrays gives each element of an array its own row.
+func expandArrays(jobs []*v1.Job) (rows []*v1.Job, err error) {
+	for _, j := range jobs {
+		if !severalElements(j) {
+			rows = append(rows, j)
+			continue
+		}
+		indexes, err := job.ParseIndexes(j.Indexes)
+		if err != nil {
+			return nil, err
+		}
+		template := proto.CloneOf(j)
+		template.Spec = nil // the rows share it
+		for i := range indexes.All() {
+			row := proto.CloneOf(template)
+			row.Spec, row.Indexes = j.Spec, decimal(i)
+			rows = append(rows, row)
+		}
+	}
+	return rows, nil
+}
+
+// stateCodes returns Slurm's job states with their short forms. Scripts also ask for states that Runink never reports.
+func stateCodes() map[string]string {
+	return map[string]string{
+		job.Pending: "PD", job.Running: "R", job.Completing: "CG", job.Completed: "CD", job.Failed: "F", job.Cancelled: "CA",
+		job.Timeout: "TO", job.OutOfMemory: "OOM", job.NodeFail: "NF",
+		"CONFIGURING": "CF", "SUSPENDED": "S", job.Preempted: "PR", job.Requeued: "RQ", "BOOT_FAIL": "BF", "DEADLINE": "DL",
+		"SPECIAL_EXIT": "SE", "STOPPED": "ST", "RESIZING": "RS", "REVOKED": "RV", "SIGNALING": "SI", "STAGE_OUT": "SO",
+		"REQUEUE_FED": "RF", "REQUEUE_HOLD": "RH", "RESV_DEL_HOLD": "RD",
+	}
+}
+
+func parseStates(words []string) (states []string, err error) {
+	for _, word := range words {
+		before := len(states)
+		for state, code := range stateCodes() {
+			if slices.Contains([]string{state, code, "ALL"}, strings.ToUpper(word)) {
+				states = append(states, state)
+			}
+		}
+		if len(states) == before {
+			return nil, cmdline.Invalid("%q is not a job state", word).WithHint("use all, or some of PD, R, CG, CD, F, CA, TO, OOM and NF")
+		}
+	}
+	return states, nil
+}

@@ -1,0 +1,34 @@
+package slurm
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/notation"
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+// showConfig prints the lines of `scontrol show config` that have a meaning in Runink.
+func (p *process) showConfig(ctx context.Context) error {
+	site, err := p.site(ctx)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintln(p.Stdout, "Configuration data as of", p.Now.Format(cmdline.TimeLayout))
+	for _, line := range [][2]string{
+		// Toil pauses for the longer of these two between its polls, and fails without them. Runink has neither.
+		{"AcctGatherNodeFreq", "0 sec"},
+		{"ClusterName", site.Cluster},
+		{"JobAcctGatherFrequency", decimal(int(job.UsageEvery.Seconds()))},
+		{"JobRequeue", "1"},
+		{"KillWait", decimal(int(job.KillWait.Seconds())) + " sec"},
+		{"MaxArraySize", decimal(notation.MaxIndex + 1)},
+		{"MinJobAge", decimal(int(minJobAge.Seconds())) + " sec"},
+		{"SchedulerTimeSlice", "1 sec"},
+		{"SLURM_VERSION", "22.05.8"},
+	} {
+		fmt.Fprintf(p.Stdout, "%-23s = %s\n", line[0], line[1])
+	}
+	return nil
+}

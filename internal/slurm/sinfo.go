@@ -1,0 +1,207 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job/notation"
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+// nodeGroup is a row of sinfo: nodes that are equal in all columns but the sums.
+type nodeGroup = *v1.PartitionNodes
+
+// sumLetters are the fields that add up the nodes of a group.
+const sumLetters = "ACDFN"
+
+func sinfoCommand() command {
+	return command{
+		usage: "[OPTION]...\nList partitions and nodes. Example: sinfo -N -l",
+		run:   (*process).sinfo,
+		options: cmdline.Syntax{
+			Built: `all|a clusters|cluster|M= dead|d exact|e Format|O= format|o=$SINFO_FORMAT helpformat hide json? list-reasons|R local long|l noconvert
+				Node|N nodes|n= noheader|h partition|p=$SINFO_PARTITION responding|r sort|S=$SINFO_SORT states|t= summarize|s help`,
+			Tuning:  `verbose|v`,
+			Refused: `federation iterate|i= reservation|T yaml?`,
+		},
+	}
+}
+
+func (p *process) sinfo(ctx context.Context, o *options, args []string) error {
+	fields := nodeFields()
+	if o.Has("helpformat") {
+		printFields(p, fields)
+		return nil
+	}
+	wanted := nodeFilter(o)
+	columns, err := chooseColumns(o, fields, sinfoFormat(o))
+	if err := cmp.Or(noArguments(args), err, o.Err, p.CheckCluster(ctx, o)); err != nil {
+		return err
+	}
+	site, err := p.site(ctx)
+	if err != nil {
+		return err
+	}
+	var rows []nodeGroup
+	for _, x := range site.Partitions {
+		if !allows(o.List("partition"), x.Partition.Name) {
+			continue
+		}
+		if len(x.Nodes) == 0 && !slices.ContainsFunc([]string{"Node", "list-reasons", "nodes", "states", "dead"}, o.Has) {
+			rows = append(rows, x)
+		}
+		for _, n := range x.Nodes {
+			if wanted(n) {
+				rows = append(rows, &v1.PartitionNodes{Partition: x.Partition, Nodes: []*v1.JobNode{n}})
+			}
+		}
+	}
+	if o.Has("json") {
+		return p.printNodesJSON(rows)
+	}
+	order := "N"
+	if !o.Has("Node") {
+		rows, order = groupNodes(rows, columns), "R,t"
+	}
+	if err := sortRows(rows, fields, cmp.Or(o.Text("sort"), order)); err != nil {
+		return err
+	}
+	printTable(p, o, columns, rows)
+	return nil
+}
+
+func sinfoFormat(o *options) string {
+	switch {
+	case o.Has("summarize"):
+		return "%#P %.5a %.10l %.16F %N"
+	case o.Has("list-reasons"):
+		return "%#E %N"
+	case o.Has("Node") && o.Has("long"):
+		return "%#N %.6D %.#P %.11T %.4c %.#m %#f %E"
+	case o.Has("Node"):
+		return "%#N %.6D %.#P %6t"
+	case o.Has("long"):
+		return "%#P %.5a %.10l %.10s %.6D %.11T %N"
+	}
+	return "%#P %.5a %.10l %.6D %.6t %N"
+}
+
+func nodeFilter(o *options) func(*v1.JobNode) bool {
+	const known = `all idle mix mixed alloc allocated drain drained drng draining down comp completing resv reserved maint plnd planned fail
+		unk unknown cloud failg failing futr future inval no_respond npc perfctrs power_down powered_down powering_down powering_up
+		reboot_issued reboot_requested`
+	names, states := cmdline.Value(o, "nodes", notation.ExpandHosts), notation.SplitList(strings.ToLower(o.Text("states")))
+	for _, state := range states {
+		if !slices.Contains(strings.Fields(known), state) {
+			o.Fail("states", cmdline.Invalid("expected some of idle, mix, alloc, drain, drng, resv, maint and down"))
+		}
+	}
+	return func(n *v1.JobNode) bool {
+		s, lost := stateOf(n), n.State == "lost"
+		if o.Has("dead") && !lost || o.Has("responding") && lost || o.Has("list-reasons") && n.State == nodeReady {
+			return false
+		}
+		return allows(names, n.Name) && allows(states, append(strings.Split(strings.ToLower(s.flags), "+"), s.short, s.long, "all")...)
+	}
+}
+
+// groupNodes merges rows. A node of two partitions counts once in a group.
+func groupNodes(rows []nodeGroup, columns []column[nodeGroup]) (groups []nodeGroup) {
+	byKey, counted := map[string]nodeGroup{}, map[string]bool{}
+	for _, row := range rows {
+		key := ""
+		for _, c := range columns {
+			if strings.IndexByte(sumLetters, c.letter) < 0 {
+				key += c.cell(row) + "\n"
+			}
+		}
+		if group := byKey[key]; group == nil {
+			byKey[key], groups = row, append(groups, row)
+		} else if !counted[key+nodeNames(row)] {
+			group.Nodes = append(group.Nodes, row.Nodes...)
+		}
+		counted[key+nodeNames(row)] = true
+	}
+	return groups
+}
+
+// usage counts nodes or CPUs as allocated, idle, other and total.
+type usage struct{ allocated, idle, total int32 }
+
+func (u usage) String() string {
+	return fmt.Sprintf("%d/%d/%d/%d", u.allocated, u.idle, u.total-u.allocated-u.idle, u.total)
+}
+
+// usageOf counts at most limit CPUs of each node, so a limit of 1 counts nodes.
+func usageOf(g nodeGroup, limit int32) (u usage) {
+	for _, n := range g.Nodes {
+		total, allocated := min(limit, n.Cpus), min(limit, n.AllocatedCpus)
+		u.total, u.allocated = u.total+total, u.allocated+allocated
+		if n.State == nodeReady {
+			u.idle += total - allocated
+		}
+	}
+	return u
+}
+
+func availability(g nodeGroup) string {
+	if g.Partition.Down {
+		return "down"
+	}
+	return "up"
+}
+
+func nodeFields() []field[nodeGroup] {
+	ofNode := func(text func(*v1.JobNode) string) func(nodeGroup) string {
+		return func(g nodeGroup) string {
+			if len(g.Nodes) == 0 {
+				return "n/a"
+			}
+			return text(g.Nodes[0])
+		}
+	}
+	return append([]field[nodeGroup]{
+		{'P', "Partition", "PARTITION", func(g nodeGroup) string {
+			if g.Partition.IsDefault {
+				return g.Partition.Name + "*"
+			}
+			return g.Partition.Name
+		}, nil},
+		{'R', "PartitionName", "PARTITION", func(g nodeGroup) string { return g.Partition.Name }, nil},
+		{'a', "Available", "AVAIL", availability, nil},
+		{'l', "Time", "TIMELIMIT", func(g nodeGroup) string {
+			if g.Partition.MaxTimeSeconds == 0 {
+				return "infinite"
+			}
+			return shortDuration(g.Partition.MaxTimeSeconds)
+		}, func(g nodeGroup) int64 { return cmp.Or(g.Partition.MaxTimeSeconds, math.MaxInt64) }},
+		{'L', "DefaultTime", "DEFAULTTIME", func(g nodeGroup) string {
+			return strings.Replace(limitText(g.Partition.DefaultTimeSeconds, shortDuration), "UNLIMITED", "n/a", 1)
+		}, nil},
+		{'s', "Size", "JOB_SIZE", func(g nodeGroup) string { return "1-" + decimal(cmp.Or(g.Partition.MaxNodes, cmdline.MaxNodes)) }, nil},
+		{'D', "Nodes", "NODES", func(g nodeGroup) string { return decimal(len(g.Nodes)) }, nil},
+		{'A', "NodeAI", "NODES(A/I)", func(g nodeGroup) string { u := usageOf(g, 1); return decimal(u.allocated) + "/" + decimal(u.idle) }, nil},
+		{'F', "NodeAIOT", "NODES(A/I/O/T)", func(g nodeGroup) string { return usageOf(g, 1).String() }, nil},
+		{'C', "CPUsState", "CPUS(A/I/O/T)", func(g nodeGroup) string { return usageOf(g, math.MaxInt32).String() }, nil},
+		{'N', "NodeList", "NODELIST", nodeNames, nil},
+		{'n', "NodeHost", "HOSTNAMES", ofNode((*v1.JobNode).GetName), nil},
+		{'t', "StateCompact", "STATE", ofNode(func(n *v1.JobNode) string { return stateOf(n).short }), nil},
+		{'T', "StateLong", "STATE", ofNode(func(n *v1.JobNode) string { return stateOf(n).long }), nil},
+		{'c', "CPUs", "CPUS", ofNode(func(n *v1.JobNode) string { return decimal(n.Cpus) }), nil},
+		{'m', "Memory", "MEMORY", ofNode(func(n *v1.JobNode) string { return decimal(n.Memory >> 20) }), nil},
+		{0, "AllocMem", "ALLOCMEM", ofNode(func(n *v1.JobNode) string { return decimal(n.AllocatedMemory >> 20) }), nil},
+		{'f', "Features", "AVAIL_FEATURES", ofNode(nodeFeatures), nil},
+		{'E', "Reason", "REASON", ofNode(func(n *v1.JobNode) string { return cmp.Or(nodeReason(n), "none") }), nil},
+		{'G', "Gres", "GRES", ofNode(func(n *v1.JobNode) string { return gresText(n.Named) }), nil},
+		{0, "GresUsed", "GRES_USED", ofNode(func(n *v1.JobNode) string { return gresText(n.AllocatedNamed) }), nil},
+		{'O', "CPUsLoad", "CPU_LOAD", nil, nil},
+		{'e', "FreeMem", "FREE_MEM", nil, nil},
+		{'d', "Disk", "TMP_DISK", nil, nil},
+		{'z', "SocketCoreThread", "S:C:T", nil, nil},
+	}, otherNodeFields(ofNode)...)
+}

@@ -1,0 +1,98 @@
+package slurmconf
+
+import (
+	"slices"
+	"strings"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+func (im *importer) takeQOS() {
+	for _, e := range im.dump {
+		if !e[0].is("QOS") {
+			continue
+		}
+		q := named(&im.Site.Qos, im.cluster.Site.GetQos(), &v1.QOS{Name: strings.ToLower(e[0].value)})
+		q.Class, q.MaxTimeSeconds, q.MaxJobsPerUser, q.MaxPerUser, q.MaxTotal = &v1.JobClass{Tier: q.Class.GetTier()}, 0, 0, nil, nil
+		im.took(e[0], "QOS %s", q.Name)
+		for _, s := range e[1:] {
+			if im.takeQOSSetting(q, s) {
+				im.took(s, "QOS %s", q.Name)
+			}
+		}
+		im.check(e[0], q)
+	}
+}
+
+// takeQOSSetting returns false if it has reported the setting itself. A setting has one name in a dump and one in a table.
+func (im *importer) takeQOSSetting(q *v1.QOS, s setting) bool {
+	switch {
+	case s.is("Priority"):
+		q.Class.Priority = im.count(s)
+	case s.is("GraceTime"):
+		q.Class.GraceSeconds = im.seconds(s)
+	case s.is("MaxWall", "MaxWallDurationPerJob"):
+		q.MaxTimeSeconds = im.limit(s)
+	case s.is("MaxJobsPU", "MaxJobsPerUser"):
+		q.MaxJobsPerUser = im.count(s)
+	case s.is("MaxTRESPU", "MaxTRESPerUser"):
+		q.MaxPerUser = im.resources(s)
+		return q.MaxPerUser != nil
+	case s.is("GrpTRES"):
+		q.MaxTotal = im.resources(s)
+		return q.MaxTotal != nil
+	case s.is("PreemptMode") && strings.EqualFold(s.value, "cluster"): // as its partition says
+	case s.is("PreemptMode"):
+		q.Class.Preempt = im.preemption(s, "QOS "+q.Name)
+		return false
+	case s.is("Preempt"):
+		im.left(s, "a QOS preempts by its tier; set tiers with `runink qos put`")
+		return false
+	default:
+		im.left(s, noSuchSetting)
+		return false
+	}
+	return true
+}
+
+// resources reads a list such as cpu=64,mem=200G,gres/gpu:a100=2. It returns nil if it can take nothing.
+func (im *importer) resources(s setting) (taken *v1.Resources) {
+	r := &v1.Resources{Named: map[string]int64{}}
+	for _, item := range split(s.value) {
+		name, value, _ := strings.Cut(item, "=")
+		amount := setting{s.Place, s.key + " " + name, value}
+		gres, isGres := strings.CutPrefix(name, "gres/")
+		licence, isLicence := strings.CutPrefix(name, "license/")
+		switch {
+		case value == "0":
+			im.left(s, "%s: in Runink a limit of 0 is no limit, so this QOS has none", item)
+			continue
+		case strings.EqualFold(name, "cpu"):
+			r.MilliCpu = 1000 * im.count(amount)
+		case strings.EqualFold(name, "mem"):
+			r.Memory = im.read(amount, cmdline.ParseMemory)
+		case isGres:
+			r.Named[strings.Replace(gres, ":", "/", 1)] = im.count(amount)
+		case isLicence:
+			r.Named["licence/"+licence] = im.count(amount)
+		default:
+			im.left(s, "%s: Runink has no such limit", item)
+			continue
+		}
+		taken = r
+	}
+	if s.value == "" {
+		im.left(s, "it is empty")
+	}
+	return taken
+}
+
+// requireQOS adds a QOS that an account names and no file defines. Slurm 22.05 writes no QOS into its dump.
+func (im *importer) requireQOS(s setting, name string) {
+	same := func(q *v1.QOS) bool { return q.Name == name }
+	if !slices.ContainsFunc(im.Site.Qos, same) && !slices.ContainsFunc(im.cluster.Site.GetQos(), same) {
+		im.check(s, named(&im.Site.Qos, nil, &v1.QOS{Name: name}))
+		im.left(s, "QOS %s is added without limits; for its limits, also give the output of `sacctmgr --parsable2 show qos`", name)
+	}
+}

@@ -1,0 +1,195 @@
+// Package slurmconf translates the configuration of a Slurm cluster into partitions, node labels, accounts, users and QOS.
+//
+// Every setting of the files appears in the report, as taken or as not taken. A value that cannot be read is an error with
+// its place. The package changes nothing: its caller applies the Plan.
+package slurmconf
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"buf.build/go/protovalidate"
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+// Files names what is read. Conf or Dumps may be empty.
+type Files struct {
+	Conf          string
+	Dumps         []string
+	Passwd, Group string // for the ids of the users in Dumps
+}
+
+// Cluster is what exists before the import.
+type Cluster struct {
+	Site  *v1.Site
+	Herds []string
+	Nodes []*v1.Node
+}
+
+// Plan is what an import changes. The herds must be added before the site.
+type Plan struct {
+	Herds  []string // new ones
+	Labels []*v1.LabelNodeRequest
+	Site   *v1.Site
+	Report []Finding // by place
+}
+
+// Finding says what became of a setting.
+type Finding struct {
+	Place
+	Taken   bool   `json:"taken"`
+	Setting string `json:"setting"`
+	Result  string `json:"result"` // what it became, or why it was not taken
+}
+
+type importer struct {
+	readFile func(string) ([]byte, error)
+	cluster  Cluster
+	Plan
+	err error // the first wrong value
+
+	conf, dump []entry
+	includes   int
+	parents    map[string]string // of each account that is imported, by Slurm's names in lower case
+}
+
+// Translate reads the files and plans the import.
+//
+// Errors: Invalid, with file and line.
+func Translate(f Files, c Cluster) (*Plan, error) { return translate(os.ReadFile, f, c) }
+
+func translate(readFile func(string) ([]byte, error), f Files, c Cluster) (*Plan, error) {
+	im := &importer{readFile: readFile, cluster: c, Plan: Plan{Site: &v1.Site{}}, parents: map[string]string{}}
+	if f.Conf != "" {
+		im.fail(im.readConf(filepath.Dir(f.Conf), f.Conf))
+	}
+	for _, file := range f.Dumps {
+		im.fail(im.readDump(file))
+	}
+	if im.err != nil {
+		return nil, im.err
+	}
+	im.takeQOS()
+	im.takeAccounts()
+	im.takeUsers(f)
+	im.takeGlobals()
+	im.takePartitions()
+	slices.SortStableFunc(im.Report, func(a, b Finding) int { return cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line) })
+	seen := map[Finding]bool{} // a DEFAULT line is visited for each line that it applies to
+	im.Report = slices.DeleteFunc(im.Report, func(f Finding) (twice bool) {
+		twice, seen[f] = seen[f], true
+		return twice
+	})
+	return &im.Plan, im.err
+}
+
+func (im *importer) fail(err error) { im.err = cmp.Or(im.err, err) }
+
+func (im *importer) took(s setting, format string, args ...any) {
+	im.Report = append(im.Report, Finding{s.Place, true, s.String(), fmt.Sprintf(format, args...)})
+}
+
+func (im *importer) left(s setting, format string, args ...any) {
+	im.Report = append(im.Report, Finding{s.Place, false, s.String(), fmt.Sprintf(format, args...)})
+}
+
+const noSuchSetting = "Runink has no such setting"
+
+// check applies the rules of the API, so that the server refuses nothing halfway through an import.
+func (im *importer) check(s setting, m proto.Message) {
+	if err := protovalidate.Validate(m); err != nil {
+		im.fail(s.errorf("%s: %s", s, strings.Join(strings.Fields(err.Error()), " ")))
+	}
+}
+
+func (im *importer) read(s setting, parse func(string) (int64, error)) int64 {
+	n, err := parse(s.value)
+	if err != nil {
+		im.fail(s.errorf("%.80s: %w", s.String(), err))
+	}
+	return n
+}
+
+// count returns 0 for no limit.
+func (im *importer) count(s setting) int64 {
+	return im.read(s, func(text string) (int64, error) {
+		if strings.EqualFold(text, "unlimited") || strings.EqualFold(text, "infinite") || text == "-1" {
+			return 0, nil
+		}
+		n, err := strconv.ParseUint(text, 10, 32)
+		if err != nil {
+			return 0, errors.New("expected a whole number")
+		}
+		return int64(n), nil
+	})
+}
+
+func (im *importer) limit(s setting) int64 { return im.read(s, cmdline.ParseLimit) }
+
+// seconds reads a number of seconds, or HH:MM:SS.
+func (im *importer) seconds(s setting) (sum int64) {
+	for part := range strings.SplitSeq(s.value, ":") {
+		sum = min(sum, 1<<40)*60 + im.count(setting{s.Place, s.key, part})
+	}
+	return sum
+}
+
+// choice returns the value in lower case. It must be one of the words.
+func (im *importer) choice(s setting, words ...string) string {
+	word := strings.ToLower(s.value)
+	if !slices.Contains(words, word) {
+		im.fail(s.errorf("%.80s: expected one of %s", s.String(), strings.Join(words, ", ")))
+	}
+	return word
+}
+
+func (im *importer) yes(s setting) bool {
+	words := []string{"yes", "true", "1", "no", "false", "0"}
+	return slices.Contains(words[:3], im.choice(s, words...))
+}
+
+// preemption returns what a higher tier may do to the jobs of a partition or a QOS.
+func (im *importer) preemption(s setting, of string) string {
+	for _, word := range split(s.value) {
+		mode := im.choice(setting{s.Place, s.key, word}, "off", "cancel", "requeue", "suspend", "gang", "within", "priority")
+		if mode == "requeue" || mode == "cancel" {
+			im.took(s, "%s: a higher tier may %s its jobs", of, mode)
+			return mode
+		}
+	}
+	if strings.EqualFold(s.value, "off") {
+		im.took(s, "%s: its jobs are not preempted", of)
+	} else {
+		im.left(s, "%s: Runink can only requeue or cancel jobs, and will not preempt these", of)
+	}
+	return ""
+}
+
+// named returns the record with a name from the plan, and adds it there first: as a copy from the cluster, or else new.
+func named[T interface {
+	proto.Message
+	GetName() string
+}](planned *[]T, existing []T, fresh T) T {
+	same := func(r T) bool { return r.GetName() == fresh.GetName() }
+	if at := slices.IndexFunc(*planned, same); at >= 0 {
+		return (*planned)[at]
+	}
+	if at := slices.IndexFunc(existing, same); at >= 0 {
+		fresh = proto.CloneOf(existing[at])
+	}
+	*planned = append(*planned, fresh)
+	return fresh
+}
+
+func split(list string) []string {
+	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
+}

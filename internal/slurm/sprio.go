@@ -1,0 +1,112 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+func sprioCommand() command {
+	return command{
+		usage: "[OPTION]...\nList the parts of the priorities of waiting jobs. Example: sprio -l",
+		run:   (*process).sprio,
+		options: cmdline.Syntax{
+			Built:   `clusters|cluster|M= format|o=$SPRIO_FORMAT helpformat jobs|j= local long|l noheader|h norm|n partition|p= sort|S= user|u= weights|w help`,
+			Tuning:  `verbose|v`,
+			Refused: `federation sibling`,
+		},
+	}
+}
+
+func (p *process) priorities(ctx context.Context, jobs bool) (answer *v1.JobPrioritiesResponse, err error) {
+	err = p.call(ctx, func(ctx context.Context, c v1.JobServiceClient) (err error) {
+		answer, err = c.Priorities(ctx, &v1.JobPrioritiesRequest{Jobs: jobs})
+		return err
+	})
+	return answer, err
+}
+
+func (p *process) sprio(ctx context.Context, o *options, args []string) error {
+	if err := cmp.Or(noArguments(args), p.CheckCluster(ctx, o)); err != nil {
+		return err
+	}
+	answer, err := p.priorities(ctx, !o.Has("weights"))
+	if err != nil {
+		return err
+	}
+	w := answer.Weights
+	fields := priorityFields(w)
+	if o.Has("helpformat") {
+		printFields(p, fields)
+		return nil
+	}
+	format := "%.15i %9r %.10Y %.10S %.10A %.10F %.10J %.10P %.10Q"
+	switch {
+	case o.Has("norm"):
+		format = "%.15i %9r %.10Y %.10a %.10f %.10j %.10p %.10q"
+	case o.Has("long"):
+		format = "%.15i %9r %.8u %.8o %.10Y %.10S %.10A %.10F %.10J %.10P %.8n %.10Q %.11N %.5t"
+	}
+	columns, err := chooseColumns(o, fields, format)
+	if err != nil {
+		return err
+	}
+	rows := slices.DeleteFunc(answer.Jobs, func(j *v1.JobPriority) bool {
+		return !allows(o.List("jobs"), decimal(j.Id)) || !allows(o.List("user"), j.User) || !allows(o.List("partition"), j.PartitionName)
+	})
+	if o.Has("weights") {
+		rows = []*v1.JobPriority{{Age: int64(w.Age), FairShare: int64(w.FairShare), Size: int64(w.Size), Partition: int64(w.Partition), Qos: int64(w.Qos)}}
+	}
+	if err := sortRows(rows, fields, cmp.Or(o.Text("sort"), "i")); err != nil {
+		return err
+	}
+	o.Forget("long") // sprio prints no date above its table
+	printTable(p, o, columns, rows)
+	return nil
+}
+
+// priorityFields returns sprio's fields. The row without an id stands for the weights.
+func priorityFields(w *v1.PriorityWeights) []field[*v1.JobPriority] {
+	type row = *v1.JobPriority
+	number := func(letter byte, name string, get func(row) int64) field[row] {
+		return field[row]{letter, name, strings.ToUpper(name), func(j row) string { return decimal(get(j)) }, get}
+	}
+	fields := []field[row]{
+		{'i', "JobID", "JOBID", func(j row) string {
+			if j.Id == 0 {
+				return "Weights"
+			}
+			return decimal(j.Id)
+		}, nil},
+		{'r', "PartitionName", "PARTITION", row.GetPartitionName, nil},
+		{'u', "User", "USER", row.GetUser, nil},
+		{'o', "Account", "ACCOUNT", row.GetHerd, nil},
+		{'n', "QOSName", "QOSNAME", row.GetQosName, nil},
+		{'S', "Site", "SITE", always[row]("0"), nil},
+		number('Y', "Priority", row.GetPriority), number('N', "Nice", row.GetNice), number('t', "Tier", row.GetTier),
+	}
+	for _, part := range []struct {
+		letter byte
+		name   string
+		weight uint32
+		get    func(row) int64
+	}{
+		{'A', "Age", w.GetAge(), row.GetAge},
+		{'F', "FairShare", w.GetFairShare(), row.GetFairShare},
+		{'J', "JobSize", w.GetSize(), row.GetSize},
+		{'P', "Partition", w.GetPartition(), row.GetPartition},
+		{'Q', "QOS", w.GetQos(), row.GetQos},
+	} {
+		weighted := number(part.letter, part.name, part.get)
+		normalized := weighted
+		normalized.letter, normalized.name = part.letter+'a'-'A', "Norm"+part.name
+		normalized.text = func(j row) string { return fmt.Sprintf("%.7f", float64(part.get(j))/float64(max(1, part.weight))) }
+		fields = append(fields, weighted, normalized)
+	}
+	return fields
+}

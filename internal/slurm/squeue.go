@@ -1,0 +1,162 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/notation"
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+// minJobAge is how long squeue and scontrol show a job after its end. Wait loops depend on the error that follows.
+const minJobAge = 5 * time.Minute
+
+func squeueCommand() command {
+	return command{
+		usage: "[OPTION]...\nList the jobs that are pending or running. Example: squeue --me",
+		run:   (*process).squeue,
+		options: cmdline.Syntax{
+			Built: `account|accounts|A=$SQUEUE_ACCOUNT all|a array|r$SQUEUE_ARRAY clusters|cluster|M= Format|O=$SQUEUE_FORMAT2
+				format|o=$SQUEUE_FORMAT helpformat hide jobs|j? json? local long|l me name|names|n=$SQUEUE_NAMES noconvert nodelist|nodes|w= noheader|h
+				partition|partitions|p=$SQUEUE_PARTITION qos|q=$SQUEUE_QOS reservation|R= sort|S=$SQUEUE_SORT start
+				states|t=$SQUEUE_STATES user|users|u=$SQUEUE_USERS help`,
+			Tuning:  `array-unique priority|P verbose|v`,
+			Refused: `federation iterate|i= licenses|L= sibling steps|s? yaml?`,
+		},
+	}
+}
+
+func (p *process) squeue(ctx context.Context, o *options, args []string) error {
+	fields := p.queueFields(memoryFormat(o))
+	if o.Has("helpformat") {
+		printFields(p, fields)
+		return nil
+	}
+	format, states := "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R", []string{job.Pending, job.Running, job.Completing}
+	order := "P,t,-p"
+	if o.Has("start") {
+		format, states, order = "%.18i %.9P %.8j %.8u %.2t %.19S %.6D %20Y %R", []string{job.Pending}, "S"
+	} else if o.Has("long") {
+		format = "%.18i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R"
+	}
+	columns, formatErr := chooseColumns(o, fields, format)
+	s, err := p.selection(o, args)
+	if err := cmp.Or(formatErr, err, p.CheckCluster(ctx, o)); err != nil {
+		return err
+	}
+	s.forecast = o.Has("start")
+	if o.Has("states") {
+		s.since = p.Now.Add(-minJobAge)
+	} else {
+		s.states = states
+	}
+	if order = cmp.Or(o.Text("sort"), order); len(s.refs) == 0 && !o.Has("array") && !o.Has("json") && briefIsEnough(columns, order) {
+		return p.squeueBriefly(ctx, o, s, fields, columns, order)
+	}
+	jobs, err := p.recentJobs(ctx, s)
+	if err == nil && o.Has("array") {
+		jobs, err = expandArrays(jobs)
+	}
+	if err := cmp.Or(err, sortRows(jobs, fields, order)); err != nil {
+		return err
+	}
+	if o.Has("json") {
+		return printJSON(p, "jobs", jobs, queuedJSON)
+	}
+	printTable(p, o, columns, jobs)
+	return nil
+}
+
+// recentJobs returns the selected jobs that Slurm's controller would still know. A single id must be one of them.
+func (p *process) recentJobs(ctx context.Context, s selection) ([]*v1.Job, error) {
+	jobs, err := p.fetch(ctx, s)
+	jobs = slices.DeleteFunc(jobs, func(j *v1.Job) bool { return j.Ended != nil && p.Now.Sub(j.Ended.AsTime()) > minJobAge })
+	if err == nil && len(s.refs) == 1 && len(jobs) == 0 {
+		return nil, cmdline.Invalid("Invalid job id specified").WithHint("`sacct -j %d` shows a job that has ended", s.refs[0].id)
+	}
+	return slices.DeleteFunc(jobs, s.excludes), err
+}
+
+func (p *process) queueFields(memory func(int64) string) []field[*v1.Job] {
+	codes := stateCodes()
+	limit := func(j *v1.Job) int64 { return cmp.Or(j.Spec.TimeLimitSeconds, math.MaxInt64) }
+	left := func(j *v1.Job) int64 { return max(0, limit(j)-p.elapsed(j)) }
+	asked := func(j *v1.Job) int64 { return cmp.Or(j.Spec.MemoryPerCpu, j.Memory) }
+	return append([]field[*v1.Job]{
+		{'A', "JobID", "JOBID", func(j *v1.Job) string { return decimal(j.Id) }, nil},
+		{'i', "JobArrayID", "JOBID", jobID, nil},
+		{'F', "ArrayJobID", "ARRAY_JOB_ID", func(j *v1.Job) string { return decimal(cmp.Or(j.ArrayId, j.Id)) }, nil},
+		{'K', "ArrayTaskID", "ARRAY_TASK_ID", indexText, nil},
+		{'j', "Name", "NAME", func(j *v1.Job) string { return j.Spec.Name }, nil},
+		{'u', "UserName", "USER", (*v1.Job).GetUser, nil},
+		{'U', "UserID", "UID", func(j *v1.Job) string { return decimal(j.Uid) }, nil},
+		{'a', "Account", "ACCOUNT", func(j *v1.Job) string { return j.Spec.Herd }, nil},
+		{'P', "Partition", "PARTITION", func(j *v1.Job) string { return j.Spec.Partition }, nil},
+		{'T', "State", "STATE", (*v1.Job).GetState, nil},
+		{'t', "StateCompact", "ST", func(j *v1.Job) string { return codes[j.State] }, nil},
+		{'M', "TimeUsed", "TIME", func(j *v1.Job) string { return shortDuration(p.elapsed(j)) }, p.elapsed},
+		{'l', "TimeLimit", "TIME_LIMIT", func(j *v1.Job) string { return limitText(j.Spec.TimeLimitSeconds, shortDuration) }, limit},
+		{'L', "TimeLeft", "TIME_LEFT", func(j *v1.Job) string {
+			return limitText(j.Spec.TimeLimitSeconds, func(int64) string { return shortDuration(left(j)) })
+		}, left},
+		{'V', "SubmitTime", "SUBMIT_TIME", func(j *v1.Job) string { return p.timeText(j.Submitted, "N/A") }, nil},
+		{'S', "StartTime", "START_TIME", func(j *v1.Job) string { return p.timeText(expectedStart(j), "N/A") }, nil},
+		{'e', "EndTime", "END_TIME", func(j *v1.Job) string { return p.timeText(expectedEnd(j), "N/A") }, nil},
+		{'D', "NumNodes", "NODES", func(j *v1.Job) string { return decimal(nodeCount(j)) }, nil},
+		{'C', "NumCPUs", "CPUS", func(j *v1.Job) string { return decimal(j.Cpus) }, nil},
+		{'c', "MinCPUs", "MIN_CPUS", func(j *v1.Job) string { return decimal(max(1, j.Spec.CpusPerTask)) }, nil},
+		{'m', "MinMemory", "MIN_MEMORY", func(j *v1.Job) string { return memory(asked(j)) }, asked},
+		{'N', "NodeList", "NODELIST", nodeList, nil},
+		{'B', "BatchHost", "EXEC_HOST", func(j *v1.Job) string { return cmp.Or(j.Node, "n/a") }, nil},
+		{'r', "Reason", "REASON", func(j *v1.Job) string { return cmp.Or(j.Reason, "None") }, nil},
+		{'R', "ReasonList", "NODELIST(REASON)", nodeOrReason, nil},
+		{'E', "Dependency", "DEPENDENCY", dependencyText, nil},
+		{'f', "Feature", "FEATURES", featureText, nil},
+		{'k', "Comment", "COMMENT", func(j *v1.Job) string { return cmp.Or(j.Spec.Comment, null) }, nil},
+		{'Z', "WorkDir", "WORK_DIR", func(j *v1.Job) string { return j.Spec.WorkDir }, nil},
+		{'o', "Command", "COMMAND", func(j *v1.Job) string { return cmp.Or(j.Spec.Command, null) }, nil},
+		{0, "NumTasks", "TASKS", func(j *v1.Job) string { return decimal(max(1, j.Spec.Tasks)) }, nil},
+		{0, "RestartCnt", "RESTART_COUNT", func(j *v1.Job) string { return decimal(j.Restarts) }, nil},
+		{0, "tres-alloc", "TRES_ALLOC", func(j *v1.Job) string { return resourceText(j, memory) }, nil},
+		{0, "StdOut", "STDOUT", func(j *v1.Job) string { _, name, _ := job.Files(j); return name }, nil},
+		{0, "StdErr", "STDERR", func(j *v1.Job) string { _, _, name := job.Files(j); return name }, nil},
+		{'b', "tres-per-node", "TRES_PER_NODE", func(j *v1.Job) string { return requestText(j.Spec.PerNode) }, nil},
+		{0, "tres-per-task", "TRES_PER_TASK", func(j *v1.Job) string { return requestText(j.Spec.PerTask) }, nil},
+		{0, "tres-per-job", "TRES_PER_JOB", func(j *v1.Job) string { return requestText(j.Spec.PerJob) }, nil},
+		{'W', "Licenses", "LICENSES", licenceText, nil},
+		{'n', "ReqNodes", "REQ_NODES", func(j *v1.Job) string { return notation.CompressHosts(j.Spec.NodeNames) }, nil},
+		{'x', "ExcNodes", "EXC_NODES", func(j *v1.Job) string { return notation.CompressHosts(j.Spec.ExcludedNodes) }, nil},
+		{'q', "QOS", "QOS", func(j *v1.Job) string { return cmp.Or(j.Spec.Qos, null) }, nil},
+		{'v', "Reservation", "RESERVATION", func(j *v1.Job) string { return cmp.Or(j.Spec.Reservation, null) }, nil},
+		{'y', "Nice", "NICE", func(j *v1.Job) string { return decimal(j.Spec.Nice) }, nil},
+		// The scheduler does not publish the nodes that it has in mind, and Slurm prints the same before it has any.
+		{'Y', "SchedNodes", "SCHEDNODES", always[*v1.Job](null), nil},
+		{'p', "Priority", "PRIORITY", func(j *v1.Job) string { return fmt.Sprintf("%.14f", float64(j.Priority)/math.MaxUint32) }, (*v1.Job).GetPriority},
+		{'Q', "PriorityLong", "PRIORITY", func(j *v1.Job) string { return decimal(j.Priority) }, (*v1.Job).GetPriority},
+	}, p.otherQueueFields(memory)...)
+}
+
+func nodeOrReason(j *v1.Job) string {
+	if j.State == job.Pending || j.Reason != "" {
+		return "(" + cmp.Or(j.Reason, "None") + ")"
+	}
+	return nodeList(j)
+}
+
+func licenceText(j *v1.Job) string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(j.Spec.PerJob)) {
+		if licence, ok := strings.CutPrefix(name, "licence/"); ok {
+			parts = append(parts, licence+":"+decimal(j.Spec.PerJob[name]))
+		}
+	}
+	return cmp.Or(strings.Join(parts, ","), null)
+}

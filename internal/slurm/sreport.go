@@ -1,0 +1,174 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/notation"
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+const sreportVerbs = "cluster AccountUtilizationByUser|UserUtilizationByAccount|Utilization, or user TopUsage; " +
+	"then start=, end=, accounts=, users=, topcount= or format="
+
+func sreportCommand() command {
+	return command{
+		usage:   "[OPTION]... REPORT\nReports: " + sreportVerbs + "\nExample: sreport -t hours cluster AccountUtilizationByUser start=2030-01-01 end=now",
+		run:     (*process).sreport,
+		options: cmdline.Syntax{Built: `all_clusters|a clusters|cluster|M= local noheader|n parsable|p parsable2|P time-format|t= tres|T=$SREPORT_TRES help|h`, Tuning: `quiet|Q verbose|v`},
+	}
+}
+
+// use is what jobs have held of one resource, in seconds. A row without a user is that of a whole account.
+type use struct {
+	account, user, resource string
+	seconds                 int64
+}
+
+// report is the period and the conditions of a report.
+type report struct {
+	selection
+	format string
+	top    int
+}
+
+func (p *process) parseReport(args []string) (r report, err error) {
+	r.until = time.Date(p.Now.Year(), p.Now.Month(), p.Now.Day(), 0, 0, 0, 0, p.Now.Location())
+	r.since, r.top, r.details = r.until.AddDate(0, 0, -1), 10, true
+	for _, arg := range args {
+		switch key, value, _ := strings.Cut(arg, "="); strings.TrimSuffix(strings.ToLower(key), "s") {
+		case "start":
+			r.since, err = cmdline.ParseTime(value, p.Now, false)
+		case "end":
+			r.until, err = cmdline.ParseTime(value, p.Now, false)
+		case "account":
+			r.accounts = notation.SplitList(value)
+		case "user":
+			r.users = notation.SplitList(value)
+		case "format":
+			r.format = value
+		case "topcount":
+			r.top, err = strconv.Atoi(value)
+		case "tree", "where":
+		default:
+			return r, cmdline.Unsupported("the condition "+printable(arg)).WithHint("use %s", sreportVerbs)
+		}
+		if err != nil {
+			return r, cmdline.Invalid("%.80s: %w", arg, err)
+		}
+	}
+	if !r.since.Before(r.until) {
+		return r, cmdline.Invalid("the report's end is not after its start").WithHint("without end= it ends at the last midnight; try end=now")
+	}
+	return r, nil
+}
+
+// uses adds up all attempts of the jobs, as far as they lie in the period.
+func (p *process) uses(r report, jobs []*v1.Job, resources []string, byUser bool) (rows []use) {
+	sums := map[use]int64{}
+	for _, last := range slices.DeleteFunc(jobs, r.excludes) {
+		for _, j := range attempts(last, true) {
+			if j.Started == nil || j.State == job.Pending {
+				continue
+			}
+			seconds := min(cmp.Or(j.Ended.GetSeconds(), p.Now.Unix()), r.until.Unix()) - max(j.Started.Seconds, r.since.Unix())
+			all := job.Total(j)
+			has := map[string]int64{"cpu": int64(j.Cpus), "mem": all.Memory >> 20, "node": int64(nodeCount(j))}
+			for name, count := range all.Named {
+				has[resourceName(name)] = count
+			}
+			for _, name := range resources {
+				if seconds >= 0 {
+					sums[use{j.Spec.Herd, j.User, name, 0}] += seconds * has[name]
+				}
+				if seconds >= 0 && !byUser {
+					sums[use{j.Spec.Herd, "", name, 0}] += seconds * has[name]
+				}
+			}
+		}
+	}
+	for row := range maps.Keys(sums) {
+		row.seconds = sums[row]
+		rows = append(rows, row)
+	}
+	slices.SortFunc(rows, func(a, b use) int {
+		if byUser && a.seconds != b.seconds {
+			return cmp.Compare(b.seconds, a.seconds)
+		}
+		return cmp.Or(cmp.Compare(a.account, b.account), cmp.Compare(a.user, b.user), cmp.Compare(a.resource, b.resource))
+	})
+	return rows
+}
+
+func (p *process) sreport(ctx context.Context, o *options, args []string) error {
+	is := func(group, name string) bool {
+		return len(args) >= 2 && strings.EqualFold(args[0], group) && len(args[1]) >= 2 && strings.HasPrefix(strings.ToLower(name), strings.ToLower(args[1]))
+	}
+	title, format := "Cluster/Account/User Utilization", "Cluster,Account,Login,Proper,Used"
+	byUser, whole := is("user", "TopUsage") || is("cluster", "UserUtilizationByAccount"), is("cluster", "Utilization")
+	switch {
+	case byUser:
+		title, format = "Cluster/User/Account Utilization", "Cluster,Login,Proper,Account,Used"
+	case whole:
+		title, format = "Cluster Utilization", "Cluster,Allocated"
+	case !is("cluster", "AccountUtilizationByUser"):
+		return cmdline.Unsupported("this report").WithHint("use %s", sreportVerbs)
+	}
+	r, err := p.parseReport(args[2:])
+	unit := cmp.Or(o.Choice("time-format", "seconds", "second", "minutes", "minute", "hours", "hour"), "minutes")
+	if err := cmp.Or(err, o.Err, p.CheckCluster(ctx, o)); err != nil {
+		return err
+	}
+	jobs, jobsErr := p.fetch(ctx, r.selection)
+	site, err := p.site(ctx)
+	if err := cmp.Or(jobsErr, err); err != nil {
+		return err
+	}
+	resources := notation.SplitList(strings.ToLower(cmp.Or(o.Text("tres"), "cpu")))
+	if o.Has("tres") {
+		format = strings.NewReplacer("Used", "TRESName,Used", "Allocated", "TRESName,Allocated").Replace(format)
+	}
+	rows := p.uses(r, jobs, resources, byUser || whole)
+	if is("user", "TopUsage") {
+		title, rows = fmt.Sprintf("Top %d Users", r.top), rows[:min(max(0, r.top), len(rows))]
+	} else if whole {
+		sums := make([]use, len(resources))
+		for i, name := range resources {
+			sums[i].resource = name
+		}
+		for _, row := range rows {
+			sums[slices.Index(resources, row.resource)].seconds += row.seconds
+		}
+		rows = sums
+	}
+	size := map[byte]int64{'s': 1, 'm': cmdline.Minute, 'h': cmdline.Hour}[unit[0]]
+	amount := func(u use) string { return decimal((u.seconds + size/2) / size) }
+	columns, err := accountColumns(o, []field[use]{
+		{name: "Cluster", text: always[use](site.Cluster)},
+		{name: "Account", text: func(u use) string { return u.account }},
+		{name: "Login", text: func(u use) string { return u.user }},
+		{name: "Proper Name", text: always[use]("")},
+		{name: "TRESName", text: func(u use) string { return u.resource }},
+		{name: "Used", text: amount},
+		{name: "Allocated", text: amount},
+	}, map[string]int{"Cluster": 9, "Account": 15, "Login": 9, "Proper Name": 15, "TRESName": 14, "Used": 10, "Allocated": 12},
+		strings.ReplaceAll(strings.ToLower(cmp.Or(r.format, format)), "accounts", "account"))
+	if err != nil {
+		return cmdline.Invalid("%w", err).WithHint("format=all shows the fields")
+	}
+	if rule := strings.Repeat("-", 80); !o.Has("noheader") {
+		fmt.Fprintf(p.Stdout, "%s\n%s %s - %s (%d secs)\nUsage reported in %s %ss\n%[1]s\n", rule, title, r.since.Format(cmdline.TimeLayout),
+			r.until.Add(-time.Second).Format(cmdline.TimeLayout), r.until.Unix()-r.since.Unix(), map[bool]string{false: "CPU", true: "TRES"}[o.Has("tres")],
+			strings.ToUpper(unit[:1])+strings.TrimSuffix(unit[1:], "s"))
+	}
+	printAccounts(p, o, columns, rows)
+	return nil
+}

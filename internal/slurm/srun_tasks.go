@@ -1,0 +1,179 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/slurm/cmdline"
+	"github.com/runink/runink/internal/slurm/jobcall"
+)
+
+// runTasks starts all tasks and returns their highest exit code.
+func (s *step) runTasks(ctx context.Context, launch *v1.StepLaunch, streams *streams) (err error) {
+	signals := make(chan os.Signal, 16)
+	signal.Notify(signals, syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGUSR1, syscall.SIGUSR2,
+		syscall.SIGALRM, syscall.SIGCONT, syscall.SIGXCPU, syscall.SIGABRT)
+	defer signal.Stop(signals)
+	s.call.Send(&v1.StepInput{Message: &v1.StepInput_Launch{Launch: launch}})
+	record := s.newRecord()
+	var recording sync.WaitGroup
+	begun := proto.CloneOf(record)
+	recording.Go(func() { s.recordStep(ctx, s.job, begun) })
+
+	var terminal *os.File
+	if launch.Terminal != nil {
+		terminal = jobcall.Terminal(s.Stdin)
+	}
+	restore, err := s.call.ShareTerminal(terminal)
+	if err != nil {
+		return err
+	}
+	if slices.Contains(launch.Inputs, "") {
+		go s.call.PassInput(jobcall.Read(s.Stdin, s.Report))
+	}
+	ended, failed := make(chan *v1.TaskEnd), make(chan error, 1)
+	go func() { failed <- s.receive(streams, ended) }()
+	code, err := s.supervise(record, ended, failed, signals)
+	err = errors.Join(err, restore())
+	recording.Wait()
+	record.Ended = timestamppb.Now()
+	s.recordStep(ctx, s.job, record)
+	return cmp.Or[error](err, code)
+}
+
+func (s *step) newRecord() *v1.JobStep {
+	tasks := int32(len(s.grant.Tasks))
+	record := &v1.JobStep{
+		Number: uint32(s.grant.Number), Name: cmp.Or(s.spec.Name, stepName(s.argv)), Started: timestamppb.Now(),
+		Tasks: tasks, Cpus: tasks * max(1, s.grant.CpusPerTask), Usage: &v1.Usage{},
+	}
+	for _, t := range s.grant.Tasks {
+		record.Shares = append(record.Shares, uint32(t.Share))
+	}
+	slices.Sort(record.Shares)
+	record.Shares = slices.Compact(record.Shares)
+	return record
+}
+
+// receive writes the output of the tasks and passes their ends on, until the step is over. It may wait for a slow reader,
+// so signals are another goroutine's.
+func (s *step) receive(streams *streams, ended chan<- *v1.TaskEnd) error {
+	for running := len(s.grant.Tasks); ; {
+		m, err := s.call.Recv()
+		if running == 0 && err != nil {
+			return nil // after the end of the stream the step's CPUs are free
+		} else if errors.Is(err, io.EOF) {
+			return errs.E(errs.Unavailable, "", "the job has ended before step %s", s.fullID())
+		} else if err != nil {
+			return errs.E(errs.KindOf(err), "", "step %s is lost, and its tasks are killed: %w", s.fullID(), err).WithHint("`sacct -j %d` shows the state of the job", s.job)
+		}
+		rank := cmp.Or(m.GetStdout().GetRank(), m.GetStderr().GetRank(), m.GetPmi().GetRank(), m.GetPmix().GetRank(), m.GetTaskEnd().GetRank())
+		if uint(rank) >= uint(len(s.grant.Tasks)) {
+			return errs.E(errs.Internal, "", "step %s has no task %d", s.fullID(), rank)
+		}
+		switch m := m.Message.(type) {
+		case *v1.StepOutput_Stdout:
+			streams.write(streams.stdouts, m.Stdout)
+		case *v1.StepOutput_Stderr:
+			streams.write(streams.stderrs, m.Stderr)
+		case *v1.StepOutput_Notice:
+			s.Report(errors.New(m.Notice))
+		case *v1.StepOutput_Pmi:
+			s.pmi.serve(rank, string(m.Pmi.Data), func(rank int32, line string) {
+				s.call.Send(&v1.StepInput{Message: &v1.StepInput_Pmi{Pmi: &v1.TaskData{Rank: rank, Data: []byte(line)}}})
+			})
+		case *v1.StepOutput_Pmix:
+			if s.pmix != nil {
+				s.abort(s.pmix.Serve(rank, m.Pmix.Data))
+			}
+		case *v1.StepOutput_TaskEnd:
+			if err := streams.flush(rank); err != nil {
+				m.TaskEnd.Code, m.TaskEnd.Error = max(1, m.TaskEnd.Code), err.Error()
+			}
+			running--
+			if ended <- m.TaskEnd; s.pmix != nil {
+				s.abort(s.pmix.Ended(rank))
+			}
+		}
+	}
+}
+
+// supervise passes signals on until the step is over.
+func (s *step) supervise(record *v1.JobStep, ended <-chan *v1.TaskEnd, over <-chan error, signals <-chan os.Signal) (highest cmdline.ExitCode, _ error) {
+	var limit, stragglers, kill <-chan time.Time
+	if s.limit > 0 {
+		limit = time.After(s.limit)
+	}
+	running := len(s.grant.Tasks)
+	terminate := func(why string) {
+		if kill == nil && running > 0 {
+			s.Report(fmt.Errorf("terminating step %s: %s", s.fullID(), why))
+			s.call.Signal(int(syscall.SIGTERM))
+			kill = time.After(job.KillWait)
+		}
+	}
+	for {
+		select {
+		case err := <-over:
+			return highest, err
+		case sig := <-signals:
+			s.call.Signal(int(sig.(syscall.Signal)))
+		case <-limit:
+			terminate("it has reached its time limit")
+		case <-stragglers:
+			terminate("the time of --wait is over")
+		case why := <-s.aborts:
+			terminate(why.Error())
+		case <-kill:
+			s.call.Signal(int(syscall.SIGKILL))
+		case t := <-ended:
+			running--
+			account(record, t)
+			code := s.reportEnd(t)
+			highest = max(highest, code)
+			if t.Error != "" || code != 0 && s.killOnFailure {
+				terminate("a task has failed")
+			} else if s.pmi != nil && s.pmi.active[t.Rank].Load() {
+				terminate("a task has ended without MPI_Finalize")
+			}
+			if stragglers == nil && s.afterFirst > 0 {
+				stragglers = time.After(s.afterFirst)
+			}
+		}
+	}
+}
+
+func account(step *v1.JobStep, t *v1.TaskEnd) {
+	step.ExitCode, step.ExitSignal = max(step.ExitCode, t.Code), cmp.Or(step.ExitSignal, t.Signal)
+	step.Usage.UserMicros += t.Usage.GetUserMicros()
+	step.Usage.SystemMicros += t.Usage.GetSystemMicros()
+	step.Usage.PeakMemory = max(step.Usage.PeakMemory, t.Usage.GetPeakMemory())
+}
+
+// reportEnd returns the exit code of a task, and says why it is not 0.
+func (s *step) reportEnd(t *v1.TaskEnd) cmdline.ExitCode {
+	why := fmt.Sprint("Exited with exit code ", t.Code)
+	if t.Signal != 0 {
+		why = syscall.Signal(t.Signal).String()
+	}
+	code := cmdline.ExitCode(jobcall.Code(t.Code, t.Signal))
+	if code != 0 && (!s.o.Has("pty") || t.Error != "") { // a shell exits with the code of its last command
+		s.Report(fmt.Errorf("%s: task %d: %s", s.grant.Tasks[t.Rank].Node, t.Rank, cmp.Or(t.Error, why)))
+	}
+	return code
+}

@@ -1,0 +1,89 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+func sshareCommand() command {
+	return command{
+		usage: "[OPTION]...\nList the shares and the past use of accounts and users. Example: sshare -a",
+		run:   (*process).sshare,
+		options: cmdline.Syntax{
+			Built:   `accounts|A= all|a clusters|cluster|M= format|o= helpformat|e long|l noheader|n parsable|p parsable2|P users|u= Users|U help|h`,
+			Tuning:  `verbose|v`,
+			Refused: `json? partition|m yaml?`,
+		},
+	}
+}
+
+func (p *process) sshare(ctx context.Context, o *options, args []string) error {
+	fields := shareFields()
+	if o.Has("helpformat") {
+		printFields(p, fields)
+		return nil
+	}
+	format := "Account,User,RawShares,NormShares,RawUsage,EffectvUsage,FairShare"
+	if o.Has("long") {
+		format += ",LevelFS"
+	}
+	widths := map[string]int{"Account": -20, "User": 10, "RawShares": 10, "NormShares": 11, "RawUsage": 11, "EffectvUsage": 13, "FairShare": 10, "LevelFS": 10}
+	columns, err := accountColumns(o, fields, widths, format)
+	if err := cmp.Or(noArguments(args), err, p.CheckCluster(ctx, o)); err != nil {
+		return err
+	}
+	answer, err := p.priorities(ctx, false)
+	if err != nil {
+		return err
+	}
+	users := o.List("users")
+	if !o.Has("all") && len(users) == 0 {
+		site, err := p.site(ctx)
+		if err != nil {
+			return err
+		}
+		users = []string{site.Caller.GetName()}
+	}
+	rows := slices.DeleteFunc(answer.Shares, func(s *v1.FairShare) bool {
+		return !allows(o.List("accounts"), s.Herd) || s.User == "" && o.Has("Users") || s.User != "" && !allows(users, s.User)
+	})
+	printAccounts(p, o, columns, rows)
+	return nil
+}
+
+func shareFields() []field[*v1.FairShare] {
+	type row = *v1.FairShare
+	fraction := func(get func(row) float64) func(row) string {
+		return func(s row) string { return fmt.Sprintf("%.6f", get(s)) }
+	}
+	return []field[row]{
+		{0, "Account", "Account", func(s row) string {
+			if s.User != "" {
+				return " " + s.Herd
+			}
+			return s.Herd
+		}, nil},
+		{0, "User", "User", row.GetUser, nil},
+		{0, "RawShares", "RawShares", func(s row) string { return decimal(s.Shares) }, nil},
+		{0, "NormShares", "NormShares", fraction(row.GetShare), nil},
+		{0, "RawUsage", "RawUsage", func(s row) string { return decimal(s.Usage) }, nil},
+		{0, "EffectvUsage", "EffectvUsage", fraction(row.GetUsageShare), nil},
+		{0, "FairShare", "FairShare", func(s row) string {
+			if s.User == "" {
+				return ""
+			}
+			return fraction(row.GetFactor)(s)
+		}, nil},
+		{0, "LevelFS", "LevelFS", func(s row) string {
+			if s.UsageShare == 0 {
+				return "inf"
+			}
+			return fmt.Sprintf("%.6f", s.Share/s.UsageShare)
+		}, nil},
+	}
+}

@@ -1,0 +1,174 @@
+package slurm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/runink/runink/internal/job/notation"
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+// field is something that a command can print about a row.
+type field[T any] struct {
+	letter byte   // in a format with %; 0: none
+	name   string // in a list of names
+	header string
+	text   func(T) string // nil: Runink does not record it
+	rank   func(T) int64  // orders rows where the text does not
+}
+
+// column is a field in a format.
+type column[T any] struct {
+	field[T]
+	width          int  // 0: as wide as each value
+	fit            bool // as wide as the widest value
+	right          bool
+	prefix, suffix string
+}
+
+func always[T any](text string) func(T) string { return func(T) string { return text } }
+
+func decimal[N int | int32 | int64 | uint32 | uint64](n N) string {
+	return strconv.FormatInt(int64(n), 10)
+}
+
+// printable escapes what could act on a terminal or forge a row. Pipes are included, because they often end in a terminal.
+func printable(text string) string {
+	if utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return (r < ' ' || r > '~') && !strconv.IsGraphic(r) }) {
+		return text
+	}
+	quoted := strconv.QuoteToGraphic(text)
+	return quoted[1 : len(quoted)-1]
+}
+
+func (f field[T]) cell(row T) string {
+	if f.text == nil {
+		return ""
+	}
+	return printable(f.text(row))
+}
+
+// pad brings a text to the column's width. A text that is cut ends in mark.
+func (c column[T]) pad(text, mark string) string {
+	switch room := c.width - utf8.RuneCountInString(text); {
+	case c.width == 0:
+		return text
+	case room < 0:
+		return string([]rune(text)[:c.width-len(mark)]) + mark
+	case c.right:
+		return strings.Repeat(" ", room) + text
+	default:
+		return text + strings.Repeat(" ", room)
+	}
+}
+
+// appendCell appends a text as squeue and sinfo print it in the column.
+func (c *column[T]) appendCell(line []byte, text string) []byte {
+	line = append(line, c.prefix...)
+	room := c.width - utf8.RuneCountInString(text)
+	if room < 0 {
+		return append(append(line, c.pad(text, "")...), c.suffix...)
+	}
+	if !c.right {
+		line = append(line, text...)
+	}
+	for range room {
+		line = append(line, ' ')
+	}
+	if c.right {
+		line = append(line, text...)
+	}
+	return append(line, c.suffix...)
+}
+
+func (f field[T]) compare(a, b T) int {
+	if f.rank != nil {
+		return cmp.Compare(f.rank(a), f.rank(b))
+	}
+	return compareNatural(f.cell(a), f.cell(b))
+}
+
+// sortRows applies keys such as "P,-t".
+func sortRows[T any](rows []T, fields []field[T], keys string) error {
+	for _, key := range slices.Backward(notation.SplitList(keys)) {
+		f, err := byLetter(fields, strings.TrimLeft(key, "+-#"))
+		if err != nil {
+			return fmt.Errorf("--sort: %w", err)
+		}
+		slices.SortStableFunc(rows, func(a, b T) int {
+			if key[0] == '-' {
+				a, b = b, a
+			}
+			return f.compare(a, b)
+		})
+	}
+	return nil
+}
+
+// compareNatural orders n9 before n10.
+func compareNatural(a, b string) int {
+	for a != b && a != "" && b != "" {
+		x, _ := cmdline.CutNumber(a)
+		y, _ := cmdline.CutNumber(b)
+		if x == "" || y == "" {
+			x, y = a[:1], b[:1]
+		}
+		if x != y {
+			return cmp.Or(len(x)-len(y), strings.Compare(x, y))
+		}
+		a, b = a[len(x):], b[len(y):]
+	}
+	return len(a) - len(b)
+}
+
+func noticeUnrecorded[T any](p *process, columns []column[T]) {
+	var names []string
+	for _, c := range columns {
+		if c.text == nil {
+			names = append(names, c.name)
+		}
+	}
+	if len(names) > 0 {
+		p.Notice("these columns are empty, because Runink does not record them: %s", strings.Join(names, ", "))
+	}
+}
+
+// printTable prints rows as squeue and sinfo do.
+func printTable[T any](p *process, o *options, columns []column[T], rows []T) {
+	noticeUnrecorded(p, columns)
+	for i, c := range columns {
+		for n := 0; c.fit && n < len(rows); n++ {
+			columns[i].width = max(columns[i].width, len(c.header), len(c.cell(rows[n])))
+		}
+	}
+	line := func(text func(column[T]) string) {
+		for _, c := range columns {
+			p.Stdout.Write(c.appendCell(p.Stdout.AvailableBuffer(), text(c)))
+		}
+		p.Stdout.WriteByte('\n')
+	}
+	if !o.Has("noheader") {
+		if o.Has("long") {
+			fmt.Fprintln(p.Stdout, p.Now.Format("Mon Jan 02 15:04:05 2006"))
+		}
+		line(func(c column[T]) string { return c.header })
+	}
+	for _, row := range rows {
+		line(func(c column[T]) string { return c.cell(row) })
+	}
+}
+
+// printFields answers --helpformat.
+func printFields[T any](p *process, fields []field[T]) {
+	for _, f := range fields {
+		if f.text != nil && f.letter != 0 {
+			fmt.Fprintf(p.Stdout, "%-16s %%%c\n", f.name, f.letter)
+		} else if f.text != nil {
+			fmt.Fprintln(p.Stdout, f.name)
+		}
+	}
+}
