@@ -60,7 +60,7 @@ var matrix = []rule{
 
 // apiUsers are the rooms that may import an internal package which imports api: the others
 // know no protobuf, not even through a helper.
-var apiUsers = []string{"api", "internal", "agent", "controlplane", "cmd", "tools", "image", "qemu"}
+var apiUsers = []string{"api", "internal", "agent", "controlplane", "init/devnode", "cmd", "tools", "image", "qemu"}
 
 type pkg struct {
 	ImportPath string
