@@ -46,14 +46,14 @@ It refuses while slices run here: drain the node first. A control node leaves on
 			if !Systemd().Installed() && serr != nil && !(purge && exists(nodecfg.NodeDir)) {
 				return noNode(exists(nodecfg.NodeDir))
 			}
+			if !force && (Systemd().Controls() || purge && exists(nodecfg.BarnDir)) {
+				return errs.E(errs.Conflict, op, "this host holds a replica of the cluster's state, and the cluster may need its vote").
+					WithHint("`runink node remove NAME` first, or for the last control node `runink cluster backup FILE`; then add --force")
+			}
 			if busy, err := slicesAlive(); err != nil {
 				return err
 			} else if busy && !force {
 				return errs.E(errs.Conflict, op, "slices run on this host").WithHint("`runink node drain NAME --reason …` and wait, or --force ends them; the control plane places them elsewhere")
-			}
-			if !force && (Systemd().Controls() || purge && exists(nodecfg.BarnDir)) {
-				return errs.E(errs.Conflict, op, "this host holds a replica of the cluster's state, and the cluster may need its vote").
-					WithHint("`runink node remove NAME` first, or for the last control node `runink cluster backup FILE`; then add --force")
 			}
 			did, err := Systemd().Remove(c.Context())
 			for _, line := range did {
