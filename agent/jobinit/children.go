@@ -68,13 +68,13 @@ func (c *Children) start(p program) (*child, error) {
 	}
 	var pid int
 	err = cores.On(p.cpus, func() (err error) {
-		pid, err = syscall.ForkExec(p.path, p.args, attr)
+		pid, err = limits.forkExec(p.path, p.args, attr)
 		return err
 	})
 	if restoreErr := restore(); err != nil {
 		return nil, err
-	} else if err = errors.Join(restoreErr, limits.impose(pid)); err != nil {
-		return nil, errors.Join(err, kill(pid, syscall.SIGKILL))
+	} else if restoreErr != nil {
+		return nil, errors.Join(restoreErr, kill(pid, syscall.SIGKILL))
 	}
 	if c.running == nil {
 		c.running = map[int]*child{}

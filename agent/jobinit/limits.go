@@ -3,6 +3,8 @@ package jobinit
 import (
 	"errors"
 	"os"
+	"maps"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,7 +33,7 @@ func takeLimits(env []string) ([]string, limits) {
 	}), l
 }
 
-// harmful reports whether a limit could end this process. A child gets such limits just after its start.
+// harmful reports whether a limit could end this process. A child gets such limits from forkExec.
 func harmful(resource int) bool {
 	return resource == unix.RLIMIT_AS || resource == unix.RLIMIT_DATA || resource == unix.RLIMIT_CPU
 }
@@ -61,12 +63,49 @@ func (l limits) lend() (restore func() error, err error) {
 	return restore, nil
 }
 
-// impose gives a child the other limits.
+// forkExec starts a child with the harmful limits. It traces the child, which then stops before its first instruction, so
+// that nothing runs or forks without them. Where the host forbids tracing, the child gets them just after its start.
+func (l limits) forkExec(path string, args []string, attr *syscall.ProcAttr) (pid int, err error) {
+	l = maps.Clone(l)
+	maps.DeleteFunc(l, func(resource int, soft uint64) bool { return !harmful(resource) || soft == unix.RLIM_INFINITY })
+	if len(l) == 0 {
+		return syscall.ForkExec(path, args, attr)
+	}
+	runtime.LockOSThread() // The tracer is a thread.
+	defer runtime.UnlockOSThread()
+	attr.Sys.Ptrace = true
+	if pid, err = syscall.ForkExec(path, args, attr); err == syscall.EPERM {
+		attr.Sys.Ptrace = false
+		pid, err = syscall.ForkExec(path, args, attr)
+	}
+	if err != nil {
+		return 0, err
+	}
+	if !attr.Sys.Ptrace {
+		err = l.impose(pid)
+	} else if err = awaitStop(pid); err == nil {
+		err = l.impose(pid)
+		if detached := syscall.PtraceDetach(pid); detached != syscall.ESRCH {
+			err = errors.Join(err, os.NewSyscallError("ptrace", detached))
+		}
+	}
+	if err != nil {
+		return 0, errors.Join(err, kill(pid, syscall.SIGKILL))
+	}
+	return pid, nil
+}
+
+// awaitStop waits until a traced child has stopped or ended, and leaves its end for Children.Reap.
+func awaitStop(pid int) error {
+	for {
+		if err := unix.Waitid(unix.P_PID, pid, &unix.Siginfo{}, unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT, nil); err != unix.EINTR {
+			return os.NewSyscallError("waitid", err)
+		}
+	}
+}
+
 func (l limits) impose(pid int) error {
 	for resource, soft := range l {
-		if !harmful(resource) || soft == unix.RLIM_INFINITY {
-			continue
-		}
 		var its unix.Rlimit
 		err := unix.Prlimit(pid, resource, nil, &its)
 		if its.Cur = min(soft, its.Max); err == nil {

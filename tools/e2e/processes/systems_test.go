@@ -80,7 +80,7 @@ func TestWhatUsersAndAdminsMayDo(t *testing.T) {
 		sbatch -QW --mem 300M -o out --wrap 'set -e; python3 -c "import os; os.sched_setscheduler(0, os.SCHED_OTHER, os.sched_param(0))"; ./a.out
 			strace -o /dev/null true; setarch -R true; chrt -i 0 ionice -c3 sync out; chrt -f 1 true || ionice -c1 true || echo no rank'; echo $?; tail -1 out`, `0\nno rank`)
 	sh(`ulimit -Ss 9000; ulimit -Sc 77; ulimit -Sn 555; ulimit -St 1000
-		sbatch -QW -o out --wrap 'ulimit -s; ulimit -n; ulimit -Sc 99; srun sh -c "ulimit -c; sleep 0.2; grep cpu /proc/\$\$/limits"; env | grep -c RLIMIT; echo $SLURM_MEM_PER_CPU'; cat out`,
+		sbatch -QW -o out --wrap 'ulimit -s; ulimit -n; ulimit -Sc 99; srun sh -c "ulimit -c; grep cpu /proc/\$\$/limits"; env | grep -c RLIMIT; echo $SLURM_MEM_PER_CPU'; cat out`,
 		`9000\n555\n99\nMax cpu time +1000 .*\n0\n64`)
 
 	sh(`sbatch --parsable -H -J secret --comment secret --wrap true >id`, "")

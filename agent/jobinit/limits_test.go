@@ -1,0 +1,36 @@
+package jobinit
+
+import (
+	"io"
+	"os"
+	"syscall"
+	"testing"
+
+	"github.com/runink/runink/internal/job/plain"
+)
+
+// Even the first instruction of a child has the limits that this process cannot take itself.
+func TestChildStartsWithItsLimits(t *testing.T) {
+	var children Children
+	for range 50 {
+		r, w, err := os.Pipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		child, err := children.start(program{
+			path: "/bin/sh", args: []string{"sh", "-c", "ulimit -t; ulimit -v"}, files: []*os.File{w, w, w},
+			env: []string{plain.LimitPrefix + "CPU=1000", plain.LimitPrefix + "AS=1073741824"},
+		})
+		if closeErr := w.Close(); err != nil || closeErr != nil {
+			t.Fatal(err, closeErr)
+		}
+		out, err := io.ReadAll(r)
+		if closeErr := r.Close(); err != nil || closeErr != nil || string(out) != "1000\n1048576\n" {
+			t.Fatalf("the child printed %q: %v, %v", out, err, closeErr)
+		}
+		var status syscall.WaitStatus
+		if _, err := syscall.Wait4(child.pid, &status, 0, nil); err != nil || status.ExitStatus() != 0 {
+			t.Fatalf("the child ended with status %#x: %v", status, err)
+		}
+	}
+}
