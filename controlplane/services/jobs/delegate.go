@@ -51,7 +51,7 @@ func (d *Delegate) Accept(ctx context.Context, spec *v1.JobSpec, script *v1.JobS
 	} else if err != nil {
 		return o, needs, err
 	}
-	payload, err := d.s.prepare(readSite(v), who, login, &v1.SubmitJobRequest{Spec: proto.CloneOf(spec), Script: script})
+	payload, err := d.s.prepare(readSite(v), who, login, &v1.SubmitJobRequest{Spec: proto.CloneOf(spec), Script: proto.CloneOf(script)})
 	if err != nil {
 		return o, needs, err
 	}
@@ -72,7 +72,7 @@ func (d *Delegate) Prepare(v barn.View, o Owner, spec *v1.JobSpec, script *v1.Jo
 	if u.GetName() != o.User || !slices.Contains(u.GetLogins(), o.Login) {
 		return nil, errs.E(errs.Denied, "", "%s is no longer a login of user %s with uid %d", o.Login, o.User, o.UID)
 	}
-	return d.s.prepare(readSite(v), caller{user: u, principal: principalOf(u.Name)}, o.Login, &v1.SubmitJobRequest{Spec: proto.CloneOf(spec), Script: script})
+	return d.s.prepare(readSite(v), caller{user: u, principal: principalOf(u.Name)}, o.Login, &v1.SubmitJobRequest{Spec: proto.CloneOf(spec), Script: proto.CloneOf(script)})
 }
 
 // SubmitPrepared queues a job in a command of another service, and returns its id.

@@ -156,11 +156,9 @@ func (s *programSite) startsOnDemand() {
 	s.put(append([]string{"--idle", "0s"}, server...)...)
 	s.await("stopped")
 	before := s.outputs()
-	cached := s.succeeds()
-	s.labels(cached, "first: ", 11)
+	s.labels(s.succeeds(), "first: ", 11)
 	if after := s.outputs(); after != before {
-		s.t.Errorf("a run whose answers are cached has started the program: %d jobs have run, and %d before it\n%s\n%s",
-			after, before, s.Type("ps", cached), s.Type("audit"))
+		s.t.Errorf("a run whose answers are cached has started the program: %d jobs have run, and %d before it", after, before)
 	}
 }
 
