@@ -2,8 +2,8 @@ package jobinit
 
 import (
 	"errors"
-	"os"
 	"maps"
+	"os"
 	"runtime"
 	"slices"
 	"strconv"
