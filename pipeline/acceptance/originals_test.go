@@ -39,7 +39,7 @@ const (
 	originalRows  = 40_000
 )
 
-func writeOriginals(t *testing.T) (dir string) {
+func writeOriginals(t *testing.T, format string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	var rows strings.Builder
@@ -50,7 +50,7 @@ func writeOriginals(t *testing.T) (dir string) {
 	write(t, dir, "rows.csv", rows.String())
 	got := run(t, dir, `@source("file://rows.csv", on_error=fail)
 
-@sink("file://in/{file}.parquet", name="files", on_error=fail)
+@sink("file://in/{file}.`+format+`", name="files", on_error=fail)
 `)
 	if got.err != nil {
 		t.Fatal(got.err)
@@ -89,7 +89,7 @@ func originalsPipeline(every int, apart bool) string {
 
 // The records of a Parquet source stay in its slice. Dead letters of other slices have them all the same.
 func TestOriginalsInOtherSlices(t *testing.T) {
-	dir := writeOriginals(t)
+	dir := writeOriginals(t, "parquet")
 	for _, every := range []int{7, 9_973} {
 		whole := run(t, dir, originalsPipeline(every, false))
 		if whole.err != nil {
@@ -124,9 +124,31 @@ func TestOriginalsInOtherSlices(t *testing.T) {
 	}
 }
 
+func TestOriginalsOfOtherFormats(t *testing.T) {
+	for _, format := range []string{"avro", "arrow", "arrows"} {
+		dir := writeOriginals(t, format)
+		for _, every := range []int{7, 9_973} {
+			t.Run(fmt.Sprint(format, "/", every), func(t *testing.T) {
+				whole := run(t, dir, strings.Replace(originalsPipeline(every, false), "parquet", format, 1))
+				if whole.err != nil || len(whole.bad) < 3*(originalRows/every) {
+					t.Fatalf("%d dead letters: %v", len(whole.bad), whole.err)
+				}
+				write(t, dir, "p.dsl", strings.Replace(originalsPipeline(every, true), "parquet", format, 1))
+				bad, sent, err := runSlices(t, dir, socketEdge, &engine.FileSource{Path: filepath.Join(dir, "in/*."+format), Dir: dir})
+				if err != nil || !slices.Equal(withoutPlaces(bad), withoutPlaces(whole.bad)) {
+					t.Errorf("%d letters, which differ from the %d of one slice: %v", len(bad), len(whole.bad), err)
+				}
+				if every > 7 && sent > originalRows*3*32 {
+					t.Errorf("the edges carried %d bytes", sent)
+				}
+			})
+		}
+	}
+}
+
 // A file that is not the one that was read gives no record: the run fails.
 func TestOriginalOfAChangedFile(t *testing.T) {
-	dir := writeOriginals(t)
+	dir := writeOriginals(t, "parquet")
 	if got := run(t, dir, originalsPipeline(7, true)); got.err != nil {
 		t.Fatal(got.err)
 	}

@@ -25,7 +25,7 @@ type columnRoot struct {
 	temp    scratch.File // holds what came from a pipe
 	base    int64        // the offset of the first row
 	seen    int64        // rows of the parts so far
-	again   *fileRows    // reads rows again; nil where a part has all of them
+	again   *fileRows    // reads rows again; nil until the file is open
 	lasts   bool         // again works until the slice ends
 	given   int          // parts
 	skipped int64        // rows since the last chunk
@@ -58,14 +58,12 @@ func (r *Run) newColumnRoot(ctx context.Context, b *block, rd Reader, split Spli
 	if c.file, err = b.columnar.Open(&used, in, in.Size()); err != nil {
 		return nil, errors.Join(err, c.close())
 	}
-	if _, ok := c.file.(format.Seeker); ok {
-		c.again = &fileRows{
-			base: base, file: openFile{in, c.closeFile}, reopen: r.reopener(ctx, b, rd, split),
-			read: func(in anywhere) (format.ColumnReader, error) { return b.columnar.Open(whole, in, in.Size()) },
-		}
-		_, local := rd.(*fileReader)
-		c.lasts = b.reread.add(c.again, b.store != 0, local)
+	c.again = &fileRows{
+		base: base, file: openFile{in, c.closeFile}, reopen: r.reopener(ctx, b, rd, split),
+		read: func(in anywhere) (format.ColumnReader, error) { return b.columnar.Open(whole, in, in.Size()) },
 	}
+	_, local := rd.(*fileReader)
+	c.lasts = b.reread.add(c.again, b.store != 0, local)
 	if b.Pushed != nil {
 		compiler := eval.Compiler{Fields: b.Fields, Param: r.job.Env.Param}
 		excludes := compiler.Excludes(b.Pushed, r.job.Plan.Nulls == plan.NullsSQL)
@@ -174,9 +172,9 @@ func (c *columnRoot) loadPart(in *inst, p format.ColumnPart, seq uint64) error {
 		return p.AppendJSON(dst, int(o.Offset-c.base-p.First())), nil
 	}}
 	if c.lasts {
-		in.from.Store = c.b.store
+		in.from.Stored, in.from.Store = c.b.reread.original, c.b.store
 	}
-	if c.lasts || c.again != nil && slices.Contains(c.b.Use, false) {
+	if _, sparse := c.file.(format.Sparse); sparse && slices.Contains(c.b.Use, false) {
 		in.from.Original = c.b.reread.original
 	}
 	d, rows := in.w.delta(c.b), &in.read

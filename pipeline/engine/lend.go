@@ -10,8 +10,8 @@ import (
 	"github.com/runink/runink/sdk/frame"
 )
 
-// A dead letter holds the record that its row came from. A Parquet record has no bytes of its own, and printing each one
-// would make good rows pay for dead letters. So such rows cross an edge with their offsets alone, and the slice that
+// A dead letter holds the record that its row came from. A record of Parquet, Avro or Arrow has no text, and printing each
+// one would make good rows pay for dead letters. So such rows cross an edge with their offsets alone, and the slice that
 // rejects one asks for its record:
 //
 //   - The Mark of a data frame is the number of the producer's recordStore. From the first such frame on the edge is lent.

@@ -106,7 +106,7 @@ func (f *fileRows) done() error {
 // cursor is a place in a file. Rejected rows come nearly in the order of the file, so each worker mostly keeps its own.
 type cursor struct {
 	of     *fileRows
-	reader format.Seeker
+	reader format.ColumnReader
 	part   format.ColumnPart // nil before the first
 	none   vector.Batch
 }
@@ -196,11 +196,14 @@ func (c *cursor) seek(row int64) error {
 		if err != nil {
 			return errors.Join(err, c.of.done())
 		}
-		c.reader = reader.(format.Seeker)
+		c.reader = reader
 	}
-	if c.part == nil || row >= c.part.First()+int64(c.part.Rows()*(1+c.part.Following())) {
-		c.reader.SeekRow(row)
+	if s, ok := c.reader.(format.Seeker); ok && (c.part == nil || row >= c.part.First()+int64(c.part.Rows()*(1+c.part.Following()))) {
+		if err := s.SeekRow(row); err != nil {
+			return err
+		}
 	}
+	_, sparse := c.reader.(format.Sparse)
 	for c.part == nil || row >= c.part.First()+int64(c.part.Rows()) {
 		next, err := c.reader.Next()
 		if err != nil {
@@ -210,7 +213,11 @@ func (c *cursor) seek(row int64) error {
 			c.part.Close()
 		}
 		c.part = next
-		if _, err := next.Fill(&c.none, 0, 0); err != nil { // A page is given back when all its parts have been loaded.
+		// Parts that share a page give it back when all of them have been loaded.
+		if !sparse && row >= next.First()+int64(next.Rows()) {
+			continue
+		}
+		if _, err := next.Fill(&c.none, 0, 0); err != nil {
 			return err
 		}
 	}

@@ -240,7 +240,8 @@ func (f *frameRoot) load(w *worker, c chunk) error {
 		return f.loadRejects(w, cols)
 	}
 	b, from := &w.received, &w.origins
-	from.Source, from.Split, from.Seq, from.Original, from.Store = f.e.From, int(h.Split&0xffff), h.Seq, nil, int(h.Mark)
+	from.Source, from.Split, from.Seq, from.Store = f.e.From, int(h.Split&0xffff), h.Seq, int(h.Mark)
+	from.Original, from.Stored = nil, nil
 	if src := f.r.job.Plan.Numbered(int(h.Split >> 16)); src != nil {
 		from.Source = src.Name
 	}
@@ -252,7 +253,7 @@ func (f *frameRoot) load(w *worker, c chunk) error {
 		if err != nil {
 			return err
 		}
-		from.Original = store.original
+		from.Original, from.Stored = store.original, store.original
 	}
 	f.codec.Read(cols, b, len(f.e.Use))
 	offsets, originals := &w.offsets, &w.originals

@@ -60,11 +60,17 @@ type Divided interface {
 	Only(from, to int64)
 }
 
-// Seeker is a ColumnReader that does not even read unused columns. Whoever needs all of a row reads it again.
+// Seeker is a ColumnReader that can leave rows out faster than Next does.
 type Seeker interface {
 	ColumnReader
-	// SeekRow has Next go on at or before a row.
-	SeekRow(row int64)
+	// SeekRow has Next go on at or before a row that it has not returned yet.
+	SeekRow(row int64) error
+}
+
+// Sparse is a ColumnReader that does not even read unused columns. Whoever needs all of a row reads it again.
+type Sparse interface {
+	ColumnReader
+	LeavesUnusedColumns()
 }
 
 // ColumnPart is some rows of a file. One goroutine uses it, beside others that use other parts.

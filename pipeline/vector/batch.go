@@ -32,8 +32,10 @@ type Origins struct {
 	First int64
 	// Original appends the content of a record without bytes in Raw. It may be nil.
 	Original func(dst []byte, o sdk.Origin) ([]byte, error)
-	// Store is not 0 if Original works by the offset alone until the slice ends. It is the engine's number for those records.
-	Store int
+	// Stored is like Original, and works by the offset alone until the slice ends. It may be nil. Store is the engine's
+	// number for those records, or else 0.
+	Stored func(dst []byte, o sdk.Origin) ([]byte, error)
+	Store  int
 }
 
 // Origin returns the origin of a row. Without a place in a source, Pos is the number of its record.

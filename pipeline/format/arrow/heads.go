@@ -79,10 +79,12 @@ func (s *stream) heads(f func(h *head) bool) (err error) {
 			return err
 		}
 		h := newHead(meta)
+		h.from = at
 		if at += int64(len(length)) + size; h.body < 0 || h.body > s.to-at {
 			return errHead
 		}
-		if at += h.body; !f(h) {
+		at += h.body
+		if h.to = at; !f(h) {
 			return nil
 		}
 	}
@@ -91,10 +93,11 @@ func (s *stream) heads(f func(h *head) bool) (err error) {
 
 // head is that of a message, a table of flatbuffers.
 type head struct {
-	kind    byte
-	body    int64 // bytes behind it
-	content flatbuffers.Table
-	left    int // tables that a schema can still have
+	from, to int64 // of the whole message
+	kind     byte
+	body     int64 // bytes behind it
+	content  flatbuffers.Table
+	left     int // tables that a schema can still have
 }
 
 // Places in the tables of https://github.com/apache/arrow/blob/main/format/Message.fbs and Schema.fbs

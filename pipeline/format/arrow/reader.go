@@ -57,16 +57,24 @@ func open(in io.ReaderAt, size int64) (*stream, *ipc.Reader, error) {
 	if err := s.heads(func(*head) bool { return false }); err != nil {
 		return nil, nil, damaged("its schema", err)
 	}
-	r, err := ipc.NewReader(io.NewSectionReader(s.in, s.from, s.to-s.from),
-		ipc.WithAllocator(&allocator{}), ipc.WithBodySizeLimit(size), ipc.WithMetadataSizeLimit(size))
+	r, err := s.batches(io.NewSectionReader(s.in, s.from, s.to-s.from))
+	return s, r, err
+}
+
+// batches reads messages of the stream, of which the first is its schema.
+func (s *stream) batches(messages io.Reader) (*ipc.Reader, error) {
+	size := s.to - s.from
+	r, err := ipc.NewReader(messages, ipc.WithAllocator(&allocator{}), ipc.WithBodySizeLimit(size), ipc.WithMetadataSizeLimit(size))
 	if err != nil {
-		return nil, nil, damaged("its schema", err)
+		return nil, damaged("its schema", err)
 	}
-	return s, r, nil
+	return r, nil
 }
 
 // reader is a file or stream that is read.
 type reader struct {
+	stream  *stream
+	places  *places // nil until SeekRow needs them
 	in      *ipc.Reader
 	columns []*columns.Column // of the source, in its order
 	index   []int             // of the file's columns; -1: it lacks the column
@@ -88,7 +96,7 @@ func (Format) Open(src *format.Source, in io.ReaderAt, size int64) (out format.C
 	if n, err := s.count(fields); err != nil {
 		return nil, damaged(fmt.Sprintf("the record batch of row %d", n.rows), err)
 	}
-	r := &reader{in: batches}
+	r := &reader{stream: s, in: batches}
 	names := make([]string, len(fields))
 	for i, f := range fields {
 		names[i] = f.Name

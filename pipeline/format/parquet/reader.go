@@ -127,15 +127,19 @@ func (r *reader) Notes() []string { return r.notes }
 func (r *reader) Only(from, to int64) { r.from, r.to = from, to }
 
 // SeekRow implements format.Seeker: it goes to the start of the row's group.
-func (r *reader) SeekRow(row int64) {
+func (r *reader) SeekRow(row int64) error {
 	r.first, r.group, r.open = 0, 0, nil
 	for _, g := range r.file.RowGroups() {
 		if r.first+g.NumRows() > row {
-			return
+			break
 		}
 		r.first, r.group = r.first+g.NumRows(), r.group+1
 	}
+	return nil
 }
+
+// LeavesUnusedColumns implements format.Sparse.
+func (*reader) LeavesUnusedColumns() {}
 
 // begins is the place of a row group's first byte. Not all writers say it.
 func begins(g *pqformat.RowGroup) int64 {

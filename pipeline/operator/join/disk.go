@@ -69,9 +69,9 @@ func (d *disk) holder() operator.Push {
 		if err != nil {
 			return err
 		}
-		from := vector.Origins{Source: in.From.Source, Split: in.From.Split, Seq: in.From.Seq}
-		if in.From.Store != 0 {
-			from.Original, from.Store = in.From.Original, in.From.Store
+		from := vector.Origins{
+			Source: in.From.Source, Split: in.From.Split, Seq: in.From.Seq,
+			Original: in.From.Stored, Stored: in.From.Stored, Store: in.From.Store,
 		}
 		d.mu.Lock()
 		d.waiting = append(d.waiting, waiting{piece: piece{position, block}, from: from})
