@@ -53,7 +53,7 @@ func TestJoinRemembers(t *testing.T) {
 				}
 				var o host.UnitOptions
 				if err == nil {
-					o, err = h.options(&f, 1)
+					o, err = h.options(&f, nodecfg.RoleWorker, 1)
 				}
 				if err == nil {
 					err = nodecfg.SaveHostJoin(file, h.told(o))
