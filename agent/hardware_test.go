@@ -3,11 +3,8 @@ package agent
 import (
 	"context"
 	"fmt"
-	"sync"
 	"testing"
 	"testing/fstest"
-	"testing/synctest"
-	"time"
 )
 
 func TestBuiltInHealthChecks(t *testing.T) {
@@ -31,30 +28,22 @@ func TestBuiltInHealthChecks(t *testing.T) {
 		{"a GPU disappears", card, "", "the node has 0 of its 1 GPUs"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				machine := fstest.MapFS{}
-				for file, text := range well {
-					machine[file] = &fstest.MapFile{Data: []byte(text)}
+			machine := fstest.MapFS{}
+			for file, text := range well {
+				machine[file] = &fstest.MapFile{Data: []byte(text)}
+			}
+			h := &hardware{machine: machine}
+			once, stop := context.WithCancel(t.Context())
+			stop()
+			for _, step := range []struct{ text, want string }{{well[tt.file], "<nil>"}, {tt.text, tt.want}, {well[tt.file], "<nil>"}} {
+				if machine[tt.file] = (&fstest.MapFile{Data: []byte(step.text)}); step.text == "" {
+					delete(machine, tt.file)
 				}
-				h := &hardware{machine: machine}
-				ctx, stop := context.WithCancel(t.Context())
-				var watching sync.WaitGroup
-				defer watching.Wait()
-				defer stop()
-				watching.Go(func() { h.watch(ctx, healthEvery) })
-				for _, step := range []struct{ text, want string }{{well[tt.file], "<nil>"}, {tt.text, tt.want}, {well[tt.file], "<nil>"}} {
-					synctest.Wait()
-					if machine[tt.file] = (&fstest.MapFile{Data: []byte(step.text)}); step.text == "" {
-						delete(machine, tt.file)
-					}
-					synctest.Wait()
-					time.Sleep(healthEvery)
-					synctest.Wait()
-					if got := fmt.Sprint(h.err()); got != step.want {
-						t.Errorf("with %q the result is %s, want %s", step.text, got, step.want)
-					}
+				h.watch(once, healthEvery)
+				if got := fmt.Sprint(h.err()); got != step.want {
+					t.Errorf("with %q the result is %s, want %s", step.text, got, step.want)
 				}
-			})
+			}
 		})
 	}
 }
