@@ -74,7 +74,7 @@ func boundTo(ctx context.Context, t *testing.T, c *harness.Cluster, node string)
 		t.Fatal(err)
 	}
 	dsl := filepath.Join(dir, "exits.dsl")
-	replace(t, dsl, "time=40s", fmt.Sprintf(`label=["node=%s"]`, node))
+	replace(t, dsl, "time=80s", fmt.Sprintf(`label=["node=%s"]`, node))
 	return build(ctx, t, c, name, dsl)
 }
 

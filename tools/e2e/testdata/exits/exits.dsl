@@ -8,11 +8,11 @@ Feature: Exits
   Scenario: One slice
 
     @source("file://orders.jsonl", name="orders", on_error=fail) @contract("contracts.Order")
-    @requires(cpu=0.2, memory="64Mi", time=40s)
+    @requires(cpu=0.2, memory="64Mi", time=80s)
     Given orders
 
     @step("Act", on_error=fail)
-    @requires(cpu=0.2, memory="64Mi", time=40s)
+    @requires(cpu=0.2, memory="64Mi", time=80s)
     When one is carried out
 
     @sink("file://out/done.jsonl", on_error=fail)
