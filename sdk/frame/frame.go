@@ -43,7 +43,7 @@ type Kind uint8
 
 // The kinds.
 const (
-	Data      Kind = 1 // rows
+	Data      Kind = 1 // rows; a Mark other than 0 numbers the sender's store of their original records
 	Barrier   Kind = 2 // checkpoint barrier; Mark is its number
 	Watermark Kind = 3 // Mark is Unix nanoseconds
 	End       Kind = 4 // nothing follows; Mark is the number of rows sent

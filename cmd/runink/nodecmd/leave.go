@@ -48,7 +48,7 @@ It refuses while slices run here: drain the node first. A control node leaves on
 			}
 			if !force && (Systemd().Controls() || purge && exists(nodecfg.BarnDir)) {
 				return errs.E(errs.Conflict, op, "this host holds a replica of the cluster's state, and the cluster may need its vote").
-					WithHint("`runink node remove NAME` first, or for the last control node `runink cluster backup FILE`; then add --force")
+					WithHint("`runink node remove NAME` first, or for the last control node `runink cluster snapshot FILE`; then add --force")
 			}
 			if busy, err := slicesAlive(); err != nil {
 				return err
