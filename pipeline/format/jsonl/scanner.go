@@ -278,7 +278,7 @@ func (s *Scanner) nextKey() bool {
 		if plain && s.p-from >= 8 {
 			*s.recentKey(s.b[from:], first) = newKeyText(s.b[from:s.p], key)
 		}
-	case s.nth == len(s.order) && s.nth < maxOrder:
+	case s.nth == len(s.order) && s.nth < maxOrder && first == (s.nth == 0): // Only the first text may lack its comma.
 		k := keyText{first: 1} // of a key with escapes: no text begins so, because the mask is 0
 		if plain {
 			k = newKeyText(s.b[from:s.p], key)

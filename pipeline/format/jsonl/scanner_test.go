@@ -183,6 +183,7 @@ func check(t interface{ Fatalf(string, ...any) }, data []byte) {
 }
 
 var seeds = []string{
+	"{\"s\":\"a\"}\n{\"i\":1}\n{\"s\":\"b\"\"i\":2}\n{\"s\":\"c\"}\n", // no comma before a key that began a line
 	`{"s":"a","i":-12,"u":255,"f":1.5e3,"b":true,"t":"2001-02-03T04:05:06.7+02:00","d":"1h30m"}`,
 	`{"s":0}`, `{"s":-1.50e3}`, `{"s":true}`, `{}`, ` { } `, "\n\r\n{\"s\":\"x\"}\r\n", `{"s":null,"i":null,"x":[1,{"y":"\u00e9"}],"i":3}`,
 	`{"s":"\ud800x"}`, `{"s":"\ud83d\ude00\ude00"}`, `{"x":"\ud800","s":"a\n"}`, `{"s":"\ud83d\ude00x\"\\\/\b\f\n\r\t"}`, `{"s":"\u12"}`, `{"s":"a`, `{"s":"a"`, `{"s":"a"}x`, `{"s":"a"},`,
