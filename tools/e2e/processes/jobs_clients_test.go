@@ -3,9 +3,12 @@
 package processes
 
 import (
+	"flag"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -19,31 +22,49 @@ var clients = map[string]string{
 	"apptainer": "apptainer",
 }
 
-// installClients returns their folder, which other users can reach and later runs find again.
-func installClients(t *testing.T) string {
-	if _, err := exec.LookPath("micromamba"); err != nil {
-		t.Skip("the clients come from conda-forge, and micromamba is not installed")
+// clientsRoot is where other users can reach the clients, and later runs find them again.
+var clientsRoot = filepath.Join(os.TempDir(), "runink-clients")
+
+func clientInstalled(name string) bool {
+	has, err := os.ReadFile(filepath.Join(clientsRoot, name, "packages"))
+	return err == nil && string(has) == clients[name]
+}
+
+// installClients installs what is missing, if TestRealClients is going to run. It needs this machine's network.
+func installClients() error {
+	flag.Parse()
+	pattern, _, _ := strings.Cut(flag.Lookup("test.run").Value.String(), "/")
+	chosen, err := regexp.MatchString(pattern, "TestRealClients")
+	if err != nil || !chosen || !hasMicromamba() {
+		return err
 	}
-	root := filepath.Join(os.TempDir(), "runink-clients")
 	for name, packages := range clients {
-		installed := filepath.Join(root, name, "packages")
-		if has, err := os.ReadFile(installed); err == nil && string(has) == packages {
+		if clientInstalled(name) {
 			continue
 		}
-		args := append([]string{"create", "-y", "-q", "-p", filepath.Join(root, name), "-c", "conda-forge"}, strings.Fields(packages)...)
-		if out, err := exec.CommandContext(t.Context(), "micromamba", args...).CombinedOutput(); err != nil {
-			t.Fatalf("micromamba %v: %v\n%s", args, err, out)
+		dir := filepath.Join(clientsRoot, name)
+		args := append([]string{"create", "-y", "-p", dir, "-c", "conda-forge"}, strings.Fields(packages)...)
+		if out, err := exec.Command("micromamba", args...).CombinedOutput(); err != nil {
+			return fmt.Errorf("micromamba %v: %w\n%s", args, err, out)
 		}
-		if err := os.WriteFile(installed, []byte(packages), 0o644); err != nil {
-			t.Fatal(err)
+		if err := os.WriteFile(filepath.Join(dir, "packages"), []byte(packages), 0o644); err != nil {
+			return err
 		}
 	}
-	return root
+	return nil
+}
+
+func hasMicromamba() bool {
+	_, err := exec.LookPath("micromamba")
+	return err == nil
 }
 
 //test:covers agent netpol internal/job internal/system controlplane/services/jobs agent/jobinit internal/slurm slice/sandbox
 func TestRealClients(t *testing.T) {
-	root := installClients(t)
+	if !hasMicromamba() {
+		t.Skip("the clients come from conda-forge, and micromamba is not installed")
+	}
+	root := clientsRoot
 	s := newJobSite(t.Context(), t)
 	s.Type("mount", "put", "clients", "--at", root, "--read-only")
 	s.Type("partition", "put", "all", "--nodes-with", "compute", "--default", "--cpu-share", "0.5", "--user-namespaces")

@@ -18,7 +18,9 @@ import (
 	"github.com/runink/runink/tools/released"
 )
 
-func TestMain(m *testing.M) { os.Exit(netcluster.Main(m.Run, fetchReleases)) }
+func TestMain(m *testing.M) {
+	os.Exit(netcluster.Main(m.Run, func() error { return errors.Join(fetchReleases(), installClients()) }))
+}
 
 // threeNodes is a cluster of the present release, with workers beside its control nodes. It ends with the test.
 func threeNodes(ctx context.Context, t *testing.T, workers int) *netcluster.Cluster {
