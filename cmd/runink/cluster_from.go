@@ -18,8 +18,8 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/runs/model"
-	"github.com/runink/runink/controlplane/schedules"
 	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/controlplane/services/schedules"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pki"
 )

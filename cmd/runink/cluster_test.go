@@ -76,9 +76,8 @@ func TestOperatorsDay(t *testing.T) {
 			Config: cfg, NodeDir: pki.NodeDir(filepath.Join(state, "node")), BarnDir: filepath.Join(state, "barn"),
 			BlobDir: filepath.Join(state, "blobs"), KEKFile: filepath.Join(state, "kek"),
 			Listen: "127.0.0.1:0", RaftListen: "127.0.0.1:0",
-			Addresses:  func() []netip.Addr { return []netip.Addr{netip.MustParseAddr("127.0.0.1")} },
-			Extensions: []apiserver.Extension{apiserver.Pipelines(apiserver.PipelineOptions{})},
-			Log:        slog.New(slog.DiscardHandler), Ready: func(a net.Addr) { up <- a },
+			Addresses: func() []netip.Addr { return []netip.Addr{netip.MustParseAddr("127.0.0.1")} },
+			Log:       slog.New(slog.DiscardHandler), Ready: func(a net.Addr) { up <- a },
 			Tune: func(c *barn.Config) { c.SegmentSize = 1 << 20 },
 		})
 	}()

@@ -68,10 +68,9 @@ func cluster(t *testing.T) {
 			Config:  nodecfg.Config{Cluster: "test", Node: "n1", Role: nodecfg.RoleControlWorker, CA: cc.CA, Operator: cc.Operator, TimeScale: 1},
 			NodeDir: node, BarnDir: filepath.Join(dir, "barn"), BlobDir: filepath.Join(dir, "blobs"), KEKFile: filepath.Join(dir, "kek"),
 			Listen: addr, RaftListen: "127.0.0.1:0",
-			Addresses:  func() []netip.Addr { return []netip.Addr{netip.MustParseAddr("127.0.0.1")} },
-			Extensions: []apiserver.Extension{apiserver.Pipelines(apiserver.PipelineOptions{})},
-			Tune:       func(b *barn.Config) { b.SegmentSize = 1 << 20 },
-			Ready:      func(a net.Addr) { up <- a },
+			Addresses: func() []netip.Addr { return []netip.Addr{netip.MustParseAddr("127.0.0.1")} },
+			Tune:      func(b *barn.Config) { b.SegmentSize = 1 << 20 },
+			Ready:     func(a net.Addr) { up <- a },
 		})
 	}()
 	t.Cleanup(func() {

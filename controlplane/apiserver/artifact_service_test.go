@@ -87,7 +87,7 @@ func TestADigestIsNoRight(t *testing.T) {
 // files do not exist: a node takes that for final.
 func TestReplacedLeaderKnowsNoBlobs(t *testing.T) {
 	c := newTestCluster(t)
-	c.ext = pipelinesFor(quick)
+	c.leases = quick
 	c.three()
 	w := c.joinWorker("w1")
 	st, err := v1.NewClusterServiceClient(c.operator()).Status(c.ctx(), &v1.ClusterStatusRequest{})

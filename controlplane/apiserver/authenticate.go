@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/apiserver/rest"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pki"
 )
@@ -90,11 +91,11 @@ func (a *authenticator) verifyConnection(s tls.ConnectionState) error {
 //
 // On the leader that is final. A follower may lack the record of a node or API key that
 // was made a moment ago: known is false then, and who is asked is the leader.
-func (a *authenticator) caller(ctx context.Context, md metadata.MD) (p Principal, known bool, err error) {
+func (a *authenticator) caller(ctx context.Context, md metadata.MD) (p service.Caller, known bool, err error) {
 	const op = "authenticate"
 	pr, ok := peer.FromContext(ctx)
 	if !ok {
-		return Principal{}, true, errs.E(errs.Internal, op, "an RPC without a connection")
+		return service.Caller{}, true, errs.E(errs.Internal, op, "an RPC without a connection")
 	}
 	var certs []*x509.Certificate
 	now, untrusted := a.now(), false
@@ -103,34 +104,34 @@ func (a *authenticator) caller(ctx context.Context, md metadata.MD) (p Principal
 		certs, now, untrusted = info.State.PeerCertificates, info.now(now), info.untrusted
 	case inMemory:
 		if certs, err = shown(md); err != nil {
-			return Principal{}, true, err
+			return service.Caller{}, true, err
 		}
 		untrusted = a.trusts(certs) != nil
 	default:
-		return Principal{}, true, errs.E(errs.Unauthenticated, op, "the connection is not TLS")
+		return service.Caller{}, true, errs.E(errs.Unauthenticated, op, "the connection is not TLS")
 	}
 	r, err := a.view()
 	if err != nil {
-		return Principal{}, true, err
+		return service.Caller{}, true, err
 	}
-	self := Principal{}
+	self := service.Caller{}
 	if len(certs) > 0 {
 		if self, err = a.holder(certs, now); err != nil {
-			return Principal{}, true, err
+			return service.Caller{}, true, err
 		}
 		self.Expired = self.Expired || untrusted
 	}
 	if self, known, err = a.lookUp(r, self); err != nil {
-		return Principal{}, known, err
+		return service.Caller{}, known, err
 	}
-	if on := md.Get(mdPrincipal); len(on) == 1 && self.Role == ControlRole && !self.Expired {
+	if on := md.Get(mdPrincipal); len(on) == 1 && self.Role == service.Control && !self.Expired {
 		p, known, err = a.onBehalf(r, md, on[0])
-		p.forwarded = true
+		p.Forwarded = true
 		return p, known, err
 	}
 	if text := bearer(md); text != "" {
-		if self.Role != Anonymous {
-			return Principal{}, true, errs.E(errs.Invalid, op, "a certificate and an API key at once").WithHint("use one of them")
+		if self.Role != service.Anonymous {
+			return service.Caller{}, true, errs.E(errs.Invalid, op, "a certificate and an API key at once").WithHint("use one of them")
 		}
 		return a.bearer(r, text)
 	}
@@ -139,30 +140,30 @@ func (a *authenticator) caller(ctx context.Context, md metadata.MD) (p Principal
 
 // holder reads who a verified connection's certificate names. It has been verified at the
 // handshake, but the connection may have outlived it.
-func (a *authenticator) holder(certs []*x509.Certificate, now time.Time) (Principal, error) {
+func (a *authenticator) holder(certs []*x509.Certificate, now time.Time) (service.Caller, error) {
 	id, err := pki.Again(certs, now)
-	p := Principal{Name: id.Name, Key: pki.CertFingerprint(certs[0])}
+	p := service.Caller{Name: id.Name, Key: pki.CertFingerprint(certs[0])}
 	switch {
 	case err == nil:
 	case errors.Is(err, pki.ErrExpired) && id.Kind == pki.Node:
 		p.Expired = true
 	default:
-		return Principal{}, err
+		return service.Caller{}, err
 	}
 	switch id.Kind {
 	case pki.Operator:
-		p.Role = OperatorRole
+		p.Role = service.Operator
 	case pki.Node:
-		p.Role = NodeRole
+		p.Role = service.Node
 	default:
-		return Principal{}, errs.E(errs.Unauthenticated, "authenticate", "%s may not call the API", id)
+		return service.Caller{}, errs.E(errs.Unauthenticated, "authenticate", "%s may not call the API", id)
 	}
 	return p, nil
 }
 
 // lookUp completes a principal by its record: a node is a control node because Barn says
 // so, whatever its certificate said when it was issued.
-func (a *authenticator) lookUp(r identity.Reader, p Principal) (Principal, bool, error) {
+func (a *authenticator) lookUp(r identity.Reader, p service.Caller) (service.Caller, bool, error) {
 	const op = "authenticate"
 	if p.Key != "" {
 		if gone, ok, err := identity.Revoked(r, p.Key); err != nil {
@@ -172,7 +173,7 @@ func (a *authenticator) lookUp(r identity.Reader, p Principal) (Principal, bool,
 				WithHint("a new token lets the machine join again")
 		}
 	}
-	if p.Role != NodeRole {
+	if p.Role != service.Node {
 		return p, true, nil
 	}
 	n, ok, err := identity.ReadNode(r, p.Name)
@@ -184,104 +185,92 @@ func (a *authenticator) lookUp(r identity.Reader, p Principal) (Principal, bool,
 	case n.Key != p.Key:
 		return p, false, errs.E(errs.Unauthenticated, op, "node %q was admitted with another key", p.Name)
 	case n.Control():
-		p.Role = ControlRole
+		p.Role = service.Control
 	}
 	return p, true, nil
 }
 
 // still reports whether a principal that was authenticated before still is one, by what
 // this replica knows. A follower that has no record yet lets it pass, as it did before.
-func (a *authenticator) still(p Principal) error {
+func (a *authenticator) still(p service.Caller) error {
 	r, err := a.view()
 	if err != nil {
 		return err
 	}
-	if _, known, err := a.lookUp(r, p.asNode()); err != nil && known {
+	if _, known, err := a.lookUp(r, asNode(p)); err != nil && known {
 		return err
 	}
-	if p.person != nil {
-		s, ok, err := identity.ReadSession(r, p.person.session)
+	if p.Person != nil {
+		s, ok, err := identity.ReadSession(r, p.Person.Session)
 		if err != nil || !ok {
 			return err
 		}
 		if err := s.Still(r, time.Now()); err != nil {
 			return err
 		}
-		return p.keepsRoles(r, s)
+		return p.KeepsRoles(r, s)
 	}
-	if p.Role != Viewer && p.Role != Runner && p.Role != Admin && p.Role != NetbootRole {
+	if p.Role != service.Viewer && p.Role != service.Runner && p.Role != service.Admin && p.Role != service.Netboot {
 		return nil
 	}
 	k, ok, err := identity.ReadKey(r, p.Name)
 	if err != nil || !ok {
 		return err
 	}
-	if roleNamed(k.Role) < p.Role {
-		return p.lostRole()
+	if service.RoleNamed(k.Role) < p.Role {
+		return p.LostRole()
 	}
 	return k.Ended(time.Now())
 }
 
 // asNode is the principal before its record said that it is a control node.
-func (p Principal) asNode() Principal {
-	if p.Role == ControlRole {
-		p.Role = NodeRole
+func asNode(p service.Caller) service.Caller {
+	if p.Role == service.Control {
+		p.Role = service.Node
 	}
 	return p
 }
 
 // onBehalf reads the identity a control node forwarded.
-func (a *authenticator) onBehalf(r identity.Reader, md metadata.MD, name string) (Principal, bool, error) {
+func (a *authenticator) onBehalf(r identity.Reader, md metadata.MD, name string) (service.Caller, bool, error) {
 	const op = "authenticate forwarded caller"
 	if text := bearer(md); text != "" {
 		return a.bearer(r, text)
 	}
 	kind, rest, _ := strings.Cut(name, ":")
-	p := Principal{Name: rest}
+	p := service.Caller{Name: rest}
 	if k := md.Get(mdKey); len(k) == 1 {
 		p.Key = k[0]
 	}
 	switch kind {
 	case "anonymous":
-		return Principal{}, true, nil
+		return service.Caller{}, true, nil
 	case "operator":
-		p.Role = OperatorRole
+		p.Role = service.Operator
 	case "node":
-		p.Role = NodeRole
+		p.Role = service.Node
 		p.Expired = len(md.Get(mdExpired)) > 0
 	default:
-		return Principal{}, true, errs.E(errs.Unauthenticated, op, "%q is not a principal", name)
+		return service.Caller{}, true, errs.E(errs.Unauthenticated, op, "%q is not a principal", name)
 	}
 	return a.lookUp(r, p)
 }
 
 // bearer authenticates whoever presents a text: an API key's holder, or a session's.
-func (a *authenticator) bearer(r identity.Reader, text string) (Principal, bool, error) {
+func (a *authenticator) bearer(r identity.Reader, text string) (service.Caller, bool, error) {
 	if identity.IsSession(text) {
 		return a.session(r, text)
 	}
 	return a.apiKey(r, text)
 }
 
-func (a *authenticator) apiKey(r identity.Reader, text string) (Principal, bool, error) {
+func (a *authenticator) apiKey(r identity.Reader, text string) (service.Caller, bool, error) {
 	k, err := identity.AuthenticateKey(r, text, time.Now())
 	if err != nil {
-		return Principal{}, false, err
+		return service.Caller{}, false, err
 	}
-	p, err := keyHolder(k)
+	p, err := service.KeyHolder(k)
 	return p, true, err
-}
-
-// keyHolder is whoever has an API key.
-func keyHolder(k identity.Key) (Principal, error) {
-	role := herdRole(k.Role)
-	if k.Role == identity.KeyNetboot {
-		role = NetbootRole
-	}
-	if role == Anonymous {
-		return Principal{}, errs.E(errs.Internal, "authenticate", "API key %s has the role %q", k.ID, k.Role)
-	}
-	return Principal{Role: role, Name: k.ID, Herd: k.Herd, Account: k.Account}, nil
 }
 
 func bearer(md metadata.MD) string {
@@ -295,7 +284,7 @@ func bearer(md metadata.MD) string {
 
 // onBehalfOf is the metadata with which this node forwards a call of p. An API key goes
 // as it came: the leader knows it best.
-func onBehalfOf(p Principal, md metadata.MD) metadata.MD {
+func onBehalfOf(p service.Caller, md metadata.MD) metadata.MD {
 	out := metadata.Pairs(mdPrincipal, p.String())
 	if text := bearer(md); text != "" {
 		out.Set(mdAuthorization, "Bearer "+text)
@@ -318,4 +307,14 @@ func stateView(b *barn.Barn) func() (identity.Reader, error) {
 		}
 		return v, nil
 	}
+}
+
+// session authenticates the holder of a session.
+func (a *authenticator) session(r identity.Reader, text string) (service.Caller, bool, error) {
+	s, err := identity.AuthenticateSession(r, text, time.Now())
+	if err != nil {
+		return service.Caller{}, false, err
+	}
+	p, err := service.PersonOf(r, s)
+	return p, true, err
 }

@@ -3,6 +3,7 @@ package apiserver
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -13,6 +14,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/replica"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pki"
@@ -55,19 +57,23 @@ func (c *testCluster) revoked() *v1.Authority {
 // formerAuthorityOf opens the authority that the disk of a control node holds, as a thief would.
 func formerAuthorityOf(t *testing.T, n *testNode) *pki.Authority {
 	t.Helper()
-	key, err := n.nodeDir().Key()
-	if err != nil {
-		t.Fatal(err)
-	}
 	kek, err := seal.LoadRing(n.kek())
 	if err != nil {
 		t.Fatal(err)
 	}
-	iss, err := newIssuer(n.nodeDir(), kek, key, n.name)
+	data, err := os.ReadFile(n.nodeDir().Path("authority.json"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return iss.known.nodes
+	var s replica.SealedAuthorities
+	if err := json.Unmarshal(data, &s); err != nil {
+		t.Fatal(err)
+	}
+	a, err := replica.UnsealAuthority(kek, s.Key, replica.CAContext(s.ClusterID), s.Chain)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return a
 }
 
 // The authority is replaced while the cluster works. Afterwards neither the API nor the Raft port of any control node
@@ -161,17 +167,6 @@ func TestRotationOutlivesItsLeader(t *testing.T) {
 	}
 }
 
-// Runs keep to the authority of slices that they began with.
-func TestSlicesOfARunTrustTheSame(t *testing.T) {
-	before, then, now := &pki.Authority{}, &pki.Authority{}, &pki.Authority{}
-	i := &issuer{known: authorities{slice: now, former: []formerAuthority{{until: 10, slice: before}, {until: 20, slice: then}}}}
-	for submitted, want := range map[uint64]*pki.Authority{9: before, 10: then, 19: then, 20: now, 99: now} {
-		if got, err := i.slices(submitted); got != want || err != nil {
-			t.Errorf("a run of index %d has another authority, %v", submitted, err)
-		}
-	}
-}
-
 // While the root is replaced, nodes and operators of either root are accepted, and afterwards those of the new one only.
 func TestRootIsReplaced(t *testing.T) {
 	c := newTestCluster(t)
@@ -257,7 +252,7 @@ func forgedControlNode(t *testing.T, a *pki.Authority) *tls.Certificate {
 	if err != nil {
 		t.Fatal(err)
 	}
-	chain, err := issueNode(a, pki.NodeNames{Name: "n1", Control: true}, &key.PublicKey, time.Now())
+	chain, err := replica.IssueNode(a, pki.NodeNames{Name: "n1", Control: true}, &key.PublicKey, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

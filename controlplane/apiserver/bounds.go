@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/errs"
@@ -35,37 +36,29 @@ func newValidator() (protovalidate.Validator, error) {
 	return protovalidate.New(protovalidate.WithFailFast())
 }
 
-// share names whose limits the calls of a principal count to. A herd can make any number of keys, so they share one.
-func (p Principal) share() string {
-	if p.Herd != "" && p.Herd != severalHerds {
-		return "herd " + p.Herd
-	}
-	return p.String()
-}
-
 // sender is the share of the caller of an RPC that has not passed the router yet. All strangers have the same.
 func (r *router) sender(ctx context.Context) string {
 	md, _ := metadata.FromIncomingContext(ctx)
 	p, _, err := r.auth.caller(ctx, md)
 	if err != nil {
-		return Principal{}.share()
+		return service.Caller{}.Share()
 	}
-	return p.share()
+	return p.Share()
 }
 
 type receivedKey struct{}
 
 // admit counts the call of an API key or a session until ctx ends, or refuses it.
-func (r *router) admit(ctx context.Context, p Principal, method string) (context.Context, error) {
+func (r *router) admit(ctx context.Context, p service.Caller, method string) (context.Context, error) {
 	refuse := func(limit int, what string) error {
-		return apiclient.Status(errs.E(errs.Unavailable, method, "%s has %d %s in progress on this control node", p.share(), limit, what).
+		return apiclient.Status(errs.E(errs.Unavailable, method, "%s has %d %s in progress on this control node", p.Share(), limit, what).
 			WithHint("try again when some have ended"), nil)
 	}
-	call, ok := r.calls.TryTake(p.share())
+	call, ok := r.calls.TryTake(p.Share())
 	if !ok {
 		return nil, refuse(callsOfHerd, "calls and streams")
 	}
-	request, ok := r.requests.TryTake(p.share())
+	request, ok := r.requests.TryTake(p.Share())
 	if !ok {
 		call()
 		return nil, refuse(requestsOfHerd, "requests")

@@ -26,6 +26,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/apiserver/rest"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/errs"
@@ -155,8 +156,8 @@ func sendWire(ctx context.Context, cl *apiclient.Client, m protoreflect.MethodDe
 func TestEveryListOfEveryRPCIsBounded(t *testing.T) {
 	c := oneNode(t)
 	t.Cleanup(heap.Floor(128 << 20)) // Collecting after each request would be most of the test's time.
-	callers := map[Role]*apiclient.Client{
-		Anonymous: c.dialAs(credential{}), OperatorRole: c.operator(), ControlRole: c.asNode(c.nodes["n1"].nodeDir()),
+	callers := map[service.Role]*apiclient.Client{
+		service.Anonymous: c.dialAs(credential{}), service.Operator: c.operator(), service.Control: c.asNode(c.nodes["n1"].nodeDir()),
 	}
 	wide := &v1.CatalogDataset{Name: "analytics/file://wide.csv"}
 	for i := range 5000 {
@@ -167,9 +168,9 @@ func TestEveryListOfEveryRPCIsBounded(t *testing.T) {
 	}
 	methods, tried := methodsOf(), 0
 	for _, method := range slices.Sorted(maps.Keys(methods)) {
-		role := Anonymous
-		for _, r := range []Role{ControlRole, OperatorRole} {
-			if policy()[method].allows(r) {
+		role := service.Anonymous
+		for _, r := range []service.Role{service.Control, service.Operator} {
+			if policy()[method].Allows(r) {
 				role = r
 			}
 		}
@@ -332,7 +333,7 @@ func TestRequestsOfAHerdAreBounded(t *testing.T) {
 	ctx, end := context.WithCancel(c.ctx())
 	defer end()
 	for range requestsOfHerd {
-		if err := first(v1.NewEventServiceClient(busy).Watch(ctx, &v1.WatchEventsRequest{Since: sinceNow, Follow: true})); err != nil {
+		if err := first(v1.NewEventServiceClient(busy).Watch(ctx, &v1.WatchEventsRequest{Since: "now", Follow: true})); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := v1.NewArtifactServiceClient(busy).Upload(ctx); err != nil {

@@ -12,6 +12,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
@@ -188,7 +189,7 @@ func TestSubmissionWarnsOfBreakingChanges(t *testing.T) {
 // While a replica of the release before may be in the cluster, the catalog writes nothing. Afterwards it has the earlier runs.
 func TestCatalogAfterAnUpgrade(t *testing.T) {
 	c := newTestCluster(t)
-	c.ext = pipelinesFor(quick)
+	c.leases = quick
 	n := c.node("n1", nil, "")
 	n.cfg.StateVersion = 1
 	c.start(n)
@@ -205,7 +206,7 @@ func TestCatalogAfterAnUpgrade(t *testing.T) {
 	}
 	a.stop()
 	n.stop(t)
-	n.cfg.StateVersion, c.ext = 0, pipelinesFor(quick)
+	n.cfg.StateVersion, c.leases = 0, quick
 	c.start(n)
 	c.eventually("the earlier run is in the catalog", func() error {
 		if got := c.searched(c.catalog(), &v1.SearchCatalogRequest{Query: "id"}); got != "orders raw" {
@@ -272,12 +273,9 @@ func TestCatalogShowsMaskedDatasets(t *testing.T) {
 }
 
 func TestDeletedHerdLeavesNoCatalog(t *testing.T) {
-	c, hosts := newTestCluster(t), make(chan *Host, 1)
-	c.ext = append(pipelinesFor(quick), Extension{Run: func(ctx context.Context, h *Host) error {
-		hosts <- h
-		<-ctx.Done()
-		return nil
-	}})
+	c, hosts := newTestCluster(t), make(chan *service.Host, 1)
+	c.leases = quick
+	c.onStart(func(h *service.Host) { hosts <- h })
 	c.bootstrap()
 	c.herd("analytics", &v1.Resources{})
 	c.writeOutputs()

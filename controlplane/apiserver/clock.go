@@ -11,6 +11,8 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/replica"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodeclock"
@@ -30,7 +32,7 @@ const (
 // that it takes theirs for ended.
 func (s *server) compareClocks(ctx context.Context) {
 	for pause := clockFirst; ; pause = clockEvery {
-		wait(ctx, s.scaled(pause))
+		service.Wait(ctx, s.scaled(pause))
 		if ctx.Err() != nil {
 			return
 		}
@@ -43,12 +45,12 @@ func (s *server) compareClocks(ctx context.Context) {
 func (s *server) compareClock(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.scaled(10*time.Second))
 	defer cancel()
-	leader, ok := s.host.peers.leaderNode()
+	leader, ok := s.host.Peers.LeaderNode()
 	switch {
 	case ok && (leader.Name == s.host.Node || s.o.Config.Role.Worker() && s.o.AgentHearsTime()):
 		return nil
 	case ok && !s.o.Config.Role.Worker():
-		conn, err := s.host.peers.conn(leader.Name)
+		conn, err := s.host.Peers.Conn(leader.Name)
 		if err != nil {
 			return err
 		}
@@ -67,7 +69,7 @@ func (s *server) compareClock(ctx context.Context) error {
 		if !n.Control() || n.Name == s.host.Node {
 			continue
 		}
-		for _, addr := range apiAddresses(n) {
+		for _, addr := range replica.APIAddresses(n) {
 			if led, err := s.askStranger(ctx, addr); led || ctx.Err() != nil {
 				return err
 			}

@@ -33,7 +33,7 @@ func (c *testCluster) ahead(want map[string]time.Duration) {
 // tell, and its own node hears nothing from itself.
 func TestHeartbeatsCompareClocks(t *testing.T) {
 	c := newTestCluster(t)
-	c.ext = pipelinesFor(quick)
+	c.leases = quick
 	c.confirmed = func() bool { return true }
 	n1 := c.bootstrap()
 	by := func(off time.Duration) func() time.Time { return func() time.Time { return time.Now().Add(off) } }
@@ -62,7 +62,7 @@ func TestHeartbeatsCompareClocks(t *testing.T) {
 // with no regard to the dates of certificates.
 func TestControlNodesCompareClocks(t *testing.T) {
 	c := newTestCluster(t)
-	c.ext = pipelinesFor(quick)
+	c.leases = quick
 	c.confirmed = func() bool { return true }
 	c.bootstrap()
 	hear := func() <-chan nodeclock.Reading { // of the nodes that are started next
@@ -103,7 +103,7 @@ func TestControlNodesCompareClocks(t *testing.T) {
 // A worker whose own time is so far ahead that it takes all certificates for ended hears the right one.
 func TestWorkerHearsTheTimeWithoutSession(t *testing.T) {
 	c := newTestCluster(t)
-	c.ext = pipelinesFor(quick)
+	c.leases = quick
 	c.confirmed = func() bool { return true }
 	c.bootstrap()
 	o := c.joinWorker("w1")
@@ -122,7 +122,7 @@ func TestWorkerHearsTheTimeWithoutSession(t *testing.T) {
 // workers: they tell it the time.
 func TestWorkerTellsTheTimeWithoutSession(t *testing.T) {
 	c := newTestCluster(t)
-	c.ext = pipelinesFor(quick)
+	c.leases = quick
 	leader := make(chan nodeclock.Reading, 1)
 	c.hearTime = func(r nodeclock.Reading) {
 		select {

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/pprof"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -22,6 +23,8 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/apiserver/rest"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/freeport"
 	"github.com/runink/runink/internal/nodecfg"
@@ -36,7 +39,8 @@ type testCluster struct {
 	operKey  *ecdsa.PrivateKey
 	operCert *x509.Certificate
 	nodes    map[string]*testNode
-	ext      []Extension
+	leases   runs.Timing
+	tune     []func(service.Set)
 	tuneHTTP func(*rest.Limits)
 	certTime func() time.Time // Options.CertificateTime of all nodes
 	// Options.ClusterTime and ClockConfirmed of the nodes that are started from then on.
@@ -120,7 +124,12 @@ func (c *testCluster) start(n *testNode) {
 	c.t.Helper()
 	n.opts = Options{
 		Config: n.cfg, NodeDir: n.nodeDir(), BarnDir: filepath.Join(n.dir, "barn"), BlobDir: filepath.Join(n.dir, "blobs"),
-		KEKFile: n.kek(), Listen: n.addr, RaftListen: n.raft, Addresses: loopback, Extensions: c.ext,
+		KEKFile: n.kek(), Listen: n.addr, RaftListen: n.raft, Addresses: loopback, Leases: c.leases,
+		TuneServices: func(all service.Set) {
+			for _, tune := range c.tune {
+				tune(all)
+			}
+		},
 		Log: slog.New(slog.NewTextHandler(testWriter{c.t}, &slog.HandlerOptions{Level: testLevel()})).With("node", n.name),
 		Tune: func(b *barn.Config) {
 			// A busy machine's disk may take seconds; no test here is about that.
@@ -362,3 +371,21 @@ func (c *testCluster) follower() *testNode {
 }
 
 var _ grpc.ClientConnInterface = (*apiclient.Client)(nil)
+
+// onStart calls fn with each replica that is started from then on.
+func (c *testCluster) onStart(fn func(*service.Host)) {
+	c.tune = append(c.tune, func(all service.Set) {
+		start := all[0].New
+		all[0].New = func(h *service.Host, r *runs.Manager) any {
+			fn(h)
+			return start(h, r)
+		}
+	})
+}
+
+// withCommands gives the replicas more commands.
+func (c *testCluster) withCommands(register func(*barn.Registry)) {
+	c.tune = append(c.tune, func(all service.Set) {
+		all[slices.IndexFunc(all, func(d service.Definition) bool { return d.Commands == nil })].Commands = register
+	})
+}

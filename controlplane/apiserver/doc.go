@@ -8,15 +8,13 @@
 //   - What the leader must answer, the leader authorizes: a follower forwards the original
 //     RPC with the caller's identity, and identity that arrives in metadata is believed
 //     from control nodes only.
-//   - The role may call the RPC (policy.go), and a herd's key stays in its herd.
+//   - The role may call the RPC (service.Policy), and a herd's key stays in its herd.
 //   - The request holds its constraints. Only then does a handler see it.
 //   - Over HTTP (package rest) an RPC passes the same way, as its caller's.
 //   - A panic ends one RPC and nothing else. Every error carries kind, field and hint.
 //
-// A new service gets a folder in controlplane/services (docs/develop/adding-services.md). The package
-// also runs what a control node does besides answering: it founds the cluster when its
-// operator says so, issues certificates, ends the rotation of their authority, and keeps the
-// Raft group equal to the admitted control nodes.
+// Services have their folders in controlplane/services (docs/develop/adding-services.md). This package itself
+// answers founding and joining, and keeps the control node's own certificate, keys and clock.
 //
 // It never decides where something runs and keeps no state of its own: all of it is in Barn
 // or in the node's folder.

@@ -22,6 +22,9 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/replica"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
@@ -255,7 +258,7 @@ func (f *founding) write(req *v1.BootstrapRequest, operator string, from origin,
 	if err := from.complete(c.Cluster, now); err != nil {
 		return err
 	}
-	sealed, err := sealAuthorities(from.kek, from.id, from.nodes, from.slices)
+	sealed, err := replica.SealAuthorities(from.kek, from.id, from.nodes, from.slices)
 	if err != nil {
 		return err
 	}
@@ -286,14 +289,14 @@ func (f *founding) write(req *v1.BootstrapRequest, operator string, from origin,
 	if err != nil {
 		return errs.E(errs.Internal, "bootstrap", "%w", err)
 	}
-	chain, err := issueNode(from.nodes, pki.NodeNames{Name: n.Name, Control: true, Addresses: o.Addresses()}, &f.key.PublicKey, now)
+	chain, err := replica.IssueNode(from.nodes, pki.NodeNames{Name: n.Name, Control: true, Addresses: o.Addresses()}, &f.key.PublicKey, now)
 	if err != nil {
 		return err
 	}
 	if err := seal.SaveRing(o.KEKFile, from.kek); err != nil {
 		return err
 	}
-	if err := (&issuer{dir: o.NodeDir}).keep(sealed); err != nil {
+	if err := sealed.Save(o.NodeDir); err != nil {
 		return err
 	}
 	revoked := pki.Revoked{Generation: from.generation, Keys: from.revoked}
@@ -336,7 +339,7 @@ func (s *server) found(ctx context.Context, m pki.Member) error {
 	}
 	b := s.host.Barn
 	if len(b.Members()) == 0 {
-		if err := b.Bootstrap([]barn.Member{{ID: m.RaftID, Addr: firstOr(raftAddresses(p.Node), s.o.RaftListen), Voter: true}}); err != nil {
+		if err := b.Bootstrap([]barn.Member{{ID: m.RaftID, Addr: firstOr(replica.RaftAddresses(p.Node), s.o.RaftListen), Voter: true}}); err != nil {
 			return err
 		}
 	}
@@ -354,7 +357,7 @@ func (s *server) found(ctx context.Context, m pki.Member) error {
 			return err
 		}
 	}
-	m.Founding, m.Prefix, m.API = false, n.Prefix.String(), apiAddresses(n)
+	m.Founding, m.Prefix, m.API = false, n.Prefix.String(), replica.APIAddresses(n)
 	if err := s.o.NodeDir.SaveMember(m); err != nil {
 		return err
 	}
@@ -386,8 +389,8 @@ func (b *bootstrapped) Bootstrap(ctx context.Context, req *v1.BootstrapRequest) 
 	if err != nil {
 		return nil, err
 	}
-	if ok && c.Request == req.GetRequestId() && c.Operator == PrincipalFrom(ctx).Key {
-		kek, err := b.s.keys.Sealing(v)
+	if ok && c.Request == req.GetRequestId() && c.Operator == service.CallerOf(ctx).Key {
+		kek, err := b.s.host.Keys.Sealing(v)
 		if err != nil {
 			return nil, err
 		}
@@ -399,4 +402,16 @@ func (b *bootstrapped) Bootstrap(ctx context.Context, req *v1.BootstrapRequest) 
 func (b *bootstrapped) refuse() error {
 	return errs.E(errs.Conflict, "bootstrap", "node %s belongs to cluster %s (%s)", b.s.host.Node, b.s.member0.Cluster, b.s.member0.ClusterID).
 		WithHint("a cluster is founded once; other nodes join it: runink token create")
+}
+
+func (s *server) bootstrapService() service.Definition {
+	operators := service.AtLeast(service.Operator)
+	return service.Definition{
+		Desc: &v1.BootstrapService_ServiceDesc,
+		Rules: map[string]service.Rule{
+			v1.BootstrapService_Offer_FullMethodName:     {Allow: operators, Route: service.ToAny},
+			v1.BootstrapService_Bootstrap_FullMethodName: {Allow: operators, Route: service.ToAny},
+		},
+		New: func(*service.Host, *runs.Manager) any { return &bootstrapped{s: s} },
+	}
 }

@@ -38,7 +38,7 @@ func (c *testCluster) keysAbout(name string) (keys []string) {
 		c.t.Fatal(err)
 	}
 	state.Range("/", func(key string, v barn.Value) bool {
-		if !strings.HasPrefix(key, auditPrefix) && strings.Contains(key+string(v.Data), name) {
+		if !strings.HasPrefix(key, "/audit/") && strings.Contains(key+string(v.Data), name) {
 			keys = append(keys, key)
 		}
 		return true
@@ -74,7 +74,8 @@ func (c *testCluster) inheritsNothing(output string) {
 func TestHerdThatIsMadeAgainInheritsNothing(t *testing.T) {
 	list := "sha256:" + strings.Repeat("1", 64) // of a source's position
 	c := newTestCluster(t)
-	c.ext = append(pipelinesFor(quick), Extension{Commands: func(reg *barn.Registry) {
+	c.leases = quick
+	c.withCommands(func(reg *barn.Registry) {
 		reg.Handle("test.put", 1, service.Handler(func(tx *barn.Tx, _ barn.Meta, key string) (any, error) {
 			tx.Put(key, []byte(`{"digest":"`+list+`"}`))
 			if strings.HasPrefix(key, model.PositionPrefix) {
@@ -82,7 +83,7 @@ func TestHerdThatIsMadeAgainInheritsNothing(t *testing.T) {
 			}
 			return nil, nil
 		}))
-	}})
+	})
 	hs := c.hosts()
 	c.bootstrap()
 	c.herd("analytics", nil)

@@ -25,7 +25,13 @@ func (s *server) newHTTPSide(ctx context.Context) (*httpSide, error) {
 	if err != nil {
 		return nil, err
 	}
-	g, err := rest.New(ctx, cc, l, s.log, serviceRoutes()...)
+	var routes []rest.Routes
+	for _, d := range s.host.Services {
+		if d.REST != nil {
+			routes = append(routes, d.REST)
+		}
+	}
+	g, err := rest.New(ctx, cc, l, s.log, routes...)
 	if err != nil {
 		cc.Close()
 		return nil, err

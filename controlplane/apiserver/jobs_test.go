@@ -12,6 +12,7 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -170,7 +171,7 @@ func TestJobsBelongToTheirUsers(t *testing.T) {
 		"a worker vouches for the owner of its job": {onWorker(ada), nil},
 		"a worker vouches for another user":         {onWorker(bob), errs.Denied},
 		"a colleague cancels":                       {q.change(bob, "cancel", id, ""), errs.Denied},
-		"a runner cancels the run":                  {second(v1.NewRunServiceClient(q.dialAs(q.account("ci", Runner))).Cancel(q.ctx(), &v1.CancelRunRequest{Id: key.Run})), errs.Denied},
+		"a runner cancels the run":                  {second(v1.NewRunServiceClient(q.dialAs(q.account("ci", service.Runner))).Cancel(q.ctx(), &v1.CancelRunRequest{Id: key.Run})), errs.Denied},
 		"a user of another herd cancels":            {q.change(eve, "cancel", id, ""), errs.NotFound},
 		"another node asks for the script":          {second(q.jobs.Launch(q.ctx(), &v1.LaunchJobRequest{Key: key})), errs.Denied},
 	} {

@@ -14,28 +14,47 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/replica"
+	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/accept"
+	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/buildinfo"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pki"
 )
 
+func (s *server) joinService() service.Definition {
+	return service.Definition{
+		Desc: &v1.JoinService_ServiceDesc,
+		Rules: map[string]service.Rule{
+			v1.JoinService_Clock_FullMethodName:   {Allow: service.Everybody(), Route: service.ToAny},
+			v1.JoinService_Join_FullMethodName:    {Allow: []service.Role{service.Anonymous}},
+			v1.JoinService_Renew_FullMethodName:   {Allow: service.Nodes()},
+			v1.JoinService_Certify_FullMethodName: {Allow: []service.Role{service.Control}, Route: service.ToAny},
+		},
+		New: func(*service.Host, *runs.Manager) any {
+			return &joinService{s: s, limit: bounded.NewRates(2, 20), spent: bounded.NewRates(1.0/600, 5)}
+		},
+	}
+}
+
 // joinService admits nodes and renews their certificates.
 type joinService struct {
 	v1.UnimplementedJoinServiceServer
 	s     *server
-	nodes NodeState // nil: nobody knows how nodes are
-	limit *limiters // of tries, by address
-	spent *limiters // of entries about a token that is of no use any more, by token
+	limit *bounded.Rates // of tries, by address
+	spent *bounded.Rates // of entries about a token that is of no use any more, by token
 }
 
 // Clock implements JoinService. Other control nodes say what their own clocks show; so do workers that cannot
 // open a session, if their clocks are known to be right.
 func (j *joinService) Clock(ctx context.Context, req *v1.ClockRequest) (*v1.ClockResponse, error) {
-	if p := PrincipalFrom(ctx); p.IsNode() && req.GetNow() != nil && j.nodes != nil {
-		j.nodes.HearClock(p.Name, req.GetNow().AsTime(), p.Role == NodeRole)
+	if p := service.CallerOf(ctx); p.IsNode() && req.GetNow() != nil {
+		j.s.runs.HearClock(p.Name, req.GetNow().AsTime(), p.Role == service.Node)
 	}
-	_, led := j.s.host.peers.leaderNode()
+	_, led := j.s.host.Peers.LeaderNode()
 	return &v1.ClockResponse{Now: timestamppb.Now(), Confirmed: j.s.o.ClockConfirmed(), Led: led}, nil
 }
 
@@ -45,7 +64,7 @@ func (j *joinService) Clock(ctx context.Context, req *v1.ClockRequest) (*v1.Cloc
 func (j *joinService) Join(ctx context.Context, req *v1.JoinRequest) (*v1.JoinResponse, error) {
 	const op = "join"
 	now := time.Now()
-	if !j.limit.allow(remoteOf(ctx), now) {
+	if !j.limit.Allow(remoteOf(ctx), now) {
 		return nil, errs.E(errs.Exhausted, op, "this address tries to join too often").WithHint("try again in a few seconds")
 	}
 	key, err := pki.RequestedKey(req.GetCsr())
@@ -76,8 +95,8 @@ func (j *joinService) Join(ctx context.Context, req *v1.JoinRequest) (*v1.JoinRe
 	if err != nil {
 		return nil, err
 	}
-	if held, err := identity.MayJoin(v, now, join); errors.Is(err, errs.Denied) && !(held && j.spent.allow(id, now)) {
-		j.s.away.add(v.Index(), remoteOf(ctx), identity.CmdJoin, map[string]string{"token": id, "node": n.Name, "role": n.Role, "key": n.Key}, err.Error())
+	if held, err := identity.MayJoin(v, now, join); errors.Is(err, errs.Denied) && !(held && j.spent.Allow(id, now)) {
+		j.s.host.Away.Add(v.Index(), remoteOf(ctx), identity.CmdJoin, map[string]string{"token": id, "node": n.Name, "role": n.Role, "key": n.Key}, err.Error())
 		return nil, err
 	}
 	if n.Control() {
@@ -129,7 +148,7 @@ func (j *joinService) admit(ctx context.Context, name, fingerprint, ca string, k
 	if err != nil {
 		return nil, err
 	}
-	if err := h.learn(); err != nil {
+	if err := h.Issuer.Learn(h.Barn); err != nil {
 		return nil, err
 	}
 	labels, err := model.Labels(v, n.Name)
@@ -137,31 +156,31 @@ func (j *joinService) admit(ctx context.Context, name, fingerprint, ca string, k
 		return nil, err
 	}
 	addrs = named(ctx, n, labels, addrs)
-	chain, err := h.issuer.issue(pki.NodeNames{Name: n.Name, Control: n.Control(), Addresses: addrs}, key, time.Now())
+	chain, err := h.Issuer.Issue(pki.NodeNames{Name: n.Name, Control: n.Control(), Addresses: addrs}, key, time.Now())
 	if err != nil {
 		return nil, err
 	}
 	resp := &v1.JoinResponse{
 		ClusterId: c.ID, Chain: pki.DER(chain), Prefix: n.Prefix.String(), ClusterPrefix: c.Prefix.String(), SliceCa: c.SliceCA,
 	}
-	if resp.Revoked, err = j.s.revoked(); err != nil {
+	if resp.Revoked, err = j.s.host.Issuer.Revoked(); err != nil {
 		return nil, err
 	}
 	if err := j.certified(ctx, v, n, pki.AuthorityOf(chain), ca); err != nil {
 		return nil, err
 	}
-	peers, err := controlNodes(v, h.Barn)
+	peers, err := replica.Members(v, h.Barn)
 	if err != nil {
 		return nil, err
 	}
 	resp.Peers = peers
 	if n.Control() {
-		sealing, err := j.s.keys.Sealing(v)
+		sealing, err := j.s.host.Keys.Sealing(v)
 		if err != nil {
 			return nil, err
 		}
 		resp.Control = &v1.ControlGrant{Kek: sealing.Bytes(), RaftId: n.RaftID, Peers: peers}
-		for _, k := range j.s.keys.Keys() {
+		for _, k := range j.s.host.Keys.Keys() {
 			if k.ID() != sealing.ID() {
 				resp.Control.MoreKeks = append(resp.Control.MoreKeks, k.Bytes())
 			}
@@ -174,7 +193,7 @@ func (j *joinService) admit(ctx context.Context, name, fingerprint, ca string, k
 // which is the key of its record.
 func (j *joinService) Renew(ctx context.Context, req *v1.RenewRequest) (*v1.RenewResponse, error) {
 	const op = "renew"
-	p := PrincipalFrom(ctx)
+	p := service.CallerOf(ctx)
 	key, err := pki.RequestedKey(req.GetCsr())
 	if err != nil {
 		return nil, err
@@ -212,10 +231,10 @@ func (j *joinService) Renew(ctx context.Context, req *v1.RenewRequest) (*v1.Rene
 		return nil, err
 	}
 	addrs = named(ctx, n, labels, addrs)
-	if err := j.s.host.learn(); err != nil {
+	if err := j.s.host.Issuer.Learn(j.s.host.Barn); err != nil {
 		return nil, err
 	}
-	chain, err := j.s.host.issuer.issue(pki.NodeNames{Name: n.Name, Control: n.Control(), Addresses: addrs}, key, time.Now())
+	chain, err := j.s.host.Issuer.Issue(pki.NodeNames{Name: n.Name, Control: n.Control(), Addresses: addrs}, key, time.Now())
 	if err != nil {
 		return nil, err
 	}
@@ -226,7 +245,7 @@ func (j *joinService) Renew(ctx context.Context, req *v1.RenewRequest) (*v1.Rene
 	if err := j.certified(ctx, v, n, authority, req.GetCa()); err != nil {
 		return nil, err
 	}
-	revoked, err := j.s.revoked()
+	revoked, err := j.s.host.Issuer.Revoked()
 	if err != nil {
 		return nil, err
 	}
@@ -249,7 +268,7 @@ func (j *joinService) certified(ctx context.Context, v barn.View, n identity.Nod
 // nothing that is of use, even from a replica that has not heard of it: its key is revoked.
 func (j *joinService) Certify(ctx context.Context, req *v1.CertifyRequest) (*v1.CertifyResponse, error) {
 	const op = "certify"
-	p, h := PrincipalFrom(ctx), j.s.host
+	p, h := service.CallerOf(ctx), j.s.host
 	key, err := pki.RequestedKey(req.GetCsr())
 	if err != nil {
 		return nil, err
@@ -274,14 +293,14 @@ func (j *joinService) Certify(ctx context.Context, req *v1.CertifyRequest) (*v1.
 	if err != nil {
 		return nil, err
 	}
-	if err := h.learn(); err != nil {
+	if err := h.Issuer.Learn(h.Barn); err != nil {
 		return nil, err
 	}
-	chain, err := h.issuer.issue(pki.NodeNames{Name: n.Name, Control: true, Addresses: addrs}, key, time.Now())
+	chain, err := h.Issuer.Issue(pki.NodeNames{Name: n.Name, Control: true, Addresses: addrs}, key, time.Now())
 	if err != nil {
 		return nil, err
 	}
-	revoked, err := j.s.revoked()
+	revoked, err := j.s.host.Issuer.Revoked()
 	if err != nil {
 		return nil, err
 	}
@@ -305,7 +324,7 @@ func named(ctx context.Context, n identity.Node, labels map[string]string, says 
 		}
 	}
 	for _, a := range says {
-		if shareOfText(a.String()) == remoteOf(ctx) && !slices.Contains(out, a) {
+		if accept.ShareOfText(a.String()) == remoteOf(ctx) && !slices.Contains(out, a) {
 			out = append(out, a)
 		}
 	}
@@ -324,33 +343,6 @@ func addresses(list []string) ([]netip.Addr, error) {
 			return nil, errs.E(errs.Invalid, "read addresses", "%q is not an address of a node", s).WithField("addresses")
 		}
 		out = append(out, a.WithZone(""))
-	}
-	return out, nil
-}
-
-// controlNodes lists the members of the Raft group by node.
-func controlNodes(v barn.View, b *barn.Barn) ([]*v1.Member, error) {
-	all, err := identity.Nodes(v)
-	if err != nil {
-		return nil, err
-	}
-	in := map[string]barn.Member{}
-	for _, m := range b.Members() {
-		in[m.ID] = m
-	}
-	var out []*v1.Member
-	for _, n := range all {
-		if m, ok := in[n.RaftID]; ok && n.RaftID != "" {
-			out = append(out, &v1.Member{
-				Node: n.Name, RaftId: n.RaftID, Address: firstOr(apiAddresses(n), ""), Voter: m.Voter, Leader: m.Leader,
-			})
-			delete(in, n.RaftID)
-		}
-	}
-	for _, m := range b.Members() {
-		if _, left := in[m.ID]; left { // on its way out
-			out = append(out, &v1.Member{RaftId: m.ID, Address: m.Addr, Voter: m.Voter, Leader: m.Leader})
-		}
 	}
 	return out, nil
 }

@@ -16,7 +16,10 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/replica"
+	"github.com/runink/runink/controlplane/service/servicetest"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
@@ -557,19 +560,15 @@ func TestSliceCertificateIsNobody(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	iss, err := newIssuer(n1.nodeDir(), ring, key, "n1")
+	iss, err := replica.NewIssuer(n1.nodeDir(), ring, key, "n1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	a, err := iss.slices(0)
+	cert, ca, err := iss.IssueSlice(servicetest.Barn(t, &barn.Registry{}), pki.SliceID{Run: "r", Slice: "s", Epoch: 1}, 0, key.Public(), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert, err := a.IssueSlice(pki.SliceID{Run: "r", Slice: "s", Epoch: 1}, key.Public(), time.Now(), time.Hour)
-	if err != nil {
-		t.Fatal(err)
-	}
-	tc := pki.TLSCertificate(key, append([]*x509.Certificate{cert}, a.Chain...))
+	tc := pki.TLSCertificate(key, []*x509.Certificate{cert, ca})
 	cl := c.dial(apiclient.Config{}, pki.ClientOptions{Certificate: func() (*tls.Certificate, error) { return tc, nil }})
 	if _, err := v1.NewJoinServiceClient(cl).Clock(c.ctx(), &v1.ClockRequest{}); !errors.Is(err, errs.Unauthenticated) {
 		t.Fatalf("a slice's certificate: %v", err)

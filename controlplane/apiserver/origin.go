@@ -10,6 +10,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/replica"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pki"
 	"github.com/runink/runink/internal/seal"
@@ -103,10 +104,10 @@ func originOf(record []byte, recovery string) (o origin, err error) {
 			WithHint("use the recovery key that was shown when the cluster was founded, or by the last `runink cluster rotate secrets` before the backup")
 	}
 	o.id, o.prefix, o.generation, o.revoked = c.ID, c.Prefix, c.Generation, c.Revoked
-	if o.nodes, err = unsealAuthority(o.kek, c.CAKey, caContext(c.ID), c.Chain); err != nil {
+	if o.nodes, err = replica.UnsealAuthority(o.kek, c.CAKey, replica.CAContext(c.ID), c.Chain); err != nil {
 		return o, err
 	}
-	o.slices, err = unsealAuthority(o.kek, c.SliceKey, sliceCAContext(c.ID), [][]byte{c.SliceCA})
+	o.slices, err = replica.UnsealAuthority(o.kek, c.SliceKey, replica.SliceCAContext(c.ID), [][]byte{c.SliceCA})
 	return o, err
 }
 

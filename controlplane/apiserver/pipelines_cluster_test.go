@@ -93,7 +93,7 @@ func TestRunFinishesOverALeadersDeath(t *testing.T) {
 
 func TestBlobsOutliveAnyControlNode(t *testing.T) {
 	c := newTestCluster(t)
-	c.ext = pipelinesFor(quick)
+	c.leases = quick
 	c.bootstrap()
 	c.herd("analytics", &v1.Resources{})
 	data := []byte(strings.Repeat("row\n", 1<<20))
@@ -103,7 +103,7 @@ func TestBlobsOutliveAnyControlNode(t *testing.T) {
 	}
 	// It was stored when there was one node; the others pull it when they come.
 	for _, n := range []string{"n2", "n3"} {
-		c.ext = pipelinesFor(quick)
+		c.leases = quick
 		c.join(n)
 	}
 	c.waitVoters(3)

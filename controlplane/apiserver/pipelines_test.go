@@ -23,15 +23,11 @@ import (
 // quick makes leases short: a loss takes seconds, not half a minute.
 var quick = runs.Timing{Lease: time.Second, Kill: 500 * time.Millisecond, Drift: 0.01}
 
-func pipelinesFor(t runs.Timing) []Extension {
-	return []Extension{Pipelines(PipelineOptions{Timing: t})}
-}
-
 // oneNode is a cluster of one control node with pipelines, and herd "analytics".
 func oneNode(t *testing.T) *testCluster {
 	t.Helper()
 	c := newTestCluster(t)
-	c.ext = pipelinesFor(quick)
+	c.leases = quick
 	c.bootstrap()
 	c.herd("analytics", &v1.Resources{})
 	return c
@@ -41,10 +37,10 @@ func oneNode(t *testing.T) *testCluster {
 func threeNodes(t *testing.T) *testCluster {
 	t.Helper()
 	c := newTestCluster(t)
-	c.ext = pipelinesFor(quick)
+	c.leases = quick
 	c.bootstrap()
 	for _, n := range []string{"n2", "n3"} {
-		c.ext = pipelinesFor(quick)
+		c.leases = quick
 		c.join(n)
 	}
 	c.waitVoters(3)
@@ -319,7 +315,7 @@ func TestLostNodeIsReplacedOnlyWhenItsSlicesAreDead(t *testing.T) {
 func TestRebootReleasesAtOnce(t *testing.T) {
 	c := newTestCluster(t)
 	slow := runs.Timing{Lease: 20 * time.Second, Kill: 10 * time.Second, Drift: 0.01}
-	c.ext = pipelinesFor(slow) // nothing may wait for it
+	c.leases = slow // nothing may wait for it
 	c.bootstrap()
 	c.herd("analytics", &v1.Resources{})
 	live := newLiveSet()

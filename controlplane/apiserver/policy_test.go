@@ -17,6 +17,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/replica"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pki"
@@ -24,123 +27,19 @@ import (
 	"github.com/runink/runink/tools/protocol"
 )
 
-// may is the expectation, written down a second time and in another form than policy():
-// per RPC the letters of the roles that may call it. a anonymous, v viewer, r runner,
-// m admin, n node, c control node, o operator, b netboot service.
-var may = map[string]string{
-	"BootstrapService/Offer":            "o",
-	"BootstrapService/Bootstrap":        "o",
-	"ClusterService/Status":             "vrmnco",
-	"ClusterService/ListMembers":        "nco",
-	"ClusterService/RemoveMember":       "o",
-	"ClusterService/TransferLeadership": "o",
-	"ClusterService/GetRetention":       "vrmnco",
-	"ClusterService/SetRetention":       "o",
-	"ClusterService/GetAddress":         "o",
-	"ClusterService/SetAddress":         "o",
-	"ClusterService/GetLogReceiver":     "o",
-	"ClusterService/SetLogReceiver":     "o",
-	"ClusterService/GetAuthority":       "o",
-	"ClusterService/OfferAuthority":     "o",
-	"ClusterService/RotateAuthority":    "o",
-	"ClusterService/Snapshot":           "o",
-	"ClusterService/Restore":            "o",
-	"ClusterService/RecordRefusal":      "c",
-	"ClusterService/RotateSecrets":      "o",
-	"ClusterService/HoldKeys":           "c",
-	"JoinService/Clock":                 "avrmncob",
-	"JoinService/Join":                  "a",
-	"JoinService/Renew":                 "nc",
-	"JoinService/Certify":               "c",
-	"NodeService/List":                  "vrmnco",
-	"NodeService/Get":                   "vrmnco",
-	"NodeService/Scrapes":               "vrmnco",
-	"NodeService/Drain":                 "o",
-	"NodeService/Resume":                "o",
-	"NodeService/Label":                 "o",
-	"NodeService/Upgrade":               "o",
-	"NodeService/Remove":                "o",
-	"NodeService/CreateToken":           "o",
-	"NodeService/ListTokens":            "o",
-	"NodeService/RevokeToken":           "o",
-	"MachineService/List":               "o",
-	"MachineService/Admit":              "o",
-	"MachineService/Forget":             "o",
-	"MachineService/Boot":               "cob",
-	"HerdService/Put":                   "o",
-	"HerdService/Get":                   "vrmnco",
-	"HerdService/List":                  "vrmnco",
-	"HerdService/Delete":                "o",
-	"HerdService/Mask":                  "mo",
-	"HerdService/Egress":                "mo",
-	"IdentityService/WhoAmI":            "avrmncob",
-	"IdentityService/CanI":              "avrmncob",
-	"IdentityService/WhoCan":            "mo",
-	"IdentityService/CreateKey":         "mo",
-	"IdentityService/ListKeys":          "mo",
-	"IdentityService/RevokeKey":         "mo",
-	"IdentityService/ListOperators":     "o",
-	"IdentityService/PutOperator":       "o",
-	"IdentityService/RevokeOperator":    "o",
-	"LoginService/Begin":                "avrmncob",
-	"LoginService/Finish":               "avrmncob",
-	"LoginService/Renew":                "avrmncob",
-	"LoginService/Open":                 "o",
-	"LoginService/ListSessions":         "vrmo",
-	"LoginService/RevokeSession":        "vrmo",
-	"LoginService/GetProvider":          "avrmncob",
-	"LoginService/SetProvider":          "o",
-	"LoginService/ListBindings":         "o",
-	"LoginService/Bind":                 "o",
-	"SecretService/Put":                 "mo",
-	"SecretService/List":                "mo",
-	"SecretService/Delete":              "mo",
-	"AuditService/List":                 "o",
-	"EventService/Watch":                "vrmo",
-	"SchedulerService/Decisions":        "o",
-	"ScheduleService/Put":               "rmo",
-	"ScheduleService/Get":               "vrmo",
-	"ScheduleService/List":              "vrmo",
-	"ScheduleService/Pause":             "rmo",
-	"ScheduleService/Resume":            "rmo",
-	"ScheduleService/Delete":            "rmo",
-	"RunService/Submit":                 "rmo",
-	"RunService/Get":                    "vrmo",
-	"RunService/List":                   "vrmo",
-	"RunService/Watch":                  "vrmo",
-	"RunService/Cancel":                 "rmo",
-	"RunService/Delete":                 "mo",
-	"RunService/Explain":                "vrmo",
-	"RunService/Logs":                   "vrmo",
-	"AgentService/Session":              "nc",
-	"AgentService/SliceGrant":           "nc",
-	"AgentService/PushLog":              "nc",
-	"AgentService/StoreLog":             "nc",
-	"ArtifactService/Stat":              "vrmnco",
-	"ArtifactService/Upload":            "rmnco",
-	"ArtifactService/Download":          "vrmnco",
-	"ArtifactService/Replicate":         "c",
-	"ArtifactService/OpenRejected":      "rmo",
-	"GovernanceService/Lineage":         "vrmo",
-	"GovernanceService/ListDatasets":    "vrmo",
-	"GovernanceService/OpenLineage":     "vrmo",
-}
-
-var letters = map[byte]Role{'a': Anonymous, 'v': Viewer, 'r': Runner, 'm': Admin, 'n': NodeRole, 'c': ControlRole, 'o': OperatorRole, 'b': NetbootRole}
-
-// expectedCallers joins may with the expectations in the services' folders: the names of roles by Service/Method.
+// expectedCallers reads the expectations in the services' folders: the names of roles by Service/Method.
 func expectedCallers(t *testing.T) map[string][]string {
 	t.Helper()
 	all, err := protocol.Callers("../..")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for method, roles := range may {
-		for _, l := range []byte(roles) {
-			all[method] = append(all[method], letters[l].String())
-		}
-	}
 	return all
+}
+
+func policy() service.Policy {
+	var s server
+	return append(services.All(nil), s.bootstrapService(), s.joinService()).Policy()
 }
 
 func short(method string) string { return strings.TrimPrefix(method, "/runink.v1.") }
@@ -154,17 +53,17 @@ func TestPolicyNamesEveryRPC(t *testing.T) {
 	}
 	for m := range methods {
 		if _, ok := rules[m]; !ok {
-			t.Errorf("policy() has no row for %s", m)
+			t.Errorf("the policy has no row for %s", m)
 		}
 		if _, ok := expected[short(m)]; !ok {
-			t.Errorf("neither the test's table nor a testdata/callers.yaml has a row for %s", m)
+			t.Errorf("no testdata/callers.yaml has a row for %s", m)
 		}
 	}
 	for m, r := range rules {
 		if _, ok := methods[m]; !ok {
-			t.Errorf("policy() has a row for %s, which the protocol has not", m)
+			t.Errorf("the policy has a row for %s, which the protocol has not", m)
 		}
-		if r.Herd == inRequest && methods[m] != nil && methods[m].Input().Fields().ByName("herd") == nil {
+		if r.Herd == service.InRequest && methods[m] != nil && methods[m].Input().Fields().ByName("herd") == nil {
 			t.Errorf("%s: the herd is said to be in the request, which has no such field", m)
 		}
 	}
@@ -177,14 +76,14 @@ type credential struct {
 }
 
 // credentials are one per role.
-func (c *testCluster) credentials() map[Role]credential {
+func (c *testCluster) credentials() map[service.Role]credential {
 	c.t.Helper()
 	op := c.operator()
 	if _, err := v1.NewHerdServiceClient(op).Put(c.ctx(), &v1.PutHerdRequest{Herd: &v1.Herd{Name: "analytics"}}); err != nil {
 		c.t.Fatal(err)
 	}
-	out := map[Role]credential{OperatorRole: {cert: func() (*tls.Certificate, error) { return c.operatorTLS(), nil }}, Anonymous: {}}
-	for role, name := range map[Role]string{Viewer: "viewer", Runner: "runner", Admin: "admin"} {
+	out := map[service.Role]credential{service.Operator: {cert: func() (*tls.Certificate, error) { return c.operatorTLS(), nil }}, service.Anonymous: {}}
+	for role, name := range map[service.Role]string{service.Viewer: "viewer", service.Runner: "runner", service.Admin: "admin"} {
 		k, err := v1.NewIdentityServiceClient(op).CreateKey(c.ctx(), &v1.CreateKeyRequest{Herd: "analytics", Role: name})
 		if err != nil {
 			c.t.Fatal(err)
@@ -195,10 +94,10 @@ func (c *testCluster) credentials() map[Role]credential {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	out[NetbootRole] = credential{key: k.GetSecret()}
+	out[service.Netboot] = credential{key: k.GetSecret()}
 	w := c.joinWorker("w-" + fmt.Sprint(time.Now().UnixNano()))
-	out[NodeRole] = credential{cert: w.NodeDir.TLSCertificate}
-	out[ControlRole] = credential{cert: c.nodes["n1"].nodeDir().TLSCertificate}
+	out[service.Node] = credential{cert: w.NodeDir.TLSCertificate}
+	out[service.Control] = credential{cert: c.nodes["n1"].nodeDir().TLSCertificate}
 	return out
 }
 
@@ -264,22 +163,21 @@ func refusedByPolicy(err error) bool {
 //test:covers api controlplane
 func TestEveryRPCEveryRole(t *testing.T) {
 	c := newTestCluster(t)
-	c.ext = []Extension{Pipelines(PipelineOptions{})}
 	hs := c.hosts()
 	c.bootstrap()
 	h := hs.leading(c)
-	person := func(role Role) credential {
-		if role == OperatorRole {
+	person := func(role service.Role) credential {
+		if role == service.Operator {
 			return c.member(h, "platform", role, "")
 		}
 		return c.member(h, role.String(), role, "analytics")
 	}
-	kinds := map[string]map[Role]credential{
+	kinds := map[string]map[service.Role]credential{
 		"key or certificate": c.credentials(),
-		"person":             {Anonymous: person(Anonymous), OperatorRole: person(OperatorRole)},
+		"person":             {service.Anonymous: person(service.Anonymous), service.Operator: person(service.Operator)},
 		"account":            {},
 	}
-	for _, role := range []Role{Viewer, Runner, Admin} {
+	for _, role := range []service.Role{service.Viewer, service.Runner, service.Admin} {
 		kinds["person"][role] = person(role)
 		kinds["account"][role] = c.account(role.String(), role)
 	}
@@ -393,11 +291,11 @@ func (c *testCluster) expired(dir pki.NodeDir, name string) *tls.Certificate {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	iss, err := newIssuer(n.nodeDir(), ring, key, name)
+	iss, err := replica.NewIssuer(n.nodeDir(), ring, key, name)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	chain, err := iss.issue(pki.NodeNames{Name: name}, &key.PublicKey, time.Now().Add(-pki.NodeLife-time.Minute))
+	chain, err := iss.Issue(pki.NodeNames{Name: name}, &key.PublicKey, time.Now().Add(-pki.NodeLife-time.Minute))
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -14,6 +14,8 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pki"
@@ -343,7 +345,7 @@ func TestHTTPSide(t *testing.T) {
 // TestPanicEndsOneRPC: a defect in a handler is one answer and not the end of the replica.
 func TestPanicEndsOneRPC(t *testing.T) {
 	c := newTestCluster(t)
-	c.ext = []Extension{{Nodes: func(*Host) NodeState { return panicky{} }}}
+	c.tune = append(c.tune, withPanickyNodes)
 	c.bootstrap()
 	op := c.operator()
 	if _, err := v1.NewNodeServiceClient(op).Get(c.ctx(), &v1.GetNodeRequest{Name: "n1"}); !errors.Is(err, errs.Internal) {
@@ -354,7 +356,15 @@ func TestPanicEndsOneRPC(t *testing.T) {
 	}
 }
 
-type panicky struct{ NodeState }
+type panicky struct{ v1.NodeServiceServer }
+
+func withPanickyNodes(all service.Set) {
+	for i, d := range all {
+		if d.Desc == &v1.NodeService_ServiceDesc {
+			all[i].New = func(h *service.Host, r *runs.Manager) any { return panicky{d.New(h, r).(v1.NodeServiceServer)} }
+		}
+	}
+}
 
 func (panicky) Get(context.Context, *v1.GetNodeRequest) (*v1.Node, error) { panic("a defect") }
 
@@ -372,7 +382,6 @@ func TestValidationNamesTheField(t *testing.T) {
 // next message.
 func TestStreamEndsWithItsNode(t *testing.T) {
 	c := newTestCluster(t)
-	c.ext = []Extension{Pipelines(PipelineOptions{})}
 	c.bootstrap()
 	o := c.joinWorker("w1")
 	s, err := v1.NewAgentServiceClient(c.asNode(o.NodeDir)).Session(c.ctx())

@@ -73,7 +73,6 @@ func TestRESTLimits(t *testing.T) {
 	c := newTestCluster(t)
 	limits := rest.DefaultLimits()
 	c.tuneHTTP = func(l *rest.Limits) { *l = limits }
-	c.ext = []Extension{Pipelines(PipelineOptions{})}
 	limits.Header, limits.Grace = 2*time.Second, 2*time.Second
 	n := c.bootstrap()
 	if _, err := v1.NewHerdServiceClient(c.operator()).Put(c.ctx(), &v1.PutHerdRequest{Herd: &v1.Herd{Name: "analytics"}}); err != nil {

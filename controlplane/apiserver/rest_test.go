@@ -18,6 +18,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/apiserver/rest"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pki"
 	"github.com/runink/runink/tools/protocol"
@@ -58,11 +59,11 @@ func TestEveryRPCIsMappedOrInternal(t *testing.T) {
 	rules := restRules(t)
 	for m := range methodsOf() {
 		r, mapped := rules[m]
-		forOthers := slices.ContainsFunc(policy()[m].Allow, func(r Role) bool { return r != NodeRole && r != ControlRole })
+		forOthers := slices.ContainsFunc(policy()[m].Allow, func(r service.Role) bool { return r != service.Node && r != service.Control })
 		if internal := internalRPCs[short(m)] || !forOthers; mapped == internal {
 			t.Errorf("%s: mapped: %v, internal: %v", m, mapped, internal)
 		}
-		if mapped && r.method != http.MethodGet && policy()[m].allows(Anonymous) {
+		if mapped && r.method != http.MethodGet && policy()[m].Allows(service.Anonymous) {
 			t.Errorf("%s changes something, and anybody may call it: the gateway refuses it to those without credentials", m)
 		}
 	}
@@ -122,7 +123,7 @@ func (r *restClient) do(method, path, body string, header ...string) (string, er
 		if !errors.Is(err, errs.Unavailable) || ctx.Err() != nil {
 			return answer, err
 		}
-		wait(ctx, 50*time.Millisecond)
+		service.Wait(ctx, 50*time.Millisecond)
 	}
 }
 
@@ -396,29 +397,28 @@ func TestRESTBadRequests(t *testing.T) {
 		code               int
 		field, place       string
 	}{
-		"no JSON":                {http.MethodPost, "/v1/tokens", "{\"node\":\n nonsense}", nil, 400, "", "body:2:3"},
-		"two values":             {http.MethodPost, "/v1/tokens", `{} {}`, nil, 400, "", "body:1:4"},
-		"an unknown field":       {http.MethodPost, "/v1/tokens", "{\n  \"nodes\": 1}", nil, 400, "", "body:2:3"},
-		"a wrong type":           {http.MethodPost, "/v1/tokens", `{"node": [1]}`, nil, 400, "", "body:1:10"},
-		"a rule of the .proto":   {http.MethodPost, "/v1/tokens", `{"node": "Not A Label", "role": "worker"}`, nil, 400, "node", ""},
-		"no body":                {http.MethodPost, "/v1/tokens", "", nil, 400, "node", ""},
-		"another type":           {http.MethodPost, "/v1/tokens", `{}`, []string{"Content-Type", "text/plain"}, 415, "Content-Type", ""},
-		"an unknown parameter":   {http.MethodGet, "/v1/runs?herds=x", "", nil, 400, "herds", ""},
-		"a parameter of no use":  {http.MethodGet, "/v1/runs?limit=many", "", nil, 400, "", ""},
-		"a path there is not":    {http.MethodGet, "/v1/sheep", "", nil, 404, "", ""},
-		"a method there is not":  {http.MethodDelete, "/v1/nodes", "", nil, 405, "", ""},
-		"a form there is not":    {http.MethodGet, "/v1/nodes", "", []string{"Accept", "text/csv"}, 406, "Accept", ""},
-		"another site's page":    {http.MethodDelete, "/v1/herds/x", "", []string{"Origin", "https://evil.example", "Sec-Fetch-Site", "cross-site"}, 403, "", ""},
-		"a malformed path":       {http.MethodGet, "/v1/nodes/%25zz%2f", "", nil, 404, "", ""},
-		"a verb that overrides":  {http.MethodPost, "/v1/nodes", "{}", []string{"X-HTTP-Method-Override", "GET"}, 405, "", ""},
-		"no pipelines are built": {http.MethodGet, "/v1/runs", "", nil, 501, "", ""},
+		"no JSON":               {http.MethodPost, "/v1/tokens", "{\"node\":\n nonsense}", nil, 400, "", "body:2:3"},
+		"two values":            {http.MethodPost, "/v1/tokens", `{} {}`, nil, 400, "", "body:1:4"},
+		"an unknown field":      {http.MethodPost, "/v1/tokens", "{\n  \"nodes\": 1}", nil, 400, "", "body:2:3"},
+		"a wrong type":          {http.MethodPost, "/v1/tokens", `{"node": [1]}`, nil, 400, "", "body:1:10"},
+		"a rule of the .proto":  {http.MethodPost, "/v1/tokens", `{"node": "Not A Label", "role": "worker"}`, nil, 400, "node", ""},
+		"no body":               {http.MethodPost, "/v1/tokens", "", nil, 400, "node", ""},
+		"another type":          {http.MethodPost, "/v1/tokens", `{}`, []string{"Content-Type", "text/plain"}, 415, "Content-Type", ""},
+		"an unknown parameter":  {http.MethodGet, "/v1/runs?herds=x", "", nil, 400, "herds", ""},
+		"a parameter of no use": {http.MethodGet, "/v1/runs?limit=many", "", nil, 400, "", ""},
+		"a path there is not":   {http.MethodGet, "/v1/sheep", "", nil, 404, "", ""},
+		"a method there is not": {http.MethodDelete, "/v1/nodes", "", nil, 405, "", ""},
+		"a form there is not":   {http.MethodGet, "/v1/nodes", "", []string{"Accept", "text/csv"}, 406, "Accept", ""},
+		"another site's page":   {http.MethodDelete, "/v1/herds/x", "", []string{"Origin", "https://evil.example", "Sec-Fetch-Site", "cross-site"}, 403, "", ""},
+		"a malformed path":      {http.MethodGet, "/v1/nodes/%25zz%2f", "", nil, 404, "", ""},
+		"a verb that overrides": {http.MethodPost, "/v1/nodes", "{}", []string{"X-HTTP-Method-Override", "GET"}, 405, "", ""},
 	} {
 		_, err := r.do(tc.method, tc.path, tc.body, tc.header...)
 		a, ok := errors.AsType[*answered](err)
 		if !ok || a.code != tc.code || a.body.Field != tc.field || a.body.Place != tc.place || a.body.Message == "" {
 			t.Errorf("%s: %v (%+v)", name, err, a)
 		}
-		if ok && a.body.Hint == "" && tc.code != 501 {
+		if ok && a.body.Hint == "" {
 			t.Errorf("%s: no next step: %v", name, err)
 		}
 	}
@@ -431,7 +431,6 @@ func TestRESTBadRequests(t *testing.T) {
 // name.
 func TestRESTThroughFollowers(t *testing.T) {
 	c := newTestCluster(t)
-	c.ext = []Extension{Pipelines(PipelineOptions{})}
 	c.three()
 	f := c.follower()
 	r := c.rest(c.asOperator(), f.addr)
@@ -553,7 +552,7 @@ func (failing) Read([]byte) (int, error) { return 0, errors.New("the client's di
 // TestRESTAfterThePanic: a defect in a handler is one answer here as well.
 func TestRESTAfterThePanic(t *testing.T) {
 	c := newTestCluster(t)
-	c.ext = []Extension{{Nodes: func(*Host) NodeState { return panicky{} }}}
+	c.tune = append(c.tune, withPanickyNodes)
 	n := c.bootstrap()
 	r := c.rest(c.asOperator(), n.addr)
 	_, err := r.do(http.MethodGet, "/v1/nodes/n1", "")

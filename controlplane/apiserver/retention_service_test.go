@@ -16,7 +16,7 @@ import (
 func foundedAt(t *testing.T, version uint16) *testCluster {
 	t.Helper()
 	c := newTestCluster(t)
-	c.ext = pipelinesFor(quick)
+	c.leases = quick
 	n := c.node("n1", nil, "")
 	n.cfg.StateVersion = version
 	c.start(n)
@@ -32,7 +32,7 @@ func (c *testCluster) upgradeTo(version uint16) {
 	c.t.Helper()
 	n := c.nodes["n1"]
 	n.stop(c.t)
-	c.ext, n.cfg.StateVersion = pipelinesFor(quick), version
+	c.leases, n.cfg.StateVersion = quick, version
 	c.start(n)
 	c.eventually("the state version rises", func() error {
 		st, err := v1.NewClusterServiceClient(c.operator()).Status(c.ctx(), &v1.ClusterStatusRequest{})

@@ -10,14 +10,15 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
-	"github.com/runink/runink/controlplane/schedules"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/schedules"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
 
 // leading waits for the leader's Host.
-func (hs *hosts) leading(c *testCluster) (h *Host) {
+func (hs *hosts) leading(c *testCluster) (h *service.Host) {
 	c.t.Helper()
 	name := c.leader().name
 	c.eventually("the leader's loops", func() error {
@@ -32,14 +33,15 @@ func (hs *hosts) leading(c *testCluster) (h *Host) {
 }
 
 // member gives a group a role and returns a session of one of its members, as a login records it.
-func (c *testCluster) member(h *Host, group string, role Role, herd string) credential {
+func (c *testCluster) member(h *service.Host, group string, role service.Role, herd string) credential {
 	c.t.Helper()
-	if role != Anonymous {
+	if role != service.Anonymous {
 		if _, err := v1.NewLoginServiceClient(c.operator()).Bind(c.ctx(), &v1.BindRequest{Group: group, Role: role.String(), Herd: herd}); err != nil {
 			c.t.Fatal(err)
 		}
 	}
-	text, s := newSession("test")
+	text, id, hash := identity.SessionText([]byte(rand.Text() + rand.Text())[:32])
+	s := identity.Session{ID: id, Hash: hash, Client: "test"}
 	s.Subject, s.Name, s.Groups = rand.Text(), group+"@example.com", []string{group}
 	if err := h.Propose(c.ctx(), identity.CmdSessionPut, s, "", nil); err != nil {
 		c.t.Fatal(err)
@@ -48,7 +50,7 @@ func (c *testCluster) member(h *Host, group string, role Role, herd string) cred
 }
 
 // account gives a service account of herd analytics a role, and returns a new key of the account.
-func (c *testCluster) account(name string, role Role) credential {
+func (c *testCluster) account(name string, role service.Role) credential {
 	c.t.Helper()
 	op := c.operator()
 	if _, err := v1.NewAccountServiceClient(op).Put(c.ctx(), &v1.PutAccountRequest{Herd: "analytics", Name: name, Role: role.String()}); err != nil {
@@ -63,7 +65,7 @@ func (c *testCluster) account(name string, role Role) credential {
 
 func TestRights(t *testing.T) {
 	c := newTestCluster(t)
-	c.ext = pipelinesFor(quick)
+	c.leases = quick
 	hs := c.hosts()
 	c.bootstrap()
 	c.herd("analytics", &v1.Resources{})
@@ -76,8 +78,8 @@ func TestRights(t *testing.T) {
 }
 
 func keysOfAccount(t *testing.T, c *testCluster) {
-	first := v1.NewIdentityServiceClient(c.dialAs(c.account("ci", Admin)))
-	c.account("ci", Viewer)
+	first := v1.NewIdentityServiceClient(c.dialAs(c.account("ci", service.Admin)))
+	c.account("ci", service.Viewer)
 	if who, err := first.WhoAmI(c.ctx(), &v1.WhoAmIRequest{}); err != nil || who.Principal != "account:analytics/ci" || who.Role != "viewer" {
 		t.Errorf("the first key of an account that became a viewer is %v, %v", who, err)
 	}
@@ -100,7 +102,7 @@ func keysOfAccount(t *testing.T, c *testCluster) {
 	if _, err := accounts.Delete(c.ctx(), &v1.DeleteAccountRequest{Herd: "analytics", Name: "ci"}); err != nil {
 		t.Fatal(err)
 	}
-	c.account("ci", Viewer)
+	c.account("ci", service.Viewer)
 	if _, err := first.WhoAmI(c.ctx(), &v1.WhoAmIRequest{}); !errors.Is(err, errs.Unauthenticated) {
 		t.Errorf("a key of a deleted account whose name is used again: %v", err)
 	}
@@ -117,7 +119,7 @@ func keysOfAccount(t *testing.T, c *testCluster) {
 	}
 }
 
-func schedulesOfAccount(t *testing.T, c *testCluster, h *Host) {
+func schedulesOfAccount(t *testing.T, c *testCluster, h *service.Host) {
 	p := slicesPlan(1, plan.Requires{}, plan.Affinity{})
 	p.Schedule = &plan.Schedule{Times: "0 6 1 1 *", Missed: plan.MissedRun, Overlap: plan.OverlapWait}
 	sub := c.request(p)
@@ -136,16 +138,16 @@ func schedulesOfAccount(t *testing.T, c *testCluster, h *Host) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return mayStillRun(v, s.Owner, "analytics")
+		return schedules.MayStillRun(h.Policy, v, s.Owner, "analytics")
 	}
-	key, admin := c.account("nightly", Runner), c.member(h, "leads", Admin, "analytics")
+	key, admin := c.account("nightly", service.Runner), c.member(h, "leads", service.Admin, "analytics")
 	if s, err := put(key, ""); err != nil || s.Owner != owner {
 		t.Errorf("a schedule by the account's key: %v, %v", s, err)
 	}
 	if s, err := put(admin, "nightly"); err != nil || s.Owner != owner {
 		t.Errorf("a schedule by an admin for the account: %v, %v", s, err)
 	}
-	if _, err := put(c.member(h, "staff", Runner, "analytics"), "nightly"); !errors.Is(err, errs.Denied) {
+	if _, err := put(c.member(h, "staff", service.Runner, "analytics"), "nightly"); !errors.Is(err, errs.Denied) {
 		t.Errorf("a runner acts as the account: %v", err)
 	}
 	id, _, _ := identity.SplitKey(key.key)
@@ -155,24 +157,24 @@ func schedulesOfAccount(t *testing.T, c *testCluster, h *Host) {
 	if err := mayRun(); err != nil {
 		t.Errorf("the schedule ends with a key of its account: %v", err)
 	}
-	c.account("nightly", Viewer)
+	c.account("nightly", service.Viewer)
 	if _, err := put(admin, "nightly"); !errors.Is(err, errs.Denied) || !errors.Is(mayRun(), errs.Denied) {
 		t.Errorf("the schedule of a viewer is added (%v) or runs (%v)", err, mayRun())
 	}
 	if _, err := v1.NewAccountServiceClient(c.operator()).Delete(c.ctx(), &v1.DeleteAccountRequest{Herd: "analytics", Name: "nightly"}); err != nil {
 		t.Fatal(err)
 	}
-	c.account("nightly", Runner)
+	c.account("nightly", service.Runner)
 	if err := mayRun(); !errors.Is(err, errs.Unauthenticated) {
 		t.Errorf("the schedule of a deleted account whose name is used again: %v", err)
 	}
 }
 
-func whoCan(t *testing.T, c *testCluster, h *Host) {
-	admin := c.dialAs(c.account("deploy", Admin))
-	c.member(h, "readers", Viewer, "analytics")
-	c.member(h, "neighbours", Runner, "other")
-	c.member(h, "platform", OperatorRole, "")
+func whoCan(t *testing.T, c *testCluster, h *service.Host) {
+	admin := c.dialAs(c.account("deploy", service.Admin))
+	c.member(h, "readers", service.Viewer, "analytics")
+	c.member(h, "neighbours", service.Runner, "other")
+	c.member(h, "platform", service.Operator, "")
 	for name, tc := range map[string]struct {
 		as           *apiclient.Client
 		method, herd string
@@ -196,8 +198,8 @@ func whoCan(t *testing.T, c *testCluster, h *Host) {
 	}
 }
 
-func streamEndsWithRole(t *testing.T, c *testCluster, h *Host) {
-	reader := c.dialAs(c.member(h, "leavers", Viewer, "analytics"))
+func streamEndsWithRole(t *testing.T, c *testCluster, h *service.Host) {
+	reader := c.dialAs(c.member(h, "leavers", service.Viewer, "analytics"))
 	stream, err := v1.NewEventServiceClient(reader).Watch(c.ctx(), &v1.WatchEventsRequest{Since: "oldest", Follow: true})
 	if err != nil {
 		t.Fatal(err)
@@ -214,21 +216,5 @@ func streamEndsWithRole(t *testing.T, c *testCluster, h *Host) {
 	}
 	if !errors.Is(err, errs.Denied) {
 		t.Errorf("the stream ended with %v", err)
-	}
-}
-
-func TestFindMethod(t *testing.T) {
-	for text, want := range map[string]string{
-		"RunService/Submit": "RunService/Submit", "/runink.v1.RunService/Get": "RunService/Get", "submit run": "RunService/Submit",
-		"list runs": "RunService/List", "create token": "NodeService/CreateToken", "list keys": "IdentityService/ListKeys",
-		"stop run": "RunService/Cancel", "create apikey": "IdentityService/CreateKey", "add schedule": "ScheduleService/Put",
-		"set log-receiver": "ClusterService/SetLogReceiver", "submit": "", "start run": "", " ": "",
-	} {
-		if got, err := findMethod(text); short(got) != want || (want == "") != errors.Is(err, errs.NotFound) {
-			t.Errorf("%q is %q, %v; want %q", text, got, err, want)
-		}
-	}
-	if _, err := findMethod("start run"); !strings.Contains(errs.HintOf(err), "submit") {
-		t.Errorf("the hint %q does not list the verbs", errs.HintOf(err))
 	}
 }

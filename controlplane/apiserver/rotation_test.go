@@ -2,7 +2,6 @@ package apiserver
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -14,7 +13,9 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/replica"
 	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/seal"
@@ -23,19 +24,17 @@ import (
 // hosts are the running replicas of a testCluster, by node.
 type hosts struct {
 	mu  sync.Mutex
-	all map[string]*Host
+	all map[string]*service.Host
 }
 
 // hosts must be called before nodes start.
 func (c *testCluster) hosts() *hosts {
-	hs := &hosts{all: map[string]*Host{}}
-	c.ext = append(c.ext, Extension{Run: func(ctx context.Context, h *Host) error {
+	hs := &hosts{all: map[string]*service.Host{}}
+	c.onStart(func(h *service.Host) {
 		hs.mu.Lock()
 		hs.all[h.Node] = h
 		hs.mu.Unlock()
-		<-ctx.Done()
-		return nil
-	}})
+	})
 	return hs
 }
 
@@ -96,8 +95,10 @@ func (c *testCluster) backup() ([]byte, identity.Cluster) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	if old := cl.Rotation.Old; old != "" && sealedWith(v, old) != "" {
-		c.t.Errorf("the backup needs two recovery keys: %s is sealed with %s", sealedWith(v, old), old)
+	if old := cl.Rotation.Old; old != "" {
+		if what := identity.AuthoritiesSealed(v, old) + secrets.Sealed(v, old); what != "" {
+			c.t.Errorf("the backup needs two recovery keys: %s is sealed with %s", what, old)
+		}
 	}
 	return out.Bytes(), cl
 }
@@ -178,7 +179,7 @@ func TestRotateSecrets(t *testing.T) {
 func TestSealedKeysListsAll(t *testing.T) {
 	var c identity.Cluster
 	all := fillBoxes(reflect.ValueOf(&c).Elem())
-	if listed := sealedKeys(&c); len(listed) != all || all < 2 {
+	if listed := replica.SealedKeys(&c); len(listed) != all || all < 2 {
 		t.Errorf("%d of %d sealed keys are listed", len(listed), all)
 	}
 }

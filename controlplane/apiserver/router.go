@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
-	"slices"
 	"strings"
 
 	"buf.build/go/protovalidate"
@@ -18,6 +17,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/replica"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/accept"
 	"github.com/runink/runink/internal/apiclient"
@@ -29,12 +29,13 @@ import (
 // order.
 type router struct {
 	auth     *authenticator
-	policy   map[string]rule
+	policy   service.Policy
 	methods  map[string]protoreflect.MethodDescriptor // by full name, "/pkg.Service/Method"
 	validate protovalidate.Validator
 	leader   func() bool // this replica leads and is ready
-	peers    *peers
-	keys     *keyring
+	barn     *barn.Barn
+	peers    *replica.Peers
+	keys     *replica.Keyring
 	log      *slog.Logger
 
 	strangers *accept.Shares // of calls
@@ -62,24 +63,24 @@ func (r *router) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo,
 	}
 	if !r.leader() {
 		switch {
-		case rule.Route == leader, rule.Route == leaderOrStale && !wantsStale(msg):
+		case rule.Route == service.ToLeader, rule.Route == service.ToLeaderOrStale && !wantsStale(msg):
 			return r.forward(ctx, md, p, info.FullMethod, msg)
 		case !known:
 			if p, err = r.askLeader(ctx, md, p); err != nil {
 				return nil, err
 			}
-			ctx = WithPrincipal(ctx, p)
+			ctx = service.WithCaller(ctx, p)
 		}
 	} else if !known {
 		return nil, err
 	}
-	if p, err = authorize(rule, info.FullMethod, p); err != nil {
+	if p, err = rule.Authorize(info.FullMethod, p); err != nil {
 		return nil, err
 	}
 	if p, err = inHerd(rule, p, msg); err != nil {
 		return nil, err
 	}
-	ctx = WithPrincipal(ctx, p)
+	ctx = service.WithCaller(ctx, p)
 	if err := r.check(msg); err != nil {
 		return nil, err
 	}
@@ -99,11 +100,11 @@ func (r *router) remember(ctx context.Context, method string, msg proto.Message)
 	if err != nil {
 		return nil, errs.E(errs.Internal, method, "encode the request: %w", err)
 	}
-	v, err := r.peers.barn.View(ctx, barn.Stale)
+	v, err := r.barn.View(ctx, barn.Stale)
 	if err != nil {
 		return nil, err
 	}
-	digests, err := r.keys.derive(v, "request", method, string(b))
+	digests, err := r.keys.Derive(v, "request", method, string(b))
 	if err != nil {
 		return nil, err
 	}
@@ -127,21 +128,21 @@ func (r *router) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	}
 	if !r.leader() {
 		switch {
-		case rule.Route != local:
+		case rule.Route != service.ToAny:
 			return errs.E(errs.Unavailable, info.FullMethod, "this control node does not lead")
 		case !known:
 			if p, err = r.askLeader(ctx, md, p); err != nil {
 				return err
 			}
-			ctx = WithPrincipal(ctx, p)
+			ctx = service.WithCaller(ctx, p)
 		}
 	} else if !known {
 		return err
 	}
-	if p, err = authorize(rule, info.FullMethod, p); err != nil {
+	if p, err = rule.Authorize(info.FullMethod, p); err != nil {
 		return err
 	}
-	ctx = WithPrincipal(ctx, p)
+	ctx = service.WithCaller(ctx, p)
 	if err := ss.SendHeader(metadata.MD{}); err != nil {
 		return err
 	}
@@ -154,8 +155,8 @@ type serverStream struct {
 	grpc.ServerStream
 	ctx  context.Context
 	r    *router
-	rule rule
-	p    Principal
+	rule service.Rule
+	p    service.Caller
 
 	single bool // the caller sends one message
 }
@@ -180,7 +181,7 @@ func (s *serverStream) RecvMsg(m any) error {
 	if err != nil {
 		return err
 	}
-	s.ctx = WithPrincipal(s.ctx, p) // handlers ask for it after the first message
+	s.ctx = service.WithCaller(s.ctx, p) // handlers ask for it after the first message
 	return s.r.check(msg)
 }
 
@@ -192,14 +193,14 @@ func (s *serverStream) SendMsg(m any) error {
 }
 
 // who authenticates the caller and strips the metadata that only this package reads.
-func (r *router) who(ctx context.Context) (context.Context, metadata.MD, Principal, bool, error) {
+func (r *router) who(ctx context.Context) (context.Context, metadata.MD, service.Caller, bool, error) {
 	md, _ := metadata.FromIncomingContext(ctx)
 	p, known, err := r.auth.caller(ctx, md)
 	clean := md.Copy()
 	for _, k := range private() {
 		clean.Delete(k)
 	}
-	ctx = withRemote(WithPrincipal(metadata.NewIncomingContext(ctx, clean), p), md, p)
+	ctx = withRemote(service.WithCaller(metadata.NewIncomingContext(ctx, clean), p), md, p)
 	return ctx, md, p, known, err
 }
 
@@ -214,7 +215,7 @@ func (r *router) finish(method string, panicked any, err error) error {
 	}
 	var hint *v1.LeaderHint
 	if errors.Is(err, errs.Unavailable) && !r.leader() {
-		hint = r.peers.leader()
+		hint = r.peers.Leader()
 	}
 	if _, forwarded := status.FromError(err); !forwarded && errs.KindOf(err) == errs.Internal {
 		r.log.Error("an RPC failed", "method", method, "err", err)
@@ -222,35 +223,10 @@ func (r *router) finish(method string, panicked any, err error) error {
 	return apiclient.Status(err, hint)
 }
 
-// authorize compares the caller's role with the policy, and returns the principal with the roles that the rule allows.
-func authorize(r rule, method string, p Principal) (Principal, error) {
-	const op = "authorize"
-	if p.Expired && method != v1.JoinService_Renew_FullMethodName && method != v1.JoinService_Certify_FullMethodName {
-		return p, errs.E(errs.Unauthenticated, op, "the certificate of %s has expired or comes from a revoked authority, and may only be renewed", p).WithHint("`runink join` renews it")
-	}
-	if r.allows(p.Role) {
-		return p.under(r), nil
-	}
-	if p.Role == Anonymous && p.person != nil {
-		return p, errs.E(errs.Denied, op, "no group of %s has a role in this cluster", p).WithHint("an operator gives it one: runink auth bind --group GROUP --herd HERD --role viewer")
-	}
-	if p.Role == Anonymous {
-		return p, errs.E(errs.Unauthenticated, op, "%s needs a certificate or an API key", method).
-			WithHint("choose a context that has one: runink --context NAME; over HTTP show the certificate, or send Authorization: Bearer and the key")
-	}
-	denied := errs.E(errs.Denied, op, "%s, with role %s, may not call %s", p, p.Role, method)
-	if roles := service.AtLeast(Viewer); slices.Contains(roles, p.Role) {
-		if i := slices.IndexFunc(roles, r.allows); i >= 0 {
-			denied = denied.WithHint("the call needs the role %s", roles[i])
-		}
-	}
-	return p, denied
-}
-
 // inHerd keeps a herd's key in its herd where the request names one. An empty herd stands
 // for all the caller may see; the handler filters.
-func inHerd(r rule, p Principal, msg proto.Message) (Principal, error) {
-	if r.Herd != inRequest || p.Herd == "" {
+func inHerd(r service.Rule, p service.Caller, msg proto.Message) (service.Caller, error) {
+	if r.Herd != service.InRequest || p.Herd == "" {
 		return p, nil
 	}
 	m := msg.ProtoReflect()
@@ -262,7 +238,7 @@ func inHerd(r rule, p Principal, msg proto.Message) (Principal, error) {
 	if herd != "" && !p.InHerd(herd) {
 		return p, errs.E(errs.Denied, "authorize", "%s may not act in herd %q", p, herd).WithField("herd")
 	}
-	return p.choose(herd), nil
+	return p.Choose(herd), nil
 }
 
 func wantsStale(msg proto.Message) bool {

@@ -1,7 +1,6 @@
 package apiserver
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,7 +12,8 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
-	"github.com/runink/runink/controlplane/schedules"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/schedules"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 )
@@ -89,12 +89,9 @@ func TestScheduleOverREST(t *testing.T) {
 // TestOwnersOfSchedules asks who could still submit a run, without a call of theirs.
 func TestOwnersOfSchedules(t *testing.T) {
 	c := newTestCluster(t)
-	h := make(chan *Host, 1)
-	c.ext = append(pipelinesFor(quick), Extension{Run: func(ctx context.Context, host *Host) error {
-		h <- host
-		<-ctx.Done()
-		return nil
-	}})
+	h := make(chan *service.Host, 1)
+	c.leases = quick
+	c.onStart(func(host *service.Host) { h <- host })
 	c.bootstrap()
 	c.herd("analytics", &v1.Resources{})
 	id := v1.NewIdentityServiceClient(c.operator())
@@ -117,7 +114,8 @@ func TestOwnersOfSchedules(t *testing.T) {
 		t.Fatal(err)
 	}
 	runner, viewer := key("runner"), key("viewer")
-	v, err := (<-h).Barn.View(c.ctx(), barn.Linearizable)
+	host := <-h
+	v, err := host.Barn.View(c.ctx(), barn.Linearizable)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +134,7 @@ func TestOwnersOfSchedules(t *testing.T) {
 		{"a key that is forgotten", schedules.Owner{Principal: "key:none"}, "analytics", errs.Unauthenticated},
 		{"a node", schedules.Owner{Principal: "node:n1"}, "analytics", errs.Denied},
 	} {
-		if err := mayStillRun(v, x.owner, x.herd); !errors.Is(err, x.want) {
+		if err := schedules.MayStillRun(host.Policy, v, x.owner, x.herd); !errors.Is(err, x.want) {
 			t.Errorf("%s: %v, want %v", x.who, err, x.want)
 		}
 	}

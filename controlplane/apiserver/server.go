@@ -2,6 +2,7 @@ package apiserver
 
 import (
 	"context"
+	"crypto/ecdsa"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -15,13 +16,15 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 
-	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/address"
 	"github.com/runink/runink/controlplane/apiserver/rest"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/replica"
+	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services"
 	"github.com/runink/runink/internal/accept"
 	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/errs"
@@ -44,8 +47,8 @@ type Options struct {
 	// Addresses are where other machines reach this one, best first. Asked now and then:
 	// they may change.
 	Addresses func() []netip.Addr
-	// Extensions add services; optional.
-	Extensions []Extension
+	// OneNode says that the cluster is this node alone, for development (runs.Config.OneNode); optional.
+	OneNode bool
 	// Engine is the stock engine with all formats, which reads binary outputs for the web page; optional.
 	Engine string
 	// Image is the digest of the image this machine was booted from; optional.
@@ -69,6 +72,10 @@ type Options struct {
 	Tune func(*barn.Config)
 	// TuneHTTP may change the limits of the HTTP side, which are scaled; optional, for tests.
 	TuneHTTP func(*rest.Limits)
+	// Leases is the timing of leases; optional, for tests.
+	Leases runs.Timing
+	// TuneServices may change the services; optional, for tests.
+	TuneServices func(service.Set)
 	// Ready is told the API's address once it listens; optional, for tests.
 	Ready func(net.Addr)
 }
@@ -106,7 +113,7 @@ func Run(ctx context.Context, o Options) (err error) {
 	if err != nil {
 		return errs.E(errs.Unavailable, op, "API port: %w", err).WithField("listen")
 	}
-	s := &server{o: o, fingerprint: fingerprint, log: o.Log, handshakes: newLimiters(1.0/60, 1)}
+	s := &server{o: o, key: key, fingerprint: fingerprint, log: o.Log, handshakes: bounded.NewRates(1.0/60, 1)}
 	s.status(nodecfg.StateStarting, "starting", "")
 	s.ln = newALPNListener(ln, s.scaled(10*time.Second), o.Log, s.handshakeRefused)
 	var wg sync.WaitGroup
@@ -164,23 +171,21 @@ func setDefaults(o *Options) {
 // server is one running replica.
 type server struct {
 	o           Options
+	key         *ecdsa.PrivateKey // the node's
 	fingerprint string
 	log         *slog.Logger
 	ln          *alpnListener
 
-	host *Host
-	auth *authenticator
-	away turnedAway
+	host *service.Host
+	runs *runs.Manager
+	// leading are the loops of the leader, by what the log calls them.
+	leading map[string]func(context.Context) error
+	auth    *authenticator
 	// handshakes limits how many that failed are told of.
-	handshakes *limiters
+	handshakes *bounded.Rates
 	serving    atomic.Bool // host is set, and RPCs of a member are answered
-	older      olderNodes
-	// uncertified are the nodes that the rotation of the authority waits for, as the leader last saw; nil: not known.
-	uncertified atomic.Pointer[[]string]
-	nodes       NodeState // nil: nobody knows how nodes are
-	keys        *keyring
-	address     *address.Manager
-	member0     pki.Member
+	address    *address.Manager
+	member0    pki.Member
 }
 
 func (s *server) scaled(d time.Duration) time.Duration {
@@ -205,19 +210,24 @@ func (s *server) member(ctx context.Context, m pki.Member, f *founding) error {
 	if err != nil {
 		return errs.E(errs.KindOf(err), "run server", "%w", err).WithHint("join again with a token, or put the operator's recovery copy back: runink server recover-kek")
 	}
-	s.keys = &keyring{Ring: ring}
-	key, err := s.o.NodeDir.Key()
+	iss, err := replica.NewIssuer(s.o.NodeDir, ring, s.key, m.Node)
 	if err != nil {
 		return err
 	}
-	iss, err := newIssuer(s.o.NodeDir, ring, key, m.Node)
-	if err != nil {
+	if _, err := iss.Own(s.o.Addresses(), time.Now()); err != nil && !errors.Is(err, errs.Unavailable) {
 		return err
 	}
-	if _, err := iss.own(s.o.Addresses(), time.Now()); err != nil && !errors.Is(err, errs.Unavailable) {
-		return err
+	h := &service.Host{
+		Node: m.Node, Engine: s.o.Engine, TimeScale: s.o.Config.TimeScale, Log: s.log,
+		Keys: &replica.Keyring{Ring: ring}, Issuer: iss, StateVersion: s.o.Config.StateVersion, Image: s.o.Image,
 	}
-	b, err := s.openBarn(ctx, m, iss, cancel)
+	s.address = address.New(h, iss.Certificate)
+	h.Services = append(services.All(s.address), s.bootstrapService(), s.joinService())
+	if s.o.TuneServices != nil {
+		s.o.TuneServices(h.Services)
+	}
+	h.Policy, h.NodeGone = h.Services.Policy(), runHooks(h.Services).NodeGone
+	b, err := s.openBarn(ctx, m, commands(h.Services), iss, cancel)
 	if err != nil {
 		return err
 	}
@@ -226,13 +236,10 @@ func (s *server) member(ctx context.Context, m pki.Member, f *founding) error {
 			s.log.Error("closing barn failed", "err", cerr)
 		}
 	}()
-	ps := newPeers(b, s.o.NodeDir.Roots, iss.certificate, s.o.CertificateTime, s.o.NodeDir.Trusts, s.o.Config.TimeScale)
-	defer ps.close()
-	s.member0 = m
-	s.host = &Host{
-		Host:    service.Host{Barn: b, Secrets: secrets.New(b, s.keys), Node: m.Node, Engine: s.o.Engine, TimeScale: s.o.Config.TimeScale, Log: s.log},
-		BlobDir: s.o.BlobDir, ClockConfirmed: s.o.ClockConfirmed, ClusterTime: s.o.ClusterTime, issuer: iss, peers: ps,
-	}
+	ps := replica.NewPeers(b, s.o.NodeDir.Roots, iss.Certificate, s.o.CertificateTime, s.o.NodeDir.Trusts, s.o.Config.TimeScale)
+	defer ps.Close()
+	h.Barn, h.Secrets, h.Peers = b, secrets.New(b, h.Keys), ps
+	s.member0, s.host = m, h
 	if m.Founding {
 		if err := s.found(ctx, m); err != nil {
 			return err
@@ -242,37 +249,7 @@ func (s *server) member(ctx context.Context, m pki.Member, f *founding) error {
 }
 
 // openBarn opens the replica. Its Raft port admits control nodes whose key is not revoked.
-func (s *server) openBarn(ctx context.Context, m pki.Member, iss *issuer, cancel context.CancelCauseFunc) (*barn.Barn, error) {
-	reg := &barn.Registry{}
-	reg.Guard("identity.", "secrets.", "tokens.", "site.", "jobs.enter", "forgetting.record", "retention.", "barn.")
-	opts := identity.Options{
-		HerdInUse:   []func(*barn.Tx, string) []string{secrets.HerdInUse},
-		HerdDeleted: []func(*barn.Tx, barn.Meta, string) error{secrets.HerdDeleted},
-		Sealed:      []identity.Sealed{secretsSealed},
-	}
-	for _, e := range s.o.Extensions {
-		if e.Commands != nil {
-			e.Commands(reg)
-		}
-		if e.HerdInUse != nil {
-			opts.HerdInUse = append(opts.HerdInUse, e.HerdInUse)
-		}
-		if e.HerdRuns != nil {
-			opts.HerdRuns = e.HerdRuns
-		}
-		if e.HerdDeleted != nil {
-			opts.HerdDeleted = append(opts.HerdDeleted, e.HerdDeleted)
-		}
-		if e.NodeRemoved != nil {
-			opts.NodeRemoved = append(opts.NodeRemoved, e.NodeRemoved)
-		}
-	}
-	identity.Register(reg, opts)
-	secrets.Register(reg, secrets.Options{
-		HerdExists: func(tx *barn.Tx, herd string) bool { return herd == secrets.Cluster || identity.HerdExists(tx, herd) },
-		MaySeal:    func(tx *barn.Tx, box seal.Box) error { return identity.MaySeal(tx, box) },
-	})
-
+func (s *server) openBarn(ctx context.Context, m pki.Member, reg *barn.Registry, iss *replica.Issuer, cancel context.CancelCauseFunc) (*barn.Barn, error) {
 	var opened atomic.Pointer[barn.Barn]
 	accept := func(id pki.Identity, chain []*x509.Certificate) error {
 		if err := errors.Join(pki.ControlNode(id), s.o.NodeDir.Trusts(chain)); err != nil {
@@ -295,7 +272,7 @@ func (s *server) openBarn(ctx context.Context, m pki.Member, iss *issuer, cancel
 		}
 		return nil
 	}
-	srv, cli := pki.MutualTLS(s.o.NodeDir.Roots, iss.certificate, s.o.CertificateTime, accept)
+	srv, cli := pki.MutualTLS(s.o.NodeDir.Roots, iss.Certificate, s.o.CertificateTime, accept)
 	conf := barn.Config{
 		ID: m.RaftID, Dir: s.o.BarnDir, Registry: reg, TimeScale: s.o.Config.TimeScale, Logger: s.log,
 		Fatal: func(err error) { cancel(err) },
@@ -338,7 +315,7 @@ func raftAddress(b *barn.Barn, id string) (string, error) {
 	}
 	for _, n := range all {
 		if n.RaftID == id && len(n.Addresses) > 0 {
-			return raftAddresses(n)[0], nil
+			return replica.RaftAddresses(n)[0], nil
 		}
 	}
 	return "", errs.E(errs.NotFound, op, "no node has the Raft id %q", id)
@@ -352,23 +329,23 @@ func (s *server) serve(ctx context.Context, f *founding) error {
 		return errs.E(errs.Internal, "run server", "%w", err)
 	}
 	r := &router{
-		auth: s.auth, policy: policy(), methods: methodsOf(), validate: validator,
-		leader: s.host.Barn.IsLeader, peers: s.host.peers, keys: s.keys, log: s.log,
+		auth: s.auth, policy: s.host.Policy, methods: methodsOf(), validate: validator,
+		leader: s.host.Barn.IsLeader, barn: s.host.Barn, peers: s.host.Peers, keys: s.host.Keys, log: s.log,
 		strangers: accept.NewShares(strangerCalls, strangerCallsEach),
 		calls:     bounded.NewPlaces(0, callsOfHerd), requests: bounded.NewPlaces(0, requestsOfHerd),
 	}
 	s.host.AsRequest = r.remember
 	gs := newGRPC(finishedTLS{s.o.CertificateTime, s.o.NodeDir.Trusts}, r.unary, r.stream, s.scaled, grpc.InTapHandle(r.tap))
 	r.sizes = boundedServer(gs, r.sender)
-	if err := s.register(r.sizes); err != nil {
+	if err := s.openStores(); err != nil {
 		return err
 	}
+	s.register(r.sizes)
 	st := newStage(&tls.Config{
 		MinVersion: tls.VersionTLS13, ClientAuth: tls.RequestClientCert, SessionTicketsDisabled: true,
 		VerifyConnection: s.auth.verifyConnection,
-		GetCertificate:   func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return s.host.issuer.certificate() },
+		GetCertificate:   func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return s.host.Issuer.Certificate() },
 	}, s.ln.inner.Addr(), s.httpLimits().Connections)
-	s.address = address.New(&s.host.Host, s.host.issuer.certificate)
 	st.outside(s.address.TLSConfig, s.log)
 	hs, err := s.newHTTPSide(ctx)
 	if err != nil {
@@ -398,46 +375,27 @@ func (s *server) serve(ctx context.Context, f *founding) error {
 	if s.o.ClusterTime != nil {
 		wg.Go(func() { s.compareClocks(ctx) })
 	}
-	for _, e := range s.o.Extensions {
-		if e.Run != nil {
-			wg.Go(func() { s.again(ctx, "extension", func() error { return e.Run(ctx, s.host) }) })
-		}
-	}
+	wg.Go(func() { s.again(ctx, "runs", func() error { return s.runs.Run(ctx) }) })
+	wg.Go(func() { s.again(ctx, "blobs", func() error { return s.host.Blobs.Run(ctx) }) })
 	<-ctx.Done()
 	s.status(nodecfg.StateStopping, "stopping", "")
 	return context.Cause(ctx)
 }
 
-// register adds every service.
-func (s *server) register(gs grpc.ServiceRegistrar) error {
-	var nodes NodeState
-	var used []func(barn.View, string) (*v1.Resources, error)
-	for _, e := range s.o.Extensions {
-		if e.Nodes != nil {
-			nodes = e.Nodes(s.host)
-		}
-		if e.HerdUsed != nil {
-			used = append(used, e.HerdUsed)
-		}
-		if e.Services != nil {
-			if err := e.Services(s.host, gs); err != nil {
-				return err
-			}
+// register starts every service.
+func (s *server) register(gs grpc.ServiceRegistrar) {
+	s.leading = map[string]func(context.Context) error{
+		"runs":                s.runs.Lead,
+		"retention of runs":   func(ctx context.Context) error { return s.runs.Retain(ctx, oldestLineage) },
+		"collection of blobs": s.host.Blobs.Collect,
+	}
+	for _, d := range s.host.Services {
+		server := d.New(s.host, s.runs)
+		gs.RegisterService(d.Desc, server)
+		if l, ok := server.(service.Leader); ok {
+			s.leading[d.Desc.ServiceName] = l.Lead
 		}
 	}
-	s.nodes = nodes
-	v1.RegisterBootstrapServiceServer(gs, &bootstrapped{s: s})
-	v1.RegisterClusterServiceServer(gs, &clusterService{s: s, nodes: nodes})
-	v1.RegisterJoinServiceServer(gs, &joinService{s: s, nodes: nodes, limit: newLimiters(2, 20), spent: newLimiters(1.0/600, 5)})
-	v1.RegisterNodeServiceServer(gs, &nodeService{s: s, state: nodes})
-	v1.RegisterMachineServiceServer(gs, &machineService{s: s, nodes: nodes, boots: newLimiters(0.1, 6)})
-	v1.RegisterHerdServiceServer(gs, &herdService{h: s.host, used: used})
-	v1.RegisterIdentityServiceServer(gs, &identityService{s: s})
-	v1.RegisterLoginServiceServer(gs, &loginService{s: s})
-	v1.RegisterSecretServiceServer(gs, &secretService{h: s.host})
-	v1.RegisterAuditServiceServer(gs, &auditService{h: s.host, away: &s.away})
-	v1.RegisterEventServiceServer(gs, &eventService{h: s.host})
-	return nil
 }
 
 // How long a connection may be used, together less than pki.NodeLife/3: what a client
@@ -468,42 +426,5 @@ func newGRPC(creds finishedTLS, u grpc.UnaryServerInterceptor, st grpc.StreamSer
 
 // again calls fn until ctx ends, with growing pauses while it fails.
 func (s *server) again(ctx context.Context, what string, fn func() error) {
-	again(ctx, s.log, what, fn)
-}
-
-func again(ctx context.Context, log *slog.Logger, what string, fn func() error) {
-	pause := 100 * time.Millisecond
-	for ctx.Err() == nil {
-		begun := time.Now()
-		err := guard(fn)
-		if ctx.Err() != nil {
-			return
-		}
-		if time.Since(begun) > time.Minute {
-			pause = 100 * time.Millisecond
-		}
-		log.Warn("trying again", "what", what, "err", err, "pause", pause)
-		wait(ctx, pause)
-		pause = min(2*pause, 5*time.Second)
-	}
-}
-
-// guard turns a panic of fn into an error: a loop must not take the replica with it.
-func guard(fn func() error) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = errs.E(errs.Internal, "run loop", "panic: %v", p)
-		}
-	}()
-	return fn()
-}
-
-// wait sleeps for d or until ctx ends.
-func wait(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
+	service.Again(ctx, s.log, what, fn)
 }

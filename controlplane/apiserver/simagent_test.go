@@ -15,6 +15,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/artifacts"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/nodecfg"
 	"github.com/runink/runink/internal/pki"
@@ -156,7 +157,7 @@ func (a *simAgent) start() *simAgent {
 					a.t.Logf("agent %s: %v", a.name, err)
 				}
 			}
-			wait(ctx, 20*time.Millisecond)
+			service.Wait(ctx, 20*time.Millisecond)
 		}
 	}()
 	return a
@@ -186,7 +187,7 @@ func (a *simAgent) deadman(ctx context.Context) {
 		for _, s := range all {
 			s.cancel()
 		}
-		wait(ctx, 5*time.Millisecond)
+		service.Wait(ctx, 5*time.Millisecond)
 	}
 }
 
@@ -262,7 +263,7 @@ func (a *simAgent) session(ctx context.Context) error {
 					if a.send(s, &v1.AgentMessage{Message: &v1.AgentMessage_Heartbeat{Heartbeat: hb}}) != nil {
 						return
 					}
-					wait(ctx, time.Duration(w.HeartbeatMs)*time.Millisecond)
+					service.Wait(ctx, time.Duration(w.HeartbeatMs)*time.Millisecond)
 				}
 			}()
 		case m.GetHeartbeatAck() != nil:

@@ -13,19 +13,18 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/governance"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/replica"
 	"github.com/runink/runink/controlplane/retention"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/controlplane/services"
 	"github.com/runink/runink/internal/seal"
 	"github.com/runink/runink/tools/released"
 )
 
 func openState(t *testing.T, dir, id string) *barn.Barn {
 	t.Helper()
-	reg := &barn.Registry{}
-	identity.Register(reg, identity.Options{})
-	secrets.Register(reg, secrets.Options{HerdExists: func(*barn.Tx, string) bool { return true }})
-	Pipelines(PipelineOptions{}).Commands(reg)
+	reg := commands(services.All(nil))
 	_, trans := raft.NewInmemTransport(raft.ServerAddress(id))
 	b, err := barn.Open(t.Context(), barn.Config{ID: id, Dir: filepath.Join(dir, "barn"), Registry: reg, Transport: barn.Transport{Custom: trans}})
 	if err != nil {
@@ -88,7 +87,7 @@ func opensWhole(t *testing.T, commit, dir string) {
 		t.Fatal(err)
 	}
 	isWhole(t, commit, v)
-	got, err := secrets.New(b, &keyring{Ring: ring}).Open(t.Context(), secrets.Read{Node: "n1", Herd: "shop", Paths: []string{"warehouse/password"}})
+	got, err := secrets.New(b, &replica.Keyring{Ring: ring}).Open(t.Context(), secrets.Read{Node: "n1", Herd: "shop", Paths: []string{"warehouse/password"}})
 	if err != nil || string(got["warehouse/password"]) != "open sesame" {
 		t.Errorf("the secret is %q, %v", got, err)
 	}

@@ -1,20 +1,16 @@
 package apiserver
 
 import (
-	"cmp"
 	"context"
 	"net"
-	"net/netip"
-	"slices"
 	"sync"
 	"sync/atomic"
 
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/tap"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
-	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/accept"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
@@ -23,67 +19,6 @@ import (
 // Strangers are callers that have shown no certificate, key or token that is right. Anybody who
 // reaches the port is one, so nothing that they send costs an entry in Barn, and what one address
 // takes leaves the others theirs.
-
-// turnedAway remembers strangers that were refused, for the operator's eyes: a machine with a wrong pin
-// or a mistyped token is seen nowhere else. It is in this process's memory only. Safe for
-// concurrent use.
-type turnedAway struct {
-	mu  sync.Mutex
-	all []strangerRefused // oldest first
-}
-
-type strangerRefused struct {
-	entry *v1.AuditEntry
-	from  string
-}
-
-// Bounds of turnedAway: all, and those of one address.
-const (
-	maxTurnedAway = 512
-	eachTurned    = 8
-)
-
-// add remembers a refusal, in place of the oldest one of the same address if there are many. index
-// is that of the newest entry that Barn has.
-func (t *turnedAway) add(index uint64, from, action string, detail map[string]string, why string) {
-	detail["remote"], detail["reason"], detail["kept"] = from, clip(why, 500), "in memory"
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	oldest, n := 0, 0
-	for i, r := range slices.Backward(t.all) {
-		if r.from == from {
-			oldest, n = i, n+1
-		}
-	}
-	if n >= eachTurned || len(t.all) >= maxTurnedAway {
-		t.all = slices.Delete(t.all, oldest, oldest+1)
-	}
-	t.all = append(t.all, strangerRefused{from: from, entry: &v1.AuditEntry{
-		Index: index, Time: timestamppb.Now(), Principal: "anonymous", Action: action, Outcome: errs.Denied.String(), Detail: detail,
-	}})
-}
-
-// newest returns the refusals behind a log index, newest first.
-func (t *turnedAway) newest(after uint64) []*v1.AuditEntry {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var out []*v1.AuditEntry
-	for _, r := range slices.Backward(t.all) {
-		if r.entry.Index > after {
-			out = append(out, r.entry)
-		}
-	}
-	return out
-}
-
-// mergeNewest joins two lists of audit entries that are sorted by index, newest first.
-func mergeNewest(a, b []*v1.AuditEntry) []*v1.AuditEntry {
-	out := slices.Concat(a, b)
-	slices.SortStableFunc(out, func(x, y *v1.AuditEntry) int {
-		return cmp.Or(cmp.Compare(y.Index, x.Index), y.Time.AsTime().Compare(x.Time.AsTime()))
-	})
-	return out
-}
 
 // mdRemote is metadata between control nodes: the address of the caller that a follower forwards.
 const mdRemote = "runink-remote"
@@ -95,7 +30,7 @@ func remoteOf(ctx context.Context) string {
 		return r
 	}
 	if p, ok := peer.FromContext(ctx); ok {
-		return shareOf(p.Addr)
+		return accept.ShareOf(p.Addr)
 	}
 	return ""
 }
@@ -103,32 +38,11 @@ func remoteOf(ctx context.Context) string {
 type remoteKey struct{}
 
 // withRemote takes the address over that a control node forwarded.
-func withRemote(ctx context.Context, md metadata.MD, p Principal) context.Context {
-	if r := md.Get(mdRemote); p.forwarded && len(r) == 1 {
+func withRemote(ctx context.Context, md metadata.MD, p service.Caller) context.Context {
+	if r := md.Get(mdRemote); p.Forwarded && len(r) == 1 {
 		return context.WithValue(ctx, remoteKey{}, r[0])
 	}
 	return ctx
-}
-
-// shareOf names whose limits an address counts to.
-func shareOf(a net.Addr) string {
-	switch p := accept.Holder(a); {
-	case !p.IsValid():
-		return ""
-	case p.IsSingleIP():
-		return p.Addr().String()
-	default:
-		return p.String()
-	}
-}
-
-// shareOfText is shareOf for an address as text; "" if it is none.
-func shareOfText(text string) string {
-	a, err := netip.ParseAddr(text)
-	if err != nil {
-		return ""
-	}
-	return shareOf(net.TCPAddrFromAddrPort(netip.AddrPortFrom(a, 0)))
 }
 
 // Bounds of what strangers do at once. A request may have 4 MiB, and is in memory before anybody
@@ -154,7 +68,7 @@ func (r *router) tap(ctx context.Context, info *tap.Info) (context.Context, erro
 		return r.admit(ctx, p, info.FullMethodName)
 	}
 	if !r.strangers.Take(pr.Addr) {
-		return nil, apiclient.Status(errs.E(errs.Unavailable, info.FullMethodName, "there are too many calls at once from %s without a certificate or a known key", shareOf(pr.Addr)).
+		return nil, apiclient.Status(errs.E(errs.Unavailable, info.FullMethodName, "there are too many calls at once from %s without a certificate or a known key", accept.ShareOf(pr.Addr)).
 			WithHint("try again in a moment"), nil)
 	}
 	context.AfterFunc(ctx, func() { r.strangers.Give(pr.Addr) })

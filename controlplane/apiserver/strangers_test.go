@@ -8,7 +8,6 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -72,53 +71,6 @@ func TestStrangersWriteNothing(t *testing.T) {
 	}
 	if after := c.logged(); after != before+5 {
 		t.Errorf("a spent token made %d entries, want 5", after-before)
-	}
-}
-
-func TestLimitersAreOfOneEach(t *testing.T) {
-	l, at := newLimiters(1, 2), time.Now()
-	for i, want := range []bool{true, true, false} {
-		if got := l.allow("a", at); got != want {
-			t.Errorf("a, %d: %t", i, got)
-		}
-	}
-	if !l.allow("b", at) {
-		t.Error("b pays for a")
-	}
-	if !l.allow("a", at.Add(time.Second)) || l.allow("a", at.Add(time.Second)) {
-		t.Error("a second gives a other than one")
-	}
-	for i := range 2 * maxLimiters {
-		l.allow(fmt.Sprint(i), at)
-	}
-	if len(l.by) > maxLimiters+1 {
-		t.Errorf("%d are remembered", len(l.by))
-	}
-	if !l.allow("new", at.Add(time.Hour)) || len(l.by) > 2 {
-		t.Errorf("after an hour %d are", len(l.by))
-	}
-}
-
-func TestTurnedAwayIsBounded(t *testing.T) {
-	var away turnedAway
-	add := func(from string) {
-		away.add(7, from, "x", map[string]string{}, "why")
-	}
-	add("first")
-	for range 10 * maxTurnedAway {
-		add("loud")
-	}
-	if got := away.newest(0); len(got) != 1+eachTurned || got[eachTurned].Detail["remote"] != "first" {
-		t.Errorf("one loud address leaves %d", len(got))
-	}
-	for i := range 2 * maxTurnedAway {
-		add(fmt.Sprint(i))
-	}
-	if got := away.newest(0); len(got) != maxTurnedAway {
-		t.Errorf("%d are kept", len(got))
-	}
-	if got := away.newest(7); got != nil {
-		t.Errorf("behind index 7 there are %d", len(got))
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 // People log in to the web page with the accounts of a provider, and get to where they wanted to go.
 func TestWebLogin(t *testing.T) {
 	c := newTestCluster(t)
-	c.ext = []Extension{Pipelines(PipelineOptions{})}
 	c.bootstrap()
 	n := c.nodes["n1"]
 	page := "https://" + n.addr

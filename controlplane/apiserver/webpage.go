@@ -10,6 +10,9 @@ import (
 
 	"github.com/runink/runink/controlplane/apiserver/rest"
 	"github.com/runink/runink/controlplane/apiserver/ui"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/firstrows"
 )
 
@@ -66,14 +69,23 @@ func (c pageConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method s
 	if c.s.host.Barn.IsLeader() {
 		return c.ClientConn.NewStream(ctx, desc, method, opts...)
 	}
-	ps := c.s.host.peers
-	leader, conn, err := ps.leaderConn()
+	ps := c.s.host.Peers
+	leader, conn, err := ps.LeaderConn()
 	if err != nil {
 		return nil, err
 	}
 	md, _ := metadata.FromOutgoingContext(ctx)
 	// Of the person's token the leader makes who that is.
-	ctx, stop := whileLeads(metadata.NewOutgoingContext(ctx, onBehalfOf(Principal{}, md)), leader, ps.leaderNode, ps.scaled(lookAtLeader))
+	ctx, stop := ps.WhileLeads(metadata.NewOutgoingContext(ctx, onBehalfOf(service.Caller{}, md)), leader)
 	context.AfterFunc(ctx, stop)
 	return conn.NewStream(ctx, desc, method, opts...)
+}
+
+// outsideAddress returns the outside address as this replica knows it, or "" if none is set.
+func (s *server) outsideAddress(ctx context.Context) (string, error) {
+	v, err := s.host.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return "", err
+	}
+	return identity.OutsideAddress(v)
 }

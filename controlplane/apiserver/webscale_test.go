@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/governance"
 	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -30,25 +31,17 @@ func withManyRuns(t *testing.T) (*browser, [][2]string) {
 	c.timeout = 5 * time.Minute
 	var original string
 	leads := make(chan *barn.Barn, 1)
-	c.ext = append(pipelinesFor(quick), Extension{
-		Commands: func(reg *barn.Registry) {
-			reg.Handle("test.copy", 1, func(tx *barn.Tx, _ barn.Meta, payload []byte) ([]byte, error) {
-				from, err := strconv.Atoi(string(payload))
-				if err != nil {
-					return nil, err
-				}
-				return nil, copyRun(tx, original, from, from+batch)
-			})
-		},
-		Lead: func(ctx context.Context, h *Host, _ barn.Leadership) error {
-			select {
-			case leads <- h.Barn:
-			default:
+	c.leases = quick
+	c.withCommands(func(reg *barn.Registry) {
+		reg.Handle("test.copy", 1, func(tx *barn.Tx, _ barn.Meta, payload []byte) ([]byte, error) {
+			from, err := strconv.Atoi(string(payload))
+			if err != nil {
+				return nil, err
 			}
-			<-ctx.Done()
-			return nil
-		},
+			return nil, copyRun(tx, original, from, from+batch)
+		})
 	})
+	c.onStart(func(h *service.Host) { leads <- h.Barn })
 	n := c.bootstrap()
 	c.herd("analytics", &v1.Resources{})
 	a := c.agent(n, newLiveSet())

@@ -21,7 +21,6 @@ func TestTenLiveTabs(t *testing.T) {
 	const markup = `"><img src=x>`
 	c := newTestCluster(t)
 	c.timeout = 3 * time.Minute
-	c.ext = []Extension{Pipelines(PipelineOptions{})} // short leases would expire while Chromium starts
 	n := c.bootstrap()
 	c.herd("analytics", &v1.Resources{})
 	release := make(chan struct{})
@@ -77,7 +76,6 @@ func TestTenLiveTabs(t *testing.T) {
 func TestGraphFitsTheWindow(t *testing.T) {
 	c := newTestCluster(t)
 	c.timeout = 3 * time.Minute
-	c.ext = []Extension{Pipelines(PipelineOptions{})} // short leases would expire while Chromium starts
 	n := c.bootstrap()
 	c.herd("analytics", &v1.Resources{})
 	a := c.agent(n, newLiveSet())

@@ -11,6 +11,9 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/replica"
+	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/internal/errs"
 )
@@ -24,10 +27,30 @@ type Host struct {
 	Node      string  // this replica's node
 	TimeScale float64 // multiplies every timeout
 	Log       *slog.Logger
+
+	Keys   *replica.Keyring
+	Issuer *replica.Issuer
+	Peers  *replica.Peers
+	Away   replica.TurnedAway
+	// StateVersion is the newest state version that this replica understands.
+	StateVersion uint16
+	// Image is the digest of the image that this machine was booted from, if any.
+	Image string
+
+	Services Set
+	Policy   Policy
+	// NodeGone gives up the work that a removed node has in a backup that is restored.
+	NodeGone identity.NodeGone
 	// AsRequest returns the context that a request would have as a call of its own. Barn tells by it whether a request id is
 	// used again for the same request.
 	AsRequest func(ctx context.Context, method string, req proto.Message) (context.Context, error)
 }
+
+// ClusterPrincipal is who acts when the cluster does something by itself.
+const ClusterPrincipal = "cluster"
+
+// Scaled multiplies a timeout by the time scale.
+func (h *Host) Scaled(d time.Duration) time.Duration { return time.Duration(float64(d) * h.TimeScale) }
 
 // View reads the state. Linearizable fails on a replica that does not lead; the router
 // sends RPCs to the leader first, so a handler sees that only when leadership moves.
@@ -70,4 +93,16 @@ func (h *Host) ProposeEncoded(ctx context.Context, principal, kind string, data 
 		return errs.E(errs.Internal, "decode result of "+kind, "%w", err)
 	}
 	return nil
+}
+
+// IsUp reports whether a control node answers, or a worker holds a session.
+func (h *Host) IsUp(ctx context.Context, r *runs.Manager, n identity.Node) bool {
+	if n.Name == h.Node {
+		return true
+	}
+	if !n.Control() {
+		return r.Alive(n.Name)
+	}
+	_, err := h.Peers.StatusOf(ctx, n.Name, 5*time.Second)
+	return err == nil
 }

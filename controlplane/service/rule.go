@@ -69,3 +69,32 @@ type Rule struct {
 	Route Route
 	Herd  HerdCheck
 }
+
+// RoleNamed returns the role of that name, or Anonymous if there is none.
+func RoleNamed(name string) Role {
+	for _, role := range Everybody() {
+		if role.String() == name {
+			return role
+		}
+	}
+	return Anonymous
+}
+
+// HerdRole is the role in a herd that a key or a group has by this name, Anonymous if there is none.
+func HerdRole(name string) Role {
+	switch name {
+	case "viewer":
+		return Viewer
+	case "runner":
+		return Runner
+	case "admin":
+		return Admin
+	}
+	return Anonymous
+}
+
+// Members returns the roles of people and of nodes.
+func Members() []Role { return []Role{Viewer, Runner, Admin, Node, Control, Operator} }
+
+// Allows reports whether a role may make the call.
+func (r Rule) Allows(role Role) bool { return slices.Contains(r.Allow, role) }

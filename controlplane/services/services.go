@@ -1,30 +1,53 @@
-// Package services lists the API services that have a folder of their own below it. docs/develop/adding-services.md shows how
-// to add one.
+// Package services lists the API services, each of which has a folder below it. docs/develop/adding-services.md shows how to
+// add one.
 package services
 
 import (
+	"github.com/runink/runink/controlplane/address"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/accounts"
+	"github.com/runink/runink/controlplane/services/agents"
 	"github.com/runink/runink/controlplane/services/annotations"
+	"github.com/runink/runink/controlplane/services/audit"
+	"github.com/runink/runink/controlplane/services/blobs"
 	"github.com/runink/runink/controlplane/services/catalog"
+	"github.com/runink/runink/controlplane/services/cluster"
+	"github.com/runink/runink/controlplane/services/decisions"
+	"github.com/runink/runink/controlplane/services/events"
 	"github.com/runink/runink/controlplane/services/forgetting"
 	"github.com/runink/runink/controlplane/services/gauges"
+	"github.com/runink/runink/controlplane/services/herds"
+	"github.com/runink/runink/controlplane/services/herdsecrets"
 	"github.com/runink/runink/controlplane/services/jobs"
+	"github.com/runink/runink/controlplane/services/lineage"
 	"github.com/runink/runink/controlplane/services/llm"
+	"github.com/runink/runink/controlplane/services/login"
+	"github.com/runink/runink/controlplane/services/machines"
+	"github.com/runink/runink/controlplane/services/nodes"
 	"github.com/runink/runink/controlplane/services/notices"
 	"github.com/runink/runink/controlplane/services/openlineage"
+	"github.com/runink/runink/controlplane/services/pipelines"
+	"github.com/runink/runink/controlplane/services/rights"
+	"github.com/runink/runink/controlplane/services/schedules"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/controlplane/services/slicetokens"
 	"github.com/runink/runink/controlplane/services/systems"
 	"github.com/runink/runink/controlplane/services/traces"
 )
 
-// All returns the definitions of the services. This list is their only registration.
-func All() []service.Definition {
-	return []service.Definition{
+// All returns the services of one replica. This list is their only registration. Replicas call them in this order, also
+// replicas of other releases, so a new service goes at the end.
+func All(outside *address.Manager) service.Set {
+	datasets := new(catalog.Server)
+	return service.Set{
+		herdsecrets.Service(),
+		pipelines.Service(datasets.Warnings),
+		blobs.Service(),
+		schedules.Service(datasets.Warnings),
+		lineage.Service(datasets.Fresh),
 		accounts.Service(),
 		annotations.Service(),
-		catalog.Service(),
+		catalog.Service(datasets),
 		forgetting.Service(),
 		gauges.Service(),
 		jobs.Service(),
@@ -36,5 +59,15 @@ func All() []service.Definition {
 		slicetokens.Service(),
 		systems.Service(),
 		traces.Service(),
+		agents.Service(),
+		audit.Service(),
+		cluster.Service(outside),
+		decisions.Service(),
+		events.Service(),
+		herds.Service(),
+		login.Service(),
+		machines.Service(),
+		nodes.Service(),
+		rights.Service(),
 	}
 }

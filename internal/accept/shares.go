@@ -81,3 +81,24 @@ func Holder(a net.Addr) netip.Prefix {
 	}
 	return p
 }
+
+// ShareOf names whose limits an address counts to.
+func ShareOf(a net.Addr) string {
+	switch p := Holder(a); {
+	case !p.IsValid():
+		return ""
+	case p.IsSingleIP():
+		return p.Addr().String()
+	default:
+		return p.String()
+	}
+}
+
+// ShareOfText is ShareOf for an address as text; "" if it is none.
+func ShareOfText(text string) string {
+	a, err := netip.ParseAddr(text)
+	if err != nil {
+		return ""
+	}
+	return ShareOf(net.TCPAddrFromAddrPort(netip.AddrPortFrom(a, 0)))
+}

@@ -19,6 +19,7 @@ import (
 // independent program computes, and the edge between two nodes sealed.
 //
 //test:covers agent controlplane/runs controlplane/apiserver controlplane/scheduler pipeline slice netpol image init
+//test:covers controlplane/services/agents controlplane/services/blobs controlplane/services/pipelines
 //test:covers examples/flights
 func TestFlightsOnThreeNodes(t *testing.T) {
 	c := shared.Cluster(t)

@@ -15,6 +15,7 @@ import (
 // addresses are leased anew, nobody is there to help.
 //
 //test:covers controlplane/identity controlplane/apiserver internal/pki internal/nodeclock init
+//test:covers controlplane/replica controlplane/services/cluster
 func TestAllNodesOffForTwoDays(t *testing.T) {
 	c := shared.Cluster(t)
 	ctx := limit(t, c)

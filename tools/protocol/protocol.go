@@ -15,7 +15,7 @@ import (
 // Files returns the source files whose names match pattern, in the checkout at root.
 func Files(root, pattern string) ([]string, error) {
 	var all []string
-	for _, dir := range []string{"api/runink/v1", "controlplane/services/*"} {
+	for _, dir := range []string{"api/runink/v1", "controlplane/apiserver", "controlplane/services/*"} {
 		some, err := filepath.Glob(filepath.Join(root, dir, pattern))
 		if err != nil {
 			return nil, err

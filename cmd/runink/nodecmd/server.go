@@ -47,8 +47,8 @@ func newServerCmd() *cobra.Command {
 			o := apiserver.Options{
 				Config: cfg, NodeDir: f.nodeDir(), BarnDir: f.path(nodecfg.BarnDir), BlobDir: f.path(nodecfg.BlobDir),
 				KEKFile: f.path(nodecfg.KEKFile), Listen: f.listen, RaftListen: f.raftPort,
-				Addresses:  func() []netip.Addr { return f.addresses(log) },
-				Extensions: []apiserver.Extension{apiserver.Pipelines(apiserver.PipelineOptions{OneNode: oneNode})}, Status: tell, Log: log,
+				Addresses: func() []netip.Addr { return f.addresses(log) },
+				OneNode:   oneNode, Status: tell, Log: log,
 				Image: imageInfo(log).Version, Engine: nodecfg.NetEngine(cmp.Or(engine, EngineOf(self))),
 			}
 			if onHost {

@@ -46,7 +46,7 @@ type Routes func(context.Context, *runtime.ServeMux, *grpc.ClientConn) error
 
 // New makes the gateway of a gRPC server. cc reaches it in memory, is made with DialOptions
 // of the same limits, and is the gateway's from here on.
-func New(ctx context.Context, cc *grpc.ClientConn, l Limits, log *slog.Logger, more ...Routes) (*Gateway, error) {
+func New(ctx context.Context, cc *grpc.ClientConn, l Limits, log *slog.Logger, routes ...Routes) (*Gateway, error) {
 	g := &Gateway{cc: cc, limits: l, cross: http.NewCrossOriginProtection(), slots: make(chan struct{}, l.Requests), log: log}
 	g.large = bounded.NewPlaces(largeBodies, largeBodiesEach)
 	opts := []runtime.ServeMuxOption{
@@ -68,13 +68,7 @@ func New(ctx context.Context, cc *grpc.ClientConn, l Limits, log *slog.Logger, m
 		opts = append(opts, runtime.WithMarshalerOption(m.name, newCodec(m.form)))
 	}
 	g.mux = runtime.NewServeMux(opts...)
-	for _, register := range append([]Routes{
-		v1.RegisterClusterServiceHandler, v1.RegisterNodeServiceHandler, v1.RegisterMachineServiceHandler, v1.RegisterHerdServiceHandler,
-		v1.RegisterIdentityServiceHandler, v1.RegisterSecretServiceHandler, v1.RegisterAuditServiceHandler,
-		v1.RegisterRunServiceHandler, v1.RegisterArtifactServiceHandler, v1.RegisterGovernanceServiceHandler,
-		v1.RegisterEventServiceHandler, v1.RegisterSchedulerServiceHandler, v1.RegisterScheduleServiceHandler,
-		v1.RegisterLoginServiceHandler,
-	}, more...) {
+	for _, register := range routes {
 		if err := register(ctx, g.mux, cc); err != nil {
 			return nil, errs.E(errs.Internal, "make gateway", "%w", err)
 		}

@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/services"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 )
@@ -84,7 +85,7 @@ func serve(t *testing.T, f *fake, l Limits) (*Gateway, *httptest.Server) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g, err := New(t.Context(), cc, l, slog.New(slog.DiscardHandler))
+	g, err := New(t.Context(), cc, l, slog.New(slog.DiscardHandler), allRoutes()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -330,4 +331,13 @@ func TestClosedGatewayAnswersNothing(t *testing.T) {
 		resp.Body.Close()
 		t.Errorf("it answered %s", resp.Status)
 	}
+}
+
+func allRoutes() (routes []Routes) {
+	for _, d := range services.All(nil) {
+		if d.REST != nil {
+			routes = append(routes, d.REST)
+		}
+	}
+	return routes
 }

@@ -23,8 +23,8 @@ func (s *Server) Check(ctx context.Context, req *v1.CheckCatalogRequest) (*v1.Ch
 	return &v1.CheckCatalogResponse{Impacts: impacts}, err
 }
 
-// Warnings says what a run that was just submitted will break, and which of its sources are deprecated.
-func (s *Server) Warnings(ctx context.Context, run *v1.Run) ([]string, error) {
+// warnings says what a run that was just submitted will break, and which of its sources are deprecated.
+func (s *Server) warnings(ctx context.Context, run *v1.Run) ([]string, error) {
 	p, err := s.runs.Plan(ctx, run.GetBundleDigest())
 	if err != nil {
 		return nil, err

@@ -23,8 +23,8 @@ const (
 	catchUpTime = 10 * time.Second
 )
 
-// Service defines CatalogService.
-func Service() service.Definition {
+// Service defines CatalogService. It starts s, which other services consult.
+func Service(s *Server) service.Definition {
 	rule := func(least service.Role, herd service.HerdCheck) service.Rule {
 		return service.Rule{Allow: service.AtLeast(least), Herd: herd}
 	}
@@ -43,7 +43,9 @@ func Service() service.Definition {
 			v1.CatalogService_ListTerms_FullMethodName: rule(service.Viewer, service.InRequest),
 		},
 		New: func(h *service.Host, r *runs.Manager) any {
-			return &Server{host: h, runs: r, learning: make(chan struct{}, 1), records: governance.Feed{Barn: h.Barn, Prefix: governance.RecordPrefix}}
+			s.host, s.runs, s.learning = h, r, make(chan struct{}, 1)
+			s.records = governance.Feed{Barn: h.Barn, Prefix: governance.RecordPrefix}
+			return s
 		},
 		Commands:    register,
 		HerdDeleted: clearHerd,
@@ -111,3 +113,12 @@ func (s *Server) catchUp(ctx context.Context) {
 }
 
 func sortedKeys[T any](m map[string]T) []string { return slices.Sorted(maps.Keys(m)) }
+
+// Warnings returns those about a run that was just submitted or scheduled. That is done, so an error is only a warning, too.
+func (s *Server) Warnings(ctx context.Context, run *v1.Run) []string {
+	warnings, err := s.warnings(ctx, run)
+	if err != nil {
+		return []string{"the pipeline was not checked for breaking changes: " + err.Error()}
+	}
+	return warnings
+}

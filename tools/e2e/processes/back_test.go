@@ -20,6 +20,7 @@ import (
 // new machines: herds, secrets, keys and runs are there, and a worker comes back by itself.
 //
 //test:covers controlplane/apiserver controlplane/barn controlplane/artifacts controlplane/identity controlplane/secrets
+//test:covers controlplane/replica controlplane/services/cluster
 //test:covers cmd/runink
 func TestBackFromNothing(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)

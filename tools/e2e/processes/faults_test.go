@@ -108,6 +108,7 @@ func (s *soak) disturb(ctx context.Context) ([]string, error) {
 // releases: no acknowledged write is lost, and every run has its result once.
 //
 //test:covers controlplane/apiserver controlplane/barn agent controlplane/runs controlplane/artifacts
+//test:covers controlplane/replica controlplane/services/agents controlplane/services/blobs controlplane/services/cluster controlplane/services/pipelines
 //test:covers controlplane/scheduler internal/apiclient internal/plan
 func TestDisturbedProcesses(t *testing.T) {
 	count, seed, clocks := shop.Faults(t, 40) // programs with a clock of their own take minutes to build

@@ -15,6 +15,7 @@ import (
 // With any one control node gone, the bundle and every output of a run can still be fetched.
 //
 //test:covers controlplane/artifacts controlplane/apiserver
+//test:covers controlplane/services/blobs
 func TestOutputsSurviveAnyControlNode(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()

@@ -67,7 +67,7 @@ func relayToFirst(client net.Conn, nodes []*netcluster.Node) {
 
 // Pages that are open at the outside address stay live, without a reload or another login, while control nodes are killed.
 //
-//test:covers controlplane/apiserver controlplane/login controlplane/address
+//test:covers controlplane/apiserver controlplane/services/login controlplane/address
 func TestPageSurvivesItsControlNode(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

@@ -24,6 +24,7 @@ import (
 // end, nodes that boot with the former root come back; afterwards the new one is all that anybody needs.
 //
 //test:covers controlplane/identity controlplane/apiserver internal/pki internal/apiclient agent
+//test:covers controlplane/replica controlplane/services/cluster
 func TestRotateRoot(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

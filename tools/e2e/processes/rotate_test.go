@@ -27,6 +27,7 @@ import (
 // the former authority signed is refused, and both nodes come back by themselves.
 //
 //test:covers controlplane/identity controlplane/apiserver internal/pki agent
+//test:covers controlplane/replica controlplane/services/cluster
 func TestRotateAuthority(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()

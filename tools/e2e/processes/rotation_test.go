@@ -19,6 +19,7 @@ import (
 // their secrets, rejected rows of before open, and a backup of after needs the new recovery key.
 //
 //test:covers controlplane/secrets controlplane/apiserver internal/seal
+//test:covers controlplane/replica controlplane/services/cluster
 func TestRotateSecretsUnderLoad(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

@@ -25,7 +25,7 @@ Feature: Sales
 // A pipeline runs each minute, also when the leader dies between two, and comes back with a backup. Each minute has
 // one run.
 //
-//test:covers controlplane/schedules controlplane/apiserver internal/calendar
+//test:covers controlplane/services/schedules controlplane/apiserver internal/calendar
 func TestRunsBySchedule(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()

@@ -1,0 +1,112 @@
+package apiserver
+
+import (
+	"time"
+
+	"github.com/runink/runink/controlplane/artifacts"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/governance"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/jobs"
+	"github.com/runink/runink/controlplane/services/lineage"
+	"github.com/runink/runink/controlplane/services/llm"
+	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/internal/egress"
+	"github.com/runink/runink/internal/seal"
+)
+
+// commands registers all that Barn applies.
+func commands(all service.Set) *barn.Registry {
+	reg := &barn.Registry{}
+	reg.Guard("identity.", "secrets.", "tokens.", "site.", "jobs.enter", "forgetting.record", "retention.", "barn.")
+	hooks := runHooks(all)
+	all.Commands(reg, lifecycle.Register(reg, hooks))
+	identity.Register(reg, identity.Options{
+		HerdInUse:   []func(*barn.Tx, string) []string{all.HerdInUse},
+		HerdRuns:    hooks.HerdRuns,
+		HerdDeleted: []func(*barn.Tx, barn.Meta, string) error{all.HerdDeleted},
+		NodeRemoved: []func(*barn.Tx, string) error{lifecycle.NodeRemoved},
+		Sealed:      []identity.Sealed{secretsSealed},
+	})
+	secrets.Register(reg, secrets.Options{
+		HerdExists: func(tx *barn.Tx, herd string) bool { return herd == secrets.Cluster || identity.HerdExists(tx, herd) },
+		MaySeal:    func(tx *barn.Tx, box seal.Box) error { return identity.MaySeal(tx, box) },
+	})
+	return reg
+}
+
+func runHooks(all service.Set) lifecycle.Hooks {
+	return lifecycle.Hooks{
+		Directory: directory(),
+		Committed: lineage.Store,
+		Stored:    all.RunCommitted,
+		Failed:    all.RunFailed,
+		Measured:  all.RunMeasured,
+		Program:   all.ProgramChanged,
+		Forget:    governance.Forget,
+	}
+}
+
+// openStores makes the blobs and runs of this replica, on which the services build.
+func (s *server) openStores() (err error) {
+	h := s.host
+	if h.Blobs, err = artifacts.New(artifacts.Config{
+		Dir: s.o.BlobDir, Node: h.Node, Barn: h.Barn, Members: h.Peers.Members, Peer: h.Peers.Conn, TimeScale: h.TimeScale, Log: h.Log,
+	}); err != nil {
+		return err
+	}
+	s.runs = runs.New(runs.Config{
+		Barn: h.Barn, Blobs: h.Blobs, Directory: directory(), Lineage: lineage.Record, HerdKey: h.Secrets.HerdKey,
+		Timing: s.o.Leases, TimeScale: h.TimeScale, OneNode: s.o.OneNode, Log: h.Log,
+		Node: h.Node, ClockConfirmed: s.o.ClockConfirmed, ClusterTime: s.o.ClusterTime,
+		Authorities: h.Issuer.Generation,
+	})
+	return nil
+}
+
+func secretsSealed(r identity.Reader, kek string) string { return secrets.Sealed(r, kek) }
+
+func oldestLineage(r model.Reader, before time.Time, limit int) ([]string, error) {
+	return governance.Oldest(r, before, limit)
+}
+
+// directory lets package runs read the tables of packages that it may not know.
+func directory() model.Directory {
+	member := func(n identity.Node) model.Member {
+		return model.Member{
+			Name: n.Name, Role: n.Role, Worker: n.Worker(), Prefix: n.Prefix, WireGuard: n.WireGuard,
+			Addresses: n.Addresses, Fingerprint: n.Key, Joined: n.Joined,
+		}
+	}
+	return model.Directory{
+		Node: func(r model.Reader, name string) (model.Member, bool, error) {
+			n, ok, err := identity.ReadNode(r, name)
+			return member(n), ok, err
+		},
+		Nodes: func(r model.Reader) ([]model.Member, error) {
+			all, err := identity.Nodes(r)
+			out := make([]model.Member, len(all))
+			for i, n := range all {
+				out[i] = member(n)
+			}
+			return out, err
+		},
+		Herd: func(r model.Reader, name string) (scheduler.Resources, bool, error) {
+			h, ok, err := identity.ReadHerd(r, name)
+			return scheduler.ResourcesOf(h.Quota()), ok, err
+		},
+		Masks:  func(r model.Reader, herd string) bool { return identity.Masks(r, herd) },
+		Egress: func(r model.Reader, herd string) (egress.Rules, error) { return identity.Egress(r, herd) },
+		Secret: func(r model.Reader, herd, path string) (int, bool, error) { return secrets.Size(r, herd, path) },
+
+		Providers: llm.Admit,
+
+		Allowance: site.Allowance, Policy: jobs.Policy, PolicyKeys: site.Prefix,
+	}
+}

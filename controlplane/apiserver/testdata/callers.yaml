@@ -1,0 +1,6 @@
+BootstrapService/Offer: [operator]
+BootstrapService/Bootstrap: [operator]
+JoinService/Clock: [anonymous, viewer, runner, admin, node, control, operator, netboot]
+JoinService/Join: [anonymous]
+JoinService/Renew: [node, control]
+JoinService/Certify: [control]

@@ -1,0 +1,65 @@
+// Package replica is what a control node has beside Barn: the keys that seal the cluster's secrets, the authorities that
+// issue certificates, connections to the other control nodes, and the strangers that it has turned away. The API server
+// makes them, and services reach them through service.Host.
+package replica
+
+import (
+	"context"
+	"errors"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+)
+
+// Whenever calls fn now and after each change of the cluster's record, until ctx ends or fn fails.
+func Whenever(ctx context.Context, b *barn.Barn, fn func(identity.Cluster) error) error {
+	for ctx.Err() == nil {
+		v, err := b.View(ctx, barn.Stale)
+		if err != nil {
+			return err
+		}
+		c, _, err := identity.ReadCluster(v)
+		if err != nil {
+			return err
+		}
+		if err := fn(c); err != nil {
+			return err
+		}
+		w, err := b.Watch(ctx, identity.ClusterKey, v.Cursor())
+		if err == nil {
+			_, _, err = w.Next(ctx)
+		}
+		if err != nil && !errors.Is(err, barn.ErrCompacted) {
+			return err
+		}
+	}
+	return nil
+}
+
+// Members lists the members of the Raft group by node.
+func Members(v barn.View, b *barn.Barn) ([]*v1.Member, error) {
+	all, err := identity.Nodes(v)
+	if err != nil {
+		return nil, err
+	}
+	in := map[string]barn.Member{}
+	for _, m := range b.Members() {
+		in[m.ID] = m
+	}
+	var out []*v1.Member
+	for _, n := range all {
+		if m, ok := in[n.RaftID]; ok && n.RaftID != "" {
+			out = append(out, &v1.Member{
+				Node: n.Name, RaftId: n.RaftID, Address: append(APIAddresses(n), "")[0], Voter: m.Voter, Leader: m.Leader,
+			})
+			delete(in, n.RaftID)
+		}
+	}
+	for _, m := range b.Members() {
+		if _, left := in[m.ID]; left { // on its way out
+			out = append(out, &v1.Member{RaftId: m.ID, Address: m.Addr, Voter: m.Voter, Leader: m.Leader})
+		}
+	}
+	return out, nil
+}

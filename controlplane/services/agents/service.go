@@ -1,0 +1,135 @@
+// Package agents serves AgentService: the sessions of nodes, the logs of their slices, and what only those slices may have.
+package agents
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"google.golang.org/grpc"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/pki"
+)
+
+// Service defines AgentService.
+func Service() service.Definition {
+	nodes := service.Nodes()
+	return service.Definition{
+		Desc: &v1.AgentService_ServiceDesc,
+		Rules: map[string]service.Rule{
+			v1.AgentService_Session_FullMethodName:    {Allow: nodes},
+			v1.AgentService_SliceGrant_FullMethodName: {Allow: nodes},
+			v1.AgentService_PushLog_FullMethodName:    {Allow: nodes},
+			v1.AgentService_StoreLog_FullMethodName:   {Allow: nodes},
+		},
+		New: func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
+	}
+}
+
+// sliceLife is how long an edge certificate is good for, before TimeScale. Edges are dialed
+// until the region's deadline and then stay open; a slice without a time limit may dial
+// late.
+const sliceLife = 24 * time.Hour
+
+// server answers AgentService. Its caller is the node its certificate names.
+type server struct {
+	v1.UnimplementedAgentServiceServer
+	h    *service.Host
+	runs *runs.Manager
+}
+
+func (s *server) Session(stream grpc.BidiStreamingServer[v1.AgentMessage, v1.ControllerMessage]) error {
+	p := service.CallerOf(stream.Context())
+	return s.runs.Session(stream, p.Name, p.Key)
+}
+
+func (s *server) PushLog(stream grpc.ClientStreamingServer[v1.LogChunk, v1.PushLogResponse]) error {
+	return s.runs.PushLog(stream, service.CallerOf(stream.Context()).Name)
+}
+
+// StoreLog keeps the log of a slice that has ended with the outputs of its run.
+func (s *server) StoreLog(stream grpc.ClientStreamingServer[v1.StoreLogRequest, v1.StoreLogResponse]) error {
+	ctx := stream.Context()
+	first, err := stream.Recv()
+	if errors.Is(err, io.EOF) {
+		return errs.E(errs.Invalid, "store log", "an upload without a message")
+	}
+	if err != nil {
+		return err
+	}
+	node := service.CallerOf(ctx)
+	herd, stored, err := s.runs.WantsLog(ctx, node.Name, first)
+	if err != nil {
+		return err
+	}
+	if stored {
+		return stream.SendAndClose(&v1.StoreLogResponse{})
+	}
+	pending := first.Data
+	if _, err := s.h.Blobs.Upload(ctx, node.String(), herd, first.Digest, first.Size, 0, func() ([]byte, error) {
+		if d := pending; len(d) > 0 {
+			pending = nil
+			return d, nil
+		}
+		m, err := stream.Recv()
+		return m.GetData(), err
+	}); err != nil {
+		return err
+	}
+	if err := s.runs.StoreLog(ctx, node.Name, first); err != nil {
+		return err
+	}
+	return stream.SendAndClose(&v1.StoreLogResponse{})
+}
+
+// SliceGrant gives a node what only the slices placed on it may have.
+func (s *server) SliceGrant(ctx context.Context, req *v1.SliceGrantRequest) (*v1.SliceGrantResponse, error) {
+	const op = "grant slice"
+	if req.Key == nil {
+		return nil, errs.E(errs.Invalid, op, "the slice is not named").WithField("key")
+	}
+	node := service.CallerOf(ctx).Name
+	v, err := s.h.View(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE)
+	if err != nil {
+		return nil, err
+	}
+	spec, paths, err := runs.Granted(v, node, req.Key)
+	if err != nil {
+		return nil, err
+	}
+	out := &v1.SliceGrantResponse{}
+	values, err := s.h.Secrets.Open(ctx, secrets.Read{
+		Node: node, Run: req.Key.Run, Slice: req.Key.Slice, Epoch: req.Key.Epoch, Herd: spec.Herd, Paths: paths,
+	})
+	if err != nil {
+		return nil, err
+	}
+	if len(values) > 0 {
+		out.Secrets = values
+	}
+	if spec.MaskKey {
+		if out.MaskKey, err = s.h.Secrets.MaskKey(v, spec.Herd); err != nil {
+			return nil, err
+		}
+	}
+	if len(req.Csr) == 0 {
+		return out, nil
+	}
+	key, err := pki.RequestedKey(req.Csr)
+	if err != nil {
+		return nil, errs.E(errs.Invalid, op, "%w", err).WithField("csr")
+	}
+	cert, ca, err := s.h.Issuer.IssueSlice(s.h.Barn, pki.SliceID{Run: req.Key.Run, Slice: req.Key.Slice, Epoch: req.Key.Epoch}, model.Submitted(v, req.Key.Run), key, sliceLife)
+	if err != nil {
+		return nil, err
+	}
+	out.Chain, out.Ca = [][]byte{cert.Raw}, ca.Raw
+	return out, nil
+}

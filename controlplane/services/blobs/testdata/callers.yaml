@@ -1,0 +1,5 @@
+ArtifactService/Stat: [viewer, runner, admin, node, control, operator]
+ArtifactService/Upload: [runner, admin, node, control, operator]
+ArtifactService/Download: [viewer, runner, admin, node, control, operator]
+ArtifactService/Replicate: [control]
+ArtifactService/OpenRejected: [runner, admin, operator]

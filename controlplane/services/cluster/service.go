@@ -1,0 +1,146 @@
+// Package cluster serves ClusterService: the status and members of the control plane, its settings, backups, and the
+// rotation of its authority and secrets. On the leader it keeps the Raft group equal to the admitted control nodes, raises
+// the state version, and finishes rotations.
+package cluster
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/address"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/retention"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/buildinfo"
+)
+
+// Service defines ClusterService.
+func Service(outside *address.Manager) service.Definition {
+	members := service.Members()
+	operators := service.AtLeast(service.Operator)
+	control := []service.Role{service.Control}
+	return service.Definition{
+		Desc: &v1.ClusterService_ServiceDesc,
+		REST: v1.RegisterClusterServiceHandler,
+		Rules: map[string]service.Rule{
+			v1.ClusterService_Status_FullMethodName:             {Allow: members, Route: service.ToLeaderOrStale},
+			v1.ClusterService_ListMembers_FullMethodName:        {Allow: append(service.Nodes(), service.Operator)},
+			v1.ClusterService_RemoveMember_FullMethodName:       {Allow: operators},
+			v1.ClusterService_TransferLeadership_FullMethodName: {Allow: operators},
+			v1.ClusterService_GetRetention_FullMethodName:       {Allow: members},
+			v1.ClusterService_SetRetention_FullMethodName:       {Allow: operators},
+			v1.ClusterService_GetAddress_FullMethodName:         {Allow: operators},
+			v1.ClusterService_SetAddress_FullMethodName:         {Allow: operators},
+			v1.ClusterService_GetLogReceiver_FullMethodName:     {Allow: operators},
+			v1.ClusterService_SetLogReceiver_FullMethodName:     {Allow: operators},
+			v1.ClusterService_GetAuthority_FullMethodName:       {Allow: operators},
+			v1.ClusterService_OfferAuthority_FullMethodName:     {Allow: operators},
+			v1.ClusterService_RotateAuthority_FullMethodName:    {Allow: operators},
+			v1.ClusterService_Snapshot_FullMethodName:           {Allow: operators},
+			v1.ClusterService_Restore_FullMethodName:            {Allow: operators},
+			v1.ClusterService_RotateSecrets_FullMethodName:      {Allow: operators},
+			v1.ClusterService_HoldKeys_FullMethodName:           {Allow: control, Route: service.ToAny},
+			v1.ClusterService_RecordRefusal_FullMethodName:      {Allow: control},
+		},
+		New:       func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r, address: outside} },
+		Commands:  retention.Register,
+		Restoring: func(backup *barn.Tx, now barn.View) { secrets.KeepOwn(backup, now, address.SecretPrefix) },
+	}
+}
+
+// server is the control plane seen as a whole.
+type server struct {
+	v1.UnimplementedClusterServiceServer
+	h       *service.Host
+	runs    *runs.Manager
+	address *address.Manager
+
+	older olderNodes
+	// uncertified are the nodes that the rotation of the authority waits for, as the leader last saw; nil: not known.
+	uncertified atomic.Pointer[[]string]
+}
+
+// Lead implements service.Leader.
+func (s *server) Lead(ctx context.Context) error {
+	var wg sync.WaitGroup
+	for what, loop := range map[string]func(context.Context) error{
+		"membership":                         s.keepMembers,
+		"state version":                      s.keepStateVersion,
+		"authority":                          s.keepAuthority,
+		"rotation of secrets":                s.finishRotations,
+		"certificate of the outside address": s.address.Lead,
+	} {
+		wg.Go(func() { service.Again(ctx, s.h.Log, what, func() error { return loop(ctx) }) })
+	}
+	wg.Wait()
+	return nil
+}
+
+// kekProtection is what a 0600 file on the state disk is worth.
+const kekProtection = "not protected against disk theft"
+
+// Status implements ClusterService.
+func (s *server) Status(ctx context.Context, req *v1.ClusterStatusRequest) (*v1.ClusterStatusResponse, error) {
+	h := s.h
+	v, err := h.View(ctx, req.GetConsistency())
+	if err != nil {
+		return nil, err
+	}
+	cl, _, err := identity.ReadCluster(v)
+	if err != nil {
+		return nil, err
+	}
+	nodes, err := identity.Nodes(v)
+	if err != nil {
+		return nil, err
+	}
+	st := h.Barn.Stats()
+	out := &v1.ClusterStatusResponse{
+		Name: cl.Name, ClusterId: cl.ID, Term: st.Term, Applied: v.Index(), AnsweredBy: h.Node,
+		Nodes: int32(len(nodes)), KekProtection: kekProtection,
+		Version: buildinfo.Read().Version, GoVersion: buildinfo.Read().Go, ImageDigest: s.h.Image,
+		StateVersion: uint32(v.StateVersion()), NewestStateVersion: uint32(s.h.StateVersion), UpgradeFirst: s.older.get(),
+		SealingKey: cl.KEK, FormerSealingKey: cl.Rotation.Old,
+		AuthorityChain: cl.Chain,
+	}
+	if out.Revoked, err = s.h.Issuer.Revoked(); err != nil {
+		return nil, err
+	}
+	if ends := h.Issuer.Ends(); !ends.IsZero() {
+		out.CertificateEnds = timestamppb.New(ends)
+	}
+	if l, ok := h.Peers.LeaderNode(); ok {
+		out.Leader = l.Name
+	}
+	for _, m := range h.Barn.Members() {
+		if m.Voter {
+			out.Voters++
+		}
+	}
+	if req.GetConsistency() != v1.Consistency_CONSISTENCY_STALE {
+		out.VotersAway = s.votersAway(ctx)
+	}
+	list, err := s.runs.Nodes(v)
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range list {
+		if n.GetState() == "ready" {
+			out.NodesReady++
+		}
+	}
+	return out, nil
+}
+
+// RecordRefusal implements ClusterService.
+func (s *server) RecordRefusal(_ context.Context, req *v1.RecordRefusalRequest) (*v1.RecordRefusalResponse, error) {
+	s.h.Away.Record(s.h.Barn.Stats().Applied, req)
+	return &v1.RecordRefusalResponse{}, nil
+}

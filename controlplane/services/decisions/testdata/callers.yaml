@@ -1,0 +1,1 @@
+SchedulerService/Decisions: [operator]

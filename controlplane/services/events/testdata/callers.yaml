@@ -1,0 +1,1 @@
+EventService/Watch: [viewer, runner, admin, operator]

@@ -1,0 +1,187 @@
+// Package herds serves HerdService: herds, their quotas, and their rules for egress and masks.
+package herds
+
+import (
+	"context"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/artifacts"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/egress"
+	"github.com/runink/runink/internal/errs"
+)
+
+// Service defines HerdService.
+func Service() service.Definition {
+	operators := service.AtLeast(service.Operator)
+	members := service.Members()
+	admins := service.AtLeast(service.Admin)
+	return service.Definition{
+		Desc: &v1.HerdService_ServiceDesc,
+		REST: v1.RegisterHerdServiceHandler,
+		Rules: map[string]service.Rule{
+			v1.HerdService_Put_FullMethodName:    {Allow: operators},
+			v1.HerdService_Get_FullMethodName:    {Allow: members, Herd: service.InHandler},
+			v1.HerdService_List_FullMethodName:   {Allow: members, Herd: service.InHandler},
+			v1.HerdService_Delete_FullMethodName: {Allow: operators},
+			v1.HerdService_Egress_FullMethodName: {Allow: admins, Herd: service.InRequest},
+			v1.HerdService_Mask_FullMethodName:   {Allow: admins, Herd: service.InRequest},
+		},
+		New: func(h *service.Host, _ *runs.Manager) any { return &server{h: h} },
+	}
+}
+
+// server administers herds.
+type server struct {
+	v1.UnimplementedHerdServiceServer
+	h *service.Host
+}
+
+// Put implements HerdService.
+func (s *server) Put(ctx context.Context, req *v1.PutHerdRequest) (*v1.Herd, error) {
+	q := req.GetHerd().GetQuota()
+	if len(q.GetNamed()) > 0 {
+		if err := s.needs(ctx, 2, "put herd", "quota.named", "quotas of named resources need"); err != nil {
+			return nil, err
+		}
+	}
+	if req.GetHerd().GetStoredQuota() > 0 {
+		if err := s.needs(ctx, 3, "put herd", "stored_quota", "a quota of stored bytes needs"); err != nil {
+			return nil, err
+		}
+	}
+	var out identity.Herd
+	if err := s.h.Propose(ctx, identity.CmdHerdPut, identity.Herd{
+		Name: req.GetHerd().GetName(), MilliCPU: q.GetMilliCpu(), Memory: q.GetMemory(), Disk: q.GetDisk(), Named: q.GetNamed(),
+		Stored: req.GetHerd().GetStoredQuota(),
+	}, req.GetRequestId(), &out); err != nil {
+		return nil, err
+	}
+	return s.get(ctx, out.Name)
+}
+
+// needs refuses a field that a replica of an older release would pass over.
+func (s *server) needs(ctx context.Context, version uint16, op, field, what string) error {
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return err
+	}
+	if v.StateVersion() < version {
+		return errs.E(errs.Conflict, op, "the cluster has state version %d, and %s %d", v.StateVersion(), what, version).
+			WithField(field).WithHint("upgrade all control nodes first")
+	}
+	return nil
+}
+
+// Get implements HerdService.
+func (s *server) Get(ctx context.Context, req *v1.GetHerdRequest) (*v1.Herd, error) {
+	if err := service.RequireHerd(ctx, req.GetName(), "herd "+req.GetName()); err != nil {
+		return nil, err
+	}
+	return s.get(ctx, req.GetName())
+}
+
+func (s *server) get(ctx context.Context, name string) (*v1.Herd, error) {
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	h, ok, err := identity.ReadHerd(v, name)
+	if err != nil {
+		return nil, err
+	}
+	if !ok {
+		return nil, errs.E(errs.NotFound, "get herd", "there is no herd %s", name).WithField("name").WithHint("`runink herd list` shows them")
+	}
+	stored, err := artifacts.Stored(v)
+	if err != nil {
+		return nil, err
+	}
+	return s.message(v, h, stored[name])
+}
+
+func (s *server) message(v barn.View, h identity.Herd, stored int64) (*v1.Herd, error) {
+	out := &v1.Herd{Name: h.Name, Revision: h.Revision, Quota: h.Quota(), Masks: identity.Masks(v, h.Name), Stored: stored, StoredQuota: h.Stored}
+	rules, err := identity.Egress(v, h.Name)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range rules {
+		out.Egress = append(out.Egress, string(r))
+	}
+	used, err := model.HerdUsed(v, h.Name)
+	out.Used = used.API()
+	return out, err
+}
+
+// List implements HerdService. A key sees its own herd.
+func (s *server) List(ctx context.Context, _ *v1.ListHerdsRequest) (*v1.ListHerdsResponse, error) {
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	all, err := identity.Herds(v)
+	if err != nil {
+		return nil, err
+	}
+	stored, err := artifacts.Stored(v)
+	if err != nil {
+		return nil, err
+	}
+	out := &v1.ListHerdsResponse{}
+	for _, h := range all {
+		if !service.CallerOf(ctx).InHerd(h.Name) {
+			continue
+		}
+		m, err := s.message(v, h, stored[h.Name])
+		if err != nil {
+			return nil, err
+		}
+		out.Herds = append(out.Herds, m)
+	}
+	return out, nil
+}
+
+// Egress implements HerdService.
+func (s *server) Egress(ctx context.Context, req *v1.HerdEgressRequest) (*v1.Herd, error) {
+	change := identity.HerdEgress{Herd: req.GetHerd()}
+	for _, r := range req.GetAllow() {
+		if egress.Rule(r).OpensNode() && service.CallerOf(ctx).Role != service.Operator {
+			return nil, errs.E(errs.Denied, "change egress", "%s is an address, which can be a service on a node", r).WithField("allow").
+				WithHint("ask an operator, or name the host")
+		}
+		change.Allow = append(change.Allow, egress.Rule(r))
+	}
+	for _, r := range req.GetDeny() {
+		change.Deny = append(change.Deny, egress.Rule(r))
+	}
+	if err := s.h.Propose(ctx, identity.CmdHerdEgress, change, req.GetRequestId(), nil); err != nil {
+		return nil, err
+	}
+	return s.get(ctx, req.GetHerd())
+}
+
+// Mask implements HerdService.
+func (s *server) Mask(ctx context.Context, req *v1.HerdMaskRequest) (*v1.Herd, error) {
+	if err := s.h.Propose(ctx, identity.CmdHerdMask, identity.HerdMask{Herd: req.GetHerd(), On: req.GetOn()}, req.GetRequestId(), nil); err != nil {
+		return nil, err
+	}
+	return s.get(ctx, req.GetHerd())
+}
+
+// Delete implements HerdService.
+func (s *server) Delete(ctx context.Context, req *v1.DeleteHerdRequest) (*v1.DeleteHerdResponse, error) {
+	if req.GetRuns() {
+		if err := s.needs(ctx, 3, "delete herd", "runs", "deleting the runs with their herd needs"); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.h.Propose(ctx, identity.CmdHerdDelete, identity.HerdDelete{Name: req.GetName(), Runs: req.GetRuns()}, req.GetRequestId(), nil); err != nil {
+		return nil, err
+	}
+	return &v1.DeleteHerdResponse{}, nil
+}

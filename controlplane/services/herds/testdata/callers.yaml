@@ -1,0 +1,6 @@
+HerdService/Put: [operator]
+HerdService/Get: [viewer, runner, admin, node, control, operator]
+HerdService/List: [viewer, runner, admin, node, control, operator]
+HerdService/Delete: [operator]
+HerdService/Mask: [admin, operator]
+HerdService/Egress: [admin, operator]

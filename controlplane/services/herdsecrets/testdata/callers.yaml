@@ -1,0 +1,3 @@
+SecretService/Put: [admin, operator]
+SecretService/List: [admin, operator]
+SecretService/Delete: [admin, operator]

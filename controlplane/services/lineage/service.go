@@ -1,0 +1,102 @@
+// Package lineage serves GovernanceService, and makes the record of lineage with which a run is committed.
+package lineage
+
+import (
+	"context"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/governance"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/openlineage"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+)
+
+// Service defines GovernanceService. fresh returns a state whose catalog has the runs that have succeeded.
+func Service(fresh func(context.Context) (barn.View, error)) service.Definition {
+	viewers := service.AtLeast(service.Viewer)
+	return service.Definition{
+		Desc: &v1.GovernanceService_ServiceDesc,
+		REST: v1.RegisterGovernanceServiceHandler,
+		Rules: map[string]service.Rule{
+			v1.GovernanceService_Lineage_FullMethodName:      {Allow: viewers, Herd: service.InHandler},
+			v1.GovernanceService_ListDatasets_FullMethodName: {Allow: viewers, Herd: service.InHandler},
+			v1.GovernanceService_OpenLineage_FullMethodName:  {Allow: viewers, Herd: service.InHandler},
+		},
+		New:         func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r, fresh: fresh} },
+		HerdDeleted: func(tx *barn.Tx, _ barn.Meta, herd string) error { return governance.ForgetHerd(tx, herd) },
+	}
+}
+
+// server answers GovernanceService.
+type server struct {
+	v1.UnimplementedGovernanceServiceServer
+	h     *service.Host
+	runs  *runs.Manager
+	fresh func(context.Context) (barn.View, error)
+}
+
+func (s *server) Lineage(ctx context.Context, req *v1.LineageRequest) (*v1.LineageResponse, error) {
+	if req.GetRun() == "" && req.GetDataset() == "" {
+		return nil, errs.E(errs.Invalid, "read lineage", "neither a run nor a dataset is named").WithField("root")
+	}
+	v, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return governance.Walk(v, governance.Query{
+		Run: req.GetRun(), Dataset: req.GetDataset(), Up: req.Direction != "down", Down: req.Direction != "up",
+		Depth: int(req.Depth), Visible: service.CallerOf(ctx).InHerd,
+		Column: req.GetColumn(), ListColumns: req.GetListColumns(),
+		Plan: func(run string) (*plan.Plan, error) {
+			a, err := s.runs.Account(ctx, v, run)
+			return a.Plan, err
+		},
+	})
+}
+
+func (s *server) ListDatasets(ctx context.Context, req *v1.ListDatasetsRequest) (*v1.ListDatasetsResponse, error) {
+	v, err := s.h.View(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE)
+	if err != nil {
+		return nil, err
+	}
+	p := service.CallerOf(ctx)
+	all, err := governance.Datasets(v, governance.DatasetQuery{
+		Visible: func(herd string) bool { return p.InHerd(herd) && (req.Herd == "" || req.Herd == herd) },
+		Search:  req.GetSearch(), After: req.GetAfter(), Limit: int(req.GetLimit()),
+	})
+	if err != nil {
+		return nil, err
+	}
+	out := &v1.ListDatasetsResponse{}
+	for _, d := range all {
+		name := governance.DatasetID(d.Herd, d.Node.Name)
+		out.Datasets = append(out.Datasets, &v1.LineageNode{
+			Id: "dataset:" + name, Kind: governance.KindDataset, Name: name, Run: d.Run, Rows: d.Node.Rows,
+			Contract: d.Node.Contract, ContractDigest: d.Node.Schema, DataDigest: d.Node.Digest,
+			Rejected: d.Node.Rejected, Time: timestamppb.New(d.Time),
+		})
+	}
+	return out, nil
+}
+
+// OpenLineage implements GovernanceService.
+func (s *server) OpenLineage(ctx context.Context, req *v1.OpenLineageRequest) (*v1.OpenLineageResponse, error) {
+	v, err := s.h.View(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE)
+	if err != nil {
+		return nil, err
+	}
+	herd, err := s.runs.HerdOf(v, req.GetRun())
+	if err != nil {
+		return nil, err
+	}
+	if err := service.RequireHerd(ctx, herd, "run \""+req.GetRun()+"\""); err != nil {
+		return nil, err
+	}
+	events, err := openlineage.Events(ctx, v, s.runs, req.GetRun())
+	return &v1.OpenLineageResponse{Events: events}, err
+}

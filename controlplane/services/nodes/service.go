@@ -1,0 +1,76 @@
+// Package nodes serves NodeService: who the nodes are, how they are, and the tokens with which they join.
+package nodes
+
+import (
+	"context"
+	"slices"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+)
+
+// Service defines NodeService.
+func Service() service.Definition {
+	members := service.Members()
+	operators := service.AtLeast(service.Operator)
+	return service.Definition{
+		Desc: &v1.NodeService_ServiceDesc,
+		REST: v1.RegisterNodeServiceHandler,
+		Rules: map[string]service.Rule{
+			v1.NodeService_List_FullMethodName:        {Allow: members, Route: service.ToLeaderOrStale},
+			v1.NodeService_Get_FullMethodName:         {Allow: members},
+			v1.NodeService_Scrapes_FullMethodName:     {Allow: members, Route: service.ToAny},
+			v1.NodeService_Drain_FullMethodName:       {Allow: operators},
+			v1.NodeService_Resume_FullMethodName:      {Allow: operators},
+			v1.NodeService_Label_FullMethodName:       {Allow: operators},
+			v1.NodeService_Upgrade_FullMethodName:     {Allow: operators},
+			v1.NodeService_Remove_FullMethodName:      {Allow: operators},
+			v1.NodeService_CreateToken_FullMethodName: {Allow: operators},
+			v1.NodeService_ListTokens_FullMethodName:  {Allow: operators},
+			v1.NodeService_RevokeToken_FullMethodName: {Allow: operators},
+		},
+		New: func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
+	}
+}
+
+// server answers NodeService.
+type server struct {
+	v1.UnimplementedNodeServiceServer
+	h    *service.Host
+	runs *runs.Manager
+}
+
+// maySpare refuses to have a control node restart while another one is away: that may be one too many.
+func (s *server) maySpare(ctx context.Context, name string) error {
+	v, err := s.h.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return err
+	}
+	nodes, err := identity.Nodes(v)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(nodes, func(n identity.Node) bool { return n.Name == name && n.Member() }) {
+		return nil
+	}
+	for _, n := range nodes {
+		if n.Member() && n.Name != name && !s.h.IsUp(ctx, s.runs, n) {
+			return errs.E(errs.Conflict, "upgrade node", "control node %s does not answer, and %s is one, too", n.Name, name).
+				WithHint("start %s first, or take it out for good: runink node remove %[1]s", n.Name)
+		}
+	}
+	return nil
+}
+
+// Remove implements NodeService.
+func (s *server) Remove(ctx context.Context, req *v1.RemoveNodeRequest) (*v1.RemoveNodeResponse, error) {
+	var gone identity.Node
+	if err := s.h.Propose(ctx, identity.CmdNodeRemove, identity.NodeRemove{Name: req.GetName()}, req.GetRequestId(), &gone); err != nil {
+		return nil, err
+	}
+	return &v1.RemoveNodeResponse{HasKeys: gone.Control()}, nil
+}

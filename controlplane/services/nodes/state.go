@@ -1,0 +1,106 @@
+package nodes
+
+import (
+	"context"
+	"strings"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/pki"
+	"github.com/runink/runink/internal/plan"
+)
+
+// List implements NodeService.
+func (s *server) List(ctx context.Context, req *v1.ListNodesRequest) (*v1.ListNodesResponse, error) {
+	v, err := s.h.View(ctx, req.Consistency)
+	if err != nil {
+		return nil, err
+	}
+	all, err := s.runs.Nodes(v)
+	if err != nil {
+		return nil, err
+	}
+	return &v1.ListNodesResponse{Nodes: all}, markFormerRoot(v, all...)
+}
+
+// markFormerRoot marks the nodes that were booted with the fingerprint of a root that is being replaced.
+func markFormerRoot(v barn.View, nodes ...*v1.Node) error {
+	c, _, err := identity.ReadCluster(v)
+	if err != nil || c.Generation == 0 {
+		return err
+	}
+	chain, err := pki.ParseChain(c.Chain)
+	if err != nil {
+		return err
+	}
+	roots := pki.Roots(chain)
+	if len(roots) < 2 {
+		return nil
+	}
+	present := pki.CertFingerprint(roots[0])
+	for _, n := range nodes {
+		rec, ok, err := identity.ReadNode(v, n.GetName())
+		if err != nil {
+			return err
+		}
+		n.FormerRoot = ok && rec.CA != present
+	}
+	return nil
+}
+
+// Get implements NodeService.
+func (s *server) Get(ctx context.Context, req *v1.GetNodeRequest) (*v1.Node, error) {
+	v, err := s.h.View(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE)
+	if err != nil {
+		return nil, err
+	}
+	n, err := s.runs.NodeByName(v, req.Name)
+	if err != nil {
+		return nil, err
+	}
+	return n, markFormerRoot(v, n)
+}
+
+// Drain implements NodeService.
+func (s *server) Drain(ctx context.Context, req *v1.DrainNodeRequest) (*v1.Node, error) {
+	return s.runs.Drain(ctx, service.CallerOf(ctx).String(), req.RequestId, req.Name, true, req.Reason)
+}
+
+// Resume implements NodeService.
+func (s *server) Resume(ctx context.Context, req *v1.ResumeNodeRequest) (*v1.Node, error) {
+	return s.runs.Drain(ctx, service.CallerOf(ctx).String(), req.RequestId, req.Name, false, "")
+}
+
+// Upgrade implements NodeService.
+func (s *server) Upgrade(ctx context.Context, req *v1.UpgradeNodeRequest) (*v1.UpgradeNodeResponse, error) {
+	if err := s.maySpare(ctx, req.GetName()); err != nil {
+		return nil, err
+	}
+	if err := s.runs.Upgrade(ctx, service.CallerOf(ctx).String(), req); err != nil {
+		return nil, err
+	}
+	return &v1.UpgradeNodeResponse{}, nil
+}
+
+// Label implements NodeService.
+func (s *server) Label(ctx context.Context, req *v1.LabelNodeRequest) (*v1.Node, error) {
+	const op = "label node"
+	for k, v := range req.Set {
+		if !plan.IsNodeLabel(k) || v != "" && !plan.IsNodeLabel(v) {
+			return nil, errs.E(errs.Invalid, op, "%.80q=%.80q is not a label", k, v).WithField("set").
+				WithHint("up to 63 letters, digits and . _ / -, beginning and ending with a letter or digit")
+		}
+		if _, _, ok := model.ResourceLabel(k, v); !ok && strings.HasPrefix(k, model.LabelResource) {
+			return nil, errs.E(errs.Invalid, op, "%s=%s does not count a resource of the node", k, v).WithField("set").
+				WithHint("write a name of your own and a whole number, as in resource/fpga=2; nodes count cpu, memory, disk and gpu by themselves")
+		}
+		if k == model.LabelNode {
+			return nil, errs.E(errs.Invalid, op, "the label %q is the node's name and cannot be set", k).WithField("set")
+		}
+	}
+	return s.runs.Label(ctx, service.CallerOf(ctx).String(), req.RequestId, req.Name, req.Set, req.Remove)
+}

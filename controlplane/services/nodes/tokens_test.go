@@ -1,0 +1,82 @@
+package nodes
+
+import (
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/internal/pki"
+)
+
+// The words of a token fit on a kernel command line whatever the names and however many control
+// nodes there are, with those that install a machine and a medium's own.
+func TestWordsOfATokenFit(t *testing.T) {
+	var addresses []string
+	for i := range 100 {
+		addresses = append(addresses, fmt.Sprintf("[fd00:1111:2222:3333:4444:5555:6666:%04x]:7460", i))
+	}
+	name, pin := strings.Repeat("n", 63), "sha256:"+strings.Repeat("a", 64)
+	token := "rt_" + strings.Repeat("a", 8) + "_" + strings.Repeat("b", 32)
+	disk := "path:/dev/" + strings.Repeat("d", 225)
+	install, err := nodecfg.InstallWords(disk, disk)
+	if err != nil {
+		t.Fatal(err)
+	}
+	line := strings.Join(append([]string{
+		"console=tty0 console=ttyS0,115200 loglevel=5 panic=30", "runink.cluster=" + name, "runink.node=" + name, "runink.role=control+worker",
+		joinWord([][]string{addresses}), "runink.ca=" + pin, "runink.operator=" + pin, "runink.timescale=12.5", "runink.token=" + token,
+	}, install...), " ")
+	if len(line) > nodecfg.MaxKernelLine {
+		t.Errorf("it has %d bytes: %s", len(line), line)
+	}
+	cfg, err := nodecfg.Parse(line)
+	if err != nil || len(cfg.Join) < 5 || cfg.Join[0] != addresses[0] {
+		t.Errorf("%v, %v", cfg.Join, err)
+	}
+	if _, err := nodecfg.InstallWords(disk+disk, disk); err == nil {
+		t.Error("a disk's name that leaves no room is taken")
+	}
+	if got := joinWord([][]string{{"a:1", "a:2", "a:3"}, {}, {"b:1"}, {"c:1", "c:2"}}); got != "runink.join=a:1,b:1,c:1,a:2,c:2,a:3" {
+		t.Errorf("of few addresses: %q", got)
+	}
+	if got := joinWord([][]string{addresses, {"last:1"}}); !strings.Contains(got, ",last:1,") {
+		t.Errorf("a node is left out for another's many addresses: %q", got)
+	}
+}
+
+func TestRootWords(t *testing.T) {
+	root := func() *x509.Certificate {
+		a, err := pki.NewRoot("test", time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return a.Cert()
+	}
+	next, former := root(), root()
+	now, then := pki.CertFingerprint(next), pki.CertFingerprint(former)
+	nodes := []identity.Node{
+		{Name: "released"}, {Name: "before", CA: then, FirstCA: then}, {Name: "rebooted", CA: now, FirstCA: then}, {Name: "since", CA: now, FirstCA: now},
+	}
+	both, one := []*x509.Certificate{next, former}, []*x509.Certificate{next}
+	for _, tt := range []struct {
+		node  string
+		roots []*x509.Certificate
+		want  []string
+	}{
+		{"new", both, []string{"runink.ca=" + now}},
+		{"released", both, []string{"runink.ca=" + then}},
+		{"before", both, []string{"runink.ca=" + now, "runink.formerca=" + then}},
+		{"rebooted", one, []string{"runink.ca=" + now, "runink.formerca=" + then}},
+		{"since", one, []string{"runink.ca=" + now}},
+		{"released", one, []string{"runink.ca=" + now}},
+	} {
+		if got := rootWords(nodes, tt.node, tt.roots); !slices.Equal(got, tt.want) {
+			t.Errorf("%s, with %d roots: %v, not %v", tt.node, len(tt.roots), got, tt.want)
+		}
+	}
+}

@@ -1,0 +1,169 @@
+// Package pipelines serves RunService, with which users submit pipelines and follow their runs.
+package pipelines
+
+import (
+	"cmp"
+	"context"
+
+	"google.golang.org/grpc"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+)
+
+// Service defines RunService. warnings checks a run that was just submitted.
+func Service(warnings func(context.Context, *v1.Run) []string) service.Definition {
+	runners := service.AtLeast(service.Runner)
+	viewers := service.AtLeast(service.Viewer)
+	return service.Definition{
+		Desc: &v1.RunService_ServiceDesc,
+		REST: v1.RegisterRunServiceHandler,
+		Rules: map[string]service.Rule{
+			v1.RunService_Submit_FullMethodName:  {Allow: runners, Herd: service.InRequest},
+			v1.RunService_Get_FullMethodName:     {Allow: viewers, Route: service.ToLeaderOrStale, Herd: service.InHandler},
+			v1.RunService_List_FullMethodName:    {Allow: viewers, Route: service.ToLeaderOrStale, Herd: service.InRequest},
+			v1.RunService_Watch_FullMethodName:   {Allow: viewers, Herd: service.InHandler},
+			v1.RunService_Cancel_FullMethodName:  {Allow: runners, Herd: service.InHandler},
+			v1.RunService_Delete_FullMethodName:  {Allow: service.AtLeast(service.Admin), Herd: service.InHandler},
+			v1.RunService_Explain_FullMethodName: {Allow: viewers, Herd: service.InHandler},
+			v1.RunService_Logs_FullMethodName:    {Allow: viewers, Herd: service.InHandler},
+		},
+		New:       func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r, warnings: warnings} },
+		HerdInUse: lifecycle.HerdInUse,
+		HerdDeleted: func(tx *barn.Tx, _ barn.Meta, herd string) error {
+			if tx.StateVersion() >= 3 {
+				lifecycle.HerdDeleted(tx, herd)
+			}
+			return nil
+		},
+	}
+}
+
+// server answers RunService.
+type server struct {
+	v1.UnimplementedRunServiceServer
+	h        *service.Host
+	runs     *runs.Manager
+	warnings func(context.Context, *v1.Run) []string
+}
+
+// may checks that the caller may act on a run, by its herd.
+func (s *server) may(ctx context.Context, r model.Reader, id string) error {
+	herd, err := s.runs.HerdOf(r, id)
+	if err != nil {
+		return err
+	}
+	return service.RequireHerd(ctx, herd, "run \""+id+"\"")
+}
+
+func (s *server) Submit(ctx context.Context, req *v1.SubmitRunRequest) (*v1.Run, error) {
+	run, err := s.runs.Submit(ctx, service.CallerOf(ctx).String(), req)
+	if err == nil {
+		run.Warnings = s.warnings(ctx, run)
+	}
+	return run, err
+}
+
+func (s *server) Get(ctx context.Context, req *v1.GetRunRequest) (*v1.Run, error) {
+	v, err := s.h.View(ctx, req.Consistency)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.may(ctx, v, req.Id); err != nil {
+		return nil, err
+	}
+	return s.runs.Show(ctx, v, req.Id)
+}
+
+func (s *server) List(ctx context.Context, req *v1.ListRunsRequest) (*v1.ListRunsResponse, error) {
+	v, err := s.h.View(ctx, req.Consistency)
+	if err != nil {
+		return nil, err
+	}
+	out := &v1.ListRunsResponse{}
+	herds := service.CallerOf(ctx).Listed(req.GetHerd())
+	for _, herd := range herds {
+		some, err := s.runs.List(ctx, v, req, herd)
+		if err != nil {
+			return nil, err
+		}
+		out.Runs = append(out.Runs, some.GetRuns()...)
+	}
+	if len(herds) > 1 { // each has been sorted and cut by itself
+		runs.Sort(out.Runs, req.GetOrder())
+		out.Runs = out.Runs[:min(len(out.Runs), cmp.Or(int(req.GetLimit()), 100))]
+	}
+	return out, nil
+}
+
+func (s *server) Watch(req *v1.WatchRunRequest, stream grpc.ServerStreamingServer[v1.Run]) error {
+	v, err := s.h.View(stream.Context(), v1.Consistency_CONSISTENCY_LINEARIZABLE)
+	if err != nil {
+		return err
+	}
+	if err := s.may(stream.Context(), v, req.Id); err != nil {
+		return err
+	}
+	return s.runs.Watch(stream.Context(), req.Id, stream.Send)
+}
+
+func (s *server) Cancel(ctx context.Context, req *v1.CancelRunRequest) (*v1.Run, error) {
+	v, err := s.h.View(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.may(ctx, v, req.Id); err != nil {
+		return nil, err
+	}
+	run, err := s.runs.Get(v, req.Id)
+	if err != nil {
+		return nil, err
+	}
+	if run.BundleDigest == "" && service.CallerOf(ctx).Choose(run.Herd).Role < service.Admin {
+		return nil, errs.E(errs.Denied, "cancel run", "run %s is a batch job of %s", req.Id, run.Owner).
+			WithHint("its owner cancels it with scancel; an admin of the herd may cancel the run")
+	}
+	return s.runs.Cancel(ctx, service.CallerOf(ctx).String(), req.RequestId, req.Id)
+}
+
+func (s *server) Delete(ctx context.Context, req *v1.DeleteRunRequest) (*v1.DeleteRunResponse, error) {
+	v, err := s.h.View(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE)
+	if err != nil {
+		return nil, err
+	}
+	principal := service.CallerOf(ctx).String()
+	if _, same, done := v.Answer(ctx, lifecycle.CmdDelete, principal, req.RequestId); done && same {
+		return &v1.DeleteRunResponse{}, nil // the run is not there any more
+	}
+	if err := s.may(ctx, v, req.Id); err != nil {
+		return nil, err
+	}
+	return &v1.DeleteRunResponse{}, s.runs.Delete(ctx, principal, req.RequestId, req.Id)
+}
+
+func (s *server) Explain(ctx context.Context, req *v1.ExplainRunRequest) (*v1.ExplainRunResponse, error) {
+	v, err := s.h.View(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.may(ctx, v, req.Id); err != nil {
+		return nil, err
+	}
+	return s.runs.Explain(v, req.Id)
+}
+
+func (s *server) Logs(req *v1.RunLogsRequest, stream grpc.ServerStreamingServer[v1.RunLogChunk]) error {
+	v, err := s.h.View(stream.Context(), v1.Consistency_CONSISTENCY_LINEARIZABLE)
+	if err != nil {
+		return err
+	}
+	if err := s.may(stream.Context(), v, req.Id); err != nil {
+		return err
+	}
+	return s.runs.Logs(stream.Context(), req, stream.Send)
+}

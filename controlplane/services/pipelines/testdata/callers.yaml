@@ -1,0 +1,8 @@
+RunService/Submit: [runner, admin, operator]
+RunService/Get: [viewer, runner, admin, operator]
+RunService/List: [viewer, runner, admin, operator]
+RunService/Watch: [viewer, runner, admin, operator]
+RunService/Cancel: [runner, admin, operator]
+RunService/Delete: [admin, operator]
+RunService/Explain: [viewer, runner, admin, operator]
+RunService/Logs: [viewer, runner, admin, operator]

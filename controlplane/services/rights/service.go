@@ -1,0 +1,164 @@
+// Package rights serves IdentityService: who may do what, API keys and operators.
+package rights
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+)
+
+// Service defines IdentityService.
+func Service() service.Definition {
+	everybody := service.Everybody()
+	admins := service.AtLeast(service.Admin)
+	operators := service.AtLeast(service.Operator)
+	return service.Definition{
+		Desc: &v1.IdentityService_ServiceDesc,
+		REST: v1.RegisterIdentityServiceHandler,
+		Rules: map[string]service.Rule{
+			v1.IdentityService_WhoAmI_FullMethodName:         {Allow: everybody},
+			v1.IdentityService_CanI_FullMethodName:           {Allow: everybody},
+			v1.IdentityService_WhoCan_FullMethodName:         {Allow: admins, Herd: service.InRequest},
+			v1.IdentityService_CreateKey_FullMethodName:      {Allow: admins, Herd: service.InRequest},
+			v1.IdentityService_ListKeys_FullMethodName:       {Allow: admins, Herd: service.InRequest},
+			v1.IdentityService_RevokeKey_FullMethodName:      {Allow: admins, Herd: service.InHandler},
+			v1.IdentityService_ListOperators_FullMethodName:  {Allow: operators},
+			v1.IdentityService_PutOperator_FullMethodName:    {Allow: operators},
+			v1.IdentityService_RevokeOperator_FullMethodName: {Allow: operators},
+		},
+		New: func(h *service.Host, _ *runs.Manager) any { return &server{h: h} },
+	}
+}
+
+// server says who may do what, and administers API keys.
+type server struct {
+	v1.UnimplementedIdentityServiceServer
+	h *service.Host
+}
+
+// WhoAmI implements IdentityService.
+func (*server) WhoAmI(ctx context.Context, _ *v1.WhoAmIRequest) (*v1.WhoAmIResponse, error) {
+	p := service.CallerOf(ctx)
+	out := &v1.WhoAmIResponse{Principal: p.String(), Role: p.Role.String(), Herd: p.Herd}
+	if p.Person != nil {
+		out.Roles = p.RoleNames()
+	}
+	if p.Account != "" {
+		out.Key = p.Name
+	}
+	if p.Herd == service.SeveralHerds {
+		out.Herd = ""
+	}
+	return out, nil
+}
+
+// CreateKey implements IdentityService. Like a join token's, the text is derived from the
+// request.
+func (i *server) CreateKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.CreateKeyResponse, error) {
+	ttl := time.Duration(req.GetTtlSeconds()) * time.Second
+	if ttl == 0 {
+		ttl = identity.DefaultKeyLife
+	}
+	if p := service.CallerOf(ctx); req.GetRole() == identity.KeyNetboot && p.Role != service.Operator {
+		return nil, errs.E(errs.Denied, "create API key", "%s may not make keys of netboot services", p).WithField("role").WithHint("an operator may")
+	}
+	role, err := i.roleOfKey(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	made, err := i.h.Credential(ctx, identity.KeyText, "API key", req.GetRequestId())
+	if err != nil {
+		return nil, err
+	}
+	var k identity.Key
+	if err := i.h.Propose(ctx, identity.CmdKeyCreate, identity.Key{
+		ID: made.ID, Hash: made.Hash, Herd: req.GetHerd(), Role: role, Account: req.GetAccount(), Name: req.GetName(),
+		Expires: time.Now().Add(ttl).Truncate(time.Millisecond),
+	}, req.GetRequestId(), &k); err != nil {
+		return nil, err
+	}
+	text, err := made.Text("create API key", k.ID)
+	if err != nil {
+		return nil, err
+	}
+	return &v1.CreateKeyResponse{Key: keyMessage(k), Secret: text}, nil
+}
+
+// roleOfKey returns the role of a new key. It refuses an unknown account before anything is proposed, because a replica
+// of state version 1 would ignore the account and create the key.
+func (i *server) roleOfKey(ctx context.Context, req *v1.CreateKeyRequest) (string, error) {
+	if req.GetAccount() == "" {
+		if req.GetRole() == "" {
+			return "", errs.E(errs.Invalid, "create API key", "the key needs a role or an account").WithField("role").WithHint("use viewer, runner, admin or netboot")
+		}
+		return req.GetRole(), nil
+	}
+	v, err := i.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return "", err
+	}
+	a, err := identity.ReadAccount(v, req.GetHerd(), req.GetAccount())
+	return cmp.Or(req.GetRole(), a.Role), err
+}
+
+func keyMessage(k identity.Key) *v1.Key {
+	return &v1.Key{
+		Id: k.ID, Herd: k.Herd, Role: k.Role, Account: k.Account, Name: k.Name, Revoked: k.Revoked,
+		Expires: timestamppb.New(k.Expires), Created: timestamppb.New(k.Created),
+	}
+}
+
+// ListKeys implements IdentityService.
+func (i *server) ListKeys(ctx context.Context, req *v1.ListKeysRequest) (*v1.ListKeysResponse, error) {
+	v, err := i.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	var all []identity.Key
+	for _, herd := range service.CallerOf(ctx).Listed(req.GetHerd()) {
+		var some []identity.Key
+		if herd != "" {
+			some, err = identity.KeysOf(v, herd)
+		} else {
+			some, err = identity.Keys(v)
+		}
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, some...)
+	}
+	out := &v1.ListKeysResponse{}
+	for _, k := range all {
+		out.Keys = append(out.Keys, keyMessage(k))
+	}
+	return out, nil
+}
+
+// RevokeKey implements IdentityService.
+func (i *server) RevokeKey(ctx context.Context, req *v1.RevokeKeyRequest) (*v1.RevokeKeyResponse, error) {
+	p := identity.KeyRevoke{ID: req.GetId(), Herd: service.CallerOf(ctx).Herd}
+	if p.Herd == service.SeveralHerds {
+		v, err := i.h.Barn.View(ctx, barn.Linearizable)
+		if err != nil {
+			return nil, err
+		}
+		if k, ok, err := identity.ReadKey(v, req.GetId()); err != nil {
+			return nil, err
+		} else if ok && k.Herd != "" && service.CallerOf(ctx).InHerd(k.Herd) {
+			p.Herd = k.Herd
+		}
+	}
+	if err := i.h.Propose(ctx, identity.CmdKeyRevoke, p, req.GetRequestId(), nil); err != nil {
+		return nil, err
+	}
+	return &v1.RevokeKeyResponse{}, nil
+}

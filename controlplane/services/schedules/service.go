@@ -1,0 +1,179 @@
+package schedules
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+)
+
+// Service defines ScheduleService. warnings checks a pipeline that was just scheduled.
+func Service(warnings func(context.Context, *v1.Run) []string) service.Definition {
+	runners := service.AtLeast(service.Runner)
+	viewers := service.AtLeast(service.Viewer)
+	return service.Definition{
+		Desc: &v1.ScheduleService_ServiceDesc,
+		REST: v1.RegisterScheduleServiceHandler,
+		Rules: map[string]service.Rule{
+			v1.ScheduleService_Put_FullMethodName:    {Allow: runners, Herd: service.InRequest},
+			v1.ScheduleService_Get_FullMethodName:    {Allow: viewers, Herd: service.InRequest},
+			v1.ScheduleService_List_FullMethodName:   {Allow: viewers, Herd: service.InRequest},
+			v1.ScheduleService_Pause_FullMethodName:  {Allow: runners, Herd: service.InRequest},
+			v1.ScheduleService_Resume_FullMethodName: {Allow: runners, Herd: service.InRequest},
+			v1.ScheduleService_Delete_FullMethodName: {Allow: runners, Herd: service.InRequest},
+		},
+		New: func(h *service.Host, r *runs.Manager) any {
+			may := func(v barn.View, o Owner, herd string) error { return MayStillRun(h.Policy, v, o, herd) }
+			return &server{h: h, m: New(Config{Barn: h.Barn, Runs: r, May: may, Log: h.Log}), warnings: warnings}
+		},
+		Commands:  func(reg *barn.Registry) { Register(reg, Hooks{HerdExists: identity.HerdExists}) },
+		HerdInUse: HerdInUse,
+	}
+}
+
+// server answers ScheduleService.
+type server struct {
+	v1.UnimplementedScheduleServiceServer
+	h        *service.Host
+	m        *Manager
+	warnings func(context.Context, *v1.Run) []string
+}
+
+// Lead implements service.Leader.
+func (s *server) Lead(ctx context.Context) error { return s.m.Lead(ctx) }
+
+// Put implements ScheduleService.
+func (s *server) Put(ctx context.Context, req *v1.PutScheduleRequest) (*v1.Schedule, error) {
+	owner, err := s.owner(ctx, req.GetHerd(), req.GetAccount())
+	if err != nil {
+		return nil, err
+	}
+	added, err := s.m.Put(ctx, owner, req)
+	if err == nil {
+		added.Warnings = s.warnings(ctx, &v1.Run{Herd: added.Herd, BundleDigest: added.BundleDigest, Params: added.Params})
+	}
+	return added, err
+}
+
+// owner returns whom the runs of a new schedule act as: the named service account, else the caller.
+func (s *server) owner(ctx context.Context, herd, account string) (Owner, error) {
+	const op = "schedule a pipeline"
+	p := service.CallerOf(ctx)
+	if account = cmp.Or(account, p.Account); account == "" {
+		if p.Person != nil && p.Key == "" {
+			return Owner{}, errs.E(errs.Denied, op, "its runs would end with the session of %s", p).
+				WithHint("an admin of the herd gives the schedule to a service account: add --account NAME; or use an API key")
+		}
+		return Owner{Principal: p.String(), Key: p.Key}, nil
+	}
+	// Whoever may create a key of the account can act as the account anyway.
+	const method = v1.IdentityService_CreateKey_FullMethodName
+	if account != p.Account && s.h.Policy.Permits(method, p, herd) != nil {
+		return Owner{}, errs.E(errs.Denied, op, "%s may not act as account %s", p, account).WithField("account").
+			WithHint("ask an admin of the herd, or use an API key of the account")
+	}
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return Owner{}, err
+	}
+	a, err := identity.ReadAccount(v, herd, account)
+	if err != nil {
+		return Owner{}, err
+	}
+	owner := Owner{Principal: service.Caller{Herd: herd, Account: account}.String(), Key: a.Incarnation(), By: p.String()}
+	return owner, MayStillRun(s.h.Policy, v, owner, herd)
+}
+
+// Get implements ScheduleService.
+func (s *server) Get(ctx context.Context, req *v1.GetScheduleRequest) (*v1.Schedule, error) {
+	return s.m.Get(ctx, req)
+}
+
+// List implements ScheduleService.
+func (s *server) List(ctx context.Context, req *v1.ListSchedulesRequest) (*v1.ListSchedulesResponse, error) {
+	out := &v1.ListSchedulesResponse{}
+	for _, herd := range service.CallerOf(ctx).Listed(req.GetHerd()) {
+		some, err := s.m.List(ctx, herd)
+		if err != nil {
+			return nil, err
+		}
+		out.Schedules = append(out.Schedules, some.GetSchedules()...)
+	}
+	return out, nil
+}
+
+// Pause implements ScheduleService.
+func (s *server) Pause(ctx context.Context, req *v1.PauseScheduleRequest) (*v1.Schedule, error) {
+	return s.m.Pause(ctx, service.CallerOf(ctx).String(), req)
+}
+
+// Resume implements ScheduleService.
+func (s *server) Resume(ctx context.Context, req *v1.ResumeScheduleRequest) (*v1.Schedule, error) {
+	return s.m.Resume(ctx, service.CallerOf(ctx).String(), req)
+}
+
+// Delete implements ScheduleService.
+func (s *server) Delete(ctx context.Context, req *v1.DeleteScheduleRequest) (*v1.DeleteScheduleResponse, error) {
+	return &v1.DeleteScheduleResponse{}, s.m.Delete(ctx, service.CallerOf(ctx).String(), req)
+}
+
+// MayStillRun returns nil if the owner of a schedule could submit a run to a herd by hand.
+func MayStillRun(policy service.Policy, v barn.View, o Owner, herd string) error {
+	p, err := absent(v, o)
+	if err != nil {
+		return err
+	}
+	return policy.Permits(v1.RunService_Submit_FullMethodName, p, herd)
+}
+
+// absent is the principal of somebody who does not call now, if they still could.
+func absent(v barn.View, o Owner) (service.Caller, error) {
+	const op = "authenticate"
+	kind, name, _ := strings.Cut(o.Principal, ":")
+	switch kind {
+	case "operator":
+		if gone, ok, err := identity.Revoked(v, o.Key); err != nil {
+			return service.Caller{}, err
+		} else if ok {
+			return service.Caller{}, errs.E(errs.Unauthenticated, op, "the key of %s was revoked: %s", o.Principal, gone.Why)
+		}
+		all, err := identity.Operators(v)
+		if err != nil {
+			return service.Caller{}, err
+		}
+		for _, x := range all {
+			if x.Key == o.Key && !x.Expires.IsZero() && time.Now().After(x.Expires) {
+				return service.Caller{}, errs.E(errs.Unauthenticated, op, "the certificate of %s ended at %s", o.Principal, x.Expires.Format(time.RFC3339))
+			}
+		}
+		return service.Caller{Role: service.Operator, Name: name, Key: o.Key}, nil
+	case "account":
+		herd, name, _ := strings.Cut(name, "/")
+		a, err := identity.ReadAccount(v, herd, name)
+		if errors.Is(err, errs.NotFound) || err == nil && a.Incarnation() != o.Key {
+			return service.Caller{}, errs.E(errs.Unauthenticated, op, "service account %s was deleted", name)
+		}
+		return service.Caller{Role: service.HerdRole(a.Role), Herd: a.Herd, Account: a.Name}, err
+	case "key":
+		k, ok, err := identity.ReadKey(v, name)
+		if err != nil {
+			return service.Caller{}, err
+		}
+		if !ok {
+			return service.Caller{}, errs.E(errs.Unauthenticated, op, "there is no API key %s any more", name)
+		}
+		if err := k.Ended(time.Now()); err != nil {
+			return service.Caller{}, err
+		}
+		return service.KeyHolder(k)
+	}
+	return service.Caller{}, errs.E(errs.Denied, op, "%s may not run pipelines", o.Principal)
+}

@@ -1,0 +1,6 @@
+ScheduleService/Put: [runner, admin, operator]
+ScheduleService/Get: [viewer, runner, admin, operator]
+ScheduleService/List: [viewer, runner, admin, operator]
+ScheduleService/Pause: [runner, admin, operator]
+ScheduleService/Resume: [runner, admin, operator]
+ScheduleService/Delete: [runner, admin, operator]
