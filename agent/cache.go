@@ -41,6 +41,7 @@ type cache struct {
 	dir    string
 	engine string
 	log    *slog.Logger
+	above  func(path string) (int64, error) // how much a download may write; aboveReserve
 
 	// inUse names the bundles (hex digests) that slices may run from. An attempt is named
 	// before it asks for its bundle.
@@ -73,7 +74,7 @@ func openCache(dir, engine string, inUse func() map[string]bool, log *slog.Logge
 			return nil, err
 		}
 	}
-	c := &cache{dir: dir, engine: engine, inUse: inUse, log: log, locks: map[string]*sync.Mutex{}, sizes: map[string]int64{}}
+	c := &cache{above: aboveReserve, dir: dir, engine: engine, inUse: inUse, log: log, locks: map[string]*sync.Mutex{}, sizes: map[string]int64{}}
 	bundles, err := os.ReadDir(filepath.Join(dir, "bundles"))
 	if err != nil {
 		return nil, err
@@ -182,7 +183,7 @@ func (c *cache) receive(ctx context.Context, digest, path string, fetch fetchFun
 	if err != nil {
 		return err
 	}
-	if err := fetch(ctx, digest, have, io.MultiWriter(&roomy{f: f, above: aboveReserve, make: c.empty}, h)); err != nil {
+	if err := fetch(ctx, digest, have, io.MultiWriter(&roomy{f: f, above: c.above, make: c.empty}, h)); err != nil {
 		if have > 0 && errors.Is(err, errs.Invalid) { // it is longer than the whole
 			return errors.Join(errs.E(errs.Corrupt, "", "%w", err), os.Remove(part))
 		}

@@ -12,6 +12,7 @@ import (
 	"io"
 	"log/slog"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -63,6 +64,7 @@ func newCache(t *testing.T, engine string) *cache {
 	if err != nil {
 		t.Fatal(err)
 	}
+	c.above = func(string) (int64, error) { return math.MaxInt64, nil } // The host's disk may have less than a node's reserve.
 	return c
 }
 
