@@ -126,7 +126,7 @@ type Agent struct {
 	ports    *ports.Router
 
 	systems      *systems.Cache // nil without Config.Systems
-	inUse        sync.Map       // *attempt to the *apiv1.SystemVersion of its job
+	inUse        sync.Map       // *batchJob to the *apiv1.SystemVersion of its job
 	systemHealth sync.Map       // the keys are the *healthProgram of systems
 
 	cfg       Config
@@ -373,7 +373,9 @@ type recoveredAttempt struct {
 }
 
 func (a *Agent) newAttempt(id, dir string) *attempt {
-	return &attempt{a: a, id: id, dir: dir, log: a.cfg.Log.With("slice", id), done: make(chan struct{}), wanted: make(chan struct{})}
+	t := &attempt{a: a, id: id, dir: dir, log: a.cfg.Log.With("slice", id), done: make(chan struct{}), wanted: make(chan struct{})}
+	t.work = pipelineSlice{t}
+	return t
 }
 
 // start opens the attempt's logs and runs its goroutine. It is known to the next Hello when
@@ -383,14 +385,10 @@ func (a *Agent) start(t *attempt, as *apiv1.SliceAssignment, phase string) error
 		return err
 	}
 	t.bundle, t.leaves, t.address = as.BundleDigest, leavesNode(as, a.cfg.Node), as.Address
-	t.job, t.allowed, t.signals = as.Job, as.GetEgress().GetAllowed(), make(chan []slicechan.Signal, 1)
 	if as.Job {
-		t.scratchSize = as.GetLimits().GetDisk()
+		t.work = newBatchJob(t, as)
 	}
-	t.limit = make(chan int64, 1)
-	t.wantLimit(as.TimeLimitSeconds)
-	t.reclaim()
-	t.wantSignals(as.Signals)
+	t.work.change(as)
 	if as.IdleMilliCpu > 0 {
 		t.idleCPU = make(chan int64, 1)
 	}
@@ -434,9 +432,8 @@ func (a *Agent) reconcile(ctx context.Context, d *apiv1.DesiredState) error {
 		t := a.attempts[id]
 		a.mu.Unlock()
 		if t != nil {
-			t.wantLimit(as.TimeLimitSeconds)
+			t.work.change(as)
 			t.want()
-			t.wantSignals(as.Signals)
 			t.wantIdleCPU(as)
 			continue
 		}

@@ -8,13 +8,11 @@ import (
 	"log/slog"
 	"os"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/runink/runink/agent/systems"
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fault"
@@ -26,8 +24,6 @@ import (
 // assignment to its reported exit; a new agent starts the same goroutine from the record
 // on disk.
 type attempt struct {
-	system systems.Mount // of a job that this agent has launched on one
-
 	a   *Agent
 	id  string // keeper.Key
 	dir string // <agent>/attempts/<escaped id>: record and staging files
@@ -39,15 +35,9 @@ type attempt struct {
 	leaves  bool   // it has an edge that leaves the node, from
 	address string // this one
 
-	job     bool                    // it is a batch job
-	signals chan []slicechan.Signal // for the job
-	limit   chan int64              // its newest time limit
-	allowed []string                // what the job may reach outside the cluster
-	process atomic.Pointer[os.File] // a pidfd of the job's first process while it runs
+	work workload
 
 	idleCPU chan int64 // the newest SliceAssignment.IdleMilliCpu; nil if the slice has a hard limit
-
-	scratchSize int64 // of the job's scratch disk
 
 	cancel context.CancelFunc // ends preparation and uploads, not the slice
 	done   chan struct{}
@@ -100,7 +90,6 @@ func (t *attempt) awaitLeader(ctx context.Context) error {
 // run is the attempt's life. It returns when the exit is reported or ctx ends.
 func (t *attempt) run(ctx context.Context, as *apiv1.SliceAssignment) {
 	defer close(t.done)
-	defer t.a.inUse.Delete(t)
 	exit, err := t.live(ctx, as)
 	if err != nil {
 		if t.a.life.Err() != nil {
@@ -125,7 +114,7 @@ func (t *attempt) run(ctx context.Context, as *apiv1.SliceAssignment) {
 	for _, l := range t.logs {
 		l.finish()
 	}
-	t.release()
+	t.work.release()
 	t.report("exited", "")
 	t.dropStaging(as)
 }
@@ -203,10 +192,8 @@ func (t *attempt) live(ctx context.Context, as *apiv1.SliceAssignment) (*keeper.
 		if exit, err = t.follow(ctx, att); err != nil {
 			return nil, err
 		}
-		if t.job && exit.Reason == keeper.ReasonOOM {
-			t.tellOwner(ctx, "out of memory on node "+t.a.cfg.Node+": "+exit.Detail+"; raise --mem")
-		}
-		if err := t.afterJob(ctx, exit); err != nil {
+		unreported, err := t.work.finish(ctx, exit)
+		if err != nil {
 			return nil, err
 		}
 		if err := fault.Hit("agent.exit.known", as.Herd); err != nil {
@@ -215,7 +202,7 @@ func (t *attempt) live(ctx context.Context, as *apiv1.SliceAssignment) (*keeper.
 		if err := t.update(func(r *record) {
 			r.Exit = exit
 			if r.Done == nil && r.Fail == nil {
-				r.Fail = t.leftEarly(exit)
+				r.Fail = unreported
 			}
 		}); err != nil {
 			return nil, err
@@ -256,14 +243,11 @@ func (t *attempt) follow(ctx context.Context, att *keeper.Attachment) (*keeper.E
 	for name, pipe := range map[string]*os.File{"stdout": att.Stdout, "stderr": att.Stderr} {
 		wg.Go(func() { logErr <- t.broken(ctx, t.logs[name].capture(ctx, pipe)) })
 	}
-	metrics := t.collectMetrics(ctx, att.PidFD)
-	defer metrics.end()
 	defer t.followIdleCPU(ctx)()
-	if t.job {
-		defer t.serveJob(ctx, att.PidFD)()
-	}
+	hear, stop := t.work.attend(ctx, att.PidFD)
+	defer stop()
 	chanErr := make(chan error, 1)
-	wg.Go(func() { chanErr <- t.broken(ctx, t.serveChannel(ctx, att.Channel, metrics)) })
+	wg.Go(func() { chanErr <- t.broken(ctx, t.serveChannel(ctx, att.Channel, hear)) })
 
 	exit, err := t.waitExit(ctx, att.PidFD)
 	if err == nil {
@@ -324,7 +308,7 @@ func (t *attempt) waitExit(ctx context.Context, pidfd *os.File) (*keeper.Exit, e
 }
 
 // serveChannel receives the slice's messages until it hangs up.
-func (t *attempt) serveChannel(ctx context.Context, f *os.File, metrics *sliceMetrics) error {
+func (t *attempt) serveChannel(ctx context.Context, f *os.File, hear func(*slicechan.Up)) error {
 	conn := slicechan.NewConn(f)
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer func() {
@@ -334,12 +318,9 @@ func (t *attempt) serveChannel(ctx context.Context, f *os.File, metrics *sliceMe
 	if err := conn.Send(slicechan.Down{Hello: &slicechan.Hello{Agent: t.a.processID}}); err != nil && !hungUp(err) {
 		return err
 	}
-	if t.job {
-		serving, over := context.WithCancel(ctx)
-		defer over()
-		t.a.wg.Go(func() { t.sendSignals(serving, conn) })
-		t.a.wg.Go(func() { t.keepLimit(serving, conn) })
-	}
+	serving, over := context.WithCancel(ctx)
+	defer over()
+	t.work.instruct(serving, conn)
 	tokens := newTokenLimit()
 	for {
 		var up slicechan.Up
@@ -359,7 +340,7 @@ func (t *attempt) serveChannel(ctx context.Context, f *os.File, metrics *sliceMe
 		if err := t.handle(&up); err != nil {
 			return err
 		}
-		metrics.hear(&up)
+		hear(&up)
 		if up.Token != nil {
 			if err := conn.Send(slicechan.Down{Token: t.token(ctx, &up, tokens)}); err != nil && !hungUp(err) {
 				return err
@@ -429,7 +410,7 @@ func (t *attempt) drop(ctx context.Context, why string) {
 		}
 		return err
 	}
-	if t.warnJob(ctx, kill) {
+	if t.work.warn(ctx, kill) {
 		return
 	}
 	if err := kill(ctx); err != nil {
@@ -488,10 +469,7 @@ func (t *attempt) statusLocked(phase, detail string) *apiv1.SliceStatus {
 		s.Started = timestamppb.New(e.Started)
 	}
 	s.Ended = timestamppb.New(e.Ended)
-	s.Exit = exitOf(e, t.rec.Done, t.rec.Fail)
-	if t.job {
-		s.Exit = jobExit(e, &t.rec)
-	}
+	s.Exit = t.work.exit(e, &t.rec)
 	if s.Exit.Reason == exitSuccess {
 		for _, p := range t.rec.Done.Parts {
 			s.Parts = append(s.Parts, &apiv1.OutputPart{Block: p.Block, Rows: p.Rows, Bytes: p.Bytes, Digest: p.Digest})

@@ -5,6 +5,9 @@
 // network policy and the WireGuard peers, the staging files of outputs and their upload,
 // the slices' channels (package slicechan), their logs on disk, and the metrics endpoint.
 //
+// An attempt takes one slice from its assignment to its reported exit. What differs between a pipeline's slice and a
+// batch job is behind the interface workload.
+//
 // It promises:
 //   - It may be killed at any time. Slices do not notice; a new agent finds them in the
 //     keeper, attaches, and goes on. Every exit, message and log byte is handled at least

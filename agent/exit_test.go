@@ -46,7 +46,8 @@ func TestLastWordOfASliceThatDidNotListen(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := &attempt{a: &Agent{}, dir: t.TempDir(), log: slog.New(slog.DiscardHandler)}
-	if err := a.serveChannel(t.Context(), ours, metricsOf(metricsAgent(), "h", "r")); err != nil {
+	a.work = pipelineSlice{a}
+	if err := a.serveChannel(t.Context(), ours, metricsOf(metricsAgent(), "h", "r").hear); err != nil {
 		t.Fatal(err)
 	}
 	if a.rec.Fail == nil || a.rec.Fail.Message != "disk full" {

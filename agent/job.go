@@ -8,16 +8,19 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/runink/runink/agent/systems"
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/internal/job/cores"
+	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/slice/keeper"
 	"github.com/runink/runink/slice/sandbox"
 )
@@ -27,6 +30,65 @@ const (
 	// jobGrace is how long the keeper leaves a job's first process to end the job in order.
 	jobGrace = job.KillWait + 5*time.Second
 )
+
+// batchJob is the workload of a batch job on one of its nodes.
+type batchJob struct {
+	*attempt
+	allowed     []string // what it may reach outside the cluster
+	scratchSize int64
+	system      systems.Mount // if this agent has launched it on one
+
+	signals chan []slicechan.Signal // the newest that were not sent yet
+	limit   chan int64              // the newest time limit, in seconds
+
+	prepared chan struct{}           // closed when it is attended, or will never be
+	prepare  sync.Once               // closes prepared
+	process  atomic.Pointer[os.File] // a pidfd of its first process while it runs
+}
+
+func newBatchJob(t *attempt, as *apiv1.SliceAssignment) *batchJob {
+	j := &batchJob{
+		attempt: t, allowed: as.GetEgress().GetAllowed(), scratchSize: as.GetLimits().GetDisk(),
+		signals: make(chan []slicechan.Signal, 1), limit: make(chan int64, 1), prepared: make(chan struct{}),
+	}
+	j.reclaim()
+	return j
+}
+
+// jobs returns the batch jobs among the attempts.
+func (a *Agent) jobs() (all []*batchJob) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, t := range a.attempts {
+		if j, ok := t.work.(*batchJob); ok {
+			all = append(all, j)
+		}
+	}
+	return all
+}
+
+func (t *batchJob) change(as *apiv1.SliceAssignment) {
+	t.wantLimit(as.TimeLimitSeconds)
+	t.wantSignals(as.Signals)
+}
+
+func (t *batchJob) instruct(ctx context.Context, conn *slicechan.Conn) {
+	t.a.wg.Go(func() { t.sendSignals(ctx, conn) })
+	t.a.wg.Go(func() { t.keepLimit(ctx, conn) })
+}
+
+func (t *batchJob) finish(ctx context.Context, exit *keeper.Exit) (*slicechan.Fail, error) {
+	if exit.Reason == keeper.ReasonOOM {
+		t.tellOwner(ctx, "out of memory on node "+t.a.cfg.Node+": "+exit.Detail+"; raise --mem")
+	}
+	return nil, t.afterJob(ctx, exit)
+}
+
+func (t *batchJob) release() {
+	t.prepare.Do(func() { close(t.prepared) })
+	t.a.inUse.Delete(t)
+	t.unclaim()
+}
 
 // jobRecord is what serving a job and ending it need, under another agent too.
 type jobRecord struct {
@@ -42,14 +104,14 @@ type jobRecord struct {
 }
 
 // jobRecord returns nil before the launch, and for a job that an earlier release has launched.
-func (t *attempt) jobRecord() *jobRecord {
+func (t *batchJob) jobRecord() *jobRecord {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.rec.Job
 }
 
 // recordLaunch gives a job its processors, and records what it has.
-func (t *attempt) recordLaunch(l *apiv1.JobLaunch) error {
+func (t *batchJob) recordLaunch(l *apiv1.JobLaunch) error {
 	if l.Network != job.NodeNetwork {
 		l.Script.Key = nil
 	} else if len(l.Script.Key) == 0 {
@@ -62,8 +124,8 @@ func (t *attempt) recordLaunch(l *apiv1.JobLaunch) error {
 	return errors.Join(err, t.update(func(rec *record) { rec.Job = &r }))
 }
 
-// launchJob has the keeper start a batch job. Its first process reads the JobLaunch from its first descriptor.
-func (t *attempt) launchJob(ctx context.Context, as *apiv1.SliceAssignment) (*keeper.Handle, error) {
+// launch has the keeper start a batch job. Its first process reads the JobLaunch from its first descriptor.
+func (t *batchJob) launch(ctx context.Context, as *apiv1.SliceAssignment) (*keeper.Handle, error) {
 	tools, err := t.a.jobTools.folder(t.a.cfg.Dir, t.a.cfg.Engine)
 	if err != nil {
 		return nil, errs.Wrap("provide the commands of jobs", err)
@@ -98,14 +160,15 @@ func (t *attempt) launchJob(ctx context.Context, as *apiv1.SliceAssignment) (*ke
 	if files[0], err = inMemory(l); err != nil {
 		return nil, err
 	}
-	h, err := t.launch(ctx, ls, files)
+	// The conflict is with its fenced attempt, which has not ended yet. A pipeline has retries for that.
+	h, err := t.startSlice(ctx, ls, files, errs.Conflict)
 	if err != nil {
 		return nil, t.nodeFault(err)
 	}
 	return h, nil
 }
 
-func (t *attempt) askForJob(ctx context.Context) (l *apiv1.JobLaunch, err error) {
+func (t *batchJob) askForJob(ctx context.Context) (l *apiv1.JobLaunch, err error) {
 	run, slice, epoch := t.key()
 	err = t.askWhilePlaced(ctx, "ask for the job", func(ctx context.Context) (err error) {
 		l, err = apiv1.NewJobServiceClient(t.a.cfg.API).Launch(ctx, &apiv1.LaunchJobRequest{Key: &apiv1.SliceKey{Run: run, Slice: slice, Epoch: epoch}})
@@ -131,9 +194,8 @@ func inMemory(m proto.Message) (*os.File, error) {
 	return f, nil
 }
 
-// warnJob asks a running job to end, and calls kill if it has not ended in time. It reports whether the job was running.
-func (t *attempt) warnJob(ctx context.Context, kill func(context.Context) error) bool {
-	if !t.job || t.a.cfg.Keeper.Signal(ctx, t.id, syscall.SIGTERM) != nil {
+func (t *batchJob) warn(ctx context.Context, kill func(context.Context) error) bool {
+	if t.a.cfg.Keeper.Signal(ctx, t.id, syscall.SIGTERM) != nil {
 		return false // the caller kills at once, and handles a keeper that does not answer
 	}
 	t.a.wg.Go(func() {
@@ -147,8 +209,7 @@ func (t *attempt) warnJob(ctx context.Context, kill func(context.Context) error)
 	return true
 }
 
-// jobExit tells how a job ended.
-func jobExit(e *keeper.Exit, r *record) *apiv1.SliceExit {
+func (*batchJob) exit(e *keeper.Exit, r *record) *apiv1.SliceExit {
 	done, fail := r.Done, r.Fail
 	x := exitOf(e, nil, fail)
 	if done != nil && done.Script != nil && e.Reason != keeper.ReasonOOM {

@@ -57,13 +57,9 @@ func (a *Agent) ReportUsage(ctx context.Context) error {
 // jobUsage measures the running jobs, and reports whether one of them is young.
 func (a *Agent) jobUsage(ctx context.Context) (req *apiv1.ReportUsageRequest, young bool, err error) {
 	req, jobs := &apiv1.ReportUsageRequest{}, map[string]bool{}
-	a.mu.Lock()
-	for id, t := range a.attempts {
-		if t.job {
-			jobs[id] = true
-		}
+	for _, j := range a.jobs() {
+		jobs[j.id] = true
 	}
-	a.mu.Unlock()
 	if len(jobs) == 0 {
 		return req, false, nil
 	}

@@ -13,17 +13,17 @@ import (
 type claims struct {
 	mu   sync.Mutex
 	cpus []cores.CPU
-	of   map[*attempt]*jobRecord
+	of   map[*batchJob]*jobRecord
 }
 
 func (c *claims) init() error {
 	allowed, err := cores.Allowed()
-	c.cpus, c.of = cores.Read(os.DirFS("/"), allowed), map[*attempt]*jobRecord{}
+	c.cpus, c.of = cores.Read(os.DirFS("/"), allowed), map[*batchJob]*jobRecord{}
 	return err
 }
 
 // claim chooses the processors of a job. The job shares all of them if its node offers more than it has.
-func (t *attempt) claim(l *apiv1.JobLaunch, r *jobRecord) error {
+func (t *batchJob) claim(l *apiv1.JobLaunch, r *jobRecord) error {
 	c := &t.a.claims
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -46,7 +46,7 @@ func (t *attempt) claim(l *apiv1.JobLaunch, r *jobRecord) error {
 }
 
 // reclaim notes what a job of an earlier agent holds.
-func (t *attempt) reclaim() {
+func (t *batchJob) reclaim() {
 	t.a.claims.mu.Lock()
 	defer t.a.claims.mu.Unlock()
 	if t.rec.Job != nil && t.a.claims.of != nil {
@@ -54,8 +54,7 @@ func (t *attempt) reclaim() {
 	}
 }
 
-// release comes before the report of the job's end, after which the leader places the next one.
-func (t *attempt) release() {
+func (t *batchJob) unclaim() {
 	c := &t.a.claims
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -50,12 +50,12 @@ func (j *jobFiles) close() {
 }
 
 // nodeFault marks an error for which the job is held, because the job itself is in order.
-func (t *attempt) nodeFault(err error) error {
+func (t *batchJob) nodeFault(err error) error {
 	return errs.E(errs.Unavailable, "node "+t.a.cfg.Node, "%w", err)
 }
 
 // furnishJob gives a job its GPUs, root, scratch disk, shared folders and user's name.
-func (t *attempt) furnishJob(ctx context.Context, l *apiv1.JobLaunch, ls *keeper.LaunchSpec, files *jobFiles) (err error) {
+func (t *batchJob) furnishJob(ctx context.Context, l *apiv1.JobLaunch, ls *keeper.LaunchSpec, files *jobFiles) (err error) {
 	h, spec := ls.Host, l.Job.GetSpec()
 	if h.Devices, err = gpuDevices(t.a.gpus, l.Gpus); err != nil {
 		return t.nodeFault(err)
@@ -150,7 +150,7 @@ func userFiles(u *apiv1.User, named []*apiv1.Group, ownRoot bool) (files []sandb
 }
 
 // sharedFolders returns a job's mounts. The caller closes them.
-func (t *attempt) sharedFolders(ctx context.Context, l *apiv1.JobLaunch) (folders []volume.Folder, err error) {
+func (t *batchJob) sharedFolders(ctx context.Context, l *apiv1.JobLaunch) (folders []volume.Folder, err error) {
 	var made jobFiles
 	for _, m := range l.Mounts {
 		f := volume.Folder{Path: m.Path, ReadOnly: m.ReadOnly}
@@ -166,7 +166,7 @@ func (t *attempt) sharedFolders(ctx context.Context, l *apiv1.JobLaunch) (folder
 	return folders, nil
 }
 
-func (t *attempt) mountNFS(ctx context.Context, e volume.Export) (*os.File, error) {
+func (t *batchJob) mountNFS(ctx context.Context, e volume.Export) (*os.File, error) {
 	wait := t.a.scaled(fileServerWait)
 	ctx, cancel := context.WithTimeoutCause(ctx, wait, fmt.Errorf("the file server did not answer within %s", wait))
 	defer cancel()
@@ -183,7 +183,7 @@ func (t *attempt) mountNFS(ctx context.Context, e volume.Export) (*os.File, erro
 }
 
 // asOwner calls f with the rights of a job's user and with only the job's shared folders in sight.
-func (t *attempt) asOwner(ctx context.Context, l *apiv1.JobLaunch, f func() error) error {
+func (t *batchJob) asOwner(ctx context.Context, l *apiv1.JobLaunch, f func() error) error {
 	folders, err := t.sharedFolders(ctx, l)
 	if err != nil {
 		return t.nodeFault(err)
@@ -193,7 +193,7 @@ func (t *attempt) asOwner(ctx context.Context, l *apiv1.JobLaunch, f func() erro
 
 // tellOwner appends a line to a job's error file, for ends that the job's first process cannot report. The job's
 // record has the same text, so a failure is only logged.
-func (t *attempt) tellOwner(ctx context.Context, text string) {
+func (t *batchJob) tellOwner(ctx context.Context, text string) {
 	ctx, cancel := context.WithTimeout(ctx, t.a.scaled(tellTimeout))
 	defer cancel()
 	l, err := t.askForJob(ctx)

@@ -24,7 +24,7 @@ const (
 )
 
 // beforeJob waits for a job's system, runs the prolog, and returns the folder of the system, if the job has one.
-func (t *attempt) beforeJob(ctx context.Context, l *apiv1.JobLaunch) (root string, err error) {
+func (t *batchJob) beforeJob(ctx context.Context, l *apiv1.JobLaunch) (root string, err error) {
 	if l.System == nil && !t.hook("", system.Prolog).exists() && !t.hook("", system.Epilog).exists() {
 		return "", nil
 	}
@@ -48,7 +48,7 @@ func (t *attempt) beforeJob(ctx context.Context, l *apiv1.JobLaunch) (root strin
 }
 
 // afterJob runs the epilog. A job that has failed on a damaged system starts again.
-func (t *attempt) afterJob(ctx context.Context, exit *keeper.Exit) error {
+func (t *batchJob) afterJob(ctx context.Context, exit *keeper.Exit) error {
 	t.mu.Lock()
 	r, done := t.rec.Job, t.rec.Done
 	t.mu.Unlock()
@@ -57,7 +57,7 @@ func (t *attempt) afterJob(ctx context.Context, exit *keeper.Exit) error {
 	}
 	root := ""
 	if r.System != nil {
-		if jobExit(exit, &record{Done: done}).Reason != exitSuccess && damaged(t.system) {
+		if t.exit(exit, &record{Done: done}).Reason != exitSuccess && damaged(t.system) {
 			t.log.Warn("the job starts again", "why", t.requeue(errors.New("a block of its system is damaged")))
 			if err := sleep(ctx, t.a.scaled(unhealthyAfter)); err != nil {
 				return err
@@ -89,12 +89,12 @@ func damaged(m systems.Mount) bool {
 }
 
 // requeue records that the job ends by a fault of this node, so that it starts again.
-func (t *attempt) requeue(cause error) error {
+func (t *batchJob) requeue(cause error) error {
 	err := t.nodeFault(cause)
 	return errors.Join(err, t.update(func(r *record) { r.Fault = err.Error() }))
 }
 
-func (t *attempt) hook(root, name string) hook {
+func (t *batchJob) hook(root, name string) hook {
 	if root == "" {
 		return hook{file: filepath.Join(t.a.cfg.Settings, name)}
 	}
@@ -102,7 +102,7 @@ func (t *attempt) hook(root, name string) hook {
 }
 
 // runHook runs a prolog or an epilog, if there is one. If that fails, the node is drained.
-func (t *attempt) runHook(root, name string, env []string) (err error) {
+func (t *batchJob) runHook(root, name string, env []string) (err error) {
 	h := t.hook(root, name)
 	if !h.exists() {
 		return nil
@@ -127,7 +127,7 @@ func (t *attempt) runHook(root, name string, env []string) (err error) {
 }
 
 // drain has the node drained for a hook that has failed, and returns the reason.
-func (t *attempt) drain(hook string, cause error) error {
+func (t *batchJob) drain(hook string, cause error) error {
 	reason := fmt.Errorf("%s: %w", hook, cause)
 	return errors.Join(reason, t.a.retry(t.a.life, t.log, "drain the node", func(ctx context.Context) error {
 		_, err := apiv1.NewJobServiceClient(t.a.cfg.API).DrainCaller(ctx, &apiv1.DrainCallerRequest{Reason: reason.Error()})

@@ -9,8 +9,8 @@ import (
 )
 
 // wantLimit notes the time limit that the leader has for a job, in seconds.
-func (t *attempt) wantLimit(seconds int64) {
-	for t.job {
+func (t *batchJob) wantLimit(seconds int64) {
+	for {
 		select {
 		case t.limit <- seconds:
 			return
@@ -21,7 +21,7 @@ func (t *attempt) wantLimit(seconds int64) {
 
 // keepLimit tells a job's first process of each new time limit, and kills a job that outlasts it, until ctx ends. A job's
 // user can stop that process. The keeper need not do this, because it kills the slices of a node whose agent stays away.
-func (t *attempt) keepLimit(ctx context.Context, conn *slicechan.Conn) {
+func (t *batchJob) keepLimit(ctx context.Context, conn *slicechan.Conn) {
 	r := t.jobRecord()
 	if r == nil { // It was launched by an earlier release, and the keeper has its limit.
 		return

@@ -19,13 +19,14 @@ import (
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/netpol"
 	"github.com/runink/runink/slice/keeper"
 	"github.com/runink/runink/slice/sandbox"
 )
 
 // connectJob gives a job its network, the names of its nodes and of the submit hosts, and the list of what it may reach outside.
-func (t *attempt) connectJob(as *apiv1.SliceAssignment, l *apiv1.JobLaunch, ls *keeper.LaunchSpec) error {
+func (t *batchJob) connectJob(as *apiv1.SliceAssignment, l *apiv1.JobLaunch, ls *keeper.LaunchSpec) error {
 	if l.Network == job.NodeNetwork {
 		return t.shareNetwork(l, ls.Host)
 	} else if l.Network == job.OpenNetwork {
@@ -85,7 +86,7 @@ func namesOf(node string, l *apiv1.JobLaunch) string {
 }
 
 // shareNetwork gives a job the network of its nodes. Their names resolve also where the site's DNS does not know them.
-func (t *attempt) shareNetwork(l *apiv1.JobLaunch, h *sandbox.Host) error {
+func (t *batchJob) shareNetwork(l *apiv1.JobLaunch, h *sandbox.Host) error {
 	nodes, hosts := job.Nodes(l.Job), "127.0.0.1 localhost\n::1 localhost\n"
 	l.Addresses = make([]string, len(nodes))
 	for _, n := range t.a.ports.Nodes() {
@@ -126,9 +127,10 @@ func jobPeers(as *apiv1.SliceAssignment) (peers []netip.Addr) {
 	return peers
 }
 
-// serveJob lets users enter a running job and makes its connections to the outside, until the caller calls stop.
-func (t *attempt) serveJob(ctx context.Context, pidfd *os.File) (stop func()) {
+// attend lets users enter a running job, and makes its connections to the outside.
+func (t *batchJob) attend(ctx context.Context, pidfd *os.File) (hear func(*slicechan.Up), stop func()) {
 	t.process.Store(pidfd)
+	defer t.prepare.Do(func() { close(t.prepared) })
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	r, closePorts := cmp.Or(t.jobRecord(), &jobRecord{}), func() {}
@@ -146,7 +148,7 @@ func (t *attempt) serveJob(ctx context.Context, pidfd *os.File) (stop func()) {
 			}
 		})
 	}
-	return func() {
+	return func(*slicechan.Up) {}, func() {
 		t.process.Store(nil)
 		cancel()
 		t.a.wg.Go(closePorts) // The kernel takes its time to close the sockets.
@@ -154,7 +156,7 @@ func (t *attempt) serveJob(ctx context.Context, pidfd *os.File) (stop func()) {
 	}
 }
 
-func (t *attempt) servePorts(ctx context.Context, pidfd *os.File, r *jobRecord) (stop func(), err error) {
+func (t *batchJob) servePorts(ctx context.Context, pidfd *os.File, r *jobRecord) (stop func(), err error) {
 	address, err := netip.ParseAddr(t.address)
 	if err != nil {
 		return nil, err
@@ -170,7 +172,7 @@ func (t *attempt) servePorts(ctx context.Context, pidfd *os.File, r *jobRecord) 
 	return t.a.ports.Serve(ctx, j)
 }
 
-func (t *attempt) jobDialer(rules ...egress.Rule) *egress.Dialer {
+func (t *batchJob) jobDialer(rules ...egress.Rule) *egress.Dialer {
 	d := &egress.Dialer{Herd: t.herd, AnyHost: true, Through: t.a.cfg.Relay, Rules: rules}
 	d.Inside = func(a netip.Addr) bool { return t.a.inside()(a) } // nodes may join while the job runs
 	for _, rule := range t.allowed {
@@ -191,7 +193,7 @@ func (a *Agent) newRouter() *ports.Router {
 }
 
 // jobEgress listens inside the job. A job outlives its agent, so it cannot inherit the socket as a pipeline does.
-func (t *attempt) jobEgress(ctx context.Context, pidfd *os.File) error {
+func (t *batchJob) jobEgress(ctx context.Context, pidfd *os.File) error {
 	var l *net.UnixListener
 	if err := inSlice(pidfd, func() (err error) {
 		l, err = net.ListenUnix("unixpacket", &net.UnixAddr{Name: job.EgressSocket})

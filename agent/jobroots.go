@@ -36,7 +36,7 @@ type jobRoots struct {
 func (r *jobRoots) dir() string { return filepath.Join(r.agentDir, "roots") }
 
 // unpackRoot returns the folder with the root of a job, and adds the variables of an image to the job's.
-func (t *attempt) unpackRoot(ctx context.Context, l *apiv1.JobLaunch) (string, error) {
+func (t *batchJob) unpackRoot(ctx context.Context, l *apiv1.JobLaunch) (string, error) {
 	var source *rootfs.Source
 	if err := t.asOwner(ctx, l, func() (err error) {
 		source, err = rootfs.Open(l.Job.Spec.Container)
@@ -75,7 +75,7 @@ func (t *attempt) unpackRoot(ctx context.Context, l *apiv1.JobLaunch) (string, e
 }
 
 // rootFault fails a job whose root cannot be used, unless the node is at fault.
-func (t *attempt) rootFault(ctx context.Context, err error) error {
+func (t *batchJob) rootFault(ctx context.Context, err error) error {
 	if errors.Is(err, errs.Unavailable) || ctx.Err() != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func (t *attempt) rootFault(ctx context.Context, err error) error {
 	return err
 }
 
-func (t *attempt) fillRoot(ctx context.Context, l *apiv1.JobLaunch, source *rootfs.Source, folder string) error {
+func (t *batchJob) fillRoot(ctx context.Context, l *apiv1.JobLaunch, source *rootfs.Source, folder string) error {
 	to, err := os.OpenRoot(folder)
 	if err != nil {
 		return t.nodeFault(err)

@@ -19,9 +19,7 @@ const scratchWait = 30 * time.Second
 func (a *Agent) scratchCapacity() (int64, error) {
 	s, err := spaceOf(a.cfg.Dir)
 	room := s.above()
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, t := range a.attempts {
+	for _, t := range a.jobs() {
 		t.mu.Lock()
 		if t.status.GetPhase() == "running" {
 			room += t.scratchSize
@@ -31,7 +29,7 @@ func (a *Agent) scratchCapacity() (int64, error) {
 	return max(0, room-room/16), err // the rest is for the tables of their file systems
 }
 
-func (t *attempt) scratchDisk(ctx context.Context, size int64, owner volume.User) (*os.File, error) {
+func (t *batchJob) scratchDisk(ctx context.Context, size int64, owner volume.User) (*os.File, error) {
 	waiting, cancel := context.WithTimeout(ctx, t.a.scaled(scratchWait))
 	defer cancel()
 	for b := newBackoff(10*time.Millisecond, time.Second); ; {

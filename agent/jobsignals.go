@@ -8,7 +8,7 @@ import (
 )
 
 // wantSignals notes the signals that the leader has for a job. The newest list replaces one that was not sent yet.
-func (t *attempt) wantSignals(wanted []*apiv1.ProgramSignal) {
+func (t *batchJob) wantSignals(wanted []*apiv1.ProgramSignal) {
 	if len(wanted) == 0 {
 		return
 	}
@@ -26,7 +26,7 @@ func (t *attempt) wantSignals(wanted []*apiv1.ProgramSignal) {
 }
 
 // sendSignals passes signals on to a job's first process until ctx ends. That process ignores those it has seen.
-func (t *attempt) sendSignals(ctx context.Context, conn *slicechan.Conn) {
+func (t *batchJob) sendSignals(ctx context.Context, conn *slicechan.Conn) {
 	for {
 		select {
 		case <-ctx.Done():

@@ -160,7 +160,7 @@ func (c *leaderCaller) Recv() (*apiv1.StepInput, error) {
 
 // enterJob relays a call to the first process of a job.
 func (a *Agent) enterJob(ctx context.Context, run string, first *apiv1.StepInput, caller job.Caller) error {
-	pidfd, r := a.jobProcess(run)
+	pidfd, r := a.jobProcess(ctx, run, first.GetOpen().GetPort() == 0)
 	if pidfd == nil {
 		return errs.E(errs.Unavailable, "", "the job does not run on node %s at present", a.cfg.Node)
 	}
@@ -194,13 +194,21 @@ func (a *Agent) enterJob(ctx context.Context, run string, first *apiv1.StepInput
 	return job.Relay(first, caller, inside, cancel)
 }
 
-// jobProcess returns the first process of a run's job on this node, or nil.
-func (a *Agent) jobProcess(run string) (*os.File, *jobRecord) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, t := range a.attempts {
-		if of, _, _ := t.key(); of == run && t.process.Load() != nil {
-			return t.process.Load(), cmp.Or(t.jobRecord(), &jobRecord{})
+// jobProcess returns the first process of a run's job on this node, or nil. With patience it waits while the job is
+// prepared, because a system, a prolog or a file server can take longer than a caller goes on trying.
+func (a *Agent) jobProcess(ctx context.Context, run string, patience bool) (*os.File, *jobRecord) {
+	for _, t := range a.jobs() {
+		if t.runID() != run {
+			continue
+		}
+		if patience {
+			select {
+			case <-t.prepared:
+			case <-ctx.Done():
+			}
+		}
+		if pidfd := t.process.Load(); pidfd != nil {
+			return pidfd, cmp.Or(t.jobRecord(), &jobRecord{})
 		}
 	}
 	return nil, nil

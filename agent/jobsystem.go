@@ -131,7 +131,7 @@ func (a *Agent) checkSystems() (err error) {
 }
 
 // awaitSystem returns the mount of a job's system. The node keeps it until the attempt has ended.
-func (t *attempt) awaitSystem(ctx context.Context, v *apiv1.SystemVersion) (systems.Mount, error) {
+func (t *batchJob) awaitSystem(ctx context.Context, v *apiv1.SystemVersion) (systems.Mount, error) {
 	if t.a.systems == nil {
 		return nil, errors.New("it cannot mount systems")
 	}

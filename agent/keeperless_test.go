@@ -200,7 +200,7 @@ func TestLaunchWaitsForKeeperAndLease(t *testing.T) {
 		return map[string]any{"pid": 7}
 	}}.listen(t), quietNet{})
 	at := a.newAttempt("r/s@1", t.TempDir())
-	h, err := at.launch(t.Context(), &keeper.LaunchSpec{ID: at.id}, nil)
+	h, err := at.startSlice(t.Context(), &keeper.LaunchSpec{ID: at.id}, nil)
 	if err != nil || h.PID != 7 {
 		t.Fatalf("launch: %v, %v", h, err)
 	}
@@ -217,7 +217,7 @@ func TestEpochThatIsOverIsLost(t *testing.T) {
 		return map[string]any{"error": keeperError{Kind: "fenced", Why: "epoch 1 of it is over", Field: keeper.FieldEpoch}}
 	}}.listen(t), quietNet{})
 	at := a.newAttempt("r/s@1", t.TempDir())
-	_, err := at.launch(t.Context(), &keeper.LaunchSpec{ID: at.id}, nil)
+	_, err := at.startSlice(t.Context(), &keeper.LaunchSpec{ID: at.id}, nil)
 	if !errors.Is(err, errs.Fenced) {
 		t.Fatalf("launch: %v", err)
 	}
@@ -240,7 +240,7 @@ func TestDroppedSliceIsNotLaunchedAgain(t *testing.T) {
 	}}.listen(t), quietNet{})
 	at := a.newAttempt("r/s@1", t.TempDir())
 	launching.Store(at)
-	if _, err := at.launch(t.Context(), &keeper.LaunchSpec{ID: at.id}, nil); !errors.Is(err, errs.Conflict) || asked.Load() != 1 {
+	if _, err := at.startSlice(t.Context(), &keeper.LaunchSpec{ID: at.id}, nil); !errors.Is(err, errs.Conflict) || asked.Load() != 1 {
 		t.Errorf("asked %d times to launch it: %v", asked.Load(), err)
 	}
 }

@@ -6,14 +6,13 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/x509"
-	"encoding/json"
 	"encoding/pem"
 	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -27,98 +26,19 @@ import (
 	"github.com/runink/runink/slice/keeper"
 )
 
-// prepareAndLaunch brings together what the slice needs, in an order in which each step may
-// be repeated, and has the keeper start it. The policy is in place before the slice is. The
-// caller closes what it returns.
+// prepareAndLaunch has the workload launched, if it is still wanted. The caller closes what it returns.
 func (t *attempt) prepareAndLaunch(ctx context.Context, as *apiv1.SliceAssignment) (*keeper.Handle, error) {
 	if why := t.dropped(); why != "" {
 		return nil, errs.E(errs.Conflict, "launch slice", "%s", why)
 	}
 	t.times.fetching.mark()
-	if as.Job {
-		return t.launchJob(ctx, as)
-	}
-	t.report("preparing", "fetching the bundle")
-	bundle, err := t.a.cache.bundle(ctx, as.BundleDigest, t.fetch)
-	if err != nil {
-		return nil, err
-	}
-	var files []*os.File
-	defer func() {
-		for _, f := range files {
-			f.Close()
-		}
-	}()
-	spec := t.spec(as)
-	for _, in := range as.Inputs {
-		t.report("preparing", "fetching input "+in.Block)
-		if err = t.roomFor(in.Block, in.Size); err != nil {
-			return nil, err
-		}
-		var f *os.File
-		if f, err = t.a.cache.open(ctx, in.Digest, t.fetch); err != nil {
-			return nil, err
-		}
-		files = append(files, f)
-		spec.Inputs = append(spec.Inputs, slicechan.File{
-			Block: in.Block, FD: slicechan.FirstFD + len(files) - 1, Size: in.Size, Rows: in.Rows, Digest: in.Digest, Listing: in.Listing, URI: in.Uri,
-		})
-	}
-	t.times.fetched.mark()
-	for i, block := range as.Outputs {
-		var f *os.File
-		if f, err = os.OpenFile(t.staging(i), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600); err != nil {
-			return nil, err
-		}
-		files = append(files, f)
-		spec.Outputs = append(spec.Outputs, slicechan.File{Block: block, FD: slicechan.FirstFD + len(files) - 1})
-	}
-	if files, err = t.addOwnFiles(as, spec, bundle, files); err != nil {
-		return nil, err
-	}
-	if as.Egress != nil {
-		f, err := t.egress(as)
-		if err != nil {
-			return nil, err
-		}
-		files = append(files, f)
-		spec.Egress = slicechan.FirstFD + len(files) - 1
-	}
-	ls := t.launchSpec(as, bundle)
-	if ls.Limits.FileBytes, err = t.fileLimit(as.GetLimits().GetDisk()); err != nil {
-		return nil, err
-	}
-	// Of the built-in steps only @llm connects, and only the larger engine has its client.
-	if ls.Args[0], err = program(bundle, leavesNode(as, t.a.cfg.Node) || as.GetEgress().GetSteps()); err != nil {
-		return nil, err
-	}
-	if err = t.edges(as, spec, ls, len(files)); err != nil {
-		return nil, err
-	}
-	if err = t.grant(ctx, as, spec, ls); err != nil {
-		return nil, err
-	}
-	if ls.Net != nil {
-		if err = t.a.cfg.Network.AddSlice(t.policy(as, ls.Net)); err != nil {
-			return nil, fmt.Errorf("network policy of %s: %w", t.id, err)
-		}
-	}
-	if ls.Spec, err = json.Marshal(slicechan.Down{Spec: spec}); err != nil {
-		return nil, err
-	}
-	t.report("preparing", "launching")
-	h, err := t.launch(ctx, ls, files)
-	if err != nil {
-		return nil, err
-	}
-	t.times.launched.mark()
-	t.log.Info("slice launched", "pid", h.PID, "existing", h.Existing)
-	return h, nil
+	return t.work.launch(ctx, as)
 }
 
-// launch has the keeper start the slice, for as long as it is wanted. A keeper that is being
-// started again, and a lease that the next heartbeat renews, are no end of it.
-func (t *attempt) launch(ctx context.Context, ls *keeper.LaunchSpec, files []*os.File) (*keeper.Handle, error) {
+// startSlice has the keeper start the slice, for as long as it is wanted. A keeper that is being
+// started again, and a lease that the next heartbeat renews, are no end of it. Nor are errors of the passing kinds.
+func (t *attempt) startSlice(ctx context.Context, ls *keeper.LaunchSpec, files []*os.File, passing ...errs.Kind) (*keeper.Handle, error) {
+	passing = append(passing, errs.Unavailable, errs.Timeout, errs.Fenced)
 	b := newBackoff(t.a.scaled(20*time.Millisecond), t.a.scaled(time.Second))
 	for {
 		if err := ctx.Err(); err != nil {
@@ -129,8 +49,7 @@ func (t *attempt) launch(ctx context.Context, ls *keeper.LaunchSpec, files []*os
 		}
 		// Not under ctx: a launch given up half-way could start a slice after it was declared dead.
 		h, err := t.a.cfg.Keeper.Launch(t.a.life, ls, files)
-		dying := t.job && errors.Is(err, errs.Conflict) // its fenced attempt has not ended yet; a pipeline has retries for that
-		if !dying && !errors.Is(err, errs.Unavailable) && !errors.Is(err, errs.Timeout) && !errors.Is(err, errs.Fenced) || epochOver(err) {
+		if !slices.ContainsFunc(passing, func(k errs.Kind) bool { return errors.Is(err, k) }) || epochOver(err) {
 			return h, err
 		}
 		t.log.Warn("not launched yet", "err", err)

@@ -40,9 +40,6 @@ func (t *attempt) newMetrics(pipeline string) *sliceMetrics {
 // collectMetrics begins to collect the metrics of the slice. pidfd is nil if the slice has ended already. The caller
 // calls end.
 func (t *attempt) collectMetrics(ctx context.Context, pidfd *os.File) *sliceMetrics {
-	if t.job {
-		return t.newMetrics("")
-	}
 	var p slicePlan
 	dir, err := t.bundleDir()
 	if err == nil && ownProgram(dir) { // the stock engine has no metrics, so its slices do not pay for reading the plan
