@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 )
 
@@ -33,7 +34,8 @@ type Plan struct {
 	preempts bool
 }
 
-// outlook finds nodes for a job while running slices are taken away one by one.
+// outlook finds nodes for a group while running slices are taken away: one by one for a job, and for a pipeline as in
+// foresee.go.
 type outlook struct {
 	w        *work
 	g        *Group
@@ -60,6 +62,9 @@ func (o *outlook) on(n *node) *prospect {
 
 func (w *work) newOutlook(g *Group, preempts bool) *outlook {
 	o := &outlook{preempts: preempts, w: w, g: g, ranks: ranksOf(g), start: w.st.now}
+	if !g.Terms.isJob() {
+		return o
+	}
 	o.ready = make([][]*node, len(o.ranks))
 	for i := range o.ranks {
 		for _, n := range w.held {
@@ -82,7 +87,7 @@ const horizon = 366 * 24 * 60 * 60
 
 func (w *work) suits(n *node, g *Group, labels []string, start int64) bool {
 	_, bars := unsuited(n, labels)
-	return !bars && !n.splits(g) && n.inReservation(g.Job) && n.reservedAgainst(g.Job, min(start, w.st.now+horizon)) == nil
+	return !bars && !(g.Terms.isJob() && n.splits(g)) && n.inReservation(g.Terms) && n.reservedAgainst(g.Terms, min(start, w.st.now+horizon)) == nil
 }
 
 func (o *outlook) suits(n *node, rank int) bool {
@@ -144,11 +149,32 @@ func (o *outlook) nodes() []*node {
 	return nodes
 }
 
-// keep puts holds on the nodes of a job. room says what a node has free at the start, without the job.
+// byNode yields each of the nodes of a group's slices once, with what the group needs there.
+func byNode(g *Group, nodes []*node) iter.Seq2[*node, Resources] {
+	return func(yield func(*node, Resources) bool) {
+		shared := !g.Terms.isJob()
+		for i, n := range nodes {
+			if shared && slices.Contains(nodes[:i], n) {
+				continue
+			}
+			needs := g.Slices[i].Needs
+			for k := i + 1; shared && k < len(nodes); k++ {
+				if nodes[k] == n {
+					needs = needs.Plus(g.Slices[k].Needs)
+				}
+			}
+			if !yield(n, needs) {
+				return
+			}
+		}
+	}
+}
+
+// keep puts holds on the nodes of a group. room says what a node has free at the start, without the group.
 func (w *work) keep(g *Group, nodes []*node, start int64, preempts bool, room func(*node) Resources) Plan {
 	plan := Plan{Start: start, preempts: preempts}
-	for i, n := range nodes {
-		d, h := w.on(n), &hold{g.Run, start, room(n).Minus(g.Slices[i].Needs), preempts}
+	for n, needs := range byNode(g, nodes) {
+		d, h := w.on(n), &hold{g.Run, start, room(n).Minus(needs), preempts}
 		if d.hold == nil {
 			w.held = append(w.held, n)
 		} else {
@@ -160,9 +186,9 @@ func (w *work) keep(g *Group, nodes []*node, start int64, preempts bool, room fu
 	return plan
 }
 
-// plan keeps nodes for a job that does not fit, and preempts jobs for it if it may.
+// plan keeps nodes for a group that does not fit, and preempts others for it if it may.
 func (w *work) plan(g *Group) Plan {
-	if g.Job == nil || w.plans == maxPlans || w.overLimit(g) != nil {
+	if !g.Terms.planned() || w.plans == maxPlans || w.overLimit(g) != nil {
 		return Plan{}
 	}
 	w.plans++
@@ -170,7 +196,9 @@ func (w *work) plan(g *Group) Plan {
 		return plan
 	}
 	nodes, start := w.keptBefore(g)
-	if nodes == nil {
+	if !g.Terms.isJob() {
+		nodes, start = w.newOutlook(g, false).afterEnds()
+	} else if nodes == nil {
 		o := w.newOutlook(g, false)
 		w.eachEnd(func(e ends) bool {
 			if o.start = max(e.at, w.st.now+1); e.at != Never && e.node != nil {
@@ -188,7 +216,7 @@ func (w *work) plan(g *Group) Plan {
 	}
 	return w.keep(g, nodes, start, false, func(n *node) Resources {
 		room := w.free(n)
-		for _, p := range w.jobsOn(n) {
+		for _, p := range w.plannedOn(n) {
 			if end := p.ends(); end <= start && end != Never {
 				room = room.Plus(p.Slice.Needs)
 			}
@@ -219,11 +247,11 @@ func (w *work) keptBefore(g *Group) (nodes []*node, start int64) {
 	return nodes, start
 }
 
-func (w *work) jobsOn(n *node) []*slot { return slices.Concat(n.jobs, w.on(n).jobs) }
+func (w *work) plannedOn(n *node) []*slot { return slices.Concat(n.planned, w.on(n).planned) }
 
 // roomAt returns when the time limits of its jobs give a node room, which may be Never.
 func (w *work) roomAt(n *node, needs Resources) int64 {
-	jobs, room, at := w.jobsOn(n), w.free(n), w.st.now
+	jobs, room, at := w.plannedOn(n), w.free(n), w.st.now
 	slices.SortFunc(jobs, func(a, b *slot) int { return cmp.Compare(a.ends(), b.ends()) })
 	for ; needs.Lacking(room) != ""; jobs = jobs[1:] {
 		if len(jobs) == 0 {
@@ -239,7 +267,7 @@ func (o *outlook) whenEmpty() []*node {
 	o.start = Never
 	nodes, short := assign(o.g, o.ranks, func(i int, take func(*node) bool) {
 		o.w.byLoad(o.ranks[i].labels, 0, func(n *node) bool {
-			return !o.suits(n, i) || n.reservedAgainst(o.g.Job, o.w.st.now) != nil || o.ranks[i].needs.Lacking(n.Capacity) != "" || take(n)
+			return !o.suits(n, i) || n.reservedAgainst(o.g.Terms, o.w.st.now) != nil || o.ranks[i].needs.Lacking(n.Capacity) != "" || take(n)
 		})
 	})
 	if short != nil {

@@ -9,7 +9,8 @@
 // nodes first and then, once, at all of them.
 //
 // Groups are placed in the order given, each on what the earlier ones left. A batch job that does not fit keeps nodes
-// from later groups (backfill.go) and may end running jobs (preempt.go). Policy holds the operators' rules for jobs.
+// from later groups (backfill.go) and may end running ones (preempt.go), and so does a pipeline with a QOS or a time limit.
+// Policy holds the operators' rules for both.
 //
 // # Scoring
 //

@@ -8,9 +8,10 @@ import (
 
 // Usage is a user's past use of CPUs, which halves with each half-life.
 type Usage struct {
-	Seconds float64 `json:"seconds"` // CPU seconds at the time At
-	At      int64   `json:"at"`
-	CPUs    int64   `json:"cpus,omitempty"` // in use since then
+	Seconds  float64 `json:"seconds"` // CPU seconds at the time At
+	At       int64   `json:"at"`
+	CPUs     int64   `json:"cpus,omitempty"`      // in use by jobs since then
+	MilliCPU int64   `json:"milli_cpu,omitempty"` // in use by pipelines since then; from state version 3 on
 }
 
 // Advanced returns the usage at a later time. The result has the same bits on every architecture, so replicas may store it.
@@ -19,8 +20,9 @@ func (u Usage) Advanced(now, halfLife int64) Usage {
 		return u
 	}
 	left := halved(float64(now-u.At) / float64(halfLife))
-	added := float64(float64(u.CPUs) * float64(halfLife) / math.Ln2 * (1 - left))
-	return Usage{float64(u.Seconds*left) + added, now, u.CPUs}
+	cpus := float64(u.CPUs) + float64(float64(u.MilliCPU)/1000)
+	added := float64(cpus * float64(halfLife) / math.Ln2 * (1 - left))
+	return Usage{float64(u.Seconds*left) + added, now, u.CPUs, u.MilliCPU}
 }
 
 // halved returns 2 to the power of -x. math.Exp2 differs between architectures in the last bit, and so does a product that

@@ -65,7 +65,7 @@ func (w *work) bars(n *node, g *Group, r *rank, words bool) (Reason, bool) {
 	if n.splits(g) {
 		return Reason{Dimension: NoLink, Wanted: "a link to other nodes", Available: "none"}, true
 	}
-	return w.noRoom(n, g.Job, r.needs, Resources{}, words)
+	return w.noRoom(n, g.Terms, r.needs, Resources{}, words)
 }
 
 // placeJob is place for a job.
@@ -73,7 +73,7 @@ func (w *work) placeJob(g *Group, o ask) ([]*node, *Unplaced) {
 	ranks := ranksOf(g)
 	nodes, short := assign(g, ranks, func(i int, take func(*node) bool) {
 		w.index.each(ranks[i].labels, ranks[i].needs.MilliCPU, func(n *node) bool {
-			_, bars := w.noRoom(n, g.Job, ranks[i].needs, Resources{}, false)
+			_, bars := w.noRoom(n, g.Terms, ranks[i].needs, Resources{}, false)
 			return bars || n.splits(g) || take(n)
 		})
 	})

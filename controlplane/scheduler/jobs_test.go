@@ -34,9 +34,9 @@ func newFloor(policy *Policy, cpus ...int64) *floor {
 	return f
 }
 
-func jobGroup(run, herd string, j Job, nodes int, cpus int64) Group {
+func jobGroup(run, herd string, j Terms, nodes int, cpus int64) Group {
 	j.User, j.CPUs = cmp.Or(j.User, "ada"), int64(nodes)*cpus
-	g := Group{Run: run, Herd: herd, Job: &j}
+	g := Group{Run: run, Herd: herd, Terms: &j}
 	for i := range nodes {
 		g.Slices = append(g.Slices, Slice{Name: fmt.Sprint("s", i), Needs: Resources{MilliCPU: 1000 * cpus}})
 	}
@@ -54,10 +54,10 @@ func (f *floor) submit(groups ...Group) {
 func (f *floor) pass() (started []string) {
 	asked, placed, _ := f.q.Pass(f.st)
 	for _, p := range placed {
-		g := asked[slices.IndexFunc(asked, func(g Group) bool { return g.Run == p.Run })]
+		g := asked[slices.IndexFunc(asked, func(g Group) bool { return g.Run == p.Run && g.Region == p.Region })]
 		var nodes []string
 		for i, a := range p.Assign {
-			f.st.Use(Placed{Run: g.Run, Herd: g.Herd, Node: a.Node, Slice: g.Slices[i], Job: g.Job, Started: f.st.now})
+			f.st.Use(Placed{Run: g.Run, Herd: g.Herd, Node: a.Node, Slice: g.Slices[i], Terms: g.Terms, Region: g.Region, Started: f.st.now})
 			nodes = append(nodes, a.Node)
 		}
 		started = append(started, p.Run+"@"+strings.Join(nodes, "+"))
@@ -81,9 +81,9 @@ func (f *floor) end(run string) {
 
 func TestBackfill(t *testing.T) {
 	f := newFloor(&Policy{}, 4, 4)
-	f.submit(jobGroup("running", "h", Job{Limit: 100}, 1, 3), jobGroup("wide", "h", Job{Limit: 50}, 2, 3))
-	f.submit(jobGroup("long", "h", Job{Limit: 101}, 1, 2), jobGroup("endless", "h", Job{}, 1, 2), Group{Run: "pipeline", Herd: "h", Slices: []Slice{{Name: "a", Needs: Resources{MilliCPU: 2000}}}})
-	f.submit(jobGroup("short", "h", Job{Limit: 100}, 1, 2), jobGroup("beside", "h", Job{Limit: 500}, 1, 1))
+	f.submit(jobGroup("running", "h", Terms{Limit: 100}, 1, 3), jobGroup("wide", "h", Terms{Limit: 50}, 2, 3))
+	f.submit(jobGroup("long", "h", Terms{Limit: 101}, 1, 2), jobGroup("endless", "h", Terms{}, 1, 2), Group{Run: "pipeline", Herd: "h", Slices: []Slice{{Name: "a", Needs: Resources{MilliCPU: 2000}}}})
+	f.submit(jobGroup("short", "h", Terms{Limit: 100}, 1, 2), jobGroup("beside", "h", Terms{Limit: 500}, 1, 1))
 	f.starts(t, "running@n0", "short@n1", "beside@n0")
 	if w, _ := f.q.WaitOf("wide"); w.Start != epoch+100 {
 		t.Errorf("the wide job waits as %+v", w)
@@ -101,7 +101,7 @@ func TestBackfill(t *testing.T) {
 // Jobs without a time limit give no start time to plan for, and still may not pass a large job for ever.
 func TestLargeJobsDoNotStarve(t *testing.T) {
 	f := newFloor(&Policy{}, 2)
-	f.submit(jobGroup("a", "h", Job{}, 1, 1), jobGroup("large", "h", Job{}, 1, 2), jobGroup("b", "h", Job{}, 1, 1))
+	f.submit(jobGroup("a", "h", Terms{}, 1, 1), jobGroup("large", "h", Terms{}, 1, 2), jobGroup("b", "h", Terms{}, 1, 1))
 	f.starts(t, "a@n0")
 	f.end("a")
 	f.starts(t, "large@n0")
@@ -115,17 +115,17 @@ func TestOrderOfJobs(t *testing.T) {
 		Partitions: map[string]Class{"top": {Tier: 1}},
 	}
 	f := newFloor(policy, 5)
-	f.submit(jobGroup("heavy", "h", Job{User: "heavy"}, 1, 1), jobGroup("nice", "h", Job{Nice: 1}, 1, 1), jobGroup("plain", "h", Job{}, 1, 1))
-	f.submit(jobGroup("qos", "h", Job{QOS: "high"}, 1, 1), jobGroup("tier", "h", Job{Partition: "top", Nice: 9999}, 1, 1))
+	f.submit(jobGroup("heavy", "h", Terms{User: "heavy"}, 1, 1), jobGroup("nice", "h", Terms{Nice: 1}, 1, 1), jobGroup("plain", "h", Terms{}, 1, 1))
+	f.submit(jobGroup("qos", "h", Terms{QOS: "high"}, 1, 1), jobGroup("tier", "h", Terms{Partition: "top", Nice: 9999}, 1, 1))
 	f.starts(t, "tier@n0", "qos@n0", "plain@n0", "nice@n0", "heavy@n0")
-	if got, want := policy.Priority("h", &Job{QOS: "high", Nice: 7}, 50), (Priority{Age: 50, FairShare: 1000, QOS: 5000, Nice: 7}); got != want || got.Sum() != 6043 {
+	if got, want := policy.Priority("h", &Terms{QOS: "high", Nice: 7}, 50), (Priority{Age: 50, FairShare: 1000, QOS: 5000, Nice: 7}); got != want || got.Sum() != 6043 {
 		t.Errorf("the priority is %+v, want %+v", got, want)
 	}
 }
 
 func TestLimitsOfJobs(t *testing.T) {
 	licensed := func(run string) Group {
-		g := jobGroup(run, "h", Job{}, 1, 1)
+		g := jobGroup(run, "h", Terms{}, 1, 1)
 		g.Slices[0].Needs.Named = NamedOf(map[string]int64{"licence/matlab": 2})
 		return g
 	}
@@ -135,12 +135,12 @@ func TestLimitsOfJobs(t *testing.T) {
 	}
 	for dimension, groups := range map[string][]Group{
 		OverLicences: {licensed("a"), licensed("b")},
-		OverUserJobs: {jobGroup("a", "h", Job{QOS: "one"}, 2, 1), jobGroup("b", "h", Job{QOS: "one"}, 1, 1)},
-		OverUserUse:  {jobGroup("a", "h", Job{QOS: "few"}, 2, 1), jobGroup("b", "h", Job{QOS: "few"}, 1, 2)},
-		OverQOSUse:   {jobGroup("a", "h", Job{QOS: "few", User: "x"}, 1, 3), jobGroup("b", "h", Job{QOS: "few"}, 1, 3)},
+		OverUserJobs: {jobGroup("a", "h", Terms{QOS: "one"}, 2, 1), jobGroup("b", "h", Terms{QOS: "one"}, 1, 1)},
+		OverUserUse:  {jobGroup("a", "h", Terms{QOS: "few"}, 2, 1), jobGroup("b", "h", Terms{QOS: "few"}, 1, 2)},
+		OverQOSUse:   {jobGroup("a", "h", Terms{QOS: "few", User: "x"}, 1, 3), jobGroup("b", "h", Terms{QOS: "few"}, 1, 3)},
 	} {
 		f := newFloor(policy, 8, 8)
-		f.submit(append(groups, jobGroup("off", "h", Job{Partition: "off"}, 1, 1), jobGroup("c", "h", Job{}, 1, 4))...)
+		f.submit(append(groups, jobGroup("off", "h", Terms{Partition: "off"}, 1, 1), jobGroup("c", "h", Terms{}, 1, 4))...)
 		started := f.pass()
 		if w, _ := f.q.WaitOf("b"); len(started) != 2 || w.Limit == nil || w.Limit.Dimension != dimension {
 			t.Errorf("%s: started %v, and b waits as %+v", dimension, started, w)
@@ -153,7 +153,7 @@ func TestLimitsOfJobs(t *testing.T) {
 
 func TestReservations(t *testing.T) {
 	f := newFloor(&Policy{Reservations: []Reservation{{Name: "course", Nodes: []string{"n0"}, Start: epoch + 100, End: epoch + 200}}}, 4)
-	f.submit(jobGroup("course", "h", Job{Reservation: "course", Limit: 10}, 1, 4), jobGroup("long", "h", Job{Limit: 101}, 1, 1), jobGroup("short", "h", Job{Limit: 100}, 1, 1))
+	f.submit(jobGroup("course", "h", Terms{Reservation: "course", Limit: 10}, 1, 4), jobGroup("long", "h", Terms{Limit: 101}, 1, 1), jobGroup("short", "h", Terms{Limit: 100}, 1, 1))
 	want := map[string]int64{"short": epoch, "course": epoch + 100, "long": epoch + 200}
 	if got := Forecast(f.st, f.q, nil); !maps.Equal(got, want) {
 		t.Errorf("the jobs start at %v, want %v", got, want)
@@ -162,17 +162,17 @@ func TestReservations(t *testing.T) {
 
 func TestPreemption(t *testing.T) {
 	f := newFloor(&Policy{QOS: map[string]QOS{"spot": {Class: Class{Preempt: "requeue", Grace: 30}}, "urgent": {Class: Class{Tier: 1}}}}, 4)
-	for _, g := range []Group{jobGroup("safe", "h", Job{}, 1, 1), jobGroup("old", "h", Job{QOS: "spot"}, 1, 1), jobGroup("young", "h", Job{QOS: "spot"}, 1, 2)} {
+	for _, g := range []Group{jobGroup("safe", "h", Terms{}, 1, 1), jobGroup("old", "h", Terms{QOS: "spot"}, 1, 1), jobGroup("young", "h", Terms{QOS: "spot"}, 1, 2)} {
 		f.submit(g)
 		f.starts(t, g.Run+"@n0")
 		f.st.SetTime(f.st.now + 1)
 	}
-	f.submit(jobGroup("huge", "h", Job{QOS: "urgent"}, 1, 4))
+	f.submit(jobGroup("huge", "h", Terms{QOS: "urgent"}, 1, 4))
 	if f.starts(t); len(f.q.Preemptions()) > 0 {
 		t.Fatalf("%v are ended for a job that would not fit then either", f.q.Preemptions())
 	}
 	f.q.Remove("huge", 0)
-	f.submit(jobGroup("urgent", "h", Job{QOS: "urgent"}, 1, 2), jobGroup("next", "h", Job{QOS: "spot"}, 1, 2))
+	f.submit(jobGroup("urgent", "h", Terms{QOS: "urgent"}, 1, 2), jobGroup("next", "h", Terms{QOS: "spot"}, 1, 2))
 	if f.starts(t); !slices.Equal(f.q.Preemptions(), []Preemption{{Run: "young", For: "urgent", Grace: 30}}) {
 		t.Fatalf("preempted: %v", f.q.Preemptions())
 	}
@@ -190,10 +190,10 @@ func TestPreemption(t *testing.T) {
 func TestEachWaitingJobOfAShapePreempts(t *testing.T) {
 	f := newFloor(&Policy{QOS: map[string]QOS{"spot": {Class: Class{Preempt: "cancel"}}, "urgent": {Class: Class{Tier: 1}, JobsPerUser: 2}}}, 3)
 	for i := range 3 {
-		f.submit(jobGroup(fmt.Sprint("spot", i), "h", Job{QOS: "spot"}, 1, 1))
+		f.submit(jobGroup(fmt.Sprint("spot", i), "h", Terms{QOS: "spot"}, 1, 1))
 	}
 	f.pass()
-	f.submit(jobGroup("a", "h", Job{QOS: "urgent"}, 1, 1), jobGroup("b", "h", Job{QOS: "urgent"}, 1, 1), jobGroup("c", "h", Job{QOS: "urgent"}, 1, 1))
+	f.submit(jobGroup("a", "h", Terms{QOS: "urgent"}, 1, 1), jobGroup("b", "h", Terms{QOS: "urgent"}, 1, 1), jobGroup("c", "h", Terms{QOS: "urgent"}, 1, 1))
 	if f.starts(t); !slices.Equal(f.q.Preemptions(), []Preemption{{Run: "spot2", For: "a", Cancel: true}, {Run: "spot1", For: "b", Cancel: true}}) {
 		t.Fatalf("preempted: %v", f.q.Preemptions())
 	}
@@ -204,15 +204,15 @@ func TestHerdsBorrowAndGiveBack(t *testing.T) {
 	f.st.SetHerd("a", Resources{MilliCPU: 2000})
 	f.st.SetHerd("b", Resources{MilliCPU: 3000})
 	for i := range 5 {
-		f.submit(jobGroup(fmt.Sprint("a", i), "a", Job{}, 1, 1))
+		f.submit(jobGroup(fmt.Sprint("a", i), "a", Terms{}, 1, 1))
 	}
 	f.starts(t, "a0@n0", "a1@n0", "a2@n0", "a3@n0")
-	f.submit(jobGroup("beyond", "b", Job{}, 1, 3))
+	f.submit(jobGroup("beyond", "b", Terms{}, 1, 3))
 	if f.starts(t); len(f.q.Preemptions()) > 0 {
 		t.Fatalf("%v are ended, although herd a would fall below its quota", f.q.Preemptions())
 	}
 	f.q.Remove("beyond", 0)
-	f.submit(jobGroup("b0", "b", Job{}, 1, 1))
+	f.submit(jobGroup("b0", "b", Terms{}, 1, 1))
 	if f.starts(t); !slices.Equal(f.q.Preemptions(), []Preemption{{Run: "a3", For: "b0", Reclaim: true}}) {
 		t.Fatalf("preempted: %v", f.q.Preemptions())
 	}
@@ -222,13 +222,13 @@ func TestHerdsBorrowAndGiveBack(t *testing.T) {
 
 func TestWideJobsAndNamedNodes(t *testing.T) {
 	f := newFloor(&Policy{}, slices.Repeat([]int64{2}, 1025)...)
-	wide := jobGroup("wide", "h", Job{}, 1024, 2)
+	wide := jobGroup("wide", "h", Terms{}, 1024, 2)
 	wide.Slices[1023].Labels = []string{"node=n0"}
 	for i := range 1023 {
 		wide.Slices[i].Labels = []string{"!node=n1"}
 	}
 	wide.Slices[1023].Labels = append(wide.Slices[1023].Labels, "!node=n1")
-	f.submit(wide, jobGroup("two", "h", Job{}, 2, 1), jobGroup("one", "h", Job{Limit: 1}, 1, 1))
+	f.submit(wide, jobGroup("two", "h", Terms{}, 2, 1), jobGroup("one", "h", Terms{Limit: 1}, 1, 1))
 	started := f.pass()
 	if len(started) != 2 || !strings.HasSuffix(started[0], "+n0") || started[1] != "one@n1" {
 		t.Errorf("started %.200v", started)
@@ -240,13 +240,13 @@ func TestWideJobsAndNamedNodes(t *testing.T) {
 
 func TestForecastCountsElementsWithoutRuns(t *testing.T) {
 	f := newFloor(&Policy{}, 2)
-	f.submit(jobGroup("array", "h", Job{Limit: 10}, 1, 1), jobGroup("after", "h", Job{Limit: 10}, 1, 2))
+	f.submit(jobGroup("array", "h", Terms{Limit: 10}, 1, 1), jobGroup("after", "h", Terms{Limit: 10}, 1, 2))
 	if got, want := Forecast(f.st, f.q, map[string]Followers{"array": {Count: 3, Names: []string{"x"}}}), (map[string]int64{"array": epoch, "x": epoch, "after": epoch + 20}); !maps.Equal(got, want) {
 		t.Errorf("the jobs start at %v, want %v", got, want)
 	}
 }
 
-// Whatever comes and goes, the Queue starts the jobs that a pass over everything starts, the pass can be replayed, and no node
+// Whatever comes and goes, the Queue starts the jobs and pipelines that a pass over everything starts, the pass can be replayed, and no node
 // is overfilled.
 func TestQueueOfJobsMissesNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -266,8 +266,10 @@ func TestQueueOfJobsMissesNothing(t *testing.T) {
 				f.st.SetTime(f.st.now + rapid.Int64Range(1, 9).Draw(t, "seconds"))
 				f.q.Aged()
 			default:
-				j := Job{Limit: rapid.Int64Range(0, 3).Draw(t, "limit") * 5, QOS: rapid.SampledFrom([]string{"", "", "one", "top"}).Draw(t, "qos"), Nice: rapid.Int64Range(0, 1).Draw(t, "nice")}
-				f.submit(jobGroup(fmt.Sprint("j", step), rapid.SampledFrom([]string{"h", "i"}).Draw(t, "herd"), j, rapid.IntRange(1, 2).Draw(t, "width"), rapid.Int64Range(1, 3).Draw(t, "cpus")))
+				j := Terms{Limit: rapid.Int64Range(0, 3).Draw(t, "limit") * 5, QOS: rapid.SampledFrom([]string{"", "", "one", "top"}).Draw(t, "qos"), Nice: rapid.Int64Range(0, 1).Draw(t, "nice")}
+				g := jobGroup(fmt.Sprint("j", step), rapid.SampledFrom([]string{"h", "i"}).Draw(t, "herd"), j, rapid.IntRange(1, 2).Draw(t, "width"), rapid.Int64Range(1, 3).Draw(t, "cpus"))
+				g.Terms.Pipeline = rapid.IntRange(0, 2).Draw(t, "pipeline") == 0
+				f.submit(g)
 			}
 			anew := NewQueue()
 			for _, of := range f.q.runs {
@@ -285,7 +287,7 @@ func TestQueueOfJobsMissesNothing(t *testing.T) {
 			for _, p := range placed {
 				g := asked[slices.IndexFunc(asked, func(g Group) bool { return g.Run == p.Run })]
 				for i, a := range p.Assign {
-					f.st.Use(Placed{Run: g.Run, Herd: g.Herd, Node: a.Node, Slice: g.Slices[i], Job: g.Job, Started: f.st.now})
+					f.st.Use(Placed{Run: g.Run, Herd: g.Herd, Node: a.Node, Slice: g.Slices[i], Terms: g.Terms, Started: f.st.now})
 					if n := f.st.nodes[a.Node]; n.used.Lacking(n.Capacity) != "" {
 						t.Fatalf("%s holds %v", a.Node, n.used)
 					}
@@ -345,7 +347,7 @@ func TestBackfillKeepsItsPromiseOnManyNodes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		f := newFloor(&Policy{}, slices.Repeat([]int64{2}, exhaustiveNodes+2)...)
 		draw := func(run string) Group {
-			return jobGroup(run, "h", Job{Limit: rapid.Int64Range(1, 30).Draw(t, "limit")}, rapid.IntRange(1, 40).Draw(t, "width"), rapid.Int64Range(1, 2).Draw(t, "cpus"))
+			return jobGroup(run, "h", Terms{Limit: rapid.Int64Range(1, 30).Draw(t, "limit")}, rapid.IntRange(1, 40).Draw(t, "width"), rapid.Int64Range(1, 2).Draw(t, "cpus"))
 		}
 		for i := range 30 {
 			f.submit(draw(fmt.Sprintf("j%02d", i)))
@@ -356,7 +358,7 @@ func TestBackfillKeepsItsPromiseOnManyNodes(t *testing.T) {
 			if at, ok := promised[g.Run]; ok && now > at {
 				t.Fatalf("%s starts at %d, and was promised %d", g.Run, now, at)
 			}
-			return now + rapid.Int64Range(1, g.Job.Limit).Draw(t, "runs")
+			return now + rapid.Int64Range(1, g.Terms.Limit).Draw(t, "runs")
 		}
 		for f.q.Len() > 0 {
 			first := slices.Min(slices.Collect(maps.Keys(f.q.runs)))
@@ -371,12 +373,12 @@ func TestBackfillKeepsItsPromiseOnManyNodes(t *testing.T) {
 func TestPassWaitsForTheRestOfAShape(t *testing.T) {
 	f := newFloor(&Policy{}, Window+1)
 	for i := range Window {
-		f.submit(jobGroup(fmt.Sprint("first", i), "h", Job{}, 1, 1))
+		f.submit(jobGroup(fmt.Sprint("first", i), "h", Terms{}, 1, 1))
 	}
-	f.submit(jobGroup("low", "h", Job{Nice: 1}, 1, 1))
+	f.submit(jobGroup("low", "h", Terms{Nice: 1}, 1, 1))
 	if started := f.pass(); len(started) != Window || !f.q.Due() {
 		t.Fatalf("started %v", started)
 	}
-	f.submit(jobGroup("next", "h", Job{}, 1, 1))
+	f.submit(jobGroup("next", "h", Terms{}, 1, 1))
 	f.starts(t, "next@n0")
 }

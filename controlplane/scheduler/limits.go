@@ -16,7 +16,7 @@ type charge struct {
 // ledger holds what is in use.
 type ledger map[payer]charge
 
-// add counts a slice, or with the sign -1 takes it back. first marks one slice of each job.
+// add counts a slice, or with the sign -1 takes it back. first marks one slice of each run.
 func (l ledger) add(p *Placed, first bool, sign int64) {
 	book := func(who payer, r Resources, jobs int64) {
 		c := l[who]
@@ -34,19 +34,19 @@ func (l ledger) add(p *Placed, first bool, sign int64) {
 	if needs.Named != "" {
 		book(payer{}, Resources{Named: needs.Named}, 0)
 	}
-	if p.Job == nil {
+	if p.Terms == nil {
 		return
 	}
-	var jobs int64
-	if needs.MilliCPU = 0; first {
-		jobs, needs.MilliCPU = 1, 1000*p.Job.CPUs
+	jobs := int64(b2i(first))
+	if p.Terms.isJob() {
+		needs.MilliCPU = jobs * 1000 * p.Terms.CPUs
+		if p.Terms.User != "" {
+			book(payer{user: p.Terms.User}, needs, jobs)
+		}
 	}
-	if p.Job.User != "" {
-		book(payer{user: p.Job.User}, needs, jobs)
-	}
-	if p.Job.QOS != "" {
-		book(payer{qos: p.Job.QOS}, needs, jobs)
-		book(payer{qos: p.Job.QOS, user: p.Job.User}, needs, jobs)
+	if p.Terms.QOS != "" {
+		book(payer{qos: p.Terms.QOS}, needs, jobs)
+		book(payer{qos: p.Terms.QOS, user: p.Terms.User}, needs, jobs)
 	}
 }
 
@@ -64,8 +64,11 @@ func (w *work) borrows(g *Group) bool {
 // overLimit returns why a group may not start whatever the nodes have, or nil.
 func (w *work) overLimit(g *Group) *Unplaced {
 	summary, reasons := w.overQuota(g)
-	if reasons == nil && g.Job != nil {
+	if reasons == nil && g.Terms.isJob() {
 		summary, reasons = w.overJobLimit(g)
+	}
+	if reasons == nil && g.Terms != nil && g.Terms.QOS != "" {
+		summary, reasons = w.overQOS(g)
 	}
 	if reasons == nil {
 		return nil
@@ -78,7 +81,7 @@ func (w *work) overQuota(g *Group) (string, []Reason) {
 	if quota == (Resources{}) {
 		return "", nil
 	}
-	if g.Job != nil {
+	if g.Terms.isJob() {
 		quota = quota.Raised(w.st.policy.Borrow[g.Herd])
 	}
 	rs := beyond(OverQuota, g.needs(), w.inUse(payer{herd: g.Herd}).Resources, quota)
@@ -102,7 +105,7 @@ func beyond(dimension string, needs, used, limit Resources) (rs []Reason) {
 }
 
 func (w *work) overJobLimit(g *Group) (string, []Reason) {
-	j, policy, needs := g.Job, w.st.policy, g.needs()
+	j, policy, needs := g.Terms, w.st.policy, g.needs()
 	if policy.Partitions[j.Partition].Closed {
 		return "partition " + j.Partition + " is down", []Reason{{Dimension: Closed, Wanted: j.Partition}}
 	}
@@ -133,19 +136,24 @@ func (w *work) overJobLimit(g *Group) (string, []Reason) {
 			return fmt.Sprintf("the job needs %s, and the limit of user %s leaves %s", rs[0].Wanted, j.User, rs[0].Available), rs
 		}
 	}
-	if j.QOS == "" {
-		return "", nil
+	return "", nil
+}
+
+func (w *work) overQOS(g *Group) (string, []Reason) {
+	t, needs := g.Terms, g.needs()
+	if t.isJob() {
+		needs.MilliCPU = 1000 * t.CPUs
 	}
-	qos, user := policy.QOS[j.QOS], w.inUse(payer{qos: j.QOS, user: j.User})
-	if qos.JobsPerUser > 0 && user.jobs >= qos.JobsPerUser {
-		return fmt.Sprintf("QOS %s lets each user run %d jobs at once, and %s runs %d", j.QOS, qos.JobsPerUser, j.User, user.jobs),
+	qos, user := w.st.policy.QOS[t.QOS], w.inUse(payer{qos: t.QOS, user: t.User})
+	if qos.JobsPerUser > 0 && user.jobs >= qos.JobsPerUser && !w.hasPlace(g) {
+		return fmt.Sprintf("QOS %s lets each user run %d jobs at once, and %s runs %d", t.QOS, qos.JobsPerUser, t.User, user.jobs),
 			[]Reason{{Dimension: OverUserJobs, Wanted: "jobs 1", Available: fmt.Sprint("0 of ", qos.JobsPerUser)}}
 	}
 	if rs := beyond(OverUserUse, needs, user.Resources, qos.PerUser); rs != nil {
-		return fmt.Sprintf("the job needs %s, and QOS %s leaves %s to %s", rs[0].Wanted, j.QOS, rs[0].Available, j.User), rs
+		return fmt.Sprintf("%s needs %s, and QOS %s leaves %s to %s", t.noun(), rs[0].Wanted, t.QOS, rs[0].Available, t.User), rs
 	}
-	if rs := beyond(OverQOSUse, needs, w.inUse(payer{qos: j.QOS}).Resources, qos.Total); rs != nil {
-		return fmt.Sprintf("the job needs %s, and QOS %s leaves %s", rs[0].Wanted, j.QOS, rs[0].Available), rs
+	if rs := beyond(OverQOSUse, needs, w.inUse(payer{qos: t.QOS}).Resources, qos.Total); rs != nil {
+		return fmt.Sprintf("%s needs %s, and QOS %s leaves %s", t.noun(), rs[0].Wanted, t.QOS, rs[0].Available), rs
 	}
 	return "", nil
 }

@@ -31,26 +31,26 @@ func (q *Queue) Pass(st *State) (asked []Group, placed []Placement, unplaced []U
 	for len(firsts) > 0 {
 		h := &firsts[0]
 		l, g := h.first.in, h.first.group
-		if !h.borrows && g.Job != nil && len(st.policy.Borrow) > 0 && w.borrows(&g) {
+		if !h.borrows && g.Terms.isJob() && len(st.policy.Borrow) > 0 && w.borrows(&g) {
 			h.borrows = true
 			heap.Fix(&firsts, 0)
 			continue
 		}
 		var p *Placement
 		u := &Unplaced{}
-		if !l.near || g.Job != nil && len(nodes) > narrow || w.fitsOneOf(&g, nodes) {
+		if !l.near || g.Terms.isJob() && len(nodes) > narrow || w.fitsOneOf(&g, nodes) {
 			p, u = w.decide(&g, l.ask(&g, nodes))
 		} else if limit := w.overLimit(&g); limit != nil {
 			u = limit
 		}
-		if before := l.kept; before.Start > 0 && !before.preempts && !q.aged && len(st.nodes) > exhaustiveNodes {
+		if before := l.kept; g.Terms.isJob() && before.Start > 0 && !before.preempts && !q.aged && len(st.nodes) > exhaustiveNodes {
 			g.Before = &before
 		}
 		switch l.kept = (Plan{}); {
 		case u == nil:
 			asked, placed = append(asked, g), append(placed, *p)
 			q.Remove(g.Run, g.Region)
-			if g.Job != nil && l.groups.Len() < Window {
+			if g.Terms.isJob() && l.groups.Len() < Window {
 				taken[l]++
 			}
 			if next, ok := l.head(st); ok {
@@ -69,7 +69,7 @@ func (q *Queue) Pass(st *State) (asked []Group, placed []Placement, unplaced []U
 				asked = l.plan(w, asked)
 			}
 		default: // the reasons of the last answer stay
-			if l.gaveUp = u.gaveUp; g.Job != nil && w.plans < maxPlans {
+			if l.gaveUp = u.gaveUp; g.Terms.planned() && w.plans < maxPlans {
 				g.Stuck = true
 				asked = l.plan(w, append(asked, g))
 			}
@@ -106,7 +106,7 @@ func (l *line) plan(w *work, asked []Group) []Group {
 // of all other nodes and slices the search has found out that they do not go together, unless
 // it gave up before.
 func (q *Queue) reopen(w *work) []*node {
-	if len(q.ended)+len(q.held)+q.jobs == 0 {
+	if len(q.ended)+len(q.held)+q.planned == 0 {
 		return nil
 	}
 	runs, some := map[string]bool{}, make([]*node, 0, len(q.ended)+len(q.held))
@@ -173,7 +173,7 @@ func (l *line) head(st *State) (head, bool) {
 	if !ok {
 		return head{}, false
 	}
-	p := st.policy.Priority(first.group.Herd, first.group.Job, st.now-first.at/1e9)
+	p := st.policy.Priority(first.group.Herd, first.group.Terms, st.now-first.at/1e9)
 	return head{first: first, tier: p.Tier, priority: p.Sum()}, true
 }
 

@@ -100,11 +100,12 @@ func writeShape(g *Group) string {
 		b = strconv.AppendQuote(b, s.Domain)
 		b = strconv.AppendBool(b, s.SpreadNode)
 	}
-	if j := g.Job; j != nil {
+	if j := g.Terms; j != nil {
 		list([]string{j.User, j.Partition, j.QOS, j.Reservation})
 		for _, n := range [...]int64{j.CPUs, j.Limit, j.Nice} {
 			b = append(strconv.AppendInt(b, n, 10), ' ')
 		}
+		b = strconv.AppendBool(strconv.AppendBool(b, j.Pipeline), j.NoPreempt)
 	}
 	return string(b)
 }
@@ -114,7 +115,7 @@ func (w *work) place(g *Group, o ask) ([]*node, *Unplaced) {
 	if u := w.overLimit(g); u != nil {
 		return nil, u
 	}
-	if g.Job != nil {
+	if g.Terms.isJob() {
 		return w.placeJob(g, o)
 	}
 	s, bad := newSearch(w, g)
@@ -130,13 +131,7 @@ func (w *work) place(g *Group, o ask) ([]*node, *Unplaced) {
 	} else if !found {
 		return nil, s.explain()
 	}
-	nodes := make([]*node, len(g.Slices))
-	for _, u := range s.units {
-		for _, i := range u.slices {
-			nodes[i] = u.on
-		}
-	}
-	return nodes, nil
+	return s.found(), nil
 }
 
 // unit is a set of slices of the group that must share a node.

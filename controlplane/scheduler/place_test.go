@@ -382,8 +382,8 @@ func TestTogetherAsOneByOne(t *testing.T) {
 }
 
 func TestUnlinkedNodeTakesAGroupWhole(t *testing.T) {
-	pair := func(milli int64, job *Job) Group {
-		return Group{Run: "r", Herd: "h", Job: job, Slices: []Slice{{Name: "s", Needs: Resources{MilliCPU: milli}}, {Name: "t", Needs: Resources{MilliCPU: milli}}}}
+	pair := func(milli int64, job *Terms) Group {
+		return Group{Run: "r", Herd: "h", Terms: job, Slices: []Slice{{Name: "s", Needs: Resources{MilliCPU: milli}}, {Name: "t", Needs: Resources{MilliCPU: milli}}}}
 	}
 	for _, c := range []struct {
 		name   string
@@ -394,8 +394,8 @@ func TestUnlinkedNodeTakesAGroupWhole(t *testing.T) {
 		{"slices share a node", 0, pair(100, nil), "a a"},
 		{"slices that fit no node together wait", 0, pair(600, nil), ""},
 		{"they take linked nodes", 2, pair(600, nil), "n0 n1"},
-		{"a job on two nodes waits", 1, pair(100, &Job{CPUs: 2}), ""},
-		{"it takes linked nodes", 2, pair(100, &Job{CPUs: 2}), "n0 n1"},
+		{"a job on two nodes waits", 1, pair(100, &Terms{CPUs: 2}), ""},
+		{"it takes linked nodes", 2, pair(100, &Terms{CPUs: 2}), "n0 n1"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			st := NewState()

@@ -3,12 +3,14 @@ package scheduler
 import (
 	"cmp"
 	"slices"
+
+	v1 "github.com/runink/runink/api/runink/v1"
 )
 
 // Million is 1 in the fixed-point factors of this package.
 const Million = 1_000_000
 
-// Policy is what operators decided about the order and the limits of jobs. The zero value places in the order of
+// Policy is what operators decided about the order and the limits of runs. The zero value places in the order of
 // submission, with backfill. A Policy is not changed after SetPolicy.
 type Policy struct {
 	Weights    Weights
@@ -18,7 +20,7 @@ type Policy struct {
 	Borrow     map[string]Resources  `json:",omitempty"` // by herd: what its jobs may use beyond its quota
 	Users      map[string]UserLimits `json:",omitempty"`
 	Licences   Named                 `json:",omitempty"`
-	// FairShare has the factors of users, by herd and user. The user "" stands for a herd's pipelines. Others have Million.
+	// FairShare has the factors of users, by herd and user. The user "" stands for the herd's other users. Other herds have Million.
 	FairShare    map[string]map[string]int64 `json:",omitempty"`
 	Reservations []Reservation               `json:",omitempty"`
 }
@@ -69,25 +71,35 @@ type Priority struct {
 // Sum returns the priority within the tier.
 func (p Priority) Sum() int64 { return p.Age + p.FairShare + p.Size + p.Partition + p.QOS - p.Nice }
 
-// Priority returns the priority of a job that has waited so many seconds. job is nil for a pipeline.
-func (p *Policy) Priority(herd string, job *Job, waited int64) Priority {
-	job = cmp.Or(job, &Job{})
-	weigh := func(weight int64, factor uint64) int64 { return weight * int64(min(factor, Million)) / Million }
-	fair, ok := p.FairShare[herd][job.User]
-	if !ok {
-		fair = Million
+// API converts to the API's message.
+func (p Priority) API() *v1.JobPriority {
+	return &v1.JobPriority{
+		Tier: p.Tier, Priority: max(1, p.Sum()), Age: p.Age, FairShare: p.FairShare, Size: p.Size, Partition: p.Partition, Qos: p.QOS, Nice: p.Nice,
 	}
-	w, partition, qos := p.Weights, p.Partitions[job.Partition], p.QOS[job.QOS]
+}
+
+// Priority returns the priority of a run that has waited so many seconds.
+func (p *Policy) Priority(herd string, t *Terms, waited int64) Priority {
+	t = cmp.Or(t, &Terms{})
+	weigh := func(weight int64, factor uint64) int64 { return weight * int64(min(factor, Million)) / Million }
+	fair, ok := p.FairShare[herd][t.User]
+	if !ok {
+		fair = cmp.Or(p.FairShare[herd][""], Million)
+	}
+	w, partition, qos := p.Weights, p.Partitions[t.Partition], p.QOS[t.QOS]
 	return Priority{
-		Tier: partition.Tier + qos.Tier, Nice: job.Nice,
-		Age: weigh(w.Age, share(waited, w.MaxAge)), FairShare: weigh(w.FairShare, uint64(fair)), Size: weigh(w.Size, share(job.CPUs, p.CPUs)),
+		Tier: partition.Tier + qos.Tier, Nice: t.Nice,
+		Age: weigh(w.Age, share(waited, w.MaxAge)), FairShare: weigh(w.FairShare, uint64(fair)), Size: weigh(w.Size, share(t.CPUs, p.CPUs)),
 		Partition: weigh(w.Partition, uint64(partition.Factor)), QOS: weigh(w.QOS, uint64(qos.Factor)),
 	}
 }
 
-// class returns the tier of a job and how it is preempted. Its QOS overrides its partition.
-func (p *Policy) class(j *Job) Class {
-	partition, qos := p.Partitions[j.Partition], p.QOS[j.QOS]
+// class returns the tier of a run and how it is preempted. Its QOS overrides its partition.
+func (p *Policy) class(t *Terms) Class {
+	partition, qos := p.Partitions[t.Partition], p.QOS[t.QOS]
+	if t.NoPreempt {
+		return Class{Tier: partition.Tier + qos.Tier}
+	}
 	return Class{Tier: partition.Tier + qos.Tier, Preempt: cmp.Or(qos.Preempt, partition.Preempt), Grace: cmp.Or(qos.Grace, partition.Grace)}
 }
 
@@ -111,13 +123,13 @@ func (p *Policy) NextChange(now int64) int64 {
 	return next
 }
 
-// reservedAgainst returns the reservation that keeps a job which starts at a time off the node, or nil. A pipeline has no
-// time limit and can move, so only a reservation that has begun keeps it off.
-func (n *node) reservedAgainst(job *Job, start int64) *Reservation {
+// reservedAgainst returns the reservation that keeps a group which starts at a time off the node, or nil. A pipeline
+// can move, so only a reservation that has begun keeps it off.
+func (n *node) reservedAgainst(t *Terms, start int64) *Reservation {
 	for _, r := range n.reservations {
 		switch {
 		case r.End <= start:
-		case job == nil && r.Start <= start, job != nil && job.Reservation != r.Name && job.ends(start) > r.Start:
+		case !t.isJob() && r.Start <= start, t.isJob() && t.Reservation != r.Name && t.ends(start) > r.Start:
 			return r
 		}
 	}
@@ -125,6 +137,6 @@ func (n *node) reservedAgainst(job *Job, start int64) *Reservation {
 }
 
 // inReservation reports whether the node is in the reservation that a job names, if it names one.
-func (n *node) inReservation(job *Job) bool {
+func (n *node) inReservation(job *Terms) bool {
 	return job == nil || job.Reservation == "" || slices.ContainsFunc(n.reservations, func(r *Reservation) bool { return r.Name == job.Reservation })
 }

@@ -26,17 +26,17 @@ import (
 // Released, anything else with Freed. It is for one goroutine at a time, and as pure as Place:
 // no clock, no I/O, no randomness.
 type Queue struct {
-	count  int
-	runs   map[string][]*waiting // by run, regions ascending
-	shapes map[string]*line
-	open   map[*line]struct{} // lines whose first group may find a place
-	ended  []released         // released since the last Pass
-	held   []*node            // kept for waiting jobs by the last Pass
-	stale  bool               // the holds of the last Pass may be out of date
-	aged   bool               // since the last Pass
-	jobs   int                // lines of jobs
-	ending []Preemption       // decided by the last Pass
-	news   bool               // what is said of a group changed, see News
+	count   int
+	runs    map[string][]*waiting // by run, regions ascending
+	shapes  map[string]*line
+	open    map[*line]struct{} // lines whose first group may find a place
+	ended   []released         // released since the last Pass
+	held    []*node            // kept for waiting jobs by the last Pass
+	stale   bool               // the holds of the last Pass may be out of date
+	aged    bool               // since the last Pass
+	planned int                // lines of planned runs
+	ending  []Preemption       // decided by the last Pass
+	news    bool               // what is said of a group changed, see News
 }
 
 type released struct {
@@ -75,7 +75,7 @@ func NewQueue() *Queue {
 
 // Add has a group wait since at, in nanoseconds. Equal priorities are in the order of at, then of run and region. free
 // says that nothing the slices of other regions of its run do matters to this one: the run
-// has no other region, or no slice of it has ColocateWith, Domain or SpreadNode. A group that
+// has no other region, or it has no QOS and no slice with ColocateWith, Domain or SpreadNode. A group that
 // waits already is replaced.
 func (q *Queue) Add(at int64, g Group, free bool) {
 	q.Remove(g.Run, g.Region)
@@ -88,9 +88,9 @@ func (q *Queue) Add(at int64, g Group, free bool) {
 		l = &line{shape: shape, bound: !free, groups: sorted.NewSet(lessWaiting)}
 		q.shapes[shape] = l
 		q.open[l] = struct{}{}
-		q.jobs += b2i(g.Job != nil)
+		q.planned += b2i(g.Terms.planned())
 	} else if first, ok := l.groups.Min(); ok && sameNames(first.group.Slices, g.Slices) {
-		g.Slices, g.Job = first.group.Slices, first.group.Job // one copy for all
+		g.Slices, g.Terms = first.group.Slices, first.group.Terms // one copy for all
 	}
 	w := &waiting{at: at, group: g, in: l}
 	l.groups.Set(w)
@@ -127,7 +127,7 @@ func (q *Queue) Remove(run string, region int) {
 	if w.in.groups.Len() == 0 {
 		delete(q.shapes, w.in.shape)
 		delete(q.open, w.in)
-		q.jobs -= b2i(w.group.Job != nil)
+		q.planned -= b2i(w.group.Terms.planned())
 	}
 }
 
@@ -145,16 +145,16 @@ func (q *Queue) Freed() {
 
 // Aged says that time has passed or the priorities have changed. The next Pass looks for the best nodes for each waiting
 // job again.
-func (q *Queue) Aged() { q.stale, q.aged = q.stale || q.jobs > 0, true }
+func (q *Queue) Aged() { q.stale, q.aged = q.stale || q.planned > 0, true }
 
-// Preemptions returns the jobs that the last Pass chose to end. The owner sets their Leaves before the next Pass.
+// Preemptions returns the groups that the last Pass chose to end. The owner sets their Leaves before the next Pass.
 func (q *Queue) Preemptions() []Preemption { return q.ending }
 
 // Released says that a slice was released. The next Pass looks only at what that may help;
 // the reasons of the rest stay as they were.
 func (q *Queue) Released(p Placed) {
 	if len(q.shapes) > len(q.open) {
-		q.ended = append(q.ended, released{p.Run, p.Node, p.Job != nil})
+		q.ended = append(q.ended, released{p.Run, p.Node, p.Terms.isJob()})
 	}
 }
 
@@ -225,7 +225,7 @@ func shapeOf(g *Group) string {
 	if len(g.Slices) == 1 && g.Slices[0].Name != "" {
 		one := g.Slices[0]
 		one.Name = ""
-		return writeShape(&Group{Herd: g.Herd, Slices: []Slice{one}, Job: g.Job})
+		return writeShape(&Group{Herd: g.Herd, Slices: []Slice{one}, Terms: g.Terms})
 	}
 	return writeShape(g)
 }

@@ -19,9 +19,10 @@ type search struct {
 	tenants map[*node]*tenants
 	domains map[string]domainValue
 
-	only   []*node // nodes to look at; nil: all
-	width  int     // candidates looked at per unit
-	steps  int     // tries, and nodes looked at, in this pass
+	only   []*node  // nodes to look at; nil: all
+	ahead  *outlook // the room to search in; nil: that of the present
+	width  int      // candidates looked at per unit
+	steps  int      // tries, and nodes looked at, in this pass
 	looked int
 	gaveUp bool
 	failed int // deepest unit that fit nowhere, and what held then
@@ -117,6 +118,17 @@ func (s *search) run() bool {
 		return s.descend(0)
 	}
 	return false
+}
+
+// found returns the node of each slice after run has succeeded.
+func (s *search) found() []*node {
+	nodes := make([]*node, len(s.g.Slices))
+	for _, u := range s.units {
+		for _, i := range u.slices {
+			nodes[i] = u.on
+		}
+	}
+	return nodes
 }
 
 func (s *search) descend(i int) bool {
@@ -261,7 +273,11 @@ func (s *search) obstacle(u *unit, n *node, words bool) (Reason, bool) {
 	if here := s.tenants[n]; here != nil {
 		t = *here
 	}
-	if r, bars := s.w.noRoom(n, nil, u.needs, t.used, words); bars {
+	if s.ahead != nil {
+		if d := u.needs.Lacking(s.ahead.room(n).Minus(t.used)); d != "" {
+			return Reason{Dimension: d}, true
+		}
+	} else if r, bars := s.w.noRoom(n, s.g.Terms, u.needs, t.used, words); bars {
 		return r, true
 	}
 	// The first unit decides for all: they join it on an unlinked node, or else all have linked nodes.

@@ -27,7 +27,7 @@ func (s *Simulation) endAt(at int64, run string) {
 // NewSimulation begins at the State's time. The jobs that are placed end at their time limits.
 func NewSimulation(st *State, q *Queue) *Simulation {
 	s := &Simulation{st: st, q: q, ending: sorted.NewMap[int64, []string]()}
-	st.jobs.Scan(func(e ends) bool {
+	st.planned.Scan(func(e ends) bool {
 		s.endAt(max(e.at, st.now+1), e.Run)
 		return true
 	})
@@ -69,7 +69,7 @@ func (s *Simulation) pass() {
 			continue
 		}
 		for k, a := range placed[0].Assign {
-			s.st.Use(Placed{Run: g.Run, Herd: g.Herd, Node: a.Node, Slice: g.Slices[k], Job: g.Job, Started: s.st.now})
+			s.st.Use(Placed{Run: g.Run, Herd: g.Herd, Node: a.Node, Slice: g.Slices[k], Terms: g.Terms, Region: g.Region, Started: s.st.now})
 		}
 		placed = placed[1:]
 		s.endAt(max(s.st.now, s.Started(g, s.st.now)), g.Run)
@@ -127,7 +127,7 @@ func Forecast(st *State, q *Queue, more map[string]Followers) map[string]int64 {
 			origins[next.Run] = o
 			q.Add(o.at, next, true)
 		}
-		return g.Job.ends(now)
+		return g.Terms.ends(now)
 	}
 	for q.Len() > 0 && budget > 0 && s.Step(Never) {
 		budget -= len(q.shapes)

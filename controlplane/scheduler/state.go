@@ -17,7 +17,7 @@ type State struct {
 	quotas  map[string]Resources // by herd
 	charged ledger
 	runs    map[string][]*slot
-	jobs    sorted.Set[ends] // the slices of jobs, by their ends
+	planned sorted.Set[ends] // the slices of planned runs, by their ends
 	policy  *Policy
 	now     int64
 
@@ -33,7 +33,7 @@ type State struct {
 type node struct {
 	Node
 	used         Resources
-	jobs         []*slot
+	planned      []*slot
 	reservations []*Reservation
 
 	position, room int    // in State.index
@@ -62,7 +62,7 @@ func lessOrder(a, b orderKey) bool {
 	return a.node.Name < b.node.Name
 }
 
-// ends is a slice of a job in the order of the ends. Thousands may end in the same second, so a hash of the run's name
+// ends is a slice of a planned run in the order of the ends. Thousands may end in the same second, so a hash of the run's name
 // orders them without a look at the slices.
 type ends struct {
 	at  int64
@@ -92,8 +92,8 @@ func compareEnds(a, b ends) int {
 func NewState() *State {
 	return &State{
 		nodes: map[string]*node{}, quotas: map[string]Resources{}, runs: map[string][]*slot{}, charged: ledger{}, policy: &Policy{},
-		order: sorted.NewSet(lessOrder),
-		jobs:  sorted.NewSet(func(a, b ends) bool { return compareEnds(a, b) < 0 }),
+		order:   sorted.NewSet(lessOrder),
+		planned: sorted.NewSet(func(a, b ends) bool { return compareEnds(a, b) < 0 }),
 	}
 }
 
@@ -140,8 +140,8 @@ func (s *State) SetNode(known Node) {
 }
 
 func (n *node) add(p *slot) {
-	if p.node, n.used = n, n.used.Plus(p.Slice.Needs); p.Job != nil {
-		n.jobs = append(n.jobs, p)
+	if p.node, n.used = n, n.used.Plus(p.Slice.Needs); p.Terms.planned() {
+		n.planned = append(n.planned, p)
 	}
 }
 
@@ -180,8 +180,8 @@ func (s *State) Use(placed Placed) {
 	p := &slot{Placed: placed}
 	s.runs[p.Run] = append(run, p)
 	s.charged.add(&p.Placed, len(run) == 0, 1)
-	if p.Job != nil {
-		s.jobs.Set(endsOf(p))
+	if p.Terms.planned() {
+		s.planned.Set(endsOf(p))
 	}
 	if n := s.nodes[p.Node]; n != nil {
 		n.add(p)
@@ -203,11 +203,11 @@ func (s *State) Release(run, slice string) {
 		s.runs[run] = slices.Delete(all, i, i+1)
 	}
 	s.charged.add(&p.Placed, len(all) == 1, -1)
-	if p.Job != nil {
-		s.jobs.Delete(endsOf(p))
+	if p.Terms.planned() {
+		s.planned.Delete(endsOf(p))
 	}
 	if n := p.node; n != nil {
-		n.used, n.jobs = n.used.Minus(p.Slice.Needs), slices.DeleteFunc(n.jobs, func(o *slot) bool { return o == p })
+		n.used, n.planned = n.used.Minus(p.Slice.Needs), slices.DeleteFunc(n.planned, func(o *slot) bool { return o == p })
 		s.touch(n)
 	}
 }

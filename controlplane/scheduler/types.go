@@ -30,34 +30,14 @@ type Slice struct {
 	SpreadNode   bool     // shares no node with another slice of the run
 }
 
-// Job is what Policy needs to know of a batch job. Each slice of a job gets a node of its own, and the slices must be in
-// descending order of size.
-type Job struct {
-	User        string `json:"user"`
-	Partition   string `json:"partition,omitempty"`
-	QOS         string `json:"qos,omitempty"`
-	Reservation string `json:"reservation,omitempty"`
-	CPUs        int64  `json:"cpus"`            // as its partition counts them
-	Limit       int64  `json:"limit,omitempty"` // seconds; 0: none
-	Nice        int64  `json:"nice,omitempty"`
-}
-
-// ends returns when a job that starts at a time has ended at the latest. j may be nil.
-func (j *Job) ends(start int64) int64 {
-	if j == nil || j.Limit == 0 || start == Never {
-		return Never
-	}
-	return start + j.Limit
-}
-
 // Group is a region of a run: placed whole or not at all.
 type Group struct {
 	Run    string
 	Region int
 	Herd   string
 	Slices []Slice
-	Job    *Job `json:",omitempty"` // nil for a pipeline
-	// Stuck marks a job that is known not to fit. Place only keeps nodes for it, and gives no answer about it.
+	Terms  *Terms `json:"Job,omitempty"` // under the name that recorded decisions have
+	// Stuck marks a group that is known not to fit. Place only keeps nodes for it, and gives no answer about it.
 	Stuck bool `json:",omitempty"`
 	// Before is the plan that an earlier pass made for a job. It is followed while it gives no later start.
 	Before *Plan `json:",omitempty"`
@@ -77,18 +57,19 @@ type Placed struct {
 	Node  string
 	Slice Slice
 
-	// The remaining fields are set only for jobs.
-	Job     *Job  `json:",omitempty"`
-	Started int64 `json:",omitempty"`
-	Leaves  int64 `json:",omitempty"` // it is being ended at this time, before its limit
+	// The remaining fields are set only for runs with terms.
+	Terms   *Terms `json:"Job,omitempty"`
+	Region  int    `json:",omitempty"`
+	Started int64  `json:",omitempty"`
+	Leaves  int64  `json:",omitempty"` // it is being ended at this time, before its limit
 }
 
 // ends returns when the slice is expected to be gone.
 func (p *Placed) ends() int64 {
 	if p.Leaves > 0 {
-		return min(p.Leaves, p.Job.ends(p.Started))
+		return min(p.Leaves, p.Terms.ends(p.Started))
 	}
-	return p.Job.ends(p.Started)
+	return p.Terms.ends(p.Started)
 }
 
 // Assignment says where one slice goes.
@@ -145,9 +126,10 @@ type Unplaced struct {
 	limited bool // a limit keeps the group back, whatever the nodes have
 }
 
-// Preemption is a running job that has to make room for a waiting one.
+// Preemption is a running group that has to make room for a waiting one.
 type Preemption struct {
 	Run     string
+	Region  int
 	For     string // the run that waits
 	Grace   int64  // seconds until it is ended
 	Cancel  bool   // it does not start again

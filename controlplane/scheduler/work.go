@@ -14,7 +14,7 @@ type work struct {
 	index   *index               // has the nodes as this call leaves them, until close
 	order   sorted.Set[orderKey] // a copy of the State's, made when a pipeline needs it
 	touched []*node              // that this call has placed on
-	ending  []ends               // the slices of jobs that it has placed
+	ending  []ends               // the slices of planned runs that it has placed
 	charged ledger               // added by this call
 	runs    map[string][]*Placed // placed by this call
 
@@ -34,7 +34,7 @@ type draft struct {
 	of      *work
 	used    Resources
 	hold    *hold
-	jobs    []*slot // added
+	planned []*slot // added
 	touched bool
 	load    uint64 // its key in work.order, if it is touched
 }
@@ -60,13 +60,19 @@ func (w *work) on(n *node) *draft {
 
 func (w *work) free(n *node) Resources { return n.Capacity.Minus(w.on(n).used) }
 
+// hasPlace reports whether another region of a group's run is on nodes.
+func (w *work) hasPlace(g *Group) bool {
+	return !g.Terms.isJob() && len(w.st.runs[g.Run])+len(w.runs[g.Run]) > 0
+}
+
 // accept counts a group on its nodes, which are in the order of its slices.
 func (w *work) accept(g *Group, nodes []*node) *Placement {
 	clear(w.refused)
 	p, all := &Placement{Run: g.Run, Region: g.Region, Assign: make([]Assignment, len(nodes))}, make([]slot, len(nodes))
+	begins := !w.hasPlace(g)
 	for i, n := range nodes {
 		placed, d := &all[i], w.on(n)
-		*placed = slot{Placed{Run: g.Run, Herd: g.Herd, Node: n.Name, Slice: g.Slices[i], Job: g.Job, Started: w.st.now}, n}
+		*placed = slot{Placed{Run: g.Run, Herd: g.Herd, Node: n.Name, Slice: g.Slices[i], Terms: g.Terms, Region: g.Region, Started: w.st.now}, n}
 		p.Assign[i], d.used = Assignment{placed.Slice.Name, n.Name}, d.used.Plus(placed.Slice.Needs)
 		if !d.touched {
 			d.touched, d.load, w.touched = true, n.load, append(w.touched, n)
@@ -74,12 +80,13 @@ func (w *work) accept(g *Group, nodes []*node) *Placement {
 		if w.index.setUsed(n, d.used); w.order != nil {
 			w.reorder(n)
 		}
-		if d.hold.crossedBy(g.Job.ends(w.st.now)) {
+		if d.hold.crossedBy(g.Terms.ends(w.st.now)) {
 			d.hold.spare = d.hold.spare.Minus(placed.Slice.Needs)
 		}
-		if w.charged.add(&placed.Placed, i == 0, 1); g.Job != nil {
-			d.jobs, w.ending = append(d.jobs, placed), append(w.ending, endsOf(placed))
-		} else {
+		if w.charged.add(&placed.Placed, begins && i == 0, 1); g.Terms.planned() {
+			d.planned, w.ending = append(d.planned, placed), append(w.ending, endsOf(placed))
+		}
+		if !g.Terms.isJob() {
 			w.runs[g.Run] = append(w.runs[g.Run], &placed.Placed)
 		}
 	}
@@ -105,11 +112,11 @@ func (w *work) reorder(n *node) {
 	w.order.Set(orderKey{d.load, n})
 }
 
-// eachEnd calls visit with the slices of jobs in the order of their ends, until it returns false.
+// eachEnd calls visit with the slices of planned runs in the order of their ends, until it returns false.
 func (w *work) eachEnd(visit func(ends) bool) {
 	slices.SortFunc(w.ending, compareEnds)
 	added, more := w.ending, true
-	w.st.jobs.Scan(func(e ends) bool {
+	w.st.planned.Scan(func(e ends) bool {
 		for ; more && len(added) > 0 && compareEnds(added[0], e) < 0; added = added[1:] {
 			more = visit(added[0])
 		}
@@ -137,11 +144,11 @@ func unsuited(n *node, labels []string) (Reason, bool) {
 
 // noRoom returns why a node cannot give needs at present, beside what the same group has taken there; false if it can.
 // Without words only Dimension is set: a search asks of every node, and to say how much is lacking costs more than to see it.
-func (w *work) noRoom(n *node, job *Job, needs, taken Resources, words bool) (r Reason, bars bool) {
-	if !n.inReservation(job) {
-		return Reason{Dimension: "reservation", Wanted: job.Reservation}, true
+func (w *work) noRoom(n *node, t *Terms, needs, taken Resources, words bool) (r Reason, bars bool) {
+	if !n.inReservation(t) {
+		return Reason{Dimension: "reservation", Wanted: t.Reservation}, true
 	}
-	if res := n.reservedAgainst(job, w.st.now); res != nil {
+	if res := n.reservedAgainst(t, w.st.now); res != nil {
 		if r.Dimension = "reservation"; res.Maintenance {
 			r.Dimension = "maintenance"
 		}
@@ -157,7 +164,7 @@ func (w *work) noRoom(n *node, job *Job, needs, taken Resources, words bool) (r 
 		}
 		return r, true
 	}
-	if h := w.on(n).hold; h.crossedBy(job.ends(w.st.now)) && needs.Lacking(h.spare.Minus(taken)) != "" {
+	if h := w.on(n).hold; h.crossedBy(t.ends(w.st.now)) && needs.Lacking(h.spare.Minus(taken)) != "" {
 		if r.Dimension = "priority"; words {
 			r.Wanted, r.Available = "an end by "+stamp(h.start), "kept for run "+h.run
 		}

@@ -33,12 +33,12 @@ func replay(jobs []Job, cpus int64, s Settings) []int64 {
 	sim.Started = func(g *scheduler.Group, now int64) int64 {
 		i := position[g.Run]
 		delete(position, g.Run)
-		used.add(g.Herd, g.Job.User, now, g.Job.CPUs)
+		used.add(g.Herd, g.Terms.User, now, g.Terms.CPUs)
 		starts[i] = now
 		return now + jobs[i].Runtime
 	}
 	sim.Ended = func(p *scheduler.Placed, now int64) {
-		used.add(p.Herd, p.Job.User, now, -p.Job.CPUs)
+		used.add(p.Herd, p.Terms.User, now, -p.Terms.CPUs)
 		rank(now)
 	}
 	for i, j := range jobs {
@@ -47,11 +47,11 @@ func replay(jobs []Job, cpus int64, s Settings) []int64 {
 		}
 		g := scheduler.Group{
 			Run: fmt.Sprintf("%09d", i), Herd: strconv.FormatInt(j.Group, 10),
-			Job:    &scheduler.Job{User: strconv.FormatInt(j.User, 10), CPUs: j.CPUs, Limit: j.Limit},
+			Terms:  &scheduler.Terms{User: strconv.FormatInt(j.User, 10), CPUs: j.CPUs, Limit: j.Limit},
 			Slices: []scheduler.Slice{{Name: "job", Needs: scheduler.Resources{MilliCPU: 1000 * j.CPUs}}},
 		}
 		position[g.Run] = i
-		used.add(g.Herd, g.Job.User, j.Submit, 0) // a user who only waits is ranked too, ahead of those with past use
+		used.add(g.Herd, g.Terms.User, j.Submit, 0) // a user who only waits is ranked too, ahead of those with past use
 		rank(j.Submit)
 		q.Add(j.Submit*1e9, g, true)
 		q.Aged()

@@ -250,7 +250,7 @@ func drainJobs(nodes, pending int) (float64, error) {
 		if i%1000 == 0 {
 			width, cpus = 4, 64
 		}
-		g := scheduler.Group{Run: fmt.Sprintf("r%07d", i), Herd: "bench", Job: &scheduler.Job{User: fmt.Sprint("u", kind), CPUs: int64(width) * cpus, Limit: 600 * int64(1+kind%3)}}
+		g := scheduler.Group{Run: fmt.Sprintf("r%07d", i), Herd: "bench", Terms: &scheduler.Terms{User: fmt.Sprint("u", kind), CPUs: int64(width) * cpus, Limit: 600 * int64(1+kind%3)}}
 		for n := range width {
 			g.Slices = append(g.Slices, scheduler.Slice{Name: fmt.Sprint("s", n), Needs: scheduler.Resources{MilliCPU: 1000 * cpus, Memory: cpus << 30}})
 		}
@@ -260,7 +260,7 @@ func drainJobs(nodes, pending int) (float64, error) {
 	s := scheduler.NewSimulation(st, q)
 	s.Started = func(g *scheduler.Group, now int64) int64 {
 		placed += len(g.Slices)
-		return now + g.Job.Limit - int64(placed)*104729%(g.Job.Limit/2)
+		return now + g.Terms.Limit - int64(placed)*104729%(g.Terms.Limit/2)
 	}
 	runtime.GC() // what filling the queue left behind
 	begin := time.Now()

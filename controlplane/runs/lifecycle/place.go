@@ -160,7 +160,7 @@ func (h Hooks) withinLimits(tx *barn.Tx, spec *model.Spec, needs scheduler.Resou
 	if err != nil || !ok {
 		return "the herd is gone", err
 	}
-	if spec.Job != nil && h.Directory.Allowance != nil && (quota != scheduler.Resources{} || needs.Named != "") {
+	if spec.Terms != nil && h.Directory.Allowance != nil && (quota != scheduler.Resources{} || needs.Named != "") {
 		borrow, licences, err := h.Directory.Allowance(tx, spec.Herd)
 		used, usedErr := model.LicencesInUse(tx)
 		if err := errors.Join(err, usedErr); err != nil {

@@ -120,7 +120,7 @@ func AmendProgram(tx *barn.Tx, run string, s *model.Spec) error {
 	for _, sl := range s.Slices[min(len(s.Slices), len(old.Slices)):] {
 		err = errors.Join(err, model.Put(tx, model.SliceKey(run, sl.Name), model.SliceState{Epoch: first.Epoch, Phase: model.SlicePending}))
 	}
-	old.Slices, old.Job = s.Slices, s.Job
+	old.Slices, old.Terms = s.Slices, s.Terms
 	return errors.Join(err, model.Put(tx, model.SpecPrefix+run, old))
 }
 
@@ -130,7 +130,7 @@ func LimitProgram(tx *barn.Tx, run string, seconds int64) error {
 	if err != nil {
 		return err
 	}
-	spec.Job.Limit = seconds
+	spec.Terms.Limit = seconds
 	for i := range spec.Slices {
 		spec.Slices[i].TimeSec = seconds
 	}

@@ -34,9 +34,9 @@ type Spec struct {
 	SealKey []byte `json:"seal_key,omitempty"`
 	Trace   *Trace `json:"trace,omitempty"` // nil: the run is not traced
 	// These are set for the run of a batch job, which has no bundle. Its age counts from Eligible.
-	Program  *Program       `json:"program,omitempty"`
-	Job      *scheduler.Job `json:"job,omitempty"`
-	Eligible time.Time      `json:"eligible,omitzero"`
+	Program  *Program         `json:"program,omitempty"`
+	Terms    *scheduler.Terms `json:"job,omitempty"`
+	Eligible time.Time        `json:"eligible,omitzero"`
 
 	Seals bool `json:"-"` // the plan has a dead-letter file; known only during admission
 }

@@ -343,7 +343,7 @@ func (p *placer) applyPlaced(v barn.View, e barn.Event) error {
 		p.placed[node] = map[string]model.Placed{}
 	}
 	p.placed[node][run+"/"+slice] = pl
-	use := scheduler.Placed{Run: run, Herd: pl.Herd, Node: node, Slice: toPlace(spec.Slice(slice)), Job: spec.Job, Started: pl.Started, Leaves: pl.Leaves}
+	use := scheduler.Placed{Run: run, Herd: pl.Herd, Node: node, Slice: toPlace(spec.Slice(slice)), Terms: spec.Terms, Started: pl.Started, Leaves: pl.Leaves}
 	if use.Slice.Needs = pl.Needs; pl.Leaves > 0 && !pl.Stop {
 		p.warned[run] = warning{pl.Epoch, pl.Leaves}
 	}
@@ -360,7 +360,7 @@ func toPlace(s *model.SliceSpec) scheduler.Slice {
 
 // groupOf is a region as the scheduler sees it.
 func groupOf(spec *model.Spec, region int) scheduler.Group {
-	g := scheduler.Group{Run: spec.ID, Region: region, Herd: spec.Herd, Job: spec.Job}
+	g := scheduler.Group{Run: spec.ID, Region: region, Herd: spec.Herd, Terms: spec.Terms}
 	for i := range spec.Slices {
 		if spec.Slices[i].Region == region {
 			g.Slices = append(g.Slices, toPlace(&spec.Slices[i]))

@@ -101,9 +101,9 @@ func classes[T interface{ GetClass() *v1.JobClass }](all []T) func(T) scheduler.
 }
 
 // forScheduler returns what the policy needs to know of the job.
-func (r *record) forScheduler() *scheduler.Job {
+func (r *record) forScheduler() *scheduler.Terms {
 	s := r.Spec
-	return &scheduler.Job{
+	return &scheduler.Terms{
 		User: r.User, Partition: s.Partition, QOS: s.Qos, Reservation: s.Reservation, CPUs: int64(r.CPUs), Limit: s.TimeLimitSeconds, Nice: int64(s.Nice),
 	}
 }

@@ -134,7 +134,7 @@ func (r *record) startTask(tx *barn.Tx, now time.Time) (err error) {
 func (r *record) runSpec(task uint64, now time.Time) *model.Spec {
 	run := &model.Spec{
 		Name: r.Spec.Name, Herd: r.Spec.Herd, Owner: principalOf(r.User), Submitted: now, Eligible: r.Eligible,
-		Program: &model.Program{Job: r.ID, Task: task, NoRestart: r.Spec.NoRequeue}, Job: r.forScheduler(),
+		Program: &model.Program{Job: r.ID, Task: task, NoRestart: r.Spec.NoRequeue}, Terms: r.forScheduler(),
 	}
 	r.eachShare(func(position int, s *share) {
 		slice := model.SliceSpec{Name: sliceName(position), Needs: s.Needs, Labels: r.Labels, TimeSec: r.Spec.TimeLimitSeconds}

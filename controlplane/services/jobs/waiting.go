@@ -88,7 +88,7 @@ func (q *queueView) priority(row *v1.Job) scheduler.Priority {
 	if row.Eligible != nil {
 		waited = q.now - row.Eligible.Seconds
 	}
-	return q.policy.Priority(s.Herd, &scheduler.Job{User: row.User, Partition: s.Partition, QOS: s.Qos, CPUs: int64(row.Cpus), Nice: int64(s.Nice)}, waited)
+	return q.policy.Priority(s.Herd, &scheduler.Terms{User: row.User, Partition: s.Partition, QOS: s.Qos, CPUs: int64(row.Cpus), Nice: int64(s.Nice)}, waited)
 }
 
 // complete sets the priority, the reason and the expected start of a row that waits.
