@@ -5,11 +5,13 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/slurm"
 )
@@ -30,6 +32,10 @@ func newExplainCmd() *cobra.Command {
 			}
 			return emit(c, e, func(w io.Writer) {
 				fmt.Fprintln(w, e.Summary)
+				for _, line := range e.Earlier {
+					fmt.Fprintln(w, line)
+				}
+				slurm.PrintPriority(w, e.Priority)
 				if len(e.Reasons) == 0 {
 					return
 				}
@@ -62,24 +68,30 @@ func explainJob(c *cobra.Command, api *apiclient.Client, id uint64) error {
 // reasons.
 func remedies(reasons []*v1.PlacementReason) []string {
 	const more = "wait until other slices end; add a worker; or ask for less in @requires, and run it again"
+	const ofQOS = "wait until other runs and jobs of the QOS end; or run it again with another --qos"
 	byDimension := map[string]string{
-		"cpu":         more,
-		"memory":      more,
-		"disk":        more,
-		"spread":      `add a worker; or take spread="node" out of @affinity, and run it again`,
-		"colocate":    "add a larger worker; or take colocate_with out of @affinity, and run it again",
-		"wireguard":   "load the module wireguard on the workers and start their agents again; or let all slices fit one node",
-		"label":       "runink node label NODE KEY=VALUE, where that is true",
-		"domain":      "runink node label NODE KEY=VALUE, for workers that have no such label",
-		"quota":       "wait until other slices of the herd end; or raise its quota: runink herd put --help",
-		"priority":    "wait until the batch job ahead of it has started",
-		"maintenance": "wait until the maintenance window ends: runink reservation list",
-		"reservation": "wait until the reservation ends: runink reservation list",
-		"draining":    "runink node resume NODE",
+		"cpu":                  more,
+		"memory":               more,
+		"disk":                 more,
+		"spread":               `add a worker; or take spread="node" out of @affinity, and run it again`,
+		"colocate":             "add a larger worker; or take colocate_with out of @affinity, and run it again",
+		"wireguard":            "load the module wireguard on the workers and start their agents again; or let all slices fit one node",
+		"label":                "runink node label NODE KEY=VALUE, where that is true",
+		"domain":               "runink node label NODE KEY=VALUE, for workers that have no such label",
+		"quota":                "wait until other slices of the herd end; or raise its quota: runink herd put --help",
+		"priority":             "wait until the run ahead of it has started; or give it a --time that ends before then",
+		"gpu":                  more,
+		scheduler.OverUserJobs: ofQOS,
+		scheduler.OverUserUse:  ofQOS,
+		scheduler.OverQOSUse:   ofQOS,
+		"maintenance":          "wait until the maintenance window ends: runink reservation list",
+		"reservation":          "wait until the reservation ends: runink reservation list",
+		"draining":             "runink node resume NODE",
 	}
 	var out []string
 	for _, r := range reasons {
-		step, ok := byDimension[r.Dimension]
+		dimension, _, _ := strings.Cut(r.Dimension, "/") // as of gpu/h100
+		step, ok := byDimension[dimension]
 		switch {
 		case ok:
 		case r.Node == "": // there is none at all

@@ -36,6 +36,7 @@ type runFlags struct {
 	dryRun    bool
 	reread    bool
 	usage     bool
+	queue     termsFlags
 }
 
 func newRunCmd() *cobra.Command {
@@ -59,16 +60,17 @@ After -- comes a program, which runs as a batch job in a shared folder. Run prin
 With --wait it shows the program's output instead, and exits with its code.`,
 		Example: `  runink run flights.dsl --herd analytics --wait
   runink run flights.dsl --param min_delay=30 --input airports=/data/airports.csv
+  runink run flights.dsl --qos normal --time 30m
   runink run --local flights.dsl --input airports=/data/airports.csv
   runink run --cpus 2 --mem 1Gi --time 10m --nodes 2 -- ./train --epochs 3`,
 		Args: func(c *cobra.Command, args []string) error {
 			if c.ArgsLenAtDash() == 0 && len(args) > 0 {
-				return checkRunFlags(c, true)
+				return checkRunFlags(c, true, false)
 			}
-			return cmp.Or(exactArgs(1, "one FILE.dsl or FILE.bundle, or -- and a PROGRAM")(c, args), checkRunFlags(c, false))
+			return cmp.Or(exactArgs(1, "one FILE.dsl or FILE.bundle, or -- and a PROGRAM")(c, args), checkRunFlags(c, false, f.local))
 		},
 		RunE: func(c *cobra.Command, args []string) error {
-			if c.ArgsLenAtDash() == 0 {
+			if f.queue.limit = program.limit; c.ArgsLenAtDash() == 0 {
 				return runProgram(c, args, f, &program)
 			}
 			if f.local {
@@ -92,6 +94,7 @@ With --wait it shows the program's output instead, and exits with its code.`,
 	addClientFlags(c)
 	addOutputFlag(c)
 	program.add(c)
+	f.queue.add(c)
 	fl := c.Flags()
 	fl.StringVar(&f.herd, "herd", "", "herd to run in (default: the pipeline's @herd)")
 	fl.StringArrayVarP(&f.params, "param", "p", nil, "NAME=VALUE of a parameter; may be repeated")
@@ -165,6 +168,10 @@ func prepare(c *cobra.Command, api *apiclient.Client, file string, f runFlags, a
 	if err != nil {
 		return nil, err
 	}
+	terms, err := f.queue.terms(c)
+	if err != nil {
+		return nil, err
+	}
 	b, err := openBundle(c.Context(), c.ErrOrStderr(), file, f.scenario)
 	if err != nil {
 		return nil, err
@@ -180,7 +187,7 @@ func prepare(c *cobra.Command, api *apiclient.Client, file string, f runFlags, a
 	if err != nil {
 		return nil, err
 	}
-	req := &v1.SubmitRunRequest{RequestId: f.requestID, Herd: f.herd, Params: params, DryRun: f.dryRun, Reread: f.reread}
+	req := &v1.SubmitRunRequest{RequestId: f.requestID, Herd: f.herd, Params: params, DryRun: f.dryRun, Reread: f.reread, Terms: terms}
 	if req.RequestId == "" {
 		req.RequestId = apiclient.NewRequestID()
 	}

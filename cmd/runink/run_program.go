@@ -35,6 +35,7 @@ type programFlags struct {
 func (f *programFlags) add(c *cobra.Command) {
 	f.addNeeds(c)
 	fl := c.Flags()
+	fl.Lookup("time").Usage = "time limit of a program, or of each slice of a pipeline, such as 10m (default: the partition's or the QOS's)"
 	fl.Int32Var(&f.nodes, "nodes", 1, "on how many nodes a program runs, once on each")
 	fl.StringVar(&f.name, "name", "", "name of a program's job (default: the program's)")
 	fl.BoolVarP(&f.terminal, "tty", "t", false, "give a program a terminal, which \"runink attach\" can type into")
@@ -60,8 +61,13 @@ func (f *programFlags) addNeeds(c *cobra.Command) {
 }
 
 // checkRunFlags refuses the flags of pipelines for a program, and those of programs for a pipeline.
-func checkRunFlags(c *cobra.Command, program bool) error {
-	other, what := needsFlags+" nodes name tty", "a program after --"
+func checkRunFlags(c *cobra.Command, program, local bool) error {
+	for name := range strings.FieldsSeq(termsFlagNames) {
+		if local && c.Flags().Changed(name) {
+			return badUsage(c, "--%s is for a run in the cluster", name)
+		}
+	}
+	other, what := strings.Replace(needsFlags, " time", " nodes name tty", 1), "a program after --"
 	if program {
 		other, what = "param input secret scenario local reread usage", "a pipeline"
 	}
@@ -131,9 +137,11 @@ func runProgram(c *cobra.Command, args []string, run runFlags, f *programFlags) 
 	way := wayToJobs(c)
 	spec, specErr := f.spec(c, run.herd, args[0])
 	script, err := f.script(args, way.local, run.wait)
-	if err := cmp.Or(specErr, err); err != nil {
+	terms, termsErr := run.queue.terms(c)
+	if err := cmp.Or(specErr, err, termsErr); err != nil {
 		return err
 	}
+	spec.Qos, spec.Nice = terms.GetQos(), terms.GetNice()
 	conn, release, err := way.dial()
 	if err != nil {
 		return err

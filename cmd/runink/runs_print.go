@@ -27,6 +27,9 @@ func printRun(w io.Writer, r *v1.Run) {
 	if r.Hint != "" {
 		fmt.Fprintf(w, "  hint: %s\n", r.Hint)
 	}
+	if text := termsText(r.Terms); text != "" {
+		fmt.Fprintf(w, "  %s\n", text)
+	}
 	if r.TraceId != "" {
 		fmt.Fprintf(w, "  trace: %s\n", cmp.Or(r.TraceUrl, r.TraceId))
 	}

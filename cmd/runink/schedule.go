@@ -122,7 +122,7 @@ from another system, such as S3 or PostgreSQL.`,
 			}
 			delete(req.Params, plan.Scheduled)
 			s, err := v1.NewScheduleServiceClient(api).Put(c.Context(), &v1.PutScheduleRequest{
-				RequestId: req.RequestId, Herd: req.Herd, BundleDigest: req.BundleDigest, Params: req.Params, Inputs: req.Inputs, Account: account,
+				RequestId: req.RequestId, Herd: req.Herd, BundleDigest: req.BundleDigest, Params: req.Params, Inputs: req.Inputs, Account: account, Terms: req.Terms,
 			})
 			if err != nil {
 				return err
@@ -138,6 +138,8 @@ from another system, such as S3 or PostgreSQL.`,
 	addOutputFlag(c)
 	fl := c.Flags()
 	fl.StringVar(&f.herd, "herd", "", "herd to run in (default: the pipeline's @herd)")
+	f.queue.add(c)
+	fl.DurationVar(&f.queue.limit, "time", 0, "time limit of each slice, such as 10m (default: the QOS's)")
 	fl.StringVar(&account, "account", "", "service account that the runs act as (default: you)")
 	fl.StringArrayVarP(&f.params, "param", "p", nil, "NAME=VALUE of a parameter; may be repeated")
 	fl.StringArrayVarP(&f.inputs, "input", "i", nil, "SOURCE=FILE, the file a source reads; may be repeated")

@@ -20,18 +20,23 @@ import (
 const ada, bob, eve = 2001, 2002, 2003
 
 // jobQueue is a cluster with a submit host n1 and a worker w1 of two CPUs. A job's name says what it does: "ok"
-// succeeds, "fail" exits with 3, "killed" is killed by its node, and any other runs until it is stopped.
+// succeeds, "fail" exits with 3, "killed" is killed by its node, and any other runs until it is stopped. For pipelines see
+// pipelineWork.
 type jobQueue struct {
 	*testCluster
 	jobs   v1.JobServiceClient // as the submit host
 	worker *simAgent
+	gate   chan struct{} // a slice of a gated pipeline succeeds when it receives
 }
 
 func newJobQueue(t *testing.T) *jobQueue {
 	c := oneNode(t)
 	c.herd("other", &v1.Resources{MilliCpu: 1000})
-	q := &jobQueue{c, v1.NewJobServiceClient(c.asNode(c.nodes["n1"].nodeDir())), c.worker("w1", newLiveSet())}
+	q := &jobQueue{c, v1.NewJobServiceClient(c.asNode(c.nodes["n1"].nodeDir())), c.worker("w1", newLiveSet()), make(chan struct{})}
 	q.worker.work = func(ctx context.Context, as *v1.SliceAssignment) simExit {
+		if !as.Job {
+			return q.pipelineWork(ctx, as)
+		}
 		l, err := v1.NewJobServiceClient(q.worker.api).Launch(ctx, &v1.LaunchJobRequest{Key: as.Key})
 		switch name := l.GetJob().GetSpec().GetName(); {
 		case errors.Is(err, errs.NotFound):

@@ -13,7 +13,6 @@ import (
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
-	"github.com/runink/runink/controlplane/services/jobs"
 	"github.com/runink/runink/controlplane/services/lineage"
 	"github.com/runink/runink/controlplane/services/llm"
 	"github.com/runink/runink/controlplane/services/site"
@@ -107,6 +106,6 @@ func directory() model.Directory {
 
 		Providers: llm.Admit,
 
-		Allowance: site.Allowance, Policy: jobs.Policy, PolicyKeys: site.Prefix,
+		User: site.CountsAs, QOS: site.QOSOfHerd, HalfLife: site.HalfLife, Allowance: site.Allowance, Policy: site.Policy, PolicyKeys: site.Prefix,
 	}
 }

@@ -102,7 +102,7 @@ func toRun(d *model.Cache, r model.Reader, spec *model.Spec, st *model.State, re
 		Id: spec.ID, Name: spec.Name, Herd: spec.Herd, Owner: spec.Owner, State: st.Phase, Reason: cmp.Or(st.Reason, st.Waiting()), Hint: st.Hint,
 		BundleDigest: spec.BundleDigest, Params: spec.Params,
 		Submitted: toTime(spec.Submitted), Started: toTime(st.Started), Ended: toTime(st.Ended), Revision: rev,
-		Quality: QualityOf(st.Quality),
+		Quality: QualityOf(st.Quality), Terms: termsOf(spec),
 	}
 	for _, in := range spec.Inputs {
 		out.Inputs = append(out.Inputs, &apiv1.RunInput{Block: in.Block, Digest: in.Digest, Size: in.Size, File: in.File, Uri: in.URI})
@@ -144,6 +144,15 @@ func toRun(d *model.Cache, r model.Reader, spec *model.Spec, st *model.State, re
 	out.Counts = toCounts(totals(all))
 	out.NotEnforced, err = notEnforced(d, r, spec, all)
 	return out, err
+}
+
+// termsOf returns what a pipeline has asked of the queue, or nil.
+func termsOf(spec *model.Spec) *apiv1.RunTerms {
+	t := spec.Terms
+	if t == nil || !t.Pipeline || t.QOS == "" && t.Nice == 0 && t.Limit == 0 {
+		return nil
+	}
+	return &apiv1.RunTerms{Qos: t.QOS, Nice: int32(t.Nice), TimeLimitSeconds: t.Limit}
 }
 
 func nodeTimesOf(s *apiv1.SliceStatus) *model.NodeTimes {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -50,7 +51,7 @@ func (m *Manager) Submit(ctx context.Context, principal string, req *apiv1.Submi
 		}
 		return nil, err
 	}
-	spec, err := m.specOf(ctx, v, req)
+	spec, err := m.specOf(ctx, v, principal, req)
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +101,7 @@ func (m *Manager) submitted(v barn.View, answer []byte) (*apiv1.Run, error) {
 func isAnnotations(s model.Sink) bool { return s.URI == annotation.OutputURI }
 
 // specOf reads the bundle that a request names.
-func (m *Manager) specOf(ctx context.Context, v barn.View, req *apiv1.SubmitRunRequest) (*model.Spec, error) {
+func (m *Manager) specOf(ctx context.Context, v barn.View, principal string, req *apiv1.SubmitRunRequest) (*model.Spec, error) {
 	p, err := m.plan(ctx, "submit run", req.BundleDigest)
 	if err != nil {
 		return nil, err
@@ -115,8 +116,12 @@ func (m *Manager) specOf(ctx context.Context, v barn.View, req *apiv1.SubmitRunR
 	if err == nil && v.StateVersion() >= 2 { // A replica of the first release would drop the field.
 		s.MaskKey = p.Version >= 2 && slices.ContainsFunc(slices.Collect(maps.Values(p.Schemas)), plan.Schema.HasTokens)
 	}
-	if err == nil && v.StateVersion() >= 3 { // Replicas of earlier releases would drop the field.
+	var qos *apiv1.QOS
+	if err == nil && v.StateVersion() >= 3 { // Replicas of earlier releases would drop the fields.
 		admission.AllowIdle(s, p)
+		qos, err = admission.SetTerms(m.cfg.Directory, v, s, principal, req.Terms)
+	} else if err == nil {
+		err = admission.RefuseTerms(req.Terms)
 	}
 	if err == nil && m.cfg.OneNode {
 		admission.Waive(s)
@@ -128,7 +133,12 @@ func (m *Manager) specOf(ctx context.Context, v barn.View, req *apiv1.SubmitRunR
 	if err != nil {
 		return nil, err
 	}
-	return t.placement.FirstFit(v, admission.MemoryChoices(s, p))
+	if err := admission.RegionsWithinQOS(qos, s); err != nil {
+		return nil, err
+	}
+	return t.placement.FirstFit(v, slices.DeleteFunc(admission.MemoryChoices(s, p), func(larger *model.Spec) bool {
+		return admission.RegionsWithinQOS(qos, larger) != nil
+	}))
 }
 
 // onPaper says where a run would be placed now. It records nothing.
@@ -253,7 +263,7 @@ func (m *Manager) Explain(v barn.View, id string) (*apiv1.ExplainRunResponse, er
 	if err != nil {
 		return nil, err
 	}
-	_, st, err := model.ReadRun(v, "explain run", id)
+	spec, st, err := model.ReadRun(v, "explain run", id)
 	if err != nil {
 		return nil, err
 	}
@@ -275,8 +285,18 @@ func (m *Manager) Explain(v barn.View, id string) (*apiv1.ExplainRunResponse, er
 	if out.Reaches, err = m.reaches(v, id); err != nil {
 		return nil, err
 	}
+	if len(why) > 0 && spec.Terms != nil && spec.Terms.Pipeline {
+		waited := time.Since(cmp.Or(spec.Eligible, spec.Submitted))
+		out.Priority = t.placement.Policy().Priority(spec.Herd, spec.Terms, int64(waited.Seconds())).API()
+		out.Priority.User, out.Priority.Herd, out.Priority.QosName = spec.Terms.User, spec.Herd, spec.Terms.QOS
+	}
 	for i, r := range st.Regions {
+		if r.Last != "" && r.Epoch > 1 && !r.Moving && !r.Preempted && r.Phase != model.RegionFailed {
+			out.Earlier = append(out.Earlier, fmt.Sprintf("attempt %d of region %d ended: %s", r.Epoch-1, i, r.Last))
+		}
 		switch {
+		case r.Preempted && !st.Final():
+			out.Summary = "region " + model.RegionID(id, i) + " has to make room: " + r.Last
 		case len(why) > 0 || st.Final():
 		case r.Phase == model.RegionStopping:
 			out.Summary = "region " + model.RegionID(id, i) + " waits until every slice of its last attempt is known to be dead"

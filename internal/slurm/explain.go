@@ -22,15 +22,20 @@ func PrintExplanation(w io.Writer, e *v1.ExplainJobResponse, now time.Time) {
 	} else if e.Priority != nil {
 		fmt.Fprintln(w, "Expected: unknown; it waits for work without a time limit, for a change by an operator, or behind too many jobs")
 	}
-	if p := e.Priority; p != nil {
-		fmt.Fprintf(w, "Priority: %d in tier %d = age %d + fair share %d + size %d + partition %d + QOS %d - nice %d\n",
-			p.Priority, p.Tier, p.Age, p.FairShare, p.Size, p.Partition, p.Qos, p.Nice)
-	}
+	PrintPriority(w, e.Priority)
 	for _, r := range e.Reasons[:min(len(e.Reasons), shownReasons)] {
 		if r.Node != "" && r.Wanted != "" {
 			fmt.Fprintf(w, "  %s: %s: wants %s; has %s\n", r.Node, r.Dimension, printable(r.Wanted), cmp.Or(r.Available, "none"))
 		} else if r.Node != "" {
 			fmt.Fprintf(w, "  %s: %s\n", r.Node, r.Dimension)
 		}
+	}
+}
+
+// PrintPriority writes a priority in its parts, and nothing for nil.
+func PrintPriority(w io.Writer, p *v1.JobPriority) {
+	if p != nil {
+		fmt.Fprintf(w, "Priority: %d in tier %d = age %d + fair share %d + size %d + partition %d + QOS %d - nice %d\n",
+			p.Priority, p.Tier, p.Age, p.FairShare, p.Size, p.Partition, p.Qos, p.Nice)
 	}
 }

@@ -2672,147 +2672,6 @@ func (x *JobPrioritiesResponse) GetShares() []*FairShare {
 	return nil
 }
 
-// JobPriority is the priority of a job in its weighted parts.
-type JobPriority struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`                                           // of the job or array
-	User          string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`                                        // who submitted it
-	Herd          string                 `protobuf:"bytes,3,opt,name=herd,proto3" json:"herd,omitempty"`                                        // its account
-	PartitionName string                 `protobuf:"bytes,4,opt,name=partition_name,json=partitionName,proto3" json:"partition_name,omitempty"` // where it waits
-	QosName       string                 `protobuf:"bytes,5,opt,name=qos_name,json=qosName,proto3" json:"qos_name,omitempty"`                   // empty: none
-	Tier          int64                  `protobuf:"varint,6,opt,name=tier,proto3" json:"tier,omitempty"`                                       // higher tiers start first
-	Priority      int64                  `protobuf:"varint,7,opt,name=priority,proto3" json:"priority,omitempty"`                               // the sum of the parts, less nice
-	Age           int64                  `protobuf:"varint,8,opt,name=age,proto3" json:"age,omitempty"`                                         // for the time that it has waited
-	FairShare     int64                  `protobuf:"varint,9,opt,name=fair_share,json=fairShare,proto3" json:"fair_share,omitempty"`            // for its user's rank
-	Size          int64                  `protobuf:"varint,10,opt,name=size,proto3" json:"size,omitempty"`                                      // for its CPUs
-	Partition     int64                  `protobuf:"varint,11,opt,name=partition,proto3" json:"partition,omitempty"`                            // for its partition
-	Qos           int64                  `protobuf:"varint,12,opt,name=qos,proto3" json:"qos,omitempty"`                                        // for its QOS
-	Nice          int64                  `protobuf:"varint,13,opt,name=nice,proto3" json:"nice,omitempty"`                                      // as submitted
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *JobPriority) Reset() {
-	*x = JobPriority{}
-	mi := &file_runink_v1_job_proto_msgTypes[31]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *JobPriority) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*JobPriority) ProtoMessage() {}
-
-func (x *JobPriority) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[31]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use JobPriority.ProtoReflect.Descriptor instead.
-func (*JobPriority) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
-}
-
-func (x *JobPriority) GetId() uint64 {
-	if x != nil {
-		return x.Id
-	}
-	return 0
-}
-
-func (x *JobPriority) GetUser() string {
-	if x != nil {
-		return x.User
-	}
-	return ""
-}
-
-func (x *JobPriority) GetHerd() string {
-	if x != nil {
-		return x.Herd
-	}
-	return ""
-}
-
-func (x *JobPriority) GetPartitionName() string {
-	if x != nil {
-		return x.PartitionName
-	}
-	return ""
-}
-
-func (x *JobPriority) GetQosName() string {
-	if x != nil {
-		return x.QosName
-	}
-	return ""
-}
-
-func (x *JobPriority) GetTier() int64 {
-	if x != nil {
-		return x.Tier
-	}
-	return 0
-}
-
-func (x *JobPriority) GetPriority() int64 {
-	if x != nil {
-		return x.Priority
-	}
-	return 0
-}
-
-func (x *JobPriority) GetAge() int64 {
-	if x != nil {
-		return x.Age
-	}
-	return 0
-}
-
-func (x *JobPriority) GetFairShare() int64 {
-	if x != nil {
-		return x.FairShare
-	}
-	return 0
-}
-
-func (x *JobPriority) GetSize() int64 {
-	if x != nil {
-		return x.Size
-	}
-	return 0
-}
-
-func (x *JobPriority) GetPartition() int64 {
-	if x != nil {
-		return x.Partition
-	}
-	return 0
-}
-
-func (x *JobPriority) GetQos() int64 {
-	if x != nil {
-		return x.Qos
-	}
-	return 0
-}
-
-func (x *JobPriority) GetNice() int64 {
-	if x != nil {
-		return x.Nice
-	}
-	return 0
-}
-
 // FairShare is the standing of an account, or of a user in an account.
 type FairShare struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2829,7 +2688,7 @@ type FairShare struct {
 
 func (x *FairShare) Reset() {
 	*x = FairShare{}
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2841,7 +2700,7 @@ func (x *FairShare) String() string {
 func (*FairShare) ProtoMessage() {}
 
 func (x *FairShare) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2854,7 +2713,7 @@ func (x *FairShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FairShare.ProtoReflect.Descriptor instead.
 func (*FairShare) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *FairShare) GetHerd() string {
@@ -2916,7 +2775,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[33]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2928,7 +2787,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[33]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2941,7 +2800,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ExplainJobRequest) GetCallerUid() uint32 {
@@ -2971,7 +2830,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[34]
+	mi := &file_runink_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2983,7 +2842,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[34]
+	mi := &file_runink_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2996,7 +2855,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ExplainJobResponse) GetSummary() string {
@@ -3043,7 +2902,7 @@ type LaunchJobRequest struct {
 
 func (x *LaunchJobRequest) Reset() {
 	*x = LaunchJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[35]
+	mi := &file_runink_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3055,7 +2914,7 @@ func (x *LaunchJobRequest) String() string {
 func (*LaunchJobRequest) ProtoMessage() {}
 
 func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[35]
+	mi := &file_runink_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3068,7 +2927,7 @@ func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchJobRequest.ProtoReflect.Descriptor instead.
 func (*LaunchJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LaunchJobRequest) GetKey() *SliceKey {
@@ -3103,7 +2962,7 @@ type JobLaunch struct {
 
 func (x *JobLaunch) Reset() {
 	*x = JobLaunch{}
-	mi := &file_runink_v1_job_proto_msgTypes[36]
+	mi := &file_runink_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3115,7 +2974,7 @@ func (x *JobLaunch) String() string {
 func (*JobLaunch) ProtoMessage() {}
 
 func (x *JobLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[36]
+	mi := &file_runink_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3128,7 +2987,7 @@ func (x *JobLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLaunch.ProtoReflect.Descriptor instead.
 func (*JobLaunch) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *JobLaunch) GetJob() *Job {
@@ -3260,7 +3119,7 @@ type VouchRequest struct {
 
 func (x *VouchRequest) Reset() {
 	*x = VouchRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[37]
+	mi := &file_runink_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3272,7 +3131,7 @@ func (x *VouchRequest) String() string {
 func (*VouchRequest) ProtoMessage() {}
 
 func (x *VouchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[37]
+	mi := &file_runink_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3285,7 +3144,7 @@ func (x *VouchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VouchRequest.ProtoReflect.Descriptor instead.
 func (*VouchRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *VouchRequest) GetNode() string {
@@ -3310,7 +3169,7 @@ type VouchResponse struct {
 
 func (x *VouchResponse) Reset() {
 	*x = VouchResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[38]
+	mi := &file_runink_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3322,7 +3181,7 @@ func (x *VouchResponse) String() string {
 func (*VouchResponse) ProtoMessage() {}
 
 func (x *VouchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[38]
+	mi := &file_runink_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3335,7 +3194,7 @@ func (x *VouchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VouchResponse.ProtoReflect.Descriptor instead.
 func (*VouchResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 type DrainCallerRequest struct {
@@ -3347,7 +3206,7 @@ type DrainCallerRequest struct {
 
 func (x *DrainCallerRequest) Reset() {
 	*x = DrainCallerRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[39]
+	mi := &file_runink_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3359,7 +3218,7 @@ func (x *DrainCallerRequest) String() string {
 func (*DrainCallerRequest) ProtoMessage() {}
 
 func (x *DrainCallerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[39]
+	mi := &file_runink_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3372,7 +3231,7 @@ func (x *DrainCallerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainCallerRequest.ProtoReflect.Descriptor instead.
 func (*DrainCallerRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DrainCallerRequest) GetReason() string {
@@ -3390,7 +3249,7 @@ type DrainCallerResponse struct {
 
 func (x *DrainCallerResponse) Reset() {
 	*x = DrainCallerResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[40]
+	mi := &file_runink_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3402,7 +3261,7 @@ func (x *DrainCallerResponse) String() string {
 func (*DrainCallerResponse) ProtoMessage() {}
 
 func (x *DrainCallerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[40]
+	mi := &file_runink_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3415,7 +3274,7 @@ func (x *DrainCallerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainCallerResponse.ProtoReflect.Descriptor instead.
 func (*DrainCallerResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 var File_runink_v1_job_proto protoreflect.FileDescriptor
@@ -3714,23 +3573,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x15JobPrioritiesResponse\x124\n" +
 	"\aweights\x18\x01 \x01(\v2\x1a.runink.v1.PriorityWeightsR\aweights\x12*\n" +
 	"\x04jobs\x18\x02 \x03(\v2\x16.runink.v1.JobPriorityR\x04jobs\x12,\n" +
-	"\x06shares\x18\x03 \x03(\v2\x14.runink.v1.FairShareR\x06shares\"\xc0\x02\n" +
-	"\vJobPriority\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
-	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
-	"\x04herd\x18\x03 \x01(\tR\x04herd\x12%\n" +
-	"\x0epartition_name\x18\x04 \x01(\tR\rpartitionName\x12\x19\n" +
-	"\bqos_name\x18\x05 \x01(\tR\aqosName\x12\x12\n" +
-	"\x04tier\x18\x06 \x01(\x03R\x04tier\x12\x1a\n" +
-	"\bpriority\x18\a \x01(\x03R\bpriority\x12\x10\n" +
-	"\x03age\x18\b \x01(\x03R\x03age\x12\x1d\n" +
-	"\n" +
-	"fair_share\x18\t \x01(\x03R\tfairShare\x12\x12\n" +
-	"\x04size\x18\n" +
-	" \x01(\x03R\x04size\x12\x1c\n" +
-	"\tpartition\x18\v \x01(\x03R\tpartition\x12\x10\n" +
-	"\x03qos\x18\f \x01(\x03R\x03qos\x12\x12\n" +
-	"\x04nice\x18\r \x01(\x03R\x04nice\"\xb0\x01\n" +
+	"\x06shares\x18\x03 \x03(\v2\x14.runink.v1.FairShareR\x06shares\"\xb0\x01\n" +
 	"\tFairShare\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x16\n" +
@@ -3810,7 +3653,7 @@ func file_runink_v1_job_proto_rawDescGZIP() []byte {
 	return file_runink_v1_job_proto_rawDescData
 }
 
-var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_runink_v1_job_proto_goTypes = []any{
 	(*JobSpec)(nil),                // 0: runink.v1.JobSpec
 	(*JobDependency)(nil),          // 1: runink.v1.JobDependency
@@ -3843,34 +3686,34 @@ var file_runink_v1_job_proto_goTypes = []any{
 	(*JobNode)(nil),                // 28: runink.v1.JobNode
 	(*JobPrioritiesRequest)(nil),   // 29: runink.v1.JobPrioritiesRequest
 	(*JobPrioritiesResponse)(nil),  // 30: runink.v1.JobPrioritiesResponse
-	(*JobPriority)(nil),            // 31: runink.v1.JobPriority
-	(*FairShare)(nil),              // 32: runink.v1.FairShare
-	(*ExplainJobRequest)(nil),      // 33: runink.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),     // 34: runink.v1.ExplainJobResponse
-	(*LaunchJobRequest)(nil),       // 35: runink.v1.LaunchJobRequest
-	(*JobLaunch)(nil),              // 36: runink.v1.JobLaunch
-	(*VouchRequest)(nil),           // 37: runink.v1.VouchRequest
-	(*VouchResponse)(nil),          // 38: runink.v1.VouchResponse
-	(*DrainCallerRequest)(nil),     // 39: runink.v1.DrainCallerRequest
-	(*DrainCallerResponse)(nil),    // 40: runink.v1.DrainCallerResponse
-	nil,                            // 41: runink.v1.JobSpec.PerNodeEntry
-	nil,                            // 42: runink.v1.JobSpec.PerTaskEntry
-	nil,                            // 43: runink.v1.JobSpec.PerJobEntry
-	nil,                            // 44: runink.v1.JobShare.NamedEntry
-	nil,                            // 45: runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	nil,                            // 46: runink.v1.JobNode.LabelsEntry
-	nil,                            // 47: runink.v1.JobNode.NamedEntry
-	nil,                            // 48: runink.v1.JobNode.AllocatedNamedEntry
-	(*timestamppb.Timestamp)(nil),  // 49: google.protobuf.Timestamp
-	(*Usage)(nil),                  // 50: runink.v1.Usage
-	(*SliceKey)(nil),               // 51: runink.v1.SliceKey
-	(*User)(nil),                   // 52: runink.v1.User
-	(*Reservation)(nil),            // 53: runink.v1.Reservation
-	(*Licence)(nil),                // 54: runink.v1.Licence
-	(*JobAccount)(nil),             // 55: runink.v1.JobAccount
-	(*QOS)(nil),                    // 56: runink.v1.QOS
-	(*Partition)(nil),              // 57: runink.v1.Partition
-	(*PriorityWeights)(nil),        // 58: runink.v1.PriorityWeights
+	(*FairShare)(nil),              // 31: runink.v1.FairShare
+	(*ExplainJobRequest)(nil),      // 32: runink.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),     // 33: runink.v1.ExplainJobResponse
+	(*LaunchJobRequest)(nil),       // 34: runink.v1.LaunchJobRequest
+	(*JobLaunch)(nil),              // 35: runink.v1.JobLaunch
+	(*VouchRequest)(nil),           // 36: runink.v1.VouchRequest
+	(*VouchResponse)(nil),          // 37: runink.v1.VouchResponse
+	(*DrainCallerRequest)(nil),     // 38: runink.v1.DrainCallerRequest
+	(*DrainCallerResponse)(nil),    // 39: runink.v1.DrainCallerResponse
+	nil,                            // 40: runink.v1.JobSpec.PerNodeEntry
+	nil,                            // 41: runink.v1.JobSpec.PerTaskEntry
+	nil,                            // 42: runink.v1.JobSpec.PerJobEntry
+	nil,                            // 43: runink.v1.JobShare.NamedEntry
+	nil,                            // 44: runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	nil,                            // 45: runink.v1.JobNode.LabelsEntry
+	nil,                            // 46: runink.v1.JobNode.NamedEntry
+	nil,                            // 47: runink.v1.JobNode.AllocatedNamedEntry
+	(*timestamppb.Timestamp)(nil),  // 48: google.protobuf.Timestamp
+	(*Usage)(nil),                  // 49: runink.v1.Usage
+	(*SliceKey)(nil),               // 50: runink.v1.SliceKey
+	(*User)(nil),                   // 51: runink.v1.User
+	(*Reservation)(nil),            // 52: runink.v1.Reservation
+	(*Licence)(nil),                // 53: runink.v1.Licence
+	(*JobAccount)(nil),             // 54: runink.v1.JobAccount
+	(*QOS)(nil),                    // 55: runink.v1.QOS
+	(*Partition)(nil),              // 56: runink.v1.Partition
+	(*PriorityWeights)(nil),        // 57: runink.v1.PriorityWeights
+	(*JobPriority)(nil),            // 58: runink.v1.JobPriority
 	(*PlacementReason)(nil),        // 59: runink.v1.PlacementReason
 	(*Mount)(nil),                  // 60: runink.v1.Mount
 	(*Group)(nil),                  // 61: runink.v1.Group
@@ -3879,61 +3722,61 @@ var file_runink_v1_job_proto_goTypes = []any{
 var file_runink_v1_job_proto_depIdxs = []int32{
 	1,  // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
 	2,  // 1: runink.v1.JobSpec.signal:type_name -> runink.v1.JobSignal
-	41, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
-	42, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
-	43, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
+	40, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
+	41, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
+	42, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
 	0,  // 5: runink.v1.SubmitJobRequest.spec:type_name -> runink.v1.JobSpec
 	3,  // 6: runink.v1.SubmitJobRequest.script:type_name -> runink.v1.JobScript
 	4,  // 7: runink.v1.SubmitManyJobsRequest.jobs:type_name -> runink.v1.SubmitJobRequest
 	0,  // 8: runink.v1.Job.spec:type_name -> runink.v1.JobSpec
-	49, // 9: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
-	49, // 10: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
-	49, // 11: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
+	48, // 9: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
+	48, // 10: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
+	48, // 11: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
 	10, // 12: runink.v1.Job.shares:type_name -> runink.v1.JobShare
-	50, // 13: runink.v1.Job.usage:type_name -> runink.v1.Usage
-	49, // 14: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
-	49, // 15: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
+	49, // 13: runink.v1.Job.usage:type_name -> runink.v1.Usage
+	48, // 14: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
+	48, // 15: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
 	9,  // 16: runink.v1.Job.steps:type_name -> runink.v1.JobStep
 	8,  // 17: runink.v1.Job.earlier_attempts:type_name -> runink.v1.Job
-	49, // 18: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
-	49, // 19: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
-	50, // 20: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
-	44, // 21: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
-	49, // 22: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
-	49, // 23: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
+	48, // 18: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
+	48, // 19: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
+	49, // 20: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
+	43, // 21: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
+	48, // 22: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
+	48, // 23: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
 	8,  // 24: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
 	13, // 25: runink.v1.ListJobsResponse.brief:type_name -> runink.v1.BriefJobs
 	8,  // 26: runink.v1.BriefJobs.kinds:type_name -> runink.v1.Job
 	8,  // 27: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
 	9,  // 28: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
 	19, // 29: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
-	51, // 30: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
-	50, // 31: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
+	50, // 30: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
+	49, // 31: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
 	22, // 32: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
 	23, // 33: runink.v1.JobUpdate.dependencies:type_name -> runink.v1.JobDependencies
 	1,  // 34: runink.v1.JobDependencies.list:type_name -> runink.v1.JobDependency
 	27, // 35: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
-	52, // 36: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
-	53, // 37: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
-	54, // 38: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
-	45, // 39: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	55, // 40: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
-	56, // 41: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
-	57, // 42: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
+	51, // 36: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
+	52, // 37: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
+	53, // 38: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
+	44, // 39: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	54, // 40: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
+	55, // 41: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
+	56, // 42: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
 	28, // 43: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
-	46, // 44: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
-	47, // 45: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
-	48, // 46: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
-	58, // 47: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
-	31, // 48: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
-	32, // 49: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
-	49, // 50: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
-	31, // 51: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
+	45, // 44: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
+	46, // 45: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
+	47, // 46: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
+	57, // 47: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
+	58, // 48: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
+	31, // 49: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
+	48, // 50: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
+	58, // 51: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
 	59, // 52: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
-	51, // 53: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
+	50, // 53: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
 	8,  // 54: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
 	3,  // 55: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
-	52, // 56: runink.v1.JobLaunch.user:type_name -> runink.v1.User
+	51, // 56: runink.v1.JobLaunch.user:type_name -> runink.v1.User
 	60, // 57: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
 	61, // 58: runink.v1.JobLaunch.groups:type_name -> runink.v1.Group
 	62, // 59: runink.v1.JobLaunch.system:type_name -> runink.v1.SystemVersion
@@ -3946,10 +3789,10 @@ var file_runink_v1_job_proto_depIdxs = []int32{
 	21, // 66: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
 	25, // 67: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
 	29, // 68: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
-	33, // 69: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
-	35, // 70: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
-	39, // 71: runink.v1.JobService.DrainCaller:input_type -> runink.v1.DrainCallerRequest
-	37, // 72: runink.v1.JobService.Vouch:input_type -> runink.v1.VouchRequest
+	32, // 69: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
+	34, // 70: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
+	38, // 71: runink.v1.JobService.DrainCaller:input_type -> runink.v1.DrainCallerRequest
+	36, // 72: runink.v1.JobService.Vouch:input_type -> runink.v1.VouchRequest
 	4,  // 73: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
 	5,  // 74: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
 	7,  // 75: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
@@ -3960,10 +3803,10 @@ var file_runink_v1_job_proto_depIdxs = []int32{
 	24, // 80: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
 	26, // 81: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
 	30, // 82: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
-	34, // 83: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
-	36, // 84: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
-	40, // 85: runink.v1.JobService.DrainCaller:output_type -> runink.v1.DrainCallerResponse
-	38, // 86: runink.v1.JobService.Vouch:output_type -> runink.v1.VouchResponse
+	33, // 83: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
+	35, // 84: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
+	39, // 85: runink.v1.JobService.DrainCaller:output_type -> runink.v1.DrainCallerResponse
+	37, // 86: runink.v1.JobService.Vouch:output_type -> runink.v1.VouchResponse
 	5,  // 87: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
 	74, // [74:88] is the sub-list for method output_type
 	60, // [60:74] is the sub-list for method input_type
@@ -3989,7 +3832,7 @@ func file_runink_v1_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_job_proto_rawDesc), len(file_runink_v1_job_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   49,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

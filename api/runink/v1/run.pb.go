@@ -50,6 +50,7 @@ type Run struct {
 	TraceUrl string      `protobuf:"bytes,21,opt,name=trace_url,json=traceUrl,proto3" json:"trace_url,omitempty"` // of the trace in the tracing backend, if an operator has set a pattern; not in lists
 	// The results of the pipeline's quality rules, once all rows were read. A run that a rule has stopped has them too.
 	Quality       []*QualityResult `protobuf:"bytes,22,rep,name=quality,proto3" json:"quality,omitempty"`
+	Terms         *RunTerms        `protobuf:"bytes,23,opt,name=terms,proto3" json:"terms,omitempty"`       // of a pipeline, with the time limit that its QOS gives it; unset if it has none
 	Warnings      []string         `protobuf:"bytes,40,rep,name=warnings,proto3" json:"warnings,omitempty"` // only in the answer to Submit: breaking schema changes and deprecated sources
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -235,6 +236,13 @@ func (x *Run) GetTraceUrl() string {
 func (x *Run) GetQuality() []*QualityResult {
 	if x != nil {
 		return x.Quality
+	}
+	return nil
+}
+
+func (x *Run) GetTerms() *RunTerms {
+	if x != nil {
+		return x.Terms
 	}
 	return nil
 }
@@ -797,7 +805,8 @@ type SubmitRunRequest struct {
 	Inputs       []*RunInput       `protobuf:"bytes,5,rep,name=inputs,proto3" json:"inputs,omitempty"`                                                                           // of every source that reads a file; they are uploaded before
 	DryRun       bool              `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`                                                            // validate and place on paper; records nothing
 	// Sources with resume=true are read from the start, also what earlier runs have read.
-	Reread        bool `protobuf:"varint,7,opt,name=reread,proto3" json:"reread,omitempty"`
+	Reread        bool      `protobuf:"varint,7,opt,name=reread,proto3" json:"reread,omitempty"`
+	Terms         *RunTerms `protobuf:"bytes,8,opt,name=terms,proto3" json:"terms,omitempty"` // optional
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -881,6 +890,75 @@ func (x *SubmitRunRequest) GetReread() bool {
 	return false
 }
 
+func (x *SubmitRunRequest) GetTerms() *RunTerms {
+	if x != nil {
+		return x.Terms
+	}
+	return nil
+}
+
+// RunTerms say how a pipeline waits in the queue that it shares with batch jobs. They need state version 3.
+type RunTerms struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Qos   string                 `protobuf:"bytes,1,opt,name=qos,proto3" json:"qos,omitempty"`    // one of its herd's; empty: none
+	Nice  int32                  `protobuf:"varint,2,opt,name=nice,proto3" json:"nice,omitempty"` // is subtracted from its priority
+	// Of each attempt of a slice. 0: that of its QOS, or none.
+	TimeLimitSeconds int64 `protobuf:"varint,3,opt,name=time_limit_seconds,json=timeLimitSeconds,proto3" json:"time_limit_seconds,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *RunTerms) Reset() {
+	*x = RunTerms{}
+	mi := &file_runink_v1_run_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunTerms) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunTerms) ProtoMessage() {}
+
+func (x *RunTerms) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_run_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunTerms.ProtoReflect.Descriptor instead.
+func (*RunTerms) Descriptor() ([]byte, []int) {
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *RunTerms) GetQos() string {
+	if x != nil {
+		return x.Qos
+	}
+	return ""
+}
+
+func (x *RunTerms) GetNice() int32 {
+	if x != nil {
+		return x.Nice
+	}
+	return 0
+}
+
+func (x *RunTerms) GetTimeLimitSeconds() int64 {
+	if x != nil {
+		return x.TimeLimitSeconds
+	}
+	return 0
+}
+
 type DeleteRunRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // of the run
@@ -892,7 +970,7 @@ type DeleteRunRequest struct {
 
 func (x *DeleteRunRequest) Reset() {
 	*x = DeleteRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[8]
+	mi := &file_runink_v1_run_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -904,7 +982,7 @@ func (x *DeleteRunRequest) String() string {
 func (*DeleteRunRequest) ProtoMessage() {}
 
 func (x *DeleteRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[8]
+	mi := &file_runink_v1_run_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -917,7 +995,7 @@ func (x *DeleteRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRunRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DeleteRunRequest) GetId() string {
@@ -942,7 +1020,7 @@ type DeleteRunResponse struct {
 
 func (x *DeleteRunResponse) Reset() {
 	*x = DeleteRunResponse{}
-	mi := &file_runink_v1_run_proto_msgTypes[9]
+	mi := &file_runink_v1_run_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -954,7 +1032,7 @@ func (x *DeleteRunResponse) String() string {
 func (*DeleteRunResponse) ProtoMessage() {}
 
 func (x *DeleteRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[9]
+	mi := &file_runink_v1_run_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -967,7 +1045,7 @@ func (x *DeleteRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRunResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRunResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{10}
 }
 
 type GetRunRequest struct {
@@ -980,7 +1058,7 @@ type GetRunRequest struct {
 
 func (x *GetRunRequest) Reset() {
 	*x = GetRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[10]
+	mi := &file_runink_v1_run_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -992,7 +1070,7 @@ func (x *GetRunRequest) String() string {
 func (*GetRunRequest) ProtoMessage() {}
 
 func (x *GetRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[10]
+	mi := &file_runink_v1_run_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1005,7 +1083,7 @@ func (x *GetRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRunRequest.ProtoReflect.Descriptor instead.
 func (*GetRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetRunRequest) GetId() string {
@@ -1042,7 +1120,7 @@ type ListRunsRequest struct {
 
 func (x *ListRunsRequest) Reset() {
 	*x = ListRunsRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[11]
+	mi := &file_runink_v1_run_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1054,7 +1132,7 @@ func (x *ListRunsRequest) String() string {
 func (*ListRunsRequest) ProtoMessage() {}
 
 func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[11]
+	mi := &file_runink_v1_run_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1067,7 +1145,7 @@ func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsRequest.ProtoReflect.Descriptor instead.
 func (*ListRunsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListRunsRequest) GetHerd() string {
@@ -1142,7 +1220,7 @@ type ListRunsResponse struct {
 
 func (x *ListRunsResponse) Reset() {
 	*x = ListRunsResponse{}
-	mi := &file_runink_v1_run_proto_msgTypes[12]
+	mi := &file_runink_v1_run_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1154,7 +1232,7 @@ func (x *ListRunsResponse) String() string {
 func (*ListRunsResponse) ProtoMessage() {}
 
 func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[12]
+	mi := &file_runink_v1_run_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1167,7 +1245,7 @@ func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsResponse.ProtoReflect.Descriptor instead.
 func (*ListRunsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListRunsResponse) GetRuns() []*Run {
@@ -1186,7 +1264,7 @@ type WatchRunRequest struct {
 
 func (x *WatchRunRequest) Reset() {
 	*x = WatchRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[13]
+	mi := &file_runink_v1_run_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1198,7 +1276,7 @@ func (x *WatchRunRequest) String() string {
 func (*WatchRunRequest) ProtoMessage() {}
 
 func (x *WatchRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[13]
+	mi := &file_runink_v1_run_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1211,7 +1289,7 @@ func (x *WatchRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRunRequest.ProtoReflect.Descriptor instead.
 func (*WatchRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WatchRunRequest) GetId() string {
@@ -1232,7 +1310,7 @@ type CancelRunRequest struct {
 
 func (x *CancelRunRequest) Reset() {
 	*x = CancelRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[14]
+	mi := &file_runink_v1_run_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1244,7 +1322,7 @@ func (x *CancelRunRequest) String() string {
 func (*CancelRunRequest) ProtoMessage() {}
 
 func (x *CancelRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[14]
+	mi := &file_runink_v1_run_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1257,7 +1335,7 @@ func (x *CancelRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRunRequest.ProtoReflect.Descriptor instead.
 func (*CancelRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CancelRunRequest) GetRequestId() string {
@@ -1283,7 +1361,7 @@ type ExplainRunRequest struct {
 
 func (x *ExplainRunRequest) Reset() {
 	*x = ExplainRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[15]
+	mi := &file_runink_v1_run_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1295,7 +1373,7 @@ func (x *ExplainRunRequest) String() string {
 func (*ExplainRunRequest) ProtoMessage() {}
 
 func (x *ExplainRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[15]
+	mi := &file_runink_v1_run_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1308,7 +1386,7 @@ func (x *ExplainRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRunRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ExplainRunRequest) GetId() string {
@@ -1320,16 +1398,18 @@ func (x *ExplainRunRequest) GetId() string {
 
 type ExplainRunResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Summary       string                 `protobuf:"bytes,1,opt,name=summary,proto3" json:"summary,omitempty"` // in a sentence
-	Reasons       []*PlacementReason     `protobuf:"bytes,2,rep,name=reasons,proto3" json:"reasons,omitempty"` // one for each node and dimension that is in the way
-	Reaches       []*Reach               `protobuf:"bytes,3,rep,name=reaches,proto3" json:"reaches,omitempty"` // whom the run's slices may connect to; nobody else
+	Summary       string                 `protobuf:"bytes,1,opt,name=summary,proto3" json:"summary,omitempty"`   // in a sentence
+	Reasons       []*PlacementReason     `protobuf:"bytes,2,rep,name=reasons,proto3" json:"reasons,omitempty"`   // one for each node and dimension that is in the way
+	Reaches       []*Reach               `protobuf:"bytes,3,rep,name=reaches,proto3" json:"reaches,omitempty"`   // whom the run's slices may connect to; nobody else
+	Priority      *JobPriority           `protobuf:"bytes,4,opt,name=priority,proto3" json:"priority,omitempty"` // of a pipeline that waits for room
+	Earlier       []string               `protobuf:"bytes,5,rep,name=earlier,proto3" json:"earlier,omitempty"`   // why the attempt before the present one ended, for each region that had one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExplainRunResponse) Reset() {
 	*x = ExplainRunResponse{}
-	mi := &file_runink_v1_run_proto_msgTypes[16]
+	mi := &file_runink_v1_run_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1341,7 +1421,7 @@ func (x *ExplainRunResponse) String() string {
 func (*ExplainRunResponse) ProtoMessage() {}
 
 func (x *ExplainRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[16]
+	mi := &file_runink_v1_run_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1354,7 +1434,7 @@ func (x *ExplainRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRunResponse.ProtoReflect.Descriptor instead.
 func (*ExplainRunResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ExplainRunResponse) GetSummary() string {
@@ -1378,6 +1458,161 @@ func (x *ExplainRunResponse) GetReaches() []*Reach {
 	return nil
 }
 
+func (x *ExplainRunResponse) GetPriority() *JobPriority {
+	if x != nil {
+		return x.Priority
+	}
+	return nil
+}
+
+func (x *ExplainRunResponse) GetEarlier() []string {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
+}
+
+// JobPriority is the priority of a job or a pipeline in its weighted parts.
+type JobPriority struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`                                           // of the job or array; 0 for a pipeline
+	User          string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`                                        // who submitted it
+	Herd          string                 `protobuf:"bytes,3,opt,name=herd,proto3" json:"herd,omitempty"`                                        // its account
+	PartitionName string                 `protobuf:"bytes,4,opt,name=partition_name,json=partitionName,proto3" json:"partition_name,omitempty"` // where it waits
+	QosName       string                 `protobuf:"bytes,5,opt,name=qos_name,json=qosName,proto3" json:"qos_name,omitempty"`                   // empty: none
+	Tier          int64                  `protobuf:"varint,6,opt,name=tier,proto3" json:"tier,omitempty"`                                       // higher tiers start first
+	Priority      int64                  `protobuf:"varint,7,opt,name=priority,proto3" json:"priority,omitempty"`                               // the sum of the parts, less nice
+	Age           int64                  `protobuf:"varint,8,opt,name=age,proto3" json:"age,omitempty"`                                         // for the time that it has waited
+	FairShare     int64                  `protobuf:"varint,9,opt,name=fair_share,json=fairShare,proto3" json:"fair_share,omitempty"`            // for its user's rank
+	Size          int64                  `protobuf:"varint,10,opt,name=size,proto3" json:"size,omitempty"`                                      // for its CPUs
+	Partition     int64                  `protobuf:"varint,11,opt,name=partition,proto3" json:"partition,omitempty"`                            // for its partition
+	Qos           int64                  `protobuf:"varint,12,opt,name=qos,proto3" json:"qos,omitempty"`                                        // for its QOS
+	Nice          int64                  `protobuf:"varint,13,opt,name=nice,proto3" json:"nice,omitempty"`                                      // as submitted
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobPriority) Reset() {
+	*x = JobPriority{}
+	mi := &file_runink_v1_run_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobPriority) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobPriority) ProtoMessage() {}
+
+func (x *JobPriority) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_run_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobPriority.ProtoReflect.Descriptor instead.
+func (*JobPriority) Descriptor() ([]byte, []int) {
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *JobPriority) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *JobPriority) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *JobPriority) GetHerd() string {
+	if x != nil {
+		return x.Herd
+	}
+	return ""
+}
+
+func (x *JobPriority) GetPartitionName() string {
+	if x != nil {
+		return x.PartitionName
+	}
+	return ""
+}
+
+func (x *JobPriority) GetQosName() string {
+	if x != nil {
+		return x.QosName
+	}
+	return ""
+}
+
+func (x *JobPriority) GetTier() int64 {
+	if x != nil {
+		return x.Tier
+	}
+	return 0
+}
+
+func (x *JobPriority) GetPriority() int64 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
+func (x *JobPriority) GetAge() int64 {
+	if x != nil {
+		return x.Age
+	}
+	return 0
+}
+
+func (x *JobPriority) GetFairShare() int64 {
+	if x != nil {
+		return x.FairShare
+	}
+	return 0
+}
+
+func (x *JobPriority) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *JobPriority) GetPartition() int64 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *JobPriority) GetQos() int64 {
+	if x != nil {
+		return x.Qos
+	}
+	return 0
+}
+
+func (x *JobPriority) GetNice() int64 {
+	if x != nil {
+		return x.Nice
+	}
+	return 0
+}
+
 // Reach is a way that the network policy opens, or would open.
 type Reach struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1392,7 +1627,7 @@ type Reach struct {
 
 func (x *Reach) Reset() {
 	*x = Reach{}
-	mi := &file_runink_v1_run_proto_msgTypes[17]
+	mi := &file_runink_v1_run_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1404,7 +1639,7 @@ func (x *Reach) String() string {
 func (*Reach) ProtoMessage() {}
 
 func (x *Reach) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[17]
+	mi := &file_runink_v1_run_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1417,7 +1652,7 @@ func (x *Reach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reach.ProtoReflect.Descriptor instead.
 func (*Reach) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Reach) GetSlice() string {
@@ -1468,7 +1703,7 @@ type PlacementReason struct {
 
 func (x *PlacementReason) Reset() {
 	*x = PlacementReason{}
-	mi := &file_runink_v1_run_proto_msgTypes[18]
+	mi := &file_runink_v1_run_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1480,7 +1715,7 @@ func (x *PlacementReason) String() string {
 func (*PlacementReason) ProtoMessage() {}
 
 func (x *PlacementReason) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[18]
+	mi := &file_runink_v1_run_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1493,7 +1728,7 @@ func (x *PlacementReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementReason.ProtoReflect.Descriptor instead.
 func (*PlacementReason) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PlacementReason) GetSlice() string {
@@ -1549,7 +1784,7 @@ type RunLogsRequest struct {
 
 func (x *RunLogsRequest) Reset() {
 	*x = RunLogsRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[19]
+	mi := &file_runink_v1_run_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1561,7 +1796,7 @@ func (x *RunLogsRequest) String() string {
 func (*RunLogsRequest) ProtoMessage() {}
 
 func (x *RunLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[19]
+	mi := &file_runink_v1_run_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1574,7 +1809,7 @@ func (x *RunLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunLogsRequest.ProtoReflect.Descriptor instead.
 func (*RunLogsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RunLogsRequest) GetId() string {
@@ -1632,7 +1867,7 @@ type RunLogChunk struct {
 
 func (x *RunLogChunk) Reset() {
 	*x = RunLogChunk{}
-	mi := &file_runink_v1_run_proto_msgTypes[20]
+	mi := &file_runink_v1_run_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1644,7 +1879,7 @@ func (x *RunLogChunk) String() string {
 func (*RunLogChunk) ProtoMessage() {}
 
 func (x *RunLogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[20]
+	mi := &file_runink_v1_run_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1657,7 +1892,7 @@ func (x *RunLogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunLogChunk.ProtoReflect.Descriptor instead.
 func (*RunLogChunk) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RunLogChunk) GetSlice() string {
@@ -1699,7 +1934,7 @@ var File_runink_v1_run_proto protoreflect.FileDescriptor
 
 const file_runink_v1_run_proto_rawDesc = "" +
 	"\n" +
-	"\x13runink/v1/run.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x16runink/v1/common.proto\"\xd2\a\n" +
+	"\x13runink/v1/run.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x16runink/v1/common.proto\"\xfd\a\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1723,7 +1958,8 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\x06blocks\x18\x13 \x03(\v2\x13.runink.v1.RunBlockR\x06blocks\x12\x19\n" +
 	"\btrace_id\x18\x14 \x01(\tR\atraceId\x12\x1b\n" +
 	"\ttrace_url\x18\x15 \x01(\tR\btraceUrl\x122\n" +
-	"\aquality\x18\x16 \x03(\v2\x18.runink.v1.QualityResultR\aquality\x12\x1a\n" +
+	"\aquality\x18\x16 \x03(\v2\x18.runink.v1.QualityResultR\aquality\x12)\n" +
+	"\x05terms\x18\x17 \x01(\v2\x13.runink.v1.RunTermsR\x05terms\x12\x1a\n" +
 	"\bwarnings\x18( \x03(\tR\bwarnings\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -1778,7 +2014,7 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\x03uri\x18\x02 \x01(\tR\x03uri\x12+\n" +
 	"\x05parts\x18\x03 \x03(\v2\x15.runink.v1.OutputPartR\x05parts\x12\x12\n" +
 	"\x04rows\x18\x04 \x01(\x03R\x04rows\x12\x14\n" +
-	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"\xf4\x02\n" +
+	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"\x9f\x03\n" +
 	"\x10SubmitRunRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
@@ -1787,10 +2023,16 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\x06params\x18\x04 \x03(\v2'.runink.v1.SubmitRunRequest.ParamsEntryR\x06params\x12+\n" +
 	"\x06inputs\x18\x05 \x03(\v2\x13.runink.v1.RunInputR\x06inputs\x12\x17\n" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12\x16\n" +
-	"\x06reread\x18\a \x01(\bR\x06reread\x1a9\n" +
+	"\x06reread\x18\a \x01(\bR\x06reread\x12)\n" +
+	"\x05terms\x18\b \x01(\v2\x13.runink.v1.RunTermsR\x05terms\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"S\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x7f\n" +
+	"\bRunTerms\x12\x19\n" +
+	"\x03qos\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x18@R\x03qos\x12\x1b\n" +
+	"\x04nice\x18\x02 \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\x04nice\x12;\n" +
+	"\x12time_limit_seconds\x18\x03 \x01(\x03B\r\xbaH\n" +
+	"\"\b\x18\x80\x86\xb0\x96\x01(\x00R\x10timeLimitSeconds\"S\n" +
 	"\x10DeleteRunRequest\x12\x17\n" +
 	"\x02id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x02id\x12&\n" +
 	"\n" +
@@ -1821,11 +2063,29 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x17\n" +
 	"\x02id\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x02id\",\n" +
 	"\x11ExplainRunRequest\x12\x17\n" +
-	"\x02id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x02id\"\x90\x01\n" +
+	"\x02id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x02id\"\xde\x01\n" +
 	"\x12ExplainRunResponse\x12\x18\n" +
 	"\asummary\x18\x01 \x01(\tR\asummary\x124\n" +
 	"\areasons\x18\x02 \x03(\v2\x1a.runink.v1.PlacementReasonR\areasons\x12*\n" +
-	"\areaches\x18\x03 \x03(\v2\x10.runink.v1.ReachR\areaches\"m\n" +
+	"\areaches\x18\x03 \x03(\v2\x10.runink.v1.ReachR\areaches\x122\n" +
+	"\bpriority\x18\x04 \x01(\v2\x16.runink.v1.JobPriorityR\bpriority\x12\x18\n" +
+	"\aearlier\x18\x05 \x03(\tR\aearlier\"\xc0\x02\n" +
+	"\vJobPriority\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
+	"\x04herd\x18\x03 \x01(\tR\x04herd\x12%\n" +
+	"\x0epartition_name\x18\x04 \x01(\tR\rpartitionName\x12\x19\n" +
+	"\bqos_name\x18\x05 \x01(\tR\aqosName\x12\x12\n" +
+	"\x04tier\x18\x06 \x01(\x03R\x04tier\x12\x1a\n" +
+	"\bpriority\x18\a \x01(\x03R\bpriority\x12\x10\n" +
+	"\x03age\x18\b \x01(\x03R\x03age\x12\x1d\n" +
+	"\n" +
+	"fair_share\x18\t \x01(\x03R\tfairShare\x12\x12\n" +
+	"\x04size\x18\n" +
+	" \x01(\x03R\x04size\x12\x1c\n" +
+	"\tpartition\x18\v \x01(\x03R\tpartition\x12\x10\n" +
+	"\x03qos\x18\f \x01(\x03R\x03qos\x12\x12\n" +
+	"\x04nice\x18\r \x01(\x03R\x04nice\"m\n" +
 	"\x05Reach\x12\x14\n" +
 	"\x05slice\x18\x01 \x01(\tR\x05slice\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x10\n" +
@@ -1877,7 +2137,7 @@ func file_runink_v1_run_proto_rawDescGZIP() []byte {
 	return file_runink_v1_run_proto_rawDescData
 }
 
-var file_runink_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_runink_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_runink_v1_run_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: runink.v1.Run
 	(*QualityResult)(nil),         // 1: runink.v1.QualityResult
@@ -1887,73 +2147,78 @@ var file_runink_v1_run_proto_goTypes = []any{
 	(*RunSlice)(nil),              // 5: runink.v1.RunSlice
 	(*RunOutput)(nil),             // 6: runink.v1.RunOutput
 	(*SubmitRunRequest)(nil),      // 7: runink.v1.SubmitRunRequest
-	(*DeleteRunRequest)(nil),      // 8: runink.v1.DeleteRunRequest
-	(*DeleteRunResponse)(nil),     // 9: runink.v1.DeleteRunResponse
-	(*GetRunRequest)(nil),         // 10: runink.v1.GetRunRequest
-	(*ListRunsRequest)(nil),       // 11: runink.v1.ListRunsRequest
-	(*ListRunsResponse)(nil),      // 12: runink.v1.ListRunsResponse
-	(*WatchRunRequest)(nil),       // 13: runink.v1.WatchRunRequest
-	(*CancelRunRequest)(nil),      // 14: runink.v1.CancelRunRequest
-	(*ExplainRunRequest)(nil),     // 15: runink.v1.ExplainRunRequest
-	(*ExplainRunResponse)(nil),    // 16: runink.v1.ExplainRunResponse
-	(*Reach)(nil),                 // 17: runink.v1.Reach
-	(*PlacementReason)(nil),       // 18: runink.v1.PlacementReason
-	(*RunLogsRequest)(nil),        // 19: runink.v1.RunLogsRequest
-	(*RunLogChunk)(nil),           // 20: runink.v1.RunLogChunk
-	nil,                           // 21: runink.v1.Run.ParamsEntry
-	nil,                           // 22: runink.v1.Run.CountsEntry
-	nil,                           // 23: runink.v1.SubmitRunRequest.ParamsEntry
-	nil,                           // 24: runink.v1.RunLogsRequest.FromEntry
-	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
-	(*SliceStatus)(nil),           // 26: runink.v1.SliceStatus
-	(*OutputPart)(nil),            // 27: runink.v1.OutputPart
-	(Consistency)(0),              // 28: runink.v1.Consistency
-	(*BlockCount)(nil),            // 29: runink.v1.BlockCount
+	(*RunTerms)(nil),              // 8: runink.v1.RunTerms
+	(*DeleteRunRequest)(nil),      // 9: runink.v1.DeleteRunRequest
+	(*DeleteRunResponse)(nil),     // 10: runink.v1.DeleteRunResponse
+	(*GetRunRequest)(nil),         // 11: runink.v1.GetRunRequest
+	(*ListRunsRequest)(nil),       // 12: runink.v1.ListRunsRequest
+	(*ListRunsResponse)(nil),      // 13: runink.v1.ListRunsResponse
+	(*WatchRunRequest)(nil),       // 14: runink.v1.WatchRunRequest
+	(*CancelRunRequest)(nil),      // 15: runink.v1.CancelRunRequest
+	(*ExplainRunRequest)(nil),     // 16: runink.v1.ExplainRunRequest
+	(*ExplainRunResponse)(nil),    // 17: runink.v1.ExplainRunResponse
+	(*JobPriority)(nil),           // 18: runink.v1.JobPriority
+	(*Reach)(nil),                 // 19: runink.v1.Reach
+	(*PlacementReason)(nil),       // 20: runink.v1.PlacementReason
+	(*RunLogsRequest)(nil),        // 21: runink.v1.RunLogsRequest
+	(*RunLogChunk)(nil),           // 22: runink.v1.RunLogChunk
+	nil,                           // 23: runink.v1.Run.ParamsEntry
+	nil,                           // 24: runink.v1.Run.CountsEntry
+	nil,                           // 25: runink.v1.SubmitRunRequest.ParamsEntry
+	nil,                           // 26: runink.v1.RunLogsRequest.FromEntry
+	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
+	(*SliceStatus)(nil),           // 28: runink.v1.SliceStatus
+	(*OutputPart)(nil),            // 29: runink.v1.OutputPart
+	(Consistency)(0),              // 30: runink.v1.Consistency
+	(*BlockCount)(nil),            // 31: runink.v1.BlockCount
 }
 var file_runink_v1_run_proto_depIdxs = []int32{
-	21, // 0: runink.v1.Run.params:type_name -> runink.v1.Run.ParamsEntry
+	23, // 0: runink.v1.Run.params:type_name -> runink.v1.Run.ParamsEntry
 	3,  // 1: runink.v1.Run.inputs:type_name -> runink.v1.RunInput
 	4,  // 2: runink.v1.Run.regions:type_name -> runink.v1.RunRegion
 	6,  // 3: runink.v1.Run.outputs:type_name -> runink.v1.RunOutput
-	25, // 4: runink.v1.Run.submitted:type_name -> google.protobuf.Timestamp
-	25, // 5: runink.v1.Run.started:type_name -> google.protobuf.Timestamp
-	25, // 6: runink.v1.Run.ended:type_name -> google.protobuf.Timestamp
-	22, // 7: runink.v1.Run.counts:type_name -> runink.v1.Run.CountsEntry
+	27, // 4: runink.v1.Run.submitted:type_name -> google.protobuf.Timestamp
+	27, // 5: runink.v1.Run.started:type_name -> google.protobuf.Timestamp
+	27, // 6: runink.v1.Run.ended:type_name -> google.protobuf.Timestamp
+	24, // 7: runink.v1.Run.counts:type_name -> runink.v1.Run.CountsEntry
 	2,  // 8: runink.v1.Run.blocks:type_name -> runink.v1.RunBlock
 	1,  // 9: runink.v1.Run.quality:type_name -> runink.v1.QualityResult
-	5,  // 10: runink.v1.RunRegion.slices:type_name -> runink.v1.RunSlice
-	26, // 11: runink.v1.RunSlice.status:type_name -> runink.v1.SliceStatus
-	27, // 12: runink.v1.RunOutput.parts:type_name -> runink.v1.OutputPart
-	23, // 13: runink.v1.SubmitRunRequest.params:type_name -> runink.v1.SubmitRunRequest.ParamsEntry
-	3,  // 14: runink.v1.SubmitRunRequest.inputs:type_name -> runink.v1.RunInput
-	28, // 15: runink.v1.GetRunRequest.consistency:type_name -> runink.v1.Consistency
-	28, // 16: runink.v1.ListRunsRequest.consistency:type_name -> runink.v1.Consistency
-	0,  // 17: runink.v1.ListRunsResponse.runs:type_name -> runink.v1.Run
-	18, // 18: runink.v1.ExplainRunResponse.reasons:type_name -> runink.v1.PlacementReason
-	17, // 19: runink.v1.ExplainRunResponse.reaches:type_name -> runink.v1.Reach
-	24, // 20: runink.v1.RunLogsRequest.from:type_name -> runink.v1.RunLogsRequest.FromEntry
-	29, // 21: runink.v1.Run.CountsEntry.value:type_name -> runink.v1.BlockCount
-	7,  // 22: runink.v1.RunService.Submit:input_type -> runink.v1.SubmitRunRequest
-	10, // 23: runink.v1.RunService.Get:input_type -> runink.v1.GetRunRequest
-	11, // 24: runink.v1.RunService.List:input_type -> runink.v1.ListRunsRequest
-	13, // 25: runink.v1.RunService.Watch:input_type -> runink.v1.WatchRunRequest
-	14, // 26: runink.v1.RunService.Cancel:input_type -> runink.v1.CancelRunRequest
-	8,  // 27: runink.v1.RunService.Delete:input_type -> runink.v1.DeleteRunRequest
-	15, // 28: runink.v1.RunService.Explain:input_type -> runink.v1.ExplainRunRequest
-	19, // 29: runink.v1.RunService.Logs:input_type -> runink.v1.RunLogsRequest
-	0,  // 30: runink.v1.RunService.Submit:output_type -> runink.v1.Run
-	0,  // 31: runink.v1.RunService.Get:output_type -> runink.v1.Run
-	12, // 32: runink.v1.RunService.List:output_type -> runink.v1.ListRunsResponse
-	0,  // 33: runink.v1.RunService.Watch:output_type -> runink.v1.Run
-	0,  // 34: runink.v1.RunService.Cancel:output_type -> runink.v1.Run
-	9,  // 35: runink.v1.RunService.Delete:output_type -> runink.v1.DeleteRunResponse
-	16, // 36: runink.v1.RunService.Explain:output_type -> runink.v1.ExplainRunResponse
-	20, // 37: runink.v1.RunService.Logs:output_type -> runink.v1.RunLogChunk
-	30, // [30:38] is the sub-list for method output_type
-	22, // [22:30] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	8,  // 10: runink.v1.Run.terms:type_name -> runink.v1.RunTerms
+	5,  // 11: runink.v1.RunRegion.slices:type_name -> runink.v1.RunSlice
+	28, // 12: runink.v1.RunSlice.status:type_name -> runink.v1.SliceStatus
+	29, // 13: runink.v1.RunOutput.parts:type_name -> runink.v1.OutputPart
+	25, // 14: runink.v1.SubmitRunRequest.params:type_name -> runink.v1.SubmitRunRequest.ParamsEntry
+	3,  // 15: runink.v1.SubmitRunRequest.inputs:type_name -> runink.v1.RunInput
+	8,  // 16: runink.v1.SubmitRunRequest.terms:type_name -> runink.v1.RunTerms
+	30, // 17: runink.v1.GetRunRequest.consistency:type_name -> runink.v1.Consistency
+	30, // 18: runink.v1.ListRunsRequest.consistency:type_name -> runink.v1.Consistency
+	0,  // 19: runink.v1.ListRunsResponse.runs:type_name -> runink.v1.Run
+	20, // 20: runink.v1.ExplainRunResponse.reasons:type_name -> runink.v1.PlacementReason
+	19, // 21: runink.v1.ExplainRunResponse.reaches:type_name -> runink.v1.Reach
+	18, // 22: runink.v1.ExplainRunResponse.priority:type_name -> runink.v1.JobPriority
+	26, // 23: runink.v1.RunLogsRequest.from:type_name -> runink.v1.RunLogsRequest.FromEntry
+	31, // 24: runink.v1.Run.CountsEntry.value:type_name -> runink.v1.BlockCount
+	7,  // 25: runink.v1.RunService.Submit:input_type -> runink.v1.SubmitRunRequest
+	11, // 26: runink.v1.RunService.Get:input_type -> runink.v1.GetRunRequest
+	12, // 27: runink.v1.RunService.List:input_type -> runink.v1.ListRunsRequest
+	14, // 28: runink.v1.RunService.Watch:input_type -> runink.v1.WatchRunRequest
+	15, // 29: runink.v1.RunService.Cancel:input_type -> runink.v1.CancelRunRequest
+	9,  // 30: runink.v1.RunService.Delete:input_type -> runink.v1.DeleteRunRequest
+	16, // 31: runink.v1.RunService.Explain:input_type -> runink.v1.ExplainRunRequest
+	21, // 32: runink.v1.RunService.Logs:input_type -> runink.v1.RunLogsRequest
+	0,  // 33: runink.v1.RunService.Submit:output_type -> runink.v1.Run
+	0,  // 34: runink.v1.RunService.Get:output_type -> runink.v1.Run
+	13, // 35: runink.v1.RunService.List:output_type -> runink.v1.ListRunsResponse
+	0,  // 36: runink.v1.RunService.Watch:output_type -> runink.v1.Run
+	0,  // 37: runink.v1.RunService.Cancel:output_type -> runink.v1.Run
+	10, // 38: runink.v1.RunService.Delete:output_type -> runink.v1.DeleteRunResponse
+	17, // 39: runink.v1.RunService.Explain:output_type -> runink.v1.ExplainRunResponse
+	22, // 40: runink.v1.RunService.Logs:output_type -> runink.v1.RunLogChunk
+	33, // [33:41] is the sub-list for method output_type
+	25, // [25:33] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_run_proto_init() }
@@ -1970,7 +2235,7 @@ func file_runink_v1_run_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_run_proto_rawDesc), len(file_runink_v1_run_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -44,6 +44,7 @@ type Schedule struct {
 	LastRun       string                 `protobuf:"bytes,17,opt,name=last_run,json=lastRun,proto3" json:"last_run,omitempty"`                                                          // id of the last run
 	LastState     string                 `protobuf:"bytes,18,opt,name=last_state,json=lastState,proto3" json:"last_state,omitempty"`                                                    // of the last run, as in Run; empty: it was deleted
 	Warnings      []string               `protobuf:"bytes,19,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                                       // what its runs will break, by the catalog; only in the answer to Put
+	Terms         *RunTerms              `protobuf:"bytes,20,opt,name=terms,proto3" json:"terms,omitempty"`                                                                             // of its runs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -211,6 +212,13 @@ func (x *Schedule) GetWarnings() []string {
 	return nil
 }
 
+func (x *Schedule) GetTerms() *RunTerms {
+	if x != nil {
+		return x.Terms
+	}
+	return nil
+}
+
 type PutScheduleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The same id has the same answer, and no second effect.
@@ -221,6 +229,7 @@ type PutScheduleRequest struct {
 	Params        map[string]string `protobuf:"bytes,4,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of the pipeline; those left out have their defaults
 	Inputs        []*RunInput       `protobuf:"bytes,5,rep,name=inputs,proto3" json:"inputs,omitempty"`                                                                           // of every source that reads a file; they are uploaded before
 	Account       string            `protobuf:"bytes,6,opt,name=account,proto3" json:"account,omitempty"`                                                                         // the service account that its runs act as, named by an admin; empty: they act as the caller
+	Terms         *RunTerms         `protobuf:"bytes,7,opt,name=terms,proto3" json:"terms,omitempty"`                                                                             // of its runs; optional
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -295,6 +304,13 @@ func (x *PutScheduleRequest) GetAccount() string {
 		return x.Account
 	}
 	return ""
+}
+
+func (x *PutScheduleRequest) GetTerms() *RunTerms {
+	if x != nil {
+		return x.Terms
+	}
+	return nil
 }
 
 type GetScheduleRequest struct {
@@ -660,7 +676,7 @@ var File_runink_v1_schedule_proto protoreflect.FileDescriptor
 
 const file_runink_v1_schedule_proto_rawDesc = "" +
 	"\n" +
-	"\x18runink/v1/schedule.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13runink/v1/run.proto\"\xb6\x05\n" +
+	"\x18runink/v1/schedule.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x13runink/v1/run.proto\"\xe1\x05\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -682,10 +698,11 @@ const file_runink_v1_schedule_proto_rawDesc = "" +
 	"\blast_run\x18\x11 \x01(\tR\alastRun\x12\x1d\n" +
 	"\n" +
 	"last_state\x18\x12 \x01(\tR\tlastState\x12\x1a\n" +
-	"\bwarnings\x18\x13 \x03(\tR\bwarnings\x1a9\n" +
+	"\bwarnings\x18\x13 \x03(\tR\bwarnings\x12)\n" +
+	"\x05terms\x18\x14 \x01(\v2\x13.runink.v1.RunTermsR\x05terms\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe1\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8c\x03\n" +
 	"\x12PutScheduleRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
@@ -693,7 +710,8 @@ const file_runink_v1_schedule_proto_rawDesc = "" +
 	"\rbundle_digest\x18\x03 \x01(\tB\x1c\xbaH\x19r\x172\x15^sha256:[0-9a-f]{64}$R\fbundleDigest\x12A\n" +
 	"\x06params\x18\x04 \x03(\v2).runink.v1.PutScheduleRequest.ParamsEntryR\x06params\x12+\n" +
 	"\x06inputs\x18\x05 \x03(\v2\x13.runink.v1.RunInputR\x06inputs\x12\x18\n" +
-	"\aaccount\x18\x06 \x01(\tR\aaccount\x1a9\n" +
+	"\aaccount\x18\x06 \x01(\tR\aaccount\x12)\n" +
+	"\x05terms\x18\a \x01(\v2\x13.runink.v1.RunTermsR\x05terms\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"N\n" +
@@ -755,6 +773,7 @@ var file_runink_v1_schedule_proto_goTypes = []any{
 	nil,                            // 10: runink.v1.PutScheduleRequest.ParamsEntry
 	(*RunInput)(nil),               // 11: runink.v1.RunInput
 	(*timestamppb.Timestamp)(nil),  // 12: google.protobuf.Timestamp
+	(*RunTerms)(nil),               // 13: runink.v1.RunTerms
 }
 var file_runink_v1_schedule_proto_depIdxs = []int32{
 	9,  // 0: runink.v1.Schedule.params:type_name -> runink.v1.Schedule.ParamsEntry
@@ -763,26 +782,28 @@ var file_runink_v1_schedule_proto_depIdxs = []int32{
 	12, // 3: runink.v1.Schedule.next:type_name -> google.protobuf.Timestamp
 	12, // 4: runink.v1.Schedule.waiting:type_name -> google.protobuf.Timestamp
 	12, // 5: runink.v1.Schedule.last:type_name -> google.protobuf.Timestamp
-	10, // 6: runink.v1.PutScheduleRequest.params:type_name -> runink.v1.PutScheduleRequest.ParamsEntry
-	11, // 7: runink.v1.PutScheduleRequest.inputs:type_name -> runink.v1.RunInput
-	0,  // 8: runink.v1.ListSchedulesResponse.schedules:type_name -> runink.v1.Schedule
-	1,  // 9: runink.v1.ScheduleService.Put:input_type -> runink.v1.PutScheduleRequest
-	2,  // 10: runink.v1.ScheduleService.Get:input_type -> runink.v1.GetScheduleRequest
-	3,  // 11: runink.v1.ScheduleService.List:input_type -> runink.v1.ListSchedulesRequest
-	5,  // 12: runink.v1.ScheduleService.Pause:input_type -> runink.v1.PauseScheduleRequest
-	6,  // 13: runink.v1.ScheduleService.Resume:input_type -> runink.v1.ResumeScheduleRequest
-	7,  // 14: runink.v1.ScheduleService.Delete:input_type -> runink.v1.DeleteScheduleRequest
-	0,  // 15: runink.v1.ScheduleService.Put:output_type -> runink.v1.Schedule
-	0,  // 16: runink.v1.ScheduleService.Get:output_type -> runink.v1.Schedule
-	4,  // 17: runink.v1.ScheduleService.List:output_type -> runink.v1.ListSchedulesResponse
-	0,  // 18: runink.v1.ScheduleService.Pause:output_type -> runink.v1.Schedule
-	0,  // 19: runink.v1.ScheduleService.Resume:output_type -> runink.v1.Schedule
-	8,  // 20: runink.v1.ScheduleService.Delete:output_type -> runink.v1.DeleteScheduleResponse
-	15, // [15:21] is the sub-list for method output_type
-	9,  // [9:15] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	13, // 6: runink.v1.Schedule.terms:type_name -> runink.v1.RunTerms
+	10, // 7: runink.v1.PutScheduleRequest.params:type_name -> runink.v1.PutScheduleRequest.ParamsEntry
+	11, // 8: runink.v1.PutScheduleRequest.inputs:type_name -> runink.v1.RunInput
+	13, // 9: runink.v1.PutScheduleRequest.terms:type_name -> runink.v1.RunTerms
+	0,  // 10: runink.v1.ListSchedulesResponse.schedules:type_name -> runink.v1.Schedule
+	1,  // 11: runink.v1.ScheduleService.Put:input_type -> runink.v1.PutScheduleRequest
+	2,  // 12: runink.v1.ScheduleService.Get:input_type -> runink.v1.GetScheduleRequest
+	3,  // 13: runink.v1.ScheduleService.List:input_type -> runink.v1.ListSchedulesRequest
+	5,  // 14: runink.v1.ScheduleService.Pause:input_type -> runink.v1.PauseScheduleRequest
+	6,  // 15: runink.v1.ScheduleService.Resume:input_type -> runink.v1.ResumeScheduleRequest
+	7,  // 16: runink.v1.ScheduleService.Delete:input_type -> runink.v1.DeleteScheduleRequest
+	0,  // 17: runink.v1.ScheduleService.Put:output_type -> runink.v1.Schedule
+	0,  // 18: runink.v1.ScheduleService.Get:output_type -> runink.v1.Schedule
+	4,  // 19: runink.v1.ScheduleService.List:output_type -> runink.v1.ListSchedulesResponse
+	0,  // 20: runink.v1.ScheduleService.Pause:output_type -> runink.v1.Schedule
+	0,  // 21: runink.v1.ScheduleService.Resume:output_type -> runink.v1.Schedule
+	8,  // 22: runink.v1.ScheduleService.Delete:output_type -> runink.v1.DeleteScheduleResponse
+	17, // [17:23] is the sub-list for method output_type
+	11, // [11:17] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_schedule_proto_init() }

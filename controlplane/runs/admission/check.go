@@ -57,11 +57,8 @@ func Check(d model.Directory, r model.Reader, s *model.Spec) error {
 	if err := mayConnect(d, r, s); err != nil {
 		return err
 	}
-	need := make([]scheduler.Resources, s.Regions)
-	for _, sl := range s.Slices {
-		need[sl.Region] = need[sl.Region].Plus(sl.Needs)
-	}
-	for region, n := range need {
+	for region := range s.Regions {
+		n := s.Needs(region)
 		if name := n.Over(quota); name != "" {
 			return errs.E(errs.Exhausted, op, "region %d needs %s %s, and herd %s may use %s in all", region,
 				name, scheduler.Amount(name, n.Get(name)), s.Herd, scheduler.Amount(name, quota.Get(name))).

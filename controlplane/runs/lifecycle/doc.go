@@ -6,6 +6,8 @@
 //     are told to stop. Only when every one is known to be dead does the epoch grow and the region wait for a place again.
 //   - Output once: a run succeeds by one entry, CmdCommit, that names every region's epoch and the digest of every part.
 //
+// It counts the use of jobs and pipelines for fair share, in the entries that place and end them.
+//
 // Its handlers read no clock and keep nothing in memory. It never chooses a node, and never decides that one is lost.
 //
 // The entry that places a job also chooses its GPUs, so an agent keeps no allocation that a restart could lose.

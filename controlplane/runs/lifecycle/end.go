@@ -82,7 +82,9 @@ func (h Hooks) evict(tx *barn.Tx, m barn.Meta, p Eviction) (none, error) {
 	if r.Epoch != p.Epoch || r.Phase != model.RegionPlaced && r.Phase != model.RegionRunning {
 		return none{}, nil
 	}
-	r.Last, r.Moving = p.Why, true
+	if a.st.Program != nil || !r.Preempted { // A drain does not save a pipeline that its QOS cancels.
+		r.Last, r.Moving = p.Why, true
+	}
 	if err := a.stop(p.Region); err != nil {
 		return none{}, err
 	}

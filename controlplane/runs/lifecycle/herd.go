@@ -42,9 +42,11 @@ func (h Hooks) HerdRuns(tx *barn.Tx, herd string, remove bool) (n int, err error
 	return len(ids), err
 }
 
-// HerdDeleted deletes what the pipelines of a herd remember from run to run. It needs state version 3.
+// HerdDeleted deletes the past use of a herd, and what its pipelines remember from run to run. It needs state version 3.
 func HerdDeleted(tx *barn.Tx, herd string) {
-	tx.Range(model.RowCountPrefix+herd+"/", func(key string, _ barn.Value) bool { tx.Delete(key); return true })
+	for _, prefix := range []string{model.RowCountPrefix, model.UsePrefix} {
+		tx.Range(prefix+herd+"/", func(key string, _ barn.Value) bool { tx.Delete(key); return true })
+	}
 	tx.Range(model.PositionPrefix+herd+"/", func(key string, _ barn.Value) bool {
 		if at, ok, err := model.Get[model.Position](tx, key); ok && err == nil { // A damaged record names no list.
 			artifacts.Unref(tx, at.Digest, PositionOwner(key))

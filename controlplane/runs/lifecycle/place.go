@@ -94,7 +94,7 @@ func (h Hooks) placeGroup(tx *barn.Tx, open *openRuns, g *PlacedGroup, used map[
 		used[as.Node] = used[as.Node].Plus(taken)
 	}
 	a.changed = true
-	return "", nil
+	return "", a.countUse(g.Region, 1)
 }
 
 // wholeRegion checks that the group names each slice of the region once.
@@ -160,7 +160,7 @@ func (h Hooks) withinLimits(tx *barn.Tx, spec *model.Spec, needs scheduler.Resou
 	if err != nil || !ok {
 		return "the herd is gone", err
 	}
-	if spec.Terms != nil && h.Directory.Allowance != nil && (quota != scheduler.Resources{} || needs.Named != "") {
+	if spec.Program != nil && h.Directory.Allowance != nil && (quota != scheduler.Resources{} || needs.Named != "") {
 		borrow, licences, err := h.Directory.Allowance(tx, spec.Herd)
 		used, usedErr := model.LicencesInUse(tx)
 		if err := errors.Join(err, usedErr); err != nil {
@@ -199,8 +199,8 @@ func (h Hooks) placeSlice(tx *barn.Tx, now time.Time, spec *model.Spec, g *Place
 		return taken, err
 	}
 	p := model.Placed{Region: g.Region, Epoch: g.Epoch, Herd: spec.Herd, Boot: ns.Boot, Address: addr.String(), Needs: spec.Slice(as.Slice).Needs}
-	if spec.Program != nil {
-		p.Program, p.Started = true, now.Unix()
+	if p.Program = spec.Program != nil; p.Program || spec.Terms != nil {
+		p.Started = now.Unix()
 		if p.GPUs, p.Needs, err = takeGPUs(tx, as.Node, ns.GPUs, p.Needs); err != nil {
 			return taken, err
 		}

@@ -205,7 +205,7 @@ func HoldProgram(tx *barn.Tx, run, why string) error {
 
 // reportProgram tells the owner of a program's run how the run is.
 func (a *attempts) reportProgram() error {
-	if a.st.Program == nil || a.program == nil {
+	if a.st.Program == nil || a.hooks.Program == nil {
 		return nil
 	}
 	all, err := a.slicesOf(0)
@@ -219,7 +219,7 @@ func (a *attempts) reportProgram() error {
 	if a.requeued != nil {
 		status.Requeued = attemptOf(a.requeued)
 	}
-	return a.program(a.tx, status)
+	return a.hooks.Program(a.tx, status)
 }
 
 // programStartsAgain judges an exit that nobody asked for. A program that its node could not launch is held, as in Slurm:

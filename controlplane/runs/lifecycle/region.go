@@ -31,10 +31,8 @@ type attempts struct {
 	run string
 	st  model.State
 
-	tables   *model.Cache
-	failed   func(tx *barn.Tx, s *model.Spec, st *model.State) error // Hooks.Failed
-	measured func(tx *barn.Tx, m *Measured) error                    // Hooks.Measured
-	program  func(tx *barn.Tx, p *ProgramStatus) error               // Hooks.Program
+	tables *model.Cache
+	hooks  *Hooks
 
 	requeued []model.NamedSlice // the attempt of a program that has just ended, if another follows
 	changed  bool               // for openRuns: it is to be saved
@@ -46,7 +44,7 @@ func (h Hooks) openAttempts(tx *barn.Tx, now time.Time, run string) (*attempts, 
 }
 
 func (h Hooks) attemptsOf(tx *barn.Tx, now time.Time, run string, st model.State) *attempts {
-	return &attempts{tx: tx, now: now, run: run, st: st, tables: h.tables, failed: h.Failed, measured: h.Measured, program: h.Program}
+	return &attempts{tx: tx, now: now, run: run, st: st, tables: h.tables, hooks: &h}
 }
 
 // openRuns are the runs that one command changes, each read and written once: an entry may be
@@ -210,6 +208,11 @@ func (a *attempts) settle(region int) error {
 	if a.st.Phase == model.RunPending && started > 0 {
 		a.st.Phase, a.st.Started = model.RunRunning, a.now
 	}
+	if alive == 0 {
+		if err := a.countUse(region, -1); err != nil {
+			return err
+		}
+	}
 	if a.st.Program != nil {
 		return a.settleProgram(all, alive, failed)
 	}
@@ -222,7 +225,9 @@ func (a *attempts) settle(region int) error {
 		return nil
 	}
 	if !failed && r.Phase != model.RegionStopping {
-		r.Phase = model.RegionDone
+		if r.Phase = model.RegionDone; r.Preempted { // it has finished within its grace time
+			r.Last, r.Preempted, r.Moving = "", false, false
+		}
 		if err := a.proceed(); err != nil {
 			return err
 		}
@@ -267,7 +272,7 @@ func (a *attempts) proceed() error {
 func (a *attempts) stop(region int) error {
 	a.st.Regions[region].Phase = model.RegionStopping
 	return a.changePlaces(region, func(p *model.Placed) {
-		if p.Stop = true; p.Program {
+		if p.Stop = true; p.Program || p.Started > 0 {
 			p.Leaves = a.now.Unix()
 		}
 	})
@@ -313,7 +318,10 @@ func (a *attempts) buried(region int, all []model.NamedSlice) error {
 			r.Phase = model.RegionFailed
 			return a.end(model.RunFailed, r.Last, e.Hint)
 		}
-		a.requeued, r.Preempted = all, false
+		a.requeued = all
+	} else if r.Preempted && !r.Moving {
+		r.Phase = model.RegionFailed
+		return a.end(model.RunFailed, r.Last, "its QOS cancels what is preempted: run it again, or choose another --qos")
 	} else if c := causeOf(all); c != nil && !(r.Moving && verdict(c.Exit) == consequence) {
 		// Of slices that are moved, one may feel the end of its neighbour before its own.
 		r.Last = fmt.Sprintf("slice %s: %s", c.Name, describe(c.Exit))
@@ -328,7 +336,7 @@ func (a *attempts) buried(region int, all []model.NamedSlice) error {
 		}
 	}
 	r.Epoch++
-	r.Phase, r.Moving, r.Queued = model.RegionPending, false, a.st.Stamp(a.now)
+	r.Phase, r.Moving, r.Preempted, r.Queued = model.RegionPending, false, false, a.st.Stamp(a.now)
 	if a.st.Phase == model.RunPublishing || a.st.Held {
 		r.Phase = model.RegionWaiting // until the leader says that it is time (publisher), or it is released
 	}
@@ -349,12 +357,12 @@ func (a *attempts) end(phase, reason, hint string) error {
 	if err := a.traceRun(); err != nil {
 		return err
 	}
-	if phase == model.RunFailed && a.failed != nil {
+	if phase == model.RunFailed && a.hooks.Failed != nil {
 		spec, err := a.tables.Spec(a.tx, a.run)
 		if err != nil {
 			return err
 		}
-		if err := a.failed(a.tx, spec, &a.st); err != nil {
+		if err := a.hooks.Failed(a.tx, spec, &a.st); err != nil {
 			return err
 		}
 	}

@@ -80,7 +80,7 @@ func (a *attempts) traceAttempt(name string, s *model.SliceState) error {
 const maxTracedError = 1024
 
 func (a *attempts) trace(fill func(*model.Spec, *Measured)) error {
-	if !a.st.Traced || a.measured == nil {
+	if !a.st.Traced || a.hooks.Measured == nil {
 		return nil
 	}
 	spec, err := a.tables.Spec(a.tx, a.run)
@@ -90,5 +90,5 @@ func (a *attempts) trace(fill func(*model.Spec, *Measured)) error {
 	m := &Measured{Trace: *spec.Trace, RunID: spec.ID, Pipeline: spec.Name, Herd: spec.Herd, Ended: model.NanosOf(a.now)}
 	fill(spec, m)
 	m.Error = strings.ToValidUTF8(m.Error[:min(len(m.Error), maxTracedError)], "")
-	return a.measured(a.tx, m)
+	return a.hooks.Measured(a.tx, m)
 }

@@ -8,6 +8,7 @@
 //	/position/…                   Position: what earlier runs of a pipeline have read
 //	/placed/<node>/<run>/<slice>  Placed: an attempt that may be alive on a node
 //	/herdused/<herd>              the sum of the requests of /placed
+//	/job/fair/<herd>/<user>       scheduler.Usage: the past use that fair share counts, of jobs and pipelines
 //	/nodestate/<node>             NodeState: session, health, capacity, drain
 //	/logreceiver                  Receiver: where nodes send logs
 //	/tracing                      Tracing: whether new runs are traced

@@ -22,6 +22,7 @@ const (
 	RunPrefix      = "/run/"
 	PlacedPrefix   = "/placed/"
 	HerdUsedPrefix = "/herdused/"
+	UsePrefix      = "/job/fair/"
 	NodePrefix     = "/nodestate/"
 )
 

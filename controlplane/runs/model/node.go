@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/nodecfg"
@@ -40,11 +41,17 @@ type Directory struct {
 	// Secret returns the size of a secret's value, in bytes; false if there is none.
 	Secret func(r Reader, herd, path string) (size int, ok bool, err error)
 
-	// The remaining fields are about batch jobs, and optional.
+	// The remaining fields are about the rules of the queue, and optional.
 
+	// User returns whom a principal's pipelines in a herd count for: a user of batch jobs, or else the principal.
+	User func(r Reader, herd, principal string) (string, error)
+	// QOS returns the QOS of that name if the herd may use it. It is nil for "normal" where nobody defined that.
+	QOS func(r Reader, herd, name string) (*apiv1.QOS, error)
+	// HalfLife returns the seconds in which past use halves. Without it no use is counted.
+	HalfLife func(r Reader) (int64, error)
 	// Allowance returns what a herd's jobs may borrow beyond its quota, and the licences of the cluster.
 	Allowance func(r Reader, herd string) (borrow scheduler.Resources, licences scheduler.Named, err error)
-	// Policy returns the rules for jobs. It runs on the leader only: again and again, and when a key below PolicyKeys changes.
+	// Policy returns the scheduler's rules. It runs on the leader only: again and again, and when a key below PolicyKeys changes.
 	Policy     func(r Reader, now time.Time) (*scheduler.Policy, error)
 	PolicyKeys string
 }
@@ -126,8 +133,8 @@ type Placed struct {
 	Needs   scheduler.Resources `json:"needs"`
 	Stop    bool                `json:"stop,omitempty"` // it is to be killed
 
-	// The remaining fields are of programs, which a drain lets finish. Times are seconds since 1970.
-	Program bool               `json:"program,omitempty"`
+	// These are set for runs with terms. Times are seconds since 1970.
+	Program bool               `json:"program,omitempty"` // a drain lets it finish
 	Signals []slicechan.Signal `json:"signals,omitempty"` // the newest
 	GPUs    []int32            `json:"gpus,omitempty"`
 	Started int64              `json:"started,omitempty"`

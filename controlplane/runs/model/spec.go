@@ -33,10 +33,11 @@ type Spec struct {
 	// dead-letter file.
 	SealKey []byte `json:"seal_key,omitempty"`
 	Trace   *Trace `json:"trace,omitempty"` // nil: the run is not traced
-	// These are set for the run of a batch job, which has no bundle. Its age counts from Eligible.
-	Program  *Program         `json:"program,omitempty"`
+	// Terms are nil for a pipeline that was submitted before state version 3. The run's age counts from Eligible if that is set.
 	Terms    *scheduler.Terms `json:"job,omitempty"`
 	Eligible time.Time        `json:"eligible,omitzero"`
+	// Program is set for the run of a batch job, which has no bundle.
+	Program *Program `json:"program,omitempty"`
 
 	Seals bool `json:"-"` // the plan has a dead-letter file; known only during admission
 }
@@ -149,12 +150,32 @@ type Program struct {
 	NoRestart bool   `json:"no_restart,omitempty"` // it fails with its node
 }
 
-// Independent reports whether what is placed of one region says nothing about where the slices of
-// another may go.
+// Independent reports whether what is placed of one region says nothing about whether and where the
+// slices of another may go. A QOS counts a run as one, whichever of its regions are placed.
 func (s *Spec) Independent() bool {
-	return s.Regions == 1 || !slices.ContainsFunc(s.Slices, func(sl SliceSpec) bool {
+	return s.Regions == 1 || (s.Terms == nil || s.Terms.QOS == "") && !slices.ContainsFunc(s.Slices, func(sl SliceSpec) bool {
 		return sl.Spread || sl.Domain != "" || len(sl.Colocate) > 0
 	})
+}
+
+// TermsOf returns the terms of a slice's region. A publication has a region of its own, and is never cut off.
+func (s *Spec) TermsOf(sl *SliceSpec) *scheduler.Terms {
+	if s.Terms == nil || sl.Publish == "" {
+		return s.Terms
+	}
+	t := *s.Terms
+	t.Limit, t.NoPreempt = 0, true
+	return &t
+}
+
+// Needs returns what the slices of a region request in sum.
+func (s *Spec) Needs(region int) (sum scheduler.Resources) {
+	for i := range s.Slices {
+		if s.Slices[i].Region == region {
+			sum = sum.Plus(s.Slices[i].Needs)
+		}
+	}
+	return sum
 }
 
 // Expand replaces ${name} in a text of the plan by the run's parameters.

@@ -109,7 +109,7 @@ type RegionState struct {
 	Retries int    `json:"retries,omitempty"` // failures that count
 	Last    string `json:"last,omitempty"`    // why the attempt before this one ended
 	Moving  bool   `json:"moving,omitempty"`  // this attempt is ended to be placed elsewhere
-	// Preempted: this attempt of a program has to make room. Unless it is Moving, the run ends with it.
+	// Preempted: this attempt has to make room. Unless it is Moving, the run ends with it.
 	Preempted bool  `json:"preempted,omitempty"`
 	Queued    Nanos `json:"queued,omitempty"` // of a traced run: when it became pending, if after the submission
 }

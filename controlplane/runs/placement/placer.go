@@ -40,7 +40,7 @@ type placer struct {
 	policy          *scheduler.Policy
 	policyRead      time.Time
 	maintained      map[string]string  // nodes in a maintenance window, with its name
-	warned          map[string]warning // by run
+	warned          map[string]warning // by run/slice
 }
 
 // regionKey is a region of a run.
@@ -324,7 +324,7 @@ func (p *placer) applyPlaced(v barn.View, e barn.Event) error {
 	if e.Deleted {
 		herd := p.placed[node][run+"/"+slice].Herd
 		delete(p.placed[node], run+"/"+slice)
-		delete(p.warned, run)
+		delete(p.warned, run+"/"+slice)
 		p.tell(func(st *scheduler.State) { st.Release(run, slice) })
 		if p.why != nil {
 			p.why.released(scheduler.Placed{Run: run, Herd: herd, Node: node, Slice: scheduler.Slice{Name: slice}})
@@ -343,9 +343,10 @@ func (p *placer) applyPlaced(v barn.View, e barn.Event) error {
 		p.placed[node] = map[string]model.Placed{}
 	}
 	p.placed[node][run+"/"+slice] = pl
-	use := scheduler.Placed{Run: run, Herd: pl.Herd, Node: node, Slice: toPlace(spec.Slice(slice)), Terms: spec.Terms, Started: pl.Started, Leaves: pl.Leaves}
+	sl := spec.Slice(slice)
+	use := scheduler.Placed{Run: run, Region: pl.Region, Herd: pl.Herd, Node: node, Slice: toPlace(sl), Terms: spec.TermsOf(sl), Started: pl.Started, Leaves: pl.Leaves}
 	if use.Slice.Needs = pl.Needs; pl.Leaves > 0 && !pl.Stop {
-		p.warned[run] = warning{pl.Epoch, pl.Leaves}
+		p.warned[run+"/"+slice] = warning{regionKey{run, pl.Region}, pl.Epoch, pl.Leaves}
 	}
 	p.tell(func(st *scheduler.State) { st.Use(use) })
 	return nil
@@ -360,10 +361,10 @@ func toPlace(s *model.SliceSpec) scheduler.Slice {
 
 // groupOf is a region as the scheduler sees it.
 func groupOf(spec *model.Spec, region int) scheduler.Group {
-	g := scheduler.Group{Run: spec.ID, Region: region, Herd: spec.Herd, Terms: spec.Terms}
+	g := scheduler.Group{Run: spec.ID, Region: region, Herd: spec.Herd}
 	for i := range spec.Slices {
 		if spec.Slices[i].Region == region {
-			g.Slices = append(g.Slices, toPlace(&spec.Slices[i]))
+			g.Slices, g.Terms = append(g.Slices, toPlace(&spec.Slices[i])), spec.TermsOf(&spec.Slices[i])
 		}
 	}
 	return g

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -12,10 +13,10 @@ import (
 	"github.com/runink/runink/controlplane/scheduler"
 )
 
-// policyAge is how often fair share and the order of waiting jobs are computed again.
+// policyAge is how often fair share and the order of waiting runs are computed again.
 const policyAge = 10 * time.Second
 
-// readPolicy gives the scheduler the rules for jobs as they are at present.
+// readPolicy gives the scheduler the rules of the queue as they are at present.
 func (p *placer) readPolicy(v barn.View, now time.Time) (err error) {
 	policy := &scheduler.Policy{}
 	if read := p.cfg.Directory.Policy; read != nil {
@@ -70,36 +71,52 @@ func (p *placer) alarm() time.Time {
 	return time.Unix(at, 0)
 }
 
-// warning is the attempt of a job that was told of its preemption.
+// warning is an attempt that will be preempted when its grace time is over.
 type warning struct {
+	regionKey
 	epoch uint64
 	until int64
 }
 
-// preempt ends the jobs that the last pass chose, and those whose grace time is over.
+// preempt ends the regions that the last pass chose, and those whose grace time is over.
 func (p *placer) preempt(ctx context.Context, v barn.View) error {
-	var all []lifecycle.Preemption
 	for _, x := range p.why.preemptions() {
 		st, err := p.cfg.Tables.State(v, x.Run)
 		if err != nil || len(st.Regions) == 0 {
 			return err
 		}
-		why := "preempted by run " + x.For
-		if x.Reclaim {
-			why = "gave borrowed room back to run " + x.For
-		}
-		all = append(all, lifecycle.Preemption{Run: x.Run, Epoch: st.Regions[0].Epoch, Grace: x.Grace, Cancel: x.Cancel, Why: why})
-	}
-	for _, run := range slices.Sorted(maps.Keys(p.warned)) {
-		if w := p.warned[run]; w.until <= p.now {
-			all = append(all, lifecycle.Preemption{Run: run, Epoch: w.epoch, Why: "its grace time is over"})
-		}
-	}
-	for _, x := range all {
-		if err := p.cfg.Propose(ctx, lifecycle.CmdPreempt, true, x, nil); err != nil {
+		by, err := p.nameOf(v, x.For)
+		if err != nil {
 			return err
 		}
-		delete(p.warned, x.Run)
+		why := "preempted by " + by
+		if x.Reclaim {
+			why = "gave borrowed room back to " + by
+		}
+		cmd := lifecycle.Preemption{Run: x.Run, Region: x.Region, Epoch: st.Regions[x.Region].Epoch, Grace: x.Grace, Cancel: x.Cancel, Why: why}
+		if err := p.cfg.Propose(ctx, lifecycle.CmdPreempt, true, cmd, nil); err != nil {
+			return err
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(p.warned)) {
+		w, ok := p.warned[key]
+		if !ok || w.until > p.now {
+			continue
+		}
+		cmd := lifecycle.Preemption{Run: w.run, Region: w.region, Epoch: w.epoch, Why: "its grace time is over"}
+		if err := p.cfg.Propose(ctx, lifecycle.CmdPreempt, true, cmd, nil); err != nil {
+			return err
+		}
+		maps.DeleteFunc(p.warned, func(_ string, other warning) bool { return other == w })
 	}
 	return nil
+}
+
+// nameOf names a run for the owner of what it preempts.
+func (p *placer) nameOf(v barn.View, run string) (string, error) {
+	st, err := p.cfg.Tables.State(v, run)
+	if st.Program != nil {
+		return fmt.Sprintf("run %s (job %d)", run, st.Program.Task), err
+	}
+	return "run " + run, err
 }

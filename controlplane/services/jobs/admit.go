@@ -10,6 +10,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/admission"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/services/site"
@@ -45,11 +46,12 @@ func (s *server) sizeInOne(view *siteView, r *record) error {
 	if err != nil {
 		return err
 	}
-	qos, qosErr := qosOf(v, herd.account, spec)
+	qos, qosErr := site.QOSOfAccount(v, herd.account, spec.Herd, spec.Qos)
 	reservation, reservationErr := reservationOf(v, r)
 	if err := cmp.Or(qosErr, reservationErr, limitTime(spec, p, qos), checkResourceNames(spec)); err != nil {
 		return err
 	}
+	spec.Qos = qos.GetName()
 	if err := r.chooseNodes(v, p, herd.mounts); err != nil {
 		return err
 	}
@@ -134,10 +136,7 @@ func (r *record) checkLimits(herd *herdRules, qos *v1.QOS) error {
 			WithHint("ask for less, or have an operator raise the quota with `runink herd put %s`", r.Spec.Herd)
 	}
 	needs.MilliCPU = 1000 * int64(r.CPUs)
-	if name := cmp.Or(needs.Over(scheduler.ResourcesOf(qos.GetMaxPerUser())), needs.Over(scheduler.ResourcesOf(qos.GetMaxTotal()))); name != "" {
-		return errs.E(errs.Exhausted, "", "the job needs more %s than QOS %s allows", name, qos.Name).WithHint("ask for less, or choose another --qos")
-	}
-	return nil
+	return admission.WithinQOS(qos, "the job", needs)
 }
 
 // partitionOf returns the partition of a job.
@@ -158,21 +157,6 @@ func partitionOf(v *siteView, spec *v1.JobSpec) (*v1.Partition, error) {
 	}
 	spec.Partition = all[at].Name
 	return all[at], nil
-}
-
-// qosOf returns the QOS of a job, or nil. As in Slurm, "normal" is what every account has if nobody defined it.
-func qosOf(v barn.View, account *v1.JobAccount, spec *v1.JobSpec) (*v1.QOS, error) {
-	allowed := account.GetQos()
-	switch {
-	case len(allowed) == 0 && (spec.Qos == "" || spec.Qos == "normal"):
-		spec.Qos = ""
-		return nil, nil
-	case spec.Qos == "":
-		spec.Qos = allowed[0]
-	case !slices.Contains(allowed, spec.Qos):
-		return nil, errs.E(errs.Denied, "", "account %s has no QOS %.80q", spec.Herd, spec.Qos).WithHint("use one of: %s", cmp.Or(strings.Join(allowed, ", "), "normal"))
-	}
-	return site.QOS(v, spec.Qos)
 }
 
 // reservationOf returns the reservation that a job names, or nil.

@@ -146,6 +146,14 @@ func (r *record) runSpec(task uint64, now time.Time) *model.Spec {
 	return run
 }
 
+// forScheduler returns what the policy needs to know of the job.
+func (r *record) forScheduler() *scheduler.Terms {
+	s := r.Spec
+	return &scheduler.Terms{
+		User: r.User, Partition: s.Partition, QOS: s.Qos, Reservation: s.Reservation, CPUs: int64(r.CPUs), Limit: s.TimeLimitSeconds, Nice: int64(s.Nice),
+	}
+}
+
 // sliceName names the slice of a job's node. The names sort by position.
 func sliceName(position int) string {
 	if position == 0 {
@@ -199,12 +207,9 @@ func runChanged(tx *barn.Tx, p *lifecycle.ProgramStatus) error {
 	if err := r.mailTask(tx, p.Now, before, t); err != nil {
 		return err
 	}
-	if change := t.occupies() - before.occupies(); change != 0 {
+	if t.hasNodes() != before.hasNodes() {
 		r.Ran = true
 		movable.Delete(tx, key(r.ID))
-		if err := r.occupy(tx, p.Now, change*int64(r.CPUs)); err != nil {
-			return err
-		}
 	}
 	table := activeTasks
 	if !t.Ended.IsZero() {
@@ -222,13 +227,7 @@ func runChanged(tx *barn.Tx, p *lifecycle.ProgramStatus) error {
 	return errors.Join(err, advance(tx, p.Now, r))
 }
 
-// occupies is 1 while the task has its nodes, else 0.
-func (t task) occupies() int64 {
-	if t.State == job.Running || t.State == job.Completing {
-		return 1
-	}
-	return 0
-}
+func (t task) hasNodes() bool { return t.State == job.Running || t.State == job.Completing }
 
 // following returns the task as its run is. All times are the leader's.
 func (t task) following(p *lifecycle.ProgramStatus) task {

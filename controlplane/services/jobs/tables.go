@@ -168,6 +168,5 @@ func herdDeleted(tx *barn.Tx, _ barn.Meta, herd string) error {
 	if err != nil || !some || tx.StateVersion() < 3 {
 		return err
 	}
-	pastUse.DeleteAll(tx, herd+"/")
 	return formerJobs.Put(tx, herd, last)
 }

@@ -140,11 +140,9 @@ func reasonOf(w scheduler.Wait) string {
 }
 
 func (q *queueView) parts(row *v1.Job) *v1.JobPriority {
-	p := q.priority(row)
-	return &v1.JobPriority{
-		Id: cmp.Or(row.ArrayId, row.Id), User: row.User, Herd: row.Spec.Herd, PartitionName: row.Spec.Partition, QosName: row.Spec.Qos,
-		Tier: p.Tier, Priority: max(1, p.Sum()), Age: p.Age, FairShare: p.FairShare, Size: p.Size, Partition: p.Partition, Qos: p.QOS, Nice: p.Nice,
-	}
+	p := q.priority(row).API()
+	p.Id, p.User, p.Herd, p.PartitionName, p.QosName = cmp.Or(row.ArrayId, row.Id), row.User, row.Spec.Herd, row.Spec.Partition, row.Spec.Qos
+	return p
 }
 
 // maxPriorities bounds the jobs in an answer of Priorities.
@@ -187,7 +185,7 @@ func (s *server) Priorities(ctx context.Context, req *v1.JobPrioritiesRequest) (
 }
 
 func fairShares(v barn.View, who caller, records *v1.Site) (out []*v1.FairShare, err error) {
-	herds, users, _, err := standings(v, records, time.Now())
+	herds, users, _, err := site.Standings(v, records, time.Now())
 	all := slices.DeleteFunc(append(herds, users...), func(s *scheduler.Standing) bool { return !who.sees(s.Herd) })
 	slices.SortFunc(all, func(a, b *scheduler.Standing) int {
 		return cmp.Or(cmp.Compare(a.Herd, b.Herd), cmp.Compare(a.User, b.User))

@@ -236,7 +236,7 @@ func (m *Manager) submit(ctx context.Context, s *Schedule, due time.Time, progre
 
 // request is the submission of a run for a due time, without its id.
 func (d *Definition) request(due time.Time) *apiv1.SubmitRunRequest {
-	req := &apiv1.SubmitRunRequest{Herd: d.Herd, BundleDigest: d.Bundle, Params: map[string]string{}}
+	req := &apiv1.SubmitRunRequest{Herd: d.Herd, BundleDigest: d.Bundle, Params: map[string]string{}, Terms: d.Terms}
 	for k, v := range d.Params {
 		req.Params[k] = v
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
@@ -71,6 +72,9 @@ func (m *Manager) define(ctx context.Context, req *apiv1.PutScheduleRequest) (*D
 	d := &Definition{
 		Herd: req.Herd, Name: p.Name, Bundle: req.BundleDigest, Params: req.Params, TakesTime: p.TakesTime(),
 		Times: p.Schedule.Times, Zone: p.Schedule.Zone, Missed: p.Schedule.Missed, Overlap: p.Schedule.Overlap,
+	}
+	if proto.Size(req.Terms) > 0 { // A replica below state version 3 would drop even an empty message.
+		d.Terms = req.Terms
 	}
 	for _, in := range req.Inputs {
 		d.Inputs = append(d.Inputs, Input{Block: in.Block, Digest: in.Digest, Size: in.Size, File: in.File, URI: in.Uri})
@@ -175,7 +179,7 @@ func (m *Manager) message(v barn.View, s *Schedule) (*apiv1.Schedule, error) {
 		Herd: s.Herd, Name: s.Name, Owner: s.Owner.Principal, State: s.state(), Reason: s.Why,
 		Times: s.Times, Zone: s.Zone, Missed: s.Missed, Overlap: s.Overlap,
 		BundleDigest: s.Bundle, Params: s.Params, Inputs: s.request(time.Time{}).Inputs,
-		Added: stamp(s.Added), Waiting: stamp(s.Waits), Last: stamp(s.RunTime), LastRun: s.Run,
+		Added: stamp(s.Added), Waiting: stamp(s.Waits), Last: stamp(s.RunTime), LastRun: s.Run, Terms: s.Terms,
 	}
 	if s.Stopped != "" {
 		out.Reason = s.Stopped

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"time"
 
+	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
 )
@@ -46,6 +47,8 @@ type Definition struct {
 	Overlap string `json:"overlap"`
 	// TakesTime: the pipeline has the parameter plan.Scheduled.
 	TakesTime bool `json:"takes_time,omitempty"`
+	// Terms are those of its runs, from state version 3 on.
+	Terms *apiv1.RunTerms `json:"terms,omitempty"`
 }
 
 // Input is the file that a source of the pipeline reads.

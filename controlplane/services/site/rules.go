@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -37,6 +38,12 @@ func Weights(r service.Reader) (*v1.PriorityWeights, error) {
 	return cmp.Or(w, DefaultWeights()), err
 }
 
+// HalfLife returns the seconds in which past use halves.
+func HalfLife(r service.Reader) (int64, error) {
+	w, err := Weights(r)
+	return w.HalfLifeSeconds, err
+}
+
 // ForScheduler converts weights.
 func ForScheduler(w *v1.PriorityWeights) scheduler.Weights {
 	return scheduler.Weights{
@@ -54,6 +61,32 @@ func Account(r service.Reader, herd string) (*v1.JobAccount, error) {
 func QOS(r service.Reader, name string) (*v1.QOS, error) {
 	q, _, err := qualities.Get(r, name)
 	return q, err
+}
+
+// QOSOfAccount returns the QOS that a herd's work gets when it names one, or with an empty name the herd's default. It may be
+// nil: as in Slurm, "normal" is what every account has if nobody defined it. account is the herd's.
+//
+// Errors: Denied if the herd may not use it.
+func QOSOfAccount(r service.Reader, account *v1.JobAccount, herd, name string) (*v1.QOS, error) {
+	allowed := account.GetQos()
+	switch {
+	case len(allowed) == 0 && (name == "" || name == "normal"):
+		return nil, nil
+	case name == "":
+		name = allowed[0]
+	case !slices.Contains(allowed, name):
+		return nil, errs.E(errs.Denied, "", "account %s has no QOS %.80q", herd, name).WithHint("use one of: %s", cmp.Or(strings.Join(allowed, ", "), "normal"))
+	}
+	return QOS(r, name)
+}
+
+// QOSOfHerd is QOSOfAccount for a caller that has not read the account.
+func QOSOfHerd(r service.Reader, herd, name string) (*v1.QOS, error) {
+	account, err := Account(r, herd)
+	if err != nil {
+		return nil, err
+	}
+	return QOSOfAccount(r, account, herd, name)
 }
 
 // Licences returns all licences by name.

@@ -1,5 +1,5 @@
 // Package site owns what operators set up for batch jobs: Unix users, the folders that jobs see, and the rules of the
-// queue.
+// queue, which hold for pipelines too.
 package site
 
 import (

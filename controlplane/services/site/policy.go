@@ -1,41 +1,40 @@
-package jobs
+package site
 
 import (
-	"cmp"
+	"strings"
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/service"
-	"github.com/runink/runink/controlplane/services/site"
 )
 
-// pastUse is what fair share counts, by herd and user.
-const pastUse service.Table[scheduler.Usage] = "/job/fair/"
+// faded is the past use, in CPU seconds, that counts as none.
+const faded = 0.01
 
-// occupy records that the job's user has more or fewer CPUs from now on.
-func (r *record) occupy(tx *barn.Tx, now time.Time, cpus int64) error {
-	at := r.Spec.Herd + "/" + r.User
-	weights, weightsErr := site.Weights(tx)
-	u, _, err := pastUse.Get(tx, at)
-	u = u.Advanced(now.Unix(), weights.HalfLifeSeconds)
-	u.CPUs += cpus
-	return cmp.Or(weightsErr, err, pastUse.Put(tx, at, u))
-}
-
-// standings returns the standing of each user in each of the user's herds and of those herds, and the factors.
-func standings(r service.Reader, s *v1.Site, now time.Time) (herds, users []*scheduler.Standing, factors map[string]map[string]int64, err error) {
+// Standings returns the standing of each user in each of the user's herds and of those herds, and the factors. Owners of
+// pipelines who are no users of batch jobs stand beside those with one share, until their use has faded.
+func Standings(r service.Reader, s *v1.Site, now time.Time) (herds, users []*scheduler.Standing, factors map[string]map[string]int64, err error) {
+	byKey := map[string]*scheduler.Standing{}
 	for _, u := range s.Users {
 		for _, herd := range u.Herds {
-			used, _, err := pastUse.Get(r, herd+"/"+u.Name)
-			if err != nil {
-				return nil, nil, nil, err
-			}
-			users = append(users, &scheduler.Standing{
-				Herd: herd, User: u.Name, Shares: max(1, u.Shares), Usage: used.Advanced(now.Unix(), s.Priority.HalfLifeSeconds).Seconds,
-			})
+			users = append(users, &scheduler.Standing{Herd: herd, User: u.Name, Shares: max(1, u.Shares)})
+			byKey[model.UsePrefix+herd+"/"+u.Name] = users[len(users)-1]
 		}
+	}
+	err = model.Each(r, model.UsePrefix, func(key string, used scheduler.Usage) error {
+		used = used.Advanced(now.Unix(), s.Priority.HalfLifeSeconds)
+		herd, name, _ := strings.Cut(strings.TrimPrefix(key, model.UsePrefix), "/")
+		if user := byKey[key]; user != nil {
+			user.Usage = used.Seconds
+		} else if principal := strings.Contains(name, ":"); principal && (used.MilliCPU > 0 || used.Seconds >= faded) {
+			users = append(users, &scheduler.Standing{Herd: herd, User: name, Shares: 1, Usage: used.Seconds})
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, nil, nil, err
 	}
 	shares := map[string]int64{}
 	for _, a := range s.Accounts {
@@ -47,12 +46,12 @@ func standings(r service.Reader, s *v1.Site, now time.Time) (herds, users []*sch
 
 // Policy translates the operators' records and the past use into the scheduler's rules.
 func Policy(r service.Reader, now time.Time) (*scheduler.Policy, error) {
-	s, err := site.Read(r)
+	s, err := Read(r)
 	if err != nil {
 		return nil, err
 	}
 	p := &scheduler.Policy{
-		Weights: site.ForScheduler(s.Priority), Users: map[string]scheduler.UserLimits{},
+		Weights: ForScheduler(s.Priority), Users: map[string]scheduler.UserLimits{},
 		Partitions: map[string]scheduler.Class{}, QOS: map[string]scheduler.QOS{}, Borrow: map[string]scheduler.Resources{},
 	}
 	partitionClass, qosClass := classes(s.Partitions), classes(s.Qos)
@@ -81,10 +80,10 @@ func Policy(r service.Reader, now time.Time) (*scheduler.Policy, error) {
 			p.Reservations = append(p.Reservations, scheduler.Reservation{Name: x.Name, Nodes: x.Nodes, Start: x.Start, End: x.End, Maintenance: x.Maintenance})
 		}
 	}
-	if _, p.Licences, err = site.Allowance(r, ""); err != nil {
+	if _, p.Licences, err = Allowance(r, ""); err != nil {
 		return nil, err
 	}
-	_, _, p.FairShare, err = standings(r, s, now)
+	_, _, p.FairShare, err = Standings(r, s, now)
 	return p, err
 }
 
@@ -97,13 +96,5 @@ func classes[T interface{ GetClass() *v1.JobClass }](all []T) func(T) scheduler.
 	return func(x T) scheduler.Class {
 		c := x.GetClass()
 		return scheduler.Class{Factor: c.GetPriority() * scheduler.Million / highest, Tier: c.GetTier(), Preempt: c.GetPreempt(), Grace: c.GetGraceSeconds()}
-	}
-}
-
-// forScheduler returns what the policy needs to know of the job.
-func (r *record) forScheduler() *scheduler.Terms {
-	s := r.Spec
-	return &scheduler.Terms{
-		User: r.User, Partition: s.Partition, QOS: s.Qos, Reservation: s.Reservation, CPUs: int64(r.CPUs), Limit: s.TimeLimitSeconds, Nice: int64(s.Nice),
 	}
 }

@@ -1,0 +1,30 @@
+package lifecycle
+
+import (
+	"cmp"
+
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/scheduler"
+)
+
+// countUse records that the run's user has the CPUs of a region from now on, or with the sign -1 has them no longer. A
+// region counts from its placement until its last slice has ended. The record holds a rate, so work that never ends
+// counts too.
+func (a *attempts) countUse(region int, sign int64) error {
+	spec, err := a.tables.Spec(a.tx, a.run)
+	if err != nil || spec.Terms == nil || a.hooks.Directory.HalfLife == nil {
+		return err
+	}
+	key := model.UsePrefix + spec.Herd + "/" + spec.Terms.User
+	halfLife, halfLifeErr := a.hooks.Directory.HalfLife(a.tx)
+	u, _, err := model.Get[scheduler.Usage](a.tx, key)
+	if err := cmp.Or(halfLifeErr, err); err != nil {
+		return err
+	}
+	if u = u.Advanced(a.now.Unix(), halfLife); spec.Terms.Pipeline {
+		u.MilliCPU += sign * spec.Needs(region).MilliCPU
+	} else {
+		u.CPUs += sign * spec.Terms.CPUs
+	}
+	return model.Put(a.tx, key, u)
+}
