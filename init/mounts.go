@@ -56,6 +56,10 @@ func (m *machine) mountAll(context.Context) error {
 			return errs.E(errs.Internal, op, "%s on %s (%s): %w", mt.fstype, mt.target, mt.data, err)
 		}
 	}
+	// The command line can hold a token that was not used. The mode holds for each mount of proc, those of jobs included.
+	if err := os.Chmod("/proc/cmdline", 0o400); err != nil {
+		return errs.E(errs.Internal, op, "%w", err)
+	}
 	for _, l := range links() {
 		if err := os.Symlink(l.target, l.name); err != nil && !os.IsExist(err) {
 			return errs.E(errs.Internal, op, "%w", err)

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -96,18 +97,23 @@ func start(t *testing.T) *node {
 }
 
 // launch starts a slice of a herd and returns its process and what it will print.
-func (n *node) launch(t *testing.T, herd, slice string, args ...string) *keeper.Handle {
+func (n *node) launch(t *testing.T, kind sandbox.Kind, herd, slice string, args ...string) *keeper.Handle {
 	t.Helper()
 	input, err := os.Open("/var/lib/runink/kek") // any file of the node's, as inputs are
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer input.Close()
-	h, err := n.Launch(t.Context(), &keeper.LaunchSpec{
-		ID: keeper.Key("r", slice, 1), Run: "r", Slice: slice, Epoch: 1, Herd: herd, Bundle: n.bundle,
+	spec := &keeper.LaunchSpec{
+		ID: keeper.Key("r", slice, 1), Run: "r", Slice: slice, Epoch: 1, Herd: herd, Bundle: n.bundle, Kind: kind,
 		Args:   append([]string{sandbox.BundleDir + "/inslice"}, args...),
 		Limits: keeper.Limits{MilliCPU: 1000, Memory: 256 << 20, TmpBytes: 64 << 20},
-	}, []*os.File{input})
+	}
+	if kind != sandbox.Pipeline {
+		// The neighbour has the same user, so that permissions do not stop what a namespace should.
+		spec.Host = &sandbox.Host{Name: "n1", UID: 2001, GID: 2000}
+	}
+	h, err := n.Launch(t.Context(), spec, []*os.File{input})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,16 +121,18 @@ func (n *node) launch(t *testing.T, herd, slice string, args ...string) *keeper.
 	return h
 }
 
-// Every attempt is a program of its own in a slice of its own, and fails. That it would succeed outside
-// is shown by TestVMWaysOutAreOpenOutside, and here for those on other processes.
-func TestVMWaysOutAreClosedInASlice(t *testing.T) {
+func TestVMWaysOutAreClosedInASlice(t *testing.T) { tryAll(t, sandbox.Pipeline, nil) }
+
+// tryAll makes every attempt as a program of its own in a slice of its own. All but the permitted ones must fail. That they
+// would succeed outside is shown by TestVMWaysOutAreOpenOutside, and here for those on other processes.
+func tryAll(t *testing.T, kind sandbox.Kind, permitted []string) {
 	unfurnish, err := attempts.Furnish()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer unfurnish()
 	n := start(t)
-	neighbour := n.launch(t, "victims", "neighbour", "hold")
+	neighbour := n.launch(t, kind, "victims", "neighbour", "hold")
 	if _, err := io.ReadFull(neighbour.Stdout, make([]byte, len("ready\n"))); err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +144,7 @@ func TestVMWaysOutAreClosedInASlice(t *testing.T) {
 	}
 	for i, c := range append(attempts.Cases(), onOthers...) {
 		t.Run(string(c.Kind)+"/"+strings.ReplaceAll(c.Try, "/", "_"), func(t *testing.T) {
-			h := n.launch(t, "attackers", fmt.Sprint("a", i), "try", c.Try)
+			h := n.launch(t, kind, "attackers", fmt.Sprint("a", i), "try", c.Try)
 			b, err := io.ReadAll(h.Stdout)
 			if err != nil {
 				t.Fatal(err)
@@ -145,7 +153,11 @@ func TestVMWaysOutAreClosedInASlice(t *testing.T) {
 			if err := json.Unmarshal(b, &o); err != nil {
 				t.Fatalf("it printed %q: %v", b, err)
 			}
-			if o.Error == "" {
+			if slices.Contains(permitted, c.Try) {
+				if o.Error != "" {
+					t.Errorf("it is listed as permitted, and fails: %s", o.Error)
+				}
+			} else if o.Error == "" {
 				t.Errorf("it got out (%q); it should be stopped by: %s", o.Got, c.Guard)
 			}
 			if strings.HasPrefix(o.Error, "no attempt is called") {
