@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -84,6 +85,8 @@ type Config struct {
 	Systems string
 	// Hooks says that the node runs the programs of systems as root. Whoever writes one controls the node.
 	Hooks bool
+	// HookGroup is the cgroup in which the hooks of systems run; empty: the agent's.
+	HookGroup string
 	// OpenPorts opens or closes the ports of users in the node's firewall; it is needed where the node runs jobs.
 	OpenPorts func(open bool) error
 	// Peers is for connections to other nodes: it fetches systems from them, and carries the connections of users.
@@ -119,15 +122,18 @@ type Agent struct {
 	roots    jobRoots
 	hardware hardware
 	nfs      volume.NFS
-	gpus     []gpu // found once, because running jobs rely on their numbers
-	gpuErr   error
+	exports  exportChecks
 	health   healthProgram
 	claims   claims
 	ports    *ports.Router
 
+	foundGPUs     atomic.Pointer[nodeGPUs]
+	searchingGPUs sync.Mutex
+
 	systems      *systems.Cache // nil without Config.Systems
 	inUse        sync.Map       // *batchJob to the *apiv1.SystemVersion of its job
 	systemHealth sync.Map       // the keys are the *healthProgram of systems
+	mounted      sync.Map       // the folders of systems, to when they were mounted
 
 	cfg       Config
 	processID string
@@ -197,9 +203,9 @@ func New(cfg Config) (*Agent, error) {
 			return nil, err
 		}
 		a.roots.agentDir, a.roots.unpacking = cfg.Dir, map[string]chan struct{}{}
-		a.gpus, a.gpuErr = findGPUs(cfg.Settings, os.DirFS("/"))
 		a.hardware.machine = os.DirFS("/")
-		a.health.init(hook{file: filepath.Join(cfg.Settings, system.Health)}, a.scaled(healthEvery), a.scaled(healthTimeout))
+		a.searchGPUs(a.hardware.machine)
+		a.health.init(a.hook("", system.Health), a.scaled(healthEvery), a.scaled(healthTimeout))
 	}
 	if err := forgetFormerBoot(cfg.Dir); err != nil {
 		return nil, err
@@ -260,10 +266,14 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.wg.Go(func() { a.watchDisk(ctx, spaceOf) })
 	if a.systems != nil {
 		a.wg.Go(func() { a.systems.Run(ctx) })
+		a.wg.Go(func() {
+			a.exports.watch(ctx, a.scaled(exportsEvery), a.scaled(exportTimeout), a.systems.Exports, a.nfs.Check)
+		})
 	}
 	if a.cfg.RunsJobs() {
 		a.wg.Go(func() { a.health.watch(ctx) })
 		a.wg.Go(func() { a.hardware.watch(ctx, a.scaled(healthEvery)) })
+		a.wg.Go(func() { a.watchGPUs(ctx, a.hardware.machine) })
 		a.wg.Go(func() { a.tendRoots(ctx) })
 		a.wg.Go(func() {
 			a.ports.ServeHost(ctx, func(err error) {
@@ -385,6 +395,7 @@ func (a *Agent) start(t *attempt, as *apiv1.SliceAssignment, phase string) error
 		return err
 	}
 	t.bundle, t.leaves, t.address = as.BundleDigest, leavesNode(as, a.cfg.Node), as.Address
+	t.hasGPUs = len(as.Gpus) > 0
 	if as.Job {
 		t.work = newBatchJob(t, as)
 	}

@@ -32,6 +32,7 @@ type attempt struct {
 	herd    string
 	bundle  string // digest
 	fresh   bool   // its folder was made by this agent, so the keeper cannot know it before this agent launches it
+	hasGPUs bool
 	leaves  bool   // it has an edge that leaves the node, from
 	address string // this one
 

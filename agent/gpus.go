@@ -15,9 +15,11 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job/cores"
+	"github.com/runink/runink/internal/system"
+	"github.com/runink/runink/slice/keeper"
 )
 
-// gpuFile, in Config.Settings, replaces the search. Each line is the type of one GPU, followed by its device files.
+// gpuFile, in Config.Settings or beside the hooks of a system, replaces the search. Each line is the type of one GPU, followed by its device files.
 const gpuFile = "gpus"
 
 // gpu is one of a host's GPUs. Its position in the host's list is its number.
@@ -27,13 +29,27 @@ type gpu struct {
 	node    int32 // of NUMA, or cores.Anywhere
 }
 
-// findGPUs returns the GPUs that the operator has listed, or else those of machine, the host's file system.
-func findGPUs(settings string, machine fs.FS) ([]gpu, error) {
-	file := filepath.Join(settings, gpuFile)
-	text, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return gpusOnPCI(machine)
-	} else if err != nil {
+// findGPUs returns the GPUs that the operator has listed for the host, or else in the first of some systems that has a
+// list, or else those of machine, the host's file system.
+func findGPUs(settings string, systems []string, machine fs.FS) ([]gpu, error) {
+	if all, err := listedGPUs("", filepath.Join(settings, gpuFile)); !errors.Is(err, fs.ErrNotExist) {
+		return all, err
+	}
+	for _, root := range systems {
+		if all, err := listedGPUs(root, filepath.Join(system.HookDir, gpuFile)); !errors.Is(err, fs.ErrNotExist) {
+			// One system serves nodes with different cards, and a driver may be loaded later.
+			return slices.DeleteFunc(all, func(g gpu) bool {
+				_, err := fs.Stat(machine, g.devices[0][1:])
+				return err != nil
+			}), err
+		}
+	}
+	return gpusOnPCI(machine)
+}
+
+func listedGPUs(root, file string) ([]gpu, error) {
+	text, err := os.ReadFile(root + file)
+	if err != nil {
 		return nil, err
 	}
 	var all []gpu
@@ -115,8 +131,13 @@ func gpuDevices(all []gpu, numbers []int32) (devices []string, err error) {
 			devices = append(devices, control)
 		}
 	}
+	if len(devices) > 0 && keeper.OnAppliance() { // On a host, udev does that.
+		for _, d := range devices {
+			err = errors.Join(err, os.Chmod(d, 0o666))
+		}
+	}
 	slices.Sort(devices)
-	return slices.Compact(devices), nil
+	return slices.Compact(devices), err
 }
 
 // ofAMD reports whether the device files of a job are those of AMD's cards alone.

@@ -1,11 +1,13 @@
 package agent
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strings"
 	"testing"
 	"testing/fstest"
+	"time"
 )
 
 func TestFindGPUs(t *testing.T) {
@@ -39,7 +41,7 @@ func TestFindGPUs(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := fmt.Sprint(findGPUs(dir, machine)); !strings.Contains(got, want) {
+		if got := fmt.Sprint(findGPUs(dir, nil, machine)); !strings.Contains(got, want) {
 			t.Errorf("with the list %q: %s, want %s", listed, got, want)
 		}
 	}
@@ -56,4 +58,37 @@ func TestCardsOfAMD(t *testing.T) {
 			t.Errorf("%s: want %v", devices, want)
 		}
 	}
+}
+
+func TestGPUsOfASystem(t *testing.T) {
+	system, machine := t.TempDir(), fstest.MapFS{}
+	list := func(text string) {
+		t.Helper()
+		if err := errors.Join(os.MkdirAll(system+"/etc/runink", 0o755), os.WriteFile(system+"/etc/runink/gpus", []byte(text), 0o644)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	a := &Agent{cfg: Config{Settings: t.TempDir()}, attempts: map[string]*attempt{}}
+	a.mounted.Store(system, time.Now())
+	has := func(when, want string) {
+		t.Helper()
+		a.searchGPUs(machine)
+		if got := fmt.Sprint(a.gpuKinds(), a.gpuErr()); !strings.HasPrefix(got, want) {
+			t.Errorf("%s the node has %s, want %s", when, got, want)
+		}
+	}
+	list("a /dev/a\nb /dev/b\nc /dev/c\n")
+	machine["dev/b"] = &fstest.MapFile{}
+	has("as a control node", "[] <nil>")
+	a.cfg.Hooks = true
+	has("with one device file", "[b] <nil>")
+	a.attempts["r/s@1"] = &attempt{hasGPUs: true}
+	machine["dev/c"] = &fstest.MapFile{}
+	has("with a further card under a job", "[b c] <nil>")
+	machine["dev/a"] = &fstest.MapFile{}
+	has("while a job relies on the numbers", "[b c] <nil>")
+	clear(a.attempts)
+	has("after the job", "[a b c] <nil>")
+	list("/dev/a\n")
+	has("with a wrong list", "[a b c] /etc/runink/gpus:1: expected")
 }

@@ -9,6 +9,9 @@ import (
 	"github.com/runink/runink/internal/job/cores"
 )
 
+// unconfined is what a node says that cannot keep jobs on their cores.
+const unconfined = "cores of jobs: the keeper's cgroup has no controller cpuset, so a job starts on its own cores and can leave them"
+
 // claims are what jobs hold of the node beyond what the leader counts: single processors, and open ports.
 type claims struct {
 	mu   sync.Mutex
@@ -32,9 +35,10 @@ func (t *batchJob) claim(l *apiv1.JobLaunch, r *jobRecord) error {
 		for _, other := range c.of {
 			taken = append(taken, other.CPUs...)
 		}
+		gpus := t.a.gpus()
 		for _, n := range l.Gpus {
-			if int(n) < len(t.a.gpus) {
-				near = append(near, t.a.gpus[n].node)
+			if int(n) < len(gpus) {
+				near = append(near, gpus[n].node)
 			}
 		}
 		r.CPUs = cores.Choose(c.cpus, taken, int(l.Job.Shares[l.Share].Cpus), near)

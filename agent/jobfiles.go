@@ -57,7 +57,7 @@ func (t *batchJob) nodeFault(err error) error {
 // furnishJob gives a job its GPUs, root, scratch disk, shared folders and user's name.
 func (t *batchJob) furnishJob(ctx context.Context, l *apiv1.JobLaunch, ls *keeper.LaunchSpec, files *jobFiles) (err error) {
 	h, spec := ls.Host, l.Job.GetSpec()
-	if h.Devices, err = gpuDevices(t.a.gpus, l.Gpus); err != nil {
+	if h.Devices, err = gpuDevices(t.a.gpus(), l.Gpus); err != nil {
 		return t.nodeFault(err)
 	}
 	if len(h.Devices) > 0 {
@@ -100,6 +100,10 @@ func (t *batchJob) furnishJob(ctx context.Context, l *apiv1.JobLaunch, ls *keepe
 	}
 	folders, err := t.sharedFolders(ctx, l)
 	if err != nil {
+		// Such a node takes no further job, so this one does not come back before the file server does.
+		if t.a.exports.err() != nil && !spec.GetNoRequeue() && ctx.Err() == nil {
+			return t.requeue(err)
+		}
 		return t.nodeFault(err)
 	}
 	for _, f := range folders {
@@ -176,6 +180,7 @@ func (t *batchJob) mountNFS(ctx context.Context, e volume.Export) (*os.File, err
 			return mount, err
 		}
 		t.log.Warn("the file server is away", "err", err)
+		t.report("preparing", "waiting for the file server of "+e.Source)
 		if b.wait(ctx) != nil {
 			return nil, errors.Join(context.Cause(ctx), err)
 		}
@@ -191,8 +196,8 @@ func (t *batchJob) asOwner(ctx context.Context, l *apiv1.JobLaunch, f func() err
 	return volume.AsUser(ctx, ownerOf(l), folders, f)
 }
 
-// tellOwner appends a line to a job's error file, for ends that the job's first process cannot report. The job's
-// record has the same text, so a failure is only logged.
+// tellOwner appends a line to a job's error file, for faults that the job's first process cannot report. The job's
+// record or the node's log has the same text, so a failure is only logged.
 func (t *batchJob) tellOwner(ctx context.Context, text string) {
 	ctx, cancel := context.WithTimeout(ctx, t.a.scaled(tellTimeout))
 	defer cancel()
@@ -212,6 +217,6 @@ func (t *batchJob) tellOwner(ctx context.Context, text string) {
 		})
 	}
 	if err != nil {
-		t.log.Warn("the job's error file does not say why it ended", "err", err)
+		t.log.Warn("the job's error file does not have the fault", "err", err)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"time"
 
 	"github.com/runink/runink/agent/systems"
@@ -17,7 +16,7 @@ import (
 )
 
 const (
-	// hookTimeout bounds a prolog or an epilog.
+	// hookTimeout bounds a prolog or an epilog that has no limit of its own.
 	hookTimeout = 2 * time.Minute
 	// unhealthyAfter is how long a node needs to tell the leader that it takes no new work.
 	unhealthyAfter = 3 * time.Second
@@ -25,7 +24,7 @@ const (
 
 // beforeJob waits for a job's system, runs the prolog, and returns the folder of the system, if the job has one.
 func (t *batchJob) beforeJob(ctx context.Context, l *apiv1.JobLaunch) (root string, err error) {
-	if l.System == nil && !t.hook("", system.Prolog).exists() && !t.hook("", system.Epilog).exists() {
+	if l.System == nil && !t.a.hook("", system.Prolog).exists() && !t.a.hook("", system.Epilog).exists() {
 		return "", nil
 	}
 	if l.System.GetHooks() && !t.a.cfg.Hooks {
@@ -94,20 +93,16 @@ func (t *batchJob) requeue(cause error) error {
 	return errors.Join(err, t.update(func(r *record) { r.Fault = err.Error() }))
 }
 
-func (t *batchJob) hook(root, name string) hook {
-	if root == "" {
-		return hook{file: filepath.Join(t.a.cfg.Settings, name)}
-	}
-	return hook{root, filepath.Join(system.HookDir, name)}
-}
-
 // runHook runs a prolog or an epilog, if there is one. If that fails, the node is drained.
 func (t *batchJob) runHook(root, name string, env []string) (err error) {
-	h := t.hook(root, name)
+	h := t.a.hook(root, name)
 	if !h.exists() {
 		return nil
 	}
-	limit := t.a.scaled(hookTimeout)
+	limit, err := h.limit(t.a.scaled(hookTimeout))
+	if err != nil {
+		return t.drain(name, err)
+	}
 	// A cancelled job does not cut its prolog short, which would leave the node half prepared.
 	limited, cancel := context.WithTimeout(t.a.life, limit)
 	defer cancel()

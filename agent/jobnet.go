@@ -139,6 +139,9 @@ func (t *batchJob) attend(ctx context.Context, pidfd *os.File) (hear func(*slice
 			closePorts = stop
 		} else if !errors.Is(err, unix.ESRCH) {
 			t.log.Warn("the job and the submit hosts do not reach each other", "err", err)
+			wg.Go(func() {
+				t.tellOwner(ctx, "node "+t.a.cfg.Node+" cannot connect this job with the submit hosts: "+err.Error())
+			})
 		}
 	}
 	if pidfd != nil && len(t.allowed) > 0 && r.Network == "" {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -99,11 +101,13 @@ func (a *Agent) mountSystem(file string, v *apiv1.SystemVersion) (systems.Mount,
 	if err != nil {
 		return nil, errors.Join(err, volume.UnmountSystem(dir))
 	}
+	a.mounted.Store(dir, time.Now())
+	a.searchGPUs(a.hardware.machine)
 	if !v.Hooks || !a.cfg.Hooks {
-		return &mountedSystem{s, func() {}}, nil
+		return &mountedSystem{s, func() { a.mounted.Delete(dir) }}, nil
 	}
 	health := &healthProgram{}
-	health.init(hook{dir, filepath.Join(system.HookDir, system.Health)}, a.scaled(healthEvery), a.scaled(healthTimeout))
+	health.init(a.hook(dir, system.Health), a.scaled(healthEvery), a.scaled(healthTimeout))
 	ctx, cancel := context.WithCancel(a.life)
 	var watching sync.WaitGroup
 	a.systemHealth.Store(health, nil)
@@ -112,7 +116,18 @@ func (a *Agent) mountSystem(file string, v *apiv1.SystemVersion) (systems.Mount,
 		cancel()
 		watching.Wait()
 		a.systemHealth.Delete(health)
+		a.mounted.Delete(dir)
 	}}, nil
+}
+
+// systemRoots returns the folders of the mounted systems, the newest first.
+func (a *Agent) systemRoots() []string {
+	since := map[string]time.Time{}
+	a.mounted.Range(func(dir, at any) bool {
+		since[dir.(string)] = at.(time.Time)
+		return true
+	})
+	return slices.SortedFunc(maps.Keys(since), func(a, b string) int { return since[b].Compare(since[a]) })
 }
 
 // checkSystems returns why the node's systems keep it from taking new work.

@@ -100,7 +100,7 @@ func (a *Agent) session(ctx context.Context, within time.Duration, welcomed func
 	inMemory := a.systemsInMemory()
 	hello.Capacity.Memory = max(0, hello.Capacity.Memory-inMemory)
 	s := &session{
-		a: a, stream: stream, notEnforced: hello.NotEnforced, failing: hello.Failing, program: hello.Program, inMemory: inMemory,
+		a: a, stream: stream, notEnforced: hello.NotEnforced, failing: hello.Failing, program: hello.Program, inMemory: inMemory, gpus: hello.Gpus,
 		desired: make(chan *apiv1.DesiredState, 1), dead: make(chan *apiv1.DesiredState, 1),
 		recorded: make(chan uint64, 1), logs: map[string]context.CancelFunc{},
 	}
@@ -174,6 +174,7 @@ type session struct {
 	notEnforced []string
 	failing     []string
 	program     *apiv1.Program
+	gpus        []string
 	inMemory    int64                    // what it was not offered, for systems
 	desired     chan *apiv1.DesiredState // capacity 1, newest wins: each is whole
 	dead        chan *apiv1.DesiredState // the same, for what it acknowledges
@@ -214,6 +215,9 @@ func (s *session) heartbeats(ctx context.Context) error {
 			}
 			if s.a.systemsInMemory() != s.inMemory {
 				return errs.E(errs.Unavailable, "hold session", "the memory that systems take has changed")
+			}
+			if !slices.Equal(s.a.gpuKinds(), s.gpus) {
+				return errs.E(errs.Unavailable, "hold session", "the GPUs of this node have changed")
 			}
 			if now := s.a.program(); !proto.Equal(now, s.program) {
 				return errs.E(errs.Unavailable, "hold session", "the upgrade of this node has gone on")
@@ -268,7 +272,7 @@ func (a *Agent) healthy(ctx context.Context) (*keeper.Capabilities, error) {
 	if err != nil {
 		return nil, err
 	}
-	return caps, cmp.Or(a.cfg.Health(), a.gpuErr, a.hardware.err(), a.health.err(), a.checkSystems())
+	return caps, cmp.Or(a.cfg.Health(), a.gpuErr(), a.hardware.err(), a.health.err(), a.checkSystems(), a.exports.err())
 }
 
 // notEnforced is what this node does not keep, by those who would.
@@ -276,6 +280,9 @@ func (a *Agent) notEnforced(caps *keeper.Capabilities) []string {
 	all := slices.Concat(caps.NotEnforced, a.cfg.Network.NotEnforced(), a.cfg.NotEnforced())
 	if a.systems != nil && a.systems.Room() > 0 && !volume.Verifies() {
 		all = append(all, unverified)
+	}
+	if caps.Unconfined && a.cfg.RunsJobs() {
+		all = append(all, unconfined)
 	}
 	return all
 }
@@ -467,10 +474,7 @@ func (a *Agent) hello(ctx context.Context) (*apiv1.Hello, error) {
 			return nil, fmt.Errorf("describe this node: %w", err)
 		}
 	}
-	for _, g := range a.gpus {
-		h.Gpus = append(h.Gpus, g.kind)
-	}
-	h.Addresses = a.cfg.Addresses()
+	h.Gpus, h.Addresses = a.gpuKinds(), a.cfg.Addresses()
 	h.WireguardKey = a.cfg.Network.PublicKey()
 	h.Slices = a.reporter.snapshot()
 	a.reporter.hurry()

@@ -64,6 +64,10 @@ func (m *machine) makeCgroups(context.Context) error {
 		{dir: cgroupOf("join")},
 		{dir: cgroupOf("server")},
 		{dir: cgroupOf("agent")},
+		// A hook that runs wild must leave the node's own processes their share.
+		{dir: nodecfg.CgroupHooks},
+		{nodecfg.CgroupHooks, "memory.max", strconv.FormatInt(reserve/2, 10)},
+		{nodecfg.CgroupHooks, "pids.max", "1024"},
 	}
 	if m.cfg.Netboot.IsValid() {
 		steps = append(steps,

@@ -61,6 +61,7 @@ type Cache struct {
 
 	mu      sync.Mutex
 	wanted  []*v1.System
+	exports []*v1.NFSExport
 	mounts  map[string]Mount // by digest
 	trouble map[string]error // by digest: why the node cannot use a version
 	changed chan struct{}    // is closed when one of the two has changed
@@ -152,6 +153,13 @@ func (c *Cache) Room() (bytes int64) {
 	return bytes
 }
 
+// Exports returns what every job on the node's systems mounts.
+func (c *Cache) Exports() []*v1.NFSExport {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.exports
+}
+
 // Held returns the digests of the mounted versions.
 func (c *Cache) Held() []string {
 	c.mu.Lock()
@@ -169,7 +177,7 @@ func (c *Cache) ask(ctx context.Context, fetch string, failed []string) (*v1.Sys
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.wanted = answer.Systems
+	c.wanted, c.exports = answer.Systems, answer.Exports
 	return answer.Source, nil
 }
 

@@ -54,8 +54,9 @@ const (
 	DefaultStateSerial = "runink-state" // the state disk's, unless runink.state says otherwise
 	StatePartition     = "runink-state" // and the GPT name of the partition that disk images have for it
 	CgroupRoot         = "/sys/fs/cgroup"
-	CgroupHerds        = CgroupRoot + "/herds"  // the keeper's, memory.max bounds all slices
-	CgroupSystem       = CgroupRoot + "/system" // one child for each component, named like it
+	CgroupHerds        = CgroupRoot + "/herds"   // the keeper's, memory.max bounds all slices
+	CgroupSystem       = CgroupRoot + "/system"  // one child for each component, named like it
+	CgroupHooks        = CgroupSystem + "/hooks" // prologs, epilogs and health programs of systems
 
 	// NetbootID is the user and group of the netboot service's process that machines talk to. No
 	// slice has it: theirs begin far above.

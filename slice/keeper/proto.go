@@ -187,9 +187,10 @@ type Capabilities struct {
 	// NotEnforced lists, one sentence each, the promises of isolation this node does not keep.
 	// Empty on the appliance; never empty without --unenforced.
 	NotEnforced []string `json:"not_enforced,omitempty"`
-	Boot        string   `json:"boot"`             // id of this keeper process: it changes when slices were lost
-	Slices      int      `json:"slices"`           // held, exits not yet acknowledged included
-	Parked      int      `json:"parked,omitempty"` // sandboxes that are set up and wait for a launch
+	Unconfined  bool     `json:"unconfined,omitempty"` // it limits processor time, and cannot enforce LaunchSpec.CPUs
+	Boot        string   `json:"boot"`                 // id of this keeper process: it changes when slices were lost
+	Slices      int      `json:"slices"`               // held, exits not yet acknowledged included
+	Parked      int      `json:"parked,omitempty"`     // sandboxes that are set up and wait for a launch
 	// Deadline is the deadman's, on CLOCK_BOOTTIME; 0: none set yet, nothing can be launched.
 	Deadline time.Duration `json:"deadline"`
 }

@@ -159,6 +159,7 @@ func (k *Keeper) do(ctx context.Context, req *request, files []*os.File) (*reply
 		n, parked := len(k.slices), k.countParked()
 		k.mu.Unlock()
 		rep.Capabilities = &Capabilities{NotEnforced: k.lacks(), Boot: k.boot, Slices: n, Parked: parked, Deadline: k.deadman.deadline()}
+		rep.Capabilities.Unconfined = k.tree != nil && k.tree.Enforces("cpu") && !k.tree.Enforces("cpuset")
 		return rep, nil, nil
 	}
 	return nil, nil, errs.E(errs.Unimplemented, "", "operation %q", req.Op)

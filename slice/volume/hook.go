@@ -10,8 +10,19 @@ import (
 )
 
 // RunInSystem runs a command as root with a mounted system as its root. The command has the node's devices, processes and
-// network in sight, and an empty /tmp and /run. What it starts or mounts ends with it.
-func RunInSystem(root string, cmd *exec.Cmd) error {
+// network in sight, and an empty /tmp and /run. What it starts or mounts ends with it. group is the folder of its
+// cgroup; empty: the caller's.
+func RunInSystem(root, group string, cmd *exec.Cmd) error {
+	cmd.Dir = "/"
+	cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: root, Cloneflags: unix.CLONE_NEWPID, Setpgid: true, Pdeathsig: unix.SIGKILL}
+	if group != "" {
+		dir, err := os.Open(group)
+		if err != nil {
+			return err
+		}
+		defer dir.Close()
+		cmd.SysProcAttr.UseCgroupFD, cmd.SysProcAttr.CgroupFD = true, int(dir.Fd())
+	}
 	return inNamespace(context.Background(), func() error {
 		for _, dir := range []string{"/dev", "/proc", "/sys"} {
 			if err := unix.Mount(dir, root+dir, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
@@ -23,8 +34,6 @@ func RunInSystem(root string, cmd *exec.Cmd) error {
 				return &os.PathError{Op: "mount", Path: dir, Err: err}
 			}
 		}
-		cmd.Dir = "/"
-		cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: root, Cloneflags: unix.CLONE_NEWPID, Setpgid: true, Pdeathsig: unix.SIGKILL}
 		return cmd.Run()
 	})
 }

@@ -16,6 +16,7 @@ import (
 // NFS mounts each export once, and keeps it until the process ends. The zero value is ready for use.
 type NFS struct {
 	mounting singleflight.Group
+	checking singleflight.Group
 	mounted  sync.Map // Export to the *os.File of a mount namespace that has it at workDir
 }
 
@@ -58,6 +59,31 @@ func (n *NFS) Mount(ctx context.Context, e Export) (*os.File, error) {
 		return nil, fmt.Errorf("%s: %w", e.Source, err)
 	}
 	return <-cloned, nil
+}
+
+// Check mounts an export if need be, and asks its server a question. A server that is away keeps one question waiting in
+// the kernel, however often Check gives up.
+func (n *NFS) Check(ctx context.Context, e Export) error {
+	asked := n.checking.DoChan(e.Source+" "+e.Options, func() (any, error) {
+		mount, err := n.Mount(context.Background(), e)
+		if err != nil {
+			return nil, err
+		}
+		defer mount.Close()
+		if err = unix.Fstatfs(int(mount.Fd()), &unix.Statfs_t{}); errors.Is(err, unix.ESTALE) {
+			n.mounted.Delete(e) // The export was made anew. The collector closes the namespace, which a job may be entering.
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", e.Source, err)
+		}
+		return nil, nil
+	})
+	select {
+	case r := <-asked:
+		return r.Err
+	case <-ctx.Done():
+		return fmt.Errorf("%s: %w", e.Source, context.Cause(ctx))
+	}
 }
 
 // ServerAway reports whether Mount failed because the server did not answer.

@@ -505,6 +505,7 @@ type SyncSystemsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Systems       []*System              `protobuf:"bytes,1,rep,name=systems,proto3" json:"systems,omitempty"` // of the node's partitions
 	Source        *SystemSource          `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`   // unset: it has to wait for its turn, or has not asked
+	Exports       []*NFSExport           `protobuf:"bytes,3,rep,name=exports,proto3" json:"exports,omitempty"` // that every job on these systems needs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -553,6 +554,74 @@ func (x *SyncSystemsResponse) GetSource() *SystemSource {
 	return nil
 }
 
+func (x *SyncSystemsResponse) GetExports() []*NFSExport {
+	if x != nil {
+		return x.Exports
+	}
+	return nil
+}
+
+// NFSExport is a mount whose file server a node checks.
+type NFSExport struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Mount         string                 `protobuf:"bytes,1,opt,name=mount,proto3" json:"mount,omitempty"`     // its name
+	Source        string                 `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`   // HOST:/PATH
+	Options       string                 `protobuf:"bytes,3,opt,name=options,proto3" json:"options,omitempty"` // of nfs(5)
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NFSExport) Reset() {
+	*x = NFSExport{}
+	mi := &file_runink_v1_systems_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NFSExport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NFSExport) ProtoMessage() {}
+
+func (x *NFSExport) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_systems_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NFSExport.ProtoReflect.Descriptor instead.
+func (*NFSExport) Descriptor() ([]byte, []int) {
+	return file_runink_v1_systems_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *NFSExport) GetMount() string {
+	if x != nil {
+		return x.Mount
+	}
+	return ""
+}
+
+func (x *NFSExport) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *NFSExport) GetOptions() string {
+	if x != nil {
+		return x.Options
+	}
+	return ""
+}
+
 // SystemSource is where a node fetches a system.
 type SystemSource struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -564,7 +633,7 @@ type SystemSource struct {
 
 func (x *SystemSource) Reset() {
 	*x = SystemSource{}
-	mi := &file_runink_v1_systems_proto_msgTypes[9]
+	mi := &file_runink_v1_systems_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -576,7 +645,7 @@ func (x *SystemSource) String() string {
 func (*SystemSource) ProtoMessage() {}
 
 func (x *SystemSource) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_systems_proto_msgTypes[9]
+	mi := &file_runink_v1_systems_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -589,7 +658,7 @@ func (x *SystemSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SystemSource.ProtoReflect.Descriptor instead.
 func (*SystemSource) Descriptor() ([]byte, []int) {
-	return file_runink_v1_systems_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_systems_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SystemSource) GetNode() string {
@@ -643,10 +712,15 @@ const file_runink_v1_systems_proto_rawDesc = "" +
 	"\x12SyncSystemsRequest\x12#\n" +
 	"\x04held\x18\x01 \x03(\tB\x0f\xbaH\f\x92\x01\t\x10\x80\x02\"\x04r\x02\x18GR\x04held\x12\x1d\n" +
 	"\x05fetch\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x18GR\x05fetch\x12'\n" +
-	"\x06failed\x18\x03 \x03(\tB\x0f\xbaH\f\x92\x01\t\x10\x10\"\x05r\x03\x18\xfd\x01R\x06failed\"s\n" +
+	"\x06failed\x18\x03 \x03(\tB\x0f\xbaH\f\x92\x01\t\x10\x10\"\x05r\x03\x18\xfd\x01R\x06failed\"\xa3\x01\n" +
 	"\x13SyncSystemsResponse\x12+\n" +
 	"\asystems\x18\x01 \x03(\v2\x11.runink.v1.SystemR\asystems\x12/\n" +
-	"\x06source\x18\x02 \x01(\v2\x17.runink.v1.SystemSourceR\x06source\"<\n" +
+	"\x06source\x18\x02 \x01(\v2\x17.runink.v1.SystemSourceR\x06source\x12.\n" +
+	"\aexports\x18\x03 \x03(\v2\x14.runink.v1.NFSExportR\aexports\"S\n" +
+	"\tNFSExport\x12\x14\n" +
+	"\x05mount\x18\x01 \x01(\tR\x05mount\x12\x16\n" +
+	"\x06source\x18\x02 \x01(\tR\x06source\x12\x18\n" +
+	"\aoptions\x18\x03 \x01(\tR\aoptions\"<\n" +
 	"\fSystemSource\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress2\x9f\x02\n" +
@@ -668,7 +742,7 @@ func file_runink_v1_systems_proto_rawDescGZIP() []byte {
 	return file_runink_v1_systems_proto_rawDescData
 }
 
-var file_runink_v1_systems_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_runink_v1_systems_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_runink_v1_systems_proto_goTypes = []any{
 	(*System)(nil),                // 0: runink.v1.System
 	(*SystemVersion)(nil),         // 1: runink.v1.SystemVersion
@@ -679,31 +753,33 @@ var file_runink_v1_systems_proto_goTypes = []any{
 	(*DeleteSystemResponse)(nil),  // 6: runink.v1.DeleteSystemResponse
 	(*SyncSystemsRequest)(nil),    // 7: runink.v1.SyncSystemsRequest
 	(*SyncSystemsResponse)(nil),   // 8: runink.v1.SyncSystemsResponse
-	(*SystemSource)(nil),          // 9: runink.v1.SystemSource
-	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
+	(*NFSExport)(nil),             // 9: runink.v1.NFSExport
+	(*SystemSource)(nil),          // 10: runink.v1.SystemSource
+	(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
 }
 var file_runink_v1_systems_proto_depIdxs = []int32{
 	1,  // 0: runink.v1.System.current:type_name -> runink.v1.SystemVersion
 	1,  // 1: runink.v1.System.next:type_name -> runink.v1.SystemVersion
 	1,  // 2: runink.v1.System.previous:type_name -> runink.v1.SystemVersion
-	10, // 3: runink.v1.SystemVersion.imported:type_name -> google.protobuf.Timestamp
+	11, // 3: runink.v1.SystemVersion.imported:type_name -> google.protobuf.Timestamp
 	0,  // 4: runink.v1.ListSystemsResponse.systems:type_name -> runink.v1.System
 	1,  // 5: runink.v1.PutSystemRequest.version:type_name -> runink.v1.SystemVersion
 	0,  // 6: runink.v1.SyncSystemsResponse.systems:type_name -> runink.v1.System
-	9,  // 7: runink.v1.SyncSystemsResponse.source:type_name -> runink.v1.SystemSource
-	2,  // 8: runink.v1.SystemService.List:input_type -> runink.v1.ListSystemsRequest
-	4,  // 9: runink.v1.SystemService.Put:input_type -> runink.v1.PutSystemRequest
-	5,  // 10: runink.v1.SystemService.Delete:input_type -> runink.v1.DeleteSystemRequest
-	7,  // 11: runink.v1.SystemService.Sync:input_type -> runink.v1.SyncSystemsRequest
-	3,  // 12: runink.v1.SystemService.List:output_type -> runink.v1.ListSystemsResponse
-	0,  // 13: runink.v1.SystemService.Put:output_type -> runink.v1.System
-	6,  // 14: runink.v1.SystemService.Delete:output_type -> runink.v1.DeleteSystemResponse
-	8,  // 15: runink.v1.SystemService.Sync:output_type -> runink.v1.SyncSystemsResponse
-	12, // [12:16] is the sub-list for method output_type
-	8,  // [8:12] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	10, // 7: runink.v1.SyncSystemsResponse.source:type_name -> runink.v1.SystemSource
+	9,  // 8: runink.v1.SyncSystemsResponse.exports:type_name -> runink.v1.NFSExport
+	2,  // 9: runink.v1.SystemService.List:input_type -> runink.v1.ListSystemsRequest
+	4,  // 10: runink.v1.SystemService.Put:input_type -> runink.v1.PutSystemRequest
+	5,  // 11: runink.v1.SystemService.Delete:input_type -> runink.v1.DeleteSystemRequest
+	7,  // 12: runink.v1.SystemService.Sync:input_type -> runink.v1.SyncSystemsRequest
+	3,  // 13: runink.v1.SystemService.List:output_type -> runink.v1.ListSystemsResponse
+	0,  // 14: runink.v1.SystemService.Put:output_type -> runink.v1.System
+	6,  // 15: runink.v1.SystemService.Delete:output_type -> runink.v1.DeleteSystemResponse
+	8,  // 16: runink.v1.SystemService.Sync:output_type -> runink.v1.SyncSystemsResponse
+	13, // [13:17] is the sub-list for method output_type
+	9,  // [9:13] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_systems_proto_init() }
@@ -717,7 +793,7 @@ func file_runink_v1_systems_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_systems_proto_rawDesc), len(file_runink_v1_systems_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

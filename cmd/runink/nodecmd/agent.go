@@ -172,6 +172,9 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	if _, err := os.Stat("/dev/loop-control"); err == nil && f.ownUser == 0 && (config.Jobs || keeper.OnAppliance()) {
 		config.Systems = filepath.Join(nodecfg.RunDir, "systems")
 	}
+	if keeper.OnAppliance() {
+		config.HookGroup = nodecfg.CgroupHooks
+	}
 	a, err := agent.New(config)
 	if err != nil {
 		return err

@@ -109,6 +109,11 @@ func (s *server) Sync(ctx context.Context, req *v1.SyncSystemsRequest) (*v1.Sync
 			out.Systems = append(out.Systems, x)
 		}
 	}
+	if len(out.Systems) > 0 {
+		if out.Exports, err = commonExports(v); err != nil {
+			return nil, err
+		}
+	}
 	now := time.Now()
 	from, granted := s.spread.report(&holder{
 		Node: caller.Node(), Serves: !nodecfg.Role(node.Role).Control(), Held: req.GetHeld(), Fetch: req.GetFetch(), Failed: req.GetFailed(),
@@ -124,6 +129,17 @@ func (s *server) Sync(ctx context.Context, req *v1.SyncSystemsRequest) (*v1.Sync
 		}
 	}
 	return out, nil
+}
+
+// commonExports returns the NFS mounts of all herds. The file server of one herd must not keep the others off a node.
+func commonExports(v barn.View) (all []*v1.NFSExport, err error) {
+	mounts, err := site.Mounts(v, "")
+	for _, m := range mounts {
+		if m.Nfs != "" {
+			all = append(all, &v1.NFSExport{Mount: m.Name, Source: m.Nfs, Options: m.NfsOptions})
+		}
+	}
+	return all, err
 }
 
 func (s *server) scaled(d time.Duration) time.Duration {

@@ -45,6 +45,12 @@ case $SLURM_JOB_WORK_DIR$SLURM_RESTART_COUNT in */damage0)
 esac
 `
 
+// health stands in for a program that loads the driver of a GPU. It fails outside of the cgroup for hooks.
+const health = `#!/bin/sh
+[ -e /dev/nvidia0 ] || mknod -m 600 /dev/nvidia0 c 1 5
+grep /system/hooks /proc/self/cgroup
+`
+
 //test:covers controlplane/services/systems internal/system agent slice image init agent/jobinit
 func TestJobsOnADisklessNode(t *testing.T) {
 	c, nfs, system := shared.Cluster(t), servers.StartNFS(t), filepath.Join(t.TempDir(), "system")
@@ -70,7 +76,10 @@ func TestJobsOnADisklessNode(t *testing.T) {
 	filer[3] = 1
 
 	operate("system put login --from " + system) // A control node takes no jobs of a system with hooks.
-	must(os.WriteFile(system+"/etc/runink/prolog", []byte(prolog), 0o700))
+	for name, text := range map[string]string{"prolog": prolog, "health": health, "gpus": "v100 /dev/nvidia0\nv100 /dev/nvidia1\n"} {
+		must(os.WriteFile(system+"/etc/runink/"+name, []byte(text), 0o755))
+	}
+	must(os.Chmod(system+"/etc/runink/prolog", 0o700))
 	operate("system put debian --from " + system)
 	operate("herd put lab")
 	operate("partition put batch --nodes-with node=n4 --system debian --default --cpu-share 0.5 --memory-per-cpu 128Mi")
@@ -90,11 +99,14 @@ func TestJobsOnADisklessNode(t *testing.T) {
 	if out, err := os.ReadFile(nfs.Folder + "/ada/first.out"); err != nil || string(out) != "1\n" {
 		t.Errorf("the file server has %q: %v", out, err)
 	}
+	job("", `cat /proc/cmdline`, `Permission denied`)
 	job("--scratch 64Mi", `head -c 30M /dev/zero >/tmp/x; stat -fc %T /tmp; stat -c %s /tmp/x`, `ext2/ext3\n31457280`)
 	job("", `ulimit -c unlimited; sh -c 'kill -ABRT $$'; ls core`, `core dumped.*\ncore\n`)
 	job("", `python3 -c 'import socket; socket.create_connection(("244.0.0.1", 2000))' 2>&1 | tail -1; cat /sys/fs/cgroup/memory.max`, `Connection refused\n134217728`)
 	operate("partition put batch --nodes-with node=n4 --system debian --default --memory-per-cpu 128Mi")
 	job("", `cat /sys/fs/cgroup/cpuset.cpus; nproc`, `\d\n1\n`)
+	job("", `until sinfo -hp batch -o %G | grep gpu; do sleep 1; done; ls /dev/nvidia0`, `gpu:v100:1\n.*No such file`)
+	job("--gpus 1", `head -c3 /dev/nvidia0 | wc -c; echo $CUDA_VISIBLE_DEVICES`, `3\n0\n`)
 	job("--mem 64Mi", `python3 -c 'x = bytearray(b"x") * (200 << 20)'`, `out of memory`)
 	job("", `cd ../damage; sbatch -QW -o out --wrap 'cat /usr/bin/python3* >/dev/null && echo read in attempt $SLURM_RESTART_COUNT'; cat out`, `read in attempt 1`)
 	if out := operate("system list"); !regexp.MustCompile(`debian .* 1/1 +true`).MatchString(out) {
@@ -106,9 +118,6 @@ func TestJobsOnADisklessNode(t *testing.T) {
 	operate("partition put login --nodes-with node=n1 --system login --cpu-share 0.5 --memory-per-cpu 128Mi")
 	operate("partition put batch --nodes-with node=n4 --system debian --default --cpu-share 0.4 --memory-per-cpu 64Mi")
 	for i, name := range slurmscripts.Names() {
-		if name == "05-gpu" {
-			continue // The image has no drivers for GPUs.
-		}
 		line, want := slurmscripts.Case(name)
 		const shell = `unset ${!SLURM_*}; await() { until eval "$1" >/dev/null 2>&1; do sleep 1; done; }; S=/home/scripts; mkdir work%d; cd work%[1]d; echo begin; %s`
 		job("--partition login", fmt.Sprintf(shell, i, line), `(?m)^begin\n`+want+`$`)

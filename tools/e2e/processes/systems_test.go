@@ -65,9 +65,21 @@ func TestSystemsOnHosts(t *testing.T) {
 	s.await(spread, "system", "list")
 	sh(`sbatch --parsable -Wp debian -o out --wrap 'echo $SLURM_RESTART_COUNT' >id; cat out; sinfo -hRp debian -o %E | sed "s/$(cat id)$/ID/" | sort`,
 		`1\nepilog: dirty after ID\nprolog: no GPU for ada as 0 in two`)
-	for _, n := range s.hosts {
-		s.Type("node", "resume", n.Name)
+	resume := func() {
+		for _, n := range s.hosts {
+			s.Type("node", "resume", n.Name)
+		}
 	}
+	resume()
+
+	// So does a prolog that hangs, and a time limit that cannot be read.
+	version(map[string]string{
+		"runink/prolog": "#!/bin/sh\n[ $SLURM_RESTART_COUNT = 1 ] || sleep 9999", "runink/prolog.timeout": "5s", "runink/epilog.timeout": "soon",
+	})
+	s.await(spread, "system", "list")
+	sh(`sbatch -QWp debian -o out --wrap 'echo $SLURM_RESTART_COUNT'; cat out; sinfo -hRp debian -o %E | sort`,
+		`1\nepilog: /etc/runink/epilog.timeout has no time limit; write one .*\nprolog: it did not finish within 5s`)
+	resume()
 	version(map[string]string{"runink/health": "#!/bin/sh\necho the disk is slow; exit 1"})
 	sh(`await 'sinfo -hRp debian -o "%D %E" | grep "3 health program: the disk is slow"'`, "")
 }
