@@ -37,11 +37,13 @@ type simAgent struct {
 	clock func() time.Time
 	acks  chan *v1.HeartbeatAck // hears each; nil: nobody
 	// program is what it says of its program; nil: an appliance, or an agent of the first release.
-	program  *v1.Program
-	jobs     bool // it runs batch jobs
-	gpus     []string
-	lacks    []string // what it does not enforce
-	replaces chan *v1.ReplaceProgram
+	program   *v1.Program
+	jobs      bool // it runs batch jobs
+	systems   bool // on systems
+	gpus      []string
+	addresses []string
+	lacks     []string // what it does not enforce
+	replaces  chan *v1.ReplaceProgram
 
 	mu       sync.Mutex
 	boot     string
@@ -220,7 +222,7 @@ func (a *simAgent) session(ctx context.Context) error {
 		return err
 	}
 	a.mu.Lock()
-	hello := &v1.Hello{Node: a.name, BootId: a.boot, Version: "sim", Capacity: a.cap, Program: a.program, Jobs: a.jobs, Gpus: a.gpus, NotEnforced: a.lacks}
+	hello := &v1.Hello{Node: a.name, BootId: a.boot, Version: "sim", Capacity: a.cap, Program: a.program, Addresses: a.addresses, Jobs: a.jobs, Systems: a.systems, Gpus: a.gpus, NotEnforced: a.lacks}
 	for _, sl := range a.slices {
 		hello.Slices = append(hello.Slices, sl.status)
 	}

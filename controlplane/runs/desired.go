@@ -59,7 +59,7 @@ func (s *session) desired(ctx context.Context) (*apiv1.DesiredState, error) {
 	if err != nil {
 		return nil, err
 	}
-	if d.Peers, err = s.peers(v); err != nil {
+	if d.Peers, err = s.t.peersOf(ctx, s.node); err != nil {
 		return nil, err
 	}
 	ns, _, err := s.t.m.tables.Node(v, s.node)
@@ -216,32 +216,4 @@ func (s *session) outside(v barn.View, spec *model.Spec, sl *model.SliceSpec, a 
 		}
 	}
 	return nil
-}
-
-// peers lists the other admitted nodes. What a node's session says of its addresses is
-// newer than its admission.
-func (s *session) peers(v barn.View) ([]*apiv1.Peer, error) {
-	all, err := s.t.m.cfg.Directory.Nodes(v)
-	if err != nil {
-		return nil, err
-	}
-	var out []*apiv1.Peer
-	for _, m := range all {
-		if m.Name == s.node {
-			continue
-		}
-		ns, _, err := s.t.m.tables.Node(v, m.Name)
-		if err != nil {
-			return nil, err
-		}
-		p := &apiv1.Peer{Node: m.Name, WireguardKey: m.WireGuard, Addresses: m.Addresses, Prefix: m.Prefix.String(), SubmitHost: ns.Submits()}
-		if len(ns.Addresses) > 0 {
-			p.Addresses = ns.Addresses
-		}
-		if len(ns.WireGuard) > 0 {
-			p.WireguardKey = ns.WireGuard
-		}
-		out = append(out, p)
-	}
-	return out, nil
 }

@@ -30,6 +30,7 @@ type term struct {
 
 	clocks clocks
 	idle   idleShares
+	peers  peerList
 
 	mu       sync.Mutex
 	sessions map[string]*session // by node
@@ -41,6 +42,7 @@ func (m *Manager) Lead(ctx context.Context) error {
 	t := &term{
 		m: m, ctx: gctx, leases: newLeases(m.cfg.Timing),
 		logs: newLogRelay(), sessions: map[string]*session{}, placement: m.newLoop(),
+		peers: peerList{changed: make(chan struct{}, 1)},
 	}
 	// From here on a silent node's time runs: the barrier is behind us.
 	v, err := m.stale(ctx)
@@ -54,6 +56,7 @@ func (m *Manager) Lead(ctx context.Context) error {
 	g.Go(func() error { return t.expire(gctx) })
 	g.Go(func() error { return t.observe(gctx) })
 	g.Go(func() error { return t.askNodes(gctx) })
+	g.Go(func() error { return t.announcePeers(gctx) })
 	m.setTerm(t)
 	err = g.Wait()
 	m.setTerm(nil)
@@ -174,7 +177,7 @@ func (t *term) observe(ctx context.Context) error {
 		if err := t.idle.reset(v, t.m); err != nil {
 			return err
 		}
-		t.touchSessions("")
+		t.peers.outdate()
 		t.watchers.tellAll()
 		c.all(ctx, v)
 		p.all(v)
@@ -201,16 +204,19 @@ func (t *term) observe(ctx context.Context) error {
 				case strings.HasPrefix(e.Key, "/nodes/") && e.Deleted:
 					node := strings.TrimPrefix(e.Key, "/nodes/")
 					t.endSession(node, errs.E(errs.Denied, "keep session", "node %s was removed", node))
-					t.touchSessions("")
+					t.peers.outdate()
 				case strings.HasPrefix(e.Key, model.NodePrefix):
 					node := strings.TrimPrefix(e.Key, model.NodePrefix)
-					switch self, others := seen.changed(node, e); {
-					case others:
-						t.touchSessions("")
-					case self:
+					self, others := seen.changed(node, e)
+					if others {
+						t.peers.outdate()
+					}
+					if self {
 						t.touchSessions(node)
 					}
-				case e.Key == model.ReceiverKey, strings.HasPrefix(e.Key, "/nodes/"):
+				case strings.HasPrefix(e.Key, "/nodes/"):
+					t.peers.outdate()
+				case e.Key == model.ReceiverKey:
 					t.touchSessions("")
 				case strings.HasPrefix(e.Key, model.StatePrefix) && !e.Deleted:
 					c.changed(ctx, strings.TrimPrefix(e.Key, model.StatePrefix), e.Value.Data)
