@@ -95,6 +95,7 @@ With --wait it shows the program's output instead, and exits with its code.`,
 	addOutputFlag(c)
 	program.add(c)
 	f.queue.add(c)
+	c.Flags().StringVar(&f.queue.after, "dependency", "", "runs or jobs to wait for, as sbatch names them: afterok:ID")
 	fl := c.Flags()
 	fl.StringVar(&f.herd, "herd", "", "herd to run in (default: the pipeline's @herd)")
 	fl.StringArrayVarP(&f.params, "param", "p", nil, "NAME=VALUE of a parameter; may be repeated")

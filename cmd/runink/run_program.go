@@ -142,6 +142,7 @@ func runProgram(c *cobra.Command, args []string, run runFlags, f *programFlags) 
 		return err
 	}
 	spec.Qos, spec.Nice = terms.GetQos(), terms.GetNice()
+	spec.Dependencies, spec.AnyDependency = terms.GetDependencies(), terms.GetAnyDependency()
 	conn, release, err := way.dial()
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/slurm/cmdline"
 )
 
 // termsFlags say how a pipeline or a program waits in the queue.
@@ -15,10 +17,11 @@ type termsFlags struct {
 	qos   string
 	nice  int32
 	limit time.Duration
+	after string // as sbatch --dependency
 }
 
 // termsFlagNames are the flags of termsFlags.
-const termsFlagNames = "qos nice time"
+const termsFlagNames = "qos nice time dependency"
 
 // add leaves --time to the command, because `runink run` has it among the flags of programs.
 func (f *termsFlags) add(c *cobra.Command) {
@@ -35,7 +38,18 @@ func (f *termsFlags) terms(c *cobra.Command) (*v1.RunTerms, error) {
 	case *f == termsFlags{}:
 		return nil, nil
 	}
-	return &v1.RunTerms{Qos: f.qos, Nice: f.nice, TimeLimitSeconds: int64((f.limit + time.Second - 1) / time.Second)}, nil
+	t := &v1.RunTerms{Qos: f.qos, Nice: f.nice, TimeLimitSeconds: int64((f.limit + time.Second - 1) / time.Second), AnyDependency: strings.Contains(f.after, "?")}
+	all, err := cmdline.ParseDependencies(f.after)
+	if err == nil && strings.Contains(strings.ToLower(f.after), "singleton") {
+		err = errors.New("singleton is only for sbatch")
+	}
+	if err != nil {
+		return nil, badUsage(c, "--dependency: %v", err)
+	}
+	for _, d := range all {
+		t.Dependencies = append(t.Dependencies, &v1.JobDependency{Kind: d.Kind, Job: d.Job, Index: d.Index, Run: d.Run})
+	}
+	return t, nil
 }
 
 // termsText writes terms for people; "" if there are none.

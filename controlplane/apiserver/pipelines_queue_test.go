@@ -273,3 +273,32 @@ func TestPipelinesHaveNoTermsAtStateVersion2(t *testing.T) {
 		t.Error("the state lacks the run, or has a record of its use")
 	}
 }
+
+func TestDependenciesOfPipelines(t *testing.T) {
+	q := newJobQueue(t)
+	on := func(all ...*v1.JobDependency) *v1.RunTerms { return &v1.RunTerms{Dependencies: all} }
+	run := func(kind, id string) *v1.JobDependency { return &v1.JobDependency{Kind: kind, Run: id} }
+	first, job := q.pipeline(gated, 200, nil), q.sbatch(&v1.JobSpec{})
+	q.becomes(job, "RUNNING")
+	q.refusesPipeline("there is no run", q.pipelineRequest(succeeds, 200, on(run("afterok", "0000000000000000"))))
+	q.refusesPipeline("there is no job", q.pipelineRequest(succeeds, 200, on(&v1.JobDependency{Kind: "afterok", Job: q.sbatchAs(eve, &v1.JobSpec{Name: "ok"})})))
+	q.refusesPipeline("belongs to a batch job", q.pipelineRequest(succeeds, 200, on(run("afterok", q.rows(ada, job)[0].Run))))
+	q.succeeded(q.pipeline(succeeds, 200, on(run("after", first))))
+
+	ok, never := q.pipeline(succeeds, 200, on(run("afterok", first))), q.pipeline(succeeds, 200, on(run("afternotok", first)))
+	behindNever := q.pipeline(succeeds, 200, on(run("afterok", never)))
+	both := q.pipeline(succeeds, 200, on(run("afterok", first), &v1.JobDependency{Kind: "afternotok", Job: job}))
+	q.stop(q.pipeline(succeeds, 200, on(run("afterany", first))))
+	q.reaches(ok, "pending", "it waits for afterok:"+first)
+	q.gate <- struct{}{}
+	q.gate <- struct{}{}
+	q.succeeded(ok)
+	q.reaches(never, "cancelled", "can never be satisfied: afternotok:"+first)
+	q.reaches(behindNever, "cancelled", "can never be satisfied")
+	q.reaches(q.pipeline(succeeds, 200, on(run("afterok", never))), "cancelled", "can never be satisfied")
+	if e := q.explainRun(both); !strings.Contains(e.Summary, "it waits for") {
+		t.Errorf("before the job's end, the run is explained as %v", e)
+	}
+	q.must(q.change(ada, "cancel", job, ""))
+	q.succeeded(both)
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/controlplane/services/jobs"
 	"github.com/runink/runink/controlplane/services/lineage"
 	"github.com/runink/runink/controlplane/services/llm"
 	"github.com/runink/runink/controlplane/services/site"
@@ -106,6 +107,6 @@ func directory() model.Directory {
 
 		Providers: llm.Admit,
 
-		User: site.CountsAs, QOS: site.QOSOfHerd, HalfLife: site.HalfLife, Allowance: site.Allowance, Policy: site.Policy, PolicyKeys: site.Prefix,
+		User: site.CountsAs, QOS: site.QOSOfHerd, Job: jobs.Progress, HalfLife: site.HalfLife, Allowance: site.Allowance, Policy: site.Policy, PolicyKeys: site.Prefix,
 	}
 }

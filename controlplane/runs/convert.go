@@ -149,10 +149,10 @@ func toRun(d *model.Cache, r model.Reader, spec *model.Spec, st *model.State, re
 // termsOf returns what a pipeline has asked of the queue, or nil.
 func termsOf(spec *model.Spec) *apiv1.RunTerms {
 	t := spec.Terms
-	if t == nil || !t.Pipeline || t.QOS == "" && t.Nice == 0 && t.Limit == 0 {
+	if t == nil || !t.Pipeline || t.QOS == "" && t.Nice == 0 && t.Limit == 0 && len(spec.Dependencies) == 0 {
 		return nil
 	}
-	return &apiv1.RunTerms{Qos: t.QOS, Nice: int32(t.Nice), TimeLimitSeconds: t.Limit}
+	return &apiv1.RunTerms{Qos: t.QOS, Nice: int32(t.Nice), TimeLimitSeconds: t.Limit, Dependencies: spec.Dependencies, AnyDependency: spec.AnyDependency}
 }
 
 func nodeTimesOf(s *apiv1.SliceStatus) *model.NodeTimes {

@@ -297,7 +297,7 @@ func (m *Manager) Explain(v barn.View, id string) (*apiv1.ExplainRunResponse, er
 		switch {
 		case r.Preempted && !st.Final():
 			out.Summary = "region " + model.RegionID(id, i) + " has to make room: " + r.Last
-		case len(why) > 0 || st.Final():
+		case len(why) > 0 || st.Final() || st.Blocked:
 		case r.Phase == model.RegionStopping:
 			out.Summary = "region " + model.RegionID(id, i) + " waits until every slice of its last attempt is known to be dead"
 		case r.Phase == model.RegionWaiting && st.Phase != model.RunPublishing && st.Program == nil:

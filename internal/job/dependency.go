@@ -2,14 +2,33 @@ package job
 
 import (
 	"fmt"
+	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 )
 
 // DependencyText returns a dependency as sbatch reads it, such as afterok:12 or afterok:12_3.
 func DependencyText(d *v1.JobDependency) string {
+	if d.Run != "" {
+		return d.Kind + ":" + d.Run
+	}
 	if d.Index != nil {
 		return fmt.Sprintf("%s:%d_%d", d.Kind, d.Job, *d.Index)
 	}
 	return fmt.Sprintf("%s:%d", d.Kind, d.Job)
+}
+
+// DependenciesText lists dependencies of which all, or any one, must hold. It names at most ten.
+func DependenciesText(all []*v1.JobDependency, anyOne bool) string {
+	var texts []string
+	for _, d := range all[:min(len(all), 10)] {
+		texts = append(texts, DependencyText(d))
+	}
+	if more := len(all) - len(texts); more > 0 {
+		texts = append(texts, fmt.Sprint(more, " more"))
+	}
+	if anyOne {
+		return strings.Join(texts, " or ")
+	}
+	return strings.Join(texts, " and ")
 }

@@ -426,66 +426,6 @@ func (x *JobSpec) GetMailTo() string {
 	return ""
 }
 
-type JobDependency struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`          // as in Slurm
-	Job           uint64                 `protobuf:"varint,2,opt,name=job,proto3" json:"job,omitempty"`           // a job or an array
-	Index         *int32                 `protobuf:"varint,3,opt,name=index,proto3,oneof" json:"index,omitempty"` // only this element of the array
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *JobDependency) Reset() {
-	*x = JobDependency{}
-	mi := &file_runink_v1_job_proto_msgTypes[1]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *JobDependency) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*JobDependency) ProtoMessage() {}
-
-func (x *JobDependency) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[1]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use JobDependency.ProtoReflect.Descriptor instead.
-func (*JobDependency) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{1}
-}
-
-func (x *JobDependency) GetKind() string {
-	if x != nil {
-		return x.Kind
-	}
-	return ""
-}
-
-func (x *JobDependency) GetJob() uint64 {
-	if x != nil {
-		return x.Job
-	}
-	return 0
-}
-
-func (x *JobDependency) GetIndex() int32 {
-	if x != nil && x.Index != nil {
-		return *x.Index
-	}
-	return 0
-}
-
 type JobSignal struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        int32                  `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`                                    // of the signal
@@ -497,7 +437,7 @@ type JobSignal struct {
 
 func (x *JobSignal) Reset() {
 	*x = JobSignal{}
-	mi := &file_runink_v1_job_proto_msgTypes[2]
+	mi := &file_runink_v1_job_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -509,7 +449,7 @@ func (x *JobSignal) String() string {
 func (*JobSignal) ProtoMessage() {}
 
 func (x *JobSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[2]
+	mi := &file_runink_v1_job_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -522,7 +462,7 @@ func (x *JobSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSignal.ProtoReflect.Descriptor instead.
 func (*JobSignal) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{2}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *JobSignal) GetNumber() int32 {
@@ -564,7 +504,7 @@ type JobScript struct {
 
 func (x *JobScript) Reset() {
 	*x = JobScript{}
-	mi := &file_runink_v1_job_proto_msgTypes[3]
+	mi := &file_runink_v1_job_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -576,7 +516,7 @@ func (x *JobScript) String() string {
 func (*JobScript) ProtoMessage() {}
 
 func (x *JobScript) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[3]
+	mi := &file_runink_v1_job_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -589,7 +529,7 @@ func (x *JobScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobScript.ProtoReflect.Descriptor instead.
 func (*JobScript) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{3}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *JobScript) GetText() []byte {
@@ -663,7 +603,7 @@ type SubmitJobRequest struct {
 
 func (x *SubmitJobRequest) Reset() {
 	*x = SubmitJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[4]
+	mi := &file_runink_v1_job_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -675,7 +615,7 @@ func (x *SubmitJobRequest) String() string {
 func (*SubmitJobRequest) ProtoMessage() {}
 
 func (x *SubmitJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[4]
+	mi := &file_runink_v1_job_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -688,7 +628,7 @@ func (x *SubmitJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitJobRequest.ProtoReflect.Descriptor instead.
 func (*SubmitJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SubmitJobRequest) GetRequestId() string {
@@ -743,7 +683,7 @@ type SubmitJobResponse struct {
 
 func (x *SubmitJobResponse) Reset() {
 	*x = SubmitJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[5]
+	mi := &file_runink_v1_job_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -755,7 +695,7 @@ func (x *SubmitJobResponse) String() string {
 func (*SubmitJobResponse) ProtoMessage() {}
 
 func (x *SubmitJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[5]
+	mi := &file_runink_v1_job_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -768,7 +708,7 @@ func (x *SubmitJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitJobResponse.ProtoReflect.Descriptor instead.
 func (*SubmitJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SubmitJobResponse) GetId() uint64 {
@@ -794,7 +734,7 @@ type SubmitManyJobsRequest struct {
 
 func (x *SubmitManyJobsRequest) Reset() {
 	*x = SubmitManyJobsRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[6]
+	mi := &file_runink_v1_job_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -806,7 +746,7 @@ func (x *SubmitManyJobsRequest) String() string {
 func (*SubmitManyJobsRequest) ProtoMessage() {}
 
 func (x *SubmitManyJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[6]
+	mi := &file_runink_v1_job_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -819,7 +759,7 @@ func (x *SubmitManyJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitManyJobsRequest.ProtoReflect.Descriptor instead.
 func (*SubmitManyJobsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SubmitManyJobsRequest) GetJobs() []*SubmitJobRequest {
@@ -839,7 +779,7 @@ type SubmitManyJobsResponse struct {
 
 func (x *SubmitManyJobsResponse) Reset() {
 	*x = SubmitManyJobsResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[7]
+	mi := &file_runink_v1_job_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -851,7 +791,7 @@ func (x *SubmitManyJobsResponse) String() string {
 func (*SubmitManyJobsResponse) ProtoMessage() {}
 
 func (x *SubmitManyJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[7]
+	mi := &file_runink_v1_job_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -864,7 +804,7 @@ func (x *SubmitManyJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitManyJobsResponse.ProtoReflect.Descriptor instead.
 func (*SubmitManyJobsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SubmitManyJobsResponse) GetIds() []uint64 {
@@ -916,7 +856,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_runink_v1_job_proto_msgTypes[8]
+	mi := &file_runink_v1_job_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -928,7 +868,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[8]
+	mi := &file_runink_v1_job_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -941,7 +881,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Job) GetId() uint64 {
@@ -1146,7 +1086,7 @@ type JobStep struct {
 
 func (x *JobStep) Reset() {
 	*x = JobStep{}
-	mi := &file_runink_v1_job_proto_msgTypes[9]
+	mi := &file_runink_v1_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1158,7 +1098,7 @@ func (x *JobStep) String() string {
 func (*JobStep) ProtoMessage() {}
 
 func (x *JobStep) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[9]
+	mi := &file_runink_v1_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1171,7 +1111,7 @@ func (x *JobStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStep.ProtoReflect.Descriptor instead.
 func (*JobStep) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *JobStep) GetNumber() uint32 {
@@ -1265,7 +1205,7 @@ type JobShare struct {
 
 func (x *JobShare) Reset() {
 	*x = JobShare{}
-	mi := &file_runink_v1_job_proto_msgTypes[10]
+	mi := &file_runink_v1_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1277,7 +1217,7 @@ func (x *JobShare) String() string {
 func (*JobShare) ProtoMessage() {}
 
 func (x *JobShare) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[10]
+	mi := &file_runink_v1_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1290,7 +1230,7 @@ func (x *JobShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobShare.ProtoReflect.Descriptor instead.
 func (*JobShare) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *JobShare) GetNode() string {
@@ -1346,7 +1286,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[11]
+	mi := &file_runink_v1_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1358,7 +1298,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[11]
+	mi := &file_runink_v1_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1371,7 +1311,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListJobsRequest) GetCallerUid() uint32 {
@@ -1447,7 +1387,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[12]
+	mi := &file_runink_v1_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1459,7 +1399,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[12]
+	mi := &file_runink_v1_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1472,7 +1412,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListJobsResponse) GetJobs() []*Job {
@@ -1505,7 +1445,7 @@ type BriefJobs struct {
 
 func (x *BriefJobs) Reset() {
 	*x = BriefJobs{}
-	mi := &file_runink_v1_job_proto_msgTypes[13]
+	mi := &file_runink_v1_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1517,7 +1457,7 @@ func (x *BriefJobs) String() string {
 func (*BriefJobs) ProtoMessage() {}
 
 func (x *BriefJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[13]
+	mi := &file_runink_v1_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1530,7 +1470,7 @@ func (x *BriefJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BriefJobs.ProtoReflect.Descriptor instead.
 func (*BriefJobs) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BriefJobs) GetKinds() []*Job {
@@ -1593,7 +1533,7 @@ type WaitForJobRequest struct {
 
 func (x *WaitForJobRequest) Reset() {
 	*x = WaitForJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[14]
+	mi := &file_runink_v1_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1605,7 +1545,7 @@ func (x *WaitForJobRequest) String() string {
 func (*WaitForJobRequest) ProtoMessage() {}
 
 func (x *WaitForJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[14]
+	mi := &file_runink_v1_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1618,7 +1558,7 @@ func (x *WaitForJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitForJobRequest.ProtoReflect.Descriptor instead.
 func (*WaitForJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WaitForJobRequest) GetCallerUid() uint32 {
@@ -1651,7 +1591,7 @@ type WaitForJobResponse struct {
 
 func (x *WaitForJobResponse) Reset() {
 	*x = WaitForJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[15]
+	mi := &file_runink_v1_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1663,7 +1603,7 @@ func (x *WaitForJobResponse) String() string {
 func (*WaitForJobResponse) ProtoMessage() {}
 
 func (x *WaitForJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[15]
+	mi := &file_runink_v1_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1676,7 +1616,7 @@ func (x *WaitForJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitForJobResponse.ProtoReflect.Descriptor instead.
 func (*WaitForJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WaitForJobResponse) GetWorst() *Job {
@@ -1699,7 +1639,7 @@ type RecordStepRequest struct {
 
 func (x *RecordStepRequest) Reset() {
 	*x = RecordStepRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[16]
+	mi := &file_runink_v1_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1711,7 +1651,7 @@ func (x *RecordStepRequest) String() string {
 func (*RecordStepRequest) ProtoMessage() {}
 
 func (x *RecordStepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[16]
+	mi := &file_runink_v1_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1724,7 +1664,7 @@ func (x *RecordStepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordStepRequest.ProtoReflect.Descriptor instead.
 func (*RecordStepRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RecordStepRequest) GetRequestId() string {
@@ -1763,7 +1703,7 @@ type RecordStepResponse struct {
 
 func (x *RecordStepResponse) Reset() {
 	*x = RecordStepResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[17]
+	mi := &file_runink_v1_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1775,7 +1715,7 @@ func (x *RecordStepResponse) String() string {
 func (*RecordStepResponse) ProtoMessage() {}
 
 func (x *RecordStepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[17]
+	mi := &file_runink_v1_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1788,7 +1728,7 @@ func (x *RecordStepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordStepResponse.ProtoReflect.Descriptor instead.
 func (*RecordStepResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{16}
 }
 
 type ReportUsageRequest struct {
@@ -1800,7 +1740,7 @@ type ReportUsageRequest struct {
 
 func (x *ReportUsageRequest) Reset() {
 	*x = ReportUsageRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[18]
+	mi := &file_runink_v1_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1812,7 +1752,7 @@ func (x *ReportUsageRequest) String() string {
 func (*ReportUsageRequest) ProtoMessage() {}
 
 func (x *ReportUsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[18]
+	mi := &file_runink_v1_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1825,7 +1765,7 @@ func (x *ReportUsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportUsageRequest.ProtoReflect.Descriptor instead.
 func (*ReportUsageRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReportUsageRequest) GetJobs() []*AttemptUsage {
@@ -1845,7 +1785,7 @@ type AttemptUsage struct {
 
 func (x *AttemptUsage) Reset() {
 	*x = AttemptUsage{}
-	mi := &file_runink_v1_job_proto_msgTypes[19]
+	mi := &file_runink_v1_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1857,7 +1797,7 @@ func (x *AttemptUsage) String() string {
 func (*AttemptUsage) ProtoMessage() {}
 
 func (x *AttemptUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[19]
+	mi := &file_runink_v1_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1870,7 +1810,7 @@ func (x *AttemptUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptUsage.ProtoReflect.Descriptor instead.
 func (*AttemptUsage) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AttemptUsage) GetKey() *SliceKey {
@@ -1895,7 +1835,7 @@ type ReportUsageResponse struct {
 
 func (x *ReportUsageResponse) Reset() {
 	*x = ReportUsageResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[20]
+	mi := &file_runink_v1_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1907,7 +1847,7 @@ func (x *ReportUsageResponse) String() string {
 func (*ReportUsageResponse) ProtoMessage() {}
 
 func (x *ReportUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[20]
+	mi := &file_runink_v1_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1920,7 +1860,7 @@ func (x *ReportUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportUsageResponse.ProtoReflect.Descriptor instead.
 func (*ReportUsageResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{19}
 }
 
 type ChangeJobRequest struct {
@@ -1942,7 +1882,7 @@ type ChangeJobRequest struct {
 
 func (x *ChangeJobRequest) Reset() {
 	*x = ChangeJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[21]
+	mi := &file_runink_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1954,7 +1894,7 @@ func (x *ChangeJobRequest) String() string {
 func (*ChangeJobRequest) ProtoMessage() {}
 
 func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[21]
+	mi := &file_runink_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1967,7 +1907,7 @@ func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobRequest.ProtoReflect.Descriptor instead.
 func (*ChangeJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ChangeJobRequest) GetRequestId() string {
@@ -2051,7 +1991,7 @@ type JobUpdate struct {
 
 func (x *JobUpdate) Reset() {
 	*x = JobUpdate{}
-	mi := &file_runink_v1_job_proto_msgTypes[22]
+	mi := &file_runink_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2063,7 +2003,7 @@ func (x *JobUpdate) String() string {
 func (*JobUpdate) ProtoMessage() {}
 
 func (x *JobUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[22]
+	mi := &file_runink_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2076,7 +2016,7 @@ func (x *JobUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobUpdate.ProtoReflect.Descriptor instead.
 func (*JobUpdate) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *JobUpdate) GetName() string {
@@ -2147,7 +2087,7 @@ type JobDependencies struct {
 
 func (x *JobDependencies) Reset() {
 	*x = JobDependencies{}
-	mi := &file_runink_v1_job_proto_msgTypes[23]
+	mi := &file_runink_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2159,7 +2099,7 @@ func (x *JobDependencies) String() string {
 func (*JobDependencies) ProtoMessage() {}
 
 func (x *JobDependencies) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[23]
+	mi := &file_runink_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2172,7 +2112,7 @@ func (x *JobDependencies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobDependencies.ProtoReflect.Descriptor instead.
 func (*JobDependencies) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *JobDependencies) GetList() []*JobDependency {
@@ -2204,7 +2144,7 @@ type ChangeJobResponse struct {
 
 func (x *ChangeJobResponse) Reset() {
 	*x = ChangeJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[24]
+	mi := &file_runink_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2216,7 +2156,7 @@ func (x *ChangeJobResponse) String() string {
 func (*ChangeJobResponse) ProtoMessage() {}
 
 func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[24]
+	mi := &file_runink_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2229,7 +2169,7 @@ func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobResponse.ProtoReflect.Descriptor instead.
 func (*ChangeJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 type ListPartitionsRequest struct {
@@ -2241,7 +2181,7 @@ type ListPartitionsRequest struct {
 
 func (x *ListPartitionsRequest) Reset() {
 	*x = ListPartitionsRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[25]
+	mi := &file_runink_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2253,7 +2193,7 @@ func (x *ListPartitionsRequest) String() string {
 func (*ListPartitionsRequest) ProtoMessage() {}
 
 func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[25]
+	mi := &file_runink_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2266,7 +2206,7 @@ func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListPartitionsRequest) GetCallerUid() uint32 {
@@ -2292,7 +2232,7 @@ type ListPartitionsResponse struct {
 
 func (x *ListPartitionsResponse) Reset() {
 	*x = ListPartitionsResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[26]
+	mi := &file_runink_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2304,7 +2244,7 @@ func (x *ListPartitionsResponse) String() string {
 func (*ListPartitionsResponse) ProtoMessage() {}
 
 func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[26]
+	mi := &file_runink_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2317,7 +2257,7 @@ func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListPartitionsResponse) GetPartitions() []*PartitionNodes {
@@ -2386,7 +2326,7 @@ type PartitionNodes struct {
 
 func (x *PartitionNodes) Reset() {
 	*x = PartitionNodes{}
-	mi := &file_runink_v1_job_proto_msgTypes[27]
+	mi := &file_runink_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2398,7 +2338,7 @@ func (x *PartitionNodes) String() string {
 func (*PartitionNodes) ProtoMessage() {}
 
 func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[27]
+	mi := &file_runink_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2411,7 +2351,7 @@ func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionNodes.ProtoReflect.Descriptor instead.
 func (*PartitionNodes) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PartitionNodes) GetPartition() *Partition {
@@ -2448,7 +2388,7 @@ type JobNode struct {
 
 func (x *JobNode) Reset() {
 	*x = JobNode{}
-	mi := &file_runink_v1_job_proto_msgTypes[28]
+	mi := &file_runink_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2460,7 +2400,7 @@ func (x *JobNode) String() string {
 func (*JobNode) ProtoMessage() {}
 
 func (x *JobNode) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[28]
+	mi := &file_runink_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2473,7 +2413,7 @@ func (x *JobNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobNode.ProtoReflect.Descriptor instead.
 func (*JobNode) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *JobNode) GetName() string {
@@ -2570,7 +2510,7 @@ type JobPrioritiesRequest struct {
 
 func (x *JobPrioritiesRequest) Reset() {
 	*x = JobPrioritiesRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[29]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2582,7 +2522,7 @@ func (x *JobPrioritiesRequest) String() string {
 func (*JobPrioritiesRequest) ProtoMessage() {}
 
 func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[29]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2595,7 +2535,7 @@ func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesRequest.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *JobPrioritiesRequest) GetCallerUid() uint32 {
@@ -2623,7 +2563,7 @@ type JobPrioritiesResponse struct {
 
 func (x *JobPrioritiesResponse) Reset() {
 	*x = JobPrioritiesResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[30]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2635,7 +2575,7 @@ func (x *JobPrioritiesResponse) String() string {
 func (*JobPrioritiesResponse) ProtoMessage() {}
 
 func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[30]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2648,7 +2588,7 @@ func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesResponse.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *JobPrioritiesResponse) GetWeights() *PriorityWeights {
@@ -2688,7 +2628,7 @@ type FairShare struct {
 
 func (x *FairShare) Reset() {
 	*x = FairShare{}
-	mi := &file_runink_v1_job_proto_msgTypes[31]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2700,7 +2640,7 @@ func (x *FairShare) String() string {
 func (*FairShare) ProtoMessage() {}
 
 func (x *FairShare) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[31]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2713,7 +2653,7 @@ func (x *FairShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FairShare.ProtoReflect.Descriptor instead.
 func (*FairShare) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *FairShare) GetHerd() string {
@@ -2775,7 +2715,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2787,7 +2727,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2800,7 +2740,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ExplainJobRequest) GetCallerUid() uint32 {
@@ -2830,7 +2770,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[33]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2842,7 +2782,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[33]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2855,7 +2795,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ExplainJobResponse) GetSummary() string {
@@ -2902,7 +2842,7 @@ type LaunchJobRequest struct {
 
 func (x *LaunchJobRequest) Reset() {
 	*x = LaunchJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[34]
+	mi := &file_runink_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2914,7 +2854,7 @@ func (x *LaunchJobRequest) String() string {
 func (*LaunchJobRequest) ProtoMessage() {}
 
 func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[34]
+	mi := &file_runink_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2927,7 +2867,7 @@ func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchJobRequest.ProtoReflect.Descriptor instead.
 func (*LaunchJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LaunchJobRequest) GetKey() *SliceKey {
@@ -2962,7 +2902,7 @@ type JobLaunch struct {
 
 func (x *JobLaunch) Reset() {
 	*x = JobLaunch{}
-	mi := &file_runink_v1_job_proto_msgTypes[35]
+	mi := &file_runink_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2974,7 +2914,7 @@ func (x *JobLaunch) String() string {
 func (*JobLaunch) ProtoMessage() {}
 
 func (x *JobLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[35]
+	mi := &file_runink_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2987,7 +2927,7 @@ func (x *JobLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLaunch.ProtoReflect.Descriptor instead.
 func (*JobLaunch) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *JobLaunch) GetJob() *Job {
@@ -3119,7 +3059,7 @@ type VouchRequest struct {
 
 func (x *VouchRequest) Reset() {
 	*x = VouchRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[36]
+	mi := &file_runink_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3131,7 +3071,7 @@ func (x *VouchRequest) String() string {
 func (*VouchRequest) ProtoMessage() {}
 
 func (x *VouchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[36]
+	mi := &file_runink_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3144,7 +3084,7 @@ func (x *VouchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VouchRequest.ProtoReflect.Descriptor instead.
 func (*VouchRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *VouchRequest) GetNode() string {
@@ -3169,7 +3109,7 @@ type VouchResponse struct {
 
 func (x *VouchResponse) Reset() {
 	*x = VouchResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[37]
+	mi := &file_runink_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3181,7 +3121,7 @@ func (x *VouchResponse) String() string {
 func (*VouchResponse) ProtoMessage() {}
 
 func (x *VouchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[37]
+	mi := &file_runink_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3194,7 +3134,7 @@ func (x *VouchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VouchResponse.ProtoReflect.Descriptor instead.
 func (*VouchResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 type DrainCallerRequest struct {
@@ -3206,7 +3146,7 @@ type DrainCallerRequest struct {
 
 func (x *DrainCallerRequest) Reset() {
 	*x = DrainCallerRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[38]
+	mi := &file_runink_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3218,7 +3158,7 @@ func (x *DrainCallerRequest) String() string {
 func (*DrainCallerRequest) ProtoMessage() {}
 
 func (x *DrainCallerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[38]
+	mi := &file_runink_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3231,7 +3171,7 @@ func (x *DrainCallerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainCallerRequest.ProtoReflect.Descriptor instead.
 func (*DrainCallerRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DrainCallerRequest) GetReason() string {
@@ -3249,7 +3189,7 @@ type DrainCallerResponse struct {
 
 func (x *DrainCallerResponse) Reset() {
 	*x = DrainCallerResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[39]
+	mi := &file_runink_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3261,7 +3201,7 @@ func (x *DrainCallerResponse) String() string {
 func (*DrainCallerResponse) ProtoMessage() {}
 
 func (x *DrainCallerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[39]
+	mi := &file_runink_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3274,7 +3214,7 @@ func (x *DrainCallerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainCallerResponse.ProtoReflect.Descriptor instead.
 func (*DrainCallerResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 var File_runink_v1_job_proto protoreflect.FileDescriptor
@@ -3346,13 +3286,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a9\n" +
 	"\vPerJobEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x9b\x01\n" +
-	"\rJobDependency\x12J\n" +
-	"\x04kind\x18\x01 \x01(\tB6\xbaH3r1R\x05afterR\bafteranyR\aafterokR\n" +
-	"afternotokR\taftercorrR\x04kind\x12\x10\n" +
-	"\x03job\x18\x02 \x01(\x04R\x03job\x12\"\n" +
-	"\x05index\x18\x03 \x01(\x05B\a\xbaH\x04\x1a\x02(\x00H\x00R\x05index\x88\x01\x01B\b\n" +
-	"\x06_index\"x\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"x\n" +
 	"\tJobSignal\x12!\n" +
 	"\x06number\x18\x01 \x01(\x05B\t\xbaH\x06\x1a\x04\x18@(\x01R\x06number\x122\n" +
 	"\x0ebefore_seconds\x18\x02 \x01(\x03B\v\xbaH\b\"\x06\x18\xff\xff\x03(\x00R\rbeforeSeconds\x12\x14\n" +
@@ -3653,56 +3587,56 @@ func file_runink_v1_job_proto_rawDescGZIP() []byte {
 	return file_runink_v1_job_proto_rawDescData
 }
 
-var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_runink_v1_job_proto_goTypes = []any{
 	(*JobSpec)(nil),                // 0: runink.v1.JobSpec
-	(*JobDependency)(nil),          // 1: runink.v1.JobDependency
-	(*JobSignal)(nil),              // 2: runink.v1.JobSignal
-	(*JobScript)(nil),              // 3: runink.v1.JobScript
-	(*SubmitJobRequest)(nil),       // 4: runink.v1.SubmitJobRequest
-	(*SubmitJobResponse)(nil),      // 5: runink.v1.SubmitJobResponse
-	(*SubmitManyJobsRequest)(nil),  // 6: runink.v1.SubmitManyJobsRequest
-	(*SubmitManyJobsResponse)(nil), // 7: runink.v1.SubmitManyJobsResponse
-	(*Job)(nil),                    // 8: runink.v1.Job
-	(*JobStep)(nil),                // 9: runink.v1.JobStep
-	(*JobShare)(nil),               // 10: runink.v1.JobShare
-	(*ListJobsRequest)(nil),        // 11: runink.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),       // 12: runink.v1.ListJobsResponse
-	(*BriefJobs)(nil),              // 13: runink.v1.BriefJobs
-	(*WaitForJobRequest)(nil),      // 14: runink.v1.WaitForJobRequest
-	(*WaitForJobResponse)(nil),     // 15: runink.v1.WaitForJobResponse
-	(*RecordStepRequest)(nil),      // 16: runink.v1.RecordStepRequest
-	(*RecordStepResponse)(nil),     // 17: runink.v1.RecordStepResponse
-	(*ReportUsageRequest)(nil),     // 18: runink.v1.ReportUsageRequest
-	(*AttemptUsage)(nil),           // 19: runink.v1.AttemptUsage
-	(*ReportUsageResponse)(nil),    // 20: runink.v1.ReportUsageResponse
-	(*ChangeJobRequest)(nil),       // 21: runink.v1.ChangeJobRequest
-	(*JobUpdate)(nil),              // 22: runink.v1.JobUpdate
-	(*JobDependencies)(nil),        // 23: runink.v1.JobDependencies
-	(*ChangeJobResponse)(nil),      // 24: runink.v1.ChangeJobResponse
-	(*ListPartitionsRequest)(nil),  // 25: runink.v1.ListPartitionsRequest
-	(*ListPartitionsResponse)(nil), // 26: runink.v1.ListPartitionsResponse
-	(*PartitionNodes)(nil),         // 27: runink.v1.PartitionNodes
-	(*JobNode)(nil),                // 28: runink.v1.JobNode
-	(*JobPrioritiesRequest)(nil),   // 29: runink.v1.JobPrioritiesRequest
-	(*JobPrioritiesResponse)(nil),  // 30: runink.v1.JobPrioritiesResponse
-	(*FairShare)(nil),              // 31: runink.v1.FairShare
-	(*ExplainJobRequest)(nil),      // 32: runink.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),     // 33: runink.v1.ExplainJobResponse
-	(*LaunchJobRequest)(nil),       // 34: runink.v1.LaunchJobRequest
-	(*JobLaunch)(nil),              // 35: runink.v1.JobLaunch
-	(*VouchRequest)(nil),           // 36: runink.v1.VouchRequest
-	(*VouchResponse)(nil),          // 37: runink.v1.VouchResponse
-	(*DrainCallerRequest)(nil),     // 38: runink.v1.DrainCallerRequest
-	(*DrainCallerResponse)(nil),    // 39: runink.v1.DrainCallerResponse
-	nil,                            // 40: runink.v1.JobSpec.PerNodeEntry
-	nil,                            // 41: runink.v1.JobSpec.PerTaskEntry
-	nil,                            // 42: runink.v1.JobSpec.PerJobEntry
-	nil,                            // 43: runink.v1.JobShare.NamedEntry
-	nil,                            // 44: runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	nil,                            // 45: runink.v1.JobNode.LabelsEntry
-	nil,                            // 46: runink.v1.JobNode.NamedEntry
-	nil,                            // 47: runink.v1.JobNode.AllocatedNamedEntry
+	(*JobSignal)(nil),              // 1: runink.v1.JobSignal
+	(*JobScript)(nil),              // 2: runink.v1.JobScript
+	(*SubmitJobRequest)(nil),       // 3: runink.v1.SubmitJobRequest
+	(*SubmitJobResponse)(nil),      // 4: runink.v1.SubmitJobResponse
+	(*SubmitManyJobsRequest)(nil),  // 5: runink.v1.SubmitManyJobsRequest
+	(*SubmitManyJobsResponse)(nil), // 6: runink.v1.SubmitManyJobsResponse
+	(*Job)(nil),                    // 7: runink.v1.Job
+	(*JobStep)(nil),                // 8: runink.v1.JobStep
+	(*JobShare)(nil),               // 9: runink.v1.JobShare
+	(*ListJobsRequest)(nil),        // 10: runink.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),       // 11: runink.v1.ListJobsResponse
+	(*BriefJobs)(nil),              // 12: runink.v1.BriefJobs
+	(*WaitForJobRequest)(nil),      // 13: runink.v1.WaitForJobRequest
+	(*WaitForJobResponse)(nil),     // 14: runink.v1.WaitForJobResponse
+	(*RecordStepRequest)(nil),      // 15: runink.v1.RecordStepRequest
+	(*RecordStepResponse)(nil),     // 16: runink.v1.RecordStepResponse
+	(*ReportUsageRequest)(nil),     // 17: runink.v1.ReportUsageRequest
+	(*AttemptUsage)(nil),           // 18: runink.v1.AttemptUsage
+	(*ReportUsageResponse)(nil),    // 19: runink.v1.ReportUsageResponse
+	(*ChangeJobRequest)(nil),       // 20: runink.v1.ChangeJobRequest
+	(*JobUpdate)(nil),              // 21: runink.v1.JobUpdate
+	(*JobDependencies)(nil),        // 22: runink.v1.JobDependencies
+	(*ChangeJobResponse)(nil),      // 23: runink.v1.ChangeJobResponse
+	(*ListPartitionsRequest)(nil),  // 24: runink.v1.ListPartitionsRequest
+	(*ListPartitionsResponse)(nil), // 25: runink.v1.ListPartitionsResponse
+	(*PartitionNodes)(nil),         // 26: runink.v1.PartitionNodes
+	(*JobNode)(nil),                // 27: runink.v1.JobNode
+	(*JobPrioritiesRequest)(nil),   // 28: runink.v1.JobPrioritiesRequest
+	(*JobPrioritiesResponse)(nil),  // 29: runink.v1.JobPrioritiesResponse
+	(*FairShare)(nil),              // 30: runink.v1.FairShare
+	(*ExplainJobRequest)(nil),      // 31: runink.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),     // 32: runink.v1.ExplainJobResponse
+	(*LaunchJobRequest)(nil),       // 33: runink.v1.LaunchJobRequest
+	(*JobLaunch)(nil),              // 34: runink.v1.JobLaunch
+	(*VouchRequest)(nil),           // 35: runink.v1.VouchRequest
+	(*VouchResponse)(nil),          // 36: runink.v1.VouchResponse
+	(*DrainCallerRequest)(nil),     // 37: runink.v1.DrainCallerRequest
+	(*DrainCallerResponse)(nil),    // 38: runink.v1.DrainCallerResponse
+	nil,                            // 39: runink.v1.JobSpec.PerNodeEntry
+	nil,                            // 40: runink.v1.JobSpec.PerTaskEntry
+	nil,                            // 41: runink.v1.JobSpec.PerJobEntry
+	nil,                            // 42: runink.v1.JobShare.NamedEntry
+	nil,                            // 43: runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	nil,                            // 44: runink.v1.JobNode.LabelsEntry
+	nil,                            // 45: runink.v1.JobNode.NamedEntry
+	nil,                            // 46: runink.v1.JobNode.AllocatedNamedEntry
+	(*JobDependency)(nil),          // 47: runink.v1.JobDependency
 	(*timestamppb.Timestamp)(nil),  // 48: google.protobuf.Timestamp
 	(*Usage)(nil),                  // 49: runink.v1.Usage
 	(*SliceKey)(nil),               // 50: runink.v1.SliceKey
@@ -3720,94 +3654,94 @@ var file_runink_v1_job_proto_goTypes = []any{
 	(*SystemVersion)(nil),          // 62: runink.v1.SystemVersion
 }
 var file_runink_v1_job_proto_depIdxs = []int32{
-	1,  // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
-	2,  // 1: runink.v1.JobSpec.signal:type_name -> runink.v1.JobSignal
-	40, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
-	41, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
-	42, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
+	47, // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
+	1,  // 1: runink.v1.JobSpec.signal:type_name -> runink.v1.JobSignal
+	39, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
+	40, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
+	41, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
 	0,  // 5: runink.v1.SubmitJobRequest.spec:type_name -> runink.v1.JobSpec
-	3,  // 6: runink.v1.SubmitJobRequest.script:type_name -> runink.v1.JobScript
-	4,  // 7: runink.v1.SubmitManyJobsRequest.jobs:type_name -> runink.v1.SubmitJobRequest
+	2,  // 6: runink.v1.SubmitJobRequest.script:type_name -> runink.v1.JobScript
+	3,  // 7: runink.v1.SubmitManyJobsRequest.jobs:type_name -> runink.v1.SubmitJobRequest
 	0,  // 8: runink.v1.Job.spec:type_name -> runink.v1.JobSpec
 	48, // 9: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
 	48, // 10: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
 	48, // 11: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
-	10, // 12: runink.v1.Job.shares:type_name -> runink.v1.JobShare
+	9,  // 12: runink.v1.Job.shares:type_name -> runink.v1.JobShare
 	49, // 13: runink.v1.Job.usage:type_name -> runink.v1.Usage
 	48, // 14: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
 	48, // 15: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
-	9,  // 16: runink.v1.Job.steps:type_name -> runink.v1.JobStep
-	8,  // 17: runink.v1.Job.earlier_attempts:type_name -> runink.v1.Job
+	8,  // 16: runink.v1.Job.steps:type_name -> runink.v1.JobStep
+	7,  // 17: runink.v1.Job.earlier_attempts:type_name -> runink.v1.Job
 	48, // 18: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
 	48, // 19: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
 	49, // 20: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
-	43, // 21: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
+	42, // 21: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
 	48, // 22: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
 	48, // 23: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
-	8,  // 24: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
-	13, // 25: runink.v1.ListJobsResponse.brief:type_name -> runink.v1.BriefJobs
-	8,  // 26: runink.v1.BriefJobs.kinds:type_name -> runink.v1.Job
-	8,  // 27: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
-	9,  // 28: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
-	19, // 29: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
+	7,  // 24: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
+	12, // 25: runink.v1.ListJobsResponse.brief:type_name -> runink.v1.BriefJobs
+	7,  // 26: runink.v1.BriefJobs.kinds:type_name -> runink.v1.Job
+	7,  // 27: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
+	8,  // 28: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
+	18, // 29: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
 	50, // 30: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
 	49, // 31: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
-	22, // 32: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
-	23, // 33: runink.v1.JobUpdate.dependencies:type_name -> runink.v1.JobDependencies
-	1,  // 34: runink.v1.JobDependencies.list:type_name -> runink.v1.JobDependency
-	27, // 35: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
+	21, // 32: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
+	22, // 33: runink.v1.JobUpdate.dependencies:type_name -> runink.v1.JobDependencies
+	47, // 34: runink.v1.JobDependencies.list:type_name -> runink.v1.JobDependency
+	26, // 35: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
 	51, // 36: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
 	52, // 37: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
 	53, // 38: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
-	44, // 39: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	43, // 39: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
 	54, // 40: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
 	55, // 41: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
 	56, // 42: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
-	28, // 43: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
-	45, // 44: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
-	46, // 45: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
-	47, // 46: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
+	27, // 43: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
+	44, // 44: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
+	45, // 45: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
+	46, // 46: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
 	57, // 47: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
 	58, // 48: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
-	31, // 49: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
+	30, // 49: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
 	48, // 50: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
 	58, // 51: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
 	59, // 52: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
 	50, // 53: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
-	8,  // 54: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
-	3,  // 55: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
+	7,  // 54: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
+	2,  // 55: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
 	51, // 56: runink.v1.JobLaunch.user:type_name -> runink.v1.User
 	60, // 57: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
 	61, // 58: runink.v1.JobLaunch.groups:type_name -> runink.v1.Group
 	62, // 59: runink.v1.JobLaunch.system:type_name -> runink.v1.SystemVersion
-	4,  // 60: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
-	6,  // 61: runink.v1.JobService.SubmitMany:input_type -> runink.v1.SubmitManyJobsRequest
-	11, // 62: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
-	14, // 63: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
-	16, // 64: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
-	18, // 65: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
-	21, // 66: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
-	25, // 67: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
-	29, // 68: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
-	32, // 69: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
-	34, // 70: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
-	38, // 71: runink.v1.JobService.DrainCaller:input_type -> runink.v1.DrainCallerRequest
-	36, // 72: runink.v1.JobService.Vouch:input_type -> runink.v1.VouchRequest
-	4,  // 73: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
-	5,  // 74: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
-	7,  // 75: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
-	12, // 76: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
-	15, // 77: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
-	17, // 78: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
-	20, // 79: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
-	24, // 80: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
-	26, // 81: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
-	30, // 82: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
-	33, // 83: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
-	35, // 84: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
-	39, // 85: runink.v1.JobService.DrainCaller:output_type -> runink.v1.DrainCallerResponse
-	37, // 86: runink.v1.JobService.Vouch:output_type -> runink.v1.VouchResponse
-	5,  // 87: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
+	3,  // 60: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
+	5,  // 61: runink.v1.JobService.SubmitMany:input_type -> runink.v1.SubmitManyJobsRequest
+	10, // 62: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
+	13, // 63: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
+	15, // 64: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
+	17, // 65: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
+	20, // 66: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
+	24, // 67: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
+	28, // 68: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
+	31, // 69: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
+	33, // 70: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
+	37, // 71: runink.v1.JobService.DrainCaller:input_type -> runink.v1.DrainCallerRequest
+	35, // 72: runink.v1.JobService.Vouch:input_type -> runink.v1.VouchRequest
+	3,  // 73: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
+	4,  // 74: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
+	6,  // 75: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
+	11, // 76: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
+	14, // 77: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
+	16, // 78: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
+	19, // 79: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
+	23, // 80: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
+	25, // 81: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
+	29, // 82: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
+	32, // 83: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
+	34, // 84: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
+	38, // 85: runink.v1.JobService.DrainCaller:output_type -> runink.v1.DrainCallerResponse
+	36, // 86: runink.v1.JobService.Vouch:output_type -> runink.v1.VouchResponse
+	4,  // 87: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
 	74, // [74:88] is the sub-list for method output_type
 	60, // [60:74] is the sub-list for method input_type
 	60, // [60:60] is the sub-list for extension type_name
@@ -3824,15 +3758,14 @@ func file_runink_v1_job_proto_init() {
 	file_runink_v1_run_proto_init()
 	file_runink_v1_site_proto_init()
 	file_runink_v1_systems_proto_init()
-	file_runink_v1_job_proto_msgTypes[1].OneofWrappers = []any{}
-	file_runink_v1_job_proto_msgTypes[22].OneofWrappers = []any{}
+	file_runink_v1_job_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_job_proto_rawDesc), len(file_runink_v1_job_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   48,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

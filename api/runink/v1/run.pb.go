@@ -904,8 +904,11 @@ type RunTerms struct {
 	Nice  int32                  `protobuf:"varint,2,opt,name=nice,proto3" json:"nice,omitempty"` // is subtracted from its priority
 	// Of each attempt of a slice. 0: that of its QOS, or none.
 	TimeLimitSeconds int64 `protobuf:"varint,3,opt,name=time_limit_seconds,json=timeLimitSeconds,proto3" json:"time_limit_seconds,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Runs and jobs of its herd that it waits for. If they can never hold, it is cancelled. Not for a schedule.
+	Dependencies  []*JobDependency `protobuf:"bytes,4,rep,name=dependencies,proto3" json:"dependencies,omitempty"`
+	AnyDependency bool             `protobuf:"varint,5,opt,name=any_dependency,json=anyDependency,proto3" json:"any_dependency,omitempty"` // one of the dependencies is enough
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RunTerms) Reset() {
@@ -959,6 +962,89 @@ func (x *RunTerms) GetTimeLimitSeconds() int64 {
 	return 0
 }
 
+func (x *RunTerms) GetDependencies() []*JobDependency {
+	if x != nil {
+		return x.Dependencies
+	}
+	return nil
+}
+
+func (x *RunTerms) GetAnyDependency() bool {
+	if x != nil {
+		return x.AnyDependency
+	}
+	return false
+}
+
+// JobDependency is one thing that a job or a pipeline waits for.
+type JobDependency struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`          // as in Slurm
+	Job           uint64                 `protobuf:"varint,2,opt,name=job,proto3" json:"job,omitempty"`           // a job or an array
+	Index         *int32                 `protobuf:"varint,3,opt,name=index,proto3,oneof" json:"index,omitempty"` // only this element of the array
+	Run           string                 `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`            // a pipeline's run instead of a job; only for a pipeline
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobDependency) Reset() {
+	*x = JobDependency{}
+	mi := &file_runink_v1_run_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobDependency) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobDependency) ProtoMessage() {}
+
+func (x *JobDependency) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_run_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobDependency.ProtoReflect.Descriptor instead.
+func (*JobDependency) Descriptor() ([]byte, []int) {
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *JobDependency) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *JobDependency) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *JobDependency) GetIndex() int32 {
+	if x != nil && x.Index != nil {
+		return *x.Index
+	}
+	return 0
+}
+
+func (x *JobDependency) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
 type DeleteRunRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // of the run
@@ -970,7 +1056,7 @@ type DeleteRunRequest struct {
 
 func (x *DeleteRunRequest) Reset() {
 	*x = DeleteRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[9]
+	mi := &file_runink_v1_run_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -982,7 +1068,7 @@ func (x *DeleteRunRequest) String() string {
 func (*DeleteRunRequest) ProtoMessage() {}
 
 func (x *DeleteRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[9]
+	mi := &file_runink_v1_run_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -995,7 +1081,7 @@ func (x *DeleteRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRunRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DeleteRunRequest) GetId() string {
@@ -1020,7 +1106,7 @@ type DeleteRunResponse struct {
 
 func (x *DeleteRunResponse) Reset() {
 	*x = DeleteRunResponse{}
-	mi := &file_runink_v1_run_proto_msgTypes[10]
+	mi := &file_runink_v1_run_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1032,7 +1118,7 @@ func (x *DeleteRunResponse) String() string {
 func (*DeleteRunResponse) ProtoMessage() {}
 
 func (x *DeleteRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[10]
+	mi := &file_runink_v1_run_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1045,7 +1131,7 @@ func (x *DeleteRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRunResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRunResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{11}
 }
 
 type GetRunRequest struct {
@@ -1058,7 +1144,7 @@ type GetRunRequest struct {
 
 func (x *GetRunRequest) Reset() {
 	*x = GetRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[11]
+	mi := &file_runink_v1_run_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1070,7 +1156,7 @@ func (x *GetRunRequest) String() string {
 func (*GetRunRequest) ProtoMessage() {}
 
 func (x *GetRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[11]
+	mi := &file_runink_v1_run_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1083,7 +1169,7 @@ func (x *GetRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRunRequest.ProtoReflect.Descriptor instead.
 func (*GetRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetRunRequest) GetId() string {
@@ -1120,7 +1206,7 @@ type ListRunsRequest struct {
 
 func (x *ListRunsRequest) Reset() {
 	*x = ListRunsRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[12]
+	mi := &file_runink_v1_run_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1132,7 +1218,7 @@ func (x *ListRunsRequest) String() string {
 func (*ListRunsRequest) ProtoMessage() {}
 
 func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[12]
+	mi := &file_runink_v1_run_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1145,7 +1231,7 @@ func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsRequest.ProtoReflect.Descriptor instead.
 func (*ListRunsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListRunsRequest) GetHerd() string {
@@ -1220,7 +1306,7 @@ type ListRunsResponse struct {
 
 func (x *ListRunsResponse) Reset() {
 	*x = ListRunsResponse{}
-	mi := &file_runink_v1_run_proto_msgTypes[13]
+	mi := &file_runink_v1_run_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1232,7 +1318,7 @@ func (x *ListRunsResponse) String() string {
 func (*ListRunsResponse) ProtoMessage() {}
 
 func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[13]
+	mi := &file_runink_v1_run_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1245,7 +1331,7 @@ func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsResponse.ProtoReflect.Descriptor instead.
 func (*ListRunsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListRunsResponse) GetRuns() []*Run {
@@ -1264,7 +1350,7 @@ type WatchRunRequest struct {
 
 func (x *WatchRunRequest) Reset() {
 	*x = WatchRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[14]
+	mi := &file_runink_v1_run_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1276,7 +1362,7 @@ func (x *WatchRunRequest) String() string {
 func (*WatchRunRequest) ProtoMessage() {}
 
 func (x *WatchRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[14]
+	mi := &file_runink_v1_run_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1289,7 +1375,7 @@ func (x *WatchRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRunRequest.ProtoReflect.Descriptor instead.
 func (*WatchRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WatchRunRequest) GetId() string {
@@ -1310,7 +1396,7 @@ type CancelRunRequest struct {
 
 func (x *CancelRunRequest) Reset() {
 	*x = CancelRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[15]
+	mi := &file_runink_v1_run_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1322,7 +1408,7 @@ func (x *CancelRunRequest) String() string {
 func (*CancelRunRequest) ProtoMessage() {}
 
 func (x *CancelRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[15]
+	mi := &file_runink_v1_run_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1335,7 +1421,7 @@ func (x *CancelRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRunRequest.ProtoReflect.Descriptor instead.
 func (*CancelRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CancelRunRequest) GetRequestId() string {
@@ -1361,7 +1447,7 @@ type ExplainRunRequest struct {
 
 func (x *ExplainRunRequest) Reset() {
 	*x = ExplainRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[16]
+	mi := &file_runink_v1_run_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1373,7 +1459,7 @@ func (x *ExplainRunRequest) String() string {
 func (*ExplainRunRequest) ProtoMessage() {}
 
 func (x *ExplainRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[16]
+	mi := &file_runink_v1_run_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1386,7 +1472,7 @@ func (x *ExplainRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRunRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ExplainRunRequest) GetId() string {
@@ -1409,7 +1495,7 @@ type ExplainRunResponse struct {
 
 func (x *ExplainRunResponse) Reset() {
 	*x = ExplainRunResponse{}
-	mi := &file_runink_v1_run_proto_msgTypes[17]
+	mi := &file_runink_v1_run_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1421,7 +1507,7 @@ func (x *ExplainRunResponse) String() string {
 func (*ExplainRunResponse) ProtoMessage() {}
 
 func (x *ExplainRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[17]
+	mi := &file_runink_v1_run_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1434,7 +1520,7 @@ func (x *ExplainRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRunResponse.ProtoReflect.Descriptor instead.
 func (*ExplainRunResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ExplainRunResponse) GetSummary() string {
@@ -1494,7 +1580,7 @@ type JobPriority struct {
 
 func (x *JobPriority) Reset() {
 	*x = JobPriority{}
-	mi := &file_runink_v1_run_proto_msgTypes[18]
+	mi := &file_runink_v1_run_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1506,7 +1592,7 @@ func (x *JobPriority) String() string {
 func (*JobPriority) ProtoMessage() {}
 
 func (x *JobPriority) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[18]
+	mi := &file_runink_v1_run_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1519,7 +1605,7 @@ func (x *JobPriority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPriority.ProtoReflect.Descriptor instead.
 func (*JobPriority) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *JobPriority) GetId() uint64 {
@@ -1627,7 +1713,7 @@ type Reach struct {
 
 func (x *Reach) Reset() {
 	*x = Reach{}
-	mi := &file_runink_v1_run_proto_msgTypes[19]
+	mi := &file_runink_v1_run_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1639,7 +1725,7 @@ func (x *Reach) String() string {
 func (*Reach) ProtoMessage() {}
 
 func (x *Reach) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[19]
+	mi := &file_runink_v1_run_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1652,7 +1738,7 @@ func (x *Reach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reach.ProtoReflect.Descriptor instead.
 func (*Reach) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Reach) GetSlice() string {
@@ -1703,7 +1789,7 @@ type PlacementReason struct {
 
 func (x *PlacementReason) Reset() {
 	*x = PlacementReason{}
-	mi := &file_runink_v1_run_proto_msgTypes[20]
+	mi := &file_runink_v1_run_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1715,7 +1801,7 @@ func (x *PlacementReason) String() string {
 func (*PlacementReason) ProtoMessage() {}
 
 func (x *PlacementReason) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[20]
+	mi := &file_runink_v1_run_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1728,7 +1814,7 @@ func (x *PlacementReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementReason.ProtoReflect.Descriptor instead.
 func (*PlacementReason) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PlacementReason) GetSlice() string {
@@ -1784,7 +1870,7 @@ type RunLogsRequest struct {
 
 func (x *RunLogsRequest) Reset() {
 	*x = RunLogsRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[21]
+	mi := &file_runink_v1_run_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1796,7 +1882,7 @@ func (x *RunLogsRequest) String() string {
 func (*RunLogsRequest) ProtoMessage() {}
 
 func (x *RunLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[21]
+	mi := &file_runink_v1_run_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1809,7 +1895,7 @@ func (x *RunLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunLogsRequest.ProtoReflect.Descriptor instead.
 func (*RunLogsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RunLogsRequest) GetId() string {
@@ -1867,7 +1953,7 @@ type RunLogChunk struct {
 
 func (x *RunLogChunk) Reset() {
 	*x = RunLogChunk{}
-	mi := &file_runink_v1_run_proto_msgTypes[22]
+	mi := &file_runink_v1_run_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1879,7 +1965,7 @@ func (x *RunLogChunk) String() string {
 func (*RunLogChunk) ProtoMessage() {}
 
 func (x *RunLogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[22]
+	mi := &file_runink_v1_run_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1892,7 +1978,7 @@ func (x *RunLogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunLogChunk.ProtoReflect.Descriptor instead.
 func (*RunLogChunk) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RunLogChunk) GetSlice() string {
@@ -2027,12 +2113,21 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\x05terms\x18\b \x01(\v2\x13.runink.v1.RunTermsR\x05terms\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x7f\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xef\x01\n" +
 	"\bRunTerms\x12\x19\n" +
 	"\x03qos\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x18@R\x03qos\x12\x1b\n" +
 	"\x04nice\x18\x02 \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\x04nice\x12;\n" +
 	"\x12time_limit_seconds\x18\x03 \x01(\x03B\r\xbaH\n" +
-	"\"\b\x18\x80\x86\xb0\x96\x01(\x00R\x10timeLimitSeconds\"S\n" +
+	"\"\b\x18\x80\x86\xb0\x96\x01(\x00R\x10timeLimitSeconds\x12G\n" +
+	"\fdependencies\x18\x04 \x03(\v2\x18.runink.v1.JobDependencyB\t\xbaH\x06\x92\x01\x03\x10\x80 R\fdependencies\x12%\n" +
+	"\x0eany_dependency\x18\x05 \x01(\bR\ranyDependency\"\xc7\x01\n" +
+	"\rJobDependency\x12J\n" +
+	"\x04kind\x18\x01 \x01(\tB6\xbaH3r1R\x05afterR\bafteranyR\aafterokR\n" +
+	"afternotokR\taftercorrR\x04kind\x12\x10\n" +
+	"\x03job\x18\x02 \x01(\x04R\x03job\x12\"\n" +
+	"\x05index\x18\x03 \x01(\x05B\a\xbaH\x04\x1a\x02(\x00H\x00R\x05index\x88\x01\x01\x12*\n" +
+	"\x03run\x18\x04 \x01(\tB\x18\xbaH\x15r\x132\x11^([0-9a-z]{16})?$R\x03runB\b\n" +
+	"\x06_index\"S\n" +
 	"\x10DeleteRunRequest\x12\x17\n" +
 	"\x02id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x02id\x12&\n" +
 	"\n" +
@@ -2137,7 +2232,7 @@ func file_runink_v1_run_proto_rawDescGZIP() []byte {
 	return file_runink_v1_run_proto_rawDescData
 }
 
-var file_runink_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_runink_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_runink_v1_run_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: runink.v1.Run
 	(*QualityResult)(nil),         // 1: runink.v1.QualityResult
@@ -2148,77 +2243,79 @@ var file_runink_v1_run_proto_goTypes = []any{
 	(*RunOutput)(nil),             // 6: runink.v1.RunOutput
 	(*SubmitRunRequest)(nil),      // 7: runink.v1.SubmitRunRequest
 	(*RunTerms)(nil),              // 8: runink.v1.RunTerms
-	(*DeleteRunRequest)(nil),      // 9: runink.v1.DeleteRunRequest
-	(*DeleteRunResponse)(nil),     // 10: runink.v1.DeleteRunResponse
-	(*GetRunRequest)(nil),         // 11: runink.v1.GetRunRequest
-	(*ListRunsRequest)(nil),       // 12: runink.v1.ListRunsRequest
-	(*ListRunsResponse)(nil),      // 13: runink.v1.ListRunsResponse
-	(*WatchRunRequest)(nil),       // 14: runink.v1.WatchRunRequest
-	(*CancelRunRequest)(nil),      // 15: runink.v1.CancelRunRequest
-	(*ExplainRunRequest)(nil),     // 16: runink.v1.ExplainRunRequest
-	(*ExplainRunResponse)(nil),    // 17: runink.v1.ExplainRunResponse
-	(*JobPriority)(nil),           // 18: runink.v1.JobPriority
-	(*Reach)(nil),                 // 19: runink.v1.Reach
-	(*PlacementReason)(nil),       // 20: runink.v1.PlacementReason
-	(*RunLogsRequest)(nil),        // 21: runink.v1.RunLogsRequest
-	(*RunLogChunk)(nil),           // 22: runink.v1.RunLogChunk
-	nil,                           // 23: runink.v1.Run.ParamsEntry
-	nil,                           // 24: runink.v1.Run.CountsEntry
-	nil,                           // 25: runink.v1.SubmitRunRequest.ParamsEntry
-	nil,                           // 26: runink.v1.RunLogsRequest.FromEntry
-	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
-	(*SliceStatus)(nil),           // 28: runink.v1.SliceStatus
-	(*OutputPart)(nil),            // 29: runink.v1.OutputPart
-	(Consistency)(0),              // 30: runink.v1.Consistency
-	(*BlockCount)(nil),            // 31: runink.v1.BlockCount
+	(*JobDependency)(nil),         // 9: runink.v1.JobDependency
+	(*DeleteRunRequest)(nil),      // 10: runink.v1.DeleteRunRequest
+	(*DeleteRunResponse)(nil),     // 11: runink.v1.DeleteRunResponse
+	(*GetRunRequest)(nil),         // 12: runink.v1.GetRunRequest
+	(*ListRunsRequest)(nil),       // 13: runink.v1.ListRunsRequest
+	(*ListRunsResponse)(nil),      // 14: runink.v1.ListRunsResponse
+	(*WatchRunRequest)(nil),       // 15: runink.v1.WatchRunRequest
+	(*CancelRunRequest)(nil),      // 16: runink.v1.CancelRunRequest
+	(*ExplainRunRequest)(nil),     // 17: runink.v1.ExplainRunRequest
+	(*ExplainRunResponse)(nil),    // 18: runink.v1.ExplainRunResponse
+	(*JobPriority)(nil),           // 19: runink.v1.JobPriority
+	(*Reach)(nil),                 // 20: runink.v1.Reach
+	(*PlacementReason)(nil),       // 21: runink.v1.PlacementReason
+	(*RunLogsRequest)(nil),        // 22: runink.v1.RunLogsRequest
+	(*RunLogChunk)(nil),           // 23: runink.v1.RunLogChunk
+	nil,                           // 24: runink.v1.Run.ParamsEntry
+	nil,                           // 25: runink.v1.Run.CountsEntry
+	nil,                           // 26: runink.v1.SubmitRunRequest.ParamsEntry
+	nil,                           // 27: runink.v1.RunLogsRequest.FromEntry
+	(*timestamppb.Timestamp)(nil), // 28: google.protobuf.Timestamp
+	(*SliceStatus)(nil),           // 29: runink.v1.SliceStatus
+	(*OutputPart)(nil),            // 30: runink.v1.OutputPart
+	(Consistency)(0),              // 31: runink.v1.Consistency
+	(*BlockCount)(nil),            // 32: runink.v1.BlockCount
 }
 var file_runink_v1_run_proto_depIdxs = []int32{
-	23, // 0: runink.v1.Run.params:type_name -> runink.v1.Run.ParamsEntry
+	24, // 0: runink.v1.Run.params:type_name -> runink.v1.Run.ParamsEntry
 	3,  // 1: runink.v1.Run.inputs:type_name -> runink.v1.RunInput
 	4,  // 2: runink.v1.Run.regions:type_name -> runink.v1.RunRegion
 	6,  // 3: runink.v1.Run.outputs:type_name -> runink.v1.RunOutput
-	27, // 4: runink.v1.Run.submitted:type_name -> google.protobuf.Timestamp
-	27, // 5: runink.v1.Run.started:type_name -> google.protobuf.Timestamp
-	27, // 6: runink.v1.Run.ended:type_name -> google.protobuf.Timestamp
-	24, // 7: runink.v1.Run.counts:type_name -> runink.v1.Run.CountsEntry
+	28, // 4: runink.v1.Run.submitted:type_name -> google.protobuf.Timestamp
+	28, // 5: runink.v1.Run.started:type_name -> google.protobuf.Timestamp
+	28, // 6: runink.v1.Run.ended:type_name -> google.protobuf.Timestamp
+	25, // 7: runink.v1.Run.counts:type_name -> runink.v1.Run.CountsEntry
 	2,  // 8: runink.v1.Run.blocks:type_name -> runink.v1.RunBlock
 	1,  // 9: runink.v1.Run.quality:type_name -> runink.v1.QualityResult
 	8,  // 10: runink.v1.Run.terms:type_name -> runink.v1.RunTerms
 	5,  // 11: runink.v1.RunRegion.slices:type_name -> runink.v1.RunSlice
-	28, // 12: runink.v1.RunSlice.status:type_name -> runink.v1.SliceStatus
-	29, // 13: runink.v1.RunOutput.parts:type_name -> runink.v1.OutputPart
-	25, // 14: runink.v1.SubmitRunRequest.params:type_name -> runink.v1.SubmitRunRequest.ParamsEntry
+	29, // 12: runink.v1.RunSlice.status:type_name -> runink.v1.SliceStatus
+	30, // 13: runink.v1.RunOutput.parts:type_name -> runink.v1.OutputPart
+	26, // 14: runink.v1.SubmitRunRequest.params:type_name -> runink.v1.SubmitRunRequest.ParamsEntry
 	3,  // 15: runink.v1.SubmitRunRequest.inputs:type_name -> runink.v1.RunInput
 	8,  // 16: runink.v1.SubmitRunRequest.terms:type_name -> runink.v1.RunTerms
-	30, // 17: runink.v1.GetRunRequest.consistency:type_name -> runink.v1.Consistency
-	30, // 18: runink.v1.ListRunsRequest.consistency:type_name -> runink.v1.Consistency
-	0,  // 19: runink.v1.ListRunsResponse.runs:type_name -> runink.v1.Run
-	20, // 20: runink.v1.ExplainRunResponse.reasons:type_name -> runink.v1.PlacementReason
-	19, // 21: runink.v1.ExplainRunResponse.reaches:type_name -> runink.v1.Reach
-	18, // 22: runink.v1.ExplainRunResponse.priority:type_name -> runink.v1.JobPriority
-	26, // 23: runink.v1.RunLogsRequest.from:type_name -> runink.v1.RunLogsRequest.FromEntry
-	31, // 24: runink.v1.Run.CountsEntry.value:type_name -> runink.v1.BlockCount
-	7,  // 25: runink.v1.RunService.Submit:input_type -> runink.v1.SubmitRunRequest
-	11, // 26: runink.v1.RunService.Get:input_type -> runink.v1.GetRunRequest
-	12, // 27: runink.v1.RunService.List:input_type -> runink.v1.ListRunsRequest
-	14, // 28: runink.v1.RunService.Watch:input_type -> runink.v1.WatchRunRequest
-	15, // 29: runink.v1.RunService.Cancel:input_type -> runink.v1.CancelRunRequest
-	9,  // 30: runink.v1.RunService.Delete:input_type -> runink.v1.DeleteRunRequest
-	16, // 31: runink.v1.RunService.Explain:input_type -> runink.v1.ExplainRunRequest
-	21, // 32: runink.v1.RunService.Logs:input_type -> runink.v1.RunLogsRequest
-	0,  // 33: runink.v1.RunService.Submit:output_type -> runink.v1.Run
-	0,  // 34: runink.v1.RunService.Get:output_type -> runink.v1.Run
-	13, // 35: runink.v1.RunService.List:output_type -> runink.v1.ListRunsResponse
-	0,  // 36: runink.v1.RunService.Watch:output_type -> runink.v1.Run
-	0,  // 37: runink.v1.RunService.Cancel:output_type -> runink.v1.Run
-	10, // 38: runink.v1.RunService.Delete:output_type -> runink.v1.DeleteRunResponse
-	17, // 39: runink.v1.RunService.Explain:output_type -> runink.v1.ExplainRunResponse
-	22, // 40: runink.v1.RunService.Logs:output_type -> runink.v1.RunLogChunk
-	33, // [33:41] is the sub-list for method output_type
-	25, // [25:33] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	9,  // 17: runink.v1.RunTerms.dependencies:type_name -> runink.v1.JobDependency
+	31, // 18: runink.v1.GetRunRequest.consistency:type_name -> runink.v1.Consistency
+	31, // 19: runink.v1.ListRunsRequest.consistency:type_name -> runink.v1.Consistency
+	0,  // 20: runink.v1.ListRunsResponse.runs:type_name -> runink.v1.Run
+	21, // 21: runink.v1.ExplainRunResponse.reasons:type_name -> runink.v1.PlacementReason
+	20, // 22: runink.v1.ExplainRunResponse.reaches:type_name -> runink.v1.Reach
+	19, // 23: runink.v1.ExplainRunResponse.priority:type_name -> runink.v1.JobPriority
+	27, // 24: runink.v1.RunLogsRequest.from:type_name -> runink.v1.RunLogsRequest.FromEntry
+	32, // 25: runink.v1.Run.CountsEntry.value:type_name -> runink.v1.BlockCount
+	7,  // 26: runink.v1.RunService.Submit:input_type -> runink.v1.SubmitRunRequest
+	12, // 27: runink.v1.RunService.Get:input_type -> runink.v1.GetRunRequest
+	13, // 28: runink.v1.RunService.List:input_type -> runink.v1.ListRunsRequest
+	15, // 29: runink.v1.RunService.Watch:input_type -> runink.v1.WatchRunRequest
+	16, // 30: runink.v1.RunService.Cancel:input_type -> runink.v1.CancelRunRequest
+	10, // 31: runink.v1.RunService.Delete:input_type -> runink.v1.DeleteRunRequest
+	17, // 32: runink.v1.RunService.Explain:input_type -> runink.v1.ExplainRunRequest
+	22, // 33: runink.v1.RunService.Logs:input_type -> runink.v1.RunLogsRequest
+	0,  // 34: runink.v1.RunService.Submit:output_type -> runink.v1.Run
+	0,  // 35: runink.v1.RunService.Get:output_type -> runink.v1.Run
+	14, // 36: runink.v1.RunService.List:output_type -> runink.v1.ListRunsResponse
+	0,  // 37: runink.v1.RunService.Watch:output_type -> runink.v1.Run
+	0,  // 38: runink.v1.RunService.Cancel:output_type -> runink.v1.Run
+	11, // 39: runink.v1.RunService.Delete:output_type -> runink.v1.DeleteRunResponse
+	18, // 40: runink.v1.RunService.Explain:output_type -> runink.v1.ExplainRunResponse
+	23, // 41: runink.v1.RunService.Logs:output_type -> runink.v1.RunLogChunk
+	34, // [34:42] is the sub-list for method output_type
+	26, // [26:34] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_run_proto_init() }
@@ -2229,13 +2326,14 @@ func file_runink_v1_run_proto_init() {
 	file_runink_v1_agent_proto_init()
 	file_runink_v1_common_proto_init()
 	file_runink_v1_run_proto_msgTypes[1].OneofWrappers = []any{}
+	file_runink_v1_run_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_run_proto_rawDesc), len(file_runink_v1_run_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   27,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

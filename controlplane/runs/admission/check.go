@@ -51,6 +51,11 @@ func Check(d model.Directory, r model.Reader, s *model.Spec) error {
 			return err
 		}
 	}
+	for _, on := range s.Dependencies {
+		if _, err := ProgressOf(d, r, s.Herd, on); err != nil {
+			return err
+		}
+	}
 	if err := secretsExist(d, r, s); err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ func RefuseTerms(asked *apiv1.RunTerms) error {
 	if proto.Size(asked) == 0 {
 		return nil
 	}
-	return errs.E(errs.Unimplemented, "submit run", "a QOS, a nice value or a time limit for a pipeline needs state version 3").
+	return errs.E(errs.Unimplemented, "submit run", "a QOS, a nice value, a time limit or a dependency for a pipeline needs state version 3").
 		WithField("terms").WithHint("an operator must upgrade all control nodes first")
 }
 
@@ -49,6 +49,7 @@ func SetTerms(d model.Directory, r model.Reader, s *model.Spec, principal string
 		}
 	}
 	t.CPUs, s.Terms = (milliCPU+999)/1000, t
+	s.Dependencies, s.AnyDependency = asked.GetDependencies(), asked.GetAnyDependency()
 	return qos, nil
 }
 

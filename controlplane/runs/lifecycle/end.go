@@ -28,6 +28,9 @@ func (h Hooks) cancel(tx *barn.Tx, m barn.Meta, p Cancellation) (none, error) {
 		return none{}, errs.E(errs.Conflict, op, "run %s is %s", p.Run, a.st.Phase).WithField("id")
 	}
 	reason := "cancelled by " + m.Principal
+	if a.st.Stranded {
+		reason = a.st.Reason
+	}
 	if a.st.Phase == model.RunPublishing {
 		reason += " while its outputs were published; some sinks may have their rows"
 	}

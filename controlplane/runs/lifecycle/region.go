@@ -118,6 +118,9 @@ func (a *attempts) save() error {
 	if err := model.Put(a.tx, model.StatePrefix+a.run, a.st); err != nil {
 		return err
 	}
+	if err := tellDependents(a.tx, a.now, a.run, &a.st); err != nil {
+		return err
+	}
 	return a.reportProgram()
 }
 
@@ -354,6 +357,9 @@ func (a *attempts) buried(region int, all []model.NamedSlice) error {
 // end makes the run final without success and stops what is left of it.
 func (a *attempts) end(phase, reason, hint string) error {
 	a.st.Phase, a.st.Reason, a.st.Hint, a.st.Ended = phase, reason, hint, a.now
+	if err := a.stopWaiting(); err != nil {
+		return err
+	}
 	if err := a.traceRun(); err != nil {
 		return err
 	}

@@ -26,7 +26,10 @@ func (h Hooks) submit(tx *barn.Tx, m barn.Meta, p Submission) (Submitted, error)
 	if err := admission.Check(h.Directory, tx, s); err != nil {
 		return Submitted{}, err
 	}
-	return Submitted{Run: s.ID}, recordRun(tx, s)
+	if err := recordRun(tx, s); err != nil || len(s.Dependencies) == 0 {
+		return Submitted{Run: s.ID}, err
+	}
+	return Submitted{Run: s.ID}, h.block(tx, s)
 }
 
 // recordRun writes a run that was admitted.

@@ -47,6 +47,8 @@ type Directory struct {
 	User func(r Reader, herd, principal string) (string, error)
 	// QOS returns the QOS of that name if the herd may use it. It is nil for "normal" where nobody defined that.
 	QOS func(r Reader, herd, name string) (*apiv1.QOS, error)
+	// Job says how far a job of a herd, or an element of it, has come. Errors: NotFound, Invalid.
+	Job func(r Reader, herd string, d *apiv1.JobDependency) (started, ended, failed bool, err error)
 	// HalfLife returns the seconds in which past use halves. Without it no use is counted.
 	HalfLife func(r Reader) (int64, error)
 	// Allowance returns what a herd's jobs may borrow beyond its quota, and the licences of the cluster.

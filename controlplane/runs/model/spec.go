@@ -5,11 +5,12 @@ import (
 	"slices"
 	"time"
 
+	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
 )
 
-// Spec is what was submitted. Only AmendProgram changes it.
+// Spec is what was submitted. It changes only while a run waits, and for the time limit of a job.
 type Spec struct {
 	ID           string            `json:"id"`
 	Name         string            `json:"name"`
@@ -36,6 +37,9 @@ type Spec struct {
 	// Terms are nil for a pipeline that was submitted before state version 3. The run's age counts from Eligible if that is set.
 	Terms    *scheduler.Terms `json:"job,omitempty"`
 	Eligible time.Time        `json:"eligible,omitzero"`
+	// Dependencies are those of a pipeline. The service of jobs keeps those of a job, which has no run before they hold.
+	Dependencies  []*apiv1.JobDependency `json:"dependencies,omitempty"`
+	AnyDependency bool                   `json:"any_dependency,omitempty"`
 	// Program is set for the run of a batch job, which has no bundle.
 	Program *Program `json:"program,omitempty"`
 

@@ -69,6 +69,9 @@ type State struct {
 	Quality []quality.Result `json:"quality,omitempty"`
 	Program *Program         `json:"program,omitempty"` // as in the Spec
 	Held    bool             `json:"held,omitempty"`    // no further attempt of the program starts
+	// Blocked: a pipeline waits for its dependencies. Stranded: they can never hold, and the leader will cancel it.
+	Blocked  bool `json:"blocked,omitempty"`
+	Stranded bool `json:"stranded,omitempty"`
 	// Waits says what running slices wait for outside the run, by the name of that thing.
 	Waits map[string]string `json:"waits,omitempty"`
 	// Last is, by source, what earlier runs had read when this one began.

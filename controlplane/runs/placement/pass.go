@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/internal/errs"
 )
 
 // pass places what may have found a place, preempts jobs, and moves what is on draining
@@ -26,6 +27,12 @@ func (p *placer) pass(ctx context.Context) (again bool, err error) {
 	}
 	if err := p.drain(ctx); err != nil {
 		return false, err
+	}
+	for _, run := range slices.Sorted(maps.Keys(p.stranded)) {
+		if err := p.cfg.Propose(ctx, lifecycle.CmdCancel, true, lifecycle.Cancellation{Run: run}, nil); err != nil && !errors.Is(err, errs.NotFound) {
+			return false, err
+		}
+		delete(p.stranded, run)
 	}
 	asked, placed, unplaced := p.why.pass(p.st)
 	if p.rec != nil {

@@ -41,6 +41,7 @@ type placer struct {
 	policyRead      time.Time
 	maintained      map[string]string  // nodes in a maintenance window, with its name
 	warned          map[string]warning // by run/slice
+	stranded        map[string]bool    // pipelines whose dependencies can never hold
 }
 
 // regionKey is a region of a run.
@@ -80,7 +81,7 @@ func (p *placer) run(ctx context.Context) error {
 func (p *placer) follow(ctx context.Context, w *barn.Watcher) error {
 	drain, again := true, false
 	for {
-		if drain || again || p.why.due() || !time.Now().Before(p.alarm()) {
+		if drain || again || len(p.stranded) > 0 || p.why.due() || !time.Now().Before(p.alarm()) {
 			var err error
 			if again, err = p.pass(ctx); err != nil {
 				p.cfg.Log.Warn("placement failed, trying again", "err", err)
@@ -158,7 +159,7 @@ func (p *placer) load(v barn.View) error {
 		p.rec.told(nil)
 	}
 	p.nodes, p.members, p.draining = map[string]model.NodeState{}, map[string]model.Member{}, map[string]bool{}
-	p.placed = map[string]map[string]model.Placed{}
+	p.placed, p.stranded = map[string]map[string]model.Placed{}, map[string]bool{}
 	p.waits, p.proposed = map[regionKey]uint64{}, map[regionKey]uint64{}
 	p.now, p.nextChange, p.policy, p.warned = 0, 0, nil, map[string]warning{}
 	members, err := p.cfg.Directory.Nodes(v)
@@ -267,6 +268,9 @@ func (p *placer) applyIn(v barn.View, e barn.Event) (drain bool, err error) {
 
 // applyRun makes the Queue have the regions of a run that wait.
 func (p *placer) applyRun(v barn.View, run string, st *model.State) error {
+	if delete(p.stranded, run); st.Stranded && !st.Final() {
+		p.stranded[run] = true
+	}
 	for i, r := range st.Regions {
 		k := regionKey{run, i}
 		if st.Final() || r.Phase != model.RegionPending {

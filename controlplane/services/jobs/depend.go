@@ -1,79 +1,83 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
+	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/depend"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
 )
 
 const neverSatisfied = "its dependency can never be satisfied"
 
-// dependent is one dependency that is not decided yet.
-type dependent struct {
-	Job    uint64 `json:"job"`
-	Number uint64 `json:"number"` // among the job's dependencies
-	Kind   string `json:"kind"`
-	Index  int    `json:"index,omitempty"` // of a dependency on one element
+func (r *record) party() depend.Party { return depend.Party{Job: r.ID} }
+
+func (r *record) progress() depend.Progress {
+	return depend.Progress{Started: r.Started, Ended: r.over(), Failed: r.Failed}
 }
 
-// tally counts the dependencies of a job. It is apart from the record, so that deciding one dependency costs the same
-// however many the job has.
-type tally struct {
-	Needed int `json:"needed"` // how many more must be met
-	Open   int `json:"open"`
-}
-
-// count takes a dependency on a job into the tally, and reports whether it is decided.
-func (t *tally) count(kind string, on *record) bool {
-	if !on.over() && (kind != "after" || !on.Started) {
-		return false
+// Progress says how far the job or element has come on which a pipeline of a herd depends.
+//
+// Errors: NotFound, also for a job of another herd; Invalid.
+func Progress(state service.Reader, herd string, d *v1.JobDependency) (started, ended, failed bool, err error) {
+	former, _, formerErr := formerJobs.Get(state, herd)
+	on, err := findAny(state, d.Job)
+	if err = cmp.Or(formerErr, err); err == nil && (on.Spec.Herd != herd || on.ID <= former) {
+		err = noJob(d.Job)
 	}
-	t.Open--
-	if broken := kind == "afterok" && on.Failed || kind == "afternotok" && !on.Failed; !broken {
-		t.Needed--
+	if err == nil {
+		err = on.isNamedBy(d)
 	}
-	return true
+	if err == nil && d.Index != nil {
+		on, err = elementAsJob(state, on, int(*d.Index), on.Submitted)
+	}
+	if err != nil {
+		return false, false, false, err
+	}
+	return on.Started, on.over(), on.Failed, nil
 }
 
-// blocks returns "" if the dependencies hold, else reasonDependency or reasonNever.
-func (t *tally) blocks() string {
+// isNamedBy refuses a dependency that names an element of r by its id, or one that r lacks.
+func (r *record) isNamedBy(d *v1.JobDependency) error {
+	indexes, _ := job.ParseIndexes(r.Spec.Array) // none if it is no array
 	switch {
-	case t.Needed <= 0:
-		return ""
-	case t.Open >= t.Needed:
-		return reasonDependency
+	case r.ID != d.Job:
+		return errs.E(errs.Invalid, "", "job %d is an element of array %d", d.Job, r.ID).WithHint("name it by its index, as in %d_1", r.ID)
+	case d.Index != nil && !indexes.Has(int(*d.Index)):
+		return errs.E(errs.NotFound, "", "job %d has no element %d", d.Job, *d.Index).WithHint("`sacct -j %d` lists its elements", d.Job)
 	}
-	return reasonNever
+	return nil
 }
 
 // startWaiting records the dependencies of a job.
 func (r *record) startWaiting(tx *barn.Tx, now time.Time) error {
 	r.Blocked = reasonDependency
-	t := tally{Needed: len(r.Spec.Dependencies), Open: len(r.Spec.Dependencies)}
-	if r.Spec.AnyDependency {
-		t.Needed = min(t.Needed, 1)
-	}
+	t := depend.NewTally(len(r.Spec.Dependencies), r.Spec.AnyDependency)
 	for i, d := range r.Spec.Dependencies {
 		on, err := findAny(tx, d.Job)
 		if err == nil && d.Index != nil {
 			on, err = elementAsJob(tx, on, int(*d.Index), now)
 		}
-		switch table, at := dependencyKey(r, i, d); {
+		switch {
 		case err != nil:
 		case d.Kind == afterCorresponding:
 			t.Needed, t.Open, err = t.Needed-1, t.Open-1, r.follow(tx, on)
-		case !t.count(d.Kind, on):
-			err = table.Put(tx, at, dependent{r.ID, uint64(i), d.Kind, int(d.GetIndex())})
+		default:
+			err = r.party().Add(tx, &t, i, d, on.progress())
 		}
 		if err != nil {
 			return err
 		}
 	}
 	if len(r.Spec.Dependencies) > 0 || r.Spec.Singleton {
-		if err := tallies.Put(tx, key(r.ID), t); err != nil {
+		if err := r.party().PutTally(tx, t); err != nil {
 			return err
 		}
 	}
@@ -82,18 +86,20 @@ func (r *record) startWaiting(tx *barn.Tx, now time.Time) error {
 
 func (r *record) stopWaiting(tx *barn.Tx) {
 	timedJobs.Delete(tx, r.timedKey())
-	tallies.Delete(tx, key(r.ID))
-	for i, d := range r.Spec.Dependencies {
-		table, at := dependencyKey(r, i, d)
-		table.Delete(tx, at)
-	}
+	r.party().Stop(tx, r.Spec.Dependencies)
 }
 
 // unblock updates r.Blocked: first the dependencies must hold, then the begin time must have come.
 func (r *record) unblock(tx *barn.Tx, now time.Time) error {
-	t, _, err := tallies.Get(tx, key(r.ID))
-	if r.Blocked = t.blocks(); err != nil || r.Blocked == reasonDependency {
+	t, _, err := r.party().Tally(tx)
+	switch {
+	case err != nil || t.Undecided():
+		r.Blocked = reasonDependency
 		return err
+	case t.Holds():
+		r.Blocked = ""
+	default:
+		r.Blocked = reasonNever
 	}
 	if r.Blocked == "" && r.Spec.Singleton {
 		if first, err := r.firstOfName(tx); err != nil || first != r.ID {
@@ -124,33 +130,16 @@ func wakeDependents(tx *barn.Tx, now time.Time, on *record) error {
 			return err
 		}
 	}
-	return decide(tx, now, dependents, key(on.ID), on)
+	return decide(tx, now, on.party().Target(), on)
 }
 
-// decide counts the dependencies below a prefix of a table, all of which are on one job or element.
-func decide(tx *barn.Tx, now time.Time, table service.Table[dependent], prefix string, on *record) error {
-	all, err := table.List(tx, prefix)
+// decide counts the dependencies on one job or element, and wakes the jobs that waited for it.
+func decide(tx *barn.Tx, now time.Time, target depend.Target, on *record) error {
+	ids, err := lifecycle.DecideDependencies(tx, now, target, on.progress())
 	if err != nil {
 		return err
 	}
-	var decided []uint64
-	for _, d := range all {
-		t, _, err := tallies.Get(tx, key(d.Job))
-		if err != nil {
-			return err
-		}
-		if t.blocks() != reasonDependency || !t.count(d.Kind, on) {
-			continue
-		}
-		table.Delete(tx, prefix+key(d.Job, d.Number))
-		if err := tallies.Put(tx, key(d.Job), t); err != nil {
-			return err
-		}
-		if t.blocks() != reasonDependency {
-			decided = append(decided, d.Job)
-		}
-	}
-	return wake(tx, now, decided)
+	return wake(tx, now, ids)
 }
 
 func wake(tx *barn.Tx, now time.Time, ids []uint64) error {

@@ -4,20 +4,16 @@ import (
 	"cmp"
 	"time"
 
-	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/depend"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/job"
 )
 
 // This file has the dependencies on single elements of an array.
 
-const (
-	// elementDependents has the dependencies on one element: by its array, its index, the job that waits, and a number.
-	elementDependents service.Table[dependent] = "/job/waits-element/"
-	// followers has the arrays with the dependency aftercorr: by the array that they follow, and their own id.
-	followers service.Table[uint64] = "/job/follows/"
-)
+// followers has the arrays with the dependency aftercorr: by the array that they follow, and their own id.
+const followers service.Table[uint64] = "/job/follows/"
 
 const afterCorresponding = "aftercorr"
 
@@ -45,7 +41,7 @@ func eachEnded(state service.Reader, array *record, fn func(indexes job.Indexes,
 	})
 }
 
-// elementAsJob returns a record that tally.count can judge in the place of one element of an array.
+// elementAsJob returns a record that a dependency can judge in the place of one element of an array.
 func elementAsJob(state service.Reader, array *record, index int, now time.Time) (*record, error) {
 	element := &record{}
 	err := eachEnded(state, array, func(indexes job.Indexes, completed bool) {
@@ -97,7 +93,7 @@ func (r *record) takeIndex() int {
 // elementChanged decides what depends on an element that has started or ended.
 func elementChanged(tx *barn.Tx, now time.Time, array *record, t task) error {
 	element := &record{Started: t.State != job.Pending, Ended: t.Ended, Failed: t.State != job.Completed}
-	if err := decide(tx, now, elementDependents, key(array.ID, uint64(t.Index)), element); err != nil || t.State != job.Completed {
+	if err := decide(tx, now, depend.Element(array.ID, t.Index), element); err != nil || t.State != job.Completed {
 		return err
 	}
 	return eachFollower(tx, now, array, func(r *record) {
@@ -109,11 +105,11 @@ func elementChanged(tx *barn.Tx, now time.Time, array *record, t task) error {
 
 // elementsDropped decides what depends on elements that were cancelled before they had a task.
 func elementsDropped(tx *barn.Tx, now time.Time, array *record) error {
-	all, err := elementDependents.List(tx, key(array.ID))
+	all, err := depend.AwaitedElements(tx, array.ID)
 	for i := 0; err == nil && i < len(all); i++ {
 		for _, d := range array.Dropped {
-			if d.At.Equal(now) && d.Indexes.Has(all[i].Index) {
-				err = decide(tx, now, elementDependents, key(array.ID, uint64(all[i].Index)), &record{Ended: now, Failed: true})
+			if d.At.Equal(now) && d.Indexes.Has(all[i]) {
+				err = decide(tx, now, depend.Element(array.ID, all[i]), &record{Ended: now, Failed: true})
 			}
 		}
 	}
@@ -130,12 +126,4 @@ func eachFollower(tx *barn.Tx, now time.Time, array *record, change func(*record
 		}
 	}
 	return err
-}
-
-// dependencyKey returns where the dependency of a job is recorded while it is not decided.
-func dependencyKey(r *record, number int, d *v1.JobDependency) (service.Table[dependent], string) {
-	if d.Index != nil {
-		return elementDependents, key(d.Job, uint64(*d.Index), r.ID, uint64(number))
-	}
-	return dependents, key(d.Job, r.ID, uint64(number))
 }

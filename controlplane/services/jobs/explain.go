@@ -110,12 +110,10 @@ func (r *record) openDependencies(v barn.View) (open []string, err error) {
 		open = append(open, fmt.Sprintf("the end of job %d, which has the same name", first))
 	}
 	for i, d := range r.Spec.Dependencies {
-		table, at := dependencyKey(r, i, d)
-		_, undecided, err := table.Get(v, at)
-		if err != nil || len(open) == 10 {
-			return append(open, "and more"), err
+		if len(open) == 10 {
+			return append(open, "and more"), nil
 		}
-		if undecided || d.Kind == afterCorresponding && r.Follows != 0 {
+		if r.party().WaitsFor(v, i, d) || d.Kind == afterCorresponding && r.Follows != 0 {
 			open = append(open, job.DependencyText(d))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/depend"
 	"github.com/runink/runink/controlplane/service"
 )
 
@@ -33,7 +34,7 @@ func (r *record) passName(tx *barn.Tx, now time.Time) error {
 	if err != nil || next < r.ID {
 		return err
 	}
-	if _, waits, err := tallies.Get(tx, key(next)); err != nil || !waits {
+	if _, waits, err := (depend.Party{Job: next}).Tally(tx); err != nil || !waits {
 		return err
 	}
 	return wake(tx, now, []uint64{next})

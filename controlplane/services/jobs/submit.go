@@ -164,16 +164,16 @@ func checkSubmitted(tx *barn.Tx, uid uint32) error {
 func checkDependencies(v barn.View, who caller, spec *v1.JobSpec) error {
 	follows := false
 	for _, d := range spec.Dependencies {
-		other, err := who.find(v, d.Job)
-		if err != nil {
-			return err
+		if d.Run != "" {
+			return errs.E(errs.Unimplemented, "", "a job cannot wait for the run of a pipeline").WithHint("submit the job after `runink watch %s`", d.Run)
 		}
-		indexes, _ := job.ParseIndexes(other.Spec.Array) // none if it is no array
+		other, err := who.find(v, d.Job)
+		if err == nil {
+			err = other.isNamedBy(d)
+		}
 		switch corresponds := d.Kind == afterCorresponding; {
-		case other.ID != d.Job:
-			return errs.E(errs.Invalid, "", "job %d is an element of array %d", d.Job, other.ID).WithHint("name it by its index, as in %d_1", other.ID)
-		case d.Index != nil && !indexes.Has(int(*d.Index)):
-			return errs.E(errs.NotFound, "", "job %d has no element %d", d.Job, *d.Index).WithHint("`sacct -j %d` lists its elements", d.Job)
+		case err != nil:
+			return err
 		case corresponds && (spec.Array == "" || !other.isArray()):
 			d.Kind = "afterok" // as in Slurm
 		case corresponds && (follows || spec.AnyDependency || d.Index != nil):

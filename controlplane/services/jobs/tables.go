@@ -17,13 +17,11 @@ import (
 
 // The tables. Numbers in keys have a fixed width, so that they sort.
 const (
-	lastID      service.Table[uint64]    = "/job/last"     // one value: the id that was given last
-	records     service.Table[*record]   = "/job/record/"  // by job
-	activeTasks service.Table[task]      = "/job/active/"  // by job and task
-	endedTasks  service.Table[task]      = "/job/done/"    // by job and task
-	arrayOf     service.Table[uint64]    = "/job/element/" // the array, by the task of an element
-	dependents  service.Table[dependent] = "/job/waits/"   // by the job that is waited for, the job that waits, and a number
-	tallies     service.Table[tally]     = "/job/tally/"   // by the job that waits
+	lastID      service.Table[uint64]  = "/job/last"     // one value: the id that was given last
+	records     service.Table[*record] = "/job/record/"  // by job
+	activeTasks service.Table[task]    = "/job/active/"  // by job and task
+	endedTasks  service.Table[task]    = "/job/done/"    // by job and task
+	arrayOf     service.Table[uint64]  = "/job/element/" // the array, by the task of an element
 
 	// Each value of these indexes is the id of a job.
 	liveJobs  service.Table[uint64] = "/job/live/"  // by job

@@ -69,6 +69,10 @@ func (m *Manager) define(ctx context.Context, req *apiv1.PutScheduleRequest) (*D
 	if _, ok := req.Params[plan.Scheduled]; ok && p.TakesTime() {
 		return nil, errs.E(errs.Invalid, op, "the schedule gives each run its own time").WithField("params." + plan.Scheduled).WithHint("leave it out")
 	}
+	if len(req.Terms.GetDependencies()) > 0 {
+		return nil, errs.E(errs.Unimplemented, op, "the runs of a schedule cannot have dependencies").WithField("terms.dependencies").
+			WithHint("add the schedule when what it needs has ended")
+	}
 	d := &Definition{
 		Herd: req.Herd, Name: p.Name, Bundle: req.BundleDigest, Params: req.Params, TakesTime: p.TakesTime(),
 		Times: p.Schedule.Times, Zone: p.Schedule.Zone, Missed: p.Schedule.Missed, Overlap: p.Schedule.Overlap,

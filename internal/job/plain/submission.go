@@ -70,6 +70,7 @@ type Dependency struct {
 	Kind  string `json:"kind,omitempty"`
 	Job   uint64 `json:"job,omitempty"`
 	Index *int32 `json:"index,omitempty"`
+	Run   string `json:"run,omitempty"`
 }
 
 // Signal encodes as the JSON of the API's JobSignal, which describes the fields.

@@ -100,6 +100,9 @@ func parseWarning(text string) (w *plain.Signal, err error) {
 	return w, err
 }
 
+// runIDLength tells the id of a pipeline's run from that of a job.
+const runIDLength = 16
+
 // ParseDependencies reads KIND:ID[:ID…] lists, joined by either commas or question marks.
 func ParseDependencies(text string) (all []*plain.Dependency, err error) {
 	if strings.Contains(text, ",") && strings.Contains(text, "?") {
@@ -130,6 +133,8 @@ func ParseDependencies(text string) (all []*plain.Dependency, err error) {
 				d.Index, err = new(int32(index)), cmp.Or(err, indexErr)
 			}
 			switch {
+			case len(word) == runIDLength && !strings.ContainsAny(word, "_+"):
+				all = append(all, &plain.Dependency{Kind: kind, Run: word})
 			case err == nil:
 				all = append(all, d)
 			case strings.Contains(word, "+"):

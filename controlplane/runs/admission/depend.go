@@ -1,0 +1,34 @@
+package admission
+
+import (
+	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/runs/depend"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/errs"
+)
+
+// ProgressOf returns how far the run or job has come on which a pipeline of a herd depends.
+//
+// Errors: NotFound, also for what belongs to another herd; Invalid.
+func ProgressOf(d model.Directory, r model.Reader, herd string, on *apiv1.JobDependency) (p depend.Progress, err error) {
+	const op = "dependency"
+	switch {
+	case on.Kind == "aftercorr":
+		return p, errs.E(errs.Invalid, op, "aftercorr is for arrays of jobs").WithHint("use afterok")
+	case on.Run != "" && (on.Job != 0 || on.Index != nil):
+		return p, errs.E(errs.Invalid, op, "it names both a run and a job").WithHint("give each a dependency of its own")
+	case on.Run == "":
+		p.Started, p.Ended, p.Failed, err = d.Job(r, herd, on)
+		return p, errs.Wrap(op, err)
+	}
+	spec, st, err := model.ReadRun(r, op, on.Run)
+	switch {
+	case err != nil:
+		return p, err
+	case spec.Herd != herd:
+		return p, model.NoRun(op, on.Run)
+	case spec.Program != nil:
+		return p, errs.E(errs.Invalid, op, "run %s belongs to a batch job", on.Run).WithHint("name the job, %d", spec.Program.Job)
+	}
+	return depend.ProgressOf(&st), nil
+}
