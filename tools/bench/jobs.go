@@ -32,7 +32,10 @@ const loops = 16
 type jobsConfig struct {
 	Dir, Bin                     string
 	Rounds                       int
-	Array, Typed, Burst, Waiting int // numbers of jobs
+	Array, Typed, Burst, Waiting int   // numbers of jobs
+	Starts                       int   // of jobs, for each kind of root
+	SystemBytes                  int64 // of random data in the large system
+	Seconds                      int   // of each transfer
 }
 
 // batchJobs types the same commands as an ordinary user at Runink and at Slurm.
@@ -40,6 +43,7 @@ func batchJobs(ctx context.Context, b *bench) error {
 	cfg := jobsConfig{
 		Dir: filepath.Join(b.dir, "jobs"), Bin: filepath.Join(b.root, "bin", "runink"), Rounds: b.repeats(3, 1),
 		Array: pick(b, 240, 8), Typed: pick(b, 200, 5), Burst: pick(b, 4800, 32), Waiting: pick(b, 100_000, 100),
+		Starts: pick(b, 200, 2), SystemBytes: int64(pick(b, 1<<30, 1<<20)), Seconds: pick(b, 3, 1),
 	}
 	if n := b.queued[len(b.queued)-1]; n > 0 && !b.quick {
 		cfg.Waiting = n
@@ -101,7 +105,7 @@ func jobsInside(ctx context.Context, arg string, out io.Writer) (err error) {
 	if _, err := spend(ctx, j.Dir, nil, append([]string{"sh", "-c", furnish, "sh", program, sbatch, fmt.Sprintf("/proc/%d/exe", os.Getpid())}, job.Commands()...)...); err != nil {
 		return err
 	}
-	cluster, err := netcluster.New(ctx, netcluster.Config{Dir: filepath.Join(j.Dir, "cluster"), Program: netcluster.Program(j.Bin), Nodes: 1, Workers: 1, Disk: netcluster.InDir})
+	cluster, err := netcluster.New(ctx, netcluster.Config{Dir: filepath.Join(j.Dir, "cluster"), Program: netcluster.Program(j.Bin), Nodes: 1, Workers: 2, Disk: netcluster.InDir})
 	if err != nil {
 		return err
 	}
@@ -112,7 +116,13 @@ func jobsInside(ctx context.Context, arg string, out io.Writer) (err error) {
 	}
 	const path = "/usr/sbin:/usr/bin:/bin"
 	j.ours = shellOf(func(line string) *exec.Cmd { return host.Shell(ctx, jobUser, jobUser, home, line) }, "PATH="+j.Dir+"/bin:"+path)
-	if _, _, err := j.ours(`until sinfo -h 2>&1 | grep -q idle; do sleep 0.1; done`); err != nil {
+	if _, _, err := j.ours(`until sinfo -hp main 2>&1 | grep -q idle; do sleep 0.1; done`); err != nil {
+		return err
+	}
+	if err := j.onSystems(ctx, cluster); err != nil {
+		return err
+	}
+	if err := j.networks(ctx, cluster); err != nil {
 		return err
 	}
 	for cpus, sh := range map[*int]*shell{new(wideCPUs): &j.slurm, new(runtime.NumCPU()): &j.narrowSlurm} {
@@ -138,21 +148,27 @@ func jobsInside(ctx context.Context, arg string, out io.Writer) (err error) {
 }
 
 func prepareJobHost(ctx context.Context, c *netcluster.Cluster, host *netcluster.Node, home string) error {
-	host.Jobs = true
-	if err := errors.Join(host.Signal(netcluster.Agent, syscall.SIGKILL), host.Start(netcluster.Agent)); err != nil {
-		return err
+	for _, n := range c.Nodes[1:] {
+		n.Jobs = true
+		if err := errors.Join(n.Signal(netcluster.Agent, syscall.SIGKILL), n.Start(netcluster.Agent)); err != nil {
+			return err
+		}
 	}
 	partition, id := []string{"--nodes-with", "pool=batch", "--memory-per-cpu", "64Mi"}, strconv.Itoa(jobUser)
 	const kept = 200 // thousandths of a processor that a node keeps for itself
 	share := fmt.Sprint(min(1, float64((1000*runtime.NumCPU()-kept+wideCPUs-1)/wideCPUs)/1000))
-	for _, args := range [][]string{
+	return operate(ctx, c, [][]string{
 		{"herd", "put", systemHerd},
 		{"node", "label", host.Name, "pool=batch", "submit-host=true"},
 		append([]string{"partition", "put", "main", "--default", "--cpu-share", share}, partition...),
 		append([]string{"partition", "put", "narrow"}, partition...),
 		{"mount", "put", "home", "--at", home},
 		{"user", "put", "daemon", "--uid", id, "--gid", id, "--herds", systemHerd},
-	} {
+	})
+}
+
+func operate(ctx context.Context, c *netcluster.Cluster, commands [][]string) error {
+	for _, args := range commands {
 		if _, err := c.CLI.Run(ctx, args...); err != nil {
 			return err
 		}

@@ -1,0 +1,61 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/runink/runink/tools/netcluster"
+	"github.com/runink/runink/tools/smallsystem"
+)
+
+// onSystems times whole jobs on the host's folders and on two cached systems of different sizes, in turns.
+func (j *jobsBench) onSystems(ctx context.Context, c *netcluster.Cluster) error {
+	root := filepath.Join(j.Dir, "system")
+	put := func(name string) error {
+		return operate(ctx, c, [][]string{
+			{"system", "put", name, "--from", root},
+			{"partition", "put", name, "--nodes-with", "pool=batch", "--memory-per-cpu", "64Mi", "--system", name},
+		})
+	}
+	if err := smallsystem.Make(ctx, root); err != nil {
+		return err
+	}
+	if err := put("small"); err != nil {
+		return err
+	}
+	filler, err := os.Create(filepath.Join(root, "usr", "filler"))
+	if err != nil {
+		return err
+	}
+	_, err = io.CopyN(filler, rand.Reader, j.SystemBytes)
+	if err := errors.Join(err, filler.Close()); err != nil {
+		return err
+	}
+	if err := put("large"); err != nil {
+		return err
+	}
+	took := map[string][]float64{}
+	for round := range j.Starts + 1 {
+		for _, partition := range []string{"narrow", "small", "large"} {
+			seconds, out, err := j.ours("srun -Qp " + partition + " echo ran")
+			if err != nil || out != "ran" {
+				return errors.Join(err, fmt.Errorf("a job in partition %s prints %q", partition, out))
+			}
+			if round > 0 { // The first one waits until the node has the system.
+				took[partition] = append(took[partition], 1000*seconds)
+			}
+		}
+	}
+	for _, s := range []struct{ name, what string }{{"small", "a shell and Python"}, {"large", fmt.Sprintf("%d MiB more", j.SystemBytes>>20)}} {
+		r := Result{Name: "jobs/system/" + s.name, Value: median(took[s.name]), Unit: "ms", Note: "`srun echo` on a cached system with " + s.what}
+		if err := j.results.Encode(r.against("host's folders", median(took["narrow"]), lower)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
