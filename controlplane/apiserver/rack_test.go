@@ -32,9 +32,9 @@ import (
 // they reach each other by a function call.
 type rack struct {
 	*jobQueue
-	peers   sync.Map     // the address of a worker, to its http.Handler
-	sent    atomic.Int64 // bytes of the system, by the control node
-	started atomic.Int32 // jobs that have their system
+	peers   sync.Map      // the address of a worker, to its http.Handler
+	sent    atomic.Int64  // bytes of the system, by the control node
+	started atomic.Int32  // jobs that have their system
 	fetch   chan struct{} // closed when the workers may fetch it
 	finish  chan struct{}
 }
