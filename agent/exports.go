@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
@@ -16,15 +15,7 @@ const (
 )
 
 // exportChecks is the built-in health check of the file servers that all jobs of the node need.
-type exportChecks struct{ result atomic.Pointer[error] }
-
-// err returns the result of the latest check.
-func (c *exportChecks) err() error {
-	if err := c.result.Load(); err != nil {
-		return *err
-	}
-	return nil
-}
+type exportChecks struct{ latestCheck }
 
 // watch checks at intervals until ctx ends. It checks sooner when the list has changed, and while a server is away.
 func (c *exportChecks) watch(ctx context.Context, every, timeout time.Duration, list func() []*apiv1.NFSExport, check func(context.Context, volume.Export) error) {

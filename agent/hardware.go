@@ -25,12 +25,14 @@ type hardware struct {
 	memory int64
 	ports  map[string]bool // of RDMA, which have been active
 
-	result atomic.Pointer[error]
+	latestCheck
 }
 
-// err returns the result of the latest check.
-func (h *hardware) err() error {
-	if err := h.result.Load(); err != nil {
+// latestCheck holds the result of a repeated check, for heartbeats to read.
+type latestCheck struct{ result atomic.Pointer[error] }
+
+func (c *latestCheck) err() error {
+	if err := c.result.Load(); err != nil {
 		return *err
 	}
 	return nil

@@ -75,23 +75,31 @@ func (r *rack) download(ctx context.Context, a *simAgent, digest string, offset 
 func (r *rack) cable(worker int) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	r.must(err)
-	r.t.Cleanup(func() { l.Close() })
+	var passing sync.WaitGroup
+	r.t.Cleanup(func() {
+		l.Close()
+		passing.Wait()
+	})
 	dialer, control := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(worker/200), byte(1+worker%200))}}, r.addrs()[0]
 	pass := func(to, from net.Conn) {
-		_, _ = io.Copy(to, from) // The worker notices a broken connection.
-		to.Close()
+		defer to.Close()
+		defer context.AfterFunc(r.t.Context(), func() { from.Close() })()
+		if _, err := io.Copy(to, from); err != nil && !errors.Is(err, net.ErrClosed) {
+			r.t.Logf("worker %d: %v", worker, err)
+		}
 	}
-	go func() {
+	passing.Go(func() {
 		for in, err := l.Accept(); err == nil; in, err = l.Accept() {
 			out, err := dialer.Dial("tcp", control)
 			if err != nil {
+				r.t.Logf("worker %d: %v", worker, err)
 				in.Close()
 				continue
 			}
-			go pass(in, out)
-			go pass(out, in)
+			passing.Go(func() { pass(in, out) })
+			passing.Go(func() { pass(out, in) })
 		}
-	}()
+	})
 	return l.Addr().String()
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os/exec"
 	"regexp"
@@ -46,7 +47,10 @@ func (j *jobsBench) networks(ctx context.Context, c *netcluster.Cluster) error {
 		_, out, err := j.ours(`id=$(sbatch --parsable -p node -N2 --exclusive -o /dev/null --wrap 'srun touch open.$SLURM_JOB_ID; sleep 1d')
 			until [ -e open.$id ]; do sleep 0.1; done; ` + ask(server.Address.String()) + `; scancel $id`)
 		stop()
-		_ = cmd.Wait() // It ends by a signal, its own or ours.
+		// The server ends by a signal, its own or ours.
+		if ended := cmd.Wait(); !errors.As(ended, new(*exec.ExitError)) && !errors.Is(ended, context.Canceled) {
+			err = errors.Join(err, ended)
+		}
 		return out, err
 	}
 	rates, delays := map[string][]float64{}, map[string][]float64{}
