@@ -7,7 +7,7 @@ import (
 	"github.com/runink/runink/controlplane/scheduler"
 )
 
-// countUse records that the run's user has the CPUs of a region from now on, or with the sign -1 has them no longer. A
+// countUse adds the CPUs of a region to what the run's user holds, or subtracts them if sign is -1. A
 // region counts from its placement until its last slice has ended. The record holds a rate, so work that never ends
 // counts too.
 func (a *attempts) countUse(region int, sign int64) error {
