@@ -15,6 +15,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job/cores"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/system"
 	"github.com/runink/runink/slice/keeper"
 )
@@ -60,7 +61,7 @@ func listedGPUs(root, file string) ([]gpu, error) {
 			continue
 		}
 		g := gpu{words[0], words[1:], cores.Anywhere}
-		if !regexp.MustCompile(`^[a-z0-9][a-z0-9_.-]{0,31}$`).MatchString(g.kind) || len(g.devices) == 0 ||
+		if !plan.IsGPUType(g.kind) || len(g.devices) == 0 ||
 			slices.ContainsFunc(g.devices, func(d string) bool { return !path.IsAbs(d) || path.Clean(d) != d }) {
 			return nil, fmt.Errorf("%s:%d: expected a type in lower case and device files, such as: h100 /dev/nvidia0", file, i+1)
 		}
@@ -111,11 +112,11 @@ func gpuKind(model string) string {
 	return strings.ReplaceAll(regexp.MustCompile(`[a-z]+ ?\d[a-z0-9]*`).FindString(strings.ToLower(model)), " ", "")
 }
 
-// gpuDevices returns the device files of a job that has some of the host's GPUs.
+// gpuDevices returns the device files of a slice that has some of the host's GPUs.
 func gpuDevices(all []gpu, numbers []int32) (devices []string, err error) {
 	for _, n := range numbers {
 		if n < 0 || int(n) >= len(all) {
-			return nil, errs.E(errs.Unavailable, "", "the job was given GPU %d, and the node has %d GPUs", n, len(all))
+			return nil, errs.E(errs.Unavailable, "", "the slice was given GPU %d, and the node has %d GPUs", n, len(all))
 		}
 		devices = append(devices, all[n].devices...)
 	}
@@ -140,7 +141,7 @@ func gpuDevices(all []gpu, numbers []int32) (devices []string, err error) {
 	return slices.Compact(devices), err
 }
 
-// ofAMD reports whether the device files of a job are those of AMD's cards alone.
+// ofAMD reports whether the device files of a slice are those of AMD's cards alone.
 func ofAMD(devices []string) bool {
 	has := func(pattern string) bool {
 		return slices.ContainsFunc(devices, regexp.MustCompile(pattern).MatchString)

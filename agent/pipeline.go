@@ -7,8 +7,10 @@ import (
 	"os"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job/cores"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/slice/keeper"
+	"github.com/runink/runink/slice/sandbox"
 )
 
 // pipelineSlice is the workload of one slice of a pipeline.
@@ -90,6 +92,9 @@ func (t pipelineSlice) launch(ctx context.Context, as *apiv1.SliceAssignment) (*
 	if ls.Limits.FileBytes, err = t.fileLimit(as.GetLimits().GetDisk()); err != nil {
 		return nil, err
 	}
+	if err = t.giveGPUs(as.Gpus, ls); err != nil {
+		return nil, err
+	}
 	// Of the built-in steps only @llm connects, and only the larger engine has its client.
 	if ls.Args[0], err = program(bundle, leavesNode(as, t.a.cfg.Node) || as.GetEgress().GetSteps()); err != nil {
 		return nil, err
@@ -116,4 +121,23 @@ func (t pipelineSlice) launch(ctx context.Context, as *apiv1.SliceAssignment) (*
 	t.times.launched.mark()
 	t.log.Info("slice launched", "pid", h.PID, "existing", h.Existing)
 	return h, nil
+}
+
+// giveGPUs lets the slice use some of the node's GPUs, by their numbers.
+func (t pipelineSlice) giveGPUs(numbers []int32, ls *keeper.LaunchSpec) (err error) {
+	if len(numbers) == 0 {
+		return nil
+	}
+	ls.Kind, ls.GPUs = sandbox.GPUPipeline, &sandbox.GPUs{}
+	if ls.GPUs.Devices, err = gpuDevices(t.a.gpus(), numbers); err != nil {
+		return err
+	}
+	if ls.GPUs.Libraries, err = gpuLibraries(t.a.cfg.Settings); err != nil {
+		return err
+	}
+	ls.Env = append(ls.Env, string(libraryPath(nil)))
+	for name, value := range cores.GPUVariables(cores.UpTo(len(numbers)), ofAMD(ls.GPUs.Devices)) {
+		ls.Env = append(ls.Env, name+"="+value)
+	}
+	return nil
 }

@@ -38,7 +38,7 @@ func (e environment) binder(g *v1.StepGrant, l *v1.StepLaunch) binder {
 func (b binder) bind(at *v1.StepTask, local int) (cpus, gpus []int32, err error) {
 	t := cores.Task{Local: local, CPUs: at.Cpus, GPUs: at.Gpus}
 	if len(t.GPUs) == 0 {
-		t.GPUs = upTo(b.gpus)
+		t.GPUs = cores.UpTo(b.gpus)
 	}
 	var gpuErr error
 	if len(t.GPUs) > 0 {

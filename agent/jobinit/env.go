@@ -159,19 +159,13 @@ func (e environment) ofNode(v variables) {
 	v.set(true, share.Cpus, "SLURM_CPUS_ON_NODE")
 	v.set(len(e.Gpus) > 0, len(e.Gpus), "SLURM_GPUS_ON_NODE")
 	v.set(len(e.Gpus) > 0, cores.List(e.Gpus), "SLURM_JOB_GPUS")
-	e.showGPUs(v, upTo(len(e.Gpus)))
+	e.showGPUs(v, cores.UpTo(len(e.Gpus)))
 }
 
-// showGPUs takes positions among the job's GPUs, because drivers number only the devices that the job can open.
 func (e environment) showGPUs(v variables, positions []int32) {
-	if len(positions) == 0 {
-		return
+	for name, value := range cores.GPUVariables(positions, e.AmdGpus) {
+		v.set(true, value, name)
 	}
-	v.set(true, cores.List(positions), "ROCR_VISIBLE_DEVICES", "ZE_AFFINITY_MASK")
-	if e.AmdGpus { // ROCm applies the other variables to the cards that ROCR_VISIBLE_DEVICES has left.
-		positions = upTo(len(positions))
-	}
-	v.set(true, cores.List(positions), "CUDA_VISIBLE_DEVICES", "GPU_DEVICE_ORDINAL")
 }
 
 // ofStep returns the variables that all tasks of a step on this node have.
@@ -234,11 +228,4 @@ func (e environment) ofTask(step variables, gpus []int32, rank, local int, pmi b
 	}
 	v.set(len(numbers) > 0, cores.List(numbers), "SLURM_STEP_GPUS")
 	return v
-}
-
-func upTo(n int) (numbers []int32) {
-	for i := range int32(n) {
-		numbers = append(numbers, i)
-	}
-	return numbers
 }

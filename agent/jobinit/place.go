@@ -9,6 +9,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/cores"
 	"github.com/runink/runink/internal/job/notation"
 )
 
@@ -23,7 +24,7 @@ type room struct {
 // rooms returns all resources of a job, by share.
 func rooms(j *v1.Job) (all []room) {
 	for _, s := range j.Shares {
-		all = append(all, room{upTo(int(s.Cpus)), upTo(int(job.GPUs(s.Named)))})
+		all = append(all, room{cores.UpTo(int(s.Cpus)), cores.UpTo(int(job.GPUs(s.Named)))})
 	}
 	return all
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/slurm"
@@ -93,6 +94,8 @@ func remedies(reasons []*v1.PlacementReason) []string {
 		dimension, _, _ := strings.Cut(r.Dimension, "/") // as of gpu/h100
 		step, ok := byDimension[dimension]
 		switch {
+		case r.Dimension == "label" && r.Wanted == model.LabelGPUs:
+			step = "add a worker with GPUs, or upgrade those that have some; or take gpu= out of @requires, and run it again"
 		case ok:
 		case r.Node == "": // there is none at all
 			step = "add a worker: runink token create --help"

@@ -221,6 +221,9 @@ func slicePlacement(s plan.Slice) string {
 	for _, c := range s.Affinity.ColocateWith {
 		out = append(out, "with "+c)
 	}
+	if r := s.Requires; r.GPUs > 0 {
+		out = append(out, fmt.Sprint("gpu ", strings.TrimPrefix(r.GPUType+":", ":"), r.GPUs))
+	}
 	if s.Requires.Disk > 0 {
 		out = append(out, "disk "+planMemory(plan.Requires{Memory: s.Requires.Disk}))
 	}

@@ -268,6 +268,7 @@ func TestPipelinesHaveNoTermsAtStateVersion2(t *testing.T) {
 	w1.work = q.pipelineWork
 	w1.start()
 	q.refusesPipeline("needs state version 3", q.pipelineRequest(succeeds, 200, &v1.RunTerms{Nice: 1}))
+	q.refusesPipeline("needs state version 3", q.request(slicesPlan(1, plan.Requires{GPUs: 1}, plan.Affinity{})))
 	q.succeeded(q.pipeline(succeeds, 200, &v1.RunTerms{}))
 	if state := c.snapshot(); !bytes.Contains(state, []byte(model.SpecPrefix)) || bytes.Contains(state, []byte("/job/")) {
 		t.Error("the state lacks the run, or has a record of its use")

@@ -41,6 +41,7 @@ type simAgent struct {
 	jobs      bool // it runs batch jobs
 	systems   bool // on systems
 	gpus      []string
+	oldGPUs   bool // it gives them only to jobs, as release 70f593ee does
 	addresses []string
 	lacks     []string // what it does not enforce
 	replaces  chan *v1.ReplaceProgram
@@ -222,7 +223,7 @@ func (a *simAgent) session(ctx context.Context) error {
 		return err
 	}
 	a.mu.Lock()
-	hello := &v1.Hello{Node: a.name, BootId: a.boot, Version: "sim", Capacity: a.cap, Program: a.program, Addresses: a.addresses, Jobs: a.jobs, Systems: a.systems, Gpus: a.gpus, NotEnforced: a.lacks}
+	hello := &v1.Hello{Node: a.name, BootId: a.boot, Version: "sim", Capacity: a.cap, Program: a.program, Addresses: a.addresses, Jobs: a.jobs, Systems: a.systems, Gpus: a.gpus, PipelineGpus: !a.oldGPUs, NotEnforced: a.lacks}
 	for _, sl := range a.slices {
 		hello.Slices = append(hello.Slices, sl.status)
 	}

@@ -96,7 +96,7 @@ func (s *session) assignment(v barn.View, run, name string, p model.Placed) (*ap
 		Key:    &apiv1.SliceKey{Run: run, Slice: name, Epoch: p.Epoch},
 		Region: int32(p.Region), Herd: p.Herd, BundleDigest: spec.BundleDigest, Address: p.Address,
 		Limits: p.Needs.API(), TimeLimitSeconds: sl.TimeSec, Params: spec.Params, Outputs: sl.Sinks,
-		SealKey: spec.SealKey, Mask: spec.Mask, MaskKey: spec.MaskKey,
+		SealKey: spec.SealKey, Mask: spec.Mask, MaskKey: spec.MaskKey, Gpus: p.GPUs,
 	}
 	if p.Program {
 		return a, s.forProgram(v, spec, p, a)
@@ -159,7 +159,7 @@ func (s *session) assignment(v barn.View, run, name string, p model.Placed) (*ap
 
 // forProgram adds what the slice of a batch job needs.
 func (s *session) forProgram(v barn.View, spec *model.Spec, p model.Placed, a *apiv1.SliceAssignment) error {
-	a.Job, a.Gpus = true, p.GPUs
+	a.Job = true
 	for _, x := range p.Signals {
 		a.Signals = append(a.Signals, &apiv1.ProgramSignal{Seq: x.Seq, Number: x.Number, Script: x.Script, Steps: x.Steps})
 	}

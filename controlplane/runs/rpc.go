@@ -121,7 +121,7 @@ func (m *Manager) specOf(ctx context.Context, v barn.View, principal string, req
 		admission.AllowIdle(s, p)
 		qos, err = admission.SetTerms(m.cfg.Directory, v, s, principal, req.Terms)
 	} else if err == nil {
-		err = admission.RefuseTerms(req.Terms)
+		err = admission.RefuseTerms(s, req.Terms)
 	}
 	if err == nil && m.cfg.OneNode {
 		admission.Waive(s)

@@ -165,7 +165,10 @@ func (s *session) open(ctx context.Context, hello *apiv1.Hello) error {
 		Capacity: scheduler.ResourcesOf(hello.Capacity), NotEnforced: hello.NotEnforced, Failing: hello.Failing,
 		Addresses: hello.Addresses, WireGuard: hello.WireguardKey,
 	}
-	for label, has := range map[string]bool{model.LabelJobs: hello.Jobs, model.LabelSystems: hello.Systems, model.LabelHooks: hello.Systems && hello.Hooks} {
+	for label, has := range map[string]bool{
+		model.LabelJobs: hello.Jobs, model.LabelSystems: hello.Systems, model.LabelHooks: hello.Systems && hello.Hooks,
+		model.LabelGPUs: hello.PipelineGpus && len(hello.Gpus) > 0,
+	} {
 		if has && p.Labels == nil {
 			p.Labels = map[string]string{}
 		}

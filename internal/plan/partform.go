@@ -394,6 +394,10 @@ func (f *form) requires(r *Requires) {
 	f.int64(&r.Disk)
 	f.strs(&r.Labels)
 	f.int64(&r.TimeSec)
+	if f.version >= 3 {
+		f.int64(&r.GPUs)
+		f.str(&r.GPUType)
+	}
 }
 
 func (f *form) affinity(a *Affinity) {

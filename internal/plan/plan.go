@@ -14,6 +14,7 @@ package plan
 import (
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // Version is the newest version of plan.json that this code reads; a reader refuses a newer
@@ -24,7 +25,7 @@ import (
 //	2  sources say how their files are written, contracts what a missing value means; steps and
 //	   formats beside those of version 1; language models, annotations, quality rules and masks
 //	3  columns of unknown origin that are declared free of personal data; folders, more formats
-//	   and nested values in sources; the nulls of SQL; more steps, kinds of join and functions
+//	   and nested values in sources; the nulls of SQL; more steps, kinds of join and functions; GPUs
 const Version = 3
 
 // Plan is one compiled scenario.
@@ -409,6 +410,8 @@ type Requires struct {
 	Disk     int64    `json:"disk,omitempty"`     // bytes
 	Labels   []string `json:"labels,omitempty"`   // "key=value" or "key", all must hold
 	TimeSec  int64    `json:"time_sec,omitempty"` // time limit; 0 none
+	GPUs     int64    `json:"gpus,omitempty"`
+	GPUType  string   `json:"gpu_type,omitempty"` // empty: any
 }
 
 // Defaults where @requires is silent.
@@ -434,8 +437,21 @@ func (r Requires) Check() error {
 		return fmt.Errorf("%d bytes are too few: a slice needs at least %d", r.Memory, MinMemory)
 	case r.MilliCPU < 0 || r.Disk < 0 || r.TimeSec < 0:
 		return errors.New("processors, disk and time cannot be negative")
+	case r.GPUs < 0 || r.GPUs > MaxGPUs:
+		return fmt.Errorf("a slice can have 0 to %d GPUs, not %d", MaxGPUs, r.GPUs)
+	case r.GPUType != "" && (r.GPUs == 0 || !IsGPUType(r.GPUType)):
+		return fmt.Errorf("%q is not a type of GPU in lower case with a count above 0", r.GPUType)
 	}
 	return nil
+}
+
+// MaxGPUs is how many GPUs one slice can have.
+const MaxGPUs = 64
+
+// IsGPUType reports whether a name such as h100 can be the type of a GPU.
+func IsGPUType(name string) bool {
+	const first = "abcdefghijklmnopqrstuvwxyz0123456789"
+	return name != "" && len(name) <= 32 && strings.Contains(first, name[:1]) && strings.Trim(name, first+"_.-") == ""
 }
 
 // Affinity is where a slice wants to be. All parts are hard constraints.

@@ -34,7 +34,7 @@ func (p *Plan) Stamp(third bool) {
 		}
 	}
 	if third || p.Nulls != "" || slices.ContainsFunc(p.Blocks, func(b Block) bool {
-		return b.descends() || b.Reading != nil && b.Reading.third() || b.Step != nil && b.Step.Row != ""
+		return b.descends() || b.Requires.GPUs > 0 || b.Reading != nil && b.Reading.third() || b.Step != nil && b.Step.Row != ""
 	}) {
 		p.Version = 3
 	}

@@ -32,6 +32,9 @@ func (s *scenario) requires(r *plan.Requires, a *lang.Annotation) {
 		case "disk":
 			r.Disk, err = parseSize(v.Text)
 			hint = "write disk=10Gi"
+		case "gpu":
+			r.GPUType, r.GPUs, err = parseGPUs(v.Text)
+			hint = `write gpu=1, or with a type gpu="h100:1"`
 		case "time":
 			d, e := rule.Duration(v.Text)
 			if err = e; err == nil && d.Seconds() < 1 {
@@ -52,6 +55,20 @@ func (s *scenario) requires(r *plan.Requires, a *lang.Annotation) {
 			s.diags.Add(lang.CodePlacement, v.Pos, v.Width(), "%s: %v", arg.Key, err).WithHint("%s", hint)
 		}
 	}
+}
+
+// parseGPUs reads COUNT, TYPE or TYPE:COUNT, as Slurm's --gres does after "gpu:".
+func parseGPUs(text string) (kind string, count int64, err error) {
+	kind, number, typed := strings.Cut(text, ":")
+	if !typed && strings.Trim(text, "0123456789+-.") == "" {
+		kind, number = "", text
+	} else if !typed {
+		number = "1"
+	}
+	if count, err = strconv.ParseInt(number, 10, 64); err != nil || typed && kind == "" {
+		return "", 0, fmt.Errorf("%q is not a whole number of GPUs", text)
+	}
+	return kind, count, plan.Requires{GPUs: count, GPUType: kind}.Check()
 }
 
 // label checks "key" or "key=value".
@@ -280,6 +297,11 @@ func (s *scenario) makeSlices(find func(*block) *block) {
 	for _, e := range s.edges {
 		feeds[e.To] = append(feeds[e.To], e.From)
 	}
+	for i := range s.slices { // A block that has taken over the demands of another one must not hold further GPUs.
+		if sl := &s.slices[i]; !slices.ContainsFunc(sl.Blocks, func(name string) bool { return s.byName[name].usesGPUs }) {
+			sl.Requires.GPUs, sl.Requires.GPUType = 0, ""
+		}
+	}
 	// Shared blocks join every slice that feeds them; a dead letter may be fed by a sink.
 	for _, b := range s.ordered() {
 		if !b.shared() {
@@ -398,6 +420,7 @@ func (s *scenario) makeRegions() {
 		case b.Kind == plan.KindSink:
 			needs := b.Requires
 			needs.TimeSec, needs.Disk = 0, 0 // cut off, it would only begin again; and it writes no file
+			needs.GPUs, needs.GPUType = 0, ""
 			s.alone("publish-", b, plan.Slice{Publish: true, Requires: needs})
 		case b.copies > 1 || b.Outside.Resume:
 			s.alone("list-", b, plan.Slice{List: true})

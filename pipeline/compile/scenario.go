@@ -48,9 +48,10 @@ type scenario struct {
 // block is a block while it is compiled.
 type block struct {
 	plan.Block
-	ast   *lang.Block
-	index int  // order in the file
-	own   bool // has placement annotations of its own
+	usesGPUs bool // its own @requires, or that of its section, asks for some
+	ast      *lang.Block
+	index    int  // order in the file
+	own      bool // has placement annotations of its own
 
 	copies int  // how many slices run it, if several read its source
 	single bool // it cannot have copies
@@ -481,6 +482,7 @@ func (s *scenario) modifiers(b *block) {
 			}
 		}
 	}
+	b.usesGPUs = b.Requires.GPUs > 0
 	s.parallel(b)
 	s.secretsOf(b)
 	s.egressOf(b)

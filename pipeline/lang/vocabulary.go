@@ -168,10 +168,11 @@ var vocabulary = map[string]*spec{
 			{"cpu", "Processors, such as `0.5`"},
 			{"memory", "Memory, such as `128Mi`"},
 			{"disk", "The size of a file that the slice can write, such as `1Gi`"},
+			{"gpu", "How many GPUs, such as `1`, or a type and a count: `gpu=\"h100:2\"`"},
 			{"label", "Labels that the node must have: `label=[\"disk=ssd\"]`"},
 			{"time", "How long the slice can run, such as `10m`"},
 		},
-		later: []string{"gpu", "replicas"},
+		later: []string{"replicas"},
 	},
 	"parallel": {
 		doc:   "On a source: several slices read it, each a part, and run the steps behind it that take row by row",

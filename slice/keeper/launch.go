@@ -224,7 +224,7 @@ func (k *Keeper) build(s *slice, spec *LaunchSpec, files []*os.File) (err error)
 // sandboxOf describes the sandbox of a launch, without its command and descriptors.
 func (k *Keeper) sandboxOf(spec *LaunchSpec, base int) *sandbox.Spec {
 	box := &sandbox.Spec{
-		Kind: spec.Kind, Host: spec.Host, Hostname: spec.Slice, ID: base, Bundle: spec.Bundle, Secrets: spec.Secrets,
+		Kind: spec.Kind, Host: spec.Host, GPUs: spec.GPUs, Hostname: spec.Slice, ID: base, Bundle: spec.Bundle, Secrets: spec.Secrets,
 		TmpBytes: spec.Limits.TmpBytes, FileBytes: spec.Limits.FileBytes, CgroupFD: -1,
 	}
 	// Where the cgroup counts processes, a limit per user would only hide its refusals.

@@ -52,9 +52,9 @@ type parked struct {
 	record  blank
 }
 
-// shapeOf leaves out launches that bring their own network, secrets or mounts.
+// shapeOf leaves out launches that bring their own network, GPUs, secrets or mounts.
 func (k *Keeper) shapeOf(l *LaunchSpec, files int) shape {
-	if k.cfg.ParkFor == 0 || !k.ownUsers || l.Net != nil || len(l.Secrets) > 0 || files > sandbox.MaxResumeFiles {
+	if k.cfg.ParkFor == 0 || !k.ownUsers || l.Net != nil || l.GPUs != nil || len(l.Secrets) > 0 || files > sandbox.MaxResumeFiles {
 		return shape{}
 	}
 	if h := l.Host; h != nil && (h.Own || h.Root != 0 || slices.ContainsFunc(h.Mounts, func(m sandbox.Mount) bool { return m.FD != 0 })) {

@@ -39,8 +39,11 @@ type LaunchSpec struct {
 	// Kind decides which system calls the slice may make; "": sandbox.Pipeline.
 	Kind sandbox.Kind `json:"kind,omitempty"`
 
-	// Host is set for all kinds but sandbox.Pipeline.
+	// Host is set for all kinds but those of pipelines.
 	Host *sandbox.Host `json:"host,omitempty"`
+
+	// GPUs is set for sandbox.GPUPipeline. A keeper that would drop this field does not know that kind, and refuses it.
+	GPUs *sandbox.GPUs `json:"gpus,omitempty"`
 
 	// Bundle is an absolute folder of the node. The slice sees it read only at /bundle;
 	// files and folders must be readable by others (0555).

@@ -46,12 +46,20 @@ func (l *LaunchSpec) validate(files int) error {
 	if !l.Kind.Known() {
 		return invalid("kind", "%q is no kind of slice", l.Kind)
 	}
-	if (l.Host != nil) != (l.Kind != sandbox.Pipeline) {
+	if (l.Host != nil) == l.Kind.OfPipeline() {
 		return invalid("host", "programs, and only programs, run as a user of the host")
 	}
 	if l.Host != nil {
 		if err := l.Host.Validate(firstFD, firstFD+files); err != nil {
 			return invalid("host", "%w", err)
+		}
+	}
+	if (l.GPUs != nil) != (l.Kind == sandbox.GPUPipeline) {
+		return invalid("gpus", "they are for the kind %s, which needs some", sandbox.GPUPipeline)
+	}
+	if l.GPUs != nil {
+		if err := l.GPUs.Validate(); err != nil {
+			return invalid("gpus", "%w", err)
 		}
 	}
 	if !filepath.IsAbs(l.Bundle) {

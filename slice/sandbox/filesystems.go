@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// devices are the only ones a slice has.
+// devices are those that every slice has.
 var devices = [...]string{"null", "zero", "full", "random", "urandom"}
 
 const safe = unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV
@@ -66,6 +66,7 @@ func (b *builder) filesystems() {
 		b.mkdir(root, "host")
 		mounts = append(mounts, mount{b.bind("/", unix.AT_RECURSIVE), "host", 0})
 	}
+	gpus := b.gpuMounts()
 
 	// The place matters not, only that it exists everywhere: pivot_root moves it to /.
 	b.attach("the root", root, num(unix.AT_FDCWD), "/proc")
@@ -76,6 +77,7 @@ func (b *builder) filesystems() {
 		b.attach("/"+m.to, m.fd, root, m.to)
 	}
 	b.enter(root)
+	b.place(gpus...)
 	if !b.leave("root") {
 		b.setAttr("make / read-only", root, safe|unix.MOUNT_ATTR_NOEXEC|unix.MOUNT_ATTR_RDONLY)
 	}

@@ -75,7 +75,7 @@ func judges(kind Kind) [][]bpf.Instruction {
 		opening:    oneOf(offArg0, families[:], errno(unix.EAFNOSUPPORT)),
 		requesting: oneOf(offArg1, requests[:], errno(unix.ENOTTY)),
 	}
-	if kind != Pipeline {
+	if !kind.OfPipeline() {
 		// getifaddrs(3) needs NETLINK_ROUTE. Without capabilities it can only read, and only the slice's own network.
 		routes := oneOf(offArg2, []uint32{unix.NETLINK_ROUTE}, errno(unix.EPROTONOSUPPORT))
 		all[opening] = slices.Concat([]bpf.Instruction{
@@ -84,7 +84,7 @@ func judges(kind Kind) [][]bpf.Instruction {
 		}, routes, all[opening])
 		all[requesting] = oneOf(offArg1, slices.Concat(requests[:], programRequests[:]), errno(unix.ENOTTY))
 	}
-	if kind == GPUProgram || kind == NestingProgram {
+	if kind == GPUPipeline || kind == GPUProgram || kind == NestingProgram {
 		all[requesting] = all[allowing]
 	}
 	if kind == NestingProgram { // A network of its own would open the kernel's packet filter to it.

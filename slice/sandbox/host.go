@@ -72,14 +72,18 @@ func (h *Host) Validate(first, end int) error {
 	if h.System != "" {
 		paths = append(paths, h.System)
 	}
-	for _, p := range paths {
-		if !path.IsAbs(p) || path.Clean(p) != p || p == "/" || strings.ContainsRune(p, 0) {
-			return fmt.Errorf("%q is not an absolute path below /", p)
-		}
-	}
 	for _, fd := range fds {
 		if fd != 0 && (fd < first || fd >= end) {
 			return fmt.Errorf("descriptor %d was not passed", fd)
+		}
+	}
+	return plainPaths(paths)
+}
+
+func plainPaths(paths []string) error {
+	for _, p := range paths {
+		if !path.IsAbs(p) || path.Clean(p) != p || p == "/" || strings.ContainsRune(p, 0) {
+			return fmt.Errorf("%q is not an absolute path below /", p)
 		}
 	}
 	return nil

@@ -16,9 +16,9 @@ import (
 )
 
 // sysFolders returns the parts of /sys that a slice sees: the topology of the processors, and where GPU libraries look for cards.
-func sysFolders(h *Host) []string {
+func sysFolders(devices []string) []string {
 	folders := []string{"/sys/devices/system"}
-	if len(h.Devices) > 0 {
+	if len(devices) > 0 {
 		buses, _ := filepath.Glob("/sys/devices/pci*") // it fails only for a bad pattern
 		folders = append(append(folders, buses...),
 			"/sys/bus/pci", "/sys/class/drm", "/sys/class/kfd", "/sys/dev/char", "/sys/devices/virtual/kfd", "/sys/module")
@@ -93,7 +93,7 @@ func (b *builder) systemMounts() (mounts []placed, links []link) {
 			}
 		}
 	}
-	if take("", sysFolders(b.s.Host)); b.s.Host.Root == 0 {
+	if take("", sysFolders(b.s.Host.Devices)); b.s.Host.Root == 0 {
 		take(b.s.Host.System, system.Folders())
 	}
 	return mounts, links
@@ -115,15 +115,21 @@ func (b *builder) ownMounts() []placed {
 	for _, d := range devices {
 		files = append(files, "/dev/"+d)
 	}
-	for _, d := range append(files, b.s.Host.Devices...) {
+	all = append(all, b.hostFiles(append(files, b.s.Host.Devices...), b.s.Host.Libraries)...)
+	return append(all, placed{tree: b.bundle, at: BundleDir})
+}
+
+// hostFiles takes device files, which keep their paths, and libraries for LibraryDir.
+func (b *builder) hostFiles(devices, libraries []string) (all []placed) {
+	for _, d := range devices {
 		all = append(all, placed{b.bind(d, 0), d, true})
 	}
-	for _, file := range b.s.Host.Libraries {
+	for _, file := range libraries {
 		tree := b.bind(file, 0)
 		b.setAttr("flags of "+file, tree, safe|unix.MOUNT_ATTR_RDONLY)
 		all = append(all, placed{tree, path.Join(LibraryDir, path.Base(file)), true})
 	}
-	return append(all, placed{tree: b.bundle, at: BundleDir})
+	return all
 }
 
 // ownLinks also lists the network interfaces. MPI libraries take their names from the links in /sys/class/net, and

@@ -4,7 +4,7 @@
 // harmless devices, its own processes and its own network namespace, and nothing else of the
 // node; it has no capabilities, can get none, and cannot make system calls that only serve
 // to get out. It is in its cgroup from its first instruction on. With Spec.Host it also
-// sees the folders that Host names.
+// sees the folders that Host names, and with Spec.GPUs those files and a part of /sys.
 //
 // The bundle is PID 1 of its pid namespace. When it ends, the kernel ends all it started;
 // children it does not wait for stay zombies, bounded by the pids limit; signals it has no
@@ -50,6 +50,8 @@ type Spec struct {
 
 	// Host is nil for a slice that sees nothing of the node. It needs an ID, unless it is Own.
 	Host *Host
+	// GPUs are for a slice without a Host.
+	GPUs *GPUs
 
 	Bundle string   // folder of the node
 	Args   []string // Args[0] as seen inside

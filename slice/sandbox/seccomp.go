@@ -13,6 +13,9 @@ type Kind string
 // Go program, which may start itself or others of its bundle.
 const Pipeline Kind = "pipeline"
 
+// GPUPipeline is a Pipeline that may make any request of ioctl(2), as a GPUProgram may.
+const GPUPipeline Kind = "gpu-pipeline"
+
 // Program is the kind of a slice that runs a user's programs from the host.
 const Program Kind = "program"
 
@@ -26,7 +29,7 @@ const NestingProgram Kind = "nesting-program"
 // others fail: those in privileged with EPERM, and the rest with ENOSYS, on which libraries use an
 // older call. A new kind of slice gets a list of its own, so that a wider one widens no other.
 var allowed = map[Kind][]uint32{
-	Pipeline: pipelineCalls, Program: programCalls, GPUProgram: programCalls, NestingProgram: nestingCalls,
+	Pipeline: pipelineCalls, GPUPipeline: pipelineCalls, Program: programCalls, GPUProgram: programCalls, NestingProgram: nestingCalls,
 }
 
 // nestingCalls need capabilities, which a slice has only in a user namespace that it has made.
@@ -117,6 +120,9 @@ var pipelineCalls = []uint32{
 
 // Known reports whether there are slices of this kind.
 func (k Kind) Known() bool { return allowed[k] != nil }
+
+// OfPipeline reports whether slices of this kind run steps of a pipeline, and so have no Host.
+func (k Kind) OfPipeline() bool { return k == Pipeline || k == GPUPipeline }
 
 // privileged are the system calls that fail with EPERM, as they do for everybody without the right:
 // they change mounts, namespaces, users, modules, clocks or other processes.

@@ -93,6 +93,29 @@ func TestFilter(t *testing.T) {
 	}
 }
 
+func TestAGPUWidensOnlyIoctl(t *testing.T) {
+	var vms []*bpf.VM
+	for _, kind := range []Kind{Pipeline, GPUPipeline} {
+		prog, err := instructions(kind)
+		if err != nil {
+			t.Fatal(err)
+		}
+		vm, err := bpf.NewVM(prog)
+		if err != nil {
+			t.Fatal(err)
+		}
+		vms = append(vms, vm)
+	}
+	for nr := range uint32(1024) {
+		for _, arg := range []uint32{0, unix.AF_NETLINK, unix.CLONE_NEWUSER} {
+			without, with := verdict(t, vms[0], auditArchX86_64, nr, arg), verdict(t, vms[1], auditArchX86_64, nr, arg)
+			if (without != with) != (nr == unix.SYS_IOCTL) {
+				t.Errorf("call %d with %#x: %#x without a GPU, and %#x with one", nr, arg, without, with)
+			}
+		}
+	}
+}
+
 func TestRanges(t *testing.T) {
 	for _, c := range []struct {
 		name string

@@ -213,10 +213,11 @@ type Hello struct {
 	// What this node was told to do beside its work and does not, one sentence each.
 	Failing       []string `protobuf:"bytes,11,rep,name=failing,proto3" json:"failing,omitempty"`
 	Program       *Program `protobuf:"bytes,12,opt,name=program,proto3" json:"program,omitempty"`
-	Jobs          bool     `protobuf:"varint,13,opt,name=jobs,proto3" json:"jobs,omitempty"`       // it can run batch jobs on its own folders
-	Systems       bool     `protobuf:"varint,15,opt,name=systems,proto3" json:"systems,omitempty"` // it can run batch jobs on systems
-	Hooks         bool     `protobuf:"varint,16,opt,name=hooks,proto3" json:"hooks,omitempty"`     // it runs the hooks of systems
-	Gpus          []string `protobuf:"bytes,14,rep,name=gpus,proto3" json:"gpus,omitempty"`        // the type of each GPU, such as h100; the position is the number of the GPU
+	Jobs          bool     `protobuf:"varint,13,opt,name=jobs,proto3" json:"jobs,omitempty"`                                     // it can run batch jobs on its own folders
+	Systems       bool     `protobuf:"varint,15,opt,name=systems,proto3" json:"systems,omitempty"`                               // it can run batch jobs on systems
+	Hooks         bool     `protobuf:"varint,16,opt,name=hooks,proto3" json:"hooks,omitempty"`                                   // it runs the hooks of systems
+	Gpus          []string `protobuf:"bytes,14,rep,name=gpus,proto3" json:"gpus,omitempty"`                                      // the type of each GPU, such as h100; the position is the number of the GPU
+	PipelineGpus  bool     `protobuf:"varint,17,opt,name=pipeline_gpus,json=pipelineGpus,proto3" json:"pipeline_gpus,omitempty"` // it gives GPUs to the slices of pipelines too
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -354,6 +355,13 @@ func (x *Hello) GetGpus() []string {
 		return x.Gpus
 	}
 	return nil
+}
+
+func (x *Hello) GetPipelineGpus() bool {
+	if x != nil {
+		return x.PipelineGpus
+	}
+	return false
 }
 
 type Heartbeat struct {
@@ -1771,7 +1779,7 @@ type SliceAssignment struct {
 	// The slice is a batch job. It has no bundle: JobService.Launch says what it runs.
 	Job     bool             `protobuf:"varint,19,opt,name=job,proto3" json:"job,omitempty"`
 	Signals []*ProgramSignal `protobuf:"bytes,20,rep,name=signals,proto3" json:"signals,omitempty"`   // the newest signals for the job, oldest first
-	Gpus    []int32          `protobuf:"varint,21,rep,packed,name=gpus,proto3" json:"gpus,omitempty"` // the numbers of the node's GPUs that the job has, ascending
+	Gpus    []int32          `protobuf:"varint,21,rep,packed,name=gpus,proto3" json:"gpus,omitempty"` // the numbers of the node's GPUs that the slice has, ascending
 	// The addresses of the job's slices on other nodes. They and this slice reach each other on all ports.
 	JobPeers []string `protobuf:"bytes,22,rep,name=job_peers,json=jobPeers,proto3" json:"job_peers,omitempty"`
 	Mask     bool     `protobuf:"varint,23,opt,name=mask,proto3" json:"mask,omitempty"`                      // the herd has every sink mask its pii columns
@@ -2903,7 +2911,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\tforgotten\x18\x05 \x01(\v2\x14.runink.v1.ForgottenH\x00R\tforgottenB\t\n" +
 	"\amessage\"4\n" +
 	"\tForgotten\x12'\n" +
-	"\x0facknowledged_to\x18\x01 \x01(\x04R\x0eacknowledgedTo\"\xdf\x03\n" +
+	"\x0facknowledged_to\x18\x01 \x01(\x04R\x0eacknowledgedTo\"\x84\x04\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x18\n" +
@@ -2919,7 +2927,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x04jobs\x18\r \x01(\bR\x04jobs\x12\x18\n" +
 	"\asystems\x18\x0f \x01(\bR\asystems\x12\x14\n" +
 	"\x05hooks\x18\x10 \x01(\bR\x05hooks\x12\x12\n" +
-	"\x04gpus\x18\x0e \x03(\tR\x04gpusJ\x04\b\n" +
+	"\x04gpus\x18\x0e \x03(\tR\x04gpus\x12#\n" +
+	"\rpipeline_gpus\x18\x11 \x01(\bR\fpipelineGpusJ\x04\b\n" +
 	"\x10\v\"\xde\x01\n" +
 	"\tHeartbeat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12#\n" +

@@ -228,6 +228,13 @@ func sliceSpec(sl *plan.Slice, kinds map[string]plan.BlockKind) model.SliceSpec 
 	if l := sl.Affinity.Label; l != "" {
 		out.Labels = append(out.Labels, l)
 	}
+	if r.GPUs > 0 {
+		counts := map[string]int64{model.GPU: r.GPUs}
+		if r.GPUType != "" {
+			counts[model.GPU+"/"+r.GPUType] = r.GPUs
+		}
+		out.Needs.Named, out.Labels = scheduler.NamedOf(counts), append(out.Labels, model.LabelGPUs)
+	}
 	for _, b := range sl.Blocks {
 		switch kinds[b] {
 		case plan.KindSource:

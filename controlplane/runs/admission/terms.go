@@ -13,8 +13,14 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
-// RefuseTerms is SetTerms for a cluster below state version 3, whose older replicas would drop them.
-func RefuseTerms(asked *apiv1.RunTerms) error {
+// RefuseTerms is SetTerms for a cluster below state version 3, whose older replicas would drop them, and would choose no GPUs.
+func RefuseTerms(s *model.Spec, asked *apiv1.RunTerms) error {
+	for _, sl := range s.Slices {
+		if sl.Needs.Named.Get(model.GPU) > 0 {
+			return errs.E(errs.Unimplemented, "submit run", "slice %s asks for a GPU, which needs state version 3", sl.Name).
+				WithField("bundle_digest").WithHint("an operator must upgrade all control nodes first")
+		}
+	}
 	if proto.Size(asked) == 0 {
 		return nil
 	}

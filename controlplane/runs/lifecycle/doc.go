@@ -10,7 +10,7 @@
 //
 // Its handlers read no clock and keep nothing in memory. It never chooses a node, and never decides that one is lost.
 //
-// The entry that places a job also chooses its GPUs, so an agent keeps no allocation that a restart could lose.
+// The entry that places a slice also chooses its GPUs, so an agent keeps no allocation that a restart could lose.
 //
 // What a connector writes is an artifact of the run until the commit, and is published afterwards by a slice of its
 // own. So the commit stays the one decision. Publications are repeated until they succeed or the run is given up, and

@@ -1,11 +1,23 @@
 package lifecycle
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 )
+
+// typedFirst orders the slices of a pipeline's region, so that one that takes any GPU leaves another the type that it names.
+// The slices of a job do not share nodes.
+func typedFirst(spec *model.Spec, all []scheduler.Assignment) []scheduler.Assignment {
+	if spec.Program != nil || !slices.ContainsFunc(spec.Slices, func(sl model.SliceSpec) bool { return sl.Needs.Named != "" }) {
+		return all
+	}
+	names := func(as scheduler.Assignment) int { return len(spec.Slice(as.Slice).Needs.Named.Map()) } // gpu, and gpu/TYPE
+	return slices.SortedStableFunc(slices.Values(all), func(a, b scheduler.Assignment) int { return cmp.Compare(names(b), names(a)) })
+}
 
 // takeGPUs chooses the GPUs of a slice among those that no other slice on the node has. It returns their numbers, and the
 // slice's needs with the types of the GPUs for which it named none.

@@ -83,7 +83,7 @@ func (h Hooks) placeGroup(tx *barn.Tx, open *openRuns, g *PlacedGroup, used map[
 	if a.st.Traced {
 		times = &model.AttemptTimes{Queued: r.QueuedAt(spec), Placed: model.NanosOf(a.now)}
 	}
-	for _, as := range g.Assign {
+	for _, as := range typedFirst(spec, g.Assign) {
 		if err := h.resume(tx, spec, &a.st, spec.Slice(as.Slice)); err != nil {
 			return "", err
 		}

@@ -170,7 +170,8 @@ func UsedOn(r Reader, node string) (scheduler.Resources, error) {
 
 // The labels that an agent can give to its node. They only narrow the nodes that operators chose.
 const (
-	LabelSystems = "runs-systems" // it runs jobs on systems
-	LabelHooks   = "runs-hooks"   // it runs the hooks of systems
-	LabelJobs    = "runs-jobs"    // it runs jobs on its own folders
+	LabelSystems = "runs-systems"       // it runs jobs on systems
+	LabelHooks   = "runs-hooks"         // it runs the hooks of systems
+	LabelJobs    = "runs-jobs"          // it runs jobs on its own folders
+	LabelGPUs    = "gpus-for-pipelines" // it has GPUs, and its release can give them to pipelines
 )

@@ -101,3 +101,25 @@ func count1(b bool) int {
 func List(numbers []int32) string {
 	return strings.ReplaceAll(strings.Trim(fmt.Sprint(numbers), "[]"), " ", ",")
 }
+
+// UpTo returns the positions 0 to n-1.
+func UpTo(n int) []int32 {
+	all := make([]int32, n)
+	for i := range all {
+		all[i] = int32(i)
+	}
+	return all
+}
+
+// GPUVariables returns the variables that show a process some GPUs. It takes positions among the GPUs of the slice, because
+// drivers number only the devices that the slice can open.
+func GPUVariables(positions []int32, amd bool) map[string]string {
+	if len(positions) == 0 {
+		return nil
+	}
+	first, second := List(positions), List(positions)
+	if amd { // ROCm applies the other variables to the cards that ROCR_VISIBLE_DEVICES has left.
+		second = List(UpTo(len(positions)))
+	}
+	return map[string]string{"ROCR_VISIBLE_DEVICES": first, "ZE_AFFINITY_MASK": first, "CUDA_VISIBLE_DEVICES": second, "GPU_DEVICE_ORDINAL": second}
+}

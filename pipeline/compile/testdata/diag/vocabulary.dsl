@@ -14,7 +14,7 @@ Scenario: words
   @contract("contracts.Flight")
   But no head
 
-  @source() @requires(memory="lots", cpu=-1, disk=0, time=1ms, gpu=1, colour=red, label="a b")
+  @source() @requires(memory="lots", cpu=-1, disk=0, time=1ms, gpu=99, colour=red, label="a b")
   Given nothing
 
   @sink("file://c.csv", on_error=explode) @affinity(spread="rack", colocate_with="step:filtr")

@@ -1,0 +1,97 @@
+//go:build cluster
+
+package processes
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const lookSteps = `package look
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"unsafe"
+
+	"example.org/look/contracts"
+	"github.com/runink/runink/sdk"
+)
+
+// Look notes the files that it can read, its variable, and whether a request of ioctl(2) reaches a driver.
+func Look(ctx *sdk.Context, r contracts.Row) (contracts.Row, error) {
+	dir, _ := ctx.Param("dir")
+	r.Saw += "["
+	for _, name := range []string{dir + "/gpu0", dir + "/gpu1", "/dev/host-libraries/libcuda.so.1", "/sys/devices/system/cpu/online"} {
+		if f, err := os.Open(name); err == nil {
+			if _, err := f.Read(make([]byte, 1)); err != nil {
+				return r, err
+			}
+			r.Saw += filepath.Base(name) + " "
+		}
+	}
+	random, err := syscall.Open("/dev/urandom", syscall.O_RDONLY, 0)
+	if err != nil {
+		return r, err
+	}
+	const entropyCount = 0x80045200
+	_, _, refused := syscall.Syscall(syscall.SYS_IOCTL, uintptr(random), entropyCount, uintptr(unsafe.Pointer(new(int32))))
+	r.Saw += fmt.Sprintf("visible=%s ioctl=%t]", os.Getenv("CUDA_VISIBLE_DEVICES"), refused == 0)
+	return r, nil
+}
+`
+
+// The GPUs are the stand-ins of addGPUs. A job holds the first, so a step gets the second, and its neighbour none.
+//
+//test:covers agent slice controlplane/runs controlplane/services/jobs
+func TestPipelineWithAGPU(t *testing.T) {
+	s := newJobSite(t.Context(), t)
+	s.dir = t.TempDir()
+	libraries := filepath.Join(s.host.Settings(), "gpu-libraries")
+	for _, err := range []error{
+		os.Mkdir(filepath.Join(s.dir, "contracts"), 0o755), os.Chmod(s.root, 0o755),
+		os.Mkdir(s.root+"/private/libraries", 0o755), os.WriteFile(s.root+"/private/libraries/libcuda.so.1", []byte("driver"), 0o644),
+		os.Symlink(s.root+"/private/libraries", libraries),
+	} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.write("go.mod", "module example.org/look\n\ngo 1.26\n")
+	s.write("steps.go", lookSteps)
+	s.write("contracts/row.go", "package contracts\n\ntype Row struct {\n\tSaw string `json:\"saw\"`\n}\n")
+	s.write("rows.jsonl", `{"saw":""}`+"\n")
+	pipeline := s.write("look.dsl", `Feature: GPUs
+
+  @param("dir", type=string)
+  Scenario: Look
+
+    @source("file://rows.jsonl", on_error=fail) @contract("contracts.Row") @affinity(colocate_with="step:with")
+
+    @step("Look", name="with") @requires(gpu="h100:1")
+
+    @step("Look", name="without") @affinity(colocate_with="step:with")
+
+    @sink("file://seen.jsonl", on_error=fail)
+
+    @dlq("file://bad.jsonl")
+`)
+	typed := s.shell(t)
+	typed(`sbatch -Q -G 1 --wrap 'head -c1 $S/../private/gpu0 >up; sleep 999'; await 'test -s up'`, "")
+	idFile := filepath.Join(s.dir, "id")
+	s.Type("run", pipeline, "--herd", "lab", "--param", "dir="+s.root+"/private", "--wait", "--id-file", idFile)
+	text, err := os.ReadFile(idFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := strings.TrimSpace(string(text))
+	const want = "[gpu1 libcuda.so.1 online visible=0 ioctl=true][visible= ioctl=false]"
+	if got := s.Type("artifact", "get", id+"/seen"); !strings.Contains(got, fmt.Sprintf("%q", want)) {
+		t.Errorf("the steps saw %s, want %s", got, want)
+	}
+}
