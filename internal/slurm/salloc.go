@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job/cores"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/jobcall"
 )
@@ -23,8 +24,8 @@ func sallocCommand() command {
 		run:   (*process).salloc, usageCode: 255,
 		options: cmdline.Syntax{
 			InOrder: true,
-			Built:   allocationOptions + shapeOptions + `chdir|D= cpus-per-task|c= kill-command|K?`,
-			Tuning:  cmdline.TuningOptions + `bell distribution|m= gpu-bind= gpu-freq= no-bell propagate? wait-all-nodes=`,
+			Built:   allocationOptions + shapeOptions + `chdir|D= cpus-per-task|c= gpu-bind=$SALLOC_GPU_BIND kill-command|K?`,
+			Tuning:  cmdline.TuningOptions + `bell distribution|m= gpu-freq= no-bell propagate? wait-all-nodes=`,
 			Refused: cmdline.RefusedOptions + `x11? no-shell overcommit|O`,
 		},
 	}
@@ -39,6 +40,7 @@ func (p *process) salloc(ctx context.Context, o *options, args []string) error {
 	if o.Text("kill-command") != "" {
 		onRevocation = syscall.Signal(cmdline.Value(o, "kill-command", cmdline.ParseSignal))
 	}
+	cmdline.Value(o, "gpu-bind", cores.ParseGPUs)
 	if o.Err != nil {
 		return o.Err
 	}
@@ -60,6 +62,9 @@ func (p *process) salloc(ctx context.Context, o *options, args []string) error {
 		cmd.Env = slices.DeleteFunc(cmd.Env, func(e string) bool { return strings.HasPrefix(e, "SLURM_") })
 	}
 	cmd.Env = append(slices.Concat(cmd.Env, a.variables), "SLURM_SUBMIT_DIR="+a.submitDir, "SLURM_SUBMIT_HOST="+a.submitHost)
+	if binding := cmdline.GPUBinding(o); binding != "" {
+		cmd.Env = append(cmd.Env, "SLURM_GPU_BIND="+binding)
+	}
 	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = spec.WorkDir, p.Stdin, p.rawStdout, p.rawStderr
 	err = a.runCommand(cmd, onRevocation)
 	a.say("Relinquishing job allocation %d", a.id)

@@ -224,7 +224,7 @@ func (s *step) run(ctx context.Context, shape *v1.StepShape) error {
 	syscall.Umask(umask)
 	launch := &v1.StepLaunch{
 		Args: cmdline.AsBytes(s.argv), Env: cmdline.AsBytes(s.vars.List()), Outside: !inside, Dir: s.spec.WorkDir, Umask: uint32(umask), Stack: stack.Cur,
-		Inputs: streams.inputs, CpuBind: s.cpuBinding(), GpuBind: s.o.Text("gpu-bind"),
+		Inputs: streams.inputs, CpuBind: s.cpuBinding(), GpuBind: cmdline.GPUBinding(s.o),
 	}
 	if err := s.serveMPI(launch); err != nil {
 		return errors.Join(err, streams.close())

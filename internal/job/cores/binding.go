@@ -20,7 +20,7 @@ type Binding struct {
 // ParseCPUs reads --cpu-bind.
 func ParseCPUs(text string) (Binding, error) {
 	text = strings.NewReplacer("cores", "core", "threads", "thread", "sockets", "socket", "ldoms", "ldom").Replace(strings.ToLower(text))
-	return parse(text, "none", "core", "thread", "rank", "socket", "ldom", "rank_ldom", "map_cpu", "mask_cpu")
+	return parse(text, "none", "core", "thread", "rank", "socket", "ldom", "rank_ldom", "map_cpu", "mask_cpu", "map_ldom", "mask_ldom")
 }
 
 // ParseGPUs reads --gpu-bind.
@@ -95,6 +95,18 @@ type Task struct {
 
 // CPUs returns the processors of a task. job has those of its job on the node.
 func (b Binding) CPUs(job []CPU, t Task) (numbers []int32, err error) {
+	if b.Kind == "map_ldom" || b.Kind == "mask_ldom" {
+		domains := b.sets[t.Local%len(b.sets)]
+		for _, c := range job {
+			if slices.Contains(domains, c.Node) {
+				numbers = append(numbers, c.Number)
+			}
+		}
+		if len(numbers) == 0 {
+			return nil, fmt.Errorf("--cpu-bind names NUMA node %s, where the job has no CPU; maps and masks need --exclusive", List(domains))
+		}
+		return numbers, nil
+	}
 	if b.sets != nil {
 		numbers = b.sets[t.Local%len(b.sets)]
 		for _, n := range numbers {

@@ -64,6 +64,7 @@ func TestBindings(t *testing.T) {
 	for text, want := range map[string]string{
 		"threads": "0 8 4 5", "v,cores": "0,8 0,8 4 5", "sockets": "0,8 0,8 4,5 4,5", "no": "0,8,4,5 0,8,4,5 0,8,4,5 0,8,4,5",
 		"map_cpu:5,0x8*2": "5 8 8 5", "mask_cpu:0x101,30,quiet": "0,8 4,5 0,8 4,5", "map_cpu:1": "--cpu-bind names CPU 1,",
+		"map_ldom:1,0": "4,5 0,8 4,5 0,8", "mask_ldom:3,2": "0,8,4,5 4,5 0,8,4,5 4,5", "map_ldom:2": "--cpu-bind names NUMA node 2,",
 		"mask_cpu:0": `"0" is not`, "map_cpu:-1": `"-1" is not`, "map_cpu:0*9999": `"0*9999" is not`, "boards": "expected one of", "cores:2": "only maps",
 	} {
 		b, err := ParseCPUs(text)

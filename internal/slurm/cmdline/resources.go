@@ -89,6 +89,15 @@ func setTasksPerGPU(s *plain.Spec, o *Options) {
 	}
 }
 
+// GPUBinding returns the value of --gpu-bind, or else the binding that --ntasks-per-gpu implies. With one task for each GPU,
+// setTasksPerGPU has given each task its own.
+func GPUBinding(o *Options) string {
+	if each := Value(o, "ntasks-per-gpu", ParseCount); each > 1 && !o.Has("gpu-bind") {
+		return fmt.Sprint("single:", each)
+	}
+	return o.Text("gpu-bind")
+}
+
 func isGPU(name string) bool { return name == "gpu" || strings.HasPrefix(name, "gpu/") }
 
 // CountGPUs adds up the GPUs of all types.

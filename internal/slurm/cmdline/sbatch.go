@@ -101,8 +101,8 @@ func (p *Process) submission(o *Options, args []string) (*plain.Submission, erro
 	if delete(env, "SLURM_OPEN_MODE"); spec.Append {
 		env["SLURM_OPEN_MODE"] = "a" // for srun
 	}
-	if o.Has("gpu-bind") {
-		env["SLURM_GPU_BIND"] = o.Text("gpu-bind")
+	if binding := GPUBinding(o); binding != "" {
+		env["SLURM_GPU_BIND"] = binding
 	}
 	if o.Has("get-user-env") || !exportsAll(o) {
 		env[plain.LoginVariable] = "1"

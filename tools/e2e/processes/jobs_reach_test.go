@@ -94,6 +94,15 @@ func TestCoresAndAdmins(t *testing.T) {
 			srun -Q -p whole -n2 --cpu-bind=none nproc; sbatch -QW -p whole -n2 -o out --wrap 'srun -n1 nproc; srun -n1 --exact nproc'; cat out`, `3\n2\n2\n2\n2\n1`)
 		s.shell(t)(`srun -Q -p all -n2 -N1 --gpus 2 --gpu-bind=map_gpu:1,0 -l sh -c 'echo $CUDA_VISIBLE_DEVICES' | sort`, `0: 1\n1: 0`)
 	})
+	t.Run("a binding of GPUs overrides the options that imply one", func(t *testing.T) {
+		sh := s.shell(t)
+		const show = ` -l printenv CUDA_VISIBLE_DEVICES | sort`
+		sh(`srun -Q -n2 --gpus-per-task 1 --gpu-bind=none`+show, `0: 0,1\n1: 0,1`)
+		sh(`srun -Q -n2 --gpus-per-task 1 --gpu-bind=map_gpu:1,0`+show, `0: 1\n1: 0`)
+		sh(`salloc -Q -n2 -G2 --gpu-bind=map_gpu:1,0 srun`+show, `0: 1\n1: 0`)
+		sh(`srun -Q -G2 --ntasks-per-gpu 2`+show, `0: 0\n1: 0\n2: 1\n3: 1`)
+		sh(`sbatch -QW -G2 --ntasks-per-gpu 2 -o out --wrap 'srun`+show+`'; cat out`, `0: 0\n1: 0\n2: 1\n3: 1`)
+	})
 	t.Run("user namespaces", func(t *testing.T) {
 		s.shell(t)(`for p in all whole; do srun -Q -p $p sh -c 'unshare -Urm sh -c "mount -t tmpfs x /tmp && id -u"; unshare -Urn true; touch /usr/x; exit 0' 2>&1 | sed 's/.*: //'; done`,
 			`Operation not permitted\nOperation not permitted\nRead-only file system\n0\nOperation not permitted\nRead-only file system`)
