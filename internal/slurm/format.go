@@ -78,6 +78,9 @@ func chooseColumns[T any](o *options, fields []field[T], format string) (columns
 	if !o.Overrides("Format", "format") {
 		return parseFormat(fields, cmp.Or(o.Text("format"), format))
 	}
+	if strings.EqualFold(o.Text("Format"), "all") {
+		return parseFormat(fields, "%all")
+	}
 	for item := range strings.SplitSeq(strings.TrimSuffix(o.Text("Format"), ","), ",") {
 		c := column[T]{width: 20}
 		name, width, sized := strings.Cut(item, ":")

@@ -111,12 +111,6 @@ func (p *process) showNodes(ctx context.Context, o *options, list string) error 
 	if err := cmp.Or(listErr, err); err != nil {
 		return err
 	}
-	if o.Has("json") {
-		for _, x := range site.Partitions {
-			x.Nodes = slices.DeleteFunc(x.Nodes, func(n *v1.JobNode) bool { return !allows(names, n.Name) })
-		}
-		return p.printNodesJSON(site.Partitions)
-	}
 	nodes, partitions := map[string]*v1.JobNode{}, map[string][]string{}
 	for _, part := range site.Partitions {
 		for _, n := range part.Nodes {
@@ -130,11 +124,17 @@ func (p *process) showNodes(ctx context.Context, o *options, list string) error 
 			partitions[n.Name] = append(partitions[n.Name], part.Partition.Name)
 		}
 	}
+	if at := slices.IndexFunc(names, func(name string) bool { return nodes[name] == nil }); at >= 0 {
+		return cmdline.Invalid("Node %s not found", names[at]).WithHint("`sinfo -N` lists the nodes")
+	}
+	if o.Has("json") {
+		for _, x := range site.Partitions {
+			x.Nodes = slices.DeleteFunc(x.Nodes, func(n *v1.JobNode) bool { return !allows(names, n.Name) })
+		}
+		return p.printNodesJSON(site.Partitions)
+	}
 	for _, name := range names {
 		n := nodes[name]
-		if n == nil {
-			return cmdline.Invalid("Node %s not found", name).WithHint("`sinfo -N` lists the nodes")
-		}
 		var r record
 		r.add("NodeName=%s", name)
 		r.add("CPUAlloc=%d CPUTot=%d", n.AllocatedCpus, n.Cpus)

@@ -3,6 +3,7 @@ package slurm
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -60,8 +61,12 @@ func (p *process) update(ctx context.Context, args []string) error {
 		jobs, err := p.recentJobs(ctx, selection{refs: refs})
 		if err != nil {
 			return err
-		} else if len(refs) > 1 || len(jobs) == 0 || jobs[0].Spec.TimeLimitSeconds == 0 {
-			return cmdline.Invalid("a change of the time limit by + or - needs one job that has a limit").WithHint("give the new limit")
+		}
+		jobs = slices.DeleteFunc(jobs, func(j *v1.Job) bool { return j.Ended != nil })
+		if len(refs) > 1 || len(jobs) == 0 || jobs[0].Spec.TimeLimitSeconds == 0 {
+			return cmdline.Invalid("a change of the time limit by + or - needs one job that has a limit and has not ended").WithHint("give the new limit")
+		} else if slices.ContainsFunc(jobs, func(j *v1.Job) bool { return j.Spec.TimeLimitSeconds != jobs[0].Spec.TimeLimitSeconds }) {
+			return cmdline.Invalid("the elements of the array have different time limits").WithHint("give the new limit, or name one element")
 		}
 		if *u.TimeLimitSeconds = jobs[0].Spec.TimeLimitSeconds + sign**u.TimeLimitSeconds; *u.TimeLimitSeconds <= 0 {
 			return cmdline.Invalid("the job's time limit is not that long").WithHint("scancel ends a job")

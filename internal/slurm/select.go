@@ -1,6 +1,7 @@
 package slurm
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -94,7 +95,7 @@ func allows(list []string, values ...string) bool {
 func (s selection) excludes(j *v1.Job) bool {
 	return len(s.users) > 0 && !allows(s.users, j.User, decimal(j.Uid)) || !allows(s.names, j.Spec.GetName()) ||
 		!allows(s.accounts, j.Spec.GetHerd()) || !allows(s.partitions, j.Spec.GetPartition()) || !allows(s.states, j.State) ||
-		len(s.nodes) > 0 && !allows(s.nodes, job.Nodes(j)...) || !allows(s.qos, j.Spec.GetQos()) || !allows(s.reservations, j.Spec.GetReservation())
+		len(s.nodes) > 0 && !allows(s.nodes, job.Nodes(j)...) || !allows(s.qos, cmp.Or(j.Spec.GetQos(), "normal")) || !allows(s.reservations, j.Spec.GetReservation())
 }
 
 // request returns what asks for the selection, and the selection's references by id.

@@ -96,7 +96,7 @@ func nodeFilter(o *options) func(*v1.JobNode) bool {
 		unk unknown cloud failg failing futr future inval no_respond npc perfctrs power_down powered_down powering_down powering_up
 		reboot_issued reboot_requested`
 	names, states := cmdline.Value(o, "nodes", notation.ExpandHosts), notation.SplitList(strings.ToLower(o.Text("states")))
-	for _, state := range states {
+	for state := range strings.FieldsFuncSeq(strings.Join(states, "&"), func(r rune) bool { return r == '&' }) {
 		if !slices.Contains(strings.Fields(known), state) {
 			o.Fail("states", cmdline.Invalid("expected some of idle, mix, alloc, drain, drng, resv, maint and down"))
 		}
@@ -106,7 +106,11 @@ func nodeFilter(o *options) func(*v1.JobNode) bool {
 		if o.Has("dead") && !lost || o.Has("responding") && lost || o.Has("list-reasons") && n.State == nodeReady {
 			return false
 		}
-		return allows(names, n.Name) && allows(states, append(strings.Split(strings.ToLower(s.flags), "+"), s.short, s.long, "all")...)
+		has := append(strings.Split(strings.ToLower(s.flags), "+"), s.short, s.long, "all")
+		hasAll := func(joined string) bool {
+			return !slices.ContainsFunc(strings.Split(joined, "&"), func(state string) bool { return !slices.Contains(has, state) })
+		}
+		return allows(names, n.Name) && (len(states) == 0 || slices.ContainsFunc(states, hasAll))
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 )
 
 const sreportVerbs = "cluster AccountUtilizationByUser|UserUtilizationByAccount|Utilization, or user TopUsage; " +
-	"then start=, end=, accounts=, users=, topcount= or format="
+	"then start=, end=, accounts=, clusters=, users=, topcount= or format="
 
 func sreportCommand() command {
 	return command{
@@ -36,8 +36,9 @@ type use struct {
 // report is the period and the conditions of a report.
 type report struct {
 	selection
-	format string
-	top    int
+	format   string
+	top      int
+	clusters []string
 }
 
 func (p *process) parseReport(args []string) (r report, err error) {
@@ -53,6 +54,8 @@ func (p *process) parseReport(args []string) (r report, err error) {
 			r.accounts = notation.SplitList(value)
 		case "user":
 			r.users = notation.SplitList(value)
+		case "cluster":
+			r.clusters = notation.SplitList(value)
 		case "format":
 			r.format = value
 		case "topcount":
@@ -71,6 +74,35 @@ func (p *process) parseReport(args []string) (r report, err error) {
 	return r, nil
 }
 
+// held returns what a job has by the names of Slurm's TRES. Without weights, Slurm bills the CPUs.
+func held(j *v1.Job) map[string]int64 {
+	all := job.Total(j)
+	has := map[string]int64{"cpu": int64(j.Cpus), "billing": int64(j.Cpus), "mem": all.Memory >> 20, "node": int64(nodeCount(j))}
+	for name, count := range all.Named {
+		has[strings.ToLower(resourceName(name))] = count
+	}
+	return has
+}
+
+// reportedResources reads --tres. ALL stands for what any of the jobs has had.
+func reportedResources(text string, jobs []*v1.Job) ([]string, error) {
+	names := notation.SplitList(strings.ToLower(cmp.Or(text, "cpu")))
+	if slices.Contains(names, "all") {
+		all := map[string]int64{"cpu": 0}
+		for _, j := range jobs {
+			maps.Copy(all, held(j))
+		}
+		return slices.Sorted(maps.Keys(all)), nil
+	}
+	for _, name := range names {
+		kind, _, named := strings.Cut(name, "/")
+		if !slices.Contains([]string{"cpu", "billing", "mem", "node"}, name) && (!named || kind != "gres" && kind != "license") {
+			return nil, cmdline.Invalid("Runink does not record the resource %.80q", name).WithHint("use all, cpu, billing, mem, node, gres/NAME or license/NAME")
+		}
+	}
+	return names, nil
+}
+
 // uses adds up all attempts of the jobs, as far as they lie in the period.
 func (p *process) uses(r report, jobs []*v1.Job, resources []string, byUser bool) (rows []use) {
 	sums := map[use]int64{}
@@ -80,11 +112,7 @@ func (p *process) uses(r report, jobs []*v1.Job, resources []string, byUser bool
 				continue
 			}
 			seconds := min(cmp.Or(j.Ended.GetSeconds(), p.Now.Unix()), r.until.Unix()) - max(j.Started.Seconds, r.since.Unix())
-			all := job.Total(j)
-			has := map[string]int64{"cpu": int64(j.Cpus), "mem": all.Memory >> 20, "node": int64(nodeCount(j))}
-			for name, count := range all.Named {
-				has[resourceName(name)] = count
-			}
+			has := held(j)
 			for _, name := range resources {
 				if seconds >= 0 {
 					sums[use{j.Spec.Herd, j.User, name, 0}] += seconds * has[name]
@@ -132,7 +160,12 @@ func (p *process) sreport(ctx context.Context, o *options, args []string) error 
 	if err := cmp.Or(jobsErr, err); err != nil {
 		return err
 	}
-	resources := notation.SplitList(strings.ToLower(cmp.Or(o.Text("tres"), "cpu")))
+	resources, err := reportedResources(o.Text("tres"), jobs)
+	if err != nil {
+		return err
+	} else if !allows(r.clusters, site.Cluster, "all") {
+		return cmdline.Invalid("the report does not name this cluster, %s", site.Cluster).WithHint("leave clusters= out")
+	}
 	if o.Has("tres") {
 		format = strings.NewReplacer("Used", "TRESName,Used", "Allocated", "TRESName,Allocated").Replace(format)
 	}
@@ -158,8 +191,9 @@ func (p *process) sreport(ctx context.Context, o *options, args []string) error 
 		{name: "Proper Name", text: always[use]("")},
 		{name: "TRESName", text: func(u use) string { return u.resource }},
 		{name: "Used", text: amount},
+		{name: "Energy"},
 		{name: "Allocated", text: amount},
-	}, map[string]int{"Cluster": 9, "Account": 15, "Login": 9, "Proper Name": 15, "TRESName": 14, "Used": 10, "Allocated": 12},
+	}, map[string]int{"Cluster": 9, "Account": 15, "Login": 9, "Proper Name": 15, "TRESName": 14, "Used": 10, "Energy": 10, "Allocated": 12},
 		strings.ReplaceAll(strings.ToLower(cmp.Or(r.format, format)), "accounts", "account"))
 	if err != nil {
 		return cmdline.Invalid("%w", err).WithHint("format=all shows the fields")

@@ -1,6 +1,7 @@
 package cmdline
 
 import (
+	"errors"
 	"os"
 	"slices"
 	"strconv"
@@ -14,6 +15,12 @@ import (
 // exportLimits adds the soft limits of the calling shell to the variables of a job or step, as Slurm does.
 func exportLimits(o *Options, env Environment) {
 	wanted := strings.FieldsFunc(strings.ToUpper(o.Text("propagate")), func(r rune) bool { return r == ',' })
+	for _, name := range wanted {
+		// A job's processes are limited by its cgroup, and Linux ignores the limit on resident memory.
+		if _, known := plain.Limits()[name]; !known && !slices.Contains([]string{"ALL", "NONE", "NPROC", "RSS"}, name) {
+			o.Fail("propagate", errors.New("expected ALL, NONE, or names of limits such as STACK,NOFILE"))
+		}
+	}
 	for name, resource := range plain.Limits() {
 		delete(env, plain.LimitPrefix+name)
 		if len(wanted) > 0 && !slices.Contains(wanted, name) && !slices.Contains(wanted, "ALL") {

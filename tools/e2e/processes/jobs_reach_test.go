@@ -122,6 +122,10 @@ func TestCoresAndAdmins(t *testing.T) {
 			sbatch --parsable -t 9 -a 1-2 --signal=B:USR1@130 --wrap 'trap "touch warned$SLURM_ARRAY_TASK_ID" USR1; touch up$SLURM_ARRAY_TASK_ID; while :; do sleep 0.1; done' >array
 			await 'ls up1 up2'; scontrol update JobId=$(cat array)_2 TimeLimit=2; await 'ls warned2'; squeue -ho %l -j $(cat array) -S i; ls warned*; scancel --me`, `11:00\n9:00\n2:00\nwarned2`)
 	})
+	t.Run("a relative limit needs elements with equal limits", func(t *testing.T) {
+		s.shell(t)(`sbatch --parsable -t 9 -a 1-2 --wrap 'touch up$SLURM_ARRAY_TASK_ID; sleep 999' >id; await 'ls up1 up2'; scontrol update JobId=$(cat id)_1 TimeLimit=5
+			scontrol update JobId=$(cat id) TimeLimit=-1 2>&1 | head -1; squeue -ho %l -j $(cat id) -S i; scancel --me`, `.*have different time limits\n5:00\n9:00`)
+	})
 	t.Run("a job starts in the partition that has room", func(t *testing.T) {
 		s.shell(t)(`sbatch -Q -p whole --exclusive --wrap 'touch up; sleep 999'; await 'ls up'
 			for more in -N1 -N2; do sbatch -QW -p whole,all $more -o out --wrap 'echo $SLURM_JOB_PARTITION'; cat out; done; sbatch -p all,typo --wrap true 2>&1 | head -1; scancel --me`,
