@@ -129,6 +129,7 @@ func (e environment) ofJob(v variables) {
 	v.set(spec.Tasks > 0 || spec.TasksPerNode > 0, total, "SLURM_NTASKS", "SLURM_NPROCS")
 	v.set(spec.TasksPerNode > 0, spec.TasksPerNode, "SLURM_NTASKS_PER_NODE")
 	v.set(spec.CpusPerTask > 0, spec.CpusPerTask, "SLURM_CPUS_PER_TASK")
+	v.set(spec.Overcommit, 1, "SLURM_OVERCOMMIT")
 	v.set(spec.Memory != 0, j.Memory>>20, "SLURM_MEM_PER_NODE")
 	perCPU := spec.MemoryPerCpu
 	if perCPU == 0 && spec.Memory == 0 && spec.MemoryPerGpu == 0 {

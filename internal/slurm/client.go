@@ -56,9 +56,13 @@ func (p *process) listBatches(ctx context.Context, req *v1.ListJobsRequest) (bat
 	return batches, err
 }
 
-func (p *process) site(ctx context.Context) (site *v1.ListPartitionsResponse, err error) {
+func (p *process) site(ctx context.Context) (*v1.ListPartitionsResponse, error) {
+	return p.siteWith(ctx, &v1.ListPartitionsRequest{})
+}
+
+func (p *process) siteWith(ctx context.Context, req *v1.ListPartitionsRequest) (site *v1.ListPartitionsResponse, err error) {
 	err = p.call(ctx, func(ctx context.Context, c v1.JobServiceClient) (err error) {
-		site, err = c.ListPartitions(ctx, &v1.ListPartitionsRequest{})
+		site, err = c.ListPartitions(ctx, req)
 		return err
 	})
 	return site, err

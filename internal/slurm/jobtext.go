@@ -182,3 +182,8 @@ func dependencyText(j *v1.Job) string {
 }
 
 func featureText(j *v1.Job) string { return cmp.Or(strings.Join(j.Spec.Labels, "&"), null) }
+
+// partitionText lists all partitions of a job that may still start in several.
+func partitionText(j *v1.Job) string {
+	return cmp.Or(strings.Join(j.Partitions, ","), j.Spec.Partition)
+}

@@ -49,7 +49,7 @@ func queuedJSON(j *v1.Job) object {
 	stdin, stdout, stderr := job.Files(j)
 	o := object{
 		"job_id": j.Id, "array_job_id": j.ArrayId, "array_task_id": taskIndex(j), "array_task_string": "", "array_max_tasks": s.Throttle,
-		"name": s.Name, "user_name": j.User, "user_id": j.Uid, "account": s.Herd, "partition": s.Partition, "qos": s.Qos, "resv_name": s.Reservation,
+		"name": s.Name, "user_name": j.User, "user_id": j.Uid, "account": s.Herd, "partition": partitionText(j), "qos": s.Qos, "resv_name": s.Reservation,
 		"job_state": j.State, "state_reason": cmp.Or(j.Reason, "None"), "state_description": j.Message, "exit_code": j.ExitCode<<8 | j.ExitSignal,
 		"priority": j.Priority, "nice": s.Nice, "restart_cnt": j.Restarts, "requeue": !s.NoRequeue, "batch_flag": !s.Allocation,
 		"submit_time": j.Submitted.GetSeconds(), "eligible_time": j.Eligible.GetSeconds(), "start_time": expectedStart(j).GetSeconds(),

@@ -12,7 +12,7 @@ import (
 	"github.com/runink/runink/internal/slurm/cmdline"
 )
 
-const sacctmgrVerbs = "list user|associations [NAME] [withassoc] [format=FIELD,...], or list qos [NAME] [format=FIELD,...]"
+const sacctmgrVerbs = "list user|associations|account|qos|cluster [NAME] [withassoc] [user=|account=NAME,...] [format=FIELD,...]"
 
 func sacctmgrCommand() command {
 	return command{
@@ -22,109 +22,178 @@ func sacctmgrCommand() command {
 	}
 }
 
-// sacctmgr lists the caller's accounts, which workflow engines check before they submit.
-func (p *process) sacctmgr(ctx context.Context, o *options, args []string) error {
+// listing is what the arguments of sacctmgr ask for.
+type listing struct {
+	entity    string              // user, association, account, qos or cluster
+	names     map[string][]string // by the entity that they name
+	format    string
+	withAssoc bool
+}
+
+func parseListing(args []string) (l listing, err error) {
 	is := func(at int, word string) bool {
-		return at < len(args) && len(args[at]) >= 2 && strings.HasPrefix(word, strings.ToLower(args[at]))
+		return at < len(args) && len(args[at]) >= 2 && strings.HasPrefix(word+"s", strings.ToLower(args[at]))
 	}
-	if !is(0, "list") && !is(0, "show") || !is(1, "users") && !is(1, "associations") && !is(1, "qos") {
-		return cmdline.Unsupported("sacctmgr "+strings.Join(args[:min(2, len(args))], " ")).
+	entities := []string{"user", "association", "account", "qos", "cluster"}
+	at := slices.IndexFunc(entities, func(entity string) bool { return is(1, entity) })
+	if !is(0, "list") && !is(0, "show") || at < 0 {
+		return l, cmdline.Unsupported("sacctmgr "+strings.Join(args[:min(2, len(args))], " ")).
 			WithHint("use %s; operators change users and accounts with `runink user` and `runink herd`", sacctmgrVerbs)
 	}
-	site, err := p.site(ctx)
+	l = listing{entity: entities[at], names: map[string][]string{}}
+	own := strings.Replace(l.entity, "association", "user", 1)
+	for _, arg := range args[2:] {
+		key, value, assigns := strings.Cut(arg, "=")
+		switch key = strings.TrimSuffix(strings.ToLower(key), "s"); {
+		case !assigns && (key == "where" || key == "tree"):
+		case !assigns && key == "withassoc":
+			l.withAssoc = true
+		case !assigns || key == "name":
+			l.names[own] = append(l.names[own], notation.SplitList(cmp.Or(value, arg))...)
+		case key == "format":
+			l.format = value
+		case key == "cluster" || l.entity != "qos" && (key == "user" || key == "account"):
+			l.names[key] = append(l.names[key], notation.SplitList(value)...)
+		default:
+			return l, cmdline.Unsupported("the condition "+printable(arg)).WithHint("use %s", sacctmgrVerbs)
+		}
+	}
+	return l, nil
+}
+
+// sacctmgr lists the caller's accounts, which workflow engines check before they submit. A caller who is no user gets all.
+func (p *process) sacctmgr(ctx context.Context, o *options, args []string) error {
+	l, err := parseListing(args)
 	if err != nil {
 		return err
 	}
-	if is(1, "qos") {
-		return p.listQOS(o, site.Qos, args[2:])
+	site, err := p.siteWith(ctx, &v1.ListPartitionsRequest{Users: true})
+	if err != nil {
+		return err
 	}
-	qos := map[string][]string{}
-	for _, a := range site.Accounts {
-		qos[a.Name] = a.Qos
+	if !allows(l.names["cluster"], site.Cluster) {
+		return cmdline.Invalid("the condition does not name this cluster, %s", site.Cluster).WithHint("leave it out")
+	} else if l.entity == "qos" {
+		return printListing(p, o, qosFields(), cmp.Or(l.format, "Name,Priority,GraceTime,PreemptMode,GrpTRES,MaxWall,MaxTRESPU,MaxJobsPU"),
+			slices.DeleteFunc(site.Qos, func(q *v1.QOS) bool { return !allows(l.names["qos"], q.Name) }))
 	}
-	qosOf := func(r accountRow) string { return cmp.Or(strings.Join(qos[r.Spec.Herd], ","), "normal") }
-	me, each, format := site.Caller, o.Has("associations") || is(1, "associations"), ""
-	for _, arg := range args[2:] {
-		switch key, value, assigns := strings.Cut(arg, "="); {
-		case strings.EqualFold(arg, "where"):
-		case strings.EqualFold(arg, "withassoc"):
-			each = true
-		case assigns && strings.EqualFold(key, "format"):
-			format = value
-		case assigns && strings.EqualFold(key, "cluster") && value == site.Cluster:
-		case assigns && !slices.Contains([]string{"user", "users", "name", "names"}, strings.ToLower(key)):
-			return cmdline.Unsupported("the condition "+arg).WithHint("use %s", sacctmgrVerbs)
-		case cmp.Or(value, key) != me.GetName():
-			return cmdline.Unsupported("the accounts of other users in sacctmgr").WithHint("operators list them with `runink user list`")
+	if me := site.Caller; me != nil {
+		if site.Users = []*v1.User{me}; slices.ContainsFunc(l.names["user"], func(name string) bool { return name != me.Name }) {
+			return cmdline.Unsupported("the accounts of other users in sacctmgr").WithHint("root lists them")
 		}
 	}
-	fields := []field[accountRow]{
-		{name: "Cluster", text: always[accountRow](site.Cluster)},
-		{name: "User", text: always[accountRow](me.GetName())},
-		{name: "Account", text: func(r accountRow) string { return r.Spec.Herd }},
-		{name: "DefaultAccount", text: func(accountRow) string { return me.Herds[0] }},
-		{name: "Partition", text: always[accountRow]("")}, // an association is never limited to one
-		{name: "QOS", text: qosOf},
-		{name: "DefaultQOS", text: func(r accountRow) string { return strings.Split(qosOf(r), ",")[0] }},
+	l.withAssoc = l.withAssoc || o.Has("associations") || l.entity == "association"
+	format := "Cluster,User,Account,DefaultAccount"
+	if l.entity == "cluster" {
+		format = "Cluster"
+	} else if l.entity == "account" && !l.withAssoc {
+		format = "Account,Descr,Org"
 	}
-	widths := map[string]int{"Cluster": 10, "User": 10, "Account": 10, "DefaultAccount": 14, "Partition": 10, "QOS": 20, "DefaultQOS": 10}
-	columns, err := accountColumns(o, fields, widths, cmp.Or(format, "Cluster,User,Account,DefaultAccount"))
+	return printListing(p, o, associationFields(site), cmp.Or(l.format, format), l.associations(site.Users))
+}
+
+// association is a user in an account. The row of an account has no user, and that of the cluster has neither.
+type association struct {
+	user    *v1.User
+	account string
+}
+
+func (l listing) associations(users []*v1.User) (rows []association) {
+	if l.entity == "cluster" {
+		return []association{{}}
+	}
+	for _, u := range users {
+		herds := slices.DeleteFunc(slices.Clone(u.Herds), func(herd string) bool { return !allows(l.names["account"], herd) || !allows(l.names["user"], u.Name) })
+		for i, herd := range herds {
+			if l.entity == "account" && !l.withAssoc {
+				rows = append(rows, association{account: herd})
+			} else if l.withAssoc || i == 0 {
+				rows = append(rows, association{u, herd})
+			}
+		}
+	}
+	if l.entity == "account" {
+		slices.SortStableFunc(rows, func(a, b association) int { return cmp.Compare(a.account, b.account) })
+	}
+	return slices.Compact(rows)
+}
+
+func printListing[T any](p *process, o *options, fields []field[T], format string, rows []T) error {
+	widths := map[string]int{"DefaultAccount": 14, "QOS": 20, "Descr": 20, "Org": 20, "PreemptMode": 11, "GrpTRES": 20, "MaxWall": 11, "MaxTRESPU": 20, "MaxJobsPU": 9}
+	for _, f := range fields {
+		widths[f.name] = cmp.Or(widths[f.name], max(10, len(f.name)))
+	}
+	spellings := strings.NewReplacer("peruser", "pu", "peraccount", "pa", "perjob", "", "submitjobs", "submit", "fairshare", "share", "walldurationperjob", "wall",
+		"description", "descr", "organization", "org", "qoslevel", "qos")
+	columns, err := accountColumns(o, fields, widths, spellings.Replace(strings.ToLower(format)))
 	if err != nil {
 		return cmdline.Invalid("%w", err).WithHint("format=all shows the fields")
-	}
-	var rows []accountRow
-	for i, herd := range me.GetHerds() {
-		if each || i == 0 {
-			rows = append(rows, accountRow{Job: &v1.Job{Spec: &v1.JobSpec{Herd: herd}}})
-		}
 	}
 	printAccounts(p, o, columns, rows)
 	return nil
 }
 
-// listQOS lists the QOS that the caller's accounts may name. A limit that is not set is empty, as in Slurm.
-func (p *process) listQOS(o *options, all []*v1.QOS, args []string) error {
-	format := "all"
-	for _, arg := range args {
-		switch key, value, assigns := strings.Cut(arg, "="); {
-		case strings.EqualFold(arg, "where"):
-		case assigns && strings.EqualFold(key, "format"):
-			format = value
-		case assigns && !strings.EqualFold(key, "name") && !strings.EqualFold(key, "names"):
-			return cmdline.Unsupported("the condition "+arg).WithHint("use %s", sacctmgrVerbs)
-		default:
-			all = slices.DeleteFunc(all, func(q *v1.QOS) bool { return !slices.Contains(notation.SplitList(cmp.Or(value, key)), q.Name) })
-		}
+// absentLimits are Slurm's limits that Runink does not have. They are empty, as a limit that is not set is in Slurm.
+const absentLimits = "GrpCPUs GrpCPUMins GrpJobs GrpJobsAccrue GrpNodes GrpSubmit GrpTRESMins GrpTRESRunMins GrpWall MaxCPUs MaxCPUMins MaxJobsAccrue " +
+	"MaxNodes MaxTRES MaxTRESMins MaxTRESPerNode"
+
+func associationFields(site *v1.ListPartitionsResponse) []field[association] {
+	accounts := map[string]*v1.JobAccount{}
+	for _, a := range site.Accounts {
+		accounts[a.Name] = a
 	}
-	ifSet := func(n int64, text func(int64) string) string {
-		if n == 0 {
-			return ""
-		}
-		return text(n)
-	}
-	limits := func(r *v1.Resources) string {
-		text := ifSet(r.GetMilliCpu(), func(n int64) string { return ",cpu=" + decimal(n/1000) }) +
-			ifSet(r.GetMemory(), func(n int64) string { return ",mem=" + memoryText(n) })
-		for _, name := range slices.Sorted(maps.Keys(r.GetNamed())) {
-			text += "," + resourceName(name) + "=" + decimal(r.Named[name])
-		}
-		return strings.TrimPrefix(text, ",")
-	}
-	fields := []field[*v1.QOS]{
+	qos := func(r association) string { return cmp.Or(strings.Join(accounts[r.account].GetQos(), ","), "normal") }
+	return slices.Concat([]field[association]{
+		{name: "Cluster", text: always[association](site.Cluster)},
+		{name: "User", text: func(r association) string { return r.user.GetName() }},
+		{name: "DefaultAccount", text: func(r association) string {
+			if r.user == nil {
+				return ""
+			}
+			return r.user.Herds[0]
+		}},
+		{name: "QOS", text: qos},
+		{name: "DefaultQOS", text: func(r association) string { return strings.Split(qos(r), ",")[0] }},
+		{name: "Share", text: func(r association) string {
+			if r.user == nil {
+				return decimal(max(1, accounts[r.account].GetShares()))
+			}
+			return decimal(max(1, r.user.Shares))
+		}},
+		{name: "MaxJobs", text: func(r association) string { return ifSet(r.user.GetLimits().GetJobs(), decimal) }},
+		{name: "MaxSubmit", text: func(r association) string { return ifSet(r.user.GetLimits().GetSubmitted(), decimal) }},
+		{name: "GrpTRES", text: func(r association) string { return limitsText(r.user.GetLimits().GetRunning()) }},
+	},
+		constants(func(r association) string { return r.account }, "Account Descr Org"),
+		constants(always[association]("None"), "AdminLevel"),
+		constants(always[association](""), "Partition MaxWall "+absentLimits))
+}
+
+func qosFields() []field[*v1.QOS] {
+	return append([]field[*v1.QOS]{
 		{name: "Name", text: (*v1.QOS).GetName},
 		{name: "Priority", text: func(q *v1.QOS) string { return decimal(q.Class.GetPriority()) }},
 		{name: "GraceTime", text: func(q *v1.QOS) string { return longDuration(q.Class.GetGraceSeconds()) }},
 		{name: "PreemptMode", text: func(q *v1.QOS) string { return cmp.Or(q.Class.GetPreempt(), "cluster") }},
-		{name: "GrpTRES", text: func(q *v1.QOS) string { return limits(q.MaxTotal) }},
+		{name: "GrpTRES", text: func(q *v1.QOS) string { return limitsText(q.MaxTotal) }},
 		{name: "MaxWall", text: func(q *v1.QOS) string { return ifSet(q.MaxTimeSeconds, longDuration) }},
-		{name: "MaxTRESPU", text: func(q *v1.QOS) string { return limits(q.MaxPerUser) }},
+		{name: "MaxTRESPU", text: func(q *v1.QOS) string { return limitsText(q.MaxPerUser) }},
 		{name: "MaxJobsPU", text: func(q *v1.QOS) string { return ifSet(q.MaxJobsPerUser, decimal) }},
+	}, constants(always[*v1.QOS](""), "Flags MaxJobsPA MaxSubmitPU MaxSubmitPA MaxTRESPA MinTRES "+absentLimits)...)
+}
+
+func ifSet(n int64, text func(int64) string) string {
+	if n == 0 {
+		return ""
 	}
-	widths := map[string]int{"Name": 10, "Priority": 10, "GraceTime": 10, "PreemptMode": 11, "GrpTRES": 20, "MaxWall": 11, "MaxTRESPU": 20, "MaxJobsPU": 9}
-	columns, err := accountColumns(o, fields, widths, strings.ReplaceAll(strings.ToLower(format), "peruser", "pu"))
-	if err != nil {
-		return cmdline.Invalid("%w", err).WithHint("format=all shows the fields")
+	return text(n)
+}
+
+func limitsText(r *v1.Resources) string {
+	text := ifSet(r.GetMilliCpu(), func(n int64) string { return ",cpu=" + decimal(n/1000) }) +
+		ifSet(r.GetMemory(), func(n int64) string { return ",mem=" + memoryText(n) })
+	for _, name := range slices.Sorted(maps.Keys(r.GetNamed())) {
+		text += "," + resourceName(name) + "=" + decimal(r.Named[name])
 	}
-	printAccounts(p, o, columns, all)
-	return nil
+	return strings.TrimPrefix(text, ",")
 }

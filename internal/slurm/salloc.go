@@ -24,9 +24,9 @@ func sallocCommand() command {
 		run:   (*process).salloc, usageCode: 255,
 		options: cmdline.Syntax{
 			InOrder: true,
-			Built:   allocationOptions + shapeOptions + `chdir|D= cpus-per-task|c= gpu-bind=$SALLOC_GPU_BIND kill-command|K?`,
+			Built:   allocationOptions + shapeOptions + `chdir|D= cpus-per-task|c= gpu-bind=$SALLOC_GPU_BIND kill-command|K? overcommit|O$SALLOC_OVERCOMMIT`,
 			Tuning:  cmdline.TuningOptions + `bell distribution|m= gpu-freq= no-bell propagate? wait-all-nodes=`,
-			Refused: cmdline.RefusedOptions + `x11? no-shell overcommit|O`,
+			Refused: cmdline.RefusedOptions + `x11? no-shell`,
 		},
 	}
 }

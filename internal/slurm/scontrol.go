@@ -57,7 +57,10 @@ func (p *process) scontrol(ctx context.Context, o *options, args []string) error
 		if len(refs) == 0 {
 			return cmdline.Invalid("%s needs a job id", verb)
 		}
-		return p.change(ctx, &v1.ChangeJobRequest{Action: strings.TrimPrefix(verb, "u")}, refs, func(error) bool { return false })
+		if verb == "uhold" && p.uid != 0 { // It is the same for a user, and leaders of earlier releases know only hold.
+			verb = "hold"
+		}
+		return p.change(ctx, &v1.ChangeJobRequest{Action: verb}, refs, func(error) bool { return false })
 	}
 	return cmdline.Unsupported("scontrol "+verb).WithHint("use %s", scontrolVerbs)
 }

@@ -75,7 +75,7 @@ func (p *process) jobRecord(j *v1.Job) (r record) {
 	r.add("RunTime=%s TimeLimit=%s", longDuration(p.elapsed(j)), limitText(s.TimeLimitSeconds, longDuration))
 	r.add("SubmitTime=%s EligibleTime=%s", p.timeText(j.Submitted, "Unknown"), p.timeText(j.Eligible, "Unknown"))
 	r.add("StartTime=%s EndTime=%s", p.timeText(expectedStart(j), "Unknown"), p.timeText(expectedEnd(j), "Unknown"))
-	r.add("Partition=%s", s.Partition)
+	r.add("Partition=%s", partitionText(j))
 	r.add("ReqNodeList=%s ExcNodeList=%s", cmp.Or(notation.CompressHosts(s.NodeNames), null), cmp.Or(notation.CompressHosts(s.ExcludedNodes), null))
 	r.add("NodeList=%s", cmp.Or(nodeList(j), null))
 	r.addIfSet("BatchHost", j.Node)

@@ -10,17 +10,30 @@ import (
 	"github.com/runink/runink/internal/slurm/cmdline"
 )
 
+const updateKeys = "JobId JobName Name Comment ArrayTaskThrottle TimeLimit StartTime EligibleTime Dependency Partition QOS Nice ReservationName " +
+	"MinMemoryNode MinMemoryCPU MinCPUsNode NumCPUs NumTasks CPUsPerTask NumNodes ReqNodeList ExcNodeList"
+
+// updateKey returns a key in lower case. It completes one that is the beginning of only one of updateKeys.
+func updateKey(key string) string {
+	key = strings.ToLower(key)
+	fitting := slices.DeleteFunc(strings.Fields(strings.ToLower(updateKeys)), func(whole string) bool { return !strings.HasPrefix(whole, key) })
+	if len(fitting) == 1 {
+		return fitting[0]
+	}
+	return key
+}
+
 // update changes jobs, as in scontrol update JobId=12 TimeLimit=30.
 func (p *process) update(ctx context.Context, args []string) error {
 	var refs []reference
 	u, sign := &v1.JobUpdate{}, int64(0)
-	if len(args) > 1 && strings.EqualFold(args[0], "job") {
+	if len(args) > 1 && (strings.EqualFold(args[0], "job") || strings.EqualFold(args[0], "jobid")) {
 		args = append([]string{"JobId=" + args[1]}, args[2:]...)
 	}
 	for _, arg := range args {
 		key, text, _ := strings.Cut(arg, "=")
 		text, err := cmdline.ParseText(text)
-		switch strings.ToLower(key) {
+		switch updateKey(key) {
 		case "jobid", "job":
 			refs, err = parseReferences(text)
 			err = cmp.Or(err, noSteps(refs))
@@ -45,16 +58,41 @@ func (p *process) update(ctx context.Context, args []string) error {
 			u.Nice, err = parsed(text, cmdline.ParseNice)
 		case "arraytaskthrottle":
 			u.Throttle, err = parsed(text, cmdline.ParseNice)
-		case "nodename", "partitionname", "reservationname":
-			return cmdline.Unsupported("scontrol update of " + key).WithHint("operators use `runink node drain`, `runink partition put` and `runink reservation put`")
+		case "starttime", "eligibletime":
+			u.Begin, err = parsed(text, func(text string) (int64, error) {
+				begin, err := cmdline.ParseTime(text, p.Now, true)
+				return max(0, begin.Unix()), err
+			})
+		case "minmemorynode", "minmemorycpu":
+			err = setMemory(u, text, updateKey(key) == "minmemorycpu")
+		case "mincpusnode":
+			u.MinCpus, err = parsed(text, cmdline.ParseCount)
+		case "numcpus":
+			u.Cpus, err = parsed(text, parseExactCount)
+		case "numtasks":
+			u.Tasks, err = parsed(text, cmdline.ParseCount)
+		case "cpuspertask":
+			u.CpusPerTask, err = parsed(text, cmdline.ParseCount)
+		case "numnodes":
+			u.Nodes, err = parsed(text, parseExactCount)
+		case "reqnodelist":
+			u.NodeNames, err = parseNames(text)
+		case "excnodelist":
+			u.ExcludedNodes, err = parseNames(text)
+		case "reservationname":
+			u.Reservation = &text
+		case "nodename", "partitionname":
+			return cmdline.Unsupported("scontrol update of " + key).WithHint("operators use `runink node drain` and `runink partition put`")
 		default:
-			return cmdline.Unsupported("scontrol update of " + printable(key)).WithHint("use JobId with Name, Comment, ArrayTaskThrottle, TimeLimit, Dependency, Partition, QOS or Nice")
+			return cmdline.Unsupported("scontrol update of "+printable(key)).WithHint("the keys are: %s", updateKeys)
 		}
 		if err != nil {
 			return cmdline.Invalid("%.80s: %w", arg, err)
 		}
 	}
-	if len(refs) == 0 {
+	if len(refs) == 0 && u.Reservation != nil {
+		return cmdline.Unsupported("scontrol update of a reservation").WithHint("operators use `runink reservation put`")
+	} else if len(refs) == 0 {
 		return cmdline.Invalid("update needs a job").WithHint("for example: scontrol update JobId=12 TimeLimit=30")
 	}
 	if sign != 0 {
@@ -73,6 +111,28 @@ func (p *process) update(ctx context.Context, args []string) error {
 		}
 	}
 	return p.change(ctx, &v1.ChangeJobRequest{Action: "update", Update: u}, refs, func(error) bool { return false })
+}
+
+// setMemory takes 0 for all of the node, as sbatch does.
+func setMemory(u *v1.JobUpdate, text string, perCPU bool) error {
+	size, err := cmdline.ParseMemory(text)
+	if u.MemoryRequest = (&v1.JobUpdate_Memory{Memory: cmp.Or(size, -1)}); perCPU && size > 0 {
+		u.MemoryRequest = &v1.JobUpdate_MemoryPerCpu{MemoryPerCpu: size}
+	}
+	return err
+}
+
+// parseExactCount also takes a range such as 2-2, by which Slurm's users set both bounds.
+func parseExactCount(text string) (int32, error) {
+	if least, most, _ := strings.Cut(text, "-"); least == most {
+		text = least
+	}
+	return cmdline.ParseCount(text)
+}
+
+func parseNames(text string) (*v1.JobNames, error) {
+	list, err := cmdline.ParseNodes(text)
+	return &v1.JobNames{List: list}, err
 }
 
 // parseDependencies takes an empty text or 0 for none.

@@ -94,7 +94,8 @@ func allows(list []string, values ...string) bool {
 // excludes applies all conditions but the ids and the time.
 func (s selection) excludes(j *v1.Job) bool {
 	return len(s.users) > 0 && !allows(s.users, j.User, decimal(j.Uid)) || !allows(s.names, j.Spec.GetName()) ||
-		!allows(s.accounts, j.Spec.GetHerd()) || !allows(s.partitions, j.Spec.GetPartition()) || !allows(s.states, j.State) ||
+		!allows(s.accounts, j.Spec.GetHerd()) || !allows(s.partitions, j.Spec.GetPartition()) && !allows(s.partitions, j.Partitions...) ||
+		!allows(s.states, j.State) ||
 		len(s.nodes) > 0 && !allows(s.nodes, job.Nodes(j)...) || !allows(s.qos, cmp.Or(j.Spec.GetQos(), "normal")) || !allows(s.reservations, j.Spec.GetReservation())
 }
 

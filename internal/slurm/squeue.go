@@ -99,7 +99,7 @@ func (p *process) queueFields(memory func(int64) string) []field[*v1.Job] {
 		{'u', "UserName", "USER", (*v1.Job).GetUser, nil},
 		{'U', "UserID", "UID", func(j *v1.Job) string { return decimal(j.Uid) }, nil},
 		{'a', "Account", "ACCOUNT", func(j *v1.Job) string { return j.Spec.Herd }, nil},
-		{'P', "Partition", "PARTITION", func(j *v1.Job) string { return j.Spec.Partition }, nil},
+		{'P', "Partition", "PARTITION", partitionText, nil},
 		{'T', "State", "STATE", (*v1.Job).GetState, nil},
 		{'t', "StateCompact", "ST", func(j *v1.Job) string { return codes[j.State] }, nil},
 		{'M', "TimeUsed", "TIME", func(j *v1.Job) string { return shortDuration(p.elapsed(j)) }, p.elapsed},

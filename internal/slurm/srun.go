@@ -30,7 +30,7 @@ func srunCommand() command {
 		options: cmdline.Syntax{
 			InOrder: true,
 			Built: allocationOptions + shapeOptions + `chdir|D= distribution|m= error|e= exact export=$SLURM_EXPORT_ENV input|i= jobid=
-				kill-on-bad-exit|K?$SLURM_KILL_BAD_EXIT label|l$SLURM_LABELIO mpi=$SLURM_MPI_TYPE open-mode=$SLURM_OPEN_MODE output|o= overcommit|O
+				kill-on-bad-exit|K?$SLURM_KILL_BAD_EXIT label|l$SLURM_LABELIO mpi=$SLURM_MPI_TYPE open-mode=$SLURM_OPEN_MODE output|o= overcommit|O$SLURM_OVERCOMMIT
 				overlap$SLURM_OVERLAP propagate? pty relative|r= unbuffered|u$SLURM_UNBUFFEREDIO wait|W=
 				cpu-bind|cpu_bind=$SLURM_CPU_BIND gpu-bind=$SLURM_GPU_BIND whole cpus-per-task|c=$SRUN_CPUS_PER_TASK`,
 			Tuning: cmdline.TuningOptions + `accel-bind= gpu-freq= disable-status|X external-launcher msg-timeout= preserve-env|E
@@ -81,7 +81,7 @@ func (p *process) srun(ctx context.Context, o *options, args []string) error {
 	s.spec.Name, s.limit = cmp.Or(s.spec.Name, stepName(args)), 0
 	if shape = (&v1.StepShape{Cyclic: shape.Cyclic, Relative: shape.Relative}); o.Has("overcommit") {
 		shape.Overcommit, shape.Tasks, shape.TasksPerNode = true, s.spec.Tasks, s.spec.TasksPerNode
-		s.spec.Tasks, s.spec.TasksPerNode = 0, 0
+		s.spec.Tasks, s.spec.TasksPerNode, s.spec.Overcommit = 0, 0, false
 	}
 	a, err := p.allocate(ctx, o, s.spec)
 	if err != nil {

@@ -77,6 +77,7 @@ type JobSpec struct {
 	// When mail is sent. ARRAY_TASKS sends it for each element instead of the whole array.
 	MailOn        []string `protobuf:"bytes,80,rep,name=mail_on,json=mailOn,proto3" json:"mail_on,omitempty"`
 	MailTo        string   `protobuf:"bytes,81,opt,name=mail_to,json=mailTo,proto3" json:"mail_to,omitempty"` // addresses or names with commas; empty: the user's name
+	Overcommit    bool     `protobuf:"varint,82,opt,name=overcommit,proto3" json:"overcommit,omitempty"`      // each node gives it the CPUs of one task, which its tasks there share
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -424,6 +425,13 @@ func (x *JobSpec) GetMailTo() string {
 		return x.MailTo
 	}
 	return ""
+}
+
+func (x *JobSpec) GetOvercommit() bool {
+	if x != nil {
+		return x.Overcommit
+	}
+	return false
 }
 
 type JobSignal struct {
@@ -850,6 +858,7 @@ type Job struct {
 	Eligible        *timestamppb.Timestamp `protobuf:"bytes,24,opt,name=eligible,proto3" json:"eligible,omitempty"`                                      // when it began to ask for room
 	Steps           []*JobStep             `protobuf:"bytes,40,rep,name=steps,proto3" json:"steps,omitempty"`                                            // of all attempts; only with details
 	EarlierAttempts []*Job                 `protobuf:"bytes,41,rep,name=earlier_attempts,json=earlierAttempts,proto3" json:"earlier_attempts,omitempty"` // oldest first, each with only what differs between attempts; only with details
+	Partitions      []string               `protobuf:"bytes,42,rep,name=partitions,proto3" json:"partitions,omitempty"`                                  // in which it may start, while it waits and has several
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1062,6 +1071,13 @@ func (x *Job) GetSteps() []*JobStep {
 func (x *Job) GetEarlierAttempts() []*Job {
 	if x != nil {
 		return x.EarlierAttempts
+	}
+	return nil
+}
+
+func (x *Job) GetPartitions() []string {
+	if x != nil {
+		return x.Partitions
 	}
 	return nil
 }
@@ -1871,6 +1887,7 @@ type ChangeJobRequest struct {
 	Id        uint64 `protobuf:"varint,3,opt,name=id,proto3" json:"id,omitempty"`                                // of a job, an array or an element
 	Indexes   string `protobuf:"bytes,4,opt,name=indexes,proto3" json:"indexes,omitempty"`                       // only these elements of the array
 	// Cancel ignores what has ended. Hold and release are for a whole job or array; requeue and signal for what is running.
+	// With uhold an operator holds a job so that its user can release it.
 	Action        string     `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
 	Signal        int32      `protobuf:"varint,6,opt,name=signal,proto3" json:"signal,omitempty"`                     // its number, for the action signal
 	ToScript      bool       `protobuf:"varint,7,opt,name=to_script,json=toScript,proto3" json:"to_script,omitempty"` // the signal goes to the script
@@ -1985,8 +2002,24 @@ type JobUpdate struct {
 	Qos              *string                `protobuf:"bytes,6,opt,name=qos,proto3,oneof" json:"qos,omitempty"`                                                      // one of its account's
 	Nice             *int32                 `protobuf:"varint,7,opt,name=nice,proto3,oneof" json:"nice,omitempty"`                                                   // is subtracted from its priority
 	Dependencies     *JobDependencies       `protobuf:"bytes,8,opt,name=dependencies,proto3" json:"dependencies,omitempty"`                                          // replace all that it had
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	Begin            *int64                 `protobuf:"varint,9,opt,name=begin,proto3,oneof" json:"begin,omitempty"`                                                 // in seconds since 1970
+	// Bytes on each node, or for each CPU. Either replaces what the job has said about memory.
+	//
+	// Types that are valid to be assigned to MemoryRequest:
+	//
+	//	*JobUpdate_Memory
+	//	*JobUpdate_MemoryPerCpu
+	MemoryRequest isJobUpdate_MemoryRequest `protobuf_oneof:"memory_request"`
+	Tasks         *int32                    `protobuf:"varint,12,opt,name=tasks,proto3,oneof" json:"tasks,omitempty"`                                  // of the whole job
+	CpusPerTask   *int32                    `protobuf:"varint,13,opt,name=cpus_per_task,json=cpusPerTask,proto3,oneof" json:"cpus_per_task,omitempty"` // for each task
+	Cpus          *int32                    `protobuf:"varint,14,opt,name=cpus,proto3,oneof" json:"cpus,omitempty"`                                    // of all tasks together, which get equal parts
+	MinCpus       *int32                    `protobuf:"varint,15,opt,name=min_cpus,json=minCpus,proto3,oneof" json:"min_cpus,omitempty"`               // on each node
+	Nodes         *int32                    `protobuf:"varint,16,opt,name=nodes,proto3,oneof" json:"nodes,omitempty"`                                  // exactly so many
+	Reservation   *string                   `protobuf:"bytes,17,opt,name=reservation,proto3,oneof" json:"reservation,omitempty"`                       // empty: none
+	NodeNames     *JobNames                 `protobuf:"bytes,18,opt,name=node_names,json=nodeNames,proto3" json:"node_names,omitempty"`                // nodes that it must have
+	ExcludedNodes *JobNames                 `protobuf:"bytes,19,opt,name=excluded_nodes,json=excludedNodes,proto3" json:"excluded_nodes,omitempty"`    // nodes that it must not have
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobUpdate) Reset() {
@@ -2075,6 +2108,155 @@ func (x *JobUpdate) GetDependencies() *JobDependencies {
 	return nil
 }
 
+func (x *JobUpdate) GetBegin() int64 {
+	if x != nil && x.Begin != nil {
+		return *x.Begin
+	}
+	return 0
+}
+
+func (x *JobUpdate) GetMemoryRequest() isJobUpdate_MemoryRequest {
+	if x != nil {
+		return x.MemoryRequest
+	}
+	return nil
+}
+
+func (x *JobUpdate) GetMemory() int64 {
+	if x != nil {
+		if x, ok := x.MemoryRequest.(*JobUpdate_Memory); ok {
+			return x.Memory
+		}
+	}
+	return 0
+}
+
+func (x *JobUpdate) GetMemoryPerCpu() int64 {
+	if x != nil {
+		if x, ok := x.MemoryRequest.(*JobUpdate_MemoryPerCpu); ok {
+			return x.MemoryPerCpu
+		}
+	}
+	return 0
+}
+
+func (x *JobUpdate) GetTasks() int32 {
+	if x != nil && x.Tasks != nil {
+		return *x.Tasks
+	}
+	return 0
+}
+
+func (x *JobUpdate) GetCpusPerTask() int32 {
+	if x != nil && x.CpusPerTask != nil {
+		return *x.CpusPerTask
+	}
+	return 0
+}
+
+func (x *JobUpdate) GetCpus() int32 {
+	if x != nil && x.Cpus != nil {
+		return *x.Cpus
+	}
+	return 0
+}
+
+func (x *JobUpdate) GetMinCpus() int32 {
+	if x != nil && x.MinCpus != nil {
+		return *x.MinCpus
+	}
+	return 0
+}
+
+func (x *JobUpdate) GetNodes() int32 {
+	if x != nil && x.Nodes != nil {
+		return *x.Nodes
+	}
+	return 0
+}
+
+func (x *JobUpdate) GetReservation() string {
+	if x != nil && x.Reservation != nil {
+		return *x.Reservation
+	}
+	return ""
+}
+
+func (x *JobUpdate) GetNodeNames() *JobNames {
+	if x != nil {
+		return x.NodeNames
+	}
+	return nil
+}
+
+func (x *JobUpdate) GetExcludedNodes() *JobNames {
+	if x != nil {
+		return x.ExcludedNodes
+	}
+	return nil
+}
+
+type isJobUpdate_MemoryRequest interface {
+	isJobUpdate_MemoryRequest()
+}
+
+type JobUpdate_Memory struct {
+	Memory int64 `protobuf:"varint,10,opt,name=memory,proto3,oneof"` // -1: all of the node
+}
+
+type JobUpdate_MemoryPerCpu struct {
+	MemoryPerCpu int64 `protobuf:"varint,11,opt,name=memory_per_cpu,json=memoryPerCpu,proto3,oneof"` // bytes
+}
+
+func (*JobUpdate_Memory) isJobUpdate_MemoryRequest() {}
+
+func (*JobUpdate_MemoryPerCpu) isJobUpdate_MemoryRequest() {}
+
+// JobNames replaces a list of JobSpec.
+type JobNames struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	List          []string               `protobuf:"bytes,1,rep,name=list,proto3" json:"list,omitempty"` // empty: none
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobNames) Reset() {
+	*x = JobNames{}
+	mi := &file_runink_v1_job_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobNames) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobNames) ProtoMessage() {}
+
+func (x *JobNames) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobNames.ProtoReflect.Descriptor instead.
+func (*JobNames) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *JobNames) GetList() []string {
+	if x != nil {
+		return x.List
+	}
+	return nil
+}
+
 // JobDependencies has the fields of JobSpec that say what a job waits for.
 type JobDependencies struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2087,7 +2269,7 @@ type JobDependencies struct {
 
 func (x *JobDependencies) Reset() {
 	*x = JobDependencies{}
-	mi := &file_runink_v1_job_proto_msgTypes[22]
+	mi := &file_runink_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2099,7 +2281,7 @@ func (x *JobDependencies) String() string {
 func (*JobDependencies) ProtoMessage() {}
 
 func (x *JobDependencies) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[22]
+	mi := &file_runink_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2112,7 +2294,7 @@ func (x *JobDependencies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobDependencies.ProtoReflect.Descriptor instead.
 func (*JobDependencies) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *JobDependencies) GetList() []*JobDependency {
@@ -2144,7 +2326,7 @@ type ChangeJobResponse struct {
 
 func (x *ChangeJobResponse) Reset() {
 	*x = ChangeJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[23]
+	mi := &file_runink_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2156,7 +2338,7 @@ func (x *ChangeJobResponse) String() string {
 func (*ChangeJobResponse) ProtoMessage() {}
 
 func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[23]
+	mi := &file_runink_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2169,19 +2351,20 @@ func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobResponse.ProtoReflect.Descriptor instead.
 func (*ChangeJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 type ListPartitionsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CallerUid     uint32                 `protobuf:"varint,1,opt,name=caller_uid,json=callerUid,proto3" json:"caller_uid,omitempty"` // set by the agent
+	Users         bool                   `protobuf:"varint,2,opt,name=users,proto3" json:"users,omitempty"`                          // an operator or an unrecorded caller also gets all users, accounts and QOS
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListPartitionsRequest) Reset() {
 	*x = ListPartitionsRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[24]
+	mi := &file_runink_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2193,7 +2376,7 @@ func (x *ListPartitionsRequest) String() string {
 func (*ListPartitionsRequest) ProtoMessage() {}
 
 func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[24]
+	mi := &file_runink_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2206,7 +2389,7 @@ func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListPartitionsRequest) GetCallerUid() uint32 {
@@ -2214,6 +2397,13 @@ func (x *ListPartitionsRequest) GetCallerUid() uint32 {
 		return x.CallerUid
 	}
 	return 0
+}
+
+func (x *ListPartitionsRequest) GetUsers() bool {
+	if x != nil {
+		return x.Users
+	}
+	return false
 }
 
 type ListPartitionsResponse struct {
@@ -2226,13 +2416,14 @@ type ListPartitionsResponse struct {
 	LicencesUsed  map[string]int64       `protobuf:"bytes,6,rep,name=licences_used,json=licencesUsed,proto3" json:"licences_used,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // by name
 	Accounts      []*JobAccount          `protobuf:"bytes,7,rep,name=accounts,proto3" json:"accounts,omitempty"`                                                                                                        // those of the caller's herds that have rules
 	Qos           []*QOS                 `protobuf:"bytes,8,rep,name=qos,proto3" json:"qos,omitempty"`                                                                                                                  // that these accounts may name
+	Users         []*User                `protobuf:"bytes,9,rep,name=users,proto3" json:"users,omitempty"`                                                                                                              // if the request asks for them; only names, herds, shares and limits
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListPartitionsResponse) Reset() {
 	*x = ListPartitionsResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[25]
+	mi := &file_runink_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2244,7 +2435,7 @@ func (x *ListPartitionsResponse) String() string {
 func (*ListPartitionsResponse) ProtoMessage() {}
 
 func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[25]
+	mi := &file_runink_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2257,7 +2448,7 @@ func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListPartitionsResponse) GetPartitions() []*PartitionNodes {
@@ -2316,6 +2507,13 @@ func (x *ListPartitionsResponse) GetQos() []*QOS {
 	return nil
 }
 
+func (x *ListPartitionsResponse) GetUsers() []*User {
+	if x != nil {
+		return x.Users
+	}
+	return nil
+}
+
 type PartitionNodes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Partition     *Partition             `protobuf:"bytes,1,opt,name=partition,proto3" json:"partition,omitempty"` // its settings
@@ -2326,7 +2524,7 @@ type PartitionNodes struct {
 
 func (x *PartitionNodes) Reset() {
 	*x = PartitionNodes{}
-	mi := &file_runink_v1_job_proto_msgTypes[26]
+	mi := &file_runink_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2338,7 +2536,7 @@ func (x *PartitionNodes) String() string {
 func (*PartitionNodes) ProtoMessage() {}
 
 func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[26]
+	mi := &file_runink_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2351,7 +2549,7 @@ func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionNodes.ProtoReflect.Descriptor instead.
 func (*PartitionNodes) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PartitionNodes) GetPartition() *Partition {
@@ -2388,7 +2586,7 @@ type JobNode struct {
 
 func (x *JobNode) Reset() {
 	*x = JobNode{}
-	mi := &file_runink_v1_job_proto_msgTypes[27]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2400,7 +2598,7 @@ func (x *JobNode) String() string {
 func (*JobNode) ProtoMessage() {}
 
 func (x *JobNode) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[27]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2413,7 +2611,7 @@ func (x *JobNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobNode.ProtoReflect.Descriptor instead.
 func (*JobNode) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *JobNode) GetName() string {
@@ -2510,7 +2708,7 @@ type JobPrioritiesRequest struct {
 
 func (x *JobPrioritiesRequest) Reset() {
 	*x = JobPrioritiesRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[28]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2522,7 +2720,7 @@ func (x *JobPrioritiesRequest) String() string {
 func (*JobPrioritiesRequest) ProtoMessage() {}
 
 func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[28]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2535,7 +2733,7 @@ func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesRequest.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *JobPrioritiesRequest) GetCallerUid() uint32 {
@@ -2563,7 +2761,7 @@ type JobPrioritiesResponse struct {
 
 func (x *JobPrioritiesResponse) Reset() {
 	*x = JobPrioritiesResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[29]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2575,7 +2773,7 @@ func (x *JobPrioritiesResponse) String() string {
 func (*JobPrioritiesResponse) ProtoMessage() {}
 
 func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[29]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2588,7 +2786,7 @@ func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesResponse.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *JobPrioritiesResponse) GetWeights() *PriorityWeights {
@@ -2628,7 +2826,7 @@ type FairShare struct {
 
 func (x *FairShare) Reset() {
 	*x = FairShare{}
-	mi := &file_runink_v1_job_proto_msgTypes[30]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2640,7 +2838,7 @@ func (x *FairShare) String() string {
 func (*FairShare) ProtoMessage() {}
 
 func (x *FairShare) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[30]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2653,7 +2851,7 @@ func (x *FairShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FairShare.ProtoReflect.Descriptor instead.
 func (*FairShare) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *FairShare) GetHerd() string {
@@ -2715,7 +2913,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[31]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2727,7 +2925,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[31]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2740,7 +2938,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ExplainJobRequest) GetCallerUid() uint32 {
@@ -2770,7 +2968,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2782,7 +2980,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2795,7 +2993,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ExplainJobResponse) GetSummary() string {
@@ -2842,7 +3040,7 @@ type LaunchJobRequest struct {
 
 func (x *LaunchJobRequest) Reset() {
 	*x = LaunchJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[33]
+	mi := &file_runink_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2854,7 +3052,7 @@ func (x *LaunchJobRequest) String() string {
 func (*LaunchJobRequest) ProtoMessage() {}
 
 func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[33]
+	mi := &file_runink_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2867,7 +3065,7 @@ func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchJobRequest.ProtoReflect.Descriptor instead.
 func (*LaunchJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LaunchJobRequest) GetKey() *SliceKey {
@@ -2902,7 +3100,7 @@ type JobLaunch struct {
 
 func (x *JobLaunch) Reset() {
 	*x = JobLaunch{}
-	mi := &file_runink_v1_job_proto_msgTypes[34]
+	mi := &file_runink_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2914,7 +3112,7 @@ func (x *JobLaunch) String() string {
 func (*JobLaunch) ProtoMessage() {}
 
 func (x *JobLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[34]
+	mi := &file_runink_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2927,7 +3125,7 @@ func (x *JobLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLaunch.ProtoReflect.Descriptor instead.
 func (*JobLaunch) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *JobLaunch) GetJob() *Job {
@@ -3059,7 +3257,7 @@ type VouchRequest struct {
 
 func (x *VouchRequest) Reset() {
 	*x = VouchRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[35]
+	mi := &file_runink_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3071,7 +3269,7 @@ func (x *VouchRequest) String() string {
 func (*VouchRequest) ProtoMessage() {}
 
 func (x *VouchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[35]
+	mi := &file_runink_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3084,7 +3282,7 @@ func (x *VouchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VouchRequest.ProtoReflect.Descriptor instead.
 func (*VouchRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *VouchRequest) GetNode() string {
@@ -3109,7 +3307,7 @@ type VouchResponse struct {
 
 func (x *VouchResponse) Reset() {
 	*x = VouchResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[36]
+	mi := &file_runink_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3121,7 +3319,7 @@ func (x *VouchResponse) String() string {
 func (*VouchResponse) ProtoMessage() {}
 
 func (x *VouchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[36]
+	mi := &file_runink_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3134,7 +3332,7 @@ func (x *VouchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VouchResponse.ProtoReflect.Descriptor instead.
 func (*VouchResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 type DrainCallerRequest struct {
@@ -3146,7 +3344,7 @@ type DrainCallerRequest struct {
 
 func (x *DrainCallerRequest) Reset() {
 	*x = DrainCallerRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[37]
+	mi := &file_runink_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3158,7 +3356,7 @@ func (x *DrainCallerRequest) String() string {
 func (*DrainCallerRequest) ProtoMessage() {}
 
 func (x *DrainCallerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[37]
+	mi := &file_runink_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3171,7 +3369,7 @@ func (x *DrainCallerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainCallerRequest.ProtoReflect.Descriptor instead.
 func (*DrainCallerRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DrainCallerRequest) GetReason() string {
@@ -3189,7 +3387,7 @@ type DrainCallerResponse struct {
 
 func (x *DrainCallerResponse) Reset() {
 	*x = DrainCallerResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[38]
+	mi := &file_runink_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3201,7 +3399,7 @@ func (x *DrainCallerResponse) String() string {
 func (*DrainCallerResponse) ProtoMessage() {}
 
 func (x *DrainCallerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[38]
+	mi := &file_runink_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3214,14 +3412,14 @@ func (x *DrainCallerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainCallerResponse.ProtoReflect.Descriptor instead.
 func (*DrainCallerResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 var File_runink_v1_job_proto protoreflect.FileDescriptor
 
 const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/run.proto\x1a\x14runink/v1/site.proto\x1a\x17runink/v1/systems.proto\"\xd2\x10\n" +
+	"\x13runink/v1/job.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x13runink/v1/run.proto\x1a\x14runink/v1/site.proto\x1a\x17runink/v1/systems.proto\"\xf2\x10\n" +
 	"\aJobSpec\x12\x1e\n" +
 	"\x04name\x18\x01 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x01\x18\x80\bR\x04name\x12\x12\n" +
@@ -3277,7 +3475,10 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\bmin_cpus\x18H \x01(\x05B\v\xbaH\b\x1a\x06\x18\x80\x80\x04(\x00R\aminCpus\x12i\n" +
 	"\amail_on\x18P \x03(\tBP\xbaHM\x92\x01J\x10\b\"FrDR\x05BEGINR\x03ENDR\x04FAILR\aREQUEUER\n" +
 	"TIME_LIMITR\x0eINVALID_DEPENDR\vARRAY_TASKSR\x06mailOn\x12!\n" +
-	"\amail_to\x18Q \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x06mailTo\x1a:\n" +
+	"\amail_to\x18Q \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x06mailTo\x12\x1e\n" +
+	"\n" +
+	"overcommit\x18R \x01(\bR\n" +
+	"overcommit\x1a:\n" +
 	"\fPerNodeEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a:\n" +
@@ -3319,7 +3520,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\xbaH\a\x92\x01\x04\b\x01\x10@R\x04jobs\"D\n" +
 	"\x16SubmitManyJobsResponse\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x18\n" +
-	"\anotices\x18\x02 \x03(\tR\anotices\"\xff\x06\n" +
+	"\anotices\x18\x02 \x03(\tR\anotices\"\x9f\a\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x19\n" +
 	"\barray_id\x18\x02 \x01(\x04R\aarrayId\x12\x18\n" +
@@ -3348,7 +3549,10 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x0eexpected_start\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\rexpectedStart\x126\n" +
 	"\beligible\x18\x18 \x01(\v2\x1a.google.protobuf.TimestampR\beligible\x12(\n" +
 	"\x05steps\x18( \x03(\v2\x12.runink.v1.JobStepR\x05steps\x129\n" +
-	"\x10earlier_attempts\x18) \x03(\v2\x0e.runink.v1.JobR\x0fearlierAttempts\"\x8d\x03\n" +
+	"\x10earlier_attempts\x18) \x03(\v2\x0e.runink.v1.JobR\x0fearlierAttempts\x12\x1e\n" +
+	"\n" +
+	"partitions\x18* \x03(\tR\n" +
+	"partitions\"\x8d\x03\n" +
 	"\aJobStep\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x1b\n" +
@@ -3418,30 +3622,46 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\fAttemptUsage\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12&\n" +
 	"\x05usage\x18\x02 \x01(\v2\x10.runink.v1.UsageR\x05usage\"\x15\n" +
-	"\x13ReportUsageResponse\"\xe6\x02\n" +
+	"\x13ReportUsageResponse\"\xed\x02\n" +
 	"\x10ChangeJobRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x02 \x01(\rR\tcallerUid\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\x04R\x02id\x12#\n" +
-	"\aindexes\x18\x04 \x01(\tB\t\xbaH\x06r\x04\x18\x80\x80\x04R\aindexes\x12M\n" +
-	"\x06action\x18\x05 \x01(\tB5\xbaH2r0R\x06cancelR\x04holdR\areleaseR\arequeueR\x06signalR\x06updateR\x06action\x12!\n" +
+	"\aindexes\x18\x04 \x01(\tB\t\xbaH\x06r\x04\x18\x80\x80\x04R\aindexes\x12T\n" +
+	"\x06action\x18\x05 \x01(\tB<\xbaH9r7R\x06cancelR\x04holdR\areleaseR\arequeueR\x06signalR\x05uholdR\x06updateR\x06action\x12!\n" +
 	"\x06signal\x18\x06 \x01(\x05B\t\xbaH\x06\x1a\x04\x18@(\x00R\x06signal\x12\x1b\n" +
 	"\tto_script\x18\a \x01(\bR\btoScript\x12\x19\n" +
 	"\bto_steps\x18\b \x01(\bR\atoSteps\x12,\n" +
-	"\x06update\x18\t \x01(\v2\x14.runink.v1.JobUpdateR\x06update\"\xb9\x03\n" +
+	"\x06update\x18\t \x01(\v2\x14.runink.v1.JobUpdateR\x06update\"\x98\b\n" +
 	"\tJobUpdate\x12#\n" +
 	"\x04name\x18\x01 \x01(\tB\n" +
-	"\xbaH\ar\x05\x10\x01\x18\x80\bH\x00R\x04name\x88\x01\x01\x12'\n" +
-	"\acomment\x18\x02 \x01(\tB\b\xbaH\x05r\x03\x18\x80 H\x01R\acomment\x88\x01\x01\x12(\n" +
-	"\bthrottle\x18\x03 \x01(\x05B\a\xbaH\x04\x1a\x02(\x00H\x02R\bthrottle\x88\x01\x01\x12@\n" +
+	"\xbaH\ar\x05\x10\x01\x18\x80\bH\x01R\x04name\x88\x01\x01\x12'\n" +
+	"\acomment\x18\x02 \x01(\tB\b\xbaH\x05r\x03\x18\x80 H\x02R\acomment\x88\x01\x01\x12(\n" +
+	"\bthrottle\x18\x03 \x01(\x05B\a\xbaH\x04\x1a\x02(\x00H\x03R\bthrottle\x88\x01\x01\x12@\n" +
 	"\x12time_limit_seconds\x18\x04 \x01(\x03B\r\xbaH\n" +
-	"\"\b\x18\x80\x86\xb0\x96\x01(\x00H\x03R\x10timeLimitSeconds\x88\x01\x01\x12!\n" +
-	"\tpartition\x18\x05 \x01(\tH\x04R\tpartition\x88\x01\x01\x12\x15\n" +
-	"\x03qos\x18\x06 \x01(\tH\x05R\x03qos\x88\x01\x01\x12 \n" +
-	"\x04nice\x18\a \x01(\x05B\a\xbaH\x04\x1a\x02(\x00H\x06R\x04nice\x88\x01\x01\x12>\n" +
-	"\fdependencies\x18\b \x01(\v2\x1a.runink.v1.JobDependenciesR\fdependenciesB\a\n" +
+	"\"\b\x18\x80\x86\xb0\x96\x01(\x00H\x04R\x10timeLimitSeconds\x88\x01\x01\x12!\n" +
+	"\tpartition\x18\x05 \x01(\tH\x05R\tpartition\x88\x01\x01\x12\x15\n" +
+	"\x03qos\x18\x06 \x01(\tH\x06R\x03qos\x88\x01\x01\x12 \n" +
+	"\x04nice\x18\a \x01(\x05B\a\xbaH\x04\x1a\x02(\x00H\aR\x04nice\x88\x01\x01\x12>\n" +
+	"\fdependencies\x18\b \x01(\v2\x1a.runink.v1.JobDependenciesR\fdependencies\x12\"\n" +
+	"\x05begin\x18\t \x01(\x03B\a\xbaH\x04\"\x02(\x00H\bR\x05begin\x88\x01\x01\x12*\n" +
+	"\x06memory\x18\n" +
+	" \x01(\x03B\x10\xbaH\r\"\v(\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01H\x00R\x06memory\x126\n" +
+	"\x0ememory_per_cpu\x18\v \x01(\x03B\x0e\xbaH\v\"\t\x18\x80\x80\x80\x80\x80  \x00H\x00R\fmemoryPerCpu\x12&\n" +
+	"\x05tasks\x18\f \x01(\x05B\v\xbaH\b\x1a\x06\x18\x80\x80\x04 \x00H\tR\x05tasks\x88\x01\x01\x124\n" +
+	"\rcpus_per_task\x18\r \x01(\x05B\v\xbaH\b\x1a\x06\x18\x80\x80\x04 \x00H\n" +
+	"R\vcpusPerTask\x88\x01\x01\x12$\n" +
+	"\x04cpus\x18\x0e \x01(\x05B\v\xbaH\b\x1a\x06\x18\x80\x80\x04 \x00H\vR\x04cpus\x88\x01\x01\x12+\n" +
+	"\bmin_cpus\x18\x0f \x01(\x05B\v\xbaH\b\x1a\x06\x18\x80\x80\x04 \x00H\fR\aminCpus\x88\x01\x01\x12%\n" +
+	"\x05nodes\x18\x10 \x01(\x05B\n" +
+	"\xbaH\a\x1a\x05\x18\x80\b \x00H\rR\x05nodes\x88\x01\x01\x12%\n" +
+	"\vreservation\x18\x11 \x01(\tH\x0eR\vreservation\x88\x01\x01\x122\n" +
+	"\n" +
+	"node_names\x18\x12 \x01(\v2\x13.runink.v1.JobNamesR\tnodeNames\x12:\n" +
+	"\x0eexcluded_nodes\x18\x13 \x01(\v2\x13.runink.v1.JobNamesR\rexcludedNodesB\x10\n" +
+	"\x0ememory_requestB\a\n" +
 	"\x05_nameB\n" +
 	"\n" +
 	"\b_commentB\v\n" +
@@ -3450,15 +3670,25 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"_partitionB\x06\n" +
 	"\x04_qosB\a\n" +
-	"\x05_nice\"z\n" +
+	"\x05_niceB\b\n" +
+	"\x06_beginB\b\n" +
+	"\x06_tasksB\x10\n" +
+	"\x0e_cpus_per_taskB\a\n" +
+	"\x05_cpusB\v\n" +
+	"\t_min_cpusB\b\n" +
+	"\x06_nodesB\x0e\n" +
+	"\f_reservation\")\n" +
+	"\bJobNames\x12\x1d\n" +
+	"\x04list\x18\x01 \x03(\tB\t\xbaH\x06\x92\x01\x03\x10\x80\bR\x04list\"z\n" +
 	"\x0fJobDependencies\x127\n" +
 	"\x04list\x18\x01 \x03(\v2\x18.runink.v1.JobDependencyB\t\xbaH\x06\x92\x01\x03\x10\x80 R\x04list\x12\x10\n" +
 	"\x03any\x18\x02 \x01(\bR\x03any\x12\x1c\n" +
 	"\tsingleton\x18\x03 \x01(\bR\tsingleton\"\x13\n" +
-	"\x11ChangeJobResponse\"6\n" +
+	"\x11ChangeJobResponse\"L\n" +
 	"\x15ListPartitionsRequest\x12\x1d\n" +
 	"\n" +
-	"caller_uid\x18\x01 \x01(\rR\tcallerUid\"\xf2\x03\n" +
+	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x14\n" +
+	"\x05users\x18\x02 \x01(\bR\x05users\"\x99\x04\n" +
 	"\x16ListPartitionsResponse\x129\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x19.runink.v1.PartitionNodesR\n" +
@@ -3469,7 +3699,8 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\blicences\x18\x05 \x03(\v2\x12.runink.v1.LicenceR\blicences\x12X\n" +
 	"\rlicences_used\x18\x06 \x03(\v23.runink.v1.ListPartitionsResponse.LicencesUsedEntryR\flicencesUsed\x121\n" +
 	"\baccounts\x18\a \x03(\v2\x15.runink.v1.JobAccountR\baccounts\x12 \n" +
-	"\x03qos\x18\b \x03(\v2\x0e.runink.v1.QOSR\x03qos\x1a?\n" +
+	"\x03qos\x18\b \x03(\v2\x0e.runink.v1.QOSR\x03qos\x12%\n" +
+	"\x05users\x18\t \x03(\v2\x0f.runink.v1.UserR\x05users\x1a?\n" +
 	"\x11LicencesUsedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"n\n" +
@@ -3587,7 +3818,7 @@ func file_runink_v1_job_proto_rawDescGZIP() []byte {
 	return file_runink_v1_job_proto_rawDescData
 }
 
-var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_runink_v1_job_proto_goTypes = []any{
 	(*JobSpec)(nil),                // 0: runink.v1.JobSpec
 	(*JobSignal)(nil),              // 1: runink.v1.JobSignal
@@ -3611,142 +3842,146 @@ var file_runink_v1_job_proto_goTypes = []any{
 	(*ReportUsageResponse)(nil),    // 19: runink.v1.ReportUsageResponse
 	(*ChangeJobRequest)(nil),       // 20: runink.v1.ChangeJobRequest
 	(*JobUpdate)(nil),              // 21: runink.v1.JobUpdate
-	(*JobDependencies)(nil),        // 22: runink.v1.JobDependencies
-	(*ChangeJobResponse)(nil),      // 23: runink.v1.ChangeJobResponse
-	(*ListPartitionsRequest)(nil),  // 24: runink.v1.ListPartitionsRequest
-	(*ListPartitionsResponse)(nil), // 25: runink.v1.ListPartitionsResponse
-	(*PartitionNodes)(nil),         // 26: runink.v1.PartitionNodes
-	(*JobNode)(nil),                // 27: runink.v1.JobNode
-	(*JobPrioritiesRequest)(nil),   // 28: runink.v1.JobPrioritiesRequest
-	(*JobPrioritiesResponse)(nil),  // 29: runink.v1.JobPrioritiesResponse
-	(*FairShare)(nil),              // 30: runink.v1.FairShare
-	(*ExplainJobRequest)(nil),      // 31: runink.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),     // 32: runink.v1.ExplainJobResponse
-	(*LaunchJobRequest)(nil),       // 33: runink.v1.LaunchJobRequest
-	(*JobLaunch)(nil),              // 34: runink.v1.JobLaunch
-	(*VouchRequest)(nil),           // 35: runink.v1.VouchRequest
-	(*VouchResponse)(nil),          // 36: runink.v1.VouchResponse
-	(*DrainCallerRequest)(nil),     // 37: runink.v1.DrainCallerRequest
-	(*DrainCallerResponse)(nil),    // 38: runink.v1.DrainCallerResponse
-	nil,                            // 39: runink.v1.JobSpec.PerNodeEntry
-	nil,                            // 40: runink.v1.JobSpec.PerTaskEntry
-	nil,                            // 41: runink.v1.JobSpec.PerJobEntry
-	nil,                            // 42: runink.v1.JobShare.NamedEntry
-	nil,                            // 43: runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	nil,                            // 44: runink.v1.JobNode.LabelsEntry
-	nil,                            // 45: runink.v1.JobNode.NamedEntry
-	nil,                            // 46: runink.v1.JobNode.AllocatedNamedEntry
-	(*JobDependency)(nil),          // 47: runink.v1.JobDependency
-	(*timestamppb.Timestamp)(nil),  // 48: google.protobuf.Timestamp
-	(*Usage)(nil),                  // 49: runink.v1.Usage
-	(*SliceKey)(nil),               // 50: runink.v1.SliceKey
-	(*User)(nil),                   // 51: runink.v1.User
-	(*Reservation)(nil),            // 52: runink.v1.Reservation
-	(*Licence)(nil),                // 53: runink.v1.Licence
-	(*JobAccount)(nil),             // 54: runink.v1.JobAccount
-	(*QOS)(nil),                    // 55: runink.v1.QOS
-	(*Partition)(nil),              // 56: runink.v1.Partition
-	(*PriorityWeights)(nil),        // 57: runink.v1.PriorityWeights
-	(*JobPriority)(nil),            // 58: runink.v1.JobPriority
-	(*PlacementReason)(nil),        // 59: runink.v1.PlacementReason
-	(*Mount)(nil),                  // 60: runink.v1.Mount
-	(*Group)(nil),                  // 61: runink.v1.Group
-	(*SystemVersion)(nil),          // 62: runink.v1.SystemVersion
+	(*JobNames)(nil),               // 22: runink.v1.JobNames
+	(*JobDependencies)(nil),        // 23: runink.v1.JobDependencies
+	(*ChangeJobResponse)(nil),      // 24: runink.v1.ChangeJobResponse
+	(*ListPartitionsRequest)(nil),  // 25: runink.v1.ListPartitionsRequest
+	(*ListPartitionsResponse)(nil), // 26: runink.v1.ListPartitionsResponse
+	(*PartitionNodes)(nil),         // 27: runink.v1.PartitionNodes
+	(*JobNode)(nil),                // 28: runink.v1.JobNode
+	(*JobPrioritiesRequest)(nil),   // 29: runink.v1.JobPrioritiesRequest
+	(*JobPrioritiesResponse)(nil),  // 30: runink.v1.JobPrioritiesResponse
+	(*FairShare)(nil),              // 31: runink.v1.FairShare
+	(*ExplainJobRequest)(nil),      // 32: runink.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),     // 33: runink.v1.ExplainJobResponse
+	(*LaunchJobRequest)(nil),       // 34: runink.v1.LaunchJobRequest
+	(*JobLaunch)(nil),              // 35: runink.v1.JobLaunch
+	(*VouchRequest)(nil),           // 36: runink.v1.VouchRequest
+	(*VouchResponse)(nil),          // 37: runink.v1.VouchResponse
+	(*DrainCallerRequest)(nil),     // 38: runink.v1.DrainCallerRequest
+	(*DrainCallerResponse)(nil),    // 39: runink.v1.DrainCallerResponse
+	nil,                            // 40: runink.v1.JobSpec.PerNodeEntry
+	nil,                            // 41: runink.v1.JobSpec.PerTaskEntry
+	nil,                            // 42: runink.v1.JobSpec.PerJobEntry
+	nil,                            // 43: runink.v1.JobShare.NamedEntry
+	nil,                            // 44: runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	nil,                            // 45: runink.v1.JobNode.LabelsEntry
+	nil,                            // 46: runink.v1.JobNode.NamedEntry
+	nil,                            // 47: runink.v1.JobNode.AllocatedNamedEntry
+	(*JobDependency)(nil),          // 48: runink.v1.JobDependency
+	(*timestamppb.Timestamp)(nil),  // 49: google.protobuf.Timestamp
+	(*Usage)(nil),                  // 50: runink.v1.Usage
+	(*SliceKey)(nil),               // 51: runink.v1.SliceKey
+	(*User)(nil),                   // 52: runink.v1.User
+	(*Reservation)(nil),            // 53: runink.v1.Reservation
+	(*Licence)(nil),                // 54: runink.v1.Licence
+	(*JobAccount)(nil),             // 55: runink.v1.JobAccount
+	(*QOS)(nil),                    // 56: runink.v1.QOS
+	(*Partition)(nil),              // 57: runink.v1.Partition
+	(*PriorityWeights)(nil),        // 58: runink.v1.PriorityWeights
+	(*JobPriority)(nil),            // 59: runink.v1.JobPriority
+	(*PlacementReason)(nil),        // 60: runink.v1.PlacementReason
+	(*Mount)(nil),                  // 61: runink.v1.Mount
+	(*Group)(nil),                  // 62: runink.v1.Group
+	(*SystemVersion)(nil),          // 63: runink.v1.SystemVersion
 }
 var file_runink_v1_job_proto_depIdxs = []int32{
-	47, // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
+	48, // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
 	1,  // 1: runink.v1.JobSpec.signal:type_name -> runink.v1.JobSignal
-	39, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
-	40, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
-	41, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
+	40, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
+	41, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
+	42, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
 	0,  // 5: runink.v1.SubmitJobRequest.spec:type_name -> runink.v1.JobSpec
 	2,  // 6: runink.v1.SubmitJobRequest.script:type_name -> runink.v1.JobScript
 	3,  // 7: runink.v1.SubmitManyJobsRequest.jobs:type_name -> runink.v1.SubmitJobRequest
 	0,  // 8: runink.v1.Job.spec:type_name -> runink.v1.JobSpec
-	48, // 9: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
-	48, // 10: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
-	48, // 11: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
+	49, // 9: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
+	49, // 10: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
+	49, // 11: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
 	9,  // 12: runink.v1.Job.shares:type_name -> runink.v1.JobShare
-	49, // 13: runink.v1.Job.usage:type_name -> runink.v1.Usage
-	48, // 14: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
-	48, // 15: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
+	50, // 13: runink.v1.Job.usage:type_name -> runink.v1.Usage
+	49, // 14: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
+	49, // 15: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
 	8,  // 16: runink.v1.Job.steps:type_name -> runink.v1.JobStep
 	7,  // 17: runink.v1.Job.earlier_attempts:type_name -> runink.v1.Job
-	48, // 18: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
-	48, // 19: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
-	49, // 20: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
-	42, // 21: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
-	48, // 22: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
-	48, // 23: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
+	49, // 18: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
+	49, // 19: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
+	50, // 20: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
+	43, // 21: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
+	49, // 22: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
+	49, // 23: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
 	7,  // 24: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
 	12, // 25: runink.v1.ListJobsResponse.brief:type_name -> runink.v1.BriefJobs
 	7,  // 26: runink.v1.BriefJobs.kinds:type_name -> runink.v1.Job
 	7,  // 27: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
 	8,  // 28: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
 	18, // 29: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
-	50, // 30: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
-	49, // 31: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
+	51, // 30: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
+	50, // 31: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
 	21, // 32: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
-	22, // 33: runink.v1.JobUpdate.dependencies:type_name -> runink.v1.JobDependencies
-	47, // 34: runink.v1.JobDependencies.list:type_name -> runink.v1.JobDependency
-	26, // 35: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
-	51, // 36: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
-	52, // 37: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
-	53, // 38: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
-	43, // 39: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	54, // 40: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
-	55, // 41: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
-	56, // 42: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
-	27, // 43: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
-	44, // 44: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
-	45, // 45: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
-	46, // 46: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
-	57, // 47: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
-	58, // 48: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
-	30, // 49: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
-	48, // 50: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
-	58, // 51: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
-	59, // 52: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
-	50, // 53: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
-	7,  // 54: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
-	2,  // 55: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
-	51, // 56: runink.v1.JobLaunch.user:type_name -> runink.v1.User
-	60, // 57: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
-	61, // 58: runink.v1.JobLaunch.groups:type_name -> runink.v1.Group
-	62, // 59: runink.v1.JobLaunch.system:type_name -> runink.v1.SystemVersion
-	3,  // 60: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
-	5,  // 61: runink.v1.JobService.SubmitMany:input_type -> runink.v1.SubmitManyJobsRequest
-	10, // 62: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
-	13, // 63: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
-	15, // 64: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
-	17, // 65: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
-	20, // 66: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
-	24, // 67: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
-	28, // 68: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
-	31, // 69: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
-	33, // 70: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
-	37, // 71: runink.v1.JobService.DrainCaller:input_type -> runink.v1.DrainCallerRequest
-	35, // 72: runink.v1.JobService.Vouch:input_type -> runink.v1.VouchRequest
-	3,  // 73: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
-	4,  // 74: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
-	6,  // 75: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
-	11, // 76: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
-	14, // 77: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
-	16, // 78: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
-	19, // 79: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
-	23, // 80: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
-	25, // 81: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
-	29, // 82: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
-	32, // 83: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
-	34, // 84: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
-	38, // 85: runink.v1.JobService.DrainCaller:output_type -> runink.v1.DrainCallerResponse
-	36, // 86: runink.v1.JobService.Vouch:output_type -> runink.v1.VouchResponse
-	4,  // 87: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
-	74, // [74:88] is the sub-list for method output_type
-	60, // [60:74] is the sub-list for method input_type
-	60, // [60:60] is the sub-list for extension type_name
-	60, // [60:60] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	23, // 33: runink.v1.JobUpdate.dependencies:type_name -> runink.v1.JobDependencies
+	22, // 34: runink.v1.JobUpdate.node_names:type_name -> runink.v1.JobNames
+	22, // 35: runink.v1.JobUpdate.excluded_nodes:type_name -> runink.v1.JobNames
+	48, // 36: runink.v1.JobDependencies.list:type_name -> runink.v1.JobDependency
+	27, // 37: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
+	52, // 38: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
+	53, // 39: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
+	54, // 40: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
+	44, // 41: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	55, // 42: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
+	56, // 43: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
+	52, // 44: runink.v1.ListPartitionsResponse.users:type_name -> runink.v1.User
+	57, // 45: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
+	28, // 46: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
+	45, // 47: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
+	46, // 48: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
+	47, // 49: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
+	58, // 50: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
+	59, // 51: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
+	31, // 52: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
+	49, // 53: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
+	59, // 54: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
+	60, // 55: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
+	51, // 56: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
+	7,  // 57: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
+	2,  // 58: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
+	52, // 59: runink.v1.JobLaunch.user:type_name -> runink.v1.User
+	61, // 60: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
+	62, // 61: runink.v1.JobLaunch.groups:type_name -> runink.v1.Group
+	63, // 62: runink.v1.JobLaunch.system:type_name -> runink.v1.SystemVersion
+	3,  // 63: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
+	5,  // 64: runink.v1.JobService.SubmitMany:input_type -> runink.v1.SubmitManyJobsRequest
+	10, // 65: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
+	13, // 66: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
+	15, // 67: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
+	17, // 68: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
+	20, // 69: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
+	25, // 70: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
+	29, // 71: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
+	32, // 72: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
+	34, // 73: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
+	38, // 74: runink.v1.JobService.DrainCaller:input_type -> runink.v1.DrainCallerRequest
+	36, // 75: runink.v1.JobService.Vouch:input_type -> runink.v1.VouchRequest
+	3,  // 76: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
+	4,  // 77: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
+	6,  // 78: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
+	11, // 79: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
+	14, // 80: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
+	16, // 81: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
+	19, // 82: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
+	24, // 83: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
+	26, // 84: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
+	30, // 85: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
+	33, // 86: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
+	35, // 87: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
+	39, // 88: runink.v1.JobService.DrainCaller:output_type -> runink.v1.DrainCallerResponse
+	37, // 89: runink.v1.JobService.Vouch:output_type -> runink.v1.VouchResponse
+	4,  // 90: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
+	77, // [77:91] is the sub-list for method output_type
+	63, // [63:77] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_job_proto_init() }
@@ -3758,14 +3993,17 @@ func file_runink_v1_job_proto_init() {
 	file_runink_v1_run_proto_init()
 	file_runink_v1_site_proto_init()
 	file_runink_v1_systems_proto_init()
-	file_runink_v1_job_proto_msgTypes[21].OneofWrappers = []any{}
+	file_runink_v1_job_proto_msgTypes[21].OneofWrappers = []any{
+		(*JobUpdate_Memory)(nil),
+		(*JobUpdate_MemoryPerCpu)(nil),
+	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_job_proto_rawDesc), len(file_runink_v1_job_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   47,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -38,6 +38,9 @@ func (s *server) Change(ctx context.Context, req *v1.ChangeJobRequest) (*v1.Chan
 	if !c.Operator && !r.ownedBy(who.user) {
 		return nil, errs.E(errs.Denied, "", "job %d belongs to %s", c.ID, r.User).WithHint("ask its owner or an operator")
 	}
+	if c.Action == "uhold" {
+		c.Action, c.Operator = "hold", false
+	}
 	c.Signal = slicechan.Signal{Number: req.GetSignal(), Script: req.GetToScript(), Steps: req.GetToSteps()}
 	if c.Action == "signal" && (c.Signal.Number == 0 || !c.Signal.Script && !c.Signal.Steps) {
 		return nil, errs.E(errs.Invalid, "", "the signal has no number or no receiver").WithField("signal").WithHint("set signal, and to_script or to_steps")

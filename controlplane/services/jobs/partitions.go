@@ -43,7 +43,21 @@ func (s *server) ListPartitions(ctx context.Context, req *v1.ListPartitionsReque
 	for _, p := range all {
 		out.Partitions = append(out.Partitions, &v1.PartitionNodes{Partition: p, Nodes: nodesOf(p, nodes, reserved)})
 	}
-	return out, cmp.Or(clusterErr, partitionErr, reservationErr, licenceErr, usedErr, nodeErr, addAccounts(v, out))
+	add := addAccounts
+	if who.user == nil && req.GetUsers() {
+		add = addEverybody
+	}
+	return out, cmp.Or(clusterErr, partitionErr, reservationErr, licenceErr, usedErr, nodeErr, add(v, out))
+}
+
+// addEverybody adds all accounts and QOS, and of all users what the queue goes by.
+func addEverybody(v barn.View, out *v1.ListPartitionsResponse) error {
+	all, err := site.Read(v)
+	out.Accounts, out.Qos = all.GetAccounts(), all.GetQos()
+	for _, u := range all.GetUsers() {
+		out.Users = append(out.Users, &v1.User{Name: u.Name, Herds: u.Herds, Shares: u.Shares, Limits: u.Limits})
+	}
+	return err
 }
 
 // addAccounts adds the caller's accounts and their QOS.

@@ -20,6 +20,9 @@ func (r *record) row(indexes, state string) *v1.Job {
 	if !r.Eligible.IsZero() {
 		out.Eligible = timestamppb.New(r.Eligible)
 	}
+	if r.Choices != nil && !r.Ran && state == job.Pending {
+		out.Partitions = r.Choices.Partitions
+	}
 	if r.isArray() {
 		out.ArrayId, out.Indexes = r.ID, indexes
 	}

@@ -111,7 +111,11 @@ func (z *sizing) divide(nodes int) (all []share) {
 			return part(count)
 		})
 		gpus := min(counts[model.GPU], 1<<20)
-		cpus := min(max(part(tasks)*int64(max(1, spec.CpusPerTask)), gpus*int64(spec.CpusPerGpu), int64(spec.MinCpus)), 1<<20)
+		counted := part(tasks)
+		if spec.Overcommit {
+			counted = 1
+		}
+		cpus := min(max(counted*int64(max(1, spec.CpusPerTask)), gpus*int64(spec.CpusPerGpu), int64(spec.MinCpus)), 1<<20)
 		s := share{Count: 1, Tasks: int32(part(tasks)), CPUs: int32(cpus), Needs: scheduler.Resources{
 			MilliCPU: cpus * z.unit, Disk: spec.Scratch, Named: scheduler.NamedOf(counts),
 			Memory: max(minMemory, cmp.Or(spec.Memory, gpus*spec.MemoryPerGpu, cpus*cmp.Or(spec.MemoryPerCpu, z.partition.MemoryPerCpu))),

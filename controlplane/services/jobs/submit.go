@@ -126,6 +126,8 @@ func (s *server) admit(v *siteView, who caller, spec *v1.JobSpec) (r *record, er
 	if spec.Herd = cmp.Or(spec.Herd, u.Herds[0]); !who.sees(spec.Herd) {
 		return nil, errs.E(errs.Denied, "", "user %s has no account %q", u.Name, spec.Herd).WithHint("use one of: %s", strings.Join(u.Herds, ", "))
 	}
+	// A control node of an earlier release would drop the field. Without it the job gets CPUs for all its tasks.
+	spec.Overcommit = spec.Overcommit && v.StateVersion() >= 3
 	r = &record{User: u.Name, UID: u.Uid, Spec: spec}
 	if r.Left, err = job.ParseIndexes(cmp.Or(spec.Array, "0")); err != nil {
 		return nil, errs.E(errs.Invalid, "", "%w", err).WithField("array")
@@ -139,12 +141,17 @@ func (s *server) admit(v *siteView, who caller, spec *v1.JobSpec) (r *record, er
 	if err := s.size(v, r); err != nil {
 		return nil, err
 	}
+	return r, r.checkUserLimits(u.Limits)
+}
+
+// checkUserLimits refuses a job that alone is above what its user may run.
+func (r *record) checkUserLimits(limits *v1.UserLimits) error {
 	needs := r.needs()
 	needs.MilliCPU = 1000 * int64(r.CPUs)
-	if name := needs.Over(scheduler.ResourcesOf(u.Limits.GetRunning())); name != "" {
-		return nil, errs.E(errs.Exhausted, "", "the job needs more %s than user %s may have", name, u.Name).WithHint("ask for less, or ask an operator")
+	if name := needs.Over(scheduler.ResourcesOf(limits.GetRunning())); name != "" {
+		return errs.E(errs.Exhausted, "", "the job needs more %s than user %s may have", name, r.User).WithHint("ask for less, or ask an operator")
 	}
-	return r, nil
+	return nil
 }
 
 // checkSubmitted refuses a job of a user who has as many as the user may submit.

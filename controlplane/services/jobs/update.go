@@ -21,7 +21,7 @@ type update struct {
 	Sized *record `json:"sized,omitempty"`
 	// Limit is a time limit that needs no new size: that of a job that has started, of single elements, or from an operator.
 	Limit *int64 `json:"limit,omitempty"`
-	Waits bool   `json:"waits,omitempty"` // Spec has new dependencies
+	Waits bool   `json:"waits,omitempty"` // Spec has new dependencies, or a new begin
 }
 
 // prepareUpdate applies an update to a copy of a job's spec, and checks the result like a new submission. whole is false
@@ -32,7 +32,7 @@ func (s *server) prepareUpdate(v barn.View, who caller, r *record, u *v1.JobUpda
 		return nil, errs.E(errs.Invalid, "", "the update is empty").WithField("update").WithHint("set what should change")
 	case !whole && (u.TimeLimitSeconds == nil || !proto.Equal(u, &v1.JobUpdate{TimeLimitSeconds: u.TimeLimitSeconds})):
 		return nil, errs.E(errs.Unimplemented, "", "of single elements of an array, only the time limit can change").WithHint("name the whole array, %d", r.ID)
-	case v.StateVersion() < 3 && (!whole || u.Dependencies != nil):
+	case v.StateVersion() < 3 && (!whole || u.Dependencies != nil || u.Begin != nil):
 		return nil, errs.E(errs.Unimplemented, "", "this update needs state version 3").WithHint("an operator must upgrade all control nodes first")
 	}
 	spec := proto.CloneOf(r.Spec)
@@ -49,11 +49,15 @@ func (s *server) prepareUpdate(v barn.View, who caller, r *record, u *v1.JobUpda
 			return nil, errs.Wrap("dependency", err)
 		}
 	}
-	resized := false
+	out.Waits = set(&spec.Begin, u.Begin) || out.Waits
+	resized, err := r.setResources(spec, u)
+	if err != nil {
+		return nil, err
+	}
 	if v.StateVersion() >= 3 && (who.user == nil || !whole || r.hasStarted()) {
 		out.Limit = u.TimeLimitSeconds
 	} else {
-		resized = set(&spec.TimeLimitSeconds, u.TimeLimitSeconds)
+		resized = set(&spec.TimeLimitSeconds, u.TimeLimitSeconds) || resized
 	}
 	resized = set(&spec.Partition, u.Partition) || resized
 	resized = set(&spec.Qos, u.Qos) || resized
@@ -64,7 +68,42 @@ func (s *server) prepareUpdate(v barn.View, who caller, r *record, u *v1.JobUpda
 		spec.Partition = strings.Join(r.Choices.Partitions, ",")
 	}
 	out.Sized = &record{User: r.User, UID: r.UID, Spec: spec}
-	return out, s.size(readSite(v), out.Sized)
+	if err := s.size(readSite(v), out.Sized); err != nil {
+		return nil, err
+	}
+	return out, out.Sized.checkUserLimits(who.user.GetLimits())
+}
+
+// setResources applies the part of an update that is about memory, CPUs and nodes. It reports whether there is such a part.
+func (r *record) setResources(spec *v1.JobSpec, u *v1.JobUpdate) (bool, error) {
+	if u.MemoryRequest != nil {
+		spec.Memory, spec.MemoryPerCpu, spec.MemoryPerGpu = u.GetMemory(), u.GetMemoryPerCpu(), 0
+	}
+	if u.Nodes != nil {
+		spec.Nodes, spec.MaxNodes = *u.Nodes, 0
+	}
+	if u.NodeNames != nil {
+		spec.NodeNames = u.NodeNames.List
+	}
+	if u.ExcludedNodes != nil {
+		spec.ExcludedNodes = u.ExcludedNodes.List
+	}
+	given := []bool{
+		u.MemoryRequest != nil, u.Nodes != nil, u.NodeNames != nil, u.ExcludedNodes != nil, u.Cpus != nil,
+		set(&spec.Tasks, u.Tasks), set(&spec.CpusPerTask, u.CpusPerTask), set(&spec.MinCpus, u.MinCpus), set(&spec.Reservation, u.Reservation),
+	}
+	if u.Cpus != nil {
+		nodes := cmp.Or(u.GetNodes(), int32(nodesIn(r.Shares)))
+		tasks := cmp.Or(spec.Tasks, nodes*max(1, spec.TasksPerNode))
+		if spec.Overcommit {
+			tasks = nodes
+		}
+		if *u.Cpus%tasks != 0 || u.CpusPerTask != nil && *u.CpusPerTask != *u.Cpus/tasks {
+			return false, errs.E(errs.Invalid, "", "%d CPUs do not suit the job's %d tasks", *u.Cpus, tasks).WithHint("set NumTasks and CPUsPerTask instead")
+		}
+		spec.CpusPerTask, spec.MinCpus, spec.CpusPerGpu = *u.Cpus/tasks, u.GetMinCpus(), 0
+	}
+	return slices.Contains(given, true), nil
 }
 
 func (r *record) hasStarted() bool { return r.Active > r.Waiting || r.isArray() && r.Ran }
@@ -83,7 +122,7 @@ func (c change) update(tx *barn.Tx, m barn.Meta, control lifecycle.Control, r *r
 	case r.over():
 		return errs.E(errs.Conflict, "", "job %d has ended", r.ID).WithHint("`sacct -j %d` shows how", r.ID)
 	case (u.Sized != nil || u.Waits) && r.hasStarted():
-		return errs.E(errs.Unimplemented, "", "job %d has started, so its partition, QOS, nice value and dependencies cannot change", r.ID).
+		return errs.E(errs.Unimplemented, "", "job %d has started, so only its name, comment, throttle and time limit can change", r.ID).
 			WithHint("cancel it and submit it again")
 	}
 	before := *r
@@ -155,10 +194,10 @@ func (c change) limit(tx *barn.Tx, now time.Time, r *record, tasks []task) error
 	return r.leaveLine(tx, now)
 }
 
-// waitAnew replaces the dependencies of a job that has not started. The runs that it had are withdrawn.
+// waitAnew replaces the dependencies and the begin of a job that has not started. The runs that it had are withdrawn.
 func (r *record) waitAnew(tx *barn.Tx, m barn.Meta, control lifecycle.Control, to *v1.JobSpec, tasks []task) error {
 	if r.Ran {
-		return errs.E(errs.Unimplemented, "", "job %d has run before, so its dependencies cannot change", r.ID).WithHint("hold it, and release it later")
+		return errs.E(errs.Unimplemented, "", "job %d has run before, so its dependencies and begin cannot change", r.ID).WithHint("hold it, and release it later")
 	}
 	for _, t := range tasks {
 		activeTasks.Delete(tx, key(r.ID, t.ID))
@@ -174,6 +213,6 @@ func (r *record) waitAnew(tx *barn.Tx, m barn.Meta, control lifecycle.Control, t
 	r.stopWaiting(tx)
 	followers.Delete(tx, key(r.Follows, r.ID))
 	r.Active, r.Waiting, r.Follows, r.Ready, r.Stranded, r.Eligible = 0, 0, 0, nil, false, time.Time{}
-	r.Spec.Dependencies, r.Spec.AnyDependency, r.Spec.Singleton = to.Dependencies, to.AnyDependency, to.Singleton
+	r.Spec.Dependencies, r.Spec.AnyDependency, r.Spec.Singleton, r.Spec.Begin = to.Dependencies, to.AnyDependency, to.Singleton, to.Begin
 	return r.startWaiting(tx, m.Time)
 }

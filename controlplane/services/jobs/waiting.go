@@ -152,7 +152,7 @@ var errEnough = errors.New("the answer is full")
 
 // Priorities implements JobService.
 func (s *server) Priorities(ctx context.Context, req *v1.JobPrioritiesRequest) (*v1.JobPrioritiesResponse, error) {
-	v, who, err := s.open(ctx, req.GetCallerUid())
+	v, who, err := s.look(ctx, req.GetCallerUid())
 	if err != nil {
 		return nil, err
 	}

@@ -55,6 +55,7 @@ type Spec struct {
 	MinCpus                 int32            `json:"min_cpus,omitempty"`
 	MailOn                  []string         `json:"mail_on,omitempty"`
 	MailTo                  string           `json:"mail_to,omitempty"`
+	Overcommit              bool             `json:"overcommit,omitempty"`
 }
 
 // Script encodes as the JSON of the API's JobScript, which describes the fields.

@@ -40,8 +40,8 @@ func Sbatch() Command {
 				container=$SBATCH_CONTAINER tmp=
 				exclude|x= gpus|G=$SBATCH_GPUS gpus-per-node=$SBATCH_GPUS_PER_NODE gpus-per-task=$SBATCH_GPUS_PER_TASK gres=$SBATCH_GRES
 				cpus-per-gpu=$SBATCH_CPUS_PER_GPU mem-per-gpu=$SBATCH_MEM_PER_GPU mincpus= nodefile|F= ntasks-per-gpu=
-				get-user-env? gpu-bind=$SBATCH_GPU_BIND mail-type= mail-user= licenses|L= nice? propagate? qos|q=$SBATCH_QOS reservation=$SBATCH_RESERVATION`,
-			Tuning:  TuningOptions + `distribution|m= gpu-freq= overcommit|O wait-all-nodes=`,
+				get-user-env? gpu-bind=$SBATCH_GPU_BIND mail-type= mail-user= licenses|L= nice? overcommit|O$SBATCH_OVERCOMMIT propagate? qos|q=$SBATCH_QOS reservation=$SBATCH_RESERVATION`,
+			Tuning:  TuningOptions + `distribution|m= gpu-freq= wait-all-nodes=`,
 			Refused: RefusedOptions + `batch= export-file=`,
 		},
 	}

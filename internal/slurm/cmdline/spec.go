@@ -39,6 +39,7 @@ func (p *Process) JobSpec(o *Options, dir string) *plain.Spec {
 		CpusPerGpu:       Value(o, "cpus-per-gpu", ParseCount),
 		MinCpus:          Value(o, "mincpus", ParseCount),
 		Exclusive:        o.Has("exclusive"),
+		Overcommit:       o.Has("overcommit"),
 		Labels:           Value(o, "constraint", parseConstraint),
 		TimeLimitSeconds: Value(o, "time", ParseLimit),
 		Signal:           Value(o, "signal", parseWarning),

@@ -126,6 +126,26 @@ func TestCoresAndAdmins(t *testing.T) {
 		s.shell(t)(`sbatch --parsable -t 9 -a 1-2 --wrap 'touch up$SLURM_ARRAY_TASK_ID; sleep 999' >id; await 'ls up1 up2'; scontrol update JobId=$(cat id)_1 TimeLimit=5
 			scontrol update JobId=$(cat id) TimeLimit=-1 2>&1 | head -1; squeue -ho %l -j $(cat id) -S i; scancel --me`, `.*have different time limits\n5:00\n9:00`)
 	})
+	t.Run("a job that waits changes its size and begin", func(t *testing.T) {
+		s.shell(t)(`id=$(sbatch --parsable -b tomorrow -p all -n2 -o out --wrap 'echo $SLURM_JOB_NODELIST $SLURM_CPUS_PER_TASK $SLURM_MEM_PER_NODE; touch ran')
+			scontrol update job=$id NumCPUs=3 2>&1 | head -1; scontrol update job=$id MinMemoryNode=900T 2>&1 | head -1
+			scontrol update job=$id NumCPUs=6 NumNodes=2 MinMemoryNode=100 ExcNodeList=n2; squeue -hj $id -o '%C %D %r'
+			scontrol update job=$id StartTime=now; await 'ls ran'; cat out`,
+			`.*3 CPUs do not suit the job's 2 tasks\n.*MiB of memory\n6 2 BeginTime\nn\[[-,34]+\] 3 100`)
+	})
+	t.Run("a job is found by each of its partitions", func(t *testing.T) {
+		s.shell(t)(`sbatch -QH -p all,whole --wrap true; squeue -hp whole -o %P; scancel -p whole; squeue -hp all -t PD`, `all,whole`)
+	})
+	t.Run("more tasks than CPUs", func(t *testing.T) {
+		s.shell(t)(`sbatch -QW -p whole -O -n 99 -o out --wrap 'echo $SLURM_CPUS_ON_NODE $SLURM_NTASKS; srun -n3 nproc'; cat out; salloc -Q -p whole -O -n3 srun nproc`, `1 99(\n1){6}`)
+	})
+	t.Run("root lists all users, and holds a job for its user", func(t *testing.T) {
+		sh := s.shell(t)
+		sh(`sbatch -Q -b tomorrow -J later --wrap true`, "")
+		asRoot(`scontrol uhold $(squeue -hn later -o %i); sacctmgr -nP show assoc format=user,account | grep -x 'ada|lab'
+			setpriv --reuid 2500 sshare -a | grep ada`)
+		sh(`scontrol release $(squeue -hn later -o %i); squeue -hn later -o %r; scancel --me`, "BeginTime")
+	})
 	t.Run("a job starts in the partition that has room", func(t *testing.T) {
 		s.shell(t)(`sbatch -Q -p whole --exclusive --wrap 'touch up; sleep 999'; await 'ls up'
 			for more in -N1 -N2; do sbatch -QW -p whole,all $more -o out --wrap 'echo $SLURM_JOB_PARTITION'; cat out; done; sbatch -p all,typo --wrap true 2>&1 | head -1; scancel --me`,
@@ -158,7 +178,8 @@ func TestCoresAndAdmins(t *testing.T) {
 		sh := s.shell(t)
 		sh(`await '[ -z "$(squeue -h)" ]'`, "")
 		s.Type("user", "put", "ada", "--uid", fmt.Sprint(jobUID), "--gid", fmt.Sprint(jobGID), "--herds", "lab", "--max-jobs", "1", "--max-submitted", "2", "--max-running", "cpu=2")
-		sh(`sbatch -c3 --wrap true 2>&1 | head -1; for i in 1 2 3; do sbatch -Q --wrap 'sleep 999' 2>&1 | head -1; done; await 'squeue -ho %r | grep AssocMaxJobsLimit'; scancel --me`,
-			`.*more cpu than user ada may have\n.*AssocMaxSubmitJobLimit.*`)
+		sh(`sbatch -c3 --wrap true 2>&1 | head -1; scontrol update job=$(sbatch --parsable -H --wrap true) NumCPUs=3 2>&1 | head -1; scancel --me
+			for i in 1 2 3; do sbatch -Q --wrap 'sleep 999' 2>&1 | head -1; done; await 'squeue -ho %r | grep AssocMaxJobsLimit'; scancel --me`,
+			`(.*more cpu than user ada may have\n){2}.*AssocMaxSubmitJobLimit.*`)
 	})
 }
