@@ -16,6 +16,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/plain"
 	"github.com/runink/runink/internal/slurm/jobcall"
 )
 
@@ -37,8 +38,12 @@ type jobWay struct {
 	local bool
 }
 
-// wayToJobs uses the agent's socket on a host that has one, unless a context is named. Root has no jobs there.
+// wayToJobs uses the agent's socket on a host that has one, unless a context is named. Root has no jobs there,
+// but it has at the socket of `runink dev`.
 func wayToJobs(c *cobra.Command) jobWay {
+	if socket := os.Getenv(plain.SocketVariable); socket != "" && flagOrEnv(c, "context", envContext) == "" {
+		return jobWay{jobcall.Local("unix:"+socket, nil), true}
+	}
 	if _, err := os.Stat(job.Socket); err == nil && flagOrEnv(c, "context", envContext) == "" && os.Geteuid() != 0 {
 		return jobWay{jobcall.Local("unix://"+job.Socket, nil), true}
 	}

@@ -369,6 +369,11 @@ func TestDevStaysUntilInterrupted(t *testing.T) {
 	if out, err := job.CombinedOutput(); err != nil || string(out) != "n1\nR\n" {
 		t.Errorf("a first job: %v\n%s", err, out)
 	}
+	job = exec.CommandContext(d.ctx, "sh", "-c", d.see(`export RUNINK_JOB_SOCKET=.*`)[0]+`; "$0" run --wait -- hostname`, d.cli().Bin)
+	job.Dir = outputs
+	if out, err := job.CombinedOutput(); err != nil || !strings.Contains(string(out), "n1\n") {
+		t.Errorf("runink run of a program: %v\n%s", err, out)
+	}
 	for _, name := range []string{"late", "rest", "rejected"} {
 		d.typed("artifact", "get", id+"/"+name, "-o", filepath.Join(outputs, name+".jsonl"))
 	}
