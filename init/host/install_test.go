@@ -155,7 +155,7 @@ func TestUnits(t *testing.T) {
 	for name, want := range map[string][]string{
 		KeeperUnit: {
 			`ExecStart="/opt/run ink%%/runink" keeper --delegated --config /var/lib/runink/config.json --unenforced`,
-			"Delegate=cpu cpuset memory pids", "Slice=runink.slice", "TimeoutStopSec=45\n", "WatchdogSec=90\n", "TasksMax=infinity",
+			"Delegate=cpu cpuset memory pids", "Slice=runink.slice", "TimeoutStopSec=45\n", "WatchdogSec=90\n", "TasksMax=infinity", "LimitMEMLOCK=infinity",
 		},
 		AgentUnit: {
 			`--engine /opt/e$$/runink-engine --advertise 10.0.0.7,fd00::7 --unenforced`, "Slice=runink.slice", "TimeoutStopSec=60\n",

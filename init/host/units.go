@@ -107,6 +107,8 @@ TimeoutStartSec=%[6]s
 TimeoutStopSec=%[7]s
 WatchdogSec=%[8]s
 TasksMax=infinity
+# Scripts of MPI jobs run "ulimit -l unlimited". Locked memory counts towards a job's memory limit.
+LimitMEMLOCK=infinity
 
 [Install]
 WantedBy=multi-user.target
