@@ -37,7 +37,9 @@ func (t pipelineSlice) finish(_ context.Context, exit *keeper.Exit) (*slicechan.
 }
 
 func (pipelineSlice) exit(e *keeper.Exit, r *record) *apiv1.SliceExit {
-	return exitOf(e, r.Done, r.Fail)
+	x := exitOf(e, r.Done, r.Fail)
+	x.Usage = usageOf(e.Usage)
+	return x
 }
 
 // launch puts the network's policy in place before the slice starts.

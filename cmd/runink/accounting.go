@@ -22,10 +22,10 @@ import (
 func newAccountingCmd() *cobra.Command {
 	var since, until string
 	c := &cobra.Command{
-		Use: "accounting", Short: "Write the accounting of batch jobs as JSON lines", Args: cobra.NoArgs,
-		Long: `Write one JSON line for each attempt of a batch job that has ended, for a pipeline or another program
-to read. An attempt belongs to the period in which it ended, so exports of adjacent periods have each
-attempt once. The lines are not sorted.`,
+		Use: "accounting", Short: "Write the accounting of batch jobs and pipelines as JSON lines", Args: cobra.NoArgs,
+		Long: `Write one JSON line for each attempt of a batch job, or of a pipeline's slice, that has ended, for a
+pipeline or another program to read. An attempt belongs to the period in which it ended, so exports of
+adjacent periods have each attempt once. The lines are not sorted.`,
 		Example: "  runink accounting\n  runink accounting --since 2030-01-01 --until 2030-02-01",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
 			from, fromErr := instant("--since", since)
@@ -33,7 +33,7 @@ attempt once. The lines are not sorted.`,
 			if err := cmp.Or(fromErr, toErr); err != nil {
 				return err
 			}
-			req := &v1.ListJobsRequest{EndedSince: timestamppb.New(from), Details: true}
+			req := &v1.ListJobsRequest{EndedSince: timestamppb.New(from), Details: true, Pipelines: true}
 			if until != "" {
 				if !to.After(from) {
 					return errs.E(errs.Invalid, c.CommandPath(), "%s is not after --since", until).WithField("--until").WithHint("give a later time")
@@ -88,13 +88,15 @@ func writeAttempts(w io.Writer, jobs []*v1.Job, from, to time.Time) error {
 
 // accountingLine is a row of the dataset. docs/jobs/accounting.md describes the columns.
 type accountingLine struct {
-	Job         uint64           `json:"job"`
+	Job         *uint64          `json:"job"`
 	Array       *uint64          `json:"array"`
 	Indexes     *string          `json:"indexes"`
+	Run         *string          `json:"run"`
+	Slice       *string          `json:"slice"`
 	Attempt     int32            `json:"attempt"`
 	Name        string           `json:"name"`
 	User        string           `json:"user"`
-	UID         uint32           `json:"uid"`
+	UID         *uint32          `json:"uid"`
 	Account     string           `json:"account"`
 	Partition   string           `json:"partition"`
 	QOS         string           `json:"qos"`
@@ -107,7 +109,7 @@ type accountingLine struct {
 	Elapsed     json.Number      `json:"elapsed_seconds"`
 	TimeLimit   int64            `json:"time_limit_seconds"`
 	Nodes       string           `json:"nodes"`
-	CPUs        int32            `json:"cpus"`
+	CPUs        json.Number      `json:"cpus"`
 	Memory      int64            `json:"memory"`
 	GPUs        int64            `json:"gpus"`
 	Resources   map[string]int64 `json:"resources"`
@@ -126,11 +128,16 @@ func fractional(micros int64) json.Number {
 func accountingLineOf(j *v1.Job) accountingLine {
 	all := job.Total(j)
 	l := accountingLine{
-		Job: j.Id, Attempt: j.Restarts, Name: j.Spec.Name, User: j.User, UID: j.Uid, Account: j.Spec.Herd, Partition: j.Spec.Partition,
+		Attempt: j.Restarts, Name: j.Spec.Name, User: j.User, Account: j.Spec.Herd, Partition: j.Spec.Partition,
 		QOS: j.Spec.Qos, State: j.State, ExitCode: j.ExitCode, ExitSignal: j.ExitSignal, Submitted: j.Submitted.AsTime(), Ended: j.Ended.AsTime(),
-		Elapsed: fractional(0), TimeLimit: j.Spec.TimeLimitSeconds, Nodes: strings.Join(job.Nodes(j), ","), CPUs: j.Cpus, Memory: all.Memory,
+		Elapsed: fractional(0), TimeLimit: j.Spec.TimeLimitSeconds, Nodes: strings.Join(job.Nodes(j), ","), CPUs: fractional(1000 * job.MilliCPU(j)), Memory: all.Memory,
 		GPUs: all.Named["gpu"], Resources: all.Named, UserCPU: fractional(j.Usage.GetUserMicros()), SystemCPU: fractional(j.Usage.GetSystemMicros()),
 		PeakMemory: j.Usage.GetPeakMemory(), Comment: j.Spec.Comment, Explanation: j.Message,
+	}
+	if j.Slice == "" {
+		l.Job, l.UID = &j.Id, &j.Uid
+	} else {
+		l.Run, l.Slice = &j.Run, &j.Slice
 	}
 	if j.ArrayId != 0 {
 		l.Array, l.Indexes = &j.ArrayId, &j.Indexes

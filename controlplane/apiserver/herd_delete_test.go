@@ -52,8 +52,11 @@ func (c *testCluster) deleteHerd(runs bool) error {
 
 func (c *testCluster) inheritsNothing(output string) {
 	c.t.Helper()
-	// The last version number of a deleted secret stays, without its value.
-	if left := slices.DeleteFunc(c.keysAbout("analytics"), func(key string) bool { return strings.HasPrefix(key, "/secrets/") }); len(left) > 0 {
+	// The last version number of a deleted secret stays, without its value. So does the accounting, which only operators see.
+	stays := func(key string) bool {
+		return strings.HasPrefix(key, "/secrets/") || strings.HasPrefix(key, "/job/slice/") || strings.HasPrefix(key, "/job/former-slices/")
+	}
+	if left := slices.DeleteFunc(c.keysAbout("analytics"), stays); len(left) > 0 {
 		c.t.Errorf("the deleted herd has left %v", left)
 	}
 	c.herd("analytics", nil)

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
@@ -302,4 +304,64 @@ func TestDependenciesOfPipelines(t *testing.T) {
 	}
 	q.must(q.change(ada, "cancel", job, ""))
 	q.succeeded(both)
+}
+
+func TestJobsWaitForPipelines(t *testing.T) {
+	q := newJobQueue(t)
+	after := func(kind, run string) *v1.JobSpec {
+		return &v1.JobSpec{Name: "ok", Dependencies: []*v1.JobDependency{{Kind: kind, Run: run}}}
+	}
+	good, stopped := q.pipeline(gated, 200, nil), q.pipeline(stays, 200, nil)
+	q.refuses("there is no run", after("afterok", "0000000000000000"))
+	q.refuses("aftercorr is for arrays", after("aftercorr", good))
+	if _, err := q.jobs.Submit(q.ctx(), jobRequest(eve, after("afterok", good))); err == nil || !strings.Contains(err.Error(), "there is no run") {
+		t.Errorf("a job waits for the run of another herd: %v", err)
+	}
+	ok, never, cleanup := q.sbatch(after("afterok", good)), q.sbatch(after("afterok", stopped)), q.sbatch(after("afternotok", stopped))
+	q.becomes(q.sbatch(after("after", good)), "COMPLETED")
+	q.becomes(ok, "PENDING Dependency")
+	q.gate <- struct{}{}
+	q.gate <- struct{}{}
+	q.becomes(ok, "COMPLETED")
+	q.becomes(q.sbatch(after("afterok", good)), "COMPLETED")
+	q.stop(stopped)
+	q.becomes(cleanup, "COMPLETED")
+	q.becomes(never, "PENDING DependencyNeverSatisfied")
+}
+
+func TestAccountingOfPipelines(t *testing.T) {
+	q := newSharedQueue(t)
+	// has waits until the rows of a run's slices read as want: the attempt and the state of each.
+	has := func(run string, want ...string) {
+		t.Helper()
+		q.eventually("the rows of "+run, func() error {
+			var got []string
+			for _, row := range q.list(&v1.ListJobsRequest{CallerUid: bob, EndedSince: &timestamppb.Timestamp{}, Pipelines: true}) {
+				if row.Run != run {
+					continue
+				}
+				if row.MilliCpu != 900 || row.Spec.Herd != "analytics" || row.User == "" || row.Shares[0].Node != "w1" || row.Shares[0].Memory != plan.DefaultMemory {
+					t.Fatalf("a row is %v", row)
+				}
+				got = append(got, fmt.Sprint(row.Restarts, " ", row.State))
+			}
+			if slices.Sort(got); !slices.Equal(got, want) {
+				return fmt.Errorf("they are %q, want %q", got, want)
+			}
+			return nil
+		})
+	}
+	spot := q.pipeline(stays, 1800, &v1.RunTerms{Qos: "spot"})
+	q.runsAttempt(spot, 1)
+	has(spot, "0 RUNNING", "0 RUNNING")
+	urgent := q.pipeline(succeeds, 1800, &v1.RunTerms{Qos: "urgent"})
+	has(urgent, "0 COMPLETED", "0 COMPLETED")
+	q.runsAttempt(spot, 2)
+	q.stop(spot)
+	has(spot, "0 PREEMPTED", "0 PREEMPTED", "1 CANCELLED", "1 CANCELLED")
+	for _, req := range []*v1.ListJobsRequest{{CallerUid: eve, Pipelines: true}, {CallerUid: bob}, {CallerUid: bob, Pipelines: true, Uids: []uint32{0}}} {
+		if req.EndedSince = (&timestamppb.Timestamp{}); len(q.list(req)) > 0 {
+			t.Errorf("%v has rows", req)
+		}
+	}
 }

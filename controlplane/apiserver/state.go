@@ -43,13 +43,15 @@ func commands(all service.Set) *barn.Registry {
 
 func runHooks(all service.Set) lifecycle.Hooks {
 	return lifecycle.Hooks{
-		Directory: directory(),
-		Committed: lineage.Store,
-		Stored:    all.RunCommitted,
-		Failed:    all.RunFailed,
-		Measured:  all.RunMeasured,
-		Program:   all.ProgramChanged,
-		Forget:    governance.Forget,
+		Directory:   directory(),
+		Committed:   lineage.Store,
+		Stored:      all.RunCommitted,
+		Failed:      all.RunFailed,
+		Measured:    all.RunMeasured,
+		Program:     all.ProgramChanged,
+		SliceEnded:  all.SliceEnded,
+		JobsDecided: all.JobsDecided,
+		Forget:      governance.Forget,
 	}
 }
 

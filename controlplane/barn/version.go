@@ -23,7 +23,7 @@ import (
 //     operators on record, schedules, notices, sessions of people who log in, authorities and keys that seal secrets that
 //     are replaced, logs that are stored with their runs.
 //   - 3: quotas of stored bytes, audit records that are held for each herd, herds that are deleted with all they own,
-//     time and memory of blocks, the terms and the use of pipelines in the queue.
+//     time and memory of blocks, the terms and the use of pipelines in the queue, their GPUs and their accounting.
 const StateVersion = 3
 
 const (

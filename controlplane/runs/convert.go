@@ -44,7 +44,9 @@ func fromStatus(s *apiv1.SliceStatus, version uint16) lifecycle.SliceReport {
 	}
 	if e := s.Exit; e != nil {
 		r.Exit = &model.Exit{Reason: e.Reason, Code: e.Code, Signal: e.Signal, Message: e.Message, Hint: e.Hint, Block: e.Block, Kind: e.Kind}
-		r.Exit.Usage = model.Usage{UserMicros: e.Usage.GetUserMicros(), SystemMicros: e.Usage.GetSystemMicros(), PeakMemory: e.Usage.GetPeakMemory()}
+		if version >= 2 {
+			r.Exit.Usage = model.Usage{UserMicros: e.Usage.GetUserMicros(), SystemMicros: e.Usage.GetSystemMicros(), PeakMemory: e.Usage.GetPeakMemory()}
+		}
 	}
 	for b, c := range s.Counts {
 		if r.Counts == nil {

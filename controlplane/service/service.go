@@ -7,6 +7,7 @@ package service
 
 import (
 	"context"
+	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"google.golang.org/grpc"
@@ -35,6 +36,10 @@ type Definition struct {
 	RunCommands func(*barn.Registry, lifecycle.Control)
 	// ProgramChanged is called in each entry that changes the run of a program.
 	ProgramChanged func(*barn.Tx, *lifecycle.ProgramStatus) error
+	// SliceEnded is called in the entry that ends an attempt of a pipeline's slice, from state version 3 on.
+	SliceEnded func(*barn.Tx, *lifecycle.EndedSlice) error
+	// JobsDecided is called in the entry in which a pipeline decides the dependencies of some jobs.
+	JobsDecided func(tx *barn.Tx, now time.Time, jobs []uint64) error
 	// HerdInUse lists the reasons why a herd may not be deleted.
 	HerdInUse func(tx *barn.Tx, herd string) []string
 	// HerdDeleted is called in the entry that deletes a herd, from state version 2 on. From version 3 on it is also called

@@ -2,6 +2,7 @@ package service
 
 import (
 	"maps"
+	"time"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
@@ -87,6 +88,26 @@ func (s Set) ProgramChanged(tx *barn.Tx, p *lifecycle.ProgramStatus) (err error)
 	for _, d := range s {
 		if err == nil && d.ProgramChanged != nil {
 			err = d.ProgramChanged(tx, p)
+		}
+	}
+	return err
+}
+
+// SliceEnded calls Definition.SliceEnded of each service, until one fails.
+func (s Set) SliceEnded(tx *barn.Tx, e *lifecycle.EndedSlice) (err error) {
+	for _, d := range s {
+		if err == nil && d.SliceEnded != nil {
+			err = d.SliceEnded(tx, e)
+		}
+	}
+	return err
+}
+
+// JobsDecided calls Definition.JobsDecided of each service, until one fails.
+func (s Set) JobsDecided(tx *barn.Tx, now time.Time, jobs []uint64) (err error) {
+	for _, d := range s {
+		if err == nil && d.JobsDecided != nil {
+			err = d.JobsDecided(tx, now, jobs)
 		}
 	}
 	return err

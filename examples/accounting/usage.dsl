@@ -6,7 +6,7 @@ Feature: Use of the cluster
   Scenario: Hours by account and user
 
     @source("file://jobs.jsonl", name="jobs")
-    Given the accounting of batch jobs
+    Given the accounting of batch jobs and pipelines
 
     @step("derive", reserved="elapsed_seconds * cpus / 3600", used="(user_cpu_seconds + system_cpu_seconds) / 3600")
     When reserved and used processor time are in hours

@@ -40,6 +40,9 @@ func Total(j *v1.Job) *v1.JobShare {
 	return all
 }
 
+// MilliCPU returns the processors of a job, or of a pipeline's slice, in thousandths.
+func MilliCPU(j *v1.Job) int64 { return 1000*int64(j.Cpus) + j.MilliCpu }
+
 // EarlierAttempts returns a whole row for each earlier attempt of a job. The rows share the job's spec and steps.
 func EarlierAttempts(j *v1.Job) (rows []*v1.Job) {
 	for _, attempt := range j.EarlierAttempts {

@@ -47,8 +47,9 @@ type selection struct {
 	since time.Time // without refs, it includes the jobs that have ended since then
 	until time.Time // it leaves out the jobs that were submitted later
 	// details asks for steps, earlier attempts and the usage of running jobs.
-	details  bool
-	forecast bool // asks for the expected start of all waiting jobs
+	details   bool
+	forecast  bool // asks for the expected start of all waiting jobs
+	pipelines bool // asks for the slices of pipelines too
 
 	users, names, accounts, partitions, states, nodes, qos, reservations []string
 }
@@ -101,7 +102,7 @@ func (s selection) excludes(j *v1.Job) bool {
 
 // request returns what asks for the selection, and the selection's references by id.
 func (s selection) request() (*v1.ListJobsRequest, map[uint64][]reference) {
-	req, byID := &v1.ListJobsRequest{Details: s.details, Forecast: s.forecast}, map[uint64][]reference{}
+	req, byID := &v1.ListJobsRequest{Details: s.details, Forecast: s.forecast, Pipelines: s.pipelines}, map[uint64][]reference{}
 	for _, r := range s.refs {
 		if byID[r.id] = append(byID[r.id], r); len(byID[r.id]) == 1 {
 			req.Ids = append(req.Ids, r.id)

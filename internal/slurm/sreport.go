@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,10 +28,10 @@ func sreportCommand() command {
 	}
 }
 
-// use is what jobs have held of one resource, in seconds. A row without a user is that of a whole account.
+// use is what jobs and pipelines have held of one resource, in seconds. A row without a user is that of a whole account.
 type use struct {
 	account, user, resource string
-	seconds                 int64
+	seconds                 float64
 }
 
 // report is the period and the conditions of a report.
@@ -43,7 +44,7 @@ type report struct {
 
 func (p *process) parseReport(args []string) (r report, err error) {
 	r.until = time.Date(p.Now.Year(), p.Now.Month(), p.Now.Day(), 0, 0, 0, 0, p.Now.Location())
-	r.since, r.top, r.details = r.until.AddDate(0, 0, -1), 10, true
+	r.since, r.top, r.details, r.pipelines = r.until.AddDate(0, 0, -1), 10, true, true
 	for _, arg := range args {
 		switch key, value, _ := strings.Cut(arg, "="); strings.TrimSuffix(strings.ToLower(key), "s") {
 		case "start":
@@ -74,12 +75,15 @@ func (p *process) parseReport(args []string) (r report, err error) {
 	return r, nil
 }
 
-// held returns what a job has by the names of Slurm's TRES. Without weights, Slurm bills the CPUs.
-func held(j *v1.Job) map[string]int64 {
-	all := job.Total(j)
-	has := map[string]int64{"cpu": int64(j.Cpus), "billing": int64(j.Cpus), "mem": all.Memory >> 20, "node": int64(nodeCount(j))}
+// held returns what a job or slice has by the names of Slurm's TRES. Without weights, Slurm bills the CPUs.
+func held(j *v1.Job) map[string]float64 {
+	all, cpus := job.Total(j), float64(job.MilliCPU(j))/1000
+	has := map[string]float64{"cpu": cpus, "billing": cpus, "mem": float64(all.Memory >> 20)}
+	if j.Slice == "" { // A pipeline has many slices on one node.
+		has["node"] = float64(nodeCount(j))
+	}
 	for name, count := range all.Named {
-		has[strings.ToLower(resourceName(name))] = count
+		has[strings.ToLower(resourceName(name))] = float64(count)
 	}
 	return has
 }
@@ -88,7 +92,7 @@ func held(j *v1.Job) map[string]int64 {
 func reportedResources(text string, jobs []*v1.Job) ([]string, error) {
 	names := notation.SplitList(strings.ToLower(cmp.Or(text, "cpu")))
 	if slices.Contains(names, "all") {
-		all := map[string]int64{"cpu": 0}
+		all := map[string]float64{"cpu": 0}
 		for _, j := range jobs {
 			maps.Copy(all, held(j))
 		}
@@ -103,16 +107,27 @@ func reportedResources(text string, jobs []*v1.Job) ([]string, error) {
 	return names, nil
 }
 
+// secondsOf returns how long an attempt has run in the period; negative if it lies outside. Jobs count whole seconds, as in Slurm.
+func (r report) secondsOf(j *v1.Job, now time.Time) float64 {
+	from, to := j.Started.AsTime(), now
+	if j.Ended != nil {
+		to = j.Ended.AsTime()
+	}
+	if j.Slice == "" {
+		from, to = from.Truncate(time.Second), to.Truncate(time.Second)
+	}
+	return float64(min(to.UnixMilli(), 1000*r.until.Unix())-max(from.UnixMilli(), 1000*r.since.Unix())) / 1000
+}
+
 // uses adds up all attempts of the jobs, as far as they lie in the period.
 func (p *process) uses(r report, jobs []*v1.Job, resources []string, byUser bool) (rows []use) {
-	sums := map[use]int64{}
+	sums := map[use]float64{}
 	for _, last := range slices.DeleteFunc(jobs, r.excludes) {
 		for _, j := range attempts(last, true) {
 			if j.Started == nil || j.State == job.Pending {
 				continue
 			}
-			seconds := min(cmp.Or(j.Ended.GetSeconds(), p.Now.Unix()), r.until.Unix()) - max(j.Started.Seconds, r.since.Unix())
-			has := held(j)
+			seconds, has := r.secondsOf(j, p.Now), held(j)
 			for _, name := range resources {
 				if seconds >= 0 {
 					sums[use{j.Spec.Herd, j.User, name, 0}] += seconds * has[name]
@@ -182,8 +197,8 @@ func (p *process) sreport(ctx context.Context, o *options, args []string) error 
 		}
 		rows = sums
 	}
-	size := map[byte]int64{'s': 1, 'm': cmdline.Minute, 'h': cmdline.Hour}[unit[0]]
-	amount := func(u use) string { return decimal((u.seconds + size/2) / size) }
+	size := map[byte]float64{'s': 1, 'm': cmdline.Minute, 'h': cmdline.Hour}[unit[0]]
+	amount := func(u use) string { return decimal(int64(math.Round(u.seconds / size))) }
 	columns, err := accountColumns(o, []field[use]{
 		{name: "Cluster", text: always[use](site.Cluster)},
 		{name: "Account", text: func(u use) string { return u.account }},

@@ -831,34 +831,37 @@ func (x *SubmitManyJobsResponse) GetNotices() []string {
 
 // Job is a job, one element of an array, or several elements of an array that never got an id of their own.
 type Job struct {
-	state           protoimpl.MessageState `protogen:"open.v1"`
-	Id              uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`                                                  // of the job or element; for several elements, the id of their array
-	ArrayId         uint64                 `protobuf:"varint,2,opt,name=array_id,json=arrayId,proto3" json:"array_id,omitempty"`                         // 0: it is not part of an array
-	Indexes         string                 `protobuf:"bytes,3,opt,name=indexes,proto3" json:"indexes,omitempty"`                                         // in the array, such as 3 or 4-15
-	User            string                 `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`                                               // who submitted it
-	Uid             uint32                 `protobuf:"varint,5,opt,name=uid,proto3" json:"uid,omitempty"`                                                // of the user
-	Spec            *JobSpec               `protobuf:"bytes,6,opt,name=spec,proto3" json:"spec,omitempty"`                                               // what it asked for
-	Cpus            int32                  `protobuf:"varint,7,opt,name=cpus,proto3" json:"cpus,omitempty"`                                              // that it gets on all nodes together
-	Memory          int64                  `protobuf:"varint,8,opt,name=memory,proto3" json:"memory,omitempty"`                                          // that it gets on its first node, in bytes
-	State           string                 `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`                                             // PENDING RUNNING COMPLETING COMPLETED FAILED CANCELLED TIMEOUT OUT_OF_MEMORY NODE_FAIL PREEMPTED
-	Reason          string                 `protobuf:"bytes,10,opt,name=reason,proto3" json:"reason,omitempty"`                                          // Slurm's word for why it waits or failed, such as Resources or NonZeroExitCode
-	Message         string                 `protobuf:"bytes,11,opt,name=message,proto3" json:"message,omitempty"`                                        // why it failed or who cancelled it, for people
-	Node            string                 `protobuf:"bytes,12,opt,name=node,proto3" json:"node,omitempty"`                                              // where its script runs or ran
-	ExitCode        int32                  `protobuf:"varint,13,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`                     // of the script
-	ExitSignal      int32                  `protobuf:"varint,14,opt,name=exit_signal,json=exitSignal,proto3" json:"exit_signal,omitempty"`               // that ended the script
-	Restarts        int32                  `protobuf:"varint,15,opt,name=restarts,proto3" json:"restarts,omitempty"`                                     // how often it was requeued
-	Submitted       *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=submitted,proto3" json:"submitted,omitempty"`                                    // when
-	Started         *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=started,proto3" json:"started,omitempty"`                                        // its last attempt
-	Ended           *timestamppb.Timestamp `protobuf:"bytes,18,opt,name=ended,proto3" json:"ended,omitempty"`                                            // unset until it is over
-	Run             string                 `protobuf:"bytes,19,opt,name=run,proto3" json:"run,omitempty"`                                                // the id of its run; empty while it has none
-	Shares          []*JobShare            `protobuf:"bytes,20,rep,name=shares,proto3" json:"shares,omitempty"`                                          // one for each node; the script runs on the first
-	Usage           *Usage                 `protobuf:"bytes,21,opt,name=usage,proto3" json:"usage,omitempty"`                                            // of its last attempt on all nodes, once it has ended; peak_memory is that of one node
-	Priority        int64                  `protobuf:"varint,22,opt,name=priority,proto3" json:"priority,omitempty"`                                     // while it waits; the higher one starts first
-	ExpectedStart   *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=expected_start,json=expectedStart,proto3" json:"expected_start,omitempty"`       // while it waits, if the scheduler has an estimate
-	Eligible        *timestamppb.Timestamp `protobuf:"bytes,24,opt,name=eligible,proto3" json:"eligible,omitempty"`                                      // when it began to ask for room
-	Steps           []*JobStep             `protobuf:"bytes,40,rep,name=steps,proto3" json:"steps,omitempty"`                                            // of all attempts; only with details
-	EarlierAttempts []*Job                 `protobuf:"bytes,41,rep,name=earlier_attempts,json=earlierAttempts,proto3" json:"earlier_attempts,omitempty"` // oldest first, each with only what differs between attempts; only with details
-	Partitions      []string               `protobuf:"bytes,42,rep,name=partitions,proto3" json:"partitions,omitempty"`                                  // in which it may start, while it waits and has several
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`                                            // of the job or element; for several elements, the id of their array
+	ArrayId       uint64                 `protobuf:"varint,2,opt,name=array_id,json=arrayId,proto3" json:"array_id,omitempty"`                   // 0: it is not part of an array
+	Indexes       string                 `protobuf:"bytes,3,opt,name=indexes,proto3" json:"indexes,omitempty"`                                   // in the array, such as 3 or 4-15
+	User          string                 `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`                                         // who submitted it
+	Uid           uint32                 `protobuf:"varint,5,opt,name=uid,proto3" json:"uid,omitempty"`                                          // of the user
+	Spec          *JobSpec               `protobuf:"bytes,6,opt,name=spec,proto3" json:"spec,omitempty"`                                         // what it asked for
+	Cpus          int32                  `protobuf:"varint,7,opt,name=cpus,proto3" json:"cpus,omitempty"`                                        // that it gets on all nodes together
+	Memory        int64                  `protobuf:"varint,8,opt,name=memory,proto3" json:"memory,omitempty"`                                    // that it gets on its first node, in bytes
+	State         string                 `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`                                       // PENDING RUNNING COMPLETING COMPLETED FAILED CANCELLED TIMEOUT OUT_OF_MEMORY NODE_FAIL PREEMPTED
+	Reason        string                 `protobuf:"bytes,10,opt,name=reason,proto3" json:"reason,omitempty"`                                    // Slurm's word for why it waits or failed, such as Resources or NonZeroExitCode
+	Message       string                 `protobuf:"bytes,11,opt,name=message,proto3" json:"message,omitempty"`                                  // why it failed or who cancelled it, for people
+	Node          string                 `protobuf:"bytes,12,opt,name=node,proto3" json:"node,omitempty"`                                        // where its script runs or ran
+	ExitCode      int32                  `protobuf:"varint,13,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`               // of the script
+	ExitSignal    int32                  `protobuf:"varint,14,opt,name=exit_signal,json=exitSignal,proto3" json:"exit_signal,omitempty"`         // that ended the script
+	Restarts      int32                  `protobuf:"varint,15,opt,name=restarts,proto3" json:"restarts,omitempty"`                               // how often it was requeued
+	Submitted     *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=submitted,proto3" json:"submitted,omitempty"`                              // when
+	Started       *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=started,proto3" json:"started,omitempty"`                                  // its last attempt
+	Ended         *timestamppb.Timestamp `protobuf:"bytes,18,opt,name=ended,proto3" json:"ended,omitempty"`                                      // unset until it is over
+	Run           string                 `protobuf:"bytes,19,opt,name=run,proto3" json:"run,omitempty"`                                          // the id of its run; empty while it has none
+	Shares        []*JobShare            `protobuf:"bytes,20,rep,name=shares,proto3" json:"shares,omitempty"`                                    // one for each node; the script runs on the first
+	Usage         *Usage                 `protobuf:"bytes,21,opt,name=usage,proto3" json:"usage,omitempty"`                                      // of its last attempt on all nodes, once it has ended; peak_memory is that of one node
+	Priority      int64                  `protobuf:"varint,22,opt,name=priority,proto3" json:"priority,omitempty"`                               // while it waits; the higher one starts first
+	ExpectedStart *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=expected_start,json=expectedStart,proto3" json:"expected_start,omitempty"` // while it waits, if the scheduler has an estimate
+	Eligible      *timestamppb.Timestamp `protobuf:"bytes,24,opt,name=eligible,proto3" json:"eligible,omitempty"`                                // when it began to ask for room
+	// The row is one attempt of this slice of a pipeline, and has no id, uid or cpus. See ListJobsRequest.pipelines.
+	Slice           string     `protobuf:"bytes,25,opt,name=slice,proto3" json:"slice,omitempty"`
+	MilliCpu        int64      `protobuf:"varint,26,opt,name=milli_cpu,json=milliCpu,proto3" json:"milli_cpu,omitempty"`                     // that such a slice reserves
+	Steps           []*JobStep `protobuf:"bytes,40,rep,name=steps,proto3" json:"steps,omitempty"`                                            // of all attempts; only with details
+	EarlierAttempts []*Job     `protobuf:"bytes,41,rep,name=earlier_attempts,json=earlierAttempts,proto3" json:"earlier_attempts,omitempty"` // oldest first, each with only what differs between attempts; only with details
+	Partitions      []string   `protobuf:"bytes,42,rep,name=partitions,proto3" json:"partitions,omitempty"`                                  // in which it may start, while it waits and has several
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1059,6 +1062,20 @@ func (x *Job) GetEligible() *timestamppb.Timestamp {
 		return x.Eligible
 	}
 	return nil
+}
+
+func (x *Job) GetSlice() string {
+	if x != nil {
+		return x.Slice
+	}
+	return ""
+}
+
+func (x *Job) GetMilliCpu() int64 {
+	if x != nil {
+		return x.MilliCpu
+	}
+	return 0
 }
 
 func (x *Job) GetSteps() []*JobStep {
@@ -1296,6 +1313,7 @@ type ListJobsRequest struct {
 	SubmittedUntil *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=submitted_until,json=submittedUntil,proto3" json:"submitted_until,omitempty"` // only jobs that were submitted until then
 	Details        bool                   `protobuf:"varint,7,opt,name=details,proto3" json:"details,omitempty"`                                    // with steps, earlier attempts, and the usage so far of running jobs
 	Brief          bool                   `protobuf:"varint,9,opt,name=brief,proto3" json:"brief,omitempty"`                                        // without ids: answer with BriefJobs, which is much faster for a long queue
+	Pipelines      bool                   `protobuf:"varint,10,opt,name=pipelines,proto3" json:"pipelines,omitempty"`                               // without ids and brief: also the attempts of pipelines' slices that have or had a node
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1389,6 +1407,13 @@ func (x *ListJobsRequest) GetDetails() bool {
 func (x *ListJobsRequest) GetBrief() bool {
 	if x != nil {
 		return x.Brief
+	}
+	return false
+}
+
+func (x *ListJobsRequest) GetPipelines() bool {
+	if x != nil {
+		return x.Pipelines
 	}
 	return false
 }
@@ -3520,7 +3545,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\xbaH\a\x92\x01\x04\b\x01\x10@R\x04jobs\"D\n" +
 	"\x16SubmitManyJobsResponse\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x18\n" +
-	"\anotices\x18\x02 \x03(\tR\anotices\"\x9f\a\n" +
+	"\anotices\x18\x02 \x03(\tR\anotices\"\xd2\a\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x19\n" +
 	"\barray_id\x18\x02 \x01(\x04R\aarrayId\x12\x18\n" +
@@ -3547,7 +3572,9 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x05usage\x18\x15 \x01(\v2\x10.runink.v1.UsageR\x05usage\x12\x1a\n" +
 	"\bpriority\x18\x16 \x01(\x03R\bpriority\x12A\n" +
 	"\x0eexpected_start\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\rexpectedStart\x126\n" +
-	"\beligible\x18\x18 \x01(\v2\x1a.google.protobuf.TimestampR\beligible\x12(\n" +
+	"\beligible\x18\x18 \x01(\v2\x1a.google.protobuf.TimestampR\beligible\x12\x14\n" +
+	"\x05slice\x18\x19 \x01(\tR\x05slice\x12\x1b\n" +
+	"\tmilli_cpu\x18\x1a \x01(\x03R\bmilliCpu\x12(\n" +
 	"\x05steps\x18( \x03(\v2\x12.runink.v1.JobStepR\x05steps\x129\n" +
 	"\x10earlier_attempts\x18) \x03(\v2\x0e.runink.v1.JobR\x0fearlierAttempts\x12\x1e\n" +
 	"\n" +
@@ -3576,7 +3603,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"NamedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xc5\x02\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xe3\x02\n" +
 	"\x0fListJobsRequest\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x1b\n" +
@@ -3588,7 +3615,9 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x04uids\x18\b \x03(\rR\x04uids\x12C\n" +
 	"\x0fsubmitted_until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x0esubmittedUntil\x12\x18\n" +
 	"\adetails\x18\a \x01(\bR\adetails\x12\x14\n" +
-	"\x05brief\x18\t \x01(\bR\x05brief\"b\n" +
+	"\x05brief\x18\t \x01(\bR\x05brief\x12\x1c\n" +
+	"\tpipelines\x18\n" +
+	" \x01(\bR\tpipelines\"b\n" +
 	"\x10ListJobsResponse\x12\"\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0e.runink.v1.JobR\x04jobs\x12*\n" +
 	"\x05brief\x18\x02 \x01(\v2\x14.runink.v1.BriefJobsR\x05brief\"\xcf\x01\n" +

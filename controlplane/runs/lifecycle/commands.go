@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"encoding/json"
+	"time"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
@@ -53,6 +54,12 @@ type Hooks struct {
 
 	// Program is told of the run of a program in each entry that changes it; optional.
 	Program func(tx *barn.Tx, p *ProgramStatus) error
+
+	// SliceEnded is told of each attempt of a pipeline's slice in the entry that frees its place, from state version 3 on; optional.
+	SliceEnded func(tx *barn.Tx, e *EndedSlice) error
+
+	// JobsDecided is told of the jobs whose dependencies a pipeline has decided. It is needed if jobs wait for pipelines.
+	JobsDecided func(tx *barn.Tx, now time.Time, jobs []uint64) error
 
 	// Forget deletes the lineage of a run; optional.
 	Forget func(tx *barn.Tx, run string) error

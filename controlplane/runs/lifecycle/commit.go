@@ -79,7 +79,7 @@ func (h Hooks) commit(tx *barn.Tx, m barn.Meta, p Manifest) (none, error) {
 			return none{}, err
 		}
 	}
-	if err := tellDependents(tx, m.Time, p.Run, &st); err != nil {
+	if err := h.tellDependents(tx, m.Time, p.Run, &st); err != nil {
 		return none{}, err
 	}
 	return none{}, model.Put(tx, model.StatePrefix+p.Run, st)

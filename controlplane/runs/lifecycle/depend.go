@@ -73,13 +73,16 @@ func DecideDependencies(tx *barn.Tx, now time.Time, target depend.Target, on dep
 	return jobs, err
 }
 
-// tellDependents decides the dependencies on a pipeline, for which only pipelines can wait.
-func tellDependents(tx *barn.Tx, now time.Time, run string, st *model.State) error {
+// tellDependents decides the dependencies on a pipeline.
+func (h *Hooks) tellDependents(tx *barn.Tx, now time.Time, run string, st *model.State) error {
 	if st.Program != nil || st.Phase == model.RunPending {
 		return nil
 	}
-	_, err := DecideDependencies(tx, now, depend.Party{Run: run}.Target(), depend.ProgressOf(st))
-	return err
+	jobs, err := DecideDependencies(tx, now, depend.Party{Run: run}.Target(), depend.ProgressOf(st))
+	if err != nil || len(jobs) == 0 {
+		return err
+	}
+	return h.JobsDecided(tx, now, jobs)
 }
 
 // stopWaiting forgets the dependencies of a pipeline that ends before they hold.

@@ -200,7 +200,9 @@ func (h Hooks) placeSlice(tx *barn.Tx, now time.Time, spec *model.Spec, g *Place
 	}
 	p := model.Placed{Region: g.Region, Epoch: g.Epoch, Herd: spec.Herd, Boot: ns.Boot, Address: addr.String(), Needs: spec.Slice(as.Slice).Needs}
 	if p.Program = spec.Program != nil; p.Program || spec.Terms != nil {
-		p.Started = now.Unix()
+		if p.Started = now.Unix(); !p.Program {
+			p.Since = model.NanosOf(now)
+		}
 		if p.GPUs, p.Needs, err = takeGPUs(tx, as.Node, ns.GPUs, p.Needs); err != nil {
 			return taken, err
 		}

@@ -118,7 +118,7 @@ func (a *attempts) save() error {
 	if err := model.Put(a.tx, model.StatePrefix+a.run, a.st); err != nil {
 		return err
 	}
-	if err := tellDependents(a.tx, a.now, a.run, &a.st); err != nil {
+	if err := a.hooks.tellDependents(a.tx, a.now, a.run, &a.st); err != nil {
 		return err
 	}
 	return a.reportProgram()
@@ -145,7 +145,11 @@ func (a *attempts) exited(name string, s model.SliceState, ended time.Time, exit
 	if err := model.Put(a.tx, model.SliceKey(a.run, name), s); err != nil {
 		return err
 	}
-	if err := releasePlace(a.tx, s.Node, a.run, name); err != nil {
+	p, err := releasePlace(a.tx, s.Node, a.run, name)
+	if err != nil {
+		return err
+	}
+	if err := a.account(name, s, p); err != nil {
 		return err
 	}
 	return a.settle(s.Region)
@@ -537,20 +541,20 @@ func takePlace(tx *barn.Tx, node, run, slice string, p model.Placed) error {
 	return model.Put(tx, model.PlacedKey(node, run, slice), p)
 }
 
-func releasePlace(tx *barn.Tx, node, run, slice string) error {
+func releasePlace(tx *barn.Tx, node, run, slice string) (model.Placed, error) {
 	key := model.PlacedKey(node, run, slice)
 	p, ok, err := model.Get[model.Placed](tx, key)
 	if err != nil || !ok {
-		return err
+		return p, err
 	}
 	used, _, err := model.Get[scheduler.Resources](tx, model.HerdUsedPrefix+p.Herd)
 	if err != nil {
-		return err
+		return p, err
 	}
 	tx.Delete(key)
 	if used = used.Minus(p.Needs); used == (scheduler.Resources{}) {
 		tx.Delete(model.HerdUsedPrefix + p.Herd)
-		return nil
+		return p, nil
 	}
-	return model.Put(tx, model.HerdUsedPrefix+p.Herd, used)
+	return p, model.Put(tx, model.HerdUsedPrefix+p.Herd, used)
 }

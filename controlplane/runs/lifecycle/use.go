@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
@@ -27,4 +28,26 @@ func (a *attempts) countUse(region int, sign int64) error {
 		u.CPUs += sign * spec.Terms.CPUs
 	}
 	return model.Put(a.tx, key, u)
+}
+
+// EndedSlice is an attempt of a pipeline's slice that has given its place back.
+type EndedSlice struct {
+	Spec       *model.Spec
+	Name, Node string
+	Placed     model.Placed
+	Exit       *model.Exit
+	Preempted  bool
+	Now        time.Time
+}
+
+// account tells Hooks.SliceEnded of an attempt that has ended.
+func (a *attempts) account(name string, s model.SliceState, p model.Placed) error {
+	if p.Since == 0 || a.hooks.SliceEnded == nil {
+		return nil
+	}
+	spec, err := a.tables.Spec(a.tx, a.run)
+	if err != nil {
+		return err
+	}
+	return a.hooks.SliceEnded(a.tx, &EndedSlice{spec, name, s.Node, p, s.Exit, a.st.Regions[s.Region].Preempted, a.now})
 }

@@ -141,6 +141,9 @@ type Placed struct {
 	GPUs    []int32            `json:"gpus,omitempty"`
 	Started int64              `json:"started,omitempty"`
 	Leaves  int64              `json:"leaves,omitempty"` // when it was told to stop, or will be
+
+	// Since is Started in nanoseconds, for a pipeline: its slices may take less than a second.
+	Since Nanos `json:"since,omitempty"`
 }
 
 // HerdUsed returns what the placed slices of a herd request in sum.

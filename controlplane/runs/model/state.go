@@ -204,7 +204,7 @@ type Exit struct {
 	Hint    string `json:"hint,omitempty"`
 	Block   string `json:"block,omitempty"`
 	Kind    string `json:"kind,omitempty"`
-	Usage   Usage  `json:"usage,omitzero"` // only of a program
+	Usage   Usage  `json:"usage,omitzero"` // from state version 2 on
 }
 
 // Usage is what the processes of an attempt have consumed.

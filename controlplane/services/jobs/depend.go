@@ -8,6 +8,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/admission"
 	"github.com/runink/runink/controlplane/runs/depend"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/service"
@@ -61,6 +62,16 @@ func (r *record) startWaiting(tx *barn.Tx, now time.Time) error {
 	r.Blocked = reasonDependency
 	t := depend.NewTally(len(r.Spec.Dependencies), r.Spec.AnyDependency)
 	for i, d := range r.Spec.Dependencies {
+		if d.Run != "" {
+			on, err := admission.ProgressOfRun(tx, r.Spec.Herd, d)
+			if err == nil {
+				err = r.party().Add(tx, &t, i, d, on)
+			}
+			if err != nil {
+				return errs.Wrap("dependency", err)
+			}
+			continue
+		}
 		on, err := findAny(tx, d.Job)
 		if err == nil && d.Index != nil {
 			on, err = elementAsJob(tx, on, int(*d.Index), now)

@@ -31,6 +31,9 @@ func forGuest(j *v1.Job) {
 		s.Name, s.Comment, s.Command, s.WorkDir, s.Input, s.Output, s.Error, s.Container = "", "", "", "", "", "", "", ""
 		s.MailTo = ""
 	}
+	if j.Slice != "" {
+		j.Slice = "-"
+	}
 	for _, step := range j.Steps {
 		step.Name = ""
 	}

@@ -24,7 +24,7 @@ import (
 // The ledger holds the rows of ended tasks in compressed blocks that never change. Barn copies its whole state into each
 // snapshot, so a task must cost a few bytes and no key of its own.
 //
-// The name of a block is the latest end in it and the id of its first row.
+// The name of a block is the latest end in it and the id of its first row; for slices of pipelines, see slices.go.
 const (
 	blockPrefix                        = "/job/ledger/block/" // by name: a ListJobsResponse, compressed with DEFLATE
 	idPrefix                           = "/job/ledger/id/"    // by bucket and name: the block's ids of that bucket
@@ -54,7 +54,7 @@ func encodeBlock(rows []*v1.Job) ([]byte, error) {
 	for i := 0; err == nil && i < len(rows); i++ {
 		row := rows[i]
 		spec := row.Spec
-		if i > 0 && jobOf(row) == jobOf(rows[i-1]) {
+		if i > 0 && row.Slice == "" && jobOf(row) == jobOf(rows[i-1]) {
 			row.Spec = nil
 		}
 		var data []byte // concatenated messages are one message with all their rows
@@ -102,7 +102,7 @@ func buckets(rows []*v1.Job) map[uint64][]uint64 {
 	all := map[uint64][]uint64{}
 	for _, row := range rows {
 		for _, id := range []uint64{jobOf(row), row.Id} {
-			if b := id >> bucketBits; !slices.Contains(all[b], id) {
+			if b := id >> bucketBits; row.Slice == "" && !slices.Contains(all[b], id) {
 				all[b] = append(all[b], id)
 			}
 		}
@@ -126,6 +126,9 @@ func putBlock(tx *barn.Tx, block []byte, rows []*v1.Job, failed []uint64) error 
 		}
 	}
 	name, ids := timeKey(last)+key(rows[0].Id), buckets(rows)
+	if rows[0].Slice != "" {
+		name = timeKey(last) + sliceMark[1:] + sliceKey(rows[0])
+	}
 	for _, bucket := range slices.Sorted(maps.Keys(ids)) {
 		var entries []byte
 		for _, id := range ids[bucket] {

@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	cmdPack   = "jobs.pack"
-	cmdExpire = "jobs.expire"
+	cmdPack       = "jobs.pack"
+	cmdPackSlices = "jobs.pack_slices"
+	cmdExpire     = "jobs.expire"
 
 	packEvery = 5 * time.Second
 	// packAfter leaves the run of an ended task to whoever is following it.
@@ -37,11 +38,12 @@ func registerLedger(reg *barn.Registry, control lifecycle.Control) {
 	reg.Handle(cmdPack, 1, service.Handler(func(tx *barn.Tx, m barn.Meta, p packing) (any, error) {
 		return nil, p.apply(tx, m, control)
 	}), barn.Since(2), barn.Unaudited())
+	reg.Handle(cmdPackSlices, 1, service.Handler(packSlices), barn.Since(3), barn.Unaudited())
 	reg.Handle(cmdExpire, 1, service.Handler(expire), barn.Since(2))
 	reg.Handle(cmdStep, 1, service.Handler(putStep), barn.Since(2), barn.Unaudited())
 }
 
-// packing is the payload of cmdPack. The leader compresses the block, because another build may compress differently.
+// packing is the payload of cmdPack and cmdPackSlices. The leader compresses the block, because another build may compress differently.
 type packing struct {
 	Block  []byte   `json:"block"`
 	Closed []uint64 `json:"closed,omitempty"` // jobs of which nothing stays in the queue
@@ -166,9 +168,9 @@ func (d *draft) take(id uint64) error {
 }
 
 // nextPacking returns the next block, or nil if too little has ended.
-func nextPacking(v barn.View, now time.Time, after time.Duration) (*packing, error) {
+func nextPacking(v barn.View, now time.Time, after time.Duration, gather func(*draft) error) (*packing, error) {
 	d := &draft{v: v, before: now.Add(-after)}
-	if err := d.gather(); err != nil || len(d.rows) == 0 || !d.full() && now.Sub(d.oldest) < packLatest {
+	if err := gather(d); err != nil || len(d.rows) == 0 || !d.full() && now.Sub(d.oldest) < packLatest {
 		return nil, err
 	}
 	block, err := encodeBlock(d.rows)
@@ -184,7 +186,7 @@ func (s *server) keepLedger(ctx context.Context) error {
 			return nil
 		case <-tick:
 		}
-		if err := errors.Join(s.pack(ctx), s.expire(ctx, &cutoff)); err != nil && ctx.Err() == nil {
+		if err := errors.Join(s.pack(ctx, cmdPack, (*draft).gather), s.pack(ctx, cmdPackSlices, (*draft).gatherSlices), s.expire(ctx, &cutoff)); err != nil && ctx.Err() == nil {
 			s.h.Log.Warn("the accounting of jobs is not up to date", "err", err)
 		}
 	}
@@ -194,17 +196,17 @@ func (s *server) scaled(d time.Duration) time.Duration {
 	return time.Duration(float64(d) * s.h.TimeScale)
 }
 
-func (s *server) pack(ctx context.Context) error {
+func (s *server) pack(ctx context.Context, command string, gather func(*draft) error) error {
 	for {
 		v, err := s.h.Barn.View(ctx, barn.Stale)
 		if err != nil {
 			return err
 		}
-		p, err := nextPacking(v, time.Now(), s.scaled(packAfter))
+		p, err := nextPacking(v, time.Now(), s.scaled(packAfter), gather)
 		if err != nil || p == nil {
 			return err
 		}
-		if err := s.h.ProposeAs(ctx, "system:jobs", cmdPack, p, "", nil); err != nil {
+		if err := s.h.ProposeAs(ctx, "system:jobs", command, p, "", nil); err != nil {
 			return err
 		}
 	}

@@ -41,8 +41,10 @@ func (s *server) List(req *v1.ListJobsRequest, stream grpc.ServerStreamingServer
 	var batch []*v1.Job
 	size := 0
 	l.emit = func(row *v1.Job) error {
-		if queue.complete(row); req.GetDetails() && row.Ended == nil {
-			row.Usage = s.usage.of(row)
+		if row.Slice == "" {
+			if queue.complete(row); req.GetDetails() && row.Ended == nil {
+				row.Usage = s.usage.of(row)
+			}
 		}
 		if batch, size = append(batch, row), size+proto.Size(row); size < batchBytes {
 			return nil
@@ -87,7 +89,10 @@ func (l *listing) run() error {
 	ids := l.ids
 	if len(ids) == 0 {
 		var err error
-		if ids, err = l.recent(); err != nil {
+		if ids, err = l.recent(); err == nil && l.req.GetPipelines() {
+			err = l.addSlices()
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -148,6 +153,10 @@ func (l *listing) addLedger() (err error) {
 }
 
 func (l *listing) addBlock(name string) error {
+	ofSlices := strings.Contains(name, sliceMark)
+	if ofSlices && !l.req.GetPipelines() {
+		return nil
+	}
 	users, _, err := blockOwners.Get(l.v, name)
 	if err != nil || !slices.ContainsFunc(users, func(u owner) bool { return l.allowsUser(u.Name, u.UID) }) {
 		return err
@@ -155,7 +164,9 @@ func (l *listing) addBlock(name string) error {
 	rows, err := readBlock(l.v, name)
 	for _, row := range rows {
 		named := len(l.ids) == 0 || l.names(row.Id) || l.names(jobOf(row))
-		if err == nil && named && l.who.seesJob(row.Spec.Herd, row.Id) && l.allowsUser(row.User, row.Uid) {
+		if err == nil && ofSlices {
+			err = l.addSlice(row)
+		} else if err == nil && named && l.who.seesJob(row.Spec.Herd, row.Id) && l.allowsUser(row.User, row.Uid) {
 			err = l.add(row)
 		}
 	}
@@ -216,7 +227,7 @@ func (l *listing) add(row *v1.Job) error {
 	if row.Ended != nil && (!l.ended || row.Ended.AsTime().Before(l.since)) || l.tooLate(row.Submitted.AsTime()) {
 		return nil
 	}
-	if !l.req.GetDetails() {
+	if !l.req.GetDetails() || row.Slice != "" {
 		row.Steps, row.EarlierAttempts = nil, nil
 	} else if err := addDetails(l.v, row); err != nil {
 		return err

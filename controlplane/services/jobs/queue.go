@@ -259,7 +259,11 @@ func endState(p *lifecycle.ProgramStatus) string {
 	case p.Attempt.Exit == nil:
 		return job.Failed
 	}
-	switch p.Attempt.Exit.Reason {
+	return failedState(p.Attempt.Exit)
+}
+
+func failedState(e *model.Exit) string {
+	switch e.Reason {
 	case model.ExitTimeLimit:
 		return job.Timeout
 	case "oom":

@@ -63,6 +63,8 @@ func Service() service.Definition {
 		New:            func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
 		RunCommands:    register,
 		ProgramChanged: runChanged,
+		SliceEnded:     sliceEnded,
+		JobsDecided:    wake,
 		HerdInUse:      herdInUse,
 		HerdDeleted:    herdDeleted,
 		FromBackup:     holdAll,

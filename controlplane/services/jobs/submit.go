@@ -18,6 +18,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/runs/admission"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
@@ -172,7 +173,13 @@ func checkDependencies(v barn.View, who caller, spec *v1.JobSpec) error {
 	follows := false
 	for _, d := range spec.Dependencies {
 		if d.Run != "" {
-			return errs.E(errs.Unimplemented, "", "a job cannot wait for the run of a pipeline").WithHint("submit the job after `runink watch %s`", d.Run)
+			if v.StateVersion() < 3 {
+				return errs.E(errs.Unimplemented, "", "waiting for a pipeline needs state version 3").WithHint("an operator must upgrade all control nodes first")
+			}
+			if _, err := admission.ProgressOfRun(v, spec.Herd, d); err != nil {
+				return err
+			}
+			continue
 		}
 		other, err := who.find(v, d.Job)
 		if err == nil {

@@ -161,7 +161,12 @@ func herdInUse(tx *barn.Tx, herd string) (why []string) {
 // herd of that name, and only operators see them.
 const formerJobs service.Table[uint64] = "/job/former/"
 
-func herdDeleted(tx *barn.Tx, _ barn.Meta, herd string) error {
+func herdDeleted(tx *barn.Tx, m barn.Meta, herd string) error {
+	if hasSlices(tx) {
+		if err := formerSlices.Put(tx, herd, m.Time); err != nil {
+			return err
+		}
+	}
 	last, some, err := lastID.Get(tx, "")
 	if err != nil || !some || tx.StateVersion() < 3 {
 		return err

@@ -3,9 +3,11 @@
 package processes
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -46,7 +48,7 @@ func Look(ctx *sdk.Context, r contracts.Row) (contracts.Row, error) {
 }
 `
 
-// The GPUs are the stand-ins of addGPUs. A job holds the first, so a step gets the second, and its neighbour none.
+// The GPUs are the stand-ins of addGPUs. A job holds the first, so a step gets the second, and its neighbour none. The accounting shows that.
 //
 //test:covers agent slice controlplane/runs controlplane/services/jobs
 func TestPipelineWithAGPU(t *testing.T) {
@@ -94,4 +96,27 @@ func TestPipelineWithAGPU(t *testing.T) {
 	if got := s.Type("artifact", "get", id+"/seen"); !strings.Contains(got, fmt.Sprintf("%q", want)) {
 		t.Errorf("the steps saw %s, want %s", got, want)
 	}
+
+	var withGPU []string
+	for line := range strings.Lines(s.Type("accounting")) {
+		var row struct {
+			Run, Slice, Account, State string
+			CPUs, GPUs                 float64
+			Elapsed                    float64 `json:"elapsed_seconds"`
+			User                       float64 `json:"user_cpu_seconds"`
+			System                     float64 `json:"system_cpu_seconds"`
+		}
+		if err := json.Unmarshal([]byte(line), &row); err != nil || row.Run != id || row.Account != "lab" || row.State != "COMPLETED" ||
+			row.CPUs != 0.1 || row.Elapsed <= 0 || row.User+row.System <= 0 {
+			t.Errorf("a line of the accounting is %s: %v", line, err)
+		}
+		if row.GPUs == 1 {
+			withGPU = append(withGPU, row.Slice)
+		}
+	}
+	if !slices.Equal(withGPU, []string{"with"}) {
+		t.Errorf("the accounting has a GPU for the slices %q", withGPU)
+	}
+	typed(`sbatch -QW -d afterok:`+id+` -o out --wrap 'echo after'; cat out; sacct -anXP -o jobid
+		sreport -nPt seconds -T mem user TopUsage start=now-1hours end=now+1hours | cut -d'|' -f2,4,6 | grep -v '^ada'`, `after\n1\n2\noperator\S*\|lab\|[1-9]\d*`)
 }

@@ -1,0 +1,139 @@
+package jobs
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
+)
+
+// This file has the accounting of pipelines. Each attempt of a slice is a row like that of a job, without an id. The ledger
+// has such rows in blocks of their own, which a listing of jobs does not read.
+
+const (
+	endedSlices service.Table[*v1.Job] = "/job/slice/" // by sliceKey, until the ledger takes them
+	// formerSlices is formerJobs for slices: by herd, when a former herd of that name was deleted.
+	formerSlices service.Table[time.Time] = "/job/former-slices/"
+)
+
+// sliceMark is in the names of the blocks that have slices.
+const sliceMark = "/slice/"
+
+// sliceKey is unique, and sorts by the end.
+func sliceKey(row *v1.Job) string {
+	return timeKey(row.Ended.AsTime()) + row.Run + "/" + row.Slice + "/" + key(uint64(row.Restarts))
+}
+
+// sliceRow is the row of an attempt while it has its place.
+func sliceRow(spec *model.Spec, name, node string, p model.Placed) *v1.Job {
+	return &v1.Job{
+		Run: spec.ID, Slice: name, Restarts: int32(p.Epoch - 1), User: spec.Terms.User, State: job.Running,
+		Spec:      &v1.JobSpec{Name: spec.Name, Herd: spec.Herd, Qos: spec.Terms.QOS, TimeLimitSeconds: spec.Slice(name).TimeSec},
+		Submitted: timestamppb.New(spec.Submitted), Started: timestamppb.New(time.Unix(0, int64(p.Since))),
+		MilliCpu: p.Needs.MilliCPU, Shares: []*v1.JobShare{{Node: node, Memory: p.Needs.Memory, Named: p.Needs.Named.Map()}},
+	}
+}
+
+// sliceEnded leaves out the exit's message: it may quote a row, and the accounting outlives a run that is forgotten.
+func sliceEnded(tx *barn.Tx, e *lifecycle.EndedSlice) error {
+	row := sliceRow(e.Spec, e.Name, e.Node, e.Placed)
+	row.ExitCode, row.ExitSignal, row.Usage = max(e.Exit.Code, 0), e.Exit.Signal, e.Exit.Usage.API()
+	if row.Ended = timestamppb.New(e.Now); e.Now.Before(row.Started.AsTime()) { // by the clocks of two leaders
+		row.Ended = row.Started
+	}
+	switch stopped := e.Placed.Stop && e.Exit.Reason == model.ExitKilled; {
+	case e.Exit.Reason == model.ExitSuccess:
+		row.State = job.Completed
+	case e.Placed.Stop && e.Preempted:
+		row.State = job.Preempted
+	case stopped:
+		row.State = job.Cancelled
+	default:
+		row.State = failedState(e.Exit)
+	}
+	return endedSlices.Put(tx, sliceKey(row), row)
+}
+
+// gatherSlices takes the oldest rows of slices.
+func (d *draft) gatherSlices() error {
+	return endedSlices.Each(d.v, "", func(row *v1.Job) bool {
+		d.add(row)
+		return !d.full()
+	})
+}
+
+// packSlices moves rows into the ledger in one entry, so each row is in exactly one place.
+func packSlices(tx *barn.Tx, _ barn.Meta, p packing) (any, error) {
+	rows, err := decodeBlock(p.Block)
+	if err != nil {
+		return nil, err
+	}
+	for _, row := range rows {
+		if _, ok := tx.Get(string(endedSlices) + sliceKey(row)); !ok {
+			return nil, errs.E(errs.Conflict, "pack ended slices", "they are in the accounting already")
+		}
+		endedSlices.Delete(tx, sliceKey(row))
+	}
+	return nil, putBlock(tx, p.Block, rows, nil)
+}
+
+// hasSlices reports whether the accounting has any row of a slice.
+func hasSlices(r service.Reader) (some bool) {
+	r.Range(string(endedSlices), func(string, barn.Value) bool { some = true; return false })
+	r.Range(timePrefix, func(name string, _ barn.Value) bool {
+		some = some || strings.Contains(name, sliceMark)
+		return !some
+	})
+	return some
+}
+
+// addSlices adds the rows of slices that are not in the ledger.
+func (l *listing) addSlices() (err error) {
+	readErr := endedSlices.Each(l.v, "", func(row *v1.Job) bool {
+		err = l.addSlice(row)
+		return err == nil
+	})
+	if err := errors.Join(readErr, err); err != nil {
+		return err
+	}
+	var spec *model.Spec
+	return model.Each(l.v, model.PlacedPrefix, func(at string, p model.Placed) error {
+		if p.Since == 0 {
+			return nil
+		}
+		node, run, name := model.SplitPlaced(at)
+		if spec == nil || spec.ID != run {
+			read, _, err := model.ReadRun(l.v, "list slices", run)
+			if err != nil {
+				return err
+			}
+			spec = &read
+		}
+		return l.addSlice(sliceRow(spec, name, node, p))
+	})
+}
+
+func (l *listing) addSlice(row *v1.Job) error {
+	// A slice has no uid, and 0 must not select it.
+	if !l.who.sees(row.Spec.Herd) || !l.allowsUser(row.User, noUID) {
+		return nil
+	}
+	if l.who.user != nil {
+		former, _, err := formerSlices.Get(l.v, row.Spec.Herd)
+		if err != nil || row.Submitted.AsTime().Before(former) {
+			return err
+		}
+	}
+	return l.add(row)
+}
+
+const noUID = ^uint32(0)

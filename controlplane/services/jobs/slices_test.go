@@ -1,0 +1,77 @@
+package jobs
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/internal/errs"
+)
+
+// The slices all end in one entry, and their runs belong to the herds lab and other in turn.
+func TestSlicesInTheLedger(t *testing.T) {
+	const count = 2*blockRows + 20
+	now, change := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC), openState(t)
+	v := change(func(tx *barn.Tx) (err error) {
+		for i := range count {
+			spec := &model.Spec{
+				ID: fmt.Sprint("run", i), Herd: []string{"lab", "other"}[i%2], Submitted: now.Add(-time.Minute),
+				Terms: &scheduler.Terms{User: "ada"}, Slices: []model.SliceSpec{{Name: "s"}},
+			}
+			err = errors.Join(err, sliceEnded(tx, &lifecycle.EndedSlice{
+				Spec: spec, Name: "s", Placed: model.Placed{Epoch: 1, Since: model.NanosOf(now)}, Exit: &model.Exit{Reason: model.ExitSuccess}, Now: now,
+			}))
+		}
+		return err
+	})
+	member := caller{user: &v1.User{Herds: []string{"lab"}}}
+	lists := func(when string, who caller, pipelines bool, want int) {
+		t.Helper()
+		runs, rows := map[string]bool{}, 0
+		l := newListing(v, who, &v1.ListJobsRequest{EndedSince: timestamppb.New(now), Pipelines: pipelines, Details: true})
+		l.emit = func(row *v1.Job) error {
+			runs[row.Run], rows = true, rows+1
+			return nil
+		}
+		if err := l.run(); err != nil || rows != want || len(runs) != want {
+			t.Errorf("%s: %d rows of %d runs, %v; want %d", when, rows, len(runs), err, want)
+		}
+	}
+	for i, at := range []time.Time{now, now, now.Add(packLatest)} {
+		if early, err := nextPacking(v, now, packAfter, (*draft).gatherSlices); err != nil || (early == nil) != (i == 2) {
+			t.Fatalf("block %d is full: %t, %v", i, early != nil, err)
+		}
+		p, err := nextPacking(v, at, packAfter, (*draft).gatherSlices)
+		if err != nil || p == nil {
+			t.Fatalf("block %d: %v, %v", i, p, err)
+		}
+		v = change(func(tx *barn.Tx) error {
+			_, err := packSlices(tx, barn.Meta{}, *p)
+			if _, again := packSlices(tx, barn.Meta{}, *p); !errors.Is(again, errs.Conflict) {
+				t.Errorf("block %d is packed twice: %v", i, again)
+			}
+			return err
+		})
+		lists("an operator", caller{}, true, count)
+		lists("a member of one herd", member, true, count/2)
+		lists("only jobs", caller{}, false, 0)
+	}
+	v = change(func(tx *barn.Tx) error { return herdDeleted(tx, barn.Meta{Time: now}, "lab") })
+	lists("a member of a new herd of that name", member, true, 0)
+	lists("an operator after the herd's end", caller{}, true, count)
+
+	expired := blocksBefore(v, now.Add(time.Second), expireAtOnce)
+	v = change(func(tx *barn.Tx) error { _, err := expire(tx, barn.Meta{}, expired); return err })
+	v.Range("/job/ledger/", func(k string, _ barn.Value) bool {
+		t.Errorf("the retention has left %s", k)
+		return true
+	})
+}
