@@ -23,7 +23,7 @@ Feature: Sales
 `
 
 // A pipeline runs each minute, also when the leader dies between two, and comes back with a backup. Each minute has
-// one run.
+// one run, with the schedule's QOS.
 //
 //test:covers controlplane/services/schedules controlplane/apiserver internal/calendar
 func TestRunsBySchedule(t *testing.T) {
@@ -50,6 +50,7 @@ func TestRunsBySchedule(t *testing.T) {
 				Runs []struct {
 					ID, Name, State string
 					Params          map[string]string
+					Terms           struct{ QOS string }
 				}
 			}
 			if err := c.CLI.JSON(ctx, &all, "ps", "--all"); err != nil {
@@ -60,6 +61,9 @@ func TestRunsBySchedule(t *testing.T) {
 				at := r.Params["scheduled"]
 				if other := minutes[at]; other != "" || r.Name != "sales" {
 					t.Fatalf("%s and %s are for %s", r.ID, other, at)
+				}
+				if r.Terms.QOS != "nightly" {
+					t.Fatalf("%s has the QOS %q", r.ID, r.Terms.QOS)
 				}
 				minutes[at] = r.ID
 				if r.State == "succeeded" {
@@ -77,7 +81,9 @@ func TestRunsBySchedule(t *testing.T) {
 	}
 
 	typed("herd", "put", "shop")
-	typed("schedule", "add", filepath.Join(dir, "sales.dsl"))
+	typed("qos", "put", "nightly")
+	typed("job-account", "put", "shop", "--qos", "nightly")
+	typed("schedule", "add", filepath.Join(dir, "sales.dsl"), "--qos", "nightly")
 	runs(1)
 	leader, err := c.Leader(ctx)
 	if err != nil {
