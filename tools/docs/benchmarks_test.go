@@ -27,7 +27,7 @@ func TestBenchmarksPage(t *testing.T) {
 		t.Fatalf("the page has %d commands", len(commands))
 	}
 	bench := regexp.MustCompile(`^make bench(?: ARGS="?([^"]*)"?)?$`)
-	groups := []string{"rows", "parquet", "disk", "tpch", "dbbench", "connect", "nodes", "launch", "barn", "stored", "schedule", "system", "jobs", "accounting", "catalog", "annotations", "quality", "llm", "pages", "logs", "boot"}
+	groups := []string{"rows", "parquet", "disk", "tpch", "dbbench", "connect", "nodes", "launch", "barn", "stored", "schedule", "system", "jobs", "accounting", "catalog", "annotations", "quality", "llm", "pages", "logs", "boot", "diskless"}
 	for _, c := range commands {
 		t.Run(c.text, func(t *testing.T) {
 			out := t.TempDir()
@@ -58,19 +58,20 @@ func TestBenchmarksPage(t *testing.T) {
 
 // peersOf are whom each group is measured against.
 var peersOf = map[string][]string{
-	"rows":    {"duckdb", "miller"},
-	"parquet": {"duckdb"},
-	"disk":    {"duckdb"},
-	"tpch":    {"duckdb"},
-	"dbbench": {"duckdb"},
-	"connect": {"disk", `\copy`, "franz-go", "a tenth of the rows"},
-	"nodes":   {"one node"},
-	"launch":  {"fork+exec", "bwrap", "runc", "crun"},
-	"barn":    {"etcd"},
-	"stored":  {"etcd"},
-	"system":  {"srun", "sbatch"},
-	"jobs":    {"slurm"},
-	"boot":    {"idle init"},
+	"rows":     {"duckdb", "miller"},
+	"parquet":  {"duckdb"},
+	"disk":     {"duckdb"},
+	"tpch":     {"duckdb"},
+	"dbbench":  {"duckdb"},
+	"connect":  {"disk", `\copy`, "franz-go", "a tenth of the rows"},
+	"nodes":    {"one node"},
+	"launch":   {"fork+exec", "bwrap", "runc", "crun"},
+	"barn":     {"etcd"},
+	"stored":   {"etcd"},
+	"system":   {"srun", "sbatch"},
+	"jobs":     {"slurm"},
+	"boot":     {"idle init"},
+	"diskless": {"boot to Ready"},
 }
 
 // figures holds that a file of results has some of each group and nothing of another, and
