@@ -16,6 +16,8 @@ const script = `set -e; mkdir -p "$1"; cd "$1"; mkdir -p etc/runink usr/bin usr/
 	for lib in $(ldd $(find usr/bin -type f) 2>/dev/null | grep -o '/[^ ]* (0x' | cut -d' ' -f1 | sort -u); do
 		mkdir -p ".$(dirname $lib)"; cp -L $lib .$lib
 	done
+	# Programs that were built for an older glibc, as conda-forge's are, ask for these.
+	cp -L /usr/lib/*-linux-gnu/lib{dl.so.2,pthread.so.0,rt.so.1,util.so.1,resolv.so.2} usr/lib/*-linux-gnu/
 	echo root:x:0:0::/root:/bin/sh >etc/passwd; echo secret >etc/shadow; echo one >etc/version
 	chmod -R a+rX .; chmod 600 etc/shadow`
 

@@ -35,7 +35,7 @@ func (s *site) typist(ctx context.Context, t *testing.T) func(line, want string)
 	}
 }
 
-// batchJobs follows docs/jobs/from-slurm.md on the joined host, where the kernel enforces the limits.
+// batchJobs follows docs/jobs/hosts.md on the joined host, where the kernel enforces the limits.
 func batchJobs(ctx context.Context, t *testing.T, s *site) {
 	s.operate(ctx, t, "node label "+debian+" pool=batch submit-host=true")
 	s.operate(ctx, t, "partition put batch --nodes-with pool=batch --default --cpu-share 0.25 --memory-per-cpu 100Mi")

@@ -24,15 +24,15 @@ const slurmSoftware = `cp $BIN/runink-job $BIN/runink-sbatch /usr/bin/python3.11
 	cp -L $(ldd /usr/bin/python3.11 $(find lib -name '*.so') 2>/dev/null | grep -o '=> /[^ ]*' | cut -c4- | grep -v '/lib[cm][.]' | sort -u) lib
 	printf '#!/bin/sh\nexec /usr/local/bin/python3.11 -m snakemake "$@"\n' >bin/snakemake; chmod -R a+rX .; chmod a+x bin/snakemake`
 
-// TestComingFromSlurm types the commands of docs/jobs/from-slurm.md, as they stand there, on three Debian hosts that join by
+// TestComingFromSlurm types the commands of docs/jobs/hosts.md, as they stand there, on three Debian hosts that join by
 // `runink join` and share their home by NFS.
 //
 //test:covers controlplane/services/jobs agent/jobinit internal/slurm internal/slurm/jobcall internal/job agent
-//test:covers init/host netpol docs/jobs/from-slurm.md
+//test:covers init/host netpol docs/jobs/hosts.md
 func TestComingFromSlurm(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
-	page, err := os.ReadFile(filepath.Join(root, "docs", "jobs", "from-slurm.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "jobs", "hosts.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -40,6 +40,7 @@ type site struct {
 }
 
 // newSite boots all at once. software is a script that fills the hosts' /usr/local, which is its working folder.
+// If the first machine is one of the hosts, there is no appliance and no cluster yet.
 func newSite(ctx context.Context, t *testing.T, memory int64, software string, hosts ...string) *site {
 	t.Helper()
 	bin, err := filepath.Abs(filepath.Join(root, "bin", "runink"))
@@ -80,7 +81,9 @@ func newSite(ctx context.Context, t *testing.T, memory int64, software string, h
 		}
 	})
 	g, gctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return c.Up(gctx) })
+	if !slices.Contains(hosts, head) {
+		g.Go(func() error { return c.Up(gctx) })
+	}
 	g.Go(func() error {
 		guest, err := Build(gctx, root, filepath.Join(root, "build", "cache"), slog.Default())
 		if err != nil {

@@ -1,0 +1,184 @@
+//go:build cluster
+
+package systemd
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/runink/runink/qemu"
+	"github.com/runink/runink/tools/servers"
+	"github.com/runink/runink/tools/smallsystem"
+)
+
+// head is the page's host: control node, submit host and boot server.
+const head = "n1"
+
+// headSoftware adds Slurm's commands, iPXE and the image.
+const headSoftware = `cp $BIN/runink-job $BIN/runink-sbatch bin; $BIN/../tools/packages/slurm-links.sh slurm ../bin
+	cp -rL /usr/lib/ipxe $BIN/../build/metal .; chmod -R a+rX .`
+
+// patient gives Dask's workers the time that emulated machines need.
+const patient = "export DASK_JOBQUEUE__SLURM__DEATH_TIMEOUT=900 DASK_DISTRIBUTED__COMM__TIMEOUTS__CONNECT=900 OMPI_MCA_mpi_yield_when_idle=1\n"
+
+// fillMemory has two jobs take all the memory that n2 offers, through /tmp and their output. Then one of them takes more.
+// Listing a folder makes an NFS client look for new files.
+const fillMemory = `cat >fill.sh <<'JOB'
+#!/bin/bash -e
+head -c $((SLURM_MEM_PER_NODE - 24))M /dev/zero >/tmp/full; head -c 10M /dev/zero; touch full$SLURM_ARRAY_TASK_ID
+until [ $(ls | grep -c '^full[12]$') = 2 ]; do sleep 1; done
+[ $SLURM_ARRAY_TASK_ID = 1 ] || head -c 100M /dev/zero >/dev/shm/more
+until ls | grep -qx go; do sleep 1; done; echo attempt ${SLURM_RESTART_COUNT:-0} >survived
+JOB
+	id=$(sbatch --parsable -w n2 -a 1-2 --mem $(($(sinfo -hN -n n2 -o %m) / 2))M fill.sh)
+	ended() { until sacct -nXP -o state -j $1 | grep -qv 'PENDING\|RUNNING\|COMPLETING'; do sleep 1; done; }
+	ended ${id}_2; scontrol show job ${id}_2; touch go; ended ${id}_1
+	for i in 1 2; do sacct -nXP -o state -j ${id}_$i; done; ls >/dev/null; cat survived; sinfo -hN -n n2 -o %t`
+
+// TestRackFromTheNetwork follows docs/jobs/from-slurm.md: a Debian host founds a cluster and boots two diskless machines from the
+// network, and a user runs an array, an MPI job, a Dask cluster and a Jupyter kernel on them. Then her jobs fill a node's memory.
+//
+//test:covers controlplane/services/jobs controlplane/services/systems agent netpol image init internal/netboot docs/jobs/from-slurm.md
+func TestRackFromTheNetwork(t *testing.T) {
+	if _, err := exec.LookPath("micromamba"); err != nil {
+		t.Skip("the clients come from conda-forge, and micromamba is not installed")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
+	defer cancel()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	line, nfs := pageLines(t, "from-slurm.md"), servers.StartNFS(t)
+	s := newSite(ctx, t, 3<<29, headSoftware, head)
+	address, err := s.Offer(nfs.Address)
+	_, port, splitErr := net.SplitHostPort(address)
+	system, home := filepath.Join(s.dir, "system"), filepath.Join(nfs.Folder, "ada")
+	must(errors.Join(err, splitErr, os.Mkdir(home, 0o755), os.Chown(home, 2001, 2000), smallsystem.Make(ctx, system)))
+	must(run(ctx, "tar", "-cf", system+".tar", "-C", system, "."))
+	must(installClients(ctx, line("micromamba create .*"), home))
+	gateway := s.Addr(head).As4()
+	gateway[3] = 1
+	filer := net.IP(gateway[:]).String()
+
+	// What the page takes for granted: names, users, the home folders and the installed programs.
+	s.sh.up(ctx, t)
+	s.sh.run(ctx, t, "echo nameserver "+filer+" >/etc/resolv.conf; hostname "+head+`; groupadd -g 2000 analytics; useradd -M -u 2001 -g 2000 -G analytics ada
+		mkdir /usr/lib/runink; ln -s /usr/local/slurm /usr/lib/runink; ln -s /usr/local/ipxe /usr/lib; ln -s /usr/local/metal /srv
+		until mount -t nfs4 -o vers=4.2,addr=`+filer+",port="+port+" "+filer+":/data /home; do sleep 0.5; done")
+
+	ours := strings.NewReplacer("10.0.0.11", s.Addr(head).String(), "filer:/home", qemu.HostName+":/data --nfs-options port="+port)
+	typed := func(script, want string) string {
+		t.Helper()
+		began := time.Now()
+		out := s.sh.run(ctx, t, "export HOME=/root; set -e; "+ours.Replace(script))
+		found := regexp.MustCompile(want).FindStringIndex(out)
+		if found == nil {
+			t.Fatalf("%s\nprints no %q:\n%s", script, want, out)
+		}
+		t.Logf("%5.1f s %s", time.Since(began).Seconds(), script)
+		return out[found[0]:found[1]]
+	}
+	asAda := func(script, want string) {
+		t.Helper()
+		const login = "HOME=/home/ada USER=ada timeout 480 setpriv --reuid ada --regid 2000 --clear-groups bash -e <<'END'\ncd\n"
+		began := time.Now()
+		status, out := s.sh.try(ctx, t, login+patient+line("export PATH=/usr.*")+"\n"+line("export PATH=~.*")+"\n{\n"+script+"\n} </dev/null\nEND")
+		if status != 0 || !regexp.MustCompile(want).MatchString(out) {
+			t.Errorf("status %d, want %q\n%s", status, want, out)
+		}
+		t.Logf("%5.1f s %s", time.Since(began).Seconds(), script)
+	}
+
+	joining := typed(fmt.Sprint(line("runink cluster init .*"), " --timescale ", s.Accel.TimeScale), `runink join .*`)
+	typed(typed(joining, `runink cluster bootstrap .*`), `lab`)
+	typed("runink join", `node n1 is ready`)
+	typed("systemctl restart systemd-networkd; /lib/systemd/systemd-networkd-wait-online --interface eth0", "") // It has no D-Bus.
+
+	// Packing a system takes an emulated machine minutes, so this machine does that with the operator's files.
+	files := typed("tar -czC ~/.config/runink . | base64 -w0", ".+")
+	must(run(ctx, "sh", "-c", `mkdir -p "$1" && echo "$2" | base64 -d | tar -xzC "$1"`, "sh", filepath.Dir(s.CLI.Config), files))
+	s.CLI.Env = []string{"RUNINK_ADDRESS=" + s.API(head)}
+	s.operate(ctx, t, strings.NewReplacer("runink ", "", "debian.tar", system+".tar").Replace(line("runink system put .*")))
+	typed(line("runink (?:node label n1|partition|mount|herd|user sync) .*"), "put user ada")
+
+	typed(line("systemd-run .*"), "")
+	for _, name := range []string{"n2", "n3"} {
+		var mac string
+		must(s.Machine(name).Configure(func(cfg *qemu.MachineConfig) {
+			cfg.Kernel, cfg.Initrd, cfg.Cmdline, cfg.Disks = "", "", "", nil
+			cfg.Firmware, cfg.NetBoot, mac = qemu.BIOS, true, cfg.MAC.String()
+		}))
+		typed(regexp.MustCompile(`52:\S+`).ReplaceAllString(line("runink node admit .* "+name+" .*"), mac), "")
+	}
+	_, _, err = s.Machine(head).Console.Wait(ctx, 0, regexp.MustCompile(`serving machines on`))
+	must(err)
+	var boots errgroup.Group
+	for _, name := range []string{"n2", "n3"} {
+		boots.Go(func() error { return bootFromNetwork(ctx, s.Machine(name)) })
+	}
+	must(boots.Wait())
+	typed(line("runink node label n[23] .*"), "")
+
+	asAda(line("sbatch .*hello.out.*")+"\n"+line("cat hello.out")+"\n"+line("sinfo .*"), `hello from n[23]\nNODELIST CPUS MEMORY GRES\nn2 2 \d+ \(null\)\nn3 2 \d+ \(null\)$`)
+	asAda(line("sbatch .*--array .*")+"\ncat sweep/*.out | sort -u | wc -l", `\n8$`)
+	asAda(line("sbatch .*mpi.out .*")+"\n"+line("sort mpi.out"), `(?s)process 0 of 2 on n2.*process 1 of 2 on n3`)
+	asAda("cat >total.py <<'PY'\n"+line(`from dask.*|with SLURM.*|    (?:cluster|client|print).*`)+"\nPY\n"+line("python total.py"), `(?m)^499500$`)
+	asAda(line("sbatch .*ipykernel.*")+"\n"+`until ls >/dev/null; grep -qs '}' kernel.json; do sleep 1; done
+		echo 'import socket; print(socket.gethostname())' >cell.py
+		`+line("sed .*")+"\n"+line("jupyter run .*")+"; scancel --me", `(?m)^n3$`)
+	asAda(fillMemory, `(?s)JobState=OUT_OF_MEMORY.*the job's limit is \d+ MiB.*\nCOMPLETED\nOUT_OF_MEMORY\nattempt 0\nidle$`)
+}
+
+// bootFromNetwork returns when the machine is a ready node. Firmware gives up after some seconds, which a busy server can
+// exceed, and is then started again.
+func bootFromNetwork(ctx context.Context, m *qemu.Machine) error {
+	mark, err := m.PowerOn(ctx)
+	for err == nil {
+		var found []string
+		if _, found, err = m.Console.Wait(ctx, mark, regexp.MustCompile(`(status agent: ready)|No bootable device`)); err != nil || found[1] != "" {
+			break
+		}
+		mark = m.Console.Mark()
+		err = m.Reset(ctx)
+	}
+	return err
+}
+
+// installClients does what the page's line does in ada's home folder, because guests reach no registry. Later runs find the packages again.
+func installClients(ctx context.Context, line, home string) error {
+	dir, err := filepath.Abs(filepath.Join(root, "build", "cache", fmt.Sprintf("clients-%.8x", sha256.Sum256([]byte(line)))))
+	if err != nil {
+		return err
+	}
+	if _, err = os.Stat(dir + ".done"); errors.Is(err, fs.ErrNotExist) {
+		args := strings.Fields(strings.Replace(line, "~/env", dir+" --relocate-prefix /home/ada/env", 1))
+		if out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%s: %w\n%s", line, err, out)
+		}
+		// Emulated machines would compile each module that they import, at every start.
+		if err := run(ctx, dir+"/bin/python", "-m", "compileall", "-qq", "-j0", "-x", "/tests?/", dir+"/lib/python3.12"); err != nil {
+			return err
+		}
+		err = os.WriteFile(dir+".done", nil, 0o644)
+	}
+	if err != nil {
+		return err
+	}
+	return run(ctx, "cp", "-a", dir, filepath.Join(home, "env"))
+}
