@@ -65,9 +65,12 @@ func (a *Agent) sessions(ctx context.Context) error {
 		if errors.Is(err, errs.Unauthenticated) {
 			a.cfg.OnRefused()
 		}
-		if errors.Is(err, errs.Fenced) || errors.Is(err, errs.Denied) {
+		switch {
+		case errors.As(err, new(nodeChange)):
+			a.cfg.OnState("waiting", "for a new session, because "+err.Error())
+		case errors.Is(err, errs.Fenced) || errors.Is(err, errs.Denied):
 			a.cfg.OnState("refused", err.Error())
-		} else {
+		default:
 			a.cfg.OnState("no session", err.Error())
 		}
 		if err := backoff.wait(ctx); err != nil {
@@ -193,6 +196,27 @@ func (s *session) send(m *apiv1.AgentMessage) error {
 	return s.stream.Send(m)
 }
 
+// nodeChange ends a session whose Hello is out of date. Only a Hello describes the node, and slices do not notice another session.
+type nodeChange string
+
+func (c nodeChange) Error() string { return string(c) }
+
+func (s *session) change(caps *keeper.Capabilities) nodeChange {
+	switch notEnforced, failing := s.a.notEnforced(caps), s.a.cfg.Failing(); {
+	case !slices.Equal(notEnforced, s.notEnforced):
+		return nodeChange(fmt.Sprintf("what this node does not enforce has changed, from %q to %q", s.notEnforced, notEnforced))
+	case !slices.Equal(failing, s.failing):
+		return nodeChange(fmt.Sprintf("what this node does not do has changed, from %q to %q", s.failing, failing))
+	case s.a.systemsInMemory() != s.inMemory:
+		return "the memory that systems take has changed"
+	case !slices.Equal(s.a.gpuKinds(), s.gpus):
+		return "the GPUs of this node have changed"
+	case !proto.Equal(s.a.program(), s.program):
+		return "the version or the upgrade status of this node has changed"
+	}
+	return ""
+}
+
 // heartbeats tells the leader that the node lives. The time it carries is read before the
 // health checks: whatever delays the send only makes the lease shorter.
 func (s *session) heartbeats(ctx context.Context) error {
@@ -206,21 +230,8 @@ func (s *session) heartbeats(ctx context.Context) error {
 			hb.Healthy, hb.UnhealthyReason = false, err.Error()
 		}
 		if caps != nil {
-			if now := s.a.notEnforced(caps); !slices.Equal(now, s.notEnforced) {
-				// Only a Hello says it, and slices do not notice another session.
-				return errs.E(errs.Unavailable, "hold session", "what this node does not enforce has changed, from %q to %q", s.notEnforced, now)
-			}
-			if now := s.a.cfg.Failing(); !slices.Equal(now, s.failing) {
-				return errs.E(errs.Unavailable, "hold session", "what this node does not do has changed, from %q to %q", s.failing, now)
-			}
-			if s.a.systemsInMemory() != s.inMemory {
-				return errs.E(errs.Unavailable, "hold session", "the memory that systems take has changed")
-			}
-			if !slices.Equal(s.a.gpuKinds(), s.gpus) {
-				return errs.E(errs.Unavailable, "hold session", "the GPUs of this node have changed")
-			}
-			if now := s.a.program(); !proto.Equal(now, s.program) {
-				return errs.E(errs.Unavailable, "hold session", "the upgrade of this node has gone on")
+			if change := s.change(caps); change != "" {
+				return change
 			}
 		}
 		hb.Now, hb.ClockConfirmed = timestamppb.Now(), s.a.cfg.ClockConfirmed()
