@@ -35,10 +35,11 @@ type fetchFunc func(ctx context.Context, digest string, offset int64, w io.Write
 // the second run of a bundle, download nothing. A blob enters under its name only after its
 // digest was checked; a download that breaks off is resumed.
 //
-// It is bounded: when it holds more than cacheBytes, what was used longest ago goes first,
+// It is bounded: when it holds more than its bound, what was used longest ago goes first,
 // never a bundle that a slice may run from (evict.go).
 type cache struct {
 	dir    string
+	bound  int64
 	engine string
 	log    *slog.Logger
 	above  func(path string) (int64, error) // how much a download may write; aboveReserve
@@ -74,7 +75,11 @@ func openCache(dir, engine string, inUse func() map[string]bool, log *slog.Logge
 			return nil, err
 		}
 	}
-	c := &cache{above: aboveReserve, dir: dir, engine: engine, inUse: inUse, log: log, locks: map[string]*sync.Mutex{}, sizes: map[string]int64{}}
+	bound, err := cacheBound(dir)
+	if err != nil {
+		return nil, err
+	}
+	c := &cache{above: aboveReserve, dir: dir, bound: bound, engine: engine, inUse: inUse, log: log, locks: map[string]*sync.Mutex{}, sizes: map[string]int64{}}
 	bundles, err := os.ReadDir(filepath.Join(dir, "bundles"))
 	if err != nil {
 		return nil, err

@@ -97,7 +97,7 @@ func sizeOf(dir string) (n int64, err error) {
 
 // evict removes what was used longest ago until the cache fits its bound. What it cannot remove
 // costs room, and no attempt: what that one asked for is there.
-func (c *cache) evict() { c.shrinkTo(cacheBytes) }
+func (c *cache) evict() { c.shrinkTo(c.bound) }
 
 // empty removes all that nobody uses, for want of room on the disk.
 func (c *cache) empty() { c.shrinkTo(0) }
@@ -145,7 +145,7 @@ func (c *cache) shrink(bound int64) error {
 			total -= it.size
 		}
 	}
-	c.over.Store(total > cacheBytes)
+	c.over.Store(total > c.bound)
 	return failed
 }
 

@@ -14,8 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/runink/runink/agent/systems"
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/system"
@@ -68,8 +66,7 @@ func (a *Agent) systemsInUse() (all []*apiv1.SystemVersion) {
 
 // systemsInMemory returns what the node's systems may take of its memory, which is nothing if it has a disk.
 func (a *Agent) systemsInMemory() int64 {
-	var fs unix.Statfs_t
-	if a.systems == nil || unix.Statfs(a.cfg.Dir, &fs) != nil || fs.Type != unix.TMPFS_MAGIC {
+	if _, ok := inRAM(a.cfg.Dir); !ok || a.systems == nil {
 		return 0
 	}
 	return a.systems.Room()

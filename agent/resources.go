@@ -32,6 +32,7 @@ func describeNode(dir string) (*apiv1.Hello, error) {
 	if err != nil {
 		return nil, err
 	}
+	root, _ := inRAM("/") // the files of the image
 	var disk unix.Statfs_t
 	if err := unix.Statfs(dir, &disk); err != nil {
 		return nil, fmt.Errorf("statfs %s: %w", dir, err)
@@ -40,10 +41,28 @@ func describeNode(dir string) (*apiv1.Hello, error) {
 		BootId: boot,
 		Capacity: &apiv1.Resources{
 			MilliCpu: int64(runtime.NumCPU())*1000 - reservedMilliCPU,
-			Memory:   mem - max(reservedMemory, nodecfg.Reserve(mem)), // the cgroup of all slices has no more
+			Memory:   mem - max(reservedMemory+root, nodecfg.Reserve(mem)), // the cgroup of all slices has no more
 			Disk:     int64(disk.Bavail) * disk.Bsize,
 		},
 	}, nil
+}
+
+// inRAM reports whether a folder's file system is in memory, and how much of it is used.
+func inRAM(dir string) (used int64, ok bool) {
+	var fs unix.Statfs_t
+	if unix.Statfs(dir, &fs) != nil || fs.Type != unix.TMPFS_MAGIC {
+		return 0, false
+	}
+	return int64(fs.Blocks-fs.Bfree) * fs.Bsize, true
+}
+
+// cacheBound is how much the cache in dir may hold. In memory it is a part of what the node keeps for itself.
+func cacheBound(dir string) (int64, error) {
+	if _, ok := inRAM(dir); !ok {
+		return cacheBytes, nil
+	}
+	mem, err := totalMemory(os.DirFS("/"))
+	return nodecfg.Reserve(mem) / 4, err
 }
 
 // totalMemory reads MemTotal of proc_meminfo(5), in bytes.

@@ -135,6 +135,7 @@ type Stat struct {
 	Memory     int64         // bytes now
 	MemoryPeak int64         // bytes; 0 before Linux 5.19
 	OOMKills   int64         // processes killed for want of memory, the herd's included
+	OwnOOMs    int64         // times that the group's own limit was the cause; read only if there are OOMKills
 	PidsDenied int64         // forks refused by the pids limit
 }
 
@@ -157,6 +158,11 @@ func (g *Group) Stat() (Stat, error) {
 	}
 	if s.OOMKills, err = g.event("memory.events", "oom_kill"); err != nil {
 		return Stat{}, err
+	}
+	if s.OOMKills > 0 {
+		if s.OwnOOMs, err = g.event("memory.events", "oom"); err != nil {
+			return Stat{}, err
+		}
 	}
 	if s.PidsDenied, err = g.event("pids.events", "max"); err != nil {
 		return Stat{}, err

@@ -21,20 +21,24 @@ func (k *Keeper) watch(s *slice) {
 		k.log.Error("wait for a slice", "slice", s.spec.ID, "err", err)
 	}
 	e := &Exit{Code: -1, Started: s.started, Ended: time.Now()}
-	var oomKills int64
+	var oomKills, ownOOMs int64
 	if s.group != nil {
 		st, serr := s.group.Stat()
 		if serr != nil {
 			k.log.Error("read what a slice used", "slice", s.spec.ID, "err", serr)
 		}
 		e.Usage = Usage{CPU: st.CPU, System: st.System, MemoryPeak: st.MemoryPeak}
-		e.PidsDenied, oomKills = st.PidsDenied, st.OOMKills
+		e.PidsDenied, oomKills, ownOOMs = st.PidsDenied, st.OOMKills, st.OwnOOMs
 	}
 	if oomKills > 0 && s.spec.Host != nil {
 		e.Detail = k.explainOOM(s, e.Usage.MemoryPeak)
 	}
 	k.mu.Lock()
 	s.settle(e, status, err, oomKills, time.Duration(k.fencedAt.Load()))
+	if e.Reason == ReasonOOM && ownOOMs == 0 && s.spec.Host != nil && s.spec.Limits.Memory > 0 {
+		// More memory for the job would not help, and another attempt may.
+		e.Reason, e.Detail = ReasonKilled, "its node ran out of memory: "+e.Detail
+	}
 	s.exit = e
 	_ = s.pidfd.Close()
 	s.pidfd = nil

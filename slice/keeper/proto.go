@@ -142,7 +142,7 @@ const (
 	ReasonSignal    Reason = "signal"     // by a signal nobody here sent: a crash
 	ReasonOOM       Reason = "oom"        // its own memory limit, or its herd's
 	ReasonTimeLimit Reason = "time-limit" // LaunchSpec.TimeLimit
-	ReasonKilled    Reason = "killed"     // Kill was asked for
+	ReasonKilled    Reason = "killed"     // Kill was asked for, or the node had no memory for a job that was within its limit
 	ReasonFenced    Reason = "fenced"     // the deadman fired
 	ReasonLost      Reason = "lost"       // the keeper died and took it along; no status is known
 	ReasonFailed    Reason = "failed"     // it never started: Detail says why

@@ -38,10 +38,13 @@ var shared = topology.Shared{
 func TestMain(m *testing.M) { shared.Main(m) }
 
 // prolog damages the node's copy of the system before the first attempt of a job that starts in the folder damage.
+// For the first attempt in the folder short, it has the kernel keep half of the memory free.
 const prolog = `#!/bin/sh
 case $SLURM_JOB_WORK_DIR$SLURM_RESTART_COUNT in */damage0)
 	for f in /proc/1/root/var/lib/runink/agent/systems/*; do dd if=/dev/zero of=$f bs=4k seek=1200 count=1 conv=notrunc; done
-	echo 3 >/proc/sys/vm/drop_caches
+	echo 3 >/proc/sys/vm/drop_caches;;
+*/short0) echo 450000 >/proc/sys/vm/min_free_kbytes;;
+*/short1) echo 45056 >/proc/sys/vm/min_free_kbytes
 esac
 `
 
@@ -50,6 +53,20 @@ const health = `#!/bin/sh
 [ -e /dev/nvidia0 ] || mknod -m 600 /dev/nvidia0 c 1 5
 grep /system/hooks /proc/self/cgroup
 `
+
+// fillMemory has two jobs take all the memory that n4 offers, through /tmp and their output. Then one of them takes more.
+// Listing a folder makes an NFS client look for new files.
+const fillMemory = `cat >fill.sh <<'JOB'
+#!/bin/bash -e
+head -c $((SLURM_MEM_PER_NODE - 24))M /dev/zero >/tmp/full; head -c 10M /dev/zero; touch full$SLURM_ARRAY_TASK_ID
+until [ $(ls | grep -c '^full[12]$') = 2 ]; do sleep 1; done
+[ $SLURM_ARRAY_TASK_ID = 1 ] || head -c 100M /dev/zero >/dev/shm/more
+until ls | grep -qx go; do sleep 1; done; echo attempt ${SLURM_RESTART_COUNT:-0} >survived
+JOB
+	id=$(sbatch --parsable -a 1-2 --mem $(($(sinfo -hN -n n4 -o %m) / 2))M fill.sh)
+	ended() { await "sacct -nXP -o state -j $1 | grep -v 'PENDING\|RUNNING\|COMPLETING'"; }
+	ended ${id}_2; scontrol show job ${id}_2; touch go; ended ${id}_1
+	for i in 1 2; do sacct -nXP -o state -j ${id}_$i; done; ls >/dev/null; cat survived; sinfo -hN -n n4 -o %t`
 
 //test:covers controlplane/services/systems internal/system agent slice image init agent/jobinit
 func TestJobsOnADisklessNode(t *testing.T) {
@@ -85,7 +102,19 @@ func TestJobsOnADisklessNode(t *testing.T) {
 	operate("partition put batch --nodes-with node=n4 --system debian --default --cpu-share 0.5 --memory-per-cpu 128Mi")
 	operate("mount put home --at /home --nfs " + net.IP(filer[:]).String() + ":/data --nfs-options port=" + port)
 	operate("user put ada --uid 2001 --gid 2000 --herds lab --logins operator:operator")
+
+	// The file server is away when the node boots. A job waits for it.
+	nfs.Pause(t)
 	must(c.Join(ctx, "n4"))
+	for !strings.Contains(operate("node get n4"), ":/data: the file server did not answer") {
+		time.Sleep(time.Second)
+	}
+	operate("run --herd lab --chdir /home/ada -- touch waited")
+	nfs.Resume(t)
+	for _, err := os.Stat(nfs.Folder + "/ada/waited"); err != nil; _, err = os.Stat(nfs.Folder + "/ada/waited") {
+		must(ctx.Err())
+		time.Sleep(100 * time.Millisecond)
+	}
 
 	job := func(flags, script, want string) {
 		t.Helper()
@@ -117,9 +146,14 @@ func TestJobsOnADisklessNode(t *testing.T) {
 	must(exec.CommandContext(ctx, "cp", "-r", filepath.Join("..", "processes", "testdata", "jobs"), nfs.Folder+"/scripts").Run())
 	operate("partition put login --nodes-with node=n1 --system login --cpu-share 0.5 --memory-per-cpu 128Mi")
 	operate("partition put batch --nodes-with node=n4 --system debian --default --cpu-share 0.4 --memory-per-cpu 64Mi")
+	const shell = `unset ${!SLURM_*}; await() { until eval "$1" >/dev/null 2>&1; do sleep 1; done; }; S=/home/scripts; mkdir work%v; cd work%[1]v; echo begin; %s`
+	job("--partition login", fmt.Sprintf(shell, "-memory", fillMemory),
+		`(?s)JobState=OUT_OF_MEMORY.*the job's limit is \d+ MiB.*\nCOMPLETED\nOUT_OF_MEMORY\nattempt 0\nidle\n`)
+	job("--partition login", fmt.Sprintf(shell, "-short", `mkdir short; cd short; id=$(sbatch --parsable --mem 500M --wrap 'head -c 400M /dev/zero >/tmp/x')
+		await "sacct -nXP -o state -j $id | grep COMPLETED"; scontrol show job $id; sacct -DnXP -o state,systemcomment -j $id`),
+		`(?s)Restarts=1 .*\nREQUEUED\|[^\n]*its node ran out of memory: the job's limit is 500 MiB.*\nCOMPLETED`)
 	for i, name := range slurmscripts.Names() {
 		line, want := slurmscripts.Case(name)
-		const shell = `unset ${!SLURM_*}; await() { until eval "$1" >/dev/null 2>&1; do sleep 1; done; }; S=/home/scripts; mkdir work%d; cd work%[1]d; echo begin; %s`
 		job("--partition login", fmt.Sprintf(shell, i, line), `(?m)^begin\n`+want+`$`)
 	}
 }
