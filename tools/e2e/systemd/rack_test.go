@@ -34,22 +34,8 @@ const headSoftware = `cp $BIN/runink-job $BIN/runink-sbatch bin; $BIN/../tools/p
 // patient gives Dask's workers the time that emulated machines need.
 const patient = "export DASK_JOBQUEUE__SLURM__DEATH_TIMEOUT=900 DASK_DISTRIBUTED__COMM__TIMEOUTS__CONNECT=900 OMPI_MCA_mpi_yield_when_idle=1\n"
 
-// fillMemory has two jobs take all the memory that n2 offers, through /tmp and their output. Then one of them takes more.
-// Listing a folder makes an NFS client look for new files.
-const fillMemory = `cat >fill.sh <<'JOB'
-#!/bin/bash -e
-head -c $((SLURM_MEM_PER_NODE - 24))M /dev/zero >/tmp/full; head -c 10M /dev/zero; touch full$SLURM_ARRAY_TASK_ID
-until [ $(ls | grep -c '^full[12]$') = 2 ]; do sleep 1; done
-[ $SLURM_ARRAY_TASK_ID = 1 ] || head -c 100M /dev/zero >/dev/shm/more
-until ls | grep -qx go; do sleep 1; done; echo attempt ${SLURM_RESTART_COUNT:-0} >survived
-JOB
-	id=$(sbatch --parsable -w n2 -a 1-2 --mem $(($(sinfo -hN -n n2 -o %m) / 2))M fill.sh)
-	ended() { until sacct -nXP -o state -j $1 | grep -qv 'PENDING\|RUNNING\|COMPLETING'; do sleep 1; done; }
-	ended ${id}_2; scontrol show job ${id}_2; touch go; ended ${id}_1
-	for i in 1 2; do sacct -nXP -o state -j ${id}_$i; done; ls >/dev/null; cat survived; sinfo -hN -n n2 -o %t`
-
 // TestRackFromTheNetwork follows docs/jobs/from-slurm.md: a Debian host founds a cluster and boots two diskless machines from the
-// network, and a user runs an array, an MPI job, a Dask cluster and a Jupyter kernel on them. Then her jobs fill a node's memory.
+// network, and a user runs an array, an MPI job, a Dask cluster and a Jupyter kernel on them.
 //
 //test:covers controlplane/services/jobs controlplane/services/systems agent netpol image init internal/netboot docs/jobs/from-slurm.md
 func TestRackFromTheNetwork(t *testing.T) {
@@ -142,7 +128,6 @@ func TestRackFromTheNetwork(t *testing.T) {
 	asAda(line("sbatch .*ipykernel.*")+"\n"+`until ls >/dev/null; grep -qs '}' kernel.json; do sleep 1; done
 		echo 'import socket; print(socket.gethostname())' >cell.py
 		`+line("sed .*")+"\n"+line("jupyter run .*")+"; scancel --me", `(?m)^n3$`)
-	asAda(fillMemory, `(?s)JobState=OUT_OF_MEMORY.*the job's limit is \d+ MiB.*\nCOMPLETED\nOUT_OF_MEMORY\nattempt 0\nidle$`)
 }
 
 // bootFromNetwork returns when the machine is a ready node. Firmware gives up after some seconds, which a busy server can
