@@ -125,9 +125,10 @@ func TestRackFromTheNetwork(t *testing.T) {
 	asAda(line("sbatch .*--array .*")+"\ncat sweep/*.out | sort -u | wc -l", `\n8$`)
 	asAda(line("sbatch .*mpi.out .*")+"\n"+line("sort mpi.out"), `(?s)process 0 of 2 on n2.*process 1 of 2 on n3`)
 	asAda("cat >total.py <<'PY'\n"+line(`from dask.*|with SLURM.*|    (?:cluster|client|print).*`)+"\nPY\n"+line("python total.py"), `(?m)^499500$`)
+	// The client gives up on a kernel whose heartbeat takes a second, as that of a starting kernel does under emulation.
 	asAda(line("sbatch .*ipykernel.*")+"\n"+`until ls >/dev/null; grep -qs '}' kernel.json; do sleep 1; done
 		echo 'import socket; print(socket.gethostname())' >cell.py
-		`+line("sed .*")+"\n"+line("jupyter run .*")+"; scancel --me", `(?m)^n3$`)
+		`+line("sed .*")+"\nuntil "+line("jupyter run .*")+"; do squeue -h --me | grep -q .; done; scancel --me", `(?m)^n3$`)
 }
 
 // bootFromNetwork returns when the machine is a ready node. Firmware gives up after some seconds, which a busy server can
