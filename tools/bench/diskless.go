@@ -97,6 +97,12 @@ func firstOutput(ctx context.Context, c *harness.Cluster, node, file string) (t 
 	if err := errors.Join(m.PowerButton(ctx), m.Wait(ctx)); err != nil {
 		return t, err
 	}
+	// A machine that replaces a node waits until the lease of its predecessor has ended. That is no part of a boot.
+	for state := ""; !strings.Contains(state, " lost"); time.Sleep(time.Second) {
+		if state, err = c.CLI.Run(ctx, "node", "get", node); err != nil {
+			return t, err
+		}
+	}
 	if _, err := c.CLI.Run(ctx, "run", "--herd", "lab", "--chdir", "/home", "--", "sh", "-c", "hostname >"+filepath.Base(file)); err != nil {
 		return t, err
 	}
