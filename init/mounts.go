@@ -103,5 +103,9 @@ func (m *machine) setKernel(context.Context) error {
 	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: files, Max: files}); err != nil {
 		return errs.E(errs.Internal, "raise the limit of open files", "%w", err)
 	}
+	// MPI libraries lock their buffers. A job's cgroup counts them, and pipelines get a small limit.
+	if err := unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}); err != nil {
+		return errs.E(errs.Internal, "raise the limit of locked memory", "%w", err)
+	}
 	return nil
 }

@@ -63,19 +63,17 @@ func (l limits) lend() (restore func() error, err error) {
 	return restore, nil
 }
 
-// forkExec starts a child with the harmful limits. It traces the child, which then stops before its first instruction, so
-// that nothing runs or forks without them. Where the host forbids tracing, the child gets them just after its start.
+// forkExec starts a child with the harmful limits, and its pid in taskPID. It traces the child, which then stops before its first
+// instruction. Where the host forbids tracing, the child gets the limits just after its start, and no such variable.
 func (l limits) forkExec(path string, args []string, attr *syscall.ProcAttr) (pid int, err error) {
 	l = maps.Clone(l)
 	maps.DeleteFunc(l, func(resource int, soft uint64) bool { return !harmful(resource) || soft == unix.RLIM_INFINITY })
-	if len(l) == 0 {
-		return syscall.ForkExec(path, args, attr)
-	}
 	runtime.LockOSThread() // The tracer is a thread.
 	defer runtime.UnlockOSThread()
-	attr.Sys.Ptrace = true
+	env := slices.DeleteFunc(slices.Clone(attr.Env), func(e string) bool { return strings.HasPrefix(e, taskPID) })
+	attr.Sys.Ptrace, attr.Env = true, append(env, taskPID+strings.Repeat(" ", pidDigits))
 	if pid, err = syscall.ForkExec(path, args, attr); err == syscall.EPERM {
-		attr.Sys.Ptrace = false
+		attr.Sys.Ptrace, attr.Env = false, env
 		pid, err = syscall.ForkExec(path, args, attr)
 	}
 	if err != nil {
@@ -84,7 +82,7 @@ func (l limits) forkExec(path string, args []string, attr *syscall.ProcAttr) (pi
 	if !attr.Sys.Ptrace {
 		err = l.impose(pid)
 	} else if err = awaitStop(pid); err == nil {
-		err = l.impose(pid)
+		err = errors.Join(l.impose(pid), writePID(pid))
 		if detached := syscall.PtraceDetach(pid); detached != syscall.ESRCH {
 			err = errors.Join(err, os.NewSyscallError("ptrace", detached))
 		}

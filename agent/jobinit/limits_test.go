@@ -9,7 +9,7 @@ import (
 	"github.com/runink/runink/internal/job/plain"
 )
 
-// Even the first instruction of a child has the limits that this process cannot take itself.
+// Even the first instruction of a child has the limits that this process cannot take itself, and its own pid.
 func TestChildStartsWithItsLimits(t *testing.T) {
 	var children Children
 	for range 50 {
@@ -18,8 +18,8 @@ func TestChildStartsWithItsLimits(t *testing.T) {
 			t.Fatal(err)
 		}
 		child, err := children.start(program{
-			path: "/bin/sh", args: []string{"sh", "-c", "ulimit -t; ulimit -v"}, files: []*os.File{w, w, w},
-			env: []string{plain.LimitPrefix + "CPU=1000", plain.LimitPrefix + "AS=1073741824"},
+			path: "/bin/sh", args: []string{"sh", "-c", "ulimit -t; ulimit -v; [ $SLURM_TASK_PID = $$ ]"}, files: []*os.File{w, w, w},
+			env: []string{taskPID + "1", plain.LimitPrefix + "CPU=1000", plain.LimitPrefix + "AS=1073741824"},
 		})
 		if closeErr := w.Close(); err != nil || closeErr != nil {
 			t.Fatal(err, closeErr)
