@@ -276,6 +276,29 @@ func TestJobDependencies(t *testing.T) {
 	}
 }
 
+func TestJobsThatHaveFailedAreRequeued(t *testing.T) {
+	q := newJobQueue(t)
+	single, done := q.sbatch(&v1.JobSpec{Name: "fail"}), q.sbatch(&v1.JobSpec{Name: "ok"})
+	q.becomes(single, "FAILED NonZeroExitCode")
+	q.becomes(done, "COMPLETED")
+	if err := q.change(ada, "requeue", done, ""); errs.KindOf(err) != errs.Conflict {
+		t.Errorf("a job without a script is requeued: %v", err)
+	}
+	q.must(q.change(ada, "requeue", single, ""))
+	q.becomes(single, "FAILED+ NonZeroExitCode")
+	q.must(q.change(ada, "requeuehold", single, ""))
+	q.becomes(single, "PENDING++ JobHeldUser")
+	q.must(q.change(ada, "cancel", single, ""))
+	q.becomes(single, "CANCELLED++")
+
+	array := q.sbatch(&v1.JobSpec{Name: "fail", Array: "1-3", Throttle: 1})
+	q.becomes(array, "1 FAILED NonZeroExitCode; 2 FAILED NonZeroExitCode; 3 FAILED NonZeroExitCode")
+	q.must(q.change(ada, "requeue", array, "2"))
+	q.becomes(array, "1 FAILED NonZeroExitCode; 2 FAILED+ NonZeroExitCode; 3 FAILED NonZeroExitCode")
+	q.must(q.change(ada, "requeue", array, ""))
+	q.becomes(array, "1 FAILED+ NonZeroExitCode; 2 FAILED++ NonZeroExitCode; 3 FAILED+ NonZeroExitCode")
+}
+
 func TestJobsOnALostNode(t *testing.T) {
 	q := newJobQueue(t)
 	array, once := q.sbatch(&v1.JobSpec{Array: "1-2", Throttle: 1}), q.sbatch(&v1.JobSpec{NoRequeue: true})

@@ -8,11 +8,12 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job/notation"
 	"github.com/runink/runink/internal/slurm/cmdline"
 )
 
-const scontrolVerbs = "show job|node|partition|reservation|licenses|config|hostnames|hostlist|hostlistsorted [NAME], " +
+const scontrolVerbs = "show job|step|node|partition|reservation|licenses|config|hostnames|hostlist|hostlistsorted [NAME], " +
 	"hold|release|requeue|requeuehold JOB..., update JobId=JOB KEY=VALUE..., explain JOB, or ping"
 
 func scontrolCommand() command {
@@ -44,12 +45,7 @@ func (p *process) scontrol(ctx context.Context, o *options, args []string) error
 		return err
 	case "explain":
 		return p.explain(ctx, args[1:])
-	case "requeuehold":
-		if err := p.scontrol(ctx, o, append([]string{"hold"}, args[1:]...)); err != nil {
-			return err
-		}
-		return p.scontrol(ctx, o, append([]string{"requeue"}, args[1:]...))
-	case "hold", "uhold", "release", "requeue":
+	case "hold", "uhold", "release", "requeue", "requeuehold":
 		refs, err := parseReferences(strings.NewReplacer("jobid=", "", "job=", "").Replace(strings.ToLower(strings.Join(args[1:], ","))))
 		if err := cmp.Or(err, noSteps(refs)); err != nil {
 			return err
@@ -57,12 +53,33 @@ func (p *process) scontrol(ctx context.Context, o *options, args []string) error
 		if len(refs) == 0 {
 			return cmdline.Invalid("%s needs a job id", verb)
 		}
+		if verb == "requeuehold" {
+			return p.requeueHeld(ctx, refs)
+		}
 		if verb == "uhold" && p.uid != 0 { // It is the same for a user, and leaders of earlier releases know only hold.
 			verb = "hold"
 		}
 		return p.change(ctx, &v1.ChangeJobRequest{Action: verb}, refs, func(error) bool { return false })
 	}
 	return cmdline.Unsupported("scontrol "+verb).WithHint("use %s", scontrolVerbs)
+}
+
+// requeueHeld takes two calls for a job that has not ended, because leaders of earlier releases know no other way.
+func (p *process) requeueHeld(ctx context.Context, refs []reference) error {
+	for _, r := range refs {
+		action := "requeue"
+		err := p.change(ctx, &v1.ChangeJobRequest{Action: "hold"}, []reference{r}, func(err error) bool {
+			action = "requeuehold"
+			return errs.KindOf(err) == errs.Conflict
+		})
+		if err == nil {
+			err = p.change(ctx, &v1.ChangeJobRequest{Action: action}, []reference{r}, func(error) bool { return false })
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (p *process) show(ctx context.Context, o *options, args []string) error {
@@ -73,6 +90,8 @@ func (p *process) show(ctx context.Context, o *options, args []string) error {
 		return cmdline.Unsupported("--json for this command").WithHint("it works with show job, show node and show partition")
 	case is("jobs") || is("jobid"):
 		return p.showJobs(ctx, o, names)
+	case is("steps") || is("stepid"):
+		return p.showSteps(ctx, o, names)
 	case is("nodes") || is("nodename"):
 		return p.showNodes(ctx, o, names)
 	case is("partitions") || is("partitionname"):

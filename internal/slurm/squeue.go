@@ -26,15 +26,20 @@ func squeueCommand() command {
 		options: cmdline.Syntax{
 			Built: `account|accounts|A=$SQUEUE_ACCOUNT all|a array|r$SQUEUE_ARRAY clusters|cluster|M= Format|O=$SQUEUE_FORMAT2
 				format|o=$SQUEUE_FORMAT helpformat hide jobs|j? json? local long|l me name|names|n=$SQUEUE_NAMES noconvert nodelist|nodes|w= noheader|h
-				partition|partitions|p=$SQUEUE_PARTITION qos|q=$SQUEUE_QOS reservation|R= sort|S=$SQUEUE_SORT start
+				partition|partitions|p=$SQUEUE_PARTITION qos|q=$SQUEUE_QOS reservation|R= sort|S=$SQUEUE_SORT start steps|s?
 				states|t=$SQUEUE_STATES user|users|u=$SQUEUE_USERS help`,
 			Tuning:  `array-unique priority|P verbose|v`,
-			Refused: `federation iterate|i= licenses|L= sibling steps|s? yaml?`,
+			Refused: `federation iterate|i= licenses|L= sibling yaml?`,
 		},
 	}
 }
 
 func (p *process) squeue(ctx context.Context, o *options, args []string) error {
+	if o.Has("steps") && o.Has("json") {
+		return cmdline.Unsupported("--json with --steps").WithHint("use `sacct --json`")
+	} else if o.Has("steps") {
+		return p.squeueSteps(ctx, o, args)
+	}
 	fields := p.queueFields(memoryFormat(o))
 	if o.Has("helpformat") {
 		printFields(p, fields)

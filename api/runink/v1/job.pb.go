@@ -1911,7 +1911,8 @@ type ChangeJobRequest struct {
 	CallerUid uint32 `protobuf:"varint,2,opt,name=caller_uid,json=callerUid,proto3" json:"caller_uid,omitempty"` // set by the agent
 	Id        uint64 `protobuf:"varint,3,opt,name=id,proto3" json:"id,omitempty"`                                // of a job, an array or an element
 	Indexes   string `protobuf:"bytes,4,opt,name=indexes,proto3" json:"indexes,omitempty"`                       // only these elements of the array
-	// Cancel ignores what has ended. Hold and release are for a whole job or array; requeue and signal for what is running.
+	// Cancel ignores what has ended. Hold and release are for a whole job or array; signal for what is running.
+	// Requeue is for what is running or has just failed, and requeuehold also holds the job.
 	// With uhold an operator holds a job so that its user can release it.
 	Action        string     `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
 	Signal        int32      `protobuf:"varint,6,opt,name=signal,proto3" json:"signal,omitempty"`                     // its number, for the action signal
@@ -3651,15 +3652,15 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\fAttemptUsage\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12&\n" +
 	"\x05usage\x18\x02 \x01(\v2\x10.runink.v1.UsageR\x05usage\"\x15\n" +
-	"\x13ReportUsageResponse\"\xed\x02\n" +
+	"\x13ReportUsageResponse\"\xfa\x02\n" +
 	"\x10ChangeJobRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x02 \x01(\rR\tcallerUid\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\x04R\x02id\x12#\n" +
-	"\aindexes\x18\x04 \x01(\tB\t\xbaH\x06r\x04\x18\x80\x80\x04R\aindexes\x12T\n" +
-	"\x06action\x18\x05 \x01(\tB<\xbaH9r7R\x06cancelR\x04holdR\areleaseR\arequeueR\x06signalR\x05uholdR\x06updateR\x06action\x12!\n" +
+	"\aindexes\x18\x04 \x01(\tB\t\xbaH\x06r\x04\x18\x80\x80\x04R\aindexes\x12a\n" +
+	"\x06action\x18\x05 \x01(\tBI\xbaHFrDR\x06cancelR\x04holdR\areleaseR\arequeueR\vrequeueholdR\x06signalR\x05uholdR\x06updateR\x06action\x12!\n" +
 	"\x06signal\x18\x06 \x01(\x05B\t\xbaH\x06\x1a\x04\x18@(\x00R\x06signal\x12\x1b\n" +
 	"\tto_script\x18\a \x01(\bR\btoScript\x12\x19\n" +
 	"\bto_steps\x18\b \x01(\bR\atoSteps\x12,\n" +

@@ -107,6 +107,19 @@ func StartProgram(tx *barn.Tx, s *model.Spec) error {
 	return recordRun(tx, s)
 }
 
+// CountAttempts lets the run that StartProgram has just recorded continue the attempts of an earlier one.
+func CountAttempts(tx *barn.Tx, s *model.Spec, earlier uint64) error {
+	_, st, err := model.ReadRun(tx, "start run", s.ID)
+	if err != nil {
+		return err
+	}
+	st.Regions[0].Epoch += earlier
+	for _, sl := range s.Slices {
+		err = errors.Join(err, model.Put(tx, model.SliceKey(s.ID, sl.Name), model.SliceState{Epoch: st.Regions[0].Epoch, Phase: model.SlicePending}))
+	}
+	return errors.Join(err, model.Put(tx, model.StatePrefix+s.ID, st))
+}
+
 // AmendProgram replaces what a program asks for while it has no place. It calls no hook.
 func AmendProgram(tx *barn.Tx, run string, s *model.Spec) error {
 	old, _, err := model.ReadRun(tx, "update run", run)

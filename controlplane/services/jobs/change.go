@@ -38,6 +38,9 @@ func (s *server) Change(ctx context.Context, req *v1.ChangeJobRequest) (*v1.Chan
 	if !c.Operator && !r.ownedBy(who.user) {
 		return nil, errs.E(errs.Denied, "", "job %d belongs to %s", c.ID, r.User).WithHint("ask its owner or an operator")
 	}
+	if c.Action == "requeuehold" && v.StateVersion() < 3 {
+		return nil, errs.E(errs.Unimplemented, "", "requeuing a job that has ended needs state version 3").WithHint("an operator must upgrade all control nodes first")
+	}
 	if c.Action == "uhold" {
 		c.Action, c.Operator = "hold", false
 	}
@@ -82,14 +85,20 @@ func (c change) apply(tx *barn.Tx, m barn.Meta, control lifecycle.Control) error
 	act := control.Cancel
 	switch c.Action {
 	case "cancel":
-		if c.ID == r.ID {
-			r.drop(m.Time, "cancelled by "+m.Principal, c.covers)
-		}
-	case "requeue":
+		r.drop(m.Time, "cancelled by "+m.Principal, func(index int) bool {
+			return c.ID == r.ID && c.covers(index) || r.Again[index].ID == c.ID && len(c.Indexes) == 0
+		})
+	case "requeue", "requeuehold":
 		if r.Spec.NoRequeue {
 			return errs.E(errs.Conflict, "", "job %d was submitted with --no-requeue", c.ID).WithHint("cancel it and submit it again")
 		}
-		act, err = control.Requeue, c.requireRunning(tasks)
+		if act, err = control.Requeue, c.requeueEnded(tx, m, control, r, prefix, tasks); err == nil && c.Action == "requeuehold" {
+			if err = c.setHold(r); err == nil {
+				act = func(tx *barn.Tx, m barn.Meta, run string) error {
+					return cmp.Or(lifecycle.HoldProgram(tx, run, r.HeldBy), control.Requeue(tx, m, run))
+				}
+			}
+		}
 	case "update":
 		err, tasks = c.update(tx, m, control, r, tasks), nil
 	case "signal":

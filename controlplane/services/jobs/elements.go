@@ -17,15 +17,15 @@ const followers service.Table[uint64] = "/job/follows/"
 
 const afterCorresponding = "aftercorr"
 
-// eachEnded calls fn with the indexes of an array that have ended, and whether they completed.
-func eachEnded(state service.Reader, array *record, fn func(indexes job.Indexes, completed bool)) error {
+// eachEnded calls fn with the indexes of an array that have ended, and their state.
+func eachEnded(state service.Reader, array *record, fn func(indexes job.Indexes, how string)) error {
 	for _, name := range blocksWith(state, []uint64{array.ID}) {
 		rows, err := readBlock(state, name)
 		for _, row := range rows {
 			if err == nil && row.ArrayId == array.ID {
 				var indexes job.Indexes
 				indexes, err = job.ParseIndexes(row.Indexes)
-				fn(indexes, row.State == job.Completed)
+				fn(indexes, row.State)
 			}
 		}
 		if err != nil {
@@ -33,10 +33,10 @@ func eachEnded(state service.Reader, array *record, fn func(indexes job.Indexes,
 		}
 	}
 	for _, d := range array.Dropped {
-		fn(d.Indexes, false)
+		fn(d.Indexes, job.Cancelled)
 	}
 	return endedTasks.Each(state, key(array.ID), func(t task) bool {
-		fn(job.Indexes{{First: t.Index, Last: t.Index, Step: 1}}, t.State == job.Completed)
+		fn(job.Indexes{{First: t.Index, Last: t.Index, Step: 1}}, t.State)
 		return true
 	})
 }
@@ -44,9 +44,9 @@ func eachEnded(state service.Reader, array *record, fn func(indexes job.Indexes,
 // elementAsJob returns a record that a dependency can judge in the place of one element of an array.
 func elementAsJob(state service.Reader, array *record, index int, now time.Time) (*record, error) {
 	element := &record{}
-	err := eachEnded(state, array, func(indexes job.Indexes, completed bool) {
+	err := eachEnded(state, array, func(indexes job.Indexes, how string) {
 		if indexes.Has(index) {
-			element.Ended, element.Failed = now, !completed
+			element.Ended, element.Failed = now, how != job.Completed
 		}
 	})
 	activeErr := activeTasks.Each(state, key(array.ID), func(t task) bool {
@@ -59,9 +59,9 @@ func elementAsJob(state service.Reader, array *record, index int, now time.Time)
 // follow lets each element of r wait for the element of another array with the same index.
 func (r *record) follow(tx *barn.Tx, array *record) error {
 	r.Follows = array.ID
-	err := eachEnded(tx, array, func(indexes job.Indexes, completed bool) {
+	err := eachEnded(tx, array, func(indexes job.Indexes, how string) {
 		for index := range indexes.All() {
-			if completed && r.Left.Has(index) {
+			if how == job.Completed && r.Left.Has(index) {
 				r.Ready.Add(index)
 			}
 		}

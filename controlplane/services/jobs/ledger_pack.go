@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/retention"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
 )
@@ -77,11 +78,12 @@ func (p packing) apply(tx *barn.Tx, m barn.Meta, control lifecycle.Control) erro
 		r, ok, err := records.Get(tx, key(id))
 		if err != nil {
 			return err
-		} else if !ok {
+		} else if !ok || !r.over() {
 			return stale
 		}
 		if r.Failed {
 			failed = append(failed, id)
+			secrets.Detach(tx, r.Script)
 		}
 		endedJobs.Delete(tx, r.endedKey())
 		records.Delete(tx, key(id))
@@ -147,7 +149,7 @@ func (d *draft) take(id uint64) error {
 	}
 	all := true
 	readErr := endedTasks.Each(d.v, key(id), func(t task) bool {
-		if d.full() || !t.Ended.Before(d.before) {
+		if d.full() || !t.Ended.Before(d.before) || t.failed() && !t.Ended.Before(d.before.Add(-requeueWithin)) {
 			all = false
 			return !d.full()
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -62,11 +63,16 @@ func advance(tx *barn.Tx, now time.Time, r *record) error {
 	if r.Stranded && r.Spec.KillOnInvalidDependency {
 		r.drop(now, neverSatisfied, func(index int) bool { return !r.Ready.Has(index) })
 	}
+	if err := r.endDropped(tx, now); err != nil {
+		return err
+	}
 	begun := !r.Started && len(r.Left) == 0 && r.Waiting == 0
 	r.Started = r.Started || begun
 	if len(r.Left) == 0 && r.Active == 0 {
 		r.Ended = now
-		secrets.Detach(tx, r.Script)
+		if !r.Failed || tx.StateVersion() < 3 { // else it may be requeued until the ledger takes it
+			secrets.Detach(tx, r.Script)
+		}
 		liveJobs.Delete(tx, key(r.ID))
 		movable.Delete(tx, key(r.ID))
 		if err := r.mailEnd(tx); err != nil {
@@ -112,7 +118,10 @@ func (r *record) waitsFor() string {
 
 func (r *record) startTask(tx *barn.Tx, now time.Time) (err error) {
 	t := task{ID: r.ID, Index: r.takeIndex(), State: job.Pending}
-	if r.isArray() {
+	if earlier, ok := r.Again[t.Index]; ok {
+		t = earlier
+		delete(r.Again, t.Index)
+	} else if r.isArray() {
 		if t.ID, err = nextID(tx); err != nil {
 			return err
 		}
@@ -122,7 +131,13 @@ func (r *record) startTask(tx *barn.Tx, now time.Time) (err error) {
 	}
 	r.Eligible = cmp.Or(r.Eligible, now)
 	run := r.runSpec(t.ID, now)
-	if err := lifecycle.StartProgram(tx, run); err != nil {
+	if err = lifecycle.StartProgram(tx, run); err == nil && t.Restarts > 0 {
+		err = lifecycle.CountAttempts(tx, run, uint64(t.Restarts))
+	}
+	if err == nil && t.Limit != nil {
+		err = lifecycle.LimitProgram(tx, run.ID, *t.Limit)
+	}
+	if err != nil {
 		return err
 	}
 	t.Run = run.ID
@@ -167,7 +182,17 @@ func (r *record) drop(now time.Time, why string, chosen func(int) bool) {
 	var gone job.Indexes
 	if gone, r.Left = r.Left.Split(chosen); len(gone) > 0 {
 		_, r.Ready = r.Ready.Split(gone.Has)
-		r.Dropped, r.Failed = append(r.Dropped, dropped{gone, now, why}), true
+		r.Failed = true
+	}
+	for _, index := range slices.Sorted(maps.Keys(r.Again)) {
+		if t := r.Again[index]; gone.Has(index) {
+			gone.Remove(index)
+			t.State, t.Message, t.Ended = job.Cancelled, why, now
+			r.Again[index] = t
+		}
+	}
+	if len(gone) > 0 {
+		r.Dropped = append(r.Dropped, dropped{gone, now, why})
 	}
 }
 

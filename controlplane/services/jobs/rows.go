@@ -25,6 +25,8 @@ func (r *record) row(indexes, state string) *v1.Job {
 	}
 	if r.isArray() {
 		out.ArrayId, out.Indexes = r.ID, indexes
+	} else {
+		out.Restarts = r.Again[0].Restarts
 	}
 	return out
 }

@@ -64,6 +64,8 @@ type record struct {
 
 	// Left are the indexes that have no task yet. A job that is not an array has the index 0.
 	Left job.Indexes `json:"left,omitempty"`
+	// Again has the tasks of those indexes that have had one (requeue.go).
+	Again map[int]task `json:"again,omitempty"`
 	// Follows is the array of a dependency aftercorr. Only the indexes in Ready may start, and if it is Stranded no more will.
 	Follows  uint64      `json:"follows,omitempty"`
 	Ready    job.Indexes `json:"ready,omitempty"`

@@ -188,6 +188,10 @@ func (c change) limit(tx *barn.Tx, now time.Time, r *record, tasks []task) error
 	if !whole {
 		return nil
 	}
+	for index, t := range r.Again {
+		t.Limit = nil
+		r.Again[index] = t
+	}
 	if r.Spec.TimeLimitSeconds = seconds; r.Choices != nil {
 		r.Choices.TimeLimit = seconds
 	}
@@ -196,16 +200,16 @@ func (c change) limit(tx *barn.Tx, now time.Time, r *record, tasks []task) error
 
 // waitAnew replaces the dependencies and the begin of a job that has not started. The runs that it had are withdrawn.
 func (r *record) waitAnew(tx *barn.Tx, m barn.Meta, control lifecycle.Control, to *v1.JobSpec, tasks []task) error {
-	if r.Ran {
-		return errs.E(errs.Unimplemented, "", "job %d has run before, so its dependencies and begin cannot change", r.ID).WithHint("hold it, and release it later")
-	}
 	for _, t := range tasks {
 		activeTasks.Delete(tx, key(r.ID, t.ID))
-		arrayOf.Delete(tx, key(t.ID))
 		if err := cmp.Or(control.Cancel(tx, m, t.Run), control.DeleteEnded(tx, m, []string{t.Run})); err != nil {
 			return err
 		}
-		r.Left.Add(t.Index)
+		if r.Left.Add(t.Index); t.Restarts > 0 {
+			r.putBack(t)
+		} else {
+			arrayOf.Delete(tx, key(t.ID))
+		}
 	}
 	if err := r.leaveLine(tx, m.Time); err != nil {
 		return err
@@ -213,6 +217,7 @@ func (r *record) waitAnew(tx *barn.Tx, m barn.Meta, control lifecycle.Control, t
 	r.stopWaiting(tx)
 	followers.Delete(tx, key(r.Follows, r.ID))
 	r.Active, r.Waiting, r.Follows, r.Ready, r.Stranded, r.Eligible = 0, 0, 0, nil, false, time.Time{}
+	r.Started = false
 	r.Spec.Dependencies, r.Spec.AnyDependency, r.Spec.Singleton, r.Spec.Begin = to.Dependencies, to.AnyDependency, to.Singleton, to.Begin
 	return r.startWaiting(tx, m.Time)
 }

@@ -122,6 +122,16 @@ func TestCoresAndAdmins(t *testing.T) {
 			sbatch --parsable -t 9 -a 1-2 --signal=B:USR1@130 --wrap 'trap "touch warned$SLURM_ARRAY_TASK_ID" USR1; touch up$SLURM_ARRAY_TASK_ID; while :; do sleep 0.1; done' >array
 			await 'ls up1 up2'; scontrol update JobId=$(cat array)_2 TimeLimit=2; await 'ls warned2'; squeue -ho %l -j $(cat array) -S i; ls warned*; scancel --me`, `11:00\n9:00\n2:00\nwarned2`)
 	})
+	t.Run("root requeues a job that has failed, and lets it wait for another", func(t *testing.T) {
+		sh := s.shell(t)
+		sh(`sbatch --parsable -J twice --open-mode append -o out --wrap 'echo ${SLURM_RESTART_COUNT:-0}; [ $SLURM_TASK_PID = $$ ] && [ -e go ]' >id
+			sbatch --parsable -J first --wrap 'srun sh -c "touch up; until [ -e go ]; do sleep 0.1; done"' >first; await 'ls up; sacct -j $(cat id) | grep FAILED'
+			await 'squeue -hs | grep "[.]0"'; squeue -hs -j $(cat first) -o '%j %A'; scontrol -o show step $(cat first).0`, `batch 1\nsh 1\nStepId=\d+[.]0 .* State=RUNNING .*Name=sh`)
+		asRoot(`id=$(squeue -ht all -n twice -o %i); scontrol requeuehold $id; scontrol update JobId=$id Dependency=afterok:$(squeue -hn first -o %i); scontrol release $id`)
+		sh(`squeue -ho %r -j $(cat id); touch go; await 'sacct -j $(cat id) | grep COMPLETED'; cat out; sacct -DnXP -o state -j $(cat id)`, `Dependency\n0\n1\nREQUEUED\nCOMPLETED`)
+		sh(`sbatch --parsable --wrap 'touch up${SLURM_RESTART_COUNT}x; [ -n "$SLURM_RESTART_COUNT" ] || sleep 999' >id; await 'ls upx'; scontrol requeuehold $(cat id)
+			await 'squeue -ho %r -j $(cat id) | grep Held'; scontrol update JobId=$(cat id) Dependency=afterok:$(cat first); scontrol release $(cat id); await 'ls up1x'; echo again`, `again`)
+	})
 	t.Run("a relative limit needs elements with equal limits", func(t *testing.T) {
 		s.shell(t)(`sbatch --parsable -t 9 -a 1-2 --wrap 'touch up$SLURM_ARRAY_TASK_ID; sleep 999' >id; await 'ls up1 up2'; scontrol update JobId=$(cat id)_1 TimeLimit=5
 			scontrol update JobId=$(cat id) TimeLimit=-1 2>&1 | head -1; squeue -ho %l -j $(cat id) -S i; scancel --me`, `.*have different time limits\n5:00\n9:00`)

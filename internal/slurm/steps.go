@@ -1,0 +1,81 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/runink/runink/internal/job"
+)
+
+// runningSteps returns the scripts and steps of the selected jobs that run.
+func (p *process) runningSteps(ctx context.Context, s selection) (rows []accountRow, err error) {
+	s.details, s.states = true, []string{job.Running, job.Completing}
+	jobs, err := p.recentJobs(ctx, s)
+	for _, j := range jobs {
+		rows = append(rows, slices.DeleteFunc(accountRows(j), func(r accountRow) bool { return r.isJob() || r.step.GetEnded() != nil || !s.hasLine(r) })...)
+	}
+	return rows, err
+}
+
+// stepFields are those of squeue --steps. Their values are sacct's, or else the job's.
+func (p *process) stepFields(o *options) (fields []field[accountRow]) {
+	ofSacct, _ := p.accountFields(o)
+	own := func(letter byte, name, header, sacctName string) {
+		at := slices.IndexFunc(ofSacct, func(f field[accountRow]) bool { return f.name == sacctName })
+		fields = append(fields, field[accountRow]{letter, name, header, ofSacct[at].text, nil})
+	}
+	own('i', "StepID", "STEPID", "JobID")
+	own('j', "StepName", "NAME", "JobName")
+	own('N', "Nodes", "NODELIST", "NodeList")
+	own('S', "StartTime", "START_TIME", "Start")
+	own('A', "NumTasks", "TASKS", "NTasks")
+	fields = append(fields, field[accountRow]{'M', "TimeUsed", "TIME", func(r accountRow) string {
+		return shortDuration(max(0, p.Now.Unix()-cmp.Or(r.step.GetStarted(), r.Started).GetSeconds()))
+	}, nil})
+	for _, f := range p.queueFields(memoryFormat(o)) {
+		if slices.Contains([]string{"JobID", "ArrayJobID", "ArrayTaskID", "Partition", "UserName", "UserID", "TimeLimit"}, f.name) {
+			if f.name == "JobID" {
+				f.letter = 0 // %A is the number of tasks
+			}
+			fields = append(fields, field[accountRow]{f.letter, f.name, f.header, func(r accountRow) string { return f.text(r.Job) }, nil})
+		}
+	}
+	return fields
+}
+
+func (p *process) squeueSteps(ctx context.Context, o *options, args []string) error {
+	columns, formatErr := chooseColumns(o, p.stepFields(o), "%.15i %.8j %.9P %.8u %.9M %N")
+	s, err := p.selection(o, args)
+	refs, refsErr := parseReferences(o.Text("steps"))
+	if err := cmp.Or(formatErr, err, refsErr, p.CheckCluster(ctx, o)); err != nil {
+		return err
+	}
+	s.refs = append(s.refs, refs...)
+	rows, err := p.runningSteps(ctx, s)
+	if err == nil {
+		printTable(p, o, columns, rows)
+	}
+	return err
+}
+
+func (p *process) showSteps(ctx context.Context, o *options, ids string) error {
+	refs, err := parseReferences(ids)
+	if err != nil {
+		return err
+	}
+	rows, err := p.runningSteps(ctx, selection{refs: refs})
+	fields := p.stepFields(o)
+	for _, row := range rows {
+		v := map[string]string{}
+		for _, f := range fields {
+			v[f.name] = f.text(row)
+		}
+		var r record
+		r.add("StepId=%s UserId=%s StartTime=%s TimeLimit=%s", v["StepID"], v["UserID"], v["StartTime"], v["TimeLimit"])
+		r.add("State=%s Partition=%s NodeList=%s", row.State, v["Partition"], v["Nodes"])
+		r.add("Tasks=%s Name=%s", v["NumTasks"], v["StepName"])
+		p.printRecord(o, r)
+	}
+	return err
+}
