@@ -320,7 +320,6 @@ func TestRebootReleasesAtOnce(t *testing.T) {
 	c.herd("analytics", &v1.Resources{})
 	live := newLiveSet()
 	a := c.worker("w1", live)
-	var rebooted bool
 	a.work = func(ctx context.Context, as *v1.SliceAssignment) simExit {
 		if as.Key.Epoch == 1 {
 			<-ctx.Done()
@@ -330,9 +329,8 @@ func TestRebootReleasesAtOnce(t *testing.T) {
 	a.start()
 	run := c.running(c.submit(slicesPlan(1, plan.Requires{}, plan.Affinity{})).Id)
 	a.reboot("w1-boot-2")
-	rebooted = true
 	run = c.succeeded(run.Id)
-	if !rebooted || run.Regions[0].Epoch != 2 || run.Regions[0].Retries != 0 {
+	if run.Regions[0].Epoch != 2 || run.Regions[0].Retries != 0 {
 		t.Fatalf("region: %v", run.Regions[0])
 	}
 	live.check(t)

@@ -373,11 +373,12 @@ func (a *simAgent) launch(as *v1.SliceAssignment) {
 			st.Parts = append(st.Parts, &v1.OutputPart{Block: block, Rows: 1, Bytes: int64(len(data)), Digest: digest})
 		}
 		a.mu.Lock()
-		if a.slices[simKey(as.Key)] == s { // not rebooted meanwhile
-			s.status = st
-		}
+		rebooted := a.slices[simKey(as.Key)] != s
+		s.status = st
 		a.mu.Unlock()
-		a.report(st)
+		if !rebooted {
+			a.report(st)
+		}
 	}()
 }
 
