@@ -11,6 +11,11 @@ func (p jobProxy) Priorities(ctx context.Context, req *apiv1.JobPrioritiesReques
 	return passed(p.leader.Priorities(ctx, req))
 }
 
+func (p jobProxy) ReadScript(ctx context.Context, req *apiv1.ReadJobScriptRequest) (*apiv1.ReadJobScriptResponse, error) {
+	req.CallerUid = callerUID(ctx)
+	return passed(p.leader.ReadScript(ctx, req))
+}
+
 func (p jobProxy) Explain(ctx context.Context, req *apiv1.ExplainJobRequest) (*apiv1.ExplainJobResponse, error) {
 	req.CallerUid = callerUID(ctx)
 	return passed(p.leader.Explain(ctx, req))

@@ -46,8 +46,10 @@ func (s *Server) serveHold(c *sender) error {
 	if s.env.Script.Kind != job.KindAllocation {
 		return errs.E(errs.Invalid, "", "job %d is not an allocation", s.env.Job.Id)
 	}
-	s.allocation.count(1)
-	defer s.allocation.count(-1)
+	if !s.env.Script.Unheld {
+		s.allocation.count(1)
+		defer s.allocation.count(-1)
+	}
 	if err := c.Send(&v1.StepOutput{Message: &v1.StepOutput_Grant{Grant: &v1.StepGrant{Variables: s.jobVariables()}}}); err != nil {
 		return err
 	}

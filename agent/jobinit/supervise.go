@@ -151,7 +151,9 @@ func (s *supervisor) start() (_ <-chan *v1.JobEnd, err error) {
 		return nil, nil
 	}
 	if s.script == nil {
-		s.server.allocation.count(0)
+		if !s.Script.Unheld {
+			s.server.allocation.count(0)
+		}
 		return s.server.allocation.released, nil
 	}
 	if s.Script.AwaitAttach && s.Job.Restarts == 0 {

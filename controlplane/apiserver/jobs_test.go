@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -273,6 +274,29 @@ func TestJobDependencies(t *testing.T) {
 	q.must(q.change(ada, "release", failing.Id, ""))
 	for id, state := range want {
 		q.becomes(id, state)
+	}
+}
+
+func TestScriptAndAccountOfAWaitingJob(t *testing.T) {
+	q := newJobQueue(t)
+	q.becomes(q.sbatch(&v1.JobSpec{CpusPerTask: 2}), "RUNNING")
+	id := q.sbatch(&v1.JobSpec{Name: "ok"})
+	for uid, want := range map[uint32]errs.Kind{bob: errs.Denied, 0: errs.Denied, eve: errs.NotFound} {
+		if _, err := q.jobs.ReadScript(q.ctx(), &v1.ReadJobScriptRequest{CallerUid: uid, Id: id}); errs.KindOf(err) != want {
+			t.Errorf("uid %d reads the script: %v", uid, err)
+		}
+	}
+	move := func() error {
+		return second(q.jobs.Change(q.ctx(), &v1.ChangeJobRequest{RequestId: rand.Text(), Id: id, Action: "update", Update: &v1.JobUpdate{Herd: new("other")}}))
+	}
+	if err := move(); errs.KindOf(err) != errs.Denied {
+		t.Errorf("the job moves to an account that its user lacks: %v", err)
+	}
+	user := &v1.User{Name: "ada", Uid: ada, Gid: 100, Home: "/home/ada", Herds: []string{"analytics", "other"}}
+	q.must(second(v1.NewSiteServiceClient(q.operator()).Put(q.ctx(), &v1.PutSiteRequest{Site: &v1.Site{Users: []*v1.User{user}}})))
+	q.must(move())
+	if run := q.await(q.rows(eve, id)[0].Run, "recorded", func(*v1.Run) bool { return true }); run.Herd != "other" {
+		t.Errorf("the job has the run %v", run)
 	}
 }
 

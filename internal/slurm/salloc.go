@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job/cores"
 	"github.com/runink/runink/internal/slurm/cmdline"
@@ -24,9 +25,9 @@ func sallocCommand() command {
 		run:   (*process).salloc, usageCode: 255,
 		options: cmdline.Syntax{
 			InOrder: true,
-			Built:   allocationOptions + shapeOptions + `chdir|D= cpus-per-task|c= gpu-bind=$SALLOC_GPU_BIND kill-command|K? overcommit|O$SALLOC_OVERCOMMIT`,
+			Built:   allocationOptions + shapeOptions + `chdir|D= cpus-per-task|c= gpu-bind=$SALLOC_GPU_BIND kill-command|K? no-shell overcommit|O$SALLOC_OVERCOMMIT`,
 			Tuning:  cmdline.TuningOptions + `bell distribution|m= gpu-freq= no-bell propagate? wait-all-nodes=`,
-			Refused: cmdline.RefusedOptions + `x11? no-shell`,
+			Refused: cmdline.RefusedOptions + `x11?`,
 		},
 	}
 }
@@ -43,6 +44,9 @@ func (p *process) salloc(ctx context.Context, o *options, args []string) error {
 	cmdline.Value(o, "gpu-bind", cores.ParseGPUs)
 	if o.Err != nil {
 		return o.Err
+	}
+	if o.Has("no-shell") {
+		return p.allocateOnly(ctx, o, spec, args)
 	}
 	if len(args) == 0 {
 		args, spec.Name = []string{cmp.Or(p.Getenv("SHELL"), "/bin/sh")}, cmp.Or(spec.Name, "interactive")
@@ -69,6 +73,18 @@ func (p *process) salloc(ctx context.Context, o *options, args []string) error {
 	err = a.runCommand(cmd, onRevocation)
 	a.say("Relinquishing job allocation %d", a.id)
 	return a.release(ctx, err)
+}
+
+func (p *process) allocateOnly(ctx context.Context, o *options, spec *v1.JobSpec, args []string) error {
+	if len(args) > 0 {
+		return cmdline.Invalid("--no-shell runs no program").WithHint("run it with srun --jobid")
+	}
+	spec.Name = cmp.Or(spec.Name, "no-shell")
+	a, err := p.allocate(ctx, o, spec)
+	if err == nil {
+		a.say("Granted job allocation %d", a.id)
+	}
+	return err
 }
 
 // runCommand returns the exit code of salloc's command.

@@ -79,7 +79,7 @@ func (p *process) allocate(ctx context.Context, o *options, spec *v1.JobSpec) (_
 	}
 	spec = proto.CloneOf(spec)
 	spec.Input, spec.Output, spec.Error, spec.NoRequeue = "", os.DevNull, "", true
-	req := &v1.SubmitJobRequest{RequestId: rand.Text(), Spec: spec, Script: &v1.JobScript{Kind: job.KindAllocation, Umask: 0o022}, Hold: o.Has("hold")}
+	req := &v1.SubmitJobRequest{RequestId: rand.Text(), Spec: spec, Script: &v1.JobScript{Kind: job.KindAllocation, Umask: 0o022, Unheld: o.Has("no-shell")}, Hold: o.Has("hold")}
 	waiting, stop := signal.NotifyContext(ctx, syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM)
 	defer stop()
 	if err := p.call(ctx, func(ctx context.Context, c v1.JobServiceClient) error {
@@ -98,7 +98,11 @@ func (p *process) allocate(ctx context.Context, o *options, spec *v1.JobSpec) (_
 	if err != nil {
 		return nil, errors.Join(err, a.cancel(ctx))
 	}
-	go a.hold(ctx, call)
+	if req.Script.Unheld {
+		call.Close()
+	} else {
+		go a.hold(ctx, call)
+	}
 	return a, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -14,7 +15,7 @@ import (
 )
 
 const scontrolVerbs = "show job|step|node|partition|reservation|licenses|config|hostnames|hostlist|hostlistsorted [NAME], " +
-	"hold|release|requeue|requeuehold JOB..., update JobId=JOB KEY=VALUE..., explain JOB, or ping"
+	"hold|release|requeue|requeuehold JOB..., update JobId=JOB KEY=VALUE..., write batch_script JOB [FILE], explain JOB, or ping"
 
 func scontrolCommand() command {
 	return command{
@@ -43,6 +44,8 @@ func (p *process) scontrol(ctx context.Context, o *options, args []string) error
 			fmt.Fprintf(p.Stdout, "Slurmctld(primary) at %s is UP\n", site.Cluster)
 		}
 		return err
+	case "write":
+		return p.writeScript(ctx, args[1:])
 	case "explain":
 		return p.explain(ctx, args[1:])
 	case "hold", "uhold", "release", "requeue", "requeuehold":
@@ -62,6 +65,30 @@ func (p *process) scontrol(ctx context.Context, o *options, args []string) error
 		return p.change(ctx, &v1.ChangeJobRequest{Action: verb}, refs, func(error) bool { return false })
 	}
 	return cmdline.Unsupported("scontrol "+verb).WithHint("use %s", scontrolVerbs)
+}
+
+func (p *process) writeScript(ctx context.Context, args []string) error {
+	if len(args) < 2 || len(args) > 3 || !strings.EqualFold(args[0], "batch_script") {
+		return cmdline.Unsupported("this form of scontrol write").WithHint("use write batch_script JOB [FILE], with - for standard output")
+	}
+	refs, err := parseReferences(args[1])
+	if err != nil || len(refs) != 1 {
+		return cmp.Or[error](err, cmdline.Invalid("write batch_script needs one job id"))
+	}
+	var script *v1.ReadJobScriptResponse
+	if err := p.call(ctx, func(ctx context.Context, c v1.JobServiceClient) (err error) {
+		script, err = c.ReadScript(ctx, &v1.ReadJobScriptRequest{Id: refs[0].id})
+		return err
+	}); err != nil {
+		return err
+	}
+	file := append(args, fmt.Sprintf("slurm-%d.sh", refs[0].id))[2]
+	if file == "-" {
+		_, err = p.rawStdout.Write(script.Text)
+	} else if err = os.WriteFile(file, script.Text, 0o666); err == nil {
+		fmt.Fprintf(p.Stdout, "batch script for job %d written to %s\n", refs[0].id, file)
+	}
+	return err
 }
 
 // requeueHeld takes two calls for a job that has not ended, because leaders of earlier releases know no other way.

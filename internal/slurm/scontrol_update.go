@@ -10,7 +10,7 @@ import (
 	"github.com/runink/runink/internal/slurm/cmdline"
 )
 
-const updateKeys = "JobId JobName Name Comment ArrayTaskThrottle TimeLimit StartTime EligibleTime Dependency Partition QOS Nice ReservationName " +
+const updateKeys = "JobId JobName Name Comment ArrayTaskThrottle TimeLimit StartTime EligibleTime Dependency Account Partition QOS Nice ReservationName " +
 	"MinMemoryNode MinMemoryCPU MinCPUsNode NumCPUs NumTasks CPUsPerTask NumNodes ReqNodeList ExcNodeList"
 
 // updateKey returns a key in lower case. It completes one that is the beginning of only one of updateKeys.
@@ -43,6 +43,8 @@ func (p *process) update(ctx context.Context, args []string) error {
 			u.Comment = &text
 		case "partition":
 			u.Partition = &text
+		case "account":
+			u.Herd = &text
 		case "qos":
 			u.Qos = &text
 		case "timelimit", "timelimit+", "timelimit-":

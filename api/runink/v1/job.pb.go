@@ -504,6 +504,7 @@ type JobScript struct {
 	// Empty: a script. program: args are the program and its arguments. allocation: the job only runs steps.
 	Kind          string `protobuf:"bytes,10,opt,name=kind,proto3" json:"kind,omitempty"`
 	Terminal      bool   `protobuf:"varint,11,opt,name=terminal,proto3" json:"terminal,omitempty"`                          // the program gets a terminal
+	Unheld        bool   `protobuf:"varint,14,opt,name=unheld,proto3" json:"unheld,omitempty"`                              // the allocation lasts until it is cancelled or reaches its time limit
 	AwaitAttach   bool   `protobuf:"varint,12,opt,name=await_attach,json=awaitAttach,proto3" json:"await_attach,omitempty"` // the program starts when somebody has attached to the job, or after a minute
 	Key           []byte `protobuf:"bytes,13,opt,name=key,proto3" json:"key,omitempty"`                                     // by which the job's processes know each other on the network of its nodes; set by the cluster
 	unknownFields protoimpl.UnknownFields
@@ -578,6 +579,13 @@ func (x *JobScript) GetKind() string {
 func (x *JobScript) GetTerminal() bool {
 	if x != nil {
 		return x.Terminal
+	}
+	return false
+}
+
+func (x *JobScript) GetUnheld() bool {
+	if x != nil {
+		return x.Unheld
 	}
 	return false
 }
@@ -2044,6 +2052,7 @@ type JobUpdate struct {
 	Reservation   *string                   `protobuf:"bytes,17,opt,name=reservation,proto3,oneof" json:"reservation,omitempty"`                       // empty: none
 	NodeNames     *JobNames                 `protobuf:"bytes,18,opt,name=node_names,json=nodeNames,proto3" json:"node_names,omitempty"`                // nodes that it must have
 	ExcludedNodes *JobNames                 `protobuf:"bytes,19,opt,name=excluded_nodes,json=excludedNodes,proto3" json:"excluded_nodes,omitempty"`    // nodes that it must not have
+	Herd          *string                   `protobuf:"bytes,20,opt,name=herd,proto3,oneof" json:"herd,omitempty"`                                     // one of its user's; without qos the job gets that herd's default QOS
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2220,6 +2229,13 @@ func (x *JobUpdate) GetExcludedNodes() *JobNames {
 		return x.ExcludedNodes
 	}
 	return nil
+}
+
+func (x *JobUpdate) GetHerd() string {
+	if x != nil && x.Herd != nil {
+		return *x.Herd
+	}
+	return ""
 }
 
 type isJobUpdate_MemoryRequest interface {
@@ -2929,6 +2945,102 @@ func (x *FairShare) GetFactor() float64 {
 	return 0
 }
 
+type ReadJobScriptRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	CallerUid     uint32                 `protobuf:"varint,1,opt,name=caller_uid,json=callerUid,proto3" json:"caller_uid,omitempty"` // set by the agent
+	Id            uint64                 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`                                // of a job, an array or an element
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadJobScriptRequest) Reset() {
+	*x = ReadJobScriptRequest{}
+	mi := &file_runink_v1_job_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadJobScriptRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadJobScriptRequest) ProtoMessage() {}
+
+func (x *ReadJobScriptRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadJobScriptRequest.ProtoReflect.Descriptor instead.
+func (*ReadJobScriptRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *ReadJobScriptRequest) GetCallerUid() uint32 {
+	if x != nil {
+		return x.CallerUid
+	}
+	return 0
+}
+
+func (x *ReadJobScriptRequest) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+type ReadJobScriptResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Text          []byte                 `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"` // as it was submitted
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadJobScriptResponse) Reset() {
+	*x = ReadJobScriptResponse{}
+	mi := &file_runink_v1_job_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadJobScriptResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadJobScriptResponse) ProtoMessage() {}
+
+func (x *ReadJobScriptResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadJobScriptResponse.ProtoReflect.Descriptor instead.
+func (*ReadJobScriptResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *ReadJobScriptResponse) GetText() []byte {
+	if x != nil {
+		return x.Text
+	}
+	return nil
+}
+
 type ExplainJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CallerUid     uint32                 `protobuf:"varint,1,opt,name=caller_uid,json=callerUid,proto3" json:"caller_uid,omitempty"` // set by the agent
@@ -2939,7 +3051,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2951,7 +3063,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2964,7 +3076,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ExplainJobRequest) GetCallerUid() uint32 {
@@ -2994,7 +3106,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[33]
+	mi := &file_runink_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3006,7 +3118,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[33]
+	mi := &file_runink_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3019,7 +3131,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ExplainJobResponse) GetSummary() string {
@@ -3066,7 +3178,7 @@ type LaunchJobRequest struct {
 
 func (x *LaunchJobRequest) Reset() {
 	*x = LaunchJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[34]
+	mi := &file_runink_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3078,7 +3190,7 @@ func (x *LaunchJobRequest) String() string {
 func (*LaunchJobRequest) ProtoMessage() {}
 
 func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[34]
+	mi := &file_runink_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3091,7 +3203,7 @@ func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchJobRequest.ProtoReflect.Descriptor instead.
 func (*LaunchJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LaunchJobRequest) GetKey() *SliceKey {
@@ -3126,7 +3238,7 @@ type JobLaunch struct {
 
 func (x *JobLaunch) Reset() {
 	*x = JobLaunch{}
-	mi := &file_runink_v1_job_proto_msgTypes[35]
+	mi := &file_runink_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3138,7 +3250,7 @@ func (x *JobLaunch) String() string {
 func (*JobLaunch) ProtoMessage() {}
 
 func (x *JobLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[35]
+	mi := &file_runink_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3151,7 +3263,7 @@ func (x *JobLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLaunch.ProtoReflect.Descriptor instead.
 func (*JobLaunch) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *JobLaunch) GetJob() *Job {
@@ -3283,7 +3395,7 @@ type VouchRequest struct {
 
 func (x *VouchRequest) Reset() {
 	*x = VouchRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[36]
+	mi := &file_runink_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3295,7 +3407,7 @@ func (x *VouchRequest) String() string {
 func (*VouchRequest) ProtoMessage() {}
 
 func (x *VouchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[36]
+	mi := &file_runink_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3308,7 +3420,7 @@ func (x *VouchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VouchRequest.ProtoReflect.Descriptor instead.
 func (*VouchRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *VouchRequest) GetNode() string {
@@ -3333,7 +3445,7 @@ type VouchResponse struct {
 
 func (x *VouchResponse) Reset() {
 	*x = VouchResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[37]
+	mi := &file_runink_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3345,7 +3457,7 @@ func (x *VouchResponse) String() string {
 func (*VouchResponse) ProtoMessage() {}
 
 func (x *VouchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[37]
+	mi := &file_runink_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3358,7 +3470,7 @@ func (x *VouchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VouchResponse.ProtoReflect.Descriptor instead.
 func (*VouchResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 type DrainCallerRequest struct {
@@ -3370,7 +3482,7 @@ type DrainCallerRequest struct {
 
 func (x *DrainCallerRequest) Reset() {
 	*x = DrainCallerRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[38]
+	mi := &file_runink_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3382,7 +3494,7 @@ func (x *DrainCallerRequest) String() string {
 func (*DrainCallerRequest) ProtoMessage() {}
 
 func (x *DrainCallerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[38]
+	mi := &file_runink_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3395,7 +3507,7 @@ func (x *DrainCallerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainCallerRequest.ProtoReflect.Descriptor instead.
 func (*DrainCallerRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DrainCallerRequest) GetReason() string {
@@ -3413,7 +3525,7 @@ type DrainCallerResponse struct {
 
 func (x *DrainCallerResponse) Reset() {
 	*x = DrainCallerResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[39]
+	mi := &file_runink_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3425,7 +3537,7 @@ func (x *DrainCallerResponse) String() string {
 func (*DrainCallerResponse) ProtoMessage() {}
 
 func (x *DrainCallerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[39]
+	mi := &file_runink_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3438,7 +3550,7 @@ func (x *DrainCallerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainCallerResponse.ProtoReflect.Descriptor instead.
 func (*DrainCallerResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 var File_runink_v1_job_proto protoreflect.FileDescriptor
@@ -3517,7 +3629,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\tJobSignal\x12!\n" +
 	"\x06number\x18\x01 \x01(\x05B\t\xbaH\x06\x1a\x04\x18@(\x01R\x06number\x122\n" +
 	"\x0ebefore_seconds\x18\x02 \x01(\x03B\v\xbaH\b\"\x06\x18\xff\xff\x03(\x00R\rbeforeSeconds\x12\x14\n" +
-	"\x05batch\x18\x03 \x01(\bR\x05batch\"\xe8\x01\n" +
+	"\x05batch\x18\x03 \x01(\bR\x05batch\"\x80\x02\n" +
 	"\tJobScript\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\fR\x04text\x12\x12\n" +
 	"\x04args\x18\x02 \x03(\fR\x04args\x12\x10\n" +
@@ -3526,7 +3638,8 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x04kind\x18\n" +
 	" \x01(\tB\x1c\xbaH\x19r\x17R\x00R\aprogramR\n" +
 	"allocationR\x04kind\x12\x1a\n" +
-	"\bterminal\x18\v \x01(\bR\bterminal\x12!\n" +
+	"\bterminal\x18\v \x01(\bR\bterminal\x12\x16\n" +
+	"\x06unheld\x18\x0e \x01(\bR\x06unheld\x12!\n" +
 	"\fawait_attach\x18\f \x01(\bR\vawaitAttach\x12\x10\n" +
 	"\x03key\x18\r \x01(\fR\x03key\"\xec\x01\n" +
 	"\x10SubmitJobRequest\x12&\n" +
@@ -3664,7 +3777,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x06signal\x18\x06 \x01(\x05B\t\xbaH\x06\x1a\x04\x18@(\x00R\x06signal\x12\x1b\n" +
 	"\tto_script\x18\a \x01(\bR\btoScript\x12\x19\n" +
 	"\bto_steps\x18\b \x01(\bR\atoSteps\x12,\n" +
-	"\x06update\x18\t \x01(\v2\x14.runink.v1.JobUpdateR\x06update\"\x98\b\n" +
+	"\x06update\x18\t \x01(\v2\x14.runink.v1.JobUpdateR\x06update\"\xba\b\n" +
 	"\tJobUpdate\x12#\n" +
 	"\x04name\x18\x01 \x01(\tB\n" +
 	"\xbaH\ar\x05\x10\x01\x18\x80\bH\x01R\x04name\x88\x01\x01\x12'\n" +
@@ -3690,7 +3803,8 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\vreservation\x18\x11 \x01(\tH\x0eR\vreservation\x88\x01\x01\x122\n" +
 	"\n" +
 	"node_names\x18\x12 \x01(\v2\x13.runink.v1.JobNamesR\tnodeNames\x12:\n" +
-	"\x0eexcluded_nodes\x18\x13 \x01(\v2\x13.runink.v1.JobNamesR\rexcludedNodesB\x10\n" +
+	"\x0eexcluded_nodes\x18\x13 \x01(\v2\x13.runink.v1.JobNamesR\rexcludedNodes\x12\x17\n" +
+	"\x04herd\x18\x14 \x01(\tH\x0fR\x04herd\x88\x01\x01B\x10\n" +
 	"\x0ememory_requestB\a\n" +
 	"\x05_nameB\n" +
 	"\n" +
@@ -3707,7 +3821,8 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x05_cpusB\v\n" +
 	"\t_min_cpusB\b\n" +
 	"\x06_nodesB\x0e\n" +
-	"\f_reservation\")\n" +
+	"\f_reservationB\a\n" +
+	"\x05_herd\")\n" +
 	"\bJobNames\x12\x1d\n" +
 	"\x04list\x18\x01 \x03(\tB\t\xbaH\x06\x92\x01\x03\x10\x80\bR\x04list\"z\n" +
 	"\x0fJobDependencies\x127\n" +
@@ -3777,7 +3892,13 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x05usage\x18\x05 \x01(\x03R\x05usage\x12\x1f\n" +
 	"\vusage_share\x18\x06 \x01(\x01R\n" +
 	"usageShare\x12\x16\n" +
-	"\x06factor\x18\a \x01(\x01R\x06factor\"B\n" +
+	"\x06factor\x18\a \x01(\x01R\x06factor\"E\n" +
+	"\x14ReadJobScriptRequest\x12\x1d\n" +
+	"\n" +
+	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x04R\x02id\"+\n" +
+	"\x15ReadJobScriptResponse\x12\x12\n" +
+	"\x04text\x18\x01 \x01(\fR\x04text\"B\n" +
 	"\x11ExplainJobRequest\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x0e\n" +
@@ -3814,7 +3935,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\rVouchResponse\"6\n" +
 	"\x12DrainCallerRequest\x12 \n" +
 	"\x06reason\x18\x01 \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x06reason\"\x15\n" +
-	"\x13DrainCallerResponse2\xc1\a\n" +
+	"\x13DrainCallerResponse2\x92\b\n" +
 	"\n" +
 	"JobService\x12C\n" +
 	"\x06Submit\x12\x1b.runink.v1.SubmitJobRequest\x1a\x1c.runink.v1.SubmitJobResponse\x12Q\n" +
@@ -3829,7 +3950,9 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x0eListPartitions\x12 .runink.v1.ListPartitionsRequest\x1a!.runink.v1.ListPartitionsResponse\x12O\n" +
 	"\n" +
 	"Priorities\x12\x1f.runink.v1.JobPrioritiesRequest\x1a .runink.v1.JobPrioritiesResponse\x12F\n" +
-	"\aExplain\x12\x1c.runink.v1.ExplainJobRequest\x1a\x1d.runink.v1.ExplainJobResponse\x12;\n" +
+	"\aExplain\x12\x1c.runink.v1.ExplainJobRequest\x1a\x1d.runink.v1.ExplainJobResponse\x12O\n" +
+	"\n" +
+	"ReadScript\x12\x1f.runink.v1.ReadJobScriptRequest\x1a .runink.v1.ReadJobScriptResponse\x12;\n" +
 	"\x06Launch\x12\x1b.runink.v1.LaunchJobRequest\x1a\x14.runink.v1.JobLaunch\x12L\n" +
 	"\vDrainCaller\x12\x1d.runink.v1.DrainCallerRequest\x1a\x1e.runink.v1.DrainCallerResponse\x12:\n" +
 	"\x05Vouch\x12\x17.runink.v1.VouchRequest\x1a\x18.runink.v1.VouchResponse2[\n" +
@@ -3848,7 +3971,7 @@ func file_runink_v1_job_proto_rawDescGZIP() []byte {
 	return file_runink_v1_job_proto_rawDescData
 }
 
-var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_runink_v1_job_proto_goTypes = []any{
 	(*JobSpec)(nil),                // 0: runink.v1.JobSpec
 	(*JobSignal)(nil),              // 1: runink.v1.JobSignal
@@ -3882,103 +4005,105 @@ var file_runink_v1_job_proto_goTypes = []any{
 	(*JobPrioritiesRequest)(nil),   // 29: runink.v1.JobPrioritiesRequest
 	(*JobPrioritiesResponse)(nil),  // 30: runink.v1.JobPrioritiesResponse
 	(*FairShare)(nil),              // 31: runink.v1.FairShare
-	(*ExplainJobRequest)(nil),      // 32: runink.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),     // 33: runink.v1.ExplainJobResponse
-	(*LaunchJobRequest)(nil),       // 34: runink.v1.LaunchJobRequest
-	(*JobLaunch)(nil),              // 35: runink.v1.JobLaunch
-	(*VouchRequest)(nil),           // 36: runink.v1.VouchRequest
-	(*VouchResponse)(nil),          // 37: runink.v1.VouchResponse
-	(*DrainCallerRequest)(nil),     // 38: runink.v1.DrainCallerRequest
-	(*DrainCallerResponse)(nil),    // 39: runink.v1.DrainCallerResponse
-	nil,                            // 40: runink.v1.JobSpec.PerNodeEntry
-	nil,                            // 41: runink.v1.JobSpec.PerTaskEntry
-	nil,                            // 42: runink.v1.JobSpec.PerJobEntry
-	nil,                            // 43: runink.v1.JobShare.NamedEntry
-	nil,                            // 44: runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	nil,                            // 45: runink.v1.JobNode.LabelsEntry
-	nil,                            // 46: runink.v1.JobNode.NamedEntry
-	nil,                            // 47: runink.v1.JobNode.AllocatedNamedEntry
-	(*JobDependency)(nil),          // 48: runink.v1.JobDependency
-	(*timestamppb.Timestamp)(nil),  // 49: google.protobuf.Timestamp
-	(*Usage)(nil),                  // 50: runink.v1.Usage
-	(*SliceKey)(nil),               // 51: runink.v1.SliceKey
-	(*User)(nil),                   // 52: runink.v1.User
-	(*Reservation)(nil),            // 53: runink.v1.Reservation
-	(*Licence)(nil),                // 54: runink.v1.Licence
-	(*JobAccount)(nil),             // 55: runink.v1.JobAccount
-	(*QOS)(nil),                    // 56: runink.v1.QOS
-	(*Partition)(nil),              // 57: runink.v1.Partition
-	(*PriorityWeights)(nil),        // 58: runink.v1.PriorityWeights
-	(*JobPriority)(nil),            // 59: runink.v1.JobPriority
-	(*PlacementReason)(nil),        // 60: runink.v1.PlacementReason
-	(*Mount)(nil),                  // 61: runink.v1.Mount
-	(*Group)(nil),                  // 62: runink.v1.Group
-	(*SystemVersion)(nil),          // 63: runink.v1.SystemVersion
+	(*ReadJobScriptRequest)(nil),   // 32: runink.v1.ReadJobScriptRequest
+	(*ReadJobScriptResponse)(nil),  // 33: runink.v1.ReadJobScriptResponse
+	(*ExplainJobRequest)(nil),      // 34: runink.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),     // 35: runink.v1.ExplainJobResponse
+	(*LaunchJobRequest)(nil),       // 36: runink.v1.LaunchJobRequest
+	(*JobLaunch)(nil),              // 37: runink.v1.JobLaunch
+	(*VouchRequest)(nil),           // 38: runink.v1.VouchRequest
+	(*VouchResponse)(nil),          // 39: runink.v1.VouchResponse
+	(*DrainCallerRequest)(nil),     // 40: runink.v1.DrainCallerRequest
+	(*DrainCallerResponse)(nil),    // 41: runink.v1.DrainCallerResponse
+	nil,                            // 42: runink.v1.JobSpec.PerNodeEntry
+	nil,                            // 43: runink.v1.JobSpec.PerTaskEntry
+	nil,                            // 44: runink.v1.JobSpec.PerJobEntry
+	nil,                            // 45: runink.v1.JobShare.NamedEntry
+	nil,                            // 46: runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	nil,                            // 47: runink.v1.JobNode.LabelsEntry
+	nil,                            // 48: runink.v1.JobNode.NamedEntry
+	nil,                            // 49: runink.v1.JobNode.AllocatedNamedEntry
+	(*JobDependency)(nil),          // 50: runink.v1.JobDependency
+	(*timestamppb.Timestamp)(nil),  // 51: google.protobuf.Timestamp
+	(*Usage)(nil),                  // 52: runink.v1.Usage
+	(*SliceKey)(nil),               // 53: runink.v1.SliceKey
+	(*User)(nil),                   // 54: runink.v1.User
+	(*Reservation)(nil),            // 55: runink.v1.Reservation
+	(*Licence)(nil),                // 56: runink.v1.Licence
+	(*JobAccount)(nil),             // 57: runink.v1.JobAccount
+	(*QOS)(nil),                    // 58: runink.v1.QOS
+	(*Partition)(nil),              // 59: runink.v1.Partition
+	(*PriorityWeights)(nil),        // 60: runink.v1.PriorityWeights
+	(*JobPriority)(nil),            // 61: runink.v1.JobPriority
+	(*PlacementReason)(nil),        // 62: runink.v1.PlacementReason
+	(*Mount)(nil),                  // 63: runink.v1.Mount
+	(*Group)(nil),                  // 64: runink.v1.Group
+	(*SystemVersion)(nil),          // 65: runink.v1.SystemVersion
 }
 var file_runink_v1_job_proto_depIdxs = []int32{
-	48, // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
+	50, // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
 	1,  // 1: runink.v1.JobSpec.signal:type_name -> runink.v1.JobSignal
-	40, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
-	41, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
-	42, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
+	42, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
+	43, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
+	44, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
 	0,  // 5: runink.v1.SubmitJobRequest.spec:type_name -> runink.v1.JobSpec
 	2,  // 6: runink.v1.SubmitJobRequest.script:type_name -> runink.v1.JobScript
 	3,  // 7: runink.v1.SubmitManyJobsRequest.jobs:type_name -> runink.v1.SubmitJobRequest
 	0,  // 8: runink.v1.Job.spec:type_name -> runink.v1.JobSpec
-	49, // 9: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
-	49, // 10: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
-	49, // 11: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
+	51, // 9: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
+	51, // 10: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
+	51, // 11: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
 	9,  // 12: runink.v1.Job.shares:type_name -> runink.v1.JobShare
-	50, // 13: runink.v1.Job.usage:type_name -> runink.v1.Usage
-	49, // 14: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
-	49, // 15: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
+	52, // 13: runink.v1.Job.usage:type_name -> runink.v1.Usage
+	51, // 14: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
+	51, // 15: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
 	8,  // 16: runink.v1.Job.steps:type_name -> runink.v1.JobStep
 	7,  // 17: runink.v1.Job.earlier_attempts:type_name -> runink.v1.Job
-	49, // 18: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
-	49, // 19: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
-	50, // 20: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
-	43, // 21: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
-	49, // 22: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
-	49, // 23: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
+	51, // 18: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
+	51, // 19: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
+	52, // 20: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
+	45, // 21: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
+	51, // 22: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
+	51, // 23: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
 	7,  // 24: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
 	12, // 25: runink.v1.ListJobsResponse.brief:type_name -> runink.v1.BriefJobs
 	7,  // 26: runink.v1.BriefJobs.kinds:type_name -> runink.v1.Job
 	7,  // 27: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
 	8,  // 28: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
 	18, // 29: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
-	51, // 30: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
-	50, // 31: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
+	53, // 30: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
+	52, // 31: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
 	21, // 32: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
 	23, // 33: runink.v1.JobUpdate.dependencies:type_name -> runink.v1.JobDependencies
 	22, // 34: runink.v1.JobUpdate.node_names:type_name -> runink.v1.JobNames
 	22, // 35: runink.v1.JobUpdate.excluded_nodes:type_name -> runink.v1.JobNames
-	48, // 36: runink.v1.JobDependencies.list:type_name -> runink.v1.JobDependency
+	50, // 36: runink.v1.JobDependencies.list:type_name -> runink.v1.JobDependency
 	27, // 37: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
-	52, // 38: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
-	53, // 39: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
-	54, // 40: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
-	44, // 41: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	55, // 42: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
-	56, // 43: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
-	52, // 44: runink.v1.ListPartitionsResponse.users:type_name -> runink.v1.User
-	57, // 45: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
+	54, // 38: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
+	55, // 39: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
+	56, // 40: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
+	46, // 41: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	57, // 42: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
+	58, // 43: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
+	54, // 44: runink.v1.ListPartitionsResponse.users:type_name -> runink.v1.User
+	59, // 45: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
 	28, // 46: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
-	45, // 47: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
-	46, // 48: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
-	47, // 49: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
-	58, // 50: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
-	59, // 51: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
+	47, // 47: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
+	48, // 48: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
+	49, // 49: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
+	60, // 50: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
+	61, // 51: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
 	31, // 52: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
-	49, // 53: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
-	59, // 54: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
-	60, // 55: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
-	51, // 56: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
+	51, // 53: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
+	61, // 54: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
+	62, // 55: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
+	53, // 56: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
 	7,  // 57: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
 	2,  // 58: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
-	52, // 59: runink.v1.JobLaunch.user:type_name -> runink.v1.User
-	61, // 60: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
-	62, // 61: runink.v1.JobLaunch.groups:type_name -> runink.v1.Group
-	63, // 62: runink.v1.JobLaunch.system:type_name -> runink.v1.SystemVersion
+	54, // 59: runink.v1.JobLaunch.user:type_name -> runink.v1.User
+	63, // 60: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
+	64, // 61: runink.v1.JobLaunch.groups:type_name -> runink.v1.Group
+	65, // 62: runink.v1.JobLaunch.system:type_name -> runink.v1.SystemVersion
 	3,  // 63: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
 	5,  // 64: runink.v1.JobService.SubmitMany:input_type -> runink.v1.SubmitManyJobsRequest
 	10, // 65: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
@@ -3988,27 +4113,29 @@ var file_runink_v1_job_proto_depIdxs = []int32{
 	20, // 69: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
 	25, // 70: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
 	29, // 71: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
-	32, // 72: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
-	34, // 73: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
-	38, // 74: runink.v1.JobService.DrainCaller:input_type -> runink.v1.DrainCallerRequest
-	36, // 75: runink.v1.JobService.Vouch:input_type -> runink.v1.VouchRequest
-	3,  // 76: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
-	4,  // 77: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
-	6,  // 78: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
-	11, // 79: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
-	14, // 80: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
-	16, // 81: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
-	19, // 82: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
-	24, // 83: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
-	26, // 84: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
-	30, // 85: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
-	33, // 86: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
-	35, // 87: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
-	39, // 88: runink.v1.JobService.DrainCaller:output_type -> runink.v1.DrainCallerResponse
-	37, // 89: runink.v1.JobService.Vouch:output_type -> runink.v1.VouchResponse
-	4,  // 90: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
-	77, // [77:91] is the sub-list for method output_type
-	63, // [63:77] is the sub-list for method input_type
+	34, // 72: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
+	32, // 73: runink.v1.JobService.ReadScript:input_type -> runink.v1.ReadJobScriptRequest
+	36, // 74: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
+	40, // 75: runink.v1.JobService.DrainCaller:input_type -> runink.v1.DrainCallerRequest
+	38, // 76: runink.v1.JobService.Vouch:input_type -> runink.v1.VouchRequest
+	3,  // 77: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
+	4,  // 78: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
+	6,  // 79: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
+	11, // 80: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
+	14, // 81: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
+	16, // 82: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
+	19, // 83: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
+	24, // 84: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
+	26, // 85: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
+	30, // 86: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
+	35, // 87: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
+	33, // 88: runink.v1.JobService.ReadScript:output_type -> runink.v1.ReadJobScriptResponse
+	37, // 89: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
+	41, // 90: runink.v1.JobService.DrainCaller:output_type -> runink.v1.DrainCallerResponse
+	39, // 91: runink.v1.JobService.Vouch:output_type -> runink.v1.VouchResponse
+	4,  // 92: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
+	78, // [78:93] is the sub-list for method output_type
+	63, // [63:78] is the sub-list for method input_type
 	63, // [63:63] is the sub-list for extension type_name
 	63, // [63:63] is the sub-list for extension extendee
 	0,  // [0:63] is the sub-list for field type_name
@@ -4033,7 +4160,7 @@ func file_runink_v1_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_job_proto_rawDesc), len(file_runink_v1_job_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   48,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

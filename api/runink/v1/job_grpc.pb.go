@@ -29,6 +29,7 @@ const (
 	JobService_ListPartitions_FullMethodName = "/runink.v1.JobService/ListPartitions"
 	JobService_Priorities_FullMethodName     = "/runink.v1.JobService/Priorities"
 	JobService_Explain_FullMethodName        = "/runink.v1.JobService/Explain"
+	JobService_ReadScript_FullMethodName     = "/runink.v1.JobService/ReadScript"
 	JobService_Launch_FullMethodName         = "/runink.v1.JobService/Launch"
 	JobService_DrainCaller_FullMethodName    = "/runink.v1.JobService/DrainCaller"
 	JobService_Vouch_FullMethodName          = "/runink.v1.JobService/Vouch"
@@ -61,6 +62,8 @@ type JobServiceClient interface {
 	Priorities(ctx context.Context, in *JobPrioritiesRequest, opts ...grpc.CallOption) (*JobPrioritiesResponse, error)
 	// Explain says what a job waits for and when it is expected to start.
 	Explain(ctx context.Context, in *ExplainJobRequest, opts ...grpc.CallOption) (*ExplainJobResponse, error)
+	// ReadScript returns the script of a job of the caller that has not ended, without its environment.
+	ReadScript(ctx context.Context, in *ReadJobScriptRequest, opts ...grpc.CallOption) (*ReadJobScriptResponse, error)
 	// Launch returns what a node needs to start a job that is placed on it.
 	Launch(ctx context.Context, in *LaunchJobRequest, opts ...grpc.CallOption) (*JobLaunch, error)
 	// DrainCaller drains the calling node, whose prolog or epilog has failed.
@@ -186,6 +189,16 @@ func (c *jobServiceClient) Explain(ctx context.Context, in *ExplainJobRequest, o
 	return out, nil
 }
 
+func (c *jobServiceClient) ReadScript(ctx context.Context, in *ReadJobScriptRequest, opts ...grpc.CallOption) (*ReadJobScriptResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadJobScriptResponse)
+	err := c.cc.Invoke(ctx, JobService_ReadScript_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *jobServiceClient) Launch(ctx context.Context, in *LaunchJobRequest, opts ...grpc.CallOption) (*JobLaunch, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(JobLaunch)
@@ -243,6 +256,8 @@ type JobServiceServer interface {
 	Priorities(context.Context, *JobPrioritiesRequest) (*JobPrioritiesResponse, error)
 	// Explain says what a job waits for and when it is expected to start.
 	Explain(context.Context, *ExplainJobRequest) (*ExplainJobResponse, error)
+	// ReadScript returns the script of a job of the caller that has not ended, without its environment.
+	ReadScript(context.Context, *ReadJobScriptRequest) (*ReadJobScriptResponse, error)
 	// Launch returns what a node needs to start a job that is placed on it.
 	Launch(context.Context, *LaunchJobRequest) (*JobLaunch, error)
 	// DrainCaller drains the calling node, whose prolog or epilog has failed.
@@ -288,6 +303,9 @@ func (UnimplementedJobServiceServer) Priorities(context.Context, *JobPrioritiesR
 }
 func (UnimplementedJobServiceServer) Explain(context.Context, *ExplainJobRequest) (*ExplainJobResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Explain not implemented")
+}
+func (UnimplementedJobServiceServer) ReadScript(context.Context, *ReadJobScriptRequest) (*ReadJobScriptResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadScript not implemented")
 }
 func (UnimplementedJobServiceServer) Launch(context.Context, *LaunchJobRequest) (*JobLaunch, error) {
 	return nil, status.Error(codes.Unimplemented, "method Launch not implemented")
@@ -492,6 +510,24 @@ func _JobService_Explain_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _JobService_ReadScript_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadJobScriptRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JobServiceServer).ReadScript(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: JobService_ReadScript_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JobServiceServer).ReadScript(ctx, req.(*ReadJobScriptRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _JobService_Launch_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(LaunchJobRequest)
 	if err := dec(in); err != nil {
@@ -588,6 +624,10 @@ var JobService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Explain",
 			Handler:    _JobService_Explain_Handler,
+		},
+		{
+			MethodName: "ReadScript",
+			Handler:    _JobService_ReadScript_Handler,
 		},
 		{
 			MethodName: "Launch",

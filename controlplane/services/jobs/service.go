@@ -3,7 +3,8 @@
 // Each job, and each element of an array, becomes a run when it may start. Placement, quotas, leases and fencing are
 // those of package runs. The entry that ends a run also records the task's end and starts whatever waited for it.
 //
-// A job's script and environment are sealed. They leave the control plane only for the node on which the job is placed.
+// A job's script and environment are sealed. They leave the control plane only for the node on which the job is placed,
+// and the script also for its user.
 //
 // Waiting jobs do not all become runs. Of an array, and of single jobs that the scheduler cannot tell apart, only the
 // first 32 do. The rest of an array is a range of indexes in one record, and the other jobs wait in a backlog.
@@ -49,6 +50,7 @@ func Service() service.Definition {
 			v1.JobService_Submit_FullMethodName:         usersRule(),
 			v1.JobService_SubmitMany_FullMethodName:     nodes,
 			v1.JobService_Launch_FullMethodName:         nodes,
+			v1.JobService_ReadScript_FullMethodName:     nodes,
 			v1.JobService_DrainCaller_FullMethodName:    nodes,
 			v1.JobService_Vouch_FullMethodName:          nodes,
 			v1.JobService_RecordStep_FullMethodName:     nodes,

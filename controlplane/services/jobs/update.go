@@ -11,6 +11,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -32,7 +33,7 @@ func (s *server) prepareUpdate(v barn.View, who caller, r *record, u *v1.JobUpda
 		return nil, errs.E(errs.Invalid, "", "the update is empty").WithField("update").WithHint("set what should change")
 	case !whole && (u.TimeLimitSeconds == nil || !proto.Equal(u, &v1.JobUpdate{TimeLimitSeconds: u.TimeLimitSeconds})):
 		return nil, errs.E(errs.Unimplemented, "", "of single elements of an array, only the time limit can change").WithHint("name the whole array, %d", r.ID)
-	case v.StateVersion() < 3 && (!whole || u.Dependencies != nil || u.Begin != nil):
+	case v.StateVersion() < 3 && (!whole || u.Dependencies != nil || u.Begin != nil || u.Herd != nil):
 		return nil, errs.E(errs.Unimplemented, "", "this update needs state version 3").WithHint("an operator must upgrade all control nodes first")
 	}
 	spec := proto.CloneOf(r.Spec)
@@ -54,6 +55,13 @@ func (s *server) prepareUpdate(v barn.View, who caller, r *record, u *v1.JobUpda
 	if err != nil {
 		return nil, err
 	}
+	if u.Herd != nil && *u.Herd != spec.Herd {
+		// A run cannot change its herd, so the job withdraws its runs.
+		spec.Herd, spec.Qos, out.Waits, resized = *u.Herd, "", true, true
+		if err := r.mayMoveTo(v, spec); err != nil {
+			return nil, err
+		}
+	}
 	if v.StateVersion() >= 3 && (who.user == nil || !whole || r.hasStarted()) {
 		out.Limit = u.TimeLimitSeconds
 	} else {
@@ -72,6 +80,24 @@ func (s *server) prepareUpdate(v barn.View, who caller, r *record, u *v1.JobUpda
 		return nil, err
 	}
 	return out, out.Sized.checkUserLimits(who.user.GetLimits())
+}
+
+// mayMoveTo checks the new herd in a spec as the submission of r would.
+func (r *record) mayMoveTo(v barn.View, spec *v1.JobSpec) error {
+	u, err := site.User(v, r.UID)
+	if err != nil {
+		return err
+	}
+	owner, err := asUser(v, u)
+	switch {
+	case err != nil:
+		return err
+	case !owner.seesJob(spec.Herd, r.ID):
+		return errs.E(errs.Denied, "", "user %s has no account %q", r.User, spec.Herd).WithHint("use one of: %s", strings.Join(u.Herds, ", "))
+	case r.Ran:
+		return errs.E(errs.Conflict, "", "job %d has run, so its account cannot change", r.ID).WithHint("cancel it and submit it again")
+	}
+	return cmp.Or(checkFolders(readSite(v), spec), checkDependencies(v, owner, spec))
 }
 
 // setResources applies the part of an update that is about memory, CPUs and nodes. It reports whether there is such a part.

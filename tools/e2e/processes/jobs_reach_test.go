@@ -132,6 +132,10 @@ func TestCoresAndAdmins(t *testing.T) {
 		sh(`sbatch --parsable --wrap 'touch up${SLURM_RESTART_COUNT}x; [ -n "$SLURM_RESTART_COUNT" ] || sleep 999' >id; await 'ls upx'; scontrol requeuehold $(cat id)
 			await 'squeue -ho %r -j $(cat id) | grep Held'; scontrol update JobId=$(cat id) Dependency=afterok:$(cat first); scontrol release $(cat id); await 'ls up1x'; echo again`, `again`)
 	})
+	t.Run("an allocation without a shell, and a job's copy of its script", func(t *testing.T) {
+		s.shell(t)(`id=$(salloc --no-shell 2>&1 | sed -n 's/.*Granted job allocation //p'); srun --jobid $id echo step; scancel $id
+			sbatch -QW -o out --wrap 'scontrol write batch_script $SLURM_JOB_ID copy'; tail -1 copy`, `step\nscontrol write batch_script .SLURM_JOB_ID copy`)
+	})
 	t.Run("a relative limit needs elements with equal limits", func(t *testing.T) {
 		s.shell(t)(`sbatch --parsable -t 9 -a 1-2 --wrap 'touch up$SLURM_ARRAY_TASK_ID; sleep 999' >id; await 'ls up1 up2'; scontrol update JobId=$(cat id)_1 TimeLimit=5
 			scontrol update JobId=$(cat id) TimeLimit=-1 2>&1 | head -1; squeue -ho %l -j $(cat id) -S i; scancel --me`, `.*have different time limits\n5:00\n9:00`)
