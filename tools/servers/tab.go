@@ -82,7 +82,12 @@ func (b *Tab) Do(steps ...chromedp.Action[chromedp.Void]) {
 // Open loads an address.
 func (b *Tab) Open(url string) {
 	b.t.Helper()
-	b.Do(chromedp.Navigate(url))
+	err := chromedp.Do(b.ctx, chromedp.Navigate(url))
+	// Chromium gives a load up when an interface of the machine changes, as those of a test's new cluster do.
+	for err != nil && strings.Contains(err.Error(), "ERR_NETWORK_CHANGED") {
+		err = chromedp.Do(b.ctx, chromedp.Navigate(url))
+	}
+	b.must("open "+url, err)
 }
 
 // Text returns the visible text of the first element that a CSS selector matches.
