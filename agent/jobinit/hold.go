@@ -50,7 +50,7 @@ func (s *Server) serveHold(c *sender) error {
 		s.allocation.count(1)
 		defer s.allocation.count(-1)
 	}
-	if err := c.Send(&v1.StepOutput{Message: &v1.StepOutput_Grant{Grant: &v1.StepGrant{Variables: s.jobVariables()}}}); err != nil {
+	if err := c.Send(&v1.StepOutput{Message: &v1.StepOutput_Grant{Grant: &v1.StepGrant{Variables: s.jobVariables()}}}); err != nil || s.env.Script.Unheld {
 		return err
 	}
 	defer s.tell(c)()
