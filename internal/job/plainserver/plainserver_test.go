@@ -19,7 +19,7 @@ import (
 )
 
 func TestSubmissionHasTheFieldsOfTheAPI(t *testing.T) {
-	notFromSbatch := []string{"caller_uid", "allocation", "key", "kind", "terminal", "await_attach"}
+	notFromSbatch := []string{"caller_uid", "allocation", "key", "kind", "terminal", "await_attach", "unheld"}
 	var compare func(ours, theirs reflect.Type)
 	compare = func(ours, theirs reflect.Type) {
 		switch {
