@@ -46,11 +46,13 @@ func (s *Server) serveHold(c *sender) error {
 	if s.env.Script.Kind != job.KindAllocation {
 		return errs.E(errs.Invalid, "", "job %d is not an allocation", s.env.Job.Id)
 	}
-	if !s.env.Script.Unheld {
-		s.allocation.count(1)
-		defer s.allocation.count(-1)
+	grant := &v1.StepOutput{Message: &v1.StepOutput_Grant{Grant: &v1.StepGrant{Variables: s.jobVariables()}}}
+	if s.env.Script.Unheld {
+		return c.Send(grant)
 	}
-	if err := c.Send(&v1.StepOutput{Message: &v1.StepOutput_Grant{Grant: &v1.StepGrant{Variables: s.jobVariables()}}}); err != nil || s.env.Script.Unheld {
+	s.allocation.count(1)
+	defer s.allocation.count(-1)
+	if err := c.Send(grant); err != nil {
 		return err
 	}
 	defer s.tell(c)()
