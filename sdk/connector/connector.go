@@ -112,6 +112,8 @@ type Endpoint struct {
 	Columns []Column `json:"columns,omitempty"`
 	// Resume: runs in a cluster leave out what earlier ones have read (Resumer).
 	Resume bool `json:"resume,omitempty"`
+	// Follow: the rows never end. A source has follow=true, and a sink gets one publication after another.
+	Follow bool `json:"follow,omitempty"`
 	// Auth is the secret that @secret(…, as="auth") names. Without one it is empty, and a connector takes
 	// the credentials that the other system's own programs would find in its environment. Package trust reads it.
 	Auth string `json:"auth,omitempty"`
@@ -151,6 +153,8 @@ type Facts struct {
 	Alone bool `json:"alone,omitempty"`
 	// Resumes: the connector implements Resumer or Continuer. Main says it.
 	Resumes bool `json:"resumes,omitempty"`
+	// Streams: the connector implements Streamer. Main says it.
+	Streams bool `json:"streams,omitempty"`
 	// Namespace and Name are those of the dataset by OpenLineage's naming rules.
 	Namespace string `json:"namespace,omitempty"`
 	Name      string `json:"name,omitempty"`
@@ -179,6 +183,15 @@ type Publication struct {
 	// ID is the same however often a publication is repeated, and no other one has it.
 	ID    string
 	Parts []Part // in order
+	// Series is set for a run that never ends, and names the sink in its stream. The publications of a series come one at a
+	// time with growing Numbers, and only the last one is ever repeated. So a connector needs to remember only the last
+	// Number and ID. If it finds a greater Number, or the same one with another ID, the cluster was restored from a backup:
+	// that is a permanent error. The process stays between publications, and may keep its connection.
+	Series string
+	Number uint64
+	// AtLeastOnce says that rows may be written again after a fault, so nothing needs to be remembered of the publication.
+	// Many small ones follow each other.
+	AtLeastOnce bool
 	// Refuse takes a row that the other system refuses. All other rows are published. However often a publication
 	// is repeated, the call of Publish that returns nil has named every row that is left out. Refuse is nil if the
 	// pipeline wants all rows or none: then Publish fails and names the row.

@@ -24,7 +24,7 @@ func Main(c Connector) {
 
 // Serve is Main with streams of the caller's choice, for tests. It returns nil when in ends.
 func Serve(ctx context.Context, c Connector, in io.Reader, out io.Writer) error {
-	s := &service{c: c, requests: json.NewDecoder(bufio.NewReader(in)), w: wire.NewWriter(out)}
+	s := &service{c: c, requests: json.NewDecoder(bufio.NewReader(in)), w: wire.NewWriter(out), files: map[int]*os.File{}}
 	w := s.w
 	for {
 		if s.ended != nil {
@@ -46,6 +46,9 @@ func Serve(ctx context.Context, c Connector, in io.Reader, out io.Writer) error 
 		if err != nil {
 			return fmt.Errorf("answer a request: %w", err)
 		}
+		if req.Op == wire.OpStream {
+			return nil
+		}
 	}
 }
 
@@ -54,7 +57,8 @@ type service struct {
 	c        Connector
 	requests *json.Decoder
 	w        *wire.Writer
-	ended    chan struct{} // closed when the end of a growing part was read; nil: there is none
+	files    map[int]*os.File // inherited; a second File of a descriptor would close it when it is collected
+	ended    chan struct{}    // closed when the end of a growing part was read; nil: there is none
 }
 
 func failure(err error) wire.Failure {
@@ -91,6 +95,7 @@ func (s *service) answer(ctx context.Context, req *wire.Request) (any, error) {
 		case Resumer, Continuer:
 			facts.Resumes = true
 		}
+		_, facts.Streams = c.(Streamer)
 		return facts, err
 	case wire.OpSplits:
 		var l Listing
@@ -131,6 +136,8 @@ func (s *service) answer(ctx context.Context, req *wire.Request) (any, error) {
 			return nil, checker.Check(ctx, e)
 		}
 		return nil, nil
+	case wire.OpStream:
+		return nil, s.stream(ctx, e, req)
 	case wire.OpPublish:
 		return nil, s.publish(ctx, sink, e, req)
 	}

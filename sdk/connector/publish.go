@@ -13,15 +13,18 @@ import (
 
 // publish answers a request to publish. Refused rows are its data.
 func (s *service) publish(ctx context.Context, sink Sink, e Endpoint, req *wire.Request) error {
-	p := Publication{ID: req.Publication}
+	p := Publication{ID: req.Publication, Series: req.Series, Number: req.Number, AtLeastOnce: req.AtLeastOnce}
 	if req.Refusals {
 		lines := json.NewEncoder(s.w)
 		p.Refuse = func(r Refused) error { return lines.Encode(r) }
 	}
 	grow, grows := make([]*growing, len(req.Parts)), false
 	for i, part := range req.Parts {
+		if s.files[part.FD] == nil || req.Series == "" && !req.AtLeastOnce {
+			s.files[part.FD] = os.NewFile(uintptr(part.FD), fmt.Sprintf("part %d", i))
+		}
 		p.Parts = append(p.Parts, Part{
-			File: os.NewFile(uintptr(part.FD), fmt.Sprintf("part %d", i)),
+			File: s.files[part.FD],
 			Rows: part.Rows, Size: part.Size, Header: part.Header, Archive: part.Archive,
 		})
 		if part.Growing {

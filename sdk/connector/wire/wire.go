@@ -18,6 +18,7 @@ import (
 // Kinds of frames.
 const (
 	Data   byte = 'd'
+	Piece  byte = 'p' // of a stream; see PieceHead
 	Result byte = 'r' // JSON; the last of an answer
 	Failed byte = 'f' // JSON, a Failure; the last of an answer
 )
@@ -41,6 +42,9 @@ const (
 	// OpEnd follows a publication with a part that grows, before its answer or after it. Its Parts are those of the
 	// publication, complete. It has no answer.
 	OpEnd = "end"
+	// OpStream is answered with pieces until something fails. Only OpAck may follow it, which has no answer.
+	OpStream = "stream"
+	OpAck    = "ack"
 )
 
 // Request asks for one thing. Endpoint, Split and Range are those of package connector.
@@ -58,6 +62,11 @@ type Request struct {
 	Parts       []Part `json:"parts,omitempty"`
 	// Refusals: refused rows are left out and listed. Otherwise the first one fails the publication.
 	Refusals bool `json:"refusals,omitempty"`
+	// Series, Number and AtLeastOnce are those of connector.Publication.
+	Series      string  `json:"series,omitempty"`
+	Number      uint64  `json:"number,omitempty"`
+	AtLeastOnce bool    `json:"at_least_once,omitempty"`
+	Stream      *Stream `json:"stream,omitempty"`
 }
 
 // Part is a file of a publication, open as a descriptor of the connector.

@@ -1,0 +1,71 @@
+package wire
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+)
+
+// Stream says where a stream begins. In an acknowledgement only From is set: the positions that are committed.
+type Stream struct {
+	ID     string            `json:"id,omitempty"`
+	Copy   int               `json:"copy,omitempty"`
+	Copies int               `json:"copies,omitempty"`
+	From   map[string]string `json:"from,omitempty"`
+}
+
+// PieceHead is the first line of a frame of kind Piece; the data follow it. The fields are those of connector.Piece.
+// A head with Splits has no other field and no data.
+type PieceHead struct {
+	Splits   *[]string `json:"splits,omitempty"`
+	Split    string    `json:"split,omitempty"`
+	Position string    `json:"position,omitempty"`
+	Lag      int64     `json:"lag,omitempty"`
+	AtEnd    bool      `json:"at_end,omitempty"`
+}
+
+// Piece writes a frame of a stream.
+func (w *Writer) Piece(head PieceHead, data []byte) error {
+	if head.Splits != nil && *head.Splits == nil {
+		head.Splits = &[]string{} // null would read as no list
+	}
+	line, err := json.Marshal(head)
+	if err != nil {
+		return err
+	}
+	size := len(line) + 1 + len(data)
+	if size > MaxResult {
+		return fmt.Errorf("a piece has %d bytes, the limit is %d", size, MaxResult)
+	}
+	start := slices.Concat(make([]byte, headSize), line, []byte{'\n'})
+	putHead(start, Piece, size)
+	if _, err := w.w.Write(start); err != nil || len(data) == 0 {
+		return err
+	}
+	_, err = w.w.Write(data)
+	return err
+}
+
+// Piece reads the next frame of a stream. It returns io.EOF where the end of the answer follows.
+func (r *Reader) Piece() (head PieceHead, data []byte, err error) {
+	start, err := r.r.Peek(headSize)
+	if err != nil {
+		return head, nil, unexpected(err)
+	}
+	if start[0] != Piece {
+		return head, nil, io.EOF
+	}
+	size := binary.LittleEndian.Uint32(start[1:])
+	if size > MaxResult {
+		return head, nil, fmt.Errorf("a connector sent a piece of %d bytes, the limit is %d", size, MaxResult)
+	}
+	frame := make([]byte, headSize+size)
+	if _, err := io.ReadFull(r.r, frame); err != nil {
+		return head, nil, unexpected(err)
+	}
+	line, data, _ := bytes.Cut(frame[headSize:], []byte{'\n'})
+	return head, data, json.Unmarshal(line, &head)
+}
