@@ -112,7 +112,7 @@ func (c *cutter) cut(region int) (part *Plan, ok bool) {
 	}
 	p := c.p
 	part = &Plan{
-		Version: p.Version, Name: p.Name, Herd: p.Herd, Source: p.Source, Native: p.Native, CodeDigest: p.CodeDigest,
+		Version: p.Version, Name: p.Name, Herd: p.Herd, Source: p.Source, Native: p.Native, CodeDigest: p.CodeDigest, Nulls: p.Nulls, Stream: p.Stream,
 		Params: p.Params, Schemas: map[string]Schema{}, Regions: []Region{p.Regions[region]}, Part: &Part{Region: region},
 	}
 	for _, i := range c.slices[region] {

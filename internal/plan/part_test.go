@@ -32,7 +32,9 @@ func fill(v reflect.Value, n *int) {
 		}
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 2, 2))
-		for i := range 2 {
+		fallthrough
+	case reflect.Array:
+		for i := range v.Len() {
 			fill(v.Index(i), n)
 		}
 	case reflect.Map:
@@ -73,6 +75,15 @@ func TestFormOfVersion2HasNoLaterField(t *testing.T) {
 	w := &form{version: 2}
 	if w.source(&Reading{Partitions: true}); string(w.out) != "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x01" {
 		t.Errorf("the form is %q", w.out)
+	}
+}
+
+func TestPartKeepsTheRulesOfItsPlan(t *testing.T) {
+	p := twoRegions()
+	p.Nulls, p.Stream = NullsSQL, &Stream{Every: 5}
+	part, err := ReadPart(bytes.NewReader(p.Parts()), "one")
+	if err != nil || part.Nulls != NullsSQL || !reflect.DeepEqual(part.Stream, p.Stream) {
+		t.Errorf("%v: %+v", err, part)
 	}
 }
 

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"maps"
 	"math"
@@ -127,6 +128,18 @@ func formOpt[T any](f *form, v **T, one func(*form, *T)) {
 	one(f, *v)
 }
 
+// formJSON is for what only slices have that run too long for their start to matter.
+func formJSON[T any](f *form, v *T) {
+	text, err := json.Marshal(v)
+	s := string(text)
+	if f.str(&s); f.reading && err == nil {
+		err = json.Unmarshal([]byte(s), v)
+	}
+	if err != nil {
+		f.in, f.err = "", errForm
+	}
+}
+
 func (f *form) source(r *Reading) {
 	f.str(&r.Delimiter)
 	f.bool(&r.NoHeader)
@@ -162,6 +175,7 @@ func (f *form) plan(p *Plan) {
 	f.bool(&p.Native)
 	if f.version >= 3 {
 		f.str(&p.Nulls)
+		formOpt(f, &p.Stream, formJSON)
 	}
 	formList(f, &p.Params, (*form).param)
 	f.schemas(&p.Schemas)
@@ -271,6 +285,9 @@ func (f *form) block(b *Block) {
 	formOpt(f, &b.Annotates, (*form).annotates)
 	formList(f, &b.Quality, (*form).quality)
 	f.bool(&b.Mask)
+	if f.version >= 3 {
+		formOpt(f, &b.Flow, formJSON)
+	}
 }
 
 func (f *form) metrics(m *Metrics) {
@@ -329,6 +346,8 @@ func (f *form) step(s *Step) {
 		f.bool(&s.Method)
 		formList(f, &s.Settings, (*form).named)
 		formOpt(f, &s.Retry, (*form).retry)
+		formOpt(f, &s.Timed, formJSON)
+		f.int64((*int64)(&s.Refresh))
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 )
 
 // Version is the newest version of plan.json that this code reads; a reader refuses a newer
@@ -25,7 +26,8 @@ import (
 //	2  sources say how their files are written, contracts what a missing value means; steps and
 //	   formats beside those of version 1; language models, annotations, quality rules and masks
 //	3  columns of unknown origin that are declared free of personal data; folders, more formats
-//	   and nested values in sources; the nulls of SQL; more steps, kinds of join and functions; GPUs
+//	   and nested values in sources; the nulls of SQL; more steps, kinds of join and functions; GPUs;
+//	   windows, followed sources, and steps in several slices
 const Version = 3
 
 // Plan is one compiled scenario.
@@ -44,6 +46,9 @@ type Plan struct {
 
 	// Schedule is nil where the pipeline runs only when somebody runs it.
 	Schedule *Schedule `json:"schedule,omitempty"`
+
+	// Stream is nil where every source ends.
+	Stream *Stream `json:"stream,omitempty"`
 
 	// Native is true when the bundle carries its own binary; false when every step is
 	// built in and the stock engine can serve it.
@@ -224,6 +229,8 @@ type Block struct {
 	Quality []Quality `json:"quality,omitempty"`
 	// Mask is true of a sink that masks its pii columns.
 	Mask bool `json:"mask,omitempty"`
+	// Flow is nil where the block's rows end.
+	Flow *Flow `json:"flow,omitempty"`
 }
 
 // MaxAudiences bounds Block.Audiences, and so the tokens that one slice has the leader sign.
@@ -324,6 +331,10 @@ type Step struct {
 	Method   bool    `json:"method,omitempty"`
 	Settings []Named `json:"settings,omitempty"`
 	Retry    *Retry  `json:"retry,omitempty"`
+
+	Timed *Timed `json:"timed,omitempty"`
+	// Refresh is how often a join of endless rows reads its right side again; 0: never.
+	Refresh time.Duration `json:"refresh,omitempty"`
 }
 
 // Gathers reports whether the step must have seen every row before it puts out its first.

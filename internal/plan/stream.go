@@ -1,0 +1,82 @@
+package plan
+
+import "time"
+
+// Stream is set in a plan that has a source with follow=true.
+type Stream struct {
+	// Every is the time between two checkpoints.
+	Every time.Duration `json:"every"`
+}
+
+// Flow is set on a block whose rows never end: a followed source, and everything that reads it.
+type Flow struct {
+	// Polled says that a source is asked again and again for new files or splits. Otherwise it sends a feed of lines.
+	Polled bool `json:"polled,omitempty"`
+	// Clock is the event time of a source, nil if no step asks for one.
+	Clock *EventTime `json:"clock,omitempty"`
+	// Numbered says that a sink writes a new file for each publication.
+	Numbered bool `json:"numbered,omitempty"`
+	// AtLeastOnce says that a sink's connector gets rows at once, and not after their checkpoint.
+	AtLeastOnce bool `json:"at_least_once,omitempty"`
+	// A numbered sink gathers checkpoints into one file until it is RollAfter old or has RollSize bytes.
+	RollAfter time.Duration `json:"roll_after,omitempty"`
+	RollSize  int64         `json:"roll_size,omitempty"`
+}
+
+// EventTime names the column whose greatest value is the time of a split.
+type EventTime struct {
+	// Block is the source, or a step of its slice that makes the column.
+	Block  string `json:"block"`
+	Column string `json:"column"`
+	// Idle is how long a split must be at its end before time passes without rows. With 0, time passes only by rows.
+	Idle time.Duration `json:"idle,omitempty"`
+	// Ahead is how far in the future a row may be.
+	Ahead time.Duration `json:"ahead"`
+}
+
+// Kinds of windows.
+const (
+	Tumbling = "tumbling"
+	Sliding  = "sliding"
+	Session  = "session"
+)
+
+// Forever is the TTL of state that never expires.
+const Forever = time.Duration(1<<63 - 1)
+
+// The columns that a window adds.
+const (
+	WindowStart = "window_start"
+	WindowEnd   = "window_end"
+)
+
+// Timed is set on a step that keeps state by key and time.
+type Timed struct {
+	// Times has the time column of each input. Without them, the time of a row is that of its arrival.
+	Times []Time `json:"times,omitempty"`
+	// Lateness is how long after the end of its window a row still counts.
+	Lateness time.Duration `json:"lateness,omitempty"`
+
+	Window string        `json:"window,omitempty"`
+	Size   time.Duration `json:"size,omitempty"`  // of a session: the gap
+	Every  time.Duration `json:"every,omitempty"` // between the starts of two windows
+	Zone   string        `json:"zone,omitempty"`  // whose days the windows align to
+
+	// TTL is how long the state of a key stays after its last row; for distinct, after its first.
+	TTL time.Duration `json:"ttl,omitempty"`
+
+	// Within has the least and the greatest time of a join's right row minus that of the left one.
+	Within *[2]time.Duration `json:"within,omitempty"`
+	// Latest says that a join takes the last right row of each key.
+	Latest bool `json:"latest,omitempty"`
+}
+
+// Time is the time column of an input.
+type Time struct {
+	Column string `json:"column"`
+	// Behind is how far the column may be behind the watermark of its stream, as the start of a window is.
+	Behind time.Duration `json:"behind,omitempty"`
+}
+
+// Endless reports whether the rows of a block never end.
+func (b *Block) Endless() bool { return b.Flow != nil }
