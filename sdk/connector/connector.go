@@ -198,6 +198,22 @@ type Publication struct {
 	Refuse func(Refused) error
 }
 
+// Recurs reports whether more publications follow in this process, so that a connection is worth keeping.
+func (p *Publication) Recurs() bool { return p.Series != "" || p.AtLeastOnce }
+
+// Done compares a publication of a series with the last one that the other system has, and reports whether it is that one.
+// If the other system is ahead, it returns a permanent error.
+func (p *Publication) Done(number uint64, id string) (bool, error) {
+	const hint = "stop other runs of this pipeline; if its state was restored from a backup, remove the rows that would come twice, and run it once with --reread"
+	switch {
+	case number > p.Number:
+		return false, Invalid(hint, "the sink has publication %d of this stream already, and the pipeline is only at %d", number, p.Number)
+	case number == p.Number && id != p.ID:
+		return false, Invalid(hint, "the sink has another publication %d of this stream already", number)
+	}
+	return number == p.Number, nil
+}
+
 // Refused is a row that the other system does not take.
 type Refused struct {
 	Part int   `json:"part"` // index in Publication.Parts

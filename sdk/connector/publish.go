@@ -20,7 +20,7 @@ func (s *service) publish(ctx context.Context, sink Sink, e Endpoint, req *wire.
 	}
 	grow, grows := make([]*growing, len(req.Parts)), false
 	for i, part := range req.Parts {
-		if s.files[part.FD] == nil || req.Series == "" && !req.AtLeastOnce {
+		if s.files[part.FD] == nil || !p.Recurs() {
 			s.files[part.FD] = os.NewFile(uintptr(part.FD), fmt.Sprintf("part %d", i))
 		}
 		p.Parts = append(p.Parts, Part{

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/runink/runink/sdk/connector/wire"
 )
@@ -49,6 +50,12 @@ type Piece struct {
 	// it about twice a second, because the time of a quiet split passes only by these reports.
 	AtEnd bool
 }
+
+// PieceSize is how many bytes a Streamer gathers in a piece while more are at hand, about.
+const PieceSize = 256 << 10
+
+// AtEndEvery is how often a Streamer asks the other system whether a quiet split is still at its end.
+const AtEndEvery = 500 * time.Millisecond
 
 // Splits names all splits that this copy reads. It is called before the first piece, and whenever there are more.
 func (f *Feed) Splits(names []string) error {

@@ -1,0 +1,148 @@
+package connectortest
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/wire"
+)
+
+// Stream is a followed source, which a test reads as the engine does. The connector waits while the test does not read.
+type Stream struct {
+	// Splits are those that were announced last, and Positions the last ones of each split.
+	Splits    []string
+	Positions map[string]string
+
+	t        *testing.T
+	requests *io.PipeWriter
+	frames   *io.PipeReader
+	answer   *wire.Reader
+	ended    chan struct{}
+}
+
+// streamPatience is how long a test may read one stream. It ends a test that waits for what never comes.
+const streamPatience = 2 * time.Minute
+
+// Follow starts a stream, which ends with the test at the latest.
+func Follow(t *testing.T, c connector.Streamer, e connector.Endpoint, from wire.Stream) *Stream {
+	t.Helper()
+	e.Follow = true
+	endpoint, err := json.Marshal(e)
+	if err != nil {
+		t.Fatal(err)
+	}
+	in, requests := io.Pipe()
+	frames, out := io.Pipe()
+	s := &Stream{Positions: map[string]string{}, t: t, requests: requests, frames: frames, answer: wire.NewReader(frames), ended: make(chan struct{})}
+	maps.Copy(s.Positions, from.From)
+	go func() {
+		defer close(s.ended)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), streamPatience)
+		defer cancel()
+		out.CloseWithError(connector.Serve(ctx, c, in, out))
+	}()
+	t.Cleanup(s.Close)
+	s.ask(wire.Request{Op: wire.OpStream, Endpoint: endpoint, Stream: &from})
+	return s
+}
+
+func (s *Stream) ask(r wire.Request) {
+	s.t.Helper()
+	if err := json.NewEncoder(s.requests).Encode(r); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// Close ends the stream, and waits for the connector.
+func (s *Stream) Close() {
+	if err := errors.Join(s.requests.Close(), s.frames.Close()); err != nil {
+		s.t.Error(err)
+	}
+	<-s.ended
+}
+
+// Commit tells the connector that Positions are committed.
+func (s *Stream) Commit() {
+	s.t.Helper()
+	s.ask(wire.Request{Op: wire.OpAck, Stream: &wire.Stream{From: s.Positions}})
+}
+
+// frame returns the next frame, or the error of the connector.
+func (s *Stream) frame() (wire.PieceHead, []byte, *connector.Error) {
+	s.t.Helper()
+	head, data, err := s.answer.Piece()
+	if errors.Is(err, io.EOF) {
+		f, err := s.answer.End(nil)
+		if f == nil || err != nil {
+			s.t.Fatalf("the stream ends without a failure: %v", err)
+		}
+		return head, nil, &connector.Error{Err: errors.New(f.Message), Hint: f.Hint, Field: f.Field, Permanent: f.Permanent}
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	if len(data) > 0 && data[len(data)-1] != '\n' {
+		s.t.Fatalf("a piece ends inside a line: %q", data)
+	}
+	if head.Splits != nil {
+		s.Splits = *head.Splits
+	} else if head.Position != "" {
+		s.Positions[head.Split] = head.Position
+	}
+	return head, data, nil
+}
+
+// Next returns the next frame: a piece, or a list of splits.
+func (s *Stream) Next() (wire.PieceHead, string) {
+	s.t.Helper()
+	head, data, failure := s.frame()
+	if failure != nil {
+		s.t.Fatalf("the stream fails: %v", failure)
+	}
+	return head, string(data)
+}
+
+// Rows reads at least n rows, up to a position.
+func (s *Stream) Rows(n int) string {
+	s.t.Helper()
+	var rows strings.Builder
+	for {
+		head, data := s.Next()
+		rows.WriteString(data)
+		if n -= strings.Count(data, "\n"); n <= 0 && head.Position != "" {
+			return rows.String()
+		}
+	}
+}
+
+// ToEnd reads until every split is at its end.
+func (s *Stream) ToEnd() string {
+	s.t.Helper()
+	var rows strings.Builder
+	for atEnd := map[string]bool{}; len(atEnd) == 0 || len(atEnd) < len(s.Splits); {
+		head, data := s.Next()
+		if rows.WriteString(data); head.AtEnd {
+			atEnd[head.Split] = true
+		} else {
+			delete(atEnd, head.Split)
+		}
+	}
+	return rows.String()
+}
+
+// Failure reads until the stream fails.
+func (s *Stream) Failure() *connector.Error {
+	s.t.Helper()
+	for {
+		if _, _, failure := s.frame(); failure != nil {
+			return failure
+		}
+	}
+}
