@@ -27,6 +27,8 @@ type database struct {
 	snapshot *pgx.Conn
 	from     relation // of the list
 	columns  []selected
+	// writer stays between the publications of a run that never ends.
+	writer *writer
 }
 
 // connect returns a connection for an endpoint. The caller closes it.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,12 +12,22 @@ import (
 	"github.com/runink/runink/sdk/connector"
 )
 
-// ledger is the table that lists the publications in a schema, with the rows that their tables refused.
-const ledger = "runink_published"
+// ledger is a table beside a sink's that says what was published, with the rows that were refused.
+type ledger struct{ base, columns, rights string }
 
-func makeLedger(ctx context.Context, c *pgx.Conn, t *table) error {
-	name := quote(t.schema, ledger)
-	create := "CREATE TABLE IF NOT EXISTS " + name + " (id text PRIMARY KEY, name text NOT NULL, at timestamptz NOT NULL DEFAULT now(), refused jsonb)"
+const ledgerColumns = "name text NOT NULL, at timestamptz NOT NULL DEFAULT now(), refused jsonb"
+
+// ledgerOf returns the ledger of a publication: runs that end have a row each, and a series has one for its last publication.
+func ledgerOf(p *connector.Publication) ledger {
+	if p.Series == "" {
+		return ledger{"runink_published", "id text PRIMARY KEY, " + ledgerColumns, "read and insert"}
+	}
+	return ledger{"runink_series", "series text PRIMARY KEY, number bigint NOT NULL, id text NOT NULL, " + ledgerColumns, "read, insert and update"}
+}
+
+func (l ledger) make(ctx context.Context, c *pgx.Conn, t *table) error {
+	name := quote(t.schema, l.base)
+	create := "CREATE TABLE IF NOT EXISTS " + name + " (" + l.columns + ")"
 	_, err := find(ctx, c, name)
 	if !errors.Is(err, errNoTable) {
 		return err
@@ -29,26 +40,37 @@ func makeLedger(ctx context.Context, c *pgx.Conn, t *table) error {
 		return nil
 	}
 	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == "42501" {
-		return connector.Invalid("have the owner of the schema create it once, with the right to read and insert: "+create, "this user may not create table %s", name)
+		return connector.Invalid("have the owner of the schema create it once, with the right to "+l.rights+": "+create, "this user may not create table %s", name)
 	}
 	return err
 }
 
 // published looks for a publication, and returns the rows that were left out. It waits for another publisher of the same
 // one, and the transaction then keeps others out.
-func published(ctx context.Context, tx pgx.Tx, t *table, id string) (refused []connector.Refused, done bool, err error) {
-	if _, err := tx.Exec(ctx, "SELECT pg_advisory_xact_lock(hashtextextended($1, 0))", id); err != nil {
+func published(ctx context.Context, c *pgx.Conn, t *table, p *connector.Publication) (refused []connector.Refused, done bool, err error) {
+	if _, err := c.Exec(ctx, "SELECT pg_advisory_xact_lock(hashtextextended($1, 0))", cmp.Or(p.Series, p.ID)); err != nil {
 		return nil, false, err
 	}
-	err = tx.QueryRow(ctx, "SELECT coalesce(refused, '[]') FROM "+quote(t.schema, ledger)+" WHERE id = $1", id).Scan(&refused)
+	name := quote(t.schema, ledgerOf(p).base)
+	if p.Series == "" {
+		err = c.QueryRow(ctx, "SELECT coalesce(refused, '[]') FROM "+name+" WHERE id = $1", p.ID).Scan(&refused)
+		done = err == nil
+	} else {
+		var number uint64
+		var id string
+		err = c.QueryRow(ctx, "SELECT number, id, coalesce(refused, '[]') FROM "+name+" WHERE series = $1", p.Series).Scan(&number, &id, &refused)
+		if err == nil {
+			done, err = p.Done(number, id)
+		}
+	}
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, false, nil
 	}
-	return refused, err == nil, err
+	return refused, done, err
 }
 
 // note records a publication.
-func note(ctx context.Context, tx pgx.Tx, t *table, id string, refused []connector.Refused) error {
+func note(ctx context.Context, c *pgx.Conn, t *table, p *connector.Publication, refused []connector.Refused) error {
 	var list *string // NULL if there are none
 	if len(refused) > 0 {
 		text, err := json.Marshal(refused)
@@ -57,6 +79,12 @@ func note(ctx context.Context, tx pgx.Tx, t *table, id string, refused []connect
 		}
 		list = new(string(text))
 	}
-	_, err := tx.Exec(ctx, "INSERT INTO "+quote(t.schema, ledger)+" (id, name, refused) VALUES ($1, $2, $3::jsonb)", id, t.base, list)
+	insert := "INSERT INTO " + quote(t.schema, ledgerOf(p).base)
+	if p.Series == "" {
+		_, err := c.Exec(ctx, insert+" (id, name, refused) VALUES ($1, $2, $3::jsonb)", p.ID, t.base, list)
+		return err
+	}
+	_, err := c.Exec(ctx, insert+` (id, name, refused, series, number) VALUES ($1, $2, $3::jsonb, $4, $5)
+		ON CONFLICT (series) DO UPDATE SET id = $1, name = $2, refused = $3::jsonb, number = $5, at = now()`, p.ID, t.base, list, p.Series, p.Number)
 	return err
 }

@@ -15,6 +15,8 @@ const (
 	optionMode    = "mode"
 	optionKey     = "key"
 	optionSSLMode = "sslmode"
+	// optionOperation names the column that says which rows are to be deleted.
+	optionOperation = "operation"
 )
 
 // What a sink does with the rows that its table has.
@@ -24,21 +26,29 @@ const (
 	modeUpsert  = "upsert"
 )
 
+// What happened to a row: the values of a followed table's column op, and of the column that operation= names.
+const (
+	opInsert = "insert"
+	opUpdate = "update"
+	opDelete = "delete"
+)
+
 var system = sqldb.System{Name: "PostgreSQL", Scheme: "postgres", HostVariable: "PGHOST", DatabaseVariable: "PGDATABASE"}
 
 // place is where an endpoint's rows are.
 type place struct {
 	sqldb.Place
-	sslmode string
-	mode    string // of a sink
-	key     []string
+	sslmode   string
+	mode      string // of a sink
+	key       []string
+	operation string
 }
 
 // locate takes an endpoint apart. What it leaves open comes from the variables that psql reads.
 func locate(e connector.Endpoint) (place, error) {
 	keys := []string{optionSSLMode}
 	if e.Sink {
-		keys = []string{optionMode, optionKey, optionSSLMode}
+		keys = []string{optionMode, optionKey, optionOperation, optionSSLMode}
 	}
 	defaults := sqldb.Place{Host: os.Getenv("PGHOST"), Port: cmp.Or(os.Getenv("PGPORT"), "5432"), Database: os.Getenv("PGDATABASE")}
 	at, err := system.Locate(e, defaults, keys...)
@@ -46,7 +56,7 @@ func locate(e connector.Endpoint) (place, error) {
 		return place{}, err
 	}
 	o := e.Options
-	p := place{Place: at, sslmode: cmp.Or(o[optionSSLMode], os.Getenv("PGSSLMODE"), "prefer"), mode: o[optionMode]}
+	p := place{Place: at, sslmode: cmp.Or(o[optionSSLMode], os.Getenv("PGSSLMODE"), "prefer"), mode: o[optionMode], operation: o[optionOperation]}
 	if o[optionKey] != "" {
 		p.key = strings.Split(o[optionKey], ",")
 	}
@@ -57,10 +67,10 @@ func locate(e connector.Endpoint) (place, error) {
 	if !e.Sink {
 		return p, nil
 	}
-	return p, p.checkMode()
+	return p, p.checkMode(e.Follow)
 }
 
-func (p *place) checkMode() error {
+func (p *place) checkMode(follow bool) error {
 	switch p.mode {
 	case "":
 		p.mode = modeAppend
@@ -73,8 +83,18 @@ func (p *place) checkMode() error {
 		return connector.InvalidField(optionMode, "write key= with the columns that tell rows apart", "mode=upsert needs a key")
 	case p.mode != modeUpsert && len(p.key) > 0:
 		return connector.InvalidField(optionKey, "write mode=upsert, or remove the key", "only mode=upsert has a key")
+	case p.mode != modeUpsert && p.operation != "":
+		return connector.InvalidField(optionOperation, "write mode=upsert and key=, or remove operation=", "only mode=upsert deletes rows by a column")
+	case slices.Contains(p.key, p.operation) && p.operation != "":
+		return connector.InvalidField(optionOperation, "remove it from key=", "column %s holds the operation, and is not written to the table", p.operation)
+	case p.mode == modeReplace && follow:
+		return connector.InvalidField(optionMode, "write mode=append, or mode=upsert and key=", "mode=replace needs all rows, and the rows of this sink never end")
 	}
 	return nil
+}
+
+func (p *place) holdsOperation(c connector.Column) bool {
+	return p.operation != "" && c.Name == p.operation
 }
 
 // checkValues refuses what only the pipeline's text shows.
@@ -85,10 +105,16 @@ func (p *place) checkValues(e connector.Endpoint) error {
 	if len(e.Columns) == 0 { // they are not known yet
 		return nil
 	}
+	has := func(name string) bool {
+		return slices.ContainsFunc(e.Columns, func(c connector.Column) bool { return c.Name == name })
+	}
 	for _, key := range p.key {
-		if !slices.ContainsFunc(e.Columns, func(c connector.Column) bool { return c.Name == key }) {
+		if !has(key) {
 			return connector.InvalidField(optionKey, "name columns that the sink gets", "the rows have no column %s", key)
 		}
+	}
+	if p.operation != "" && !has(p.operation) {
+		return connector.InvalidField(optionOperation, "name a column that the sink gets", "the rows have no column %s", p.operation)
 	}
 	return nil
 }

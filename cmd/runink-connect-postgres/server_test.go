@@ -121,6 +121,7 @@ func TestPostgresServer(t *testing.T) {
 		"written": testWritten, "values": testValues, "killed": testKilled, "refused": testRefused, "environment": testEnvironment, "tls": testTLS, "together": testTogether, "view": testView, "growing": testGrowing,
 		"sieve": testSieve, "sieve_order": testSieveOrder, "sieve_many": testSieveMany, "sieve_killed": testSieveKilled, "local": testLocal, "failing_run": testFailingRun, "read_on": testReadOn, "known_types": testKnownTypes,
 		"late_rows": testLateRows, "standby": testStandby, "declared": testDeclared, "cascade": testCascade, "identity": testIdentity, "private": testPrivate,
+		"series": testSeries, "series_killed": testSeriesKilled, "at_least_once": testAtLeastOnce, "deletes": testDeletes,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, newSchema(t, server, name)) })
 	}

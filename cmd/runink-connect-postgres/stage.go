@@ -20,29 +20,36 @@ func stage(ctx context.Context, c *pgx.Conn, columns []column) error {
 	return err
 }
 
-// merge returns the statement that brings staged rows into their table.
+// merge returns the statements that bring staged rows into their table.
 func merge(t *table, at *place, columns []column) string {
-	var names, values, changes []string
+	var names, values, changes, keys, keyValues []string
 	for _, x := range columns {
+		if x.operation {
+			continue
+		}
 		name := quote(x.name)
 		names, values = append(names, name), append(values, x.value())
-		if !slices.Contains(at.key, x.name) && !x.identity { // UPDATE cannot set one
+		if slices.Contains(at.key, x.name) {
+			keys, keyValues = append(keys, name), append(keyValues, x.value())
+		} else if !x.identity { // UPDATE cannot set one
 			changes = append(changes, name+" = EXCLUDED."+name)
 		}
 	}
-	insert := "INSERT INTO " + t.name() + " (" + strings.Join(names, ", ") + ") OVERRIDING SYSTEM VALUE SELECT "
-	from := strings.Join(values, ", ") + " FROM " + staging
+	insert := "INSERT INTO " + t.name() + " (" + strings.Join(names, ", ") + ") OVERRIDING SYSTEM VALUE SELECT " + strings.Join(values, ", ")
 	if at.mode != modeUpsert {
-		return insert + from
-	}
-	keys := make([]string, len(at.key))
-	for i, k := range at.key {
-		keys[i] = quote(k)
+		return insert + " FROM " + staging
 	}
 	key, action := strings.Join(keys, ", "), "NOTHING"
 	if len(changes) > 0 {
 		action = "UPDATE SET " + strings.Join(changes, ", ")
 	}
 	// Of several rows with one key the last one counts. A new table has its rows in the order of ctid.
-	return insert + "DISTINCT ON (" + key + ") " + from + " ORDER BY " + key + ", ctid DESC ON CONFLICT (" + key + ") DO " + action
+	last := " FROM (SELECT DISTINCT ON (" + key + ") * FROM " + staging + " ORDER BY " + key + ", ctid DESC) AS runink_staged"
+	conflict := " ON CONFLICT (" + key + ") DO " + action
+	if at.operation == "" {
+		return insert + last + conflict
+	}
+	deleted := quote(at.operation) + " = '" + opDelete + "'"
+	return "DELETE FROM " + t.name() + " WHERE (" + key + ") IN (SELECT " + strings.Join(keyValues, ", ") + last + " WHERE " + deleted + "); " +
+		insert + last + " WHERE NOT " + deleted + conflict
 }

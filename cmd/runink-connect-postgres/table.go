@@ -46,6 +46,7 @@ type column struct {
 	required         bool
 	identity         bool // GENERATED ALWAYS AS IDENTITY
 	generated        bool // computed from other columns
+	operation        bool // operation= names it; it is one of the rows only
 }
 
 // kindOf returns the type of a column, "" if there is none of that name.
@@ -58,7 +59,7 @@ func kindOf(columns []column, name string) string {
 }
 
 // columns returns those of a table that the rows have, in their order.
-func (t *table) columns(ctx context.Context, c *pgx.Conn, rows []connector.Column) ([]column, error) {
+func (t *table) columns(ctx context.Context, c *pgx.Conn, at *place, rows []connector.Column) ([]column, error) {
 	// A domain has the category of its base type. Servers before version 12 have no attgenerated.
 	found, err := c.Query(ctx, `SELECT a.attname::text, format_type(a.atttypid, a.atttypmod), a.attnotnull, t.typoutput = 'interval_out'::regproc,
 			t.typcategory = 'A', t.typcategory = 'C', a.attidentity = 'a', coalesce(to_jsonb(a) ->> 'attgenerated', '') <> ''
@@ -75,6 +76,10 @@ func (t *table) columns(ctx context.Context, c *pgx.Conn, rows []connector.Colum
 	}
 	out := make([]column, 0, len(rows))
 	for _, r := range rows {
+		if at.holdsOperation(r) {
+			out = append(out, column{name: r.Name, kind: "text", required: true, operation: true})
+			continue
+		}
 		i := slices.IndexFunc(has, func(x column) bool { return x.name == r.Name })
 		if i < 0 {
 			var names []string
@@ -88,6 +93,9 @@ func (t *table) columns(ctx context.Context, c *pgx.Conn, rows []connector.Colum
 		}
 		has[i].composite = has[i].composite && r.Type == "json" // a text is in PostgreSQL's own form
 		has[i].interval = has[i].interval && r.Type == "duration"
+		if at.operation != "" && !slices.Contains(at.key, r.Name) { // a row to delete needs only its key
+			has[i].required = false
+		}
 		out = append(out, has[i])
 	}
 	return out, nil
@@ -108,6 +116,9 @@ func (x column) staged() string {
 	}
 	if x.required {
 		kind += " NOT NULL"
+	}
+	if x.operation {
+		kind += fmt.Sprintf(" CONSTRAINT operation_is_insert_update_or_delete CHECK (%s IN ('%s', '%s', '%s'))", quote(x.name), opInsert, opUpdate, opDelete)
 	}
 	return quote(x.name) + " " + kind
 }
