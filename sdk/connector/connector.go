@@ -190,7 +190,7 @@ type Publication struct {
 	Series string
 	Number uint64
 	// AtLeastOnce says that rows may be written again after a fault, so nothing needs to be remembered of the publication.
-	// Many small ones follow each other.
+	// Many small ones follow each other, and each call of Publish has a new ID.
 	AtLeastOnce bool
 	// Refuse takes a row that the other system refuses. All other rows are published. However often a publication
 	// is repeated, the call of Publish that returns nil has named every row that is left out. Refuse is nil if the

@@ -2,6 +2,7 @@ package connector
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +15,9 @@ import (
 // publish answers a request to publish. Refused rows are its data.
 func (s *service) publish(ctx context.Context, sink Sink, e Endpoint, req *wire.Request) error {
 	p := Publication{ID: req.Publication, Series: req.Series, Number: req.Number, AtLeastOnce: req.AtLeastOnce}
+	if p.AtLeastOnce { // after a fault other rows come in the place of these, and a known id would have them dropped
+		p.ID = rand.Text()
+	}
 	if req.Refusals {
 		lines := json.NewEncoder(s.w)
 		p.Refuse = func(r Refused) error { return lines.Encode(r) }

@@ -62,6 +62,15 @@ func (f *Feed) Splits(names []string) error {
 	return f.send(wire.PieceHead{Splits: &names}, nil)
 }
 
+// Idle is the whole Stream of a copy that can never have a split. It returns when ctx ends.
+func (f *Feed) Idle(ctx context.Context) error {
+	if err := f.Splits(nil); err != nil {
+		return err
+	}
+	<-ctx.Done()
+	return context.Cause(ctx)
+}
+
 // Send passes a piece on. It blocks while the pipeline is behind, and does not keep p.Data.
 func (f *Feed) Send(p Piece) error {
 	return f.send(wire.PieceHead{Split: p.Split, Position: p.Position, Lag: p.Lag, AtEnd: p.AtEnd}, p.Data)

@@ -2,6 +2,7 @@ package connectortest
 
 import (
 	"bytes"
+	"fmt"
 	"testing"
 
 	"github.com/runink/runink/sdk/connector"
@@ -41,4 +42,22 @@ func read(t *testing.T, c connector.Source, e connector.Endpoint, splits []conne
 		}
 	}
 	return text.String()
+}
+
+// Polled fails unless one connector that is asked again and again reads each file of an empty folder once, as it comes. put
+// stores a file, with an older time of change than the one before if the server can do that.
+func Polled(t *testing.T, c connector.Resumer, e connector.Endpoint, put func(name, text string)) {
+	t.Helper()
+	e.Follow = true
+	position := ""
+	for i := 20; i > 0; i-- { // each name comes before those that were read
+		if got := Resume(t, c, e, &position, func() {}); got != "" {
+			t.Fatalf("without a new file, %q is read", got)
+		}
+		name := fmt.Sprintf("%02d.csv", i)
+		put(name, name)
+		if got := Resume(t, c, e, &position, func() {}); got != name {
+			t.Fatalf("%q is read instead of %s", got, name)
+		}
+	}
 }
