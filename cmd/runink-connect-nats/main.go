@@ -1,6 +1,6 @@
 // Command runink-connect-nats is the connector for nats:// URIs: subjects that a stream of NATS JetStream keeps.
 //
-// It reads a stream up to where it ended when the run began, and writes each row as a message. It holds a few
+// It reads a stream up to where it ended when the run began, or follows it, and writes each row as a message. It holds a few
 // megabytes of messages in memory, however many there are.
 package main
 
@@ -11,6 +11,9 @@ import (
 )
 
 // stream is the connector.
-type stream struct{}
+type stream struct {
+	// kept stays between the publications of a run that never ends.
+	kept *publisher
+}
 
-func main() { connector.Main(stream{}) }
+func main() { connector.Main(new(stream)) }

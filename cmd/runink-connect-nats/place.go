@@ -64,7 +64,7 @@ func checkURI(hosts, subject string, sink bool) *connector.Error {
 
 // Plan implements connector.Connector. A stream knows repeated messages for some time only, and shows each one at
 // once: a sink gets rows at least once.
-func (stream) Plan(e connector.Endpoint) (connector.Facts, error) {
+func (*stream) Plan(e connector.Endpoint) (connector.Facts, error) {
 	p, err := locate(e)
 	if err != nil {
 		return connector.Facts{}, err

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync/atomic"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -21,39 +22,72 @@ const (
 
 // Publish implements connector.Sink. Each message has an id of its own, by which the stream drops what a repeated
 // publication sends again, as long as it remembers.
-func (stream) Publish(ctx context.Context, e connector.Endpoint, pub connector.Publication) error {
+func (s *stream) Publish(ctx context.Context, e connector.Endpoint, pub connector.Publication) (err error) {
+	var w *publisher
+	if pub.Recurs() {
+		w, s.kept = s.kept, nil
+	}
+	if w == nil || w.js.Conn().IsClosed() {
+		if w, err = newPublisher(ctx, e); err != nil {
+			return err
+		}
+	}
+	if err = w.publish(ctx, pub); err == nil && pub.Recurs() {
+		s.kept = w
+	} else {
+		w.js.Conn().Close()
+	}
+	return explain(err, "write to subject %s", w.subject)
+}
+
+// publisher is a connection for a subject that a stream keeps.
+type publisher struct {
+	js      jetstream.JetStream
+	subject string
+	failed  atomic.Pointer[func(id string, err error)] // takes the errors of the present publication
+}
+
+func newPublisher(ctx context.Context, e connector.Endpoint) (*publisher, error) {
 	p, err := locate(e)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
-	refused := &refusals{pub: pub}
+	w := &publisher{subject: p.subject}
 	c, js, err := open(
 		ctx, &p, e.Auth,
 		jetstream.WithPublishAsyncMaxPending(maxPending), jetstream.WithPublishAsyncTimeout(patience),
 		jetstream.WithPublishAsyncErrHandler(func(_ jetstream.JetStream, m *nats.Msg, err error) {
-			if !refused.take(m.Header.Get(jetstream.MsgIDHeader), err) {
-				fail(err)
-			}
+			(*w.failed.Load())(m.Header.Get(jetstream.MsgIDHeader), err)
 		}),
 	)
 	if err != nil {
+		return nil, err
+	}
+	if _, err := js.StreamNameBySubject(ctx, p.subject); err != nil { // without a stream, nobody would answer
+		c.Close()
+		return nil, explain(err, "write to subject %s", p.subject)
+	}
+	w.js = js
+	return w, nil
+}
+
+func (w *publisher) publish(ctx context.Context, pub connector.Publication) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	refused := &refusals{pub: pub}
+	w.failed.Store(new(func(id string, err error) {
+		if !refused.take(id, err) {
+			fail(err)
+		}
+	}))
+	if err := send(ctx, w.js, w.subject, refused); err != nil {
 		return err
 	}
-	defer c.Close()
-	_, err = js.StreamNameBySubject(ctx, p.subject) // without a stream, nobody would answer
-	if err == nil {
-		err = send(ctx, js, p.subject, refused)
-	}
-	if err == nil {
-		err = refused.report()
-	}
-	return explain(err, "write to subject %s", p.subject)
+	return refused.report()
 }
 
 // Check implements connector.Checker: a stream keeps the subject.
-func (stream) Check(ctx context.Context, e connector.Endpoint) error {
+func (*stream) Check(ctx context.Context, e connector.Endpoint) error {
 	p, err := locate(e)
 	if err != nil {
 		return err
@@ -71,7 +105,7 @@ func (stream) Check(ctx context.Context, e connector.Endpoint) error {
 func send(ctx context.Context, js jetstream.JetStream, subject string, refused *refusals) error {
 	pending := 0
 	for i, part := range refused.pub.Parts {
-		in := bufio.NewReaderSize(io.NewSectionReader(part, part.Header, part.Size-part.Header), 256<<10)
+		in := bufio.NewReaderSize(io.NewSectionReader(part, part.Header, part.Size-part.Header), int(min(part.Size, 256<<10)))
 		row := int64(0)
 		for end := false; !end && ctx.Err() == nil; {
 			line, err := in.ReadBytes('\n') // the message keeps it

@@ -21,7 +21,7 @@ import (
 type extract struct{ from, to uint64 }
 
 // Splits implements connector.Source: what the stream has of the subject now is one split.
-func (s stream) Splits(ctx context.Context, e connector.Endpoint) ([]connector.Split, error) {
+func (s *stream) Splits(ctx context.Context, e connector.Endpoint) ([]connector.Split, error) {
 	info, x, err := s.extent(ctx, e)
 	if err != nil {
 		return nil, err
@@ -33,11 +33,11 @@ func splitOf(name string, x extract) connector.Split {
 	return connector.Split{Name: name, Size: -1, Version: fmt.Sprintf("%d-%d", x.from, x.to)}
 }
 
-var _ connector.Continuer = stream{}
+var _ connector.Continuer = (*stream)(nil)
 
 // Continue implements connector.Continuer. A position is the last message of the stream, of any subject, when a run began. Its
 // note is the time of that message.
-func (s stream) Continue(ctx context.Context, e connector.Endpoint, from connector.Position) ([]connector.Split, connector.Position, error) {
+func (s *stream) Continue(ctx context.Context, e connector.Endpoint, from connector.Position) ([]connector.Split, connector.Position, error) {
 	info, x, err := s.extent(ctx, e)
 	if err != nil {
 		return nil, from, err
@@ -47,9 +47,8 @@ func (s stream) Continue(ctx context.Context, e connector.Endpoint, from connect
 		if err != nil {
 			return nil, from, err
 		}
-		if read+1 < x.from {
-			return nil, from, connector.Invalid("run the pipeline once with --reread to go on with what is left",
-				"the stream begins at message %d, and earlier runs have read to %d: it may have deleted some that no run has read", x.from, read)
+		if err := kept(read, info); err != nil {
+			return nil, from, err
 		}
 		x.from = read + 1
 	}
@@ -61,6 +60,15 @@ func (s stream) Continue(ctx context.Context, e connector.Endpoint, from connect
 		return nil, next, nil
 	}
 	return []connector.Split{splitOf(info.Config.Name, x)}, next, nil
+}
+
+// kept returns an error if the stream begins later than behind the message that was read last.
+func kept(read uint64, info *jetstream.StreamInfo) error {
+	if read+1 >= info.State.FirstSeq {
+		return nil
+	}
+	return connector.Invalid("run the pipeline once with --reread to go on with what is left",
+		"the stream begins at message %d, and the pipeline has read to %d: it may have deleted some that no run has read", info.State.FirstSeq, read)
 }
 
 // lastRead returns the number of a position, unless it belongs to an earlier stream of the same name. Streams have no ids, and
@@ -85,7 +93,7 @@ func lastRead(p connector.Position, info *jetstream.StreamInfo) (uint64, error) 
 }
 
 // extent returns the stream of the subject, and what there is of the subject.
-func (stream) extent(ctx context.Context, e connector.Endpoint) (*jetstream.StreamInfo, extract, error) {
+func (*stream) extent(ctx context.Context, e connector.Endpoint) (*jetstream.StreamInfo, extract, error) {
 	p, err := locate(e)
 	if err != nil {
 		return nil, extract{}, err
@@ -125,7 +133,7 @@ func (p *place) look(ctx context.Context, js jetstream.JetStream) (info *jetstre
 }
 
 // Read implements connector.Source.
-func (stream) Read(ctx context.Context, e connector.Endpoint, split connector.Split, w io.Writer) error {
+func (*stream) Read(ctx context.Context, e connector.Endpoint, split connector.Split, w io.Writer) error {
 	p, err := locate(e)
 	if err != nil {
 		return err
@@ -164,8 +172,7 @@ func (p *place) copy(ctx context.Context, js jetstream.JetStream, name string, x
 	if err != nil {
 		return err
 	}
-	ahead := max(4<<20, 2*int(js.Conn().MaxPayload())) // a larger message would never come
-	messages, err := consumer.Messages(jetstream.PullMaxBytes(ahead))
+	messages, err := consumer.Messages(readAhead(js))
 	if err != nil {
 		return err
 	}
@@ -191,6 +198,11 @@ func (p *place) copy(ctx context.Context, js jetstream.JetStream, name string, x
 			return nil
 		}
 	}
+}
+
+// readAhead is how many bytes a consumer asks for. A larger message would never come.
+func readAhead(js jetstream.JetStream) jetstream.PullMaxBytes {
+	return jetstream.PullMaxBytes(max(4<<20, 2*int(js.Conn().MaxPayload())))
 }
 
 // oneLine returns a copy of a value without line ends and the space around it.

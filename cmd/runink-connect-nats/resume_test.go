@@ -16,13 +16,13 @@ func testResume(t *testing.T, server *servers.NATS, js jetstream.JetStream) {
 	e, position := endpoint(server, "resume.a", false), connector.Position{}
 	run := func(want string) {
 		t.Helper()
-		splits, next, err := stream{}.Continue(t.Context(), e, position)
+		splits, next, err := new(stream).Continue(t.Context(), e, position)
 		if err != nil {
 			t.Fatal(err)
 		}
 		var text bytes.Buffer
 		for _, split := range splits {
-			if err := (stream{}).Read(t.Context(), e, split, &text); err != nil {
+			if err := new(stream).Read(t.Context(), e, split, &text); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -59,7 +59,7 @@ func testResume(t *testing.T, server *servers.NATS, js jetstream.JetStream) {
 	run("4")
 	put("a", "5", "6")
 	purge(5)
-	_, _, err = stream{}.Continue(t.Context(), e, position)
+	_, _, err = new(stream).Continue(t.Context(), e, position)
 	refusal(t, err, "no run has read")
 
 	if err := js.DeleteStream(t.Context(), "resume"); err != nil {
@@ -70,7 +70,7 @@ func testResume(t *testing.T, server *servers.NATS, js jetstream.JetStream) {
 	}
 	for range 2 { // the new stream is shorter than what was read, and then longer
 		put("a", "1", "2", "3")
-		_, _, err = stream{}.Continue(t.Context(), e, position)
+		_, _, err = new(stream).Continue(t.Context(), e, position)
 		refusal(t, err, "made anew")
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/runink/runink/tools/servers"
 )
 
-func TestMain(m *testing.M) { connectortest.Main(m, stream{}) }
+func TestMain(m *testing.M) { connectortest.Main(m, new(stream)) }
 
 // refusal fails if err is not one that lasts and says what to do, or if it tells a secret.
 func refusal(t *testing.T, err error, want string) *connector.Error {
@@ -49,7 +49,7 @@ func TestMistakes(t *testing.T) {
 			if tt.option != "" {
 				e.Options[tt.option] = tt.value
 			}
-			_, err := stream{}.Plan(e)
+			_, err := new(stream).Plan(e)
 			if e := refusal(t, err, ""); e.Field != tt.field {
 				t.Errorf("%+v, want a mistake in %s", e, tt.field)
 			}
@@ -58,7 +58,7 @@ func TestMistakes(t *testing.T) {
 }
 
 func TestEgress(t *testing.T) {
-	connectortest.Egress(t, stream{}, connector.Endpoint{URI: "nats://shop.example.org/orders", Auth: "reader:planted"})
+	connectortest.Egress(t, new(stream), connector.Endpoint{URI: "nats://shop.example.org/orders", Auth: "reader:planted"})
 }
 
 func endpoint(server *servers.NATS, subject string, sink bool) connector.Endpoint {
@@ -67,35 +67,43 @@ func endpoint(server *servers.NATS, subject string, sink bool) connector.Endpoin
 
 func read(t *testing.T, e connector.Endpoint) string {
 	t.Helper()
-	splits, err := stream{}.Splits(t.Context(), e)
+	splits, err := new(stream).Splits(t.Context(), e)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var text bytes.Buffer
-	if err := (stream{}).Read(t.Context(), e, splits[0], &text); err != nil {
+	if err := new(stream).Read(t.Context(), e, splits[0], &text); err != nil {
 		t.Fatal(err)
 	}
 	return text.String()
 }
 
-func TestServer(t *testing.T) {
-	server := servers.StartNATS(t, servers.NATSOptions{})
+func connectTo(t *testing.T, server *servers.NATS) jetstream.JetStream {
+	t.Helper()
 	c, err := nats.Connect("nats://"+server.Address, nats.UserInfo(server.User, server.Password))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer c.Close()
+	t.Cleanup(c.Close)
 	js, err := jetstream.New(c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"read", "resume", "killed", "busy", "restart"} {
+	return js
+}
+
+func TestServer(t *testing.T) {
+	server := servers.StartNATS(t, servers.NATSOptions{})
+	js := connectTo(t, server)
+	for _, name := range []string{"read", "resume", "series", "killed", "busy", "restart"} {
 		if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: name, Subjects: []string{name + ".>"}}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	t.Run("read", func(t *testing.T) { testRead(t, server, js) })
 	t.Run("resume", func(t *testing.T) { testResume(t, server, js) })
+	t.Run("follow", func(t *testing.T) { testFollow(t, server, js) })
+	t.Run("series", func(t *testing.T) { testSeries(t, server) })
 	t.Run("killed", func(t *testing.T) { testKilled(t, server) })
 	t.Run("busy", func(t *testing.T) { testBusy(t, server) })
 	t.Run("refused", func(t *testing.T) { testRefused(t, server) })
@@ -118,17 +126,39 @@ func testRead(t *testing.T, server *servers.NATS, js jetstream.JetStream) {
 	put("read.a", "{\n\"a\": 1}")
 	put("read.b", "2")
 	put("read.a", "3")
-	splits, err := stream{}.Splits(t.Context(), e)
+	splits, err := new(stream).Splits(t.Context(), e)
 	if err != nil {
 		t.Fatal(err)
 	}
 	put("read.a", "4")
 	var got bytes.Buffer
-	if err := (stream{}).Read(t.Context(), e, splits[0], &got); err != nil || got.String() != "{\"a\":1}\n3\n" {
+	if err := new(stream).Read(t.Context(), e, splits[0], &got); err != nil || got.String() != "{\"a\":1}\n3\n" {
 		t.Errorf("%q, %v", &got, err)
 	}
 	if got := read(t, endpoint(server, "read.*", false)); got != "{\"a\":1}\n2\n3\n4\n" {
 		t.Errorf("a pattern has %q", got)
+	}
+}
+
+// One connection serves all publications of a series, and a repeated one adds nothing.
+func testSeries(t *testing.T, server *servers.NATS) {
+	s := new(stream)
+	connections := map[*nats.Conn]bool{}
+	for _, p := range []connector.Publication{
+		{ID: "1", Series: "s", Number: 1},
+		{ID: "2", Series: "s", Number: 2},
+		{ID: "2", Series: "s", Number: 2},
+		{ID: "3", AtLeastOnce: true},
+	} {
+		p.Parts = []connector.Part{connectortest.Part(t, p.ID+"\n", 1)}
+		if err := s.Publish(t.Context(), endpoint(server, "series.a", true), p); err != nil {
+			t.Fatal(err)
+		}
+		connections[s.kept.js.Conn()] = true
+	}
+	s.kept.js.Conn().Close()
+	if got := read(t, endpoint(server, "series.a", false)); got != "1\n2\n3\n" || len(connections) != 1 {
+		t.Errorf("%d connections have written %q", len(connections), got)
 	}
 }
 
@@ -165,9 +195,9 @@ func testRestart(t *testing.T, server *servers.NATS) {
 	p := connector.Publication{ID: "restart", Parts: []connector.Part{connectortest.Part(t, text.String(), rows)}}
 	ended := make(chan error)
 	go func() {
-		err := stream{}.Publish(t.Context(), e, p)
+		err := new(stream).Publish(t.Context(), e, p)
 		if later, ok := errors.AsType[*connector.Error](err); ok && !later.Permanent {
-			err = stream{}.Publish(t.Context(), e, p)
+			err = new(stream).Publish(t.Context(), e, p)
 		}
 		ended <- err
 	}()
@@ -229,14 +259,14 @@ func testLarge(t *testing.T, server *servers.NATS, js jetstream.JetStream) {
 	p := connector.Publication{ID: "run/large", Parts: []connector.Part{
 		connectortest.Part(t, "1\n"+strings.Repeat("2", 2<<20)+"\n3\n", 3), connectortest.Part(t, strings.Repeat("4", 2000)+"\n5\n", 2),
 	}}
-	refusal(t, stream{}.Publish(t.Context(), endpoint(server, "large", true), p), "maximum")
+	refusal(t, new(stream).Publish(t.Context(), endpoint(server, "large", true), p), "maximum")
 	p.Refuse = func(r connector.Refused) error {
 		got = append(got, fmt.Sprintf("%d/%d %s", r.Part, r.Row, r.Reason))
 		return nil
 	}
 	for range 2 {
 		got = nil
-		if err := (stream{}).Publish(t.Context(), endpoint(server, "large", true), p); err != nil {
+		if err := new(stream).Publish(t.Context(), endpoint(server, "large", true), p); err != nil {
 			t.Fatal(err)
 		}
 		if want := []string{"0/2 too large for a message", "1/1 too large for a message"}; !slices.Equal(got, want) {
@@ -249,24 +279,24 @@ func testLarge(t *testing.T, server *servers.NATS, js jetstream.JetStream) {
 }
 
 func testRefused(t *testing.T, server *servers.NATS) {
-	_, err := stream{}.Splits(t.Context(), endpoint(server, "missing", false))
+	_, err := new(stream).Splits(t.Context(), endpoint(server, "missing", false))
 	refusal(t, err, "stream not found")
 	p := connector.Publication{ID: "refused", Parts: []connector.Part{connectortest.Part(t, "{}\n", 1)}}
-	refusal(t, stream{}.Publish(t.Context(), endpoint(server, "missing", true), p), "stream not found")
-	refusal(t, stream{}.Check(t.Context(), endpoint(server, "missing", true)), "stream not found")
-	if err := (stream{}).Check(t.Context(), endpoint(server, "read.a", true)); err != nil {
+	refusal(t, new(stream).Publish(t.Context(), endpoint(server, "missing", true), p), "stream not found")
+	refusal(t, new(stream).Check(t.Context(), endpoint(server, "missing", true)), "stream not found")
+	if err := new(stream).Check(t.Context(), endpoint(server, "read.a", true)); err != nil {
 		t.Error(err)
 	}
 	p.Parts = []connector.Part{connectortest.Part(t, strings.Repeat("x", 2<<20), 1)}
-	refusal(t, stream{}.Publish(t.Context(), endpoint(server, "read.large", true), p), "maximum payload")
+	refusal(t, new(stream).Publish(t.Context(), endpoint(server, "read.large", true), p), "maximum payload")
 	e := endpoint(server, "read.a", false)
 	for _, auth := range []string{"", "runink:planted", "planted"} {
 		e.Auth = auth
-		_, err := stream{}.Splits(t.Context(), e)
+		_, err := new(stream).Splits(t.Context(), e)
 		refusal(t, err, "Authorization")
 	}
 	e.Options = map[string]string{"tls": "true"}
-	_, err = stream{}.Splits(t.Context(), e)
+	_, err = new(stream).Splits(t.Context(), e)
 	refusal(t, err, "secure connection")
 }
 
@@ -274,7 +304,7 @@ func testRefused(t *testing.T, server *servers.NATS) {
 func TestTLS(t *testing.T) {
 	server := servers.StartNATS(t, servers.NATSOptions{TLS: true})
 	e := endpoint(server, "secure", true)
-	_, err := stream{}.Splits(t.Context(), endpoint(server, "secure", false))
+	_, err := new(stream).Splits(t.Context(), endpoint(server, "secure", false))
 	refusal(t, err, "certificate")
 
 	c, err := nats.Connect("nats://"+server.Address, nats.UserInfo(server.User, server.Password), nats.RootCAs(server.Certificate))

@@ -1,0 +1,209 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/runink/runink/sdk/connector"
+)
+
+// Stream implements connector.Streamer. The stream is one split. A position is the number of a message and its time, by which
+// a stream that was made anew is known.
+func (*stream) Stream(ctx context.Context, e connector.Endpoint, feed *connector.Feed) error {
+	p, err := locate(e)
+	if err != nil {
+		return err
+	}
+	if feed.Copy > 0 {
+		return feed.Idle(ctx)
+	}
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	c, js, err := open(ctx, &p, e.Auth)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	c.SetDisconnectErrHandler(func(_ *nats.Conn, err error) {
+		fail(fmt.Errorf("the connection has ended: %w", cmp.Or(err, nats.ErrConnectionClosed)))
+	})
+	f := &follower{place: &p, js: js, feed: feed}
+	if err = f.start(ctx); err == nil {
+		err = f.follow(ctx, fail)
+	}
+	return explain(cmp.Or(context.Cause(ctx), err), "follow subject %s", p.subject)
+}
+
+// follower sends the messages of a subject. Its consumer is not an ordered one, which would replace itself after a fault and
+// pass over what the stream has deleted meanwhile.
+type follower struct {
+	*place
+	js       jetstream.JetStream
+	feed     *connector.Feed
+	stream   jetstream.Stream
+	consumer jetstream.Consumer
+
+	read     uint64    // the stream's number of the last message that was read or passed
+	readTime time.Time // of that message; zero if it is not known
+	taken    uint64    // messages that came from the consumer
+	owed     uint64    // messages that the consumer had sent when it was asked last
+
+	piece   connector.Piece
+	pending bool    // messages were taken since the last piece
+	gap     *uint64 // the message before the first gap in the numbers of this piece
+}
+
+// consumerLife is how long the server keeps a consumer that nobody reads from.
+const consumerLife = time.Minute
+
+// start finds where to go on, and makes a consumer from there.
+func (f *follower) start(ctx context.Context) error {
+	name, err := f.js.StreamNameBySubject(ctx, f.subject)
+	if err != nil {
+		return err
+	}
+	if f.stream, err = f.js.Stream(ctx, name); err != nil {
+		return err
+	}
+	info := f.stream.CachedInfo()
+	f.piece.Split, f.read = name, max(info.State.FirstSeq, 1)-1
+	if at, note, _ := strings.Cut(f.feed.From[name], " "); at != "" {
+		if f.read, err = lastRead(connector.Position{At: at, Note: note}, info); err != nil {
+			return err
+		}
+		if err := kept(f.read, info); err != nil {
+			return err
+		}
+		if note != "" {
+			if f.readTime, err = time.Parse(time.RFC3339Nano, note); err != nil {
+				return fmt.Errorf("read the position: %w", err)
+			}
+		}
+	}
+	f.consumer, err = f.stream.CreateConsumer(ctx, jetstream.ConsumerConfig{
+		FilterSubject: f.subject, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: f.read + 1,
+		AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true, Replicas: 1, InactiveThreshold: consumerLife,
+	})
+	if err != nil {
+		return err
+	}
+	return f.feed.Splits([]string{name})
+}
+
+// linger is how long a piece waits for messages that the server has announced.
+const linger = 2 * time.Millisecond
+
+func (f *follower) follow(ctx context.Context, fail context.CancelCauseFunc) error {
+	messages := make(chan jetstream.Msg, 64)
+	consuming, err := f.consumer.Consume(func(m jetstream.Msg) {
+		select {
+		case messages <- m:
+		case <-ctx.Done():
+		}
+	}, readAhead(f.js), jetstream.ConsumeErrHandler(func(_ jetstream.ConsumeContext, err error) { fail(err) }))
+	if err != nil {
+		return err
+	}
+	defer consuming.Stop()
+	quiet := time.NewTimer(0)
+	defer quiet.Stop()
+	for err == nil {
+		select {
+		case m := <-messages:
+			err = f.take(m)
+			if err == nil && (len(f.piece.Data) >= connector.PieceSize || f.piece.Lag == 0 && len(messages) == 0) {
+				err = f.send(ctx)
+			}
+		case <-quiet.C:
+			if f.pending {
+				err = f.send(ctx)
+			} else if len(messages) == 0 {
+				err = f.askForEnd(ctx)
+			}
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		if f.pending {
+			quiet.Reset(linger)
+		} else {
+			quiet.Reset(connector.AtEndEvery)
+		}
+	}
+	return err
+}
+
+var errDropped = errors.New("a message was lost between the server and this reader")
+
+// take adds a message to the piece.
+func (f *follower) take(m jetstream.Msg) error {
+	about, err := m.Metadata()
+	if err != nil {
+		return err
+	}
+	if f.taken++; about.Sequence.Consumer != f.taken {
+		return errDropped
+	}
+	if about.Sequence.Stream > f.read+1 && f.gap == nil {
+		f.gap = new(f.read)
+	}
+	if value := oneLine(m.Data()); len(value) > 0 {
+		f.piece.Data = append(append(f.piece.Data, value...), '\n')
+	}
+	f.read, f.readTime, f.piece.Lag, f.pending = about.Sequence.Stream, about.Timestamp, int64(about.NumPending), true
+	return nil
+}
+
+// send passes the piece on. A gap in its numbers is made by other subjects, or by messages that were deleted before they
+// were read: the beginning of the stream tells which.
+func (f *follower) send(ctx context.Context) error {
+	if f.gap != nil {
+		info, err := f.stream.Info(ctx)
+		if err != nil {
+			return err
+		}
+		if err := kept(*f.gap, info); err != nil {
+			return err
+		}
+	}
+	f.piece.Position = fmt.Sprint(f.read)
+	if !f.readTime.IsZero() {
+		f.piece.Position += " " + f.readTime.UTC().Format(time.RFC3339Nano)
+	}
+	err := f.feed.Send(f.piece)
+	f.piece, f.pending, f.gap = connector.Piece{Split: f.piece.Split, Data: f.piece.Data[:0]}, false, nil
+	return err
+}
+
+// askForEnd reports the end if the server confirms it. The position then passes the messages of other subjects, so that the
+// stream may delete them.
+func (f *follower) askForEnd(ctx context.Context) error {
+	if f.taken < f.owed {
+		return errDropped
+	}
+	info, x, err := f.look(ctx, f.js)
+	if err != nil {
+		return err
+	}
+	consumer, err := f.consumer.Info(ctx) // it fails if the stream is another one
+	if err != nil {
+		return err
+	}
+	if f.owed = consumer.Delivered.Consumer; x.to > f.read || consumer.NumPending > 0 || f.taken < f.owed {
+		return nil
+	}
+	if err := kept(f.read, info); err != nil {
+		return err
+	}
+	if info.State.LastSeq > f.read {
+		f.read, f.readTime = info.State.LastSeq, info.State.LastTime
+	}
+	f.piece.AtEnd = true
+	return f.send(ctx)
+}
