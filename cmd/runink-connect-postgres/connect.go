@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/runink/runink/internal/sqldb"
 	"github.com/runink/runink/sdk/connector"
@@ -33,6 +34,29 @@ type database struct {
 
 // connect returns a connection for an endpoint. The caller closes it.
 func connect(ctx context.Context, p *place, auth string) (*pgx.Conn, error) {
+	cfg, err := configOf(p, auth)
+	if err != nil {
+		return nil, err
+	}
+	c, err := pgx.ConnectConfig(ctx, cfg)
+	return c, explain(err, "connect to %s", p.Address())
+}
+
+// connectForReplication returns a connection that takes the commands of logical replication. The caller closes it.
+func connectForReplication(ctx context.Context, p *place, auth string) (*pgconn.PgConn, error) {
+	cfg, err := configOf(p, auth)
+	if err != nil {
+		return nil, err
+	}
+	cfg.RuntimeParams["replication"] = "database"
+	c, err := pgconn.ConnectConfig(ctx, &cfg.Config)
+	if hasCode(err, noRight) {
+		return nil, connector.Invalid("have a superuser run this: ALTER ROLE "+quote(cfg.User)+" REPLICATION", "this user may not read changes")
+	}
+	return c, explain(err, "connect to %s for replication", p.Address())
+}
+
+func configOf(p *place, auth string) (*pgx.ConnConfig, error) {
 	secret, err := trust.ParseSecret(auth)
 	if err != nil {
 		return nil, err
@@ -52,7 +76,7 @@ func connect(ctx context.Context, p *place, auth string) (*pgx.Conn, error) {
 	}
 	u := url.URL{
 		Scheme: "postgres", User: user, Host: p.Address(), Path: "/" + p.Database,
-		RawQuery: url.Values{"sslmode": {mode}, "application_name": {"runink"}}.Encode(),
+		RawQuery: url.Values{"sslmode": {mode}, "application_name": {"runink"}, "client_encoding": {"UTF8"}}.Encode(),
 	}
 	cfg, err := pgx.ParseConfig(u.String())
 	if err != nil { // its text has the URL
@@ -66,15 +90,11 @@ func connect(ctx context.Context, p *place, auth string) (*pgx.Conn, error) {
 	cfg.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
 	cfg.ConnectTimeout = 30 * time.Second
 	cfg.DefaultQueryExecMode = pgx.QueryExecModeExec // a pooler may give each statement another connection
-	c, err := pgx.ConnectConfig(ctx, cfg)
-	if err != nil {
-		return nil, explain(err, "connect to %s", p.Address())
-	}
-	return c, nil
+	return cfg, nil
 }
 
 // closeNow ends a connection whose work is done, or which has an error that tells more than that of its end.
-func closeNow(ctx context.Context, c *pgx.Conn) {
+func closeNow(ctx context.Context, c interface{ Close(context.Context) error }) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
 	_ = c.Close(ctx)

@@ -1,7 +1,7 @@
 // Command runink-connect-postgres is the connector for postgres:// URIs.
 //
 // PostgreSQL itself writes and reads the rows as CSV, by COPY. So values stay exact, and the connector's memory
-// does not grow with a table.
+// does not grow with a table. The changes of a followed table come by logical replication, and are passed on as JSON lines.
 package main
 
 import (

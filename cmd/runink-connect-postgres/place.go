@@ -65,9 +65,19 @@ func locate(e connector.Endpoint) (place, error) {
 		return place{}, connector.InvalidField(optionSSLMode, "write one of "+strings.Join(modes, ", "), "%q is no sslmode", p.sslmode)
 	}
 	if !e.Sink {
-		return p, nil
+		return p, p.checkFollow(e.Follow)
 	}
 	return p, p.checkMode(e.Follow)
+}
+
+func (p *place) checkFollow(follow bool) error {
+	switch {
+	case follow && p.Query != "":
+		return connector.InvalidField(sqldb.OptionQuery, "write table=, and filter its rows by a step", "follow=true reads the changes of a table, and a query has none")
+	case follow && p.Growing != "":
+		return connector.InvalidField(sqldb.OptionGrowing, "remove growing=", "follow=true reads the changes of a table, and needs no growing column")
+	}
+	return nil
 }
 
 func (p *place) checkMode(follow bool) error {
@@ -130,6 +140,9 @@ func (d *database) Plan(e connector.Endpoint) (connector.Facts, error) {
 	}
 	facts := system.Facts(e, &p.Place)
 	facts.Options[optionSSLMode], facts.Once, facts.Refuses, facts.Name = p.sslmode, e.Sink, e.Sink, p.dataset()
+	if e.Follow && !e.Sink {
+		facts.Format = "jsonl"
+	}
 	return facts, nil
 }
 

@@ -541,7 +541,7 @@ func testRestart(t *testing.T, s *schema) {
 		t.Fatal(err)
 	}
 	stopped := false
-	err = s.Read(t.Context(), e, splits[0], writer(func(p []byte) (int, error) {
+	err = s.Read(t.Context(), e, splits[0], writerFunc(func(p []byte) (int, error) {
 		if !stopped {
 			stopped = true
 			s.server.Stop(t)
@@ -569,6 +569,6 @@ func passing(t *testing.T, err error) {
 	}
 }
 
-type writer func([]byte) (int, error)
+type writerFunc func([]byte) (int, error)
 
-func (w writer) Write(p []byte) (int, error) { return w(p) }
+func (w writerFunc) Write(p []byte) (int, error) { return w(p) }

@@ -39,7 +39,13 @@ func (d *database) Splits(ctx context.Context, e connector.Endpoint) ([]connecto
 	if err != nil {
 		return nil, err
 	}
-	splits, err := d.list(ctx, c, &p)
+	var splits []connector.Split
+	if e.Follow {
+		_, err = followable(ctx, c, p.Table)
+	}
+	if err == nil {
+		splits, err = d.list(ctx, c, &p)
+	}
 	if err != nil {
 		closeNow(ctx, c)
 		return nil, explain(err, "look at %s", p.What())
@@ -145,7 +151,7 @@ func (d *database) Read(ctx context.Context, e connector.Endpoint, s connector.S
 	if _, err := c.Exec(ctx, "SET TRANSACTION SNAPSHOT '"+v.Snapshot+"'"); err != nil {
 		return &connector.Error{Err: explain(err, "read %s as it was when the run began", s.Name), Hint: "run the pipeline again: the server or the process that kept that state has ended. If the address is that of several replicas, name one of them"}
 	}
-	return explain(copyOut(ctx, c, &p, v, w), "read %s", s.Name)
+	return explain(copyOut(ctx, c, &p, v, e.Follow, w), "read %s", s.Name)
 }
 
 // Rows come in one order, however often they are read, and in forms that do not depend on the server's settings.
@@ -153,7 +159,7 @@ const readingSettings = `SET LOCAL synchronize_seqscans = off; SET LOCAL max_par
 	SET LOCAL TimeZone = 'UTC'; SET LOCAL DateStyle = 'ISO'; SET LOCAL IntervalStyle = 'iso_8601';
 	SET LOCAL standard_conforming_strings = on; SET LOCAL extra_float_digits = 3; SET LOCAL bytea_output = 'hex'`
 
-func copyOut(ctx context.Context, c *pgx.Conn, p *place, v pinned, w io.Writer) error {
+func copyOut(ctx context.Context, c *pgx.Conn, p *place, v pinned, follow bool, w io.Writer) error {
 	if _, err := c.PgConn().Exec(ctx, readingSettings).ReadAll(); err != nil {
 		return err
 	}
@@ -164,6 +170,12 @@ func copyOut(ctx context.Context, c *pgx.Conn, p *place, v pinned, w io.Writer) 
 	columns, err := columnsOf(ctx, c, from.text)
 	if err != nil {
 		return err
+	}
+	if follow {
+		return queryLines(ctx, c, v.selects(from, columns), lineFormOf(columns), func(lines []byte) error {
+			_, err := w.Write(lines)
+			return err
+		})
 	}
 	what := "(" + v.selects(from, columns) + ")"
 	if names, ok := plain(columns); ok && from.copies && v.whole() {

@@ -16,7 +16,7 @@ import (
 )
 
 // Types implements connector.Typed. The columns of a query can all be null.
-func (d *database) Types(ctx context.Context, _ connector.Endpoint) ([]connector.Column, error) {
+func (d *database) Types(ctx context.Context, e connector.Endpoint) ([]connector.Column, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.snapshot == nil {
@@ -34,7 +34,13 @@ func (d *database) Types(ctx context.Context, _ connector.Endpoint) ([]connector
 			open = append(open, &out[i])
 		}
 	}
-	return out, explain(measure(ctx, d.snapshot, d.from, open), "look at the digits of the numbers")
+	if err := measure(ctx, d.snapshot, d.from, open); err != nil {
+		return nil, explain(err, "look at the digits of the numbers")
+	}
+	if e.Follow {
+		out = append(out, connector.Column{Name: opColumn, Type: "string"})
+	}
+	return out, nil
 }
 
 // measured stands for the type of numbers without a limit to their digits, until measure has found it.

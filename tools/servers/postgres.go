@@ -49,6 +49,10 @@ func StartPostgres(t Owner) *Postgres {
 	if err := os.WriteFile(filepath.Join(s.dir, "pg_hba.conf"), []byte(postgresLogins), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	// It stands in the file that ALTER SYSTEM writes, so that a test can change it.
+	if err := os.WriteFile(filepath.Join(s.dir, "postgresql.auto.conf"), []byte("wal_level = logical\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	s.Restart(t)
 	return s
 }

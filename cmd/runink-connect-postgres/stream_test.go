@@ -1,0 +1,364 @@
+package main
+
+import (
+	"encoding/csv"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/wire"
+	"github.com/runink/runink/tools/connectortest"
+	"github.com/runink/runink/tools/servers"
+)
+
+func TestFollow(t *testing.T) {
+	alone(t)
+	server := servers.StartPostgres(t)
+	for name, test := range map[string]func(*testing.T, *schema){
+		"changes": testChanges, "first_snapshot": testFirstSnapshot, "long_transaction": testLongTransaction, "same_values": testSameValues,
+		"quiet": testQuiet, "large_values": testLargeValues, "skipped": testSkipped, "broken": testBroken,
+		"unfollowable": testUnfollowable, "rights": testRights,
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSchema(t, server, name)
+			s.exec(t, "SET search_path = "+name)
+			test(t, s)
+		})
+		s := &schema{server: server}
+		s.connect(t)
+		s.dropSlots(t)
+	}
+	t.Run("server", func(t *testing.T) { testFollowedServer(t, newSchema(t, server, "server")) })
+}
+
+func (s *schema) dropSlots(t *testing.T) {
+	t.Helper()
+	s.exec(t, "SELECT pg_terminate_backend(active_pid, 60000) FROM pg_replication_slots; SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots")
+}
+
+// create makes the table t so that it can be followed.
+func (s *schema) create(t *testing.T, columns string) {
+	t.Helper()
+	s.exec(t, fmt.Sprintf("DROP TABLE IF EXISTS %s.t; CREATE TABLE %[1]s.t (%s); ALTER TABLE %[1]s.t REPLICA IDENTITY FULL", s.name, columns))
+}
+
+func (s *schema) follow(t *testing.T, from map[string]string) *connectortest.Stream {
+	t.Helper()
+	return connectortest.Follow(t, s, s.endpoint(), wire.Stream{ID: s.name, From: from})
+}
+
+func (s *schema) slot() string { return string(slotOf(s.name, "")) }
+
+func wantLines(t *testing.T, got string, want ...string) {
+	t.Helper()
+	if strings.TrimSuffix(got, "\n") != strings.Join(want, "\n") {
+		t.Errorf("the rows are\n%.2000s\nwant\n%.2000s", got, strings.Join(want, "\n"))
+	}
+}
+
+func testChanges(t *testing.T, s *schema) {
+	s.create(t, "id int PRIMARY KEY, v text")
+	s.exec(t, "INSERT INTO t VALUES (1, 'a')")
+	stream := s.follow(t, nil)
+	wantLines(t, stream.Rows(1), `{"id":1,"v":"a","op":"insert"}`)
+	committed := maps.Clone(stream.Positions)
+	s.exec(t, "BEGIN; INSERT INTO t VALUES (9, 'undone'); ROLLBACK")
+	s.exec(t, "INSERT INTO t VALUES (2, NULL); UPDATE t SET v = '' WHERE id = 2; UPDATE t SET id = 3 WHERE id = 1; DELETE FROM t WHERE id = 2")
+	changes := []string{
+		`{"id":2,"v":null,"op":"insert"}`, `{"id":2,"v":"","op":"update"}`,
+		`{"id":1,"v":"a","op":"delete"}`, `{"id":3,"v":"a","op":"insert"}`, `{"id":2,"v":"","op":"delete"}`,
+	}
+	wantLines(t, stream.Rows(1), changes...)
+	wantLines(t, stream.ToEnd()+stream.ToEnd())
+	stream.Close()
+
+	// What was sent and not committed is still there.
+	again := s.follow(t, committed)
+	wantLines(t, again.ToEnd(), changes...)
+	again.Close()
+	s.exec(t, "INSERT INTO t VALUES (4, 'b')")
+	wantLines(t, s.follow(t, stream.Positions).ToEnd(), `{"id":4,"v":"b","op":"insert"}`)
+
+	second := connectortest.Follow(t, s, s.endpoint(), wire.Stream{ID: s.name, Copy: 1, Copies: 2})
+	if head, _ := second.Next(); head.Splits == nil || len(*head.Splits) > 0 {
+		t.Errorf("the second copy begins with %+v", head)
+	}
+}
+
+// The snapshot has a position only at its end, begins again after a fault, and lacks what is written while it is read.
+func testFirstSnapshot(t *testing.T, s *schema) {
+	const rows = 30_000
+	s.create(t, "id int PRIMARY KEY")
+	s.exec(t, fmt.Sprintf("INSERT INTO t SELECT generate_series(1, %d)", rows))
+	var stream *connectortest.Stream
+	var first string
+	for i := range 2 {
+		stream = s.follow(t, nil)
+		stream.Next() // the splits
+		if _, first = stream.Next(); first == "" || len(stream.Positions) > 0 {
+			t.Fatalf("the first piece has %d bytes and the position %v", len(first), stream.Positions)
+		}
+		if s.exec(t, fmt.Sprintf("INSERT INTO t VALUES (%d)", -i)); i == 0 {
+			stream.Close()
+		}
+	}
+	if n := strings.Count(first+stream.Rows(1), "\n"); n != rows+1 {
+		t.Errorf("the snapshot has %d rows", n)
+	}
+	wantLines(t, stream.Rows(1), `{"id":-1,"op":"insert"}`)
+}
+
+func testLongTransaction(t *testing.T, s *schema) {
+	const rows = 100_000
+	s.create(t, "id int")
+	stream := s.follow(t, nil)
+	stream.ToEnd()
+	s.exec(t, fmt.Sprintf("INSERT INTO t SELECT generate_series(1, %d)", rows))
+	for n := 0; n < rows; {
+		head, data := stream.Next()
+		if n += strings.Count(data, "\n"); len(data) > 3*connector.PieceSize || 0 < n && n < rows && (head.Position != "" || head.AtEnd) {
+			t.Fatalf("a piece of %d bytes up to row %d has %+v", len(data), n, head)
+		}
+	}
+}
+
+// A change has the same line as a row of the snapshot and of the compiler's sample, with the texts of the
+// bounded read, whatever the settings of the database.
+func testSameValues(t *testing.T, s *schema) {
+	s.exec(t, `CREATE TYPE mood AS ENUM ('very "happy"'); CREATE TYPE pair AS (a int, b text); CREATE DOMAIN flag AS bool; CREATE DOMAIN numbers AS int[];
+		ALTER DATABASE postgres SET TimeZone = 'America/New_York'; ALTER DATABASE postgres SET DateStyle = 'German'`)
+	defer s.exec(t, "ALTER DATABASE postgres RESET ALL")
+	var columns, values []string
+	for i, x := range [][2]string{
+		{"numeric", "12345678901234567890123456789012345678901234567890.10"},
+		{"numeric(6,2)", "-1.5"},
+		{"bigint", "-9223372036854775808"},
+		{"float8", "0.1"},
+		{"float4", "1e-7"},
+		{"bool", "t"},
+		{"flag", "f"},
+		{"text", "007"},
+		{"text", "é,\"b\"\n\\c\x01"},
+		{"char(3)", "a"},
+		{"timestamptz", "2024-05-31 08:15:00.123456+02"},
+		{"timestamp", "2024-05-31 08:15:00"},
+		{"date", "2024-05-31"},
+		{"interval", "1 month -2 days 03:00:01.5"},
+		{"uuid", "A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11"},
+		{"json", "{\"b\":\n1.0}"},
+		{"jsonb", `{"a": [1]}`},
+		{"bytea", `\x00ff`},
+		{"int[]", "{1,3}"},
+		{"numbers", "{2}"},
+		{"text[]", `{a,"b,c"}`},
+		{"timestamptz[]", `{2024-05-31 08:15:00+02}`},
+		{"mood", `very "happy"`},
+		{"pair", `(1,x)`},
+		{"money", "1200.50"},
+		{"inet", "10.0.0.1/8"},
+	} {
+		columns, values = append(columns, fmt.Sprintf("c%d %s", i, x[0])), append(values, "'"+x[1]+"'")
+	}
+	s.create(t, strings.Join(columns, ", "))
+	stream := s.follow(t, nil)
+	wantLines(t, stream.ToEnd())
+	s.exec(t, "INSERT INTO t VALUES ("+strings.Join(values, ", ")+"); INSERT INTO t DEFAULT VALUES")
+	changes := stream.Rows(2)
+	stream.Close()
+	wantLines(t, s.follow(t, nil).ToEnd(), strings.TrimSpace(changes))
+
+	e := s.endpoint()
+	e.Follow = true
+	wantLines(t, s.read(t, e)[0], strings.TrimSpace(changes))
+	if _, err := s.Splits(t.Context(), e); err != nil {
+		t.Fatal(err)
+	}
+	types, err := s.Types(t.Context(), e)
+	closeNow(t.Context(), s.snapshot)
+	if err != nil || types[len(types)-1] != (connector.Column{Name: "op", Type: "string"}) {
+		t.Fatalf("the columns are %v, %v", types, err)
+	}
+	if facts, err := s.Plan(e); err != nil || facts.Format != "jsonl" {
+		t.Errorf("the format is %q, %v", facts.Format, err)
+	}
+
+	bounded, err := csv.NewReader(strings.NewReader(s.read(t, s.endpoint())[0])).ReadAll()
+	var row map[string]json.RawMessage
+	if err = errors.Join(err, json.NewDecoder(strings.NewReader(changes)).Decode(&row)); err != nil {
+		t.Fatal(err)
+	}
+	for i, name := range bounded[0] {
+		got, want := string(row[name]), strings.ReplaceAll(bounded[1][i], "\n", " ")
+		if types[i].Type == "string" && got[0] == '"' || types[i].Type == "time" {
+			err, want = json.Unmarshal(row[name], &got), bounded[1][i]
+		}
+		if err != nil || got != want {
+			t.Errorf("%s is %s, and %s in the bounded read: %v", columns[i], got, want, err)
+		}
+	}
+}
+
+// The slot of a table that nobody writes must not keep the log of other tables, but only committed positions move it.
+func testQuiet(t *testing.T, s *schema) {
+	s.create(t, "id int")
+	stream := s.follow(t, nil)
+	stream.ToEnd()
+	s.exec(t, "CREATE TABLE other AS SELECT generate_series(1, 100000) n")
+	end := strings.TrimSpace(s.rows(t, "SELECT pg_current_wal_flush_lsn()"))
+	passed := func() bool {
+		return s.rows(t, fmt.Sprintf("SELECT confirmed_flush_lsn >= '%s' FROM pg_replication_slots WHERE slot_name = '%s'", end, s.slot())) == "t\n"
+	}
+	for range 3 {
+		wantLines(t, stream.ToEnd())
+	}
+	if passed() {
+		t.Error("the server was told a position that is not committed")
+	}
+	for stream.Commit(); !passed(); stream.Commit() {
+		stream.Next()
+	}
+}
+
+// An update does not hold the large values that it leaves as they are.
+func testLargeValues(t *testing.T, s *schema) {
+	large := strings.Repeat("x", 100_000)
+	s.create(t, "n int, large text")
+	s.exec(t, "ALTER TABLE t ALTER large SET STORAGE EXTERNAL; INSERT INTO t VALUES (1, '"+large+"')")
+	stream := s.follow(t, nil)
+	stream.ToEnd()
+	s.exec(t, "UPDATE t SET n = 2")
+	wantLines(t, stream.Rows(1), `{"n":2,"large":"`+large+`","op":"update"}`)
+	s.exec(t, "ALTER TABLE t REPLICA IDENTITY DEFAULT; ALTER TABLE t ADD PRIMARY KEY (n); UPDATE t SET n = 3; ALTER TABLE t REPLICA IDENTITY FULL")
+	refusal(t, stream.Failure(), "whole rows")
+}
+
+// Asked for a position before the confirmed one, the server would go on from the confirmed one.
+func testSkipped(t *testing.T, s *schema) {
+	s.create(t, "id int")
+	stream := s.follow(t, nil)
+	stream.ToEnd()
+	backup := maps.Clone(stream.Positions)
+	s.exec(t, "INSERT INTO t VALUES (1)")
+	stream.Rows(1)
+	stream.Commit()
+	at, _, _ := strings.Cut(stream.Positions[stream.Splits[0]], " ")
+	for s.rows(t, "SELECT confirmed_flush_lsn FROM pg_replication_slots") != at+"\n" {
+		stream.Next()
+	}
+	stream.Close()
+	refusal(t, s.follow(t, backup).Failure(), "from a backup")
+}
+
+// Each of these ends a stream that runs, and one that goes on.
+func testBroken(t *testing.T, s *schema) {
+	for statement, want := range map[string]string{
+		"TRUNCATE t":              "TRUNCATE",
+		"ALTER TABLE t ADD v int": "columns of the table have changed",
+		"ALTER TABLE t ALTER id TYPE text; INSERT INTO t VALUES ('a')":               "columns of the table have changed",
+		"DROP TABLE t; CREATE TABLE t (id int); ALTER TABLE t REPLICA IDENTITY FULL": "made anew",
+		"DROP PUBLICATION " + s.slot():                                               "was dropped or changed",
+	} {
+		s.create(t, "id int")
+		stream := s.follow(t, nil)
+		stream.ToEnd()
+		s.exec(t, statement)
+		refusal(t, stream.Failure(), want)
+		if hint := refusal(t, s.follow(t, stream.Positions).Failure(), want).Hint; !strings.Contains(hint, "--reread") {
+			t.Errorf("%s: the next step is %q", statement, hint)
+		}
+	}
+	stream := s.follow(t, nil)
+	stream.ToEnd()
+	stream.Close()
+	if _, err := slot(s.slot()).idle(t.Context(), s.admin); err != nil {
+		t.Fatal(err)
+	}
+	_, remove, _ := strings.Cut(slot(s.slot()).afresh(), "this stream: ")
+	s.exec(t, remove)
+	refusal(t, s.follow(t, stream.Positions).Failure(), "is gone")
+}
+
+func testUnfollowable(t *testing.T, s *schema) {
+	const full = "; ALTER TABLE t REPLICA IDENTITY FULL"
+	for statement, want := range map[string]string{
+		"CREATE TABLE t (id int PRIMARY KEY)":                                 "whole rows",
+		"CREATE TABLE t (op text)" + full:                                     "has a column op",
+		"CREATE TABLE t (n int, m int GENERATED ALWAYS AS (n) STORED)" + full: "generated column m",
+		"CREATE UNLOGGED TABLE t (id int)" + full:                             "cannot be followed",
+		"CREATE TABLE t (id int) PARTITION BY LIST (id)" + full:               "cannot be followed",
+		"CREATE TABLE t (id int); CREATE TABLE child () INHERITS (t)" + full:  "cannot be followed",
+	} {
+		s.exec(t, "DROP TABLE IF EXISTS t CASCADE; "+statement)
+		e := s.endpoint()
+		e.Follow = true
+		_, err := s.Splits(t.Context(), e)
+		refusal(t, err, want)
+		refusal(t, s.follow(t, nil).Failure(), want)
+	}
+	for _, e := range []connector.Endpoint{s.query(t, "SELECT 1"), s.endpoint("growing", "id")} {
+		e.Follow = true
+		_, err := s.Plan(e)
+		refusal(t, err, "follow=true")
+	}
+}
+
+// Each error names the statement that cures it.
+func testRights(t *testing.T, s *schema) {
+	s.create(t, "id int")
+	s.exec(t, "INSERT INTO t VALUES (1); CREATE USER follower PASSWORD 'planted'; GRANT USAGE ON SCHEMA rights TO follower")
+	e := s.endpoint()
+	e.Auth = "follower:planted"
+	follow := func() *connectortest.Stream { return connectortest.Follow(t, s, e, wire.Stream{ID: s.name}) }
+	cure := func(want string) {
+		t.Helper()
+		_, statement, _ := strings.Cut(refusal(t, follow().Failure(), want).Hint, ": ")
+		s.exec(t, statement)
+	}
+	cure("may not read changes")
+	refusal(t, follow().Failure(), "permission denied")
+	s.exec(t, "GRANT SELECT ON t TO follower; ALTER TABLE t ENABLE ROW LEVEL SECURITY")
+	refusal(t, follow().Failure(), "row-level security")
+	s.exec(t, "ALTER TABLE t DISABLE ROW LEVEL SECURITY")
+	s.want(t, "SELECT count(*) FROM pg_replication_slots", "0\n")
+	cure("may not create a publication")
+	wantLines(t, follow().ToEnd(), `{"id":1,"op":"insert"}`)
+}
+
+// The server crashes, gives the slot up, and loses its setting.
+func testFollowedServer(t *testing.T, s *schema) {
+	restart := func() {
+		s.server.Stop(t)
+		s.server.Restart(t)
+		s.connect(t)
+	}
+	s.create(t, "id int")
+	stream := s.follow(t, nil)
+	s.exec(t, "INSERT INTO server.t VALUES (1)")
+	stream.Rows(1)
+	stream.Commit()
+	restart()
+	if e := stream.Failure(); e.Permanent {
+		t.Errorf("a server that is away is a permanent error: %v", e)
+	}
+	s.exec(t, "INSERT INTO server.t VALUES (2)")
+	stream = s.follow(t, stream.Positions)
+	wantLines(t, stream.ToEnd(), `{"id":2,"op":"insert"}`)
+	stream.Close()
+
+	s.exec(t, "ALTER SYSTEM SET max_slot_wal_keep_size = 0")
+	restart()
+	for range 2 {
+		s.exec(t, "INSERT INTO server.t VALUES (3); SELECT pg_switch_wal()")
+		s.exec(t, "CHECKPOINT")
+	}
+	refusal(t, s.follow(t, stream.Positions).Failure(), "invalidated")
+
+	s.dropSlots(t)
+	s.exec(t, "ALTER SYSTEM SET wal_level = replica")
+	restart()
+	refusal(t, s.follow(t, nil).Failure(), "wal_level=replica")
+}
