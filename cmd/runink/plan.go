@@ -131,11 +131,18 @@ func printPlan(w io.Writer, p *plan.Plan, dir string) error {
 	}
 	fmt.Fprintln(t, "\nEDGE\tFROM\tTO\tCARRIES\tWAY")
 	for _, e := range p.Edges {
-		if e.Letters() {
-			continue // shown with the block
+		if e.Letters() || e.Repeats() && (e.Spread != "" || e.Partial) {
+			continue // shown with the block, or with the first edge between these copies
 		}
 		way := "in memory"
-		if e.Remote {
+		switch {
+		case e.Spread == plan.SpreadKey:
+			way = "between slices, by " + strings.Join(p.SpreadBy(p.Find(e.To), e.Input), ", ")
+		case e.Spread == plan.SpreadAll:
+			way = "between slices, to all"
+		case e.Spread == plan.SpreadEven:
+			way = "between slices, evenly"
+		case e.Remote:
 			way = "between slices"
 		}
 		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\n", e.ID, e.From, e.To, e.Schema, way)
@@ -249,7 +256,7 @@ func blockReads(p *plan.Plan, b plan.Block) string {
 	}
 	var in []string
 	for _, e := range p.Edges {
-		if e.To != b.Name || e.Letters() || e.Copy > 0 {
+		if e.To != b.Name || e.Letters() || e.Repeats() {
 			continue
 		}
 		s := e.From

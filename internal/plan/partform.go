@@ -387,6 +387,11 @@ func (f *form) edge(e *Edge) {
 	f.str(&e.Schema)
 	f.bool(&e.Remote)
 	f.int(&e.Copy)
+	if f.version >= 3 {
+		f.int(&e.ToCopy)
+		f.str((*string)(&e.Spread))
+		f.bool(&e.Partial)
+	}
 }
 
 func (f *form) slice(s *Slice) {

@@ -384,6 +384,12 @@ type Edge struct {
 	Remote bool `json:"remote,omitempty"`
 	// Copy says which copy of From's slice the edge leaves; see Slice.Copies.
 	Copy int `json:"copy,omitempty"`
+	// ToCopy says which copy of To's slice it enters, and Spread which rows go there.
+	ToCopy int    `json:"to_copy,omitempty"`
+	Spread Spread `json:"spread,omitempty"`
+	// Partial says that From's slice does a part of To's work. To an aggregate or distinct it may send the groups of a
+	// batch in place of its rows, and to a sort it sends sorted rows.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // Slice is a set of fused blocks that run in one process.
@@ -402,7 +408,7 @@ type Slice struct {
 	// List is true of a slice that lists what there is to read of its one block, a source with a connector. It runs
 	// before the slices that read it together, so that all of them share one list.
 	List bool `json:"list,omitempty"`
-	// Copies is the number of slices with the same blocks, 0 for one: each reads a part of their source. Copy is
+	// Copies is the number of slices with the same blocks, 0 for one: each takes a part of the rows. Copy is
 	// the number of this one, from 0.
 	Copies int `json:"copies,omitempty"`
 	Copy   int `json:"copy,omitempty"`
@@ -434,7 +440,7 @@ const (
 // MinMemory is the least memory of a slice, in bytes: a Go program does not start with less.
 const MinMemory = 8 << 20
 
-// MaxCopies is how many slices can read one source.
+// MaxCopies is how many slices can run one source or step.
 const MaxCopies = 64
 
 // MaxSliceFiles is how many sources, sinks and dead letters one slice can have: their files are

@@ -302,7 +302,7 @@ func (p *Plan) validateEdge(i int, e Edge, order map[string]int, sliceOf map[str
 	if n := len(sliceOf[e.From]); e.Copy < 0 || e.Copy > 0 && (e.Copy >= n || !e.Remote) {
 		return fmt.Errorf("it leaves copy %d of %d", e.Copy, n)
 	}
-	return nil
+	return p.validateSpread(i, &p.Blocks[to], len(sliceOf[e.To]))
 }
 
 // validateRemote checks that an edge is remote if and only if it leaves its slice. Both ends can be in thousands of slices.

@@ -43,7 +43,8 @@ func (p *Plan) Stamp(third bool) {
 			p.Version = 3
 		}
 	}
-	if slices.ContainsFunc(p.Columns, func(c ColumnLineage) bool { return c.NotPII }) {
+	if slices.ContainsFunc(p.Columns, func(c ColumnLineage) bool { return c.NotPII }) ||
+		slices.ContainsFunc(p.Edges, func(e Edge) bool { return e.Spread != "" || e.Partial }) {
 		p.Version = 3
 	}
 }

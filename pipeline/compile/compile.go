@@ -21,6 +21,7 @@ package compile
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -155,9 +156,13 @@ func attempt(ctx context.Context, dir, name string, src []byte, o options) (r *R
 	}
 	for _, s := range scenarios {
 		p := s.plan()
+		if r.Diags.HasErrors() { // of placement
+			r.Plans, r.Examples = nil, nil
+			return r, met, nil
+		}
 		p.Name = planName(name, s.ast, len(scenarios) > 1)
 		p.CodeDigest = codeDigest(name, src, world)
-		if err := p.Validate(); err != nil {
+		if err := errors.Join(narrow(p), p.Validate()); err != nil {
 			return nil, met, errs.E(errs.Internal, "compile", "%s: the plan is inconsistent: %w", name, err).
 				WithHint("this is a defect of the compiler; report it with the .dsl")
 		}

@@ -18,6 +18,16 @@ func newGroups(blocks []*block) *groups {
 	return g
 }
 
+// link notes an edge. One that must stay between slices gets a group of its own in its middle, which makes it a detour.
+func (g *groups) link(from, to int, apart bool) {
+	if apart {
+		middle := len(g.root)
+		g.root, g.into, g.seen = append(g.root, middle), append(g.into, []int{from}), append(g.seen, 0)
+		from = middle
+	}
+	g.into[to] = append(g.into[to], from)
+}
+
 func (g *groups) find(i int) int {
 	for g.root[i] != i {
 		g.root[i] = g.root[g.root[i]]

@@ -206,6 +206,7 @@ func (r required) equal(o required) bool { return reflect.DeepEqual(r, o) }
 // groups on an edge with equal demands become one, unless another path between them
 // leaves and comes back, which would make a cycle of slices.
 func (s *scenario) place() {
+	s.divide()
 	s.copy()
 	g := s.fuse()
 	for s.separate(g) || s.gather(g) {
@@ -213,6 +214,8 @@ func (s *scenario) place() {
 		g = s.fuse()
 	}
 	s.makeSlices(func(b *block) *block { return s.blocks[g.find(g.number[b])] })
+	s.checkOrder()
+	s.countSpread()
 	s.makeRegions()
 }
 
@@ -220,10 +223,10 @@ func (s *scenario) fuse() *groups {
 	g := newGroups(s.blocks)
 	links := s.links()
 	for _, l := range links {
-		g.into[g.number[l[1]]] = append(g.into[g.number[l[1]]], g.number[l[0]])
+		g.link(g.number[l.from], g.number[l.to], l.spread)
 	}
 	for _, l := range links {
-		a, b := g.find(g.number[l[0]]), g.find(g.number[l[1]])
+		a, b := g.find(g.number[l.from]), g.find(g.number[l.to])
 		if a != b && s.blocks[a].copies == s.blocks[b].copies && s.same(s.blocks[a], s.blocks[b]) && !g.detour(a, b) {
 			g.join(a, b)
 		}
@@ -253,13 +256,18 @@ func (s *scenario) separate(g *groups) bool {
 	return found
 }
 
-// links are the edges between blocks that have one slice each.
-func (s *scenario) links() [][2]*block {
-	var out [][2]*block
+// link is an edge between blocks that are not shared.
+type link struct {
+	from, to *block
+	spread   bool
+}
+
+func (s *scenario) links() []link {
+	var out []link
 	for _, e := range s.edges {
 		a, b := s.byName[e.From], s.byName[e.To]
 		if !a.shared() && !b.shared() {
-			out = append(out, [2]*block{a, b})
+			out = append(out, link{a, b, s.spread(&e) != ""})
 		}
 	}
 	return out
@@ -333,11 +341,10 @@ func (s *scenario) makeSlices(find func(*block) *block) {
 			_, here := slices.BinarySearch(to, from[0])
 			e.Remote = !here
 		}
-		edges = append(edges, e)
-		if e.Remote { // each copy has an edge of its own
-			for e.Copy = 1; e.Copy < s.byName[e.From].copies; e.Copy++ {
-				edges = append(edges, e)
-			}
+		if e.Remote {
+			edges = append(edges, s.copyEdges(e)...)
+		} else {
+			edges = append(edges, e)
 		}
 	}
 	s.edges = edges
@@ -398,7 +405,7 @@ func (s *scenario) makeRegions() {
 	}
 	for _, e := range s.edges {
 		if e.Remote {
-			a, b := find(at[e.From][e.Copy]), find(at[e.To][0])
+			a, b := find(at[e.From][e.Copy]), find(at[e.To][e.ToCopy])
 			root[max(a, b)] = min(a, b)
 		}
 	}

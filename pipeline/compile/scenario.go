@@ -53,8 +53,7 @@ type block struct {
 	index    int  // order in the file
 	own      bool // has placement annotations of its own
 
-	copies int  // how many slices run it, if several read its source
-	single bool // it cannot have copies
+	copying
 
 	serves *block // a @dlq beside a head: that head's block
 

@@ -107,6 +107,9 @@ func (p *Producer) write(ctx context.Context) {
 // Send implements engine.Sender.
 func (p *Producer) Send(ctx context.Context, f []byte) error { return p.q.Put(ctx, f) }
 
+// Share is that of the queue.
+func (p *Producer) Share(edges int) { p.q.Share(edges) }
+
 // Hear returns the next message of the consumer. It must have returned before Close is called.
 func (p *Producer) Hear(ctx context.Context) (m frame.Back, err error) {
 	release := aborts(ctx, p.c)

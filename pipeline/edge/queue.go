@@ -5,7 +5,8 @@ import (
 	"sync"
 )
 
-// queueBytes is how much waits for a busy transport before the producer waits.
+// queueBytes is how much waits for a busy transport before the producer waits. The queues of a slice hold
+// at most four times that together.
 const queueBytes = 1 << 20
 
 // Queue is a bounded queue of frames between a producer and the goroutine that writes
@@ -16,16 +17,20 @@ type Queue struct {
 	cond   *sync.Cond
 	frames [][]byte
 	bytes  int
+	most   int
 	closed bool
 	err    error
 }
 
 // NewQueue makes an empty queue.
 func NewQueue() *Queue {
-	q := &Queue{}
+	q := &Queue{most: queueBytes}
 	q.cond = sync.NewCond(&q.mu)
 	return q
 }
+
+// Share says that the queue is one of so many of its slice. It is called before the first Put.
+func (q *Queue) Share(edges int) { q.most = 4 * queueBytes / max(edges, 4) }
 
 func (q *Queue) wake() {
 	q.mu.Lock()
@@ -39,7 +44,7 @@ func (q *Queue) Put(ctx context.Context, f []byte) error {
 	defer stop()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for q.err == nil && ctx.Err() == nil && q.bytes > 0 && q.bytes+len(f) > queueBytes {
+	for q.err == nil && ctx.Err() == nil && q.bytes > 0 && q.bytes+len(f) > q.most {
 		q.cond.Wait()
 	}
 	switch {

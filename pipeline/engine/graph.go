@@ -51,6 +51,8 @@ type edge struct {
 	cut *spool
 	// previews shows the rows to a swapped join before they enter the cut.
 	previews operator.Push
+	// copies are the edges to all copies of the reader, from this one on, if it has Spreading.
+	copies []*edge
 }
 
 // builds reports whether the edge is the right side of a join in this slice. A step that counts keys takes its two inputs in any order.
@@ -108,7 +110,13 @@ func newGraph(s *planner.Slice) (*graph, error) {
 		if pe.Src == nil {
 			continue
 		}
-		switch e.from = g.blocks[pe.Src.Number]; pe.Port {
+		e.from = g.blocks[pe.Src.Number]
+		if first := g.edges[pe.Number-pe.ToCopy]; first.Spreading != nil {
+			if first.copies = append(first.copies, e); first != e {
+				continue
+			}
+		}
+		switch pe.Port {
 		case "":
 			e.from.out = append(e.from.out, e)
 			e.from.cond = e.from.cond || pe.When != "" || pe.Otherwise
@@ -271,6 +279,9 @@ func (g *graph) reach(t *trunk) reach {
 	follow = func(e *edge) {
 		if e.to == nil || e.cut != nil {
 			end(e, e.exit, true)
+			for _, other := range e.copies {
+				r.exits[other.exit] = true
+			}
 		} else {
 			enter(e)
 		}

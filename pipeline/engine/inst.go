@@ -27,6 +27,7 @@ type inst struct {
 
 	// Of a step.
 	pushes  [2]operator.Push // by input
+	merge   operator.Merge
 	tracked *operator.Progress
 	json    *records.Writer
 

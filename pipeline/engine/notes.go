@@ -11,12 +11,6 @@ import (
 // Notes returns what the planner will do to each block of a plan. It needs no Go step and no model. Sizes are those
 // of the files that the default parameters name in dir.
 func Notes(p *plan.Plan, dir string, formats []*format.Def) (map[string][]string, error) {
-	bind := func(s *operator.Setup) (operator.Operator, error) {
-		if s.Block.Step.Func != "" || s.Block.Asks() {
-			return readsAll{s}, nil
-		}
-		return all.Bind(s)
-	}
 	files := planFiles{program: Program{Formats: formats}, inputs: map[string]Source{}}
 	if text, err := Resolve(p, nil); err == nil { // otherwise only a run has the names
 		for _, b := range p.Blocks {
@@ -30,7 +24,7 @@ func Notes(p *plan.Plan, dir string, formats []*format.Def) (map[string][]string
 		if slice.Publish || slice.List || slice.Copy > 0 {
 			continue
 		}
-		s, err := planner.Prepare(setupOf(p, nil), slice.Name, bind, files)
+		s, err := planner.Prepare(setupOf(p, nil), slice.Name, bindPlanned, files)
 		if err != nil {
 			return nil, err
 		}
@@ -39,6 +33,28 @@ func Notes(p *plan.Plan, dir string, formats []*format.Def) (map[string][]string
 		}
 	}
 	return notes, nil
+}
+
+// Reads returns which columns a slice reads of the edges into it, by their ids. It needs no Go step and no model.
+func Reads(p *plan.Plan, slice string) (map[int][]bool, error) {
+	s, err := planner.Prepare(setupOf(p, nil), slice, bindPlanned, planFiles{})
+	if err != nil {
+		return nil, err
+	}
+	reads := map[int][]bool{}
+	for _, e := range s.Edges {
+		if e.Src == nil {
+			reads[e.ID] = e.Use
+		}
+	}
+	return reads, nil
+}
+
+func bindPlanned(s *operator.Setup) (operator.Operator, error) {
+	if s.Block.Step.Func != "" || s.Block.Asks() {
+		return readsAll{s}, nil
+	}
+	return all.Bind(s)
 }
 
 // readsAll stands for a step that is only planned.

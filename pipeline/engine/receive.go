@@ -19,12 +19,14 @@ func (r *Run) startEdges(ctx context.Context, wg *sync.WaitGroup, fail func(erro
 			}
 		})
 	}
+	in := r.shareMemory()
 	for _, e := range r.g.edges {
 		if e.from != nil {
 			continue
 		}
 		s := newSpool(r.job.Scratch)
 		r.spools[e] = s
+		s.Share(in)
 		var b *borrower
 		if back, ok := r.job.Receive[e.ID].(teller); ok && e.Original {
 			b = r.newBorrower(ctx, back)

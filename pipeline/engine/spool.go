@@ -11,7 +11,7 @@ import (
 	"github.com/runink/runink/pipeline/scratch"
 )
 
-// spoolMemory is how many bytes of frames a spool holds in memory.
+// spoolMemory is how many bytes of frames a spool holds in memory. Those of the edges into a slice hold twice that together.
 const spoolMemory = 4 << 20
 
 // A spool is a queue of frames between a producer and a trunk that reads them.
@@ -28,6 +28,7 @@ type spool struct {
 	cond   *sync.Cond
 	mem    [][]byte
 	bytes  int
+	most   int
 	file   scratch.File // holds frames later than those in mem
 	rd, wr int64
 	active bool
@@ -36,10 +37,13 @@ type spool struct {
 
 // newSpool makes a spool; space is nil where there is no disk.
 func newSpool(space scratch.Space) *spool {
-	s := &spool{space: cmp.Or(space, scratch.Memory())}
+	s := &spool{space: cmp.Or(space, scratch.Memory()), most: spoolMemory}
 	s.cond = sync.NewCond(&s.mu)
 	return s
 }
+
+// Share implements sharer. It is called before the first frame.
+func (s *spool) Share(edges int) { s.most = 2 * spoolMemory / max(edges, 2) }
 
 // Send appends a frame, which the spool then owns.
 func (s *spool) Send(ctx context.Context, f []byte) error {
@@ -51,7 +55,7 @@ func (s *spool) Send(ctx context.Context, f []byte) error {
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case s.wr == s.rd && (s.bytes+len(f) <= spoolMemory || len(s.mem) == 0):
+		case s.wr == s.rd && (s.bytes+len(f) <= s.most || len(s.mem) == 0):
 			s.mem = append(s.mem, f)
 			s.bytes += len(f)
 			s.cond.Broadcast()

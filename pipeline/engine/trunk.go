@@ -235,6 +235,9 @@ func (f *frameRoot) load(w *worker, c chunk) error {
 	if err != nil {
 		return errs.E(errs.Corrupt, "read edge", "%w", err)
 	}
+	if h.Flags&frame.Partial != 0 {
+		return w.mergePartial(f.e, h, c.f[frame.HeaderSize:])
+	}
 	cols := frame.NewCols(c.f[frame.HeaderSize:], h.Rows)
 	if f.e.Schema == "" {
 		return f.loadRejects(w, cols)

@@ -49,6 +49,9 @@ type worker struct {
 	offsets, originals vector.Vector
 	original           []byte
 	leaving            [2]vector.Vector // the offsets and originals of rows that are sent
+
+	spreaders []*spreader // by edge
+	partial   vector.Batch
 }
 
 func newWorker(r *Run, number int) *worker {
@@ -122,6 +125,9 @@ func (w *worker) push(e *edge, rows *vector.Batch) error {
 	if e.Send.Apply(sent, rows); e.exit < 0 {
 		return w.deliver(e, sent)
 	}
+	if e.Spreading != nil {
+		return w.spread(e, sent)
+	}
 	if sent.Load(sent, nil); e.previews != nil {
 		read := &w.links[e.Number][1]
 		e.Read.Apply(read, sent)
@@ -129,20 +135,30 @@ func (w *worker) push(e *edge, rows *vector.Batch) error {
 			return err
 		}
 	}
+	return w.send(e, sent)
+}
+
+// send hands loaded rows of an edge's schema to its exit.
+func (w *worker) send(e *edge, sent *vector.Batch) error {
 	f, err := w.r.exits[e.exit].(*edgeExit).encode(sent, &w.leaving[0], &w.leaving[1])
 	if err != nil {
 		return err
 	}
+	return w.queue(e, f, sent.Len)
+}
+
+// queue adds a frame of so many rows to those that the chunk at hand sends on an edge.
+func (w *worker) queue(e *edge, f []byte, rows int) error {
 	s := w.slot(e.exit).(*frameSlot)
 	s.frames = append(s.frames, f)
-	s.rows += int64(rows.Len)
+	s.rows += int64(rows)
 	return w.held.add(w.res, len(f))
 }
 
 // deliver gives rows of the edge's schema to its reader in this slice.
 func (w *worker) deliver(e *edge, sent *vector.Batch) (err error) {
 	b, before := e.to, w.cur
-	if w.delta(b).in += int64(sent.Len); e.Read == nil {
+	if w.delta(b).in += e.counted(sent.Len); e.Read == nil {
 		return nil
 	}
 	rows := &w.links[e.Number][1]

@@ -175,8 +175,9 @@ var vocabulary = map[string]*spec{
 		later: []string{"replicas"},
 	},
 	"parallel": {
-		doc:   "On a source: several slices read it, each a part, and run the steps behind it that take row by row",
+		doc:   "On a source or step: several slices run it, each on a part of the rows, with the steps behind it that take row by row",
 		block: true, built: true, pos: []Key{{"number", "How many slices, up to 64"}}, later: []string{"key"},
+		keys: []Key{{"broadcast", "On a join: `true` gives each slice the whole right side, in place of dividing both sides by `on=`"}},
 	},
 	"affinity": {
 		doc:   "Says on which nodes a block can run",

@@ -77,6 +77,18 @@ type Swapper interface {
 	Swap() Push
 }
 
+// Combiner is an Operator to which other slices can send a few rows that stand for many: a partial result.
+type Combiner interface {
+	// Combine returns what one worker of such a slice calls with its batches, or nil. The function returns a partial result
+	// that begins with the key columns, or nil if the rows are to travel as they are. Neither Use nor Open is called before.
+	Combine() func(in *vector.Batch) *vector.Batch
+	// Merge is Worker for partial results.
+	Merge(number int) Merge
+}
+
+// Merge takes a part of the partial result of a batch of so many rows. It may change it.
+type Merge func(partial *vector.Batch, rows int, out Output) error
+
 // Opener is an Operator that connects to another system before the first row.
 type Opener interface{ Connect() error }
 

@@ -74,6 +74,8 @@ type Ordering struct {
 	Most int64
 	// Extra is the number of columns that the step adds behind the fields, as keys.
 	Extra int
+	// Merges says that the rows of each batch are in order already.
+	Merges bool
 
 	Account *spill.Account
 	Sorter  *spill.Sorter
@@ -100,9 +102,13 @@ func (o *Ordering) Open(a *spill.Account) {
 func (o *Ordering) Worker(int, int) Push {
 	var rows vector.Batch
 	w := o.Sorter.Writer()
+	add := w.Add
+	if o.Merges && o.Most == 0 { // with a limit, Add leaves most rows out
+		add = w.AddSorted
+	}
 	return func(in *vector.Batch, out Output) error {
 		Number(&rows, in, out.Position(in.Len))
-		return w.Add(&rows)
+		return add(&rows)
 	}
 }
 

@@ -57,6 +57,8 @@ type Edge struct {
 	Use []bool
 	// Original says that a later block may reject the rows, and then needs the content of their records.
 	Original bool
+	// Spreading is set on the first edge to the copies of a step, and on one that may carry partial results.
+	Spreading *Spreading
 }
 
 // BlockError is an error of one block.
@@ -98,6 +100,9 @@ func Prepare(run operator.Setup, slice string, bind operator.Bind, files Files) 
 	}
 	for _, e := range s.Edges {
 		s.project(e)
+		if err := s.spread(e, run, bind); err != nil {
+			return nil, err
+		}
 	}
 	fuseLimits(s)
 	prune(s)
@@ -128,7 +133,7 @@ func cut(p *plan.Plan, name string) (*Slice, error) {
 	}
 	for i := range p.Edges {
 		e := &Edge{Edge: &p.Edges[i], Number: len(s.Edges), Src: own[p.Edges[i].From], Dst: own[p.Edges[i].To]}
-		if e.Src == nil && (e.Dst == nil || !e.Remote) || e.Src != nil && e.Remote && e.Copy != s.Copy {
+		if e.Src == nil && (e.Dst == nil || !e.Remote || e.ToCopy != s.Copy) || e.Src != nil && e.Remote && e.Copy != s.Copy {
 			continue // of other slices
 		}
 		if e.Src != nil {

@@ -166,9 +166,9 @@ func (n *node) start(ctx context.Context) func() map[string]*result {
 	n.t.Helper()
 	specs := map[string]*slicechan.Spec{}
 	files := map[string]map[string]string{}
-	sliceOf := func(block string, other string) string {
+	sliceOf := func(block string, number int) string {
 		for _, s := range n.plan.Slices {
-			if s.Name != other && slices.Contains(s.Blocks, block) {
+			if s.Copy == number && slices.Contains(s.Blocks, block) {
 				return s.Name
 			}
 		}
@@ -219,7 +219,7 @@ func (n *node) start(ctx context.Context) func() map[string]*result {
 		if !e.Remote {
 			continue
 		}
-		from, to := sliceOf(e.From, ""), sliceOf(e.To, "")
+		from, to := sliceOf(e.From, e.Copy), sliceOf(e.To, e.ToCopy)
 		out, in := slicechan.Edge{ID: e.ID, Out: true, Peer: to}, slicechan.Edge{ID: e.ID, Peer: from}
 		if n.grpc {
 			out.Address, in.Address = addr[to], addr[to]

@@ -86,6 +86,7 @@ func Check(t *testing.T, path string, update bool) {
 			}
 		})
 	}
+	t.Run("copies", func(t *testing.T) { s.checkCopies(t, path) })
 	if s.spills {
 		m := spilling
 		m.TempDir = filepath.Join(t.TempDir(), "missing")

@@ -48,6 +48,7 @@ type SortWriter struct {
 	words  []uint64
 	sorter vector.Sorter
 	buf    Buffer
+	open   *run // that AddSorted extends; rows has its last row
 }
 
 // Writer returns a writer for one more worker.
@@ -88,6 +89,21 @@ func (w *SortWriter) Add(b *vector.Batch) error {
 	return w.flush()
 }
 
+// AddSorted takes a batch whose rows are in order. A writer takes either such batches or others.
+func (w *SortWriter) AddSorted(b *vector.Batch) error {
+	if w.open != nil && vector.Compare(w.s.keys, b, 0, &w.rows, 0) < 0 {
+		w.end(w.open, 0)
+		w.open = nil
+	}
+	if w.open == nil {
+		w.open = &run{}
+	}
+	all := vector.Rows(b.Len)
+	w.rows.Clear()
+	w.rows.Append(b, all[b.Len-1:])
+	return w.s.extend(w.open, &w.buf, b, all)
+}
+
 // sorted returns the rows at hand in order, without those beyond the limit.
 func (w *SortWriter) sorted() []int32 {
 	w.order = w.sorter.Sort(w.order, &w.rows, w.s.keys)
@@ -103,16 +119,25 @@ func (w *SortWriter) flush() error {
 	if w.rows.Len == 0 {
 		return nil
 	}
+	if w.open != nil {
+		w.end(w.open, 0)
+		return nil
+	}
 	r, order := &run{}, w.sorted()
 	if err := w.s.extend(r, &w.buf, &w.rows, order); err != nil {
 		return err
 	}
-	w.s.index(r, &w.rows, order[len(order)-1:])
+	w.end(r, order[len(order)-1])
+	return nil
+}
+
+// end hands a run to the sorter. Its last row is one of those at hand.
+func (w *SortWriter) end(r *run, last int32) {
+	w.s.index(r, &w.rows, []int32{last})
 	w.rows.Clear()
 	w.s.mu.Lock()
 	defer w.s.mu.Unlock()
 	w.s.runs = append(w.s.runs, r)
-	return nil
 }
 
 // extend appends sorted rows to a run.

@@ -55,12 +55,7 @@ func (s *Store) Put(buf *Buffer, b *vector.Batch, rows []int32) (Block, error) {
 	if rows == nil {
 		rows = vector.Rows(b.Len)
 	}
-	size := 1 + len(b.Cols)
-	for _, v := range b.Cols {
-		if v != nil {
-			size += len(rows)*(1+min(len(v.Hi), 1)) + wordsFor(len(rows))*min(len(v.Null), 1) + wordsFor(v.TextSize(rows))
-		}
-	}
+	size := blockWords(b, rows)
 	block := Block{Bytes: 8 * int64(size), Rows: len(rows)}
 	if s.account.Reserve(block.Bytes) {
 		s.held.Add(block.Bytes)
@@ -74,6 +69,27 @@ func (s *Store) Put(buf *Buffer, b *vector.Batch, rows []int32) (Block, error) {
 	block.at, err = s.write(vector.Cast[byte](buf.words))
 	return block, errs.Wrap(s.op, err)
 }
+
+func blockWords(b *vector.Batch, rows []int32) int {
+	size := 1 + len(b.Cols)
+	for _, v := range b.Cols {
+		if v != nil {
+			size += len(rows)*(1+min(len(v.Hi), 1)) + wordsFor(len(rows))*min(len(v.Null), 1) + wordsFor(v.TextSize(rows))
+		}
+	}
+	return size
+}
+
+// AppendBlock appends some rows of a batch in the form of a block.
+func AppendBlock(dst []byte, b *vector.Batch, rows []int32) []byte {
+	at := len(dst)
+	dst = append(dst, make([]byte, 8*blockWords(b, rows))...)
+	encode(vector.Cast[int64](dst[at:]), b, rows)
+	return dst
+}
+
+// ReadBlock makes b the n rows that AppendBlock wrote. They stay in src.
+func ReadBlock(b *vector.Batch, src []byte, n int) { decode(b, vector.Cast[int64](src), n) }
 
 func encode(dst []int64, b *vector.Batch, rows []int32) {
 	n := len(rows)
@@ -133,7 +149,11 @@ func (s *Store) Get(buf *Buffer, block Block) (*vector.Batch, error) {
 			return nil, errs.E(errs.Internal, s.op, "%w", err)
 		}
 	}
-	b, n := &buf.batch, block.Rows
+	decode(&buf.batch, src, block.Rows)
+	return &buf.batch, nil
+}
+
+func decode(b *vector.Batch, src []int64, n int) {
 	b.Reset(int(src[0]), n)
 	heads, src := src[1:1+len(b.Cols)], src[1+len(b.Cols):]
 	for i, head := range heads {
@@ -154,7 +174,6 @@ func (s *Store) Get(buf *Buffer, block Block) (*vector.Batch, error) {
 		v.BorrowData(vector.Cast[byte](src)[:size])
 		src = src[wordsFor(size):]
 	}
-	return b, nil
 }
 
 // Each calls f with the rows of each block.

@@ -58,6 +58,7 @@ type Back [4]uint64
 const (
 	HasOrigins uint16 = 1 << 0
 	HasRaw     uint16 = 1 << 1 // implies HasOrigins
+	Partial    uint16 = 1 << 2 // the body is not columns of the schema, but a partial result of the step that reads it
 )
 
 // Header describes a frame. (Run, Edge, Epoch) is the fence: a receiver refuses frames
@@ -148,7 +149,7 @@ func ParseHeader(b []byte) (Header, error) {
 		return h, fmt.Errorf("%w: body of %d bytes", ErrMalformed, h.Body)
 	case h.Kind != Data && (h.Body != 0 && h.Kind != Records || h.Rows != 0):
 		return h, fmt.Errorf("%w: kind %d with a body", ErrMalformed, h.Kind)
-	case h.Flags&^(HasOrigins|HasRaw) != 0 || h.Flags&(HasOrigins|HasRaw) == HasRaw:
+	case h.Flags&^(HasOrigins|HasRaw|Partial) != 0 || h.Flags&(HasOrigins|HasRaw) == HasRaw:
 		return h, fmt.Errorf("%w: flags %#x", ErrMalformed, h.Flags)
 	}
 	return h, nil

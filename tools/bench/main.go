@@ -42,6 +42,7 @@ func groups() []group {
 		{"parquet", "Parquet files: filter, derive, write", "none: plain processes", parquetFiles},
 		{"disk", "sort, groups and a join that do not fit the memory", "none: plain processes", disk},
 		{"tpch", "the 22 queries of TPC-H", "none: plain processes", tpch},
+		{"shuffle", "Q3 and Q18 of TPC-H in three slices for each step, and in one", "none: one plain process", parallelSteps},
 		{"dbbench", "the groups and joins of db-benchmark", "none: plain processes", dbbench},
 		{"connect", "other systems: S3, PostgreSQL, Kafka; memory of all connectors", "none: plain processes on loopback", connectGroup},
 		{"nodes", "an object of S3 that three nodes read, and one", "none: nodes are processes of this machine", nodes},

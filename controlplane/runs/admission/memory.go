@@ -22,6 +22,28 @@ const (
 	inputGrowth = 8
 )
 
+// What a slice without memory= gets in any case for its edges to and from the copies of steps.
+const (
+	queueMemory      = 16 << 20 // the frames that wait, which all edges share
+	connectionMemory = 1 << 20  // the buffers of each edge
+)
+
+// addEdgeMemory adds that to the slices of a run.
+func addEdgeMemory(s *model.Spec, p *plan.Plan) {
+	edges := map[string]int64{}
+	for _, e := range s.Edges {
+		if p.Edges[e.ID].Spread != "" {
+			edges[e.From]++
+			edges[e.To]++
+		}
+	}
+	for i, sl := range p.Slices {
+		if n := edges[sl.Name]; n > 0 && sl.Requires.Memory == 0 {
+			s.Slices[i].Needs.Memory += queueMemory + n*connectionMemory
+		}
+	}
+}
+
 // ExtraMemory returns the bytes that a slice needs beyond plan.DefaultMemory if its inputs are large. That is 0 if the
 // pipeline states the slice's memory.
 func ExtraMemory(p *plan.Plan, sl *plan.Slice) int64 {

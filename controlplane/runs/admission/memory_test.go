@@ -50,3 +50,21 @@ func TestMemoryFollowsThePlan(t *testing.T) {
 		}
 	}
 }
+
+func TestEdgesToCopies(t *testing.T) {
+	p := &plan.Plan{
+		Regions: []plan.Region{{}},
+		Blocks:  []plan.Block{{Name: "in", Kind: plan.KindSource, URI: "file://in"}, {Name: "step", Kind: plan.KindStep, Step: &plan.Step{}}},
+		Slices:  []plan.Slice{{Name: "in", Blocks: []string{"in"}}, {Name: "a", Blocks: []string{"step"}}, {Name: "b", Blocks: []string{"step"}}},
+	}
+	for i := range 2 {
+		p.Edges = append(p.Edges, plan.Edge{ID: i, From: "in", To: "step", Remote: true, ToCopy: i, Spread: plan.SpreadEven})
+	}
+	s, err := NewSpec(&apiv1.SubmitRunRequest{Inputs: []*apiv1.RunInput{{Block: "in"}}}, p)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s.Edges[0].To != "a" || s.Edges[1].To != "b" || s.Slices[0].Needs.Memory != 82<<20 || s.Slices[2].Needs.Memory != 81<<20 {
+		t.Errorf("edges %+v, slices %+v", s.Edges, s.Slices)
+	}
+}

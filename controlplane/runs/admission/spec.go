@@ -77,9 +77,10 @@ func NewSpec(req *apiv1.SubmitRunRequest, p *plan.Plan) (*model.Spec, error) {
 	}
 	for _, e := range p.Edges {
 		if e.Remote {
-			s.Edges = append(s.Edges, model.EdgeSpec{ID: e.ID, From: owners[e.From][e.Copy], To: owners[e.To][0]})
+			s.Edges = append(s.Edges, model.EdgeSpec{ID: e.ID, From: owners[e.From][e.Copy], To: owners[e.To][e.ToCopy]})
 		}
 	}
+	addEdgeMemory(s, p)
 	return s, nil
 }
 

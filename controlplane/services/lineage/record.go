@@ -68,7 +68,7 @@ func Record(o runs.Outcome) (json.RawMessage, error) {
 //     a row, too: an empty result was still made of what is above it;
 //   - another carried its producer's output at most, and is none if that made no row.
 func lineageEdges(edges []plan.Edge, counts map[string]model.Count, at map[string]int) []governance.Edge {
-	edges = slices.DeleteFunc(slices.Clone(edges), func(e plan.Edge) bool { return e.Copy > 0 }) // the counts are of all copies
+	edges = slices.DeleteFunc(slices.Clone(edges), func(e plan.Edge) bool { return e.Repeats() }) // the counts are of all copies
 	into := map[string]int{}
 	for _, e := range edges {
 		if !e.Letters() {

@@ -41,7 +41,8 @@ import (
 const (
 	service = "runink.edge.v1.Edge"
 	method  = "Carry"
-	// A stream's window covers the bandwidth-delay product of 10 Gbit/s at 3 ms.
+	// A stream's window covers the bandwidth-delay product of 10 Gbit/s at 3 ms. More than two streams into a slice
+	// share connWindow.
 	streamWindow = 4 << 20
 	connWindow   = 8 << 20
 	ioBuffer     = 256 << 10
@@ -193,7 +194,7 @@ func (Network) Listen(ctx context.Context, addr string, id edge.TLS, producers [
 	}
 	l.srv = grpc.NewServer(
 		grpc.Creds(credentials.NewTLS(cfg)), grpc.ForceServerCodecV2(codec{}), grpc.MaxRecvMsgSize(maxMessage),
-		grpc.InitialWindowSize(streamWindow), grpc.InitialConnWindowSize(connWindow),
+		grpc.InitialWindowSize(connWindow/int32(max(len(producers), 2))), grpc.InitialConnWindowSize(connWindow),
 		grpc.ReadBufferSize(ioBuffer), grpc.WriteBufferSize(ioBuffer),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingAfter, Timeout: pingPatience}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingAfter / 2}),
@@ -528,6 +529,9 @@ func (p *producer) write() {
 
 // Send implements edge.Sender.
 func (p *producer) Send(ctx context.Context, f []byte) error { return p.q.Put(ctx, f) }
+
+// Share is that of the queue.
+func (p *producer) Share(edges int) { p.q.Share(edges) }
 
 // Close implements edge.Sender: it waits until the consumer has the End.
 func (p *producer) Close(ctx context.Context) error {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -43,6 +44,7 @@ type table struct {
 	keys   vector.Numbering
 	first  vector.Vector // the position of each group's first row
 	states []state
+	worker int
 
 	probe   vector.Probe
 	scatter spill.Scatter
@@ -114,63 +116,96 @@ func (g *Grouping) Open(a *spill.Account) {
 func (g *Grouping) Defers(int) bool { return true }
 
 // Worker implements operator.Operator.
-func (g *Grouping) Worker(int, int) operator.Push {
-	var (
-		scope     eval.Scope
-		all, kept vector.Batch // the keys, then the arguments
-		values    []eval.Value
-		args      []*vector.Vector
-		keys      []int
-		pace      pace
-	)
-	for i := range g.keys {
-		keys = append(keys, i)
-	}
-	for _, a := range g.args {
-		values = append(values, a.value())
-	}
-	t := g.newTable()
-	g.mu.Lock()
-	g.tables = append(g.tables, t)
-	g.mu.Unlock()
+func (g *Grouping) Worker(number, _ int) operator.Push {
+	t, a := g.tableOf(number), g.newAdder()
+	var pace pace
 	return func(in *vector.Batch, out operator.Output) error {
-		rows := scope.Begin(in)
-		all.Like(in, 0)
-		all.Cols = in.Columns(all.Cols, g.keys)
-		for i, value := range values {
-			all.Cols = append(all.Cols, value(&scope, rows))
-			if scope.Errors() == nil {
-				continue
-			}
-			for _, row := range rows {
-				if sum := g.args[i].sum; sum != "" && errors.Is(scope.Errors()[row], ops.ErrOverflow) {
-					return sumTooLarge(sum)
-				}
-			}
-			rows = scope.Good(vector.Rows(in.Len))
-		}
-		if err := operator.RejectEach(out, in, scope.Errors()); err != nil || len(rows) == 0 {
+		b, err := a.arguments(in)
+		if err != nil {
 			return err
 		}
-		b := kept.Keep(&all, rows, nil)
-		position := int64(out.Position(b.Len))
-		groups, fresh := t.keys.Number(b, keys, g.account.Work()/4)
-		t.resize()
-		for _, row := range fresh {
-			t.first.N[groups[row]] = position + int64(row)
+		if err := operator.RejectEach(out, in, a.scope.Errors()); err != nil || b.Len == 0 {
+			return err
 		}
-		for i, s := range t.states {
-			args = args[:0]
-			for _, a := range g.states[i].args {
-				args = append(args, b.Cols[len(g.keys)+a])
+		a.add(t, b, int64(out.Position(b.Len)), g.account.Work()/4)
+		return g.grown(t, &pace, b.Len)
+	}
+}
+
+func (g *Grouping) tableOf(worker int) *table {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	at := slices.IndexFunc(g.tables, func(t *table) bool { return t.worker == worker })
+	if at < 0 {
+		at, g.tables = len(g.tables), append(g.tables, g.newTable())
+		g.tables[at].worker = worker
+	}
+	return g.tables[at]
+}
+
+// grown empties a table that has got some more rows, if it is full.
+func (g *Grouping) grown(t *table, pace *pace, rows int) error {
+	size := t.size()
+	if g.account.Note(size); !pace.full(size, g.account.Work(), rows, t.keys.Len()) {
+		return nil
+	}
+	return g.empty(t)
+}
+
+// adder is what one worker needs to add rows to a table.
+type adder struct {
+	g         *Grouping
+	scope     eval.Scope
+	all, kept vector.Batch
+	values    []eval.Value
+	args      []*vector.Vector
+	keys      []int
+}
+
+func (g *Grouping) newAdder() *adder {
+	a := &adder{g: g}
+	for i := range g.keys {
+		a.keys = append(a.keys, i)
+	}
+	for _, arg := range g.args {
+		a.values = append(a.values, arg.value())
+	}
+	return a
+}
+
+// arguments returns the keys and then the arguments of the rows that have no error in the scope.
+func (a *adder) arguments(in *vector.Batch) (*vector.Batch, error) {
+	rows := a.scope.Begin(in)
+	a.all.Like(in, 0)
+	a.all.Cols = in.Columns(a.all.Cols, a.g.keys)
+	for i, value := range a.values {
+		a.all.Cols = append(a.all.Cols, value(&a.scope, rows))
+		if a.scope.Errors() == nil {
+			continue
+		}
+		for _, row := range rows {
+			if sum := a.g.args[i].sum; sum != "" && errors.Is(a.scope.Errors()[row], ops.ErrOverflow) {
+				return nil, sumTooLarge(sum)
 			}
-			s.add(groups, args, position)
 		}
-		size := t.size()
-		if g.account.Note(size); !pace.full(size, g.account.Work(), b.Len, t.keys.Len()) {
-			return nil
+		rows = a.scope.Good(vector.Rows(in.Len))
+	}
+	return a.kept.Keep(&a.all, rows, nil), nil
+}
+
+// add takes what arguments has returned. most is as for vector.Numbering.
+func (a *adder) add(t *table, b *vector.Batch, position, most int64) {
+	groups, fresh := t.keys.Number(b, a.keys, most)
+	t.resize()
+	for _, row := range fresh {
+		t.first.N[groups[row]] = position + int64(row)
+	}
+	for i, s := range t.states {
+		a.args = a.args[:0]
+		for _, arg := range a.g.states[i].args {
+			a.args = append(a.args, b.Cols[len(a.keys)+arg])
 		}
-		return g.empty(t)
+		s.add(groups, a.args, position)
 	}
 }
 

@@ -1,13 +1,19 @@
 // Package sort is the step sort.
 package sort
 
-import "github.com/runink/runink/pipeline/operator"
+import (
+	"slices"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/operator"
+)
 
 type sorting struct{ operator.Ordering }
 
 func bind(s *operator.Setup) (operator.Operator, error) {
 	keys, err := operator.SortKeys(s.In(0), s.Block.Step.By)
-	return &sorting{operator.Ordering{Fields: s.In(0), Keys: keys}}, err
+	merges := slices.ContainsFunc(s.Plan.Edges, func(e plan.Edge) bool { return e.Partial && e.To == s.Block.Name })
+	return &sorting{operator.Ordering{Fields: s.In(0), Keys: keys, Merges: merges}}, err
 }
 
 // Limit implements operator.Limitable.

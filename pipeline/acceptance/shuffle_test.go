@@ -1,0 +1,207 @@
+package acceptance
+
+import (
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile"
+	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/engine/stock"
+)
+
+// shuffleInputs writes sales with a hot key, null keys and float keys, and shops for some of them. The keys of the two
+// have different widths.
+func shuffleInputs(t *testing.T) string {
+	dir := t.TempDir()
+	var sales, shops strings.Builder
+	for i := range 30_000 {
+		shop := fmt.Sprint(i*7%997 - 100)
+		if i%3 > 0 {
+			shop = "5"
+		} else if i%33 == 0 {
+			shop = "null"
+		}
+		weight := []string{"0.0", "-0.0", "1.5", "null", "2.25"}[i%5]
+		fmt.Fprintf(&sales, `{"n":%d,"shop":%s,"kg":%s,"text":"t%d","digits":"%s"}`+"\n", i, shop, weight, i%4001, []string{"x", "7"}[min(i%9000, 1)])
+	}
+	for i := range 1200 {
+		fmt.Fprintf(&shops, `{"id":%d,"city":"c%d"}`+"\n", i%1100*2-200+i%7/6, i%13)
+	}
+	write(t, dir, "sales.jsonl", sales.String())
+	write(t, dir, "shops.jsonl", shops.String())
+	if got := run(t, dir, "@source(\"file://sales.jsonl\", on_error=fail)\n\n@sink(\"file://sales.parquet\", name=\"out\")\n"); got.err != nil {
+		t.Fatal(got.err)
+	}
+	return dir
+}
+
+// shuffled has the steps of a pipeline with @parallel in place of each PARALLEL.
+func shuffled(file string, readers, copies int, steps string) string {
+	steps = strings.NewReplacer("PARALLEL", fmt.Sprintf("@parallel(%d)", copies), "BROADCAST", fmt.Sprintf("@parallel(%d, broadcast=true)", copies), "; ", "\n\n").Replace(steps)
+	shops := ""
+	if strings.Contains(steps, `with="shops"`) {
+		shops = fmt.Sprintf("@source(\"file://shops.jsonl\", name=\"all\", on_error=fail) @parallel(%d)\n\n@step(\"cast\", id=\"int16\", name=\"shops\")\n\n", readers)
+	}
+	return fmt.Sprintf("%s@source(%q, name=\"rows\", on_error=fail) @parallel(%d)\n\n@step(\"rename\", from=\"rows\", weight=\"kg\", name=\"sales\")\n\n%s\n\n@sink(\"file://out.jsonl\")\n\n@dlq(\"file://bad.jsonl\")\n", shops, "file://"+file, readers, steps)
+}
+
+type shuffleResult struct {
+	plan      *plan.Plan
+	rows, bad []string
+	counts    map[string][2]int64
+	spilled   int64
+}
+
+func runShuffled(t *testing.T, dir, dsl string, memory int64) shuffleResult {
+	t.Helper()
+	r, err := compile.Source(t.Context(), dir, filepath.Join(dir, "p.dsl"), []byte(dsl))
+	if err != nil || r.Diags.HasErrors() {
+		t.Fatalf("%v\n%s", err, r.Diags.Render())
+	}
+	write(t, dir, "bad.jsonl", "")
+	res, err := engine.RunLocal(t.Context(), r.Plans[0], dir, nil, stock.Program(), engine.LocalOptions{Workers: 2, Memory: memory})
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := shuffleResult{plan: r.Plans[0], rows: lines(t, dir, "out.jsonl"), counts: map[string][2]int64{}}
+	for _, line := range lines(t, dir, "bad.jsonl") { // Its offset depends on how many slices read the source.
+		if line == "" {
+			continue
+		}
+		var letter struct{ Kind, Step, Error, Original string }
+		if err := json.Unmarshal([]byte(line), &letter); err != nil {
+			t.Fatal(err)
+		}
+		got.bad = append(got.bad, fmt.Sprint(letter))
+	}
+	slices.Sort(got.bad)
+	for name, c := range res.Counts {
+		if !strings.HasSuffix(name, ".parts") && name != "bad" {
+			got.counts[name] = [2]int64{c.In, c.Out}
+		}
+		got.spilled += res.Usage[name].Spilled
+	}
+	return got
+}
+
+func TestParallelSteps(t *testing.T) {
+	dir := shuffleInputs(t)
+	const picks = `a="first(text)", z="last(weight)", rows="count()", total="sum(n)", mean="mean(weight)", texts="count_distinct(text)", top="max(text)"`
+	for name, c := range map[string]struct {
+		steps                           string
+		ordered, rejects, spills, empty bool
+		limited                         bool // a sort that merges gets only the rows that count
+	}{
+		"aggregate":        {steps: `@step("aggregate", key=[shop], ` + picks + `) PARALLEL`},
+		"many groups":      {steps: `@step("aggregate", key=[text, shop], a="first(n)", z="last(n)") PARALLEL`, spills: true},
+		"float keys":       {steps: `@step("aggregate", key=[weight], a="first(n)", rows="count()") PARALLEL`},
+		"list":             {steps: `@step("aggregate", key=[shop], all="list(n)", middle="median(n)") PARALLEL`},
+		"no key":           {steps: `@step("aggregate", key=[], rows="count()", total="sum(weight)") PARALLEL`},
+		"rejected rows":    {steps: `@step("aggregate", key=[shop], total="sum(int(digits))", z="last(n)") PARALLEL`, rejects: true},
+		"no rows":          {steps: `@step("filter", where="n < 0"); @step("aggregate", key=[shop], rows="count()") PARALLEL; @step("sort", by=[rows]) PARALLEL`, empty: true},
+		"pivot":            {steps: `@step("pivot", key=[shop], column=digits, values=[x, "7"], value="sum(n)") PARALLEL`},
+		"distinct":         {steps: `@step("distinct", key=[shop, weight]) PARALLEL`},
+		"distinct rows":    {steps: `@step("select", fields=[shop, weight]); @step("distinct") PARALLEL; @step("select", fields=[weight], name="one")`},
+		"sort":             {steps: `@step("sort", by=["-weight", shop]) PARALLEL`, ordered: true, spills: true},
+		"sort and limit":   {steps: `@step("sort", by=[weight]) PARALLEL; @step("limit", n=70)`, ordered: true, limited: true},
+		"top":              {steps: `@step("top", n=2, by=[weight], key=[shop]) PARALLEL`},
+		"top of all":       {steps: `@step("top", n=70, by=["-shop"]) PARALLEL`, ordered: true, limited: true},
+		"window":           {steps: `@step("window", key=[text], before="lag(n)", rank="row_number()") PARALLEL`},
+		"row by row":       {steps: `@step("derive", d="int(digits)") PARALLEL; @step("filter", where="n % 2 == 0")`, rejects: true},
+		"conditions":       {steps: `@step("top", n=1, by=[n], key=[text], when="n > 999") PARALLEL; @discard("few", from="sales", when="otherwise"); @step("select", from="top", fields=[n])`},
+		"inner join":       {steps: `@step("join", with="shops", on="shop=id") PARALLEL`, rejects: true},
+		"unmatched rows":   {steps: `@step("join", with="shops", on="shop=id") PARALLEL; @discard("known"); @step("select", from="join.unmatched", fields=[n, text])`},
+		"full join":        {steps: `@step("join", with="shops", on="shop=id", kind=full) PARALLEL`},
+		"anti join":        {steps: `@step("join", with="shops", on="shop=id", kind=anti) PARALLEL`},
+		"broadcast":        {steps: `@step("join", with="shops", on="shop=id", kind=left) BROADCAST`},
+		"cross join":       {steps: `@step("filter", where="n % 3000 == 0"); @step("join", with="shops", kind=cross) PARALLEL`},
+		"join with itself": {steps: `@step("filter", where="n < 50", name="few"); @step("join", from="sales", with="few", on="text=text", kind=semi) BROADCAST`},
+		"a chain": {
+			steps:   `@step("join", with="shops", on="shop=id", on_error=skip) PARALLEL; @step("aggregate", key=[city], total="sum(n)") PARALLEL; @step("sort", by=[city]) PARALLEL`,
+			ordered: true,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for file, shapes := range map[string][][2]int{"sales.jsonl": {{1, 3}, {3, 3}}, "sales.parquet": {{3, 2}}} {
+				want := runShuffled(t, dir, shuffled(file, 1, 1, c.steps), 0)
+				if (len(want.rows) == 0 || want.rows[0] == "") != c.empty || (len(want.bad) > 0) != c.rejects {
+					t.Fatalf("%s: one slice gives %d rows and rejects %d", file, len(want.rows), len(want.bad))
+				}
+				for i, shape := range shapes {
+					memory := int64(256<<10) * int64(i)
+					got := runShuffled(t, dir, shuffled(file, shape[0], shape[1], c.steps), memory)
+					what := fmt.Sprintf("%s in %d slices, the steps in %d", file, shape[0], shape[1])
+					if !c.ordered {
+						slices.Sort(got.rows)
+						slices.Sort(want.rows)
+					}
+					if !slices.Equal(got.rows, want.rows) || !slices.Equal(got.bad, want.bad) {
+						t.Errorf("%s: %d rows and %d dead letters are not the %d and %d of one slice", what, len(got.rows), len(got.bad), len(want.rows), len(want.bad))
+					}
+					if !c.limited && !reflect.DeepEqual(got.counts, want.counts) {
+						t.Errorf("%s: the counts are %v, want %v", what, got.counts, want.counts)
+					}
+					if len(got.plan.Slices) < shape[1] || c.spills && memory > 0 && got.spilled == 0 {
+						t.Errorf("%s: %d slices have spilled %d bytes", what, len(got.plan.Slices), got.spilled)
+					}
+				}
+			}
+		})
+	}
+}
+
+// A step that can take any part of the rows stays in the slices of its source, so the rows keep their order.
+func TestParallelStepsFollowTheirSource(t *testing.T) {
+	dir := shuffleInputs(t)
+	for _, steps := range []string{
+		`@step("join", with="shops", on="shop=id", kind=left) BROADCAST; @step("limit", n=20000)`,
+		`@step("aggregate", key=[], a="first(text)", z="last(text)") PARALLEL`,
+	} {
+		want, got := runShuffled(t, dir, shuffled("sales.jsonl", 1, 1, steps), 0), runShuffled(t, dir, shuffled("sales.jsonl", 3, 3, steps), 0)
+		if len(want.rows) == 0 || !slices.Equal(got.rows, want.rows) {
+			t.Errorf("%s: %d rows are not the %d of one slice", steps, len(got.rows), len(want.rows))
+		}
+	}
+}
+
+func TestOnlyColumnsInUseAreShuffled(t *testing.T) {
+	p := runShuffled(t, shuffleInputs(t), shuffled("sales.jsonl", 2, 3, `@step("aggregate", key=[shop], total="sum(n)") PARALLEL`), 0).plan
+	edges := slices.DeleteFunc(slices.Clone(p.Edges), func(e plan.Edge) bool { return !e.Remote })
+	if len(edges) != 6 || p.Version != 3 {
+		t.Fatalf("a plan of version %d has %d edges between slices", p.Version, len(edges))
+	}
+	for _, e := range edges {
+		if f := p.Schemas[e.Schema].Fields; len(f) != 2 || f[0].Name != "n" || f[1].Name != "shop" || !e.Partial {
+			t.Errorf("%+v carries %v", e, f)
+		}
+	}
+}
+
+func TestWhatCannotBeSpreadIsRefused(t *testing.T) {
+	dir := shuffleInputs(t)
+	const join = `@step("join", with="shops", on="shop=id", kind=left) PARALLEL; `
+	for steps, want := range map[string]string{
+		`@step("limit", n=3) PARALLEL`:                                                         "picks a number of rows",
+		`@step("sample", n=3) PARALLEL`:                                                        "picks a number of rows",
+		`@step("window", by=[n], r="rank()") PARALLEL`:                                         "without a key",
+		`@step("join", with="shops", on="shop=id", kind=right) BROADCAST`:                      "have no partner",
+		`@step("distinct") BROADCAST`:                                                          "is no join",
+		`@step("aggregate", key=[], a="first(n)") PARALLEL`:                                    "first() depends on the order",
+		join + `@step("limit", n=3)`:                                                           "limit depends on the order",
+		join + `@step("sample", fraction=0.5)`:                                                 "sample depends on the order",
+		join + `@step("distinct", key=[city])`:                                                 "the row that distinct keeps depends on the order",
+		join + `@step("window", key=[city], before="lag(n)")`:                                  "lag() depends on the order",
+		join + `@step("aggregate", key=[city], all="list(n)") PARALLEL`:                        "list() depends on the order",
+		`@step("distinct") @parallel(64); @step("top", n=1, by=[n], key=[shop]) @parallel(64)`: "more than 4096 edges",
+	} {
+		if got := run(t, dir, shuffled("sales.jsonl", 1, 3, steps)); got.err == nil || !strings.Contains(got.err.Error(), want) {
+			t.Errorf("%s: %v; want %q", steps, got.err, want)
+		}
+	}
+}

@@ -1,0 +1,73 @@
+//go:build cluster
+
+package processes
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/tools/netcluster"
+)
+
+// The slices are processes of one node, because edges between nodes need WireGuard in the kernel.
+//
+//test:covers agent controlplane/runs pipeline/engine pipeline/runtime
+func TestParallelSteps(t *testing.T) {
+	ctx := t.Context()
+	program, err := Build(ctx, "", false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := netcluster.New(ctx, netcluster.Config{Dir: t.TempDir(), Program: program, Nodes: 3})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		if err := c.Close(); err != nil {
+			t.Error(err)
+		}
+	}()
+	u := &warehouseUser{t: t, c: c, dir: t.TempDir()}
+	u.Type("herd", "put", "sales")
+	u.Type("node", "label", "n2", "shuffle=here")
+
+	const shops, each = 1000, 300
+	var sales, cities, want strings.Builder
+	for i := range shops * each {
+		fmt.Fprintf(&sales, `{"shop":%d,"n":%d}`+"\n", i%shops, i)
+	}
+	for shop := 1; shop < shops; shop++ { // The first shop has no city.
+		fmt.Fprintf(&cities, `{"id":%d,"city":"c%d"}`+"\n", shop, shop%7)
+		fmt.Fprintf(&want, `{"shop":%d,"rows":%d,"last":%d,"city":"c%d"}`+"\n", shop, each, shops*(each-1)+shop, shop%7)
+	}
+	u.write("sales.jsonl", sales.String())
+	u.write("cities.jsonl", cities.String())
+	id, run := u.judge(u.write("shops.dsl", `@affinity(label="shuffle=here")
+Feature: Shops
+Scenario: Shops
+
+@source("file://cities.jsonl", on_error=fail)
+
+@source("file://sales.jsonl", on_error=fail) @parallel(2)
+
+@step("aggregate", from="sales", key=[shop], rows="count()", last="last(n)") @parallel(3)
+
+@step("join", with="cities", on="shop=id") @parallel(3)
+
+@step("sort", by=[shop]) @parallel(3)
+
+@sink("file://shops.jsonl", on_error=fail)
+
+@dlq("file://bad.jsonl")
+`))
+	if run.State != "succeeded" || len(run.Regions) != 1 || len(run.Regions[0].Slices) != 10 {
+		t.Fatal(u.state(id))
+	}
+	if got := u.Type("artifact", "get", id+"/shops"); got != want.String() {
+		t.Errorf("%d bytes of rows, want %d\n%s", len(got), want.Len(), u.state(id))
+	}
+	if got := u.Type("artifact", "get", id+"/bad"); strings.Count(got, `"kind":"unmatched"`) != 1 {
+		t.Errorf("the dead letters are %s", got)
+	}
+}
