@@ -173,6 +173,19 @@ func (t *attempt) upload(ctx context.Context, herd string, output int, p slicech
 	return nil
 }
 
+// putPassing stores a blob of a checkpoint durably, without an entry in Barn. It is removed after
+// artifacts.PassingFor unless a checkpoint adopts it. full hears of each refusal for want of room or
+// quota, after which it is tried again.
+func (a *Agent) putPassing(ctx context.Context, log *slog.Logger, herd string, f *os.File, digest string, size int64, full func(error)) error {
+	return a.retry(ctx, log, "store blob of a checkpoint", func(ctx context.Context) error {
+		err := uploadBlob(ctx, apiv1.NewArtifactServiceClient(a.cfg.API), f, &apiv1.UploadBlobRequest{Digest: digest, Size: size, Herd: herd, Passing: true})
+		if errors.Is(err, errs.Exhausted) {
+			full(err)
+		}
+		return err
+	})
+}
+
 // heldFor is how long a blob that the control plane held is taken to be held still. It is
 // short beside the age below which nothing is collected.
 const heldFor = time.Minute
@@ -211,7 +224,7 @@ func uploadBlob(ctx context.Context, api apiv1.ArtifactServiceClient, f *os.File
 	if err != nil {
 		return err
 	}
-	buf := make([]byte, uploadPiece)
+	buf := make([]byte, min(head.Size+1, uploadPiece))
 	r := io.NewSectionReader(f, head.Offset, head.Size-head.Offset)
 	m := head
 	for {

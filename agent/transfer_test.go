@@ -157,3 +157,49 @@ func TestOutputsAreStagedByNumber(t *testing.T) {
 		}
 	}
 }
+
+// fullStore refuses the first uploads for want of room.
+type fullStore struct {
+	grpc.ClientConnInterface
+	grpc.ClientStream
+	refusals int
+	got      []*apiv1.UploadBlobRequest
+}
+
+func (s *fullStore) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+	return s, nil
+}
+
+func (s *fullStore) CloseSend() error { return nil }
+func (s *fullStore) SendMsg(m any) error {
+	s.got = append(s.got, m.(*apiv1.UploadBlobRequest))
+	return nil
+}
+
+func (s *fullStore) RecvMsg(any) error {
+	if s.refusals--; s.refusals >= 0 {
+		return errs.E(errs.Exhausted, "store blob", "no room")
+	}
+	return nil
+}
+
+func TestPassingBlobWaitsForRoom(t *testing.T) {
+	a := testAgent(t, scripted{}.listen(t), quietNet{})
+	api := &fullStore{refusals: 2}
+	a.cfg.API = api
+	f, err := os.CreateTemp(t.TempDir(), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if _, err := f.WriteString("state"); err != nil {
+		t.Fatal(err)
+	}
+	heard := 0
+	if err := a.putPassing(t.Context(), a.cfg.Log, "h", f, digestOf([]byte("state")), 5, func(error) { heard++ }); err != nil {
+		t.Fatal(err)
+	}
+	if heard != 2 || len(api.got) != 3 || !api.got[2].Passing || string(api.got[2].Data) != "state" {
+		t.Errorf("heard of %d refusals, and sent %v", heard, api.got)
+	}
+}

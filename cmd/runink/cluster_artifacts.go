@@ -44,13 +44,15 @@ func saveArtifacts(c *cobra.Command, api *apiclient.Client, backup string) error
 	if err := os.MkdirAll(filepath.Join(filepath.Dir(backup), artifactsFolder), 0o700); err != nil {
 		return errs.E(errs.Invalid, "save artifacts", "%w", err).WithField("FILE")
 	}
-	files, bytes := 0, int64(0)
+	files, dropped, bytes := 0, 0, int64(0)
 	for _, b := range blobs {
 		path := artifactFile(backup, b.Digest)
 		if _, err := os.Stat(path); err == nil {
 			continue
 		}
 		switch err := saveArtifact(c, api, b, path); {
+		case errors.Is(err, errs.NotFound) && b.Passing:
+			dropped++
 		case errors.Is(err, errs.NotFound): // it was collected since, or every copy is lost
 			fmt.Fprintf(c.ErrOrStderr(), "%s is not in the cluster any more\n", b.Digest)
 		case err != nil:
@@ -59,7 +61,11 @@ func saveArtifacts(c *cobra.Command, api *apiclient.Client, backup string) error
 			files, bytes = files+1, bytes+b.Size
 		}
 	}
-	fmt.Fprintf(c.ErrOrStderr(), "%d artifacts were new, %s; %d are saved in all\n", files, size(bytes), len(blobs))
+	fmt.Fprintf(c.ErrOrStderr(), "%d artifacts were new, %s; %d are saved in all\n", files, size(bytes), len(blobs)-dropped)
+	if dropped > 0 {
+		return errs.E(errs.Unavailable, "save artifacts", "%d files of checkpoints are gone, so their runs cannot continue from this backup", dropped).
+			WithHint("take the backup again; the leader keeps such files during a backup, unless it is replaced or restarted")
+	}
 	return nil
 }
 

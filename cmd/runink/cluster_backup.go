@@ -38,7 +38,9 @@ With --every it goes on until it is interrupted, and puts the time into the name
 				return err
 			}
 			take := func(path string) error {
-				if err := clusterSnapshot(c, api, path); err != nil || !withArtifacts {
+				ctx, release := context.WithCancel(c.Context())
+				defer release() // of the artifacts, which the leader holds until then
+				if err := clusterSnapshot(ctx, c, api, path, withArtifacts); err != nil || !withArtifacts {
 					return err
 				}
 				return saveArtifacts(c, api, path)
@@ -56,9 +58,10 @@ With --every it goes on until it is interrupted, and puts the time into the name
 	return c
 }
 
-func clusterSnapshot(c *cobra.Command, api *apiclient.Client, path string) (err error) {
+// clusterSnapshot writes a backup. With hold the leader keeps its artifacts until ctx ends.
+func clusterSnapshot(ctx context.Context, c *cobra.Command, api *apiclient.Client, path string, hold bool) (err error) {
 	const op = "cluster snapshot"
-	stream, err := v1.NewClusterServiceClient(api).Snapshot(c.Context(), &v1.SnapshotRequest{})
+	stream, err := v1.NewClusterServiceClient(api).Snapshot(ctx, &v1.SnapshotRequest{HoldArtifacts: hold})
 	if err != nil {
 		return err
 	}
@@ -75,7 +78,7 @@ func clusterSnapshot(c *cobra.Command, api *apiclient.Client, path string) (err 
 	var n int64
 	for {
 		m, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
+		if errors.Is(err, io.EOF) || m.GetLast() {
 			break
 		}
 		if err != nil {

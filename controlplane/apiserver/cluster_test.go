@@ -22,6 +22,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/apiserver/rest"
+	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs"
 	"github.com/runink/runink/controlplane/service"
@@ -49,6 +50,7 @@ type testCluster struct {
 	agentTime func() bool // AgentHearsTime, likewise
 	timeout   time.Duration
 	recovery  string
+	tuneBlobs func(*artifacts.Config)
 }
 
 type testNode struct {
@@ -135,7 +137,8 @@ func (c *testCluster) start(n *testNode) {
 			// A busy machine's disk may take seconds; no test here is about that.
 			b.SegmentSize, b.DiskPatience = 1<<20, c.timeout
 		},
-		TuneHTTP: c.tuneHTTP, CertificateTime: c.certTime,
+		TuneBlobs: c.tuneBlobs,
+		TuneHTTP:  c.tuneHTTP, CertificateTime: c.certTime,
 		ClusterTime: c.hearTime, ClockConfirmed: c.confirmed, AgentHearsTime: c.agentTime,
 		Status: func(s nodecfg.Status) {
 			n.mu.Lock()

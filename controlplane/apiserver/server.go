@@ -18,6 +18,7 @@ import (
 
 	"github.com/runink/runink/controlplane/address"
 	"github.com/runink/runink/controlplane/apiserver/rest"
+	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/replica"
@@ -70,6 +71,8 @@ type Options struct {
 	Log            *slog.Logger // optional
 	// Tune may change Barn's configuration; optional, for tests.
 	Tune func(*barn.Config)
+	// TuneBlobs may change the configuration of the blob store; optional, for tests.
+	TuneBlobs func(*artifacts.Config)
 	// TuneHTTP may change the limits of the HTTP side, which are scaled; optional, for tests.
 	TuneHTTP func(*rest.Limits)
 	// Leases is the timing of leases; optional, for tests.

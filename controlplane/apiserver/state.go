@@ -58,9 +58,14 @@ func runHooks(all service.Set) lifecycle.Hooks {
 // openStores makes the blobs and runs of this replica, on which the services build.
 func (s *server) openStores() (err error) {
 	h := s.host
-	if h.Blobs, err = artifacts.New(artifacts.Config{
-		Dir: s.o.BlobDir, Node: h.Node, Barn: h.Barn, Members: h.Peers.Members, Peer: h.Peers.Conn, TimeScale: h.TimeScale, Log: h.Log,
-	}); err != nil {
+	blobs := artifacts.Config{
+		Dir: s.o.BlobDir, Node: h.Node, Barn: h.Barn, Members: h.Peers.Members, Peer: h.Peers.Conn, Leader: h.Peers.LeaderConn,
+		TimeScale: h.TimeScale, Log: h.Log,
+	}
+	if s.o.TuneBlobs != nil {
+		s.o.TuneBlobs(&blobs)
+	}
+	if h.Blobs, err = artifacts.New(blobs); err != nil {
 		return err
 	}
 	s.runs = runs.New(runs.Config{

@@ -36,28 +36,31 @@ func register(tx *barn.Tx, m barn.Meta, payload []byte) ([]byte, error) {
 		return nil, errs.E(errs.Corrupt, op, "%w", err)
 	}
 	tx.Audit(map[string]string{"digest": p.Digest, "herd": p.Herd})
-	b, ok, err := Lookup(tx, p.Digest)
+	b, err := own(tx, p.Digest, p.Size, p.Herd)
+	if err != nil {
+		return nil, err
+	}
+	b.Time, b.Passing = m.Time, false
+	return nil, put(tx, b)
+}
+
+// own returns the record of a blob with herd among its owners, for the caller to put. A new record is passing.
+func own(tx *barn.Tx, digest string, size int64, herd string) (Blob, error) {
+	b, ok, err := Lookup(tx, digest)
 	switch {
 	case err != nil:
-		return nil, err
-	case ok && b.Size != p.Size:
-		return nil, errs.E(errs.Corrupt, op, "%s has %d bytes, not %d", p.Digest, b.Size, p.Size)
+		return b, err
+	case ok && b.Size != size:
+		return b, errs.E(errs.Corrupt, "register blob", "%s has %d bytes, not %d", digest, b.Size, size)
 	case !ok:
-		b = Blob{Digest: p.Digest, Size: p.Size}
+		b = Blob{Digest: digest, Size: size, Passing: true}
 	}
-	if i, found := slices.BinarySearch(b.Herds, p.Herd); !found {
-		if err := charge(tx, b.Size, p.Herd); err != nil {
-			return nil, err
-		}
-		b.Herds = slices.Insert(b.Herds, i, p.Herd)
+	i, found := slices.BinarySearch(b.Herds, herd)
+	if found {
+		return b, nil
 	}
-	b.Time = m.Time
-	data, err := json.Marshal(b)
-	if err != nil {
-		return nil, errs.E(errs.Internal, op, "%w", err)
-	}
-	tx.Put(blobPrefix+p.Digest, data)
-	return nil, nil
+	b.Herds = slices.Insert(b.Herds, i, herd)
+	return b, charge(tx, size, herd)
 }
 
 // forgetting is the payload of CmdForget: collect these unless something refers to them

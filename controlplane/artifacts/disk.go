@@ -39,10 +39,11 @@ type disk struct {
 	idle time.Duration
 
 	mu      sync.Mutex
-	writing map[string]*turn     // by name of the partial file
-	synced  map[string]bool      // folders of blobs that are durable in their parent
-	opened  time.Time            // when this process began
-	young   map[string]time.Time // blobs that came or were promised since, and when; see discard
+	writing map[string]*turn // by name of the partial file
+	synced  map[string]bool  // folders of blobs that are durable in their parent
+	opened  time.Time        // when this process began
+
+	doubts doubts
 }
 
 // uploadIdle is idle before the time scale.
@@ -90,7 +91,7 @@ func openDisk(dir string, reserve func() uint64) (*disk, error) {
 			return nil, errs.E(errs.Unavailable, "open blob store", "%w", err)
 		}
 	}
-	return &disk{dir: dir, reserve: reserve, idle: uploadIdle, writing: map[string]*turn{}, synced: map[string]bool{}, opened: time.Now(), young: map[string]time.Time{}}, nil
+	return &disk{dir: dir, reserve: reserve, idle: uploadIdle, writing: map[string]*turn{}, synced: map[string]bool{}, opened: time.Now()}, nil
 }
 
 func hexOf(digest string) string { return strings.TrimPrefix(digest, "sha256:") }
@@ -180,6 +181,7 @@ type writer struct {
 	turn   *turn
 	sum    hash.Hash
 	at     int64
+	keep   time.Duration // how long the blob stays without being registered
 }
 
 // create begins or resumes receiving a blob for a herd at offset, which is at most what was received.
@@ -316,7 +318,7 @@ func (w *writer) publish() error {
 	if err := w.f.Sync(); err != nil {
 		return errs.E(errs.Unavailable, op, "%w", err)
 	}
-	w.d.renew(w.digest) // before it is there to be discarded
+	w.d.doubts.keep(w.digest, w.keep) // before it is there to be removed
 	final := w.d.path(w.digest)
 	if err := w.d.folder(filepath.Dir(final)); err != nil {
 		return errs.E(errs.Unavailable, op, "%w", err)
@@ -351,6 +353,15 @@ func (d *disk) folder(path string) error {
 	defer d.mu.Unlock()
 	d.synced[path] = true
 	return nil
+}
+
+// abandon removes what was received, unless another writer went on with it.
+func (w *writer) abandon() error {
+	err := w.turn.work(func() error { return removeFile(w.d.partial(w.name)) })
+	if errors.Is(err, errs.Conflict) {
+		return nil
+	}
+	return err
 }
 
 // Close gives the partial file up; what was received stays for a resumption.

@@ -17,7 +17,10 @@
 //     that after membership grew each one can serve each blob.
 //   - A blob that a run refers to is not collected. What nothing refers to is, once it is
 //     older than a grace period by the leader's monotonic clock alone; the command that
-//     forgets it looks again, in the entry. Drop forgets a blob without that period.
+//     forgets it looks again, in the entry. Erase forgets a blob without that period.
+//   - A blob of a checkpoint (Pass, Adopt, Drop) costs no entry of its own, and its files go
+//     PassingFor after it was stored in vain or dropped.
+//   - A file is removed only if the newest committed state does not know it, and no backup holds it.
 //   - A disk that is nearly full refuses uploads with errs.Exhausted and changes nothing.
 //
 // It never interprets a blob, except that ReadPlan finds plan.json in a bundle. It

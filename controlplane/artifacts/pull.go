@@ -4,11 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
@@ -16,12 +18,15 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
-// How often the background work looks at everything again; between that it follows events.
+// How often the background work runs that no event causes.
 const (
 	pullRetry    = 5 * time.Second
 	collectEvery = 5 * time.Minute
-	sweepEvery   = 10 * time.Minute
+	checkEvery   = 10 * time.Minute
 )
+
+// checkAtOnce is how many registered blobs are looked for on the disk every checkEvery.
+const checkAtOnce = 4096
 
 // pull copies a blob from another control node to this one.
 //
@@ -69,7 +74,7 @@ func (s *Store) pullFrom(ctx context.Context, conn grpc.ClientConnInterface, dig
 		return err
 	}
 	pending := first.Data
-	return s.Receive(ctx, digest, first.Size, at, func() ([]byte, error) {
+	return s.receive(ctx, incoming{digest: digest, size: first.Size, offset: at, registered: true}, func() ([]byte, error) {
 		if len(pending) > 0 {
 			d := pending
 			pending = nil
@@ -86,115 +91,127 @@ func (s *Store) pullFrom(ctx context.Context, conn grpc.ClientConnInterface, dig
 // Run keeps this node's copies equal to what is registered, until ctx ends: it pulls what
 // it lacks and removes what was forgotten.
 func (s *Store) Run(ctx context.Context) error {
-	for ctx.Err() == nil {
-		v, err := s.cfg.Barn.View(ctx, barn.Stale)
-		if err != nil {
-			return err
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return s.sweepOften(ctx) })
+	g.Go(func() error {
+		for ctx.Err() == nil {
+			if err := s.reconcile(ctx); err != nil {
+				return err
+			}
 		}
-		if err := s.sweep(v); err != nil {
-			s.log.Warn("blob files not swept", "err", err)
-		}
-		missing, err := s.missing(ctx, v)
-		if err != nil {
-			return err
-		}
-		if err := s.follow(ctx, v.Cursor(), missing); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// missing pulls every registered blob that is not here, and returns those it could not.
-func (s *Store) missing(ctx context.Context, v barn.View) (map[string]bool, error) {
-	left := map[string]bool{}
-	var err error
-	v.Range(blobPrefix, func(key string, val barn.Value) bool {
-		var b Blob
-		if err = json.Unmarshal(val.Data, &b); err != nil {
-			err = errs.E(errs.Corrupt, "read blob table", "%w", err).WithField(key)
-			return false
-		}
-		s.fetch(ctx, b.Digest, left)
-		return ctx.Err() == nil
-	})
-	return left, err
-}
-
-func (s *Store) fetch(ctx context.Context, digest string, left map[string]bool) {
-	if _, ok, err := s.Held(digest); err != nil || ok {
-		delete(left, digest)
-		return
-	}
-	if err := s.pull(ctx, digest); err != nil {
-		left[digest] = true
-		s.log.Debug("blob not pulled yet", "digest", digest, "err", err)
-		return
-	}
-	delete(left, digest)
-}
-
-// follow applies events until the cursor is too old or it is time to sweep,
-// trying again what is left.
-func (s *Store) follow(ctx context.Context, from barn.Cursor, left map[string]bool) error {
-	w, err := s.cfg.Barn.Watch(ctx, blobPrefix, from)
-	if errors.Is(err, barn.ErrCompacted) {
 		return nil
-	}
+	})
+	return g.Wait()
+}
+
+// reconcile compares all files with all records once, and then follows events until it has missed some.
+func (s *Store) reconcile(ctx context.Context) error {
+	v, err := s.cfg.Barn.View(ctx, barn.Stale)
 	if err != nil {
 		return err
 	}
-	sweepAt := time.Now().Add(s.scaled(sweepEvery))
-	for time.Now().Before(sweepAt) {
-		wait := time.Until(sweepAt)
-		if len(left) > 0 {
-			wait = min(wait, s.scaled(pullRetry))
-		}
-		wctx, cancel := context.WithTimeout(ctx, wait)
-		evs, _, err := w.Next(wctx)
-		cancel()
-		switch {
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case errors.Is(err, barn.ErrCompacted):
-			return nil
-		case errors.Is(err, context.DeadlineExceeded):
-			for digest := range left {
-				s.fetch(ctx, digest, left)
-			}
-			continue
-		case err != nil:
-			return err
-		}
-		for _, e := range evs {
-			digest := strings.TrimPrefix(e.Key, blobPrefix)
-			if e.Deleted {
-				delete(left, digest)
-				// A copy that is younger than the grace period may be of an upload that began
-				// after the entry; the next sweep looks at it again.
-				if err := s.disk.discard(digest, s.cfg.Grace); err != nil {
-					s.log.Warn("forgotten blob not removed", "digest", digest, "err", err)
-				}
-				continue
-			}
-			s.fetch(ctx, digest, left)
-		}
+	if err := s.doubtStrays(v); err != nil {
+		s.log.Warn("blob files not listed", "err", err)
 	}
-	return nil
+	left := map[string]bool{}
+	v.Range(blobPrefix, func(key string, _ barn.Value) bool {
+		s.fetch(ctx, strings.TrimPrefix(key, blobPrefix), left)
+		return ctx.Err() == nil
+	})
+	err = s.follow(ctx, v.Cursor(), left)
+	if errors.Is(err, barn.ErrCompacted) {
+		return nil
+	}
+	return err
 }
 
-// sweep removes blob files that are registered no more, and uploads nobody finished, both
-// after the grace period. An upload's age is its file's: if the clock was set meanwhile, it
-// begins again.
-func (s *Store) sweep(v barn.View) error {
-	err := s.disk.list(func(digest string) error {
-		if _, ok := v.Get(blobPrefix + digest); ok {
-			return nil
+// fetch pulls a blob that is registered still and is not here. left has those that could not be pulled.
+func (s *Store) fetch(ctx context.Context, digest string, left map[string]bool) {
+	delete(left, digest)
+	if _, ok, err := s.Held(digest); err != nil || ok {
+		return
+	}
+	v, err := s.cfg.Barn.View(ctx, barn.Stale)
+	if err == nil && registeredIn(v, digest) {
+		err = s.pull(ctx, digest)
+	}
+	if err != nil {
+		left[digest] = true
+		s.log.Debug("blob not pulled yet", "digest", digest, "err", err)
+	}
+}
+
+// follow applies events, trying again what is left.
+func (s *Store) follow(ctx context.Context, from barn.Cursor, left map[string]bool) error {
+	w, err := s.cfg.Barn.Watch(ctx, blobPrefix, from)
+	if err != nil {
+		return err
+	}
+	retryAt, checkAt, checked := time.Now().Add(s.scaled(pullRetry)), time.Now().Add(s.scaled(checkEvery)), ""
+	for {
+		until := checkAt
+		if len(left) > 0 && retryAt.Before(until) {
+			until = retryAt
 		}
-		return s.disk.discard(digest, s.cfg.Grace)
+		wctx, cancel := context.WithDeadline(ctx, until)
+		evs, _, err := w.Next(wctx)
+		cancel()
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if err != nil && !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+		if time.Now().After(retryAt) {
+			for _, digest := range slices.Sorted(maps.Keys(left)) {
+				s.fetch(ctx, digest, left)
+			}
+			retryAt = time.Now().Add(s.scaled(pullRetry))
+		}
+		for _, e := range evs {
+			s.changed(ctx, e, left)
+		}
+		if time.Now().After(checkAt) {
+			if checked, err = s.check(ctx, checked, left); err != nil {
+				return err
+			}
+			checkAt = time.Now().Add(s.scaled(checkEvery))
+		}
+	}
+}
+
+func (s *Store) changed(ctx context.Context, e barn.Event, left map[string]bool) {
+	digest := strings.TrimPrefix(e.Key, blobPrefix)
+	s.adopted(digest)
+	if e.Deleted {
+		delete(left, digest)
+		s.disk.doubts.keep(digest, s.passingFor())
+		return
+	}
+	s.fetch(ctx, digest, left)
+}
+
+// check looks for the files of the next registered blobs after a digest, and returns where to go on. It also removes
+// uploads that nobody finished. An upload's age is its file's: if the clock was set meanwhile, it begins again.
+func (s *Store) check(ctx context.Context, after string, left map[string]bool) (next string, err error) {
+	if err := s.disk.sweepPartial(time.Now().Add(-s.cfg.Grace)); err != nil {
+		s.log.Warn("unfinished uploads not removed", "err", err)
+	}
+	v, err := s.cfg.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return "", err
+	}
+	n := 0
+	v.RangeFrom(blobPrefix+after, blobsEnd, func(key string, _ barn.Value) bool {
+		digest := strings.TrimPrefix(key, blobPrefix)
+		if n++; n > checkAtOnce {
+			next = digest
+			return false
+		}
+		s.fetch(ctx, digest, left)
+		return true
 	})
-	s.disk.settle(s.cfg.Grace)
-	return errors.Join(err, s.disk.sweepPartial(time.Now().Add(-s.cfg.Grace)))
+	return next, nil
 }
 
 // Collect, which the leader runs until ctx ends, forgets blobs that nothing refers to.

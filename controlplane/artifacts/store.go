@@ -27,10 +27,14 @@ type Config struct {
 	Members func() []string
 	// Peer connects to another control node as this one.
 	Peer func(node string) (grpc.ClientConnInterface, error)
+	// Leader connects to the control node that leads. It is not called while this one does.
+	Leader func() (node string, conn grpc.ClientConnInterface, err error)
 	// Reserve is how many bytes of the disk stay free beside those that Barn needs; optional, 64 MiB.
 	Reserve uint64
 	// Grace is how old an unreferenced blob must be to be collected; optional, 1 h.
-	Grace     time.Duration
+	Grace time.Duration
+	// Passing replaces the scaled PassingFor; optional, for tests.
+	Passing   time.Duration
 	TimeScale float64      // multiplies every timeout; optional, 1
 	Log       *slog.Logger // optional
 }
@@ -45,8 +49,11 @@ type Store struct {
 	ages ages
 	log  *slog.Logger
 
+	holds holds
+
 	reserving sync.Mutex
 	reserved  map[*reservation]bool
+	passed    map[string]map[string]passed // by digest and herd
 }
 
 // New opens the store's directory.
@@ -67,7 +74,7 @@ func New(cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{cfg: cfg, disk: d, log: cfg.Log, reserved: map[*reservation]bool{}}
+	s := &Store{cfg: cfg, disk: d, log: cfg.Log, reserved: map[*reservation]bool{}, passed: map[string]map[string]passed{}}
 	d.idle = s.scaled(uploadIdle)
 	return s, nil
 }
@@ -112,7 +119,7 @@ func (s *Store) Promise(digest string) (int64, bool, error) {
 	if err := CheckDigest("promise blob", digest); err != nil {
 		return 0, false, err
 	}
-	return s.disk.promise(digest)
+	return s.disk.promise(digest, s.cfg.Grace)
 }
 
 // Received returns how many bytes of a herd's unfinished upload this node has; herd "": of a copy
@@ -129,10 +136,10 @@ type Source func() ([]byte, error)
 // Errors: Corrupt (digest), Invalid (size), Conflict (offset), Exhausted (disk of this
 // node, or of too many others), Unavailable (no majority).
 func (s *Store) Upload(ctx context.Context, principal, herd, digest string, size, offset int64, next Source) (int, error) {
-	if err := s.receive(ctx, digest, herd, size, offset, next); err != nil {
+	if err := s.receive(ctx, incoming{digest: digest, herd: herd, size: size, offset: offset}, next); err != nil {
 		return 0, err
 	}
-	copies, err := s.replicate(ctx, digest, size)
+	copies, err := s.replicate(ctx, digest, size, false)
 	if err != nil {
 		return copies, err
 	}
@@ -145,18 +152,34 @@ func (s *Store) Upload(ctx context.Context, principal, herd, digest string, size
 }
 
 // Receive stores a copy from another control node on this node only.
-func (s *Store) Receive(ctx context.Context, digest string, size, offset int64, next Source) error {
-	return s.receive(ctx, digest, "", size, offset, next)
+func (s *Store) Receive(ctx context.Context, head *apiv1.UploadBlobRequest, next Source) error {
+	return s.receive(ctx, incoming{digest: head.Digest, size: head.Size, offset: head.Offset, passing: head.Passing}, next)
+}
+
+// incoming describes a blob that is being received.
+type incoming struct {
+	digest, herd string // herd is empty for a copy from another control node
+	size, offset int64
+	passing      bool // it is kept for PassingFor, and not resumed
+	registered   bool // it needs no time to be registered
 }
 
 // receive reads and checks the content even if a copy is here: who sends it for a herd proves to
 // have it.
-func (s *Store) receive(ctx context.Context, digest, herd string, size, offset int64, next Source) error {
-	w, err := s.disk.create(ctx, digest, herd, size, offset)
+func (s *Store) receive(ctx context.Context, in incoming, next Source) (err error) {
+	w, err := s.disk.create(ctx, in.digest, in.herd, in.size, in.offset)
 	if err != nil {
 		return err
 	}
 	defer w.Close()
+	if w.keep = s.cfg.Grace; in.passing || in.registered {
+		w.keep = s.passingFor()
+	}
+	defer func() {
+		if err != nil && in.passing {
+			err = errors.Join(err, w.abandon())
+		}
+	}()
 	for {
 		data, err := next()
 		if errors.Is(err, io.EOF) {
@@ -230,13 +253,13 @@ func (s *Store) Secure(ctx context.Context, digest string) error {
 			return err
 		}
 	}
-	_, err = s.replicate(ctx, digest, size)
+	_, err = s.replicate(ctx, digest, size, false)
 	return err
 }
 
 // replicate copies a blob of this node to others until a majority holds it. All members
 // are tried at once; the rest of the copies arrive by the background pull if they fail.
-func (s *Store) replicate(ctx context.Context, digest string, size int64) (int, error) {
+func (s *Store) replicate(ctx context.Context, digest string, size int64, passing bool) (int, error) {
 	members := s.cfg.Members()
 	need := len(members)/2 + 1
 	copies := 1
@@ -258,7 +281,7 @@ func (s *Store) replicate(ctx context.Context, digest string, size int64) (int, 
 			continue
 		}
 		others++
-		wg.Go(func() { results <- result{m, s.copyTo(sctx, m, digest, size)} })
+		wg.Go(func() { results <- result{m, s.copyTo(sctx, m, digest, size, passing)} })
 	}
 	var last error
 	for range others {
@@ -280,26 +303,26 @@ func (s *Store) replicate(ctx context.Context, digest string, size int64) (int, 
 		WithHint("try again when a majority of the control nodes is up and has space")
 }
 
-// copyTo makes sure that another control node holds the blob.
-func (s *Store) copyTo(ctx context.Context, node, digest string, size int64) error {
+// copyTo makes sure that another control node holds the blob. A passing blob is sent without asking: it is new as a rule.
+func (s *Store) copyTo(ctx context.Context, node, digest string, size int64, passing bool) error {
 	conn, err := s.cfg.Peer(node)
 	if err != nil {
 		return err
 	}
 	c := apiv1.NewArtifactServiceClient(conn)
-	st, err := c.Stat(ctx, &apiv1.StatBlobRequest{Digest: digest, Local: true})
-	if err != nil {
-		return err
-	}
-	if st.Complete {
-		return nil
+	var at int64
+	if !passing {
+		st, err := c.Stat(ctx, &apiv1.StatBlobRequest{Digest: digest, Local: true})
+		if err != nil || st.Complete {
+			return err
+		}
+		at = min(st.Uploaded, size)
 	}
 	f, err := s.disk.open(digest)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	at := min(st.Uploaded, size)
 	if _, err := f.Seek(at, io.SeekStart); err != nil {
 		return err
 	}
@@ -307,7 +330,7 @@ func (s *Store) copyTo(ctx context.Context, node, digest string, size int64) err
 	if err != nil {
 		return err
 	}
-	if err := Send(f, &apiv1.UploadBlobRequest{Digest: digest, Size: size, Offset: at}, up.Send); err != nil && !errors.Is(err, io.EOF) {
+	if err := Send(f, &apiv1.UploadBlobRequest{Digest: digest, Size: size, Offset: at, Passing: passing}, up.Send); err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
 	_, err = up.CloseAndRecv()
@@ -317,7 +340,7 @@ func (s *Store) copyTo(ctx context.Context, node, digest string, size int64) err
 // Send writes what is left of r as the messages of an upload, the first with head's
 // fields. io.EOF: the other side ended the stream, and its answer says why.
 func Send(r io.Reader, head *apiv1.UploadBlobRequest, send func(*apiv1.UploadBlobRequest) error) error {
-	buf := make([]byte, ChunkSize)
+	buf := make([]byte, min(head.Size+1, ChunkSize))
 	msg := head
 	for {
 		n, err := io.ReadFull(r, buf)

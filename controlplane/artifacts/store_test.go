@@ -54,6 +54,13 @@ func alone(t *testing.T, change func(*Config)) (*Store, *barn.Barn) {
 		Unref(tx, string(digest), "run")
 		return nil, nil
 	})
+	reg.Handle("test.adopt", 1, func(tx *barn.Tx, m barn.Meta, data []byte) ([]byte, error) {
+		return nil, Adopt(tx, m.Time, digestOf(string(data)), int64(len(data)), "h", "stream")
+	}, barn.Unaudited())
+	reg.Handle("test.drop", 1, func(tx *barn.Tx, _ barn.Meta, data []byte) ([]byte, error) {
+		Unref(tx, digestOf(string(data)), "stream")
+		return nil, Drop(tx, digestOf(string(data)))
+	}, barn.Unaudited())
 	_, trans := raft.NewInmemTransport("x")
 	b, err := barn.Open(t.Context(), barn.Config{
 		ID: "x", Dir: t.TempDir(), Registry: reg, SegmentSize: 1 << 20, TimeScale: 1, Transport: barn.Transport{Custom: trans},
@@ -92,9 +99,7 @@ func alone(t *testing.T, change func(*Config)) (*Store, *barn.Barn) {
 func TestCollectKeepsWhatIsReferredTo(t *testing.T) {
 	s, b := alone(t, nil)
 	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- s.Run(ctx) }()
-	defer func() { cancel(); <-done }()
+	defer cancel()
 	if err := b.Raise(ctx, barn.StateVersion); err != nil {
 		t.Fatal(err)
 	}
@@ -113,6 +118,9 @@ func TestCollectKeepsWhatIsReferredTo(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	done := make(chan error, 1) // not before the uploads, which have no grace period here
+	go func() { done <- s.Run(ctx) }()
+	defer func() { cancel(); <-done }()
 	propose := func(kind string) {
 		if _, err := b.Propose(ctx, barn.Command{Kind: kind, Version: 1, Payload: []byte(digestOf("kept")), Time: time.Now()}); err != nil {
 			t.Fatal(err)
@@ -253,55 +261,6 @@ func TestCollectComparesNoClocks(t *testing.T) {
 			t.Error("it counts as old as its first registration")
 		}
 	})
-}
-
-// A blob that came or was promised a moment ago stays until it is registered, however the
-// wall clock was set since, and however old its file is.
-func TestSweepKeepsWhatIsYoung(t *testing.T) {
-	const grace = time.Hour
-	for name, c := range map[string]struct {
-		do   func(*testing.T, *Store, string)
-		kept bool
-	}{
-		"came a moment ago": {func(*testing.T, *Store, string) {}, true},
-		"came before this process, which is young": {func(_ *testing.T, s *Store, digest string) {
-			delete(s.disk.young, digest)
-		}, true},
-		"old": {func(_ *testing.T, s *Store, digest string) {
-			delete(s.disk.young, digest)
-			s.disk.opened = time.Now().Add(-2 * grace)
-		}, false},
-		"old, and promised": {func(t *testing.T, s *Store, digest string) {
-			delete(s.disk.young, digest)
-			s.disk.opened = time.Now().Add(-2 * grace)
-			if n, ok, err := s.Promise(digest); n != 1 || !ok || err != nil {
-				t.Fatalf("promise: %d, %t, %v", n, ok, err)
-			}
-		}, true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			s, b := alone(t, func(c *Config) { c.Grace = grace })
-			digest := digestOf("x")
-			if err := s.Receive(t.Context(), digest, 1, 0, bytesOf("x")); err != nil {
-				t.Fatal(err)
-			}
-			clockSet := time.Now().Add(-100 * time.Hour)
-			if err := os.Chtimes(s.disk.path(digest), clockSet, clockSet); err != nil {
-				t.Fatal(err)
-			}
-			c.do(t, s, digest)
-			v, err := b.View(t.Context(), barn.Stale)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := s.sweep(v); err != nil {
-				t.Fatal(err)
-			}
-			if _, ok, err := s.Held(digest); err != nil || ok != c.kept {
-				t.Errorf("held after a sweep: %t, %v", ok, err)
-			}
-		})
-	}
 }
 
 // An index counts as old only when a mark at or above it is.

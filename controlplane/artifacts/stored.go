@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/internal/errs"
@@ -160,6 +161,11 @@ func (s *Store) Reserve(ctx context.Context, herd, digest string, size, quota in
 			coming[r.digest] = max(coming[r.digest], r.size)
 		}
 	}
+	for d, herds := range s.passed {
+		if p, ok := herds[herd]; ok && !registeredIn(v, d) {
+			coming[d] = max(coming[d], p.size)
+		}
+	}
 	delete(coming, digest)
 	used := stored[herd]
 	for _, n := range coming {
@@ -177,6 +183,37 @@ func (s *Store) Reserve(ctx context.Context, herd, digest string, size, quota in
 		defer s.reserving.Unlock()
 		delete(s.reserved, r)
 	}, nil
+}
+
+// countPassed has a passing blob count in its herd's quota until it is adopted or removed.
+func (s *Store) countPassed(herd, digest string, size int64) {
+	s.reserving.Lock()
+	defer s.reserving.Unlock()
+	if s.passed[digest] == nil {
+		s.passed[digest] = map[string]passed{}
+	}
+	s.passed[digest][herd] = passed{size, time.Now().Add(s.passingFor())}
+}
+
+type passed struct {
+	size  int64
+	until time.Time
+}
+
+// adopted ends countPassed for a blob that is registered, or was.
+func (s *Store) adopted(digest string) {
+	s.reserving.Lock()
+	defer s.reserving.Unlock()
+	delete(s.passed, digest)
+}
+
+func (s *Store) expirePassed(now time.Time) {
+	s.reserving.Lock()
+	defer s.reserving.Unlock()
+	maps.DeleteFunc(s.passed, func(_ string, herds map[string]passed) bool {
+		maps.DeleteFunc(herds, func(_ string, p passed) bool { return !p.until.After(now) })
+		return len(herds) == 0
+	})
 }
 
 type reservation struct {

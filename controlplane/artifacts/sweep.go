@@ -1,15 +1,19 @@
 package artifacts
 
 import (
+	"context"
 	"errors"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/errs"
 )
 
 const notFound = codes.NotFound
@@ -25,56 +29,103 @@ func removeOlder(path string, than time.Time) error {
 	if err != nil {
 		return err
 	}
+	return removeFile(path)
+}
+
+// removeFile removes a file if it is there.
+func removeFile(path string) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-// discard removes a blob that is registered no more, unless it came, or was promised, less
-// than grace ago: a blob is here before it is registered. Ages are of this process's monotonic
-// clock, and what was there before the process counts from its beginning: the wall clock may
-// have been set since a file was written.
-func (d *disk) discard(digest string, grace time.Duration) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	since, ok := d.young[digest]
-	if !ok {
-		since = d.opened
+// promise is size, and keeps the blob for a time if it is held.
+func (d *disk) promise(digest string, keep time.Duration) (int64, bool, error) {
+	if _, ok, err := d.size(digest); err != nil || !ok {
+		return 0, false, err
 	}
-	if time.Since(since) < grace {
+	d.doubts.keep(digest, keep)
+	return d.size(digest) // it may have been removed in between
+}
+
+// doubtStrays finds the files that are not registered. What was there before this process may have been promised, and its
+// age counts from the start of the process: the wall clock may have been set since the file was written.
+func (s *Store) doubtStrays(v barn.View) error {
+	keep := max(s.cfg.Grace-time.Since(s.disk.opened), s.passingFor())
+	return s.disk.list(func(digest string) error {
+		if !registeredIn(v, digest) {
+			s.disk.doubts.add(digest, keep)
+		}
+		return nil
+	})
+}
+
+// sweepOften sweeps until ctx ends.
+func (s *Store) sweepOften(ctx context.Context) error {
+	tick := time.NewTicker(max(s.passingFor()/4, 10*time.Millisecond))
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return nil
+		}
+		if err := s.sweep(ctx, time.Now()); err != nil && ctx.Err() == nil {
+			s.log.Warn("blob files not swept", "err", err)
+		}
+	}
+}
+
+// sweep removes the files whose time was over at now, unless they are registered or a backup holds them.
+func (s *Store) sweep(ctx context.Context, now time.Time) error {
+	s.expirePassed(now)
+	due := s.disk.doubts.due(now)
+	if len(due) == 0 {
 		return nil
 	}
-	delete(d.young, digest)
-	if err := os.Remove(d.path(digest)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	v, err := s.committed(ctx)
+	if err != nil {
 		return err
 	}
-	return nil
-}
-
-// renew makes a blob young.
-func (d *disk) renew(digest string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.young[digest] = time.Now()
-}
-
-// promise is size, and makes the blob young if it is held.
-func (d *disk) promise(digest string) (int64, bool, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	n, ok, err := d.size(digest)
-	if ok {
-		d.young[digest] = time.Now()
+	for _, digest := range due {
+		switch {
+		case registeredIn(v, digest):
+			err = errors.Join(err, s.disk.doubts.settle(digest, now, func() error { return nil }))
+		case !s.holds.has(digest):
+			err = errors.Join(err, s.disk.doubts.settle(digest, now, func() error { return removeFile(s.disk.path(digest)) }))
+		}
 	}
-	return n, ok, err
+	return err
 }
 
-// settle forgets when blobs came that are not young any more.
-func (d *disk) settle(grace time.Duration) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	maps.DeleteFunc(d.young, func(_ string, at time.Time) bool { return time.Since(at) >= grace })
+// committed returns a state with every entry that was committed before the call. An older state would not do: a replica that
+// is cut off or behind would remove its copy of a blob that was adopted meanwhile.
+func (s *Store) committed(ctx context.Context) (barn.View, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.scaled(PassingFor))
+	defer cancel()
+	if s.cfg.Barn.IsLeader() {
+		return s.cfg.Barn.View(ctx, barn.Linearizable)
+	}
+	_, conn, err := s.cfg.Leader()
+	if err != nil {
+		return barn.View{}, err
+	}
+	newest, err := apiv1.NewArtifactServiceClient(conn).Committed(ctx, &apiv1.CommittedIndexRequest{})
+	if err != nil && apiCode(err) != codes.Unimplemented { // A leader of an older release has no passing blobs.
+		return barn.View{}, err
+	}
+	for {
+		v, err := s.cfg.Barn.View(ctx, barn.Stale)
+		if err != nil || v.Index() >= newest.GetIndex() {
+			return v, err
+		}
+		select {
+		case <-time.After(s.scaled(100 * time.Millisecond)):
+		case <-ctx.Done():
+			return v, errs.E(errs.Timeout, "sweep blobs", "this replica has applied entry %d, and the leader %d", v.Index(), newest.GetIndex())
+		}
+	}
 }
 
 // sweepPartial removes uploads that nobody continued since.

@@ -13,6 +13,7 @@ import (
 
 const (
 	blobPrefix = "/blob/"
+	blobsEnd   = "/blob0" // the first key after those with blobPrefix
 	refPrefix  = "/blobref/"
 )
 
@@ -29,6 +30,8 @@ type Blob struct {
 	Size   int64     `json:"size"`
 	Herds  []string  `json:"herds"` // that proved to have the content, sorted
 	Time   time.Time `json:"time"`  // of the last registration
+	// Passing says that only checkpoints have stored it (Adopt), so Drop may collect it at any moment.
+	Passing bool `json:"passing,omitempty"`
 }
 
 // OwnedBy reports whether herd uploaded the content.
@@ -55,6 +58,11 @@ func Lookup(r Reader, digest string) (Blob, bool, error) {
 		return b, false, errs.E(errs.Corrupt, "read blob table", "%w", err).WithField(digest)
 	}
 	return b, true, nil
+}
+
+func registeredIn(r Reader, digest string) bool {
+	_, ok := r.Get(blobPrefix + digest)
+	return ok
 }
 
 // Blobs returns every registered blob, by digest.
@@ -96,11 +104,15 @@ func Renew(tx *barn.Tx, digest string) error {
 	if err != nil || !ok {
 		return err
 	}
+	return put(tx, b)
+}
+
+func put(tx *barn.Tx, b Blob) error {
 	data, err := json.Marshal(b)
 	if err != nil {
-		return errs.E(errs.Internal, "renew blob", "%w", err)
+		return errs.E(errs.Internal, "register blob", "%w", err)
 	}
-	tx.Put(blobPrefix+digest, data)
+	tx.Put(blobPrefix+b.Digest, data)
 	return nil
 }
 
@@ -110,8 +122,8 @@ func Referred(r Reader, digest, run string) bool {
 	return ok
 }
 
-// Drop collects a blob without the grace period if nothing refers to it, so that nobody can ask for it by its digest.
-func Drop(tx *barn.Tx, digest string) error {
+// Erase collects a blob without the grace period if nothing refers to it, so that nobody can ask for it by its digest.
+func Erase(tx *barn.Tx, digest string) error {
 	if referred(tx, digest) {
 		return nil
 	}

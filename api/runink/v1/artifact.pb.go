@@ -22,6 +22,86 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type CommittedIndexRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CommittedIndexRequest) Reset() {
+	*x = CommittedIndexRequest{}
+	mi := &file_runink_v1_artifact_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CommittedIndexRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CommittedIndexRequest) ProtoMessage() {}
+
+func (x *CommittedIndexRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_artifact_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CommittedIndexRequest.ProtoReflect.Descriptor instead.
+func (*CommittedIndexRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{0}
+}
+
+type CommittedIndexResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"` // of the log
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CommittedIndexResponse) Reset() {
+	*x = CommittedIndexResponse{}
+	mi := &file_runink_v1_artifact_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CommittedIndexResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CommittedIndexResponse) ProtoMessage() {}
+
+func (x *CommittedIndexResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_artifact_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CommittedIndexResponse.ProtoReflect.Descriptor instead.
+func (*CommittedIndexResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *CommittedIndexResponse) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 type OpenRejectedRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`     // id of the run
@@ -32,7 +112,7 @@ type OpenRejectedRequest struct {
 
 func (x *OpenRejectedRequest) Reset() {
 	*x = OpenRejectedRequest{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[0]
+	mi := &file_runink_v1_artifact_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -44,7 +124,7 @@ func (x *OpenRejectedRequest) String() string {
 func (*OpenRejectedRequest) ProtoMessage() {}
 
 func (x *OpenRejectedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[0]
+	mi := &file_runink_v1_artifact_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -57,7 +137,7 @@ func (x *OpenRejectedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenRejectedRequest.ProtoReflect.Descriptor instead.
 func (*OpenRejectedRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{0}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *OpenRejectedRequest) GetRun() string {
@@ -83,7 +163,7 @@ type OpenRejectedResponse struct {
 
 func (x *OpenRejectedResponse) Reset() {
 	*x = OpenRejectedResponse{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[1]
+	mi := &file_runink_v1_artifact_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -95,7 +175,7 @@ func (x *OpenRejectedResponse) String() string {
 func (*OpenRejectedResponse) ProtoMessage() {}
 
 func (x *OpenRejectedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[1]
+	mi := &file_runink_v1_artifact_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -108,7 +188,7 @@ func (x *OpenRejectedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenRejectedResponse.ProtoReflect.Descriptor instead.
 func (*OpenRejectedResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{1}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *OpenRejectedResponse) GetData() []byte {
@@ -131,7 +211,7 @@ type StatBlobRequest struct {
 
 func (x *StatBlobRequest) Reset() {
 	*x = StatBlobRequest{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[2]
+	mi := &file_runink_v1_artifact_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -143,7 +223,7 @@ func (x *StatBlobRequest) String() string {
 func (*StatBlobRequest) ProtoMessage() {}
 
 func (x *StatBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[2]
+	mi := &file_runink_v1_artifact_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -156,7 +236,7 @@ func (x *StatBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatBlobRequest.ProtoReflect.Descriptor instead.
 func (*StatBlobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{2}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StatBlobRequest) GetDigest() string {
@@ -191,7 +271,7 @@ type StatBlobResponse struct {
 
 func (x *StatBlobResponse) Reset() {
 	*x = StatBlobResponse{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[3]
+	mi := &file_runink_v1_artifact_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -203,7 +283,7 @@ func (x *StatBlobResponse) String() string {
 func (*StatBlobResponse) ProtoMessage() {}
 
 func (x *StatBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[3]
+	mi := &file_runink_v1_artifact_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -216,7 +296,7 @@ func (x *StatBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatBlobResponse.ProtoReflect.Descriptor instead.
 func (*StatBlobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{3}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *StatBlobResponse) GetSize() int64 {
@@ -243,18 +323,21 @@ func (x *StatBlobResponse) GetUploaded() int64 {
 type UploadBlobRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In the first message of the stream:
-	Digest        string `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
-	Size          int64  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
-	Offset        int64  `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"` // of the first byte of this stream
-	Herd          string `protobuf:"bytes,4,opt,name=herd,proto3" json:"herd,omitempty"`      // whose blob this is, for authorization and quotas
-	Data          []byte `protobuf:"bytes,5,opt,name=data,proto3" json:"data,omitempty"`      // at most 1 MiB a message
+	Digest string `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	Size   int64  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
+	Offset int64  `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"` // of the first byte of this stream
+	Herd   string `protobuf:"bytes,4,opt,name=herd,proto3" json:"herd,omitempty"`      // whose blob this is, for authorization and quotas
+	Data   []byte `protobuf:"bytes,5,opt,name=data,proto3" json:"data,omitempty"`      // at most 1 MiB a message
+	// In the first message, from nodes only: the blob is part of a checkpoint. It is not registered, and is removed
+	// after about 90 seconds unless a checkpoint names it. Such an upload cannot be resumed.
+	Passing       bool `protobuf:"varint,6,opt,name=passing,proto3" json:"passing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UploadBlobRequest) Reset() {
 	*x = UploadBlobRequest{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[4]
+	mi := &file_runink_v1_artifact_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -266,7 +349,7 @@ func (x *UploadBlobRequest) String() string {
 func (*UploadBlobRequest) ProtoMessage() {}
 
 func (x *UploadBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[4]
+	mi := &file_runink_v1_artifact_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -279,7 +362,7 @@ func (x *UploadBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadBlobRequest.ProtoReflect.Descriptor instead.
 func (*UploadBlobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *UploadBlobRequest) GetDigest() string {
@@ -317,6 +400,13 @@ func (x *UploadBlobRequest) GetData() []byte {
 	return nil
 }
 
+func (x *UploadBlobRequest) GetPassing() bool {
+	if x != nil {
+		return x.Passing
+	}
+	return false
+}
+
 type UploadBlobResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Digest        string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
@@ -328,7 +418,7 @@ type UploadBlobResponse struct {
 
 func (x *UploadBlobResponse) Reset() {
 	*x = UploadBlobResponse{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[5]
+	mi := &file_runink_v1_artifact_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -340,7 +430,7 @@ func (x *UploadBlobResponse) String() string {
 func (*UploadBlobResponse) ProtoMessage() {}
 
 func (x *UploadBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[5]
+	mi := &file_runink_v1_artifact_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -353,7 +443,7 @@ func (x *UploadBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadBlobResponse.ProtoReflect.Descriptor instead.
 func (*UploadBlobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *UploadBlobResponse) GetDigest() string {
@@ -392,7 +482,7 @@ type DownloadBlobRequest struct {
 
 func (x *DownloadBlobRequest) Reset() {
 	*x = DownloadBlobRequest{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[6]
+	mi := &file_runink_v1_artifact_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -404,7 +494,7 @@ func (x *DownloadBlobRequest) String() string {
 func (*DownloadBlobRequest) ProtoMessage() {}
 
 func (x *DownloadBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[6]
+	mi := &file_runink_v1_artifact_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -417,7 +507,7 @@ func (x *DownloadBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadBlobRequest.ProtoReflect.Descriptor instead.
 func (*DownloadBlobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DownloadBlobRequest) GetDigest() string {
@@ -474,7 +564,7 @@ type DownloadBlobResponse struct {
 
 func (x *DownloadBlobResponse) Reset() {
 	*x = DownloadBlobResponse{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[7]
+	mi := &file_runink_v1_artifact_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -486,7 +576,7 @@ func (x *DownloadBlobResponse) String() string {
 func (*DownloadBlobResponse) ProtoMessage() {}
 
 func (x *DownloadBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[7]
+	mi := &file_runink_v1_artifact_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -499,7 +589,7 @@ func (x *DownloadBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadBlobResponse.ProtoReflect.Descriptor instead.
 func (*DownloadBlobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DownloadBlobResponse) GetData() []byte {
@@ -527,7 +617,10 @@ var File_runink_v1_artifact_proto protoreflect.FileDescriptor
 
 const file_runink_v1_artifact_proto_rawDesc = "" +
 	"\n" +
-	"\x18runink/v1/artifact.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\"O\n" +
+	"\x18runink/v1/artifact.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\"\x17\n" +
+	"\x15CommittedIndexRequest\".\n" +
+	"\x16CommittedIndexResponse\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\"O\n" +
 	"\x13OpenRejectedRequest\x12\x19\n" +
 	"\x03run\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x03run\x12\x1d\n" +
 	"\x05block\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x05block\"*\n" +
@@ -540,13 +633,14 @@ const file_runink_v1_artifact_proto_rawDesc = "" +
 	"\x10StatBlobResponse\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\x03R\x04size\x12\x1a\n" +
 	"\bcomplete\x18\x02 \x01(\bR\bcomplete\x12\x1a\n" +
-	"\buploaded\x18\x03 \x01(\x03R\buploaded\"\x7f\n" +
+	"\buploaded\x18\x03 \x01(\x03R\buploaded\"\x99\x01\n" +
 	"\x11UploadBlobRequest\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x12\n" +
 	"\x04herd\x18\x04 \x01(\tR\x04herd\x12\x12\n" +
-	"\x04data\x18\x05 \x01(\fR\x04data\"X\n" +
+	"\x04data\x18\x05 \x01(\fR\x04data\x12\x18\n" +
+	"\apassing\x18\x06 \x01(\bR\apassing\"X\n" +
 	"\x12UploadBlobResponse\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x16\n" +
@@ -561,13 +655,14 @@ const file_runink_v1_artifact_proto_rawDesc = "" +
 	"\x14DownloadBlobResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12%\n" +
-	"\x0emasked_columns\x18\x03 \x03(\tR\rmaskedColumns2\x89\x03\n" +
+	"\x0emasked_columns\x18\x03 \x03(\tR\rmaskedColumns2\xdb\x03\n" +
 	"\x0fArtifactService\x12?\n" +
 	"\x04Stat\x12\x1a.runink.v1.StatBlobRequest\x1a\x1b.runink.v1.StatBlobResponse\x12G\n" +
 	"\x06Upload\x12\x1c.runink.v1.UploadBlobRequest\x1a\x1d.runink.v1.UploadBlobResponse(\x01\x12M\n" +
 	"\bDownload\x12\x1e.runink.v1.DownloadBlobRequest\x1a\x1f.runink.v1.DownloadBlobResponse0\x01\x12J\n" +
 	"\tReplicate\x12\x1c.runink.v1.UploadBlobRequest\x1a\x1d.runink.v1.UploadBlobResponse(\x01\x12Q\n" +
-	"\fOpenRejected\x12\x1e.runink.v1.OpenRejectedRequest\x1a\x1f.runink.v1.OpenRejectedResponse0\x01B1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
+	"\fOpenRejected\x12\x1e.runink.v1.OpenRejectedRequest\x1a\x1f.runink.v1.OpenRejectedResponse0\x01\x12P\n" +
+	"\tCommitted\x12 .runink.v1.CommittedIndexRequest\x1a!.runink.v1.CommittedIndexResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
 var (
 	file_runink_v1_artifact_proto_rawDescOnce sync.Once
@@ -581,30 +676,34 @@ func file_runink_v1_artifact_proto_rawDescGZIP() []byte {
 	return file_runink_v1_artifact_proto_rawDescData
 }
 
-var file_runink_v1_artifact_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_runink_v1_artifact_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_runink_v1_artifact_proto_goTypes = []any{
-	(*OpenRejectedRequest)(nil),  // 0: runink.v1.OpenRejectedRequest
-	(*OpenRejectedResponse)(nil), // 1: runink.v1.OpenRejectedResponse
-	(*StatBlobRequest)(nil),      // 2: runink.v1.StatBlobRequest
-	(*StatBlobResponse)(nil),     // 3: runink.v1.StatBlobResponse
-	(*UploadBlobRequest)(nil),    // 4: runink.v1.UploadBlobRequest
-	(*UploadBlobResponse)(nil),   // 5: runink.v1.UploadBlobResponse
-	(*DownloadBlobRequest)(nil),  // 6: runink.v1.DownloadBlobRequest
-	(*DownloadBlobResponse)(nil), // 7: runink.v1.DownloadBlobResponse
+	(*CommittedIndexRequest)(nil),  // 0: runink.v1.CommittedIndexRequest
+	(*CommittedIndexResponse)(nil), // 1: runink.v1.CommittedIndexResponse
+	(*OpenRejectedRequest)(nil),    // 2: runink.v1.OpenRejectedRequest
+	(*OpenRejectedResponse)(nil),   // 3: runink.v1.OpenRejectedResponse
+	(*StatBlobRequest)(nil),        // 4: runink.v1.StatBlobRequest
+	(*StatBlobResponse)(nil),       // 5: runink.v1.StatBlobResponse
+	(*UploadBlobRequest)(nil),      // 6: runink.v1.UploadBlobRequest
+	(*UploadBlobResponse)(nil),     // 7: runink.v1.UploadBlobResponse
+	(*DownloadBlobRequest)(nil),    // 8: runink.v1.DownloadBlobRequest
+	(*DownloadBlobResponse)(nil),   // 9: runink.v1.DownloadBlobResponse
 }
 var file_runink_v1_artifact_proto_depIdxs = []int32{
-	2, // 0: runink.v1.ArtifactService.Stat:input_type -> runink.v1.StatBlobRequest
-	4, // 1: runink.v1.ArtifactService.Upload:input_type -> runink.v1.UploadBlobRequest
-	6, // 2: runink.v1.ArtifactService.Download:input_type -> runink.v1.DownloadBlobRequest
-	4, // 3: runink.v1.ArtifactService.Replicate:input_type -> runink.v1.UploadBlobRequest
-	0, // 4: runink.v1.ArtifactService.OpenRejected:input_type -> runink.v1.OpenRejectedRequest
-	3, // 5: runink.v1.ArtifactService.Stat:output_type -> runink.v1.StatBlobResponse
-	5, // 6: runink.v1.ArtifactService.Upload:output_type -> runink.v1.UploadBlobResponse
-	7, // 7: runink.v1.ArtifactService.Download:output_type -> runink.v1.DownloadBlobResponse
-	5, // 8: runink.v1.ArtifactService.Replicate:output_type -> runink.v1.UploadBlobResponse
-	1, // 9: runink.v1.ArtifactService.OpenRejected:output_type -> runink.v1.OpenRejectedResponse
-	5, // [5:10] is the sub-list for method output_type
-	0, // [0:5] is the sub-list for method input_type
+	4, // 0: runink.v1.ArtifactService.Stat:input_type -> runink.v1.StatBlobRequest
+	6, // 1: runink.v1.ArtifactService.Upload:input_type -> runink.v1.UploadBlobRequest
+	8, // 2: runink.v1.ArtifactService.Download:input_type -> runink.v1.DownloadBlobRequest
+	6, // 3: runink.v1.ArtifactService.Replicate:input_type -> runink.v1.UploadBlobRequest
+	2, // 4: runink.v1.ArtifactService.OpenRejected:input_type -> runink.v1.OpenRejectedRequest
+	0, // 5: runink.v1.ArtifactService.Committed:input_type -> runink.v1.CommittedIndexRequest
+	5, // 6: runink.v1.ArtifactService.Stat:output_type -> runink.v1.StatBlobResponse
+	7, // 7: runink.v1.ArtifactService.Upload:output_type -> runink.v1.UploadBlobResponse
+	9, // 8: runink.v1.ArtifactService.Download:output_type -> runink.v1.DownloadBlobResponse
+	7, // 9: runink.v1.ArtifactService.Replicate:output_type -> runink.v1.UploadBlobResponse
+	3, // 10: runink.v1.ArtifactService.OpenRejected:output_type -> runink.v1.OpenRejectedResponse
+	1, // 11: runink.v1.ArtifactService.Committed:output_type -> runink.v1.CommittedIndexResponse
+	6, // [6:12] is the sub-list for method output_type
+	0, // [0:6] is the sub-list for method input_type
 	0, // [0:0] is the sub-list for extension type_name
 	0, // [0:0] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
@@ -621,7 +720,7 @@ func file_runink_v1_artifact_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_artifact_proto_rawDesc), len(file_runink_v1_artifact_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,6 +24,7 @@ const (
 	ArtifactService_Download_FullMethodName     = "/runink.v1.ArtifactService/Download"
 	ArtifactService_Replicate_FullMethodName    = "/runink.v1.ArtifactService/Replicate"
 	ArtifactService_OpenRejected_FullMethodName = "/runink.v1.ArtifactService/OpenRejected"
+	ArtifactService_Committed_FullMethodName    = "/runink.v1.ArtifactService/Committed"
 )
 
 // ArtifactServiceClient is the client API for ArtifactService service.
@@ -46,6 +47,9 @@ type ArtifactServiceClient interface {
 	// OpenRejected streams a dead-letter file of a run with the original bytes of its rows
 	// unsealed. It is recorded, with the caller, before the first byte is sent.
 	OpenRejected(ctx context.Context, in *OpenRejectedRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[OpenRejectedResponse], error)
+	// Committed returns the index of the newest committed entry; for control nodes only. A replica
+	// removes a file only if its own state is that new.
+	Committed(ctx context.Context, in *CommittedIndexRequest, opts ...grpc.CallOption) (*CommittedIndexResponse, error)
 }
 
 type artifactServiceClient struct {
@@ -130,6 +134,16 @@ func (c *artifactServiceClient) OpenRejected(ctx context.Context, in *OpenReject
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ArtifactService_OpenRejectedClient = grpc.ServerStreamingClient[OpenRejectedResponse]
 
+func (c *artifactServiceClient) Committed(ctx context.Context, in *CommittedIndexRequest, opts ...grpc.CallOption) (*CommittedIndexResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CommittedIndexResponse)
+	err := c.cc.Invoke(ctx, ArtifactService_Committed_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ArtifactServiceServer is the server API for ArtifactService service.
 // All implementations must embed UnimplementedArtifactServiceServer
 // for forward compatibility.
@@ -150,6 +164,9 @@ type ArtifactServiceServer interface {
 	// OpenRejected streams a dead-letter file of a run with the original bytes of its rows
 	// unsealed. It is recorded, with the caller, before the first byte is sent.
 	OpenRejected(*OpenRejectedRequest, grpc.ServerStreamingServer[OpenRejectedResponse]) error
+	// Committed returns the index of the newest committed entry; for control nodes only. A replica
+	// removes a file only if its own state is that new.
+	Committed(context.Context, *CommittedIndexRequest) (*CommittedIndexResponse, error)
 	mustEmbedUnimplementedArtifactServiceServer()
 }
 
@@ -174,6 +191,9 @@ func (UnimplementedArtifactServiceServer) Replicate(grpc.ClientStreamingServer[U
 }
 func (UnimplementedArtifactServiceServer) OpenRejected(*OpenRejectedRequest, grpc.ServerStreamingServer[OpenRejectedResponse]) error {
 	return status.Error(codes.Unimplemented, "method OpenRejected not implemented")
+}
+func (UnimplementedArtifactServiceServer) Committed(context.Context, *CommittedIndexRequest) (*CommittedIndexResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Committed not implemented")
 }
 func (UnimplementedArtifactServiceServer) mustEmbedUnimplementedArtifactServiceServer() {}
 func (UnimplementedArtifactServiceServer) testEmbeddedByValue()                         {}
@@ -250,6 +270,24 @@ func _ArtifactService_OpenRejected_Handler(srv interface{}, stream grpc.ServerSt
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ArtifactService_OpenRejectedServer = grpc.ServerStreamingServer[OpenRejectedResponse]
 
+func _ArtifactService_Committed_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CommittedIndexRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ArtifactServiceServer).Committed(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ArtifactService_Committed_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ArtifactServiceServer).Committed(ctx, req.(*CommittedIndexRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ArtifactService_ServiceDesc is the grpc.ServiceDesc for ArtifactService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -260,6 +298,10 @@ var ArtifactService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Stat",
 			Handler:    _ArtifactService_Stat_Handler,
+		},
+		{
+			MethodName: "Committed",
+			Handler:    _ArtifactService_Committed_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

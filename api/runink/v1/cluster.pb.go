@@ -1299,7 +1299,9 @@ func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
 }
 
 type SnapshotRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Keep the stream open after the last chunk. Until the caller ends it, the leader keeps every artifact of the backup.
+	HoldArtifacts bool `protobuf:"varint,1,opt,name=hold_artifacts,json=holdArtifacts,proto3" json:"hold_artifacts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1334,9 +1336,17 @@ func (*SnapshotRequest) Descriptor() ([]byte, []int) {
 	return file_runink_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
+func (x *SnapshotRequest) GetHoldArtifacts() bool {
+	if x != nil {
+		return x.HoldArtifacts
+	}
+	return false
+}
+
 type SnapshotChunk struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"` // the next bytes
+	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`  // the next bytes
+	Last          bool                   `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"` // with hold_artifacts: the backup is complete
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1376,6 +1386,13 @@ func (x *SnapshotChunk) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *SnapshotChunk) GetLast() bool {
+	if x != nil {
+		return x.Last
+	}
+	return false
 }
 
 type RestoreChunk struct {
@@ -3211,10 +3228,12 @@ const file_runink_v1_cluster_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12&\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\"\x1c\n" +
-	"\x1aTransferLeadershipResponse\"\x11\n" +
-	"\x0fSnapshotRequest\"#\n" +
+	"\x1aTransferLeadershipResponse\"8\n" +
+	"\x0fSnapshotRequest\x12%\n" +
+	"\x0ehold_artifacts\x18\x01 \x01(\bR\rholdArtifacts\"7\n" +
 	"\rSnapshotChunk\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"\xfc\x01\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x12\n" +
+	"\x04last\x18\x02 \x01(\bR\x04last\"\xfc\x01\n" +
 	"\fRestoreChunk\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x12\n" +

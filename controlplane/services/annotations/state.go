@@ -159,7 +159,7 @@ func replace(tx *barn.Tx, _ barn.Meta, c change) (bool, error) {
 	if b == nil {
 		return false, err
 	}
-	if err := artifacts.Drop(tx, b.Digest); err != nil {
+	if err := artifacts.Erase(tx, b.Digest); err != nil {
 		return false, err
 	}
 	if b.Digest, b.Rows = c.Digest, c.Rows; c.Rows > 0 {

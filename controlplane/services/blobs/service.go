@@ -32,6 +32,7 @@ func Service() service.Definition {
 			v1.ArtifactService_Download_FullMethodName:     {Allow: members, Route: service.ToAny, Herd: service.InHandler},
 			v1.ArtifactService_Replicate_FullMethodName:    {Allow: []service.Role{service.Control}, Route: service.ToAny},
 			v1.ArtifactService_OpenRejected_FullMethodName: {Allow: service.AtLeast(service.Runner), Herd: service.InHandler},
+			v1.ArtifactService_Committed_FullMethodName:    {Allow: []service.Role{service.Control}},
 		},
 		New:      func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r, copies: newMaskedCopies()} },
 		Commands: artifacts.Register,
@@ -77,7 +78,8 @@ func (s *server) Stat(ctx context.Context, req *v1.StatBlobRequest) (*v1.StatBlo
 	if err != nil {
 		return nil, err
 	}
-	known := ok && (b.OwnedBy(herd) || herd == "" && (p.Role == service.Operator || p.Role == service.Control))
+	// A checkpoint may drop a passing blob at any moment, so whoever needs the same content uploads it.
+	known := ok && (b.OwnedBy(herd) && !b.Passing || herd == "" && (p.Role == service.Operator || p.Role == service.Control))
 	if known && !s.h.Blobs.Lost(ctx, req.Digest) { // what every control node has lost is uploaded again
 		return &v1.StatBlobResponse{Size: b.Size, Complete: true, Uploaded: b.Size}, nil
 	}
@@ -137,7 +139,14 @@ func (s *server) Upload(stream grpc.ClientStreamingServer[v1.UploadBlobRequest, 
 	if !p.InHerd(first.Herd) {
 		return errs.E(errs.Denied, op, "%s may not act in herd %q", p, first.Herd).WithField("herd")
 	}
-	v, err := s.h.View(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE)
+	mode := barn.Linearizable
+	if first.Passing {
+		if !p.IsNode() {
+			return errs.E(errs.Denied, op, "only nodes store the blobs of checkpoints").WithField("passing")
+		}
+		mode = barn.Stale // The entry that adopts the blob looks again.
+	}
+	v, err := s.h.Barn.View(ctx, mode)
 	if err != nil {
 		return err
 	}
@@ -148,15 +157,20 @@ func (s *server) Upload(stream grpc.ClientStreamingServer[v1.UploadBlobRequest, 
 			WithHint("`runink herd list` shows them; an operator makes one with `runink herd put %s`", first.Herd)
 	}
 	free, err := s.h.ReserveBlob(ctx, first.Herd, first.Digest, first.Size)
-	if errors.Is(err, errs.Exhausted) && p.IsNode() {
-		// A node waits for room on a disk. For a quota the run must fail, so that somebody learns of it.
+	if errors.Is(err, errs.Exhausted) && p.IsNode() && !first.Passing {
+		// A node waits for room on a disk. For a quota a run that ends must fail, so that somebody learns of it.
 		err = errs.E(errs.Denied, "", "%w", err)
 	}
 	if err != nil {
 		return err
 	}
 	defer free()
-	copies, err := s.h.Blobs.Upload(ctx, p.String(), first.Herd, first.Digest, first.Size, first.Offset, next)
+	var copies int
+	if first.Passing {
+		copies, err = s.h.Blobs.Pass(ctx, first.Herd, first.Digest, first.Size, next)
+	} else {
+		copies, err = s.h.Blobs.Upload(ctx, p.String(), first.Herd, first.Digest, first.Size, first.Offset, next)
+	}
 	if err != nil {
 		return err
 	}
@@ -178,10 +192,18 @@ func (s *server) Replicate(stream grpc.ClientStreamingServer[v1.UploadBlobReques
 	if err != nil {
 		return err
 	}
-	if err := s.h.Blobs.Receive(stream.Context(), first.Digest, first.Size, first.Offset, next); err != nil {
+	if err := s.h.Blobs.Receive(stream.Context(), first, next); err != nil {
 		return err
 	}
 	return stream.SendAndClose(&v1.UploadBlobResponse{Digest: first.Digest, Size: first.Size, Copies: 1})
+}
+
+func (s *server) Committed(ctx context.Context, _ *v1.CommittedIndexRequest) (*v1.CommittedIndexResponse, error) {
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	return &v1.CommittedIndexResponse{Index: v.Index()}, nil
 }
 
 func (s *server) Download(req *v1.DownloadBlobRequest, stream grpc.ServerStreamingServer[v1.DownloadBlobResponse]) error {

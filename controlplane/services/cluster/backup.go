@@ -19,18 +19,27 @@ import (
 )
 
 // Snapshot implements ClusterService.
-func (s *server) Snapshot(_ *v1.SnapshotRequest, stream grpc.ServerStreamingServer[v1.SnapshotChunk]) error {
+func (s *server) Snapshot(req *v1.SnapshotRequest, stream grpc.ServerStreamingServer[v1.SnapshotChunk]) error {
 	ctx := stream.Context()
-	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	v, release, err := s.h.Blobs.Hold(ctx)
 	if err != nil {
 		return err
 	}
+	defer release()
 	if err := mayBackUp(v); err != nil {
 		return err
 	}
-	return v.Backup(ctx, service.ChunkWriter(func(p []byte) error {
+	err = v.Backup(ctx, service.ChunkWriter(func(p []byte) error {
 		return stream.Send(&v1.SnapshotChunk{Data: p})
 	}))
+	if err != nil || !req.GetHoldArtifacts() {
+		return err
+	}
+	if err := stream.Send(&v1.SnapshotChunk{Last: true}); err != nil {
+		return err
+	}
+	<-ctx.Done()
+	return nil
 }
 
 // Restore implements ClusterService.

@@ -70,7 +70,7 @@ func register(reg *barn.Registry, control lifecycle.Control) {
 	reg.Handle(cmdReplace, 1, service.Handler(func(tx *barn.Tx, _ barn.Meta, p replacement) (bool, error) {
 		tx.Audit(map[string]string{"run": p.Run, "output": p.With.Block})
 		err := control.ReplacePart(tx, p.Run, p.With.Block, p.Old, p.With)
-		return true, cmp.Or(err, artifacts.Drop(tx, p.Old))
+		return true, cmp.Or(err, artifacts.Erase(tx, p.Old))
 	}), barn.Since(2))
 }
 
