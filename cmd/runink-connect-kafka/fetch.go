@@ -16,8 +16,8 @@ import (
 const (
 	// fetchSize is how much a server sends at once, compressed.
 	fetchSize = 1 << 20
-	// fetchWait is how long a server may wait for messages, which it has unless its partition has just moved.
-	fetchWait = 500 * time.Millisecond
+	// fetchWait is how long a server may wait for messages.
+	fetchWait = connector.AtEndEvery
 	// patience is how long nothing may come, while servers restart or elect a leader.
 	patience = time.Minute
 )
@@ -100,16 +100,40 @@ func (f *fetcher) ask(ctx context.Context, at int64) (*kmsg.FetchResponseTopicPa
 	if differ(idOf(f.details), f.x.topic) {
 		return nil, connector.Invalid("run the pipeline again", "the topic was made anew since the run began")
 	}
-	partition := kmsg.NewFetchRequestTopicPartition()
-	partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = f.x.partition, at, fetchSize
+	leader := f.details.Partitions[f.x.partition].Leader
+	got, err := f.fetch(ctx, &f.details, leader, []cursor{{f.x.partition, at}})
+	if err != nil {
+		return nil, err
+	}
+	if len(got) != 1 {
+		return nil, errAnswer
+	}
+	return &got[0], kerr.ErrorForCode(got[0].ErrorCode)
+}
+
+// cursor is the next offset of a partition.
+type cursor struct {
+	partition int32
+	at        int64
+}
+
+var errAnswer = errors.New("the server has answered something else")
+
+// fetch asks a server for the messages of partitions that it leads. Each partition of the answer has an error code of its own.
+func (s *session) fetch(ctx context.Context, t *kadm.TopicDetail, leader int32, from []cursor) ([]kmsg.FetchResponseTopicPartition, error) {
 	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.TopicID, topic.Partitions = f.topic, f.details.ID, []kmsg.FetchRequestTopicPartition{partition}
+	topic.Topic, topic.TopicID = t.Topic, t.ID
+	for _, c := range from {
+		partition := kmsg.NewFetchRequestTopicPartition()
+		partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = c.partition, c.at, int32(min(fetchSize, 4*fetchSize/len(from)))
+		topic.Partitions = append(topic.Partitions, partition)
+	}
 	r := kmsg.NewPtrFetchRequest()
-	// MaxBytes is beyond the partition's limit, and of no effect: where it ends an answer, kfake does not say which
+	// MaxBytes is beyond the partitions' limits, and of no effect: where it ends an answer, kfake does not say which
 	// transactions were aborted.
-	r.MaxWaitMillis, r.MinBytes, r.MaxBytes, r.Topics = int32(fetchWait.Milliseconds()), 1, 4*fetchSize, []kmsg.FetchRequestTopic{topic}
+	r.MaxWaitMillis, r.MinBytes, r.MaxBytes, r.Topics = int32(fetchWait.Milliseconds()), 1, 16*fetchSize, []kmsg.FetchRequestTopic{topic}
 	r.IsolationLevel = 1 // of committed transactions only
-	response, err := f.Broker(int(f.details.Partitions[f.x.partition].Leader)).RetriableRequest(ctx, r)
+	response, err := s.Broker(int(leader)).RetriableRequest(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -117,9 +141,8 @@ func (f *fetcher) ask(ctx context.Context, at int64) (*kmsg.FetchResponseTopicPa
 	if err := kerr.ErrorForCode(got.ErrorCode); err != nil {
 		return nil, err
 	}
-	if len(got.Topics) != 1 || len(got.Topics[0].Partitions) != 1 {
-		return nil, errors.New("the server has answered something else")
+	if len(got.Topics) != 1 {
+		return nil, errAnswer
 	}
-	p := &got.Topics[0].Partitions[0]
-	return p, kerr.ErrorForCode(p.ErrorCode)
+	return got.Topics[0].Partitions, nil
 }

@@ -89,6 +89,9 @@ func locate(e connector.Endpoint) (place, error) {
 		p.key = e.Options[optionKey]
 		return p, p.checkKey(e.Columns)
 	}
+	if e.Follow && e.Options[optionTo] != "" {
+		return place{}, connector.InvalidField(optionTo, "remove to= or follow=true", "a topic that is followed has no end")
+	}
 	return p, p.choose(e.Options)
 }
 
@@ -175,7 +178,7 @@ func (p *place) checkKey(columns []connector.Column) error {
 }
 
 // Plan implements connector.Connector.
-func (queue) Plan(e connector.Endpoint) (connector.Facts, error) {
+func (*queue) Plan(e connector.Endpoint) (connector.Facts, error) {
 	p, err := locate(e)
 	if err != nil {
 		return connector.Facts{}, err

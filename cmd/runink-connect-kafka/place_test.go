@@ -11,7 +11,7 @@ import (
 	"github.com/runink/runink/tools/connectortest"
 )
 
-func TestMain(m *testing.M) { connectortest.Main(m, queue{}) }
+func TestMain(m *testing.M) { connectortest.Main(m, new(queue)) }
 
 func TestPlan(t *testing.T) {
 	for uri, want := range map[string]connector.Facts{
@@ -21,7 +21,7 @@ func TestPlan(t *testing.T) {
 	} {
 		for _, sink := range []bool{false, true} {
 			want.Format, want.Once, want.Refuses, want.Seldom = "jsonl", sink, sink, sink
-			got, err := queue{}.Plan(connector.Endpoint{URI: uri, Sink: sink})
+			got, err := new(queue).Plan(connector.Endpoint{URI: uri, Sink: sink})
 			if err != nil || !reflect.DeepEqual(got, want) {
 				t.Errorf("%s: %+v, %v; want %+v", uri, got, err, want)
 			}
@@ -32,7 +32,7 @@ func TestPlan(t *testing.T) {
 // A pipeline connects to the registry, too.
 func TestPlanOfRegistry(t *testing.T) {
 	e := connector.Endpoint{URI: "kafka://b/orders", Options: map[string]string{"registry": "https://r.example.org, http://s.example.org:8081/apis"}}
-	facts, err := queue{}.Plan(e)
+	facts, err := new(queue).Plan(e)
 	if want := []string{"b:9092", "r.example.org:443", "s.example.org:8081"}; err != nil || !slices.Equal(facts.Hosts, want) {
 		t.Errorf("%+v, %v", facts, err)
 	}
@@ -42,16 +42,16 @@ func TestPlanOfRegistry(t *testing.T) {
 func TestServersOfTheEnvironment(t *testing.T) {
 	t.Setenv(serversEnv, "a,b:9093")
 	e := connector.Endpoint{URI: "kafka:///orders", Options: map[string]string{"key": "id"}, Sink: true}
-	want, err := queue{}.Plan(e)
+	want, err := new(queue).Plan(e)
 	if err != nil || !slices.Equal(want.Hosts, []string{"a:9092", "b:9093"}) || want.Options["key"] != "id" {
 		t.Fatalf("%+v, %v", want, err)
 	}
 	t.Setenv(serversEnv, "")
 	e.Options = want.Options
-	if got, err := (queue{}).Plan(e); err != nil || !reflect.DeepEqual(got, want) {
+	if got, err := new(queue).Plan(e); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("on a node %+v, %v; want %+v", got, err, want)
 	}
-	named, err := queue{}.Plan(connector.Endpoint{URI: "kafka://c/orders", Options: map[string]string{}})
+	named, err := new(queue).Plan(connector.Endpoint{URI: "kafka://c/orders", Options: map[string]string{}})
 	if err != nil || !slices.Equal(named.Hosts, []string{"c:9092"}) {
 		t.Errorf("servers of the URI: %+v, %v", named, err)
 	}
@@ -93,7 +93,7 @@ func TestMistakes(t *testing.T) {
 			if tt.option != "" {
 				e.Options[tt.option] = tt.value
 			}
-			_, err := queue{}.Plan(e)
+			_, err := new(queue).Plan(e)
 			if e := refusal(t, err, ""); e.Field != tt.field {
 				t.Errorf("%+v, want a mistake in %s", e, tt.field)
 			}
@@ -113,18 +113,18 @@ func refusal(t *testing.T, err error, want string) *connector.Error {
 }
 
 func TestEgress(t *testing.T) {
-	connectortest.Egress(t, queue{}, connector.Endpoint{URI: "kafka://shop.example.org:9093/orders", Auth: "reader:planted"})
+	connectortest.Egress(t, new(queue), connector.Endpoint{URI: "kafka://shop.example.org:9093/orders", Auth: "reader:planted"})
 }
 
 func TestOtherBrokers(t *testing.T) {
 	e := connector.Endpoint{URI: "kafka://first.example.org/orders", Options: map[string]string{"brokers": "*.example.org,b.example.com:9093"}}
-	facts, err := queue{}.Plan(e)
+	facts, err := new(queue).Plan(e)
 	if want := []string{"*.example.org:9092", "b.example.com:9093", "first.example.org:9092"}; err != nil || !slices.Equal(facts.Hosts, want) {
 		t.Errorf("the hosts are %v, want %v: %v", facts.Hosts, want, err)
 	}
 	for _, wrong := range []string{"*", "*.", "b*.example.org", "*.example.org:*", "${host}"} {
 		e.Options["brokers"] = wrong
-		_, err := queue{}.Plan(e)
+		_, err := new(queue).Plan(e)
 		refusal(t, err, "does not name servers")
 	}
 }

@@ -13,7 +13,7 @@ import (
 const linesSize = 64 << 10
 
 // Read implements connector.Source.
-func (queue) Read(ctx context.Context, e connector.Endpoint, split connector.Split, w io.Writer) error {
+func (*queue) Read(ctx context.Context, e connector.Endpoint, split connector.Split, w io.Writer) error {
 	p, err := locate(e)
 	if err != nil {
 		return err
@@ -59,14 +59,8 @@ func (s *session) copy(ctx context.Context, p *place, schemas *decoder, x extrac
 			if m.Offset < x.from || m.Offset >= x.to {
 				return nil
 			}
-			var key []byte
 			var err error
-			if schemas != nil {
-				if key, err = schemas.message(ctx, m, p.columns.key != ""); err != nil {
-					return err
-				}
-			}
-			if lines = p.columns.appendLine(lines, m, key); len(lines) >= linesSize {
+			if lines, err = p.appendMessage(ctx, lines, schemas, m); err == nil && len(lines) >= linesSize {
 				_, err = w.Write(lines)
 				lines = lines[:0]
 			}
@@ -77,4 +71,15 @@ func (s *session) copy(ctx context.Context, p *place, schemas *decoder, x extrac
 	}
 	_, err := w.Write(lines)
 	return err
+}
+
+// appendMessage appends the line of a message.
+func (p *place) appendMessage(ctx context.Context, lines []byte, schemas *decoder, m *kgo.Record) (_ []byte, err error) {
+	var key []byte
+	if schemas != nil {
+		if key, err = schemas.message(ctx, m, p.columns.key != ""); err != nil {
+			return lines, err
+		}
+	}
+	return p.columns.appendLine(lines, m, key), nil
 }

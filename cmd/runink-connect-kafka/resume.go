@@ -12,11 +12,11 @@ import (
 	"github.com/runink/runink/sdk/connector"
 )
 
-var _ connector.Continuer = queue{}
+var _ connector.Continuer = (*queue)(nil)
 
 // Continue implements connector.Continuer. A position has the next offset of each partition; from= says where one begins of
 // which it has none. Its note is the id of the topic.
-func (queue) Continue(ctx context.Context, e connector.Endpoint, from connector.Position) ([]connector.Split, connector.Position, error) {
+func (*queue) Continue(ctx context.Context, e connector.Endpoint, from connector.Position) ([]connector.Split, connector.Position, error) {
 	p, err := locate(e)
 	if err != nil {
 		return nil, from, err
@@ -42,8 +42,8 @@ func (p *place) beyond(ctx context.Context, c *kadm.Client, from connector.Posit
 		return nil, from, err
 	}
 	id := extracts[0].topic
-	if differ(id, from.Note) {
-		return nil, from, connector.Invalid(rereadHint, "it was made anew, or is that of another cluster: its id is %s, and earlier runs have read %s", id, from.Note)
+	if err := sameTopic(id, from.Note); err != nil {
+		return nil, from, err
 	}
 	if err := p.within(ctx, c, next); err != nil {
 		return nil, from, err
@@ -63,6 +63,14 @@ func (p *place) beyond(ctx context.Context, c *kadm.Client, from connector.Posit
 }
 
 const rereadHint = "run the pipeline once with --reread to go on with what is there"
+
+// sameTopic refuses a topic whose id is not that of the one that was read.
+func sameTopic(id, read string) error {
+	if !differ(id, read) {
+		return nil
+	}
+	return connector.Invalid(rereadHint, "it was made anew, or is that of another cluster: its id is %s, and earlier runs have read %s", id, read)
+}
 
 // within refuses offsets that lie outside their partitions.
 func (p *place) within(ctx context.Context, c *kadm.Client, offsets map[int32]int64) error {

@@ -61,9 +61,13 @@ func rows(ctx context.Context, part connector.Part, f func(line []byte, at time.
 	if _, err := io.CopyN(io.Discard, in, part.Header); err != nil {
 		return err
 	}
+	size := blockSize
+	if part.Size > 0 { // it is known; streams have many small parts
+		size = int(min(blockSize, part.Size+1))
+	}
 	var rest []byte // the line that the last block began
 	for end := false; !end; {
-		block := make([]byte, len(rest)+max(blockSize, len(rest))) // a long line is copied a few times only
+		block := make([]byte, len(rest)+max(size, len(rest))) // a long line is copied a few times only
 		copy(block, rest)
 		n, err := io.ReadFull(in, block[len(rest):])
 		if end = errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF); err != nil && !end {

@@ -226,8 +226,17 @@ func TestServer(t *testing.T) {
 	t.Run("refused", func(t *testing.T) { testRefused(t, newTopic(t, server, "refused", 1)) })
 	t.Run("large", func(t *testing.T) { testLarge(t, newTopic(t, server, "large", 1)) })
 	t.Run("follow", func(t *testing.T) { testFollow(t, newTopic(t, server, "follow", 1)) })
+	t.Run("stream", func(t *testing.T) { testStream(t, newTopic(t, server, "stream", 3)) })
+	t.Run("stream from", func(t *testing.T) { testStreamFrom(t, newTopic(t, server, "stream-from", 2)) })
+	t.Run("stream transactions", func(t *testing.T) { testStreamTransactions(t, newTopic(t, server, "stream-transactions", 1)) })
+	t.Run("stream much", func(t *testing.T) { testStreamMuch(t, newTopic(t, server, "stream-much", 6)) })
+	t.Run("stream lost", func(t *testing.T) { testStreamLost(t, newTopic(t, server, "stream-lost", 1)) })
+	t.Run("series", func(t *testing.T) { testSeries(t, newTopic(t, server, "series", 1)) })
+	t.Run("series killed", func(t *testing.T) { testSeriesKilled(t, newTopic(t, server, "series-killed", 1)) })
+	t.Run("at least once", func(t *testing.T) { testAtLeastOnce(t, newTopic(t, server, "at-least-once", 1)) })
 	t.Run("restart", func(t *testing.T) { // the last one: the server ends with it
 		testRestart(t, newTopic(t, server, "restart", 1))
+		testStreamAway(t, newTopic(t, server, "stream-away", 1))
 		testRestartWhileWriting(t, newTopic(t, server, "restart-while-writing", 3))
 	})
 }
@@ -497,6 +506,6 @@ func TestTLS(t *testing.T) {
 
 	web := httptest.NewServer(http.NotFoundHandler())
 	defer web.Close()
-	_, err = queue{}.Splits(t.Context(), connector.Endpoint{URI: "kafka://" + web.Listener.Addr().String() + "/a", Options: map[string]string{"tls": "true"}})
+	_, err = new(queue).Splits(t.Context(), connector.Endpoint{URI: "kafka://" + web.Listener.Addr().String() + "/a", Options: map[string]string{"tls": "true"}})
 	refusal(t, err, "TLS")
 }

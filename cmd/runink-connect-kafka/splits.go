@@ -45,7 +45,7 @@ func differ(a, b string) bool { return a != "" && b != "" && a != b }
 
 // Splits implements connector.Source: each partition with messages is one, up to where it ends now. An empty
 // topic has one split.
-func (queue) Splits(ctx context.Context, e connector.Endpoint) ([]connector.Split, error) {
+func (*queue) Splits(ctx context.Context, e connector.Endpoint) ([]connector.Split, error) {
 	p, err := locate(e)
 	if err != nil {
 		return nil, err
@@ -69,7 +69,11 @@ func (queue) Splits(ctx context.Context, e connector.Endpoint) ([]connector.Spli
 }
 
 func (p *place) split(x extract) connector.Split {
-	return connector.Split{Name: fmt.Sprintf("%s, partition %d", p.topic, x.partition), Size: -1, Version: x.version()}
+	return connector.Split{Name: p.splitName(x.partition), Size: -1, Version: x.version()}
+}
+
+func (p *place) splitName(partition int32) string {
+	return fmt.Sprintf("%s, partition %d", p.topic, partition)
 }
 
 // extracts returns what there is to read, by partition.

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"os"
+	"runtime/debug"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/runink/runink/sdk/connector"
+)
+
+// producer is a client for a sink, with what was looked up of its topic. After an error it is not used again.
+type producer struct {
+	*session
+	alive    context.Context // that of the session
+	place    place
+	measured time.Time // when the limits of the topic were read
+	schema   *encoder
+	last     *marker // nil: it was not read yet
+}
+
+// newProducer returns a producer whose transactions the servers end after a time. The caller closes it.
+func newProducer(ctx context.Context, e connector.Endpoint, pub *connector.Publication, life time.Duration) (*producer, error) {
+	if os.Getenv("GOGC") == "" {
+		// Little of the messages lives. With the default, writing takes a sixth more processor time (make bench,
+		// connect/kafka-write).
+		debug.SetGCPercent(400)
+	}
+	p, err := locate(e)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.measure(ctx, e.Auth); err != nil {
+		return nil, err
+	}
+	schema, err := p.encoder(ctx, e, false)
+	if err == nil && schema.unregistered() { // a run that fails registers none
+		for i := 0; i < len(pub.Parts) && err == nil; i++ {
+			err = pub.Parts[i].End(ctx)
+		}
+		if err == nil {
+			schema, err = p.encoder(ctx, e, true)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	options := []kgo.Opt{
+		kgo.ProducerBatchMaxBytes(int32(p.largest + overhead)),
+		kgo.DefaultProduceTopic(p.topic), kgo.RecordDeliveryTimeout(patience),
+		kgo.MaxBufferedBytes(maxBufferedBytes), kgo.MaxBufferedRecords(maxBuffered),
+	}
+	if !pub.AtLeastOnce {
+		options = append(options, kgo.TransactionalID(transactionOf(pub)), kgo.TransactionTimeout(life))
+	}
+	w := &producer{place: p, measured: time.Now(), schema: schema}
+	w.session, w.alive, err = open(context.WithoutCancel(ctx), &w.place, e.Auth, options...)
+	return w, err
+}
+
+// measureEvery is how long a producer trusts the limits of its topic. Whoever raises one wants no more rows refused.
+const measureEvery = time.Minute
+
+// fits reports whether the topic still has the limits that the producer was made for.
+func (w *producer) fits(ctx context.Context, auth string) bool {
+	if time.Since(w.measured) < measureEvery {
+		return true
+	}
+	now := w.place
+	now.compacted, w.measured = false, time.Now()
+	err := now.measure(ctx, auth) // if the cause lasts, the next producer reports it
+	return err == nil && now.largest == w.place.largest && now.compacted == w.place.compacted
+}
+
+func (w *producer) publish(ctx context.Context, pub connector.Publication) (err error) {
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	defer context.AfterFunc(w.alive, func() { end(context.Cause(w.alive)) })()
+	if pub.AtLeastOnce {
+		_, err = w.send(ctx, &w.place, w.schema, pub)
+	} else {
+		err = w.transact(ctx, pub)
+	}
+	return explain(w.alive, err, "write to topic %s", w.place.topic)
+}
+
+func (w *producer) transact(ctx context.Context, pub connector.Publication) (err error) {
+	if w.last == nil {
+		if w.last, err = w.marker(ctx, w.place.topic, transactionOf(&pub)); err != nil {
+			return err
+		}
+	}
+	if done, err := w.last.there(&pub); err != nil {
+		return err
+	} else if done {
+		return messages(ctx, &w.place, w.schema, pub, func(_, _ []byte, _ time.Time) error { return nil }) // it names the refused rows again
+	}
+	if err := w.BeginTransaction(); err != nil {
+		return err
+	}
+	sent, err := w.send(ctx, &w.place, w.schema, pub)
+	if err == nil && sent > 0 {
+		err = w.last.set(ctx, &pub)
+	}
+	if err != nil {
+		return errors.Join(err, w.abort(ctx))
+	}
+	return w.EndTransaction(ctx, kgo.TryCommit)
+}

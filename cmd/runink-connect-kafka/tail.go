@@ -1,0 +1,96 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/runink/runink/sdk/connector"
+)
+
+// tail is a partition that is followed. Its offset is that behind the last piece.
+type tail struct {
+	cursor
+	name  string
+	atEnd time.Time // when its end was reported last
+}
+
+// reader follows the partitions that one server leads. They share a request, because a connection answers in order, and a
+// request for a quiet partition waits.
+type reader struct {
+	*follower
+	messages *unpacker
+	schemas  *decoder
+	lines    []byte
+}
+
+func (f *follower) newReader() *reader {
+	r := &reader{follower: f, messages: newUnpacker()}
+	if f.registry != nil {
+		r.schemas = newDecoder(f.registry)
+	}
+	return r
+}
+
+func (r *reader) run(ctx context.Context, topic *kadm.TopicDetail, leader int32, tails []*tail) error {
+	from := make([]cursor, len(tails))
+	for turn := 0; ; turn++ {
+		for i := range tails { // only the first partition with messages gets a batch above its limit, so they take turns
+			from[i] = tails[(i+turn)%len(tails)].cursor
+		}
+		got, err := r.fetch(ctx, topic, leader, from)
+		if err != nil {
+			return err
+		}
+		answered := time.Now()
+		for i := range got {
+			at, ok := slices.BinarySearchFunc(tails, got[i].Partition, func(t *tail, p int32) int { return int(t.partition - p) })
+			if !ok {
+				return errAnswer
+			}
+			if err := r.pass(ctx, tails[at], &got[i], answered); err != nil {
+				return fmt.Errorf("partition %d at offset %d: %w", got[i].Partition, tails[at].at, err)
+			}
+		}
+	}
+}
+
+// pass sends what a server has answered for a partition.
+func (r *reader) pass(ctx context.Context, t *tail, a *kmsg.FetchResponseTopicPartition, answered time.Time) error {
+	if err := kerr.ErrorForCode(a.ErrorCode); err != nil {
+		return err
+	}
+	send := func(next int64, atEnd bool) error {
+		err := r.feed.Send(connector.Piece{Split: t.name, Data: r.lines, Position: r.origin.position(next), Lag: max(a.HighWatermark-next, 0), AtEnd: atEnd})
+		t.at, r.lines = next, r.lines[:0]
+		return err
+	}
+	end := behind(a.RecordBatches, t.at)
+	if end == t.at {
+		// The messages of an open transaction are still to come. An answer that has waited for the pipeline proves nothing.
+		const recent = connector.AtEndEvery / 2
+		if t.at < a.HighWatermark || time.Since(t.atEnd) < recent || time.Since(answered) > recent {
+			return nil
+		}
+		t.atEnd = time.Now()
+		return send(t.at, true)
+	}
+	if err := r.messages.answer(a, func(m *kgo.Record) (err error) {
+		if m.Offset < t.at {
+			return nil
+		}
+		if r.lines, err = r.place.appendMessage(ctx, r.lines, r.schemas, m); err != nil || len(r.lines) < connector.PieceSize {
+			return err
+		}
+		return send(m.Offset+1, false)
+	}); err != nil {
+		return err
+	}
+	return send(end, false)
+}
