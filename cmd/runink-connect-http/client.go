@@ -21,6 +21,7 @@ import (
 // web is the connector.
 type web struct {
 	pause time.Duration // before the first repetition of a request
+	kept  *http.Client  // stays between the publications of a run that never ends
 }
 
 // newClient returns a client for one endpoint, whose connections the caller closes.

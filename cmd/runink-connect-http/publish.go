@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"path"
 	"strings"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -29,11 +30,17 @@ func (w *web) Publish(ctx context.Context, e connector.Endpoint, p connector.Pub
 	if err != nil {
 		return err
 	}
-	c, err := newClient(&at, e.Auth)
-	if err != nil {
-		return err
+	c := w.kept
+	if c == nil {
+		if c, err = newClient(&at, e.Auth); err != nil {
+			return err
+		}
 	}
-	defer c.CloseIdleConnections()
+	if p.Recurs() {
+		w.kept = c
+	} else {
+		defer c.CloseIdleConnections()
+	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(together)
 	for _, f := range files {
@@ -92,11 +99,18 @@ func send(ctx context.Context, c *http.Client, at *place, key string, f connecto
 	defer answer.Body.Close()
 	switch {
 	case answer.StatusCode/100 == 2:
+		drain(answer.Body)
 		return nil
 	case answer.StatusCode == http.StatusConflict: // the server still works on the request before
 		return &laterError{error: refused(answer), after: retryAfter(answer.Header)}
 	}
 	return refused(answer)
+}
+
+// drain reads the rest of a short answer, or its connection could not be used again.
+func drain(body io.ReadCloser) {
+	defer time.AfterFunc(time.Second, func() { body.Close() }).Stop()
+	_, _ = io.CopyN(io.Discard, body, 64<<10) // the status has said that the server has the rows
 }
 
 // contentType returns the media type of a name.

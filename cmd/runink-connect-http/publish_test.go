@@ -184,3 +184,28 @@ func TestRestart(t *testing.T) {
 		t.Errorf("%v, %v", box.got, err)
 	}
 }
+
+// The publications of a stream share a connection, also if the answers have bodies.
+func TestSeries(t *testing.T) {
+	const publications = 200
+	box, clients := &inbox{}, map[string]bool{}
+	e := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		box.ServeHTTP(w, r)
+		box.mu.Lock()
+		defer box.mu.Unlock()
+		clients[r.RemoteAddr] = true
+		fmt.Fprint(w, "taken")
+	})
+	e.Sink = true
+	w, part := &web{}, connectortest.Part(t, "{}\n", 1)
+	for i := range publications {
+		if err := w.Publish(t.Context(), e, connector.Publication{ID: fmt.Sprint(i), Series: "s", Number: uint64(i), Parts: []connector.Part{part}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	box.mu.Lock()
+	defer box.mu.Unlock()
+	if len(box.got) != publications || len(clients) > publications/10 { // a request can come before the last connection is free
+		t.Errorf("%d connections have brought %d publications", len(clients), len(box.got))
+	}
+}
