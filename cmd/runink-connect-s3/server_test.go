@@ -124,6 +124,10 @@ func TestServer(t *testing.T) {
 	t.Run("dialects", func(t *testing.T) { testDialects(t, newBucket(t, server, "dialects")) })
 	t.Run("ranges", func(t *testing.T) { testRanges(t, newBucket(t, server, "ranges")) })
 	t.Run("changes", func(t *testing.T) { testChanges(t, newBucket(t, server, "changes")) })
+	t.Run("polled", func(t *testing.T) {
+		b := newBucket(t, server, "polled")
+		connectortest.Polled(t, b, b.endpoint("in/", false), func(name, text string) { b.put(t, map[string]string{"in/" + name: text}) })
+	})
 	t.Run("publish", func(t *testing.T) { testPublish(t, newBucket(t, server, "publish")) })
 	t.Run("killed", func(t *testing.T) { testKilled(t, newBucket(t, server, "killed")) })
 	t.Run("killed by column", func(t *testing.T) { testPartitions(t, newBucket(t, server, "partitions")) })

@@ -27,7 +27,7 @@ func (s *store) Splits(ctx context.Context, e connector.Endpoint) ([]connector.S
 		return nil, err
 	}
 	if p.names().Folder() || p.names().Pattern() {
-		return list(ctx, c, &p, e.URI)
+		return list(ctx, c, &p, e.URI, e.Follow)
 	}
 	one, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &p.bucket, Key: &p.key})
 	if err != nil {
@@ -46,8 +46,8 @@ func (s *store) Resume(ctx context.Context, e connector.Endpoint, position strin
 	return splits, next, nil
 }
 
-// list returns the objects below a folder, or those that match a pattern.
-func list(ctx context.Context, c *s3.Client, p *place, uri string) ([]connector.Split, error) {
+// list returns the objects below a folder, or those that match a pattern. A source that is followed can wait for some.
+func list(ctx context.Context, c *s3.Client, p *place, uri string, follow bool) ([]connector.Split, error) {
 	names := p.names()
 	prefix := names.Start()
 	var out []connector.Split
@@ -68,7 +68,7 @@ func list(ctx context.Context, c *s3.Client, p *place, uri string) ([]connector.
 			return nil, connector.Invalid("read a part of them at a time, or join small objects into larger ones", "more than %d objects are %s", maxObjects, uri)
 		}
 	}
-	if len(out) == 0 {
+	if len(out) == 0 && !follow {
 		return nil, connector.Invalid("see whether the URI is right", "there is no object %s", uri)
 	}
 	slices.SortFunc(out, func(a, b connector.Split) int { return cmp.Compare(a.Name, b.Name) })

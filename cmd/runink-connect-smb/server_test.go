@@ -113,6 +113,7 @@ func TestServer(t *testing.T) {
 	t.Run("ranges", func(t *testing.T) { testRanges(t, newFolder(t, server, "ranges")) })
 	t.Run("changes", func(t *testing.T) { testChanges(t, newFolder(t, server, "changes")) })
 	t.Run("resume", func(t *testing.T) { testResume(t, newFolder(t, server, "resume")) })
+	t.Run("polled", func(t *testing.T) { testPolled(t, newFolder(t, server, "polled")) })
 	t.Run("publish", func(t *testing.T) { testPublish(t, newFolder(t, server, "publish")) })
 	t.Run("killed", func(t *testing.T) { testKilled(t, newFolder(t, server, "killed")) })
 	t.Run("refused", func(t *testing.T) { testRefused(t, newFolder(t, server, "refused")) })
@@ -242,6 +243,18 @@ func testResume(t *testing.T, f *folder) {
 			f.put(t, map[string]string{"c": "three,"})
 		}
 	}
+}
+
+// A file that is moved into the folder keeps its time of change, which can be before that of all files that were read.
+func testPolled(t *testing.T, f *folder) {
+	changed := time.Now()
+	connectortest.Polled(t, f, f.endpoint("", false), func(name, text string) {
+		f.put(t, map[string]string{name: text})
+		changed = changed.Add(-time.Hour)
+		if err := os.Chtimes(filepath.Join(f.server.Folder, f.name, name), changed, changed); err != nil {
+			t.Fatal(err)
+		}
+	})
 }
 
 func testPublish(t *testing.T, f *folder) {

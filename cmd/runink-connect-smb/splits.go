@@ -47,7 +47,7 @@ func (c *client) Splits(ctx context.Context, e connector.Endpoint) ([]connector.
 		out = l.found
 		return false, connector.RefuseTables(connector.NamesOf(out), l.hasLog)
 	})
-	if err == nil && len(out) == 0 {
+	if err == nil && len(out) == 0 && !e.Follow { // a source that is followed can wait for files
 		err = connector.Invalid("see whether the URI is right", "there is no such file")
 	}
 	if err != nil {
