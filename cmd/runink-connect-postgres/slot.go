@@ -123,6 +123,7 @@ func (s slot) create(ctx context.Context, replication *pgconn.PgConn, state slot
 // Codes of PostgreSQL's errors.
 const (
 	noRight      = "42501"
+	noObject     = "42704"
 	limitReached = "53400"
 )
 

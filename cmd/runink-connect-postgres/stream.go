@@ -81,7 +81,10 @@ func (f *follower) follow(ctx context.Context, auth string) (err error) {
 	if err != nil {
 		return err
 	}
-	return f.replicate(ctx, replication, from, state.confirmed)
+	if err = f.replicate(ctx, replication, from, state.confirmed); hasCode(err, noObject) {
+		return f.errUnpublished()
+	}
+	return err
 }
 
 func (f *follower) position(at pglogrepl.LSN) string { return at.String() + " " + f.t.shape }
@@ -118,6 +121,10 @@ func (f *follower) unchanged(ctx context.Context, shape string) error {
 	if _, all, err := f.slot.publishes(ctx, f.c, now.table); err != nil || all {
 		return err
 	}
+	return f.errUnpublished()
+}
+
+func (f *follower) errUnpublished() error {
 	return f.slot.broken("the publication %s was dropped or changed", f.slot)
 }
 

@@ -256,6 +256,7 @@ func testSkipped(t *testing.T, s *schema) {
 // Each of these ends a stream that runs, and one that goes on.
 func testBroken(t *testing.T, s *schema) {
 	for statement, want := range map[string]string{
+		"DROP PUBLICATION " + s.slot() + "; INSERT INTO t VALUES (1)": "was dropped or changed",
 		"TRUNCATE t":              "TRUNCATE",
 		"ALTER TABLE t ADD v int": "columns of the table have changed",
 		"ALTER TABLE t ALTER id TYPE text; INSERT INTO t VALUES ('a')":               "columns of the table have changed",
