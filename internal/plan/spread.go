@@ -20,6 +20,10 @@ const (
 	SpreadEven Spread = "even" // a row goes to any one copy
 )
 
+// StepSieve stands before a join in other slices, and has the same right side. It passes on the rows that have a partner
+// by On, and a few others.
+const StepSieve StepKind = "sieve"
+
 // MaxSpreadEdges is how many edges of a plan can spread rows.
 const MaxSpreadEdges = 4096
 

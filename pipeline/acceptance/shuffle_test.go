@@ -45,7 +45,7 @@ func shuffleInputs(t *testing.T) string {
 func shuffled(file string, readers, copies int, steps string) string {
 	steps = strings.NewReplacer("PARALLEL", fmt.Sprintf("@parallel(%d)", copies), "BROADCAST", fmt.Sprintf("@parallel(%d, broadcast=true)", copies), "; ", "\n\n").Replace(steps)
 	shops := ""
-	if strings.Contains(steps, `with="shops"`) {
+	if strings.Contains(steps, `"shops"`) {
 		shops = fmt.Sprintf("@source(\"file://shops.jsonl\", name=\"all\", on_error=fail) @parallel(%d)\n\n@step(\"cast\", id=\"int16\", name=\"shops\")\n\n", readers)
 	}
 	return fmt.Sprintf("%s@source(%q, name=\"rows\", on_error=fail) @parallel(%d)\n\n@step(\"rename\", from=\"rows\", weight=\"kg\", name=\"sales\")\n\n%s\n\n@sink(\"file://out.jsonl\")\n\n@dlq(\"file://bad.jsonl\")\n", shops, "file://"+file, readers, steps)
@@ -54,7 +54,8 @@ func shuffled(file string, readers, copies int, steps string) string {
 type shuffleResult struct {
 	plan      *plan.Plan
 	rows, bad []string
-	counts    map[string][2]int64
+	counts    map[string][3]int64
+	sieved    int64
 	spilled   int64
 }
 
@@ -69,7 +70,7 @@ func runShuffled(t *testing.T, dir, dsl string, memory int64) shuffleResult {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := shuffleResult{plan: r.Plans[0], rows: lines(t, dir, "out.jsonl"), counts: map[string][2]int64{}}
+	got := shuffleResult{plan: r.Plans[0], rows: lines(t, dir, "out.jsonl"), counts: map[string][3]int64{}}
 	for _, line := range lines(t, dir, "bad.jsonl") { // Its offset depends on how many slices read the source.
 		if line == "" {
 			continue
@@ -82,8 +83,12 @@ func runShuffled(t *testing.T, dir, dsl string, memory int64) shuffleResult {
 	}
 	slices.Sort(got.bad)
 	for name, c := range res.Counts {
-		if !strings.HasSuffix(name, ".parts") && name != "bad" {
-			got.counts[name] = [2]int64{c.In, c.Out}
+		if sieve, ok := res.Counts[name+".sieve"]; ok {
+			c.In, got.sieved = sieve.In, sieve.Out
+			c.Rejected = c.Merge(sieve).Rejected
+		}
+		if !strings.HasSuffix(name, ".parts") && !strings.HasSuffix(name, ".sieve") && name != "bad" {
+			got.counts[name] = [3]int64{c.In, c.Out, c.Rejected["unmatched"]}
 		}
 		got.spilled += res.Usage[name].Spilled
 	}
@@ -98,30 +103,36 @@ func TestParallelSteps(t *testing.T) {
 		ordered, rejects, spills, empty bool
 		limited                         bool // a sort that merges gets only the rows that count
 	}{
-		"aggregate":        {steps: `@step("aggregate", key=[shop], ` + picks + `) PARALLEL`},
-		"many groups":      {steps: `@step("aggregate", key=[text, shop], a="first(n)", z="last(n)") PARALLEL`, spills: true},
-		"float keys":       {steps: `@step("aggregate", key=[weight], a="first(n)", rows="count()") PARALLEL`},
-		"list":             {steps: `@step("aggregate", key=[shop], all="list(n)", middle="median(n)") PARALLEL`},
-		"no key":           {steps: `@step("aggregate", key=[], rows="count()", total="sum(weight)") PARALLEL`},
-		"rejected rows":    {steps: `@step("aggregate", key=[shop], total="sum(int(digits))", z="last(n)") PARALLEL`, rejects: true},
-		"no rows":          {steps: `@step("filter", where="n < 0"); @step("aggregate", key=[shop], rows="count()") PARALLEL; @step("sort", by=[rows]) PARALLEL`, empty: true},
-		"pivot":            {steps: `@step("pivot", key=[shop], column=digits, values=[x, "7"], value="sum(n)") PARALLEL`},
-		"distinct":         {steps: `@step("distinct", key=[shop, weight]) PARALLEL`},
-		"distinct rows":    {steps: `@step("select", fields=[shop, weight]); @step("distinct") PARALLEL; @step("select", fields=[weight], name="one")`},
-		"sort":             {steps: `@step("sort", by=["-weight", shop]) PARALLEL`, ordered: true, spills: true},
-		"sort and limit":   {steps: `@step("sort", by=[weight]) PARALLEL; @step("limit", n=70)`, ordered: true, limited: true},
-		"top":              {steps: `@step("top", n=2, by=[weight], key=[shop]) PARALLEL`},
-		"top of all":       {steps: `@step("top", n=70, by=["-shop"]) PARALLEL`, ordered: true, limited: true},
-		"window":           {steps: `@step("window", key=[text], before="lag(n)", rank="row_number()") PARALLEL`},
-		"row by row":       {steps: `@step("derive", d="int(digits)") PARALLEL; @step("filter", where="n % 2 == 0")`, rejects: true},
-		"conditions":       {steps: `@step("top", n=1, by=[n], key=[text], when="n > 999") PARALLEL; @discard("few", from="sales", when="otherwise"); @step("select", from="top", fields=[n])`},
-		"inner join":       {steps: `@step("join", with="shops", on="shop=id") PARALLEL`, rejects: true},
-		"unmatched rows":   {steps: `@step("join", with="shops", on="shop=id") PARALLEL; @discard("known"); @step("select", from="join.unmatched", fields=[n, text])`},
-		"full join":        {steps: `@step("join", with="shops", on="shop=id", kind=full) PARALLEL`},
-		"anti join":        {steps: `@step("join", with="shops", on="shop=id", kind=anti) PARALLEL`},
-		"broadcast":        {steps: `@step("join", with="shops", on="shop=id", kind=left) BROADCAST`},
-		"cross join":       {steps: `@step("filter", where="n % 3000 == 0"); @step("join", with="shops", kind=cross) PARALLEL`},
-		"join with itself": {steps: `@step("filter", where="n < 50", name="few"); @step("join", from="sales", with="few", on="text=text", kind=semi) BROADCAST`},
+		"aggregate":                     {steps: `@step("aggregate", key=[shop], ` + picks + `) PARALLEL`},
+		"many groups":                   {steps: `@step("aggregate", key=[text, shop], a="first(n)", z="last(n)") PARALLEL`, spills: true},
+		"groups that follow each other": {steps: `@step("derive", k="n - n % 2"); @step("aggregate", key=[k, digits], a="first(text)", z="last(weight)") PARALLEL`},
+		"float keys":                    {steps: `@step("aggregate", key=[weight], a="first(n)", rows="count()") PARALLEL`},
+		"list":                          {steps: `@step("aggregate", key=[shop], all="list(n)", middle="median(n)") PARALLEL`},
+		"no key":                        {steps: `@step("aggregate", key=[], rows="count()", total="sum(weight)") PARALLEL`},
+		"rejected rows":                 {steps: `@step("aggregate", key=[shop], total="sum(int(digits))", z="last(n)") PARALLEL`, rejects: true},
+		"no rows":                       {steps: `@step("filter", where="n < 0"); @step("aggregate", key=[shop], rows="count()") PARALLEL; @step("sort", by=[rows]) PARALLEL`, empty: true},
+		"pivot":                         {steps: `@step("pivot", key=[shop], column=digits, values=[x, "7"], value="sum(n)") PARALLEL`},
+		"distinct":                      {steps: `@step("distinct", key=[shop, weight]) PARALLEL`},
+		"distinct rows":                 {steps: `@step("select", fields=[shop, weight]); @step("distinct") PARALLEL; @step("select", fields=[weight], name="one")`},
+		"sort":                          {steps: `@step("sort", by=["-weight", shop]) PARALLEL`, ordered: true, spills: true},
+		"sort and limit":                {steps: `@step("sort", by=[weight]) PARALLEL; @step("limit", n=70)`, ordered: true, limited: true},
+		"top":                           {steps: `@step("top", n=2, by=[weight], key=[shop]) PARALLEL`},
+		"top of all":                    {steps: `@step("top", n=70, by=["-shop"]) PARALLEL`, ordered: true, limited: true},
+		"window":                        {steps: `@step("window", key=[text], before="lag(n)", rank="row_number()") PARALLEL`},
+		"row by row":                    {steps: `@step("derive", d="int(digits)") PARALLEL; @step("filter", where="n % 2 == 0")`, rejects: true},
+		"conditions":                    {steps: `@step("top", n=1, by=[n], key=[text], when="n > 999") PARALLEL; @discard("few", from="sales", when="otherwise"); @step("select", from="top", fields=[n])`},
+		"inner join":                    {steps: `@step("join", with="shops", on="shop=id") PARALLEL`, rejects: true},
+		"unmatched rows":                {steps: `@step("join", with="shops", on="shop=id") PARALLEL; @discard("known"); @step("select", from="join.unmatched", fields=[n, text])`},
+		"full join":                     {steps: `@step("join", with="shops", on="shop=id", kind=full) PARALLEL`},
+		"semi join":                     {steps: `@step("join", with="shops", on="shop=id", kind=semi) PARALLEL`},
+		"texts as keys":                 {steps: `@step("filter", where="n % 700 == 0", name="few"); @step("top", n=9, by=[n], key=[shop], name="some"); @source("file://sales.jsonl", name="again", on_error=fail); @step("join", from="again", with="some", on=["text=text", "digits=digits"], on_error=skip) PARALLEL`},
+		"few rows":                      {steps: `@step("filter", where="n % 50 == 0"); @step("derive", d="int(digits)") PARALLEL`, rejects: true},
+		"right join":                    {steps: `@step("join", with="shops", on="shop=id", kind=right) PARALLEL`},
+		"no partners":                   {steps: `@step("filter", from="shops", where="id > 9999", name="none"); @step("join", from="sales", with="none", on="shop=id", on_error=skip) PARALLEL; @discard("all", from="shops", name="unused"); @step("select", from="join", fields=[n])`, empty: true},
+		"anti join":                     {steps: `@step("join", with="shops", on="shop=id", kind=anti) PARALLEL`},
+		"broadcast":                     {steps: `@step("join", with="shops", on="shop=id", kind=left) BROADCAST`},
+		"cross join":                    {steps: `@step("filter", where="n % 3000 == 0"); @step("join", with="shops", kind=cross) PARALLEL`},
+		"join with itself":              {steps: `@step("filter", where="n < 50", name="few"); @step("join", from="sales", with="few", on="text=text", kind=semi) BROADCAST`},
 		"a chain": {
 			steps:   `@step("join", with="shops", on="shop=id", on_error=skip) PARALLEL; @step("aggregate", key=[city], total="sum(n)") PARALLEL; @step("sort", by=[city]) PARALLEL`,
 			ordered: true,
@@ -167,6 +178,13 @@ func TestParallelStepsFollowTheirSource(t *testing.T) {
 		if len(want.rows) == 0 || !slices.Equal(got.rows, want.rows) {
 			t.Errorf("%s: %d rows are not the %d of one slice", steps, len(got.rows), len(want.rows))
 		}
+	}
+}
+
+func TestRowsWithoutAPartnerDoNotTravel(t *testing.T) {
+	got := runShuffled(t, shuffleInputs(t), shuffled("sales.jsonl", 2, 3, `@step("join", with="shops", on="n=id", kind=semi) PARALLEL`), 0)
+	if partnered := int64(len(got.rows)); partnered < 500 || got.sieved < partnered || got.sieved > 2*partnered {
+		t.Errorf("%d of 30,000 rows travel, and %d have a partner", got.sieved, partnered)
 	}
 }
 

@@ -213,7 +213,12 @@ func (s *scenario) place() {
 		s.copy()
 		g = s.fuse()
 	}
-	s.makeSlices(func(b *block) *block { return s.blocks[g.find(g.number[b])] })
+	group := map[*block]*block{}
+	for i, b := range s.blocks {
+		group[b] = s.blocks[g.find(i)]
+	}
+	s.sieves(group)
+	s.makeSlices(group)
 	s.checkOrder()
 	s.countSpread()
 	s.makeRegions()
@@ -273,14 +278,14 @@ func (s *scenario) links() []link {
 	return out
 }
 
-func (s *scenario) makeSlices(find func(*block) *block) {
+func (s *scenario) makeSlices(group map[*block]*block) {
 	of := map[string][]int{} // slices of a block; of copies all, in order
 	index := map[*block]int{}
 	for _, b := range s.ordered() {
 		if b.shared() {
 			continue
 		}
-		g := find(b)
+		g := group[b]
 		i, ok := index[g]
 		if !ok {
 			i = len(s.slices)
@@ -357,7 +362,7 @@ func (s *scenario) nameSlices() {
 		sl := &s.slices[i]
 		name := sl.Blocks[0]
 		for _, b := range sl.Blocks {
-			if s.byName[b].Kind == plan.KindStep && !s.byName[b].isPort() {
+			if s.byName[b].Kind == plan.KindStep && !s.byName[b].isPort() && s.byName[b].Step.Kind != plan.StepSieve {
 				name = b
 				break
 			}

@@ -92,5 +92,5 @@ func (w *worker) emptyPorts() error {
 			i = -1
 		}
 	}
-	return nil
+	return w.spreadRest()
 }

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -17,6 +18,8 @@ import (
 // spreader is what one worker needs for such an edge.
 type spreader struct {
 	combine func(*vector.Batch) *vector.Batch // nil: rows travel as they are
+	few     fewRows
+	joins   bool // small batches wait for others
 
 	input, loaded, some vector.Batch
 	keys                []*vector.Vector
@@ -31,6 +34,8 @@ func (w *worker) spreader(e *edge) *spreader {
 	}
 	if w.spreaders[e.Number] == nil {
 		s := &spreader{rows: make([][]int32, len(e.copies))}
+		// Which batches share a chunk depends on the number of workers, and a batch step would see that.
+		s.joins = !e.from.Endless() && !slices.ContainsFunc(w.r.job.Plan.Blocks, func(b plan.Block) bool { return b.Step != nil && b.Step.Kind == plan.StepBatch })
 		if c := e.Spreading.Combiner; c != nil {
 			s.combine = c.Combine()
 		}
@@ -42,6 +47,39 @@ func (w *worker) spreader(e *edge) *spreader {
 // spread sends rows of an edge's schema to the copies of its reader.
 func (w *worker) spread(e *edge, sent *vector.Batch) error {
 	s := w.spreader(e)
+	waits := s.joins && sent.Len < frameRows/4
+	if !waits || !s.few.takes(sent) {
+		if err := w.spreadFew(e, s); err != nil {
+			return err
+		}
+	}
+	if !waits {
+		return w.spreadBatch(e, s, sent)
+	}
+	return s.few.add(sent.Load(sent, nil), e.Original)
+}
+
+func (w *worker) spreadFew(e *edge, s *spreader) error {
+	if s.few.rows.Len == 0 {
+		return nil
+	}
+	defer s.few.rows.Clear()
+	return w.spreadBatch(e, s, s.few.batch())
+}
+
+// spreadRest ends a chunk.
+func (w *worker) spreadRest() error {
+	for number, s := range w.spreaders {
+		if s != nil {
+			if err := w.spreadFew(w.r.g.edges[number], s); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (w *worker) spreadBatch(e *edge, s *spreader, sent *vector.Batch) error {
 	e.Spreading.Input.Apply(&s.input, sent)
 	if s.combine != nil {
 		if partial := s.combine(&s.input); partial != nil {

@@ -47,8 +47,6 @@ func (s *spool) Share(edges int) { s.most = 2 * spoolMemory / max(edges, 2) }
 
 // Send appends a frame, which the spool then owns.
 func (s *spool) Send(ctx context.Context, f []byte) error {
-	stop := context.AfterFunc(ctx, s.wake)
-	defer stop()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for {
@@ -63,7 +61,7 @@ func (s *spool) Send(ctx context.Context, f []byte) error {
 		case !s.active:
 			return s.spill(f)
 		}
-		s.cond.Wait()
+		s.wait(ctx)
 	}
 }
 
@@ -104,6 +102,12 @@ func (s *spool) activate() {
 	s.mu.Unlock()
 }
 
+// wait returns when the spool has changed or ctx has ended. The caller holds mu.
+func (s *spool) wait(ctx context.Context) {
+	defer context.AfterFunc(ctx, s.wake)()
+	s.cond.Wait()
+}
+
 func (s *spool) wake() {
 	s.mu.Lock()
 	s.cond.Broadcast()
@@ -112,8 +116,6 @@ func (s *spool) wake() {
 
 // Recv returns the oldest frame, or io.EOF.
 func (s *spool) Recv(ctx context.Context) ([]byte, error) {
-	stop := context.AfterFunc(ctx, s.wake)
-	defer stop()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for {
@@ -132,7 +134,7 @@ func (s *spool) Recv(ctx context.Context) ([]byte, error) {
 		case s.closed:
 			return nil, io.EOF
 		}
-		s.cond.Wait()
+		s.wait(ctx)
 	}
 }
 

@@ -44,6 +44,8 @@ func (r *Run) newRoot(ctx context.Context, t *trunk) (root, error) {
 		switch r.partsEach = 64; {
 		case slices.ContainsFunc(t.reach.through, func(b *block) bool { return b.Asks() || b.Step.Func != "" }):
 			r.partsEach = 1
+		case t.reach.writes && !slices.ContainsFunc(t.reach.ends, func(e *edge) bool { return e.Spreading == nil }):
+			r.partsEach = 16 // so that the few rows which a join leaves share frames
 		case t.reach.writes:
 			r.partsEach = 4
 		}

@@ -45,6 +45,7 @@ type table struct {
 	first  vector.Vector // the position of each group's first row
 	states []state
 	worker int
+	past   *spill.PartitionWriter // takes partial results past the table; nil at first
 
 	probe   vector.Probe
 	scatter spill.Scatter
@@ -152,6 +153,15 @@ func (g *Grouping) grown(t *table, pace *pace, rows int) error {
 	return g.empty(t)
 }
 
+// keyColumns returns the places of the keys in a saved table, and before the arguments.
+func (g *Grouping) keyColumns() []int {
+	keys := make([]int, len(g.keys))
+	for k := range keys {
+		keys[k] = k
+	}
+	return keys
+}
+
 // adder is what one worker needs to add rows to a table.
 type adder struct {
 	g         *Grouping
@@ -163,10 +173,7 @@ type adder struct {
 }
 
 func (g *Grouping) newAdder() *adder {
-	a := &adder{g: g}
-	for i := range g.keys {
-		a.keys = append(a.keys, i)
-	}
+	a := &adder{g: g, keys: g.keyColumns()}
 	for _, arg := range g.args {
 		a.values = append(a.values, arg.value())
 	}
@@ -263,7 +270,12 @@ func (g *Grouping) Seal(ctx context.Context) error {
 		return g.finish(tables[0], g.results.Writer())
 	}
 	err := g.account.Parallel(ctx, len(tables), func() func(int) error {
-		return func(i int) error { return g.empty(tables[i]) }
+		return func(i int) error {
+			if past := tables[i].past; past != nil {
+				return errors.Join(past.Flush(), g.empty(tables[i]))
+			}
+			return g.empty(tables[i])
+		}
 	})
 	if err != nil {
 		return err
@@ -293,11 +305,7 @@ func (g *Grouping) mergePartition(t *table, w *spill.SortWriter, p *spill.Partit
 	if !errors.Is(err, errTooLarge) {
 		return err
 	}
-	keys := make([]int, len(g.keys))
-	for k := range keys {
-		keys[k] = k
-	}
-	smaller, err := p.Divide(p.Of[i], keys)
+	smaller, err := p.Divide(p.Of[i], g.keyColumns())
 	for k := 0; k < spill.Fanout && err == nil; k++ {
 		err = g.mergePartition(t, w, smaller, k)
 	}

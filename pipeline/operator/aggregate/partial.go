@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/spill"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -14,6 +15,8 @@ const (
 	leastRows = 2
 	// pause is how many batches travel as they are after one that had too many groups.
 	pause = 16
+	// A table with so many groups, of which nearly each came in only one partial result, is no use before the partitions.
+	manyGroups = 1 << 14
 )
 
 // whileFewer calls combine for the batches in which that is likely to pay.
@@ -56,6 +59,7 @@ func (g *Grouping) Merge(number int) operator.Merge {
 	t := g.tableOf(number)
 	var (
 		pace      pace
+		merged    int
 		positions = []int{len(g.keys)} // the columns that have some
 		saved     = make([]*vector.Vector, len(g.keys)+1)
 	)
@@ -70,7 +74,14 @@ func (g *Grouping) Merge(number int) operator.Merge {
 		for _, column := range positions {
 			shift(partial.Cols[column], by)
 		}
+		if t.past != nil {
+			return t.past.Add(partial, nil)
+		}
 		t.merge(partial, len(g.keys))
+		if merged += partial.Len; t.keys.Len() >= manyGroups && merged < t.keys.Len()*9/8 {
+			t.past = &spill.PartitionWriter{To: &g.partitions, Keys: g.keyColumns()}
+			return g.empty(t)
+		}
 		return g.grown(t, &pace, partial.Len)
 	}
 }

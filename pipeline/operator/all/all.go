@@ -19,6 +19,7 @@ import (
 	"github.com/runink/runink/pipeline/operator/rename"
 	"github.com/runink/runink/pipeline/operator/sample"
 	selection "github.com/runink/runink/pipeline/operator/select"
+	"github.com/runink/runink/pipeline/operator/sieve"
 	"github.com/runink/runink/pipeline/operator/sort"
 	"github.com/runink/runink/pipeline/operator/top"
 	"github.com/runink/runink/pipeline/operator/union"
@@ -46,7 +47,7 @@ var Steps = []*operator.Def{
 	&pivot.Def,
 	&unpivot.Def,
 	&ask.Def,
-	&countkeys.Def,
+	&countkeys.Def, &sieve.Def,
 }
 
 // Bind makes the operator of a built-in step.
