@@ -17,7 +17,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
-	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/authorities"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/pki"
 )
@@ -89,7 +89,7 @@ func newClient(s identity.ACME, a account) (*acme.Client, error) {
 	if err != nil {
 		return nil, errs.E(errs.Corrupt, "read the ACME account", "%w", err)
 	}
-	roots, err := service.Roots(s.CA)
+	roots, err := authorities.Pool(s.CA)
 	if err != nil {
 		return nil, err
 	}

@@ -1,41 +1,14 @@
 package service
 
 import (
-	"crypto/x509"
 	"net"
 	"net/netip"
 	"slices"
-
-	"golang.org/x/crypto/x509roots/fallback/bundle"
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/internal/errs"
 )
-
-// Roots returns the authorities in a PEM text, else those that browsers trust: the image of a node has no files
-// with them.
-func Roots(text string) (*x509.CertPool, error) {
-	pool := x509.NewCertPool()
-	if text != "" {
-		if !pool.AppendCertsFromPEM([]byte(text)) {
-			return nil, errs.E(errs.Invalid, "read the certificate authority", "the PEM text holds no certificate").WithField("ca").WithHint("give the PEM file of the authority that signed the server's certificate")
-		}
-		return pool, nil
-	}
-	for root := range bundle.Roots() {
-		c, err := x509.ParseCertificate(root.Certificate)
-		if err != nil {
-			return nil, errs.E(errs.Internal, "read the authorities that browsers trust", "%w", err)
-		}
-		if root.Constraint == nil {
-			pool.AddCert(c)
-		} else {
-			pool.AddCertWithConstraint(c, root.Constraint)
-		}
-	}
-	return pool, nil
-}
 
 // InsideCluster tells the addresses of all nodes and slices, and of this machine, as agents do for slices that connect
 // to the outside.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/authorities"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -55,7 +55,7 @@ func newPostgres(s setting, password string) (*postgres, error) {
 		return nil, invalid(err.Error())
 	}
 	if config.TLSConfig != nil {
-		if config.TLSConfig.RootCAs, err = service.Roots(s.CA); err != nil {
+		if config.TLSConfig.RootCAs, err = authorities.Pool(s.CA); err != nil {
 			return nil, err
 		}
 	}

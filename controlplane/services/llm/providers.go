@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/authorities"
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/llmhost"
@@ -114,7 +115,7 @@ func checkServer(caller service.Caller, p *llmhost.Provider) error {
 			WithHint("ask an operator, or name the host")
 	}
 	if p.CA != "" {
-		_, err = service.Roots(p.CA)
+		_, err = authorities.Pool(p.CA)
 	}
 	return err
 }

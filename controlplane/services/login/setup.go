@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/authorities"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -20,7 +21,7 @@ const clientSecretPath = "login/client-secret"
 
 // newProvider returns the client of a provider. A public client has no secret.
 func newProvider(p identity.Provider, secret string) (*Provider, error) {
-	roots, err := service.Roots(p.CA)
+	roots, err := authorities.Pool(p.CA)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/authorities"
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/nodecfg"
 )
@@ -111,7 +112,7 @@ func runFailed(tx *barn.Tx, s *model.Spec, st *model.State) error {
 // configOf is what sending notices needs of this replica.
 func configOf(h *service.Host, r *runs.Manager) Config {
 	return Config{
-		Barn: h.Barn, Log: h.Log, Roots: service.Roots,
+		Barn: h.Barn, Log: h.Log, Roots: authorities.Pool,
 		Dialer: func(v barn.View, herd, address string) (*egress.Dialer, error) {
 			rules, err := identity.Egress(v, herd)
 			if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/authorities"
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/errs"
 )
@@ -49,7 +50,7 @@ func (c *client) close() {
 
 func (c *client) connect(v barn.View) error {
 	if c.tls == nil {
-		roots, err := service.Roots(c.to.CA)
+		roots, err := authorities.Pool(c.to.CA)
 		if err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/catalog"
+	"github.com/runink/runink/internal/authorities"
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/errs"
 )
@@ -59,7 +60,7 @@ func (e *endpoint) normalize() error {
 		u.Path = "/api/v1/lineage"
 	}
 	e.URL, e.Address = u.String(), net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme]))
-	_, err = service.Roots(e.CA)
+	_, err = authorities.Pool(e.CA)
 	return err
 }
 

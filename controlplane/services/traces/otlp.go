@@ -22,6 +22,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/authorities"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -45,7 +46,7 @@ func newExporter(v barn.View, to receiver) (*exporter, error) {
 	if err != nil {
 		return nil, err
 	}
-	roots, err := service.Roots(to.CA)
+	roots, err := authorities.Pool(to.CA)
 	if err != nil {
 		return nil, err
 	}
