@@ -141,6 +141,7 @@ type Agent struct {
 	cache     *cache
 	shelf     shelf
 	held      heldBlobs
+	objects   objectStore
 	upgrade   upgrade
 	unstored  unstored
 	forwarder forwarder

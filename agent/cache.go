@@ -198,7 +198,8 @@ func (c *cache) receive(ctx context.Context, digest, path string, fetch fetchFun
 		if err := os.Remove(part); err != nil {
 			return err
 		}
-		return errs.E(errs.Corrupt, "", "the bytes received have digest %s", got)
+		return errs.E(errs.Corrupt, "", "the bytes received have digest %s, so the stored copy is damaged; "+
+			"in an S3 store, delete the object %s below the folder that `runink cluster store` shows, and run again", got, strings.TrimPrefix(digest, "sha256:"))
 	}
 	if err := f.Sync(); err != nil {
 		return err

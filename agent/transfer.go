@@ -23,37 +23,66 @@ const uploadPiece = 256 << 10
 
 // fetch downloads a blob that the slice needs, going on where it broke off.
 func (t *attempt) fetch(ctx context.Context, digest string, offset int64, w io.Writer) error {
-	full := func(err error) { t.report("preparing", err.Error()) } // it is tried again for as long as that takes
+	full := func(err error) { t.report("preparing", withHint(err)) } // it is tried again for as long as that takes
 	return t.a.fetch(ctx, t.log, &apiv1.DownloadBlobRequest{Digest: digest, Offset: offset, Run: t.runID()}, w, full)
 }
 
 // fetch downloads a blob from the offset of the request on, going on where it broke off. full hears
-// each time that w does not take it.
+// each time that w does not take it, or that the S3 store does not give it.
 func (a *Agent) fetch(ctx context.Context, log *slog.Logger, req *apiv1.DownloadBlobRequest, w io.Writer, full func(error)) error {
+	to := &download{req: req, w: w, full: full}
 	return a.retry(ctx, log, "fetch blob", func(ctx context.Context) error {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		stream, err := apiv1.NewArtifactServiceClient(a.cfg.API).Download(ctx, req)
-		if err != nil {
+		req.Direct = true
+		get, err := a.receive(ctx, to)
+		if err != nil || get == nil {
 			return err
 		}
-		for {
-			m, err := stream.Recv()
-			if errors.Is(err, io.EOF) {
-				return nil
-			}
-			if err != nil {
-				return err
-			}
-			n, err := w.Write(m.Data)
-			req.Offset += int64(n)
-			if err != nil {
-				err = errs.E(errs.Exhausted, "", "write to the cache: %w", err)
-				full(err)
-				return err
-			}
+		if err := a.getObject(ctx, get, to); !errors.Is(err, errs.NotFound) {
+			return err
 		}
+		req.Direct = false // A control node may have it still, and else says what is missing.
+		_, err = a.receive(ctx, to)
+		return err
 	})
+}
+
+// download writes the bytes of a blob, and keeps the offset of its request up to date.
+type download struct {
+	req  *apiv1.DownloadBlobRequest
+	w    io.Writer
+	full func(error)
+}
+
+func (d *download) Write(p []byte) (int, error) {
+	n, err := d.w.Write(p)
+	d.req.Offset += int64(n)
+	if err != nil {
+		err = errs.E(errs.Exhausted, "", "write to the cache: %w", err)
+		d.full(err)
+	}
+	return n, err
+}
+
+// receive downloads from a control node, unless that answers with a request for the S3 store.
+func (a *Agent) receive(ctx context.Context, to *download) (*apiv1.SignedRequest, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := apiv1.NewArtifactServiceClient(a.cfg.API).Download(ctx, to.req)
+	if err != nil {
+		return nil, err
+	}
+	for {
+		m, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return nil, nil
+		}
+		if err != nil || m.Get != nil {
+			return m.GetGet(), err
+		}
+		if _, err := to.Write(m.Data); err != nil {
+			return nil, err
+		}
+	}
 }
 
 func (t *attempt) runID() string {
@@ -62,7 +91,7 @@ func (t *attempt) runID() string {
 }
 
 // store checks each part of a successful slice against what it said, and puts it on a
-// majority of control nodes. Only then may the exit be reported: a commit refers to parts
+// majority of control nodes or into the S3 store. Only then may the exit be reported: a commit refers to parts
 // that exist. The outputs of an unsuccessful or unwanted slice are garbage.
 func (t *attempt) store(ctx context.Context, as *apiv1.SliceAssignment) error {
 	t.mu.Lock()
@@ -146,7 +175,12 @@ func (t *attempt) upload(ctx context.Context, herd string, output int, p slicech
 	// Stat and Upload may reach different replicas: one that misses the beginning says
 	// Conflict, and gets the whole.
 	whole := false
-	if err := t.a.retry(ctx, t.log, "store output "+p.Block, func(ctx context.Context) error {
+	if err := t.a.retry(ctx, t.log, "store output "+p.Block, func(ctx context.Context) (err error) {
+		defer func() {
+			if err != nil && ctx.Err() == nil { // It may be tried again for a long time.
+				t.report("running", "storing output "+p.Block+": "+withHint(err))
+			}
+		}()
 		api := apiv1.NewArtifactServiceClient(t.a.cfg.API)
 		st, err := api.Stat(ctx, &apiv1.StatBlobRequest{Digest: p.Digest, Herd: herd})
 		if err != nil {
@@ -155,11 +189,16 @@ func (t *attempt) upload(ctx context.Context, herd string, output int, p slicech
 		if st.Complete {
 			return nil
 		}
+		if st.Direct {
+			if done, err := t.a.putObject(ctx, f, &apiv1.DirectBlobRequest{Digest: p.Digest, Size: p.Bytes, Herd: herd}); done || err != nil {
+				return err
+			}
+		}
 		offset := min(st.Uploaded, p.Bytes)
 		if whole {
 			offset = 0
 		}
-		err = uploadBlob(ctx, api, f, &apiv1.UploadBlobRequest{Digest: p.Digest, Size: p.Bytes, Offset: offset, Herd: herd})
+		_, err = uploadBlob(ctx, api, f, &apiv1.UploadBlobRequest{Digest: p.Digest, Size: p.Bytes, Offset: offset, Herd: herd})
 		whole = errors.Is(err, errs.Conflict) || errors.Is(err, errs.Corrupt)
 		if errors.Is(err, errs.Corrupt) {
 			// Our bytes are right, see above: what had arrived earlier was damaged there.
@@ -178,12 +217,34 @@ func (t *attempt) upload(ctx context.Context, herd string, output int, p slicech
 // quota, after which it is tried again.
 func (a *Agent) putPassing(ctx context.Context, log *slog.Logger, herd string, f *os.File, digest string, size int64, full func(error)) error {
 	return a.retry(ctx, log, "store blob of a checkpoint", func(ctx context.Context) error {
-		err := uploadBlob(ctx, apiv1.NewArtifactServiceClient(a.cfg.API), f, &apiv1.UploadBlobRequest{Digest: digest, Size: size, Herd: herd, Passing: true})
+		err := a.pass(ctx, f, &apiv1.DirectBlobRequest{Digest: digest, Size: size, Herd: herd, Passing: true})
 		if errors.Is(err, errs.Exhausted) {
 			full(err)
 		}
 		return err
 	})
+}
+
+// pass is one try of putPassing. It goes the way that the last blob went, so that it need not ask.
+func (a *Agent) pass(ctx context.Context, f *os.File, blob *apiv1.DirectBlobRequest) error {
+	if a.objects.used.Load() {
+		if done, err := a.putObject(ctx, f, blob); done || err != nil {
+			return err
+		}
+	}
+	resp, err := uploadBlob(ctx, apiv1.NewArtifactServiceClient(a.cfg.API), f, &apiv1.UploadBlobRequest{Digest: blob.Digest, Size: blob.Size, Herd: blob.Herd, Passing: true})
+	if err == nil {
+		a.objects.used.Store(resp.Direct)
+	}
+	return err
+}
+
+// withHint is the text of an error with its next step, for a status.
+func withHint(err error) string {
+	if hint := errs.HintOf(err); hint != "" {
+		return err.Error() + "; " + hint
+	}
+	return err.Error()
 }
 
 // heldFor is how long a blob that the control plane held is taken to be held still. It is
@@ -217,12 +278,12 @@ func (s *heldBlobs) add(herd, digest string) {
 }
 
 // uploadBlob sends f from head.Offset on and waits for the answer.
-func uploadBlob(ctx context.Context, api apiv1.ArtifactServiceClient, f *os.File, head *apiv1.UploadBlobRequest) error {
+func uploadBlob(ctx context.Context, api apiv1.ArtifactServiceClient, f *os.File, head *apiv1.UploadBlobRequest) (*apiv1.UploadBlobResponse, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := api.Upload(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	buf := make([]byte, min(head.Size+1, uploadPiece))
 	r := io.NewSectionReader(f, head.Offset, head.Size-head.Offset)
@@ -230,7 +291,7 @@ func uploadBlob(ctx context.Context, api apiv1.ArtifactServiceClient, f *os.File
 	for {
 		n, err := io.ReadFull(r, buf)
 		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
-			return err
+			return nil, err
 		}
 		m.Data = buf[:n]
 		// A failed Send hides its cause; CloseAndRecv returns it.
@@ -244,6 +305,5 @@ func uploadBlob(ctx context.Context, api apiv1.ArtifactServiceClient, f *os.File
 		}
 		m = &apiv1.UploadBlobRequest{}
 	}
-	_, err = stream.CloseAndRecv()
-	return err
+	return stream.CloseAndRecv()
 }

@@ -31,7 +31,7 @@ func newClusterCmd() *cobra.Command {
 	addClientFlags(c)
 	c.AddCommand(
 		newClusterInitCmd(), newClusterBootstrapCmd(), newClusterStatusCmd(), newClusterMembersCmd(),
-		newClusterRemoveMemberCmd(), newClusterTransferCmd(), newClusterSnapshotCmd(), newClusterRestoreCmd(), newClusterRetentionCmd(), newClusterAddressCmd(), newClusterTracesCmd(), newClusterLogsCmd(), newClusterRotateCmd(),
+		newClusterRemoveMemberCmd(), newClusterTransferCmd(), newClusterSnapshotCmd(), newClusterRestoreCmd(), newClusterRetentionCmd(), newClusterAddressCmd(), newClusterTracesCmd(), newClusterStoreCmd(), newClusterLogsCmd(), newClusterRotateCmd(),
 	)
 	return c
 }

@@ -40,6 +40,9 @@ var parsedOnly = map[string]string{
 	"runink import-slurm --conf /etc/slurm/slurm.conf --dump cluster.cfg --dump qos.txt --dry-run":                                  "TestWorkflowEngines, with its own files",
 	"runink lineage endpoint analytics --to http://marquez.example.com:5000":                                                        "TestEventsAreSentAfterAChangeOfLeader, with its own endpoint",
 
+	"runink cluster store move s3://runink/prod --region eu-central-1 --credentials s3.key":                  "TestOutputsBypassTheControlNodes, with its own store",
+	"runink cluster store move s3://runink/prod --endpoint https://s3.example.com:9000 --credentials s3.key": "as above",
+
 	"runink annotations store postgres://runink@db.example.com/meaning --password-stdin --ca db-ca.pem < password.txt": "TestAnnotationsInPostgres, with its own database",
 
 	"runink ui":                         "it does not end; TestPagesOfOperatorsInABrowser",

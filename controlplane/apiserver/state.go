@@ -61,6 +61,10 @@ func (s *server) openStores() (err error) {
 	blobs := artifacts.Config{
 		Dir: s.o.BlobDir, Node: h.Node, Barn: h.Barn, Members: h.Peers.Members, Peer: h.Peers.Conn, Leader: h.Peers.LeaderConn,
 		TimeScale: h.TimeScale, Log: h.Log,
+		Keys: func(v barn.View) ([]byte, error) {
+			keys, _, err := h.Secrets.Own(v, artifacts.KeysPath)
+			return keys, err
+		},
 	}
 	if s.o.TuneBlobs != nil {
 		s.o.TuneBlobs(&blobs)

@@ -40,7 +40,7 @@ func (s *server) firstRows() func(context.Context, string, firstrows.Request) (f
 		if req.Content != nil {
 			f, err = firstrows.InMemory(req.Content)
 		} else {
-			f, _, err = s.host.Blobs.OpenAt(ctx, digest, 0, false)
+			f, _, err = s.host.Blobs.File(ctx, digest)
 		}
 		if err != nil {
 			return firstrows.Table{}, err

@@ -20,6 +20,7 @@ func Register(reg *barn.Registry) {
 	reg.Handle(CmdRegister, 1, register)
 	reg.Handle(CmdForget, 1, forgetByTime)
 	reg.Handle(CmdForget, 2, forget)
+	reg.Handle(CmdSetStore, 1, setStore, barn.Since(3))
 }
 
 // registration is the payload of CmdRegister.

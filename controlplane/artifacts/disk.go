@@ -190,12 +190,6 @@ type writer struct {
 // Errors: Conflict if offset is beyond what is here; Exhausted; ctx's.
 func (d *disk) create(ctx context.Context, digest, herd string, size, offset int64) (*writer, error) {
 	const op = "store blob"
-	if err := CheckDigest(op, digest); err != nil {
-		return nil, err
-	}
-	if size < 0 || offset < 0 || offset > size {
-		return nil, errs.E(errs.Invalid, op, "offset %d of %d bytes", offset, size).WithField("offset")
-	}
 	name := partialName(digest, herd)
 	t, err := d.lock(ctx, name)
 	if err != nil {
@@ -285,8 +279,7 @@ func (w *writer) write(p []byte) (int, error) {
 		if err := os.Remove(w.d.partial(w.name)); err != nil {
 			return 0, errs.E(errs.Unavailable, "store blob", "%w", err)
 		}
-		return 0, errs.E(errs.Invalid, "store blob", "more than the announced %d bytes came", w.size).WithField("size").
-			WithHint("nothing was stored; upload the file again with its true size")
+		return 0, tooLong(w.size)
 	}
 	n, err := w.f.Write(p)
 	w.sum.Write(p[:n])

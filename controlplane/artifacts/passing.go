@@ -13,30 +13,21 @@ import (
 // has not adopted a blob within half of this time must store it again.
 const PassingFor = 90 * time.Second
 
-// passingFor is PassingFor on this cluster.
-func (s *Store) passingFor() time.Duration {
+// PassingFor is the constant of that name on this cluster.
+func (s *Store) PassingFor() time.Duration {
 	return min(cmp.Or(s.cfg.Passing, s.scaled(PassingFor)), s.cfg.Grace)
 }
 
-// Pass stores a blob of a checkpoint on a majority of the control nodes, without an entry in Barn. It returns how many
-// nodes hold it. The blob is removed after PassingFor unless a command adopts it.
+// Pass stores a blob of a checkpoint on a majority of the control nodes or in the S3 store, without an entry in Barn. It
+// returns how many control nodes hold it. The blob is removed after PassingFor unless a command adopts it.
 //
 // Errors: as Upload.
 func (s *Store) Pass(ctx context.Context, herd, digest string, size int64, next Source) (int, error) {
-	in := incoming{digest: digest, herd: herd, size: size, passing: true}
-	if err := s.receive(ctx, in, next); err != nil {
-		return 0, err
+	copies, err := s.store(ctx, incoming{digest: digest, herd: herd, size: size, passing: true}, next)
+	if err == nil {
+		s.countPassed(herd, digest, size)
 	}
-	copies, err := s.replicate(ctx, digest, size, true)
-	s.countPassed(herd, digest, size)
-	if err != nil {
-		return copies, err
-	}
-	// The caller counts the time from the answer, and copying may have taken long.
-	if _, held, err := s.disk.promise(digest, s.passingFor()); err != nil || !held {
-		return 0, cmp.Or[error](err, errs.E(errs.Unavailable, "store blob", "copying %s took longer than it is kept", digest).WithHint("try again"))
-	}
-	return copies, nil
+	return copies, err
 }
 
 // Adopt registers a blob that Pass has stored, unless the herd has it already, and records that owner refers to it. It is

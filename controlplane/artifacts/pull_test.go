@@ -20,15 +20,12 @@ func TestPullIsSureOnlyOfWhatItWasTold(t *testing.T) {
 		"a replica that knows no group": {nil, errs.Unavailable},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, err := New(Config{
-				Dir: t.TempDir(), Node: "n1", Members: func() []string { return c.members },
-				Peer: func(node string) (grpc.ClientConnInterface, error) {
+			s, _ := alone(t, func(cfg *Config) {
+				cfg.Members = func() []string { return c.members }
+				cfg.Peer = func(node string) (grpc.ClientConnInterface, error) {
 					return nil, errs.E(errs.NotFound, "test", "there is no control node %q with an address", node)
-				},
+				}
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
 			if _, err := s.Open(t.Context(), digestOf("x")); !errors.Is(err, c.want) {
 				t.Fatalf("open: %v", err)
 			}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"os"
 	"sync"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/bucket"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -29,6 +29,10 @@ type Config struct {
 	Peer func(node string) (grpc.ClientConnInterface, error)
 	// Leader connects to the control node that leads. It is not called while this one does.
 	Leader func() (node string, conn grpc.ClientConnInterface, err error)
+	// Keys returns the cluster's secret at KeysPath. It is called only if there is an S3 store.
+	Keys func(barn.View) ([]byte, error)
+	// MaxPut is that of bucket.Bucket; optional, for tests.
+	MaxPut int64
 	// Reserve is how many bytes of the disk stay free beside those that Barn needs; optional, 64 MiB.
 	Reserve uint64
 	// Grace is how old an unreferenced blob must be to be collected; optional, 1 h.
@@ -49,7 +53,11 @@ type Store struct {
 	ages ages
 	log  *slog.Logger
 
-	holds holds
+	holds    holds
+	failures failures
+
+	client  bucket.Client
+	objects doubts // in the S3 store, on the leader
 
 	reserving sync.Mutex
 	reserved  map[*reservation]bool
@@ -75,6 +83,7 @@ func New(cfg Config) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{cfg: cfg, disk: d, log: cfg.Log, reserved: map[*reservation]bool{}, passed: map[string]map[string]passed{}}
+	s.failures.reset(0)
 	d.idle = s.scaled(uploadIdle)
 	return s, nil
 }
@@ -89,28 +98,6 @@ func (s *Store) Held(digest string) (int64, bool, error) {
 		return 0, false, err
 	}
 	return s.disk.size(digest)
-}
-
-// Lost reports whether every control node says that it has no copy of a blob. One that cannot be asked may
-// have one.
-func (s *Store) Lost(ctx context.Context, digest string) bool {
-	if _, held, err := s.Held(digest); held || err != nil {
-		return false
-	}
-	for _, m := range s.cfg.Members() {
-		if m == s.cfg.Node {
-			continue
-		}
-		conn, err := s.cfg.Peer(m)
-		if err != nil {
-			return false
-		}
-		st, err := apiv1.NewArtifactServiceClient(conn).Stat(ctx, &apiv1.StatBlobRequest{Digest: digest, Local: true})
-		if err != nil || st.GetComplete() {
-			return false
-		}
-	}
-	return true
 }
 
 // Promise is Held for another control node that is about to count this copy: it stays at
@@ -129,26 +116,63 @@ func (s *Store) Received(digest, herd string) int64 { return s.disk.received(dig
 // Source yields the bytes of an upload; io.EOF ends it.
 type Source func() ([]byte, error)
 
+// SourceOf yields the bytes of r, which has about size of them.
+func SourceOf(r io.Reader, size int64) Source {
+	buf := make([]byte, min(size+1, ChunkSize))
+	return func() ([]byte, error) {
+		n, err := r.Read(buf)
+		if n > 0 {
+			err = nil // The next call has it again.
+		}
+		return buf[:n], err
+	}
+}
+
 // Upload receives a blob from offset, checks it, copies it to a majority of the control
-// nodes and registers it for herd, all before it returns. It returns how many nodes hold
-// it. principal stands in the audit record.
+// nodes or passes it on to the S3 store, and registers it for herd, all before it returns. It
+// returns how many control nodes hold it. principal stands in the audit record.
 //
 // Errors: Corrupt (digest), Invalid (size), Conflict (offset), Exhausted (disk of this
 // node, or of too many others), Unavailable (no majority).
 func (s *Store) Upload(ctx context.Context, principal, herd, digest string, size, offset int64, next Source) (int, error) {
-	if err := s.receive(ctx, incoming{digest: digest, herd: herd, size: size, offset: offset}, next); err != nil {
-		return 0, err
-	}
-	copies, err := s.replicate(ctx, digest, size, false)
+	in := incoming{digest: digest, herd: herd, size: size, offset: offset}
+	copies, err := s.store(ctx, in, next)
 	if err != nil {
 		return copies, err
 	}
-	payload, err := json.Marshal(registration{Digest: digest, Size: size, Herd: herd})
+	return copies, s.register(ctx, principal, in)
+}
+
+// store makes an upload durable, and returns how many control nodes hold it.
+func (s *Store) store(ctx context.Context, in incoming, next Source) (int, error) {
+	b, err := s.target(ctx)
 	if err != nil {
-		return copies, errs.E(errs.Internal, "register blob", "%w", err)
+		return 0, err
+	}
+	if b != nil {
+		return 0, s.relay(ctx, b, in, next)
+	}
+	if err := s.receive(ctx, in, next); err != nil {
+		return 0, err
+	}
+	copies, err := s.replicate(ctx, in.digest, in.size, in.passing)
+	if err != nil || !in.passing {
+		return copies, err
+	}
+	// The caller counts the time from the answer, and copying may have taken long.
+	if _, held, err := s.disk.promise(in.digest, s.PassingFor()); err != nil || held {
+		return copies, err
+	}
+	return 0, errs.E(errs.Unavailable, "store blob", "copying %s took longer than it is kept", in.digest).WithHint("try again")
+}
+
+func (s *Store) register(ctx context.Context, principal string, in incoming) error {
+	payload, err := json.Marshal(registration{Digest: in.digest, Size: in.size, Herd: in.herd})
+	if err != nil {
+		return errs.E(errs.Internal, "register blob", "%w", err)
 	}
 	_, err = s.cfg.Barn.Propose(ctx, barn.Command{Kind: CmdRegister, Version: 1, Payload: payload, Principal: principal, Time: time.Now()})
-	return copies, err
+	return err
 }
 
 // Receive stores a copy from another control node on this node only.
@@ -164,17 +188,31 @@ type incoming struct {
 	registered   bool // it needs no time to be registered
 }
 
+func (in incoming) check() error {
+	const op = "store blob"
+	if in.size < 0 || in.offset < 0 || in.offset > in.size {
+		return errs.E(errs.Invalid, op, "offset %d of %d bytes", in.offset, in.size).WithField("offset")
+	}
+	return CheckDigest(op, in.digest)
+}
+
+func tooLong(size int64) error {
+	return errs.E(errs.Invalid, "store blob", "more than the announced %d bytes came", size).WithField("size").
+		WithHint("nothing was registered; upload the file again with its true size")
+}
+
 // receive reads and checks the content even if a copy is here: who sends it for a herd proves to
 // have it.
 func (s *Store) receive(ctx context.Context, in incoming, next Source) (err error) {
+	if err := in.check(); err != nil {
+		return err
+	}
 	w, err := s.disk.create(ctx, in.digest, in.herd, in.size, in.offset)
 	if err != nil {
 		return err
 	}
 	defer w.Close()
-	if w.keep = s.cfg.Grace; in.passing || in.registered {
-		w.keep = s.passingFor()
-	}
+	w.keep = s.keepOf(in)
 	defer func() {
 		if err != nil && in.passing {
 			err = errors.Join(err, w.abandon())
@@ -193,68 +231,6 @@ func (s *Store) receive(ctx context.Context, in incoming, next Source) (err erro
 		}
 	}
 	return w.commit()
-}
-
-// Open reads a blob, pulling a copy first if this node has none.
-//
-// Errors: NotFound if no reachable control node has one.
-func (s *Store) Open(ctx context.Context, digest string) (io.ReadCloser, error) {
-	f, _, err := s.OpenAt(ctx, digest, 0, false)
-	if err != nil {
-		return nil, err
-	}
-	return f, nil
-}
-
-// OpenAt is Open from an offset, with the blob's size. local: do not pull.
-func (s *Store) OpenAt(ctx context.Context, digest string, offset int64, local bool) (*os.File, int64, error) {
-	const op = "read blob"
-	size, ok, err := s.Held(digest)
-	if err != nil {
-		return nil, 0, err
-	}
-	if !ok {
-		if local {
-			return nil, 0, errs.E(errs.NotFound, op, "control node %s holds no copy of %s", s.cfg.Node, digest)
-		}
-		if err := s.pull(ctx, digest); err != nil {
-			return nil, 0, err
-		}
-		if size, _, err = s.Held(digest); err != nil {
-			return nil, 0, err
-		}
-	}
-	if offset < 0 || offset > size {
-		return nil, 0, errs.E(errs.Invalid, op, "offset %d of %d bytes", offset, size).WithField("offset")
-	}
-	f, err := s.disk.open(digest)
-	if err != nil {
-		return nil, 0, err
-	}
-	if _, err := f.Seek(offset, io.SeekStart); err != nil {
-		f.Close()
-		return nil, 0, errs.E(errs.Unavailable, op, "%w", err)
-	}
-	return f, size, nil
-}
-
-// Secure returns nil once a majority of the control nodes holds the blob, copying it where
-// needed. NotFound if no reachable node holds one.
-func (s *Store) Secure(ctx context.Context, digest string) error {
-	size, ok, err := s.Held(digest)
-	if err != nil {
-		return err
-	}
-	if !ok {
-		if err := s.pull(ctx, digest); err != nil {
-			return err
-		}
-		if size, _, err = s.Held(digest); err != nil {
-			return err
-		}
-	}
-	_, err = s.replicate(ctx, digest, size, false)
-	return err
 }
 
 // replicate copies a blob of this node to others until a majority holds it. All members

@@ -192,7 +192,7 @@ func (s *Store) countPassed(herd, digest string, size int64) {
 	if s.passed[digest] == nil {
 		s.passed[digest] = map[string]passed{}
 	}
-	s.passed[digest][herd] = passed{size, time.Now().Add(s.passingFor())}
+	s.passed[digest][herd] = passed{size, time.Now().Add(s.PassingFor())}
 }
 
 type passed struct {

@@ -52,7 +52,7 @@ func (d *disk) promise(digest string, keep time.Duration) (int64, bool, error) {
 // doubtStrays finds the files that are not registered. What was there before this process may have been promised, and its
 // age counts from the start of the process: the wall clock may have been set since the file was written.
 func (s *Store) doubtStrays(v barn.View) error {
-	keep := max(s.cfg.Grace-time.Since(s.disk.opened), s.passingFor())
+	keep := max(s.cfg.Grace-time.Since(s.disk.opened), s.PassingFor())
 	return s.disk.list(func(digest string) error {
 		if !registeredIn(v, digest) {
 			s.disk.doubts.add(digest, keep)
@@ -61,9 +61,9 @@ func (s *Store) doubtStrays(v barn.View) error {
 	})
 }
 
-// sweepOften sweeps until ctx ends.
-func (s *Store) sweepOften(ctx context.Context) error {
-	tick := time.NewTicker(max(s.passingFor()/4, 10*time.Millisecond))
+// often calls a sweep four times in PassingFor until ctx ends, and logs its errors.
+func (s *Store) often(ctx context.Context, failure string, sweep func() error) error {
+	tick := time.NewTicker(max(s.PassingFor()/4, 10*time.Millisecond))
 	defer tick.Stop()
 	for {
 		select {
@@ -71,8 +71,8 @@ func (s *Store) sweepOften(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if err := s.sweep(ctx, time.Now()); err != nil && ctx.Err() == nil {
-			s.log.Warn("blob files not swept", "err", err)
+		if err := sweep(); err != nil && ctx.Err() == nil {
+			s.log.Warn(failure, "err", err)
 		}
 	}
 }
@@ -89,14 +89,21 @@ func (s *Store) sweep(ctx context.Context, now time.Time) error {
 		return err
 	}
 	for _, digest := range due {
-		switch {
-		case registeredIn(v, digest):
-			err = errors.Join(err, s.disk.doubts.settle(digest, now, func() error { return nil }))
-		case !s.holds.has(digest):
-			err = errors.Join(err, s.disk.doubts.settle(digest, now, func() error { return removeFile(s.disk.path(digest)) }))
-		}
+		err = errors.Join(err, s.settle(&s.disk.doubts, v, digest, now, func() error { return removeFile(s.disk.path(digest)) }))
 	}
 	return err
+}
+
+// settle ends the doubt about a blob whose time was over at now, by a state that is newer. It calls remove unless the
+// blob is needed.
+func (s *Store) settle(d *doubts, v barn.View, digest string, now time.Time, remove func() error) error {
+	switch {
+	case registeredIn(v, digest):
+		return d.settle(digest, now, func() error { return nil })
+	case s.holds.has(digest):
+		return nil
+	}
+	return d.settle(digest, now, remove)
 }
 
 // committed returns a state with every entry that was committed before the call. An older state would not do: a replica that

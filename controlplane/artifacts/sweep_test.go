@@ -62,7 +62,7 @@ func (w *watched) do(kind, data string) {
 	evs, _, err := w.events.Next(w.t.Context())
 	w.must(err)
 	for _, e := range evs {
-		w.changed(w.t.Context(), e, map[string]bool{})
+		(&follower{Store: w.Store, pulls: true}).changed(w.t.Context(), e)
 	}
 }
 

@@ -108,7 +108,7 @@ func (m *Manager) commit(ctx context.Context, run string) error {
 		if err := m.cfg.Blobs.Secure(ctx, p.Digest); err != nil {
 			if errors.Is(err, errs.NotFound) { // no copy anywhere: no retry will bring it back
 				return m.propose(ctx, lifecycle.Principal, lifecycle.CmdFail, "", true, lifecycle.Failure{
-					Run: run, Reason: "part " + p.Digest + " of " + p.Block + " is on no control node", Hint: "run it again",
+					Run: run, Reason: "part " + p.Digest + " of " + p.Block + " is lost: " + err.Error(), Hint: "run it again",
 				}, nil)
 			}
 			return errs.Wrap(op, err)

@@ -28,8 +28,7 @@ func (h *Host) ReserveBlob(ctx context.Context, herd, digest string, size int64)
 	return h.Blobs.Reserve(ctx, herd, digest, size, record.Stored)
 }
 
-// WriteBlob stores what write writes for a herd, on a majority of the control nodes. The blob is collected unless a command
-// refers to it soon.
+// WriteBlob stores what write writes for a herd, durably. The blob is collected unless a command refers to it soon.
 func (h *Host) WriteBlob(ctx context.Context, herd string, write func(io.Writer) error) (digest string, size int64, err error) {
 	f, err := h.Blobs.Scratch()
 	if err != nil {
@@ -47,13 +46,6 @@ func (h *Host) WriteBlob(ctx context.Context, herd string, write func(io.Writer)
 		return "", 0, errs.E(errs.Exhausted, "write a blob", "%w", err)
 	}
 	digest = "sha256:" + hex.EncodeToString(sum.Sum(nil))
-	in, chunk := io.NewSectionReader(f, 0, size), make([]byte, min(size+1, artifacts.ChunkSize))
-	_, err = h.Blobs.Upload(ctx, CallerOf(ctx).String(), herd, digest, size, 0, func() ([]byte, error) {
-		n, err := in.Read(chunk)
-		if n > 0 {
-			err = nil
-		}
-		return chunk[:n], err
-	})
+	_, err = h.Blobs.Upload(ctx, CallerOf(ctx).String(), herd, digest, size, 0, artifacts.SourceOf(io.NewSectionReader(f, 0, size), size))
 	return digest, size, err
 }

@@ -22,6 +22,574 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// SignedRequest is an HTTP request for one object of the S3 store. It is good for 15 minutes.
+type SignedRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	Headers       map[string]string      `protobuf:"bytes,2,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Ca            string                 `protobuf:"bytes,3,opt,name=ca,proto3" json:"ca,omitempty"` // PEM, to verify the store; empty: the public roots
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SignedRequest) Reset() {
+	*x = SignedRequest{}
+	mi := &file_runink_v1_artifact_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SignedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SignedRequest) ProtoMessage() {}
+
+func (x *SignedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_artifact_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SignedRequest.ProtoReflect.Descriptor instead.
+func (*SignedRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *SignedRequest) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *SignedRequest) GetHeaders() map[string]string {
+	if x != nil {
+		return x.Headers
+	}
+	return nil
+}
+
+func (x *SignedRequest) GetCa() string {
+	if x != nil {
+		return x.Ca
+	}
+	return ""
+}
+
+type DirectBlobRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Digest        string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"` // sha256:<hex>
+	Size          int64                  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
+	Herd          string                 `protobuf:"bytes,3,opt,name=herd,proto3" json:"herd,omitempty"`
+	Passing       bool                   `protobuf:"varint,4,opt,name=passing,proto3" json:"passing,omitempty"` // as in UploadBlobRequest
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DirectBlobRequest) Reset() {
+	*x = DirectBlobRequest{}
+	mi := &file_runink_v1_artifact_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DirectBlobRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DirectBlobRequest) ProtoMessage() {}
+
+func (x *DirectBlobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_artifact_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DirectBlobRequest.ProtoReflect.Descriptor instead.
+func (*DirectBlobRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *DirectBlobRequest) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *DirectBlobRequest) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *DirectBlobRequest) GetHerd() string {
+	if x != nil {
+		return x.Herd
+	}
+	return ""
+}
+
+func (x *DirectBlobRequest) GetPassing() bool {
+	if x != nil {
+		return x.Passing
+	}
+	return false
+}
+
+type GrantBlobResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Put   *SignedRequest         `protobuf:"bytes,1,opt,name=put,proto3" json:"put,omitempty"` // absent: send this blob by Upload
+	// A passing blob needs Confirm only if more milliseconds than these have passed since the call of Grant.
+	ConfirmAfterMs int64 `protobuf:"varint,2,opt,name=confirm_after_ms,json=confirmAfterMs,proto3" json:"confirm_after_ms,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *GrantBlobResponse) Reset() {
+	*x = GrantBlobResponse{}
+	mi := &file_runink_v1_artifact_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GrantBlobResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GrantBlobResponse) ProtoMessage() {}
+
+func (x *GrantBlobResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_artifact_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GrantBlobResponse.ProtoReflect.Descriptor instead.
+func (*GrantBlobResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *GrantBlobResponse) GetPut() *SignedRequest {
+	if x != nil {
+		return x.Put
+	}
+	return nil
+}
+
+func (x *GrantBlobResponse) GetConfirmAfterMs() int64 {
+	if x != nil {
+		return x.ConfirmAfterMs
+	}
+	return 0
+}
+
+type ConfirmBlobResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmBlobResponse) Reset() {
+	*x = ConfirmBlobResponse{}
+	mi := &file_runink_v1_artifact_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmBlobResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmBlobResponse) ProtoMessage() {}
+
+func (x *ConfirmBlobResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_artifact_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmBlobResponse.ProtoReflect.Descriptor instead.
+func (*ConfirmBlobResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{3}
+}
+
+type BlobBacklogRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Upto          uint64                 `protobuf:"varint,1,opt,name=upto,proto3" json:"upto,omitempty"` // blobs that were registered after this log index need not be on the node's disk
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BlobBacklogRequest) Reset() {
+	*x = BlobBacklogRequest{}
+	mi := &file_runink_v1_artifact_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BlobBacklogRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BlobBacklogRequest) ProtoMessage() {}
+
+func (x *BlobBacklogRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_artifact_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BlobBacklogRequest.ProtoReflect.Descriptor instead.
+func (*BlobBacklogRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *BlobBacklogRequest) GetUpto() uint64 {
+	if x != nil {
+		return x.Upto
+	}
+	return 0
+}
+
+type BlobBacklog struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`       // a control node
+	Blobs         int64                  `protobuf:"varint,2,opt,name=blobs,proto3" json:"blobs,omitempty"`    // that it has yet to move
+	Bytes         int64                  `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`    // of these
+	Problem       string                 `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"` // why it cannot move one of them, or why it could not be asked
+	Hint          string                 `protobuf:"bytes,5,opt,name=hint,proto3" json:"hint,omitempty"`       // the next step for that problem
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BlobBacklog) Reset() {
+	*x = BlobBacklog{}
+	mi := &file_runink_v1_artifact_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BlobBacklog) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BlobBacklog) ProtoMessage() {}
+
+func (x *BlobBacklog) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_artifact_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BlobBacklog.ProtoReflect.Descriptor instead.
+func (*BlobBacklog) Descriptor() ([]byte, []int) {
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *BlobBacklog) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *BlobBacklog) GetBlobs() int64 {
+	if x != nil {
+		return x.Blobs
+	}
+	return 0
+}
+
+func (x *BlobBacklog) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *BlobBacklog) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *BlobBacklog) GetHint() string {
+	if x != nil {
+		return x.Hint
+	}
+	return ""
+}
+
+type GetBlobStoreRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetBlobStoreRequest) Reset() {
+	*x = GetBlobStoreRequest{}
+	mi := &file_runink_v1_artifact_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetBlobStoreRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetBlobStoreRequest) ProtoMessage() {}
+
+func (x *GetBlobStoreRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_artifact_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetBlobStoreRequest.ProtoReflect.Descriptor instead.
+func (*GetBlobStoreRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{6}
+}
+
+type BlobStore struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Uri      string                 `protobuf:"bytes,1,opt,name=uri,proto3" json:"uri,omitempty"`           // the folder with the blobs, s3://BUCKET/FOLDER/ID/; empty: the embedded store
+	Endpoint string                 `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"` // URL of the server
+	Region   string                 `protobuf:"bytes,3,opt,name=region,proto3" json:"region,omitempty"`     // of the bucket
+	Leaving  bool                   `protobuf:"varint,4,opt,name=leaving,proto3" json:"leaving,omitempty"`  // the cluster is moving from there to the embedded store
+	// A cluster that was founded from a backup deletes no objects until SetStore names the store again.
+	Inherited     bool           `protobuf:"varint,5,opt,name=inherited,proto3" json:"inherited,omitempty"`
+	Problem       string         `protobuf:"bytes,6,opt,name=problem,proto3" json:"problem,omitempty"`   // why the leader cannot use the store; empty if it can
+	Hint          string         `protobuf:"bytes,7,opt,name=hint,proto3" json:"hint,omitempty"`         // the next step for that problem
+	Backlogs      []*BlobBacklog `protobuf:"bytes,8,rep,name=backlogs,proto3" json:"backlogs,omitempty"` // of the control nodes that have not finished the move
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BlobStore) Reset() {
+	*x = BlobStore{}
+	mi := &file_runink_v1_artifact_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BlobStore) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BlobStore) ProtoMessage() {}
+
+func (x *BlobStore) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_artifact_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BlobStore.ProtoReflect.Descriptor instead.
+func (*BlobStore) Descriptor() ([]byte, []int) {
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *BlobStore) GetUri() string {
+	if x != nil {
+		return x.Uri
+	}
+	return ""
+}
+
+func (x *BlobStore) GetEndpoint() string {
+	if x != nil {
+		return x.Endpoint
+	}
+	return ""
+}
+
+func (x *BlobStore) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *BlobStore) GetLeaving() bool {
+	if x != nil {
+		return x.Leaving
+	}
+	return false
+}
+
+func (x *BlobStore) GetInherited() bool {
+	if x != nil {
+		return x.Inherited
+	}
+	return false
+}
+
+func (x *BlobStore) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *BlobStore) GetHint() string {
+	if x != nil {
+		return x.Hint
+	}
+	return ""
+}
+
+func (x *BlobStore) GetBacklogs() []*BlobBacklog {
+	if x != nil {
+		return x.Backlogs
+	}
+	return nil
+}
+
+type SetBlobStoreRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The same id has the same answer, and no second effect.
+	RequestId     string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Uri           string `protobuf:"bytes,2,opt,name=uri,proto3" json:"uri,omitempty"`                 // s3://BUCKET/FOLDER, or embedded
+	Endpoint      string `protobuf:"bytes,3,opt,name=endpoint,proto3" json:"endpoint,omitempty"`       // URL of the server; empty: Amazon's
+	Region        string `protobuf:"bytes,4,opt,name=region,proto3" json:"region,omitempty"`           // of the bucket; needed at Amazon
+	Ca            string `protobuf:"bytes,5,opt,name=ca,proto3" json:"ca,omitempty"`                   // PEM, to verify the server; empty: the public roots
+	Credentials   string `protobuf:"bytes,6,opt,name=credentials,proto3" json:"credentials,omitempty"` // KEY:SECRET; stored sealed, and never returned
+	Abandon       bool   `protobuf:"varint,7,opt,name=abandon,proto3" json:"abandon,omitempty"`        // with embedded: give the S3 store up at once, with the blobs that are only there
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetBlobStoreRequest) Reset() {
+	*x = SetBlobStoreRequest{}
+	mi := &file_runink_v1_artifact_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetBlobStoreRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetBlobStoreRequest) ProtoMessage() {}
+
+func (x *SetBlobStoreRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_artifact_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetBlobStoreRequest.ProtoReflect.Descriptor instead.
+func (*SetBlobStoreRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *SetBlobStoreRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *SetBlobStoreRequest) GetUri() string {
+	if x != nil {
+		return x.Uri
+	}
+	return ""
+}
+
+func (x *SetBlobStoreRequest) GetEndpoint() string {
+	if x != nil {
+		return x.Endpoint
+	}
+	return ""
+}
+
+func (x *SetBlobStoreRequest) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *SetBlobStoreRequest) GetCa() string {
+	if x != nil {
+		return x.Ca
+	}
+	return ""
+}
+
+func (x *SetBlobStoreRequest) GetCredentials() string {
+	if x != nil {
+		return x.Credentials
+	}
+	return ""
+}
+
+func (x *SetBlobStoreRequest) GetAbandon() bool {
+	if x != nil {
+		return x.Abandon
+	}
+	return false
+}
+
 type CommittedIndexRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -30,7 +598,7 @@ type CommittedIndexRequest struct {
 
 func (x *CommittedIndexRequest) Reset() {
 	*x = CommittedIndexRequest{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[0]
+	mi := &file_runink_v1_artifact_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -42,7 +610,7 @@ func (x *CommittedIndexRequest) String() string {
 func (*CommittedIndexRequest) ProtoMessage() {}
 
 func (x *CommittedIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[0]
+	mi := &file_runink_v1_artifact_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -55,7 +623,7 @@ func (x *CommittedIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommittedIndexRequest.ProtoReflect.Descriptor instead.
 func (*CommittedIndexRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{0}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{9}
 }
 
 type CommittedIndexResponse struct {
@@ -67,7 +635,7 @@ type CommittedIndexResponse struct {
 
 func (x *CommittedIndexResponse) Reset() {
 	*x = CommittedIndexResponse{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[1]
+	mi := &file_runink_v1_artifact_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -79,7 +647,7 @@ func (x *CommittedIndexResponse) String() string {
 func (*CommittedIndexResponse) ProtoMessage() {}
 
 func (x *CommittedIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[1]
+	mi := &file_runink_v1_artifact_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -92,7 +660,7 @@ func (x *CommittedIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommittedIndexResponse.ProtoReflect.Descriptor instead.
 func (*CommittedIndexResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{1}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CommittedIndexResponse) GetIndex() uint64 {
@@ -112,7 +680,7 @@ type OpenRejectedRequest struct {
 
 func (x *OpenRejectedRequest) Reset() {
 	*x = OpenRejectedRequest{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[2]
+	mi := &file_runink_v1_artifact_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -124,7 +692,7 @@ func (x *OpenRejectedRequest) String() string {
 func (*OpenRejectedRequest) ProtoMessage() {}
 
 func (x *OpenRejectedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[2]
+	mi := &file_runink_v1_artifact_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -137,7 +705,7 @@ func (x *OpenRejectedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenRejectedRequest.ProtoReflect.Descriptor instead.
 func (*OpenRejectedRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{2}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *OpenRejectedRequest) GetRun() string {
@@ -163,7 +731,7 @@ type OpenRejectedResponse struct {
 
 func (x *OpenRejectedResponse) Reset() {
 	*x = OpenRejectedResponse{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[3]
+	mi := &file_runink_v1_artifact_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -175,7 +743,7 @@ func (x *OpenRejectedResponse) String() string {
 func (*OpenRejectedResponse) ProtoMessage() {}
 
 func (x *OpenRejectedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[3]
+	mi := &file_runink_v1_artifact_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -188,7 +756,7 @@ func (x *OpenRejectedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenRejectedResponse.ProtoReflect.Descriptor instead.
 func (*OpenRejectedResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{3}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *OpenRejectedResponse) GetData() []byte {
@@ -211,7 +779,7 @@ type StatBlobRequest struct {
 
 func (x *StatBlobRequest) Reset() {
 	*x = StatBlobRequest{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[4]
+	mi := &file_runink_v1_artifact_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -223,7 +791,7 @@ func (x *StatBlobRequest) String() string {
 func (*StatBlobRequest) ProtoMessage() {}
 
 func (x *StatBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[4]
+	mi := &file_runink_v1_artifact_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -236,7 +804,7 @@ func (x *StatBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatBlobRequest.ProtoReflect.Descriptor instead.
 func (*StatBlobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *StatBlobRequest) GetDigest() string {
@@ -265,13 +833,14 @@ type StatBlobResponse struct {
 	Size          int64                  `protobuf:"varint,1,opt,name=size,proto3" json:"size,omitempty"`         // bytes of the whole blob, once it is complete
 	Complete      bool                   `protobuf:"varint,2,opt,name=complete,proto3" json:"complete,omitempty"` // the blob is whole
 	Uploaded      int64                  `protobuf:"varint,3,opt,name=uploaded,proto3" json:"uploaded,omitempty"` // bytes that are there: where an upload may resume
+	Direct        bool                   `protobuf:"varint,4,opt,name=direct,proto3" json:"direct,omitempty"`     // the cluster has an S3 store, so a node should ask for a Grant
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatBlobResponse) Reset() {
 	*x = StatBlobResponse{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[5]
+	mi := &file_runink_v1_artifact_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -283,7 +852,7 @@ func (x *StatBlobResponse) String() string {
 func (*StatBlobResponse) ProtoMessage() {}
 
 func (x *StatBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[5]
+	mi := &file_runink_v1_artifact_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -296,7 +865,7 @@ func (x *StatBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatBlobResponse.ProtoReflect.Descriptor instead.
 func (*StatBlobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *StatBlobResponse) GetSize() int64 {
@@ -320,6 +889,13 @@ func (x *StatBlobResponse) GetUploaded() int64 {
 	return 0
 }
 
+func (x *StatBlobResponse) GetDirect() bool {
+	if x != nil {
+		return x.Direct
+	}
+	return false
+}
+
 type UploadBlobRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In the first message of the stream:
@@ -337,7 +913,7 @@ type UploadBlobRequest struct {
 
 func (x *UploadBlobRequest) Reset() {
 	*x = UploadBlobRequest{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[6]
+	mi := &file_runink_v1_artifact_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -349,7 +925,7 @@ func (x *UploadBlobRequest) String() string {
 func (*UploadBlobRequest) ProtoMessage() {}
 
 func (x *UploadBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[6]
+	mi := &file_runink_v1_artifact_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -362,7 +938,7 @@ func (x *UploadBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadBlobRequest.ProtoReflect.Descriptor instead.
 func (*UploadBlobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *UploadBlobRequest) GetDigest() string {
@@ -412,13 +988,14 @@ type UploadBlobResponse struct {
 	Digest        string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
 	Size          int64                  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
 	Copies        int32                  `protobuf:"varint,3,opt,name=copies,proto3" json:"copies,omitempty"`
+	Direct        bool                   `protobuf:"varint,4,opt,name=direct,proto3" json:"direct,omitempty"` // as in StatBlobResponse
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UploadBlobResponse) Reset() {
 	*x = UploadBlobResponse{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[7]
+	mi := &file_runink_v1_artifact_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -430,7 +1007,7 @@ func (x *UploadBlobResponse) String() string {
 func (*UploadBlobResponse) ProtoMessage() {}
 
 func (x *UploadBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[7]
+	mi := &file_runink_v1_artifact_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -443,7 +1020,7 @@ func (x *UploadBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadBlobResponse.ProtoReflect.Descriptor instead.
 func (*UploadBlobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *UploadBlobResponse) GetDigest() string {
@@ -467,6 +1044,13 @@ func (x *UploadBlobResponse) GetCopies() int32 {
 	return 0
 }
 
+func (x *UploadBlobResponse) GetDirect() bool {
+	if x != nil {
+		return x.Direct
+	}
+	return false
+}
+
 type DownloadBlobRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Digest string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`  // sha256:<hex>
@@ -476,13 +1060,14 @@ type DownloadBlobRequest struct {
 	// A viewer takes a masked copy of an output with pii columns. Without this, such an output is refused to a viewer.
 	AcceptMasked  bool  `protobuf:"varint,5,opt,name=accept_masked,json=acceptMasked,proto3" json:"accept_masked,omitempty"`
 	MaxRows       int64 `protobuf:"varint,6,opt,name=max_rows,json=maxRows,proto3" json:"max_rows,omitempty"` // of a masked copy; 0: all
+	Direct        bool  `protobuf:"varint,7,opt,name=direct,proto3" json:"direct,omitempty"`                  // the caller is a node, and takes a signed request in place of the bytes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DownloadBlobRequest) Reset() {
 	*x = DownloadBlobRequest{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[8]
+	mi := &file_runink_v1_artifact_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -494,7 +1079,7 @@ func (x *DownloadBlobRequest) String() string {
 func (*DownloadBlobRequest) ProtoMessage() {}
 
 func (x *DownloadBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[8]
+	mi := &file_runink_v1_artifact_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -507,7 +1092,7 @@ func (x *DownloadBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadBlobRequest.ProtoReflect.Descriptor instead.
 func (*DownloadBlobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DownloadBlobRequest) GetDigest() string {
@@ -552,19 +1137,27 @@ func (x *DownloadBlobRequest) GetMaxRows() int64 {
 	return 0
 }
 
+func (x *DownloadBlobRequest) GetDirect() bool {
+	if x != nil {
+		return x.Direct
+	}
+	return false
+}
+
 type DownloadBlobResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Data  []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`  // the next bytes
 	Size  int64                  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"` // whole blob, in the first message; 0 for a masked copy
 	// Not empty: the bytes are those of a copy in which these columns are masked, so they have another digest.
-	MaskedColumns []string `protobuf:"bytes,3,rep,name=masked_columns,json=maskedColumns,proto3" json:"masked_columns,omitempty"`
+	MaskedColumns []string       `protobuf:"bytes,3,rep,name=masked_columns,json=maskedColumns,proto3" json:"masked_columns,omitempty"`
+	Get           *SignedRequest `protobuf:"bytes,4,opt,name=get,proto3" json:"get,omitempty"` // in the only message: read the blob from the S3 store, or ask again without direct if it is not there
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DownloadBlobResponse) Reset() {
 	*x = DownloadBlobResponse{}
-	mi := &file_runink_v1_artifact_proto_msgTypes[9]
+	mi := &file_runink_v1_artifact_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -576,7 +1169,7 @@ func (x *DownloadBlobResponse) String() string {
 func (*DownloadBlobResponse) ProtoMessage() {}
 
 func (x *DownloadBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_artifact_proto_msgTypes[9]
+	mi := &file_runink_v1_artifact_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -589,7 +1182,7 @@ func (x *DownloadBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadBlobResponse.ProtoReflect.Descriptor instead.
 func (*DownloadBlobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_artifact_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DownloadBlobResponse) GetData() []byte {
@@ -613,11 +1206,61 @@ func (x *DownloadBlobResponse) GetMaskedColumns() []string {
 	return nil
 }
 
+func (x *DownloadBlobResponse) GetGet() *SignedRequest {
+	if x != nil {
+		return x.Get
+	}
+	return nil
+}
+
 var File_runink_v1_artifact_proto protoreflect.FileDescriptor
 
 const file_runink_v1_artifact_proto_rawDesc = "" +
 	"\n" +
-	"\x18runink/v1/artifact.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\"\x17\n" +
+	"\x18runink/v1/artifact.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\"\xae\x01\n" +
+	"\rSignedRequest\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\x12?\n" +
+	"\aheaders\x18\x02 \x03(\v2%.runink.v1.SignedRequest.HeadersEntryR\aheaders\x12\x0e\n" +
+	"\x02ca\x18\x03 \x01(\tR\x02ca\x1a:\n" +
+	"\fHeadersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x94\x01\n" +
+	"\x11DirectBlobRequest\x124\n" +
+	"\x06digest\x18\x01 \x01(\tB\x1c\xbaH\x19r\x172\x15^sha256:[0-9a-f]{64}$R\x06digest\x12\x1b\n" +
+	"\x04size\x18\x02 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x04size\x12\x12\n" +
+	"\x04herd\x18\x03 \x01(\tR\x04herd\x12\x18\n" +
+	"\apassing\x18\x04 \x01(\bR\apassing\"i\n" +
+	"\x11GrantBlobResponse\x12*\n" +
+	"\x03put\x18\x01 \x01(\v2\x18.runink.v1.SignedRequestR\x03put\x12(\n" +
+	"\x10confirm_after_ms\x18\x02 \x01(\x03R\x0econfirmAfterMs\"\x15\n" +
+	"\x13ConfirmBlobResponse\"(\n" +
+	"\x12BlobBacklogRequest\x12\x12\n" +
+	"\x04upto\x18\x01 \x01(\x04R\x04upto\"{\n" +
+	"\vBlobBacklog\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
+	"\x05blobs\x18\x02 \x01(\x03R\x05blobs\x12\x14\n" +
+	"\x05bytes\x18\x03 \x01(\x03R\x05bytes\x12\x18\n" +
+	"\aproblem\x18\x04 \x01(\tR\aproblem\x12\x12\n" +
+	"\x04hint\x18\x05 \x01(\tR\x04hint\"\x15\n" +
+	"\x13GetBlobStoreRequest\"\xeb\x01\n" +
+	"\tBlobStore\x12\x10\n" +
+	"\x03uri\x18\x01 \x01(\tR\x03uri\x12\x1a\n" +
+	"\bendpoint\x18\x02 \x01(\tR\bendpoint\x12\x16\n" +
+	"\x06region\x18\x03 \x01(\tR\x06region\x12\x18\n" +
+	"\aleaving\x18\x04 \x01(\bR\aleaving\x12\x1c\n" +
+	"\tinherited\x18\x05 \x01(\bR\tinherited\x12\x18\n" +
+	"\aproblem\x18\x06 \x01(\tR\aproblem\x12\x12\n" +
+	"\x04hint\x18\a \x01(\tR\x04hint\x122\n" +
+	"\bbacklogs\x18\b \x03(\v2\x16.runink.v1.BlobBacklogR\bbacklogs\"\x81\x02\n" +
+	"\x13SetBlobStoreRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1a\n" +
+	"\x03uri\x18\x02 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x04R\x03uri\x12$\n" +
+	"\bendpoint\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x04R\bendpoint\x12\x1f\n" +
+	"\x06region\x18\x04 \x01(\tB\a\xbaH\x04r\x02\x18@R\x06region\x12\x19\n" +
+	"\x02ca\x18\x05 \x01(\tB\t\xbaH\x06r\x04\x18\x80\x80\x02R\x02ca\x12*\n" +
+	"\vcredentials\x18\x06 \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\vcredentials\x12\x18\n" +
+	"\aabandon\x18\a \x01(\bR\aabandon\"\x17\n" +
 	"\x15CommittedIndexRequest\".\n" +
 	"\x16CommittedIndexResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"O\n" +
@@ -629,40 +1272,49 @@ const file_runink_v1_artifact_proto_rawDesc = "" +
 	"\x0fStatBlobRequest\x124\n" +
 	"\x06digest\x18\x01 \x01(\tB\x1c\xbaH\x19r\x172\x15^sha256:[0-9a-f]{64}$R\x06digest\x12\x14\n" +
 	"\x05local\x18\x02 \x01(\bR\x05local\x12\x12\n" +
-	"\x04herd\x18\x03 \x01(\tR\x04herd\"^\n" +
+	"\x04herd\x18\x03 \x01(\tR\x04herd\"v\n" +
 	"\x10StatBlobResponse\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\x03R\x04size\x12\x1a\n" +
 	"\bcomplete\x18\x02 \x01(\bR\bcomplete\x12\x1a\n" +
-	"\buploaded\x18\x03 \x01(\x03R\buploaded\"\x99\x01\n" +
+	"\buploaded\x18\x03 \x01(\x03R\buploaded\x12\x16\n" +
+	"\x06direct\x18\x04 \x01(\bR\x06direct\"\x99\x01\n" +
 	"\x11UploadBlobRequest\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x12\n" +
 	"\x04herd\x18\x04 \x01(\tR\x04herd\x12\x12\n" +
 	"\x04data\x18\x05 \x01(\fR\x04data\x12\x18\n" +
-	"\apassing\x18\x06 \x01(\bR\apassing\"X\n" +
+	"\apassing\x18\x06 \x01(\bR\apassing\"p\n" +
 	"\x12UploadBlobResponse\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x16\n" +
-	"\x06copies\x18\x03 \x01(\x05R\x06copies\"\xdd\x01\n" +
+	"\x06copies\x18\x03 \x01(\x05R\x06copies\x12\x16\n" +
+	"\x06direct\x18\x04 \x01(\bR\x06direct\"\xf5\x01\n" +
 	"\x13DownloadBlobRequest\x124\n" +
 	"\x06digest\x18\x01 \x01(\tB\x1c\xbaH\x19r\x172\x15^sha256:[0-9a-f]{64}$R\x06digest\x12\x1f\n" +
 	"\x06offset\x18\x02 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\x06offset\x12\x14\n" +
 	"\x05local\x18\x03 \x01(\bR\x05local\x12\x10\n" +
 	"\x03run\x18\x04 \x01(\tR\x03run\x12#\n" +
 	"\raccept_masked\x18\x05 \x01(\bR\facceptMasked\x12\"\n" +
-	"\bmax_rows\x18\x06 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\amaxRows\"e\n" +
+	"\bmax_rows\x18\x06 \x01(\x03B\a\xbaH\x04\"\x02(\x00R\amaxRows\x12\x16\n" +
+	"\x06direct\x18\a \x01(\bR\x06direct\"\x91\x01\n" +
 	"\x14DownloadBlobResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12%\n" +
-	"\x0emasked_columns\x18\x03 \x03(\tR\rmaskedColumns2\xdb\x03\n" +
+	"\x0emasked_columns\x18\x03 \x03(\tR\rmaskedColumns\x12*\n" +
+	"\x03get\x18\x04 \x01(\v2\x18.runink.v1.SignedRequestR\x03get2\xaf\x06\n" +
 	"\x0fArtifactService\x12?\n" +
 	"\x04Stat\x12\x1a.runink.v1.StatBlobRequest\x1a\x1b.runink.v1.StatBlobResponse\x12G\n" +
 	"\x06Upload\x12\x1c.runink.v1.UploadBlobRequest\x1a\x1d.runink.v1.UploadBlobResponse(\x01\x12M\n" +
 	"\bDownload\x12\x1e.runink.v1.DownloadBlobRequest\x1a\x1f.runink.v1.DownloadBlobResponse0\x01\x12J\n" +
 	"\tReplicate\x12\x1c.runink.v1.UploadBlobRequest\x1a\x1d.runink.v1.UploadBlobResponse(\x01\x12Q\n" +
 	"\fOpenRejected\x12\x1e.runink.v1.OpenRejectedRequest\x1a\x1f.runink.v1.OpenRejectedResponse0\x01\x12P\n" +
-	"\tCommitted\x12 .runink.v1.CommittedIndexRequest\x1a!.runink.v1.CommittedIndexResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
+	"\tCommitted\x12 .runink.v1.CommittedIndexRequest\x1a!.runink.v1.CommittedIndexResponse\x12C\n" +
+	"\x05Grant\x12\x1c.runink.v1.DirectBlobRequest\x1a\x1c.runink.v1.GrantBlobResponse\x12G\n" +
+	"\aConfirm\x12\x1c.runink.v1.DirectBlobRequest\x1a\x1e.runink.v1.ConfirmBlobResponse\x12@\n" +
+	"\aBacklog\x12\x1d.runink.v1.BlobBacklogRequest\x1a\x16.runink.v1.BlobBacklog\x12@\n" +
+	"\bGetStore\x12\x1e.runink.v1.GetBlobStoreRequest\x1a\x14.runink.v1.BlobStore\x12@\n" +
+	"\bSetStore\x12\x1e.runink.v1.SetBlobStoreRequest\x1a\x14.runink.v1.BlobStoreB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
 var (
 	file_runink_v1_artifact_proto_rawDescOnce sync.Once
@@ -676,37 +1328,61 @@ func file_runink_v1_artifact_proto_rawDescGZIP() []byte {
 	return file_runink_v1_artifact_proto_rawDescData
 }
 
-var file_runink_v1_artifact_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_runink_v1_artifact_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_runink_v1_artifact_proto_goTypes = []any{
-	(*CommittedIndexRequest)(nil),  // 0: runink.v1.CommittedIndexRequest
-	(*CommittedIndexResponse)(nil), // 1: runink.v1.CommittedIndexResponse
-	(*OpenRejectedRequest)(nil),    // 2: runink.v1.OpenRejectedRequest
-	(*OpenRejectedResponse)(nil),   // 3: runink.v1.OpenRejectedResponse
-	(*StatBlobRequest)(nil),        // 4: runink.v1.StatBlobRequest
-	(*StatBlobResponse)(nil),       // 5: runink.v1.StatBlobResponse
-	(*UploadBlobRequest)(nil),      // 6: runink.v1.UploadBlobRequest
-	(*UploadBlobResponse)(nil),     // 7: runink.v1.UploadBlobResponse
-	(*DownloadBlobRequest)(nil),    // 8: runink.v1.DownloadBlobRequest
-	(*DownloadBlobResponse)(nil),   // 9: runink.v1.DownloadBlobResponse
+	(*SignedRequest)(nil),          // 0: runink.v1.SignedRequest
+	(*DirectBlobRequest)(nil),      // 1: runink.v1.DirectBlobRequest
+	(*GrantBlobResponse)(nil),      // 2: runink.v1.GrantBlobResponse
+	(*ConfirmBlobResponse)(nil),    // 3: runink.v1.ConfirmBlobResponse
+	(*BlobBacklogRequest)(nil),     // 4: runink.v1.BlobBacklogRequest
+	(*BlobBacklog)(nil),            // 5: runink.v1.BlobBacklog
+	(*GetBlobStoreRequest)(nil),    // 6: runink.v1.GetBlobStoreRequest
+	(*BlobStore)(nil),              // 7: runink.v1.BlobStore
+	(*SetBlobStoreRequest)(nil),    // 8: runink.v1.SetBlobStoreRequest
+	(*CommittedIndexRequest)(nil),  // 9: runink.v1.CommittedIndexRequest
+	(*CommittedIndexResponse)(nil), // 10: runink.v1.CommittedIndexResponse
+	(*OpenRejectedRequest)(nil),    // 11: runink.v1.OpenRejectedRequest
+	(*OpenRejectedResponse)(nil),   // 12: runink.v1.OpenRejectedResponse
+	(*StatBlobRequest)(nil),        // 13: runink.v1.StatBlobRequest
+	(*StatBlobResponse)(nil),       // 14: runink.v1.StatBlobResponse
+	(*UploadBlobRequest)(nil),      // 15: runink.v1.UploadBlobRequest
+	(*UploadBlobResponse)(nil),     // 16: runink.v1.UploadBlobResponse
+	(*DownloadBlobRequest)(nil),    // 17: runink.v1.DownloadBlobRequest
+	(*DownloadBlobResponse)(nil),   // 18: runink.v1.DownloadBlobResponse
+	nil,                            // 19: runink.v1.SignedRequest.HeadersEntry
 }
 var file_runink_v1_artifact_proto_depIdxs = []int32{
-	4, // 0: runink.v1.ArtifactService.Stat:input_type -> runink.v1.StatBlobRequest
-	6, // 1: runink.v1.ArtifactService.Upload:input_type -> runink.v1.UploadBlobRequest
-	8, // 2: runink.v1.ArtifactService.Download:input_type -> runink.v1.DownloadBlobRequest
-	6, // 3: runink.v1.ArtifactService.Replicate:input_type -> runink.v1.UploadBlobRequest
-	2, // 4: runink.v1.ArtifactService.OpenRejected:input_type -> runink.v1.OpenRejectedRequest
-	0, // 5: runink.v1.ArtifactService.Committed:input_type -> runink.v1.CommittedIndexRequest
-	5, // 6: runink.v1.ArtifactService.Stat:output_type -> runink.v1.StatBlobResponse
-	7, // 7: runink.v1.ArtifactService.Upload:output_type -> runink.v1.UploadBlobResponse
-	9, // 8: runink.v1.ArtifactService.Download:output_type -> runink.v1.DownloadBlobResponse
-	7, // 9: runink.v1.ArtifactService.Replicate:output_type -> runink.v1.UploadBlobResponse
-	3, // 10: runink.v1.ArtifactService.OpenRejected:output_type -> runink.v1.OpenRejectedResponse
-	1, // 11: runink.v1.ArtifactService.Committed:output_type -> runink.v1.CommittedIndexResponse
-	6, // [6:12] is the sub-list for method output_type
-	0, // [0:6] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	19, // 0: runink.v1.SignedRequest.headers:type_name -> runink.v1.SignedRequest.HeadersEntry
+	0,  // 1: runink.v1.GrantBlobResponse.put:type_name -> runink.v1.SignedRequest
+	5,  // 2: runink.v1.BlobStore.backlogs:type_name -> runink.v1.BlobBacklog
+	0,  // 3: runink.v1.DownloadBlobResponse.get:type_name -> runink.v1.SignedRequest
+	13, // 4: runink.v1.ArtifactService.Stat:input_type -> runink.v1.StatBlobRequest
+	15, // 5: runink.v1.ArtifactService.Upload:input_type -> runink.v1.UploadBlobRequest
+	17, // 6: runink.v1.ArtifactService.Download:input_type -> runink.v1.DownloadBlobRequest
+	15, // 7: runink.v1.ArtifactService.Replicate:input_type -> runink.v1.UploadBlobRequest
+	11, // 8: runink.v1.ArtifactService.OpenRejected:input_type -> runink.v1.OpenRejectedRequest
+	9,  // 9: runink.v1.ArtifactService.Committed:input_type -> runink.v1.CommittedIndexRequest
+	1,  // 10: runink.v1.ArtifactService.Grant:input_type -> runink.v1.DirectBlobRequest
+	1,  // 11: runink.v1.ArtifactService.Confirm:input_type -> runink.v1.DirectBlobRequest
+	4,  // 12: runink.v1.ArtifactService.Backlog:input_type -> runink.v1.BlobBacklogRequest
+	6,  // 13: runink.v1.ArtifactService.GetStore:input_type -> runink.v1.GetBlobStoreRequest
+	8,  // 14: runink.v1.ArtifactService.SetStore:input_type -> runink.v1.SetBlobStoreRequest
+	14, // 15: runink.v1.ArtifactService.Stat:output_type -> runink.v1.StatBlobResponse
+	16, // 16: runink.v1.ArtifactService.Upload:output_type -> runink.v1.UploadBlobResponse
+	18, // 17: runink.v1.ArtifactService.Download:output_type -> runink.v1.DownloadBlobResponse
+	16, // 18: runink.v1.ArtifactService.Replicate:output_type -> runink.v1.UploadBlobResponse
+	12, // 19: runink.v1.ArtifactService.OpenRejected:output_type -> runink.v1.OpenRejectedResponse
+	10, // 20: runink.v1.ArtifactService.Committed:output_type -> runink.v1.CommittedIndexResponse
+	2,  // 21: runink.v1.ArtifactService.Grant:output_type -> runink.v1.GrantBlobResponse
+	3,  // 22: runink.v1.ArtifactService.Confirm:output_type -> runink.v1.ConfirmBlobResponse
+	5,  // 23: runink.v1.ArtifactService.Backlog:output_type -> runink.v1.BlobBacklog
+	7,  // 24: runink.v1.ArtifactService.GetStore:output_type -> runink.v1.BlobStore
+	7,  // 25: runink.v1.ArtifactService.SetStore:output_type -> runink.v1.BlobStore
+	15, // [15:26] is the sub-list for method output_type
+	4,  // [4:15] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_artifact_proto_init() }
@@ -720,7 +1396,7 @@ func file_runink_v1_artifact_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_artifact_proto_rawDesc), len(file_runink_v1_artifact_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

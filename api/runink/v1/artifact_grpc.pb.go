@@ -25,14 +25,19 @@ const (
 	ArtifactService_Replicate_FullMethodName    = "/runink.v1.ArtifactService/Replicate"
 	ArtifactService_OpenRejected_FullMethodName = "/runink.v1.ArtifactService/OpenRejected"
 	ArtifactService_Committed_FullMethodName    = "/runink.v1.ArtifactService/Committed"
+	ArtifactService_Grant_FullMethodName        = "/runink.v1.ArtifactService/Grant"
+	ArtifactService_Confirm_FullMethodName      = "/runink.v1.ArtifactService/Confirm"
+	ArtifactService_Backlog_FullMethodName      = "/runink.v1.ArtifactService/Backlog"
+	ArtifactService_GetStore_FullMethodName     = "/runink.v1.ArtifactService/GetStore"
+	ArtifactService_SetStore_FullMethodName     = "/runink.v1.ArtifactService/SetStore"
 )
 
 // ArtifactServiceClient is the client API for ArtifactService service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ArtifactService stores content-addressed blobs on control nodes: bundles, inputs and
-// outputs of runs.
+// ArtifactService stores content-addressed blobs on control nodes or in an S3 store: bundles,
+// inputs, outputs and checkpoints of runs.
 type ArtifactServiceClient interface {
 	// Stat says how much of a blob the answering side holds: size bytes when complete,
 	// else how far an upload got, which is where it may resume.
@@ -50,6 +55,16 @@ type ArtifactServiceClient interface {
 	// Committed returns the index of the newest committed entry; for control nodes only. A replica
 	// removes a file only if its own state is that new.
 	Committed(ctx context.Context, in *CommittedIndexRequest, opts ...grpc.CallOption) (*CommittedIndexResponse, error)
+	// Grant lets a node write one blob to the S3 store by itself.
+	Grant(ctx context.Context, in *DirectBlobRequest, opts ...grpc.CallOption) (*GrantBlobResponse, error)
+	// Confirm looks for a blob that a node has written to the S3 store, and registers it unless it is passing.
+	Confirm(ctx context.Context, in *DirectBlobRequest, opts ...grpc.CallOption) (*ConfirmBlobResponse, error)
+	// Backlog says what the called control node has left to move; for control nodes only.
+	Backlog(ctx context.Context, in *BlobBacklogRequest, opts ...grpc.CallOption) (*BlobBacklog, error)
+	// GetStore says where the cluster keeps blobs, and how far a move has got.
+	GetStore(ctx context.Context, in *GetBlobStoreRequest, opts ...grpc.CallOption) (*BlobStore, error)
+	// SetStore tries a store, and has the cluster move all blobs there in the background.
+	SetStore(ctx context.Context, in *SetBlobStoreRequest, opts ...grpc.CallOption) (*BlobStore, error)
 }
 
 type artifactServiceClient struct {
@@ -144,12 +159,62 @@ func (c *artifactServiceClient) Committed(ctx context.Context, in *CommittedInde
 	return out, nil
 }
 
+func (c *artifactServiceClient) Grant(ctx context.Context, in *DirectBlobRequest, opts ...grpc.CallOption) (*GrantBlobResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GrantBlobResponse)
+	err := c.cc.Invoke(ctx, ArtifactService_Grant_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *artifactServiceClient) Confirm(ctx context.Context, in *DirectBlobRequest, opts ...grpc.CallOption) (*ConfirmBlobResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ConfirmBlobResponse)
+	err := c.cc.Invoke(ctx, ArtifactService_Confirm_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *artifactServiceClient) Backlog(ctx context.Context, in *BlobBacklogRequest, opts ...grpc.CallOption) (*BlobBacklog, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BlobBacklog)
+	err := c.cc.Invoke(ctx, ArtifactService_Backlog_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *artifactServiceClient) GetStore(ctx context.Context, in *GetBlobStoreRequest, opts ...grpc.CallOption) (*BlobStore, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BlobStore)
+	err := c.cc.Invoke(ctx, ArtifactService_GetStore_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *artifactServiceClient) SetStore(ctx context.Context, in *SetBlobStoreRequest, opts ...grpc.CallOption) (*BlobStore, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BlobStore)
+	err := c.cc.Invoke(ctx, ArtifactService_SetStore_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ArtifactServiceServer is the server API for ArtifactService service.
 // All implementations must embed UnimplementedArtifactServiceServer
 // for forward compatibility.
 //
-// ArtifactService stores content-addressed blobs on control nodes: bundles, inputs and
-// outputs of runs.
+// ArtifactService stores content-addressed blobs on control nodes or in an S3 store: bundles,
+// inputs, outputs and checkpoints of runs.
 type ArtifactServiceServer interface {
 	// Stat says how much of a blob the answering side holds: size bytes when complete,
 	// else how far an upload got, which is where it may resume.
@@ -167,6 +232,16 @@ type ArtifactServiceServer interface {
 	// Committed returns the index of the newest committed entry; for control nodes only. A replica
 	// removes a file only if its own state is that new.
 	Committed(context.Context, *CommittedIndexRequest) (*CommittedIndexResponse, error)
+	// Grant lets a node write one blob to the S3 store by itself.
+	Grant(context.Context, *DirectBlobRequest) (*GrantBlobResponse, error)
+	// Confirm looks for a blob that a node has written to the S3 store, and registers it unless it is passing.
+	Confirm(context.Context, *DirectBlobRequest) (*ConfirmBlobResponse, error)
+	// Backlog says what the called control node has left to move; for control nodes only.
+	Backlog(context.Context, *BlobBacklogRequest) (*BlobBacklog, error)
+	// GetStore says where the cluster keeps blobs, and how far a move has got.
+	GetStore(context.Context, *GetBlobStoreRequest) (*BlobStore, error)
+	// SetStore tries a store, and has the cluster move all blobs there in the background.
+	SetStore(context.Context, *SetBlobStoreRequest) (*BlobStore, error)
 	mustEmbedUnimplementedArtifactServiceServer()
 }
 
@@ -194,6 +269,21 @@ func (UnimplementedArtifactServiceServer) OpenRejected(*OpenRejectedRequest, grp
 }
 func (UnimplementedArtifactServiceServer) Committed(context.Context, *CommittedIndexRequest) (*CommittedIndexResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Committed not implemented")
+}
+func (UnimplementedArtifactServiceServer) Grant(context.Context, *DirectBlobRequest) (*GrantBlobResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Grant not implemented")
+}
+func (UnimplementedArtifactServiceServer) Confirm(context.Context, *DirectBlobRequest) (*ConfirmBlobResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Confirm not implemented")
+}
+func (UnimplementedArtifactServiceServer) Backlog(context.Context, *BlobBacklogRequest) (*BlobBacklog, error) {
+	return nil, status.Error(codes.Unimplemented, "method Backlog not implemented")
+}
+func (UnimplementedArtifactServiceServer) GetStore(context.Context, *GetBlobStoreRequest) (*BlobStore, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetStore not implemented")
+}
+func (UnimplementedArtifactServiceServer) SetStore(context.Context, *SetBlobStoreRequest) (*BlobStore, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetStore not implemented")
 }
 func (UnimplementedArtifactServiceServer) mustEmbedUnimplementedArtifactServiceServer() {}
 func (UnimplementedArtifactServiceServer) testEmbeddedByValue()                         {}
@@ -288,6 +378,96 @@ func _ArtifactService_Committed_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ArtifactService_Grant_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DirectBlobRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ArtifactServiceServer).Grant(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ArtifactService_Grant_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ArtifactServiceServer).Grant(ctx, req.(*DirectBlobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ArtifactService_Confirm_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DirectBlobRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ArtifactServiceServer).Confirm(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ArtifactService_Confirm_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ArtifactServiceServer).Confirm(ctx, req.(*DirectBlobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ArtifactService_Backlog_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BlobBacklogRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ArtifactServiceServer).Backlog(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ArtifactService_Backlog_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ArtifactServiceServer).Backlog(ctx, req.(*BlobBacklogRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ArtifactService_GetStore_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetBlobStoreRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ArtifactServiceServer).GetStore(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ArtifactService_GetStore_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ArtifactServiceServer).GetStore(ctx, req.(*GetBlobStoreRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ArtifactService_SetStore_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetBlobStoreRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ArtifactServiceServer).SetStore(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ArtifactService_SetStore_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ArtifactServiceServer).SetStore(ctx, req.(*SetBlobStoreRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ArtifactService_ServiceDesc is the grpc.ServiceDesc for ArtifactService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -302,6 +482,26 @@ var ArtifactService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Committed",
 			Handler:    _ArtifactService_Committed_Handler,
+		},
+		{
+			MethodName: "Grant",
+			Handler:    _ArtifactService_Grant_Handler,
+		},
+		{
+			MethodName: "Confirm",
+			Handler:    _ArtifactService_Confirm_Handler,
+		},
+		{
+			MethodName: "Backlog",
+			Handler:    _ArtifactService_Backlog_Handler,
+		},
+		{
+			MethodName: "GetStore",
+			Handler:    _ArtifactService_GetStore_Handler,
+		},
+		{
+			MethodName: "SetStore",
+			Handler:    _ArtifactService_SetStore_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -185,6 +185,11 @@ http:
       get: /v1/blobs/{digest}
     - selector: runink.v1.ArtifactService.OpenRejected
       get: /v1/runs/{run}/rejected/{block}
+    - selector: runink.v1.ArtifactService.GetStore
+      get: /v1/cluster/store
+    - selector: runink.v1.ArtifactService.SetStore
+      put: /v1/cluster/store
+      body: "*"
 
     - selector: runink.v1.GovernanceService.Lineage
       get: /v1/lineage

@@ -26,7 +26,7 @@ func readBatch(ctx context.Context, h *service.Host, b *batch, fn func(r *row, t
 	if b.Digest == "" {
 		return true, nil
 	}
-	f, size, err := h.Blobs.OpenAt(ctx, b.Digest, 0, false)
+	f, size, err := h.Blobs.File(ctx, b.Digest)
 	if err != nil {
 		return false, err
 	}

@@ -86,7 +86,7 @@ func (s *server) sendMasked(req *v1.DownloadBlobRequest, hidden runs.Personal, s
 			return err
 		}
 	}
-	part, _, err := s.h.Blobs.OpenAt(ctx, req.Digest, 0, false)
+	part, _, err := s.h.Blobs.File(ctx, req.Digest)
 	if err != nil {
 		return err
 	}

@@ -70,7 +70,7 @@ func (s *server) OpenRejected(req *v1.OpenRejectedRequest, stream grpc.ServerStr
 
 // openPart sends the lines of one part, unsealed.
 func (s *server) openPart(ctx context.Context, digest string, o *seal.RowOpener, send func([]byte) error) error {
-	f, _, err := s.h.Blobs.OpenAt(ctx, digest, 0, false)
+	f, _, err := s.h.Blobs.Read(ctx, digest, 0, false)
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func unsealLines(r io.Reader, o *seal.RowOpener, send func([]byte) error) error 
 			continue
 		}
 		if err != nil && !errors.Is(err, io.EOF) {
-			return errs.E(errs.Unavailable, "read dead-letter file", "%w", err)
+			return unread("read dead-letter file", err)
 		}
 		if len(line) > 0 {
 			var oerr error

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -22,7 +23,7 @@ import (
 
 // Service defines ArtifactService.
 func Service() service.Definition {
-	members := service.Members()
+	members, operators := service.Members(), service.AtLeast(service.Operator)
 	return service.Definition{
 		Desc: &v1.ArtifactService_ServiceDesc,
 		REST: v1.RegisterArtifactServiceHandler,
@@ -33,9 +34,16 @@ func Service() service.Definition {
 			v1.ArtifactService_Replicate_FullMethodName:    {Allow: []service.Role{service.Control}, Route: service.ToAny},
 			v1.ArtifactService_OpenRejected_FullMethodName: {Allow: service.AtLeast(service.Runner), Herd: service.InHandler},
 			v1.ArtifactService_Committed_FullMethodName:    {Allow: []service.Role{service.Control}},
+			v1.ArtifactService_Grant_FullMethodName:        {Allow: service.Nodes(), Herd: service.InHandler},
+			v1.ArtifactService_Confirm_FullMethodName:      {Allow: service.Nodes(), Herd: service.InHandler},
+			v1.ArtifactService_Backlog_FullMethodName:      {Allow: []service.Role{service.Control}, Route: service.ToAny},
+			v1.ArtifactService_GetStore_FullMethodName:     {Allow: operators},
+			v1.ArtifactService_SetStore_FullMethodName:     {Allow: operators},
 		},
-		New:      func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r, copies: newMaskedCopies()} },
-		Commands: artifacts.Register,
+		New:        func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r, copies: newMaskedCopies()} },
+		Commands:   artifacts.Register,
+		FromBackup: artifacts.Inherit,
+		Restoring:  keepStore,
 		HerdDeleted: func(tx *barn.Tx, _ barn.Meta, herd string) error {
 			if tx.StateVersion() < 3 {
 				return nil
@@ -55,7 +63,8 @@ type server struct {
 	h    *service.Host
 	runs *runs.Manager
 
-	copies maskedCopies
+	copies  maskedCopies
+	setting sync.Mutex // a change of the store takes two entries
 }
 
 func (s *server) Stat(ctx context.Context, req *v1.StatBlobRequest) (*v1.StatBlobResponse, error) {
@@ -80,12 +89,18 @@ func (s *server) Stat(ctx context.Context, req *v1.StatBlobRequest) (*v1.StatBlo
 	}
 	// A checkpoint may drop a passing blob at any moment, so whoever needs the same content uploads it.
 	known := ok && (b.OwnedBy(herd) && !b.Passing || herd == "" && (p.Role == service.Operator || p.Role == service.Control))
-	if known && !s.h.Blobs.Lost(ctx, req.Digest) { // what every control node has lost is uploaded again
-		return &v1.StatBlobResponse{Size: b.Size, Complete: true, Uploaded: b.Size}, nil
+	if known {
+		// What is lost is uploaded again.
+		if lost, err := s.h.Blobs.Lost(ctx, req.Digest); err != nil || !lost {
+			return &v1.StatBlobResponse{Size: b.Size, Complete: true, Uploaded: b.Size}, err
+		}
 	}
 	// The herd is a part of a file's name.
 	if ok, err := mayOwn(v, p, herd); err != nil || !ok {
 		return &v1.StatBlobResponse{}, err
+	}
+	if direct, err := artifacts.WritesObjects(v); err != nil || direct {
+		return &v1.StatBlobResponse{Direct: direct}, err
 	}
 	return &v1.StatBlobResponse{Uploaded: s.h.Blobs.Received(req.Digest, herd)}, nil
 }
@@ -126,41 +141,12 @@ func begin(stream blobStream) (*v1.UploadBlobRequest, artifacts.Source, error) {
 }
 
 func (s *server) Upload(stream grpc.ClientStreamingServer[v1.UploadBlobRequest, v1.UploadBlobResponse]) error {
-	const op = "upload blob"
 	ctx := stream.Context()
 	first, next, err := begin(stream)
 	if err != nil {
 		return err
 	}
-	p := service.CallerOf(ctx)
-	if first.Herd == "" {
-		return errs.E(errs.Invalid, op, "whose blob it is, is not said").WithField("herd")
-	}
-	if !p.InHerd(first.Herd) {
-		return errs.E(errs.Denied, op, "%s may not act in herd %q", p, first.Herd).WithField("herd")
-	}
-	mode := barn.Linearizable
-	if first.Passing {
-		if !p.IsNode() {
-			return errs.E(errs.Denied, op, "only nodes store the blobs of checkpoints").WithField("passing")
-		}
-		mode = barn.Stale // The entry that adopts the blob looks again.
-	}
-	v, err := s.h.Barn.View(ctx, mode)
-	if err != nil {
-		return err
-	}
-	if ok, err := mayOwn(v, p, first.Herd); err != nil {
-		return err
-	} else if !ok {
-		return errs.E(errs.NotFound, op, "there is no herd %q", first.Herd).WithField("herd").
-			WithHint("`runink herd list` shows them; an operator makes one with `runink herd put %s`", first.Herd)
-	}
-	free, err := s.h.ReserveBlob(ctx, first.Herd, first.Digest, first.Size)
-	if errors.Is(err, errs.Exhausted) && p.IsNode() && !first.Passing {
-		// A node waits for room on a disk. For a quota a run that ends must fail, so that somebody learns of it.
-		err = errs.E(errs.Denied, "", "%w", err)
-	}
+	free, err := s.admit(ctx, first)
 	if err != nil {
 		return err
 	}
@@ -169,12 +155,70 @@ func (s *server) Upload(stream grpc.ClientStreamingServer[v1.UploadBlobRequest, 
 	if first.Passing {
 		copies, err = s.h.Blobs.Pass(ctx, first.Herd, first.Digest, first.Size, next)
 	} else {
-		copies, err = s.h.Blobs.Upload(ctx, p.String(), first.Herd, first.Digest, first.Size, first.Offset, next)
+		copies, err = s.h.Blobs.Upload(ctx, service.CallerOf(ctx).String(), first.Herd, first.Digest, first.Size, first.Offset, next)
 	}
 	if err != nil {
 		return err
 	}
-	return stream.SendAndClose(&v1.UploadBlobResponse{Digest: first.Digest, Size: first.Size, Copies: int32(copies)})
+	return stream.SendAndClose(&v1.UploadBlobResponse{Digest: first.Digest, Size: first.Size, Copies: int32(copies), Direct: copies == 0})
+}
+
+func (s *server) Grant(ctx context.Context, req *v1.DirectBlobRequest) (*v1.GrantBlobResponse, error) {
+	free, err := s.admit(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	defer free()
+	return s.h.Blobs.Grant(ctx, req)
+}
+
+func (s *server) Confirm(ctx context.Context, req *v1.DirectBlobRequest) (*v1.ConfirmBlobResponse, error) {
+	free, err := s.admit(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	defer free()
+	return &v1.ConfirmBlobResponse{}, s.h.Blobs.Confirm(ctx, service.CallerOf(ctx).String(), req)
+}
+
+// announced is a request that says which blob is going to be stored.
+type announced interface {
+	GetDigest() string
+	GetSize() int64
+	GetHerd() string
+	GetPassing() bool
+}
+
+// admit refuses a blob that the caller may not store. It reserves room in the herd's quota until free is called.
+func (s *server) admit(ctx context.Context, blob announced) (free func(), err error) {
+	const op = "upload blob"
+	p, herd := service.CallerOf(ctx), blob.GetHerd()
+	if herd == "" {
+		return nil, errs.E(errs.Invalid, op, "whose blob it is, is not said").WithField("herd")
+	}
+	if !p.InHerd(herd) {
+		return nil, errs.E(errs.Denied, op, "%s may not act in herd %q", p, herd).WithField("herd")
+	}
+	if blob.GetPassing() && !p.IsNode() {
+		return nil, errs.E(errs.Denied, op, "only nodes store the blobs of checkpoints").WithField("passing")
+	}
+	// Also for a passing blob: a leader that was replaced cannot keep it from its successor's sweep.
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	if ok, err := mayOwn(v, p, herd); err != nil {
+		return nil, err
+	} else if !ok {
+		return nil, errs.E(errs.NotFound, op, "there is no herd %q", herd).WithField("herd").
+			WithHint("`runink herd list` shows them; an operator makes one with `runink herd put %s`", herd)
+	}
+	free, err = s.h.ReserveBlob(ctx, herd, blob.GetDigest(), blob.GetSize())
+	if errors.Is(err, errs.Exhausted) && p.IsNode() && !blob.GetPassing() {
+		// A node waits for room on a disk. For a quota a run that ends must fail, so that somebody learns of it.
+		err = errs.E(errs.Denied, "", "%w", err)
+	}
+	return free, err
 }
 
 // mayOwn reports whether a caller's blobs may be a herd's: there is such a herd, or it is an operator
@@ -216,7 +260,16 @@ func (s *server) Download(req *v1.DownloadBlobRequest, stream grpc.ServerStreami
 	if len(hidden.Columns) > 0 {
 		return s.sendMasked(req, hidden, stream)
 	}
-	r, size, err := s.h.Blobs.OpenAt(ctx, req.Digest, req.Offset, req.Local && service.CallerOf(ctx).Role == service.Control)
+	if req.Direct && service.CallerOf(ctx).IsNode() {
+		get, err := s.h.Blobs.SignRead(ctx, req.Digest, req.Offset)
+		if err != nil {
+			return err
+		}
+		if get != nil {
+			return stream.Send(&v1.DownloadBlobResponse{Get: get})
+		}
+	}
+	r, size, err := s.h.Blobs.Read(ctx, req.Digest, req.Offset, req.Local && service.CallerOf(ctx).Role == service.Control)
 	if err != nil {
 		return err
 	}
@@ -233,9 +286,17 @@ func (s *server) Download(req *v1.DownloadBlobRequest, stream grpc.ServerStreami
 		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 			return nil
 		case err != nil:
-			return errs.E(errs.Unavailable, op, "%w", err)
+			return unread(op, err)
 		}
 	}
+}
+
+// unread is the error of a blob that could not be read to its end. Unless the blob is damaged, the caller should try again.
+func unread(op string, err error) error {
+	if errors.Is(err, errs.Corrupt) {
+		return errs.Wrap(op, err)
+	}
+	return errs.E(errs.Unavailable, op, "%w", err)
 }
 
 // followerLag is how long a control node that does not lead waits for its state to show why a caller

@@ -149,7 +149,7 @@ func (w *sweep) output(ctx context.Context, spec *model.Spec, p *plan.Plan, o mo
 
 // part counts first, so that a part without the subject is only read.
 func (w *sweep) part(ctx context.Context, spec *model.Spec, part model.Part, without copier, replaced bool) (tally, error) {
-	f, _, err := w.h.Blobs.OpenAt(ctx, part.Digest, 0, false)
+	f, _, err := w.h.Blobs.File(ctx, part.Digest)
 	if err != nil {
 		return tally{}, err
 	}

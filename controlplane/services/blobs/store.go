@@ -1,0 +1,231 @@
+package blobs
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"path"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/artifacts"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/secrets"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/bucket"
+	"github.com/runink/runink/internal/errs"
+)
+
+const opMove = "move the store"
+
+// storePatience is how long the S3 store or a control node may take to answer a question of an operator.
+const storePatience = 20 * time.Second
+
+// keepStore keeps the store in a restore, because the blobs are there.
+func keepStore(backup *barn.Tx, now barn.View) {
+	service.Keep(backup, now, artifacts.SettingKey)
+	secrets.KeepOwn(backup, now, artifacts.KeysPath)
+}
+
+func (s *server) GetStore(ctx context.Context, _ *v1.GetBlobStoreRequest) (*v1.BlobStore, error) {
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	b, set, err := s.h.Blobs.Bucket(v)
+	if err != nil || b == nil {
+		return &v1.BlobStore{}, err
+	}
+	out := &v1.BlobStore{
+		Uri: set.URI(""), Endpoint: set.Endpoint, Region: set.Region, Leaving: set.Leaving, Inherited: set.Inherited,
+		Backlogs: s.backlogs(ctx, v.Index()),
+	}
+	ctx, cancel := context.WithTimeout(ctx, storePatience)
+	defer cancel()
+	if err := b.Marked(ctx); err != nil {
+		out.Problem, out.Hint = err.Error(), errs.HintOf(err)
+	}
+	return out, nil
+}
+
+func (s *server) Backlog(ctx context.Context, req *v1.BlobBacklogRequest) (*v1.BlobBacklog, error) {
+	return s.h.Blobs.Backlog(ctx, req.Upto)
+}
+
+// backlogs asks all control nodes, and returns those that have something left to move or do not answer.
+func (s *server) backlogs(ctx context.Context, upto uint64) (left []*v1.BlobBacklog) {
+	ctx, cancel := context.WithTimeout(ctx, storePatience)
+	defer cancel()
+	members := s.h.Peers.Members()
+	all := make([]*v1.BlobBacklog, len(members))
+	var wg sync.WaitGroup
+	for i, node := range members {
+		wg.Go(func() {
+			var err error
+			if all[i], err = s.backlogOf(ctx, node, upto); err != nil {
+				all[i] = &v1.BlobBacklog{Node: node, Problem: "it does not answer: " + err.Error(), Hint: "start that control node, or remove it with `runink cluster remove-member`"}
+			}
+		})
+	}
+	wg.Wait()
+	for _, b := range all {
+		if b.Blobs > 0 || b.Problem != "" {
+			left = append(left, b)
+		}
+	}
+	return left
+}
+
+func (s *server) backlogOf(ctx context.Context, node string, upto uint64) (*v1.BlobBacklog, error) {
+	if node == s.h.Node {
+		return s.h.Blobs.Backlog(ctx, upto)
+	}
+	conn, err := s.h.Peers.Conn(node)
+	if err != nil {
+		return nil, err
+	}
+	return v1.NewArtifactServiceClient(conn).Backlog(ctx, &v1.BlobBacklogRequest{Upto: upto})
+}
+
+func (s *server) SetStore(ctx context.Context, req *v1.SetBlobStoreRequest) (*v1.BlobStore, error) {
+	if err := s.change(ctx, req); err != nil {
+		return nil, err
+	}
+	return s.GetStore(ctx, nil)
+}
+
+func (s *server) change(ctx context.Context, req *v1.SetBlobStoreRequest) error {
+	s.setting.Lock()
+	defer s.setting.Unlock()
+	v, err := s.h.Barn.View(ctx, barn.Linearizable)
+	if err != nil {
+		return err
+	}
+	set, rev, err := artifacts.ReadSetting(v)
+	if err != nil {
+		return err
+	}
+	principal := service.CallerOf(ctx).String()
+	switch {
+	case req.Uri != "embedded":
+		if set, err = s.try(ctx, req, set); err != nil {
+			return err
+		}
+		if _, err := s.h.Secrets.Put(ctx, principal, req.RequestId+"/secret", secrets.Cluster, artifacts.KeysPath, []byte(req.Credentials)); err != nil {
+			return err
+		}
+	case req.Endpoint+req.Region+req.Ca+req.Credentials != "":
+		return errs.E(errs.Invalid, opMove, "the embedded store has no endpoint, region, authority or credentials").WithField("uri").WithHint("leave them out")
+	case set == nil || set.Leaving && !req.Abandon:
+		return nil
+	case req.Abandon:
+		return s.leave(ctx, principal, req.RequestId, rev)
+	default:
+		set.Leaving = true
+	}
+	return s.h.Propose(ctx, artifacts.CmdSetStore, artifacts.StoreChange{To: set, Rev: rev}, req.RequestId, nil)
+}
+
+// try returns the setting of a request once its store has passed the probe. A cluster that has an S3 store takes only
+// that store, or a copy of it, because nothing moves objects from one store to another.
+func (s *server) try(ctx context.Context, req *v1.SetBlobStoreRequest, present *artifacts.Setting) (*artifacts.Setting, error) {
+	if req.Abandon {
+		return nil, errs.E(errs.Invalid, opMove, "only a move to the embedded store can abandon a store").WithField("abandon").WithHint("leave it out")
+	}
+	at, err := bucket.Locate(req.Uri, req.Endpoint, req.Region, req.Ca)
+	if err != nil {
+		return nil, err
+	}
+	keys, err := bucket.ParseKeys(req.Credentials)
+	if err != nil {
+		return nil, err
+	}
+	set := &artifacts.Setting{Location: at, ID: strings.ToLower(rand.Text()[:12])}
+	if present != nil {
+		set.ID = present.ID
+	}
+	if path.Base(set.Folder) != set.ID { // The operator may name the folder as GetStore shows it.
+		set.Folder = path.Join(set.Folder, set.ID)
+	}
+	ctx, cancel := context.WithTimeout(ctx, storePatience)
+	defer cancel()
+	b := s.h.Blobs.BucketAt(set.Location, keys)
+	if present != nil {
+		if err = b.Marked(ctx); errors.Is(err, errs.NotFound) {
+			return nil, errs.E(errs.Invalid, opMove, "the blobs are in %s, and %s is not a copy of that folder", present.URI(""), set.URI("")).WithField("uri").
+				WithHint("to change to another S3 store, run `runink cluster store move embedded` first")
+		}
+	}
+	if err == nil {
+		err = b.Probe(ctx)
+	}
+	if err != nil {
+		// The kind is not Unavailable, because clients would repeat the request.
+		return nil, errs.E(errs.Invalid, opMove, "nothing was changed: %s", err.Error()).WithHint("%s", errs.HintOf(err))
+	}
+	return set, nil
+}
+
+// leave makes the cluster forget its S3 store. The caller holds s.setting.
+func (s *server) leave(ctx context.Context, principal, requestID string, rev uint64) error {
+	if err := s.h.ProposeAs(ctx, principal, artifacts.CmdSetStore, artifacts.StoreChange{Rev: rev}, requestID, nil); err != nil {
+		return err
+	}
+	return s.h.Secrets.Delete(ctx, principal, rand.Text(), secrets.Cluster, artifacts.KeysPath)
+}
+
+// Lead sweeps the S3 store, and ends a move to the embedded store.
+func (s *server) Lead(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return s.h.Blobs.SweepObjects(ctx) })
+	g.Go(func() error {
+		for ctx.Err() == nil {
+			if err := s.finishLeaving(ctx); err != nil && !errors.Is(err, barn.ErrCompacted) {
+				return err
+			}
+		}
+		return nil
+	})
+	return g.Wait()
+}
+
+// finishLeaving waits until the setting changes. If the cluster is leaving its store, it changes the setting itself once
+// every control node has every blob.
+func (s *server) finishLeaving(ctx context.Context) error {
+	v, err := s.h.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return err
+	}
+	set, rev, err := artifacts.ReadSetting(v)
+	if err != nil {
+		return err
+	}
+	if set == nil || !set.Leaving {
+		w, err := s.h.Barn.Watch(ctx, artifacts.SettingKey, v.Cursor())
+		if err == nil {
+			_, _, err = w.Next(ctx)
+		}
+		return err
+	}
+	service.Wait(ctx, s.h.Blobs.PassingFor()) // until nobody can adopt a blob that is only in the S3 store
+	for upto := uint64(0); ; service.Wait(ctx, s.h.Scaled(2*time.Second)) {
+		if v, err = s.h.Barn.View(ctx, barn.Linearizable); err != nil || ctx.Err() != nil {
+			return errors.Join(err, ctx.Err())
+		}
+		if now, _ := v.Get(artifacts.SettingKey); now.Rev != rev {
+			return nil
+		}
+		if upto == 0 {
+			upto = v.Index()
+		}
+		if len(s.backlogs(ctx, upto)) == 0 {
+			s.setting.Lock()
+			defer s.setting.Unlock()
+			return s.leave(ctx, service.ClusterPrincipal, "", rev)
+		}
+	}
+}

@@ -1,0 +1,195 @@
+// Package bucket reads and writes the objects of the cluster's S3 store.
+//
+// A Bucket has the credentials and signs requests. A signed Request is good for one method on one object, for the 15
+// minutes that S3 allows, and whoever has it needs only a Client. A signed upload names the SHA-256 of its content, so the
+// store refuses any other content.
+//
+// Of AWS's SDK it links only the signer, because the SDK's client would add several megabytes to the program of a node.
+// It never tries a request again: its callers do.
+package bucket
+
+import (
+	"context"
+	"encoding/xml"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	signer "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+
+	"github.com/runink/runink/internal/errs"
+)
+
+// Bucket is a folder in a bucket, with the keys to it. Names of objects are relative to the folder.
+type Bucket struct {
+	Location
+	Keys   Keys
+	Client *Client
+	// MaxPut is the size in bytes above which an object is written in parts; optional, the 5 GiB that S3 allows.
+	MaxPut int64
+}
+
+// Object describes the content of an upload.
+type Object struct {
+	Name   string
+	Size   int64  // in bytes
+	SHA256 string // in hex
+	Writer string // optional; Head returns it
+}
+
+const (
+	hashHeader   = "X-Amz-Content-Sha256"
+	writerHeader = "X-Amz-Meta-Writer"
+	noContent    = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855" // the SHA-256 of nothing
+)
+
+// sign returns a request for a URL. header has the hash of the content, unless there is none.
+func (b *Bucket) sign(ctx context.Context, method, address string, size int64, header http.Header) (Request, error) {
+	const op = "sign a request to the S3 store"
+	req, err := http.NewRequestWithContext(ctx, method, address, nil)
+	if err != nil {
+		return Request{}, errs.E(errs.Invalid, op, "%w", err)
+	}
+	if req.ContentLength, req.Header = size, header; header == nil {
+		req.Header = http.Header{hashHeader: {noContent}}
+	}
+	keys := aws.Credentials{AccessKeyID: b.Keys.ID, SecretAccessKey: b.Keys.Secret}
+	err = signer.NewSigner().SignHTTP(ctx, keys, req, req.Header.Get(hashHeader), "s3", b.Region, time.Now(),
+		func(o *signer.SignerOptions) { o.DisableURIPathEscaping = true })
+	if err != nil {
+		return Request{}, errs.E(errs.Internal, op, "%w", err)
+	}
+	out := Request{URL: req.URL.String(), Headers: map[string]string{}, CA: b.CA}
+	for name := range req.Header {
+		out.Headers[name] = req.Header.Get(name)
+	}
+	return out, nil
+}
+
+// SignGet returns the request for Client.Get.
+func (b *Bucket) SignGet(ctx context.Context, name string) (Request, error) {
+	return b.sign(ctx, http.MethodGet, b.url(name), 0, nil)
+}
+
+// OnePut reports whether an object of a size can be written by one request.
+func (b *Bucket) OnePut(size int64) bool {
+	if b.MaxPut > 0 {
+		return size <= b.MaxPut
+	}
+	return size <= 5<<30
+}
+
+// SignPut returns the request for Client.Put. The object must fit OnePut.
+func (b *Bucket) SignPut(ctx context.Context, o Object) (Request, error) {
+	header := http.Header{hashHeader: {o.SHA256}}
+	if o.Writer != "" {
+		header.Set(writerHeader, o.Writer)
+	}
+	return b.sign(ctx, http.MethodPut, b.url(o.Name), o.Size, header)
+}
+
+// Put writes an object of any size, unless the content is not that of its description.
+//
+// Errors: those of content and of Checked as they are; else as Client.
+func (b *Bucket) Put(ctx context.Context, o Object, content io.Reader) error {
+	checked := Check(content, o.Size, o.SHA256)
+	err := b.put(ctx, o, checked)
+	if bad := checked.Err(); bad != nil {
+		return bad
+	}
+	return err
+}
+
+func (b *Bucket) put(ctx context.Context, o Object, content io.Reader) error {
+	if !b.OnePut(o.Size) {
+		return b.putParts(ctx, o, content)
+	}
+	req, err := b.SignPut(ctx, o)
+	if err != nil {
+		return err
+	}
+	return b.Client.Put(ctx, req, content, o.Size)
+}
+
+// Get reads an object from an offset, and returns its whole size.
+func (b *Bucket) Get(ctx context.Context, name string, offset int64) (io.ReadCloser, int64, error) {
+	req, err := b.SignGet(ctx, name)
+	if err != nil {
+		return nil, 0, err
+	}
+	r, size, err := b.Client.Get(ctx, req, offset)
+	if errors.Is(err, errs.Invalid) { // S3 has no empty ranges.
+		if o, herr := b.Head(ctx, name); herr != nil || o.Size == offset {
+			return http.NoBody, o.Size, herr
+		}
+	}
+	return r, size, err
+}
+
+// Head returns the size and the writer of an object.
+func (b *Bucket) Head(ctx context.Context, name string) (Object, error) {
+	resp, err := b.do(ctx, http.MethodHead, b.url(name))
+	if err != nil {
+		return Object{}, err
+	}
+	return Object{Name: name, Size: resp.ContentLength, Writer: resp.Header.Get(writerHeader)}, resp.Body.Close()
+}
+
+// Delete removes an object. An absent one is no error.
+func (b *Bucket) Delete(ctx context.Context, name string) error {
+	resp, err := b.do(ctx, http.MethodDelete, b.url(name))
+	if errors.Is(err, errs.NotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return resp.Body.Close()
+}
+
+// List returns the names of at most 1,000 objects that follow a name, in order, and whether more follow them.
+func (b *Bucket) List(ctx context.Context, after string) (names []string, more bool, err error) {
+	query := url.Values{"list-type": {"2"}, "prefix": {b.Folder + "/"}, "max-keys": {"1000"}}
+	if after != "" {
+		query.Set("start-after", b.Folder+"/"+after)
+	}
+	resp, err := b.do(ctx, http.MethodGet, b.root()+"/?"+query.Encode())
+	if err != nil {
+		return nil, false, err
+	}
+	var page struct {
+		IsTruncated bool
+		Contents    []struct{ Key string }
+	}
+	if err := decode(resp, &page); err != nil {
+		return nil, false, err
+	}
+	for _, c := range page.Contents {
+		names = append(names, strings.TrimPrefix(c.Key, b.Folder+"/"))
+	}
+	return names, page.IsTruncated && len(names) > 0, nil
+}
+
+// do makes a request without content.
+func (b *Bucket) do(ctx context.Context, method, address string) (*http.Response, error) {
+	req, err := b.sign(ctx, method, address, 0, nil)
+	if err != nil {
+		return nil, err
+	}
+	return b.Client.do(ctx, method, req, nil, 0, 0)
+}
+
+// maxAnswer bounds the XML of one answer, in bytes.
+const maxAnswer = 4 << 20
+
+func decode(resp *http.Response, into any) error {
+	defer resp.Body.Close()
+	if err := xml.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(into); err != nil {
+		return errs.E(errs.Unavailable, opOf(resp.Request), "the answer is not the XML of S3: %w", err).WithHint(hintAddress)
+	}
+	return nil
+}

@@ -1,0 +1,106 @@
+package bucket
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/xml"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/runink/runink/internal/errs"
+)
+
+// Limits of S3 for the parts of an object.
+const (
+	maxParts = 10000
+	minPart  = 5 << 20
+)
+
+type part struct {
+	PartNumber int
+	ETag       string
+}
+
+// putParts writes a large object. The store cannot check the hash of a whole that comes in parts. So content must fail
+// before its last byte if it is wrong, as Checked does, and the object is then never completed.
+func (b *Bucket) putParts(ctx context.Context, o Object, content io.Reader) (err error) {
+	resp, err := b.do(ctx, http.MethodPost, b.url(o.Name)+"?uploads=")
+	if err != nil {
+		return err
+	}
+	var begun struct {
+		ID string `xml:"UploadId"`
+	}
+	if err := decode(resp, &begun); err != nil {
+		return err
+	}
+	upload := b.url(o.Name) + "?uploadId=" + url.QueryEscape(begun.ID)
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, b.abort(ctx, upload))
+		}
+	}()
+	var parts []part
+	each := max(minPart, (o.Size+maxParts-1)/maxParts, min(o.Size/2, 256<<20))
+	for left := o.Size; left > 0; left -= each {
+		n, size := len(parts)+1, min(left, each)
+		resp, err := b.send(ctx, http.MethodPut, upload+"&partNumber="+strconv.Itoa(n), io.LimitReader(content, size), size, "UNSIGNED-PAYLOAD")
+		if err != nil {
+			return err
+		}
+		parts = append(parts, part{n, resp.Header.Get("ETag")})
+		if err := resp.Body.Close(); err != nil {
+			return unreachable(resp.Request, err)
+		}
+	}
+	return b.complete(ctx, upload, parts)
+}
+
+func (b *Bucket) complete(ctx context.Context, upload string, parts []part) error {
+	list, err := xml.Marshal(struct {
+		XMLName xml.Name `xml:"CompleteMultipartUpload"`
+		Part    []part
+	}{Part: parts})
+	if err != nil {
+		return errs.E(errs.Internal, "list the parts of an object", "%w", err)
+	}
+	resp, err := b.send(ctx, http.MethodPost, upload, bytes.NewReader(list), int64(len(list)), hashOf(list))
+	if err != nil {
+		return err
+	}
+	var f fault // This answer may be an error although its status is 200.
+	if err := decode(resp, &f); err != nil || f.Code == "" {
+		return err
+	}
+	return f.explain(resp)
+}
+
+// abort frees the parts of an upload, also when ctx has ended.
+func (b *Bucket) abort(ctx context.Context, upload string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	defer cancel()
+	resp, err := b.do(ctx, http.MethodDelete, upload)
+	if err != nil {
+		return err
+	}
+	return resp.Body.Close()
+}
+
+func (b *Bucket) send(ctx context.Context, method, address string, content io.Reader, size int64, hash string) (*http.Response, error) {
+	req, err := b.sign(ctx, method, address, size, http.Header{hashHeader: {hash}})
+	if err != nil {
+		return nil, err
+	}
+	return b.Client.do(ctx, method, req, content, size, 0)
+}
+
+func hashOf(data []byte) string {
+	sum := sha256.Sum256(data)
+	return hex.EncodeToString(sum[:])
+}

@@ -1,0 +1,43 @@
+package servers
+
+import (
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"path/filepath"
+	"strings"
+)
+
+// Front starts a proxy for the server on a host, and returns its endpoint. see gets each request first, and reports
+// whether it has answered it.
+func (s *S3) Front(t Owner, host string, see func(http.ResponseWriter, *http.Request) (answered bool)) string {
+	t.Helper()
+	l, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.address})
+	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
+	front := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !see(w, r) {
+			proxy.ServeHTTP(w, r)
+		}
+	})}}
+	front.Start()
+	t.Cleanup(front.Close)
+	return front.URL
+}
+
+// Full answers an upload as a server without room does. It is for Front.
+func Full(w http.ResponseWriter, r *http.Request) (answered bool) {
+	if r.Method != http.MethodPut {
+		return false
+	}
+	http.Error(w, "<Error><Code>XMinioStorageFull</Code></Error>", http.StatusInsufficientStorage)
+	return true
+}
+
+// File is where versitygw keeps the object, or the folder, of an s3:// URI.
+func (s *S3) File(uri string) string { return filepath.Join(s.dir, strings.TrimPrefix(uri, "s3://")) }
