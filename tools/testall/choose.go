@@ -10,6 +10,8 @@ const (
 	defaultBudget = 40 * time.Minute
 	// unknownCost is assumed for a test that has never passed.
 	unknownCost = 2 * time.Minute
+	// unknownTimeout is added to the time limit for such a test, which may boot guests.
+	unknownTimeout = 30 * time.Minute
 )
 
 // room is the recorded cost of long tests that fits into a run of which spent has passed.

@@ -110,6 +110,9 @@ func (r *longRun) runBatch(ctx context.Context, t *tally, batch []longTest) erro
 	}
 	slices.SortStableFunc(pkgs, func(a, b string) int { return int(costs[b] - costs[a]) }) // the longest begins first
 	timeout := 10*time.Minute + 4*costs[pkgs[0]]
+	if slices.ContainsFunc(batch, func(l longTest) bool { _, known := r.record[l.name()]; return !known }) {
+		timeout += unknownTimeout
+	}
 	s := suite{
 		dir: r.root, whole: func(string) bool { return true },
 		flags: []string{"-p=2", "-vet=off", "-count=1", "-timeout=" + timeout.String(), "-tags=cluster,bench," + sharedTag, "-run=" + pattern(batch)},
