@@ -30,7 +30,7 @@ func backup(t testing.TB, b *Barn) []byte {
 }
 
 func TestRestoreReplacesTheClusterState(t *testing.T) {
-	c := newCluster(t, 3, testScale)
+	c := newCluster(t, 3, 2) // Under the race detector, a restore takes longer than an election at testScale.
 	l := c.leader(nil)
 	must(t, l.barn(), cmd("put", "a=1"))
 	must(t, l.barn(), cmd("put", "b=1"))
