@@ -13,7 +13,7 @@ import (
 // The slices are processes of one node, because edges between nodes need WireGuard in the kernel.
 //
 //test:covers agent controlplane/runs pipeline/engine pipeline/runtime
-func TestParallelSteps(t *testing.T) {
+func TestParallelStepsInACluster(t *testing.T) {
 	ctx := t.Context()
 	program, err := Build(ctx, "", false)
 	if err != nil {
