@@ -30,6 +30,7 @@ const (
 	KindContract  = "contract"  // a rule of the contract does not hold
 	KindStep      = "step"      // the step returned an error
 	KindUnmatched = "unmatched" // an inner join found no partner
+	KindLate      = "late"      // the row came after its window had closed
 	KindRefused   = "refused"   // the system that a sink writes to did not take the row
 )
 

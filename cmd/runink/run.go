@@ -37,6 +37,7 @@ type runFlags struct {
 	reread    bool
 	usage     bool
 	queue     termsFlags
+	stream    streamFlags
 }
 
 func newRunCmd() *cobra.Command {
@@ -95,6 +96,7 @@ With --wait it shows the program's output instead, and exits with its code.`,
 	addOutputFlag(c)
 	program.add(c)
 	f.queue.add(c)
+	f.stream.add(c)
 	c.Flags().StringVar(&f.queue.after, "dependency", "", "runs or jobs to wait for, as sbatch names them: afterok:ID")
 	fl := c.Flags()
 	fl.StringVar(&f.herd, "herd", "", "herd to run in (default: the pipeline's @herd)")
@@ -107,7 +109,7 @@ With --wait it shows the program's output instead, and exits with its code.`,
 	fl.BoolVarP(&f.wait, "wait", "w", false, "follow the run until it ends")
 	fl.BoolVar(&f.local, "local", false, "run in this process instead")
 	fl.BoolVar(&f.usage, "usage", false, "show time, memory and spilled bytes of each block also after a small local run")
-	fl.BoolVar(&f.reread, "reread", false, "read also what earlier runs have read of sources with resume=true")
+	fl.BoolVar(&f.reread, "reread", false, "read also what earlier runs have read of sources with resume=true; with follow=true, begin afresh")
 	fl.BoolVar(&f.dryRun, "dry-run", false, "say where it would run; no run is recorded")
 	return c
 }
@@ -268,6 +270,10 @@ func sourceFiles(p *plan.Plan, dir string, params, given map[string]string, here
 		path, err := filepath.Abs(path)
 		if err != nil {
 			return nil, errs.E(errs.Internal, "run", "%w", err)
+		}
+		if b.Endless() && here { // Its files may be yet to come.
+			out = append(out, source{block: b.Name, path: path})
+			continue
 		}
 		files, err := engine.MatchFiles(path)
 		if err != nil {

@@ -41,7 +41,7 @@ func runLocal(c *cobra.Command, file string, f runFlags) error {
 	if filepath.Ext(file) != ".dsl" {
 		return errs.E(errs.Invalid, op, "%s is no .dsl", file).WithHint("name the pipeline's .dsl: bundles run in a cluster")
 	}
-	for _, flag := range []string{"herd", "dry-run", "wait", "id-file", "request-id", "context", "address"} {
+	for _, flag := range []string{"herd", "dry-run", "wait", "id-file", "request-id", "replace", "rollback", "context", "address"} {
 		if c.Flags().Changed(flag) {
 			return errs.E(errs.Invalid, op, "it is for runs in a cluster").WithField("--" + flag).WithHint("leave it out, or --local")
 		}
@@ -97,14 +97,19 @@ func runLocal(c *cobra.Command, file string, f runFlags) error {
 	if err != nil {
 		return err
 	}
+	stream, release, err := f.stream.local(c, p, f.reread)
+	if err != nil {
+		return err
+	}
+	defer release()
 	var res *engine.LocalResult
 	if p.Native {
 		if err := kept.Close(); err != nil { // another process reads the sources
 			return err
 		}
-		res, err = localProgram(c, p, r.Dir, shown, params, inputs, files, secrets, nil)
+		res, err = localProgram(c, p, r.Dir, shown, params, inputs, files, secrets, nil, stream)
 	} else {
-		res, err = localEngine(c, seen, r.Dir, params, inputs, secrets, nil, kept)
+		res, err = localEngine(c, seen, r.Dir, params, inputs, secrets, nil, kept, stream)
 	}
 	if stopped, ok := errors.AsType[*engine.QualityError](err); ok {
 		res = stopped.Result
@@ -122,12 +127,12 @@ func runLocal(c *cobra.Command, file string, f runFlags) error {
 }
 
 // localEngine runs a plan in this process. answers are variables for its @llm steps, beside those of the environment.
-func localEngine(c *cobra.Command, p *plan.Plan, dir string, params, inputs map[string]string, secrets map[string][]byte, answers map[string]string, kept *connect.Kept) (*engine.LocalResult, error) {
+func localEngine(c *cobra.Command, p *plan.Plan, dir string, params, inputs map[string]string, secrets map[string][]byte, answers map[string]string, kept *connect.Kept, stream engine.StreamOptions) (*engine.LocalResult, error) {
 	log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
 	outside := &connect.Outside{Plan: p, Secrets: texts(secrets), Log: c.ErrOrStderr(), Kept: kept}
 	models := chat.New(llm.Setup{Secrets: texts(secrets), Note: noteTo(c.ErrOrStderr()), Getenv: getenvWith(answers)})
 	res, err := engine.RunLocal(c.Context(), p, dir, params, stock.Program(), engine.LocalOptions{
-		Inputs: inputs, Log: log, Note: engine.NoteTo(c.ErrOrStderr()), Outside: outside, Models: models,
+		Inputs: inputs, Log: log, Note: engine.NoteTo(c.ErrOrStderr()), Outside: outside, Models: models, Stream: stream,
 	})
 	return res, errors.Join(err, outside.Close(), models.Close())
 }
@@ -155,7 +160,7 @@ func texts(values map[string][]byte) map[string]string {
 }
 
 // localProgram builds the plan's program and has it run the whole plan.
-func localProgram(c *cobra.Command, p *plan.Plan, dir, shown string, params, inputs, paths map[string]string, secrets map[string][]byte, answers map[string]string) (*engine.LocalResult, error) {
+func localProgram(c *cobra.Command, p *plan.Plan, dir, shown string, params, inputs, paths map[string]string, secrets map[string][]byte, answers map[string]string, stream engine.StreamOptions) (*engine.LocalResult, error) {
 	const op = "run locally"
 	cache, err := gomod.DefaultCache()
 	if err != nil {
@@ -173,7 +178,7 @@ func localProgram(c *cobra.Command, p *plan.Plan, dir, shown string, params, inp
 	if err := builder.Program(c.Context(), builder.Options{Plan: p, Dir: dir, Cache: cache, Output: program}); err != nil {
 		return nil, err
 	}
-	args := []string{"local", "-dir", dir, "-shown", shown}
+	args := append([]string{"local", "-dir", dir, "-shown", shown}, streamArgs(stream)...)
 	for _, k := range slices.Sorted(maps.Keys(params)) {
 		args = append(args, "-param", k+"="+params[k])
 	}
@@ -198,12 +203,15 @@ func localProgram(c *cobra.Command, p *plan.Plan, dir, shown string, params, inp
 	for name, value := range answers {
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	if p.Stream == nil {
+		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	}
 	cmd.Stdout, cmd.Stderr = unguarded(c.ErrOrStderr()), unguarded(c.ErrOrStderr())
 	err = cmd.Start()
 	if err = errors.Join(err, given.Close()); err != nil {
 		return nil, errs.E(errs.Internal, op, "%w", errors.Join(err, give.Close()))
 	}
+	defer forwardStop(stream.Stop, cmd.Process)()
 	// A program that ended does not read them; why it did is told below.
 	_, unread := give.Write(values)
 	unread = errors.Join(unread, give.Close())
@@ -243,6 +251,8 @@ type localResult struct {
 	Outputs []localOutput           `json:"outputs"`
 	Metrics map[string][]sdk.Metric `json:"metrics,omitempty"` // by slice
 	Quality []quality.Result        `json:"quality,omitempty"`
+	// Checkpoint is the last one of a pipeline with followed sources.
+	Checkpoint uint64 `json:"checkpoint,omitempty"`
 }
 
 type localCount struct {
@@ -265,7 +275,7 @@ type localOutput struct {
 }
 
 func printLocal(c *cobra.Command, p *plan.Plan, res *engine.LocalResult) error {
-	out := localResult{Counts: map[string]localCount{}, Metrics: res.Metrics, Quality: res.Quality}
+	out := localResult{Counts: map[string]localCount{}, Metrics: res.Metrics, Quality: res.Quality, Checkpoint: res.Checkpoint}
 	shown := map[string]*v1.BlockCount{} // what reads files, and what rejected rows
 	usage := map[string]*v1.BlockCount{}
 	for name, n := range res.Counts {

@@ -158,6 +158,7 @@ const (
 	StepFlatMap   StepKind = "flatmap" // func(In, func(Out)) error
 	StepBatch     StepKind = "batch"   // func([]In) ([]Out, error); with Pointers, func(*sdk.Batch[In], *sdk.Batch[Out]) error
 	StepBytes     StepKind = "bytes"   // func(io.Reader, io.Writer) error
+	StepKeyed     StepKind = "keyed"   // func(*State, In, func(Out)) error
 	StepJoin      StepKind = "join"    // func(In, Right) (Out, error), or with *Right
 	StepFilter    StepKind = "filter"  // filter(where=)
 	StepSelect    StepKind = "select"  // select(fields=[…])

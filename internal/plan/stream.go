@@ -1,11 +1,18 @@
 package plan
 
-import "time"
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
 
 // Stream is set in a plan that has a source with follow=true.
 type Stream struct {
 	// Every is the time between two checkpoints.
 	Every time.Duration `json:"every"`
+	// Over is the period that quality rules judge.
+	Over time.Duration `json:"over"`
 }
 
 // Flow is set on a block whose rows never end: a followed source, and everything that reads it.
@@ -41,6 +48,11 @@ const (
 	Session  = "session"
 )
 
+// WindowFields returns the columns that a window adds.
+func WindowFields() []Field {
+	return []Field{{Name: WindowStart, Type: "time"}, {Name: WindowEnd, Type: "time"}}
+}
+
 // Forever is the TTL of state that never expires.
 const Forever = time.Duration(1<<63 - 1)
 
@@ -69,6 +81,13 @@ type Timed struct {
 	Within *[2]time.Duration `json:"within,omitempty"`
 	// Latest says that a join takes the last right row of each key.
 	Latest bool `json:"latest,omitempty"`
+
+	// Adds says that top adds the start and the end of its window to the columns.
+	Adds bool `json:"adds,omitempty"`
+	// GoType is that of the state of a Go step, as in Schema.
+	GoType string `json:"go_type,omitempty"`
+	// Reads has the types of the columns that each call of an aggregate reads. Its state depends on them.
+	Reads map[string]string `json:"reads,omitempty"`
 }
 
 // Time is the time column of an input.
@@ -80,3 +99,38 @@ type Time struct {
 
 // Endless reports whether the rows of a block never end.
 func (b *Block) Endless() bool { return b.Flow != nil }
+
+// ExpiryStep is how much later than it could an interval join may drop a row.
+func (t *Timed) ExpiryStep() time.Duration {
+	return max((t.Within[1]-t.Within[0])/16, time.Millisecond)
+}
+
+// Holds reports whether the step keeps rows back until their time has passed. Otherwise they leave with their input's watermark.
+func (t *Timed) Holds() bool { return t.Window != "" || t.Within != nil }
+
+// ClockOf returns the column of a block that is the event time of a source, or "".
+func (p *Plan) ClockOf(block string) string {
+	for i := 0; i < len(p.Blocks) && p.Stream != nil; i++ {
+		if f := p.Blocks[i].Flow; f != nil && f.Clock != nil && f.Clock.Block == block {
+			return f.Clock.Column
+		}
+	}
+	return ""
+}
+
+// Together reports whether some slice has both blocks.
+func (p *Plan) Together(a, b *Block) bool {
+	return slices.ContainsFunc(p.Slices, func(s Slice) bool { return slices.Contains(s.Blocks, a.Name) && slices.Contains(s.Blocks, b.Name) })
+}
+
+// NumberedURI returns the URI of one file of a numbered sink. The stream's id keeps the files of a fresh start apart from
+// earlier ones.
+func NumberedURI(uri, stream string, checkpoint uint64) string {
+	at := strings.LastIndexAny(uri, "/}") + 1
+	if dot := strings.IndexByte(uri[at:], '.'); dot >= 0 {
+		at += dot
+	} else {
+		at = len(uri)
+	}
+	return fmt.Sprintf("%s-%.6s-%010d%s", uri[:at], stream, checkpoint, uri[at:])
+}

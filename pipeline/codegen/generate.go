@@ -135,6 +135,10 @@ func (g *gen) step(b *plan.Block) error {
 		bind, params, body = "Filter", row+") bool", "return "+call+"*row)"
 	case st.Kind == plan.StepFlatMap:
 		bind, params, body = "FlatMap", fmt.Sprintf("%s, emit func(%s)) error", row, out), "return "+call+"*row, emit)"
+	case st.Kind == plan.StepKeyed && st.Timed != nil && strings.Contains(st.Timed.GoType, "."):
+		at := strings.LastIndexByte(st.Timed.GoType, '.')
+		state := g.user(st.Timed.GoType[:at]) + st.Timed.GoType[at:]
+		bind, params, body = "Keyed", fmt.Sprintf("state *%s, %s, emit func(%s)) error", state, row, out), "return "+call+"state, *row, emit)"
 	case st.Kind == plan.StepBatch && st.Pointers:
 		bind, params, body = "Batches", fmt.Sprintf("in *sdk.Batch[%s], out *sdk.Batch[%s]) error", in, out), "return "+call+"in, out)"
 	case st.Kind == plan.StepBatch:

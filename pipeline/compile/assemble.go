@@ -7,10 +7,11 @@ import (
 // plan assembles what the passes found. It is called only when nothing is wrong.
 func (s *scenario) plan() *plan.Plan {
 	s.place()
+	s.oneRegion()
 	s.lineage()
 	p := &plan.Plan{
 		Feature: s.file.Feature.Title(), Scenario: s.ast.Title(),
-		Herd: s.herd, Owner: s.owner, Module: s.module, Source: s.file.Name, Schedule: s.schedule,
+		Herd: s.herd, Owner: s.owner, Module: s.module, Source: s.file.Name, Schedule: s.schedule, Stream: s.stream,
 		Params: s.params.list, Schemas: map[string]plan.Schema{}, Columns: s.columns,
 		Edges: s.edges, Slices: s.slices, Regions: s.regions,
 	}
@@ -45,6 +46,7 @@ func (s *scenario) plan() *plan.Plan {
 	if s.sqlMatters {
 		p.Nulls = plan.NullsSQL
 	}
+	s.together(p)
 	p.Stamp(s.third)
 	return p
 }

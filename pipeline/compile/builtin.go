@@ -56,6 +56,9 @@ func (s *scenario) builtin(b *block, name lang.Value) {
 			WithHint("%s", orElse(columnOf(head, "key"), `remove it, or write @step("aggregate", key=[…], …)`))
 	}
 	c := &operator.Call{Compiler: &call{s, b}, Name: b.Name, Head: head, Diags: s.diags, Step: b.Step}
+	if c.Endless = b.Endless(); b.window != nil {
+		c.Window = new(b.window.Timed)
+	}
 	if b.in != nil {
 		c.In = plainFields(b.in)
 	}

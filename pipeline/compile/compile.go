@@ -156,7 +156,7 @@ func attempt(ctx context.Context, dir, name string, src []byte, o options) (r *R
 	}
 	for _, s := range scenarios {
 		p := s.plan()
-		if r.Diags.HasErrors() { // of placement
+		if r.Diags.HasErrors() {
 			r.Plans, r.Examples = nil, nil
 			return r, met, nil
 		}

@@ -14,7 +14,7 @@ import (
 const sdkPath = gomod.SDK
 
 // shapes is what a step's function may look like, for hints.
-const shapes = "func(In) (Out, error), func(*In, *Out) error, func(In) bool, func(In, func(Out)) error, func([]In) ([]Out, error), func(io.Reader, io.Writer) error, and with with= func(In, Right) (Out, error) or func(In, *Right) (Out, error)"
+const shapes = "func(In) (Out, error), func(*In, *Out) error, func(In) bool, func(In, func(Out)) error, func(*State, In, func(Out)) error, func([]In) ([]Out, error), func(io.Reader, io.Writer) error, and with with= func(In, Right) (Out, error) or func(In, *Right) (Out, error)"
 
 // binding is a Go function bound to a step.
 type binding struct {
@@ -106,11 +106,11 @@ func (s *scenario) bind(head *lang.Annotation) *binding {
 		}
 		b.step.Context, params = true, params[1:]
 	}
-	return s.shape(b, head, params, results, at, bad)
+	return s.shape(b, head, params, results, bad)
 }
 
 // shape reads the kind of a step from its parameters and results.
-func (s *scenario) shape(b *binding, head *lang.Annotation, params, results []types.Type, at plan.Pos, bad func(string, ...any) *binding) *binding {
+func (s *scenario) shape(b *binding, head *lang.Annotation, params, results []types.Type, bad func(string, ...any) *binding) *binding {
 	name := b.step.Func
 	with := head.Arg("with")
 	lastErr := len(results) > 0 && isError(results[len(results)-1])
@@ -142,9 +142,12 @@ func (s *scenario) shape(b *binding, head *lang.Annotation, params, results []ty
 	case len(params) == 2 && isEmit(params[1]) && len(results) == 1 && lastErr:
 		b.step.Kind, b.canFail = plan.StepFlatMap, true
 		b.in, b.out = s.row(b, params[0], bad), s.row(b, params[1].Underlying().(*types.Signature).Params().At(0).Type(), bad)
-	case len(params) == 3 && isEmit(params[2]):
-		s.notBuilt(at, len(name), "steps with keyed state: %s", name)
-		return nil
+	case len(params) == 3 && isPointer(params[0]) && isEmit(params[2]) && len(results) == 1 && lastErr:
+		b.step.Kind, b.step.Blocking, b.canFail = plan.StepKeyed, true, true
+		b.in, b.out = s.row(b, params[1], bad), s.row(b, params[2].Underlying().(*types.Signature).Params().At(0).Type(), bad)
+		if why := keepState(b, params[0].(*types.Pointer).Elem()); why != "" {
+			return bad("%s: %s", name, why)
+		}
 	case len(params) == 2 && len(results) == 2 && lastErr:
 		b.step.Kind, b.canFail = plan.StepJoin, true
 		right := params[1]

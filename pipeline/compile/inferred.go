@@ -21,6 +21,9 @@ func (s *scenario) inferred(b *block) *schema {
 		s.diags.Add(lang.CodeContract, pos, width, "source %q has no @contract, and %s", b.Name, why).WithHint(hint, args...)
 		return nil
 	}
+	if b.URI == "-" && b.Endless() {
+		return none("standard input cannot be looked at while it is followed", "write a contract: `runink contract infer FILE` makes one of a file like it")
+	}
 	if b.URI == "-" {
 		t, err := s.lookAtStdin(b, b.Format)
 		if err != nil {

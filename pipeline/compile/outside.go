@@ -38,6 +38,12 @@ func (s *scenario) outside(b *block, v lang.Value, scheme, rest string, bad func
 		return
 	}
 	e := connector.Endpoint{Block: b.Name, Sink: b.Kind == plan.KindSink, URI: v.Text, Options: map[string]string{}}
+	e.Follow = b.Endless() || e.Sink && s.stream != nil
+	for _, key := range sinkKeys {
+		if a := b.ast.Head.Arg(key); a != nil && e.Sink && s.stream == nil {
+			e.Options[key] = strings.Join(a.Value.Strings(), ",")
+		}
+	}
 	if a := b.ast.Head.Arg("resume"); a != nil && !e.Sink {
 		e.Resume = a.Value.Text == "true"
 	}
@@ -69,6 +75,7 @@ func (s *scenario) outside(b *block, v lang.Value, scheme, rest string, bad func
 		b.seldom = append(b.seldom, "refused")
 	}
 	s.resumes(b, facts.Resumes)
+	s.followOutside(b, &facts)
 	if b.Kind == plan.KindSink && strings.Contains(withoutParams(rest), "{") {
 		if !facts.Files {
 			bad("a sink in %s:// is not written by the values of a column", scheme).WithHint("remove {column}, or write to file://, s3:// or smb://")
@@ -123,7 +130,7 @@ func (s *scenario) refused(b *block, err error, bad func(string, ...any) *lang.D
 
 // sampleOf looks at what a connector reads. The caller removes the sample.
 func (s *scenario) sampleOf(b *block) (connect.Sample, error) {
-	e := connector.Endpoint{Block: b.Name, URI: b.URI, Options: b.Outside.Options}
+	e := connector.Endpoint{Block: b.Name, URI: b.URI, Options: b.Outside.Options, Follow: b.Endless()}
 	variable := ""
 	if path := b.Auth(); path != "" {
 		variable = plan.SecretVariable(path) // a local run looks there, too

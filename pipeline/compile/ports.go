@@ -7,7 +7,7 @@ import (
 	"github.com/runink/runink/pipeline/lang"
 )
 
-// A port that steps or sinks read becomes a step that passes its rows on, named X.rejected or X.unmatched. Its output is a
+// A port that steps or sinks read becomes a step that passes its rows on, named X.rejected, X.unmatched or X.late. Its output is a
 // stream like any other, so conditions, lineage, pii marks and placement need no rule about ports.
 
 // port returns the stream of a port of a block, for a reader below. v is where the reader names it.
@@ -20,6 +20,13 @@ func (s *scenario) port(of *block, port string, reader *block, v lang.Value) *st
 		if of.out != nil { // otherwise its mistake was reported
 			s.diags.Add(lang.CodeStream, v.At(0), len(v.Text), "%s %q is no inner join, so it has no unmatched rows", of.Kind, of.Name).
 				WithHint("name a join without kind=, or read %q itself", of.Name)
+		}
+		return nil
+	}
+	if port == "late" && !slices.ContainsFunc(of.fails, func(f failure) bool { return f.port == port }) {
+		if of.out != nil {
+			s.diags.Add(lang.CodeStream, v.At(0), len(v.Text), "%s %q has no port late", of.Kind, of.Name).
+				WithHint("name an aggregate, top or distinct with @window(time=…); the late rows of a join are in %q", of.Name+".rejected")
 		}
 		return nil
 	}
@@ -38,6 +45,9 @@ func (s *scenario) port(of *block, port string, reader *block, v lang.Value) *st
 		b.unmatchedOf(of)
 	}
 	b.out, b.inputs, b.stream = b.in, []*stream{{block: of, port: port, schema: b.in}}, &stream{block: b, schema: b.in}
+	if b.flow(); port == "late" {
+		b.Prose = "the rows that came too late for " + of.Name
+	}
 	// The caller goes through the blocks as they were.
 	s.blocks = slices.Insert(slices.Clone(s.blocks), slices.Index(s.blocks, reader), b)
 	s.byName[name], s.third = b, true

@@ -33,6 +33,7 @@ type scenario struct {
 	herd, owner, module string
 	params              parameters
 	schedule            *plan.Schedule
+	stream              *plan.Stream // nil where all sources end
 	blocks              []*block
 	byName              map[string]*block
 	repeated            map[string]bool // names that several built-in steps have, because none was given
@@ -69,6 +70,8 @@ type block struct {
 	refuses          bool     // a sink whose system may refuse rows
 	seldom           []string // kinds of rejection of which a pipeline need not say what becomes of the rows
 	binding          *binding
+	window           *window
+	files            bool             // a sink whose connector writes files
 	fromFields       map[string][]ref // lineage of output fields; nil value: unknown
 
 	numbersAsTexts []string // of a source without a contract: the columns whose sample has only such
@@ -91,7 +94,7 @@ type stream struct {
 
 // failure is a way in which rows leave a block other than by its output.
 type failure struct {
-	port  string   // "rejected" or "unmatched"
+	port  string   // "rejected", "unmatched" or "late"
 	kinds []string // decode, encode, contract, step, unmatched
 }
 
@@ -110,6 +113,7 @@ func (s *scenario) notBuilt(pos plan.Pos, width int, format string, args ...any)
 // resolve runs every pass; each goes as far as what came before it allows.
 func (s *scenario) resolve() {
 	s.section()
+	s.checkpoints()
 	s.collect()
 	s.herdsOfBlocks()
 	var current *stream
@@ -132,6 +136,7 @@ func (s *scenario) resolve() {
 	s.unusedEgress()
 	s.unusedTokens()
 	s.quality()
+	s.endless()
 	s.routing()
 	s.failures()
 	s.resolveExamples()
@@ -225,6 +230,7 @@ func (s *scenario) collect() {
 			continue // CheckFile answered it
 		}
 		b.Prose, b.Pos = ab.Prose, ab.Head.Pos
+		s.follow(b)
 		s.name(b)
 		s.blocks = append(s.blocks, b)
 		s.modifiers(b)
@@ -365,7 +371,7 @@ func (s *scenario) standard(b *block) {
 		s.writing(b, b.ast.Head.Positional(0).Value, "-.jsonl", nil)
 	case a != nil:
 		s.given(b, a)
-	case b.Kind == plan.KindSource:
+	case b.Kind == plan.KindSource && !b.Endless():
 		if t, err := s.lookAtStdin(b, ""); err == nil { // with a format, the reason is reported
 			b.Format = t.Format
 			return
@@ -459,7 +465,7 @@ func withoutParams(s string) string {
 
 // modifiers reads what stands beside the head, merged with the sections' defaults.
 func (s *scenario) modifiers(b *block) {
-	for _, name := range []string{"contract", "dlq", "requires", "affinity", "parallel", "annotate", "retry"} {
+	for _, name := range []string{"contract", "dlq", "requires", "affinity", "parallel", "annotate", "retry", "window"} {
 		if m := b.ast.Mod(name); len(m) > 1 {
 			s.diags.Add(lang.CodeArgs, m[1].Pos, m[1].Width(), "@%s twice in a block", name).
 				Note("the first is at %s", m[0].Pos).WithHint("remove one of them")
@@ -482,6 +488,7 @@ func (s *scenario) modifiers(b *block) {
 		}
 	}
 	b.usesGPUs = b.Requires.GPUs > 0
+	s.window(b)
 	s.parallel(b)
 	s.secretsOf(b)
 	s.egressOf(b)

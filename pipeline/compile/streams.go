@@ -15,6 +15,7 @@ import (
 // the blocks below.
 func (s *scenario) wire(b *block, current *stream, sources *int) *stream {
 	defer s.goAnnotates(b)
+	defer s.timed(b)
 	if b.Kind == plan.KindStep {
 		defer s.retry(b)
 	} else {
@@ -33,10 +34,12 @@ func (s *scenario) wire(b *block, current *stream, sources *int) *stream {
 		return current
 	case plan.KindStep:
 		b.inputs = s.reads(b, current, *sources)
+		b.flow()
 		s.step(b)
 		return b.stream
 	case plan.KindSink:
 		b.inputs = s.reads(b, current, *sources)
+		b.flow()
 		b.in = s.united(b)
 		if b.in != nil {
 			s.namesFiles(b)
@@ -200,9 +203,6 @@ func (s *scenario) reference(b *block, v lang.Value) *stream {
 		s.diags.Add(lang.CodeStream, v.At(len(name)+1), max(len(port), 1), "unknown port %q", port).
 			WithHint("%s", orElse(lang.DidYouMean(port, []string{"rejected", "late", "unmatched"}), "the ports are rejected, late and unmatched"))
 		return nil
-	case port == "late":
-		s.notBuilt(v.At(0), len(v.Text), "the port late, which belongs to windows of time")
-		return nil
 	case hasPort:
 		return s.port(of, port, b, v)
 	}
@@ -319,11 +319,17 @@ func (s *scenario) goStep(b *block, upstream *schema) {
 				WithHint("its columns are the fields of its result")
 			continue
 		}
+		if keyed := b.binding != nil && b.binding.step.Kind == plan.StepKeyed; keyed && (a.Key == "key" || a.Key == "ttl") {
+			continue
+		}
 		switch a.Key {
 		case "", "name", "from", "with", "on", "when", "on_error", "kind":
 		case "key":
-			s.notBuilt(a.KeyPos, len(a.Key), "key= of a Go step (keyed state)")
-		case "within", "reads", "writes": // CheckFile answered it
+			if b.binding != nil {
+				s.diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "key= belongs to a step with state, and %s has none", fn.Text).
+					WithHint("remove it, or write func %s(*State, In, func(Out)) error", fn.Text)
+			}
+		case "within", "reads", "writes": // They are answered elsewhere.
 		default:
 			if b.binding != nil && b.binding.owner != nil {
 				s.setting(b.binding, a)
@@ -362,6 +368,9 @@ func (s *scenario) goStep(b *block, upstream *schema) {
 			// A filter keeps the columns that its function does not name.
 			b.in, b.out, b.row, b.Step.Row = upstream, upstream, b.in, b.in.Name
 		}
+	}
+	if b.Step.Kind == plan.StepKeyed {
+		s.keyedStep(b)
 	}
 	if b.Step.Kind != plan.StepJoin {
 		for _, k := range []string{"on", "kind"} {

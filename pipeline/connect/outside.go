@@ -32,8 +32,19 @@ type Outside struct {
 
 var _ engine.Outside = (*Outside)(nil)
 
-// client returns one for a block.
+// client returns one for a block, which Close ends.
 func (o *Outside) client(b *plan.Block, uri string, files ...*os.File) (*Client, error) {
+	c, err := o.newClient(b, uri, files...)
+	if err != nil {
+		return nil, err
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.clients = append(o.clients, c)
+	return c, nil
+}
+
+func (o *Outside) newClient(b *plan.Block, uri string, files ...*os.File) (*Client, error) {
 	program, err := Find(plan.Scheme(b.URI))
 	if err != nil {
 		return nil, err
@@ -44,14 +55,8 @@ func (o *Outside) client(b *plan.Block, uri string, files ...*os.File) (*Client,
 			e.Columns = append(e.Columns, connector.Column{Name: f.Name, Type: f.Type, Nullable: f.Nullable, Layout: f.TextLayout()})
 		}
 	}
-	c, err := New(program, e, Options{Log: o.Log, Egress: o.Egress, Files: files, Retry: b.Outside.Retry})
-	if err != nil {
-		return nil, err
-	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.clients = append(o.clients, c)
-	return c, nil
+	e.Follow = b.Endless()
+	return New(program, e, Options{Log: o.Log, Egress: o.Egress, Files: files, Retry: b.Outside.Retry})
 }
 
 // Source implements engine.Outside.

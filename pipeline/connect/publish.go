@@ -15,7 +15,7 @@ import (
 // rows that the other system refused and that were left out; strict: they are an error instead.
 func (c *Client) Publish(ctx context.Context, id string, parts []wire.Part, strict bool) (refused []connector.Refused, err error) {
 	err = c.retried(ctx, func() error {
-		p, err := c.publish(ctx, id, parts, strict)
+		p, err := c.publish(ctx, wire.Request{Publication: id, Parts: parts, Refusals: !strict})
 		if err == nil {
 			refused, err = p.wait()
 		}
@@ -31,7 +31,7 @@ func (c *Client) Follow(ctx context.Context, id string, parts int, strict bool) 
 	for i := range growing {
 		growing[i].Growing = true
 	}
-	return c.publish(ctx, id, growing, strict)
+	return c.publish(ctx, wire.Request{Publication: id, Parts: growing, Refusals: !strict})
 }
 
 // undoTime is how long a connector may take to undo what a failed run has begun.
@@ -45,9 +45,11 @@ type Publishing struct {
 	err     error
 }
 
-func (c *Client) publish(ctx context.Context, id string, parts []wire.Part, strict bool) (*Publishing, error) {
+func (c *Client) publish(ctx context.Context, r wire.Request) (*Publishing, error) {
 	c.mu.Lock()
-	if err := c.request(wire.Request{Op: wire.OpPublish, Publication: id, Parts: inherited(parts), Refusals: !strict}); err != nil {
+	parts := inherited(r.Parts)
+	r.Op = wire.OpPublish
+	if err := c.request(r); err != nil {
 		c.mu.Unlock()
 		return nil, err
 	}

@@ -15,7 +15,6 @@ import (
 type Source struct {
 	client *Client
 	list   *list
-	splits []connector.Split
 	begun  atomic.Pointer[begun] // the first split, read in part; it keeps the client busy
 }
 
@@ -62,11 +61,10 @@ func (s *Source) Splits(ctx context.Context) ([]engine.Split, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.splits = l.Splits
 	s.client.ranges.Store(l.Ranges) // another slice may have made the list
 	var out []engine.Split
 	for i, x := range l.Splits {
-		out = append(out, engine.Split{Index: i, Size: x.Size, Name: x.Name, Path: x.Name, Parts: l.Ranges})
+		out = append(out, engine.Split{Index: i, Size: x.Size, Name: x.Name, Path: x.Name, Version: x.Version, Parts: l.Ranges})
 	}
 	return out, nil
 }
@@ -85,7 +83,7 @@ func (s *Source) Open(ctx context.Context, split engine.Split, position int64) (
 	if split.Parts && split.To > 0 && split.Size >= 0 {
 		return reader{newPartReader(ctx, s, split, position)}, nil
 	}
-	r, err := s.client.Read(ctx, s.splits[split.Index], position, -1)
+	r, err := s.client.Read(ctx, splitOf(split), position, -1)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +92,11 @@ func (s *Source) Open(ctx context.Context, split engine.Split, position int64) (
 
 // Range implements engine.Ranger.
 func (s *Source) Range(ctx context.Context, split engine.Split, from, length int64) (io.ReadCloser, error) {
-	return s.client.Read(ctx, s.splits[split.Index], from, length)
+	return s.client.Read(ctx, splitOf(split), from, length)
+}
+
+func splitOf(s engine.Split) connector.Split {
+	return connector.Split{Name: s.Name, Size: s.Size, Version: s.Version}
 }
 
 type reader struct{ io.ReadCloser }

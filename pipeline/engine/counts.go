@@ -35,7 +35,7 @@ func (u Usage) Merge(o Usage) Usage {
 	return Usage{u.Busy + o.Busy, u.Memory + o.Memory, u.Spilled + o.Spilled}
 }
 
-var rejectKinds = [...]string{sdk.KindDecode, sdk.KindEncode, sdk.KindContract, sdk.KindStep, sdk.KindUnmatched}
+var rejectKinds = [...]string{sdk.KindDecode, sdk.KindEncode, sdk.KindContract, sdk.KindLate, sdk.KindRefused, sdk.KindStep, sdk.KindUnmatched}
 
 func kindIndex(kind string) int {
 	for i, k := range rejectKinds {
@@ -109,6 +109,26 @@ func (c *counters) snapshot() map[string]Count {
 		m[c.names[r.block]] = n.because(r.text, rows)
 	}
 	return m
+}
+
+// rows returns a number that grows with each row that any block sees.
+func (c *counters) rows() (n int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := range c.sums {
+		n += c.sums[i].in + c.sums[i].out
+	}
+	return n
+}
+
+// clearMeasures has quality rules and the reasons of rejections count anew.
+func (c *counters) clearMeasures() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := range c.sums {
+		clear(c.sums[i].measures)
+	}
+	clear(c.why)
 }
 
 // of returns the count of one block.

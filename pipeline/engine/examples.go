@@ -147,6 +147,12 @@ func (c *collected) Unmatched(*vector.Batch, []int32) error {
 	return nil
 }
 
+func (c *collected) Late(*vector.Batch, []int32) error {
+	c.rejects = append(c.rejects, sdk.Reject{Kind: sdk.KindLate})
+	return nil
+}
+
+func (c *collected) InOrder() error      { return nil }
 func (c *collected) Drops(int) bool      { return false }
 func (c *collected) Position(int) uint64 { return 1 }
 func (c *collected) Made(b *vector.Batch, _ uint64) {

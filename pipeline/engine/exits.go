@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"hash"
 	"io"
@@ -103,6 +104,8 @@ func (f writerFunc) Write(p []byte) (int, error) {
 	}
 	return len(p), nil
 }
+
+func (x *fileExit) encoder() encoder { return x.enc }
 
 func (x *fileExit) slot() slot { return &byteSlot{} }
 
@@ -209,6 +212,9 @@ func (x *edgeExit) encode(b *vector.Batch, offsets, originals *vector.Vector) ([
 	if raw {
 		h.Flags |= frame.HasRaw
 	}
+	if from.Marks != nil {
+		h.Flags |= frame.HasMarks
+	}
 	size := frame.HeaderSize + b.Len*12*(len(x.codec)+1) + len(originals.Data)
 	for _, v := range b.Cols {
 		if v != nil {
@@ -221,6 +227,9 @@ func (x *edgeExit) encode(b *vector.Batch, offsets, originals *vector.Vector) ([
 		if f = vector.AppendColumn(f, originals, vector.Type{Kind: vector.Text}); x.layouts != nil {
 			f = x.layouts.appendColumn(f, from.Source, offsets.N)
 		}
+	}
+	for row := 0; row < b.Len && from.Marks != nil; row++ {
+		f = binary.LittleEndian.AppendUint64(f, uint64(b.Mark(row)))
 	}
 	return f, frame.Seal(f, 0)
 }
@@ -271,8 +280,13 @@ func (x *edgeExit) close(ctx context.Context) error {
 }
 
 func (x *edgeExit) mark(ctx context.Context, kind frame.Kind) error {
+	return x.signal(ctx, kind, x.rows.Load(), 0)
+}
+
+// signal sends a frame without rows.
+func (x *edgeExit) signal(ctx context.Context, kind frame.Kind, mark int64, flags uint64) error {
 	h := x.base
-	h.Kind, h.Mark = kind, x.rows.Load()
+	h.Kind, h.Mark, h.Seq = kind, mark, flags
 	f := frame.Append(nil, h)
 	if err := frame.Seal(f, 0); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -74,7 +75,9 @@ func LocalFiles(p *plan.Plan, dir string, text, inputs map[string]string) (map[s
 		paths[b.Name] = path
 		names := []string{path}
 		if b.Kind == plan.KindSource {
-			if names, err = MatchFiles(path); err != nil {
+			if names, err = MatchFiles(path); b.Endless() && errors.Is(err, errs.NotFound) {
+				names = []string{path} // Its files are yet to come.
+			} else if err != nil {
 				return nil, &errs.Error{Kind: errs.KindOf(err), Op: "source " + b.Name, Place: place(b, p), Hint: errs.HintOf(err), Err: err}
 			}
 		}

@@ -20,6 +20,7 @@ type block struct {
 	out       []*edge // readers of the output stream
 	rejected  []*edge
 	unmatched []*edge
+	late      []*edge
 	cond      bool // some reader of the output has a condition
 	exit      int  // of an output: index in graph.exits, else -1
 	level     int
@@ -28,6 +29,9 @@ type block struct {
 	holder  operator.Holder
 	account *spill.Account
 	sealed  bool
+	keyed   *operator.Keyed // if it keeps them by key and time
+	results *trunk          // of what it puts out as time passes
+	clock   *clock
 
 	// Of a source: text or columnar is set.
 	want     *format.Source
@@ -53,10 +57,13 @@ type edge struct {
 	previews operator.Push
 	// copies are the edges to all copies of the reader, from this one on, if it has Spreading.
 	copies []*edge
+	// endless says that its rows never end. Such an edge from another slice has an input.
+	endless bool
+	input   *edgeInput
 }
 
 // builds reports whether the edge is the right side of a join in this slice. A step that counts keys takes its two inputs in any order.
-func (e *edge) builds() bool { return e.Input == 1 && e.to != nil && !e.to.CountsKeys() }
+func (e *edge) builds() bool { return e.Input == 1 && e.to != nil && !e.to.CountsKeys() && !e.endless }
 
 // trunk is a root and everything its chunks flow through without an exchange.
 type trunk struct {
@@ -74,7 +81,9 @@ type graph struct {
 	byName map[string]*block
 	edges  []*edge
 	trunks []trunk // in the order in which they run
-	exits  []exitSpec
+	// endless are the trunks whose rows never end. They run in turns, after the others.
+	endless []trunk
+	exits   []exitSpec
 	// annotations is the output of annotations, nil in a slice without one.
 	annotations *block
 }
@@ -95,14 +104,14 @@ func newGraph(s *planner.Slice) (*graph, error) {
 	g := &graph{Slice: s, byName: map[string]*block{}}
 	for _, pb := range s.Blocks {
 		b := &block{Block: pb, exit: -1}
-		b.holder, _ = b.Op.(operator.Holder)
+		b.bind(b.Op)
 		g.blocks, g.byName[b.Name] = append(g.blocks, b), b
 		if b.Kind == plan.KindAnnotations {
 			g.annotations = b
 		}
 	}
 	for _, pe := range s.Edges {
-		e := &edge{Edge: pe, exit: -1}
+		e := &edge{Edge: pe, exit: -1, endless: s.Plan.Stream != nil && s.Plan.Find(pe.From).Endless()}
 		if g.edges = append(g.edges, e); pe.Dst != nil {
 			e.to = g.blocks[pe.Dst.Number]
 			e.to.in = append(e.to.in, e)
@@ -124,8 +133,19 @@ func newGraph(s *planner.Slice) (*graph, error) {
 			e.from.rejected = append(e.from.rejected, e)
 		case "unmatched":
 			e.from.unmatched = append(e.from.unmatched, e)
+		case "late":
+			e.from.late = append(e.from.late, e)
 		default:
 			return nil, errs.E(errs.Unimplemented, "prepare slice", "port %q of %s", pe.Port, pe.From)
+		}
+	}
+	for _, source := range g.blocks {
+		if f := source.Flow; f != nil && f.Clock != nil {
+			b := g.byName[f.Clock.Block]
+			if b == nil || plan.FieldIndex(b.Fields, f.Clock.Column) < 0 {
+				return nil, errs.E(errs.Invalid, "prepare slice", "the time of source %s is no column of its slice", source.Name)
+			}
+			b.clock = &clock{column: plan.FieldIndex(b.Fields, f.Clock.Column), ahead: f.Clock.Ahead}
 		}
 	}
 	g.levels()
@@ -138,7 +158,7 @@ func newGraph(s *planner.Slice) (*graph, error) {
 
 // isAggregate reports whether b is a step that must see every row first.
 func isAggregate(b *block) bool {
-	return b.Kind == plan.KindStep && b.Step.Gathers()
+	return b.Kind == plan.KindStep && b.Step.Gathers() && b.keyed == nil
 }
 
 // earliest is the first level at which the rows of e can be there.
@@ -189,7 +209,7 @@ func (g *graph) levels() {
 		}
 	}
 	for _, e := range g.edges {
-		if e.from == nil || e.to == nil || e.Input != 0 || e.to.Kind != plan.KindStep {
+		if e.from == nil || e.to == nil || e.Input != 0 || e.to.Kind != plan.KindStep || e.endless {
 			continue
 		}
 		at := e.from.level
@@ -222,6 +242,8 @@ func (g *graph) makeExits() {
 func (g *graph) makeTrunks() {
 	for _, b := range g.blocks {
 		switch {
+		case b.Kind == plan.KindSource && b.Endless():
+			g.endless = append(g.endless, trunk{source: b})
 		case b.Kind == plan.KindSource:
 			g.trunks = append(g.trunks, trunk{level: b.level, source: b})
 		case isAggregate(b) && !b.CountsKeys():
@@ -229,7 +251,9 @@ func (g *graph) makeTrunks() {
 		}
 	}
 	for _, e := range g.edges {
-		if e.from == nil || e.cut != nil {
+		if e.from == nil && e.endless {
+			g.endless = append(g.endless, trunk{in: e})
+		} else if e.from == nil || e.cut != nil {
 			l, _ := need(e)
 			g.trunks = append(g.trunks, trunk{level: l, in: e})
 		}
@@ -295,11 +319,11 @@ func (g *graph) reach(t *trunk) reach {
 			leave(b.rejected)
 		case !seen[b]:
 			seen[b], r.through = true, append(r.through, b)
-			leave(b.out, b.rejected, b.unmatched)
+			leave(b.out, b.rejected, b.unmatched, b.late)
 		}
 	}
 	if b := cmp.Or(t.source, t.total); b != nil {
-		leave(b.out, b.rejected)
+		leave(b.out, b.rejected, b.unmatched)
 	} else {
 		enter(t.in)
 	}

@@ -38,6 +38,11 @@ type inst struct {
 	rows     []int32
 	kept     vector.Batch
 	loaded   vector.Batch
+
+	// Of a block with a clock.
+	timed, marked vector.Batch
+	markedFrom    vector.Origins
+	marks         []int64
 }
 
 // reader is what chooses the rows of an edge.
@@ -71,6 +76,12 @@ func (in *inst) call(input int, rows *vector.Batch) (err error) {
 func (in *inst) Position(n int) uint64 {
 	in.w.position += uint64(n)
 	return in.w.position - uint64(n)
+}
+
+// InOrder implements operator.Output.
+func (in *inst) InOrder() error {
+	_, err := in.w.held.order.turn(in.w.held.ctx, in.w.res.seq, true)
+	return err
 }
 
 // Context implements operator.Output.
@@ -115,6 +126,11 @@ func (in *inst) Emit(rows *vector.Batch) (err error) {
 	in.w.delta(in.b).out += int64(rows.Len)
 	if len(in.b.Quality) > 0 {
 		in.measure(rows)
+	}
+	if in.b.clock != nil {
+		if rows, err = in.clock(rows); err != nil {
+			return err
+		}
 	}
 	if in.b.cond {
 		return in.route(rows)
@@ -199,7 +215,7 @@ func (in *inst) write(rows *vector.Batch) error {
 	var refused []sdk.Reject
 	s, d := w.slot(b.exit).(*byteSlot), w.delta(b)
 	at := len(s.buf)
-	s.buf = w.r.exits[b.exit].(*fileExit).enc.encode(s.buf, rows, func(row int, err error) {
+	s.buf = w.r.exits[b.exit].(interface{ encoder() encoder }).encoder().encode(s.buf, rows, func(row int, err error) {
 		refused = append(refused, sdk.RejectOf(rows.Origin(row), err))
 		refused[len(refused)-1].Kind = sdk.KindEncode
 	})

@@ -41,7 +41,8 @@ type LocalOptions struct {
 	// Running is as in Job.
 	Running *running.Notes
 	// Note is told what was found about a file that differs from the plain case; nil is allowed.
-	Note func(file, what string)
+	Note   func(file, what string)
+	Stream StreamOptions
 }
 
 // NoteTo is a Note that writes a line to w.
@@ -64,6 +65,8 @@ type LocalResult struct {
 	Outputs []LocalOutput           // sinks and dlqs in plan order
 	Metrics map[string][]sdk.Metric // of Go steps, by slice
 	Quality []quality.Result
+	// Checkpoint is the last one of a run with followed sources.
+	Checkpoint uint64 `json:",omitempty"`
 }
 
 // RunLocal runs a whole plan in this process. Every slice runs as it does in a cluster,
@@ -116,6 +119,14 @@ func (l *local) run(ctx context.Context) (*LocalResult, error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, e := range l.plan.Edges {
+		if e.Remote {
+			l.pipes[e.ID] = newPipe()
+		}
+	}
+	if l.plan.Stream != nil {
+		return l.runStream(ctx, paths)
+	}
 	for _, b := range l.plan.Blocks {
 		mode := os.FileMode(FileModeSink)
 		switch b.Kind {
@@ -148,61 +159,15 @@ func (l *local) run(ctx context.Context) (*LocalResult, error) {
 		}
 		l.sinks[b.Name] = s
 	}
-	for _, e := range l.plan.Edges {
-		if e.Remote {
-			l.pipes[e.ID] = newPipe()
-		}
-	}
-	files, datasets := map[string]string{}, map[string]string{}
-	for _, b := range l.plan.Blocks {
-		if b.Kind != plan.KindSource {
-			continue
-		}
-		files[b.Name] = filepath.Base(paths[b.Name])
-		if path, given, _ := blockPath(&b, l.dir, l.text, l.opt.Inputs); given { // LocalFiles has reported errors
-			datasets[b.Name] = DatasetURI(l.dir, path)
-		}
-	}
 	var runs []*Run
 	writers := make([]map[string]io.Writer, len(l.plan.Slices))
 	for i, s := range l.plan.Slices {
 		if s.Apart() { // they are the last
 			break
 		}
-		env, err := l.envOf(ctx, &s)
+		job, err := l.job(ctx, &s, paths)
 		if err != nil {
 			return nil, err
-		}
-		job := Job{
-			Plan: l.plan, Slice: s.Name, Run: "local", Epoch: 1, Program: l.program, Env: env,
-			Workers: l.opt.Workers, Memory: l.opt.Memory, Scratch: scratch.Folder(l.opt.TempDir), Files: files, Datasets: datasets, Running: l.opt.Running, NoDigests: true,
-			Inputs: map[string]Source{}, Outputs: map[string]io.Writer{}, Send: map[int]Sender{}, Receive: map[int]Receiver{},
-		}
-		if l.opt.Note != nil {
-			job.Note = func(source, what string) {
-				if files := paths[source]; !plan.HasWildcard(files) {
-					source = files
-				}
-				l.opt.Note(source, what)
-			}
-		}
-		for _, name := range s.Blocks {
-			if sink := l.sinks[name]; sink != nil {
-				w, err := sink.Stage(ctx, s.Name)
-				if err != nil {
-					return nil, err
-				}
-				job.Outputs[name] = w
-			} else if b := l.plan.Find(name); b.Kind == plan.KindSource && served(b, l.opt.Inputs) {
-				if job.Inputs[name], err = l.opt.Outside.Source(b, paths[name]); err != nil {
-					return nil, err
-				}
-			} else if paths[name] != "" {
-				job.Inputs[name] = &FileSource{Path: paths[name], Dir: l.dir}
-			}
-		}
-		for id, pipe := range l.pipes {
-			job.Send[id], job.Receive[id] = pipe, pipe
 		}
 		writers[i] = job.Outputs
 		r, err := New(job)
@@ -269,6 +234,56 @@ func (l *local) run(ctx context.Context) (*LocalResult, error) {
 		l.opt.Progress(res.Counts)
 	}
 	return res, nil
+}
+
+// job returns that of a slice. paths are as LocalFiles names them.
+func (l *local) job(ctx context.Context, s *plan.Slice, paths map[string]string) (Job, error) {
+	files, datasets := map[string]string{}, map[string]string{}
+	for _, b := range l.plan.Blocks {
+		if b.Kind != plan.KindSource {
+			continue
+		}
+		files[b.Name] = filepath.Base(paths[b.Name])
+		if path, given, _ := blockPath(&b, l.dir, l.text, l.opt.Inputs); given { // LocalFiles has reported errors
+			datasets[b.Name] = DatasetURI(l.dir, path)
+		}
+	}
+	env, err := l.envOf(ctx, s)
+	if err != nil {
+		return Job{}, err
+	}
+	job := Job{
+		Plan: l.plan, Slice: s.Name, Run: "local", Epoch: 1, Program: l.program, Env: env,
+		Workers: l.opt.Workers, Memory: l.opt.Memory, Scratch: scratch.Folder(l.opt.TempDir), Files: files, Datasets: datasets, Running: l.opt.Running, NoDigests: true,
+		Inputs: map[string]Source{}, Outputs: map[string]io.Writer{}, Send: map[int]Sender{}, Receive: map[int]Receiver{},
+	}
+	if l.opt.Note != nil {
+		job.Note = func(source, what string) {
+			if files := paths[source]; !plan.HasWildcard(files) {
+				source = files
+			}
+			l.opt.Note(source, what)
+		}
+	}
+	for _, name := range s.Blocks {
+		if sink := l.sinks[name]; sink != nil {
+			w, err := sink.Stage(ctx, s.Name)
+			if err != nil {
+				return Job{}, err
+			}
+			job.Outputs[name] = w
+		} else if b := l.plan.Find(name); b.Kind == plan.KindSource && served(b, l.opt.Inputs) {
+			if job.Inputs[name], err = l.opt.Outside.Source(b, paths[name]); err != nil {
+				return Job{}, err
+			}
+		} else if b.Kind == plan.KindSource {
+			job.Inputs[name] = &FileSource{Path: paths[name], Dir: l.dir}
+		}
+	}
+	for id, pipe := range l.pipes {
+		job.Send[id], job.Receive[id] = pipe, pipe
+	}
+	return job, nil
 }
 
 // envOf makes what a slice runs on. As in a cluster, its steps see the secrets of their own

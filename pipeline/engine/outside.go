@@ -26,6 +26,8 @@ type Outside interface {
 	// Follow begins Publish with a file that the run still writes. The rest of it is the function that it returns, which
 	// is told how the file has ended.
 	Follow(ctx context.Context, b *plan.Block, uri, id string, f *os.File) (func(Published) ([]connector.Refused, error), error)
+	// Target returns a sink of an endless run.
+	Target(b *plan.Block) Target
 }
 
 // Published is a part of a sink's output, as a file.

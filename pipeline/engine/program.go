@@ -75,7 +75,7 @@ func (r *Run) openSource(b *block) error {
 	b.want = format.SourceOf(r.job.Plan, b.Block.Block)
 	if b.columnar = r.job.Program.columnar(b.Format); b.columnar != nil {
 		b.reread.most = r.job.Workers
-		if slices.ContainsFunc(b.out, func(e *edge) bool { return e.Original }) {
+		if !b.Endless() && slices.ContainsFunc(b.out, func(e *edge) bool { return e.Original }) {
 			b.store = r.stores.add(&b.reread)
 		}
 		return nil

@@ -29,6 +29,8 @@ func (w *worker) because(b *block, r *sdk.Reject) reason {
 	switch {
 	case r.Kind == sdk.KindUnmatched:
 		text = noPartner
+	case r.Kind == sdk.KindLate:
+		text = "the row came too late for its window"
 	case r.Kind == sdk.KindContract && (r.Rule == "missing" || r.Rule == "required"):
 		text = r.Field + " is missing"
 	case r.Kind == sdk.KindContract:
@@ -53,7 +55,7 @@ func (w *worker) because(b *block, r *sdk.Reject) reason {
 
 // judge fails a run whose source rejected too many rows. ended says that it was read whole.
 func (r *Run) judge(b *block, ended bool) error {
-	if b == nil || b.Kind != plan.KindSource || b.MaxRejected == "" && !ended {
+	if b == nil || b.Kind != plan.KindSource || b.Endless() || b.MaxRejected == "" && !ended {
 		return nil
 	}
 	c := r.counts.of(b)

@@ -24,6 +24,10 @@ func (r *Run) startEdges(ctx context.Context, wg *sync.WaitGroup, fail func(erro
 		if e.from != nil {
 			continue
 		}
+		if e.endless {
+			start(func() error { return e.input.receive(ctx) })
+			continue
+		}
 		s := newSpool(r.job.Scratch)
 		r.spools[e] = s
 		s.Share(in)

@@ -44,26 +44,36 @@ func (in *inst) reject(from *vector.Origins, r *sdk.Reject) error {
 
 // Unmatched implements operator.Output. The rows go to the readers of that port, or else they are rejected.
 func (in *inst) Unmatched(rows *vector.Batch, missed []int32) error {
-	w, b := in.w, in.b
-	r := sdk.Reject{Kind: sdk.KindUnmatched}
 	if in.Drops(len(missed)) {
 		return nil
 	}
-	if len(b.unmatched) > 0 {
-		w.count(b, &r, len(missed))
+	return in.divert(in.b.unmatched, sdk.KindUnmatched, rows, missed)
+}
+
+// Late implements operator.Output.
+func (in *inst) Late(rows *vector.Batch, late []int32) error {
+	return in.divert(in.b.late, sdk.KindLate, rows, late)
+}
+
+// divert hands some rows to the edges of a port. Without any, they are rejected.
+func (in *inst) divert(port []*edge, kind string, rows *vector.Batch, some []int32) error {
+	w, b := in.w, in.b
+	r := sdk.Reject{Kind: kind}
+	if len(port) > 0 {
+		w.count(b, &r, len(some))
 	}
-	if i := slices.IndexFunc(b.unmatched, func(e *edge) bool { return !e.Letters() }); i >= 0 {
-		in.kept.Pick(rows, missed, nil)
-		if err := w.push(b.unmatched[i], &in.kept); err != nil || len(b.unmatched) == 1 {
+	if i := slices.IndexFunc(port, func(e *edge) bool { return !e.Letters() }); i >= 0 {
+		in.kept.Pick(rows, some, nil)
+		if err := w.push(port[i], &in.kept); err != nil || len(port) == 1 {
 			return err
 		}
 	}
-	for _, row := range missed {
+	for _, row := range some {
 		var err error
-		if r.Origin = rows.Origin(int(row)); len(b.unmatched) == 0 {
+		if r.Origin = rows.Origin(int(row)); len(port) == 0 {
 			err = in.reject(rows.From, &r)
 		} else {
-			err = w.deadLetter(b, b.unmatched, rows.From, &r)
+			err = w.deadLetter(b, port, rows.From, &r)
 		}
 		if err != nil {
 			return err

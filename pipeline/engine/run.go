@@ -67,6 +67,9 @@ type Job struct {
 	// NoDigests leaves Part.Digest empty, where nobody compares the parts with it.
 	NoDigests bool
 
+	// Stream is set if the plan's sources never end. Then the slice has no Outputs.
+	Stream *Stream
+
 	Inputs  map[string]Source    // by source block
 	Outputs map[string]io.Writer // by sink and dlq block
 	Send    map[int]Sender       // by plan edge, for edges to other slices
@@ -85,6 +88,8 @@ type Run struct {
 	job   Job
 	g     *graph
 	exits []exit
+	// stream is nil in a bounded run.
+	stream *streaming
 
 	blockNumber map[string]int // index in the whole plan
 	piece       int            // rows that go through the steps at once
@@ -141,6 +146,9 @@ func New(job Job) (*Run, error) {
 	for n := range r.job.Workers {
 		r.workers = append(r.workers, newWorker(r, n))
 	}
+	if job.Stream != nil {
+		r.stream = newStreaming(r)
+	}
 	return r, r.makeExits()
 }
 
@@ -189,10 +197,14 @@ func (r *Run) makeExit(s exitSpec) (exit, error) {
 			x.to = e.cut
 		} else if x.to = r.job.Send[e.ID]; x.to == nil {
 			return nil, errNoWriter("outgoing edge", e.From+" to "+e.To)
-		} else if to, ok := x.to.(hearer); ok && e.Original {
+		} else if to, ok := x.to.(hearer); ok && e.Original && !e.endless {
 			x.lender = newLender(to, h)
 		}
 		return x, nil
+	}
+	if r.stream != nil {
+		x, err := r.stream.newOutput(s.block)
+		return x, r.blockError(s.block, err)
 	}
 	w := r.job.Outputs[s.block.Name]
 	if w == nil {
@@ -226,6 +238,9 @@ func (r *Run) Run(ctx context.Context) (*Outcome, error) {
 	var wg sync.WaitGroup
 	r.startEdges(ctx, &wg, cancel)
 	err := r.runTrunks(ctx)
+	if err == nil && r.stream != nil {
+		err = r.stream.run(ctx)
+	}
 	if err == nil {
 		err = eachExit(r, (*fileExit).end)
 	}
@@ -353,7 +368,7 @@ func (r *Run) runTrunks(ctx context.Context) error {
 			return err
 		}
 		for x, l := range lastExit {
-			if e, ok := r.exits[x].(*edgeExit); ok && l == i {
+			if e, ok := r.exits[x].(*edgeExit); ok && l == i && !e.e.endless {
 				if err := e.end(ctx); err != nil {
 					return err
 				}

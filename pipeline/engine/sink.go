@@ -321,8 +321,11 @@ func (s *FileSink) Abort(context.Context) error {
 
 // WriteFile has fill write the file that a user named, by the rules of FileSink: whole or not at all,
 // and without replacing a link, pipe or device.
-func WriteFile(ctx context.Context, path string, mode os.FileMode, fill func(io.Writer) error) (err error) {
-	s := &FileSink{Path: path, Mode: mode}
+func WriteFile(ctx context.Context, path string, mode os.FileMode, fill func(io.Writer) error) error {
+	return fillSink(ctx, &FileSink{Path: path, Mode: mode}, fill)
+}
+
+func fillSink(ctx context.Context, s Sink, fill func(io.Writer) error) (err error) {
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.Abort(ctx))

@@ -16,13 +16,13 @@ type planFiles struct {
 // Skips implements planner.Files.
 func (f planFiles) Skips(source *plan.Block) bool {
 	_, ok := f.program.columnar(source.Format).(format.Bounded)
-	return ok
+	return ok && !source.Endless()
 }
 
 // Bytes implements planner.Files. It asks no other system, and leaves errors to the reading.
 func (f planFiles) Bytes(source *plan.Block) (sum int64) {
 	in, ok := f.inputs[source.Name].(*FileSource)
-	if !ok || in.Path == StdinPath {
+	if !ok || in.Path == StdinPath || source.Endless() {
 		return -1
 	}
 	splits, err := in.Splits(context.Background())

@@ -23,6 +23,8 @@ type Split struct {
 	// Name is the file of a source of several files.
 	Name string
 	told string // see nameSplits
+	// Version is that of a connector's split.
+	Version string
 	// Path is the file's, as far as the names of its folders may give columns (plan.Partitions).
 	Path string
 	// Parts: Open can begin at any byte.

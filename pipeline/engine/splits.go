@@ -179,6 +179,12 @@ func (f *sourceFiles) add(source string, base int64, split Split) {
 	f.of[source] = append(f.of[source], startedSplit{base, split.told})
 }
 
+func (f *sourceFiles) forget(source string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.of, source)
+}
+
 // find returns the file that has the offset, and the offset in it. The name is empty where the
 // source has one file, or was read by another slice.
 func (f *sourceFiles) find(source string, offset int64) (name string, at int64) {

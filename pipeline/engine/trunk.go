@@ -36,6 +36,7 @@ type chunk struct {
 	task  operator.Task
 	// skipped rows lie before the parts, and a filter would have dropped them.
 	skipped int64
+	split   *split // of a followed source
 }
 
 func (r *Run) newRoot(ctx context.Context, t *trunk) (root, error) {
@@ -246,7 +247,7 @@ func (f *frameRoot) load(w *worker, c chunk) error {
 	}
 	b, from := &w.received, &w.origins
 	from.Source, from.Split, from.Seq, from.Store = f.e.From, int(h.Split&0xffff), h.Seq, int(h.Mark)
-	from.Original, from.Stored = nil, nil
+	from.Original, from.Stored, from.Marks = nil, nil, nil
 	if src := f.r.job.Plan.Numbered(int(h.Split >> 16)); src != nil {
 		from.Source = src.Name
 	}
@@ -271,6 +272,10 @@ func (f *frameRoot) load(w *worker, c chunk) error {
 		originals = nil
 	} else if vector.ReadColumn(cols, originals, vector.Type{Kind: vector.Text}); f.r.sentLayouts() != nil {
 		f.r.layouts.readColumn(cols, from.Source)
+	}
+	if h.Flags&frame.HasMarks != 0 {
+		vector.ReadColumn(cols, &w.marks, vector.Type{Width: 8})
+		from.Marks = w.marks.N
 	}
 	if err := cols.Close(); err != nil {
 		return errs.E(errs.Corrupt, "read rows", "from %s: %w", f.e.From, err)

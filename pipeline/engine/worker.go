@@ -42,11 +42,13 @@ type worker struct {
 	since    time.Duration
 	position uint64
 	ports    []*portRows
+	split    *split // of a followed source
 
 	// For frames.
 	received           vector.Batch
 	origins            vector.Origins
 	offsets, originals vector.Vector
+	marks              vector.Vector
 	original           []byte
 	leaving            [2]vector.Vector // the offsets and originals of rows that are sent
 

@@ -36,6 +36,7 @@ const (
 	CodeURI       Code = "E216" // a wrong address of a source or sink
 	CodeSize      Code = "E217" // more than a cluster takes, see docs/reference/limits.md
 	CodePII       Code = "E218" // personal data that would leave, or cannot be masked
+	CodeEndless   Code = "E219" // what cannot be done with rows that never end
 
 	CodeGo       Code = "E301" // a Go package that does not build
 	CodeGoModule Code = "E302" // no Go module or no Go toolchain

@@ -63,6 +63,7 @@ var vocabulary = map[string]*spec{
 			{"bytes", "Columns of a Parquet file whose bytes are no text, for a source with a contract: `bytes=[\"hash\"]`"},
 			{"hive_partitioning", "`true`: the names of folders, such as `day=2024-05-01`, give columns ([files.md](../pipelines/files.md#folders-that-give-columns))"},
 			{"resume", "`true`: a run in a cluster reads only what no earlier run of the pipeline has read ([connectors.md](../pipelines/connectors.md#going-on))"},
+			{"follow", "`true`: the source never ends, and reads rows as they come ([streams.md](../pipelines/streams.md))"},
 			{"max_rejected", "The run fails when the source has rejected more rows than this: `100`, or `1%` of all"},
 		},
 		later: []string{"nonfinite"},
@@ -77,9 +78,10 @@ var vocabulary = map[string]*spec{
 			{"key", "The columns by which `aggregate`, `distinct`, `window`, `top` and `pivot` group rows"},
 			whenKey,
 			{"kind", "The kind of a join: `inner` (default), `left`, `semi` or `anti`. The built-in join also has `right`, `full` and `cross`"},
+			{"within", "How long `distinct` remembers a key, or how far apart the times of a join's rows may be ([streams.md](../pipelines/streams.md#steps-with-state))"},
 			onErrorKey,
 		},
-		later: []string{"within", "reads", "writes"}, open: true,
+		later: []string{"reads", "writes"}, open: true,
 	},
 	"sink": {
 		doc:  "Writes rows to a file ([files.md](../pipelines/files.md#what-a-sink-writes)) or to another system ([connectors.md](../pipelines/connectors.md)), whose connector has keys of its own",
@@ -89,6 +91,9 @@ var vocabulary = map[string]*spec{
 			{"format", "The [format](#formats), if the file's name does not tell it"},
 			{"delimiter", "What separates the fields of CSV, as for a source"},
 			{"mask", "`true`: the sink masks its pii columns ([personal-data.md](../data/personal-data.md#what-sinks-write))"},
+			{"delivery", "Behind a followed source: `at_least_once` writes rows at once, and not after their checkpoint ([streams.md](../pipelines/streams.md#what-sinks-promise))"},
+			{"every", "Behind a followed source: how often a new file begins, such as `10m`"},
+			{"size", "Behind a followed source: the size from which a new file begins, such as `128Mi`"},
 		},
 		later: []string{"nonfinite"},
 	},
@@ -219,9 +224,28 @@ var vocabulary = map[string]*spec{
 		},
 	},
 
-	"use":        {section: true, block: true, open: true},
-	"window":     {section: true, block: true, open: true},
-	"checkpoint": {section: true, block: true, open: true},
+	"window": {
+		doc:   "Gives a step its time, and `aggregate` and `top` their windows ([streams.md](../pipelines/streams.md#windows))",
+		block: true, built: true,
+		keys: []Key{
+			{"time", "The column that says when a row has happened; for a join, one for each side. `arrival` is the clock of the machine"},
+			{"tumbling", "The length of windows that follow each other, such as `1m`"},
+			{"sliding", "The length of windows that overlap"},
+			{"every", "The time between the starts of two sliding windows"},
+			{"session", "The gap without rows that ends the window of a key"},
+			{"zone", "The time zone in which windows of whole days begin. Without it, UTC"},
+			{"lateness", "How long a window stays open after its end. Without it, 0s"},
+			{"idle", "How long a source must be at its end before time passes without rows"},
+			{"ahead", "How far in the future a row may be. Without it, 1h"},
+		},
+	},
+	"checkpoint": {
+		doc:     "Says how often a pipeline with a followed source commits ([streams.md](../pipelines/streams.md#checkpoints))",
+		section: true, built: true,
+		keys: []Key{{"every", "The time between two checkpoints. Without it, 10s"}, {"over", "The period that quality rules and `max_rejected=` judge. Without it, 1h"}},
+	},
+
+	"use": {section: true, block: true, open: true},
 }
 
 // AnnotationDoc describes an annotation that is built.

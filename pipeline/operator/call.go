@@ -4,9 +4,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/plan/rule"
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/lang"
 )
@@ -22,6 +24,10 @@ type Call struct {
 	In []plan.Field
 	// Step goes into the plan.
 	Step *plan.Step
+	// Window is what the step's @window says about the length of windows; nil without one. A step that takes it sets Step.Timed.
+	Window *plan.Timed
+	// Endless says that the rows of the input never end.
+	Endless bool
 }
 
 // Compiler is what a Call asks of the compiler. Its methods report what is wrong.
@@ -108,6 +114,39 @@ func (c *Call) Rows(a *lang.Arg) int64 {
 		return 0
 	}
 	return n
+}
+
+// maxSpan keeps times from overflowing.
+const maxSpan = 3650 * 24 * time.Hour
+
+// Span reads a duration of some least length.
+func Span(diags *lang.Diagnostics, key string, v lang.Value, least time.Duration) time.Duration {
+	d, err := rule.Duration(v.Text)
+	if err != nil || d < least || d > maxSpan || d < -maxSpan {
+		diags.Add(lang.CodeValue, v.Pos, v.Width(), "%s= is a duration from %s to 3650d, not %q", key, max(least, -maxSpan), v.Text).WithHint("write a number and a unit, such as 10s, 5m, 1h or 7d")
+		return max(least, time.Second)
+	}
+	return d
+}
+
+// TTL reads how long state is kept.
+func TTL(diags *lang.Diagnostics, a *lang.Arg) time.Duration {
+	if a.Value.Text == "forever" {
+		return plan.Forever
+	}
+	return Span(diags, a.Key, a.Value, time.Millisecond)
+}
+
+// Windowed gives the step its window, and returns some columns with those that a window adds.
+func (c *Call) Windowed(fields []plan.Field) []plan.Field {
+	c.Step.Timed = c.Window
+	for _, f := range plan.WindowFields() {
+		if plan.FieldIndex(fields, f.Name) >= 0 {
+			c.Diags.Add(lang.CodeDuplicate, c.Head.Pos, c.Head.Width(), "the window adds a column %q, and there is one already", f.Name).WithHint("rename it before this step")
+		}
+		c.MadeOf(f.Name)
+	}
+	return append(fields, plan.WindowFields()...)
 }
 
 // Columns reads a list of columns of the input. what names one in an error. ok is false if some is unknown.

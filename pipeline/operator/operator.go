@@ -2,8 +2,8 @@
 //
 // Workers push batches through an Operator, in no order. One that needs the order of its stream takes positions from its
 // Output and sorts by them, so no result depends on the number of workers or on what went to disk. An operator that keeps
-// rows is a Holder. Its methods are called while no worker runs, which is also where a barrier or a watermark of an
-// endless stream finds it.
+// rows is a Holder. Its methods are called while no worker runs. One that keeps them by key and time, as an
+// endless stream needs, embeds a Keyed.
 package operator
 
 import (
@@ -105,6 +105,10 @@ type Output interface {
 	Unmatched(b *vector.Batch, rows []int32) error
 	// Drops counts n such rows in place of Unmatched, if nobody wants them. It reports whether it has.
 	Drops(n int) bool
+	// Late hands over rows whose time has passed.
+	Late(b *vector.Batch, rows []int32) error
+	// InOrder returns when all earlier batches of the stream have gone through all steps. No other worker is past such a call then.
+	InOrder() error
 	// Position returns the first of n ascending numbers. They are greater than 0, and greater for a later batch of the stream.
 	Position(n int) uint64
 	// Made gives origins to rows that come from no record. They are batch number seq of the step.

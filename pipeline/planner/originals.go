@@ -25,7 +25,7 @@ func rejecting(p *plan.Plan) map[string]bool {
 		if b.Kind == plan.KindSink && b.Outside != nil && b.Format == csv.Def.Name {
 			continue // CSV has every value, and a row that the other system refuses is read from the output
 		}
-		handsOn := b.Kind == plan.KindStep && !b.Step.Gathers()
+		handsOn := b.Kind == plan.KindStep && (!b.Step.Gathers() || b.Step.Timed != nil)
 		may[b.Name] = b.OnError == "dlq" || slices.ContainsFunc(out[b.Name], func(e *plan.Edge) bool {
 			return e.Letters() || e.Port == "rejected" || handsOn && e.Input == 0 && may[e.To]
 		})

@@ -89,7 +89,7 @@ func Prepare(run operator.Setup, slice string, bind operator.Bind, files Files) 
 	}
 	may := rejecting(run.Plan)
 	for _, e := range s.Edges {
-		e.Original = e.Input == 0 && may[e.To]
+		e.Original = may[e.To] && (e.Input == 0 || run.Plan.Find(e.To).Step.Timed != nil)
 	}
 	for _, b := range s.Blocks {
 		setup := run
@@ -189,7 +189,7 @@ func (s *Slice) emitted(e *Edge) []plan.Field {
 	if e.Port == "rejected" {
 		return s.Plan.Schemas[e.Schema].Fields
 	}
-	if e.Port == "unmatched" && len(e.Src.In) > 0 {
+	if e.Port != "" && len(e.Src.In) > 0 {
 		return s.Plan.Schemas[e.Src.In[0]].Fields
 	}
 	return e.Src.Fields

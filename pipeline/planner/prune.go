@@ -20,6 +20,9 @@ func prune(s *Slice) {
 	}
 	for _, b := range slices.Backward(s.Blocks) {
 		b.Use = judged(b)
+		if column := s.Plan.ClockOf(b.Name); column != "" {
+			b.Use[plan.FieldIndex(b.Fields, column)] = true
+		}
 		var unmatched []bool
 		for _, e := range b.Outputs {
 			if e.Send == nil || e.Port == "rejected" {
@@ -30,7 +33,7 @@ func prune(s *Slice) {
 				operator.Mark(reads, s.emitted(e), e.Condition)
 			}
 			// The output of a built-in join begins with the columns of its stream, and it keeps only those in use on disk.
-			if e.Port == "" || b.Step.Func == "" {
+			if e.Port == "" || e.Port == "unmatched" && b.Step.Func == "" {
 				b.Use = union(b.Use, reads)
 			}
 			if e.Port != "" {

@@ -133,6 +133,15 @@ func (b Bundle) command(ctx context.Context, name string, args []string) error {
 	shown := fs.String("shown", "", "what messages call the .dsl's folder")
 	fs.Func("param", "a run parameter, name=value; may be repeated", into(params))
 	fs.Func("input", "the file a source reads, source=file; may be repeated", into(inputs))
+	var stream engine.StreamOptions
+	fs.StringVar(&stream.State, "state", "", "the folder for the checkpoints of followed sources")
+	fs.Func("drop-state", "a block that begins without its state; may be repeated", func(block string) error {
+		stream.Dropped = append(stream.Dropped, block)
+		return nil
+	})
+	fs.BoolVar(&stream.Reread, "reread", false, "begin afresh, whatever the folder has")
+	fs.BoolVar(&stream.Accept, "accept", false, "go on in spite of a broken quality rule")
+	fs.BoolVar(&stream.Drain, "drain", false, "close all windows when the run is stopped")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -174,10 +183,13 @@ func (b Bundle) command(ctx context.Context, name string, args []string) error {
 		if err != nil {
 			return err
 		}
+		if p.Stream != nil { // A signal has it take a checkpoint.
+			stream.Stop, ctx = ctx.Done(), context.WithoutCancel(ctx)
+		}
 		outside := &connect.Outside{Plan: p, Secrets: delivered.values, Log: os.Stderr}
 		models := b.localModels(delivered.values)
 		res, err := engine.RunLocal(ctx, p, *dir, params, build, engine.LocalOptions{
-			Outside: outside, Models: models,
+			Outside: outside, Models: models, Stream: stream,
 			Running: steps, Secrets: delivered.values, SecretFiles: delivered.files,
 			Workers: *workers, Inputs: inputs, Log: slog.New(slog.NewTextHandler(os.Stderr, nil)),
 			Note: engine.NoteTo(os.Stderr), Stdout: os.NewFile(uintptr(*stdout), "stdout"),

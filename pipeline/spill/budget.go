@@ -77,6 +77,9 @@ func (a *Account) Note(n int64) {
 	}
 }
 
+// NoteDisk records that the step has at least so many bytes on disk.
+func (a *Account) NoteDisk(n int64) { a.spilled.Store(max(a.spilled.Load(), n)) }
+
 // Usage returns the most bytes that the step has held in memory, and those that it wrote to disk.
 func (a *Account) Usage() (memory, spilled int64) { return a.peak.Load(), a.spilled.Load() }
 

@@ -1,6 +1,7 @@
 package vector
 
 import (
+	"math"
 	"sync/atomic"
 
 	"github.com/runink/runink/sdk"
@@ -36,6 +37,19 @@ type Origins struct {
 	// number for those records, or else 0.
 	Stored func(dst []byte, o sdk.Origin) ([]byte, error)
 	Store  int
+	// Marks has, for each record, the greatest time that its split had before it. It is nil in a stream without event time.
+	Marks []int64
+}
+
+// Mark returns that of a row's record, or the least int64.
+func (b *Batch) Mark(i int) int64 {
+	switch {
+	case b.From.Marks == nil:
+		return math.MinInt64
+	case b.Index != nil:
+		return b.From.Marks[b.Index[i]]
+	}
+	return b.From.Marks[i]
 }
 
 // Origin returns the origin of a row. Without a place in a source, Pos is the number of its record.

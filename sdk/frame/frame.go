@@ -59,6 +59,7 @@ const (
 	HasOrigins uint16 = 1 << 0
 	HasRaw     uint16 = 1 << 1 // implies HasOrigins
 	Partial    uint16 = 1 << 2 // the body is not columns of the schema, but a partial result of the step that reads it
+	HasMarks   uint16 = 1 << 3 // the last column has the watermark of each row's split, 8 bytes a row
 )
 
 // Header describes a frame. (Run, Edge, Epoch) is the fence: a receiver refuses frames
@@ -149,7 +150,7 @@ func ParseHeader(b []byte) (Header, error) {
 		return h, fmt.Errorf("%w: body of %d bytes", ErrMalformed, h.Body)
 	case h.Kind != Data && (h.Body != 0 && h.Kind != Records || h.Rows != 0):
 		return h, fmt.Errorf("%w: kind %d with a body", ErrMalformed, h.Kind)
-	case h.Flags&^(HasOrigins|HasRaw|Partial) != 0 || h.Flags&(HasOrigins|HasRaw) == HasRaw:
+	case h.Flags&^(HasOrigins|HasRaw|Partial|HasMarks) != 0 || h.Flags&(HasOrigins|HasRaw) == HasRaw:
 		return h, fmt.Errorf("%w: flags %#x", ErrMalformed, h.Flags)
 	}
 	return h, nil

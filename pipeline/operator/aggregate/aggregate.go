@@ -16,18 +16,29 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := NewGrouping(s, keys)
+	var calls []expr.Aggregate
 	for _, e := range s.Block.Step.Exprs {
 		call, err := expr.ParseAggregate(e.Expr, s.In(0), s.Plan.Params)
 		if err != nil {
 			return nil, errs.E(errs.Invalid, "read "+e.Name, "%w", err)
 		}
+		calls = append(calls, call)
+	}
+	g := NewGrouping(s, keys)
+	var op operator.Operator = g
+	if s.Block.Step.Timed != nil {
+		if op, err = newTimed(g, calls); err != nil {
+			return nil, err
+		}
+		calls = nil
+	}
+	for _, call := range calls {
 		g.Call(call)
 	}
 	if len(g.outputs) != len(s.Out()) {
 		return nil, errs.E(errs.Invalid, "read results", "the output has %d fields, and the step makes %d", len(s.Out()), len(g.outputs))
 	}
-	return g, nil
+	return op, nil
 }
 
 // NewGrouping returns a step whose output begins with some columns of the input as keys.

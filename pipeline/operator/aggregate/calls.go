@@ -42,8 +42,8 @@ func (g *Grouping) argument(n *expr.Node) int {
 }
 
 func (g *Grouping) state(name string, make func() state, args ...int) int {
-	if at := slices.IndexFunc(g.states, func(s stateSpec) bool { return s.name == name && slices.Equal(s.args, args) }); at >= 0 {
-		return at
+	if at := slices.IndexFunc(g.states[g.shared:], func(s stateSpec) bool { return s.name == name && slices.Equal(s.args, args) }); at >= 0 {
+		return g.shared + at
 	}
 	g.states = append(g.states, stateSpec{name, args, make})
 	return len(g.states) - 1

@@ -16,7 +16,7 @@ import (
 // Def is the step.
 var Def = operator.Def{
 	Name: "aggregate", Usage: `aggregate(key=[a], n="count()", m="mean(x)")`, Others: []string{"group", "group_by"}, Shared: []string{"key"}, Check: check, Bind: bind,
-	Doc: "One row for each key: the key columns, then the results. `count()` counts rows, and `count(x)` values. `sum mean min max first last count_distinct median stddev` take an expression, `percentile(x, 0.9)` also a part from 0 to 1. `corr(x, y)` is the correlation of the rows that have both. `list(x)` makes a list of text, numbers or truth values in the order of the stream. All of them leave nulls out. `first` and `last` follow the order of the stream. `stddev` is the sample standard deviation, null for a single value. `percentile` interpolates between two values. Sums are exact, and one of floats is rounded once. `key=[]` makes one row of all rows, and none if there are no rows",
+	Doc: "One row for each key: the key columns, then the results. `count()` counts rows, and `count(x)` values. `sum mean min max first last count_distinct median stddev` take an expression, `percentile(x, 0.9)` also a part from 0 to 1. `corr(x, y)` is the correlation of the rows that have both. `list(x)` makes a list of text, numbers or truth values in the order of the stream. All of them leave nulls out. `first` and `last` follow the order of the stream. `stddev` is the sample standard deviation, null for a single value. `percentile` interpolates between two values. Sums are exact, and one of floats is rounded once. `key=[]` makes one row of all rows, and none if there are no rows. With [`@window`](../pipelines/streams.md#windows) there is a row for each key and window, and `ttl=1d` updates the results of rows that never end",
 }
 
 func check(c *operator.Call) {
@@ -25,6 +25,15 @@ func check(c *operator.Call) {
 		c.Need("key=", `@step("aggregate", key=["origin"], flights="count()"), or key=[] for one row of all rows`)
 	}
 	args := c.Args()
+	// A column may be called ttl, too.
+	if i := slices.IndexFunc(args, func(a *lang.Arg) bool { return a.Key == "ttl" && !a.Column && !strings.Contains(a.Value.Text, "(") }); i >= 0 {
+		if ttl := operator.TTL(c.Diags, args[i]); c.Window != nil {
+			c.Wrong(lang.CodeValue, args[i].Value, "a window ends by itself, so it takes no ttl=").WithHint("remove ttl= or @window")
+		} else if c.Endless {
+			c.Step.Timed = &plan.Timed{TTL: ttl}
+		}
+		args = slices.Delete(args, i, i+1)
+	}
 	if len(args) == 0 {
 		c.Need("a call", `@step("aggregate", key=["origin"], flights="count()")`)
 	}
@@ -32,6 +41,9 @@ func check(c *operator.Call) {
 		return
 	}
 	out, ok := CheckKeys(c)
+	if c.Window != nil && c.Window.Window != "" {
+		out = c.Windowed(out)
+	}
 	for _, a := range args {
 		call := CheckCall(c, a)
 		switch {
@@ -44,6 +56,12 @@ func check(c *operator.Call) {
 			out = append(out, call.Field)
 			c.MadeOf(a.Key, call.Reads...)
 			c.Step.Exprs = append(c.Step.Exprs, plan.Named{Name: a.Key, Expr: call.Text, Type: call.Field.Type})
+			if t := c.Step.Timed; t != nil && len(call.Reads) > 0 {
+				if t.Reads == nil {
+					t.Reads = map[string]string{}
+				}
+				t.Reads[a.Key] = plan.Typed(c.In, call.Reads)
+			}
 		}
 	}
 	if ok && len(out) > 0 {

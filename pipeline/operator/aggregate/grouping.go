@@ -27,6 +27,7 @@ type Grouping struct {
 	reads   []bool
 	args    []argument
 	states  []stateSpec
+	shared  int      // the first state that the next call may share
 	outputs []output // nil for a column that nobody reads
 
 	account    *spill.Account
@@ -118,17 +119,15 @@ func (g *Grouping) Defers(int) bool { return true }
 
 // Worker implements operator.Operator.
 func (g *Grouping) Worker(number, _ int) operator.Push {
-	t, a := g.tableOf(number), g.newAdder()
+	t, a := g.tableOf(number), g.newArguments()
 	var pace pace
 	return func(in *vector.Batch, out operator.Output) error {
-		b, err := a.arguments(in)
-		if err != nil {
+		b, rows, err := a.of(in, out)
+		if err != nil || len(rows) == 0 {
 			return err
 		}
-		if err := operator.RejectEach(out, in, a.scope.Errors()); err != nil || b.Len == 0 {
-			return err
-		}
-		a.add(t, b, int64(out.Position(b.Len)), g.account.Work()/4)
+		groups, fresh := t.keys.Number(b, a.keys, g.account.Work()/4)
+		a.add(t, b, groups, fresh, int64(out.Position(b.Len)))
 		return g.grown(t, &pace, b.Len)
 	}
 }
@@ -160,60 +159,6 @@ func (g *Grouping) keyColumns() []int {
 		keys[k] = k
 	}
 	return keys
-}
-
-// adder is what one worker needs to add rows to a table.
-type adder struct {
-	g         *Grouping
-	scope     eval.Scope
-	all, kept vector.Batch
-	values    []eval.Value
-	args      []*vector.Vector
-	keys      []int
-}
-
-func (g *Grouping) newAdder() *adder {
-	a := &adder{g: g, keys: g.keyColumns()}
-	for _, arg := range g.args {
-		a.values = append(a.values, arg.value())
-	}
-	return a
-}
-
-// arguments returns the keys and then the arguments of the rows that have no error in the scope.
-func (a *adder) arguments(in *vector.Batch) (*vector.Batch, error) {
-	rows := a.scope.Begin(in)
-	a.all.Like(in, 0)
-	a.all.Cols = in.Columns(a.all.Cols, a.g.keys)
-	for i, value := range a.values {
-		a.all.Cols = append(a.all.Cols, value(&a.scope, rows))
-		if a.scope.Errors() == nil {
-			continue
-		}
-		for _, row := range rows {
-			if sum := a.g.args[i].sum; sum != "" && errors.Is(a.scope.Errors()[row], ops.ErrOverflow) {
-				return nil, sumTooLarge(sum)
-			}
-		}
-		rows = a.scope.Good(vector.Rows(in.Len))
-	}
-	return a.kept.Keep(&a.all, rows, nil), nil
-}
-
-// add takes what arguments has returned. most is as for vector.Numbering.
-func (a *adder) add(t *table, b *vector.Batch, position, most int64) {
-	groups, fresh := t.keys.Number(b, a.keys, most)
-	t.resize()
-	for _, row := range fresh {
-		t.first.N[groups[row]] = position + int64(row)
-	}
-	for i, s := range t.states {
-		a.args = a.args[:0]
-		for _, arg := range a.g.states[i].args {
-			a.args = append(a.args, b.Cols[len(a.keys)+arg])
-		}
-		s.add(groups, a.args, position)
-	}
 }
 
 // pace says when a worker's table is emptied. If a table that fits the cache joins about as many rows into a group as a
@@ -313,10 +258,19 @@ func (g *Grouping) mergePartition(t *table, w *spill.SortWriter, p *spill.Partit
 }
 
 // finish hands the results of complete groups to the sort by their first rows.
-func (g *Grouping) finish(t *table, w *spill.SortWriter) (err error) {
+func (g *Grouping) finish(t *table, w *spill.SortWriter) error {
 	if t.keys.Len() == 0 {
 		return nil
 	}
+	rows, err := g.rowsOf(t)
+	if err != nil {
+		return err
+	}
+	return w.Add(rows)
+}
+
+// rowsOf returns the results of a table's groups, and the position of each one's first row.
+func (g *Grouping) rowsOf(t *table) (_ *vector.Batch, err error) {
 	t.rows.Reset(len(g.outputs)+1, t.keys.Len())
 	t.rows.Cols[len(g.outputs)] = &t.first
 	for i, result := range g.outputs {
@@ -324,10 +278,10 @@ func (g *Grouping) finish(t *table, w *spill.SortWriter) (err error) {
 			continue
 		}
 		if t.rows.Cols[i], err = result(t, t.rows.Own(i)); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return w.Add(&t.rows)
+	return &t.rows, nil
 }
 
 // Drain implements operator.Holder.

@@ -37,19 +37,20 @@ func whileFewer(combine func(*vector.Batch) *vector.Batch) func(*vector.Batch) *
 
 // Combine implements operator.Combiner. A partial result is a saved table, in which positions count from 1.
 func (g *Grouping) Combine() func(*vector.Batch) *vector.Batch {
-	t, a := g.newTable(), g.newAdder()
+	t, a := g.newTable(), g.newArguments()
 	for _, s := range t.states {
 		if b, ok := s.(*bag); ok && b.keeps != distinctValues { // it is no smaller than the rows
 			return nil
 		}
 	}
 	return whileFewer(func(in *vector.Batch) *vector.Batch {
-		b, err := a.arguments(in)
+		b, _, err := a.evaluate(in)
 		if err != nil || b.Len < in.Len {
 			return nil // The step meets the same error in the rows, and has the dead letter for it.
 		}
 		t.clear()
-		a.add(t, b, 1, batchTable)
+		groups, fresh := t.keys.Number(b, a.keys, batchTable)
+		a.add(t, b, groups, fresh, 1)
 		return t.save()
 	})
 }

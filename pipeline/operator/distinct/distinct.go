@@ -14,5 +14,8 @@ func bind(s *operator.Setup) (operator.Operator, error) {
 		}
 	}
 	keys, err := operator.Columns(s.In(0), names...)
+	if err == nil && s.Block.Step.Timed != nil {
+		return newWithin(s, keys)
+	}
 	return aggregate.FirstRows(s, keys), err
 }

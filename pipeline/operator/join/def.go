@@ -1,8 +1,10 @@
 package join
 
 import (
+	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/plan/rule"
@@ -14,11 +16,11 @@ import (
 // Def is the step.
 var Def = operator.Def{
 	Name: "join", Usage: `join(with="airports", on="origin=iata", kind=left)`, Shared: []string{"with", "on", "kind"}, Check: check, Bind: bind,
-	Doc: "The columns of the stream, then those of the right side except the ones in `on=`. If both sides have a column `name`, the right one becomes `airports_name`. `inner` (default) sends rows without a match to `.unmatched`; `left` keeps them, with nulls; `right` drops them, and adds the rows of the right side that have no match at the end; `full` keeps both; `cross` pairs all rows and has no `on=`; `semi` keeps the rows that have a match, `anti` those that have none, and both add no columns. A null never matches. `where=\"price < airports_price\"` is a further condition for a match",
+	Doc: "The columns of the stream, then those of the right side except the ones in `on=`. If both sides have a column `name`, the right one becomes `airports_name`. `inner` (default) sends rows without a match to `.unmatched`; `left` keeps them, with nulls; `right` drops them, and adds the rows of the right side that have no match at the end; `full` keeps both; `cross` pairs all rows and has no `on=`; `semi` keeps the rows that have a match, `anti` those that have none, and both add no columns. A null never matches. `where=\"price < airports_price\"` is a further condition for a match. `within=`, `latest=` and `refresh=` are for [rows that never end](../pipelines/streams.md#joins)",
 }
 
 func check(c *operator.Call) {
-	c.Args("with", "on", "kind", "where")
+	c.Args("with", "on", "kind", "where", "latest", "refresh")
 	with := c.Head.Arg("with")
 	if with == nil {
 		c.Need("with=", `@step("join", with="airports", on="origin=iata")`)
@@ -29,6 +31,7 @@ func check(c *operator.Call) {
 		return
 	}
 	kind, where := c.Step.JoinKind, c.Head.Arg("where")
+	checkTime(c)
 	if kind == "right" || kind == "full" || kind == "cross" || where != nil {
 		c.Third()
 	}
@@ -66,6 +69,37 @@ func check(c *operator.Call) {
 		pair[i].Nullable = true
 	}
 	c.Makes(pair)
+}
+
+// checkTime reads the keys that say how long the rows of the right side count.
+func checkTime(c *operator.Call) {
+	within, latest, refresh := c.Head.Arg("within"), c.Head.Arg("latest"), c.Head.Arg("refresh")
+	given := slices.DeleteFunc([]*lang.Arg{within, latest, refresh}, func(a *lang.Arg) bool { return a == nil })
+	switch kind := c.Step.JoinKind; {
+	case len(given) == 0:
+	case len(given) > 1:
+		c.Wrong(lang.CodeValue, given[1].Value, "%s= and %s= exclude each other", given[0].Key, given[1].Key).WithHint("remove one of them")
+	case refresh != nil:
+		if every := operator.Span(c.Diags, refresh.Key, refresh.Value, time.Second); c.Endless {
+			c.Step.Refresh = every
+		}
+	case kind == "right" || kind == "full" || kind == "cross":
+		c.Wrong(lang.CodeValue, given[0].Value, "a %s join takes no %s=", kind, given[0].Key).WithHint("choose the kind inner, left, semi or anti")
+	case latest != nil && latest.Value.Text == "true":
+		c.Step.Timed = &plan.Timed{Latest: true}
+	case latest != nil:
+		c.Wrong(lang.CodeValue, latest.Value, "latest is true or left out, not %q", latest.Value.Text).WithHint("write latest=true")
+	default:
+		c.Step.Timed = &plan.Timed{Within: &[2]time.Duration{}}
+		bounds, span := within.Value.Elems(), c.Step.Timed.Within
+		for i := 0; i < len(bounds) && len(bounds) == 2; i++ {
+			span[i] = operator.Span(c.Diags, within.Key, bounds[i], math.MinInt64)
+		}
+		if len(bounds) != 2 || span[0] > span[1] {
+			c.Wrong(lang.CodeValue, within.Value, "within= has the least and the greatest time from a row to its right partner").
+				WithHint("write within=[-1m, 10m] for partners from a minute before it to ten minutes after it")
+		}
+	}
 }
 
 // checkKeys looks at the columns of on=. A right or full join can give the others of the stream a null, and these the

@@ -45,7 +45,13 @@ type side struct {
 	use   []bool
 }
 
-func bind(s *operator.Setup) (operator.Operator, error) { return New(s) }
+func bind(s *operator.Setup) (operator.Operator, error) {
+	j, err := New(s)
+	if err == nil && s.Block.Step.Timed != nil {
+		return newTimed(j)
+	}
+	return j, err
+}
 
 // New returns the join of a block.
 func New(s *operator.Setup) (*Join, error) {

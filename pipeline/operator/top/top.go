@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/operator"
 	"github.com/runink/runink/pipeline/vector"
 )
@@ -12,7 +13,7 @@ import (
 // Def is the step.
 var Def = operator.Def{
 	Name: "top", Usage: `top(n=3, by=["-amount"], key=[shop])`, Shared: []string{"key"}, Check: check, Bind: bind,
-	Doc: "The first `n` rows of each key in that order, sorted by the key and then by `by=`. Without `key=`, those of all rows. Of equal rows the earlier ones count",
+	Doc: "The first `n` rows of each key in that order, sorted by the key and then by `by=`. Without `key=`, those of all rows. Of equal rows the earlier ones count. With [`@window`](../pipelines/streams.md#windows), those of each key and window",
 }
 
 func check(c *operator.Call) {
@@ -28,6 +29,13 @@ func check(c *operator.Call) {
 		c.Order(by)
 	}
 	c.Third()
+	if w := c.Window; w == nil || c.In == nil || w.Window != plan.Tumbling && w.Window != plan.Sliding {
+		return
+	}
+	if c.Step.Timed = c.Window; plan.FieldIndex(c.In, plan.WindowEnd) < 0 {
+		c.Window.Adds = true
+		c.Makes(c.Windowed(c.Keeps()))
+	}
 }
 
 type top struct {
@@ -39,6 +47,9 @@ type top struct {
 func bind(s *operator.Setup) (operator.Operator, error) {
 	st := s.Block.Step
 	keys, err := operator.GroupOrder(s.In(0), st)
+	if err == nil && st.Timed != nil {
+		return newWindows(s, keys)
+	}
 	t := &top{Ordering: operator.Ordering{Fields: s.In(0), Keys: keys}, groups: len(st.Key), n: st.N}
 	if t.groups == 0 {
 		t.Most = st.N

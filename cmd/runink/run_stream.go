@@ -1,0 +1,100 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/engine"
+)
+
+// streamFlags are those of `runink run` for a pipeline with followed sources.
+type streamFlags struct {
+	state                            string
+	dropped                          []string
+	replace, rollback, accept, drain bool
+}
+
+func (f *streamFlags) add(c *cobra.Command) {
+	fl := c.Flags()
+	fl.StringVar(&f.state, "state", "", "with --local: the folder for checkpoints, from which the next run goes on")
+	fl.BoolVar(&f.drain, "drain", false, "with --local: close all open windows at Ctrl-C")
+	fl.BoolVar(&f.replace, "replace", false, "stop the pipeline's live run at a checkpoint, and go on from there")
+	fl.BoolVar(&f.rollback, "rollback", false, "go on from the last checkpoint of the pipeline's version before")
+	fl.StringArrayVar(&f.dropped, "drop-state", nil, "BLOCK that begins without its state; may be repeated")
+	fl.BoolVar(&f.accept, "accept", false, "go on in spite of a broken quality rule, which then only warns for one period")
+}
+
+// check refuses the flags that do not fit a pipeline, or the place where it runs.
+func (f *streamFlags) check(c *cobra.Command, p *plan.Plan, here bool) error {
+	for _, flag := range []string{"state", "drain", "replace", "rollback", "drop-state", "accept"} {
+		switch {
+		case !c.Flags().Changed(flag):
+		case p.Stream == nil:
+			return errs.E(errs.Invalid, "run", "it is for pipelines that never end").WithField("--" + flag).WithHint("leave it out, or add follow=true to a source")
+		case !here && (flag == "state" || flag == "drain"):
+			return errs.E(errs.Invalid, "run", "it is for runs with --local").WithField("--" + flag).WithHint("leave it out: a cluster keeps checkpoints itself, and `runink stop` takes --drain")
+		}
+	}
+	return nil
+}
+
+// local returns the options of a local run. The first Ctrl-C then has it take a checkpoint, and only the second one ends
+// the command's context.
+func (f *streamFlags) local(c *cobra.Command, p *plan.Plan, reread bool) (o engine.StreamOptions, release func(), err error) {
+	if err := f.check(c, p, true); err != nil || p.Stream == nil {
+		return o, func() {}, err
+	}
+	first := c.Context()
+	o = engine.StreamOptions{Dropped: f.dropped, Reread: reread, Accept: f.accept, Drain: f.drain, Stop: first.Done()}
+	if f.state != "" {
+		if o.State, err = filepath.Abs(f.state); err != nil {
+			return o, nil, errs.E(errs.Invalid, "run", "%w", err).WithField("--state")
+		}
+	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(first))
+	c.SetContext(ctx)
+	unhook := context.AfterFunc(first, func() {
+		second, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+		defer stop()
+		fmt.Fprintln(c.ErrOrStderr(), "taking a checkpoint; another Ctrl-C ends the run without it")
+		<-second.Done()
+		cancel()
+	})
+	return o, func() {
+		unhook()
+		cancel()
+		c.SetContext(first)
+	}, nil
+}
+
+// streamArgs returns the flags by which a pipeline's own program gets those options.
+func streamArgs(o engine.StreamOptions) (args []string) {
+	if o.Stop == nil {
+		return nil
+	}
+	for _, block := range o.Dropped {
+		args = append(args, "-drop-state="+block)
+	}
+	return append(args, "-state="+o.State, fmt.Sprint("-reread=", o.Reread), fmt.Sprint("-accept=", o.Accept), fmt.Sprint("-drain=", o.Drain))
+}
+
+// forwardStop interrupts a program when stop is closed, until the function that it returns is called.
+func forwardStop(stop <-chan struct{}, program *os.Process) (end func()) {
+	done := make(chan struct{})
+	go func() {
+		select {
+		case <-stop:
+			_ = program.Signal(os.Interrupt) // It may have ended by itself.
+		case <-done:
+		}
+	}()
+	return func() { close(done) }
+}

@@ -1,0 +1,34 @@
+package checkpoint
+
+import "maps"
+
+// Count is what a block has seen.
+type Count struct {
+	In       int64            `json:"in,omitempty"`
+	Out      int64            `json:"out,omitempty"`
+	Bytes    int64            `json:"bytes,omitempty"`
+	Rejected map[string]int64 `json:"rejected,omitempty"` // by kind
+	// Why is the most frequent reason of the latest rejections.
+	Why      string  `json:"why,omitempty"`
+	WhyRows  int64   `json:"why_rows,omitempty"`
+	Measures []int64 `json:"measures,omitempty"` // by quality rule; only in reports
+}
+
+// Plus adds a later count, without its measures.
+func (c Count) Plus(later Count) Count {
+	c.In, c.Out, c.Bytes, c.Measures = c.In+later.In, c.Out+later.Out, c.Bytes+later.Bytes, nil
+	if later.Why == c.Why {
+		c.WhyRows += later.WhyRows
+	} else if later.WhyRows > 0 {
+		c.Why, c.WhyRows = later.Why, later.WhyRows
+	}
+	if len(later.Rejected) == 0 {
+		return c
+	}
+	sum := maps.Clone(later.Rejected)
+	for kind, n := range c.Rejected {
+		sum[kind] += n
+	}
+	c.Rejected = sum
+	return c
+}

@@ -1,0 +1,76 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+)
+
+// State describes what a block keeps in checkpoints. A changed pipeline goes on with the state of a block of the same name
+// and Shape. Fields may come and go.
+type State struct {
+	Shape  string   `json:"shape"`
+	Fields []string `json:"fields,omitempty"`
+}
+
+// StateOf returns that of a followed source or of a timed step, and nil for other blocks. It may hold ${param}.
+func (p *Plan) StateOf(b *Block) *State {
+	if b.Kind == KindSource && b.Endless() {
+		name := b.URI
+		if b.Outside != nil && !b.Flow.Polled { // Another server of the same system has the same positions.
+			name = Scheme(b.URI) + " " + cmp.Or(b.Outside.Name, b.URI)
+		}
+		return &State{Shape: "positions in " + name}
+	}
+	st := b.Step
+	if st == nil || st.Timed == nil {
+		return nil
+	}
+	in, t := p.Schemas[b.In[0]].Fields, st.Timed
+	shape, keys := []string{string(st.Kind)}, st.Key
+	for _, on := range st.On {
+		keys = append(keys[:len(keys):len(keys)], on.Left+"="+on.Right)
+	}
+	if len(keys) > 0 {
+		shape = append(shape, "by "+Typed(in, keys))
+	}
+	if t.Window != "" {
+		shape = append(shape, strings.TrimSpace(fmt.Sprintf("in %s windows of %s every %s %s", t.Window, t.Size, t.Every, t.Zone)))
+	}
+	if t.Within != nil {
+		shape = append(shape, fmt.Sprintf("within %s", *t.Within))
+	}
+	for _, column := range t.Times {
+		shape = append(shape, "at "+column.Column)
+	}
+	s := &State{}
+	switch {
+	case st.Kind == StepAggregate:
+		for _, e := range st.Exprs {
+			s.Fields = append(s.Fields, strings.TrimSpace(fmt.Sprintf("%s %s = %s %s", e.Name, e.Type, e.Expr, t.Reads[e.Name])))
+		}
+	case st.Kind == StepJoin:
+		shape = append(shape, st.JoinKind, "of "+Typed(in, nil), "and "+Typed(p.Schemas[b.In[1]].Fields, nil))
+	case len(st.By) > 0:
+		shape = append(shape, fmt.Sprintf("first %d by %s", st.N, st.By), "of "+Typed(in, nil))
+	case st.Kind == StepDistinct && len(keys) == 0:
+		shape = append(shape, "of "+Typed(in, nil))
+	}
+	s.Shape = strings.Join(shape, " ")
+	return s
+}
+
+// Typed lists some fields with their types; nil stands for all.
+func Typed(fields []Field, names []string) string {
+	var list []string
+	for i := 0; names == nil && i < len(fields); i++ {
+		list = append(list, fields[i].Name+" "+fields[i].Type)
+	}
+	for _, name := range names {
+		column, _, _ := strings.Cut(name, "=")
+		if at := FieldIndex(fields, column); at >= 0 {
+			list = append(list, name+" "+fields[at].Type)
+		}
+	}
+	return "(" + strings.Join(list, ", ") + ")"
+}

@@ -1,0 +1,133 @@
+package connect
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/sdk/connector"
+	"github.com/runink/runink/sdk/connector/wire"
+)
+
+var (
+	_ engine.Feeder   = (*Source)(nil)
+	_ engine.Poller   = (*Source)(nil)
+	_ engine.Relister = (*Source)(nil)
+)
+
+// Feed implements engine.Feeder. Each call has a process of its own.
+func (s *Source) Feed(ctx context.Context, from wire.Stream, committed <-chan map[string]string, take func(wire.PieceHead, []byte) error) (err error) {
+	if err := s.release(); err != nil {
+		return err
+	}
+	c := s.client
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err := c.request(wire.Request{Op: wire.OpStream, Stream: &from}); err != nil {
+		return err
+	}
+	process, acks := c.cmd.Process, json.NewEncoder(c.in)
+	feeding, stop := context.WithCancel(ctx)
+	done := make(chan struct{})
+	context.AfterFunc(feeding, func() { _ = process.Kill() }) // It may have ended by itself.
+	go func() {
+		defer close(done)
+		for {
+			select {
+			case positions := <-committed:
+				// If the connector is gone, reading says why.
+				_ = acks.Encode(wire.Request{Op: wire.OpAck, Stream: &wire.Stream{From: positions}})
+			case <-feeding.Done():
+				return
+			}
+		}
+	}()
+	defer func() {
+		stop()
+		<-done
+		err = errors.Join(err, c.kill())
+	}()
+	for {
+		head, data, err := c.out.Piece()
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case errors.Is(err, io.EOF):
+			if err := c.finish(nil); err != nil {
+				return err
+			}
+			return c.ended(io.ErrUnexpectedEOF)
+		case err != nil:
+			return c.ended(err)
+		}
+		if err := take(head, data); err != nil {
+			return err
+		}
+	}
+}
+
+// Poll implements engine.Poller.
+func (s *Source) Poll(ctx context.Context, from connector.Position) (connector.Listing, error) {
+	if err := s.release(); err != nil {
+		return connector.Listing{}, err
+	}
+	l, err := s.client.Resume(ctx, from)
+	if err != nil {
+		err = errors.Join(err, s.client.Close())
+	}
+	return l, err
+}
+
+// Relist implements engine.Relister.
+func (s *Source) Relist() {
+	s.list.mu.Lock()
+	defer s.list.mu.Unlock()
+	s.list.known = false
+}
+
+// target is the connector of a sink of an endless run. Its process stays while the URI does and nothing fails.
+type target struct {
+	o      *Outside
+	b      *plan.Block
+	uri    string
+	client *Client
+}
+
+// Target implements engine.Outside.
+func (o *Outside) Target(b *plan.Block) engine.Target { return &target{o: o, b: b} }
+
+// Deliver implements engine.Target.
+func (t *target) Deliver(ctx context.Context, d *engine.Delivery) (refused []connector.Refused, err error) {
+	if t.client == nil || t.uri != d.URI {
+		if err := t.Close(); err != nil {
+			return nil, err
+		}
+		if t.client, err = t.o.newClient(t.b, d.URI, d.File); err != nil {
+			return nil, err
+		}
+		t.uri = d.URI
+	}
+	p, err := t.client.publish(ctx, wire.Request{
+		Publication: d.ID, Series: d.Series, Number: d.Number, AtLeastOnce: d.AtLeastOnce,
+		Parts: partsOf(t.b, []engine.Published{d.Published}), Refusals: !strict(t.b),
+	})
+	if err == nil {
+		refused, err = p.wait()
+	}
+	if err != nil {
+		return nil, errors.Join(err, t.Close())
+	}
+	return refused, nil
+}
+
+// Close implements engine.Target.
+func (t *target) Close() error {
+	c := t.client
+	if t.client = nil; c == nil {
+		return nil
+	}
+	return c.Close()
+}

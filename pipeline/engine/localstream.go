@@ -1,0 +1,327 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/fault"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/quality"
+	"github.com/runink/runink/pipeline/format/csv"
+	"github.com/runink/runink/pipeline/format/jsonl"
+	"github.com/runink/runink/sdk"
+)
+
+// StreamOptions are those of a local run whose sources do not end.
+type StreamOptions struct {
+	// State is the folder of its checkpoints. Without one, each run begins afresh.
+	State string
+	// Dropped are the blocks whose state is given up, and Reread gives all of it up.
+	Dropped []string
+	Reread  bool
+	// Accept has blocking quality rules only warn for their first period.
+	Accept bool
+	// Stop ends the run with a checkpoint when it is closed. With Drain, its windows close first.
+	Stop  <-chan struct{}
+	Drain bool
+	// Committed is told of each checkpoint and of each publication; nil is allowed.
+	Committed func(*checkpoint.Stream)
+	TimeScale float64 // as in Stream
+}
+
+// coordinator is that of a local run. It does what the leader does in a cluster.
+type coordinator struct {
+	*local
+	paths  map[string]string
+	dir    *stateDir
+	m      *manifest
+	layout checkpoint.Layout
+	links  []*localLink
+	wake   chan struct{}
+
+	mu       sync.Mutex
+	round    *checkpoint.Round
+	receipts []checkpoint.Receipt
+	quality  []quality.Result
+}
+
+// localLink is the Link of a slice, or of the publisher of a block.
+type localLink struct {
+	c      *coordinator
+	block  string
+	orders chan checkpoint.Order
+}
+
+// Orders implements Link.
+func (l *localLink) Orders() <-chan checkpoint.Order { return l.orders }
+
+// Status implements Link.
+func (l *localLink) Status(s *checkpoint.Status) { l.c.hear(func() { l.c.round.Wants(s.Wants) }) }
+
+// Report implements Link.
+func (l *localLink) Report(r *checkpoint.Report) { l.c.hear(func() { l.c.round.Take(r) }) }
+
+// Receipt implements Link.
+func (l *localLink) Receipt(r *checkpoint.Receipt) {
+	l.c.hear(func() { l.c.receipts = append(l.c.receipts, *r) })
+}
+
+func (c *coordinator) hear(note func()) {
+	c.mu.Lock()
+	note()
+	c.mu.Unlock()
+	select {
+	case c.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (c *coordinator) stream(block string) *Stream {
+	link := &localLink{c: c, block: block, orders: make(chan checkpoint.Order, 1)}
+	c.links = append(c.links, link)
+	return &Stream{Start: c.m.Start(c.opt.Stream.Dropped), Store: c.dir, Link: link, TimeScale: c.opt.Stream.TimeScale, Direct: map[string]*Publisher{}}
+}
+
+// runStream runs a plan with followed sources until they end, or it is stopped.
+func (l *local) runStream(ctx context.Context, paths map[string]string) (res *LocalResult, err error) {
+	c := &coordinator{local: l, paths: paths, wake: make(chan struct{}, 1)}
+	if c.dir, err = openStateDir(l.opt.Stream.State, l.opt.TempDir); err != nil {
+		return nil, err
+	}
+	defer func() { err = joined(err, c.dir.close()) }()
+	if err := c.begin(ctx); err != nil {
+		return nil, err
+	}
+	before := maps.Clone(c.m.Counts)
+	runs, publishers, err := c.prepare(ctx)
+	if err == nil {
+		err = c.run(ctx, runs, publishers)
+	}
+	for _, p := range publishers {
+		err = joined(err, p.Close())
+	}
+	if stopped, ok := errors.AsType[*QualityError](err); ok {
+		stopped.Result = c.result(runs, before)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c.result(runs, before), c.dir.sweep(c.m)
+}
+
+// begin reads the last checkpoint, and refuses a pipeline that does not fit it.
+func (c *coordinator) begin(ctx context.Context) (err error) {
+	opt := &c.opt.Stream
+	if c.layout, err = checkpoint.LayoutOf(c.plan, func(s string) (string, error) { return expand(s, c.text) }); err != nil {
+		return err
+	}
+	if c.m, err = readManifest(c.dir.path, c.plan.Name); err != nil {
+		return err
+	}
+	if c.m == nil || opt.Reread {
+		c.m = &manifest{Version: manifestVersion, Pipeline: c.plan.Name, Stream: checkpoint.Stream{ID: checkpoint.NewID()}}
+	}
+	if err := c.m.Allows(c.layout, opt.Dropped); err != nil {
+		return err
+	}
+	for i := range c.plan.Blocks {
+		if b := &c.plan.Blocks[i]; b.Kind == plan.KindSink && b.Outside != nil {
+			if err := c.opt.Outside.Check(ctx, b, c.paths[b.Name]); err != nil {
+				return &errs.Error{Kind: errs.KindOf(err), Op: "sink " + b.Name, Place: place(b, c.plan), Hint: errs.HintOf(err), Err: err}
+			}
+		}
+	}
+	if c.m.Adopt(c.layout, opt.Dropped); opt.Accept {
+		c.m.Recent = checkpoint.Recent{Accepted: time.Now()}
+	}
+	return errors.Join(c.dir.commit(c.m, nil), c.dir.sweep(c.m))
+}
+
+// prepare makes the slices, and the publishers of all outputs.
+func (c *coordinator) prepare(ctx context.Context) (runs []*Run, publishers []*Publisher, err error) {
+	var names []string
+	for i := 0; i < len(c.plan.Slices) && !c.plan.Slices[i].Apart(); i++ {
+		s := &c.plan.Slices[i]
+		job, err := c.job(ctx, s, c.paths)
+		if err != nil {
+			return nil, publishers, err
+		}
+		job.Stream, names = c.stream(""), append(names, s.Name)
+		for _, name := range s.Blocks {
+			b := c.plan.Find(name)
+			if b.Flow != nil && b.Flow.AtLeastOnce {
+				job.Stream.Direct[name] = c.publisher(b, job.Stream)
+				publishers = append(publishers, job.Stream.Direct[name])
+			}
+			if job.Inputs[name], err = c.followed(b, job.Inputs[name]); err != nil {
+				return nil, publishers, err
+			}
+		}
+		r, err := New(job)
+		if err != nil {
+			return nil, publishers, err
+		}
+		runs = append(runs, r)
+	}
+	for i := range c.plan.Blocks {
+		if b := &c.plan.Blocks[i]; b.Kind.Output() && (b.Flow == nil || !b.Flow.AtLeastOnce) {
+			publishers = append(publishers, c.publisher(b, c.stream(b.Name)))
+		}
+	}
+	c.round = checkpoint.NewRound(names)
+	return runs, publishers, nil
+}
+
+// followed returns the input of a block. A file that stands for a feed is read once, and then the source ends.
+func (c *coordinator) followed(b *plan.Block, in Source) (Source, error) {
+	file, ok := in.(*FileSource)
+	if !ok || !b.Endless() || b.Flow.Polled {
+		return in, nil
+	}
+	if file.Path != StdinPath && c.opt.Stream.State != "" || b.Format != jsonl.Def.Name && b.Format != csv.Def.Name {
+		return nil, errs.E(errs.Invalid, "run locally", "a file has no positions of source %s for a checkpoint", b.Name).WithField("--input").WithHint("leave out --state")
+	}
+	return lineFeed{file, b.Format == csv.Def.Name}, nil
+}
+
+func (c *coordinator) publisher(b *plan.Block, s *Stream) *Publisher {
+	p := &Publisher{Stream: s, Plan: c.plan, Block: b, URI: c.paths[b.Name], Log: sdk.NewContext(context.Background(), c.opt.Log, nil, nil).Log()}
+	mode := os.FileMode(FileModeSink)
+	if b.Kind == plan.KindDLQ {
+		mode = FileModeDLQ
+	}
+	switch {
+	case b.Outside != nil:
+		p.Target = c.opt.Outside.Target(b)
+	case p.URI == StdoutPath:
+		p.Target = &printing{w: cmp.Or[io.Writer](c.opt.Stdout, os.Stdout)}
+	case len(b.Files) > 0 && filepath.IsAbs(strings.TrimPrefix(b.URI, "file://")):
+		p.Target = numbered{dir: string(filepath.Separator), many: true, mode: mode}
+	case b.Flow != nil && b.Flow.Numbered:
+		p.URI, p.Target = "file://"+p.URI, numbered{dir: c.local.dir, many: len(b.Files) > 0, mode: mode}
+		if len(b.Files) == 0 { // The path has the folder already.
+			p.Target = numbered{mode: mode}
+		}
+	default:
+		p.Target = appending{b.Name, p.URI, mode}
+	}
+	return p
+}
+
+func (c *coordinator) run(ctx context.Context, runs []*Run, publishers []*Publisher) error {
+	g, ctx := errgroup.WithContext(ctx)
+	for _, r := range runs {
+		g.Go(func() error {
+			_, err := r.Run(ctx)
+			return err
+		})
+	}
+	for _, p := range publishers {
+		if p.Block.Flow == nil || !p.Block.Flow.AtLeastOnce {
+			g.Go(func() error { return p.Run(ctx) })
+		}
+	}
+	g.Go(func() error { return c.coordinate(ctx) })
+	return g.Wait()
+}
+
+func (c *coordinator) coordinate(ctx context.Context) error {
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for stop, stopping := c.opt.Stream.Stop, false; ; {
+		order, err := c.step()
+		if err != nil {
+			return err
+		}
+		order.Stop, order.Drain = stopping, stopping && c.opt.Stream.Drain
+		for _, l := range c.links {
+			order.Publish, order.Over = c.m.Next(l.block), c.m.Over && (l.block == "" || !c.m.Unpublished())
+			select {
+			case <-l.orders:
+			default:
+			}
+			l.orders <- order
+		}
+		if c.m.Over && !c.m.Unpublished() {
+			return nil
+		}
+		select {
+		case <-c.wake:
+		case <-tick.C:
+		case <-stop:
+			stop, stopping = nil, true
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// step commits what slices and publishers have done.
+func (c *coordinator) step() (order checkpoint.Order, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now, before, s := time.Now(), c.m.Blobs(), &c.m.Stream
+	changed := len(c.receipts) > 0
+	for _, r := range c.receipts {
+		if r.Letters != nil {
+			c.dir.reported([]checkpoint.Part{*r.Letters}, nil)
+		}
+		err = errors.Join(err, s.Published(now, r))
+	}
+	if c.receipts = nil; err == nil && len(c.round.Missing(s)) == 0 {
+		reports := c.round.Reported(s)
+		for _, r := range reports {
+			c.dir.reported(r.Parts, r.Segments)
+		}
+		if c.m.Recent, c.quality, err = c.m.Recent.Judge(c.plan, now, reports); err != nil {
+			return order, &QualityError{Err: err}
+		}
+		changed, err = true, errors.Join(s.Commit(now, c.layout.States, reports), fault.Hit("local.commit.before"))
+	}
+	if err == nil && changed {
+		if err = c.dir.commit(c.m, before); err == nil && c.opt.Stream.Committed != nil {
+			c.opt.Stream.Committed(s)
+		}
+	}
+	return checkpoint.Order{Cut: c.round.Cut(s, now), Committed: s.N}, err
+}
+
+// result has what this run has committed.
+func (c *coordinator) result(runs []*Run, before map[string]checkpoint.Count) *LocalResult {
+	res := &LocalResult{Counts: map[string]Count{}, Usage: map[string]Usage{}, Metrics: map[string][]sdk.Metric{}, Quality: c.quality, Checkpoint: c.m.N}
+	for _, r := range runs {
+		if m := r.job.Env.Ctx.Metrics(); m != nil {
+			res.Metrics[r.job.Slice] = m
+		}
+		for name, u := range r.Usage() {
+			res.Usage[name] = res.Usage[name].Merge(u)
+		}
+	}
+	for _, b := range c.plan.Blocks {
+		n, old := c.m.Counts[b.Name], before[b.Name]
+		count := Count{In: n.In - old.In, Out: n.Out - old.Out, Bytes: n.Bytes - old.Bytes, Rejected: maps.Clone(n.Rejected)}
+		for kind := range count.Rejected {
+			count.Rejected[kind] -= old.Rejected[kind]
+		}
+		if maps.DeleteFunc(count.Rejected, func(_ string, rows int64) bool { return rows == 0 }); len(count.Rejected) > 0 {
+			count.Why, count.WhyRows = n.Why, min(n.WhyRows, slices.Max(slices.Collect(maps.Values(count.Rejected))))
+		}
+		if res.Counts[b.Name] = count; b.Kind.Output() {
+			res.Outputs = append(res.Outputs, LocalOutput{Block: b.Name, Path: c.paths[b.Name], Rows: count.Out, Bytes: count.Bytes})
+		}
+	}
+	return res
+}

@@ -1,0 +1,196 @@
+package engine
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+
+	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/fault"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/seal"
+	"github.com/runink/runink/sdk/connector"
+)
+
+// Target is the sink of an endless run. It gets one delivery after another, all in the same file.
+type Target interface {
+	// Deliver may be repeated, and returns what Outside.Publish does.
+	Deliver(ctx context.Context, d *Delivery) ([]connector.Refused, error)
+	Close() error
+}
+
+// Delivery is some rows for a Target. ID, Series, Number and AtLeastOnce are as in connector.Publication.
+type Delivery struct {
+	Published
+	URI         string
+	ID, Series  string
+	Number      uint64
+	AtLeastOnce bool
+	Offset      int64 // as in checkpoint.Publication
+}
+
+// Publisher hands the rows of one output of an endless run to its Target, and waits while that is away.
+type Publisher struct {
+	*Stream
+	Plan   *plan.Plan
+	Block  *plan.Block
+	URI    string
+	Target Target
+	Seal   func() (*seal.RowSealer, error) // as in Job
+	Log    *slog.Logger
+
+	file *os.File
+}
+
+// Run publishes what the coordinator orders, until the run is over.
+func (p *Publisher) Run(ctx context.Context) error {
+	for done := uint64(0); ; {
+		select {
+		case order := <-p.Link.Orders():
+			if next := order.Publish; next == nil && order.Over {
+				return nil
+			} else if next == nil || next.Number == done {
+				continue
+			}
+			if err := p.publish(ctx, order.Publish); err != nil {
+				return &BlockError{Block: p.Block.Name, Err: errs.Wrap("publish "+p.Block.Name+" to "+p.URI, err)}
+			}
+			done = order.Publish.Number
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// Close ends the Target.
+func (p *Publisher) Close() error {
+	if p.file == nil {
+		return p.Target.Close()
+	}
+	return errors.Join(p.Target.Close(), p.file.Close())
+}
+
+func (p *Publisher) emptyFile(ctx context.Context) (_ *os.File, err error) {
+	if p.file == nil {
+		p.file, err = p.Store.Create(ctx)
+		return p.file, err
+	}
+	_, err = p.file.Seek(0, io.SeekStart)
+	if err = errors.Join(err, p.file.Truncate(0)); err != nil {
+		return nil, fileError("publish output", err)
+	}
+	return p.file, nil
+}
+
+func (p *Publisher) publish(ctx context.Context, next *checkpoint.Publication) error {
+	file, err := p.emptyFile(ctx)
+	if err != nil {
+		return err
+	}
+	d := &Delivery{URI: p.URI, Series: p.Start.ID + "/" + p.Block.Name, Number: next.Number, Offset: next.Offset}
+	d.File, d.Header = file, next.Parts[0].Header
+	if p.Block.Flow != nil && p.Block.Flow.Numbered {
+		d.URI = plan.NumberedURI(p.URI, p.Start.ID, next.Checkpoint)
+	}
+	contents := sha256.New() // A cluster that was restored from a backup gives the same number to other rows.
+	for _, part := range next.Parts {
+		fmt.Fprintln(contents, part.Digest)
+		if err := p.join(ctx, d, part); err != nil {
+			return err
+		}
+	}
+	d.ID = fmt.Sprintf("%s/%d/%.6x", d.Series, d.Number, contents.Sum(nil))
+	refused, err := p.deliver(ctx, d)
+	if err == nil {
+		err = fault.Hit("slice.published")
+	}
+	if err != nil {
+		return err
+	}
+	c := refused.Count()
+	receipt := &checkpoint.Receipt{Block: p.Block.Name, Number: d.Number}
+	receipt.Refused = checkpoint.Count{Out: -int64(len(refused.Rows)), Rejected: c.Rejected, Why: c.Why, WhyRows: c.WhyRows}
+	if len(refused.Rows) > 0 && p.Block.DLQ != "" {
+		if receipt.Letters, err = p.storeLetters(ctx, refused); err != nil {
+			return err
+		}
+	}
+	p.Link.Receipt(receipt)
+	return nil
+}
+
+// join adds a part to a delivery.
+func (p *Publisher) join(ctx context.Context, d *Delivery, part checkpoint.Part) error {
+	f, err := p.Store.Open(ctx, part.Blob)
+	if err != nil {
+		return err
+	}
+	skip := min(part.Header, d.Size)
+	n, err := io.Copy(d.File, io.NewSectionReader(f, skip, part.Size-skip))
+	d.Rows, d.Size = d.Rows+part.Rows, d.Size+n
+	if err = errors.Join(err, f.Close()); err != nil {
+		return fileError("publish output", err)
+	}
+	return nil
+}
+
+// hand delivers the part that was written to the publisher's file, without a checkpoint.
+func (p *Publisher) hand(ctx context.Context, part Part) (*Refusal, error) {
+	rows := Published{File: p.file, Rows: part.Rows, Size: part.Bytes, Header: part.Header}
+	return p.deliver(ctx, &Delivery{Published: rows, URI: p.URI, ID: rand.Text(), AtLeastOnce: true})
+}
+
+func (p *Publisher) deliver(ctx context.Context, d *Delivery) (*Refusal, error) {
+	said := ""
+	away := &outage{tell: func(problem string) {
+		if problem != "" && problem != said {
+			p.Log.Warn("a sink cannot be written, and is tried again", "sink", p.Block.Name, "error", problem)
+		}
+		if said = problem; problem != "" {
+			problem = "sink " + p.Block.Name + ": " + problem
+		}
+		p.Link.Status(&checkpoint.Status{Problem: problem})
+	}}
+	for {
+		if _, err := d.File.Seek(0, io.SeekStart); err != nil {
+			return nil, fileError("publish output", err)
+		}
+		rows, err := p.Target.Deliver(ctx, d)
+		if err == nil {
+			away.over()
+			return &Refusal{Plan: p.Plan, Sink: p.Block, Parts: []Published{d.Published}, Rows: rows}, nil
+		}
+		if err := away.wait(ctx, p.Stream, err); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (p *Publisher) letters(refused *Refusal, w io.Writer) (c Count, err error) {
+	var sealer *seal.RowSealer
+	if p.Seal != nil {
+		if sealer, err = p.Seal(); err != nil {
+			return c, err
+		}
+	}
+	return refused.Write(w, sealer)
+}
+
+func (p *Publisher) storeLetters(ctx context.Context, refused *Refusal) (*checkpoint.Part, error) {
+	w := &blobWriter{ctx: ctx, store: p.Store}
+	c, err := p.letters(refused, w)
+	blob := w.take()
+	if blob.file == nil {
+		return nil, err
+	}
+	if err == nil {
+		err = p.Store.Put(ctx, blob.file, blob.Blob)
+	}
+	return &checkpoint.Part{Block: p.Block.DLQ, Blob: blob.Blob, Rows: c.Out}, errors.Join(err, blob.file.Close())
+}

@@ -1,0 +1,206 @@
+package engine
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/fsx"
+)
+
+// stateDir is the Store of a local run, and holds its manifest. To replace the manifest is to commit.
+type stateDir struct {
+	path    string
+	passing bool // it ends with the run, so nothing is synced
+	lock    *os.File
+
+	mu  sync.Mutex
+	put map[string]bool // blobs that no manifest has had since they were stored
+}
+
+// manifest is the file that names all others.
+type manifest struct {
+	Version  int    `json:"version"`
+	Pipeline string `json:"pipeline"`
+	checkpoint.Stream
+	Recent checkpoint.Recent `json:"recent,omitzero"`
+}
+
+const (
+	manifestFile    = "checkpoint.json"
+	manifestVersion = 1
+	blobFolder      = "blobs"
+)
+
+// ReadState returns what a folder of --state has committed, or nil if that is nothing.
+func ReadState(dir, pipeline string) (*checkpoint.Stream, error) {
+	m, err := readManifest(dir, pipeline)
+	if m == nil {
+		return nil, err
+	}
+	return &m.Stream, nil
+}
+
+func readManifest(dir, pipeline string) (*manifest, error) {
+	const op = "read state"
+	file := filepath.Join(dir, manifestFile)
+	text, err := os.ReadFile(file)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, fileError(op, err)
+	}
+	m := &manifest{}
+	switch err := json.Unmarshal(text, m); {
+	case err != nil || m.ID == "":
+		return nil, errs.E(errs.Corrupt, op, "%s is damaged", file).WithHint("put a copy of it back, or name another folder to begin afresh")
+	case m.Version != manifestVersion:
+		return nil, errs.E(errs.Unimplemented, op, "%s is of format %d, and this program reads %d", file, m.Version, manifestVersion).WithHint("use the release that wrote it")
+	case m.Pipeline != pipeline:
+		return nil, errs.E(errs.Invalid, op, "%s has the state of the pipeline %s", dir, m.Pipeline).WithField("--state").WithHint("give each pipeline a folder of its own")
+	}
+	return m, nil
+}
+
+// openStateDir takes a folder for one run. Without a path it makes a temporary one.
+func openStateDir(path, temp string) (d *stateDir, err error) {
+	const op = "open state"
+	d = &stateDir{path: path, passing: path == "", put: map[string]bool{}}
+	if d.passing {
+		d.path, err = os.MkdirTemp(temp, "runink-state-")
+	}
+	if err == nil {
+		err = os.MkdirAll(filepath.Join(d.path, blobFolder), 0o700)
+	}
+	if err == nil {
+		d.lock, err = os.Open(d.path)
+	}
+	if err != nil {
+		return nil, fileError(op, err)
+	}
+	if err := unix.Flock(int(d.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		return nil, errors.Join(errs.E(errs.Conflict, op, "another run uses %s", path).WithField("--state").WithHint("stop it first"), d.lock.Close())
+	}
+	return d, nil
+}
+
+func (d *stateDir) close() error {
+	if d.passing {
+		return errors.Join(os.RemoveAll(d.path), d.lock.Close())
+	}
+	return d.lock.Close()
+}
+
+func (d *stateDir) blob(digest string) string {
+	return filepath.Join(d.path, blobFolder, filepath.Base(strings.TrimPrefix(digest, "sha256:")))
+}
+
+const temporary = "new-"
+
+// Create implements Store.
+func (d *stateDir) Create(context.Context) (*os.File, error) {
+	f, err := os.OpenFile(d.blob(temporary+rand.Text()), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return nil, fileError("write a checkpoint", err)
+	}
+	return f, nil
+}
+
+// Put implements Store.
+func (d *stateDir) Put(_ context.Context, f *os.File, b checkpoint.Blob) (err error) {
+	if !d.passing {
+		err = f.Sync()
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.put[b.Digest] = true; err == nil {
+		err = os.Rename(f.Name(), d.blob(b.Digest))
+	}
+	if err != nil {
+		return fileError("write a checkpoint", err)
+	}
+	return nil
+}
+
+// Open implements Store.
+func (d *stateDir) Open(_ context.Context, b checkpoint.Blob) (*os.File, error) {
+	f, err := os.Open(d.blob(b.Digest))
+	if err != nil {
+		return nil, fileError("read a checkpoint", err)
+	}
+	sum := sha256.New()
+	if _, err = io.Copy(sum, f); err == nil && fmt.Sprintf("sha256:%x", sum.Sum(nil)) != b.Digest {
+		err = errs.E(errs.Corrupt, "read a checkpoint", "%s is damaged", f.Name())
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+// commit replaces the manifest, and then removes the blobs that only the one before it had.
+func (d *stateDir) commit(m *manifest, before map[string]int64) error {
+	const op = "commit a checkpoint"
+	if !d.passing {
+		text, err := json.Marshal(m)
+		if err == nil {
+			err = fsx.SyncDir(filepath.Join(d.path, blobFolder))
+		}
+		if err == nil {
+			err = fsx.WriteFileAtomic(filepath.Join(d.path, manifestFile), text, 0o600)
+		}
+		if err != nil {
+			return fileError(op, err)
+		}
+	}
+	now := m.Blobs()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for digest := range before {
+		if _, needed := now[digest]; !needed && !d.put[digest] {
+			if err := os.Remove(d.blob(digest)); err != nil && !errors.Is(err, os.ErrNotExist) {
+				return fileError(op, err)
+			}
+		}
+	}
+	return nil
+}
+
+// reported says that some blobs that were stored are about to be committed.
+func (d *stateDir) reported(parts []checkpoint.Part, segments []checkpoint.Blob) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, p := range parts {
+		delete(d.put, p.Digest)
+	}
+	for _, b := range segments {
+		delete(d.put, b.Digest)
+	}
+}
+
+// sweep removes the files that the manifest does not name. No slice may be running.
+func (d *stateDir) sweep(m *manifest) error {
+	needed := m.Blobs()
+	entries, err := os.ReadDir(filepath.Join(d.path, blobFolder))
+	for _, e := range entries {
+		if _, ok := needed["sha256:"+e.Name()]; !ok && (strings.HasPrefix(e.Name(), temporary) || len(e.Name()) == 2*sha256.Size) {
+			err = errors.Join(err, os.Remove(d.blob(e.Name())))
+		}
+	}
+	if err != nil {
+		return fileError("remove old checkpoints", err)
+	}
+	return nil
+}

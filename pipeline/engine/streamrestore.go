@@ -1,0 +1,119 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+
+	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/pipeline/state"
+	"github.com/runink/runink/pipeline/vector"
+)
+
+// restore reads the state of the slice's blocks from the last checkpoint.
+func (s *streaming) restore(ctx context.Context) error {
+	layout, err := checkpoint.LayoutOf(s.r.job.Plan, s.r.job.Env.Expand)
+	if err != nil {
+		return err
+	}
+	s.shapes = map[string]string{}
+	for _, b := range s.r.g.blocks {
+		if x, ok := layout.States[b.Name]; ok {
+			s.shapes[b.Name] = x.Shape
+		}
+	}
+	own, from := s.saved(), s.Start.Slices
+	same := slices.IndexFunc(from, func(x checkpoint.Saved) bool {
+		return x.Copy == own.Copy && x.Copies == own.Copies && slices.Equal(x.Blocks, own.Blocks)
+	})
+	if s.whole = same < 0 || len(s.Start.Dropped) > 0; !s.whole {
+		from = from[same : same+1]
+	}
+	for _, saved := range from {
+		for i := 0; i < len(saved.Segments) && s.needs(&saved); i++ {
+			if err := s.readSegment(ctx, saved.Segments[i]); err != nil {
+				return err
+			}
+		}
+	}
+	for _, f := range s.sources {
+		f.reader.cut()
+	}
+	for _, b := range s.steps {
+		err = errors.Join(err, s.r.blockError(b, b.keyed.Table.Restored()))
+	}
+	s.whole = s.whole && len(s.shapes) > 0
+	return err
+}
+
+// needs reports whether an earlier slice had state that is this one's.
+func (s *streaming) needs(old *checkpoint.Saved) bool {
+	shares := false
+	for group := range vector.KeyGroups {
+		shares = shares || s.ownsGroup(group) && vector.Owner(group, max(old.Copies, 1)) == old.Copy
+	}
+	return slices.ContainsFunc(old.Blocks, func(name string) bool { return s.keeps(name) && (shares || s.r.g.byName[name].keyed == nil) })
+}
+
+func (s *streaming) keeps(block string) bool {
+	return s.shapes[block] != "" && !slices.Contains(s.Start.Dropped, block)
+}
+
+func (s *streaming) ownsGroup(group int) bool {
+	return vector.Owner(group, max(s.r.g.Copies, 1)) == s.r.g.Copy
+}
+
+func (s *streaming) readSegment(ctx context.Context, b checkpoint.Blob) error {
+	f, err := s.Store.Open(ctx, b)
+	if err == nil {
+		s.segments = append(s.segments, stored{b, f})
+		err = state.ReadSegment(io.NewSectionReader(f, 0, b.Size), s.readSection)
+	}
+	if err == nil && s.whole {
+		err, s.segments = closeStored(s.segments), nil
+	}
+	if errors.Is(err, errs.Corrupt) || errors.Is(err, errs.NotFound) {
+		return errs.E(errs.Invalid, "restore checkpoint", "%v", err).
+			WithHint("the checkpoint stays as it is: restore its store from a backup, or begin afresh with --reread")
+	}
+	return err
+}
+
+func (s *streaming) readSection(head *section) (func(*state.Record) error, error) {
+	if !s.keeps(head.Block) {
+		return nil, nil
+	}
+	b := s.r.g.byName[head.Block]
+	if head.Shape != s.shapes[b.Name] {
+		return nil, s.r.blockError(b, errs.E(errs.Invalid, "restore checkpoint", "it has %s, and the pipeline has %s", head.Shape, s.shapes[b.Name]).
+			WithHint("undo the change, or add --drop-state %s; the checkpoint stays as it is", b.Name))
+	}
+	if i := slices.IndexFunc(s.sources, func(f *followed) bool { return f.b == b }); i >= 0 {
+		for name, x := range head.Splits {
+			if old := s.sources[i].splits[name]; x != nil && (old == nil || old.N <= x.N) {
+				s.sources[i].splits[name] = x
+			}
+		}
+		return nil, nil
+	}
+	k := b.keyed
+	if head.Clock != nil {
+		k.Now, k.Rows, k.RightReady = max(k.Now, head.Clock.Now), max(k.Rows, head.Clock.Rows), k.RightReady || head.RightReady
+	}
+	var migrate func([]byte) []byte
+	if !slices.Equal(head.Fields, k.Fields) {
+		migrate, s.whole = k.Migrate(head.Fields), true
+	}
+	return func(r *state.Record) error {
+		if !s.ownsGroup(r.Group) {
+			return nil
+		}
+		if migrate != nil && !r.Deleted {
+			r.Value = migrate(r.Value)
+		}
+		k.Table.Apply(r)
+		return nil
+	}, nil
+}

@@ -1,0 +1,197 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/pipeline/operator"
+)
+
+// followed is a source that never ends, with the time of each of its splits.
+type followed struct {
+	s      *streaming
+	b      *block
+	trunk  *trunk
+	reader follower
+
+	splits map[string]*split // also those of other copies
+	own    []*split
+	known  bool // own has all splits of this copy
+	ended  bool
+	moved  bool // since the last cut
+
+	holding bool // it reads only to get to a place where it can be cut
+	until   time.Time
+	problem atomic.Pointer[string]
+}
+
+// follower is the root of a followed source. Its next returns io.EOF when nothing more is at hand.
+type follower interface {
+	root
+	// listen asks the other system for more, in a goroutine of its own.
+	listen(ctx context.Context) error
+	// atHand reports whether next has something to do, and atCut whether reading could go on from here after a restart.
+	atHand() bool
+	atCut() bool
+	// rest is called after each round, cut at each cut, and committed when that is committed.
+	rest() error
+	cut()
+	committed()
+	release() error
+}
+
+// split is a part of a followed source. Checkpoints have its exported fields.
+type split struct {
+	Position string `json:"position,omitempty"`
+	Time     int64  `json:"time"`
+	// N is the checkpoint that has last changed it. When the copies of a source have changed, the newest entry counts.
+	N uint64 `json:"n"`
+
+	name  string
+	lag   int64
+	ready bool
+	// quiet is how long it has been at its end, by its connector's reports. heard is the last of them, zero after a row.
+	quiet time.Duration
+	heard time.Time
+}
+
+func newFollowed(s *streaming, t *trunk) *followed {
+	f := &followed{s: s, b: t.source, trunk: t, splits: map[string]*split{}}
+	if f.b.Flow.Polled {
+		f.reader = newPolling(f)
+	} else {
+		f.reader = newFeeding(f)
+	}
+	return f
+}
+
+func (f *followed) split(name string) *split {
+	if f.splits[name] == nil {
+		f.splits[name] = &split{Time: operator.NoTime}
+	}
+	f.splits[name].name = name
+	return f.splits[name]
+}
+
+func (f *followed) owns(names ...string) {
+	f.own, f.known = f.own[:0], true
+	for _, name := range names {
+		f.own = append(f.own, f.split(name))
+	}
+}
+
+// read notes that a split has brought some bytes or a new position.
+func (f *followed) read(x *split, bytes int64) {
+	if x.N, f.moved = f.s.n+1, true; bytes > 0 {
+		x.quiet, x.heard = 0, time.Time{}
+		f.s.pace.read += bytes
+	}
+}
+
+// atEnd notes a report that a split has no more rows. The time between two reports counts only up to a bound, because
+// they also lie far apart when the slice is too busy to take them.
+func (x *split) atEnd(bound time.Duration) {
+	now := time.Now()
+	if !x.heard.IsZero() {
+		x.quiet += min(now.Sub(x.heard), bound)
+	}
+	x.heard, x.ready, x.lag = now, true, 0
+}
+
+func (f *followed) mayRead() bool {
+	return !f.ended && (!f.reader.atCut() || !f.holding && !f.s.pace.spent())
+}
+
+func (f *followed) pending() bool { return f.mayRead() && f.reader.atHand() }
+
+func (f *followed) inRound() bool { return f.pending() && time.Now().Before(f.until) }
+
+// defaultIdle is how long a split must be at its end before it holds no other one back.
+const defaultIdle = time.Minute
+
+func (f *followed) idle(x *split) bool {
+	return f.b.Flow.Clock != nil && x.quiet >= cmp.Or(f.b.Flow.Clock.Idle, f.s.scaled(defaultIdle))
+}
+
+func (f *followed) progress() progress {
+	switch {
+	case f.ended:
+		return progress{time: operator.EndOfTime, ready: true}
+	case !f.known:
+		return progress{time: operator.NoTime}
+	case len(f.own) == 0:
+		return progress{time: operator.NoTime, idle: true, ready: true}
+	}
+	all, quiet := make([]progress, len(f.own)), f.own[0].quiet
+	for i, x := range f.own {
+		all[i], quiet = progress{time: x.Time, idle: f.idle(x), ready: x.ready}, min(quiet, x.quiet)
+	}
+	p := least(all)
+	if p.idle && f.b.Flow.Clock.Idle > 0 {
+		p.time = operator.Earlier(p.time, -quiet)
+	}
+	return p
+}
+
+func (f *followed) status() checkpoint.Source {
+	s := checkpoint.Source{Block: f.b.Name, Splits: len(f.own), Paused: f.s.pace.spent()}
+	if problem := f.problem.Load(); problem != nil {
+		s.Problem = *problem
+	}
+	var slowest *split
+	for _, x := range f.own {
+		s.Lag += x.lag
+		if slowest == nil || f.idle(slowest) && !f.idle(x) || f.idle(slowest) == f.idle(x) && cmp.Or(cmp.Compare(x.Time, slowest.Time), cmp.Compare(slowest.lag, x.lag)) < 0 {
+			slowest = x
+		}
+	}
+	if x := slowest; x != nil {
+		s.Slowest = &checkpoint.Split{Name: x.name, Time: timeOf(x.Time), Lag: x.lag, AtEnd: !x.heard.IsZero(), Idle: f.idle(x)}
+	}
+	return s
+}
+
+func (s *Stream) scaled(d time.Duration) time.Duration {
+	return time.Duration(float64(d) * cmp.Or(s.TimeScale, 1))
+}
+
+// outage is another system that is away. Nothing gives up on it.
+type outage struct {
+	pause time.Duration
+	tell  func(problem string)
+}
+
+// wait returns an error that will not pass. After any other it waits, and returns nil.
+func (o *outage) wait(ctx context.Context, s *Stream, err error) error {
+	if !errors.Is(err, errs.Unavailable) || ctx.Err() != nil {
+		return err
+	}
+	o.tell(err.Error())
+	o.pause = min(max(2*o.pause, 200*time.Millisecond), 30*time.Second)
+	select {
+	case <-time.After(s.scaled(o.pause)):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (o *outage) over() {
+	if o.pause > 0 {
+		o.pause = 0
+		o.tell("")
+	}
+}
+
+func (f *followed) outage() *outage {
+	return &outage{tell: func(problem string) {
+		if old := f.problem.Swap(&problem); problem != "" && (old == nil || *old != problem) {
+			f.s.r.job.Env.Ctx.Log().Warn("a source cannot be read, and is tried again", "source", f.b.Name, "error", problem)
+		}
+	}}
+}

@@ -1,0 +1,145 @@
+package streamtest
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/engine/stock"
+)
+
+// In these pipelines COPIES stands for a number of slices that changes from run to run.
+var equalPipelines = map[string]string{
+	"rows": `@step("filter", from=bids, where="price > 300") COPIES`,
+	"tumbling": `@step("aggregate", from=bids, key=[lot], n="count()", total="sum(price)", mean="mean(share)", most="max(who)", people="count_distinct(who)", middle="median(price)")
+		@window(tumbling=20s, time=at, lateness=5s) COPIES`,
+	"order": `@step("aggregate", from=bids, key=[lot], opening="first(price)", closing="last(who)", prices="list(price)")
+		@window(tumbling=30s, time=at, lateness=5s) COPIES`,
+	"sliding": `@step("aggregate", from=bids, key=[lot], n="count()", least="min(price)")
+		@window(sliding=1m, every=10s, time=at, lateness=5s) COPIES`,
+	"sessions": `@step("aggregate", from=bids, key=[who], n="count()", total="sum(share)")
+		@window(session=4s, time=at, lateness=5s) COPIES`,
+	"no key": `@step("aggregate", from=bids, key=[], n="count()") @window(tumbling=7s, time=at, lateness=5s)`,
+	"windows of windows": `@step("aggregate", from=bids, key=[lot], n="count()", name=counts) @window(tumbling=10s, time=at, lateness=5s) COPIES
+
+		@step("rename", began="window_start", ended="window_end")
+
+		@step("top", n=2, by=["-n", "lot", "began"], name=busiest) @window(tumbling=30s, time=began)`,
+	"top": `@step("top", from=bids, n=2, by=["-price"], key=[lot]) @window(sliding=40s, every=20s, time=at, lateness=5s) COPIES`,
+	"made time": `@step("derive", from=bids, later="at + duration('1h')")
+
+		@step("aggregate", key=[lot], n="count()") @window(tumbling=20s, time=later, lateness=5s) COPIES`,
+	"distinct":  `@step("distinct", from=bids, key=[lot, who], within=1m) @window(time=at, lateness=5s) COPIES`,
+	"table":     `@source("file://lots.csv")` + "\n\n" + `@step("join", from=bids, with=lots, on=lot, kind=left) COPIES`,
+	"interval":  `@step("join", from=bids, with=asks, on=lot, within=[-2s, 10s], where="price > asks_price", on_error=skip) @window(time=at, lateness=5s) COPIES`,
+	"left join": `@step("join", from=bids, with=asks, on=lot, kind=left, within=[0s, 5s]) @window(time=at, lateness=5s) COPIES`,
+	"semi join": `@step("join", from=bids, with=asks, on=lot, kind=semi, within=[-5s, 5s]) @window(time=at, lateness=5s) COPIES`,
+	"anti join": `@step("join", from=bids, with=asks, on=lot, kind=anti, within=[-5s, 5s]) @window(time=at, lateness=5s) COPIES`,
+	"join and window": `@step("join", from=bids, with=asks, on=lot, within=[-5s, 5s], on_error=skip) @window(time=at, lateness=5s) COPIES
+
+		@step("aggregate", key=[who], n="count()") @window(tumbling=10s, time=asks_at)`,
+	"union": `@step("union", from=[bids, asks])
+
+		@step("aggregate", key=[lot], n="count()") @window(tumbling=20s, time=at, lateness=5s) COPIES`,
+}
+
+const (
+	fileCount   = 12
+	rowsPerFile = 400
+)
+
+// offers returns files whose rows are up to four seconds out of order. Some have no lot, and each file but the first
+// ends with a line that is no row.
+func offers(random *rand.Rand) (files []string) {
+	for file := range fileCount {
+		var text strings.Builder
+		for row := range rowsPerFile {
+			lot, second := fmt.Sprint(random.IntN(150)), float64(file*rowsPerFile+row)/16+float64(random.IntN(4000))/1000
+			if row%100 == 0 {
+				lot = "null"
+			}
+			fmt.Fprintf(&text, `{"lot":%s,"who":"p%d","price":%d,"share":%.3f,"at":%q}`+"\n", lot, random.IntN(60), random.IntN(1000), random.Float64(), at(second))
+		}
+		if file > 0 {
+			text.WriteString("no row\n")
+		}
+		files = append(files, text.String())
+	}
+	return files
+}
+
+func parallel(copies int) string {
+	if copies == 1 {
+		return ""
+	}
+	return fmt.Sprintf("@parallel(%d)", copies)
+}
+
+// A followed run that is killed, stopped and rescaled at random gives the rows of the bounded run.
+func TestEqualsTheBoundedRun(t *testing.T) {
+	for name, steps := range equalPipelines {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			random := rand.New(rand.NewPCG(uint64(len(name)), 7))
+			files := map[string][]string{"bids": offers(random)}
+			if strings.Contains(steps, "asks") {
+				files["asks"] = offers(random)
+			}
+			dsl := func(follow bool, copies int) string {
+				text := ""
+				for _, source := range []string{"bids", "asks"}[:len(files)] {
+					text += fmt.Sprintf("@source(\"file://%s/\", follow=%t)\n\n", source, follow)
+				}
+				text += strings.ReplaceAll(steps, "COPIES", parallel(copies))
+				return often(text + "\n\n@sink(\"file://out.jsonl\")\n\n@dlq(\"file://rejected.jsonl\")\n")
+			}
+			bounded, followed := newSite(t), newSite(t)
+			put := func(s site, file int) {
+				s.put("lots.csv", "lot,title\n1,one\n2,two\n77,many\n77,more\n")
+				for source, texts := range files {
+					s.put(fmt.Sprintf("%s/%02d.jsonl", source, file), texts[file])
+				}
+			}
+			put(bounded, 0)
+			whole, plans := bounded.plan(dsl(false, 1)), [3]*plan.Plan{}
+			for i := range plans {
+				plans[i] = bounded.plan(dsl(true, i+1))
+			}
+			for file := 1; file < fileCount; file++ {
+				put(bounded, file)
+			}
+			_, err := engine.RunLocal(t.Context(), whole, bounded.dir, nil, stock.Program(), engine.LocalOptions{})
+			bounded.must(err)
+
+			put(followed, 0)
+			for file := 1; file < fileCount; file++ {
+				r := followed.start(plans[random.IntN(3)], engine.LocalOptions{Memory: []int64{0, 64 << 10}[random.IntN(2)]})
+				put(followed, file)
+				if random.IntN(3) > 0 {
+					r.until("some of the rows", func(c *checkpoint.Stream) bool { return c.Counts["bids"].Out >= int64(file*rowsPerFile) })
+				}
+				if random.IntN(3) > 0 {
+					r.crash()
+				} else {
+					r.end()
+				}
+			}
+			r := followed.start(plans[random.IntN(3)], drained)
+			for source := range files {
+				r.await(source, fileCount*rowsPerFile)
+			}
+			r.end()
+			want := bounded.lines("out.jsonl")
+			if followed.wantLines("out.jsonl", want...); len(want) < 20 {
+				t.Errorf("the bounded run gives only %d rows", len(want))
+			}
+			if got, want := followed.lines("rejected.jsonl"), bounded.lines("rejected.jsonl"); len(got) != len(want) {
+				t.Errorf("%d dead letters, want %d: %.3q", len(got), len(want), got)
+			}
+		})
+	}
+}
