@@ -188,8 +188,15 @@ FAULTS ?= 1000
 SEED ?= $(shell date +%s)
 
 .PHONY: soak
-soak: ## disturb a cluster of three nodes FAULTS times, by SEED, and look for what was lost
+soak: soak-streams ## disturb a cluster of three nodes FAULTS times, by SEED, and look for what was lost
 	RUNINK_FAULTS=$(FAULTS) RUNINK_SEED=$(SEED) go test -tags cluster,$(TAGS) ./tools/e2e/processes -run '^TestDisturbedProcesses$$' -v -timeout 24h
+
+CHECKPOINTS ?= 10000
+
+.PHONY: soak-streams
+soak-streams: setup ## disturb a stream FAULTS times, by SEED, and see that nothing grows over CHECKPOINTS=10000 checkpoints
+	RUNINK_FAULTS=$(FAULTS) RUNINK_SEED=$(SEED) RUNINK_CHECKPOINTS=$(CHECKPOINTS) \
+		go test -tags cluster,$(TAGS) ./tools/e2e/processes -run '^Test(DisturbedStream|ManyCheckpoints)$$' -v -timeout 24h
 
 .PHONY: soak-machines
 soak-machines: FAULTS := 50

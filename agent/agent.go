@@ -147,6 +147,8 @@ type Agent struct {
 	forwarder forwarder
 	series    seriesStore
 
+	attendance attendance
+
 	// life is Run's context. Attempts live in it, not in the session that brought them:
 	// sessions come and go while slices run.
 	life context.Context
@@ -399,6 +401,8 @@ func (a *Agent) start(t *attempt, as *apiv1.SliceAssignment, phase string) error
 	t.hasGPUs = len(as.Gpus) > 0
 	if as.Job {
 		t.work = newBatchJob(t, as)
+	} else if as.Stream {
+		t.work = newStreamSlice(t, as)
 	}
 	t.work.change(as)
 	if as.IdleMilliCpu > 0 {

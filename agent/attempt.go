@@ -341,7 +341,9 @@ func (t *attempt) serveChannel(ctx context.Context, f *os.File, hear func(*slice
 		if err := t.handle(&up); err != nil {
 			return err
 		}
-		hear(&up)
+		if hear(&up); up.News != nil || up.Ask != nil {
+			continue
+		}
 		if up.Token != nil {
 			if err := conn.Send(slicechan.Down{Token: t.token(ctx, &up, tokens)}); err != nil && !hungUp(err) {
 				return err

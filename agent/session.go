@@ -485,7 +485,7 @@ func (a *Agent) hello(ctx context.Context) (*apiv1.Hello, error) {
 			return nil, fmt.Errorf("describe this node: %w", err)
 		}
 	}
-	h.Gpus, h.PipelineGpus, h.Addresses = a.gpuKinds(), true, a.cfg.Addresses()
+	h.Gpus, h.PipelineGpus, h.Streams, h.Addresses = a.gpuKinds(), true, true, a.cfg.Addresses()
 	h.WireguardKey = a.cfg.Network.PublicKey()
 	h.Slices = a.reporter.snapshot()
 	a.reporter.hurry()

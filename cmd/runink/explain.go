@@ -20,7 +20,7 @@ import (
 func newExplainCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "explain RUN|JOB",
-		Short:   "Say why a run or a batch job is not placed, per node and resource",
+		Short:   "Say why a run or a batch job is not placed, or why a window does not close",
 		Example: "  runink explain 1hkz3v0c8q2m4x7a\n  runink explain 4711",
 		Args:    exactArgs(1, "one RUN"),
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
@@ -37,6 +37,7 @@ func newExplainCmd() *cobra.Command {
 					fmt.Fprintln(w, line)
 				}
 				slurm.PrintPriority(w, e.Priority)
+				printStream(w, e.Stream)
 				if len(e.Reasons) == 0 {
 					return
 				}
@@ -96,6 +97,8 @@ func remedies(reasons []*v1.PlacementReason) []string {
 		switch {
 		case r.Dimension == "label" && r.Wanted == model.LabelGPUs:
 			step = "add a worker with GPUs, or upgrade those that have some; or take gpu= out of @requires, and run it again"
+		case r.Dimension == "label" && r.Wanted == model.LabelStreams:
+			step = "upgrade the workers: their release runs no pipelines that follow their sources"
 		case ok:
 		case r.Node == "": // there is none at all
 			step = "add a worker: runink token create --help"

@@ -50,12 +50,16 @@ can have a range of memory: it gets the upper end if the run's inputs are large.
 				if err := printPlan(c.OutOrStdout(), p, r.Dir); err != nil {
 					return err
 				}
+				if err := printChanges(c, c.OutOrStdout(), p); err != nil {
+					return err
+				}
 			}
 			return nil
 		},
 	}
 	addOutputFlag(c)
 	addCatalogFlags(c)
+	addStateFlags(c)
 	return c
 }
 
@@ -72,6 +76,9 @@ func printPlan(w io.Writer, p *plan.Plan, dir string) error {
 		served = "a program of its own (Go steps)"
 	}
 	fmt.Fprintf(w, "herd %s, %s, served by %s\n", orDash(p.Herd), plural(len(p.Regions), "region"), served)
+	if p.Stream != nil {
+		fmt.Fprintf(w, "never ends, and takes a checkpoint every %s\n", p.Stream.Every)
+	}
 	if at := p.Schedule; at != nil {
 		fmt.Fprintf(w, "runs at %s (%s) in a cluster that was told to: runink schedule add %s\n", at.Times, cmp.Or(at.Zone, "UTC"), p.Source)
 	}
@@ -95,17 +102,19 @@ func printPlan(w io.Writer, p *plan.Plan, dir string) error {
 			fmt.Fprintf(w, "%s %s connects to %s\n", b.Kind, b.Name, strings.Join(b.Egress, ", "))
 		}
 		printMeaning(w, &b)
-		if b.Outside == nil {
-			continue
+		var says []string
+		if b.Outside != nil {
+			says = append(says, "connects to "+strings.Join(b.Outside.Hosts, ", "))
 		}
-		promise := ""
-		if b.Kind == plan.KindSink {
-			promise = ", gets each row at least once"
-			if b.Outside.Once {
-				promise = ", gets each row once"
-			}
+		if text := promise(&b); text != "" {
+			says = append(says, text)
 		}
-		fmt.Fprintf(w, "%s %s connects to %s%s\n", b.Kind, b.Name, strings.Join(b.Outside.Hosts, ", "), promise)
+		if len(says) > 0 {
+			fmt.Fprintf(w, "%s %s %s\n", b.Kind, b.Name, strings.Join(says, ", "))
+		}
+		if state := p.StateOf(&b); state != nil && b.Endless() {
+			fmt.Fprintf(w, "%s %s has state: %s\n", b.Kind, b.Name, state.Shape)
+		}
 	}
 	notes, err := engine.Notes(p, dir, formats.All)
 	if err != nil {

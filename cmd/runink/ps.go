@@ -62,7 +62,7 @@ With a run: each of its slices, its node, and what it has done.`,
 			return emit(c, resp, func(w io.Writer) {
 				row(w, "RUN", "NAME", "HERD", "STATE", "SUBMITTED", "TOOK", "REASON")
 				for _, r := range resp.Runs {
-					row(w, r.Id, r.Name, r.Herd, r.State, when(r.Submitted), took(r), r.Reason)
+					row(w, r.Id, r.Name, r.Herd, r.State, when(r.Submitted), took(r), reasonOf(r))
 				}
 			})
 		}),

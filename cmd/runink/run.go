@@ -191,6 +191,9 @@ func prepare(c *cobra.Command, api *apiclient.Client, file string, f runFlags, a
 		return nil, err
 	}
 	req := &v1.SubmitRunRequest{RequestId: f.requestID, Herd: f.herd, Params: params, DryRun: f.dryRun, Reread: f.reread, Terms: terms}
+	if req.Stream, err = f.stream.change(c, b.plan, given); err != nil {
+		return nil, err
+	}
 	if req.RequestId == "" {
 		req.RequestId = apiclient.NewRequestID()
 	}

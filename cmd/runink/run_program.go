@@ -69,7 +69,7 @@ func checkRunFlags(c *cobra.Command, program, local bool) error {
 	}
 	other, what := strings.Replace(needsFlags, " time", " nodes name tty", 1), "a program after --"
 	if program {
-		other, what = "param input secret scenario local reread usage", "a pipeline"
+		other, what = "param input secret scenario local reread usage state drain replace rollback drop-state accept", "a pipeline"
 	}
 	for name := range strings.FieldsSeq(other) {
 		if c.Flags().Changed(name) {

@@ -3,13 +3,17 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/runs/admission"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine"
@@ -44,6 +48,15 @@ func (f *streamFlags) check(c *cobra.Command, p *plan.Plan, here bool) error {
 		}
 	}
 	return nil
+}
+
+// change returns what a submission says about the pipeline's last checkpoint. given are the files of --input.
+func (f *streamFlags) change(c *cobra.Command, p *plan.Plan, given map[string]string) (*v1.StreamChange, error) {
+	if err := f.check(c, p, false); err != nil || p.Stream == nil {
+		return nil, err
+	}
+	change := &v1.StreamChange{Replace: f.replace, Rollback: f.rollback, Accept: f.accept, DropState: f.dropped}
+	return change, admission.RefuseFiles(p, slices.Collect(maps.Keys(given)))
 }
 
 // local returns the options of a local run. The first Ctrl-C then has it take a checkpoint, and only the second one ends

@@ -43,6 +43,7 @@ func printRun(w io.Writer, r *v1.Run) {
 			row(w, s.Name, reg.Id, reg.Epoch, s.Node, sliceState(reg, s), s.Address)
 		}
 	}
+	printStream(w, r.Stream)
 	if len(r.Counts) > 0 {
 		fmt.Fprintln(w)
 		printCounts(w, r.Counts)

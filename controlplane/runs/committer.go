@@ -147,7 +147,13 @@ func (m *Manager) lineage(ctx context.Context, r model.Reader, spec *model.Spec,
 	if err != nil {
 		return nil, err
 	}
-	return m.cfg.Lineage(Outcome{Spec: *spec, Plan: p, Counts: totals(all), Parts: cmd.Parts, Quality: cmd.Quality, Ended: time.Now()})
+	o := Outcome{Spec: *spec, Plan: p, Counts: totals(all), Parts: cmd.Parts, Quality: cmd.Quality, Ended: time.Now()}
+	if s, err := m.tables.StreamOf(r, spec); err != nil {
+		return nil, err
+	} else if s != nil {
+		o.Counts, o.Quality = s.Progress.Totals(), s.Quality
+	}
+	return m.cfg.Lineage(o)
 }
 
 // refused is the kind of the rows that another system has refused when they were published (sdk.KindRefused).

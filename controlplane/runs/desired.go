@@ -96,7 +96,7 @@ func (s *session) assignment(v barn.View, run, name string, p model.Placed) (*ap
 		Key:    &apiv1.SliceKey{Run: run, Slice: name, Epoch: p.Epoch},
 		Region: int32(p.Region), Herd: p.Herd, BundleDigest: spec.BundleDigest, Address: p.Address,
 		Limits: p.Needs.API(), TimeLimitSeconds: sl.TimeSec, Params: spec.Params, Outputs: sl.Sinks,
-		SealKey: spec.SealKey, Mask: spec.Mask, MaskKey: spec.MaskKey, Gpus: p.GPUs,
+		SealKey: spec.SealKey, Mask: spec.Mask, MaskKey: spec.MaskKey, Gpus: p.GPUs, Stream: spec.Stream != nil && sl.List == "",
 	}
 	if p.Program {
 		return a, s.forProgram(v, spec, p, a)

@@ -23,6 +23,8 @@ import (
 // interrupted would go on otherwise than one that was not.
 func Event(r model.Reader, e barn.Event, command string) (*apiv1.Event, error) {
 	switch key := e.Key; {
+	case command == lifecycle.CmdCheckpoint, command == lifecycle.CmdJoinParts: // which only add parts to outputs
+		return nil, nil
 	case strings.HasPrefix(key, model.NodePrefix):
 		if e.Deleted || command == lifecycle.CmdPlace { // which counts the node's addresses
 			return nil, nil

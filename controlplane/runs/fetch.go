@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 )
@@ -24,7 +25,7 @@ func (m *Manager) Fetches(r model.Reader, node, run, digest string) (bool, error
 	if err != nil {
 		return false, err
 	}
-	if digest == spec.BundleDigest {
+	if digest == spec.BundleDigest || spec.Stream != nil && artifacts.Referred(r, digest, model.StreamOwner(model.StreamKey(model.StreamPrefix, spec.Herd, spec.Name))) {
 		return true, nil
 	}
 	for _, name := range placed {

@@ -63,6 +63,9 @@ func (m *Manager) List(ctx context.Context, v barn.View, req *apiv1.ListRunsRequ
 			return nil, err
 		}
 		m.addReason(run)
+		if err := m.addStream(v, spec, &st, run, true); err != nil {
+			return nil, err
+		}
 		out.Runs = append(out.Runs, run)
 	}
 	return out, nil

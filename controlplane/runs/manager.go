@@ -3,12 +3,13 @@ package runs
 import (
 	"context"
 	"encoding/json"
-	"io"
 	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/endless"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodeclock"
@@ -18,8 +19,7 @@ import (
 
 // Blobs is what a Manager needs of the artifact store.
 type Blobs interface {
-	// Open reads a blob, pulling a copy to this node first if it holds none.
-	Open(ctx context.Context, digest string) (io.ReadCloser, error)
+	endless.Blobs
 	// Secure returns nil once a majority of the control nodes holds the blob.
 	Secure(ctx context.Context, digest string) error
 }
@@ -132,6 +132,11 @@ func (m *Manager) leading(op string) (*term, error) {
 // cost more than the entry: whatever ends attempts.
 func (m *Manager) propose(ctx context.Context, principal, kind, requestID string, essential bool, payload, out any) error {
 	return m.proposeAs(ctx, 1, principal, kind, requestID, essential, payload, out)
+}
+
+// proposeOwn is propose for the leader's loops.
+func (m *Manager) proposeOwn(ctx context.Context, kind string, essential bool, payload, out any) error {
+	return m.propose(ctx, lifecycle.Principal, kind, "", essential, payload, out)
 }
 
 // proposeAs is propose with a version of the command.

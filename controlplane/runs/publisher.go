@@ -41,17 +41,17 @@ func (p *publisher) all(v barn.View) {
 
 // changed looks at a run's new state.
 func (p *publisher) changed(run string, data []byte) {
-	if !bytes.Contains(data, []byte(model.RunPublishing)) {
+	if !bytes.Contains(data, []byte(model.RunPublishing)) && !bytes.Contains(data, []byte(`"paused":true`)) {
 		return // as most are: not worth decoding
 	}
 	var st model.State
-	if json.Unmarshal(data, &st) != nil || st.Phase != model.RunPublishing {
+	if json.Unmarshal(data, &st) != nil || st.Phase != model.RunPublishing && st.Stream == nil {
 		return // the committer reports what cannot be read
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, r := range st.Regions {
-		if _, ok := p.next[run]; !ok && r.Phase == model.RegionWaiting {
+		if _, ok := p.next[run]; !ok && r.Phase == model.RegionWaiting && (st.Stream == nil || r.Paused) {
 			pause := min(publishPause<<min(r.Retries, 10), publishPauseMax)
 			p.next[run] = p.t.m.cfg.Clock.Now() + p.t.m.scaled(pause)
 		}

@@ -13,7 +13,7 @@ import (
 // judge returns the results of a run's quality rules. An error of kind Invalid says that the run must not be committed;
 // the results come with it.
 func (m *Manager) judge(ctx context.Context, r model.Reader, spec *model.Spec) ([]quality.Result, error) {
-	if !spec.Quality {
+	if !spec.Quality || spec.Stream != nil { // Its checkpoints are judged.
 		return nil, nil
 	}
 	p, err := m.plan(ctx, "judge quality", spec.BundleDigest)

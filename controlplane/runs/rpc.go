@@ -55,7 +55,7 @@ func (m *Manager) Submit(ctx context.Context, principal string, req *apiv1.Submi
 	if err != nil {
 		return nil, err
 	}
-	if err := admission.Check(m.cfg.Directory, v, spec); err != nil {
+	if err := cmp.Or(admission.Check(m.cfg.Directory, v, spec), lifecycle.MayFollow(v, spec)); err != nil {
 		return nil, err
 	}
 	if req.DryRun {
@@ -105,6 +105,10 @@ func (m *Manager) specOf(ctx context.Context, v barn.View, principal string, req
 	p, err := m.plan(ctx, "submit run", req.BundleDigest)
 	if err != nil {
 		return nil, err
+	}
+	if p.Stream != nil && v.StateVersion() < 3 {
+		return nil, errs.E(errs.Unimplemented, "submit run", "a pipeline that follows its sources needs state version 3").WithField("bundle_digest").
+			WithHint("upgrade all control nodes")
 	}
 	s, err := admission.NewSpec(req, p)
 	if masks := m.cfg.Directory.Masks; err == nil && masks != nil && masks(v, req.Herd) {
@@ -221,7 +225,7 @@ func (m *Manager) get(v barn.View, id string) (*apiv1.Run, error) {
 		return nil, err
 	}
 	m.addReason(out)
-	return out, nil
+	return out, m.addStream(v, spec, &st, out, false)
 }
 
 // addReason says what a run's pending regions wait for, as far as this replica knows: only
@@ -300,11 +304,16 @@ func (m *Manager) Explain(v barn.View, id string) (*apiv1.ExplainRunResponse, er
 		case len(why) > 0 || st.Final() || st.Blocked:
 		case r.Phase == model.RegionStopping:
 			out.Summary = "region " + model.RegionID(id, i) + " waits until every slice of its last attempt is known to be dead"
-		case r.Phase == model.RegionWaiting && st.Phase != model.RunPublishing && st.Program == nil:
+		case r.Paused:
+			out.Summary = "region " + model.RegionID(id, i) + " is tried again after a pause: " + r.Last
+		case r.Phase == model.RegionWaiting && st.Reason == "" && st.Phase != model.RunPublishing && st.Program == nil:
 			out.Summary = "region " + model.RegionID(id, i) + " waits until it is listed what there is to read"
 		}
 	}
-	return out, nil
+	var run apiv1.Run
+	err = m.addStream(v, &spec, &st, &run, false)
+	out.Stream = run.Stream
+	return out, err
 }
 
 // Decisions writes the last n placement decisions of this leadership (0: all that are kept),

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/endless"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/runs/placement"
@@ -27,6 +28,7 @@ type term struct {
 	// watchers hear of what observe sees.
 	watchers  watchers
 	placement *placement.Loop
+	endless   *endless.Coordinator
 
 	clocks clocks
 	idle   idleShares
@@ -44,6 +46,7 @@ func (m *Manager) Lead(ctx context.Context) error {
 		logs: newLogRelay(), sessions: map[string]*session{}, placement: m.newLoop(),
 		peers: peerList{changed: make(chan struct{}, 1)},
 	}
+	t.endless = t.newCoordinator()
 	// From here on a silent node's time runs: the barrier is behind us.
 	v, err := m.stale(ctx)
 	if err != nil {
@@ -53,6 +56,7 @@ func (m *Manager) Lead(ctx context.Context) error {
 		return err
 	}
 	g.Go(func() error { return ignoreEnd(gctx, t.placement.Run(gctx)) })
+	g.Go(func() error { return t.endless.Run(gctx) })
 	g.Go(func() error { return t.expire(gctx) })
 	g.Go(func() error { return t.observe(gctx) })
 	g.Go(func() error { return t.askNodes(gctx) })
@@ -70,9 +74,7 @@ func (m *Manager) Lead(ctx context.Context) error {
 func (m *Manager) newLoop() *placement.Loop {
 	return placement.NewLoop(placement.Config{
 		Barn: m.cfg.Barn, Directory: m.cfg.Directory, Tables: &m.tables, Retry: m.scaled(time.Second), Log: m.log,
-		Propose: func(ctx context.Context, kind string, essential bool, payload, out any) error {
-			return m.propose(ctx, lifecycle.Principal, kind, "", essential, payload, out)
-		},
+		Propose: m.proposeOwn,
 	})
 }
 

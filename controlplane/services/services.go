@@ -31,6 +31,7 @@ import (
 	"github.com/runink/runink/controlplane/services/schedules"
 	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/controlplane/services/slicetokens"
+	"github.com/runink/runink/controlplane/services/streams"
 	"github.com/runink/runink/controlplane/services/systems"
 	"github.com/runink/runink/controlplane/services/traces"
 )
@@ -69,5 +70,6 @@ func All(outside *address.Manager) service.Set {
 		machines.Service(),
 		nodes.Service(),
 		rights.Service(),
+		streams.Service(),
 	}
 }

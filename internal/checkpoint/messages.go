@@ -12,7 +12,10 @@
 // Every message is a whole state, so repeating one does no harm.
 package checkpoint
 
-import "time"
+import (
+	"encoding/json"
+	"time"
+)
 
 // Blob is stored content.
 type Blob struct {
@@ -128,4 +131,20 @@ type Step struct {
 	Due       time.Time `json:"due,omitzero"`       // when its next window closes
 	Keys      int64     `json:"keys,omitempty"`
 	Bytes     int64     `json:"bytes,omitempty"`
+}
+
+// Encode returns a message as it travels between a node and the leader, or nil for none.
+func Encode[T any](message *T) ([]byte, error) {
+	if message == nil {
+		return nil, nil
+	}
+	return json.Marshal(message)
+}
+
+// Decode is the inverse of Encode.
+func Decode[T any](data []byte) (message *T, err error) {
+	if len(data) > 0 {
+		err = json.Unmarshal(data, &message)
+	}
+	return message, err
 }

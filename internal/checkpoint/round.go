@@ -20,6 +20,12 @@ func (r *Round) Wants(n uint64) { r.wants = max(r.wants, n) }
 // Take notes a report. An earlier coordinator may have ordered its cut.
 func (r *Round) Take(report *Report) { r.reports[report.Slice] = report }
 
+// Withdraw takes a report back whose blobs may be gone. Its slice has cut, so the others must.
+func (r *Round) Withdraw(report *Report) {
+	delete(r.reports, report.Slice)
+	r.cut = max(r.cut, report.N)
+}
+
 // Cut returns the last checkpoint that slices are to cut.
 func (r *Round) Cut(s *Stream, now time.Time) uint64 {
 	wanted := r.wants > s.N

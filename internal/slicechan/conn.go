@@ -9,6 +9,7 @@ import (
 	"os"
 	"strconv"
 	"sync"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -41,7 +42,10 @@ func Pair() (a, b *os.File, err error) {
 func (c *Conn) Close() error { return c.f.Close() }
 
 // Send writes one message as one packet. It blocks while the peer's queue is full.
-func (c *Conn) Send(v any) error {
+func (c *Conn) Send(v any) error { return c.SendFile(v, nil) }
+
+// SendFile is Send with a copy of a descriptor, unless f is nil.
+func (c *Conn) SendFile(v any, f *os.File) error {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return err
@@ -51,12 +55,62 @@ func (c *Conn) Send(v any) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	_, err = c.f.Write(b)
+	if f == nil {
+		_, err = c.f.Write(b)
+		return err
+	}
+	return c.call(syscall.RawConn.Write, "write", func(fd int) error {
+		return unix.Sendmsg(fd, b, unix.UnixRights(int(f.Fd())), nil, unix.MSG_NOSIGNAL)
+	})
+}
+
+// call repeats a system call on the socket until it does not have to wait.
+func (c *Conn) call(when func(syscall.RawConn, func(uintptr) bool) error, op string, do func(fd int) error) error {
+	raw, err := c.f.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var failed error
+	err = when(raw, func(fd uintptr) bool {
+		for {
+			if failed = do(int(fd)); !errors.Is(failed, unix.EINTR) {
+				return !errors.Is(failed, unix.EAGAIN)
+			}
+		}
+	})
+	if err == nil && failed != nil {
+		err = &os.PathError{Op: op, Path: c.f.Name(), Err: failed}
+	}
 	return err
 }
 
 // Recv reads one message into v. io.EOF means the peer's last copy was closed.
-func (c *Conn) Recv(v any) error {
+func (c *Conn) Recv(v any) error { return c.recv(v, c.f.Read) }
+
+// RecvFile is Recv, and returns the descriptor that came with the message, or nil.
+func (c *Conn) RecvFile(v any) (f *os.File, err error) {
+	err = c.recv(v, func(p []byte) (n int, err error) {
+		control, got := make([]byte, unix.CmsgSpace(4)), 0
+		if err := c.call(syscall.RawConn.Read, "read", func(fd int) (err error) {
+			n, got, _, _, err = unix.Recvmsg(fd, p, control, unix.MSG_CMSG_CLOEXEC)
+			return err
+		}); err != nil || got == 0 {
+			return n, err
+		}
+		head, data, _, err := unix.ParseOneSocketControlMessage(control[:got])
+		if err != nil {
+			return n, err
+		}
+		fds, err := unix.ParseUnixRights(&unix.SocketControlMessage{Header: head, Data: data})
+		if len(fds) > 0 {
+			f = os.NewFile(uintptr(fds[0]), "checkpoint")
+		}
+		return n, err
+	})
+	return f, err
+}
+
+func (c *Conn) recv(v any, read func([]byte) (int, error)) error {
 	size, err := c.next()
 	switch {
 	case err != nil:
@@ -69,7 +123,7 @@ func (c *Conn) Recv(v any) error {
 	case len(c.buf) < size+1:
 		c.buf = make([]byte, size+1) // one more: a read into nothing says nothing
 	}
-	n, err := c.f.Read(c.buf)
+	n, err := read(c.buf)
 	switch {
 	case errors.Is(err, io.EOF), err == nil && n == 0:
 		return io.EOF
@@ -85,22 +139,10 @@ func (c *Conn) Recv(v any) error {
 // next waits for a packet and returns its size, 0 at the end. Messages are small, and a node
 // has a channel for each slice: to keep room for the largest in each costs more than to ask.
 func (c *Conn) next() (size int, err error) {
-	raw, err := c.f.SyscallConn()
-	if err != nil {
-		return 0, err
-	}
-	var perr error
-	err = raw.Read(func(fd uintptr) bool {
-		for {
-			size, _, perr = unix.Recvfrom(int(fd), nil, unix.MSG_PEEK|unix.MSG_TRUNC)
-			if !errors.Is(perr, unix.EINTR) {
-				return !errors.Is(perr, unix.EAGAIN)
-			}
-		}
+	err = c.call(syscall.RawConn.Read, "read", func(fd int) (err error) {
+		size, _, err = unix.Recvfrom(fd, nil, unix.MSG_PEEK|unix.MSG_TRUNC)
+		return err
 	})
-	if err == nil && perr != nil {
-		err = &os.PathError{Op: "read", Path: c.f.Name(), Err: perr}
-	}
 	return size, err
 }
 

@@ -21,7 +21,10 @@
 // nothing about slices.
 package slicechan
 
-import "github.com/runink/runink/internal/errs"
+import (
+	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/internal/errs"
+)
 
 // FD is the channel's number inside a slice; FirstFD the first further descriptor.
 const (
@@ -40,7 +43,9 @@ type Down struct {
 	Signals []Signal `json:"signals,omitempty"`
 	Token   *Token   `json:"token,omitempty"`
 	// TimeLimit is that of a batch job, in seconds from its start; 0: none.
-	TimeLimit *int64 `json:"time_limit,omitempty"`
+	TimeLimit *int64            `json:"time_limit,omitempty"`
+	Order     *checkpoint.Order `json:"order,omitempty"`
+	Answer    *Answer           `json:"answer,omitempty"`
 }
 
 // Up is a message from the slice to the agent. Exactly one field beside Seq is set.
@@ -51,6 +56,8 @@ type Up struct {
 	Done     *Done         `json:"done,omitempty"`
 	Fail     *Fail         `json:"fail,omitempty"`
 	Token    *TokenRequest `json:"token,omitempty"`
+	News     *News         `json:"news,omitempty"`
+	Ask      *Ask          `json:"ask,omitempty"`
 }
 
 // Hello is a new agent's greeting: send again what is not acknowledged.
@@ -99,6 +106,8 @@ type Spec struct {
 	Publish string `json:"publish,omitempty"`
 	// List is the source of which the slice lists what there is to read, into its output.
 	List string `json:"list,omitempty"`
+	// Stream says that the run never ends. The slice has no Outputs then, and asks for files as it needs them.
+	Stream bool `json:"stream,omitempty"`
 
 	// Mask has every sink mask its pii columns.
 	Mask bool `json:"mask,omitempty"`

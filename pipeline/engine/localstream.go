@@ -71,6 +71,9 @@ func (l *localLink) Orders() <-chan checkpoint.Order { return l.orders }
 // Status implements Link.
 func (l *localLink) Status(s *checkpoint.Status) { l.c.hear(func() { l.c.round.Wants(s.Wants) }) }
 
+// Problem implements Link. The publisher has logged it.
+func (*localLink) Problem(string) {}
+
 // Report implements Link.
 func (l *localLink) Report(r *checkpoint.Report) { l.c.hear(func() { l.c.round.Take(r) }) }
 

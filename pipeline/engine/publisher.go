@@ -155,7 +155,7 @@ func (p *Publisher) deliver(ctx context.Context, d *Delivery) (*Refusal, error) 
 		if said = problem; problem != "" {
 			problem = "sink " + p.Block.Name + ": " + problem
 		}
-		p.Link.Status(&checkpoint.Status{Problem: problem})
+		p.Link.Problem(problem)
 	}}
 	for {
 		if _, err := d.File.Seek(0, io.SeekStart); err != nil {

@@ -28,6 +28,8 @@ type Link interface {
 	// Orders has the newest order that was not taken yet.
 	Orders() <-chan checkpoint.Order
 	Status(*checkpoint.Status)
+	// Problem says what a sink waits for, until it is called with "".
+	Problem(text string)
 	Report(*checkpoint.Report)
 	Receipt(*checkpoint.Receipt)
 }

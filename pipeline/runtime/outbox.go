@@ -17,6 +17,7 @@ import (
 type outbox struct {
 	conn  *slicechan.Conn
 	token atomic.Pointer[slicechan.Token] // the last answer to askToken
+	link  *link                           // nil in a bounded run
 
 	mu      sync.Mutex
 	cond    *sync.Cond
@@ -54,7 +55,8 @@ func (o *outbox) send(u slicechan.Up) (seq uint64, err error) {
 func (o *outbox) listen(stop func(reason error)) {
 	for {
 		var d slicechan.Down
-		if err := o.conn.Recv(&d); err != nil {
+		file, err := o.conn.RecvFile(&d)
+		if err != nil {
 			if errors.Is(err, io.EOF) {
 				err = errs.E(errs.Unavailable, "listen to the node", "the channel was closed")
 			}
@@ -69,7 +71,11 @@ func (o *outbox) listen(stop func(reason error)) {
 		case d.Stop != nil:
 			stop(errs.E(errs.Unavailable, "run slice", "stopped: %s", d.Stop.Reason))
 		case d.Hello != nil:
-			o.resend()
+			if o.resend(); o.link != nil {
+				o.link.repeat()
+			}
+		case o.link != nil && (d.Order != nil || d.Answer != nil):
+			o.link.hear(&d, file)
 		case d.Token != nil:
 			o.token.Store(d.Token)
 		case d.Ack != 0:

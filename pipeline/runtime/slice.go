@@ -67,6 +67,9 @@ func Slice(ctx context.Context, cfg Config, conn *slicechan.Conn) error {
 	out := newOutbox(conn)
 	runCtx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	if spec.Stream {
+		out.link = newLink(conn, cancel)
+	}
 	stopped, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var wg sync.WaitGroup
@@ -212,11 +215,15 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 	}
 	outside := s.connectors()
 	defer func() { err = errors.Join(err, outside.Close()) }()
-	if s.spec.Publish != "" {
-		return s.publish(ctx, outside, env)
-	}
-	if s.spec.List != "" {
+	switch {
+	case s.spec.List != "":
 		return s.list(ctx, outside, env)
+	case s.spec.Stream != (s.plan.Stream != nil):
+		return nil, errs.E(errs.Unimplemented, "run slice", "the release of this cluster runs no pipelines with follow=true").WithHint("upgrade its nodes")
+	case s.spec.Publish != "" && s.spec.Stream:
+		return s.publishAlways(ctx, outside, env)
+	case s.spec.Publish != "":
+		return s.publish(ctx, outside, env)
 	}
 	sealer, err := s.sealer()
 	if err != nil {
@@ -244,6 +251,12 @@ func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 	defer s.closeFiles()
 	if err := s.openOutside(&job, outside, env); err != nil {
 		return nil, err
+	}
+	if s.spec.Stream {
+		if job.Stream, err = s.stream(ctx, outside, env); err != nil {
+			return nil, err
+		}
+		defer func() { err = errors.Join(err, closeDirect(job.Stream)) }()
 	}
 	if s.edges, err = s.openEdges(ctx, &job); err != nil {
 		return nil, err
@@ -317,7 +330,9 @@ func (s *slice) reportProgress(r *engine.Run, steps *sdk.Context) (stop func()) 
 				return
 			case <-tick.C:
 			}
-			reportMetrics()
+			if reportMetrics(); s.spec.Stream { // Its checkpoints have the counts.
+				continue
+			}
 			counts := r.Counts()
 			var sum int64
 			for _, c := range counts {
@@ -414,6 +429,9 @@ func (s *slice) done(o *engine.Outcome, times *slicechan.Times) (*slicechan.Done
 		if err := f.Close(); err != nil {
 			return nil, &engine.BlockError{Block: name, Err: errs.E(errs.Exhausted, "finish output", "%s: %w", name, err)}
 		}
+	}
+	if s.spec.Stream {
+		return &slicechan.Done{}, nil
 	}
 	d := &slicechan.Done{Counts: wireCounts(o.Counts, o.Usage), Times: times}
 	for _, p := range o.Parts {

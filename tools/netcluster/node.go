@@ -302,6 +302,43 @@ func (n *Node) KillSlices() error {
 	return err
 }
 
+// KillSlice kills the slices whose names match a pattern, and returns how many it has found.
+func (n *Node) KillSlice(pattern string) (int, error) {
+	files, err := filepath.Glob(n.root("/run/cgroup/" + n.cgroup + "/herds/*/*~" + pattern + "@*/cgroup.kill"))
+	for _, file := range files {
+		if failed := os.WriteFile(file, []byte("1"), 0); !errors.Is(failed, os.ErrNotExist) && !errors.Is(failed, syscall.ENODEV) { // It may just have ended.
+			err = errors.Join(err, failed)
+		}
+	}
+	return len(files), err
+}
+
+// Size returns the bytes and the number of the files below a folder of the node.
+func (n *Node) Size(dir string) (bytes int64, files int, err error) {
+	err = filepath.Walk(n.root(dir), func(_ string, info os.FileInfo, err error) error {
+		if err == nil && info.Mode().IsRegular() {
+			bytes, files = bytes+info.Size(), files+1
+		}
+		if errors.Is(err, os.ErrNotExist) {
+			return nil
+		}
+		return err
+	})
+	return bytes, files, err
+}
+
+// Memory returns the resident bytes of a component, without those of files.
+func (n *Node) Memory(name string) (int64, error) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.parts[name].cmd.Process.Pid))
+	if err != nil {
+		return 0, err
+	}
+	_, rest, _ := strings.Cut(string(status), "RssAnon:")
+	var kib int64
+	_, err = fmt.Sscan(rest, &kib)
+	return kib << 10, err
+}
+
 // NewDisk replaces the disk of a node that is off by an empty one.
 func (n *Node) NewDisk() error {
 	entries, err := os.ReadDir(n.root(nodecfg.StateDir))

@@ -218,6 +218,7 @@ type Hello struct {
 	Hooks         bool     `protobuf:"varint,16,opt,name=hooks,proto3" json:"hooks,omitempty"`                                   // it runs the hooks of systems
 	Gpus          []string `protobuf:"bytes,14,rep,name=gpus,proto3" json:"gpus,omitempty"`                                      // the type of each GPU, such as h100; the position is the number of the GPU
 	PipelineGpus  bool     `protobuf:"varint,17,opt,name=pipeline_gpus,json=pipelineGpus,proto3" json:"pipeline_gpus,omitempty"` // it gives GPUs to the slices of pipelines too
+	Streams       bool     `protobuf:"varint,18,opt,name=streams,proto3" json:"streams,omitempty"`                               // it runs pipelines that follow their sources
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -360,6 +361,13 @@ func (x *Hello) GetGpus() []string {
 func (x *Hello) GetPipelineGpus() bool {
 	if x != nil {
 		return x.PipelineGpus
+	}
+	return false
+}
+
+func (x *Hello) GetStreams() bool {
+	if x != nil {
+		return x.Streams
 	}
 	return false
 }
@@ -1786,6 +1794,7 @@ type SliceAssignment struct {
 	MaskKey  bool     `protobuf:"varint,24,opt,name=mask_key,json=maskKey,proto3" json:"mask_key,omitempty"` // SliceGrant has the herd's key of the mask tokenize for the slice
 	// What the slice may use while processors are idle; it changes while the slice runs. 0: limits.milli_cpu is a hard limit.
 	IdleMilliCpu  int64 `protobuf:"varint,25,opt,name=idle_milli_cpu,json=idleMilliCpu,proto3" json:"idle_milli_cpu,omitempty"`
+	Stream        bool  `protobuf:"varint,26,opt,name=stream,proto3" json:"stream,omitempty"` // the run never ends: StreamService.Attend coordinates its checkpoints
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1986,6 +1995,13 @@ func (x *SliceAssignment) GetIdleMilliCpu() int64 {
 		return x.IdleMilliCpu
 	}
 	return 0
+}
+
+func (x *SliceAssignment) GetStream() bool {
+	if x != nil {
+		return x.Stream
+	}
+	return false
 }
 
 type ProgramSignal struct {
@@ -2911,7 +2927,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\tforgotten\x18\x05 \x01(\v2\x14.runink.v1.ForgottenH\x00R\tforgottenB\t\n" +
 	"\amessage\"4\n" +
 	"\tForgotten\x12'\n" +
-	"\x0facknowledged_to\x18\x01 \x01(\x04R\x0eacknowledgedTo\"\x84\x04\n" +
+	"\x0facknowledged_to\x18\x01 \x01(\x04R\x0eacknowledgedTo\"\x9e\x04\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x18\n" +
@@ -2928,7 +2944,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\asystems\x18\x0f \x01(\bR\asystems\x12\x14\n" +
 	"\x05hooks\x18\x10 \x01(\bR\x05hooks\x12\x12\n" +
 	"\x04gpus\x18\x0e \x03(\tR\x04gpus\x12#\n" +
-	"\rpipeline_gpus\x18\x11 \x01(\bR\fpipelineGpusJ\x04\b\n" +
+	"\rpipeline_gpus\x18\x11 \x01(\bR\fpipelineGpus\x12\x18\n" +
+	"\astreams\x18\x12 \x01(\bR\astreamsJ\x04\b\n" +
 	"\x10\v\"\xde\x01\n" +
 	"\tHeartbeat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12#\n" +
@@ -3055,7 +3072,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\taddresses\x18\x03 \x03(\tR\taddresses\x12\x16\n" +
 	"\x06prefix\x18\x04 \x01(\tR\x06prefix\x12\x1f\n" +
 	"\vsubmit_host\x18\x05 \x01(\bR\n" +
-	"submitHost\"\x99\a\n" +
+	"submitHost\"\xb1\a\n" +
 	"\x0fSliceAssignment\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\x05R\x06region\x12\x12\n" +
@@ -3082,7 +3099,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\tjob_peers\x18\x16 \x03(\tR\bjobPeers\x12\x12\n" +
 	"\x04mask\x18\x17 \x01(\bR\x04mask\x12\x19\n" +
 	"\bmask_key\x18\x18 \x01(\bR\amaskKey\x12$\n" +
-	"\x0eidle_milli_cpu\x18\x19 \x01(\x03R\fidleMilliCpu\x1a9\n" +
+	"\x0eidle_milli_cpu\x18\x19 \x01(\x03R\fidleMilliCpu\x12\x16\n" +
+	"\x06stream\x18\x1a \x01(\bR\x06stream\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\f\x10\r\"g\n" +

@@ -51,6 +51,7 @@ type Run struct {
 	// The results of the pipeline's quality rules, once all rows were read. A run that a rule has stopped has them too.
 	Quality       []*QualityResult `protobuf:"bytes,22,rep,name=quality,proto3" json:"quality,omitempty"`
 	Terms         *RunTerms        `protobuf:"bytes,23,opt,name=terms,proto3" json:"terms,omitempty"`       // of a pipeline, with the time limit that its QOS gives it; unset if it has none
+	Stream        *StreamStatus    `protobuf:"bytes,24,opt,name=stream,proto3" json:"stream,omitempty"`     // of a pipeline that follows its sources
 	Warnings      []string         `protobuf:"bytes,40,rep,name=warnings,proto3" json:"warnings,omitempty"` // only in the answer to Submit: breaking schema changes and deprecated sources
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -247,11 +248,305 @@ func (x *Run) GetTerms() *RunTerms {
 	return nil
 }
 
+func (x *Run) GetStream() *StreamStatus {
+	if x != nil {
+		return x.Stream
+	}
+	return nil
+}
+
 func (x *Run) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
 	}
 	return nil
+}
+
+// StreamStatus says how far a run is that never ends. Only the leader knows lag, sources, steps and findings.
+type StreamStatus struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Id              string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`                                                   // new for each fresh start; slots, ledger rows and files are named after it
+	Checkpoint      uint64                 `protobuf:"varint,2,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`                                  // the number of the last one; 0: none yet
+	Committed       *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=committed,proto3" json:"committed,omitempty"`                                     // when that was
+	StateBytes      int64                  `protobuf:"varint,4,opt,name=state_bytes,json=stateBytes,proto3" json:"state_bytes,omitempty"`                // that it has stored
+	UnpublishedRows int64                  `protobuf:"varint,5,opt,name=unpublished_rows,json=unpublishedRows,proto3" json:"unpublished_rows,omitempty"` // that are committed, and have not reached their sinks
+	Stopping        bool                   `protobuf:"varint,6,opt,name=stopping,proto3" json:"stopping,omitempty"`                                      // the run takes its last checkpoint
+	Lag             int64                  `protobuf:"varint,7,opt,name=lag,proto3" json:"lag,omitempty"`                                                // of all sources
+	Sources         []*StreamSource        `protobuf:"bytes,8,rep,name=sources,proto3" json:"sources,omitempty"`                                         // by block; not in lists
+	Steps           []*StreamStep          `protobuf:"bytes,9,rep,name=steps,proto3" json:"steps,omitempty"`                                             // by block; not in lists
+	Findings        []string               `protobuf:"bytes,10,rep,name=findings,proto3" json:"findings,omitempty"`                                      // what the run waits for, a sentence each
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *StreamStatus) Reset() {
+	*x = StreamStatus{}
+	mi := &file_runink_v1_run_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StreamStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamStatus) ProtoMessage() {}
+
+func (x *StreamStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_run_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamStatus.ProtoReflect.Descriptor instead.
+func (*StreamStatus) Descriptor() ([]byte, []int) {
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *StreamStatus) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *StreamStatus) GetCheckpoint() uint64 {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return 0
+}
+
+func (x *StreamStatus) GetCommitted() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Committed
+	}
+	return nil
+}
+
+func (x *StreamStatus) GetStateBytes() int64 {
+	if x != nil {
+		return x.StateBytes
+	}
+	return 0
+}
+
+func (x *StreamStatus) GetUnpublishedRows() int64 {
+	if x != nil {
+		return x.UnpublishedRows
+	}
+	return 0
+}
+
+func (x *StreamStatus) GetStopping() bool {
+	if x != nil {
+		return x.Stopping
+	}
+	return false
+}
+
+func (x *StreamStatus) GetLag() int64 {
+	if x != nil {
+		return x.Lag
+	}
+	return 0
+}
+
+func (x *StreamStatus) GetSources() []*StreamSource {
+	if x != nil {
+		return x.Sources
+	}
+	return nil
+}
+
+func (x *StreamStatus) GetSteps() []*StreamStep {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *StreamStatus) GetFindings() []string {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+// StreamSource is a followed source, over all its slices.
+type StreamSource struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Block         string                 `protobuf:"bytes,1,opt,name=block,proto3" json:"block,omitempty"`                                      // its name
+	Lag           int64                  `protobuf:"varint,2,opt,name=lag,proto3" json:"lag,omitempty"`                                         // what it has not read, in its connector's unit: messages, files, or bytes of a log
+	Splits        int32                  `protobuf:"varint,3,opt,name=splits,proto3" json:"splits,omitempty"`                                   // its partitions, subjects or folders
+	Slowest       string                 `protobuf:"bytes,4,opt,name=slowest,proto3" json:"slowest,omitempty"`                                  // the split that holds the watermark back, or else the one with the most lag
+	SlowestTime   *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=slowest_time,json=slowestTime,proto3" json:"slowest_time,omitempty"`       // the greatest event time of that split; unset before its first row
+	SlowestAtEnd  bool                   `protobuf:"varint,6,opt,name=slowest_at_end,json=slowestAtEnd,proto3" json:"slowest_at_end,omitempty"` // that split has no more rows at the moment
+	Problem       string                 `protobuf:"bytes,7,opt,name=problem,proto3" json:"problem,omitempty"`                                  // why it cannot be read
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StreamSource) Reset() {
+	*x = StreamSource{}
+	mi := &file_runink_v1_run_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StreamSource) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamSource) ProtoMessage() {}
+
+func (x *StreamSource) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_run_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamSource.ProtoReflect.Descriptor instead.
+func (*StreamSource) Descriptor() ([]byte, []int) {
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *StreamSource) GetBlock() string {
+	if x != nil {
+		return x.Block
+	}
+	return ""
+}
+
+func (x *StreamSource) GetLag() int64 {
+	if x != nil {
+		return x.Lag
+	}
+	return 0
+}
+
+func (x *StreamSource) GetSplits() int32 {
+	if x != nil {
+		return x.Splits
+	}
+	return 0
+}
+
+func (x *StreamSource) GetSlowest() string {
+	if x != nil {
+		return x.Slowest
+	}
+	return ""
+}
+
+func (x *StreamSource) GetSlowestTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SlowestTime
+	}
+	return nil
+}
+
+func (x *StreamSource) GetSlowestAtEnd() bool {
+	if x != nil {
+		return x.SlowestAtEnd
+	}
+	return false
+}
+
+func (x *StreamSource) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+// StreamStep is a step with state, over all its slices.
+type StreamStep struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Block         string                 `protobuf:"bytes,1,opt,name=block,proto3" json:"block,omitempty"`         // its name
+	Watermark     *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=watermark,proto3" json:"watermark,omitempty"` // windows that end by this time are closed
+	Due           *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=due,proto3" json:"due,omitempty"`             // the end of its oldest open window
+	Keys          int64                  `protobuf:"varint,4,opt,name=keys,proto3" json:"keys,omitempty"`          // entries of its state
+	Bytes         int64                  `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`        // of its state, in memory and on disk
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StreamStep) Reset() {
+	*x = StreamStep{}
+	mi := &file_runink_v1_run_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StreamStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamStep) ProtoMessage() {}
+
+func (x *StreamStep) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_run_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamStep.ProtoReflect.Descriptor instead.
+func (*StreamStep) Descriptor() ([]byte, []int) {
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *StreamStep) GetBlock() string {
+	if x != nil {
+		return x.Block
+	}
+	return ""
+}
+
+func (x *StreamStep) GetWatermark() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Watermark
+	}
+	return nil
+}
+
+func (x *StreamStep) GetDue() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Due
+	}
+	return nil
+}
+
+func (x *StreamStep) GetKeys() int64 {
+	if x != nil {
+		return x.Keys
+	}
+	return 0
+}
+
+func (x *StreamStep) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
 }
 
 // QualityResult is the verdict on one quality rule in one run.
@@ -276,7 +571,7 @@ type QualityResult struct {
 
 func (x *QualityResult) Reset() {
 	*x = QualityResult{}
-	mi := &file_runink_v1_run_proto_msgTypes[1]
+	mi := &file_runink_v1_run_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -288,7 +583,7 @@ func (x *QualityResult) String() string {
 func (*QualityResult) ProtoMessage() {}
 
 func (x *QualityResult) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[1]
+	mi := &file_runink_v1_run_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -301,7 +596,7 @@ func (x *QualityResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QualityResult.ProtoReflect.Descriptor instead.
 func (*QualityResult) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{1}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *QualityResult) GetBlock() string {
@@ -406,7 +701,7 @@ type RunBlock struct {
 
 func (x *RunBlock) Reset() {
 	*x = RunBlock{}
-	mi := &file_runink_v1_run_proto_msgTypes[2]
+	mi := &file_runink_v1_run_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -418,7 +713,7 @@ func (x *RunBlock) String() string {
 func (*RunBlock) ProtoMessage() {}
 
 func (x *RunBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[2]
+	mi := &file_runink_v1_run_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -431,7 +726,7 @@ func (x *RunBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunBlock.ProtoReflect.Descriptor instead.
 func (*RunBlock) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{2}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RunBlock) GetName() string {
@@ -511,7 +806,7 @@ type RunInput struct {
 
 func (x *RunInput) Reset() {
 	*x = RunInput{}
-	mi := &file_runink_v1_run_proto_msgTypes[3]
+	mi := &file_runink_v1_run_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -523,7 +818,7 @@ func (x *RunInput) String() string {
 func (*RunInput) ProtoMessage() {}
 
 func (x *RunInput) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[3]
+	mi := &file_runink_v1_run_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -536,7 +831,7 @@ func (x *RunInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunInput.ProtoReflect.Descriptor instead.
 func (*RunInput) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{3}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RunInput) GetBlock() string {
@@ -587,7 +882,7 @@ type RunRegion struct {
 
 func (x *RunRegion) Reset() {
 	*x = RunRegion{}
-	mi := &file_runink_v1_run_proto_msgTypes[4]
+	mi := &file_runink_v1_run_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -599,7 +894,7 @@ func (x *RunRegion) String() string {
 func (*RunRegion) ProtoMessage() {}
 
 func (x *RunRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[4]
+	mi := &file_runink_v1_run_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -612,7 +907,7 @@ func (x *RunRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRegion.ProtoReflect.Descriptor instead.
 func (*RunRegion) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RunRegion) GetId() int32 {
@@ -662,7 +957,7 @@ type RunSlice struct {
 
 func (x *RunSlice) Reset() {
 	*x = RunSlice{}
-	mi := &file_runink_v1_run_proto_msgTypes[5]
+	mi := &file_runink_v1_run_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -674,7 +969,7 @@ func (x *RunSlice) String() string {
 func (*RunSlice) ProtoMessage() {}
 
 func (x *RunSlice) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[5]
+	mi := &file_runink_v1_run_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -687,7 +982,7 @@ func (x *RunSlice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSlice.ProtoReflect.Descriptor instead.
 func (*RunSlice) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RunSlice) GetName() string {
@@ -731,7 +1026,7 @@ type RunOutput struct {
 
 func (x *RunOutput) Reset() {
 	*x = RunOutput{}
-	mi := &file_runink_v1_run_proto_msgTypes[6]
+	mi := &file_runink_v1_run_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -743,7 +1038,7 @@ func (x *RunOutput) String() string {
 func (*RunOutput) ProtoMessage() {}
 
 func (x *RunOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[6]
+	mi := &file_runink_v1_run_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -756,7 +1051,7 @@ func (x *RunOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunOutput.ProtoReflect.Descriptor instead.
 func (*RunOutput) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RunOutput) GetBlock() string {
@@ -805,15 +1100,16 @@ type SubmitRunRequest struct {
 	Inputs       []*RunInput       `protobuf:"bytes,5,rep,name=inputs,proto3" json:"inputs,omitempty"`                                                                           // of every source that reads a file; they are uploaded before
 	DryRun       bool              `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`                                                            // validate and place on paper; records nothing
 	// Sources with resume=true are read from the start, also what earlier runs have read.
-	Reread        bool      `protobuf:"varint,7,opt,name=reread,proto3" json:"reread,omitempty"`
-	Terms         *RunTerms `protobuf:"bytes,8,opt,name=terms,proto3" json:"terms,omitempty"` // optional
+	Reread        bool          `protobuf:"varint,7,opt,name=reread,proto3" json:"reread,omitempty"`
+	Terms         *RunTerms     `protobuf:"bytes,8,opt,name=terms,proto3" json:"terms,omitempty"`   // optional
+	Stream        *StreamChange `protobuf:"bytes,9,opt,name=stream,proto3" json:"stream,omitempty"` // optional, for a pipeline that follows its sources
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubmitRunRequest) Reset() {
 	*x = SubmitRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[7]
+	mi := &file_runink_v1_run_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -825,7 +1121,7 @@ func (x *SubmitRunRequest) String() string {
 func (*SubmitRunRequest) ProtoMessage() {}
 
 func (x *SubmitRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[7]
+	mi := &file_runink_v1_run_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -838,7 +1134,7 @@ func (x *SubmitRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRunRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SubmitRunRequest) GetRequestId() string {
@@ -897,6 +1193,82 @@ func (x *SubmitRunRequest) GetTerms() *RunTerms {
 	return nil
 }
 
+func (x *SubmitRunRequest) GetStream() *StreamChange {
+	if x != nil {
+		return x.Stream
+	}
+	return nil
+}
+
+// StreamChange says how a run goes on from its pipeline's last checkpoint. With reread it begins afresh.
+type StreamChange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Replace       bool                   `protobuf:"varint,1,opt,name=replace,proto3" json:"replace,omitempty"`                     // stop the pipeline's live run at a checkpoint, and go on from there
+	Rollback      bool                   `protobuf:"varint,2,opt,name=rollback,proto3" json:"rollback,omitempty"`                   // go on from the last checkpoint of the version before
+	Accept        bool                   `protobuf:"varint,3,opt,name=accept,proto3" json:"accept,omitempty"`                       // blocking quality rules only warn for one period
+	DropState     []string               `protobuf:"bytes,4,rep,name=drop_state,json=dropState,proto3" json:"drop_state,omitempty"` // blocks that begin without their state
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StreamChange) Reset() {
+	*x = StreamChange{}
+	mi := &file_runink_v1_run_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StreamChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamChange) ProtoMessage() {}
+
+func (x *StreamChange) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_run_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamChange.ProtoReflect.Descriptor instead.
+func (*StreamChange) Descriptor() ([]byte, []int) {
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *StreamChange) GetReplace() bool {
+	if x != nil {
+		return x.Replace
+	}
+	return false
+}
+
+func (x *StreamChange) GetRollback() bool {
+	if x != nil {
+		return x.Rollback
+	}
+	return false
+}
+
+func (x *StreamChange) GetAccept() bool {
+	if x != nil {
+		return x.Accept
+	}
+	return false
+}
+
+func (x *StreamChange) GetDropState() []string {
+	if x != nil {
+		return x.DropState
+	}
+	return nil
+}
+
 // RunTerms say how a pipeline waits in the queue that it shares with batch jobs. They need state version 3.
 type RunTerms struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -913,7 +1285,7 @@ type RunTerms struct {
 
 func (x *RunTerms) Reset() {
 	*x = RunTerms{}
-	mi := &file_runink_v1_run_proto_msgTypes[8]
+	mi := &file_runink_v1_run_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -925,7 +1297,7 @@ func (x *RunTerms) String() string {
 func (*RunTerms) ProtoMessage() {}
 
 func (x *RunTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[8]
+	mi := &file_runink_v1_run_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -938,7 +1310,7 @@ func (x *RunTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTerms.ProtoReflect.Descriptor instead.
 func (*RunTerms) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RunTerms) GetQos() string {
@@ -989,7 +1361,7 @@ type JobDependency struct {
 
 func (x *JobDependency) Reset() {
 	*x = JobDependency{}
-	mi := &file_runink_v1_run_proto_msgTypes[9]
+	mi := &file_runink_v1_run_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1001,7 +1373,7 @@ func (x *JobDependency) String() string {
 func (*JobDependency) ProtoMessage() {}
 
 func (x *JobDependency) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[9]
+	mi := &file_runink_v1_run_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1014,7 +1386,7 @@ func (x *JobDependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobDependency.ProtoReflect.Descriptor instead.
 func (*JobDependency) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *JobDependency) GetKind() string {
@@ -1056,7 +1428,7 @@ type DeleteRunRequest struct {
 
 func (x *DeleteRunRequest) Reset() {
 	*x = DeleteRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[10]
+	mi := &file_runink_v1_run_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1068,7 +1440,7 @@ func (x *DeleteRunRequest) String() string {
 func (*DeleteRunRequest) ProtoMessage() {}
 
 func (x *DeleteRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[10]
+	mi := &file_runink_v1_run_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1081,7 +1453,7 @@ func (x *DeleteRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRunRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteRunRequest) GetId() string {
@@ -1106,7 +1478,7 @@ type DeleteRunResponse struct {
 
 func (x *DeleteRunResponse) Reset() {
 	*x = DeleteRunResponse{}
-	mi := &file_runink_v1_run_proto_msgTypes[11]
+	mi := &file_runink_v1_run_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1118,7 +1490,7 @@ func (x *DeleteRunResponse) String() string {
 func (*DeleteRunResponse) ProtoMessage() {}
 
 func (x *DeleteRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[11]
+	mi := &file_runink_v1_run_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1131,7 +1503,7 @@ func (x *DeleteRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRunResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRunResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{15}
 }
 
 type GetRunRequest struct {
@@ -1144,7 +1516,7 @@ type GetRunRequest struct {
 
 func (x *GetRunRequest) Reset() {
 	*x = GetRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[12]
+	mi := &file_runink_v1_run_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1156,7 +1528,7 @@ func (x *GetRunRequest) String() string {
 func (*GetRunRequest) ProtoMessage() {}
 
 func (x *GetRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[12]
+	mi := &file_runink_v1_run_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1169,7 +1541,7 @@ func (x *GetRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRunRequest.ProtoReflect.Descriptor instead.
 func (*GetRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetRunRequest) GetId() string {
@@ -1206,7 +1578,7 @@ type ListRunsRequest struct {
 
 func (x *ListRunsRequest) Reset() {
 	*x = ListRunsRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[13]
+	mi := &file_runink_v1_run_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1218,7 +1590,7 @@ func (x *ListRunsRequest) String() string {
 func (*ListRunsRequest) ProtoMessage() {}
 
 func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[13]
+	mi := &file_runink_v1_run_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1231,7 +1603,7 @@ func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsRequest.ProtoReflect.Descriptor instead.
 func (*ListRunsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListRunsRequest) GetHerd() string {
@@ -1306,7 +1678,7 @@ type ListRunsResponse struct {
 
 func (x *ListRunsResponse) Reset() {
 	*x = ListRunsResponse{}
-	mi := &file_runink_v1_run_proto_msgTypes[14]
+	mi := &file_runink_v1_run_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1318,7 +1690,7 @@ func (x *ListRunsResponse) String() string {
 func (*ListRunsResponse) ProtoMessage() {}
 
 func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[14]
+	mi := &file_runink_v1_run_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1331,7 +1703,7 @@ func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsResponse.ProtoReflect.Descriptor instead.
 func (*ListRunsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListRunsResponse) GetRuns() []*Run {
@@ -1350,7 +1722,7 @@ type WatchRunRequest struct {
 
 func (x *WatchRunRequest) Reset() {
 	*x = WatchRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[15]
+	mi := &file_runink_v1_run_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1362,7 +1734,7 @@ func (x *WatchRunRequest) String() string {
 func (*WatchRunRequest) ProtoMessage() {}
 
 func (x *WatchRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[15]
+	mi := &file_runink_v1_run_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1375,7 +1747,7 @@ func (x *WatchRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRunRequest.ProtoReflect.Descriptor instead.
 func (*WatchRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WatchRunRequest) GetId() string {
@@ -1396,7 +1768,7 @@ type CancelRunRequest struct {
 
 func (x *CancelRunRequest) Reset() {
 	*x = CancelRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[16]
+	mi := &file_runink_v1_run_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1408,7 +1780,7 @@ func (x *CancelRunRequest) String() string {
 func (*CancelRunRequest) ProtoMessage() {}
 
 func (x *CancelRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[16]
+	mi := &file_runink_v1_run_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1421,7 +1793,7 @@ func (x *CancelRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRunRequest.ProtoReflect.Descriptor instead.
 func (*CancelRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CancelRunRequest) GetRequestId() string {
@@ -1447,7 +1819,7 @@ type ExplainRunRequest struct {
 
 func (x *ExplainRunRequest) Reset() {
 	*x = ExplainRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[17]
+	mi := &file_runink_v1_run_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1459,7 +1831,7 @@ func (x *ExplainRunRequest) String() string {
 func (*ExplainRunRequest) ProtoMessage() {}
 
 func (x *ExplainRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[17]
+	mi := &file_runink_v1_run_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1472,7 +1844,7 @@ func (x *ExplainRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRunRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ExplainRunRequest) GetId() string {
@@ -1489,13 +1861,14 @@ type ExplainRunResponse struct {
 	Reaches       []*Reach               `protobuf:"bytes,3,rep,name=reaches,proto3" json:"reaches,omitempty"`   // whom the run's slices may connect to; nobody else
 	Priority      *JobPriority           `protobuf:"bytes,4,opt,name=priority,proto3" json:"priority,omitempty"` // of a pipeline that waits for room
 	Earlier       []string               `protobuf:"bytes,5,rep,name=earlier,proto3" json:"earlier,omitempty"`   // why the attempt before the present one ended, for each region that had one
+	Stream        *StreamStatus          `protobuf:"bytes,6,opt,name=stream,proto3" json:"stream,omitempty"`     // of a run that never ends
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExplainRunResponse) Reset() {
 	*x = ExplainRunResponse{}
-	mi := &file_runink_v1_run_proto_msgTypes[18]
+	mi := &file_runink_v1_run_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1507,7 +1880,7 @@ func (x *ExplainRunResponse) String() string {
 func (*ExplainRunResponse) ProtoMessage() {}
 
 func (x *ExplainRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[18]
+	mi := &file_runink_v1_run_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1520,7 +1893,7 @@ func (x *ExplainRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRunResponse.ProtoReflect.Descriptor instead.
 func (*ExplainRunResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ExplainRunResponse) GetSummary() string {
@@ -1558,6 +1931,13 @@ func (x *ExplainRunResponse) GetEarlier() []string {
 	return nil
 }
 
+func (x *ExplainRunResponse) GetStream() *StreamStatus {
+	if x != nil {
+		return x.Stream
+	}
+	return nil
+}
+
 // JobPriority is the priority of a job or a pipeline in its weighted parts.
 type JobPriority struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1580,7 +1960,7 @@ type JobPriority struct {
 
 func (x *JobPriority) Reset() {
 	*x = JobPriority{}
-	mi := &file_runink_v1_run_proto_msgTypes[19]
+	mi := &file_runink_v1_run_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1592,7 +1972,7 @@ func (x *JobPriority) String() string {
 func (*JobPriority) ProtoMessage() {}
 
 func (x *JobPriority) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[19]
+	mi := &file_runink_v1_run_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1605,7 +1985,7 @@ func (x *JobPriority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPriority.ProtoReflect.Descriptor instead.
 func (*JobPriority) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *JobPriority) GetId() uint64 {
@@ -1713,7 +2093,7 @@ type Reach struct {
 
 func (x *Reach) Reset() {
 	*x = Reach{}
-	mi := &file_runink_v1_run_proto_msgTypes[20]
+	mi := &file_runink_v1_run_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1725,7 +2105,7 @@ func (x *Reach) String() string {
 func (*Reach) ProtoMessage() {}
 
 func (x *Reach) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[20]
+	mi := &file_runink_v1_run_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1738,7 +2118,7 @@ func (x *Reach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reach.ProtoReflect.Descriptor instead.
 func (*Reach) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Reach) GetSlice() string {
@@ -1789,7 +2169,7 @@ type PlacementReason struct {
 
 func (x *PlacementReason) Reset() {
 	*x = PlacementReason{}
-	mi := &file_runink_v1_run_proto_msgTypes[21]
+	mi := &file_runink_v1_run_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1801,7 +2181,7 @@ func (x *PlacementReason) String() string {
 func (*PlacementReason) ProtoMessage() {}
 
 func (x *PlacementReason) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[21]
+	mi := &file_runink_v1_run_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1814,7 +2194,7 @@ func (x *PlacementReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementReason.ProtoReflect.Descriptor instead.
 func (*PlacementReason) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PlacementReason) GetSlice() string {
@@ -1870,7 +2250,7 @@ type RunLogsRequest struct {
 
 func (x *RunLogsRequest) Reset() {
 	*x = RunLogsRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[22]
+	mi := &file_runink_v1_run_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1882,7 +2262,7 @@ func (x *RunLogsRequest) String() string {
 func (*RunLogsRequest) ProtoMessage() {}
 
 func (x *RunLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[22]
+	mi := &file_runink_v1_run_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1895,7 +2275,7 @@ func (x *RunLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunLogsRequest.ProtoReflect.Descriptor instead.
 func (*RunLogsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RunLogsRequest) GetId() string {
@@ -1953,7 +2333,7 @@ type RunLogChunk struct {
 
 func (x *RunLogChunk) Reset() {
 	*x = RunLogChunk{}
-	mi := &file_runink_v1_run_proto_msgTypes[23]
+	mi := &file_runink_v1_run_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1965,7 +2345,7 @@ func (x *RunLogChunk) String() string {
 func (*RunLogChunk) ProtoMessage() {}
 
 func (x *RunLogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[23]
+	mi := &file_runink_v1_run_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1978,7 +2358,7 @@ func (x *RunLogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunLogChunk.ProtoReflect.Descriptor instead.
 func (*RunLogChunk) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RunLogChunk) GetSlice() string {
@@ -2020,7 +2400,7 @@ var File_runink_v1_run_proto protoreflect.FileDescriptor
 
 const file_runink_v1_run_proto_rawDesc = "" +
 	"\n" +
-	"\x13runink/v1/run.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x16runink/v1/common.proto\"\xfd\a\n" +
+	"\x13runink/v1/run.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15runink/v1/agent.proto\x1a\x16runink/v1/common.proto\"\xae\b\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -2045,14 +2425,45 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\btrace_id\x18\x14 \x01(\tR\atraceId\x12\x1b\n" +
 	"\ttrace_url\x18\x15 \x01(\tR\btraceUrl\x122\n" +
 	"\aquality\x18\x16 \x03(\v2\x18.runink.v1.QualityResultR\aquality\x12)\n" +
-	"\x05terms\x18\x17 \x01(\v2\x13.runink.v1.RunTermsR\x05terms\x12\x1a\n" +
+	"\x05terms\x18\x17 \x01(\v2\x13.runink.v1.RunTermsR\x05terms\x12/\n" +
+	"\x06stream\x18\x18 \x01(\v2\x17.runink.v1.StreamStatusR\x06stream\x12\x1a\n" +
 	"\bwarnings\x18( \x03(\tR\bwarnings\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aP\n" +
 	"\vCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
-	"\x05value\x18\x02 \x01(\v2\x15.runink.v1.BlockCountR\x05value:\x028\x01\"\xb6\x02\n" +
+	"\x05value\x18\x02 \x01(\v2\x15.runink.v1.BlockCountR\x05value:\x028\x01\"\xee\x02\n" +
+	"\fStreamStatus\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
+	"\n" +
+	"checkpoint\x18\x02 \x01(\x04R\n" +
+	"checkpoint\x128\n" +
+	"\tcommitted\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tcommitted\x12\x1f\n" +
+	"\vstate_bytes\x18\x04 \x01(\x03R\n" +
+	"stateBytes\x12)\n" +
+	"\x10unpublished_rows\x18\x05 \x01(\x03R\x0funpublishedRows\x12\x1a\n" +
+	"\bstopping\x18\x06 \x01(\bR\bstopping\x12\x10\n" +
+	"\x03lag\x18\a \x01(\x03R\x03lag\x121\n" +
+	"\asources\x18\b \x03(\v2\x17.runink.v1.StreamSourceR\asources\x12+\n" +
+	"\x05steps\x18\t \x03(\v2\x15.runink.v1.StreamStepR\x05steps\x12\x1a\n" +
+	"\bfindings\x18\n" +
+	" \x03(\tR\bfindings\"\xe7\x01\n" +
+	"\fStreamSource\x12\x14\n" +
+	"\x05block\x18\x01 \x01(\tR\x05block\x12\x10\n" +
+	"\x03lag\x18\x02 \x01(\x03R\x03lag\x12\x16\n" +
+	"\x06splits\x18\x03 \x01(\x05R\x06splits\x12\x18\n" +
+	"\aslowest\x18\x04 \x01(\tR\aslowest\x12=\n" +
+	"\fslowest_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\vslowestTime\x12$\n" +
+	"\x0eslowest_at_end\x18\x06 \x01(\bR\fslowestAtEnd\x12\x18\n" +
+	"\aproblem\x18\a \x01(\tR\aproblem\"\xb4\x01\n" +
+	"\n" +
+	"StreamStep\x12\x14\n" +
+	"\x05block\x18\x01 \x01(\tR\x05block\x128\n" +
+	"\twatermark\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\twatermark\x12,\n" +
+	"\x03due\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x03due\x12\x12\n" +
+	"\x04keys\x18\x04 \x01(\x03R\x04keys\x12\x14\n" +
+	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"\xb6\x02\n" +
 	"\rQualityResult\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2100,7 +2511,7 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\x03uri\x18\x02 \x01(\tR\x03uri\x12+\n" +
 	"\x05parts\x18\x03 \x03(\v2\x15.runink.v1.OutputPartR\x05parts\x12\x12\n" +
 	"\x04rows\x18\x04 \x01(\x03R\x04rows\x12\x14\n" +
-	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"\x9f\x03\n" +
+	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"\xd0\x03\n" +
 	"\x10SubmitRunRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
@@ -2110,10 +2521,17 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\x06inputs\x18\x05 \x03(\v2\x13.runink.v1.RunInputR\x06inputs\x12\x17\n" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12\x16\n" +
 	"\x06reread\x18\a \x01(\bR\x06reread\x12)\n" +
-	"\x05terms\x18\b \x01(\v2\x13.runink.v1.RunTermsR\x05terms\x1a9\n" +
+	"\x05terms\x18\b \x01(\v2\x13.runink.v1.RunTermsR\x05terms\x12/\n" +
+	"\x06stream\x18\t \x01(\v2\x17.runink.v1.StreamChangeR\x06stream\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xef\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x86\x01\n" +
+	"\fStreamChange\x12\x18\n" +
+	"\areplace\x18\x01 \x01(\bR\areplace\x12\x1a\n" +
+	"\brollback\x18\x02 \x01(\bR\brollback\x12\x16\n" +
+	"\x06accept\x18\x03 \x01(\bR\x06accept\x12(\n" +
+	"\n" +
+	"drop_state\x18\x04 \x03(\tB\t\xbaH\x06\x92\x01\x03\x10\x80\bR\tdropState\"\xef\x01\n" +
 	"\bRunTerms\x12\x19\n" +
 	"\x03qos\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x18@R\x03qos\x12\x1b\n" +
 	"\x04nice\x18\x02 \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\x04nice\x12;\n" +
@@ -2158,13 +2576,14 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x17\n" +
 	"\x02id\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x02id\",\n" +
 	"\x11ExplainRunRequest\x12\x17\n" +
-	"\x02id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x02id\"\xde\x01\n" +
+	"\x02id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x02id\"\x8f\x02\n" +
 	"\x12ExplainRunResponse\x12\x18\n" +
 	"\asummary\x18\x01 \x01(\tR\asummary\x124\n" +
 	"\areasons\x18\x02 \x03(\v2\x1a.runink.v1.PlacementReasonR\areasons\x12*\n" +
 	"\areaches\x18\x03 \x03(\v2\x10.runink.v1.ReachR\areaches\x122\n" +
 	"\bpriority\x18\x04 \x01(\v2\x16.runink.v1.JobPriorityR\bpriority\x12\x18\n" +
-	"\aearlier\x18\x05 \x03(\tR\aearlier\"\xc0\x02\n" +
+	"\aearlier\x18\x05 \x03(\tR\aearlier\x12/\n" +
+	"\x06stream\x18\x06 \x01(\v2\x17.runink.v1.StreamStatusR\x06stream\"\xc0\x02\n" +
 	"\vJobPriority\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
@@ -2232,90 +2651,103 @@ func file_runink_v1_run_proto_rawDescGZIP() []byte {
 	return file_runink_v1_run_proto_rawDescData
 }
 
-var file_runink_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_runink_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_runink_v1_run_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: runink.v1.Run
-	(*QualityResult)(nil),         // 1: runink.v1.QualityResult
-	(*RunBlock)(nil),              // 2: runink.v1.RunBlock
-	(*RunInput)(nil),              // 3: runink.v1.RunInput
-	(*RunRegion)(nil),             // 4: runink.v1.RunRegion
-	(*RunSlice)(nil),              // 5: runink.v1.RunSlice
-	(*RunOutput)(nil),             // 6: runink.v1.RunOutput
-	(*SubmitRunRequest)(nil),      // 7: runink.v1.SubmitRunRequest
-	(*RunTerms)(nil),              // 8: runink.v1.RunTerms
-	(*JobDependency)(nil),         // 9: runink.v1.JobDependency
-	(*DeleteRunRequest)(nil),      // 10: runink.v1.DeleteRunRequest
-	(*DeleteRunResponse)(nil),     // 11: runink.v1.DeleteRunResponse
-	(*GetRunRequest)(nil),         // 12: runink.v1.GetRunRequest
-	(*ListRunsRequest)(nil),       // 13: runink.v1.ListRunsRequest
-	(*ListRunsResponse)(nil),      // 14: runink.v1.ListRunsResponse
-	(*WatchRunRequest)(nil),       // 15: runink.v1.WatchRunRequest
-	(*CancelRunRequest)(nil),      // 16: runink.v1.CancelRunRequest
-	(*ExplainRunRequest)(nil),     // 17: runink.v1.ExplainRunRequest
-	(*ExplainRunResponse)(nil),    // 18: runink.v1.ExplainRunResponse
-	(*JobPriority)(nil),           // 19: runink.v1.JobPriority
-	(*Reach)(nil),                 // 20: runink.v1.Reach
-	(*PlacementReason)(nil),       // 21: runink.v1.PlacementReason
-	(*RunLogsRequest)(nil),        // 22: runink.v1.RunLogsRequest
-	(*RunLogChunk)(nil),           // 23: runink.v1.RunLogChunk
-	nil,                           // 24: runink.v1.Run.ParamsEntry
-	nil,                           // 25: runink.v1.Run.CountsEntry
-	nil,                           // 26: runink.v1.SubmitRunRequest.ParamsEntry
-	nil,                           // 27: runink.v1.RunLogsRequest.FromEntry
-	(*timestamppb.Timestamp)(nil), // 28: google.protobuf.Timestamp
-	(*SliceStatus)(nil),           // 29: runink.v1.SliceStatus
-	(*OutputPart)(nil),            // 30: runink.v1.OutputPart
-	(Consistency)(0),              // 31: runink.v1.Consistency
-	(*BlockCount)(nil),            // 32: runink.v1.BlockCount
+	(*StreamStatus)(nil),          // 1: runink.v1.StreamStatus
+	(*StreamSource)(nil),          // 2: runink.v1.StreamSource
+	(*StreamStep)(nil),            // 3: runink.v1.StreamStep
+	(*QualityResult)(nil),         // 4: runink.v1.QualityResult
+	(*RunBlock)(nil),              // 5: runink.v1.RunBlock
+	(*RunInput)(nil),              // 6: runink.v1.RunInput
+	(*RunRegion)(nil),             // 7: runink.v1.RunRegion
+	(*RunSlice)(nil),              // 8: runink.v1.RunSlice
+	(*RunOutput)(nil),             // 9: runink.v1.RunOutput
+	(*SubmitRunRequest)(nil),      // 10: runink.v1.SubmitRunRequest
+	(*StreamChange)(nil),          // 11: runink.v1.StreamChange
+	(*RunTerms)(nil),              // 12: runink.v1.RunTerms
+	(*JobDependency)(nil),         // 13: runink.v1.JobDependency
+	(*DeleteRunRequest)(nil),      // 14: runink.v1.DeleteRunRequest
+	(*DeleteRunResponse)(nil),     // 15: runink.v1.DeleteRunResponse
+	(*GetRunRequest)(nil),         // 16: runink.v1.GetRunRequest
+	(*ListRunsRequest)(nil),       // 17: runink.v1.ListRunsRequest
+	(*ListRunsResponse)(nil),      // 18: runink.v1.ListRunsResponse
+	(*WatchRunRequest)(nil),       // 19: runink.v1.WatchRunRequest
+	(*CancelRunRequest)(nil),      // 20: runink.v1.CancelRunRequest
+	(*ExplainRunRequest)(nil),     // 21: runink.v1.ExplainRunRequest
+	(*ExplainRunResponse)(nil),    // 22: runink.v1.ExplainRunResponse
+	(*JobPriority)(nil),           // 23: runink.v1.JobPriority
+	(*Reach)(nil),                 // 24: runink.v1.Reach
+	(*PlacementReason)(nil),       // 25: runink.v1.PlacementReason
+	(*RunLogsRequest)(nil),        // 26: runink.v1.RunLogsRequest
+	(*RunLogChunk)(nil),           // 27: runink.v1.RunLogChunk
+	nil,                           // 28: runink.v1.Run.ParamsEntry
+	nil,                           // 29: runink.v1.Run.CountsEntry
+	nil,                           // 30: runink.v1.SubmitRunRequest.ParamsEntry
+	nil,                           // 31: runink.v1.RunLogsRequest.FromEntry
+	(*timestamppb.Timestamp)(nil), // 32: google.protobuf.Timestamp
+	(*SliceStatus)(nil),           // 33: runink.v1.SliceStatus
+	(*OutputPart)(nil),            // 34: runink.v1.OutputPart
+	(Consistency)(0),              // 35: runink.v1.Consistency
+	(*BlockCount)(nil),            // 36: runink.v1.BlockCount
 }
 var file_runink_v1_run_proto_depIdxs = []int32{
-	24, // 0: runink.v1.Run.params:type_name -> runink.v1.Run.ParamsEntry
-	3,  // 1: runink.v1.Run.inputs:type_name -> runink.v1.RunInput
-	4,  // 2: runink.v1.Run.regions:type_name -> runink.v1.RunRegion
-	6,  // 3: runink.v1.Run.outputs:type_name -> runink.v1.RunOutput
-	28, // 4: runink.v1.Run.submitted:type_name -> google.protobuf.Timestamp
-	28, // 5: runink.v1.Run.started:type_name -> google.protobuf.Timestamp
-	28, // 6: runink.v1.Run.ended:type_name -> google.protobuf.Timestamp
-	25, // 7: runink.v1.Run.counts:type_name -> runink.v1.Run.CountsEntry
-	2,  // 8: runink.v1.Run.blocks:type_name -> runink.v1.RunBlock
-	1,  // 9: runink.v1.Run.quality:type_name -> runink.v1.QualityResult
-	8,  // 10: runink.v1.Run.terms:type_name -> runink.v1.RunTerms
-	5,  // 11: runink.v1.RunRegion.slices:type_name -> runink.v1.RunSlice
-	29, // 12: runink.v1.RunSlice.status:type_name -> runink.v1.SliceStatus
-	30, // 13: runink.v1.RunOutput.parts:type_name -> runink.v1.OutputPart
-	26, // 14: runink.v1.SubmitRunRequest.params:type_name -> runink.v1.SubmitRunRequest.ParamsEntry
-	3,  // 15: runink.v1.SubmitRunRequest.inputs:type_name -> runink.v1.RunInput
-	8,  // 16: runink.v1.SubmitRunRequest.terms:type_name -> runink.v1.RunTerms
-	9,  // 17: runink.v1.RunTerms.dependencies:type_name -> runink.v1.JobDependency
-	31, // 18: runink.v1.GetRunRequest.consistency:type_name -> runink.v1.Consistency
-	31, // 19: runink.v1.ListRunsRequest.consistency:type_name -> runink.v1.Consistency
-	0,  // 20: runink.v1.ListRunsResponse.runs:type_name -> runink.v1.Run
-	21, // 21: runink.v1.ExplainRunResponse.reasons:type_name -> runink.v1.PlacementReason
-	20, // 22: runink.v1.ExplainRunResponse.reaches:type_name -> runink.v1.Reach
-	19, // 23: runink.v1.ExplainRunResponse.priority:type_name -> runink.v1.JobPriority
-	27, // 24: runink.v1.RunLogsRequest.from:type_name -> runink.v1.RunLogsRequest.FromEntry
-	32, // 25: runink.v1.Run.CountsEntry.value:type_name -> runink.v1.BlockCount
-	7,  // 26: runink.v1.RunService.Submit:input_type -> runink.v1.SubmitRunRequest
-	12, // 27: runink.v1.RunService.Get:input_type -> runink.v1.GetRunRequest
-	13, // 28: runink.v1.RunService.List:input_type -> runink.v1.ListRunsRequest
-	15, // 29: runink.v1.RunService.Watch:input_type -> runink.v1.WatchRunRequest
-	16, // 30: runink.v1.RunService.Cancel:input_type -> runink.v1.CancelRunRequest
-	10, // 31: runink.v1.RunService.Delete:input_type -> runink.v1.DeleteRunRequest
-	17, // 32: runink.v1.RunService.Explain:input_type -> runink.v1.ExplainRunRequest
-	22, // 33: runink.v1.RunService.Logs:input_type -> runink.v1.RunLogsRequest
-	0,  // 34: runink.v1.RunService.Submit:output_type -> runink.v1.Run
-	0,  // 35: runink.v1.RunService.Get:output_type -> runink.v1.Run
-	14, // 36: runink.v1.RunService.List:output_type -> runink.v1.ListRunsResponse
-	0,  // 37: runink.v1.RunService.Watch:output_type -> runink.v1.Run
-	0,  // 38: runink.v1.RunService.Cancel:output_type -> runink.v1.Run
-	11, // 39: runink.v1.RunService.Delete:output_type -> runink.v1.DeleteRunResponse
-	18, // 40: runink.v1.RunService.Explain:output_type -> runink.v1.ExplainRunResponse
-	23, // 41: runink.v1.RunService.Logs:output_type -> runink.v1.RunLogChunk
-	34, // [34:42] is the sub-list for method output_type
-	26, // [26:34] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	28, // 0: runink.v1.Run.params:type_name -> runink.v1.Run.ParamsEntry
+	6,  // 1: runink.v1.Run.inputs:type_name -> runink.v1.RunInput
+	7,  // 2: runink.v1.Run.regions:type_name -> runink.v1.RunRegion
+	9,  // 3: runink.v1.Run.outputs:type_name -> runink.v1.RunOutput
+	32, // 4: runink.v1.Run.submitted:type_name -> google.protobuf.Timestamp
+	32, // 5: runink.v1.Run.started:type_name -> google.protobuf.Timestamp
+	32, // 6: runink.v1.Run.ended:type_name -> google.protobuf.Timestamp
+	29, // 7: runink.v1.Run.counts:type_name -> runink.v1.Run.CountsEntry
+	5,  // 8: runink.v1.Run.blocks:type_name -> runink.v1.RunBlock
+	4,  // 9: runink.v1.Run.quality:type_name -> runink.v1.QualityResult
+	12, // 10: runink.v1.Run.terms:type_name -> runink.v1.RunTerms
+	1,  // 11: runink.v1.Run.stream:type_name -> runink.v1.StreamStatus
+	32, // 12: runink.v1.StreamStatus.committed:type_name -> google.protobuf.Timestamp
+	2,  // 13: runink.v1.StreamStatus.sources:type_name -> runink.v1.StreamSource
+	3,  // 14: runink.v1.StreamStatus.steps:type_name -> runink.v1.StreamStep
+	32, // 15: runink.v1.StreamSource.slowest_time:type_name -> google.protobuf.Timestamp
+	32, // 16: runink.v1.StreamStep.watermark:type_name -> google.protobuf.Timestamp
+	32, // 17: runink.v1.StreamStep.due:type_name -> google.protobuf.Timestamp
+	8,  // 18: runink.v1.RunRegion.slices:type_name -> runink.v1.RunSlice
+	33, // 19: runink.v1.RunSlice.status:type_name -> runink.v1.SliceStatus
+	34, // 20: runink.v1.RunOutput.parts:type_name -> runink.v1.OutputPart
+	30, // 21: runink.v1.SubmitRunRequest.params:type_name -> runink.v1.SubmitRunRequest.ParamsEntry
+	6,  // 22: runink.v1.SubmitRunRequest.inputs:type_name -> runink.v1.RunInput
+	12, // 23: runink.v1.SubmitRunRequest.terms:type_name -> runink.v1.RunTerms
+	11, // 24: runink.v1.SubmitRunRequest.stream:type_name -> runink.v1.StreamChange
+	13, // 25: runink.v1.RunTerms.dependencies:type_name -> runink.v1.JobDependency
+	35, // 26: runink.v1.GetRunRequest.consistency:type_name -> runink.v1.Consistency
+	35, // 27: runink.v1.ListRunsRequest.consistency:type_name -> runink.v1.Consistency
+	0,  // 28: runink.v1.ListRunsResponse.runs:type_name -> runink.v1.Run
+	25, // 29: runink.v1.ExplainRunResponse.reasons:type_name -> runink.v1.PlacementReason
+	24, // 30: runink.v1.ExplainRunResponse.reaches:type_name -> runink.v1.Reach
+	23, // 31: runink.v1.ExplainRunResponse.priority:type_name -> runink.v1.JobPriority
+	1,  // 32: runink.v1.ExplainRunResponse.stream:type_name -> runink.v1.StreamStatus
+	31, // 33: runink.v1.RunLogsRequest.from:type_name -> runink.v1.RunLogsRequest.FromEntry
+	36, // 34: runink.v1.Run.CountsEntry.value:type_name -> runink.v1.BlockCount
+	10, // 35: runink.v1.RunService.Submit:input_type -> runink.v1.SubmitRunRequest
+	16, // 36: runink.v1.RunService.Get:input_type -> runink.v1.GetRunRequest
+	17, // 37: runink.v1.RunService.List:input_type -> runink.v1.ListRunsRequest
+	19, // 38: runink.v1.RunService.Watch:input_type -> runink.v1.WatchRunRequest
+	20, // 39: runink.v1.RunService.Cancel:input_type -> runink.v1.CancelRunRequest
+	14, // 40: runink.v1.RunService.Delete:input_type -> runink.v1.DeleteRunRequest
+	21, // 41: runink.v1.RunService.Explain:input_type -> runink.v1.ExplainRunRequest
+	26, // 42: runink.v1.RunService.Logs:input_type -> runink.v1.RunLogsRequest
+	0,  // 43: runink.v1.RunService.Submit:output_type -> runink.v1.Run
+	0,  // 44: runink.v1.RunService.Get:output_type -> runink.v1.Run
+	18, // 45: runink.v1.RunService.List:output_type -> runink.v1.ListRunsResponse
+	0,  // 46: runink.v1.RunService.Watch:output_type -> runink.v1.Run
+	0,  // 47: runink.v1.RunService.Cancel:output_type -> runink.v1.Run
+	15, // 48: runink.v1.RunService.Delete:output_type -> runink.v1.DeleteRunResponse
+	22, // 49: runink.v1.RunService.Explain:output_type -> runink.v1.ExplainRunResponse
+	27, // 50: runink.v1.RunService.Logs:output_type -> runink.v1.RunLogChunk
+	43, // [43:51] is the sub-list for method output_type
+	35, // [35:43] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_run_proto_init() }
@@ -2325,15 +2757,15 @@ func file_runink_v1_run_proto_init() {
 	}
 	file_runink_v1_agent_proto_init()
 	file_runink_v1_common_proto_init()
-	file_runink_v1_run_proto_msgTypes[1].OneofWrappers = []any{}
-	file_runink_v1_run_proto_msgTypes[9].OneofWrappers = []any{}
+	file_runink_v1_run_proto_msgTypes[4].OneofWrappers = []any{}
+	file_runink_v1_run_proto_msgTypes[13].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_run_proto_rawDesc), len(file_runink_v1_run_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   28,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -47,6 +47,13 @@ func NewSpec(req *apiv1.SubmitRunRequest, p *plan.Plan) (*model.Spec, error) {
 	if len(p.Slices) == 0 {
 		return nil, errs.E(errs.Invalid, op, "the bundle's plan has no slices").WithField("bundle_digest")
 	}
+	var given []string
+	for _, in := range req.Inputs {
+		given = append(given, in.Block)
+	}
+	if err := RefuseFiles(p, given); err != nil {
+		return nil, err
+	}
 	if err := addBlocks(s, p, req.Inputs); err != nil {
 		return nil, err
 	}
@@ -81,7 +88,7 @@ func NewSpec(req *apiv1.SubmitRunRequest, p *plan.Plan) (*model.Spec, error) {
 		}
 	}
 	addEdgeMemory(s, p)
-	return s, nil
+	return s, addStream(s, p, req)
 }
 
 // addBlocks resolves the URIs of sources and sinks and joins the uploaded inputs to their
@@ -170,7 +177,7 @@ func connected(s *model.Spec, spec *model.SliceSpec, p *plan.Plan, sl *plan.Slic
 				return err
 			}
 		}
-		if b.Outside == nil || b.Kind == plan.KindSink && !sl.Publish || slices.ContainsFunc(s.Inputs, func(in model.Input) bool { return in.Block == name }) {
+		if b.Outside == nil || b.Kind == plan.KindSink && !sl.Publish && (!b.Endless() || !b.Flow.AtLeastOnce) || slices.ContainsFunc(s.Inputs, func(in model.Input) bool { return in.Block == name }) {
 			continue
 		}
 		if !sl.List && lists(p, name) {

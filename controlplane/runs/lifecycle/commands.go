@@ -31,6 +31,11 @@ const (
 	CmdNodeDrain   = "nodes.drain"
 	CmdNodeLabel   = "nodes.label"
 	CmdNodeUpgrade = "nodes.upgrade"
+
+	CmdCheckpoint   = "streams.checkpoint"
+	CmdJoinParts    = "streams.join"
+	CmdStopStream   = "streams.stop"
+	CmdDeleteStream = "streams.delete"
 )
 
 // Principal is whose name the leader's own commands carry.
@@ -92,6 +97,10 @@ func Register(reg *barn.Registry, h Hooks) Control {
 	reg.Handle(CmdNodeDrain, 1, handler(h.nodeDrain))
 	reg.Handle(CmdNodeLabel, 1, handler(h.nodeLabel))
 	reg.Handle(CmdNodeUpgrade, 1, handler(h.nodeUpgrade), barn.Since(2))
+	reg.Handle(CmdCheckpoint, 1, handler(h.checkpoint), barn.Since(3), barn.Unaudited())
+	reg.Handle(CmdJoinParts, 1, handler(h.joinParts), barn.Since(3), barn.Unaudited())
+	reg.Handle(CmdStopStream, 1, handler(h.stopStream), barn.Since(3))
+	reg.Handle(CmdDeleteStream, 1, handler(deleteStream), barn.Since(3))
 	return Control{h}
 }
 

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -41,6 +42,9 @@ func (h Hooks) commit(tx *barn.Tx, m barn.Meta, p Manifest) (none, error) {
 	}
 	if !slices.Equal(want.Epochs, p.Epochs) || !slices.Equal(want.Parts, p.Parts) {
 		return none{}, errs.E(errs.Conflict, op, "the manifest is of another attempt")
+	}
+	if st.Stream != nil {
+		return none{}, h.finishStream(tx, m, spec, st, p.Lineage)
 	}
 	if err := h.advance(tx, spec, &st, p.Parts); err != nil {
 		return none{}, err
@@ -83,6 +87,21 @@ func (h Hooks) commit(tx *barn.Tx, m barn.Meta, p Manifest) (none, error) {
 		return none{}, err
 	}
 	return none{}, model.Put(tx, model.StatePrefix+p.Run, st)
+}
+
+// finishStream ends a run whose checkpoints have committed and published all.
+func (h Hooks) finishStream(tx *barn.Tx, m barn.Meta, spec *model.Spec, st model.State, lineage json.RawMessage) error {
+	a := h.attemptsOf(tx, m.Time, spec.ID, st)
+	a.st.Phase, a.st.Ended, a.st.Committed = model.RunSucceeded, m.Time, st.Stamp(m.Time)
+	for _, block := range spec.Stream.Stored {
+		outputOf(spec, &a.st, block)
+	}
+	if h.Committed != nil && len(lineage) > 0 {
+		if err := h.replaceLineage(tx, m, spec.ID, lineage); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(a.traceRun(), a.save())
 }
 
 // publish begins the publication of outputs that connectors write, if there are any: their slices run again, with

@@ -10,16 +10,16 @@ type Publication struct {
 	Run string `json:"run"`
 }
 
-// publishAgain places the publications of a run again that failed.
+// publishAgain places the publications of a run again that failed, and the regions that have paused.
 func (h Hooks) publishAgain(tx *barn.Tx, m barn.Meta, p Publication) (none, error) {
 	tx.Audit(map[string]string{"run": p.Run})
 	_, st, err := model.ReadRun(tx, "publish", p.Run)
-	if err != nil || st.Phase != model.RunPublishing {
+	if err != nil || st.Phase != model.RunPublishing && st.Stream == nil {
 		return none{}, err
 	}
 	for i := range st.Regions {
-		if st.Regions[i].Phase == model.RegionWaiting {
-			st.Regions[i].Phase, st.Regions[i].Queued = model.RegionPending, st.Stamp(m.Time)
+		if r := &st.Regions[i]; r.Phase == model.RegionWaiting && (st.Stream == nil || r.Paused) {
+			r.Phase, r.Queued, r.Paused = model.RegionPending, st.Stamp(m.Time), false
 		}
 	}
 	return none{}, model.Put(tx, model.StatePrefix+p.Run, st)

@@ -114,6 +114,9 @@ func (a *attempts) slicesOf(region int) ([]model.NamedSlice, error) {
 func (a *attempts) save() error {
 	if a.st.Final() {
 		a.tx.Delete(model.LivePrefix + a.run)
+		if err := a.hooks.leaveStream(a.tx, a.now, a.run, &a.st); err != nil {
+			return err
+		}
 	}
 	if err := model.Put(a.tx, model.StatePrefix+a.run, a.st); err != nil {
 		return err
@@ -262,7 +265,7 @@ func (a *attempts) proceed() error {
 	}
 	for i := range a.st.Regions {
 		r := &a.st.Regions[i]
-		if r.Phase != model.RegionWaiting || slices.ContainsFunc(spec.Slices, func(sl model.SliceSpec) bool {
+		if r.Phase != model.RegionWaiting || r.Paused || slices.ContainsFunc(spec.Slices, func(sl model.SliceSpec) bool {
 			return sl.Region == i && slices.ContainsFunc(sl.Listed, func(source string) bool {
 				return a.st.Regions[spec.Lister(source).Region].Phase != model.RegionDone
 			})
@@ -332,11 +335,13 @@ func (a *attempts) buried(region int, all []model.NamedSlice) error {
 	} else if c := causeOf(all); c != nil && !(r.Moving && verdict(c.Exit) == consequence) {
 		// Of slices that are moved, one may feel the end of its neighbour before its own.
 		r.Last = fmt.Sprintf("slice %s: %s", c.Name, describe(c.Exit))
-		if verdict(c.Exit) != infrastructure {
+		if a.forgive(r, c); verdict(c.Exit) != infrastructure {
 			r.Retries++
 		}
 		if a.st.Phase == model.RunPublishing { // it is tried until it succeeds, or somebody gives it up
 			a.st.Reason, a.st.Hint = "not published yet: "+r.Last, c.Exit.Hint
+		} else if a.st.Stream != nil && verdict(c.Exit) == consequence { // An outage of another system ends no endless run.
+			r.Paused = r.Retries > MaxRetries
 		} else if verdict(c.Exit) == permanent || r.Retries > MaxRetries {
 			r.Phase = model.RegionFailed
 			return a.end(model.RunFailed, r.Last, c.Exit.Hint)
@@ -344,7 +349,7 @@ func (a *attempts) buried(region int, all []model.NamedSlice) error {
 	}
 	r.Epoch++
 	r.Phase, r.Moving, r.Preempted, r.Queued = model.RegionPending, false, false, a.st.Stamp(a.now)
-	if a.st.Phase == model.RunPublishing || a.st.Held {
+	if a.st.Phase == model.RunPublishing || a.st.Held || r.Paused {
 		r.Phase = model.RegionWaiting // until the leader says that it is time (publisher), or it is released
 	}
 	for _, s := range all {

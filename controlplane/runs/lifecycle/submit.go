@@ -1,6 +1,8 @@
 package lifecycle
 
 import (
+	"cmp"
+
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/admission"
 	"github.com/runink/runink/controlplane/runs/model"
@@ -23,13 +25,18 @@ func (h Hooks) submit(tx *barn.Tx, m barn.Meta, p Submission) (Submitted, error)
 	s := &p.Spec
 	s.Submitted, s.Owner = m.Time, m.Principal
 	tx.Audit(map[string]string{"run": s.ID, "herd": s.Herd, "bundle": s.BundleDigest})
-	if err := admission.Check(h.Directory, tx, s); err != nil {
+	if err := cmp.Or(admission.Check(h.Directory, tx, s), MayFollow(tx, s)); err != nil {
 		return Submitted{}, err
 	}
-	if err := recordRun(tx, s); err != nil || len(s.Dependencies) == 0 {
-		return Submitted{Run: s.ID}, err
+	err := recordRun(tx, s)
+	switch {
+	case err != nil:
+	case s.Stream != nil:
+		err = h.follow(tx, m, s)
+	case len(s.Dependencies) > 0:
+		err = h.block(tx, s)
 	}
-	return Submitted{Run: s.ID}, h.block(tx, s)
+	return Submitted{Run: s.ID}, err
 }
 
 // recordRun writes a run that was admitted.

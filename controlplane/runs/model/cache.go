@@ -18,10 +18,11 @@ import (
 // What is returned shares its maps, lists and pointers with what is kept: a caller replaces them
 // and never changes what they hold.
 type Cache struct {
-	Specs  memo[Spec]
-	states memo[State]
-	slices memo[SliceState]
-	nodes  memo[NodeState]
+	Specs   memo[Spec]
+	states  memo[State]
+	slices  memo[SliceState]
+	nodes   memo[NodeState]
+	streams memo[Stream]
 }
 
 // memo keeps the values of one type.

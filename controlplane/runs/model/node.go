@@ -177,4 +177,5 @@ const (
 	LabelHooks   = "runs-hooks"         // it runs the hooks of systems
 	LabelJobs    = "runs-jobs"          // it runs jobs on its own folders
 	LabelGPUs    = "gpus-for-pipelines" // it has GPUs, and its release can give them to pipelines
+	LabelStreams = "runs-streams"       // it runs pipelines that follow their sources
 )

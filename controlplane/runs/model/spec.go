@@ -42,6 +42,8 @@ type Spec struct {
 	AnyDependency bool                   `json:"any_dependency,omitempty"`
 	// Program is set for the run of a batch job, which has no bundle.
 	Program *Program `json:"program,omitempty"`
+	// Stream is set if the run never ends, from state version 3 on.
+	Stream *StreamSpec `json:"stream,omitempty"`
 
 	Seals bool `json:"-"` // the plan has a dead-letter file; known only during admission
 }

@@ -78,6 +78,8 @@ type State struct {
 	Last    map[string]Position `json:"last,omitempty"`
 	Started time.Time           `json:"started,omitzero"`
 	Ended   time.Time           `json:"ended,omitzero"`
+	// Stream is set if the run never ends. It is empty until the run is over.
+	Stream *Progress `json:"stream,omitempty"`
 
 	// These are set only for traced runs.
 	Traced     bool  `json:"traced,omitempty"`
@@ -115,6 +117,8 @@ type RegionState struct {
 	// Preempted: this attempt has to make room. Unless it is Moving, the run ends with it.
 	Preempted bool  `json:"preempted,omitempty"`
 	Queued    Nanos `json:"queued,omitempty"` // of a traced run: when it became pending, if after the submission
+	// Paused: the region of an endless run waits for its next attempt, because another system is away.
+	Paused bool `json:"paused,omitempty"`
 }
 
 // Output is what the commit published of a sink.
@@ -240,6 +244,9 @@ type Part struct {
 	Rows   int64  `json:"rows"`
 	Bytes  int64  `json:"bytes"`
 	Digest string `json:"digest"`
+	// These are set in endless runs.
+	Header int64 `json:"header,omitempty"` // bytes at its start that every part has
+	Added  int64 `json:"added,omitempty"`  // when its last row was committed, in seconds since 1970
 }
 
 // Position is what the runs of a pipeline have read of a source: the list that the last one began with. It moves in the

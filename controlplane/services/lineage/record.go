@@ -41,7 +41,9 @@ func Record(o runs.Outcome) (json.RawMessage, error) {
 			for _, s := range o.Spec.Sinks {
 				if s.Block == b.Name {
 					n.Kind, n.Name, n.Written = governance.KindDataset, s.URI, true
-					n.Rows, n.Digest = openlineage.ContentOf(o.Parts, b.Name)
+					if o.Spec.Stream == nil {
+						n.Rows, n.Digest = openlineage.ContentOf(o.Parts, b.Name)
+					}
 				}
 			}
 			if schema == "" && len(b.In) > 0 {

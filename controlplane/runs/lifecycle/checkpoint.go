@@ -1,0 +1,197 @@
+package lifecycle
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/runink/runink/controlplane/artifacts"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/quality"
+)
+
+// Checkpoints is the payload of CmdCheckpoint: what the slices of some runs have done since the last one.
+type Checkpoints struct {
+	Runs []Checkpoint `json:"runs"`
+}
+
+// Checkpoint is that of one run. Its blobs are stored.
+type Checkpoint struct {
+	Run string `json:"run"`
+	// Epochs are those of the regions whose slices have spoken.
+	Epochs   map[int]uint64       `json:"epochs"`
+	Receipts []checkpoint.Receipt `json:"receipts,omitempty"`
+	// Reports are those of all slices, or none.
+	Reports []checkpoint.Report `json:"reports,omitempty"`
+	Recent  checkpoint.Recent   `json:"recent,omitzero"`
+	Quality []quality.Result    `json:"quality,omitempty"`
+	Lineage json.RawMessage     `json:"lineage,omitempty"`
+}
+
+// CheckpointResult says for each run why it was refused, "" if it was not.
+type CheckpointResult struct {
+	Refused []string `json:"refused"`
+}
+
+// checkpoint is the fence of endless runs: what it refuses has never happened.
+func (h Hooks) checkpoint(tx *barn.Tx, m barn.Meta, p Checkpoints) (CheckpointResult, error) {
+	res := CheckpointResult{Refused: make([]string, len(p.Runs))}
+	for i := range p.Runs {
+		var err error
+		if res.Refused[i], err = h.checkpointOne(tx, m, &p.Runs[i]); err != nil {
+			return res, err
+		}
+	}
+	return res, nil
+}
+
+func (h Hooks) checkpointOne(tx *barn.Tx, m barn.Meta, c *Checkpoint) (refused string, err error) {
+	spec, st, err := h.tables.Run(tx, "commit checkpoint", c.Run)
+	if errs.KindOf(err) == errs.NotFound || err == nil && (spec.Stream == nil || st.Final()) {
+		return "the run has ended", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	stream, err := openStream(tx, spec.Herd, spec.Name)
+	s := &stream.value
+	if err != nil || s.Run != c.Run {
+		return "the run has not begun", err
+	}
+	changed := false // the run's state
+	for _, region := range slices.Sorted(maps.Keys(c.Epochs)) {
+		r := &st.Regions[region]
+		if r.Epoch != c.Epochs[region] || r.Phase != model.RegionPlaced && r.Phase != model.RegionRunning {
+			return fmt.Sprintf("region %d is %s at epoch %d", region, r.Phase, r.Epoch), nil
+		}
+		// An attempt that has only begun again has not passed what made the last one fail.
+		if r.Retries > 0 && (region > 0 || slices.ContainsFunc(c.Reports, func(r checkpoint.Report) bool { return len(r.Counts) > 0 })) {
+			r.Retries, changed = 0, true
+		}
+	}
+	before := s.Stream
+	before.Outputs, before.Counts = nil, maps.Clone(s.Counts)
+	if err := take(s, m, spec, c); err != nil {
+		return err.Error(), nil
+	}
+	if version := versionOf(spec); len(c.Reports) > 0 && version != s.Version {
+		if s.Version = version; before.N > 0 {
+			if err := keepForRollback(tx, m.Time, spec, before); err != nil {
+				return "", err
+			}
+		}
+	}
+	stored, err := storeOutputs(tx, m, spec, &st, s)
+	if err == nil && len(c.Lineage) > 0 && h.Committed != nil {
+		s.Lineage, err = m.Time, h.replaceLineage(tx, m, c.Run, c.Lineage)
+	}
+	if err == nil && (changed || stored) {
+		err = model.Put(tx, model.StatePrefix+c.Run, st)
+	}
+	return "", cmp.Or(err, stream.save(tx, m.Time, s.Blobs()))
+}
+
+// take applies receipts and reports to a stream.
+func take(s *model.Stream, m barn.Meta, spec *model.Spec, c *Checkpoint) error {
+	for _, r := range c.Receipts {
+		if next := s.Stream.Next(r.Block); next == nil || next.Number != r.Number {
+			continue
+		}
+		if err := s.Published(m.Time, r); err != nil {
+			return err
+		}
+		if s.Progress.Count(r.Block, r.Refused); r.Letters != nil {
+			s.Progress.Count(r.Letters.Block, checkpoint.Count{In: r.Letters.Rows, Out: r.Letters.Rows, Bytes: r.Letters.Size})
+		}
+	}
+	if len(c.Reports) == 0 {
+		return nil
+	}
+	if err := s.Commit(m.Time, spec.Stream.Layout.States, c.Reports); err != nil {
+		return err
+	}
+	s.Recent, s.Quality, s.Progress.N, s.Progress.Time = c.Recent, c.Quality, s.N, s.Time
+	for _, r := range c.Reports {
+		for block, n := range r.Counts {
+			s.Progress.Count(block, n)
+		}
+	}
+	return nil
+}
+
+func (h Hooks) replaceLineage(tx *barn.Tx, m barn.Meta, run string, record json.RawMessage) error {
+	if h.Forget != nil {
+		if err := h.Forget(tx, run); err != nil {
+			return err
+		}
+	}
+	return h.Committed(tx, m, record)
+}
+
+// storeOutputs publishes the outputs that stay in the cluster: their parts become those of the run.
+func storeOutputs(tx *barn.Tx, m barn.Meta, spec *model.Spec, st *model.State, s *model.Stream) (stored bool, err error) {
+	for _, block := range spec.Stream.Stored {
+		for next := s.Stream.Next(block); next != nil; next = s.Stream.Next(block) {
+			out := outputOf(spec, st, block)
+			for _, p := range next.Parts {
+				out.Parts = append(slices.Clip(out.Parts), model.Part{Block: block, Rows: p.Rows, Bytes: p.Size, Digest: p.Digest, Header: p.Header, Added: m.Time.Unix()})
+				err = cmp.Or(err, artifacts.Adopt(tx, m.Time, p.Digest, p.Size, spec.Herd, spec.ID))
+			}
+			if err = cmp.Or(err, s.Published(m.Time, checkpoint.Receipt{Block: block, Number: next.Number})); err != nil {
+				return false, err
+			}
+			stored = true
+		}
+	}
+	return stored, nil
+}
+
+func outputOf(spec *model.Spec, st *model.State, block string) *model.Output {
+	at := slices.IndexFunc(st.Outputs, func(o model.Output) bool { return o.Block == block })
+	if at < 0 {
+		sink := spec.Sinks[slices.IndexFunc(spec.Sinks, func(s model.Sink) bool { return s.Block == block })]
+		at, st.Outputs = len(st.Outputs), append(st.Outputs, model.Output{Block: block, URI: sink.URI})
+	}
+	return &st.Outputs[at]
+}
+
+// Joining is the payload of CmdJoinParts: some neighbouring parts of a live run's output become one, or none.
+type Joining struct {
+	Run   string       `json:"run"`
+	Block string       `json:"block"`
+	At    int          `json:"at"`
+	Old   []model.Part `json:"old"`
+	New   []model.Part `json:"new,omitempty"`
+}
+
+func (h Hooks) joinParts(tx *barn.Tx, m barn.Meta, p Joining) (none, error) {
+	const op = "join parts"
+	spec, st, err := h.tables.Run(tx, op, p.Run)
+	if err != nil {
+		return none{}, err
+	}
+	out := outputOf(spec, &st, p.Block)
+	end := p.At + len(p.Old)
+	if st.Final() || end > len(out.Parts) || !slices.Equal(out.Parts[p.At:end], p.Old) {
+		return none{}, errs.E(errs.Conflict, op, "output %s of run %s has changed", p.Block, p.Run)
+	}
+	out.Parts = slices.Concat(out.Parts[:p.At], p.New, out.Parts[end:])
+	for _, part := range p.New {
+		err = cmp.Or(err, artifacts.Adopt(tx, m.Time, part.Digest, part.Bytes, spec.Herd, spec.ID))
+	}
+	for _, part := range p.Old {
+		if !slices.ContainsFunc(st.Outputs, func(o model.Output) bool { return st.HasOutput(o.Block, part.Digest) }) {
+			artifacts.Unref(tx, part.Digest, spec.ID)
+		}
+	}
+	refInputs(tx, spec)
+	for _, part := range p.Old {
+		err = cmp.Or(err, artifacts.Drop(tx, part.Digest))
+	}
+	return none{}, cmp.Or(err, model.Put(tx, model.StatePrefix+p.Run, st))
+}

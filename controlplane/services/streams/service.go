@@ -1,0 +1,117 @@
+// Package streams serves StreamService, which is about pipelines that follow their sources.
+package streams
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"google.golang.org/grpc"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/endless"
+	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/runs/model"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/internal/plan"
+)
+
+// Service defines StreamService.
+func Service() service.Definition {
+	viewers := service.Rule{Allow: service.AtLeast(service.Viewer), Herd: service.InRequest}
+	return service.Definition{
+		Desc: &v1.StreamService_ServiceDesc,
+		REST: v1.RegisterStreamServiceHandler,
+		Rules: map[string]service.Rule{
+			v1.StreamService_Stop_FullMethodName:    {Allow: service.AtLeast(service.Runner), Herd: service.InHandler},
+			v1.StreamService_List_FullMethodName:    viewers,
+			v1.StreamService_Compare_FullMethodName: viewers,
+			v1.StreamService_Delete_FullMethodName:  {Allow: service.AtLeast(service.Admin), Herd: service.InRequest},
+			v1.StreamService_Attend_FullMethodName:  {Allow: service.Nodes()},
+		},
+		New:         func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
+		HerdDeleted: func(tx *barn.Tx, _ barn.Meta, herd string) error { return lifecycle.DeleteStreams(tx, herd) },
+	}
+}
+
+type server struct {
+	v1.UnimplementedStreamServiceServer
+	h    *service.Host
+	runs *runs.Manager
+}
+
+// Attend implements StreamService.
+func (s *server) Attend(call grpc.BidiStreamingServer[v1.SliceNews, v1.SliceOrder]) error {
+	return s.runs.Attend(call, service.CallerOf(call.Context()).Node())
+}
+
+// Stop implements StreamService.
+func (s *server) Stop(ctx context.Context, req *v1.StopStreamRequest) (*v1.Run, error) {
+	v, err := s.h.View(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE)
+	if err != nil {
+		return nil, err
+	}
+	herd, err := s.runs.HerdOf(v, req.Id)
+	if err == nil {
+		err = service.RequireHerd(ctx, herd, "run \""+req.Id+"\"")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s.runs.Stop(ctx, service.CallerOf(ctx).String(), req)
+}
+
+// List implements StreamService.
+func (s *server) List(ctx context.Context, req *v1.ListStreamsRequest) (*v1.ListStreamsResponse, error) {
+	v, err := s.h.View(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE)
+	if err != nil {
+		return nil, err
+	}
+	out := &v1.ListStreamsResponse{}
+	add := func(key string, x model.Stream) error {
+		herd, name, _ := strings.Cut(strings.TrimPrefix(key, model.StreamPrefix), "/")
+		back, _, err := model.Get[checkpoint.Stream](v, model.StreamKey(model.RollbackPrefix, herd, name))
+		out.Streams = append(out.Streams, &v1.PipelineStream{Herd: herd, Name: name, Run: x.Run, Live: x.Live, Status: endless.Committed(&x), Rollback: back.N})
+		return err
+	}
+	for _, herd := range service.CallerOf(ctx).Listed(req.GetHerd()) {
+		prefix := model.StreamPrefix
+		if herd != "" {
+			prefix += herd + "/"
+		}
+		err = errors.Join(err, model.Each(v, prefix, add))
+	}
+	return out, err
+}
+
+// Compare implements StreamService.
+func (s *server) Compare(ctx context.Context, req *v1.CompareStreamRequest) (*v1.CompareStreamResponse, error) {
+	v, err := s.h.View(ctx, v1.Consistency_CONSISTENCY_LINEARIZABLE)
+	if err != nil {
+		return nil, err
+	}
+	stream, _, err := model.Get[model.Stream](v, model.StreamKey(model.StreamPrefix, req.Herd, req.Name))
+	if err != nil {
+		return nil, err
+	}
+	layout := checkpoint.Layout{States: map[string]plan.State{}, Outputs: map[string]checkpoint.Rule{}}
+	for _, b := range req.States {
+		layout.States[b.Block] = plan.State{Shape: b.Shape, Fields: b.Fields}
+	}
+	for _, b := range req.Outputs {
+		layout.Outputs[b.Block] = checkpoint.Rule{URI: b.Uri, Columns: b.Columns}
+	}
+	out := &v1.CompareStreamResponse{Checkpoint: stream.N}
+	for _, c := range stream.Handover().Changes(layout, nil) {
+		out.Changes = append(out.Changes, &v1.StateChange{Block: c.Block, State: c.State, Why: c.Why})
+	}
+	return out, nil
+}
+
+// Delete implements StreamService.
+func (s *server) Delete(ctx context.Context, req *v1.DeleteStreamRequest) (*v1.DeleteStreamResponse, error) {
+	return &v1.DeleteStreamResponse{}, s.h.Propose(ctx, lifecycle.CmdDeleteStream, lifecycle.StreamName{Herd: req.Herd, Name: req.Name}, req.RequestId, nil)
+}

@@ -1,0 +1,5 @@
+StreamService/Stop: [runner, admin, operator]
+StreamService/List: [viewer, runner, admin, operator]
+StreamService/Compare: [viewer, runner, admin, operator]
+StreamService/Delete: [admin, operator]
+StreamService/Attend: [node, control]

@@ -1,0 +1,75 @@
+package runtime
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"math"
+	"slices"
+	"sync"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/slicechan"
+	"github.com/runink/runink/pipeline/connect"
+	"github.com/runink/runink/pipeline/engine"
+)
+
+// stream returns what the slice of an endless run begins with.
+func (s *slice) stream(ctx context.Context, o *connect.Outside, env *engine.Env) (*engine.Stream, error) {
+	link := s.out.link
+	stream := &engine.Stream{Store: link, Link: link, TimeScale: s.spec.TimeScale, Direct: map[string]*engine.Publisher{}}
+	f, err := link.ask(ctx, slicechan.Ask{Start: true})
+	if err != nil {
+		return nil, err
+	}
+	if err := errors.Join(json.NewDecoder(io.NewSectionReader(f, 0, math.MaxInt64)).Decode(&stream.Start), f.Close()); err != nil {
+		return nil, errs.E(errs.Corrupt, "read the last checkpoint", "%w", err)
+	}
+	at := slices.IndexFunc(s.plan.Slices, func(sl plan.Slice) bool { return sl.Name == s.spec.Slice })
+	if at < 0 {
+		return stream, nil // the engine says so
+	}
+	for _, name := range s.plan.Slices[at].Blocks {
+		if b := s.plan.Find(name); b.Endless() && b.Flow.AtLeastOnce && b.Outside != nil {
+			if stream.Direct[name], err = s.publisher(stream, b, o, env); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return stream, nil
+}
+
+func (s *slice) publisher(stream *engine.Stream, b *plan.Block, o *connect.Outside, env *engine.Env) (*engine.Publisher, error) {
+	uri, err := env.Expand(b.URI)
+	return &engine.Publisher{Stream: stream, Plan: s.plan, Block: b, URI: uri, Target: o.Target(b), Seal: sync.OnceValues(s.rowSealer), Log: s.log}, err
+}
+
+func closeDirect(stream *engine.Stream) (err error) {
+	for _, p := range stream.Direct {
+		err = errors.Join(err, p.Close())
+	}
+	return err
+}
+
+// publishAlways hands each checkpoint's rows to a sink, until the run is over.
+func (s *slice) publishAlways(ctx context.Context, o *connect.Outside, env *engine.Env) (*slicechan.Done, error) {
+	b := s.plan.Find(s.spec.Publish)
+	if b == nil {
+		return nil, errs.E(errs.Internal, "publish", "the plan has no sink %q", s.spec.Publish)
+	}
+	stream, err := s.stream(ctx, o, env)
+	if err != nil {
+		return nil, err
+	}
+	p, err := s.publisher(stream, b, o, env)
+	if err != nil {
+		return nil, err
+	}
+	// A sink that is only away is tried again with the first rows.
+	if err := o.Check(ctx, b, p.URI); err != nil && !errors.Is(err, errs.Unavailable) {
+		return nil, &engine.BlockError{Block: b.Name, Err: err}
+	}
+	return &slicechan.Done{}, errors.Join(p.Run(ctx), p.Close())
+}

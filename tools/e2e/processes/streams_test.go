@@ -1,0 +1,233 @@
+//go:build cluster
+
+package processes
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/tools/e2e/shop"
+	"github.com/runink/runink/tools/netcluster"
+)
+
+// Bids are counted in windows on three nodes through a day of an operator. At its end the table is that of a bounded run.
+//
+//test:covers agent controlplane/runs controlplane/services/streams internal/checkpoint pipeline/engine pipeline/runtime
+func TestStreamOnThreeNodes(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
+	defer cancel()
+	a := newAuction(ctx, t, 1)
+	a.bid(1000)
+	a.start(a.pipeline(3))
+	runs := []string{a.id}
+	a.caughtUp()
+	a.finding("step counts waits for the time 2024-05-01T00:01:40Z: split bids of source bids is at")
+	a.refuses("add --replace", "run", a.pipeline(3), "--herd", "sales")
+
+	t.Log("an election restarts no slice")
+	before := a.caughtUp()
+	a.Type("cluster", "transfer-leadership")
+	a.bid(500)
+	for i, r := range a.caughtUp().Regions {
+		if r.Epoch != before.Regions[i].Epoch {
+			t.Errorf("region %d has begun again\n%s", i, a.state(a.id))
+		}
+	}
+
+	t.Log("a worker dies")
+	a.bid(500)
+	worker := a.node(a.id)
+	a.must(worker.PowerOff())
+	a.bid(500)
+	a.caughtUp()
+	a.must(worker.Boot(ctx))
+	a.must(a.c.Ready(ctx))
+
+	t.Log("the sink is away, and then the source")
+	a.db.Stop(t)
+	a.bid(500)
+	a.finding("sink busy: ")
+	a.db.Restart(t)
+	a.caughtUp()
+	a.broker.Stop(t)
+	a.finding("source bids cannot be read")
+	a.broker.Restart(t)
+	a.caughtUp()
+
+	t.Log("a change that loses state is refused")
+	longer := a.pipeline(2, "tumbling=10s", "tumbling=20s")
+	if out := a.Type("plan", longer, "--herd", "sales"); !strings.Contains(out, "a run needs --drop-state counts") || !strings.Contains(out, "gets each row once, after its checkpoint") {
+		t.Errorf("the plan of another window:\n%s", out)
+	}
+	a.refuses("the state of counts would be lost", "run", longer, "--herd", "sales", "--replace")
+
+	t.Log("fewer slices take over, stop, and go on")
+	a.bid(500)
+	a.start(a.pipeline(2), "--replace")
+	runs = append(runs, a.id)
+	a.caughtUp()
+	if out := a.Type("stop", a.id); !strings.Contains(out, "stopped at checkpoint") {
+		t.Errorf("stop says:\n%s", out)
+	}
+	a.bid(500)
+	a.start(a.pipeline(1))
+	runs = append(runs, a.id)
+	a.equalsBounded()
+
+	rows, letters, want := 0, 0, 0
+	for _, id := range runs {
+		rows += strings.Count(a.Type("artifact", "get", id+"/copy"), "Z,2024-")
+		letters += strings.Count(a.Type("artifact", "get", id+"/bad"), "\n")
+	}
+	if a.sql("SELECT count(*) FROM bounded", &want); rows != want || letters != a.bad {
+		t.Errorf("the runs have stored %d rows of %d, and %d dead letters of %d", rows, want, letters, a.bad)
+	}
+	if out := a.Type("lineage", runs[0]); !strings.Contains(out, "nats://") {
+		t.Errorf("the lineage is:\n%s", out)
+	}
+
+	t.Log("going back counts the last bids again")
+	a.start(a.pipeline(2), "--rollback")
+	if run := a.caughtUp(); run.Counts["bids"].In < 500 {
+		t.Errorf("after a rollback:\n%s", a.state(a.id))
+	}
+	a.refuses("is not over", "stream", "delete", "busy", "--herd", "sales")
+	a.Type("stop", "--kill", a.id)
+	a.Type("stream", "delete", "busy", "--herd", "sales")
+	if out := a.Type("stream", "list"); strings.Contains(out, "busy") {
+		t.Errorf("the streams are:\n%s", out)
+	}
+}
+
+func (a *auction) refuses(why string, args ...string) {
+	a.t.Helper()
+	if out, err := a.c.CLI.Run(a.ctx, args...); err == nil || !strings.Contains(err.Error(), why) {
+		a.t.Fatalf("%s: %v, want %q\n%s", args[0], err, why, out)
+	}
+}
+
+// streamFaults are those of nodes that need no other programs, and those of a stream.
+func (a *auction) streamFaults() []fault {
+	nothing := func() error { return nil }
+	kill := func(pattern string) func(context.Context, *soak, *netcluster.Node) (func() error, error) {
+		return func(_ context.Context, s *soak, _ *netcluster.Node) (func() error, error) {
+			for _, i := range s.rng.Perm(len(s.Nodes)) {
+				if found, err := s.Nodes[i].KillSlice(pattern); found > 0 || err != nil {
+					return nothing, err
+				}
+			}
+			return nothing, nil
+		}
+	}
+	return append(slices.DeleteFunc(without(clockMoved), func(f fault) bool { return f.name == releaseChanged }),
+		fault{"source killed", kill("bids*")}, fault{"step killed", kill("counts*")}, fault{"publisher killed", kill("publish-*")},
+		fault{"rescaled", func(_ context.Context, s *soak, _ *netcluster.Node) (func() error, error) {
+			return func() error { // when the other fault is healed, or is about to be
+				a.rescale = 1 + s.rng.IntN(3)
+				return nil
+			}, nil
+		}},
+	)
+}
+
+// Slices, publishers, agents and leaders are killed, links are cut, disks fill, and the stream is rescaled, while bids
+// come. Each row is in the table once.
+//
+//test:covers agent controlplane/runs controlplane/artifacts internal/checkpoint pipeline/engine pipeline/runtime pipeline/state
+func TestDisturbedStream(t *testing.T) {
+	count, seed, _ := shop.Faults(t, 20)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(count)*20*time.Second+6*time.Minute)
+	defer cancel()
+	a := newAuction(ctx, t, seed)
+	s := &soak{Cluster: a.c, rng: rand.New(rand.NewPCG(seed, seed)), faults: a.streamFaults()}
+	a.start(a.pipeline(2))
+	done := map[string]int{}
+	for i := 0; i < count; {
+		a.bid(50)
+		last := a.until("it runs", func(*v1.Run) bool { return true }).Counts["bids"].GetIn()
+		a.bid(50)
+		a.until("it has made progress", func(r *v1.Run) bool { return r.Counts["bids"].GetIn() > last })
+		a.bid(s.rng.IntN(100))
+		names, err := s.disturb(ctx)
+		t.Log(i, strings.Join(names, ", "))
+		a.must(err)
+		for _, n := range names {
+			_, kind, _ := strings.Cut(n, ": ")
+			done[kind], i = done[kind]+1, i+1
+		}
+		if a.rescale > 0 {
+			a.start(a.pipeline(a.rescale), "--replace")
+			a.rescale = 0
+		}
+	}
+	a.must(a.c.Ready(ctx))
+	a.equalsBounded()
+	t.Log(a.sent, "bids;", done)
+}
+
+// weight is what a cluster holds.
+type weight struct{ barn, blobs, audit, server, agent int64 }
+
+func (a *auction) weigh() (w weight) {
+	backup := a.write("backup", "")
+	a.must(os.Remove(backup))
+	a.Type("cluster", "snapshot", backup)
+	info, err := os.Stat(backup)
+	a.must(err)
+	w.barn, w.audit = info.Size(), int64(strings.Count(a.Type("audit", "--limit", "1000"), "\n"))
+	for _, n := range a.c.Nodes {
+		_, blobs, err := n.Size(nodecfg.BlobDir)
+		server, serverErr := n.Memory(netcluster.Server)
+		agent, agentErr := n.Memory(netcluster.Agent)
+		a.must(cmp.Or(err, serverErr, agentErr))
+		w.blobs, w.server, w.agent = max(w.blobs, int64(blobs)), max(w.server, server), max(w.agent, agent)
+	}
+	return w
+}
+
+// Nothing grows with the number of checkpoints. The files of dropped blobs stay for a while, so only a soak compares them.
+//
+//test:covers controlplane/runs/endless controlplane/artifacts
+func TestManyCheckpoints(t *testing.T) {
+	count, err := strconv.ParseUint(cmp.Or(os.Getenv("RUNINK_CHECKPOINTS"), "200"), 10, 64)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(count)*time.Second+6*time.Minute)
+	defer cancel()
+	a := newAuction(ctx, t, 1)
+	a.start(a.pipeline(1, "every=200ms", "every=10ms"))
+	var weights []weight
+	for _, n := range []uint64{count / 2, count} {
+		for a.until("it is seen", func(*v1.Run) bool { return true }).Stream.GetCheckpoint() < n {
+			for range 100 {
+				a.bid(1)
+				time.Sleep(10 * time.Millisecond) // the pace of the bids
+			}
+		}
+		a.until("the parts of its outputs are joined", func(r *v1.Run) bool {
+			return !slices.ContainsFunc(r.Outputs, func(o *v1.RunOutput) bool { return len(o.Parts) > 32 })
+		})
+		weights = append(weights, a.weigh())
+		t.Logf("after %d checkpoints: %+v", n, weights[len(weights)-1])
+	}
+	half, whole := weights[0], weights[1]
+	grown := whole.audit > half.audit+2 || whole.barn > half.barn+32<<10
+	if count >= 10000 {
+		grown = grown || whole.blobs > half.blobs*3/2 || whole.server > half.server*3/2 || whole.agent > half.agent*3/2
+	}
+	if grown {
+		t.Error(fmt.Sprintf("%+v", half), "has grown to", fmt.Sprintf("%+v", whole))
+	}
+	a.equalsBounded()
+}
