@@ -320,6 +320,12 @@ func TestBackupsAndAnS3Store(t *testing.T) {
 	c.must(second(r.CloseAndRecv()))
 	c.until("inherited", func(st *v1.BlobStore) bool { return st.Inherited })
 	c.reads("rows")
+	c.must(sendBlob(c.ctx(), c.asNode(c.nodes["n1"].nodeDir()), passing("unknown")))
+	for _, clock := range []string{"one", "two", "three"} { // Files are swept as often as objects.
+		c.must(c.host("n1").Blobs.Receive(c.ctx(), passing(clock), artifacts.SourceOf(strings.NewReader(clock), 5)))
+		c.copies(clock, 0)
+	}
+	c.reads("unknown")
 	c.must(c.set(c.to))
 	c.until("claimed", func(st *v1.BlobStore) bool { return !st.Inherited })
 }
