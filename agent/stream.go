@@ -245,7 +245,7 @@ func (s *streamSlice) put(ctx context.Context, b slicechan.BlobFile) error {
 	return s.a.putPassing(ctx, s.log, s.herd, f, b.Digest, b.Size, s.waits)
 }
 
-func (s *streamSlice) waits(why error) { s.say(func() { s.problem = why.Error() }) }
+func (s *streamSlice) waits(why error) { s.say(func() { s.problem = withHint(why) }) }
 
 // say changes what the leader is to know.
 func (s *streamSlice) say(change func()) {

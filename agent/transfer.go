@@ -214,11 +214,11 @@ func (t *attempt) upload(ctx context.Context, herd string, output int, p slicech
 
 // putPassing stores a blob of a checkpoint durably, without an entry in Barn. It is removed after
 // artifacts.PassingFor unless a checkpoint adopts it. full hears of each refusal for want of room or
-// quota, after which it is tried again.
+// quota, and of a store that is away. It is tried again after both.
 func (a *Agent) putPassing(ctx context.Context, log *slog.Logger, herd string, f *os.File, digest string, size int64, full func(error)) error {
 	return a.retry(ctx, log, "store blob of a checkpoint", func(ctx context.Context) error {
 		err := a.pass(ctx, f, &apiv1.DirectBlobRequest{Digest: digest, Size: size, Herd: herd, Passing: true})
-		if errors.Is(err, errs.Exhausted) {
+		if errors.Is(err, errs.Exhausted) || errors.Is(err, errs.Unavailable) {
 			full(err)
 		}
 		return err

@@ -158,7 +158,7 @@ func TestOutputsAreStagedByNumber(t *testing.T) {
 	}
 }
 
-// fullStore refuses the first uploads for want of room.
+// fullStore is full at first, and then away.
 type fullStore struct {
 	grpc.ClientConnInterface
 	grpc.ClientStream
@@ -177,8 +177,11 @@ func (s *fullStore) SendMsg(m any) error {
 }
 
 func (s *fullStore) RecvMsg(any) error {
-	if s.refusals--; s.refusals >= 0 {
+	switch s.refusals--; s.refusals {
+	case 1:
 		return errs.E(errs.Exhausted, "store blob", "no room")
+	case 0:
+		return errs.E(errs.Unavailable, "store blob", "the store does not answer")
 	}
 	return nil
 }
