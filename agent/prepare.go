@@ -95,7 +95,7 @@ func (t *attempt) spec(as *apiv1.SliceAssignment) *slicechan.Spec {
 		Run: as.Key.Run, Slice: as.Key.Slice, Epoch: as.Key.Epoch, Region: int(as.Region),
 		Herd: as.Herd, Node: t.a.cfg.Node, Params: as.Params,
 		MilliCPU: engineCPU(as), Memory: engineMemory(as), TimeScale: t.a.cfg.TimeScale,
-		SealKey: as.SealKey, Publish: as.Publish, List: as.List, Mask: as.Mask, Stream: as.Stream,
+		SealKey: as.SealKey, Publish: as.Publish, List: as.List, Mask: as.Mask, Stream: as.Stream, Copies: as.Copies,
 	}
 }
 

@@ -66,7 +66,7 @@ of the herd.`,
 		}),
 	}
 	f := c.Flags()
-	f.StringSliceVar(&on, "on", []string{"failed"}, "what to tell of: failed, late=DURATION (a run is not over so long after its submission), quota (runs wait for the herd's quota)")
+	f.StringSliceVar(&on, "on", []string{"failed"}, "what to tell of: failed, late=DURATION (a run is not over so long after its submission), quota (runs wait for the herd's quota), behind (a run that never ends falls behind)")
 	f.StringVar(&req.Webhook, "webhook", "", "URL that notices are posted to; https, or http on the control node itself")
 	f.StringSliceVar(&req.Mail, "mail", nil, "addresses that get mail instead, where an operator has named a mail server")
 	f.StringVar(&req.Secret, "secret", "", "path of the herd's secret that signs notices")

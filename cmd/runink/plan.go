@@ -47,7 +47,7 @@ can have a range of memory: it gets the upper end if the run's inputs are large.
 				if i > 0 {
 					fmt.Fprintln(c.OutOrStdout())
 				}
-				if err := printPlan(c.OutOrStdout(), p, r.Dir); err != nil {
+				if err := printPlan(c.OutOrStdout(), p.Scaled(nil), r.Dir); err != nil {
 					return err
 				}
 				if err := printChanges(c, c.OutOrStdout(), p); err != nil {
@@ -111,6 +111,9 @@ func printPlan(w io.Writer, p *plan.Plan, dir string) error {
 		}
 		if len(says) > 0 {
 			fmt.Fprintf(w, "%s %s %s\n", b.Kind, b.Name, strings.Join(says, ", "))
+		}
+		if p.Stream != nil && p.Stream.Scales[b.Name].Most > 0 {
+			fmt.Fprintf(w, "step %s gets up to %d slices while the lag grows\n", b.Name, p.Stream.Scales[b.Name].Most)
 		}
 		if state := p.StateOf(&b); state != nil && b.Endless() {
 			fmt.Fprintf(w, "%s %s has state: %s\n", b.Kind, b.Name, state.Shape)

@@ -40,6 +40,7 @@ type simAgent struct {
 	program   *v1.Program
 	jobs      bool // it runs batch jobs
 	systems   bool // on systems
+	streams   bool // it runs pipelines that follow their sources
 	gpus      []string
 	oldGPUs   bool // it gives them only to jobs, as release 70f593ee does
 	addresses []string
@@ -223,7 +224,7 @@ func (a *simAgent) session(ctx context.Context) error {
 		return err
 	}
 	a.mu.Lock()
-	hello := &v1.Hello{Node: a.name, BootId: a.boot, Version: "sim", Capacity: a.cap, Program: a.program, Addresses: a.addresses, Jobs: a.jobs, Systems: a.systems, Gpus: a.gpus, PipelineGpus: !a.oldGPUs, NotEnforced: a.lacks}
+	hello := &v1.Hello{Node: a.name, BootId: a.boot, Version: "sim", Capacity: a.cap, Program: a.program, Addresses: a.addresses, Jobs: a.jobs, Systems: a.systems, Gpus: a.gpus, PipelineGpus: !a.oldGPUs, Streams: a.streams, NotEnforced: a.lacks}
 	for _, sl := range a.slices {
 		hello.Slices = append(hello.Slices, sl.status)
 	}

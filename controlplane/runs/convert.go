@@ -104,10 +104,7 @@ func toRun(d *model.Cache, r model.Reader, spec *model.Spec, st *model.State, re
 		Id: spec.ID, Name: spec.Name, Herd: spec.Herd, Owner: spec.Owner, State: st.Phase, Reason: cmp.Or(st.Reason, st.Waiting()), Hint: st.Hint,
 		BundleDigest: spec.BundleDigest, Params: spec.Params,
 		Submitted: toTime(spec.Submitted), Started: toTime(st.Started), Ended: toTime(st.Ended), Revision: rev,
-		Quality: QualityOf(st.Quality), Terms: termsOf(spec),
-	}
-	for _, in := range spec.Inputs {
-		out.Inputs = append(out.Inputs, &apiv1.RunInput{Block: in.Block, Digest: in.Digest, Size: in.Size, File: in.File, Uri: in.URI})
+		Quality: QualityOf(st.Quality), Terms: termsOf(spec), Inputs: inputsOf(spec),
 	}
 	for _, o := range st.Outputs {
 		ro := &apiv1.RunOutput{Block: o.Block, Uri: o.URI, Parts: toParts(o.Parts)}
@@ -146,6 +143,13 @@ func toRun(d *model.Cache, r model.Reader, spec *model.Spec, st *model.State, re
 	out.Counts = toCounts(totals(all))
 	out.NotEnforced, err = notEnforced(d, r, spec, all)
 	return out, err
+}
+
+func inputsOf(spec *model.Spec) (all []*apiv1.RunInput) {
+	for _, in := range spec.Inputs {
+		all = append(all, &apiv1.RunInput{Block: in.Block, Digest: in.Digest, Size: in.Size, File: in.File, Uri: in.URI})
+	}
+	return all
 }
 
 // termsOf returns what a pipeline has asked of the queue, or nil.

@@ -101,6 +101,9 @@ func (s *session) assignment(v barn.View, run, name string, p model.Placed) (*ap
 	if p.Program {
 		return a, s.forProgram(v, spec, p, a)
 	}
+	if a.Stream {
+		a.Copies = spec.Stream.Copies
+	}
 	if sl.UsesIdle {
 		if a.IdleMilliCpu, err = s.t.idle.limit(v, s.t.m.cfg.Directory, p.Herd); err != nil {
 			return nil, err

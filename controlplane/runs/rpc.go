@@ -28,6 +28,11 @@ import (
 // Errors: Invalid with the field; NotFound (herd, digests); Exhausted (quota); Conflict if
 // the request id was used to submit something else.
 func (m *Manager) Submit(ctx context.Context, principal string, req *apiv1.SubmitRunRequest) (*apiv1.Run, error) {
+	return m.submit(ctx, principal, req, nil)
+}
+
+// submit is Submit with the copies that plan.Plan.Scaled takes.
+func (m *Manager) submit(ctx context.Context, principal string, req *apiv1.SubmitRunRequest, copies map[string]int32) (*apiv1.Run, error) {
 	const op = "submit run"
 	received := time.Now()
 	if _, err := m.leading(op); err != nil {
@@ -51,7 +56,7 @@ func (m *Manager) Submit(ctx context.Context, principal string, req *apiv1.Submi
 		}
 		return nil, err
 	}
-	spec, err := m.specOf(ctx, v, principal, req)
+	spec, err := m.specOf(ctx, v, principal, req, copies)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +106,7 @@ func (m *Manager) submitted(v barn.View, answer []byte) (*apiv1.Run, error) {
 func isAnnotations(s model.Sink) bool { return s.URI == annotation.OutputURI }
 
 // specOf reads the bundle that a request names.
-func (m *Manager) specOf(ctx context.Context, v barn.View, principal string, req *apiv1.SubmitRunRequest) (*model.Spec, error) {
+func (m *Manager) specOf(ctx context.Context, v barn.View, principal string, req *apiv1.SubmitRunRequest, copies map[string]int32) (*model.Spec, error) {
 	p, err := m.plan(ctx, "submit run", req.BundleDigest)
 	if err != nil {
 		return nil, err
@@ -110,6 +115,7 @@ func (m *Manager) specOf(ctx context.Context, v barn.View, principal string, req
 		return nil, errs.E(errs.Unimplemented, "submit run", "a pipeline that follows its sources needs state version 3").WithField("bundle_digest").
 			WithHint("upgrade all control nodes")
 	}
+	p = p.Scaled(copies)
 	s, err := admission.NewSpec(req, p)
 	if masks := m.cfg.Directory.Masks; err == nil && masks != nil && masks(v, req.Herd) {
 		err = admission.Mask(s, p)

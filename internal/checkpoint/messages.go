@@ -98,6 +98,8 @@ type Status struct {
 	Wants   uint64   `json:"wants,omitempty"`
 	Sources []Source `json:"sources,omitempty"`
 	Steps   []Step   `json:"steps,omitempty"`
+	// Busy is how long its steps have worked since it began, in the mean of its workers.
+	Busy time.Duration `json:"busy,omitempty"`
 	// Problem is what a publisher or a sink waits for.
 	Problem string `json:"problem,omitempty"`
 }

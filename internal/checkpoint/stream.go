@@ -231,6 +231,11 @@ func (s *Stream) Unpublished() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(s.Outputs)), func(o *Output) bool { return len(o.Open)+len(o.Queue) > 0 })
 }
 
+// HasRows reports whether the stream keeps more than positions.
+func (s *Stream) HasRows() bool {
+	return s.Unpublished() || slices.ContainsFunc(slices.Collect(maps.Values(s.States)), func(x plan.State) bool { return !x.OfSource() })
+}
+
 // Blocked returns an output that has too much waiting for its sink, or "".
 func (s *Stream) Blocked() string {
 	for _, name := range slices.Sorted(maps.Keys(s.Outputs)) {

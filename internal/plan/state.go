@@ -13,6 +13,11 @@ type State struct {
 	Fields []string `json:"fields,omitempty"`
 }
 
+const positions = "positions in "
+
+// OfSource reports whether the state is how far a source was read.
+func (s State) OfSource() bool { return strings.HasPrefix(s.Shape, positions) }
+
 // StateOf returns that of a followed source or of a timed step, and nil for other blocks. It may hold ${param}.
 func (p *Plan) StateOf(b *Block) *State {
 	if b.Kind == KindSource && b.Endless() {
@@ -20,7 +25,7 @@ func (p *Plan) StateOf(b *Block) *State {
 		if b.Outside != nil && !b.Flow.Polled { // Another server of the same system has the same positions.
 			name = Scheme(b.URI) + " " + cmp.Or(b.Outside.Name, b.URI)
 		}
-		return &State{Shape: "positions in " + name}
+		return &State{Shape: positions + name}
 	}
 	st := b.Step
 	if st == nil || st.Timed == nil {
@@ -35,13 +40,19 @@ func (p *Plan) StateOf(b *Block) *State {
 		shape = append(shape, "by "+Typed(in, keys))
 	}
 	if t.Window != "" {
-		shape = append(shape, strings.TrimSpace(fmt.Sprintf("in %s windows of %s every %s %s", t.Window, t.Size, t.Every, t.Zone)))
+		shape = append(shape, fmt.Sprintf("in %s windows of %s", t.Window, t.Size))
+	}
+	if t.Window == Sliding {
+		shape = append(shape, "every "+t.Every.String())
+	}
+	if t.Zone != "" {
+		shape = append(shape, "in "+t.Zone)
 	}
 	if t.Within != nil {
 		shape = append(shape, fmt.Sprintf("within %s", *t.Within))
 	}
 	for _, column := range t.Times {
-		shape = append(shape, "at "+column.Column)
+		shape = append(shape, "with time="+column.Column)
 	}
 	s := &State{}
 	switch {

@@ -13,6 +13,8 @@ type Stream struct {
 	Every time.Duration `json:"every"`
 	// Over is the period that quality rules judge.
 	Over time.Duration `json:"over"`
+	// Scales are by step.
+	Scales map[string]Scaling `json:"scales,omitempty"`
 }
 
 // Flow is set on a block whose rows never end: a followed source, and everything that reads it.

@@ -108,6 +108,8 @@ type Spec struct {
 	List string `json:"list,omitempty"`
 	// Stream says that the run never ends. The slice has no Outputs then, and asks for files as it needs them.
 	Stream bool `json:"stream,omitempty"`
+	// Copies are as plan.Plan.Scaled takes them.
+	Copies map[string]int32 `json:"copies,omitempty"`
 
 	// Mask has every sink mask its pii columns.
 	Mask bool `json:"mask,omitempty"`

@@ -89,6 +89,12 @@ func (s *scenario) endless() {
 			s.wrong(b, "the rows of %s end, so each start of the pipeline would bring them again", b.inputs[i].block.Name).
 				WithHint("add follow=true to their source, or use them as the right side of a join")
 		}
+		if b.scales && !b.Endless() && !b.broken() {
+			s.wrong(b, "the rows of %s end, so it has no lag", b.Name).WithHint("remove max= from @parallel")
+		}
+		if s.stream != nil && (b.asks() || b.Annotates != nil) {
+			s.notBuilt(b.Pos, b.ast.Head.Width(), "@llm and @annotate in a pipeline that never ends")
+		}
 		s.endlessRules(b)
 	}
 }
@@ -194,7 +200,7 @@ func (s *scenario) endlessSink(b *block) {
 		s.notBuilt(b.Pos, b.ast.Head.Width(), "every= and size= for files that are not plain JSON lines or CSV; each checkpoint gives one file")
 	}
 	// Its connector runs in its slice, which steps with secrets or connections of their own must not share.
-	b.own = b.own || f.AtLeastOnce && b.Outside != nil && (s.world.steps || slices.ContainsFunc(s.blocks, (*block).asks))
+	b.own = b.own || f.AtLeastOnce && b.Outside != nil && s.world.steps
 }
 
 // endlessRules refuses the quality rules that are not judged for a period.

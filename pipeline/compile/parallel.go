@@ -15,6 +15,7 @@ type copying struct {
 
 	// Of a step with @parallel above 1.
 	parallelAt *lang.Annotation
+	scales     bool // copies is the most, and a run may have fewer
 	broadcast  bool // each copy of a join gets the whole right side
 	follows    bool // it runs in the copies of the block that it reads, so its stream is not spread
 
@@ -38,12 +39,36 @@ func (s *scenario) parallel(b *block) {
 					WithHint("write a number from 1 to %d", plan.MaxCopies)
 				return
 			}
-			if b.single = n == 1; n > 1 {
+			if n = s.scale(b, a, n); n > 1 {
 				b.copies, b.parallelAt = n, a
 			}
+			b.single = n == 1
 			s.broadcast(b, a.Arg("broadcast"))
 		}
 	}
+}
+
+// scale reads max=, and returns how many slices the plan gets.
+func (s *scenario) scale(b *block, a *lang.Annotation, least int) int {
+	arg := a.Arg("max")
+	if arg == nil {
+		return least
+	}
+	most, err := strconv.Atoi(arg.Value.Text)
+	switch {
+	case err != nil || most <= least || most > plan.MaxCopies:
+		s.diags.Add(lang.CodePlacement, arg.Value.Pos, arg.Value.Width(), "%q is not the most slices of a step that begins with %d", arg.Value.Text, least).
+			WithHint("write a larger number, up to %d", plan.MaxCopies)
+	case b.Kind != plan.KindStep:
+		s.diags.Add(lang.CodeMisplaced, arg.KeyPos, len(arg.Key), "max= on a source").WithHint("put it on the step that is busy")
+	case s.stream != nil: // A pipeline that ends has no lag.
+		if b.scales = true; s.stream.Scales == nil {
+			s.stream.Scales = map[string]plan.Scaling{}
+		}
+		s.stream.Scales[b.Name] = plan.Scaling{Least: least, Most: most}
+		return most
+	}
+	return least
 }
 
 func (s *scenario) broadcast(b *block, a *lang.Arg) {
@@ -81,7 +106,7 @@ func (s *scenario) copy() {
 			continue
 		}
 		from := b.inputs[0].block
-		if asks && (b.keyed() || from.copies != b.copies) || !asks && (b.Step.Gathers() || b.Step.Timed != nil || b.keyed() || b.right != nil) {
+		if asks && (b.keyed() || b.scales || from.scales || from.copies != b.copies) || !asks && (b.Step.Gathers() || b.Step.Timed != nil || b.keyed() || b.right != nil) {
 			continue
 		}
 		if from.copies > 1 && !b.own { // it has no wishes of its own, and goes where its rows are

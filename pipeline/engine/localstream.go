@@ -100,6 +100,7 @@ func (c *coordinator) stream(block string) *Stream {
 
 // runStream runs a plan with followed sources until they end, or it is stopped.
 func (l *local) runStream(ctx context.Context, paths map[string]string) (res *LocalResult, err error) {
+	l.plan = l.plan.Scaled(nil)
 	c := &coordinator{local: l, paths: paths, wake: make(chan struct{}, 1)}
 	if c.dir, err = openStateDir(l.opt.Stream.State, l.opt.TempDir); err != nil {
 		return nil, err

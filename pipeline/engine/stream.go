@@ -272,6 +272,11 @@ func (s *streaming) tell() time.Duration {
 	for _, b := range s.steps {
 		status.Steps = append(status.Steps, stepStatus(b))
 	}
+	if len(s.r.job.Plan.Stream.Scales) > 0 {
+		for _, u := range s.r.Usage() {
+			status.Busy += u.Busy / time.Duration(len(s.r.workers))
+		}
+	}
 	if s.saidAt = now; !reflect.DeepEqual(status, s.said) {
 		s.said = status
 		s.Link.Status(&status)

@@ -251,7 +251,7 @@ func (b Bundle) load(file string) (*plan.Plan, engine.Program, error) {
 // a plan of hundreds of slices, to read it all would be most of what a slice does. Without
 // such a file, or where one is named, it is the whole plan.
 func (b Bundle) part(file, slice string) (*plan.Plan, engine.Program, error) {
-	if file != "" {
+	if file != "" || slice == "" {
 		return b.load(file)
 	}
 	name := filepath.Join(filepath.Dir(os.Args[0]), "..", plan.PartsFile)

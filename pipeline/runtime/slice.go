@@ -35,7 +35,7 @@ const connectTimeout = 2 * time.Minute
 
 // Config is what Slice needs beside the channel.
 type Config struct {
-	// Load returns the plan, or the part of it that holds the slice, and the plan's builder.
+	// Load returns the plan, or the part of it that holds the slice if one is named, and the plan's builder.
 	Load    func(slice string) (*plan.Plan, engine.Program, error)
 	Network edge.Network                // nil where this program opens no edge between nodes
 	Models  func(llm.Setup) llm.Session // nil where it asks no model
@@ -183,9 +183,14 @@ func (s *slice) limits() {
 func (s *slice) run(ctx context.Context) (_ *slicechan.Done, err error) {
 	s.limits()
 	var program engine.Program
-	if s.plan, program, err = s.cfg.Load(s.spec.Slice); err != nil {
+	part := s.spec.Slice
+	if len(s.spec.Copies) > 0 { // Its edges have other numbers than in the part that the node has made.
+		part = ""
+	}
+	if s.plan, program, err = s.cfg.Load(part); err != nil {
 		return nil, err
 	}
+	s.plan = s.plan.Scaled(s.spec.Copies)
 	text, err := engine.Resolve(s.plan, s.spec.Params)
 	if err != nil {
 		return nil, err

@@ -1793,8 +1793,9 @@ type SliceAssignment struct {
 	Mask     bool     `protobuf:"varint,23,opt,name=mask,proto3" json:"mask,omitempty"`                      // the herd has every sink mask its pii columns
 	MaskKey  bool     `protobuf:"varint,24,opt,name=mask_key,json=maskKey,proto3" json:"mask_key,omitempty"` // SliceGrant has the herd's key of the mask tokenize for the slice
 	// What the slice may use while processors are idle; it changes while the slice runs. 0: limits.milli_cpu is a hard limit.
-	IdleMilliCpu  int64 `protobuf:"varint,25,opt,name=idle_milli_cpu,json=idleMilliCpu,proto3" json:"idle_milli_cpu,omitempty"`
-	Stream        bool  `protobuf:"varint,26,opt,name=stream,proto3" json:"stream,omitempty"` // the run never ends: StreamService.Attend coordinates its checkpoints
+	IdleMilliCpu  int64            `protobuf:"varint,25,opt,name=idle_milli_cpu,json=idleMilliCpu,proto3" json:"idle_milli_cpu,omitempty"`
+	Stream        bool             `protobuf:"varint,26,opt,name=stream,proto3" json:"stream,omitempty"`                                                                           // the run never ends: StreamService.Attend coordinates its checkpoints
+	Copies        map[string]int32 `protobuf:"bytes,27,rep,name=copies,proto3" json:"copies,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // of such a run: how many slices it has of each step whose number follows the lag
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2002,6 +2003,13 @@ func (x *SliceAssignment) GetStream() bool {
 		return x.Stream
 	}
 	return false
+}
+
+func (x *SliceAssignment) GetCopies() map[string]int32 {
+	if x != nil {
+		return x.Copies
+	}
+	return nil
 }
 
 type ProgramSignal struct {
@@ -3072,7 +3080,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\taddresses\x18\x03 \x03(\tR\taddresses\x12\x16\n" +
 	"\x06prefix\x18\x04 \x01(\tR\x06prefix\x12\x1f\n" +
 	"\vsubmit_host\x18\x05 \x01(\bR\n" +
-	"submitHost\"\xb1\a\n" +
+	"submitHost\"\xac\b\n" +
 	"\x0fSliceAssignment\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\x05R\x06region\x12\x12\n" +
@@ -3100,10 +3108,14 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x04mask\x18\x17 \x01(\bR\x04mask\x12\x19\n" +
 	"\bmask_key\x18\x18 \x01(\bR\amaskKey\x12$\n" +
 	"\x0eidle_milli_cpu\x18\x19 \x01(\x03R\fidleMilliCpu\x12\x16\n" +
-	"\x06stream\x18\x1a \x01(\bR\x06stream\x1a9\n" +
+	"\x06stream\x18\x1a \x01(\bR\x06stream\x12>\n" +
+	"\x06copies\x18\x1b \x03(\v2&.runink.v1.SliceAssignment.CopiesEntryR\x06copies\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\f\x10\r\"g\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
+	"\vCopiesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01J\x04\b\f\x10\r\"g\n" +
 	"\rProgramSignal\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x05R\x06number\x12\x16\n" +
@@ -3193,7 +3205,7 @@ func file_runink_v1_agent_proto_rawDescGZIP() []byte {
 	return file_runink_v1_agent_proto_rawDescData
 }
 
-var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_runink_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_runink_v1_agent_proto_goTypes = []any{
 	(*AgentMessage)(nil),          // 0: runink.v1.AgentMessage
 	(*Forgotten)(nil),             // 1: runink.v1.Forgotten
@@ -3234,10 +3246,11 @@ var file_runink_v1_agent_proto_goTypes = []any{
 	nil,                           // 36: runink.v1.SliceTimes.BlocksEntry
 	nil,                           // 37: runink.v1.BlockCount.RejectedEntry
 	nil,                           // 38: runink.v1.SliceAssignment.ParamsEntry
-	nil,                           // 39: runink.v1.SliceGrantResponse.SecretsEntry
-	(*Resources)(nil),             // 40: runink.v1.Resources
-	(*Program)(nil),               // 41: runink.v1.Program
-	(*timestamppb.Timestamp)(nil), // 42: google.protobuf.Timestamp
+	nil,                           // 39: runink.v1.SliceAssignment.CopiesEntry
+	nil,                           // 40: runink.v1.SliceGrantResponse.SecretsEntry
+	(*Resources)(nil),             // 41: runink.v1.Resources
+	(*Program)(nil),               // 42: runink.v1.Program
+	(*timestamppb.Timestamp)(nil), // 43: google.protobuf.Timestamp
 }
 var file_runink_v1_agent_proto_depIdxs = []int32{
 	2,  // 0: runink.v1.AgentMessage.hello:type_name -> runink.v1.Hello
@@ -3245,13 +3258,13 @@ var file_runink_v1_agent_proto_depIdxs = []int32{
 	4,  // 2: runink.v1.AgentMessage.status:type_name -> runink.v1.StatusReport
 	31, // 3: runink.v1.AgentMessage.log_refusal:type_name -> runink.v1.LogRefusal
 	1,  // 4: runink.v1.AgentMessage.forgotten:type_name -> runink.v1.Forgotten
-	40, // 5: runink.v1.Hello.capacity:type_name -> runink.v1.Resources
+	41, // 5: runink.v1.Hello.capacity:type_name -> runink.v1.Resources
 	5,  // 6: runink.v1.Hello.slices:type_name -> runink.v1.SliceStatus
-	41, // 7: runink.v1.Hello.program:type_name -> runink.v1.Program
-	42, // 8: runink.v1.Heartbeat.now:type_name -> google.protobuf.Timestamp
+	42, // 7: runink.v1.Hello.program:type_name -> runink.v1.Program
+	43, // 8: runink.v1.Heartbeat.now:type_name -> google.protobuf.Timestamp
 	5,  // 9: runink.v1.StatusReport.slices:type_name -> runink.v1.SliceStatus
-	42, // 10: runink.v1.SliceStatus.started:type_name -> google.protobuf.Timestamp
-	42, // 11: runink.v1.SliceStatus.ended:type_name -> google.protobuf.Timestamp
+	43, // 10: runink.v1.SliceStatus.started:type_name -> google.protobuf.Timestamp
+	43, // 11: runink.v1.SliceStatus.ended:type_name -> google.protobuf.Timestamp
 	8,  // 12: runink.v1.SliceStatus.exit:type_name -> runink.v1.SliceExit
 	35, // 13: runink.v1.SliceStatus.counts:type_name -> runink.v1.SliceStatus.CountsEntry
 	11, // 14: runink.v1.SliceStatus.parts:type_name -> runink.v1.OutputPart
@@ -3265,39 +3278,40 @@ var file_runink_v1_agent_proto_depIdxs = []int32{
 	17, // 22: runink.v1.ControllerMessage.desired:type_name -> runink.v1.DesiredState
 	28, // 23: runink.v1.ControllerMessage.log_request:type_name -> runink.v1.LogRequest
 	13, // 24: runink.v1.ControllerMessage.replace_program:type_name -> runink.v1.ReplaceProgram
-	42, // 25: runink.v1.HeartbeatAck.now:type_name -> google.protobuf.Timestamp
+	43, // 25: runink.v1.HeartbeatAck.now:type_name -> google.protobuf.Timestamp
 	20, // 26: runink.v1.DesiredState.slices:type_name -> runink.v1.SliceAssignment
 	19, // 27: runink.v1.DesiredState.peers:type_name -> runink.v1.Peer
 	18, // 28: runink.v1.DesiredState.acknowledged:type_name -> runink.v1.SliceKey
 	18, // 29: runink.v1.SliceAssignment.key:type_name -> runink.v1.SliceKey
-	40, // 30: runink.v1.SliceAssignment.limits:type_name -> runink.v1.Resources
+	41, // 30: runink.v1.SliceAssignment.limits:type_name -> runink.v1.Resources
 	38, // 31: runink.v1.SliceAssignment.params:type_name -> runink.v1.SliceAssignment.ParamsEntry
 	24, // 32: runink.v1.SliceAssignment.inputs:type_name -> runink.v1.InputFile
 	25, // 33: runink.v1.SliceAssignment.edges:type_name -> runink.v1.EdgeEnd
-	40, // 34: runink.v1.SliceAssignment.herd_limits:type_name -> runink.v1.Resources
+	41, // 34: runink.v1.SliceAssignment.herd_limits:type_name -> runink.v1.Resources
 	23, // 35: runink.v1.SliceAssignment.secrets:type_name -> runink.v1.SecretUse
 	22, // 36: runink.v1.SliceAssignment.egress:type_name -> runink.v1.Egress
 	21, // 37: runink.v1.SliceAssignment.signals:type_name -> runink.v1.ProgramSignal
-	18, // 38: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
-	39, // 39: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
-	18, // 40: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
-	18, // 41: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
-	33, // 42: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
-	10, // 43: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
-	7,  // 44: runink.v1.SliceTimes.BlocksEntry.value:type_name -> runink.v1.BlockTime
-	0,  // 45: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
-	26, // 46: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
-	29, // 47: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
-	32, // 48: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
-	12, // 49: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
-	27, // 50: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
-	30, // 51: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
-	34, // 52: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
-	49, // [49:53] is the sub-list for method output_type
-	45, // [45:49] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	39, // 38: runink.v1.SliceAssignment.copies:type_name -> runink.v1.SliceAssignment.CopiesEntry
+	18, // 39: runink.v1.SliceGrantRequest.key:type_name -> runink.v1.SliceKey
+	40, // 40: runink.v1.SliceGrantResponse.secrets:type_name -> runink.v1.SliceGrantResponse.SecretsEntry
+	18, // 41: runink.v1.LogRequest.key:type_name -> runink.v1.SliceKey
+	18, // 42: runink.v1.StoreLogRequest.key:type_name -> runink.v1.SliceKey
+	33, // 43: runink.v1.StoreLogRequest.streams:type_name -> runink.v1.StoredStream
+	10, // 44: runink.v1.SliceStatus.CountsEntry.value:type_name -> runink.v1.BlockCount
+	7,  // 45: runink.v1.SliceTimes.BlocksEntry.value:type_name -> runink.v1.BlockTime
+	0,  // 46: runink.v1.AgentService.Session:input_type -> runink.v1.AgentMessage
+	26, // 47: runink.v1.AgentService.SliceGrant:input_type -> runink.v1.SliceGrantRequest
+	29, // 48: runink.v1.AgentService.PushLog:input_type -> runink.v1.LogChunk
+	32, // 49: runink.v1.AgentService.StoreLog:input_type -> runink.v1.StoreLogRequest
+	12, // 50: runink.v1.AgentService.Session:output_type -> runink.v1.ControllerMessage
+	27, // 51: runink.v1.AgentService.SliceGrant:output_type -> runink.v1.SliceGrantResponse
+	30, // 52: runink.v1.AgentService.PushLog:output_type -> runink.v1.PushLogResponse
+	34, // 53: runink.v1.AgentService.StoreLog:output_type -> runink.v1.StoreLogResponse
+	50, // [50:54] is the sub-list for method output_type
+	46, // [46:50] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_agent_proto_init() }
@@ -3327,7 +3341,7 @@ func file_runink_v1_agent_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_agent_proto_rawDesc), len(file_runink_v1_agent_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -152,7 +152,8 @@ type PutNoticesRequest struct {
 	// The same id has the same answer, and no second effect.
 	RequestId string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	Herd      string `protobuf:"bytes,2,opt,name=herd,proto3" json:"herd,omitempty"` // whose runs they are about
-	// About what: failed (a run failed), late (a run is not over in time), quota (runs wait for the herd's quota).
+	// About what: failed (a run failed), late (a run is not over in time), quota (runs wait for the herd's quota),
+	// behind (a run that never ends falls behind).
 	On []string `protobuf:"bytes,3,rep,name=on,proto3" json:"on,omitempty"`
 	// URL that each notice is posted to: https, or http to a loopback address. Empty: mail goes out.
 	Webhook string `protobuf:"bytes,4,opt,name=webhook,proto3" json:"webhook,omitempty"`
@@ -733,12 +734,12 @@ const file_runink_v1_notice_proto_rawDesc = "" +
 	"lostReason\x12-\n" +
 	"\x04late\x18\n" +
 	" \x01(\v2\x19.google.protobuf.DurationR\x04late\x12\x12\n" +
-	"\x04mail\x18\v \x03(\tR\x04mail\"\xc2\x02\n" +
+	"\x04mail\x18\v \x03(\tR\x04mail\"\xca\x02\n" +
 	"\x11PutNoticesRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
-	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x123\n" +
-	"\x02on\x18\x03 \x03(\tB#\xbaH \x92\x01\x1d\b\x01\x18\x01\"\x17r\x15R\x06failedR\x04lateR\x05quotaR\x02on\x12\"\n" +
+	"\x04herd\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04herd\x12;\n" +
+	"\x02on\x18\x03 \x03(\tB+\xbaH(\x92\x01%\b\x01\x18\x01\"\x1fr\x1dR\x06failedR\x04lateR\x05quotaR\x06behindR\x02on\x12\"\n" +
 	"\awebhook\x18\x04 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x10R\awebhook\x12\x16\n" +
 	"\x06secret\x18\x05 \x01(\tR\x06secret\x12\x19\n" +
 	"\x02ca\x18\x06 \x01(\tB\t\xbaH\x06r\x04(\x80\x80\x04R\x02ca\x12>\n" +

@@ -275,6 +275,8 @@ type StreamStatus struct {
 	Sources         []*StreamSource        `protobuf:"bytes,8,rep,name=sources,proto3" json:"sources,omitempty"`                                         // by block; not in lists
 	Steps           []*StreamStep          `protobuf:"bytes,9,rep,name=steps,proto3" json:"steps,omitempty"`                                             // by block; not in lists
 	Findings        []string               `protobuf:"bytes,10,rep,name=findings,proto3" json:"findings,omitempty"`                                      // what the run waits for, a sentence each
+	Behind          bool                   `protobuf:"varint,11,opt,name=behind,proto3" json:"behind,omitempty"`                                         // for five minutes its lag has grown, or it could not read, publish or store
+	History         []*StreamPoint         `protobuf:"bytes,12,rep,name=history,proto3" json:"history,omitempty"`                                        // one each ten seconds, over the last 15 minutes of this leader; not in lists
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -379,6 +381,89 @@ func (x *StreamStatus) GetFindings() []string {
 	return nil
 }
 
+func (x *StreamStatus) GetBehind() bool {
+	if x != nil {
+		return x.Behind
+	}
+	return false
+}
+
+func (x *StreamStatus) GetHistory() []*StreamPoint {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+// StreamPoint is how far a run was at one time.
+type StreamPoint struct {
+	state                protoimpl.MessageState `protogen:"open.v1"`
+	Time                 *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`                                                                 // by the leader's clock
+	Lag                  int64                  `protobuf:"varint,2,opt,name=lag,proto3" json:"lag,omitempty"`                                                                  // of all sources
+	CheckpointAgeSeconds float64                `protobuf:"fixed64,3,opt,name=checkpoint_age_seconds,json=checkpointAgeSeconds,proto3" json:"checkpoint_age_seconds,omitempty"` // it also grows while no rows come
+	StateBytes           int64                  `protobuf:"varint,4,opt,name=state_bytes,json=stateBytes,proto3" json:"state_bytes,omitempty"`                                  // that the last checkpoint had stored
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
+}
+
+func (x *StreamPoint) Reset() {
+	*x = StreamPoint{}
+	mi := &file_runink_v1_run_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StreamPoint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamPoint) ProtoMessage() {}
+
+func (x *StreamPoint) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_run_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamPoint.ProtoReflect.Descriptor instead.
+func (*StreamPoint) Descriptor() ([]byte, []int) {
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *StreamPoint) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *StreamPoint) GetLag() int64 {
+	if x != nil {
+		return x.Lag
+	}
+	return 0
+}
+
+func (x *StreamPoint) GetCheckpointAgeSeconds() float64 {
+	if x != nil {
+		return x.CheckpointAgeSeconds
+	}
+	return 0
+}
+
+func (x *StreamPoint) GetStateBytes() int64 {
+	if x != nil {
+		return x.StateBytes
+	}
+	return 0
+}
+
 // StreamSource is a followed source, over all its slices.
 type StreamSource struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -395,7 +480,7 @@ type StreamSource struct {
 
 func (x *StreamSource) Reset() {
 	*x = StreamSource{}
-	mi := &file_runink_v1_run_proto_msgTypes[2]
+	mi := &file_runink_v1_run_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -407,7 +492,7 @@ func (x *StreamSource) String() string {
 func (*StreamSource) ProtoMessage() {}
 
 func (x *StreamSource) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[2]
+	mi := &file_runink_v1_run_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -420,7 +505,7 @@ func (x *StreamSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamSource.ProtoReflect.Descriptor instead.
 func (*StreamSource) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{2}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *StreamSource) GetBlock() string {
@@ -486,7 +571,7 @@ type StreamStep struct {
 
 func (x *StreamStep) Reset() {
 	*x = StreamStep{}
-	mi := &file_runink_v1_run_proto_msgTypes[3]
+	mi := &file_runink_v1_run_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -498,7 +583,7 @@ func (x *StreamStep) String() string {
 func (*StreamStep) ProtoMessage() {}
 
 func (x *StreamStep) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[3]
+	mi := &file_runink_v1_run_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -511,7 +596,7 @@ func (x *StreamStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamStep.ProtoReflect.Descriptor instead.
 func (*StreamStep) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{3}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StreamStep) GetBlock() string {
@@ -571,7 +656,7 @@ type QualityResult struct {
 
 func (x *QualityResult) Reset() {
 	*x = QualityResult{}
-	mi := &file_runink_v1_run_proto_msgTypes[4]
+	mi := &file_runink_v1_run_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -583,7 +668,7 @@ func (x *QualityResult) String() string {
 func (*QualityResult) ProtoMessage() {}
 
 func (x *QualityResult) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[4]
+	mi := &file_runink_v1_run_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -596,7 +681,7 @@ func (x *QualityResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QualityResult.ProtoReflect.Descriptor instead.
 func (*QualityResult) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *QualityResult) GetBlock() string {
@@ -701,7 +786,7 @@ type RunBlock struct {
 
 func (x *RunBlock) Reset() {
 	*x = RunBlock{}
-	mi := &file_runink_v1_run_proto_msgTypes[5]
+	mi := &file_runink_v1_run_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -713,7 +798,7 @@ func (x *RunBlock) String() string {
 func (*RunBlock) ProtoMessage() {}
 
 func (x *RunBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[5]
+	mi := &file_runink_v1_run_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -726,7 +811,7 @@ func (x *RunBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunBlock.ProtoReflect.Descriptor instead.
 func (*RunBlock) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RunBlock) GetName() string {
@@ -806,7 +891,7 @@ type RunInput struct {
 
 func (x *RunInput) Reset() {
 	*x = RunInput{}
-	mi := &file_runink_v1_run_proto_msgTypes[6]
+	mi := &file_runink_v1_run_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -818,7 +903,7 @@ func (x *RunInput) String() string {
 func (*RunInput) ProtoMessage() {}
 
 func (x *RunInput) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[6]
+	mi := &file_runink_v1_run_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -831,7 +916,7 @@ func (x *RunInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunInput.ProtoReflect.Descriptor instead.
 func (*RunInput) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RunInput) GetBlock() string {
@@ -882,7 +967,7 @@ type RunRegion struct {
 
 func (x *RunRegion) Reset() {
 	*x = RunRegion{}
-	mi := &file_runink_v1_run_proto_msgTypes[7]
+	mi := &file_runink_v1_run_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -894,7 +979,7 @@ func (x *RunRegion) String() string {
 func (*RunRegion) ProtoMessage() {}
 
 func (x *RunRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[7]
+	mi := &file_runink_v1_run_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -907,7 +992,7 @@ func (x *RunRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRegion.ProtoReflect.Descriptor instead.
 func (*RunRegion) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RunRegion) GetId() int32 {
@@ -957,7 +1042,7 @@ type RunSlice struct {
 
 func (x *RunSlice) Reset() {
 	*x = RunSlice{}
-	mi := &file_runink_v1_run_proto_msgTypes[8]
+	mi := &file_runink_v1_run_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -969,7 +1054,7 @@ func (x *RunSlice) String() string {
 func (*RunSlice) ProtoMessage() {}
 
 func (x *RunSlice) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[8]
+	mi := &file_runink_v1_run_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -982,7 +1067,7 @@ func (x *RunSlice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSlice.ProtoReflect.Descriptor instead.
 func (*RunSlice) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RunSlice) GetName() string {
@@ -1026,7 +1111,7 @@ type RunOutput struct {
 
 func (x *RunOutput) Reset() {
 	*x = RunOutput{}
-	mi := &file_runink_v1_run_proto_msgTypes[9]
+	mi := &file_runink_v1_run_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1038,7 +1123,7 @@ func (x *RunOutput) String() string {
 func (*RunOutput) ProtoMessage() {}
 
 func (x *RunOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[9]
+	mi := &file_runink_v1_run_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1051,7 +1136,7 @@ func (x *RunOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunOutput.ProtoReflect.Descriptor instead.
 func (*RunOutput) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RunOutput) GetBlock() string {
@@ -1109,7 +1194,7 @@ type SubmitRunRequest struct {
 
 func (x *SubmitRunRequest) Reset() {
 	*x = SubmitRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[10]
+	mi := &file_runink_v1_run_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1121,7 +1206,7 @@ func (x *SubmitRunRequest) String() string {
 func (*SubmitRunRequest) ProtoMessage() {}
 
 func (x *SubmitRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[10]
+	mi := &file_runink_v1_run_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1134,7 +1219,7 @@ func (x *SubmitRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRunRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SubmitRunRequest) GetRequestId() string {
@@ -1213,7 +1298,7 @@ type StreamChange struct {
 
 func (x *StreamChange) Reset() {
 	*x = StreamChange{}
-	mi := &file_runink_v1_run_proto_msgTypes[11]
+	mi := &file_runink_v1_run_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1225,7 +1310,7 @@ func (x *StreamChange) String() string {
 func (*StreamChange) ProtoMessage() {}
 
 func (x *StreamChange) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[11]
+	mi := &file_runink_v1_run_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1238,7 +1323,7 @@ func (x *StreamChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamChange.ProtoReflect.Descriptor instead.
 func (*StreamChange) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{11}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *StreamChange) GetReplace() bool {
@@ -1285,7 +1370,7 @@ type RunTerms struct {
 
 func (x *RunTerms) Reset() {
 	*x = RunTerms{}
-	mi := &file_runink_v1_run_proto_msgTypes[12]
+	mi := &file_runink_v1_run_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1297,7 +1382,7 @@ func (x *RunTerms) String() string {
 func (*RunTerms) ProtoMessage() {}
 
 func (x *RunTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[12]
+	mi := &file_runink_v1_run_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1310,7 +1395,7 @@ func (x *RunTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTerms.ProtoReflect.Descriptor instead.
 func (*RunTerms) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{12}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RunTerms) GetQos() string {
@@ -1361,7 +1446,7 @@ type JobDependency struct {
 
 func (x *JobDependency) Reset() {
 	*x = JobDependency{}
-	mi := &file_runink_v1_run_proto_msgTypes[13]
+	mi := &file_runink_v1_run_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1373,7 +1458,7 @@ func (x *JobDependency) String() string {
 func (*JobDependency) ProtoMessage() {}
 
 func (x *JobDependency) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[13]
+	mi := &file_runink_v1_run_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1386,7 +1471,7 @@ func (x *JobDependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobDependency.ProtoReflect.Descriptor instead.
 func (*JobDependency) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{13}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *JobDependency) GetKind() string {
@@ -1428,7 +1513,7 @@ type DeleteRunRequest struct {
 
 func (x *DeleteRunRequest) Reset() {
 	*x = DeleteRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[14]
+	mi := &file_runink_v1_run_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1440,7 +1525,7 @@ func (x *DeleteRunRequest) String() string {
 func (*DeleteRunRequest) ProtoMessage() {}
 
 func (x *DeleteRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[14]
+	mi := &file_runink_v1_run_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1453,7 +1538,7 @@ func (x *DeleteRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRunRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{14}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteRunRequest) GetId() string {
@@ -1478,7 +1563,7 @@ type DeleteRunResponse struct {
 
 func (x *DeleteRunResponse) Reset() {
 	*x = DeleteRunResponse{}
-	mi := &file_runink_v1_run_proto_msgTypes[15]
+	mi := &file_runink_v1_run_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1490,7 +1575,7 @@ func (x *DeleteRunResponse) String() string {
 func (*DeleteRunResponse) ProtoMessage() {}
 
 func (x *DeleteRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[15]
+	mi := &file_runink_v1_run_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1503,7 +1588,7 @@ func (x *DeleteRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRunResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRunResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{15}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{16}
 }
 
 type GetRunRequest struct {
@@ -1516,7 +1601,7 @@ type GetRunRequest struct {
 
 func (x *GetRunRequest) Reset() {
 	*x = GetRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[16]
+	mi := &file_runink_v1_run_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1528,7 +1613,7 @@ func (x *GetRunRequest) String() string {
 func (*GetRunRequest) ProtoMessage() {}
 
 func (x *GetRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[16]
+	mi := &file_runink_v1_run_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1541,7 +1626,7 @@ func (x *GetRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRunRequest.ProtoReflect.Descriptor instead.
 func (*GetRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{16}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetRunRequest) GetId() string {
@@ -1578,7 +1663,7 @@ type ListRunsRequest struct {
 
 func (x *ListRunsRequest) Reset() {
 	*x = ListRunsRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[17]
+	mi := &file_runink_v1_run_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1590,7 +1675,7 @@ func (x *ListRunsRequest) String() string {
 func (*ListRunsRequest) ProtoMessage() {}
 
 func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[17]
+	mi := &file_runink_v1_run_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1603,7 +1688,7 @@ func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsRequest.ProtoReflect.Descriptor instead.
 func (*ListRunsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{17}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListRunsRequest) GetHerd() string {
@@ -1678,7 +1763,7 @@ type ListRunsResponse struct {
 
 func (x *ListRunsResponse) Reset() {
 	*x = ListRunsResponse{}
-	mi := &file_runink_v1_run_proto_msgTypes[18]
+	mi := &file_runink_v1_run_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1690,7 +1775,7 @@ func (x *ListRunsResponse) String() string {
 func (*ListRunsResponse) ProtoMessage() {}
 
 func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[18]
+	mi := &file_runink_v1_run_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1703,7 +1788,7 @@ func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsResponse.ProtoReflect.Descriptor instead.
 func (*ListRunsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListRunsResponse) GetRuns() []*Run {
@@ -1722,7 +1807,7 @@ type WatchRunRequest struct {
 
 func (x *WatchRunRequest) Reset() {
 	*x = WatchRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[19]
+	mi := &file_runink_v1_run_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1734,7 +1819,7 @@ func (x *WatchRunRequest) String() string {
 func (*WatchRunRequest) ProtoMessage() {}
 
 func (x *WatchRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[19]
+	mi := &file_runink_v1_run_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1747,7 +1832,7 @@ func (x *WatchRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRunRequest.ProtoReflect.Descriptor instead.
 func (*WatchRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *WatchRunRequest) GetId() string {
@@ -1768,7 +1853,7 @@ type CancelRunRequest struct {
 
 func (x *CancelRunRequest) Reset() {
 	*x = CancelRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[20]
+	mi := &file_runink_v1_run_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1780,7 +1865,7 @@ func (x *CancelRunRequest) String() string {
 func (*CancelRunRequest) ProtoMessage() {}
 
 func (x *CancelRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[20]
+	mi := &file_runink_v1_run_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1793,7 +1878,7 @@ func (x *CancelRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRunRequest.ProtoReflect.Descriptor instead.
 func (*CancelRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CancelRunRequest) GetRequestId() string {
@@ -1819,7 +1904,7 @@ type ExplainRunRequest struct {
 
 func (x *ExplainRunRequest) Reset() {
 	*x = ExplainRunRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[21]
+	mi := &file_runink_v1_run_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1831,7 +1916,7 @@ func (x *ExplainRunRequest) String() string {
 func (*ExplainRunRequest) ProtoMessage() {}
 
 func (x *ExplainRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[21]
+	mi := &file_runink_v1_run_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1844,7 +1929,7 @@ func (x *ExplainRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRunRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRunRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ExplainRunRequest) GetId() string {
@@ -1868,7 +1953,7 @@ type ExplainRunResponse struct {
 
 func (x *ExplainRunResponse) Reset() {
 	*x = ExplainRunResponse{}
-	mi := &file_runink_v1_run_proto_msgTypes[22]
+	mi := &file_runink_v1_run_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1880,7 +1965,7 @@ func (x *ExplainRunResponse) String() string {
 func (*ExplainRunResponse) ProtoMessage() {}
 
 func (x *ExplainRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[22]
+	mi := &file_runink_v1_run_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1893,7 +1978,7 @@ func (x *ExplainRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRunResponse.ProtoReflect.Descriptor instead.
 func (*ExplainRunResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ExplainRunResponse) GetSummary() string {
@@ -1960,7 +2045,7 @@ type JobPriority struct {
 
 func (x *JobPriority) Reset() {
 	*x = JobPriority{}
-	mi := &file_runink_v1_run_proto_msgTypes[23]
+	mi := &file_runink_v1_run_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1972,7 +2057,7 @@ func (x *JobPriority) String() string {
 func (*JobPriority) ProtoMessage() {}
 
 func (x *JobPriority) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[23]
+	mi := &file_runink_v1_run_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1985,7 +2070,7 @@ func (x *JobPriority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPriority.ProtoReflect.Descriptor instead.
 func (*JobPriority) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *JobPriority) GetId() uint64 {
@@ -2093,7 +2178,7 @@ type Reach struct {
 
 func (x *Reach) Reset() {
 	*x = Reach{}
-	mi := &file_runink_v1_run_proto_msgTypes[24]
+	mi := &file_runink_v1_run_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2105,7 +2190,7 @@ func (x *Reach) String() string {
 func (*Reach) ProtoMessage() {}
 
 func (x *Reach) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[24]
+	mi := &file_runink_v1_run_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2118,7 +2203,7 @@ func (x *Reach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reach.ProtoReflect.Descriptor instead.
 func (*Reach) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Reach) GetSlice() string {
@@ -2169,7 +2254,7 @@ type PlacementReason struct {
 
 func (x *PlacementReason) Reset() {
 	*x = PlacementReason{}
-	mi := &file_runink_v1_run_proto_msgTypes[25]
+	mi := &file_runink_v1_run_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2181,7 +2266,7 @@ func (x *PlacementReason) String() string {
 func (*PlacementReason) ProtoMessage() {}
 
 func (x *PlacementReason) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[25]
+	mi := &file_runink_v1_run_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2194,7 +2279,7 @@ func (x *PlacementReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementReason.ProtoReflect.Descriptor instead.
 func (*PlacementReason) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PlacementReason) GetSlice() string {
@@ -2250,7 +2335,7 @@ type RunLogsRequest struct {
 
 func (x *RunLogsRequest) Reset() {
 	*x = RunLogsRequest{}
-	mi := &file_runink_v1_run_proto_msgTypes[26]
+	mi := &file_runink_v1_run_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2262,7 +2347,7 @@ func (x *RunLogsRequest) String() string {
 func (*RunLogsRequest) ProtoMessage() {}
 
 func (x *RunLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[26]
+	mi := &file_runink_v1_run_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2275,7 +2360,7 @@ func (x *RunLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunLogsRequest.ProtoReflect.Descriptor instead.
 func (*RunLogsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RunLogsRequest) GetId() string {
@@ -2333,7 +2418,7 @@ type RunLogChunk struct {
 
 func (x *RunLogChunk) Reset() {
 	*x = RunLogChunk{}
-	mi := &file_runink_v1_run_proto_msgTypes[27]
+	mi := &file_runink_v1_run_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2345,7 +2430,7 @@ func (x *RunLogChunk) String() string {
 func (*RunLogChunk) ProtoMessage() {}
 
 func (x *RunLogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_run_proto_msgTypes[27]
+	mi := &file_runink_v1_run_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2358,7 +2443,7 @@ func (x *RunLogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunLogChunk.ProtoReflect.Descriptor instead.
 func (*RunLogChunk) Descriptor() ([]byte, []int) {
-	return file_runink_v1_run_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_run_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RunLogChunk) GetSlice() string {
@@ -2433,7 +2518,7 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aP\n" +
 	"\vCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
-	"\x05value\x18\x02 \x01(\v2\x15.runink.v1.BlockCountR\x05value:\x028\x01\"\xee\x02\n" +
+	"\x05value\x18\x02 \x01(\v2\x15.runink.v1.BlockCountR\x05value:\x028\x01\"\xb8\x03\n" +
 	"\fStreamStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -2448,7 +2533,15 @@ const file_runink_v1_run_proto_rawDesc = "" +
 	"\asources\x18\b \x03(\v2\x17.runink.v1.StreamSourceR\asources\x12+\n" +
 	"\x05steps\x18\t \x03(\v2\x15.runink.v1.StreamStepR\x05steps\x12\x1a\n" +
 	"\bfindings\x18\n" +
-	" \x03(\tR\bfindings\"\xe7\x01\n" +
+	" \x03(\tR\bfindings\x12\x16\n" +
+	"\x06behind\x18\v \x01(\bR\x06behind\x120\n" +
+	"\ahistory\x18\f \x03(\v2\x16.runink.v1.StreamPointR\ahistory\"\xa6\x01\n" +
+	"\vStreamPoint\x12.\n" +
+	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x10\n" +
+	"\x03lag\x18\x02 \x01(\x03R\x03lag\x124\n" +
+	"\x16checkpoint_age_seconds\x18\x03 \x01(\x01R\x14checkpointAgeSeconds\x12\x1f\n" +
+	"\vstate_bytes\x18\x04 \x01(\x03R\n" +
+	"stateBytes\"\xe7\x01\n" +
 	"\fStreamSource\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x10\n" +
 	"\x03lag\x18\x02 \x01(\x03R\x03lag\x12\x16\n" +
@@ -2651,103 +2744,106 @@ func file_runink_v1_run_proto_rawDescGZIP() []byte {
 	return file_runink_v1_run_proto_rawDescData
 }
 
-var file_runink_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_runink_v1_run_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_runink_v1_run_proto_goTypes = []any{
 	(*Run)(nil),                   // 0: runink.v1.Run
 	(*StreamStatus)(nil),          // 1: runink.v1.StreamStatus
-	(*StreamSource)(nil),          // 2: runink.v1.StreamSource
-	(*StreamStep)(nil),            // 3: runink.v1.StreamStep
-	(*QualityResult)(nil),         // 4: runink.v1.QualityResult
-	(*RunBlock)(nil),              // 5: runink.v1.RunBlock
-	(*RunInput)(nil),              // 6: runink.v1.RunInput
-	(*RunRegion)(nil),             // 7: runink.v1.RunRegion
-	(*RunSlice)(nil),              // 8: runink.v1.RunSlice
-	(*RunOutput)(nil),             // 9: runink.v1.RunOutput
-	(*SubmitRunRequest)(nil),      // 10: runink.v1.SubmitRunRequest
-	(*StreamChange)(nil),          // 11: runink.v1.StreamChange
-	(*RunTerms)(nil),              // 12: runink.v1.RunTerms
-	(*JobDependency)(nil),         // 13: runink.v1.JobDependency
-	(*DeleteRunRequest)(nil),      // 14: runink.v1.DeleteRunRequest
-	(*DeleteRunResponse)(nil),     // 15: runink.v1.DeleteRunResponse
-	(*GetRunRequest)(nil),         // 16: runink.v1.GetRunRequest
-	(*ListRunsRequest)(nil),       // 17: runink.v1.ListRunsRequest
-	(*ListRunsResponse)(nil),      // 18: runink.v1.ListRunsResponse
-	(*WatchRunRequest)(nil),       // 19: runink.v1.WatchRunRequest
-	(*CancelRunRequest)(nil),      // 20: runink.v1.CancelRunRequest
-	(*ExplainRunRequest)(nil),     // 21: runink.v1.ExplainRunRequest
-	(*ExplainRunResponse)(nil),    // 22: runink.v1.ExplainRunResponse
-	(*JobPriority)(nil),           // 23: runink.v1.JobPriority
-	(*Reach)(nil),                 // 24: runink.v1.Reach
-	(*PlacementReason)(nil),       // 25: runink.v1.PlacementReason
-	(*RunLogsRequest)(nil),        // 26: runink.v1.RunLogsRequest
-	(*RunLogChunk)(nil),           // 27: runink.v1.RunLogChunk
-	nil,                           // 28: runink.v1.Run.ParamsEntry
-	nil,                           // 29: runink.v1.Run.CountsEntry
-	nil,                           // 30: runink.v1.SubmitRunRequest.ParamsEntry
-	nil,                           // 31: runink.v1.RunLogsRequest.FromEntry
-	(*timestamppb.Timestamp)(nil), // 32: google.protobuf.Timestamp
-	(*SliceStatus)(nil),           // 33: runink.v1.SliceStatus
-	(*OutputPart)(nil),            // 34: runink.v1.OutputPart
-	(Consistency)(0),              // 35: runink.v1.Consistency
-	(*BlockCount)(nil),            // 36: runink.v1.BlockCount
+	(*StreamPoint)(nil),           // 2: runink.v1.StreamPoint
+	(*StreamSource)(nil),          // 3: runink.v1.StreamSource
+	(*StreamStep)(nil),            // 4: runink.v1.StreamStep
+	(*QualityResult)(nil),         // 5: runink.v1.QualityResult
+	(*RunBlock)(nil),              // 6: runink.v1.RunBlock
+	(*RunInput)(nil),              // 7: runink.v1.RunInput
+	(*RunRegion)(nil),             // 8: runink.v1.RunRegion
+	(*RunSlice)(nil),              // 9: runink.v1.RunSlice
+	(*RunOutput)(nil),             // 10: runink.v1.RunOutput
+	(*SubmitRunRequest)(nil),      // 11: runink.v1.SubmitRunRequest
+	(*StreamChange)(nil),          // 12: runink.v1.StreamChange
+	(*RunTerms)(nil),              // 13: runink.v1.RunTerms
+	(*JobDependency)(nil),         // 14: runink.v1.JobDependency
+	(*DeleteRunRequest)(nil),      // 15: runink.v1.DeleteRunRequest
+	(*DeleteRunResponse)(nil),     // 16: runink.v1.DeleteRunResponse
+	(*GetRunRequest)(nil),         // 17: runink.v1.GetRunRequest
+	(*ListRunsRequest)(nil),       // 18: runink.v1.ListRunsRequest
+	(*ListRunsResponse)(nil),      // 19: runink.v1.ListRunsResponse
+	(*WatchRunRequest)(nil),       // 20: runink.v1.WatchRunRequest
+	(*CancelRunRequest)(nil),      // 21: runink.v1.CancelRunRequest
+	(*ExplainRunRequest)(nil),     // 22: runink.v1.ExplainRunRequest
+	(*ExplainRunResponse)(nil),    // 23: runink.v1.ExplainRunResponse
+	(*JobPriority)(nil),           // 24: runink.v1.JobPriority
+	(*Reach)(nil),                 // 25: runink.v1.Reach
+	(*PlacementReason)(nil),       // 26: runink.v1.PlacementReason
+	(*RunLogsRequest)(nil),        // 27: runink.v1.RunLogsRequest
+	(*RunLogChunk)(nil),           // 28: runink.v1.RunLogChunk
+	nil,                           // 29: runink.v1.Run.ParamsEntry
+	nil,                           // 30: runink.v1.Run.CountsEntry
+	nil,                           // 31: runink.v1.SubmitRunRequest.ParamsEntry
+	nil,                           // 32: runink.v1.RunLogsRequest.FromEntry
+	(*timestamppb.Timestamp)(nil), // 33: google.protobuf.Timestamp
+	(*SliceStatus)(nil),           // 34: runink.v1.SliceStatus
+	(*OutputPart)(nil),            // 35: runink.v1.OutputPart
+	(Consistency)(0),              // 36: runink.v1.Consistency
+	(*BlockCount)(nil),            // 37: runink.v1.BlockCount
 }
 var file_runink_v1_run_proto_depIdxs = []int32{
-	28, // 0: runink.v1.Run.params:type_name -> runink.v1.Run.ParamsEntry
-	6,  // 1: runink.v1.Run.inputs:type_name -> runink.v1.RunInput
-	7,  // 2: runink.v1.Run.regions:type_name -> runink.v1.RunRegion
-	9,  // 3: runink.v1.Run.outputs:type_name -> runink.v1.RunOutput
-	32, // 4: runink.v1.Run.submitted:type_name -> google.protobuf.Timestamp
-	32, // 5: runink.v1.Run.started:type_name -> google.protobuf.Timestamp
-	32, // 6: runink.v1.Run.ended:type_name -> google.protobuf.Timestamp
-	29, // 7: runink.v1.Run.counts:type_name -> runink.v1.Run.CountsEntry
-	5,  // 8: runink.v1.Run.blocks:type_name -> runink.v1.RunBlock
-	4,  // 9: runink.v1.Run.quality:type_name -> runink.v1.QualityResult
-	12, // 10: runink.v1.Run.terms:type_name -> runink.v1.RunTerms
+	29, // 0: runink.v1.Run.params:type_name -> runink.v1.Run.ParamsEntry
+	7,  // 1: runink.v1.Run.inputs:type_name -> runink.v1.RunInput
+	8,  // 2: runink.v1.Run.regions:type_name -> runink.v1.RunRegion
+	10, // 3: runink.v1.Run.outputs:type_name -> runink.v1.RunOutput
+	33, // 4: runink.v1.Run.submitted:type_name -> google.protobuf.Timestamp
+	33, // 5: runink.v1.Run.started:type_name -> google.protobuf.Timestamp
+	33, // 6: runink.v1.Run.ended:type_name -> google.protobuf.Timestamp
+	30, // 7: runink.v1.Run.counts:type_name -> runink.v1.Run.CountsEntry
+	6,  // 8: runink.v1.Run.blocks:type_name -> runink.v1.RunBlock
+	5,  // 9: runink.v1.Run.quality:type_name -> runink.v1.QualityResult
+	13, // 10: runink.v1.Run.terms:type_name -> runink.v1.RunTerms
 	1,  // 11: runink.v1.Run.stream:type_name -> runink.v1.StreamStatus
-	32, // 12: runink.v1.StreamStatus.committed:type_name -> google.protobuf.Timestamp
-	2,  // 13: runink.v1.StreamStatus.sources:type_name -> runink.v1.StreamSource
-	3,  // 14: runink.v1.StreamStatus.steps:type_name -> runink.v1.StreamStep
-	32, // 15: runink.v1.StreamSource.slowest_time:type_name -> google.protobuf.Timestamp
-	32, // 16: runink.v1.StreamStep.watermark:type_name -> google.protobuf.Timestamp
-	32, // 17: runink.v1.StreamStep.due:type_name -> google.protobuf.Timestamp
-	8,  // 18: runink.v1.RunRegion.slices:type_name -> runink.v1.RunSlice
-	33, // 19: runink.v1.RunSlice.status:type_name -> runink.v1.SliceStatus
-	34, // 20: runink.v1.RunOutput.parts:type_name -> runink.v1.OutputPart
-	30, // 21: runink.v1.SubmitRunRequest.params:type_name -> runink.v1.SubmitRunRequest.ParamsEntry
-	6,  // 22: runink.v1.SubmitRunRequest.inputs:type_name -> runink.v1.RunInput
-	12, // 23: runink.v1.SubmitRunRequest.terms:type_name -> runink.v1.RunTerms
-	11, // 24: runink.v1.SubmitRunRequest.stream:type_name -> runink.v1.StreamChange
-	13, // 25: runink.v1.RunTerms.dependencies:type_name -> runink.v1.JobDependency
-	35, // 26: runink.v1.GetRunRequest.consistency:type_name -> runink.v1.Consistency
-	35, // 27: runink.v1.ListRunsRequest.consistency:type_name -> runink.v1.Consistency
-	0,  // 28: runink.v1.ListRunsResponse.runs:type_name -> runink.v1.Run
-	25, // 29: runink.v1.ExplainRunResponse.reasons:type_name -> runink.v1.PlacementReason
-	24, // 30: runink.v1.ExplainRunResponse.reaches:type_name -> runink.v1.Reach
-	23, // 31: runink.v1.ExplainRunResponse.priority:type_name -> runink.v1.JobPriority
-	1,  // 32: runink.v1.ExplainRunResponse.stream:type_name -> runink.v1.StreamStatus
-	31, // 33: runink.v1.RunLogsRequest.from:type_name -> runink.v1.RunLogsRequest.FromEntry
-	36, // 34: runink.v1.Run.CountsEntry.value:type_name -> runink.v1.BlockCount
-	10, // 35: runink.v1.RunService.Submit:input_type -> runink.v1.SubmitRunRequest
-	16, // 36: runink.v1.RunService.Get:input_type -> runink.v1.GetRunRequest
-	17, // 37: runink.v1.RunService.List:input_type -> runink.v1.ListRunsRequest
-	19, // 38: runink.v1.RunService.Watch:input_type -> runink.v1.WatchRunRequest
-	20, // 39: runink.v1.RunService.Cancel:input_type -> runink.v1.CancelRunRequest
-	14, // 40: runink.v1.RunService.Delete:input_type -> runink.v1.DeleteRunRequest
-	21, // 41: runink.v1.RunService.Explain:input_type -> runink.v1.ExplainRunRequest
-	26, // 42: runink.v1.RunService.Logs:input_type -> runink.v1.RunLogsRequest
-	0,  // 43: runink.v1.RunService.Submit:output_type -> runink.v1.Run
-	0,  // 44: runink.v1.RunService.Get:output_type -> runink.v1.Run
-	18, // 45: runink.v1.RunService.List:output_type -> runink.v1.ListRunsResponse
-	0,  // 46: runink.v1.RunService.Watch:output_type -> runink.v1.Run
-	0,  // 47: runink.v1.RunService.Cancel:output_type -> runink.v1.Run
-	15, // 48: runink.v1.RunService.Delete:output_type -> runink.v1.DeleteRunResponse
-	22, // 49: runink.v1.RunService.Explain:output_type -> runink.v1.ExplainRunResponse
-	27, // 50: runink.v1.RunService.Logs:output_type -> runink.v1.RunLogChunk
-	43, // [43:51] is the sub-list for method output_type
-	35, // [35:43] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	33, // 12: runink.v1.StreamStatus.committed:type_name -> google.protobuf.Timestamp
+	3,  // 13: runink.v1.StreamStatus.sources:type_name -> runink.v1.StreamSource
+	4,  // 14: runink.v1.StreamStatus.steps:type_name -> runink.v1.StreamStep
+	2,  // 15: runink.v1.StreamStatus.history:type_name -> runink.v1.StreamPoint
+	33, // 16: runink.v1.StreamPoint.time:type_name -> google.protobuf.Timestamp
+	33, // 17: runink.v1.StreamSource.slowest_time:type_name -> google.protobuf.Timestamp
+	33, // 18: runink.v1.StreamStep.watermark:type_name -> google.protobuf.Timestamp
+	33, // 19: runink.v1.StreamStep.due:type_name -> google.protobuf.Timestamp
+	9,  // 20: runink.v1.RunRegion.slices:type_name -> runink.v1.RunSlice
+	34, // 21: runink.v1.RunSlice.status:type_name -> runink.v1.SliceStatus
+	35, // 22: runink.v1.RunOutput.parts:type_name -> runink.v1.OutputPart
+	31, // 23: runink.v1.SubmitRunRequest.params:type_name -> runink.v1.SubmitRunRequest.ParamsEntry
+	7,  // 24: runink.v1.SubmitRunRequest.inputs:type_name -> runink.v1.RunInput
+	13, // 25: runink.v1.SubmitRunRequest.terms:type_name -> runink.v1.RunTerms
+	12, // 26: runink.v1.SubmitRunRequest.stream:type_name -> runink.v1.StreamChange
+	14, // 27: runink.v1.RunTerms.dependencies:type_name -> runink.v1.JobDependency
+	36, // 28: runink.v1.GetRunRequest.consistency:type_name -> runink.v1.Consistency
+	36, // 29: runink.v1.ListRunsRequest.consistency:type_name -> runink.v1.Consistency
+	0,  // 30: runink.v1.ListRunsResponse.runs:type_name -> runink.v1.Run
+	26, // 31: runink.v1.ExplainRunResponse.reasons:type_name -> runink.v1.PlacementReason
+	25, // 32: runink.v1.ExplainRunResponse.reaches:type_name -> runink.v1.Reach
+	24, // 33: runink.v1.ExplainRunResponse.priority:type_name -> runink.v1.JobPriority
+	1,  // 34: runink.v1.ExplainRunResponse.stream:type_name -> runink.v1.StreamStatus
+	32, // 35: runink.v1.RunLogsRequest.from:type_name -> runink.v1.RunLogsRequest.FromEntry
+	37, // 36: runink.v1.Run.CountsEntry.value:type_name -> runink.v1.BlockCount
+	11, // 37: runink.v1.RunService.Submit:input_type -> runink.v1.SubmitRunRequest
+	17, // 38: runink.v1.RunService.Get:input_type -> runink.v1.GetRunRequest
+	18, // 39: runink.v1.RunService.List:input_type -> runink.v1.ListRunsRequest
+	20, // 40: runink.v1.RunService.Watch:input_type -> runink.v1.WatchRunRequest
+	21, // 41: runink.v1.RunService.Cancel:input_type -> runink.v1.CancelRunRequest
+	15, // 42: runink.v1.RunService.Delete:input_type -> runink.v1.DeleteRunRequest
+	22, // 43: runink.v1.RunService.Explain:input_type -> runink.v1.ExplainRunRequest
+	27, // 44: runink.v1.RunService.Logs:input_type -> runink.v1.RunLogsRequest
+	0,  // 45: runink.v1.RunService.Submit:output_type -> runink.v1.Run
+	0,  // 46: runink.v1.RunService.Get:output_type -> runink.v1.Run
+	19, // 47: runink.v1.RunService.List:output_type -> runink.v1.ListRunsResponse
+	0,  // 48: runink.v1.RunService.Watch:output_type -> runink.v1.Run
+	0,  // 49: runink.v1.RunService.Cancel:output_type -> runink.v1.Run
+	16, // 50: runink.v1.RunService.Delete:output_type -> runink.v1.DeleteRunResponse
+	23, // 51: runink.v1.RunService.Explain:output_type -> runink.v1.ExplainRunResponse
+	28, // 52: runink.v1.RunService.Logs:output_type -> runink.v1.RunLogChunk
+	45, // [45:53] is the sub-list for method output_type
+	37, // [37:45] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_run_proto_init() }
@@ -2757,15 +2853,15 @@ func file_runink_v1_run_proto_init() {
 	}
 	file_runink_v1_agent_proto_init()
 	file_runink_v1_common_proto_init()
-	file_runink_v1_run_proto_msgTypes[4].OneofWrappers = []any{}
-	file_runink_v1_run_proto_msgTypes[13].OneofWrappers = []any{}
+	file_runink_v1_run_proto_msgTypes[5].OneofWrappers = []any{}
+	file_runink_v1_run_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_run_proto_rawDesc), len(file_runink_v1_run_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

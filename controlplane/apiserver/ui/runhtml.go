@@ -32,6 +32,7 @@ func (v *runView) live() g.Node {
 		g.Iff(len(v.Missing) > 0, v.missing),
 		h.Dl(h.Class("facts"), h.ID("facts"), fact("Herd", g.Text(v.GetHerd())), fact("Submitted by", g.Text(v.GetOwner())), fact("Submitted", when(v.GetSubmitted())),
 			fact("Started", when(v.GetStarted())), fact("Duration", lasted(v.GetStarted(), v.GetEnded())), g.Iff(v.GetTraceId() != "", v.trace)),
+		g.Iff(v.GetStream() != nil && !v.Over, v.stream),
 		g.Iff(v.Graph != nil, func() g.Node {
 			return h.Section(h.Class("wide"), h.ID("graph"), h.H2(g.Text("Pipeline")), h.Div(h.Class("scroll"), v.Graph.svg()))
 		}),
@@ -60,6 +61,10 @@ func (v *runView) title() g.Node {
 	button := func(to, text string) g.Node {
 		return g.Group{h.A(h.Class("button"), h.Href(at+to), g.Text(text)), g.Text(" ")}
 	}
+	loses := "Its outputs are not kept."
+	if v.GetStream() != nil {
+		loses = "Its last checkpoint stays, and the next run goes on from there."
+	}
 	return h.Div(
 		h.Class("title"), h.ID("title"), h.H1(g.Text(v.GetName())), g.Text(" "), h.Span(h.Role("status"), state(v.GetState())), g.Text(" "),
 		h.Span(
@@ -68,7 +73,7 @@ func (v *runView) title() g.Node {
 			g.If(len(v.GetOutputs()) > 0, g.Group{h.A(h.Class("button"), h.Href(link("/ui/annotations", "herd", v.GetHerd(), "run", v.GetId())), g.Text("Annotations")), g.Text(" ")}),
 			g.If(v.May.Submit && v.GetBundleDigest() != "", button("/again", "Run again…")), // a batch job has no bundle
 			g.If(v.May.Cancel, h.Details(h.Class("confirm"), h.Summary(h.Class("button"), g.Text("Cancel…")), h.Form(h.Method("post"), h.Action(at+"/cancel"),
-				h.P(g.Text("This stops every slice of the run. Its outputs are not kept.")), h.Button(h.Class("danger"), g.Text("Cancel the run"))))),
+				h.P(g.Text("This stops every slice of the run. "+loses)), h.Button(h.Class("danger"), g.Text("Cancel the run"))))),
 		),
 	)
 }

@@ -35,6 +35,12 @@ func addStream(s *model.Spec, p *plan.Plan, req *apiv1.SubmitRunRequest) error {
 		}
 	}
 	for i := range s.Slices {
+		if step := p.ScaledBy(&p.Slices[i]); step != "" {
+			if s.Stream.Copies == nil {
+				s.Stream.Copies = map[string]int32{}
+			}
+			s.Stream.Copies[step]++
+		}
 		if sl := &s.Slices[i]; sl.List == "" {
 			sl.Sinks, sl.Letters, sl.Labels = nil, "", append(sl.Labels, model.LabelStreams)
 		}

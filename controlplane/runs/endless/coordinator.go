@@ -38,6 +38,8 @@ type Config struct {
 	Propose func(ctx context.Context, kind string, essential bool, payload, out any) error
 	// Lineage makes the record of a run with such counts.
 	Lineage func(*model.Spec, *plan.Plan, map[string]model.Count) (json.RawMessage, error)
+	// Rescale has a run taken over by one with such copies, as plan.Plan.Scaled takes them.
+	Rescale func(ctx context.Context, old *model.Spec, copies map[string]int32) error
 	// Changed is told when there is something new to see of a run.
 	Changed   func(run string)
 	TimeScale float64
@@ -67,6 +69,7 @@ func (c *Coordinator) scaled(d time.Duration) time.Duration {
 func (c *Coordinator) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return c.tidy(ctx) })
+	g.Go(func() error { return c.scale(ctx) })
 	g.Go(func() error {
 		tick := time.NewTicker(time.Second)
 		defer tick.Stop()

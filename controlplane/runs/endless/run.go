@@ -31,6 +31,10 @@ type run struct {
 	cutAt   time.Time // when the open checkpoint was ordered
 	quality []quality.Result
 	problem string // why the last commit has failed
+
+	history []point  // the oldest first
+	samples []sample // of this epoch, the oldest first
+	limit   string   // why it gets no more slices
 }
 
 // link is the present attempt of a slice.
@@ -108,7 +112,7 @@ func (r *run) follow(st *model.State) {
 			names = append(names, sl.Name)
 		}
 	}
-	r.epoch, r.round, r.cutAt = st.Regions[0].Epoch, checkpoint.NewRound(names), time.Time{}
+	r.epoch, r.round, r.cutAt, r.samples = st.Regions[0].Epoch, checkpoint.NewRound(names), time.Time{}, nil
 }
 
 // add gives a slice's receipt to the next entry, and its report to the round, unless their blobs may be gone.

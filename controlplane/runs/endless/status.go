@@ -45,6 +45,10 @@ func (c *Coordinator) Describe(id string, s *model.Stream, out *apiv1.StreamStat
 	if r == nil || r.round == nil {
 		return
 	}
+	for _, p := range r.history {
+		out.History = append(out.History, p.StreamPoint)
+	}
+	out.Behind = fallsBehind(r.history)
 	sources, steps := map[string]checkpoint.Source{}, map[string]checkpoint.Step{}
 	for _, name := range slices.Sorted(maps.Keys(r.links)) {
 		l := r.links[name]
@@ -91,6 +95,9 @@ const slow = 5 * time.Second
 func (r *run) checkpointFindings(s *model.Stream) (all []string) {
 	if sink := s.Blocked(); sink != "" {
 		all = append(all, fmt.Sprintf("no checkpoint is taken, because %d committed rows wait for sink %s", s.Outputs[sink].Unpublished(), sink))
+	}
+	if r.limit != "" {
+		all = append(all, "the lag grows, and the run gets no more slices: "+r.limit)
 	}
 	if r.problem != "" {
 		all = append(all, fmt.Sprintf("checkpoint %d is not committed: %s", s.N+1, r.problem))
@@ -152,7 +159,7 @@ func whyOpen(p *plan.Plan, step checkpoint.Step, sources map[string]checkpoint.S
 		text += "is at " + split.Time.Format(time.RFC3339)
 	}
 	switch clock := p.Find(slowest.Block).Flow.Clock; {
-	case !split.AtEnd:
+	case split.Lag > 0:
 		return fmt.Sprintf("%s, and has a lag of %d", text, split.Lag)
 	case clock != nil && clock.Idle == 0:
 		return text + ", and has no more rows; with idle= in @window, time passes without rows"

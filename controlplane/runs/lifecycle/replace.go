@@ -10,7 +10,7 @@ import (
 )
 
 // ReplacePart gives every part of an output that has the digest old the digest, rows and bytes of with. The run must be
-// over, and the new content registered. The run stops referring to the old content, unless it has it elsewhere too.
+// over or endless, and the new content registered. The run stops referring to the old content, unless it has it elsewhere too.
 //
 // Errors: NotFound if there is no such run, part or new content; Conflict if the run is not over.
 func (c Control) ReplacePart(tx *barn.Tx, run, block, old string, with model.Part) error {
@@ -19,7 +19,7 @@ func (c Control) ReplacePart(tx *barn.Tx, run, block, old string, with model.Par
 	if err != nil {
 		return err
 	}
-	if !st.Final() {
+	if !st.Final() && st.Stream == nil {
 		return errs.E(errs.Conflict, op, "run %s is %s", run, st.Phase).WithHint("wait for its end, or stop it")
 	}
 	if !st.HasOutput(block, old) {

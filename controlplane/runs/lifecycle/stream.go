@@ -211,6 +211,9 @@ func (h Hooks) leaveStream(tx *barn.Tx, now time.Time, run string, st *model.Sta
 		if st.Phase == model.RunSucceeded && s.Stop {
 			st.Reason = fmt.Sprintf("stopped at checkpoint %d", s.N)
 		}
+		if st.Phase == model.RunSucceeded && next != "" {
+			st.Reason += "; run " + next + " goes on from there"
+		}
 	}
 	if err := stream.save(tx, now, stream.blobs); err != nil || next == "" || next == run {
 		return err

@@ -21,6 +21,8 @@ type StreamSpec struct {
 	Replace  bool              `json:"replace,omitempty"`
 	Rollback bool              `json:"rollback,omitempty"`
 	Accept   bool              `json:"accept,omitempty"`
+	// Copies are the slices of each step with a plan.Scaling.
+	Copies map[string]int32 `json:"copies,omitempty"`
 	// Stored are the outputs whose rows stay in the cluster.
 	Stored []string `json:"stored,omitempty"`
 }

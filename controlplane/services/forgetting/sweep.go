@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/internal/annotation"
+	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/deadletter"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -63,7 +64,22 @@ func (w *sweep) allRuns(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return w.streams(v)
+}
+
+// streams reports the checkpoints that may have rows of the subject. They are not searched.
+func (w *sweep) streams(v barn.View) error {
+	prefix := model.StreamKey(model.StreamPrefix, w.record.Herd, "")
+	return model.Each(v, prefix, func(key string, s model.Stream) error {
+		name := strings.TrimPrefix(key, prefix)
+		back, _, err := model.Get[checkpoint.Stream](v, model.StreamKey(model.RollbackPrefix, w.record.Herd, name))
+		if err != nil || !s.HasRows() && !back.HasRows() {
+			return err
+		}
+		w.whole = false
+		return w.send(&v1.ForgetResponse{Run: s.Run, Remains: "the checkpoints of its pipeline were not searched; " +
+			"`runink stream delete " + name + "` removes them when the run is stopped"})
+	})
 }
 
 func (w *sweep) run(ctx context.Context, id string) error {
@@ -77,7 +93,7 @@ func (w *sweep) run(ctx context.Context, id string) error {
 		return nil
 	case err != nil:
 		return err
-	case !st.Final():
+	case !st.Final() && spec.Stream == nil:
 		w.whole = false
 		return w.send(&v1.ForgetResponse{Run: id, Remains: "the run is " + st.Phase + "; repeat the command after its end"})
 	case len(st.Outputs) == 0:

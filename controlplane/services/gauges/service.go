@@ -73,7 +73,7 @@ func (s *server) Read(ctx context.Context, _ *v1.ReadGaugesRequest) (*v1.ReadGau
 		return &v1.ReadGaugesResponse{Gauges: out}, nil
 	}
 	expires, err := address.Expiry(s.host, v)
-	if err := errors.Join(err, s.addNodes(v, &out), s.addRuns(ctx, v, &out)); err != nil {
+	if err := errors.Join(err, s.addNodes(v, &out), s.addRuns(ctx, v, &out), s.runs.Streams(v, out.addStream)); err != nil {
 		return nil, err
 	}
 	answer := &v1.ReadGaugesResponse{Gauges: out}
@@ -96,6 +96,31 @@ func (s *server) addNodes(v barn.View, out *list) error {
 		out.add("nodes", "Nodes of the cluster, by state.", n, labels{"state": state})
 	}
 	return nil
+}
+
+func (l *list) addStream(spec *model.Spec, s *v1.StreamStatus) {
+	of := func(more labels) labels {
+		more["herd"], more["pipeline"] = spec.Herd, spec.Name
+		return more
+	}
+	l.add("stream_behind", "1 while a run that never ends falls behind.", oneIf(s.Behind), of(labels{}))
+	l.add("stream_state_bytes", "Size of the state in the last checkpoint.", float64(s.StateBytes), of(labels{}))
+	l.add("stream_unpublished_rows", "Committed rows that have not reached their sinks.", float64(s.UnpublishedRows), of(labels{}))
+	if s.Committed != nil {
+		l.add("stream_checkpoint_age_seconds", "Time since the last checkpoint.", max(time.Since(s.Committed.AsTime()).Seconds(), 0), of(labels{}))
+	}
+	for _, x := range s.Sources {
+		l.add("stream_lag", "What a followed source has not read, in its connector's unit.", float64(x.Lag), of(labels{"source": x.Block}))
+		if x.Slowest != "" {
+			l.add("stream_slowest_split_timestamp_seconds", "Event time of the split that holds the watermark; 0 before its first row.",
+				float64(x.SlowestTime.GetSeconds()), of(labels{"source": x.Block, "split": x.Slowest}))
+		}
+	}
+	for _, x := range s.Steps {
+		if x.Watermark != nil {
+			l.add("stream_watermark_timestamp_seconds", "Event time up to which the windows of a step are closed.", float64(x.Watermark.Seconds), of(labels{"step": x.Block}))
+		}
+	}
 }
 
 func (s *server) addRuns(ctx context.Context, v barn.View, out *list) error {

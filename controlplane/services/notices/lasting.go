@@ -15,6 +15,8 @@ type Run struct {
 	ID, Pipeline, Herd, State string
 	Submitted                 time.Time
 	Quota                     string // why its herd's quota keeps it waiting; "" if it does not
+	Endless                   bool
+	Behind                    string // why it falls behind; "" if it does not
 }
 
 const (
@@ -22,12 +24,15 @@ const (
 	// quotaAgain is how long after a notice about a quota there may be the next: a herd that works at its quota has runs
 	// that wait at one moment and none at the next.
 	quotaAgain = time.Hour
+
+	stamp = "20060102T150405Z"
 )
 
 // told is what lasts in a herd and was told, so that it is told once.
 type told struct {
-	Late  []string  `json:"late,omitempty"` // runs
-	Quota time.Time `json:"quota,omitzero"` // when it was told
+	Late   []string  `json:"late,omitempty"`   // runs
+	Behind []string  `json:"behind,omitempty"` // runs
+	Quota  time.Time `json:"quota,omitzero"`   // when it was told
 }
 
 // telling is the payload of CmdTell: what lasts now, and the notices of all that may be new.
@@ -54,7 +59,7 @@ func tell(tx *barn.Tx, p telling) error {
 		return err
 	}
 	for _, n := range p.Notices {
-		if n.Kind == Late && slices.Contains(before.Late, n.Run) || n.Kind == Quota && !before.Quota.IsZero() {
+		if n.Kind == Late && slices.Contains(before.Late, n.Run) || n.Kind == Behind && slices.Contains(before.Behind, n.Run) || n.Kind == Quota && !before.Quota.IsZero() {
 			continue
 		}
 		if err := Owe(tx, n); err != nil {
@@ -90,7 +95,7 @@ func (m *Manager) lasting(ctx context.Context) error {
 	}
 	herds := map[string]bool{}
 	for _, s := range all {
-		if slices.Contains(s.On, Late) || slices.Contains(s.On, Quota) {
+		if slices.Contains(s.On, Late) || slices.Contains(s.On, Quota) || slices.Contains(s.On, Behind) {
 			herds[s.Herd] = true
 		}
 	}
@@ -110,7 +115,7 @@ func (m *Manager) lasting(ctx context.Context) error {
 			return err
 		}
 		p := s.lasts(before, live, m.cfg.Clock.Now().UTC())
-		if p.Told.Quota.Equal(before.Quota) && slices.Equal(p.Told.Late, before.Late) {
+		if p.Told.Quota.Equal(before.Quota) && slices.Equal(p.Told.Late, before.Late) && slices.Equal(p.Told.Behind, before.Behind) {
 			continue
 		}
 		if err := m.propose(ctx, Principal, CmdTell, "", p); err != nil {
@@ -131,7 +136,13 @@ func (s *Settings) lasts(before told, live []Run, now time.Time) telling {
 			continue
 		}
 		n := Notice{Herd: r.Herd, Run: r.ID, Pipeline: r.Pipeline, State: r.State, Time: now}
-		if slices.Contains(s.On, Late) && now.Sub(r.Submitted) >= s.Late {
+		if slices.Contains(s.On, Behind) && r.Behind != "" {
+			if p.Told.Behind = append(p.Told.Behind, r.ID); !slices.Contains(before.Behind, r.ID) {
+				n.ID, n.Kind, n.Reason, n.NextStep = r.ID+"-"+Behind+"-"+now.Format(stamp), Behind, r.Behind, "runink explain "+r.ID
+				p.Notices = append(p.Notices, n)
+			}
+		}
+		if slices.Contains(s.On, Late) && !r.Endless && now.Sub(r.Submitted) >= s.Late {
 			p.Told.Late = append(p.Told.Late, r.ID)
 			if !slices.Contains(before.Late, r.ID) {
 				n.ID, n.Kind, n.NextStep = r.ID+"-"+Late, Late, "runink explain "+r.ID
@@ -146,12 +157,13 @@ func (s *Settings) lasts(before told, live []Run, now time.Time) telling {
 			p.Told.Quota = before.Quota // it still lasts
 		} else if p.Told.Quota.IsZero() {
 			p.Told.Quota = now
-			n.ID, n.Kind, n.Reason = Quota+"-"+now.Format("20060102T150405Z"), Quota, r.Quota
+			n.ID, n.Kind, n.Reason = Quota+"-"+now.Format(stamp), Quota, r.Quota
 			n.NextStep = "wait until other runs end, or have an operator raise the quota: runink herd put " + r.Herd
 			p.Notices = append(p.Notices, n)
 		}
 	}
 	slices.Sort(p.Told.Late)
+	slices.Sort(p.Told.Behind)
 	return p
 }
 

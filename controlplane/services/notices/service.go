@@ -3,8 +3,10 @@ package notices
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net"
 	"strconv"
+	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
@@ -125,9 +127,20 @@ func configOf(h *service.Host, r *runs.Manager) Config {
 			return &egress.Dialer{Herd: herd, Hosts: []string{address}, Rules: rules, Inside: inside}, err
 		},
 		Live: func(v barn.View, herds map[string]bool) (out []Run, err error) {
+			behind := map[string]string{}
+			if err := r.Streams(v, func(s *model.Spec, status *v1.StreamStatus) {
+				if status.Behind {
+					behind[s.ID] = strings.Join(append([]string{fmt.Sprint("it falls behind, with a lag of ", status.Lag)}, status.Findings...), "; ")
+				}
+			}); err != nil {
+				return nil, err
+			}
 			err = r.Live(v, func(s *model.Spec, phase, quota string) {
 				if herds[s.Herd] && s.Program == nil {
-					out = append(out, Run{ID: s.ID, Pipeline: s.Name, Herd: s.Herd, State: phase, Submitted: s.Submitted, Quota: quota})
+					out = append(out, Run{
+						ID: s.ID, Pipeline: s.Name, Herd: s.Herd, State: phase, Submitted: s.Submitted, Quota: quota,
+						Endless: s.Stream != nil && phase != model.RunPending, Behind: behind[s.ID],
+					})
 				}
 			})
 			return out, err

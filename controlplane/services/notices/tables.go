@@ -22,6 +22,7 @@ const (
 	Failed = "failed" // a run failed
 	Late   = "late"   // a run is not over in time
 	Quota  = "quota"  // runs wait for their herd's quota
+	Behind = "behind" // a run that never ends falls behind
 )
 
 // Reader is the state to read from: a barn.View or, in a handler, a *barn.Tx.

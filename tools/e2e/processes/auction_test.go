@@ -33,9 +33,14 @@ type auction struct {
 	from, to  string // where the nodes find those two
 	random    *rand.Rand
 	sent, bad int
-	id        string // of the live run
-	rescale   int    // how many slices the next run is to have
+	id        string   // of the live run
+	earlier   []string // the runs before it that are not in counted
+	counted   int64    // bids
+	rescale   int      // how many slices the next run is to have
 }
+
+// patience is how long one thing may take.
+const patience = 2 * time.Minute
 
 func newAuction(ctx context.Context, t *testing.T, seed uint64) *auction {
 	a := &auction{warehouseUser: &warehouseUser{t: t, dir: t.TempDir()}, ctx: ctx, random: rand.New(rand.NewPCG(seed, 1))}
@@ -123,12 +128,15 @@ Scenario: Busy lots
 func (a *auction) start(file string, flags ...string) {
 	a.t.Helper()
 	args := append([]string{"run", file, "--herd", "sales", "--request-id", fmt.Sprint("request-", a.random.Uint64())}, flags...)
-	a.must(a.c.Until(a.ctx, "a run is submitted", func() error {
-		out, err := a.c.CLI.Run(a.ctx, args...)
+	ctx, cancel := context.WithTimeout(a.ctx, patience)
+	defer cancel()
+	a.must(a.c.Until(ctx, "a run is submitted", func() error {
+		out, err := a.c.CLI.Run(ctx, args...)
 		if err == nil {
+			if a.id != "" {
+				a.earlier = append(a.earlier, a.id)
+			}
 			a.id = strings.TrimSpace(out)
-		} else if !strings.Contains(err.Error(), "again") && !strings.Contains(err.Error(), "wait for it") {
-			a.t.Log(err)
 		}
 		return err
 	}))
@@ -137,7 +145,7 @@ func (a *auction) start(file string, flags ...string) {
 // until returns the live run when something holds of it.
 func (a *auction) until(what string, holds func(*v1.Run) bool) *v1.Run {
 	a.t.Helper()
-	ctx, cancel := context.WithTimeout(a.ctx, 3*time.Minute)
+	ctx, cancel := context.WithTimeout(a.ctx, patience)
 	defer cancel()
 	run := &v1.Run{}
 	a.must(a.c.Until(ctx, what, func() error {
@@ -159,23 +167,13 @@ func (a *auction) until(what string, holds func(*v1.Run) bool) *v1.Run {
 // caughtUp returns when the run has committed and published all that was sent.
 func (a *auction) caughtUp() *v1.Run {
 	a.t.Helper()
-	before := a.until("it is seen", func(*v1.Run) bool { return true }).Counts["bids"].GetIn()
-	a.bid(1)
-	last := time.Date(2024, 5, 1, 0, 0, 0, 0, time.UTC).Add(time.Duration(100*(a.sent-2)) * time.Millisecond)
-	var read uint64 // the checkpoint at which it was seen to have read all
+	a.until("it has a checkpoint", func(r *v1.Run) bool { return r.State == "running" && r.Stream.GetCheckpoint() > 0 })
+	for live := a.id; len(a.earlier) > 0; a.earlier, a.id = a.earlier[1:], live {
+		a.id = a.earlier[0]
+		a.counted += a.until("it has ended", func(r *v1.Run) bool { return r.Ended != nil }).Counts["bids"].GetIn()
+	}
 	return a.until("all bids are counted", func(r *v1.Run) bool {
-		sources := r.Stream.GetSources()
-		if len(sources) == 0 || !sources[0].SlowestAtEnd || sources[0].SlowestTime.AsTime().Before(last) {
-			read = 0
-			return false
-		}
-		if read == 0 { // The checkpoint that is open may have been cut before.
-			read = r.Stream.Checkpoint + 1
-		}
-		if r.Stream.Checkpoint <= read {
-			a.bid(1)
-		}
-		return r.Stream.Checkpoint > read && r.Stream.UnpublishedRows == 0 && r.Counts["bids"].GetIn() > before
+		return a.counted+r.Counts["bids"].GetIn() == int64(a.sent) && r.Stream.UnpublishedRows == 0
 	})
 }
 
@@ -194,11 +192,6 @@ func (a *auction) finding(text string) {
 func (a *auction) equalsBounded() {
 	a.t.Helper()
 	a.caughtUp()
-	last := time.Date(2024, 5, 1, 0, 0, 0, 0, time.UTC).Add(time.Duration(100*(a.sent-2)) * time.Millisecond)
-	a.until("the last bid is read", func(r *v1.Run) bool {
-		s := r.Stream.GetSources()
-		return len(s) > 0 && s[0].SlowestAtEnd && !s[0].SlowestTime.AsTime().Before(last)
-	})
 	a.Type("stop", "--drain", a.id)
 	a.Type("run", a.pipeline(1, "@checkpoint(every=200ms)\n", "", ", follow=true", "", "table=busy", "table=bounded"), "--herd", "sales", "--wait")
 	var counted, different int

@@ -31,7 +31,7 @@ func TestStreamOnThreeNodes(t *testing.T) {
 	a.start(a.pipeline(3))
 	runs := []string{a.id}
 	a.caughtUp()
-	a.finding("step counts waits for the time 2024-05-01T00:01:40Z: split bids of source bids is at")
+	a.finding("step counts waits for the time 2024-05-01T00:01:40Z: split bids of source bids is at 2024-05-01T00:01:4")
 	a.refuses("add --replace", "run", a.pipeline(3), "--herd", "sales")
 
 	t.Log("an election restarts no slice")
@@ -73,7 +73,7 @@ func TestStreamOnThreeNodes(t *testing.T) {
 
 	t.Log("fewer slices take over, stop, and go on")
 	a.bid(500)
-	a.start(a.pipeline(2), "--replace")
+	a.start(a.pipeline(2, "@parallel(2)", "@parallel(2, max=4)"), "--replace")
 	runs = append(runs, a.id)
 	a.caughtUp()
 	if out := a.Type("stop", a.id); !strings.Contains(out, "stopped at checkpoint") {
@@ -98,9 +98,7 @@ func TestStreamOnThreeNodes(t *testing.T) {
 
 	t.Log("going back counts the last bids again")
 	a.start(a.pipeline(2), "--rollback")
-	if run := a.caughtUp(); run.Counts["bids"].In < 500 {
-		t.Errorf("after a rollback:\n%s", a.state(a.id))
-	}
+	a.until("it has read them", func(r *v1.Run) bool { return r.Counts["bids"].GetIn() == 500 })
 	a.refuses("is not over", "stream", "delete", "busy", "--herd", "sales")
 	a.Type("stop", "--kill", a.id)
 	a.Type("stream", "delete", "busy", "--herd", "sales")

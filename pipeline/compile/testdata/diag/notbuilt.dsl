@@ -1,7 +1,6 @@
 @module("bronze") @use("example.com/x", as="x")
 Feature: later
 
-  @checkpoint(every=30s)
   Scenario: things that are not built
 
     @source("s3://bucket/a.csv", name="a") @retry(3) @contract("contracts.Flight")

@@ -1,0 +1,130 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+const visitsDSL = `@checkpoint(every=20ms)
+Scenario: Visits
+
+@source("file://clicks/", format=jsonl, follow=true) @contract("contracts.Click")
+
+@step("Count", key=[user], ttl=1d) @window(time=at)
+
+@sink("-", format=jsonl, name="out")
+
+@dlq("file://bad.jsonl")
+`
+
+const visitsContracts = `package contracts
+
+import "time"
+
+type Click struct {
+	User string
+	At   time.Time
+}
+
+type Summary struct {
+	User  string
+	Pages int64
+}
+`
+
+const visitsSteps = `package orders
+
+import (
+	"errors"
+	"time"
+
+	"example.org/orders/contracts"
+)
+
+type Visit struct {
+	User  string
+	Pages int64
+	Last  time.Time
+}
+
+func Count(v *Visit, c contracts.Click, _ func(contracts.Summary)) error {
+	if v.User, v.Pages, v.Last = c.User, v.Pages+1, c.At; c.At.Second() > 0 {
+		return errors.New("this click does not count")
+	}
+	return nil
+}
+
+func (v *Visit) Deadline() time.Time {
+	if v.Pages == 0 {
+		return time.Time{}
+	}
+	return v.Last.Add(30 * time.Minute)
+}
+
+func (v *Visit) Fire(emit func(contracts.Summary)) error {
+	emit(contracts.Summary{User: v.User, Pages: v.Pages})
+	*v = Visit{}
+	return nil
+}
+`
+
+// untilALine runs a command until it has printed a line, then interrupts it as Ctrl-C does, and returns all that it has printed.
+func untilALine(t *testing.T, args ...string) string {
+	t.Helper()
+	ctx, interrupt := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer interrupt()
+	r, w := io.Pipe()
+	var stderr bytes.Buffer
+	root := newRootCmd()
+	root.SetArgs(args)
+	root.SetOut(w)
+	root.SetErr(&stderr)
+	go func() { w.CloseWithError(root.ExecuteContext(ctx)) }()
+	out := bufio.NewReader(r)
+	first, _ := out.ReadString('\n') // The next read has the same error.
+	interrupt()
+	rest, err := io.ReadAll(out)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, &stderr)
+	}
+	return first + string(rest)
+}
+
+// A Go step keeps its state and its timers over Ctrl-C.
+func TestFollowWithAGoStepAndState(t *testing.T) {
+	clicks := func(user string, times ...string) (lines string) {
+		for _, at := range times {
+			lines += fmt.Sprintf(`{"user":%q,"at":"2024-05-01T%sZ"}`+"\n", user, at)
+		}
+		return lines
+	}
+	dir := goModule(t, map[string]string{
+		"visits.dsl": visitsDSL, "contracts/clicks.go": visitsContracts, "steps.go": visitsSteps,
+		"clicks/1.jsonl": clicks("ann", "10:00:00", "10:01:00", "10:01:30") + clicks("bob", "10:20:00", "10:40:00"),
+	})
+	file, state := filepath.Join(dir, "visits.dsl"), filepath.Join(dir, "state")
+	if got := untilALine(t, "run", "--local", "--state", state, file); got != `{"user":"ann","pages":2}`+"\n" {
+		t.Errorf("the first run prints %s", got)
+	}
+	if out, stderr, _ := runink(t, "", "plan", "--state", state, file); !strings.Contains(strings.Join(strings.Fields(out), " "), "Count kept") {
+		t.Errorf("the plan is %s%s", out, stderr)
+	}
+	next := filepath.Join(dir, "next")
+	if err := os.WriteFile(next, []byte(clicks("bob", "10:50:00")+clicks("cy", "12:00:00")), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Rename(next, filepath.Join(dir, "clicks", "2.jsonl")); err != nil {
+		t.Fatal(err)
+	}
+	if got := untilALine(t, "run", "--local", "--state", state, "--drain", file); got != `{"user":"bob","pages":3}`+"\n"+`{"user":"cy","pages":1}`+"\n" {
+		t.Errorf("the second run prints %s", got)
+	}
+}

@@ -1,0 +1,328 @@
+package apiserver
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+)
+
+// streamPlan is a followed source and a step that has from one to so many slices.
+func streamPlan(name string, most int) *plan.Plan {
+	needs := plan.Requires{MilliCPU: 50, Memory: 16 << 20}
+	p := slicesPlan(2, needs, plan.Affinity{})
+	p.Name, p.Stream = name, &plan.Stream{Every: time.Second, Over: time.Hour, Scales: map[string]plan.Scaling{"b1": {Least: 1, Most: most}}}
+	p.Blocks[0].URI, p.Blocks[0].Outside = "nats://broker/in", &plan.Outside{}
+	for i := range p.Blocks {
+		p.Blocks[i].Flow = &plan.Flow{}
+	}
+	step, into, out := p.Slices[1], p.Edges[0], p.Edges[1]
+	p.Slices, p.Edges, p.Regions[0].Slices = p.Slices[:1], nil, []string{"s0"}
+	for i := range most {
+		step.Name, step.Copy, step.Copies = fmt.Sprint("s", i+1), i, most
+		into.ID, into.ToCopy, into.Spread = i, i, plan.SpreadEven
+		p.Slices, p.Edges, p.Regions[0].Slices = append(p.Slices, step), append(p.Edges, into), append(p.Regions[0].Slices, step.Name)
+	}
+	out.ID = most
+	p.Edges = append(p.Edges, out)
+	return p
+}
+
+func (c *testCluster) submitStream(p *plan.Plan, change *v1.StreamChange) (*v1.Run, error) {
+	req := c.request(p)
+	req.Inputs, req.Stream = nil, change
+	return c.runs().Submit(c.ctx(), req)
+}
+
+// simStream is how simulated slices of endless runs behave.
+type simStream struct {
+	every  time.Duration
+	status func(as *v1.SliceAssignment, age time.Duration) checkpoint.Status // nil: empty
+	report func(as *v1.SliceAssignment, news *v1.SliceNews, r *checkpoint.Report) error
+}
+
+func (s simStream) on(a *simAgent) *simAgent {
+	a.streams, a.cap.MilliCpu = true, 1000
+	a.work = func(ctx context.Context, as *v1.SliceAssignment) simExit {
+		if err := s.attend(ctx, a.api, as); err != nil {
+			return simExit{exit: &v1.SliceExit{Reason: "failed", Kind: errs.KindOf(err).String(), Message: err.Error()}}
+		}
+		return success(nil)
+	}
+	return a
+}
+
+func (s simStream) attend(ctx context.Context, api *apiclient.Client, as *v1.SliceAssignment) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	call, err := v1.NewStreamServiceClient(api).Attend(ctx)
+	if err != nil {
+		return err
+	}
+	orders := make(chan *v1.SliceOrder)
+	go func() {
+		defer close(orders)
+		for o, err := call.Recv(); err == nil && ctx.Err() == nil; o, err = call.Recv() {
+			select {
+			case orders <- o:
+			case <-ctx.Done():
+			}
+		}
+	}()
+	tick, began := time.NewTicker(s.every), time.Now()
+	defer tick.Stop()
+	news, order, cut := &v1.SliceNews{Key: as.Key}, &checkpoint.Order{}, uint64(0)
+	for changed := true; err == nil; {
+		if changed {
+			err = call.Send(news)
+		}
+		select {
+		case <-tick.C:
+			var status checkpoint.Status
+			if s.status != nil {
+				status = s.status(as, time.Since(began))
+			}
+			status.Wants, changed = order.Committed+1, true
+			news.Status, err = checkpoint.Encode(&status)
+		case o, open := <-orders:
+			if order, err = checkpoint.Decode[checkpoint.Order](o.GetOrder()); !open || err != nil {
+				return errs.E(errs.Unavailable, "", "no order: %v", err)
+			}
+			if changed = order.Cut > max(cut, order.Committed); order.Over || !changed {
+				if order.Over {
+					return nil
+				}
+				continue
+			}
+			r := &checkpoint.Report{N: order.Cut, Quiet: order.Stop}
+			if cut, news.Age = order.Cut, durationpb.New(0); s.report != nil {
+				if err := s.report(as, news, r); err != nil {
+					return err
+				}
+			}
+			news.Report, err = checkpoint.Encode(r)
+		}
+	}
+	return err
+}
+
+// passSegment stores a new segment for each report of the source.
+func passSegment(ctx context.Context, api *apiclient.Client) func(*v1.SliceAssignment, *v1.SliceNews, *checkpoint.Report) error {
+	return func(as *v1.SliceAssignment, news *v1.SliceNews, r *checkpoint.Report) error {
+		if as.Key.Slice != "s0" {
+			return nil
+		}
+		data := fmt.Append(nil, as.Key.Run, r.N)
+		b := checkpoint.Blob{Digest: fmt.Sprintf("sha256:%x", sha256.Sum256(data)), Size: int64(len(data))}
+		r.Blocks, r.Segments, news.Stored = []string{"in"}, []checkpoint.Blob{b}, map[string]int64{b.Digest: b.Size}
+		up, err := v1.NewArtifactServiceClient(api).Upload(ctx)
+		if err != nil {
+			return err
+		}
+		sent := up.Send(&v1.UploadBlobRequest{Digest: b.Digest, Size: b.Size, Herd: as.Herd, Passing: true, Data: data})
+		_, err = up.CloseAndRecv()
+		return errors.Join(err, sent)
+	}
+}
+
+func (c *testCluster) mustFollow(p *plan.Plan, change *v1.StreamChange) string {
+	c.t.Helper()
+	run, err := c.submitStream(p, change)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return run.Id
+}
+
+func (c *testCluster) checkpointed(id string, n uint64) *v1.Run {
+	c.t.Helper()
+	return c.await(id, "had its checkpoints", func(r *v1.Run) bool { return r.Stream.GetCheckpoint() >= n })
+}
+
+// streamCluster is one control node with the usual leases, and a function that returns its state.
+func streamCluster(t *testing.T) (*testCluster, func() barn.View) {
+	c := newTestCluster(t)
+	hs := c.hosts()
+	c.timeout = 3 * time.Minute
+	c.bootstrap()
+	c.herd("analytics", &v1.Resources{})
+	return c, func() barn.View {
+		v, err := hs.leading(c).Barn.View(c.ctx(), barn.Linearizable)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
+	}
+}
+
+func TestStreamPassesFromRunToRun(t *testing.T) {
+	t.Parallel()
+	c, state := streamCluster(t)
+	w := c.worker("w1", newLiveSet())
+	simStream{every: 20 * time.Millisecond, report: passSegment(t.Context(), w.api)}.on(w).start()
+	p := streamPlan("test", 2)
+	first := c.mustFollow(p, nil)
+	c.checkpointed(first, 3)
+	if _, err := c.submitStream(p, nil); !errors.Is(err, errs.Conflict) {
+		t.Errorf("a second run: %v", err)
+	}
+	if _, err := c.submitStream(p, &v1.StreamChange{Replace: true, Rollback: true}); !errors.Is(err, errs.NotFound) {
+		t.Errorf("a rollback without a version before: %v", err)
+	}
+	second := c.mustFollow(streamPlan("test", 3), &v1.StreamChange{Replace: true})
+	ended := c.succeeded(first)
+	if now := c.checkpointed(second, ended.Stream.Checkpoint+2); !strings.Contains(ended.Reason, second) || now.Stream.Id != ended.Stream.Id {
+		t.Errorf("%v follows %v", now.Stream, ended)
+	}
+	streams := v1.NewStreamServiceClient(c.operator())
+	if all, err := streams.List(c.ctx(), &v1.ListStreamsRequest{}); err != nil || all.Streams[0].Rollback != ended.Stream.Checkpoint {
+		t.Errorf("the streams are %v: %v", all, err)
+	}
+	if _, err := streams.Stop(c.ctx(), &v1.StopStreamRequest{Id: second}); err != nil {
+		t.Fatal(err)
+	}
+	c.succeeded(second)
+	if _, err := streams.Delete(c.ctx(), &v1.DeleteStreamRequest{Herd: "analytics", Name: "test"}); err != nil {
+		t.Fatal(err)
+	}
+	for _, prefix := range []string{"/stream/", "/rollback/", "/blobref/"} {
+		state().Range(prefix, func(key string, _ barn.Value) bool {
+			if !strings.HasSuffix(key, first) && !strings.HasSuffix(key, second) {
+				t.Errorf("%s is left", key)
+			}
+			return true
+		})
+	}
+}
+
+func TestSliceNamesOnlyWhatItsNodeHasStored(t *testing.T) {
+	t.Parallel()
+	c, _ := streamCluster(t)
+	c.herd("other", &v1.Resources{})
+	secret, err := upload(c.ctx(), c.operator(), "other", []byte("secret"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	simStream{every: 20 * time.Millisecond, report: func(_ *v1.SliceAssignment, _ *v1.SliceNews, r *checkpoint.Report) error {
+		r.Parts = []checkpoint.Part{{Block: "out", Rows: 1, Blob: checkpoint.Blob{Digest: secret, Size: 6}}}
+		return nil
+	}}.on(c.worker("w1", newLiveSet())).start()
+	run := c.await(c.mustFollow(streamPlan("test", 2), nil), "ended", func(r *v1.Run) bool { return r.Ended != nil })
+	if !strings.Contains(run.Reason, "which its node has not stored") || len(run.Outputs) > 0 {
+		t.Errorf("the run is %v", run)
+	}
+}
+
+// An outage is tried again after a pause however often it comes, and a crash only three times.
+func TestStreamOutlastsAnOutage(t *testing.T) {
+	t.Parallel()
+	c, _ := streamCluster(t)
+	var kind atomic.Value
+	kind.Store(errs.Unavailable)
+	simStream{every: 20 * time.Millisecond, report: func(as *v1.SliceAssignment, _ *v1.SliceNews, r *checkpoint.Report) error {
+		r.Counts = map[string]checkpoint.Count{"in": {In: 1}}
+		if k := kind.Load().(errs.Kind); as.Key.Epoch <= 4 || k != errs.Unavailable {
+			return errs.E(k, "", "it fails")
+		}
+		return nil
+	}}.on(c.worker("w1", newLiveSet())).start()
+	id := c.mustFollow(streamPlan("test", 2), nil)
+	if r := c.checkpointed(id, 1).Regions[0]; r.Epoch != 5 || r.Retries != 0 {
+		t.Errorf("the region is %v", r)
+	}
+	kind.Store(errs.Internal)
+	if run := c.await(id, "ended", func(r *v1.Run) bool { return r.Ended != nil }); run.State != "failed" || run.Regions[0].Epoch != 8 || run.Stream.Checkpoint == 0 {
+		t.Errorf("the run is %v", run)
+	}
+}
+
+// The node has room for two slices of the step, and not for four.
+//
+//test:covers controlplane/runs/endless internal/plan
+func TestStreamGetsSlicesByLag(t *testing.T) {
+	c, _ := streamCluster(t)
+	w := simStream{every: 200 * time.Millisecond, status: func(_ *v1.SliceAssignment, age time.Duration) checkpoint.Status {
+		return checkpoint.Status{Busy: age, Sources: []checkpoint.Source{{Block: "in", Lag: int64(age / time.Millisecond)}}}
+	}}.on(c.worker("w1", newLiveSet()))
+	w.cap.MilliCpu = 200
+	w.start()
+	first := c.succeeded(c.mustFollow(streamPlan("test", 8), nil))
+	_, next, _ := strings.Cut(first.Reason, "; run ")
+	next, _, _ = strings.Cut(next, " ")
+	second := c.await(next, "says why it gets no more", func(r *v1.Run) bool {
+		return slices.ContainsFunc(r.Stream.GetFindings(), func(f string) bool { return strings.Contains(f, "there is no room") })
+	})
+	if len(first.Regions[0].Slices) != 2 || len(second.Regions[0].Slices) != 3 || second.Owner != first.Owner {
+		t.Errorf("%v follows %v", second, first)
+	}
+	_, page := c.browser(c.leader()).login(c.key("analytics", "viewer"), "/ui/runs/"+next)
+	if !strings.Contains(page, "there is no room") || strings.Count(page, "<polyline") != 3 {
+		t.Errorf("the page is:\n%s", page)
+	}
+	gauges, err := v1.NewGaugeServiceClient(c.agent(c.leader(), nil).api).Read(c.ctx(), &v1.ReadGaugesRequest{})
+	if !slices.ContainsFunc(gauges.GetGauges(), func(g *v1.Gauge) bool { return g.Name == "stream_lag" && g.Value > 0 && g.Labels["source"] == "in" }) {
+		t.Errorf("the gauges are %v: %v", gauges, err)
+	}
+}
+
+// Each stream asks for a checkpoint every second. `make soak-streams` has 100 nodes with 1,000 streams.
+//
+//test:covers controlplane/runs/endless controlplane/runs/lifecycle
+func TestManyStreams(t *testing.T) {
+	nodes := 5
+	if os.Getenv("RUNINK_CHECKPOINTS") != "" {
+		nodes = 100
+	}
+	c, state := streamCluster(t)
+	live := newLiveSet()
+	var reports atomic.Int64
+	var began atomic.Bool
+	for i := range nodes {
+		w := c.worker(fmt.Sprint("w", i), live)
+		pass := passSegment(t.Context(), w.api)
+		simStream{every: time.Second, report: func(as *v1.SliceAssignment, news *v1.SliceNews, r *checkpoint.Report) error {
+			for !began.Load() && t.Context().Err() == nil {
+				service.Wait(t.Context(), time.Second)
+			}
+			reports.Add(1)
+			return pass(as, news, r)
+		}}.on(w).start()
+	}
+	var ids []string
+	for i := range 10 * nodes {
+		ids = append(ids, c.mustFollow(streamPlan(fmt.Sprint("p", i), 2), nil))
+	}
+	began.Store(true)
+	measure := func(n uint64) (checkpoints int64, entries uint64, cpu time.Duration, at time.Time) {
+		for _, id := range ids {
+			c.checkpointed(id, n)
+		}
+		var use syscall.Rusage
+		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &use); err != nil {
+			t.Fatal(err)
+		}
+		return reports.Load() / 2, state().Index(), time.Duration(use.Utime.Nano() + use.Stime.Nano()), time.Now()
+	}
+	n0, entries0, cpu0, t0 := measure(2)
+	n1, entries1, cpu1, t1 := measure(12)
+	t.Logf("%d streams: %.0f checkpoints a second, %.1f an entry, %s of processor time each with their agents", len(ids),
+		float64(n1-n0)/t1.Sub(t0).Seconds(), float64(n1-n0)/float64(entries1-entries0), (cpu1-cpu0)/time.Duration(n1-n0))
+	live.check(t)
+}

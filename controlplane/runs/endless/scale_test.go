@@ -1,0 +1,51 @@
+package endless
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/internal/plan"
+)
+
+func TestDecide(t *testing.T) {
+	growing, falling, none := func(i int) int { return 10 + i }, func(i int) int { return 1000 - i }, func(int) int { return 0 }
+	for name, c := range map[string]struct {
+		samples int
+		lag     func(int) int
+		shares  []float64
+		blocked string
+		want    string
+	}{
+		"lag grows":              {growSamples, growing, []float64{0.9, 0.8}, "", "count 4"},
+		"up to max":              {growSamples, growing, []float64{1, 1, 1, 1}, "", "count 6"},
+		"at max":                 {growSamples, growing, []float64{1, 1, 1, 1, 1, 1}, "", "has its max=6"},
+		"not for long":           {growSamples - 1, growing, []float64{1, 1}, "", ""},
+		"a hot key":              {growSamples, growing, []float64{1, 0.1, 0.2}, "", "most of the rows"},
+		"a slow sink":            {growSamples, growing, []float64{1, 1}, "out", "sink out is the limit"},
+		"a slow source":          {growSamples, growing, []float64{0.1, 0.1}, "", "the limit is a source"},
+		"quiet":                  {quietSamples, none, []float64{0.1, 0.1, 0, 0, 0}, "", "count 3"},
+		"quiet, but not long":    {quietSamples - 1, none, []float64{0, 0, 0, 0}, "", ""},
+		"quiet with the least":   {quietSamples, none, []float64{0, 0}, "", ""},
+		"busy without lag":       {quietSamples, none, []float64{0.4, 0.1, 0.1}, "", ""},
+		"no fewer in a catch-up": {quietSamples, falling, []float64{0.1, 0.1, 0.1, 0.1}, "", ""},
+	} {
+		var history []sample
+		for i := range c.samples {
+			since := time.Duration(i) * sampleEvery
+			s := sample{at: time.Time{}.Add(since), lag: int64(c.lag(i)), blocked: c.blocked, busy: map[string][]time.Duration{}}
+			for _, share := range c.shares {
+				s.busy["count"] = append(s.busy["count"], time.Duration(share*float64(since)))
+			}
+			history = append(history, s)
+		}
+		step, copies, got := decide(map[string]plan.Scaling{"count": {Least: 2, Most: 6}}, history)
+		if step != "" {
+			got = fmt.Sprint(step, " ", copies)
+		}
+		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package plan
+
+import "slices"
+
+// Scaling is set on a step whose number of slices follows the lag of the run. The plan has the most slices, and each run uses
+// the first ones.
+type Scaling struct {
+	Least int `json:"least"`
+	Most  int `json:"most"`
+}
+
+// Scaled returns the plan with so many copies of the steps that have a Scaling, by block. Those without an entry get the least.
+func (p *Plan) Scaled(copies map[string]int32) *Plan {
+	if p.Stream == nil || len(p.Stream.Scales) == 0 {
+		return p
+	}
+	out, limit := *p, map[string]int{} // of the steps in those slices
+	out.Slices, out.Edges, out.Regions = nil, nil, slices.Clone(p.Regions)
+	for _, sl := range p.Slices {
+		if step := p.ScaledBy(&sl); step != "" {
+			scale := p.Stream.Scales[step]
+			n := min(max(int(copies[step]), scale.Least), scale.Most)
+			for _, name := range sl.Blocks {
+				if p.Find(name).Step != nil {
+					limit[name] = n
+				}
+			}
+			if sl.Copies = n; sl.Copy >= n {
+				region := &out.Regions[sl.Region]
+				region.Slices = slices.DeleteFunc(slices.Clone(region.Slices), func(name string) bool { return name == sl.Name })
+				continue
+			} else if n == 1 {
+				sl.Copies = 0
+			}
+		}
+		out.Slices = append(out.Slices, sl)
+	}
+	for _, e := range p.Edges {
+		from, to := limit[e.From], limit[e.To]
+		if (from == 0 || e.Copy < from) && (to == 0 || e.ToCopy < to) {
+			e.ID = len(out.Edges)
+			out.Edges = append(out.Edges, e)
+		}
+	}
+	return &out
+}
+
+// ScaledBy returns the step of a slice that has a Scaling, or "".
+func (p *Plan) ScaledBy(sl *Slice) string {
+	for _, name := range sl.Blocks {
+		if p.Stream != nil && p.Stream.Scales[name].Most > 0 {
+			return name
+		}
+	}
+	return ""
+}
