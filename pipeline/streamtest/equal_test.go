@@ -73,10 +73,7 @@ func offers(random *rand.Rand) (files []string) {
 }
 
 func parallel(copies int) string {
-	if copies == 1 {
-		return ""
-	}
-	return fmt.Sprintf("@parallel(%d)", copies)
+	return []string{"", "@parallel(2, max=5)", "@parallel(3)"}[copies-1]
 }
 
 // A followed run that is killed, stopped and rescaled at random gives the rows of the bounded run.

@@ -114,7 +114,7 @@ func (s site) start(p *plan.Plan, o engine.LocalOptions) *running {
 	ctx, kill := context.WithCancel(s.Context())
 	r := &running{site: s, kill: kill, stop: make(chan struct{}), done: make(chan struct{}), commits: make(chan struct{}, 1)}
 	o.Workers, o.Log = cmp.Or(o.Workers, 3), slog.New(slog.DiscardHandler)
-	o.Stream.State, o.Stream.Stop, o.Stream.TimeScale = filepath.Join(s.dir, "state"), r.stop, 0.01
+	o.Stream.State, o.Stream.Stop, o.Stream.TimeScale = filepath.Join(s.dir, "state"), r.stop, cmp.Or(o.Stream.TimeScale, 0.01)
 	o.Stream.Committed = func(c *checkpoint.Stream) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -138,6 +138,9 @@ func (s site) start(p *plan.Plan, o engine.LocalOptions) *running {
 	return r
 }
 
+// patience is how long a test waits for a checkpoint.
+const patience = 20 * time.Second
+
 // await returns when a committed and published checkpoint has at least so many rows put out by a block.
 func (r *running) await(block string, rows int) {
 	r.Helper()
@@ -146,7 +149,7 @@ func (r *running) await(block string, rows int) {
 
 func (r *running) until(what string, holds func(*checkpoint.Stream) bool) {
 	r.Helper()
-	for late := time.After(2 * time.Minute); ; {
+	for late := time.After(patience); ; {
 		r.mu.Lock()
 		ok, counts := holds(&r.last), r.last.Counts
 		r.mu.Unlock()

@@ -1,0 +1,178 @@
+package streamtest
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/pipeline/engine"
+)
+
+// triesInAnHour is how often a system is tried within an hour, with pauses that grow to 30 seconds.
+const triesInAnHour = 128
+
+func TestSourceOrSinkIsAwayForAnHour(t *testing.T) {
+	t.Parallel()
+	s, b := newSite(t), newBroker()
+	o := b.options()
+	o.Stream.TimeScale = 0.0001
+	b.send("in/0", events("a", 0))
+	r := s.start(b.plan(s, `@sink("file://table.jsonl")`, "in"), o)
+	r.await("in", 1)
+
+	b.do(func() { b.away = true })
+	b.after(&b.tries, triesInAnHour)
+	b.do(func() { b.away, b.silent["table"] = false, true })
+	const rows = 200
+	for i := 1; i < rows; i++ {
+		b.send("in/0", events("a", float64(i)))
+	}
+	b.after(&b.tries, triesInAnHour)
+	r.until("no more checkpoints are taken", func(c *checkpoint.Stream) bool { return c.N > checkpoint.MostQueued })
+	b.do(func() { clear(b.silent) })
+	r.await("in", rows)
+	r.end()
+	for i := range max(rows, len(b.table)) {
+		if i >= len(b.table) || b.table[i] != events("a", float64(i)) {
+			t.Fatalf("the sink has %d rows, and row %d is not as it was sent", len(b.table), i)
+		}
+	}
+}
+
+// A row that fails the run does so again, and costs none of the rows before it. A changed pipeline gets past it.
+func TestPoisonedRow(t *testing.T) {
+	t.Parallel()
+	s, b := newSite(t), newBroker()
+	const steps = `@step("derive", n="100 / (len(key) - 1)"%s)
+
+@step("select", fields=[n])
+
+@sink("file://out.jsonl")`
+	strict := b.plan(s, fmt.Sprintf(steps, ", on_error=fail"), "in")
+	b.send("in/0", events("ab", 1))
+	r := s.start(strict, b.options())
+	r.await("in", 1)
+	b.send("in/0", events("a", 2), events("abc", 3))
+	r.fails("0 behind 1")
+	s.start(strict, b.options()).fails("division by zero")
+	r = s.start(b.plan(s, fmt.Sprintf(steps, ""), "in"), b.options())
+	r.await("in", 3)
+	r.end()
+	s.wantLines("out.jsonl", `{"n":100}`, `{"n":50}`)
+	s.wantRejected("step", 1)
+}
+
+// began returns a pipeline that has stopped with one row in an open window.
+func began(t *testing.T) (site, *broker) {
+	t.Parallel()
+	s, b := newSite(t), newBroker()
+	b.send("in/0", events("a", 1))
+	r := s.start(b.plan(s, counting(""), "in"), b.options())
+	r.await("in", 1)
+	r.end()
+	b.send("in/0", events("a", 2, 30))
+	return s, b
+}
+
+func TestNewStepAndColumnKeepState(t *testing.T) {
+	s, b := began(t)
+	more := `@step("distinct", key=[key, at], within=1h) @window(time=at)` + "\n\n" + strings.Replace(counting(""), `n="count()"`, `n="count()", since="count()"`, 1)
+	r := s.start(b.plan(s, more, "in"), b.options())
+	r.await("counts", 1)
+	r.end()
+	s.wantLines("out.jsonl", strings.Replace(count("a", 0, 2), "}", `,"since":1}`, 1))
+}
+
+func TestChangedWindowIsRefused(t *testing.T) {
+	s, b := began(t)
+	longer, o := b.plan(s, strings.Replace(counting(""), "10s", "20s", 1), "in"), b.options()
+	s.start(longer, o).fails("the state of counts would be lost")
+	o.Stream.Dropped = []string{"counts"}
+	r := s.start(longer, o)
+	r.await("counts", 1)
+	r.end()
+	s.wantLines("out.jsonl", fmt.Sprintf(`{"key":"a","window_start":%q,"window_end":%q,"n":1}`, at(0), at(20)))
+}
+
+func TestDamagedStateIsRefused(t *testing.T) {
+	s, b := began(t)
+	p := b.plan(s, counting(""), "in")
+	last, err := engine.ReadState(filepath.Join(s.dir, "state"), p.Name)
+	s.must(err)
+	files, err := filepath.Glob(filepath.Join(s.dir, "state", "*", "*"+strings.TrimPrefix(last.Slices[0].Segments[0].Digest, "sha256:")))
+	if s.must(err); len(files) != 1 {
+		t.Fatalf("the segment is in %v", files)
+	}
+	whole, err := os.ReadFile(files[0])
+	s.must(err)
+	s.must(os.WriteFile(files[0], bytes.Replace(whole, []byte("counts"), []byte("mounts"), 1), 0o600))
+	s.start(p, b.options()).fails("damaged")
+	s.must(os.WriteFile(files[0], whole, 0o600))
+	r := s.start(p, b.options())
+	r.await("counts", 1)
+	r.end()
+	s.wantLines("out.jsonl", count("a", 0, 2))
+}
+
+func TestBrokenRuleStopsBeforeTheCommit(t *testing.T) {
+	t.Parallel()
+	s, b := newSite(t), newBroker()
+	p := b.plan(s, `@step("select", fields=[key]) @quality("expression", holds="key != 'bad'", name="good", severity=block)
+
+@sink("file://out.jsonl")`, "in")
+	b.send("in/0", events("a", 1))
+	r := s.start(p, b.options())
+	r.await("in", 1)
+	b.send("in/0", events("bad", 2))
+	r.fails("rule good")
+	s.wantLines("out.jsonl", `{"key":"a"}`)
+	o := b.options()
+	o.Stream.Accept = true
+	r = s.start(p, o)
+	r.await("in", 2)
+	r.end()
+	s.wantLines("out.jsonl", `{"key":"a"}`, `{"key":"bad"}`)
+}
+
+// No file is ever open across a checkpoint, so a run that was killed has none to go on with.
+func TestNumberedFilesSurviveKills(t *testing.T) {
+	t.Parallel()
+	s, b := newSite(t), newBroker()
+	p := b.plan(s, `@sink("file://out/rows.jsonl", size=100)`, "in")
+	var want []string
+	for i := range 9 {
+		r := s.start(p, b.options())
+		b.send("in/0", events("a", float64(i)))
+		want = append(want, strings.TrimSpace(events("a", float64(i))))
+		r.until("the row", func(c *checkpoint.Stream) bool { return c.Counts["in"].Out > int64(i) })
+		if i < 8 {
+			r.crash()
+		} else {
+			r.end()
+		}
+	}
+	s.wantLines("out/rows-*.jsonl", want...)
+	if files, err := filepath.Glob(filepath.Join(s.dir, "out", "*")); len(files) != 3 {
+		t.Errorf("the files are %v: %v", files, err)
+	}
+}
+
+// Files are told apart by name and version, so one with an old time of change is read.
+func TestFileWithAnOldTime(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.put("in/b.jsonl", events("a", 1))
+	r := s.start(s.plan(often(`@source("file://in/", follow=true, on_error=fail)
+
+@sink("file://out.jsonl", on_error=fail)`)), engine.LocalOptions{})
+	r.await("in", 1)
+	s.put("old", events("a", 2))
+	s.must(os.Chtimes(filepath.Join(s.dir, "old"), origin, origin))
+	s.must(os.Rename(filepath.Join(s.dir, "old"), filepath.Join(s.dir, "in", "a.jsonl")))
+	r.await("in", 2)
+	r.end()
+}

@@ -1,0 +1,33 @@
+package streamtest
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestWhatNeverEndsIsRefused(t *testing.T) {
+	const out = "\n\n" + `@sink("file://out.jsonl")`
+	for blocks, want := range map[string]string{
+		`@step("aggregate", key=[key], n="count()")` + out:                                         "add @window(tumbling=1m, time=COLUMN)",
+		`@step("sort", by=[key])` + out:                                                            "use top with @window",
+		`@step("limit", n=3)` + out:                                                                "they never end",
+		`@step("distinct")` + out:                                                                  "within=1h",
+		`@step("aggregate", key=[key], n="count()", ttl=1h)` + out:                                 "mode=upsert",
+		`@step("aggregate", key=[], n="count()") @window(tumbling=1m)` + out:                       "@window needs time=",
+		`@step("aggregate", key=[], n="count()") @window(tumbling=1m, time=key)` + out:             "and no time",
+		`@step("aggregate", key=[], n="count()") @window(sliding=1m, every=7s, time=at)` + out:     "no multiple",
+		`@step("filter", where="true") @window(tumbling=1m, time=at)` + out:                        "takes no such @window",
+		`@step("join", with=in, on=key)` + out:                                                     "never ends",
+		`@sink("file://out.jsonl", delivery=at_least_once)`:                                        "files are written once",
+		`@sink("file://out.parquet", every=1m)`:                                                    "not built yet",
+		`@source("file://in/1.jsonl", name=one, follow=true)` + out:                                "is one file",
+		`@source("file://in/1.jsonl", name=one)` + "\n\n" + `@step("union", from=[in, one])` + out: "would bring them again",
+	} {
+		s := newSite(t)
+		s.put("in/1.jsonl", events("a", 1))
+		_, err := s.compile(`@source("file://in/", follow=true)` + "\n\n" + blocks + "\n\n" + `@dlq("file://rejected.jsonl")`)
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s\nwant %q, got %v", blocks, want, err)
+		}
+	}
+}

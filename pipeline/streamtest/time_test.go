@@ -1,0 +1,197 @@
+package streamtest
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/internal/checkpoint"
+)
+
+// counting has windows of ten seconds, and more in its @window.
+func counting(more string) string {
+	return `@step("aggregate", key=[key], n="count()", name=counts) @window(tumbling=10s, time=at` + more + `)
+
+@sink("file://out.jsonl")`
+}
+
+func count(key string, start float64, n int) string {
+	return fmt.Sprintf(`{"key":%q,"window_start":%q,"window_end":%q,"n":%d}`, key, at(start), at(start+10), n)
+}
+
+// longerThanIdle is a number of the broker's rounds.
+const longerThanIdle = 200
+
+func (s site) wantRejected(kind string, n int) {
+	s.Helper()
+	if got := s.lines("rejected.jsonl"); len(got) != n || strings.Count(strings.Join(got, "\n"), `"kind":"`+kind+`"`) != n {
+		s.Errorf("want %d dead letters of kind %s:\n%s", n, kind, strings.Join(got, "\n"))
+	}
+}
+
+func TestSplitWithoutRowsHoldsNoWindow(t *testing.T) {
+	t.Parallel()
+	s, b := newSite(t), newBroker()
+	b.send("in/empty")
+	b.send("in/busy", events("a", 1, 2, 11))
+	r := s.start(b.plan(s, counting(""), "in"), b.options())
+	r.await("counts", 1)
+	r.end()
+	s.wantLines("out.jsonl", count("a", 0, 2))
+}
+
+// Only a connector's word makes a split idle. One that is slow to be read keeps its windows open, also after a restart.
+func TestSlowSplitIsNotIdle(t *testing.T) {
+	t.Parallel()
+	s, b := newSite(t), newBroker()
+	b.silent["slow"] = true
+	b.send("in/slow", events("a", 3), events("a", 30))
+	b.send("in/fast", events("a", 1, 25))
+	p := b.plan(s, counting(""), "in")
+	for range 2 {
+		r := s.start(p, b.options())
+		r.await("in", 2)
+		b.after(&b.rounds, longerThanIdle)
+		r.end()
+		s.wantLines("out.jsonl")
+	}
+	b.do(func() { clear(b.silent) })
+	r := s.start(p, b.options())
+	r.await("counts", 1)
+	r.end()
+	if got := s.lines("out.jsonl"); got[0] != count("a", 0, 2) {
+		t.Errorf("the first window is %s", got[0])
+	}
+	s.wantRejected("late", 0)
+}
+
+func TestWatermarkIsRestored(t *testing.T) {
+	t.Parallel()
+	s, b := newSite(t), newBroker()
+	b.send("in/0", events("a", 1, 25))
+	p := b.plan(s, counting(""), "in")
+	r := s.start(p, b.options())
+	r.await("counts", 1)
+	r.crash()
+	b.send("in/0", events("a", 2, 31))
+	r = s.start(p, b.options())
+	r.await("counts", 2)
+	r.end()
+	s.wantLines("out.jsonl", count("a", 0, 1), count("a", 20, 1))
+	s.wantRejected("late", 1)
+}
+
+func TestRowFromTheFutureMakesNoneLate(t *testing.T) {
+	t.Parallel()
+	s, b := newSite(t), newBroker()
+	b.send("in/0", events("a", 1, time.Since(origin).Seconds()+7200, 2, 11))
+	r := s.start(b.plan(s, counting(""), "in"), b.options())
+	r.await("counts", 1)
+	r.end()
+	s.wantLines("out.jsonl", count("a", 0, 2))
+	s.wantRejected("step", 1)
+}
+
+func TestLateRowsGoToTheirPort(t *testing.T) {
+	t.Parallel()
+	s, b := newSite(t), newBroker()
+	b.send("in/0", events("a", 1, 14, 2, 15, 3))
+	r := s.start(b.plan(s, counting(", lateness=5s")+"\n\n"+`@sink("file://late.jsonl", from="counts.late")`, "in"), b.options())
+	r.await("counts", 1)
+	r.end()
+	s.wantLines("out.jsonl", count("a", 0, 2))
+	s.wantLines("late.jsonl", strings.TrimSpace(events("a", 3)))
+}
+
+func TestTimePassesWhenAllSplitsAreIdle(t *testing.T) {
+	t.Parallel()
+	s, b := newSite(t), newBroker()
+	b.send("in/0", events("a", 9.5))
+	r := s.start(b.plan(s, counting(", idle=1s"), "in"), b.options())
+	r.await("counts", 1)
+	r.end()
+	s.wantLines("out.jsonl", count("a", 0, 1))
+}
+
+// No split is paused for another one's sake, so one that is hours ahead blocks nothing. Its windows wait as state.
+func TestSplitFarAhead(t *testing.T) {
+	t.Parallel()
+	s, b := newSite(t), newBroker()
+	for i := range 50 {
+		b.send("in/ahead", events("b", float64(36000+100*i)))
+		b.send("in/behind", events("a", float64(10*i)))
+	}
+	r := s.start(b.plan(s, counting(""), "in"), b.options())
+	r.await("in", 100)
+	r.await("counts", 49)
+	r.end()
+	s.wantRejected("late", 0)
+}
+
+func TestLeftJoinWaitsForBothSides(t *testing.T) {
+	t.Parallel()
+	s, b := newSite(t), newBroker()
+	b.silent["payments"] = true
+	b.send("orders/orders", events("paid", 1), events("unpaid", 2), events("later", 500))
+	b.send("payments/payments", events("paid", 8), events("other", 500))
+	r := s.start(b.plan(s, `@step("join", from=orders, with=payments, on=key, kind=left, within=[0s, 10s]) @window(time=at)
+
+@sink("file://out.jsonl")`, "orders", "payments"), b.options())
+	r.await("orders", 3)
+	b.after(&b.rounds, 2*longerThanIdle)
+	s.wantLines("out.jsonl")
+	b.do(func() { clear(b.silent) })
+	r.await("join", 2)
+	r.end()
+	s.wantLines("out.jsonl", fmt.Sprintf(`{"key":"paid","at":%q,"payments_at":%q}`, at(1), at(8)), fmt.Sprintf(`{"key":"unpaid","at":%q,"payments_at":null}`, at(2)))
+}
+
+// The stream waits until the table's changes have caught up.
+func TestJoinWithTheLatestRow(t *testing.T) {
+	t.Parallel()
+	s, b := newSite(t), newBroker()
+	b.silent["prices"] = true
+	b.send("orders/orders", events("tea", 9))
+	b.send("prices/prices", events("tea", 1), events("tea", 2))
+	p := b.plan(s, `@step("join", from=orders, with=prices, on=key, latest=true)
+
+@sink("file://out.jsonl")`, "orders", "prices")
+	r := s.start(p, b.options())
+	r.await("orders", 1)
+	r.crash()
+	b.do(func() { clear(b.silent) })
+	r = s.start(p, b.options())
+	r.await("join", 1)
+	r.end()
+	s.wantLines("out.jsonl", fmt.Sprintf(`{"key":"tea","at":%q,"prices_at":%q}`, at(9), at(2)))
+}
+
+func TestJoinReadsItsTableAgain(t *testing.T) {
+	t.Parallel()
+	s, b := newSite(t), newBroker()
+	s.put("names.csv", "key,name\na,old\n")
+	b.send("in/0", events("a", 1))
+	r := s.start(b.plan(s, `@source("file://names.csv")
+
+@step("join", from=in, with=names, on=key, refresh=1s)
+
+@step("select", fields=[name])
+
+@sink("file://out.csv")`, "in"), b.options())
+	sent := 1
+	until := func(name string) {
+		for r.await("join", sent); !strings.Contains(strings.Join(s.lines("out.csv"), " "), name); r.await("join", sent) {
+			b.send("in/0", events("a", 1))
+			sent++
+		}
+	}
+	until("old")
+	s.put("names.csv", "key,name\na,new\n")
+	until("new")
+	s.put("names.csv", "other\n\"broken\n")
+	b.after(&b.rounds, 2*longerThanIdle)
+	b.send("in/0", events("a", 1))
+	r.until("a row behind the failed refresh", func(c *checkpoint.Stream) bool { return c.Counts["join"].Out > int64(sent) })
+	r.end()
+}
