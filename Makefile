@@ -132,6 +132,11 @@ example-shop: setup $(if $(filter 0,$(NODES)),build,image) ## run examples/shop 
 	$(GOBUILD) -o bin/example-shop ./tools/qemucluster/shop
 	@exec bin/example-shop -nodes $(NODES)
 
+.PHONY: example-auction
+example-auction: setup $(if $(filter 0,$(NODES)),build,image) ## count a stream of bids on NODES=3 machines, kill one, and replace the pipeline; NODES=0: here
+	$(GOBUILD) -o bin/example-auction ./tools/qemucluster/auction
+	@exec bin/example-auction -nodes $(NODES)
+
 # For `make example-tickets`: a CSV file, or an object such as s3://support/tickets.csv. Default: the example's own file.
 TICKETS ?=
 
@@ -196,7 +201,7 @@ CHECKPOINTS ?= 10000
 .PHONY: soak-streams
 soak-streams: setup ## disturb a stream FAULTS times, by SEED, and see that nothing grows over CHECKPOINTS=10000 checkpoints
 	RUNINK_FAULTS=$(FAULTS) RUNINK_SEED=$(SEED) RUNINK_CHECKPOINTS=$(CHECKPOINTS) \
-		go test -tags cluster,$(TAGS) ./tools/e2e/processes -run '^Test(DisturbedStream|ManyCheckpoints)$$' -v -timeout 24h
+		go test -p 1 -tags cluster,$(TAGS) ./controlplane/apiserver ./tools/e2e/processes -run '^Test(ManyStreams|DisturbedStream|ManyCheckpoints)$$' -v -timeout 24h
 
 .PHONY: soak-machines
 soak-machines: FAULTS := 50

@@ -1,4 +1,4 @@
-// Package demo has what the programs qemu-cluster and example-shop share: flags, exit status and the cluster's folder.
+// Package demo has what qemu-cluster and the programs of examples share: flags, exit status and the cluster's folder.
 package demo
 
 import (

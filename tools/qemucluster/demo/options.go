@@ -20,11 +20,16 @@ type Options struct {
 	Bin, Image string
 	Example    string
 	Timeout    time.Duration
-	Once       bool // of shop
+	Once       bool // of an example
 }
 
-// Shop runs examples/shop.
-const Shop = "shop"
+// The commands that run the example of their name.
+const (
+	Shop    = "shop"
+	Auction = "auction"
+)
+
+func isExample(command string) bool { return command == Shop || command == Auction }
 
 // maxNodes is how many machines the harness has names and addresses for.
 const maxNodes = 9
@@ -42,8 +47,8 @@ func Parse(command string, args []string, out io.Writer) (Options, error) {
 		fs.PrintDefaults()
 	}
 	dir, example, fewest := "build/cluster", "examples/flights/flights.dsl", "1"
-	if command == Shop {
-		dir, example, fewest = "build/shop", "examples/shop/shop.dsl", "0 (only this machine)"
+	if isExample(command) {
+		dir, example, fewest = "build/"+command, "examples/"+command+"/"+command+".dsl", "0 (only this machine)"
 		fs.BoolVar(&o.Once, "once", false, "end after the runs, with their result")
 	}
 	fs.IntVar(&o.Nodes, "nodes", 3, fmt.Sprintf("number of nodes, %s to %d; beyond three they are workers", fewest, maxNodes))
@@ -74,8 +79,8 @@ func Parse(command string, args []string, out io.Writer) (Options, error) {
 // Check judges what up needs, before it takes the folder of an earlier cluster away.
 func (o Options) Check() error {
 	op, target, least := o.Command, "qemu-cluster", 1
-	if op == Shop {
-		target, least = "example-shop", 0
+	if isExample(op) {
+		target, least = "example-"+op, 0
 	}
 	if o.Nodes < least || o.Nodes > maxNodes {
 		return errs.E(errs.Invalid, op, "%d nodes are not possible", o.Nodes).WithField("-nodes").
@@ -90,7 +95,7 @@ func (o Options) Check() error {
 		{"-image", filepath.Join(o.Image, "initramfs.cpio.zst"), "make image writes build/image"},
 		{"-example", o.Example, "name a .dsl file; -example= runs none"},
 	} {
-		if f.path == "" && f.flag == "-example" && op != Shop || f.flag == "-image" && o.Nodes == 0 {
+		if f.path == "" && f.flag == "-example" && !isExample(op) || f.flag == "-image" && o.Nodes == 0 {
 			continue
 		}
 		info, err := os.Stat(f.path)

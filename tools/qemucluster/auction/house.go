@@ -1,0 +1,120 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/runink/runink/tools/servers"
+)
+
+const lots = 100
+
+var categories = []string{"books", "clocks", "coins", "paintings"}
+
+// house is the servers of an auction house.
+type house struct {
+	broker *servers.NATS
+	db     *servers.Postgres
+}
+
+// total is a number of bids, and the sum of their prices.
+type total struct{ bids, amount int64 }
+
+func openHouse(ctx context.Context, owner servers.Owner) (*house, error) {
+	h := &house{broker: servers.StartNATS(owner, servers.NATSOptions{}), db: servers.StartPostgres(owner)}
+	return h, h.sql(ctx, fmt.Sprintf(`CREATE TABLE lots (id bigint PRIMARY KEY, category text NOT NULL);
+		ALTER TABLE lots REPLICA IDENTITY FULL;
+		INSERT INTO lots SELECT id, 'books' FROM generate_series(1, %d) AS id;
+		CREATE TABLE sales (category text, window_start timestamptz, window_end timestamptz, bids bigint, amount bigint, highest bigint)`, lots))
+}
+
+// sql runs statements, and reads the first row of a query into results if there are any.
+func (h *house) sql(ctx context.Context, text string, results ...any) error {
+	c, err := pgx.Connect(ctx, fmt.Sprintf("postgres://%s:%s@%s/postgres?sslmode=disable", h.db.User, h.db.Password, h.db.Address))
+	if err != nil {
+		return err
+	}
+	if len(results) == 0 {
+		_, err = c.Exec(ctx, text)
+	} else {
+		err = c.QueryRow(ctx, text).Scan(results...)
+	}
+	return errors.Join(err, c.Close(ctx))
+}
+
+// secrets are those that the pipeline names, by path.
+func (h *house) secrets() map[string]string {
+	return map[string]string{"bids/reader": h.broker.User + ":" + h.broker.Password, "db/user": h.db.User + ":" + h.db.Password}
+}
+
+// trade begins to send a hundred bids and to change one lot each second. end stops that, and returns what was bid. It
+// sends a last bid from a minute ahead, which closes the windows of all others and is not counted itself.
+func (h *house) trade(ctx context.Context) (end func() (total, error), err error) {
+	c, err := nats.Connect(h.broker.Address, nats.UserInfo(h.broker.User, h.broker.Password))
+	if err != nil {
+		return nil, err
+	}
+	js, err := jetstream.New(c)
+	if err == nil {
+		_, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "bids", Subjects: []string{"bids"}})
+	}
+	if err != nil {
+		c.Close()
+		return nil, err
+	}
+	var sent total
+	stop, failed := make(chan struct{}), make(chan error, 1)
+	go func() {
+		defer c.Close()
+		failed <- h.bid(ctx, js, stop, &sent)
+	}()
+	return func() (total, error) {
+		close(stop)
+		err := <-failed
+		return sent, err
+	}, nil
+}
+
+func (h *house) bid(ctx context.Context, js jetstream.JetStream, stop <-chan struct{}, sent *total) (err error) {
+	const bid = `{"lot":%d,"price":%d,"at":%q}`
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for err == nil {
+		select {
+		case <-tick.C:
+		case <-stop:
+			_, err = js.Publish(ctx, "bids", fmt.Appendf(nil, bid, 1, 0, time.Now().Add(time.Minute).UTC().Format(time.RFC3339Nano)))
+			return err
+		}
+		lot, price := 1+rand.IntN(lots), 1+rand.Int64N(500)
+		_, err = js.Publish(ctx, "bids", fmt.Appendf(nil, bid, lot, price, time.Now().UTC().Format(time.RFC3339Nano)))
+		if sent.bids, sent.amount = sent.bids+1, sent.amount+price; err == nil && sent.bids%100 == 0 {
+			err = h.sql(ctx, fmt.Sprintf("UPDATE lots SET category = '%s' WHERE id = %d", categories[rand.IntN(len(categories))], lot))
+		}
+	}
+	return err
+}
+
+// until returns when a condition holds of all rows of the table together.
+func (h *house) until(ctx context.Context, condition string) error {
+	for {
+		var holds bool
+		if err := h.sql(ctx, "SELECT coalesce("+condition+", false) FROM sales", &holds); err != nil || holds {
+			return err
+		}
+		time.Sleep(200 * time.Millisecond)
+	}
+}
+
+// counted returns what the table has.
+func (h *house) counted(ctx context.Context) (t total, err error) {
+	err = h.sql(ctx, "SELECT coalesce(sum(bids), 0), coalesce(sum(amount), 0) FROM sales", &t.bids, &t.amount)
+	return t, err
+}
