@@ -157,16 +157,24 @@ dev: build ## run the example on a cluster of one node on this host, until Ctrl-
 # services when it installs them; the benchmarks start their own.
 BENCH_PACKAGES := miller bubblewrap runc crun etcd-server slurmctld slurmd slurm-client munge qperf time
 POLARS := polars=1.44.2
+FLINK := apache-flink=2.1.0
 
 .PHONY: bench-setup
-bench-setup: ## install the peers that bench compares with; Polars needs micromamba
+bench-setup: ## install the peers that bench compares with; Polars and Flink need micromamba
 	tools/setup.sh $(BENCH_PACKAGES) $(NPM)
 	@$(MAKE) --no-print-directory tools/duckdb/node_modules
-	@if command -v micromamba >/dev/null; then $(MAKE) --no-print-directory build/bench/polars; \
-	  else echo "Polars comes from conda-forge: without micromamba the benchmarks leave it out"; fi
+	@if command -v micromamba >/dev/null; then $(MAKE) --no-print-directory build/bench/polars bench-flink; \
+	  else echo "Polars and Flink come from conda-forge: without micromamba the benchmarks leave Polars out, and the group streams fails"; fi
 
 build/bench/polars:
 	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge $(POLARS)
+
+.PHONY: bench-flink
+bench-flink: build/bench/flink ## install only Flink, the peer of the benchmarks of streams (1.1 GB); needs micromamba
+
+build/bench/flink:
+	@command -v micromamba >/dev/null || { echo "Flink comes from conda-forge: install micromamba first"; exit 1; }
+	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge $(FLINK)
 
 .PHONY: bench
 bench: build ## measure against the peers; ARGS="-only rows,launch", ARGS=-quick

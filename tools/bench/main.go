@@ -44,6 +44,7 @@ func groups() []group {
 		{"tpch", "the 22 queries of TPC-H", "none: plain processes", tpch},
 		{"shuffle", "Q3 and Q18 of TPC-H in three slices for each step, and in one", "none: one plain process", parallelSteps},
 		{"dbbench", "the groups and joins of db-benchmark", "none: plain processes", dbbench},
+		{"streams", "pipelines that never end: Nexmark beside Flink, latency, recovery", "none: plain processes on loopback", streams},
 		{"connect", "other systems: S3, PostgreSQL, Kafka; memory of all connectors", "none: plain processes on loopback", connectGroup},
 		{"nodes", "an object of S3 that three nodes read, and one", "none: nodes are processes of this machine", nodes},
 		{"launch", "from the decision to the first instruction in a sandbox", "", launch},
@@ -165,8 +166,8 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	fs.StringVar(&o.tmp, "tmp", "", "folder for data, on the disk to measure; empty: the system's")
 	fs.BoolVar(&o.keep, "keep", false, "leave the temporary folder")
 	fs.StringVar(&o.data, "data", "", "tpch, dbbench: folder for the tables, which are written once and stay; empty: build/bench/data")
-	fs.StringVar(&o.queries, "queries", "", "tpch, dbbench: parts of the names of queries, separated by commas, such as q01 or csv/joins; empty: all")
-	fs.UintVar(&o.scale, "scale", 1, "tpch: the scale; 1 is 6 million lines of orders")
+	fs.StringVar(&o.queries, "queries", "", "tpch, dbbench, streams: parts of the names of queries, separated by commas, such as q01 or csv/joins; empty: all")
+	fs.UintVar(&o.scale, "scale", 1, "tpch: the scale; 1 is 6 million lines of orders. streams: millions of events")
 	queued := fs.String("queued", "", "system: how many runs wait, numbers separated by commas, ascending; empty: 0,10000,100000. jobs: the last number is how many wait for squeue")
 	fs.Usage = func() {
 		fmt.Fprint(stderr, "usage: bench [flags]\n\nMeasures Runink against its peers.\n  bench -only rows,launch\n  bench -quick\n"+

@@ -112,7 +112,7 @@ func (b *bench) chosenQueries(suites []suite) (map[suite][]string, error) {
 		for _, file := range files {
 			name := s.name + "/" + titleOf(file)
 			names = append(names, name)
-			if slices.ContainsFunc(strings.Split(b.queries, ","), func(word string) bool { return strings.Contains(name, word) }) {
+			if b.chosen(name) {
 				chosen[s] = append(chosen[s], file)
 			}
 		}

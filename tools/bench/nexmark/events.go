@@ -1,0 +1,155 @@
+package nexmark
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+)
+
+// The proportions are those of the benchmark: of 50 events one is a person, three are auctions, and the others are bids.
+const (
+	cycle            = 50
+	auctionsPerCycle = 3
+
+	firstID = 1000
+	// Events name one of the latest persons and auctions, or one of the next few.
+	activePersons, openAuctions, lead = 1000, 100, 10
+	// Every hundredth person and auction is hot until the next one comes.
+	hotEvery = 100
+)
+
+var (
+	// The first 100 seconds cross an hour at which q14 changes its answer.
+	begin = time.Date(2024, 5, 1, 7, 59, 30, 0, time.UTC)
+
+	states      = []string{"AZ", "CA", "ID", "OR", "WA", "WY"}
+	cities      = []string{"Tucson", "Fresno", "Nampa", "Salem", "Tacoma", "Casper", "Eugene", "Spokane", "Mesa", "Oakland"}
+	givenNames  = []string{"Ada", "Boris", "Carmen", "Dmitri", "Elif", "Farid", "Greta", "Hugo", "Ines", "Jonas", "Keiko"}
+	familyNames = []string{"Almeida", "Berg", "Castro", "Dubois", "Eriksen", "Fischer", "Garcia", "Haddad", "Ivanov"}
+	hotChannels = []string{"Apple", "Google", "Facebook", "Baidu"}
+)
+
+// Generator makes the same events whenever it is used in the same way.
+type Generator struct {
+	random   *rand.Rand
+	apart    time.Duration
+	next     int
+	channels []string // the fields channel and url as JSON; the hot ones come first
+}
+
+// NewGenerator returns one whose events have so many in a second of their time.
+func NewGenerator(perSecond int) *Generator {
+	g := &Generator{random: rand.New(rand.NewPCG(2024, 5)), apart: time.Second / time.Duration(perSecond)}
+	for i := range len(hotChannels) + 10_000 {
+		name := "channel-" + strconv.Itoa(i)
+		url := fmt.Sprintf("https://www.nexmark.com/%s/%s/%s/item.htm?query=1", g.text(3, 4), g.text(3, 4), g.text(3, 4))
+		if i < len(hotChannels) {
+			name = hotChannels[i]
+		} else if g.random.IntN(10) > 0 {
+			url += "&channel_id=" + strconv.Itoa(int(g.random.Int32()))
+		}
+		g.channels = append(g.channels, fmt.Sprintf(`"channel":%q,"url":%q`, name, url))
+	}
+	return g
+}
+
+// Write makes the next events. Each of some sources gets a new file in its folder below dir, and the events of the others
+// are left out. It returns the rows by source.
+func (g *Generator) Write(dir string, events int, sources ...string) (rows map[string]int64, err error) {
+	rows, name := map[string]int64{}, fmt.Sprintf("%012d.jsonl", g.next)
+	writers := map[string]*bufio.Writer{}
+	for _, source := range sources {
+		hidden := filepath.Join(dir, source, "."+name)
+		if err := os.MkdirAll(filepath.Dir(hidden), 0o755); err != nil {
+			return nil, err
+		}
+		file, failure := os.Create(hidden)
+		if failure != nil {
+			return nil, failure
+		}
+		w := bufio.NewWriterSize(file, 1<<20)
+		writers[source] = w
+		defer func() {
+			err = errors.Join(err, w.Flush(), file.Close(), os.Rename(hidden, filepath.Join(dir, source, name)))
+		}()
+	}
+	for end := g.next + events; g.next < end; g.next++ {
+		source, write := Bids, g.bid
+		if place := g.next % cycle; place == 0 {
+			source, write = Persons, g.person
+		} else if place <= auctionsPerCycle {
+			source, write = Auctions, g.auction
+		}
+		if w := writers[source]; w != nil {
+			write(w) // Flush has its error.
+			rows[source]++
+		}
+	}
+	return rows, nil
+}
+
+func (g *Generator) person(w io.Writer) {
+	fmt.Fprintf(w, `{"id":%d,"name":"%s %s","email":"%s@%s.example","card":"%016d","city":"%s","state":"%s","ts":"%s","extra":"%s"}`+"\n",
+		firstID+g.lastPerson(), g.oneOf(givenNames), g.oneOf(familyNames), g.text(3, 6), g.text(3, 4), g.random.Int64N(1e16),
+		g.oneOf(cities), g.oneOf(states), g.time(0), g.text(110, 165))
+}
+
+func (g *Generator) auction(w io.Writer) {
+	const lifetime = 2 * openAuctions * cycle / auctionsPerCycle // at most, in events
+	opening := g.price()
+	fmt.Fprintf(w, `{"id":%d,"item":"%s","description":"%s","opening":%d,"reserve":%d,"ts":"%s","expires":"%s","seller":%d,"category":%d,"extra":"%s"}`+"\n",
+		firstID+g.lastAuction(), g.text(3, 19), g.text(3, 99), opening, opening+g.price(), g.time(0), g.time(1+g.random.IntN(lifetime)),
+		g.choose(g.lastPerson(), activePersons, 4, 0), 10+g.random.IntN(5), g.text(310, 470))
+}
+
+func (g *Generator) bid(w io.Writer) {
+	channels := g.channels[len(hotChannels):]
+	if g.random.IntN(2) == 0 {
+		channels = g.channels[:len(hotChannels)]
+	}
+	fmt.Fprintf(w, `{"auction":%d,"bidder":%d,"price":%d,%s,"ts":"%s","extra":"%s"}`+"\n",
+		g.choose(g.lastAuction(), openAuctions, 2, 0), g.choose(g.lastPerson(), activePersons, 4, 1), g.price(), g.oneOf(channels), g.time(0), g.text(54, 82))
+}
+
+func (g *Generator) lastPerson() int { return g.next / cycle }
+
+func (g *Generator) lastAuction() int {
+	return g.next/cycle*auctionsPerCycle + min(g.next%cycle, auctionsPerCycle) - 1
+}
+
+// choose returns the id of one of the recent ones once in some times, and else that of the hot one, which has a place in its hundred.
+func (g *Generator) choose(last, recent, times, place int) int {
+	if g.random.IntN(times) > 0 {
+		return firstID + last/hotEvery*hotEvery + place
+	}
+	first := max(last+1-recent, 0)
+	return firstID + first + g.random.IntN(last+1-first+lead)
+}
+
+// price is in cents, and each power of ten from a dollar to a million is as likely as the others.
+func (g *Generator) price() int { return int(math.Round(math.Pow(10, 2+6*g.random.Float64()))) }
+
+func (g *Generator) time(eventsLater int) string {
+	return begin.Add(time.Duration(g.next+eventsLater) * g.apart).Format("2006-01-02T15:04:05.000Z")
+}
+
+func (g *Generator) oneOf(texts []string) string { return texts[g.random.IntN(len(texts))] }
+
+func (g *Generator) text(shortest, longest int) []byte {
+	text := make([]byte, shortest+g.random.IntN(longest+1-shortest))
+	var letters uint64
+	for i := range text {
+		if i%12 == 0 {
+			letters = g.random.Uint64()
+		}
+		text[i], letters = 'a'+byte(letters%26), letters/26
+	}
+	return text
+}

@@ -1,0 +1,100 @@
+package nexmark
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/pipeline/compile"
+	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/engine/stock"
+)
+
+// every is the interval of checkpoints.
+var every = "10ms"
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// run runs a query until it has read some rows, and closes its windows if it is the last run in its folder.
+func run(t *testing.T, dir string, q Query, follow, last bool, rows map[string]int64) {
+	t.Helper()
+	r, err := compile.Source(t.Context(), dir, "query.dsl", []byte(q.Pipeline(follow, every)))
+	if must(t, err); r.Diags.HasErrors() {
+		t.Fatal(r.Diags.Render())
+	}
+	o := engine.LocalOptions{Log: slog.New(slog.DiscardHandler)}
+	if follow {
+		stop := make(chan struct{})
+		end := sync.OnceFunc(func() { close(stop) })
+		o.Stream = engine.StreamOptions{State: filepath.Join(dir, "state"), Stop: stop, Drain: last, Committed: func(c *checkpoint.Stream) {
+			if q.HasRead(c, rows) {
+				end()
+			}
+		}}
+	}
+	_, err = engine.RunLocal(t.Context(), r.Plans[0], dir, nil, stock.Program(), o)
+	must(t, err)
+}
+
+// The followed run is stopped in the middle, so half of its windows and partners come from a checkpoint.
+func TestFollowedEqualsBounded(t *testing.T) {
+	queries, err := Queries()
+	if must(t, err); len(queries) < 12 {
+		t.Fatalf("there are only %d queries", len(queries))
+	}
+	for _, q := range queries {
+		t.Run(q.Name, func(t *testing.T) {
+			t.Parallel()
+			followed, bounded := t.TempDir(), t.TempDir()
+			g, data, all := NewGenerator(100), filepath.Join(followed, "data"), map[string]int64{}
+			for _, last := range []bool{false, true} {
+				rows, err := g.Write(data, 2500, q.Sources...)
+				must(t, err)
+				for source, n := range rows {
+					all[source] += n
+				}
+				run(t, followed, q, true, last, all)
+			}
+			must(t, os.Symlink(data, filepath.Join(bounded, "data")))
+			run(t, bounded, q, false, true, nil)
+			_, err := Same(filepath.Join(followed, "out"), filepath.Join(bounded, "out"))
+			must(t, err)
+			if letters, err := os.ReadFile(filepath.Join(bounded, "out", "rejected.jsonl")); len(letters) > 0 || err != nil && !errors.Is(err, os.ErrNotExist) {
+				t.Errorf("dead letters: %.300s, %v", letters, err)
+			}
+		})
+	}
+}
+
+func TestSame(t *testing.T) {
+	const row = `{"n":10,"price":1.50,"ts":"2024-05-01T08:00:00.500Z","hm":"08:00"}` + "\n"
+	for name, c := range map[string]struct {
+		file, text string
+		same       bool
+	}{
+		"other spelling": {"hm=08%3A00/part", `{"ts":"2024-05-01T08:00:00.5","price":1.5,"n":10}`, true},
+		"other folder":   {"hm=08%3A01/part", `{"ts":"2024-05-01T08:00:00.5","price":1.5,"n":10}`, false},
+		"other number":   {"part", `{"n":1,"price":1.50,"ts":"2024-05-01T08:00:00.500Z","hm":"08:00"}`, false},
+		"other time":     {"part", `{"n":10,"price":1.50,"ts":"2024-05-01T08:00:00Z","hm":"08:00"}`, false},
+		"twice":          {"part", row + row, false},
+		"hidden":         {".part", row, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ours, theirs := t.TempDir(), t.TempDir()
+			file := filepath.Join(theirs, c.file)
+			must(t, errors.Join(os.WriteFile(filepath.Join(ours, "rows"), []byte(row), 0o644), os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, []byte(c.text), 0o644)))
+			if _, err := Same(ours, theirs); (err == nil) != c.same {
+				t.Errorf("the comparison gives %v", err)
+			}
+		})
+	}
+}

@@ -1,0 +1,7 @@
+# Every bid passes through.
+
+@source("file://data/bids/", follow=true)
+
+@step("select", fields=[auction, bidder, price, ts, extra])
+
+@sink("file://out/rows.jsonl")

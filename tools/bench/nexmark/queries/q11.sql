@@ -1,0 +1,3 @@
+SELECT bidder, SESSION_START(ts, INTERVAL '10' SECOND) AS window_start, SESSION_END(ts, INTERVAL '10' SECOND) AS window_end, COUNT(*) AS n
+FROM bids
+GROUP BY bidder, SESSION(ts, INTERVAL '10' SECOND)

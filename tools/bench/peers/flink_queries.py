@@ -1,0 +1,71 @@
+"""Runs queries of Nexmark in one Flink, which stays warm between them.
+
+Each line of standard input is JSON with a query's sql, its sources, the folder data that has them, and a folder out.
+When the job has ended, a line answers it: "done", or "failed" and the causes.
+The only argument is a folder for checkpoints.
+"""
+
+import json
+import re
+import sys
+
+from pyflink.common import Configuration
+from pyflink.table import EnvironmentSettings, TableEnvironment
+
+COLUMNS = {
+    "persons": "id BIGINT, name STRING, email STRING, card STRING, city STRING, state STRING",
+    "auctions": "id BIGINT, item STRING, description STRING, opening BIGINT, reserve BIGINT, "
+    "expires TIMESTAMP_LTZ(3), seller BIGINT, category BIGINT",
+    "bids": "auction BIGINT, bidder BIGINT, price BIGINT, channel STRING, url STRING",
+}
+
+SETTINGS = {
+    "rest.address": "127.0.0.1",
+    "rest.bind-address": "127.0.0.1",
+    "jobmanager.rpc.address": "127.0.0.1",
+    "jobmanager.bind-host": "127.0.0.1",
+    "taskmanager.host": "127.0.0.1",
+    "taskmanager.bind-host": "127.0.0.1",
+    "execution.checkpointing.interval": "1s",
+    "execution.checkpointing.dir": "file://" + sys.argv[1],
+    "restart-strategy.type": "none",
+    "table.local-time-zone": "UTC",
+    # These take the least processor time: no exchange between tasks, state on the heap, and no copies of rows.
+    "parallelism.default": "1",
+    "state.backend.type": "hashmap",
+    "pipeline.object-reuse": "true",
+    # A busy machine must not look like a lost worker.
+    "heartbeat.timeout": "10min",
+    "pekko.ask.timeout": "10min",
+}
+
+
+def files(folder):
+    return (
+        f"WITH ('connector' = 'filesystem', 'path' = 'file://{folder}', 'format' = 'json', "
+        "'json.timestamp-format.standard' = 'ISO-8601', 'json.encode.decimal-as-plain-number' = 'true')"
+    )
+
+
+def run(job):
+    settings = Configuration()
+    for key, value in SETTINGS.items():
+        settings.set_string(key, value)
+    tables = TableEnvironment.create(EnvironmentSettings.new_instance().in_streaming_mode().with_configuration(settings).build())
+    # A watermark has Flink parse the time of each row, so only queries with windows get one.
+    watermark = ", WATERMARK FOR ts AS ts - INTERVAL '4' SECOND" if "INTERVAL" in job["sql"] else ""
+    for source in job["sources"]:
+        tables.execute_sql(
+            f"CREATE TABLE {source} ({COLUMNS[source]}, ts TIMESTAMP_LTZ(3), extra STRING{watermark}) {files(job['data'] + '/' + source)}"
+        )
+    partitions = re.match(r"-- (partitioned by .*)", job["sql"])
+    tables.execute_sql(f"CREATE TABLE results {partitions[1] if partitions else ''} {files(job['out'])} AS\n{job['sql']}").wait()
+
+
+for line in sys.stdin:
+    try:
+        run(json.loads(line))
+        print("done", flush=True)
+    except Exception as failure:
+        causes = [text for text in str(failure).splitlines() if not text.startswith("\t")]
+        print("failed", *causes, flush=True)

@@ -1,0 +1,139 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/runink/runink/tools/servers"
+)
+
+const latencyPipeline = `@checkpoint(every=1s)
+Scenario: Latency
+
+@source("nats://%[1]s/%[2]s.in", name=in, follow=true, on_error=fail) @secret("nats", as="auth")
+
+@step("filter", where="n >= 0")
+
+@sink("nats://%[1]s/%[2]s.out", name=out, delivery=%[2]s, on_error=fail) @secret("nats", as="auth")
+`
+
+// latencyRate is the rows that are sent in a second.
+const latencyRate = 500
+
+// streamLatency measures how long a row takes from one subject of NATS to another.
+func (b *bench) streamLatency(ctx context.Context) error {
+	return servers.Run(b.log, func(o servers.Owner) error {
+		server := servers.StartNATS(o, servers.NATSOptions{})
+		client, err := nats.Connect(server.Address, nats.UserInfo(server.User, server.Password))
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		for _, delivery := range []string{"once", "at_least_once"} {
+			if err := b.latencyOf(ctx, server, client, delivery); err != nil {
+				return fmt.Errorf("latency with delivery=%s: %w", delivery, err)
+			}
+		}
+		return nil
+	})
+}
+
+func (b *bench) latencyOf(ctx context.Context, server *servers.NATS, client *nats.Conn, delivery string) error {
+	js, err := jetstream.New(client)
+	if err != nil {
+		return err
+	}
+	sent := make([]time.Time, 1+pick(b, 20, 2)*latencyRate)
+	in, err1 := watchSubject(ctx, js, delivery, "in", len(sent))
+	out, err2 := watchSubject(ctx, js, delivery, "out", len(sent))
+	send := func(n int) error {
+		sent[n] = time.Now()
+		return client.Publish(delivery+".in", fmt.Appendf(nil, `{"n":%d}`, n))
+	}
+	// The first row gives the source its columns, and shows when the run has begun.
+	site := filepath.Join(b.dir, "latency")
+	if err := errors.Join(err1, err2, send(0), client.Flush(), newSite(site, fmt.Sprintf(latencyPipeline, server.Address, delivery), "")); err != nil {
+		return err
+	}
+	s, err := b.startStream(ctx, site, nil, "RUNINK_SECRET_NATS="+server.User+":"+server.Password)
+	if err != nil {
+		return err
+	}
+	defer s.kill()
+	if err := s.until(out.has(1)); err != nil {
+		return err
+	}
+	for n, start := 1, time.Now(); n < len(sent); n++ {
+		time.Sleep(time.Until(start.Add(time.Duration(n) * time.Second / latencyRate)))
+		if err := errors.Join(send(n), ctx.Err()); err != nil {
+			return err
+		}
+	}
+	if err := errors.Join(s.until(out.has(len(sent))), s.until(in.has(len(sent)))); err != nil {
+		return err
+	}
+	note := fmt.Sprint(latencyRate, " rows a second, checkpoints every second; the peer is a consumer of the source's subject")
+	for _, percent := range []int{50, 99} {
+		q := float64(percent) / 100
+		r := Result{Name: fmt.Sprintf("streams/latency/%s/p%d", delivery, percent), Value: quantile(out.after(sent), q), Unit: "ms", Note: note}
+		b.add(r.against("NATS alone", quantile(in.after(sent), q), lower))
+	}
+	_, err = s.stop()
+	return err
+}
+
+// arrivals are the times at which a consumer first saw each row of a subject.
+type arrivals struct {
+	mu    sync.Mutex
+	times []time.Time
+	rows  int
+	err   error
+}
+
+// watchSubject makes a stream for a subject, and consumes it until the client closes.
+func watchSubject(ctx context.Context, js jetstream.JetStream, delivery, end string, rows int) (*arrivals, error) {
+	stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: delivery + "-" + end, Subjects: []string{delivery + "." + end}})
+	if err != nil {
+		return nil, err
+	}
+	consumer, err := stream.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{})
+	if err != nil {
+		return nil, err
+	}
+	a := &arrivals{times: make([]time.Time, rows)}
+	_, err = consumer.Consume(func(m jetstream.Msg) {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		var row struct{ N uint }
+		if json.Unmarshal(m.Data(), &row) != nil || row.N >= uint(rows) {
+			a.err = fmt.Errorf("%s has %q, which was not sent", m.Subject(), m.Data())
+		} else if a.times[row.N].IsZero() {
+			a.times[row.N], a.rows = time.Now(), a.rows+1
+		}
+	})
+	return a, err
+}
+
+func (a *arrivals) has(rows int) func() (bool, error) {
+	return func() (bool, error) {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		return a.rows >= rows, a.err
+	}
+}
+
+// after returns the milliseconds of each row but the first. All must have arrived.
+func (a *arrivals) after(sent []time.Time) (ms []float64) {
+	for n := 1; n < len(sent); n++ {
+		ms = append(ms, a.times[n].Sub(sent[n]).Seconds()*1000)
+	}
+	return ms
+}

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/tools/bench/nexmark"
+)
+
+// recoveryPipeline remembers every bid, and puts out only those without a price.
+const recoveryPipeline = `@checkpoint(every=1s)
+Scenario: Recovery
+
+@source("file://data/bids/", follow=true)
+
+@step("distinct", key=[auction, bidder, price, channel, extra], within=24h) @window(time=ts)
+
+@step("filter", where="price == 0", name=free)
+
+@sink("file://once.jsonl", from=free, name=once)
+
+@sink("-", from=free, name=printed)
+
+@dlq("file://rejected.jsonl")
+`
+
+// streamRecovery kills a run with much state, starts it again, and waits for a new row at its sinks.
+func (b *bench) streamRecovery(ctx context.Context) error {
+	site := filepath.Join(b.dir, "recovery")
+	if err := newSite(site, recoveryPipeline, ""); err != nil {
+		return err
+	}
+	e, err := writeEvents(filepath.Join(site, "data"), pick(b, 1_000_000, 20_000), nexmark.Bids)
+	if err != nil {
+		return err
+	}
+	s, err := b.startStream(ctx, site, nil)
+	if err != nil {
+		return err
+	}
+	last, err := s.committed(func(c *checkpoint.Stream) bool { return c.Counts[nexmark.Bids].Out >= e.rows[nexmark.Bids] })
+	if s.kill(); err != nil {
+		return err
+	}
+	var state int64
+	for _, size := range last.Blobs() {
+		state += size
+	}
+	var printed, once, cpu []float64
+	for round := range b.repeats(5, 1) {
+		took, err := b.recoverOnce(ctx, site, round)
+		if err != nil {
+			return err
+		}
+		b.logf("   recovery round %d: printed after %.2f s, in the file after %.2f s, %.2f processor seconds", round+1, took[0], took[1], took[2])
+		printed, once, cpu = append(printed, took[0]), append(once, took[1]), append(cpu, took[2])
+	}
+	note := fmt.Sprintf("from the start of a run that was killed with %d MB in its checkpoint until a new row is at the sink", state/1e6)
+	b.add(Result{Name: "streams/recovery/at-least-once", Value: median(printed), Unit: "s", Note: note})
+	b.add(Result{Name: "streams/recovery/once", Value: median(once), Unit: "s", Note: note})
+	b.add(Result{Name: "streams/recovery/cpu", Value: median(cpu), Unit: "s", Note: note})
+	return os.RemoveAll(site)
+}
+
+// recoverOnce returns the seconds until a new row is printed, those until it is in the file, and the processor seconds until then.
+func (b *bench) recoverOnce(ctx context.Context, site string, round int) (took [3]float64, err error) {
+	row := fmt.Sprintf(`{"auction":1,"bidder":1,"price":0,"channel":"new","url":"","ts":"2024-05-01T12:00:00Z","extra":"round %d"}`+"\n", round)
+	if err := os.WriteFile(filepath.Join(site, "data", nexmark.Bids, fmt.Sprintf("new-%d.jsonl", round)), []byte(row), 0o644); err != nil {
+		return took, err
+	}
+	stdout, err := os.Create(filepath.Join(site, "printed.jsonl"))
+	if err != nil {
+		return took, err
+	}
+	defer func() { err = errors.Join(err, stdout.Close()) }()
+	start := time.Now()
+	s, err := b.startStream(ctx, site, stdout)
+	if err != nil {
+		return took, err
+	}
+	defer s.kill()
+	for i, file := range []string{stdout.Name(), filepath.Join(site, "once.jsonl")} {
+		err := s.until(func() (bool, error) {
+			text, err := os.ReadFile(file)
+			if errors.Is(err, os.ErrNotExist) {
+				return false, nil
+			}
+			return bytes.Contains(text, []byte(row)), err
+		})
+		if took[i] = time.Since(start).Seconds(); err != nil {
+			return took, err
+		}
+	}
+	cpu, err := cpuOf("/proc", s.cmd.Process.Pid)
+	took[2] = cpu.all
+	return took, err
+}
