@@ -19,12 +19,14 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
-type oneBlob []byte
+type oneBlob struct {
+	Blobs // for what reading logs does not call
+	data  []byte
+}
 
 func (b oneBlob) Open(context.Context, string) (io.ReadCloser, error) {
-	return io.NopCloser(bytes.NewReader(b)), nil
+	return io.NopCloser(bytes.NewReader(b.data)), nil
 }
-func (oneBlob) Secure(context.Context, string) error { return nil }
 
 func packed(t *testing.T, text []byte) []byte {
 	t.Helper()
@@ -50,7 +52,7 @@ func TestStoredLogIsReadFromAnyOffset(t *testing.T) {
 		{Stream: "stdout", Bytes: 10, Packed: int64(len(a))},
 		{Stream: "stderr", Offset: 1000, Bytes: int64(len(text)), Packed: int64(len(b))},
 	}}
-	m := New(Config{Blobs: oneBlob(append(a, b...))})
+	m := New(Config{Blobs: oneBlob{data: append(a, b...)}})
 	end := int64(1000 + len(text))
 	for _, c := range []struct {
 		stream      string
@@ -78,7 +80,7 @@ func TestStoredLogIsReadFromAnyOffset(t *testing.T) {
 			t.Errorf("%s from %d: %d bytes up to %d, want %d, %v", c.stream, c.from, len(got), at, len(c.want), err)
 		}
 	}
-	short := New(Config{Blobs: oneBlob(a[:12])})
+	short := New(Config{Blobs: oneBlob{data: a[:12]}})
 	if _, err := short.readStored(t.Context(), kept, "stdout", 0, func(*apiv1.LogChunk) error { return nil }); !errors.Is(err, errs.Corrupt) {
 		t.Errorf("a blob that is cut off: %v", err)
 	}

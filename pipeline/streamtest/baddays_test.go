@@ -1,8 +1,11 @@
 package streamtest
 
 import (
+	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,6 +13,7 @@ import (
 
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/engine/stock"
 )
 
 // triesInAnHour is how often a system is tried within an hour, with pauses that grow to 30 seconds.
@@ -47,22 +51,22 @@ func TestSourceOrSinkIsAwayForAnHour(t *testing.T) {
 func TestPoisonedRow(t *testing.T) {
 	t.Parallel()
 	s, b := newSite(t), newBroker()
-	const steps = `@step("derive", n="100 / (len(key) - 1)"%s)
+	const steps = `@step("cast", key=int64%s)
 
-@step("select", fields=[n])
+@step("select", fields=[key])
 
 @sink("file://out.jsonl")`
 	strict := b.plan(s, fmt.Sprintf(steps, ", on_error=fail"), "in")
-	b.send("in/0", events("ab", 1))
+	b.send("in/0", events("1", 1))
 	r := s.start(strict, b.options())
 	r.await("in", 1)
-	b.send("in/0", events("a", 2), events("abc", 3))
+	b.send("in/0", events("two", 2), events("3", 3))
 	r.fails("0 behind 1")
-	s.start(strict, b.options()).fails("division by zero")
+	s.start(strict, b.options()).fails("0 behind 1")
 	r = s.start(b.plan(s, fmt.Sprintf(steps, ""), "in"), b.options())
 	r.await("in", 3)
 	r.end()
-	s.wantLines("out.jsonl", `{"n":100}`, `{"n":50}`)
+	s.wantLines("out.jsonl", `{"key":1}`, `{"key":3}`)
 	s.wantRejected("step", 1)
 }
 
@@ -175,4 +179,31 @@ func TestFileWithAnOldTime(t *testing.T) {
 	s.must(os.Rename(filepath.Join(s.dir, "old"), filepath.Join(s.dir, "in", "a.jsonl")))
 	r.await("in", 2)
 	r.end()
+}
+
+// Rows of a pipe leave before it ends, and its end closes all windows.
+func TestFollowAPipe(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.put("event.odcs.yaml", eventContract)
+	p := s.plan(often(`@source("-", format=jsonl, follow=true, name=in) @contract("event.odcs.yaml")
+
+` + strings.Replace(counting(""), `"file://out.jsonl"`, `"-", format=jsonl, name=out`, 1) + "\n\n" + `@dlq("file://rejected.jsonl")`))
+	in, feed, inErr := os.Pipe()
+	printed, out, outErr := os.Pipe()
+	s.must(errors.Join(inErr, outErr))
+	defer in.Close()
+	defer printed.Close()
+	ended := make(chan error, 1)
+	go func() {
+		_, err := engine.RunLocal(t.Context(), p, s.dir, nil, stock.Program(), engine.LocalOptions{Inputs: map[string]string{"in": fmt.Sprint("/dev/fd/", in.Fd())}, Stdout: out})
+		ended <- errors.Join(err, out.Close())
+	}()
+	_, err := feed.WriteString(events("a", 1, 2, 11))
+	lines := bufio.NewReader(printed)
+	first, readErr := lines.ReadString('\n')
+	s.must(errors.Join(err, feed.Close(), <-ended, readErr))
+	if rest, err := io.ReadAll(lines); err != nil || first+string(rest) != count("a", 0, 2)+"\n"+count("a", 10, 1)+"\n" {
+		t.Errorf("it prints %s%s: %v", first, rest, err)
+	}
 }

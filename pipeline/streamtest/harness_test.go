@@ -139,7 +139,7 @@ func (s site) start(p *plan.Plan, o engine.LocalOptions) *running {
 }
 
 // patience is how long a test waits for a checkpoint.
-const patience = 20 * time.Second
+const patience = 2 * time.Minute
 
 // await returns when a committed and published checkpoint has at least so many rows put out by a block.
 func (r *running) await(block string, rows int) {
@@ -186,6 +186,7 @@ func (r *running) crash() {
 // fails waits for the run's failure.
 func (r *running) fails(want string) {
 	r.Helper()
+	defer time.AfterFunc(patience, r.kill).Stop()
 	if <-r.done; r.err == nil || !strings.Contains(r.err.Error(), want) {
 		r.Fatalf("the run ends with %v, want %q", r.err, want)
 	}

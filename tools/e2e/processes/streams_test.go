@@ -5,12 +5,14 @@ package processes
 import (
 	"cmp"
 	"context"
-	"fmt"
+	"errors"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -64,6 +66,23 @@ func TestStreamOnThreeNodes(t *testing.T) {
 	a.broker.Restart(t)
 	a.caughtUp()
 
+	t.Log("the store is full")
+	a.Type("herd", "put", "sales", "--stored", "1Ki")
+	a.bid(100)
+	a.finding("quota")
+	a.Type("herd", "put", "sales", "--stored", "0")
+	a.caughtUp()
+
+	t.Log("each node is restarted, as in an upgrade")
+	for _, n := range a.c.Nodes {
+		a.bid(100)
+		for _, part := range []string{netcluster.Server, netcluster.Agent} {
+			a.must(errors.Join(n.Signal(part, syscall.SIGTERM), n.Start(part)))
+		}
+		a.must(a.c.Ready(ctx))
+		a.caughtUp()
+	}
+
 	t.Log("a change that loses state is refused")
 	longer := a.pipeline(2, "tumbling=10s", "tumbling=20s")
 	if out := a.Type("plan", longer, "--herd", "sales"); !strings.Contains(out, "a run needs --drop-state counts") || !strings.Contains(out, "gets each row once, after its checkpoint") {
@@ -100,7 +119,19 @@ func TestStreamOnThreeNodes(t *testing.T) {
 	a.start(a.pipeline(2), "--rollback")
 	a.until("it has read them", func(r *v1.Run) bool { return r.Counts["bids"].GetIn() == 500 })
 	a.refuses("is not over", "stream", "delete", "busy", "--herd", "sales")
-	a.Type("stop", "--kill", a.id)
+
+	t.Log("a backup is restored, and the sink is ahead of it")
+	backup := filepath.Join(a.dir, "backup")
+	a.Type("cluster", "snapshot", backup)
+	for range 2 {
+		last := a.until("it is seen", func(*v1.Run) bool { return true }).Counts["bids"].In
+		a.bid(300)
+		a.until("they are published", func(r *v1.Run) bool { return r.Counts["bids"].GetIn() == last+300 && r.Stream.UnpublishedRows == 0 })
+	}
+	a.Type("cluster", "restore", backup, "--yes")
+	if run := a.until("it ends", func(r *v1.Run) bool { return r.Ended != nil }); run.State != "failed" || !strings.Contains(run.Reason, "publish busy") {
+		t.Errorf("after the restore:\n%s", a.state(a.id))
+	}
 	a.Type("stream", "delete", "busy", "--herd", "sales")
 	if out := a.Type("stream", "list"); strings.Contains(out, "busy") {
 		t.Errorf("the streams are:\n%s", out)
@@ -177,8 +208,7 @@ func TestDisturbedStream(t *testing.T) {
 type weight struct{ barn, blobs, audit, server, agent int64 }
 
 func (a *auction) weigh() (w weight) {
-	backup := a.write("backup", "")
-	a.must(os.Remove(backup))
+	backup := filepath.Join(a.t.TempDir(), "backup")
 	a.Type("cluster", "snapshot", backup)
 	info, err := os.Stat(backup)
 	a.must(err)
@@ -225,7 +255,33 @@ func TestManyCheckpoints(t *testing.T) {
 		grown = grown || whole.blobs > half.blobs*3/2 || whole.server > half.server*3/2 || whole.agent > half.agent*3/2
 	}
 	if grown {
-		t.Error(fmt.Sprintf("%+v", half), "has grown to", fmt.Sprintf("%+v", whole))
+		t.Errorf("%+v has grown to %+v", half, whole)
 	}
 	a.equalsBounded()
+}
+
+// Totals that are updated go to a table at once, from the slices that count them. A slice that is killed sends some of them
+// again, which changes nothing.
+//
+//test:covers pipeline/engine pipeline/runtime pipeline/operator/aggregate controlplane/runs/admission cmd/runink-connect-postgres
+func TestUpdatedTotalsAtLeastOnce(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	defer cancel()
+	a := newAuction(ctx, t, 1)
+	a.sql("CREATE TABLE totals (lot bigint PRIMARY KEY, n bigint, total bigint)", nil)
+	a.start(a.pipeline(2, `name="counts"`, `name="counts", ttl=forever`, "@window(tumbling=10s, time=at, lateness=5s)", "",
+		"table=busy", "table=totals, mode=upsert, key=lot, delivery=at_least_once", `@sink("file://copy.csv", from=counts, name="copy")`, ""))
+	for round := range 2 {
+		a.bid(1000)
+		for i := 0; round > 0 && i < len(a.c.Nodes); i++ {
+			_, err := a.c.Nodes[i].KillSlice("counts*")
+			a.must(err)
+		}
+		var lots, counted int
+		run := a.caughtUp()
+		a.sql("SELECT count(*) FROM totals", &lots)
+		if a.sql("SELECT sum(n) FROM totals", &counted); lots != 40 || counted != a.sent-a.bad || len(run.Regions) != 1 {
+			t.Fatalf("the table has %d bids of %d lots, want %d\n%s", counted, lots, a.sent-a.bad, a.state(a.id))
+		}
+	}
 }
