@@ -137,7 +137,7 @@ func (p *pending) committed(o *checkpoint.Order) bool {
 	if p.Report != nil {
 		return o.Committed >= p.Report.N
 	}
-	return o.Publish == nil || o.Publish.Number != p.Receipt.Number
+	return o.Published >= p.Receipt.Number
 }
 
 // settle forgets what is pending, with its files.

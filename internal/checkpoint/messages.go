@@ -70,8 +70,9 @@ type Order struct {
 	Drain bool `json:"drain,omitempty"`
 	// Over says that the last checkpoint is committed. A publisher ends when it has nothing left.
 	Over bool `json:"over,omitempty"`
-	// Publish is the next publication of a publisher's sink.
-	Publish *Publication `json:"publish,omitempty"`
+	// Published is the number of the last publication that a publisher's sink is known to have, and Publish is the next one.
+	Published uint64       `json:"published,omitempty"`
+	Publish   *Publication `json:"publish,omitempty"`
 }
 
 // Publication is some committed parts that a sink gets at once.

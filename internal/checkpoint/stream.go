@@ -226,6 +226,14 @@ func (s *Stream) Next(block string) *Publication {
 	return nil
 }
 
+// Receipted returns the number of the last publication that a sink has.
+func (s *Stream) Receipted(block string) uint64 {
+	if o := s.Outputs[block]; o != nil {
+		return o.Numbered - uint64(len(o.Queue))
+	}
+	return 0
+}
+
 // Unpublished reports whether any sink lacks committed rows.
 func (s *Stream) Unpublished() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(s.Outputs)), func(o *Output) bool { return len(o.Open)+len(o.Queue) > 0 })

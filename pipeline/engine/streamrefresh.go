@@ -19,14 +19,19 @@ func (s *streaming) refresh(ctx context.Context) error {
 	if !slices.ContainsFunc(r.g.blocks, func(b *block) bool { return b.Op != nil && b.Step.Refresh > 0 && time.Since(s.fresh) >= b.Step.Refresh }) {
 		return nil
 	}
-	old := map[*block]block{}
+	type bound struct {
+		holder  operator.Holder
+		account *spill.Account
+		keyed   *operator.Keyed
+	}
+	old := map[*block]bound{}
 	var err error
 	for _, b := range r.g.blocks {
 		if source, ok := r.job.Inputs[b.Name].(Relister); ok && !b.Endless() {
 			source.Relist()
 		}
 		if b.holder != nil && (!b.Endless() || b.keyed == nil) && err == nil {
-			old[b] = block{holder: b.holder, account: b.account, keyed: b.keyed}
+			old[b] = bound{b.holder, b.account, b.keyed}
 			err = r.rebind(b)
 		}
 	}

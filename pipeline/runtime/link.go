@@ -15,6 +15,7 @@ type link struct {
 	conn   *slicechan.Conn
 	fail   context.CancelCauseFunc
 	orders chan checkpoint.Order
+	order  checkpoint.Order // the last one; only hear uses it
 
 	mu     sync.Mutex
 	status checkpoint.Status
@@ -57,6 +58,11 @@ func (l *link) repeat() {
 
 func (l *link) hear(d *slicechan.Down, file *os.File) {
 	if d.Order != nil {
+		if d.Order.Committed < l.order.Committed || d.Order.Published < l.order.Published {
+			l.fail(errs.E(errs.Fenced, "take order", "the cluster has gone back to an earlier checkpoint, as after a restored backup"))
+			return
+		}
+		l.order = *d.Order
 		select {
 		case <-l.orders:
 		default:

@@ -173,7 +173,7 @@ func (c *Coordinator) order(r *run, s *model.Stream, now time.Time) (err error) 
 	for _, l := range r.links {
 		order := checkpoint.Order{Cut: cut, Committed: s.N, Stop: s.Stop, Drain: s.Drain, Over: s.Over}
 		if sink := l.spec.Publish; sink != "" {
-			order = checkpoint.Order{Publish: s.Stream.Next(sink), Over: s.Over && !s.Unpublished()}
+			order = checkpoint.Order{Published: s.Receipted(sink), Publish: s.Stream.Next(sink), Over: s.Over && !s.Unpublished()}
 		}
 		out := &apiv1.SliceOrder{Key: l.key, MaxAge: durationpb.New(c.maxAge())}
 		if out.Order, err = checkpoint.Encode(&order); err != nil {

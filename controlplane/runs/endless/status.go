@@ -53,7 +53,7 @@ func (c *Coordinator) Describe(id string, s *model.Stream, out *apiv1.StreamStat
 	for _, name := range slices.Sorted(maps.Keys(r.links)) {
 		l := r.links[name]
 		if l.news.Problem != "" {
-			out.Findings = append(out.Findings, fmt.Sprintf("slice %s waits for room: %s", name, l.news.Problem))
+			out.Findings = append(out.Findings, fmt.Sprintf("slice %s waits for the store: %s", name, l.news.Problem))
 		}
 		if l.status == nil {
 			continue
