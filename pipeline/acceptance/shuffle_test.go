@@ -181,6 +181,22 @@ func TestParallelStepsFollowTheirSource(t *testing.T) {
 	}
 }
 
+// Partial results of which no two have a key in common go past the tables of the aggregate. Late in the stream some do.
+func TestManyPartialResults(t *testing.T) {
+	dir := t.TempDir()
+	var rows strings.Builder
+	for i := range 360_000 {
+		fmt.Fprintf(&rows, `{"key":%d,"kg":%d}`+"\n", i/3%110_000, i)
+	}
+	write(t, dir, "rows.jsonl", rows.String())
+	const steps = `@step("aggregate", key=[key], a="first(weight)", z="last(weight)", total="sum(weight)") PARALLEL`
+	want, got := runShuffled(t, dir, shuffled("rows.jsonl", 1, 1, steps), 0), runShuffled(t, dir, shuffled("rows.jsonl", 2, 2, steps), 0)
+	slices.Sort(want.rows)
+	if slices.Sort(got.rows); len(got.rows) != 110_000 || !slices.Equal(got.rows, want.rows) {
+		t.Errorf("%d rows are not the %d of one slice", len(got.rows), len(want.rows))
+	}
+}
+
 func TestRowsWithoutAPartnerDoNotTravel(t *testing.T) {
 	got := runShuffled(t, shuffleInputs(t), shuffled("sales.jsonl", 2, 3, `@step("join", with="shops", on="n=id", kind=semi) PARALLEL`), 0)
 	if partnered := int64(len(got.rows)); partnered < 500 || got.sieved < partnered || got.sieved > 2*partnered {
