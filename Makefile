@@ -155,7 +155,7 @@ dev: build ## run the example on a cluster of one node on this host, until Ctrl-
 
 # The peers of `make bench`, from Debian, npm and conda-forge. Debian starts etcd, munge and Slurm as
 # services when it installs them; the benchmarks start their own.
-BENCH_PACKAGES := miller bubblewrap runc crun etcd-server slurmctld slurmd slurm-client munge qperf time
+BENCH_PACKAGES := miller bubblewrap runc crun etcd-server slurmctld slurmd slurm-client munge qperf time default-jre-headless
 POLARS := polars=1.44.2
 FLINK := apache-flink=2.1.0
 
@@ -170,7 +170,7 @@ build/bench/polars:
 	micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge $(POLARS)
 
 .PHONY: bench-flink
-bench-flink: build/bench/flink ## install only Flink, the peer of the benchmarks of streams (1.1 GB); needs micromamba
+bench-flink: build/bench/flink ## install only Flink, the peer of the benchmarks of streams (1.1 GB); needs micromamba and Java
 
 build/bench/flink:
 	@command -v micromamba >/dev/null || { echo "Flink comes from conda-forge: install micromamba first"; exit 1; }

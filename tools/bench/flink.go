@@ -26,6 +26,9 @@ func startFlink(ctx context.Context, b *bench) (*flink, error) {
 	if _, err := os.Stat(bin); err != nil {
 		return nil, fmt.Errorf("%w (make bench-flink installs Flink)", err)
 	}
+	if _, err := need("java"); err != nil {
+		return nil, err
+	}
 	env := []string{
 		"PATH=" + bin + ":" + os.Getenv("PATH"), "TMPDIR=" + b.dir, "FLINK_LOG_DIR=" + b.dir,
 		// This collector takes the least processor time.

@@ -25,7 +25,10 @@ func streams(ctx context.Context, b *bench) error {
 	if b.chosen("recovery") {
 		err = errors.Join(err, b.streamRecovery(ctx))
 	}
-	return errors.Join(err, b.nexmark(ctx))
+	if err = errors.Join(err, b.nexmark(ctx)); err == nil && !slices.ContainsFunc(b.results, func(r Result) bool { return groupOf(r.Name) == b.group.name }) {
+		return fmt.Errorf("-queries: no name has %q in it (there are latency, recovery, count, and the queries in tools/bench/nexmark)", b.queries)
+	}
+	return err
 }
 
 // chosen reports whether -queries leaves something in.

@@ -14,9 +14,6 @@ import (
 	"github.com/runink/runink/pipeline/engine/stock"
 )
 
-// every is the interval of checkpoints.
-var every = "10ms"
-
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -27,7 +24,7 @@ func must(t *testing.T, err error) {
 // run runs a query until it has read some rows, and closes its windows if it is the last run in its folder.
 func run(t *testing.T, dir string, q Query, follow, last bool, rows map[string]int64) {
 	t.Helper()
-	r, err := compile.Source(t.Context(), dir, "query.dsl", []byte(q.Pipeline(follow, every)))
+	r, err := compile.Source(t.Context(), dir, "query.dsl", []byte(q.Pipeline(follow, "10ms")))
 	if must(t, err); r.Diags.HasErrors() {
 		t.Fatal(r.Diags.Render())
 	}
