@@ -7,5 +7,5 @@ import "embed"
 
 // Source is the text of the packages that the in-slice runtime imports.
 //
-//go:embed annotation csvrow deadletter errs fault fsx llmhost pii plan quality running seal slicechan spell
+//go:embed annotation checkpoint csvrow deadletter errs fault fsx llmhost pii plan quality running seal slicechan spell
 var Source embed.FS

@@ -9,6 +9,6 @@ import "embed"
 
 // Source is the text of the engine, its formats and transports and the runtime.
 //
-//go:embed connect contract edge engine expr format gostep lang llm operator planner runtime scratch spill vector
+//go:embed connect contract edge engine expr format gostep lang llm operator planner runtime scratch spill state vector
 //go:embed go.mod.txt go.sum.txt
 var Source embed.FS
