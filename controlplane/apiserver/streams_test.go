@@ -91,7 +91,9 @@ func (s simStream) attend(ctx context.Context, api *apiclient.Client, as *v1.Sli
 	news, order, cut := &v1.SliceNews{Key: as.Key}, &checkpoint.Order{}, uint64(0)
 	for changed := true; err == nil; {
 		if changed {
-			err = call.Send(news)
+			if err := call.Send(news); err != nil {
+				return errs.E(errs.Unavailable, "", "%w", err)
+			}
 		}
 		select {
 		case <-tick.C:

@@ -51,9 +51,11 @@ func TestSourceOrSinkIsAwayForAnHour(t *testing.T) {
 func TestPoisonedRow(t *testing.T) {
 	t.Parallel()
 	s, b := newSite(t), newBroker()
-	const steps = `@step("cast", key=int64%s)
+	const steps = `@step("rename", n="key")
 
-@step("select", fields=[key])
+@step("cast", n=int64%s)
+
+@step("select", fields=[n])
 
 @sink("file://out.jsonl")`
 	strict := b.plan(s, fmt.Sprintf(steps, ", on_error=fail"), "in")
@@ -66,7 +68,7 @@ func TestPoisonedRow(t *testing.T) {
 	r = s.start(b.plan(s, fmt.Sprintf(steps, ""), "in"), b.options())
 	r.await("in", 3)
 	r.end()
-	s.wantLines("out.jsonl", `{"key":1}`, `{"key":3}`)
+	s.wantLines("out.jsonl", `{"n":1}`, `{"n":3}`)
 	s.wantRejected("step", 1)
 }
 
