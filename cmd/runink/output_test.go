@@ -25,7 +25,7 @@ var prose = map[string]bool{
 	"runink job-account delete": true, "runink licence delete": true, "runink qos delete": true, "runink reservation delete": true,
 	"runink system delete": true, "runink accounting": true, "runink attach": true, "runink exec": true,
 	"runink catalog delete": true, "runink catalog export": true, "runink catalog term put": true, "runink catalog term delete": true,
-	"runink lineage post": true, "runink llm provider delete": true, "runink synth": true,
+	"runink lineage post": true, "runink llm provider delete": true, "runink synth": true, "runink stream delete": true,
 }
 
 // TestEveryCommandTakesTheThreeForms holds all commands to -o table|json|yaml.
