@@ -92,6 +92,9 @@ func (s *streaming) pass(ctx context.Context, b *block, right progress, cut bool
 	if k.Timed.Holds() {
 		*out = progress{time: k.Until(), idle: p.idle && len(k.Timed.Times) > 0, ready: p.ready}
 	}
+	if k.Timed.Latest && !k.RightReady && !k.Ended { // The watermark must not pass the rows that wait for the right side.
+		*out = progress{time: operator.NoTime}
+	}
 	if k.Due() <= k.Until() {
 		if err := s.task(ctx, b, k.Fire); err != nil {
 			return err

@@ -195,3 +195,27 @@ func TestJoinReadsItsTableAgain(t *testing.T) {
 	r.until("a row behind the failed refresh", func(c *checkpoint.Stream) bool { return c.Counts["join"].Out > int64(sent) })
 	r.end()
 }
+
+func TestRowsThatWaitForTheLatestRowAreNotLate(t *testing.T) {
+	t.Parallel()
+	s, b := newSite(t), newBroker()
+	p := b.plan(s, `@step("select", from=known, fields=[key], name=keys)
+
+@step("join", from=in, with=keys, on=key, latest=true)
+
+@step("aggregate", key=[key], n="count()", name=counts) @window(tumbling=10s, time=at)
+
+@step("select", fields=[n], name=numbers)
+
+@sink("file://out.jsonl")`, "in", "known")
+	b.send("in/0", events("a", 1, 2, 11, 21))
+	b.send("known/slow", events("a", 0))
+	b.silent["slow"] = true
+	r := s.start(p, b.options())
+	r.await("in", 4)
+	b.do(func() { b.silent["slow"] = false })
+	r.await("join", 4)
+	r.end()
+	s.wantLines("rejected.jsonl")
+	s.wantLines("out.jsonl", `{"n":2}`, `{"n":1}`)
+}
