@@ -4,11 +4,14 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -79,20 +82,26 @@ func (v *Visit) Fire(emit func(contracts.Summary)) error {
 // untilALine runs a command until it has printed a line, then interrupts it as Ctrl-C does, and returns all that it has printed.
 func untilALine(t *testing.T, args ...string) string {
 	t.Helper()
-	ctx, interrupt := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer interrupt()
-	r, w := io.Pipe()
-	var stderr bytes.Buffer
-	root := newRootCmd()
-	root.SetArgs(args)
-	root.SetOut(w)
-	root.SetErr(&stderr)
-	go func() { w.CloseWithError(root.ExecuteContext(ctx)) }()
-	out := bufio.NewReader(r)
-	first, _ := out.ReadString('\n') // The next read has the same error.
-	interrupt()
-	rest, err := io.ReadAll(out)
+	self, err := os.Executable()
 	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	// It needs a process of its own, because the program of a pipeline prints to the real standard output.
+	cmd := exec.CommandContext(ctx, self, args...)
+	var stderr bytes.Buffer
+	cmd.Env, cmd.Stderr, cmd.SysProcAttr = append(os.Environ(), asBinary+"=1"), &stderr, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	r, err := cmd.StdoutPipe()
+	if err = errors.Join(err, cmd.Start()); err != nil {
+		t.Fatal(err)
+	}
+	out := bufio.NewReader(r)
+	first, err := out.ReadString('\n')
+	err = errors.Join(err, cmd.Process.Signal(os.Interrupt))
+	rest, restErr := io.ReadAll(out)
+	if err = errors.Join(err, restErr, cmd.Wait()); err != nil {
 		t.Fatalf("%v\n%s", err, &stderr)
 	}
 	return first + string(rest)
