@@ -35,7 +35,11 @@ can have a range of memory: it gets the upper end if the run's inputs are large.
 			if err != nil {
 				return err
 			}
-			r, err := compileForCluster(c.Context(), c.ErrOrStderr(), args[0])
+			read := compileForCluster
+			if c.Flags().Changed("state") { // Only a local run has such a folder.
+				read = compileFile
+			}
+			r, err := read(c.Context(), c.ErrOrStderr(), args[0])
 			if err != nil {
 				return err
 			}
