@@ -45,6 +45,9 @@ var parsedOnly = map[string]string{
 
 	"runink annotations store postgres://runink@db.example.com/meaning --password-stdin --ca db-ca.pem < password.txt": "TestAnnotationsInPostgres, with its own database",
 
+	"runink stop --drain 1hkz3v0c8q2m4x7a":            "no run has a checkpoint without an agent; TestStreamOnThreeNodes",
+	"runink stream delete busy-lots --herd analytics": "as above",
+
 	"runink ui":                         "it does not end; TestPagesOfOperatorsInABrowser",
 	"runink ui --listen 127.0.0.1:8080": "as above",
 	"runink login":                      "it waits for a browser; TestLogin has one",
