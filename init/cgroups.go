@@ -59,6 +59,9 @@ func (m *machine) makeCgroups(context.Context) error {
 		{sys, "memory.min", strconv.FormatInt(reserve, 10)},
 		{root + "/init", "memory.min", strconv.FormatInt(16<<20, 10)},
 		{herds, "memory.max", strconv.FormatInt(total-reserve, 10)},
+		// Freed pages wait on per-CPU lists, where the OOM killer does not count them. With long lists it goes on from a
+		// job to the node's own processes. A thousandth of the memory is about what large machines have by default.
+		{"/proc/sys/vm", "percpu_pagelist_high_fraction", "1000"},
 		{dir: cgroupOf("netd")},
 		{dir: cgroupOf("keeper")},
 		{dir: cgroupOf("join")},
