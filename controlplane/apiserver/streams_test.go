@@ -3,6 +3,7 @@ package apiserver
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -18,6 +19,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/annotation"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/errs"
@@ -131,17 +133,22 @@ func passSegment(ctx context.Context, api *apiclient.Client) func(*v1.SliceAssig
 		if as.Key.Slice != "s0" {
 			return nil
 		}
-		data := fmt.Append(nil, as.Key.Run, r.N)
-		b := checkpoint.Blob{Digest: fmt.Sprintf("sha256:%x", sha256.Sum256(data)), Size: int64(len(data))}
-		r.Blocks, r.Segments, news.Stored = []string{"in"}, []checkpoint.Blob{b}, map[string]int64{b.Digest: b.Size}
-		up, err := v1.NewArtifactServiceClient(api).Upload(ctx)
-		if err != nil {
-			return err
-		}
-		sent := up.Send(&v1.UploadBlobRequest{Digest: b.Digest, Size: b.Size, Herd: as.Herd, Passing: true, Data: data})
-		_, err = up.CloseAndRecv()
-		return errors.Join(err, sent)
+		b, err := passBlob(ctx, api, as.Herd, news, fmt.Append(nil, as.Key.Run, r.N))
+		r.Blocks, r.Segments = []string{"in"}, []checkpoint.Blob{b}
+		return err
 	}
+}
+
+func passBlob(ctx context.Context, api *apiclient.Client, herd string, news *v1.SliceNews, data []byte) (checkpoint.Blob, error) {
+	b := checkpoint.Blob{Digest: fmt.Sprintf("sha256:%x", sha256.Sum256(data)), Size: int64(len(data))}
+	news.Stored = map[string]int64{b.Digest: b.Size}
+	up, err := v1.NewArtifactServiceClient(api).Upload(ctx)
+	if err != nil {
+		return b, err
+	}
+	sent := up.Send(&v1.UploadBlobRequest{Digest: b.Digest, Size: b.Size, Herd: herd, Passing: true, Data: data})
+	_, err = up.CloseAndRecv()
+	return b, errors.Join(err, sent)
 }
 
 func (c *testCluster) mustFollow(p *plan.Plan, change *v1.StreamChange) string {
@@ -229,6 +236,41 @@ func TestSliceNamesOnlyWhatItsNodeHasStored(t *testing.T) {
 	run := c.await(c.mustFollow(streamPlan("test", 2), nil), "ended", func(r *v1.Run) bool { return r.Ended != nil })
 	if !strings.Contains(run.Reason, "which its node has not stored") || len(run.Outputs) > 0 {
 		t.Errorf("the run is %v", run)
+	}
+}
+
+func TestAnnotationsOfManyCheckpointsAreJoined(t *testing.T) {
+	t.Parallel()
+	const notes = 50
+	c, state := streamCluster(t)
+	w, p := c.worker("w1", newLiveSet()), streamPlan("test", 2)
+	p.Blocks = append(p.Blocks, plan.Block{Name: "notes", Kind: plan.KindAnnotations, URI: annotation.OutputURI, Format: "jsonl"})
+	p.Slices[0].Blocks = append(p.Slices[0].Blocks, "notes")
+	simStream{every: 20 * time.Millisecond, report: func(as *v1.SliceAssignment, news *v1.SliceNews, r *checkpoint.Report) error {
+		if as.Key.Slice != "s0" || r.N > notes {
+			return nil
+		}
+		line, err := json.Marshal(annotation.Annotation{Type: "note", Value: fmt.Append(nil, r.N), Time: time.Now(), Ref: annotation.Ref{Kind: annotation.OnRun}})
+		b, passErr := passBlob(t.Context(), w.api, as.Herd, news, append(line, '\n'))
+		r.Parts = []checkpoint.Part{{Block: "notes", Rows: 1, Blob: b}}
+		return errors.Join(err, passErr)
+	}}.on(w).start()
+	c.await(c.mustFollow(p, nil), "has few blobs of annotations", func(r *v1.Run) bool {
+		blobs := 0
+		state().Range("/blobref/", func(key string, _ barn.Value) bool {
+			blobs += strings.Count(key, "annotations-")
+			return true
+		})
+		return r.Stream.GetCheckpoint() >= notes && blobs <= 16
+	})
+	page, err := v1.NewAnnotationServiceClient(c.operator()).List(c.ctx(), &v1.ListAnnotationsRequest{})
+	if len(page.GetAnnotations()) != notes {
+		t.Fatalf("the annotations are %v: %v", page, err)
+	}
+	for i, a := range page.Annotations {
+		if a.AnnotationValue != fmt.Sprint(i+1) || !strings.HasSuffix(a.Id, "-"+a.AnnotationValue) {
+			t.Errorf("annotation %d is %v", i+1, a)
+		}
 	}
 }
 

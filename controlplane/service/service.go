@@ -49,7 +49,7 @@ type Definition struct {
 	FromBackup func(backup *barn.Tx) error
 	// Restoring edits a backup that is restored into the running cluster, to keep parts of the present state.
 	Restoring func(backup *barn.Tx, now barn.View)
-	// RunCommitted is called in the entry that commits the outputs of a run, from state version 2 on.
+	// RunCommitted is called in the entry that commits the outputs of a run or of a checkpoint, from state version 2 on.
 	RunCommitted func(*barn.Tx, barn.Meta, *model.Spec, []model.Output) error
 	// RunFailed is called in the entry in which a run fails.
 	RunFailed func(*barn.Tx, *model.Spec, *model.State) error

@@ -86,7 +86,7 @@ func (h Hooks) checkpointOne(tx *barn.Tx, m barn.Meta, c *Checkpoint) (refused s
 			}
 		}
 	}
-	stored, err := storeOutputs(tx, m, spec, &st, s)
+	stored, err := h.storeOutputs(tx, m, spec, &st, s)
 	if err == nil && len(c.Lineage) > 0 && h.Committed != nil {
 		s.Lineage, err = m.Time, h.replaceLineage(tx, m, c.Run, c.Lineage)
 	}
@@ -134,13 +134,16 @@ func (h Hooks) replaceLineage(tx *barn.Tx, m barn.Meta, run string, record json.
 }
 
 // storeOutputs publishes the outputs that stay in the cluster: their parts become those of the run.
-func storeOutputs(tx *barn.Tx, m barn.Meta, spec *model.Spec, st *model.State, s *model.Stream) (stored bool, err error) {
+func (h Hooks) storeOutputs(tx *barn.Tx, m barn.Meta, spec *model.Spec, st *model.State, s *model.Stream) (stored bool, err error) {
 	for _, block := range spec.Stream.Stored {
 		for next := s.Stream.Next(block); next != nil; next = s.Stream.Next(block) {
 			out := outputOf(spec, st, block)
 			for _, p := range next.Parts {
 				out.Parts = append(slices.Clip(out.Parts), model.Part{Block: block, Rows: p.Rows, Bytes: p.Size, Digest: p.Digest, Header: p.Header, Added: m.Time.Unix()})
 				err = cmp.Or(err, artifacts.Adopt(tx, m.Time, p.Digest, p.Size, spec.Herd, spec.ID))
+			}
+			if err == nil && h.Stored != nil {
+				err = h.Stored(tx, m, spec, []model.Output{{Block: block, URI: out.URI, Parts: out.Parts[len(out.Parts)-len(next.Parts):]}})
 			}
 			if err = cmp.Or(err, s.Published(m.Time, checkpoint.Receipt{Block: block, Number: next.Number})); err != nil {
 				return false, err

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"os"
 	"slices"
 
 	"github.com/runink/runink/controlplane/barn"
@@ -20,18 +21,51 @@ type embedded struct {
 	summaries *summaryCache
 }
 
+// opened reads the blobs of a batch one after the other.
+type opened struct {
+	io.Reader
+	files []*os.File
+	size  int64
+}
+
+func openBlobs(ctx context.Context, h *service.Host, b *batch) (*opened, error) {
+	o := &opened{}
+	var readers []io.Reader
+	for _, digest := range b.blobs() {
+		f, size, err := h.Blobs.File(ctx, digest)
+		if err != nil {
+			o.close()
+			return nil, err
+		}
+		readers, o.files, o.size = append(readers, f), append(o.files, f), o.size+size
+	}
+	o.Reader = io.MultiReader(readers...)
+	return o, nil
+}
+
+func (o *opened) close() {
+	for _, f := range o.files {
+		f.Close()
+	}
+}
+
 // readBatch calls fn for each line of a batch until it returns false, and reports whether it came to the end. The row of a
 // deleted line is nil.
 func readBatch(ctx context.Context, h *service.Host, b *batch, fn func(r *row, text []byte) bool) (whole bool, err error) {
-	if b.Digest == "" {
-		return true, nil
+	f, err := openBlobs(ctx, h, b)
+	if err != nil { // The leader may have joined them since the view was taken.
+		v, viewErr := h.Barn.View(ctx, barn.Linearizable)
+		if viewErr != nil {
+			return false, err
+		}
+		now, found, getErr := batches.Get(v, batchKey(b.ID))
+		if !found || now.Digest == b.Digest {
+			return false, errors.Join(err, getErr)
+		}
+		return readBatch(ctx, h, now, fn)
 	}
-	f, size, err := h.Blobs.File(ctx, b.Digest)
-	if err != nil {
-		return false, err
-	}
-	defer f.Close()
-	in := bufio.NewReaderSize(f, int(min(size, annotation.MaxLine))+1) // most calls of Add store one line
+	defer f.close()
+	in := bufio.NewReaderSize(f, int(min(f.size, annotation.MaxLine))+1) // most calls of Add store one line
 	for line := int64(1); ctx.Err() == nil; line++ {
 		text, err := in.ReadSlice('\n')
 		for ; errors.Is(err, bufio.ErrBufferFull); _, err = in.ReadSlice('\n') {
@@ -61,7 +95,7 @@ func notEOF(err error) error {
 // candidates calls fn for the batches that may hold a match, until it returns false or an error.
 func (e embedded) candidates(f *filter, fn func(*batch) (bool, error)) (err error) {
 	listErr := batches.Each(e.v, "", func(b *batch) (more bool) {
-		if s := e.summaries.get(b.Digest); !f.takesBatch(b) || s != nil && !f.mayTake(s) {
+		if s := e.summaries.get(b.content()); !f.takesBatch(b) || s != nil && !f.mayTake(s) {
 			return true
 		}
 		more, err = fn(b)
@@ -83,7 +117,7 @@ func (e embedded) matches(ctx context.Context, b *batch, f *filter, fn func(*row
 		return !f.takes(r) || fn(r)
 	})
 	if whole {
-		e.summaries.put(b.Digest, s)
+		e.summaries.put(b.content(), s)
 	}
 	return whole, err
 }
@@ -114,7 +148,7 @@ func (e embedded) removeFrom(ctx context.Context, b *batch, f *filter) (int64, e
 		if none, err := e.matches(ctx, b, f, func(*row) bool { return false }); none || err != nil {
 			return 0, err
 		}
-		c := change{ID: b.ID, Read: b.Digest}
+		c := change{ID: b.ID, Read: b.content()}
 		var removed int64
 		digest, _, err := e.h.WriteBlob(ctx, b.Herd, func(w io.Writer) (err error) {
 			_, readErr := readBatch(ctx, e.h, b, func(r *row, text []byte) bool {

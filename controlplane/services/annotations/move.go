@@ -2,6 +2,7 @@ package annotations
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -55,12 +56,17 @@ type behind struct {
 	v barn.View
 }
 
-func (b behind) each(ctx context.Context, f *filter, limit int, fn func(*row) bool) error {
-	var waiting []int64
-	if err := batches.Each(b.v, "", func(x *batch) bool {
-		waiting = append(waiting, x.ID)
+func embeddedIDs(v barn.View) (ids []int64, err error) {
+	err = batches.Each(v, "", func(b *batch) bool {
+		ids = append(ids, b.ID)
 		return true
-	}); err != nil {
+	})
+	return ids, err
+}
+
+func (b behind) each(ctx context.Context, f *filter, limit int, fn func(*row) bool) error {
+	waiting, err := embeddedIDs(b.v)
+	if err != nil {
 		return err
 	}
 	gone, err := purges.List(b.v, "")
@@ -121,13 +127,13 @@ func (s *server) GetStore(ctx context.Context, _ *v1.GetAnnotationStoreRequest) 
 	})
 }
 
-// Lead implements service.Leader. It moves batches to the database.
+// Lead implements service.Leader. It joins the blobs of batches, and moves batches to the database.
 func (s *server) Lead(ctx context.Context) error {
 	defer s.disconnect()
 	for {
-		err := s.moveAll(ctx)
+		err := errors.Join(s.joinAll(ctx), s.moveAll(ctx))
 		if before := s.problem.Swap(&err); err != nil && ctx.Err() == nil && (before == nil || *before == nil) {
-			s.h.Log.Warn("annotations wait for their database", "err", err)
+			s.h.Log.Warn("annotations wait for their store", "err", err)
 		}
 		select {
 		case <-time.After(moveEvery):
@@ -160,7 +166,7 @@ func (s *server) moveAll(ctx context.Context) error {
 			return err
 		}
 		var done bool
-		if err := s.h.ProposeAs(ctx, principal, cmdMoved, move{change{ID: b.ID, Read: b.Digest}, stored.Rev}, "", &done); err != nil || !done {
+		if err := s.h.ProposeAs(ctx, principal, cmdMoved, move{change{ID: b.ID, Read: b.content()}, stored.Rev}, "", &done); err != nil || !done {
 			return err
 		}
 	}

@@ -229,7 +229,7 @@ func (p *postgres) copyIn(ctx context.Context, h *service.Host, b *batch) error 
 		var q statement
 		claim, err := q.run(ctx, conn, fmt.Sprintf(`INSERT INTO runink_annotation_batches AS b VALUES (%s, %s, %s, %s, %s, %s)
 			ON CONFLICT (batch) DO UPDATE SET digest = excluded.digest WHERE b.digest <> excluded.digest`,
-			q.arg(b.ID), q.arg(b.Herd), q.arg(b.Run), q.arg(withoutNUL(b.Pipeline)), q.arg(withoutNUL(b.Author)), q.arg(b.Digest))).Close()
+			q.arg(b.ID), q.arg(b.Herd), q.arg(b.Run), q.arg(withoutNUL(b.Pipeline)), q.arg(withoutNUL(b.Author)), q.arg(b.content()))).Close()
 		if err == nil && claim.RowsAffected() > 0 {
 			err = copyRows(ctx, conn, h, b)
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/controlplane/barn"
 )
 
@@ -19,8 +18,7 @@ type purge struct {
 func clearHerd(tx *barn.Tx, m barn.Meta, herd string) error {
 	err := batches.Each(tx, "", func(b *batch) bool {
 		if b.Herd == herd {
-			artifacts.Unref(tx, b.Digest, b.owner())
-			batches.Delete(tx, batchKey(b.ID))
+			b.delete(tx)
 		}
 		return true
 	})

@@ -250,6 +250,10 @@ func (s *server) remove(ctx context.Context, f *filter) (int64, error) {
 	if db == nil {
 		return n, err
 	}
-	more, err := db.remove(ctx, f, counted)
+	waiting, err := embeddedIDs(v) // The database may have an old copy of these, whose rows do not count.
+	if err != nil {
+		return n, err
+	}
+	more, err := db.remove(ctx, f, append(counted, waiting...))
 	return n + more, err
 }

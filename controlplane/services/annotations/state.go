@@ -23,6 +23,7 @@ const (
 	cmdReplace  = "annotations.replace"
 	cmdMoved    = "annotations.moved"
 	cmdSetStore = "annotations.set_store"
+	cmdJoin     = "annotations.join"
 	cmdPurged   = "annotations.purged"
 
 	principal = "system:annotations"
@@ -46,12 +47,49 @@ type batch struct {
 	Time     time.Time `json:"time"`
 	Digest   string    `json:"digest"`
 	Rows     int64     `json:"rows"`
+	More     []string  `json:"more,omitempty"` // the blobs whose lines follow those of Digest
 }
 
 func batchKey(id int64) string { return fmt.Sprintf("%016x", id) }
 
 // owner is the name by which a batch refers to its blob, which so outlives the run.
 func (b *batch) owner() string { return "annotations-" + batchKey(b.ID) }
+
+func (b *batch) blobs() []string {
+	if b.Digest == "" {
+		return nil
+	}
+	return append([]string{b.Digest}, b.More...)
+}
+
+// content names the lines of the batch.
+func (b *batch) content() string {
+	if len(b.More) == 0 {
+		return b.Digest
+	}
+	return fmt.Sprint(b.Digest, "+", len(b.More), "+", b.More[len(b.More)-1])
+}
+
+func (b *batch) put(tx *barn.Tx) error {
+	for _, digest := range b.blobs() {
+		artifacts.Ref(tx, digest, b.owner())
+	}
+	return batches.Put(tx, batchKey(b.ID), b)
+}
+
+func (b *batch) delete(tx *barn.Tx) {
+	for _, digest := range b.blobs() {
+		artifacts.Unref(tx, digest, b.owner())
+	}
+	batches.Delete(tx, batchKey(b.ID))
+}
+
+func erase(tx *barn.Tx, digests []string) (err error) {
+	for _, digest := range digests {
+		err = cmp.Or(err, artifacts.Erase(tx, digest))
+	}
+	return err
+}
 
 // setting names the database. Its password is the cluster's secret passwordPath.
 type setting struct {
@@ -69,6 +107,7 @@ func register(reg *barn.Registry) {
 	reg.Handle(cmdMoved, 1, service.Handler(moved), since, barn.Unaudited())
 	reg.Handle(cmdSetStore, 1, service.Handler(setStore), since)
 	reg.Handle(cmdPurged, 1, service.Handler(purged), since, barn.Unaudited())
+	reg.Handle(cmdJoin, 1, service.Handler(join), barn.Since(3), barn.Unaudited())
 }
 
 // index stores batches under ids below all earlier ones. The ids follow the clock, so that a cluster which was restored
@@ -81,8 +120,7 @@ func index(tx *barn.Tx, now time.Time, all []*batch) error {
 	first := last - int64(len(all))
 	for i, b := range all {
 		b.ID, b.Time = first+int64(i), now
-		artifacts.Ref(tx, b.Digest, b.owner())
-		err = errors.Join(err, batches.Put(tx, batchKey(b.ID), b))
+		err = errors.Join(err, b.put(tx))
 	}
 	return errors.Join(err, newest.Put(tx, "", first))
 }
@@ -97,8 +135,14 @@ func indexRun(tx *barn.Tx, m barn.Meta, spec *model.Spec, outputs []model.Output
 	var all []*batch
 	for _, o := range outputs {
 		for _, p := range o.Parts {
-			if o.URI == annotation.OutputURI && p.Rows > 0 {
-				all = append(all, &batch{Herd: spec.Herd, Run: spec.ID, Pipeline: spec.Name, Digest: p.Digest, Rows: p.Rows})
+			if o.URI != annotation.OutputURI || p.Rows <= 0 {
+				continue
+			}
+			b := &batch{Herd: spec.Herd, Run: spec.ID, Pipeline: spec.Name, Digest: p.Digest, Rows: p.Rows}
+			if spec.Stream == nil {
+				all = append(all, b)
+			} else if err := grow(tx, m.Time, b, p.Bytes); err != nil {
+				return err
 			}
 		}
 	}
@@ -145,11 +189,10 @@ type change struct {
 // take removes the batch of a change from the state. It returns nil if the batch has changed or moved since.
 func (c change) take(tx *barn.Tx) (*batch, error) {
 	b, ok, err := batches.Get(tx, batchKey(c.ID))
-	if err != nil || !ok || b.Digest != c.Read {
+	if err != nil || !ok || b.content() != c.Read {
 		return nil, err
 	}
-	artifacts.Unref(tx, b.Digest, b.owner())
-	batches.Delete(tx, batchKey(c.ID))
+	b.delete(tx)
 	return b, nil
 }
 
@@ -159,16 +202,15 @@ func replace(tx *barn.Tx, _ barn.Meta, c change) (bool, error) {
 	if b == nil {
 		return false, err
 	}
-	if err := artifacts.Erase(tx, b.Digest); err != nil {
+	if err := erase(tx, b.blobs()); err != nil {
 		return false, err
 	}
-	if b.Digest, b.Rows = c.Digest, c.Rows; c.Rows > 0 {
-		artifacts.Ref(tx, b.Digest, b.owner())
+	if b.Digest, b.More, b.Rows = c.Digest, nil, c.Rows; c.Rows > 0 {
 		err = requireBlob(tx, b.Digest)
 	} else if _, moving := tx.Get(string(settings)); !moving {
 		return true, nil // With a database the empty batch stays, so that its move overwrites a copy that is under way.
 	}
-	return true, cmp.Or(err, batches.Put(tx, batchKey(b.ID), b))
+	return true, cmp.Or(err, b.put(tx))
 }
 
 // move says that the database of a setting's revision has a batch.
