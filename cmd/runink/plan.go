@@ -172,6 +172,9 @@ func printMeaning(w io.Writer, b *plan.Block) {
 		l := b.Step.LLM
 		fmt.Fprintf(w, "step %s sends %s to %s:%s, with the prompt %s (%s) and %s\n", b.Name, strings.Join(l.Input, ", "), l.Provider, l.Model,
 			l.PromptFile, llm.PromptReference(l.Prompt), cmp.Or(l.Budget, "no")+" budget")
+		if l.Per > 0 {
+			fmt.Fprintf(w, "step %s has that budget for every %s, and waits when it is spent\n", b.Name, l.Per)
+		}
 		if len(l.AllowPII) > 0 {
 			fmt.Fprintf(w, "step %s may send personal data: %s\n", b.Name, strings.Join(l.AllowPII, ", "))
 		}

@@ -130,7 +130,7 @@ func runLocal(c *cobra.Command, file string, f runFlags) error {
 func localEngine(c *cobra.Command, p *plan.Plan, dir string, params, inputs map[string]string, secrets map[string][]byte, answers map[string]string, kept *connect.Kept, stream engine.StreamOptions) (*engine.LocalResult, error) {
 	log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
 	outside := &connect.Outside{Plan: p, Secrets: texts(secrets), Log: c.ErrOrStderr(), Kept: kept}
-	models := chat.New(llm.Setup{Secrets: texts(secrets), Note: noteTo(c.ErrOrStderr()), Getenv: getenvWith(answers)})
+	models := chat.New(llm.Setup{Secrets: texts(secrets), State: stream.State, Note: noteTo(c.ErrOrStderr()), Getenv: getenvWith(answers)})
 	res, err := engine.RunLocal(c.Context(), p, dir, params, stock.Program(), engine.LocalOptions{
 		Inputs: inputs, Log: log, Note: engine.NoteTo(c.ErrOrStderr()), Outside: outside, Models: models, Stream: stream,
 	})

@@ -1,5 +1,7 @@
 package llmhost
 
+import "time"
+
 // Claim asks for a part of a step's budget. Its numbers are totals of one attempt, in the budget's unit, so a claim
 // can be repeated.
 type Claim struct {
@@ -11,6 +13,17 @@ type Claim struct {
 	// The attempt gets as much as there is from Need up to Want, or else only Keep.
 	Need int64 `json:"need"`
 	Want int64 `json:"want"`
+	// Per is the period of an Allowance, and Unit its unit.
+	Per  time.Duration `json:"per,omitempty"`
+	Unit string        `json:"unit,omitempty"`
+}
+
+// granted returns what the attempt may hold beside what others do.
+func (c Claim) granted(others int64) int64 {
+	if free := c.Limit - others; c.Need <= free {
+		return max(c.Keep, min(c.Want, free))
+	}
+	return c.Keep
 }
 
 // Grant answers a Claim.
@@ -19,6 +32,8 @@ type Grant struct {
 	Others int64 `json:"others"` // what other attempts hold
 	// Pending is true if another running attempt holds more than it has spent, and so may give some back.
 	Pending bool `json:"pending,omitempty"`
+	// Renews is when the period of an Allowance ends.
+	Renews time.Time `json:"renews,omitzero"`
 }
 
 // Share is what one attempt holds of a budget.
@@ -55,10 +70,7 @@ func (l *Ledger) Hold(slice string, epoch uint64, c Claim) Grant {
 		own = &(*l)[len(*l)-1]
 	}
 	if c.Seq >= own.Seq {
-		own.Seq, own.Spent, own.Held = c.Seq, c.Spent, c.Keep
-		if free := c.Limit - g.Others; c.Need <= free {
-			own.Held = max(c.Keep, min(c.Want, free))
-		}
+		own.Seq, own.Spent, own.Held = c.Seq, c.Spent, c.granted(g.Others)
 	}
 	g.Held = own.Held
 	return g

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // LLM says what a step asks a language model about each row.
@@ -25,6 +26,8 @@ type LLM struct {
 	AnnotationType string `json:"annotation_type"`
 	Budget         string `json:"budget,omitempty"` // may hold ${param}
 	MaxTokens      int    `json:"max_tokens,omitempty"`
+	// Per is the period of the budget, in a pipeline that never ends.
+	Per time.Duration `json:"per,omitempty"`
 }
 
 // Annotates says how the annotations of a step name their records.
@@ -89,6 +92,9 @@ func (f *form) llm(l *LLM) {
 	f.strs(&l.Input)
 	f.strs(&l.AllowPII)
 	f.int(&l.MaxTokens)
+	if f.version >= 3 {
+		f.int64((*int64)(&l.Per))
+	}
 }
 
 func (f *form) annotates(a *Annotates) {

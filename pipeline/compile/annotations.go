@@ -92,3 +92,18 @@ func (s *scenario) freeName(base string) string {
 	}
 	return name
 }
+
+// endlessAnnotations checks that a step which annotates or asks a model fits whether its pipeline ends.
+func (s *scenario) endlessAnnotations(b *block) {
+	per := b.ast.Head.Arg("per")
+	switch {
+	case b.Annotates == nil || b.broken():
+	case s.stream != nil && !b.Endless():
+		s.wrong(b, "the rows of %s end, so each start of the pipeline would annotate them again", b.Name).
+			WithHint("put the step into a pipeline that ends, and join with its output")
+	case b.asks() && s.stream != nil && (per == nil || b.Step.LLM.Budget == ""):
+		s.wrong(b, "step %q never ends, so it needs a budget for each period", b.Name).WithHint(`write budget="5 USD", per=1d`)
+	case b.asks() && s.stream == nil && per != nil:
+		s.wrong(b, "the budget of a pipeline that ends is for one run").WithHint("remove per=")
+	}
+}

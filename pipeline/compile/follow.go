@@ -92,9 +92,7 @@ func (s *scenario) endless() {
 		if b.scales && !b.Endless() && !b.broken() {
 			s.wrong(b, "the rows of %s end, so it has no lag", b.Name).WithHint("remove max= from @parallel")
 		}
-		if s.stream != nil && (b.asks() || b.Annotates != nil) {
-			s.notBuilt(b.Pos, b.ast.Head.Width(), "@llm and @annotate in a pipeline that never ends")
-		}
+		s.endlessAnnotations(b)
 		s.endlessRules(b)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/runink/runink/internal/llmhost"
@@ -154,6 +155,7 @@ func (s *scenario) llmLimits(l *plan.LLM, head *lang.Annotation) {
 			s.badValue(a.Value, "budget: %v", err).WithHint(`write budget="5 USD" or budget="200000 tokens"`)
 		}
 	}
+	l.Per = s.span(head.Arg("per"), time.Second, 0)
 	if a := head.Arg("max_tokens"); a != nil {
 		var err error
 		if l.MaxTokens, err = strconv.Atoi(a.Value.Text); err != nil || l.MaxTokens < 1 {

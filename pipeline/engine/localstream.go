@@ -71,7 +71,7 @@ func (l *localLink) Orders() <-chan checkpoint.Order { return l.orders }
 // Status implements Link.
 func (l *localLink) Status(s *checkpoint.Status) { l.c.hear(func() { l.c.round.Wants(s.Wants) }) }
 
-// Problem implements Link. The publisher has logged it.
+// Problem implements Link. The caller has logged it.
 func (*localLink) Problem(string) {}
 
 // Report implements Link.

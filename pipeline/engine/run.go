@@ -103,6 +103,7 @@ type Run struct {
 	files     sourceFiles
 	layouts   layouts
 	counts    counters
+	pause     pause
 }
 
 // askingWorkers is the least number of workers of a slice that asks a model. While one waits for the last answers of its
@@ -113,7 +114,11 @@ const askingWorkers = 4
 // are complete, and writes the headers of outputs. Nothing is read yet.
 func New(job Job) (*Run, error) {
 	r := &Run{job: job, blockNumber: map[string]int{}, spools: map[*edge]*spool{}, borrowers: map[*edge]*borrower{}}
-	s, err := planner.Prepare(setupOf(job.Plan, job.Env), job.Slice, job.Program.bind, planFiles{job.Program, job.Inputs})
+	setup := setupOf(job.Plan, job.Env)
+	if job.Stream != nil {
+		r.pause, setup.Pause = pause{r: r, turn: make(chan struct{}, 1)}, &r.pause
+	}
+	s, err := planner.Prepare(setup, job.Slice, job.Program.bind, planFiles{job.Program, job.Inputs})
 	if bad, ok := errors.AsType[*planner.BlockError](err); ok {
 		return nil, r.blockError(&block{Block: &planner.Block{Block: bad.Block}}, bad.Err)
 	}

@@ -28,7 +28,7 @@ type Link interface {
 	// Orders has the newest order that was not taken yet.
 	Orders() <-chan checkpoint.Order
 	Status(*checkpoint.Status)
-	// Problem says what a sink waits for, until it is called with "".
+	// Problem says what a sink or step waits for, until it is called with "".
 	Problem(text string)
 	Report(*checkpoint.Report)
 	Receipt(*checkpoint.Receipt)
@@ -130,6 +130,7 @@ func (s *streaming) run(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
+		s.catchUp()
 		if timer.Reset(s.tell()); busy {
 			s.poke()
 		}

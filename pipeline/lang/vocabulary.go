@@ -123,6 +123,7 @@ var vocabulary = map[string]*spec{
 			{"annotation_type", "The type of the annotations. Without it, `classification`"},
 			{"allow_pii", "The pii columns of `input` that may be sent"},
 			{"budget", "The most that the step may use: `\"5 USD\"` or `\"200000 tokens\"`"},
+			{"per", "The period of the budget in a pipeline that never ends, such as `1d`"},
 			{"max_tokens", "The most tokens of one answer. Without it, 256"},
 			{"confidence", "The name of the column for the confidence. Without it, `confidence`"},
 			{"label", "The field of an answer that the confidence is about. Without it, the first"},

@@ -5,6 +5,7 @@ package llm
 import (
 	"context"
 	"encoding/json"
+	"time"
 
 	"github.com/runink/runink/internal/plan"
 )
@@ -38,6 +39,15 @@ type Task struct {
 	// Check holds a JSON object against the output contract. The model is shown its error when it is asked for a repair.
 	// Several goroutines call it at once.
 	Check func(answer []byte) error
+	// Pause is set in a run that never ends. Budget then is for each period of length Per.
+	Pause Pause
+	Per   time.Duration
+}
+
+// Pause lets a step wait for its budget or its provider, where a run that ends would fail.
+type Pause interface {
+	// Wait returns after d, or with an error when the run is stopped. The run shows why until a call says "".
+	Wait(ctx context.Context, why string, d time.Duration) error
 }
 
 // Step answers rows. It is safe for concurrent use, and all calls share one limit of requests and one budget.

@@ -21,6 +21,8 @@ type Setup struct {
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Getenv gives a local run its providers and its cache; nil: os.Getenv.
 	Getenv func(name string) string
+	// State is the folder in which a local run keeps what its steps have spent in their periods. It may be empty.
+	State string
 	// TimeScale multiplies every pause and timeout; 0 is 1.
 	TimeScale float64
 }

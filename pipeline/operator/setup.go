@@ -24,6 +24,7 @@ type Setup struct {
 	Env    Env
 	Ctx    *sdk.Context
 	Models llm.Models // nil in a program that asks none
+	Pause  llm.Pause  // nil in a run that ends
 }
 
 // Env is what steps may ask of the run.

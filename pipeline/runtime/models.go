@@ -27,11 +27,11 @@ func (noModels) Open(context.Context, llm.Task) (llm.Step, error) {
 func (noModels) Close() error { return nil }
 
 // localModels serves the @llm steps of a run on a laptop.
-func (b Bundle) localModels(secrets map[string]string) llm.Session {
+func (b Bundle) localModels(secrets map[string]string, state string) llm.Session {
 	if b.Models == nil {
 		return noModels{}
 	}
-	return b.Models(llm.Setup{Secrets: secrets, Note: func(block, text string) { fmt.Fprintf(os.Stderr, "%s: %s\n", block, text) }})
+	return b.Models(llm.Setup{Secrets: secrets, State: state, Note: func(block, text string) { fmt.Fprintf(os.Stderr, "%s: %s\n", block, text) }})
 }
 
 // models serves the @llm step of the slice, through the node.

@@ -187,7 +187,7 @@ func (b Bundle) command(ctx context.Context, name string, args []string) error {
 			stream.Stop, ctx = ctx.Done(), context.WithoutCancel(ctx)
 		}
 		outside := &connect.Outside{Plan: p, Secrets: delivered.values, Log: os.Stderr}
-		models := b.localModels(delivered.values)
+		models := b.localModels(delivered.values, stream.State)
 		res, err := engine.RunLocal(ctx, p, *dir, params, build, engine.LocalOptions{
 			Outside: outside, Models: models, Stream: stream,
 			Running: steps, Secrets: delivered.values, SecretFiles: delivered.files,
@@ -206,7 +206,7 @@ func (b Bundle) command(ctx context.Context, name string, args []string) error {
 		if err := json.NewDecoder(os.Stdin).Decode(&list); err != nil {
 			return errs.E(errs.Invalid, "read examples", "%w", err)
 		}
-		note, res, models := steps.Worker(), []engine.ExampleResult{}, b.localModels(nil)
+		note, res, models := steps.Worker(), []engine.ExampleResult{}, b.localModels(nil, "")
 		for n := 0; len(list) > 0; list = list[n:] {
 			if n = slices.IndexFunc(list, func(x engine.Example) bool { return x.Block != list[0].Block }); n < 0 {
 				n = len(list)

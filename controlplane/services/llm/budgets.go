@@ -2,8 +2,10 @@ package llm
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
@@ -16,6 +18,15 @@ import (
 // ledgers are by RUN/BLOCK.
 const ledgers service.Table[llmhost.Ledger] = "/llm/budget/"
 
+// allowances are by HERD/PIPELINE/BLOCK.
+const allowances service.Table[llmhost.Allowance] = "/llm/allowance/"
+
+type allowing struct {
+	Key     string        `json:"key"`
+	Attempt string        `json:"attempt"`
+	Claim   llmhost.Claim `json:"claim"`
+}
+
 type holding struct {
 	Run   string        `json:"run"`
 	Slice string        `json:"slice"`
@@ -24,10 +35,14 @@ type holding struct {
 }
 
 func (s *server) claim(ctx context.Context, a *attempt, c llmhost.Claim) (*llmhost.Grant, error) {
-	if _, ok := a.slice.Providers[c.Block]; !ok || min(c.Limit, c.Spent, c.Keep, c.Need, c.Want) < 0 {
+	if _, ok := a.slice.Providers[c.Block]; !ok || min(c.Limit, c.Spent, c.Keep, c.Need, c.Want, int64(c.Per)) < 0 {
 		return nil, errs.E(errs.Invalid, "", "slice %s has no @llm step %q, or claims a negative amount", a.slice.Name, c.Block)
 	}
 	g := &llmhost.Grant{}
+	if c.Per > 0 {
+		p := allowing{a.herd + "/" + a.pipeline + "/" + c.Block, fmt.Sprint(a.key.GetRun(), "/", a.key.GetEpoch()), c}
+		return g, s.h.Propose(ctx, cmdAllow, p, "", g)
+	}
 	return g, s.h.Propose(ctx, cmdHold, holding{a.key.GetRun(), a.key.GetSlice(), a.key.GetEpoch(), c}, "", g)
 }
 
@@ -39,6 +54,36 @@ func hold(tx *barn.Tx, _ barn.Meta, h holding) (llmhost.Grant, error) {
 	}
 	g := l.Hold(h.Slice, h.Epoch, h.Claim)
 	return g, ledgers.Put(tx, key, l)
+}
+
+func allow(tx *barn.Tx, m barn.Meta, p allowing) (llmhost.Grant, error) {
+	a, _, err := allowances.Get(tx, p.Key)
+	if err != nil || p.Claim.Per <= 0 {
+		return llmhost.Grant{}, err
+	}
+	g := a.Hold(m.Time, p.Attempt, p.Claim)
+	return g, allowances.Put(tx, p.Key, a)
+}
+
+// endedAllowances returns the keys of those whose period is over.
+func endedAllowances(r service.Reader, now time.Time) (keys []string, err error) {
+	r.Range(string(allowances), func(key string, _ barn.Value) bool {
+		var a llmhost.Allowance
+		key = strings.TrimPrefix(key, string(allowances))
+		if a, _, err = allowances.Get(r, key); err == nil && a.Ends.Before(now) {
+			keys = append(keys, key)
+		}
+		return err == nil
+	})
+	return keys, err
+}
+
+func closeAllowances(tx *barn.Tx, m barn.Meta, _ struct{}) (any, error) {
+	keys, err := endedAllowances(tx, m.Time)
+	for _, key := range keys {
+		allowances.Delete(tx, key)
+	}
+	return nil, err
 }
 
 func (s *server) sweepLedgers(ctx context.Context) error {
@@ -60,7 +105,10 @@ func (s *server) sweepLedgers(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	if ended, err := endedAllowances(v, time.Now()); err != nil || len(ended) == 0 {
+		return err
+	}
+	return s.h.ProposeAs(ctx, principal, cmdCloseAllowances, struct{}{}, "", nil)
 }
 
 func closeLedgers(tx *barn.Tx, _ barn.Meta, keys []string) (any, error) {

@@ -26,17 +26,19 @@ import (
 )
 
 const (
-	cmdPutProvider    = "llm.put_provider"
-	cmdPutWithOptions = "llm.put_provider_with_options" // replicas of state version 2 would drop the options
-	cmdDeleteProvider = "llm.delete_provider"
-	cmdStore          = "llm.store"
-	cmdDrop           = "llm.drop"
-	cmdHold           = "llm.hold"
-	cmdCloseLedgers   = "llm.close_ledgers"
-	cmdStart          = "llm.start_program"
-	cmdStop           = "llm.stop_program"
-	cmdAsk            = "llm.ask_program"
-	cmdFollow         = "llm.follow_program"
+	cmdPutProvider     = "llm.put_provider"
+	cmdPutWithOptions  = "llm.put_provider_with_options" // replicas of state version 2 would drop the options
+	cmdDeleteProvider  = "llm.delete_provider"
+	cmdStore           = "llm.store"
+	cmdDrop            = "llm.drop"
+	cmdHold            = "llm.hold"
+	cmdCloseLedgers    = "llm.close_ledgers"
+	cmdAllow           = "llm.allow"
+	cmdCloseAllowances = "llm.close_allowances"
+	cmdStart           = "llm.start_program"
+	cmdStop            = "llm.stop_program"
+	cmdAsk             = "llm.ask_program"
+	cmdFollow          = "llm.follow_program"
 
 	principal = "system:llm"
 )
@@ -77,6 +79,8 @@ func register(reg *barn.Registry, control lifecycle.Control) {
 	reg.Handle(cmdDrop, 1, service.Handler(dropAnswers), since, barn.Unaudited())
 	reg.Handle(cmdHold, 1, service.Handler(hold), since, barn.Unaudited())
 	reg.Handle(cmdCloseLedgers, 1, service.Handler(closeLedgers), since, barn.Unaudited())
+	reg.Handle(cmdAllow, 1, service.Handler(allow), barn.Since(3), barn.Unaudited())
+	reg.Handle(cmdCloseAllowances, 1, service.Handler(closeAllowances), barn.Since(3), barn.Unaudited())
 }
 
 // commands has the handlers that cancel jobs.
@@ -98,7 +102,7 @@ func (s *server) Lead(ctx context.Context) error {
 	return g.Wait()
 }
 
-// sweep deletes expired answers and the ledgers of runs that have ended, once an hour.
+// sweep deletes expired answers and the budgets of runs and periods that have ended, once an hour.
 func (s *server) sweep(ctx context.Context) error {
 	for {
 		if err := s.expire(ctx, time.Now()); err != nil {

@@ -24,10 +24,11 @@ import (
 
 // attempt is a slice with an @llm step that is placed on the calling node.
 type attempt struct {
-	view  barn.View
-	key   *v1.SliceKey
-	herd  string
-	slice *model.SliceSpec
+	view     barn.View
+	key      *v1.SliceKey
+	herd     string
+	pipeline string
+	slice    *model.SliceSpec
 }
 
 func attemptOf(ctx context.Context, h *service.Host, key *v1.SliceKey) (*attempt, error) {
@@ -42,7 +43,7 @@ func attemptOf(ctx context.Context, h *service.Host, key *v1.SliceKey) (*attempt
 	if len(slice.Providers) == 0 {
 		return nil, errs.E(errs.Denied, "", "slice %s has no @llm step", slice.Name)
 	}
-	return &attempt{v, key, run.Herd, slice}, nil
+	return &attempt{v, key, run.Herd, run.Name, slice}, nil
 }
 
 func (a *attempt) provider(name string) (*llmhost.Provider, error) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/runink/runink/internal/errs"
@@ -41,6 +42,9 @@ type asker struct {
 	discreet bool
 	// checking has a token while a request is repeated to see whether the provider still answers.
 	checking chan struct{}
+	// probing has a token while somebody waits for the provider, and outages counts the probes that have failed.
+	probing chan struct{}
+	outages atomic.Int64
 
 	mu       sync.Mutex
 	usage    llm.Usage
@@ -72,6 +76,9 @@ func (a *asker) blameRow(ctx context.Context, f *failure) error {
 	a.mu.Lock()
 	refused, known := a.sent, a.shortest
 	a.mu.Unlock()
+	if known == nil && a.client.task.Pause != nil {
+		known = a.probe()
+	}
 	if known == nil {
 		return a.giveUp(errs.Invalid, f, "read the provider's message in the log; check the model's name and the output contract")
 	}
@@ -81,16 +88,13 @@ func (a *asker) blameRow(ctx context.Context, f *failure) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	a.mu.Lock()
-	proven := a.proven > refused
-	a.mu.Unlock()
-	if proven {
+	if a.provenAfter(refused) {
 		return nil
 	}
 	_, err := a.insist(ctx, known)
 	_, failed := errors.AsType[*failure](err)
 	if _, rejected := errors.AsType[*sdk.RowError](err); failed || rejected {
-		return errs.E(errs.Denied, "ask "+a.client.name, "%s, and it also refuses a request that it has answered before", f).
+		return errs.E(errs.Denied, "ask "+a.client.name, "%s, and it also refuses a request that it has answered before or that holds no row", f).
 			WithHint("read the provider's message in the log, and check the account's credit and limits; the answers so far are cached")
 	}
 	return err
@@ -100,11 +104,8 @@ func (a *asker) blameRow(ctx context.Context, f *failure) error {
 func (a *asker) insist(ctx context.Context, messages []message) (*reply, error) {
 	began := time.Now()
 	var busySince time.Time
-	longest := maxPause
-	if a.client.program != "" {
-		longest = programPause
-	}
-	for tries, pause := 0, a.clock.of(firstPause); ; pause = min(2*pause, a.clock.of(longest)) {
+	endless, outages := a.client.task.Pause != nil, a.outages.Load()
+	for tries, pause := 0, a.clock.of(firstPause); ; pause = min(2*pause, a.longestPause()) {
 		r, err := a.send(ctx, messages, pause)
 		f, ok := errors.AsType[*failure](err)
 		if !ok {
@@ -120,7 +121,11 @@ func (a *asker) insist(ctx context.Context, messages []message) (*reply, error) 
 			if busySince.IsZero() || answered.After(busySince) {
 				busySince = time.Now()
 			}
-			if time.Since(busySince)+f.retryAfter > a.clock.of(max(patience, a.startTimeout)) {
+			if endless && time.Since(busySince)+f.retryAfter > a.clock.of(maxPause) {
+				if err := a.awaitProvider(ctx); err != nil {
+					return nil, err
+				}
+			} else if time.Since(busySince)+f.retryAfter > a.clock.of(max(patience, a.startTimeout)) {
 				return nil, a.giveUp(errs.Unavailable, f, "the provider stays busy or asks for a pause of more than ten minutes; run again later")
 			}
 		case badRow:
@@ -131,8 +136,19 @@ func (a *asker) insist(ctx context.Context, messages []message) (*reply, error) 
 			if tries++; tries < maxTries {
 				break
 			}
-			// If the provider answers other rows, this row is the cause.
-			if f.kind != unreachable && answered.After(began) {
+			if endless {
+				if err := a.awaitProvider(ctx); err != nil {
+					return nil, err
+				}
+				if now := a.outages.Load(); now != outages || f.kind == unreachable {
+					tries, outages = 0, now
+				}
+				if tries <= maxTries { // The provider may have come back just before the probe.
+					continue
+				}
+			}
+			// If the provider answers other requests, this row is the cause.
+			if endless || f.kind != unreachable && answered.After(began) {
 				return nil, reject(ruleProvider, "%s, at each of %d tries", f, tries)
 			}
 			return nil, a.giveUp(errs.Unavailable, f, "check that the server runs at the provider's URL, and run again")
@@ -141,6 +157,20 @@ func (a *asker) insist(ctx context.Context, messages []message) (*reply, error) 
 			return nil, err
 		}
 	}
+}
+
+func (a *asker) longestPause() time.Duration {
+	if a.client.program != "" {
+		return a.clock.of(programPause)
+	}
+	return a.clock.of(maxPause)
+}
+
+// provenAfter reports whether a request with a higher number was answered.
+func (a *asker) provenAfter(number int64) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.proven > number
 }
 
 func (a *asker) giveUp(kind errs.Kind, f *failure, hint string) error {

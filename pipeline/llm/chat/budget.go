@@ -19,6 +19,8 @@ type budget struct {
 	limit    llmhost.Amount
 	clock    clock
 	patience time.Duration // how long other copies may take to give something back
+	pause    llm.Pause     // nil: the limit is for the run
+	per      time.Duration
 
 	turn chan struct{} // has a token while somebody reserves or releases
 	seq  uint64
@@ -69,7 +71,11 @@ func (b *budget) state() (spent, flying int64, settled <-chan struct{}) {
 func (b *budget) claim(ctx context.Context, spent, keep, need, want int64) (llmhost.Grant, error) {
 	b.seq++
 	b.held = min(b.held, keep) // the ledger may lower the share even if its answer is lost
-	g, err := b.host.hold(ctx, llmhost.Claim{Block: b.block, Seq: b.seq, Limit: b.limit.N, Spent: spent, Keep: keep, Need: need, Want: want})
+	c := llmhost.Claim{Block: b.block, Seq: b.seq, Limit: b.limit.N, Spent: spent, Keep: keep, Need: need, Want: want}
+	if b.pause != nil {
+		c.Per, c.Unit = b.per, b.limit.Unit
+	}
+	g, err := b.host.hold(ctx, c)
 	if err == nil {
 		b.held = g.Held
 	}
@@ -90,7 +96,7 @@ func (b *budget) reserve(ctx context.Context, n int64) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	for began := time.Now(); b.end == nil; {
+	for began, paused := time.Now(), false; b.end == nil; {
 		spent, flying, settled := b.state()
 		need := spent + flying + n
 		var g llmhost.Grant
@@ -105,6 +111,9 @@ func (b *budget) reserve(ctx context.Context, n int64) error {
 			b.mu.Lock()
 			b.flying += n
 			b.mu.Unlock()
+			if paused {
+				return b.pause.Wait(ctx, "", 0)
+			}
 			return nil
 		case flying > 0:
 			select {
@@ -114,6 +123,13 @@ func (b *budget) reserve(ctx context.Context, n int64) error {
 			}
 		case g.Pending && time.Since(began) < b.patience:
 			if err := sleep(ctx, b.clock.of(recheck)); err != nil {
+				return err
+			}
+		case b.pause != nil && n <= b.limit.N:
+			paused = true
+			why := fmt.Sprintf("step %s has spent its budget of %s, and waits until %s", b.block, b.limit, g.Renews.Format(time.RFC3339))
+			// The leader's clock ends the period, and this one may differ.
+			if err := b.pause.Wait(ctx, why, min(max(time.Until(g.Renews), recheck), time.Minute)); err != nil {
 				return err
 			}
 		default:

@@ -174,7 +174,7 @@ func TestProvidersMessageStaysOutOfAClustersLog(t *testing.T) {
 		}, func(t *testing.T, w *world) {
 			s := w.session()
 			var err error
-			if s.host, err = newLocal(s.setup.Getenv); err != nil { // in place of the node
+			if s.host, err = newLocal(s.setup.Getenv, ""); err != nil { // in place of the node
 				t.Fatal(err)
 			}
 			s.setup.Dial, w.task.Personal = w.dial, personal

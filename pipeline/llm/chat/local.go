@@ -3,13 +3,19 @@ package chat
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/llmhost"
 	"github.com/runink/runink/pipeline/llm"
 )
@@ -21,12 +27,15 @@ type local struct {
 	recorded bool // the cache is a file of recorded answers
 	replays  bool // and no request is sent
 
-	mu      sync.Mutex
-	ledgers map[string]*llmhost.Ledger // by block
+	mu         sync.Mutex
+	ledgers    map[string]*llmhost.Ledger   // by block
+	allowances map[string]llmhost.Allowance // by block; nil before the first claim
+	state      string                       // the folder that keeps them, if any
+	attempt    string
 }
 
-func newLocal(getenv func(string) string) (host, error) {
-	l := &local{getenv: getenv, ledgers: map[string]*llmhost.Ledger{}}
+func newLocal(getenv func(string) string, state string) (host, error) {
+	l := &local{state: state, attempt: rand.Text(), getenv: getenv, ledgers: map[string]*llmhost.Ledger{}}
 	var err error
 	if file := cmp.Or(getenv(llm.RecordVariable), getenv(llm.ReplayVariable)); file != "" {
 		l.recorded, l.replays = true, getenv(llm.RecordVariable) == ""
@@ -98,10 +107,40 @@ func LocalProvider(getenv func(string) string, name string) (_ *llmhost.Provider
 func (l *local) hold(_ context.Context, c llmhost.Claim) (llmhost.Grant, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if c.Per > 0 {
+		return l.allow(c)
+	}
 	if l.ledgers[c.Block] == nil {
 		l.ledgers[c.Block] = &llmhost.Ledger{}
 	}
 	return l.ledgers[c.Block].Hold("", 0, c), nil
+}
+
+func (l *local) allow(c llmhost.Claim) (llmhost.Grant, error) {
+	file := filepath.Join(l.state, "budgets.json")
+	if l.allowances == nil && l.state != "" {
+		text, err := os.ReadFile(file)
+		if err == nil {
+			err = json.Unmarshal(text, &l.allowances)
+		}
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
+			l.allowances = nil
+			return llmhost.Grant{}, errs.E(errs.Corrupt, "read "+file, "%w", err).WithHint("remove the file; the present period then has its whole budget again")
+		}
+	}
+	if l.allowances == nil {
+		l.allowances = map[string]llmhost.Allowance{}
+	}
+	a := l.allowances[c.Block]
+	g := a.Hold(time.Now(), l.attempt, c)
+	if l.allowances[c.Block] = a; l.state == "" {
+		return g, nil
+	}
+	text, err := json.Marshal(l.allowances)
+	if err != nil {
+		return g, err
+	}
+	return g, fsx.WriteFileAtomic(file, text, 0o600)
 }
 
 func (*local) priceHint(provider, model string) string {

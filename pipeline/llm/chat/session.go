@@ -116,7 +116,7 @@ func newHost(setup llm.Setup) (host, error) {
 	if setup.Dial != nil {
 		return &node{dial: setup.Dial, clock: clock(setup.TimeScale)}, nil
 	}
-	return newLocal(setup.Getenv)
+	return newLocal(setup.Getenv, setup.State)
 }
 
 func (s *session) newAsker(ctx context.Context, t *llm.Task) (*asker, error) {
@@ -133,7 +133,8 @@ func (s *session) newAsker(ctx context.Context, t *llm.Task) (*asker, error) {
 	}
 	a := &asker{
 		client: c, clock: clock(s.setup.TimeScale), limiter: newLimiter(), price: p.Prices[t.Model], startTimeout: p.StartTimeout,
-		note: func(text string) { s.setup.Note(t.Block, text) }, discreet: t.Personal && s.setup.Dial != nil, checking: make(chan struct{}, 1),
+		note: func(text string) { s.setup.Note(t.Block, text) }, discreet: t.Personal && s.setup.Dial != nil,
+		checking: make(chan struct{}, 1), probing: make(chan struct{}, 1),
 	}
 	if t.Budget == "" {
 		return a, nil
@@ -145,7 +146,7 @@ func (s *session) newAsker(ctx context.Context, t *llm.Task) (*asker, error) {
 	if err := p.CheckPrice(t.Model, limit, s.host.priceHint(t.Provider, t.Model)); err != nil {
 		return nil, err
 	}
-	a.budget = &budget{host: s.host, block: t.Block, limit: limit, clock: a.clock, patience: c.timeout, turn: make(chan struct{}, 1)}
+	a.budget = &budget{host: s.host, block: t.Block, limit: limit, pause: t.Pause, per: t.Per, clock: a.clock, patience: c.timeout, turn: make(chan struct{}, 1)}
 	return a, nil
 }
 

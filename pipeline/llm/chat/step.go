@@ -112,7 +112,7 @@ func (s *step) Ask(ctx context.Context, rows []llm.Row) ([]llm.Result, error) {
 		})
 	}
 	wg.Wait()
-	if err = context.Cause(asking); err == nil && len(rows) > 1 {
+	if err = context.Cause(asking); err == nil && len(rows) > 1 && (s.task.Pause == nil || s.rows.Load() >= hopeless) {
 		err = s.noAnswers()
 	}
 	if s.asker != nil {

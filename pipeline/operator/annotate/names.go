@@ -110,6 +110,9 @@ func (n *Names) key(c Cells, hide func(f plan.Field, text string) string) string
 // About completes an annotation with the row that it was made of.
 func (n *Names) About(a annotation.Annotation, c Cells, origin sdk.Origin) operator.Remark {
 	a.Step, a.Subjects = n.Block.Name, n.Subjects(c, nil)
+	if n.Block.Endless() { // Offsets begin anew with each attempt.
+		origin.Offset = -1
+	}
 	x := operator.Remark{Annotation: a, Origin: origin, Values: c.line}
 	if a.Ref.Kind != annotation.OnRecord {
 		return x

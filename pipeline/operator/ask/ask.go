@@ -60,6 +60,7 @@ func (a *asking) Connect() error {
 	a.step, err = a.Models.Open(a.Ctx, llm.Task{
 		Block: a.Block.Name, Provider: l.Provider, Model: model, Prompt: l.Prompt, Inputs: l.Input, Output: a.answer,
 		Label: l.Label, Budget: budget, MaxTokens: l.MaxTokens, Auth: a.Block.Auth(), Personal: a.Plan.HasPII(),
+		Pause: a.Pause, Per: l.Per,
 		Check: func(answer []byte) error { return a.decode(answer, func(*vector.Batch) error { return nil }) },
 	})
 	return err
