@@ -48,6 +48,7 @@ type Report struct {
 	Parts []Part `json:"parts,omitempty"`
 	// Counts are those since the checkpoint before.
 	Counts map[string]Count `json:"counts,omitempty"`
+	Tables Tables           `json:"tables,omitzero"`
 	// Quiet says that the slice's sources had stopped for good before the cut.
 	Quiet bool `json:"quiet,omitempty"`
 }

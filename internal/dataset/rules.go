@@ -88,7 +88,13 @@ func keysOf(p *plan.Plan, q *plan.Quality, params map[string]string) []plan.Rule
 		for _, pair := range counter.Step.On {
 			on.Args = append(on.Args, pair.Left+"="+pair.Right)
 		}
-		return []plan.Rule{{Name: "with", Args: []string{counter.Step.With}}, on}
+		keys := []plan.Rule{{Name: "with", Args: []string{counter.Step.With}}, on}
+		if t := counter.Step.Timed; t != nil {
+			keys = append(keys, plan.Rule{Name: "within", Args: []string{t.TTL.String()}})
+		} else if every := counter.Step.Refresh; every > 0 {
+			keys = append(keys, plan.Rule{Name: "refresh", Args: []string{every.String()}})
+		}
+		return keys
 	}
 	return q.Keys
 }

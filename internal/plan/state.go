@@ -62,6 +62,8 @@ func (p *Plan) StateOf(b *Block) *State {
 		}
 	case st.Kind == StepJoin:
 		shape = append(shape, st.JoinKind, "of "+Typed(in, nil), "and "+Typed(p.Schemas[b.In[1]].Fields, nil))
+	case st.Kind == StepCountKeys && st.With != "":
+		shape = append(shape, "in "+st.With)
 	case len(st.By) > 0:
 		shape = append(shape, fmt.Sprintf("first %d by %s", st.N, st.By), "of "+Typed(in, nil))
 	case st.Kind == StepDistinct && len(keys) == 0:

@@ -6,7 +6,8 @@ import (
 	"github.com/runink/runink/internal/plan"
 )
 
-// History has the row counts of a pipeline's last successful runs, by block and oldest first.
+// History has the row counts of a pipeline's last successful runs, by block and oldest first. In a run that never ends
+// they are those of its periods, or of each time that a table was read.
 type History map[string][]int64
 
 // With returns the history after one more run. It keeps only the blocks that have a rule about change.
@@ -18,6 +19,25 @@ func (h History) With(results []Result) History {
 		}
 	}
 	return next
+}
+
+// Add notes the newest count of a block, and keeps those that a rule can compare it with.
+func (h History) Add(block string, rows int64) {
+	h[block] = append(slices.Clone(last(h[block], plan.MaxComparedRuns)), rows)
+}
+
+// JudgeNewest makes a result about change that of the newest count of its block, against so many before it.
+func (h History) JudgeNewest(r *Result, runs int) {
+	if all := h[r.Block]; len(all) > 0 {
+		r.Rows = all[len(all)-1]
+		r.compare(last(all[:len(all)-1], runs))
+	}
+}
+
+// compare passes if there is nothing to differ from.
+func (r *Result) compare(earlier []int64) {
+	r.Value = change(r.Rows, earlier)
+	r.Passed = r.Value == nil || holds(*r.Value, r.Operator, r.Limits)
 }
 
 func last(counts []int64, n int) []int64 { return counts[max(len(counts)-n, 0):] }

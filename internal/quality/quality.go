@@ -81,12 +81,9 @@ func Judge(p *plan.Plan, counts map[string][]Count, earlier History, now time.Ti
 				return nil, errs.E(errs.Invalid, "judge quality", "no slice has reported the measure of rule %s of %s", q.Name, b.Name).
 					At(r.Place).WithHint("upgrade the cluster's nodes to one version")
 			}
-			if q.Metric == plan.MetricChange { // the first run has nothing to differ from
-				r.Value, r.Passed = change(r.Rows, last(earlier[b.Name], q.Runs)), true
-			} else {
-				r.Value = value(q, measure, r.Rows, now)
-			}
-			if r.Value != nil {
+			if q.Metric == plan.MetricChange {
+				r.compare(last(earlier[b.Name], q.Runs))
+			} else if r.Value = value(q, measure, r.Rows, now); r.Value != nil {
 				r.Passed = holds(*r.Value, q.Operator, q.Limits)
 			}
 			if q.Metric == plan.MetricFreshness && r.Value != nil && personal(p, b, q.Columns) {

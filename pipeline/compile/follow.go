@@ -2,7 +2,6 @@ package compile
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -93,7 +92,6 @@ func (s *scenario) endless() {
 			s.wrong(b, "the rows of %s end, so it has no lag", b.Name).WithHint("remove max= from @parallel")
 		}
 		s.endlessAnnotations(b)
-		s.endlessRules(b)
 	}
 }
 
@@ -199,15 +197,6 @@ func (s *scenario) endlessSink(b *block) {
 	}
 	// Its connector runs in its slice, which steps with secrets or connections of their own must not share.
 	b.own = b.own || f.AtLeastOnce && b.Outside != nil && s.world.steps
-}
-
-// endlessRules refuses the quality rules that are not judged for a period.
-func (s *scenario) endlessRules(b *block) {
-	for _, q := range b.Quality {
-		if s.stream != nil && (!b.Endless() || q.Counter != "" || q.Metric == plan.MetricChange) {
-			s.notBuilt(q.Pos, 1, "rule %s in a pipeline that never ends", strconv.Quote(q.Name))
-		}
-	}
 }
 
 // oneRegion has all slices of an endless run fail and begin together, except those that publish. No source needs a list,

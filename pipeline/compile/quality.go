@@ -31,7 +31,7 @@ func metrics() []metric {
 		{plan.MetricChange, []string{"runs"}, (*scenario).change},
 		{plan.MetricRange, []string{"column", "min", "max"}, (*scenario).outOfRange},
 		{plan.MetricFreshness, []string{"column"}, (*scenario).freshness},
-		{plan.MetricReference, []string{"with", "on"}, (*scenario).unmatchedValues},
+		{plan.MetricReference, []string{"with", "on", "refresh", "within"}, (*scenario).unmatchedValues},
 		{plan.MetricExpression, []string{"holds"}, (*scenario).expression},
 	}
 }

@@ -2,6 +2,7 @@ package compile
 
 import (
 	"strings"
+	"time"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/expr"
@@ -17,6 +18,9 @@ func (s *scenario) duplicateValues(r *ruleOf) {
 	}
 	from := r.block.stream
 	c := s.counter(r, "duplicates", &plan.Step{Kind: plan.StepCountKeys, Key: r.Columns}, from)
+	if c.Endless() {
+		c.Step.Timed = &plan.Timed{TTL: s.stream.Over}
+	}
 	c.in = only(from.schema, c.Name, r.Columns)
 	c.out, r.Counter = c.in, c.Name
 	s.edges = append(s.edges, plan.Edge{From: from.block.Name, To: c.Name, Schema: c.in.Name})
@@ -49,10 +53,29 @@ func (s *scenario) unmatchedValues(r *ruleOf) {
 	c := s.counter(r, "unmatched", step, from)
 	c.in, c.right, c.rightIn = only(from.schema, c.Name, r.Columns), right, only(right.schema, c.Name+".known", theirs)
 	c.out, r.Counter = c.in, c.Name
+	s.referenceTimes(r, c)
 	right.readers = append(right.readers, c)
 	s.edges = append(s.edges, // only the keys travel
 		plan.Edge{From: from.block.Name, To: c.Name, Schema: c.in.Name},
 		plan.Edge{From: right.block.Name, To: c.Name, Input: 1, Schema: c.rightIn.Name})
+}
+
+// referenceTimes reads refresh= and within=. Where all rows end they have no effect, so that only follow= differs.
+func (s *scenario) referenceTimes(r *ruleOf, c *block) {
+	refresh, within := s.span(r.ast.Arg("refresh"), time.Second, 0), s.span(r.ast.Arg("within"), time.Second, 0)
+	switch other := c.right.block; {
+	case s.stream == nil:
+	case !other.Endless() && within > 0:
+		s.wrong(c, "the rows of %s end, so no value comes later", other.Name).WithHint("remove within=; refresh=10m reads them again")
+	case !other.Endless():
+		c.Step.Refresh = refresh
+	case !c.Endless():
+		s.wrong(c, "the rows of %s are judged when they end, and those of %s never do", r.block.Name, other.Name).WithHint("refer to a source without follow=true")
+	case refresh > 0 || within == 0:
+		s.wrong(c, "the rows of %s never end, so a value may come after the row that needs it", other.Name).WithHint("say how long it may take: within=1m, and no refresh=")
+	default:
+		c.Step.Timed = &plan.Timed{TTL: within}
+	}
 }
 
 func (s *scenario) areKeys(r *ruleOf, sc *schema, columns []string) bool {
@@ -71,6 +94,7 @@ func (s *scenario) counter(r *ruleOf, what string, step *plan.Step, from *stream
 	c := &block{ast: &lang.Block{Head: r.ast}, index: len(s.ast.Blocks), counts: true, inputs: []*stream{from}, in: from.schema}
 	c.Name, c.Kind, c.Pos, c.Step = s.freeName(slug(r.block.Name+" "+strings.Join(r.Columns, " "))+"-"+what), plan.KindStep, r.Pos, step
 	c.Prose, c.Requires = "for the quality rule "+r.Metric, r.block.Requires
+	c.flow()
 	if !r.block.Affinity.SpreadNode { // or it might need a node of its own
 		c.Affinity = r.block.Affinity
 	}

@@ -246,7 +246,7 @@ func (s *scenario) together(p *plan.Plan) {
 			return e.Remote && !from.Endless() && (p.Together(from, &b.Block) || p.Together(p.Find(e.To), &b.Block))
 		}); i >= 0 {
 			s.wrong(b, "refresh= reads the tables of one slice again, and the rows of %s go from one slice to another", p.Edges[i].From).
-				WithHint("give the join and its right side the same @requires and @affinity, and no @parallel")
+				WithHint("give the tables and the blocks that use them the same @requires and @affinity, and no @parallel")
 		}
 	}
 }

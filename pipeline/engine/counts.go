@@ -131,6 +131,12 @@ func (c *counters) clearMeasures() {
 	clear(c.why)
 }
 
+func (c *counters) clearMeasuresOf(b *block) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	clear(c.sums[b.Number].measures)
+}
+
 // of returns the count of one block.
 func (c *counters) of(b *block) Count {
 	c.mu.Lock()

@@ -24,6 +24,7 @@ type block struct {
 	cond      bool // some reader of the output has a condition
 	exit      int  // of an output: index in graph.exits, else -1
 	level     int
+	before    Count // of the earlier times that a table was read
 
 	// Of a step that keeps rows.
 	holder  operator.Holder

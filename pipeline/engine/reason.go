@@ -59,6 +59,7 @@ func (r *Run) judge(b *block, ended bool) error {
 		return nil
 	}
 	c := r.counts.of(b)
+	c.In, c.Out = c.In-b.before.In, c.Out-b.before.Out
 	rejected := c.In - c.Out
 	allowed := !ended || c.In == 0 || rejected < c.In
 	if b.MaxRejected != "" && allowed {

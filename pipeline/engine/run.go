@@ -249,7 +249,7 @@ func (r *Run) Run(ctx context.Context) (*Outcome, error) {
 	if err == nil {
 		err = eachExit(r, (*fileExit).end)
 	}
-	if err == nil {
+	if err == nil && r.stream == nil {
 		err = r.countKeys()
 	}
 	if err == nil {
@@ -316,7 +316,7 @@ func (r *Run) Usage() map[string]Usage {
 	return all
 }
 
-// countKeys is the last work of a slice. Meanwhile it waits for the disk to take the outputs, which needs no processor.
+// countKeys is the last work on rows that end. Meanwhile it waits for the disk to take the outputs, which needs no processor.
 func (r *Run) countKeys() error {
 	if !slices.ContainsFunc(r.g.blocks, func(b *block) bool { return b.CountsKeys() }) {
 		return nil

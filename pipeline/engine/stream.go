@@ -54,6 +54,7 @@ type streaming struct {
 	said     checkpoint.Status
 	saidAt   time.Time
 	fresh    time.Time // when the bounded trunks have run
+	tables   checkpoint.Tables
 
 	background sync.WaitGroup
 	fail       context.CancelCauseFunc
@@ -158,7 +159,7 @@ func (s *streaming) seal(ctx context.Context) error {
 			}
 		}
 	}
-	return nil
+	return s.measureTables()
 }
 
 func (s *streaming) obey(order checkpoint.Order) {
@@ -250,7 +251,7 @@ const statusEvery = time.Second
 func (s *streaming) tell() time.Duration {
 	now, wait, wants := time.Now(), statusEvery, s.said.Wants
 	switch left := s.pace.left(now); {
-	case s.stops() || s.pace.spent():
+	case s.stops() || s.pace.spent() || s.tables.New || s.rulesDue(now):
 		wants = s.n + 1
 	case wants > s.n || !s.changed():
 	case left <= 0:

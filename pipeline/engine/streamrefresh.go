@@ -14,11 +14,13 @@ import (
 type Relister interface{ Relist() }
 
 // refresh reads the right sides of the slice's joins again when that is due. If it fails, the joins keep the old ones.
+// Rules judge each table before the next one replaces it.
 func (s *streaming) refresh(ctx context.Context) error {
 	r := s.r
-	if !slices.ContainsFunc(r.g.blocks, func(b *block) bool { return b.Op != nil && b.Step.Refresh > 0 && time.Since(s.fresh) >= b.Step.Refresh }) {
+	if s.tables.New || !slices.ContainsFunc(r.g.blocks, func(b *block) bool { return b.Op != nil && b.Step.Refresh > 0 && time.Since(s.fresh) >= b.Step.Refresh }) {
 		return nil
 	}
+	s.forgetTables()
 	type bound struct {
 		holder  operator.Holder
 		account *spill.Account

@@ -131,6 +131,7 @@ func (s *streaming) cut(ctx context.Context) error {
 		return err
 	}
 	s.n, s.wasQuiet, s.rows = report.N, report.Quiet, s.r.counts.rows()
+	report.Tables, s.tables.New = s.tables, false
 	s.pace.cut()
 	var parts []stored
 	for _, o := range s.outputs {

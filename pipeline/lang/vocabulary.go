@@ -148,6 +148,8 @@ var vocabulary = map[string]*spec{
 			{"max", "For `range`: the highest value that is allowed"},
 			{"with", "For `reference`: the stream that must have the values"},
 			{"on", "For `reference`: the columns that are compared, as for a join"},
+			{"refresh", "For `reference` in a pipeline that never ends: how often a stream that ends is read again"},
+			{"within", "For `reference` to a stream that never ends: how long after a row its values may come there"},
 			{"runs", "For `rowCountChange`: with the mean of how many successful runs it compares. Without it, 1"},
 			{"holds", "For `expression`: the condition that each row must meet"},
 			{plan.MustBe, "The measured value must equal this. Without an operator, it must be 0"},

@@ -157,6 +157,16 @@ func (k *Keyed) Until() int64 {
 // Due returns a time before which Fire has nothing to do.
 func (k *Keyed) Due() int64 { return min(k.Buffered, k.Table.Due()) }
 
+// Expire is the Fire of a step that only forgets its keys.
+func (k *Keyed) Expire(Output) error {
+	for {
+		if _, ok := k.Table.NextDue(k.Now); !ok {
+			return nil
+		}
+		k.Table.Remove()
+	}
+}
+
 // Task returns results that are one call of f.
 func (k *Keyed) Task(f func(Output) error) Results {
 	return &once{task: func(out Output) (err error) {

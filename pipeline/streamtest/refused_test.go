@@ -9,6 +9,8 @@ func TestWhatNeverEndsIsRefused(t *testing.T) {
 	const out = "\n\n" + `@sink("file://out.jsonl")`
 	for blocks, want := range map[string]string{
 		`@step("aggregate", key=[key], n="count()")` + out:                                         "add @window(tumbling=1m, time=COLUMN)",
+		`@step("select", fields=[key]) @quality("reference", with=in, on=key)` + out:               "within=1m",
+		`@source("file://in/1.jsonl", name=one) @quality("reference", with=in, on=key)`:            "those of in never do",
 		`@step("sort", by=[key])` + out:                                                            "use top with @window",
 		`@step("limit", n=3)` + out:                                                                "they never end",
 		`@step("distinct")` + out:                                                                  "within=1h",

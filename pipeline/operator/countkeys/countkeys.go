@@ -14,31 +14,35 @@ import (
 	"github.com/runink/runink/pipeline/vector"
 )
 
+// keyColumns has the columns of the key, by input.
+type keyColumns struct {
+	keys [][]int
+	use  [][]bool
+}
+
+// Use implements operator.Operator.
+func (k keyColumns) Use([]bool) [][]bool { return k.use }
+
 type counting struct {
 	*operator.Setup
-	keys    [][]int // by input
+	keyColumns
 	columns []keycount.Column
 	counter keycount.Counter
 }
 
 func bind(s *operator.Setup) (operator.Operator, error) {
-	c := &counting{Setup: s, columns: keycount.NewColumns(len(s.Block.Step.KeyOf(0)))}
+	var k keyColumns
 	for input := range s.Block.In {
 		keys, err := operator.Columns(s.In(input), s.Block.Step.KeyOf(input)...)
 		if err != nil {
 			return nil, err
 		}
-		c.keys = append(c.keys, keys)
+		k.keys, k.use = append(k.keys, keys), append(k.use, operator.With(make([]bool, len(s.In(input))), keys...))
 	}
-	return c, nil
-}
-
-// Use implements operator.Operator.
-func (c *counting) Use([]bool) (in [][]bool) {
-	for input, keys := range c.keys {
-		in = append(in, operator.With(make([]bool, len(c.In(input))), keys...))
+	if s.Block.Endless() {
+		return bindEndless(s, k)
 	}
-	return in
+	return &counting{Setup: s, keyColumns: k, columns: keycount.NewColumns(len(s.Block.Step.KeyOf(0)))}, nil
 }
 
 // Open implements operator.Holder.

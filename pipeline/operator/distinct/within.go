@@ -20,14 +20,7 @@ func newWithin(s *operator.Setup, keys []int) (*within, error) {
 	if err != nil {
 		return nil, err
 	}
-	k.Fire = func(operator.Output) error {
-		for {
-			if _, ok := k.Table.NextDue(k.Now); !ok {
-				return nil
-			}
-			k.Table.Remove()
-		}
-	}
+	k.Fire = k.Expire
 	return &within{k, keys}, nil
 }
 
