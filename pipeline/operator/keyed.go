@@ -64,6 +64,9 @@ type Keyed struct {
 	// Buffered is the earliest time at which something is due that is not in the table yet.
 	Buffered int64
 
+	// Panes are those of a step with windows.
+	Panes *Panes
+
 	// Fire puts out what is due.
 	Fire func(Output) error
 	// Flush, if it is set, moves all that the step remembers into the table, for a checkpoint.
@@ -101,7 +104,11 @@ func NewKeyed(s *Setup) (*Keyed, error) {
 		}
 		k.times = append(k.times, at[0])
 	}
-	return k, nil
+	var err error
+	if k.Timed.Window != "" {
+		k.Panes, err = NewPanes(k.Timed)
+	}
+	return k, err
 }
 
 // State implements Stateful.
@@ -208,13 +215,22 @@ func (k *Keyed) InOrder(push Push) Push {
 	}
 }
 
-// Timely is the rows of a batch that are not late, and their times.
+// Timely is the rows of a batch that count, and their times.
 type Timely struct {
 	Rows  *vector.Batch
 	Times []int64
 
 	kept       vector.Batch
 	good, late []int32
+	missed     []int64 // by row, up to the last late one
+}
+
+// Missed returns how many of the sliding windows of a row had closed before it came.
+func (s *Timely) Missed(row int32) int64 {
+	if int(row) < len(s.missed) {
+		return s.missed[row]
+	}
+	return 0
 }
 
 var (
@@ -223,10 +239,11 @@ var (
 )
 
 // Timely sorts out the rows that have no time or are late. A row is late if the time that closes returns for it has passed,
-// for the step or for the row's own split. closes is nil if no row is late.
+// for the step or for the row's own split. closes is nil if no row is late. A late row still counts in those of its
+// sliding windows that are open.
 func (k *Keyed) Timely(in *vector.Batch, input int, out Output, closes func(t int64) int64) (*Timely, error) {
 	s := &k.scratch[input]
-	s.Rows, s.Times, s.good, s.late = in, vector.Sized(s.Times, in.Len)[:0], s.good[:0], s.late[:0]
+	s.Rows, s.Times, s.good, s.late, s.missed = in, vector.Sized(s.Times, in.Len)[:0], s.good[:0], s.late[:0], s.missed[:0]
 	if len(k.times) == 0 {
 		now := max(time.Now().UnixNano(), k.Now)
 		for range in.Len {
@@ -245,7 +262,13 @@ func (k *Keyed) Timely(in *vector.Batch, input int, out Output, closes func(t in
 		case mark == Ahead:
 			err = out.Reject(in, row, errAhead)
 		case t < now && closes != nil && closes(t) <= now:
-			s.late = append(s.late, int32(row))
+			if s.late = append(s.late, int32(row)); k.Timed.Window != plan.Sliding {
+				break
+			}
+			if missed := k.Panes.Of(now) - k.Panes.Of(t); missed < k.Panes.PerWindow {
+				s.missed = append(vector.Grown(s.missed, len(s.good)), missed)
+				s.good, s.Times = append(s.good, int32(row)), append(s.Times, t)
+			}
 		default:
 			s.good, s.Times = append(s.good, int32(row)), append(s.Times, t)
 		}

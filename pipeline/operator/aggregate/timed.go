@@ -22,9 +22,8 @@ import (
 type timed struct {
 	*operator.Keyed
 	g     *Grouping
-	panes *operator.Panes // nil for updates
-	keys  int             // the step's own; windows have two more
-	cells int             // of a partial result
+	keys  int // the step's own; windows have two more
+	cells int // of a partial result
 
 	buffer      *table
 	first, last []int64 // the times of each group's rows
@@ -34,9 +33,11 @@ type timed struct {
 	rows      vector.Batch // partial results on their way into merged
 	value, to []byte
 	parts     []partial
+	window    []partial // those of parts that count in one window
 }
 
 // partial is the result of some rows of a key. The times are those of its first and last row, or both the start of its pane.
+// For late rows, last is the start of a later pane: they count only in the windows that end after it.
 type partial struct {
 	first, last int64
 	cells       []byte
@@ -58,7 +59,7 @@ func partials(dst []partial, value []byte) []partial {
 		p.last, p.cells, value = p.first+p.last, value[:size], value[size:]
 		dst = append(dst, p)
 	}
-	slices.SortFunc(dst, func(a, b partial) int { return cmp.Compare(a.first, b.first) })
+	slices.SortFunc(dst, func(a, b partial) int { return cmp.Or(cmp.Compare(a.first, b.first), cmp.Compare(a.last, b.last)) })
 	return dst
 }
 
@@ -70,9 +71,6 @@ func newTimed(g *Grouping, calls []expr.Aggregate) (*timed, error) {
 	t := &timed{Keyed: k, g: g, keys: len(g.keys), cells: 1}
 	k.Fire, k.Flush, k.Migrate = t.expire, t.flush, t.migrate
 	if k.Timed.Window != "" {
-		if t.panes, err = operator.NewPanes(k.Timed); err != nil {
-			return nil, err
-		}
 		g.outputs, k.Fire = append(g.outputs, key(t.keys), key(t.keys+1)), t.fire
 	}
 	for i, name := range g.Plan.StateOf(g.Block).Fields {
@@ -137,8 +135,8 @@ func (t *timed) Worker(int, int) operator.Push {
 		columns = append(columns, i)
 	}
 	closes := func(at int64) int64 { return at + 1 } // an earlier row could belong to a session that is over
-	if t.Timed.Window != plan.Session && t.panes != nil {
-		closes = t.panes.End
+	if t.Timed.Window != plan.Session && t.Panes != nil {
+		closes = t.Panes.End
 	}
 	return t.InOrder(func(in *vector.Batch, out operator.Output) error {
 		timely, err := t.Timely(in, 0, out, closes)
@@ -151,8 +149,8 @@ func (t *timed) Worker(int, int) operator.Push {
 		}
 		panes.Reset(vector.Int, b.Len)
 		for i, row := range rows {
-			if panes.N[i] = 0; t.panes != nil {
-				panes.N[i] = t.panes.Of(timely.Times[row])
+			if panes.N[i] = 0; t.Panes != nil {
+				panes.N[i] = t.Panes.Of(timely.Times[row])*t.Panes.PerWindow + timely.Missed(row)
 			}
 		}
 		grouped.Like(b, 0)
@@ -160,7 +158,7 @@ func (t *timed) Worker(int, int) operator.Push {
 		groups, fresh := t.buffer.keys.Number(&grouped, columns, t.Account.Work()/4)
 		arguments.add(t.buffer, b, groups, fresh, t.Rows+1)
 		t.Rows += int64(b.Len)
-		t.note(groups, fresh, rows, timely.Times)
+		t.note(groups, fresh, rows, timely)
 		if t.buffer.size() < t.Account.Work()/2 {
 			return nil
 		}
@@ -169,19 +167,20 @@ func (t *timed) Worker(int, int) operator.Push {
 }
 
 // note keeps the times of the buffer's groups.
-func (t *timed) note(groups, fresh, rows []int32, times []int64) {
+func (t *timed) note(groups, fresh, rows []int32, timely *operator.Timely) {
 	t.first, t.last = vector.Grown(t.first, t.buffer.keys.Len()), vector.Grown(t.last, t.buffer.keys.Len())
-	fixed := t.panes != nil && t.Timed.Window != plan.Session
+	fixed := t.Panes != nil && t.Timed.Window != plan.Session
 	for _, i := range fresh {
-		at := times[rows[i]]
+		first, last := timely.Times[rows[i]], timely.Times[rows[i]]
 		if fixed {
-			at = t.panes.Start(t.panes.Of(at))
+			pane := t.Panes.Of(first)
+			first, last = t.Panes.Start(pane), t.Panes.Start(pane+timely.Missed(rows[i]))
 		}
-		t.first[groups[i]], t.last[groups[i]] = at, at
-		t.Buffered = min(t.Buffered, t.due(at))
+		t.first[groups[i]], t.last[groups[i]] = first, last
+		t.Buffered = min(t.Buffered, t.due(last))
 	}
 	for i := 0; i < len(groups) && !fixed; i++ {
-		g, at := groups[i], times[rows[i]]
+		g, at := groups[i], timely.Times[rows[i]]
 		t.first[g], t.last[g] = min(t.first[g], at), max(t.last[g], at)
 	}
 }
@@ -191,8 +190,8 @@ func (t *timed) due(last int64) int64 {
 	switch {
 	case t.Timed.Window == plan.Session:
 		return last + int64(t.Timed.Size)
-	case t.panes != nil:
-		return t.panes.End(last)
+	case t.Panes != nil:
+		return t.Panes.End(last)
 	case t.Timed.TTL == plan.Forever:
 		return kept.Never
 	}
@@ -211,13 +210,13 @@ func (t *timed) flush(out operator.Output) error {
 	for row := range saved.Len {
 		group := t.find(&t.names, row, t.first[row])
 		before, timer := t.Table.ValueLen(), t.due(t.last[row])
-		if t.panes != nil {
+		if t.Panes != nil {
 			timer = min(timer, t.Table.Timer())
 		}
 		cells = kept.AppendCells(cells[:0], saved.Cols[t.keys+1:], row)
 		t.to = partial{t.first[row], t.last[row], cells}.append(t.to[:0])
 		t.Table.Append(group, t.to, timer)
-		if after := t.Table.ValueLen(); t.panes == nil || before > 0 && after >= 64 && bits.Len(uint(after)) > bits.Len(uint(before)) {
+		if after := t.Table.ValueLen(); t.Panes == nil || before > 0 && after >= 64 && bits.Len(uint(after)) > bits.Len(uint(before)) {
 			grown = append(grown, row)
 		}
 	}
@@ -243,13 +242,15 @@ func (t *timed) find(names *operator.Keys, row int, first int64) (group int) {
 
 // spans calls f with the partial results of each pane or session, and with their first and last time.
 func (t *timed) spans(parts []partial, f func(parts []partial, first, last int64)) {
-	gap := int64(1)
-	if t.Timed.Window == plan.Session {
-		gap = int64(t.Timed.Size)
+	belongs := func(p partial, first, last int64) bool {
+		if t.Timed.Window == plan.Session {
+			return p.first < last+int64(t.Timed.Size)
+		}
+		return t.Panes == nil || p.first == first && p.last == last
 	}
 	for len(parts) > 0 {
 		n, last := 1, parts[0].last
-		for ; n < len(parts) && (t.panes == nil || parts[n].first < last+gap); n++ {
+		for ; n < len(parts) && belongs(parts[n], parts[0].first, last); n++ {
 			last = max(last, parts[n].last)
 		}
 		f(parts[:n], parts[0].first, last)
@@ -307,7 +308,7 @@ func (t *timed) compact(rows []int, out operator.Output) error {
 		t.to = p.append(t.to[:0])
 		t.Table.Append(group, t.to, t.Table.Timer())
 	}
-	if t.panes != nil {
+	if t.Panes != nil {
 		return nil
 	}
 	results, err := t.g.rowsOf(t.merged)
@@ -380,13 +381,19 @@ func (t *timed) close(from, until int64, closed func(parts []partial, start, end
 		})
 		return rest, next
 	}
-	for pane := t.panes.Of(from); len(rest) > 0; pane++ { // the pane behind the window
-		pane = max(pane, t.panes.Of(rest[0].first)+1)
-		if next = t.panes.Start(pane); next > until {
+	for pane := t.Panes.Of(from); len(rest) > 0; pane++ { // the pane behind the window
+		pane = max(pane, t.Panes.Of(rest[0].first)+1)
+		if next = t.Panes.Start(pane); next > until {
 			break
 		}
-		closed(rest[:before(rest, next)], t.panes.Start(pane-t.panes.PerWindow), next)
-		rest = rest[before(rest, t.panes.Start(pane+1-t.panes.PerWindow)):]
+		t.window = t.window[:0]
+		for _, p := range rest[:before(rest, next)] {
+			if p.last < next {
+				t.window = append(t.window, p)
+			}
+		}
+		closed(t.window, t.Panes.Start(pane-t.Panes.PerWindow), next)
+		rest = rest[before(rest, t.Panes.Start(pane+1-t.Panes.PerWindow)):]
 	}
 	return rest, next
 }

@@ -14,7 +14,6 @@ import (
 // end of its window, and its position.
 type windows struct {
 	*operator.Keyed
-	panes  *operator.Panes
 	fields int
 	groups int              // how many of the keys are the step's key=
 	order  []vector.SortKey // the end of the window, the keys, and the position
@@ -33,8 +32,7 @@ func newWindows(s *operator.Setup, keys []vector.SortKey) (*windows, error) {
 	}
 	w := &windows{Keyed: k, fields: len(s.In(0)), groups: len(s.Block.Step.Key), n: int(s.Block.Step.N)}
 	w.order, k.Fire = slices.Concat([]vector.SortKey{{Column: w.fields + 1}}, keys, []vector.SortKey{{Column: w.fields + 2}}), w.fire
-	w.panes, err = operator.NewPanes(k.Timed)
-	return w, err
+	return w, nil
 }
 
 // Use implements operator.Operator. All columns are kept, so that the state does not depend on what later blocks read.
@@ -43,7 +41,7 @@ func (w *windows) Use([]bool) [][]bool { return [][]bool{operator.Every(w.In(0))
 // Worker implements operator.Operator.
 func (w *windows) Worker(int, int) operator.Push {
 	return w.InOrder(func(in *vector.Batch, out operator.Output) error {
-		timely, err := w.Timely(in, 0, out, w.panes.End)
+		timely, err := w.Timely(in, 0, out, w.Panes.End)
 		if err != nil || timely.Rows.Len == 0 {
 			return err
 		}
@@ -58,15 +56,16 @@ func (w *windows) Worker(int, int) operator.Push {
 			keys = append(keys, in.Cols[k.Column])
 		}
 		w.names.Take(keys, in.Len)
-		for back := range w.panes.PerWindow {
+		for back := range w.Panes.PerWindow {
 			start.Reset(vector.Time, in.Len)
 			end.Reset(vector.Time, in.Len)
 			for row, t := range timely.Times {
-				first := w.panes.Of(t) - back
-				operator.SetNanos(start, row, w.panes.Start(first))
-				operator.SetNanos(end, row, w.panes.Start(first+w.panes.PerWindow))
+				first := w.Panes.Of(t) - back
+				operator.SetNanos(start, row, w.Panes.Start(first))
+				operator.SetNanos(end, row, w.Panes.Start(first+w.Panes.PerWindow))
 			}
-			w.take(w.sorter.Sort(nil, &w.rows, w.order))
+			closed := func(row int32) bool { return back+timely.Missed(row) >= w.Panes.PerWindow }
+			w.take(slices.DeleteFunc(w.sorter.Sort(nil, &w.rows, w.order), closed))
 		}
 		return nil
 	})
