@@ -348,6 +348,7 @@ func (f *form) step(s *Step) {
 		formOpt(f, &s.Retry, (*form).retry)
 		formOpt(f, &s.Timed, formJSON)
 		f.int64((*int64)(&s.Refresh))
+		f.strs(&s.SpreadBy)
 	}
 }
 

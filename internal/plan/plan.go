@@ -336,6 +336,8 @@ type Step struct {
 	Timed *Timed `json:"timed,omitempty"`
 	// Refresh is how often a join of endless rows reads its right side again; 0: never.
 	Refresh time.Duration `json:"refresh,omitempty"`
+	// SpreadBy is key= of @parallel: rows that are equal in these columns go to one copy, and so stay in order.
+	SpreadBy []string `json:"spread_by,omitempty"`
 }
 
 // Gathers reports whether the step must have seen every row before it puts out its first.

@@ -33,6 +33,8 @@ func (e *Edge) Repeats() bool { return e.Copy > 0 || e.ToCopy > 0 }
 // SpreadBy returns the columns of an input of a step whose values decide which copy gets a row.
 func (p *Plan) SpreadBy(b *Block, input int) (columns []string) {
 	switch st := b.Step; {
+	case len(st.SpreadBy) > 0:
+		return st.SpreadBy
 	case len(st.On) > 0:
 		for _, on := range st.On {
 			columns = append(columns, [...]string{on.Left, on.Right}[input])

@@ -47,6 +47,7 @@ func (s *scenario) plan() *plan.Plan {
 		p.Nulls = plan.NullsSQL
 	}
 	s.together(p)
+	s.checkKeyOrder(p)
 	p.Stamp(s.third)
 	return p
 }

@@ -140,10 +140,9 @@ func (s *scenario) endlessStep(b *block) {
 // updated checks that the results of an updating aggregate replace their earlier ones wherever they go.
 func (s *scenario) updated(aggregate, b *block) {
 	for _, r := range b.stream.readers {
-		upserts := r.Kind == plan.KindSink && r.Outside != nil && r.Outside.Options["mode"] == "upsert"
 		passes := r.Step != nil && slices.Contains([]plan.StepKind{plan.StepSelect, plan.StepRename, plan.StepDerive, plan.StepCast}, r.Step.Kind)
 		switch {
-		case r.when != "" || r.other || !upserts && !passes:
+		case r.when != "" || r.other || !r.upserts() && !passes:
 			s.wrong(r, "%s puts out each key again when it changes, and %s %q would keep the earlier results", aggregate.Name, r.Kind, r.Name).
 				WithHint("write them to a sink with mode=upsert; select, rename, derive and cast may stand between")
 		case passes:

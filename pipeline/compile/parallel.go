@@ -83,6 +83,22 @@ func (s *scenario) broadcast(b *block, a *lang.Arg) {
 	}
 }
 
+// spreadKey reads key= of a @parallel, once the block has its columns.
+func (s *scenario) spreadKey(b *block) {
+	for _, parallel := range b.ast.Mod("parallel") {
+		switch a := parallel.Arg("key"); {
+		case a == nil, b.Kind == plan.KindStep && (b.Step == nil || b.in == nil):
+		case b.Step == nil || b.keyed() || b.Step.Gathers() || b.Step.Timed != nil:
+			s.diags.Add(lang.CodeMisplaced, a.KeyPos, len(a.Key), "%s %q divides its rows by itself", b.Kind, b.Name).
+				WithHint("remove key= from @parallel; it is for steps that take row by row, and joins with broadcast=true")
+		case len(a.Value.Elems()) == 0:
+			s.badValue(a.Value, "key= names no column").WithHint("write key=[id], or leave it out")
+		default:
+			b.Step.SpreadBy, s.third = s.columnList(b, b.in, a.Value), true
+		}
+	}
+}
+
 // keyed reports whether the copies of a step each need all rows of their keys.
 func (b *block) keyed() bool {
 	if b.right != nil {
@@ -106,7 +122,7 @@ func (s *scenario) copy() {
 			continue
 		}
 		from := b.inputs[0].block
-		if asks && (b.keyed() || b.scales || from.scales || from.copies != b.copies) || !asks && (b.Step.Gathers() || b.Step.Timed != nil || b.keyed() || b.right != nil) {
+		if asks && (b.keyed() || b.Step.SpreadBy != nil || b.scales || from.scales || from.copies != b.copies) || !asks && (b.Step.Gathers() || b.Step.Timed != nil || b.keyed() || b.right != nil) {
 			continue
 		}
 		if from.copies > 1 && !b.own { // it has no wishes of its own, and goes where its rows are
@@ -136,7 +152,7 @@ func (s *scenario) spread(e *plan.Edge) plan.Spread {
 	switch b := s.byName[e.To]; {
 	case b.parallelAt == nil, b.follows && e.Input == 0:
 		return ""
-	case b.keyed(), b.Step.Gathers():
+	case b.keyed(), b.Step.Gathers(), b.Step.SpreadBy != nil && e.Input == 0:
 		return plan.SpreadKey
 	case e.Input == 1:
 		return plan.SpreadAll

@@ -15,6 +15,7 @@ import (
 // the blocks below.
 func (s *scenario) wire(b *block, current *stream, sources *int) *stream {
 	defer s.goAnnotates(b)
+	defer s.spreadKey(b)
 	defer s.timed(b)
 	if b.Kind == plan.KindStep {
 		defer s.retry(b)

@@ -184,8 +184,12 @@ var vocabulary = map[string]*spec{
 	},
 	"parallel": {
 		doc:   "On a source or step: several slices run it, each on a part of the rows, with the steps behind it that take row by row",
-		block: true, built: true, pos: []Key{{"number", "How many slices, up to 64"}}, later: []string{"key"},
-		keys: []Key{{"max", "On a step of a pipeline that never ends: the cluster adds slices up to this number while the lag grows"}, {"broadcast", "On a join: `true` gives each slice the whole right side, in place of dividing both sides by `on=`"}},
+		block: true, built: true, pos: []Key{{"number", "How many slices, up to 64"}},
+		keys: []Key{
+			{"key", "On a step that takes row by row: rows that are equal in these columns go to one slice, and stay in order"},
+			{"max", "On a step of a pipeline that never ends: the cluster adds slices up to this number while the lag grows"},
+			{"broadcast", "On a join: `true` gives each slice the whole right side, in place of dividing both sides by `on=`"},
+		},
 	},
 	"affinity": {
 		doc:   "Says on which nodes a block can run",
