@@ -49,6 +49,8 @@ type Report struct {
 	// Counts are those since the checkpoint before.
 	Counts map[string]Count `json:"counts,omitempty"`
 	Tables Tables           `json:"tables,omitzero"`
+	// Storing is how long the slice has taken to write and store its blobs.
+	Storing time.Duration `json:"storing,omitempty"`
 	// Quiet says that the slice's sources had stopped for good before the cut.
 	Quiet bool `json:"quiet,omitempty"`
 }
@@ -66,6 +68,8 @@ type Start struct {
 type Order struct {
 	Cut       uint64 `json:"cut,omitempty"`
 	Committed uint64 `json:"committed,omitempty"`
+	// Storing is the longest one of the reports of Committed.
+	Storing time.Duration `json:"storing,omitempty"`
 	// Stop has sources stop reading. With Drain they end, so that all windows close.
 	Stop  bool `json:"stop,omitempty"`
 	Drain bool `json:"drain,omitempty"`

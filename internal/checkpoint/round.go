@@ -9,6 +9,8 @@ type Round struct {
 	wants   uint64
 	cut     uint64
 	reports map[string]*Report
+	stored  uint64 // the checkpoint that storing is of
+	storing time.Duration
 }
 
 // NewRound returns the round of some slices.
@@ -56,4 +58,15 @@ func (r *Round) Missing(s *Stream) (names []string) {
 		}
 	}
 	return names
+}
+
+// Storing returns the longest time that a slice has taken to store its part of the last checkpoint.
+func (r *Round) Storing(s *Stream) time.Duration {
+	if r.stored != s.N {
+		r.stored, r.storing = s.N, 0
+		for _, report := range r.reports {
+			r.storing = max(r.storing, report.Storing)
+		}
+	}
+	return r.storing
 }

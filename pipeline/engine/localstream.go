@@ -300,7 +300,7 @@ func (c *coordinator) step() (order checkpoint.Order, err error) {
 			c.opt.Stream.Committed(s)
 		}
 	}
-	return checkpoint.Order{Cut: c.round.Cut(s, now), Committed: s.N}, err
+	return checkpoint.Order{Cut: c.round.Cut(s, now), Committed: s.N, Storing: c.round.Storing(s)}, err
 }
 
 // result has what this run has committed.

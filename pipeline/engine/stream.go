@@ -164,7 +164,7 @@ func (s *streaming) seal(ctx context.Context) error {
 
 func (s *streaming) obey(order checkpoint.Order) {
 	if order.Committed == s.n && s.order.Committed < s.n {
-		s.pace.committed()
+		s.pace.committed(order.Storing)
 		for _, f := range s.sources {
 			f.reader.committed()
 		}

@@ -36,12 +36,13 @@ func (p *pace) spent() bool { return p.read >= p.allowed }
 
 func (p *pace) cut() { p.cutAt, p.before, p.read = time.Now(), p.read, 0 }
 
-// committed adapts the bound to the time that the last checkpoint has taken.
-func (p *pace) committed() {
-	switch took := time.Since(p.cutAt); {
-	case took > max(p.every, time.Second):
-		p.allowed = max(p.allowed/2, leastAllowed)
+// committed adapts the bound to the time that the last barrier has taken. Storing does not count: reading less would not
+// make a slow store faster.
+func (p *pace) committed(storing time.Duration) {
+	switch fits := float64(max(p.every, time.Second)) / float64(max(time.Since(p.cutAt)-storing, 1)); {
+	case fits < 1:
+		p.allowed = max(min(p.allowed, int64(float64(p.before)*min(fits, 0.5))), leastAllowed)
 	case p.before >= p.allowed:
-		p.allowed = min(p.allowed*4, mostAllowed)
+		p.allowed = min(int64(float64(p.allowed)*min(fits, 4)), mostAllowed)
 	}
 }

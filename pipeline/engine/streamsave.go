@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/fault"
@@ -126,6 +127,7 @@ func (s *streaming) cut(ctx context.Context) error {
 	for _, f := range s.sources {
 		f.reader.cut()
 	}
+	began := time.Now()
 	segment, err := s.writeSegment(ctx)
 	if err != nil {
 		return err
@@ -150,6 +152,7 @@ func (s *streaming) cut(ctx context.Context) error {
 			err = fault.Hit("slice.checkpoint.stored")
 		}
 		if err == nil {
+			report.Storing = time.Since(began)
 			s.Link.Report(report)
 		}
 		return err

@@ -24,10 +24,11 @@ import (
 // site is the folder of a pipeline.
 type site struct {
 	*testing.T
-	dir string
+	dir     string
+	program engine.Program
 }
 
-func newSite(t *testing.T) site { return site{t, t.TempDir()} }
+func newSite(t *testing.T) site { return site{t, t.TempDir(), stock.Program()} }
 
 func (s site) must(err error) {
 	s.Helper()
@@ -132,7 +133,7 @@ func (s site) start(p *plan.Plan, o engine.LocalOptions) *running {
 	}
 	go func() {
 		defer close(r.done)
-		_, r.err = engine.RunLocal(ctx, p, s.dir, nil, stock.Program(), o)
+		_, r.err = engine.RunLocal(ctx, p, s.dir, nil, s.program, o)
 	}()
 	s.Cleanup(func() { <-r.done })
 	return r

@@ -164,14 +164,14 @@ func (l *link) vouch(s *model.Stream, parts []checkpoint.Part, blobs []checkpoin
 }
 
 func (c *Coordinator) order(r *run, s *model.Stream, now time.Time) (err error) {
-	cut := r.round.Cut(&s.Stream, now)
+	cut, storing := r.round.Cut(&s.Stream, now), r.round.Storing(&s.Stream)
 	if cut == s.N {
 		r.cutAt = time.Time{}
 	} else if r.cutAt.Before(s.Time) || r.cutAt.IsZero() {
 		r.cutAt = now
 	}
 	for _, l := range r.links {
-		order := checkpoint.Order{Cut: cut, Committed: s.N, Stop: s.Stop, Drain: s.Drain, Over: s.Over}
+		order := checkpoint.Order{Cut: cut, Committed: s.N, Storing: storing, Stop: s.Stop, Drain: s.Drain, Over: s.Over}
 		if sink := l.spec.Publish; sink != "" {
 			order = checkpoint.Order{Published: s.Receipted(sink), Publish: s.Stream.Next(sink), Over: s.Over && !s.Unpublished()}
 		}

@@ -269,6 +269,8 @@ func TestUpdatedTotalsAtLeastOnce(t *testing.T) {
 	defer cancel()
 	a := newAuction(ctx, t, 1)
 	a.sql("CREATE TABLE totals (lot bigint PRIMARY KEY, n bigint, total bigint)", nil)
+	a.refuses("mode=upsert depends on the order", "run", "--herd", "sales", a.pipeline(2, `"aggregate", key=[lot], n="count()", total="sum(price)"`, `"select", fields=[lot]`,
+		"@window(tumbling=10s, time=at, lateness=5s)", "", "table=busy", "table=totals, mode=upsert, key=lot"))
 	a.start(a.pipeline(2, `name="counts"`, `name="counts", ttl=forever`, "@window(tumbling=10s, time=at, lateness=5s)", "",
 		"table=busy", "table=totals, mode=upsert, key=lot, delivery=at_least_once", `@sink("file://copy.csv", from=counts, name="copy")`, ""))
 	for round := range 2 {

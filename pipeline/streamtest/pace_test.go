@@ -1,0 +1,63 @@
+package streamtest
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/pipeline/operator"
+	"github.com/runink/runink/pipeline/operator/all"
+	"github.com/runink/runink/pipeline/vector"
+)
+
+// slowed is a join that takes at most rowsPerSecond.
+type slowed struct{ operator.Holder }
+
+const rowsPerSecond = 1000
+
+// Worker implements operator.Operator.
+func (s slowed) Worker(number, input int) operator.Push {
+	push := s.Holder.Worker(number, input)
+	return func(in *vector.Batch, out operator.Output) error {
+		time.Sleep(time.Duration(in.Len) * time.Second / rowsPerSecond)
+		return push(in, out)
+	}
+}
+
+// A source with a backlog soon reads no more than a slow join in another slice can take before the next checkpoint.
+func TestBarrierDoesNotQueueBehindASlowJoin(t *testing.T) {
+	t.Parallel()
+	s, b := newSite(t), newBroker()
+	s.program.Steps = map[string]operator.Bind{"join": func(setup *operator.Setup) (operator.Operator, error) {
+		op, err := all.Bind(setup)
+		if err != nil {
+			return nil, err
+		}
+		return slowed{op.(operator.Holder)}, nil
+	}}
+	s.put("names.csv", "key,name\na,first\n")
+	piece := strings.Repeat(events(strings.Repeat("k", 1000), 1), 200)
+	for range 1000 {
+		b.send("in/0", piece)
+	}
+	p, o := b.plan(s, names+`@step("join", from=in, with=names, on=key, on_error=skip) @parallel(2)
+
+@sink("file://out.jsonl")`, "in"), b.options()
+	p.Stream.Every, o.Workers = time.Second, 1
+	r := s.start(p, o)
+	var seen [2]checkpoint.Stream
+	for i := range seen {
+		r.until("three more", func(c *checkpoint.Stream) bool {
+			if c.N < seen[0].N+3 {
+				return false
+			}
+			seen[i] = *c
+			return true
+		})
+	}
+	r.crash()
+	if each := (seen[1].Counts["in"].Out - seen[0].Counts["in"].Out) / int64(seen[1].N-seen[0].N); each == 0 || each > rowsPerSecond*3/2 {
+		t.Errorf("a checkpoint has %d rows, and the join takes %d in an interval", each, rowsPerSecond)
+	}
+}
