@@ -1,7 +1,7 @@
 // Package grpcedge carries edges between nodes: one gRPC stream an edge, with mTLS.
 //
 // Both ends check the other's certificate against the slices' authority and its URI
-// against the one slice of the one epoch they expect. Messages are frames as they are:
+// against the one slice of the one epoch they expect. Messages are frames, packed where that pays:
 // the codec hands their bytes to the transport without a copy, and flow control is
 // HTTP/2's with windows large enough to fill a link.
 //
@@ -57,7 +57,7 @@ const (
 	pingPatience = 10 * time.Second
 	// maxBatch is how many bytes of small frames go into one message.
 	maxBatch = 512 << 10
-	// tellsHeader says that the consumer can send messages back, which that of an older release cannot.
+	// tellsHeader says that the consumer can send messages back and unpack frames, which that of an older release cannot.
 	tellsHeader = "runink-tells"
 )
 
@@ -310,12 +310,15 @@ func (in *incoming) receive(s grpc.ServerStream) error {
 			return err
 		}
 		for len(msg) > 0 {
-			n, err := frame.Size(msg)
-			if err != nil || n > len(msg) {
+			var f []byte
+			if msg[0] == packedMark {
+				f, msg = unpack(msg)
+			} else if n, err := frame.Size(msg); err == nil && n <= len(msg) {
+				f, msg = msg[:n:n], msg[n:]
+			}
+			if n, err := frame.Size(f); err != nil || n != len(f) {
 				return status.Error(codes.DataLoss, "malformed frame")
 			}
-			f := msg[:n:n]
-			msg = msg[n:]
 			h, _ := frame.ParseHeader(f) // Size judged it
 			if h.Kind == frame.End {
 				in.whole.Store(true)
@@ -508,6 +511,9 @@ func (p *producer) write() {
 		fs := p.q.Take()
 		if fs == nil {
 			return
+		}
+		for i := 0; i < len(fs) && p.tells; i++ {
+			fs[i] = pack(fs[i])
 		}
 		for len(fs) > 0 {
 			n, size := 1, len(fs[0])

@@ -1,0 +1,46 @@
+package grpcedge
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math/rand/v2"
+	"testing"
+)
+
+// columns returns some bytes, a column of keys, and a shorter one of random words.
+func columns(before, rows int) []byte {
+	f, r := make([]byte, before), rand.New(rand.NewPCG(1, 2))
+	for i := range rows {
+		f = binary.LittleEndian.AppendUint64(f, uint64(1<<40+37*i))
+	}
+	for range rows / 8 {
+		f = binary.LittleEndian.AppendUint64(f, r.Uint64())
+	}
+	return f
+}
+
+func TestPackedFrames(t *testing.T) {
+	for before := range 9 {
+		f := columns(before, 1024)
+		packed := pack(f)
+		if got, rest := unpack(append(packed, "next"...)); len(packed) > len(f)/2 || !bytes.Equal(got, f) || string(rest) != "next" {
+			t.Fatalf("%d bytes were packed into %d, and came back as %d and %q", len(f), len(packed), len(got), rest)
+		}
+		for n := range packed {
+			if got, _ := unpack(packed[:n]); got != nil {
+				t.Fatalf("%d of %d bytes give a frame", n, len(packed))
+			}
+		}
+	}
+	if random := columns(0, 8000)[64000:]; !bytes.Equal(pack(random), random) {
+		t.Error("random bytes were packed")
+	}
+}
+
+func BenchmarkPackAndUnpack(b *testing.B) {
+	f := columns(0, 8192)
+	b.SetBytes(int64(len(f)))
+	for b.Loop() {
+		unpack(pack(f))
+	}
+}
