@@ -207,7 +207,7 @@ soak: soak-streams ## disturb a cluster of three nodes FAULTS times, by SEED, an
 CHECKPOINTS ?= 10000
 
 .PHONY: soak-streams
-soak-streams: setup ## disturb a stream FAULTS times, by SEED, and see that nothing grows over CHECKPOINTS=10000 checkpoints
+soak-streams: setup build ## disturb a stream FAULTS times, by SEED, and see that nothing grows over CHECKPOINTS=10000 checkpoints
 	RUNINK_FAULTS=$(FAULTS) RUNINK_SEED=$(SEED) RUNINK_CHECKPOINTS=$(CHECKPOINTS) \
 		go test -p 1 -tags cluster,$(TAGS) ./controlplane/apiserver ./tools/e2e/processes -run '^Test(ManyStreams|DisturbedStream|ManyCheckpoints)$$' -v -timeout 24h
 

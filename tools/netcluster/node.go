@@ -302,17 +302,6 @@ func (n *Node) KillSlices() error {
 	return err
 }
 
-// KillSlice kills the slices whose names match a pattern, and returns how many it has found.
-func (n *Node) KillSlice(pattern string) (int, error) {
-	files, err := filepath.Glob(n.root("/run/cgroup/" + n.cgroup + "/herds/*/*~" + pattern + "@*/cgroup.kill"))
-	for _, file := range files {
-		if failed := os.WriteFile(file, []byte("1"), 0); !errors.Is(failed, os.ErrNotExist) && !errors.Is(failed, syscall.ENODEV) { // It may just have ended.
-			err = errors.Join(err, failed)
-		}
-	}
-	return len(files), err
-}
-
 // Size returns the bytes and the number of the files below a folder of the node.
 func (n *Node) Size(dir string) (bytes int64, files int, err error) {
 	err = filepath.Walk(n.root(dir), func(_ string, info os.FileInfo, err error) error {

@@ -183,7 +183,7 @@ func TestDisturbedStream(t *testing.T) {
 	done := map[string]int{}
 	for i := 0; i < count; {
 		a.bid(50)
-		last := a.until("it runs", func(*v1.Run) bool { return true }).Counts["bids"].GetIn()
+		last := a.until("it runs", func(r *v1.Run) bool { return r.State == "running" }).Counts["bids"].GetIn()
 		a.bid(50)
 		a.until("it has made progress", func(r *v1.Run) bool { return r.Counts["bids"].GetIn() > last })
 		a.bid(s.rng.IntN(100))
