@@ -13,7 +13,6 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/tools/netcluster"
@@ -48,22 +47,10 @@ func batchJobs(ctx context.Context, b *bench) error {
 	if n := b.queued[len(b.queued)-1]; n > 0 && !b.quick {
 		cfg.Waiting = n
 	}
-	arg, err := json.Marshal(cfg)
-	if err := errors.Join(err, os.Chmod(filepath.Dir(b.dir), 0o755), os.Chmod(b.dir, 0o755), os.MkdirAll(cfg.Dir, 0o755)); err != nil {
+	if err := errors.Join(os.Chmod(filepath.Dir(b.dir), 0o755), os.Chmod(b.dir, 0o755), os.MkdirAll(cfg.Dir, 0o755)); err != nil {
 		return err
 	}
-	cmd := netcluster.Command(ctx, jobsCommand, string(arg))
-	cmd.Stderr, cmd.WaitDelay = b.log, time.Minute
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	out, err := cmd.Output()
-	for results := json.NewDecoder(strings.NewReader(string(out))); results.More(); {
-		var r Result
-		if err := results.Decode(&r); err != nil {
-			return err
-		}
-		b.add(r)
-	}
-	return err
+	return b.inNamespaces(ctx, jobsCommand, cfg)
 }
 
 // shell runs a line as the user, with one system's commands on the PATH. It returns how long the line took and what it printed.

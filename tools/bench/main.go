@@ -45,6 +45,7 @@ func groups() []group {
 		{"shuffle", "Q3 and Q18 of TPC-H in three slices for each step, and in one", "none: one plain process", parallelSteps},
 		{"dbbench", "the groups and joins of db-benchmark", "none: plain processes", dbbench},
 		{"streams", "pipelines that never end: Nexmark beside Flink, latency, recovery", "none: plain processes on loopback", streams},
+		{"spread", "Q3 and Q18 on three nodes and on one, and a stream whose slice is killed", "none: nodes are processes of this machine", spread},
 		{"connect", "other systems: S3, PostgreSQL, Kafka; memory of all connectors", "none: plain processes on loopback", connectGroup},
 		{"nodes", "an object of S3 that three nodes read, and one", "none: nodes are processes of this machine", nodes},
 		{"launch", "from the decision to the first instruction in a sandbox", "", launch},
@@ -126,6 +127,8 @@ func main() {
 		err = launchInGuest(ctx, os.Args[2], os.Stdout)
 	case len(os.Args) == 3 && os.Args[1] == nodesCommand:
 		err = nodesInside(ctx, os.Args[2], os.Stdout)
+	case len(os.Args) == 3 && os.Args[1] == spreadCommand:
+		err = spreadInside(ctx, os.Args[2], os.Stdout)
 	case len(os.Args) == 3 && os.Args[1] == jobsCommand:
 		err = jobsInside(ctx, os.Args[2], os.Stdout)
 	case len(os.Args) == 3 && os.Args[1] == submitCommand:

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/runink/runink/tools/netcluster"
@@ -42,25 +41,7 @@ func nodes(ctx context.Context, b *bench) error {
 	if _, err := writeRows(filepath.Join(dir, "flights.jsonl"), base, pick(b, 8_000_000, 400_000), canonical); err != nil {
 		return err
 	}
-	arg, err := json.Marshal(nodesConfig{Dir: dir, Bin: filepath.Join(b.root, "bin", "runink"), Rounds: b.repeats(3, 1)})
-	if err != nil {
-		return err
-	}
-	cmd := netcluster.Command(ctx, nodesCommand, string(arg))
-	cmd.Dir, cmd.Stderr = b.root, b.log
-	cmd.Env = append(os.Environ(), "TMPDIR="+dir)
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.WaitDelay = time.Minute
-	out, err := cmd.Output()
-	if err != nil {
-		return err
-	}
-	var r Result
-	if err := json.Unmarshal(out, &r); err != nil {
-		return err
-	}
-	b.add(r)
-	return nil
+	return b.inNamespaces(ctx, nodesCommand, nodesConfig{Dir: dir, Bin: filepath.Join(b.root, "bin", "runink"), Rounds: b.repeats(3, 1)}, "TMPDIR="+dir)
 }
 
 // nodesInside prints the Result as JSON.

@@ -15,6 +15,11 @@ var (
 	joinHead      = regexp.MustCompile(`(?m)^@step\("join"`)
 )
 
+// inThree gives every source, join, aggregate and sort three slices. Joins get more keys.
+func inThree(dsl, ofJoins string) string {
+	return joinHead.ReplaceAllString(gatheringHead.ReplaceAllString(dsl, "@parallel(3) $0"), "@parallel(3"+ofJoins+") $0")
+}
+
 // parallelSteps measures what it costs to run every source, join, aggregate and sort of a query in three slices.
 func parallelSteps(ctx context.Context, b *bench) error {
 	scale := pick(b, b.scale, 0.02)
@@ -30,8 +35,7 @@ func parallelSteps(ctx context.Context, b *bench) error {
 		if err != nil {
 			return err
 		}
-		three := gatheringHead.ReplaceAllString(string(dsl), "@parallel(3) $0")
-		cpu, err := b.inTurns(ctx, title, string(dsl), joinHead.ReplaceAllString(three, "@parallel(3) $0"), joinHead.ReplaceAllString(three, "@parallel(3, broadcast=true) $0"))
+		cpu, err := b.inTurns(ctx, title, string(dsl), inThree(string(dsl), ""), inThree(string(dsl), ", broadcast=true"))
 		if err != nil {
 			return fmt.Errorf("%s: %w", title, err)
 		}

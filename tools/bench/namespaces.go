@@ -1,0 +1,33 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/runink/runink/tools/netcluster"
+)
+
+// inNamespaces runs this program in namespaces of its own, with a command and its configuration as JSON. It takes the
+// results that the command prints.
+func (b *bench) inNamespaces(ctx context.Context, command string, config any, env ...string) error {
+	arg, err := json.Marshal(config)
+	if err != nil {
+		return err
+	}
+	cmd := netcluster.Command(ctx, command, string(arg))
+	cmd.Dir, cmd.Env, cmd.Stderr, cmd.WaitDelay = b.root, append(os.Environ(), env...), b.log, time.Minute
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	out, err := cmd.Output()
+	for results := json.NewDecoder(bytes.NewReader(out)); results.More(); {
+		var r Result
+		if err := results.Decode(&r); err != nil {
+			return err
+		}
+		b.add(r)
+	}
+	return err
+}

@@ -1,0 +1,148 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"google.golang.org/protobuf/encoding/protojson"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/tools/netcluster"
+	"github.com/runink/runink/tools/servers"
+)
+
+// spreadCommand makes this program the half of spread that runs in namespaces of its own.
+const spreadCommand = "spread-in-namespaces"
+
+type spreadBench struct {
+	Dir, Root    string
+	Rounds, Keys int
+
+	c       *netcluster.Cluster
+	results *json.Encoder
+}
+
+// spread measures on a cluster of three nodes what the groups shuffle and streams measure in one process.
+func spread(ctx context.Context, b *bench) error {
+	s := spreadBench{Dir: filepath.Join(b.dir, "spread"), Root: b.root, Rounds: b.repeats(5, 1), Keys: pick(b, 1_000_000, 10_000)}
+	data, err := b.tpchData(ctx, pick(b, b.scale, 0.02))
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(os.Mkdir(s.Dir, 0o755), os.CopyFS(filepath.Join(s.Dir, "data"), os.DirFS(data))); err != nil {
+		return err
+	}
+	return b.inNamespaces(ctx, spreadCommand, s, "TMPDIR="+s.Dir)
+}
+
+func spreadInside(ctx context.Context, arg string, out io.Writer) error {
+	s := &spreadBench{results: json.NewEncoder(out)}
+	if err := errors.Join(json.Unmarshal([]byte(arg), s), netcluster.Enter()); err != nil {
+		return err
+	}
+	return servers.Run(os.Stderr, func(o servers.Owner) (err error) {
+		program := netcluster.Program(filepath.Join(s.Root, "bin", "runink"))
+		if s.c, err = netcluster.New(ctx, netcluster.Config{Dir: o.TempDir(), Program: program, Nodes: 3, Disk: netcluster.InDir}); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, s.c.Close()) }()
+		_, err = s.c.CLI.Run(ctx, "herd", "put", systemHerd)
+		for _, n := range s.c.Nodes {
+			n.Jobs = true // It gives the node a tunnel.
+			err = errors.Join(err, n.Signal(netcluster.Agent, syscall.SIGKILL), n.Start(netcluster.Agent))
+		}
+		if err := errors.Join(err, s.c.Ready(ctx)); err != nil {
+			return err
+		}
+		return errors.Join(s.query(ctx, "q03"), s.query(ctx, "q18"), s.recovery(ctx, o))
+	})
+}
+
+// submit returns the id of a new run.
+func (s *spreadBench) submit(ctx context.Context, name, dsl string, flags ...string) (string, error) {
+	file := filepath.Join(s.Dir, name+".dsl")
+	if err := os.WriteFile(file, []byte(dsl), 0o600); err != nil {
+		return "", err
+	}
+	if _, err := s.c.CLI.Run(ctx, append([]string{"run", file, "--herd", systemHerd, "--id-file", file + ".id"}, flags...)...); err != nil {
+		return "", err
+	}
+	id, err := os.ReadFile(file + ".id")
+	return strings.TrimSpace(string(id)), err
+}
+
+func (s *spreadBench) state(ctx context.Context, id string) (*v1.Run, error) {
+	run := &v1.Run{}
+	out, err := s.c.CLI.Run(ctx, "ps", id, "-o", "json")
+	if err != nil {
+		return nil, err
+	}
+	return run, protojson.Unmarshal([]byte(out), run)
+}
+
+// nodesCPU returns the processor time of all processes of the nodes.
+func nodesCPU() (cpuTime, error) {
+	c, err := cpuOf("/proc", os.Getpid())
+	stat, readErr := os.ReadFile("/proc/self/stat")
+	own, commands, statErr := ticksOf(stat)
+	c.all -= (own + commands) / ticksPerSecond
+	return c, errors.Join(err, readErr, statErr)
+}
+
+// spent runs a query, and returns its processor time, its result and the number of its nodes.
+func (s *spreadBench) spent(ctx context.Context, title, dsl string) (cpu cpuTime, result string, nodes int, err error) {
+	before, err1 := nodesCPU()
+	id, err2 := s.submit(ctx, title, dsl, "--wait")
+	after, err3 := nodesCPU()
+	if err := errors.Join(err1, err2, err3); err != nil {
+		return cpu, "", 0, err
+	}
+	run, err1 := s.state(ctx, id)
+	used := map[string]bool{}
+	for _, r := range run.GetRegions() {
+		for _, slice := range r.Slices {
+			used[slice.Node] = true
+		}
+	}
+	result, err2 = s.c.CLI.Run(ctx, "artifact", "get", id+"/result")
+	return after.minus(before), result, len(used), errors.Join(err1, err2)
+}
+
+func (s *spreadBench) query(ctx context.Context, title string) error {
+	text, err := os.ReadFile(filepath.Join(s.Root, "tools", "bench", "queries", "tpch", title+".dsl"))
+	if err != nil {
+		return err
+	}
+	one := "@requires(cpu=0.2, memory=1Gi)\nScenario: Query\n" + string(text)
+	var all, slices [2][]float64
+	var want string
+	for round := range s.Rounds + 1 { // The first round brings the files to the nodes.
+		for i, dsl := range []string{one, inThree(one, "")} {
+			cpu, got, nodes, err := s.spent(ctx, title, dsl)
+			if err != nil {
+				return err
+			}
+			if want == "" {
+				want = got
+			}
+			if got != want || nodes != 1+2*i {
+				return fmt.Errorf("this pipeline ran on %d nodes, or gave other rows than the first:\n%s", nodes, dsl)
+			}
+			fmt.Fprintf(os.Stderr, "   %s on %d nodes: %.2f processor seconds, %.2f of them in slices\n", title, nodes, cpu.all, cpu.byRole["slices"])
+			if round > 0 {
+				all[i], slices[i] = append(all[i], cpu.all), append(slices[i], cpu.byRole["slices"])
+			}
+		}
+	}
+	figure := func(name, note string, cpu [2][]float64) error {
+		return s.results.Encode(Result{Name: "spread/" + title + name, Value: median(cpu[1]), Unit: "s", Note: note}.against("one node", median(cpu[0]), lower))
+	}
+	return errors.Join(figure("/slices", "processor time of the slices", slices), figure("/cluster", "processor time of slices, agents, servers and tunnels", all))
+}
