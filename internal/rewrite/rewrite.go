@@ -27,6 +27,9 @@ const Command = "rewrite"
 type Request struct {
 	Sink   plan.Block // with the URI that the run used
 	Fields []plan.Field
+	// State says that the part is no output, but the segments of a slice one after another. They name their own columns.
+	// Subjects are looked for in Columns, or in the pii columns if there are none.
+	State bool
 
 	// Mask replaces each value of a pii column by the text of its mask. Nulls stay.
 	Mask bool
@@ -45,6 +48,30 @@ type Request struct {
 type Result struct {
 	Kept, Dropped int64
 	ByWords       int64 // of the dropped ones
+	// Steps is the result of a request with State, by block.
+	Steps map[string]InState
+}
+
+// InState counts what the state of a step has of the subjects.
+type InState struct {
+	Dropped int64 // keys and rows
+	Cleared int64 // values in the groups of other keys
+	Former  int64 // records that later ones have replaced; the copy lacks them
+	Left    int64 // values that the copy still has
+}
+
+// Plus adds two counts.
+func (a InState) Plus(b InState) InState {
+	return InState{a.Dropped + b.Dropped, a.Cleared + b.Cleared, a.Former + b.Former, a.Left + b.Left}
+}
+
+// Changed reports whether the copy lacks something of the subjects.
+func (r *Result) Changed() bool {
+	n := r.Dropped
+	for _, s := range r.Steps {
+		n += s.Dropped + s.Cleared + s.Former
+	}
+	return n > 0
 }
 
 // Of returns the request that copies a part of a sink as it is. uri is the sink's, with the run's parameters.
@@ -59,6 +86,9 @@ func Of(p *plan.Plan, sink *plan.Block, uri string) Request {
 // formats their values. The same request gives the same bytes. After an error, what was written is of no use.
 func Run(ctx context.Context, engine string, part *os.File, req Request, out io.Writer) (res Result, err error) {
 	op := "rewrite output " + req.Sink.Name
+	if req.State {
+		op = "rewrite state"
+	}
 	if engine == "" {
 		return res, errs.E(errs.Unimplemented, op, "this control node has no engine").WithHint("install runink-engine-net beside runink")
 	}

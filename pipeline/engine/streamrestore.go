@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"reflect"
 	"slices"
 
 	"github.com/runink/runink/internal/checkpoint"
@@ -102,6 +103,7 @@ func (s *streaming) readSection(head *section) (func(*state.Record) error, error
 	if head.Clock != nil {
 		k.Now, k.Rows, k.RightReady = max(k.Now, head.Clock.Now), max(k.Rows, head.Clock.Rows), k.RightReady || head.RightReady
 	}
+	s.whole = s.whole || !reflect.DeepEqual(head.Forms, k.Forms) // A new pii mark must reach the old rows.
 	var migrate func([]byte) []byte
 	if !slices.Equal(head.Fields, k.Fields) {
 		migrate, s.whole = k.Migrate(head.Fields), true

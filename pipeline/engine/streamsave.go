@@ -77,8 +77,7 @@ func (w *blobWriter) take() stored {
 
 // section is the head of a block's part of a segment.
 type section struct {
-	Block string `json:"block"`
-	Shape string `json:"shape"`
+	state.Head
 
 	Splits map[string]*split `json:"splits,omitempty"`
 
@@ -223,13 +222,13 @@ func (s *streaming) writeSegment(ctx context.Context) ([]stored, error) {
 	}
 	for _, f := range s.sources {
 		if f.moved || whole {
-			err = errors.Join(err, state.WriteSection(w, section{Block: f.b.Name, Shape: s.shapes[f.b.Name], Splits: f.splits}, nil, whole))
+			err = errors.Join(err, state.WriteSection(w, section{Head: state.Head{Block: f.b.Name, Shape: s.shapes[f.b.Name]}, Splits: f.splits}, nil, whole))
 		}
 		f.moved = false
 	}
 	for _, b := range s.steps {
 		k := b.keyed
-		head := section{Block: b.Name, Shape: s.shapes[b.Name], Clock: &k.Clock, RightReady: k.RightReady, Fields: k.Fields}
+		head := section{Head: state.Head{Block: b.Name, Shape: s.shapes[b.Name], Forms: k.Forms}, Clock: &k.Clock, RightReady: k.RightReady, Fields: k.Fields}
 		err = errors.Join(err, state.WriteSection(w, head, k.Table, whole))
 	}
 	err = errors.Join(err, w.Flush(), closeStored(s.segments[keep:]))

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/runink/runink/internal/errs"
@@ -50,7 +51,8 @@ func Keyed[S, In, Out any](fn func(*sdk.Context, *S, *In, func(Out)) error) oper
 		k.results.layout, e[1] = layoutOf[Out](s.Out())
 		k.keys, e[2] = operator.Columns(s.In(0), s.Block.Step.Key...)
 		k.zero, e[3] = json.Marshal(new(S))
-		base.Fire = k.fire
+		others := slices.DeleteFunc(slices.Clone(s.In(0)), func(f plan.Field) bool { return slices.Contains(s.Block.Step.Key, f.Name) })
+		base.Fire, base.Forms = k.fire, []state.Form{{Key: state.KeyOf(s.In(0), k.keys), Value: state.JSON, Columns: state.ColumnsOf(others)}}
 		return k, errors.Join(e[:]...)
 	}
 }

@@ -74,6 +74,8 @@ type Keyed struct {
 	// Fields name the parts of a value, and Migrate returns what converts a value with other ones. Both may be nil.
 	Fields  []Field
 	Migrate func(from []Field) func(value []byte) []byte
+	// Forms say where the table has values of rows. Nobody can be forgotten in a table without them.
+	Forms []state.Form
 
 	times   []int // columns, by input
 	drained bool

@@ -1,6 +1,6 @@
-// Package rewriter carries out the requests of package rewrite, for every format that a sink writes.
+// Package rewriter carries out the requests of package rewrite, for every format that a sink writes, and for the state of streams.
 //
-// It reads only what sinks have written. A record that does not fit the sink's schema is an error and is never copied,
+// It reads only what runs have written. A record that does not fit the sink's schema is an error and is never copied,
 // because it could hold what was to be masked or forgotten. No error quotes a value.
 package rewriter
 
@@ -47,7 +47,9 @@ func Rewrite(req rewrite.Request, part *io.SectionReader, out io.Writer) (rewrit
 		}
 	}
 	w, copyPart := bufio.NewWriterSize(out, 256<<10), c.file
-	if len(req.Sink.Files) > 0 {
+	if req.State {
+		copyPart = c.segment
+	} else if len(req.Sink.Files) > 0 {
 		copyPart = c.archive
 	}
 	if err := copyPart(part, w); err != nil {

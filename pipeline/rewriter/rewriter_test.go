@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -144,7 +145,7 @@ func TestCopyEqualsWhatASinkWrites(t *testing.T) {
 				req := base
 				c.change(&req)
 				got, res, err := rewritten(req, whole)
-				if want := (rewrite.Result{Kept: int64(len(c.want)), Dropped: c.dropped}); err != nil || res != want {
+				if want := (rewrite.Result{Kept: int64(len(c.want)), Dropped: c.dropped}); err != nil || !reflect.DeepEqual(res, want) {
 					t.Fatalf("%s: %+v, %v; want %+v", name, res, err, want)
 				}
 				if want, _ := part(t, file, c.contract, c.want); !bytes.Equal(got, want) {
@@ -218,7 +219,7 @@ func TestSubjectInAQuotedRow(t *testing.T) {
 	req.Subjects, req.Words, req.Quotes = []string{pii.Subject("ann@example.org")}, []string{"ann@example.org"}, []string{"note"}
 	var out bytes.Buffer
 	res, err := rewriter.Rewrite(req, io.NewSectionReader(bytes.NewReader(data), 0, int64(len(data))), &out)
-	if err != nil || res != (rewrite.Result{Kept: 1, Dropped: 1, ByWords: 1}) || !bytes.Contains(out.Bytes(), []byte("joann")) {
+	if err != nil || !reflect.DeepEqual(res, rewrite.Result{Kept: 1, Dropped: 1, ByWords: 1}) || !bytes.Contains(out.Bytes(), []byte("joann")) {
 		t.Errorf("%+v, %v:\n%s", res, err, &out)
 	}
 }

@@ -32,14 +32,20 @@ func WriteSection(w *bufio.Writer, head any, t *Table, all bool) (err error) {
 	return w.WriteByte(0)
 }
 
+// deleted stands for the length of the value of a key that is deleted.
+const deleted = -1
+
+func (r *record) appendHead(b []byte) []byte {
+	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(r.key+1)), uint64(r.group))
+	return binary.AppendVarint(binary.AppendUvarint(b, uint64(r.value+1)), r.timer)
+}
+
 func (t *Table) save(w *bufio.Writer, all bool) {
 	write := func(at int64, r record) {
-		b, value, size := binary.AppendUvarint(t.buf[:0], uint64(r.key+1)), r.value+1, r.key+r.value
 		if r.flags&dead != 0 {
-			value, size = 0, r.key
+			r.value = deleted
 		}
-		b = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(b, uint64(r.group)), uint64(value)), r.timer)
-		t.buf = t.log.read(b, at+headSize, size)
+		t.buf = t.log.read(r.appendHead(t.buf[:0]), at+headSize, r.key+max(r.value, 0))
 		if _, err := w.Write(t.buf); err != nil {
 			panic(failure{err})
 		}
@@ -121,6 +127,34 @@ func ReadSegment[H any](in io.Reader, section func(head *H) (func(*Record) error
 			return err
 		}
 	}
+}
+
+// CopySegment copies all heads, and the records that the function of their section keeps. It may change their values.
+func CopySegment(in io.Reader, w io.Writer, section func(head []byte) (func(*Record) (keep bool, err error), error)) error {
+	var end, buf []byte
+	err := ReadSegment(in, func(head *json.RawMessage) (func(*Record) error, error) {
+		keeps, err := section(*head)
+		if err == nil {
+			_, err = w.Write(slices.Concat(end, []byte(magic), *head, []byte{'\n'}))
+		}
+		end = []byte{0}
+		return func(r *Record) error {
+			if keep, err := keeps(r); !keep || err != nil {
+				return err
+			}
+			head := record{timer: r.Timer, key: len(r.Key), value: len(r.Value), group: r.Group}
+			if r.Deleted {
+				head.value = deleted
+			}
+			buf = append(append(head.appendHead(buf[:0]), r.Key...), r.Value...)
+			_, err := w.Write(buf)
+			return err
+		}, err
+	})
+	if err == nil {
+		_, err = w.Write(end)
+	}
+	return err
 }
 
 func readRecords(r *bufio.Reader, take func(*Record) error) error {

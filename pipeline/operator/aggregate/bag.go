@@ -8,6 +8,7 @@ import (
 
 	"github.com/runink/runink/pipeline/expr"
 	"github.com/runink/runink/pipeline/expr/ops"
+	kept "github.com/runink/runink/pipeline/state"
 	"github.com/runink/runink/pipeline/vector"
 )
 
@@ -146,24 +147,13 @@ func (b *bag) merge(groups []int32, saved []*vector.Vector) []*vector.Vector {
 			b.next.Own(positionColumn).Reset(vector.Int, together)
 		}
 	}
-	varint := func(data []byte) (int64, []byte) {
-		x, size := binary.Varint(data)
-		return x, data[size:]
-	}
 	start()
 	for i, g := range groups {
 		for data := saved[0].Bytes(i); len(data) > 0; {
 			b.next.Cols[groupColumn].N[n] = int64(g)
-			if b.keeps == orderedValues {
-				b.next.Cols[positionColumn].N[n], data = varint(data)
-			}
-			x, rest := varint(data)
-			if v := b.next.Cols[valueColumn]; b.kind == vector.Text {
-				v.SetBytes(n, rest[:x])
-				data = rest[x:]
-			} else {
-				v.SetHigh(n, x)
-				v.N[n], data = int64(binary.LittleEndian.Uint64(rest)), rest[8:]
+			var position int64
+			if position, data = ReadBag(b.next.Cols[valueColumn], n, data, b.keeps == orderedValues); b.keeps == orderedValues {
+				b.next.Cols[positionColumn].N[n] = position
 			}
 			if n++; n == together {
 				b.keep(&b.next)
@@ -174,6 +164,21 @@ func (b *bag) merge(groups []int32, saved []*vector.Vector) []*vector.Vector {
 	b.kept.Slice(&b.next, 0, n)
 	b.keep(&b.kept)
 	return saved[1:]
+}
+
+// ReadBag sets a row to the first value of a saved bag. It returns the value's position if the bag is ordered, and the other values.
+func ReadBag(v *vector.Vector, row int, data []byte, ordered bool) (position int64, rest []byte) {
+	if ordered {
+		position, data = kept.Varint(data)
+	}
+	x, rest := kept.Varint(data)
+	if v.Kind == vector.Text {
+		v.SetBytes(row, rest[:x])
+		return position, rest[x:]
+	}
+	v.SetHigh(row, x)
+	v.N[row] = int64(binary.LittleEndian.Uint64(rest))
+	return position, rest[8:]
 }
 
 func (b *bag) counts(out *vector.Vector) {

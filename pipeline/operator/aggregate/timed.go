@@ -68,18 +68,20 @@ func newTimed(g *Grouping, calls []expr.Aggregate) (*timed, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &timed{Keyed: k, g: g, keys: len(g.keys), cells: 1}
+	t := &timed{Keyed: k, g: g, keys: len(g.keys)}
 	k.Fire, k.Flush, k.Migrate = t.expire, t.flush, t.migrate
 	if k.Timed.Window != "" {
 		g.outputs, k.Fire = append(g.outputs, key(t.keys), key(t.keys+1)), t.fire
 	}
+	cells := make([]kept.Column, 1) // the position of the first row
 	for i, name := range g.Plan.StateOf(g.Block).Fields {
 		// Calls share no state, so that a call that is added later counts the same rows in all of its own.
 		g.shared = len(g.states)
 		g.Call(calls[i])
-		k.Fields = append(k.Fields, operator.Field{Name: name, Cells: len(empty(g.states[g.shared:]))})
-		t.cells += k.Fields[i].Cells
+		own := g.cellsOf(calls[i])
+		k.Fields, cells = append(k.Fields, operator.Field{Name: name, Cells: len(own)}), append(cells, own...)
 	}
+	t.cells, k.Forms = len(cells), []kept.Form{{Key: kept.KeyOf(g.In(0), g.keys), Value: kept.Groups, Columns: cells}}
 	t.buffer, t.merged = g.newTable(), g.newTable()
 	return t, nil
 }

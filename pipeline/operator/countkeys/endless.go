@@ -1,6 +1,7 @@
 package countkeys
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"slices"
@@ -22,13 +23,23 @@ func bindEndless(s *operator.Setup, keys keyColumns) (operator.Operator, error) 
 	if err != nil {
 		return nil, err
 	}
-	if len(s.Block.In) == 1 {
+	if k.Forms = keys.forms(s); len(s.Block.In) == 1 {
 		k.Fire = k.Expire
 		return &repeated{k, keys}, nil
 	}
 	n := &notInStream{Keyed: k, keyColumns: keys}
 	k.Fire = n.fire
 	return n, nil
+}
+
+// forms describes keys that either input may have brought.
+func (k keyColumns) forms(s *operator.Setup) []state.Form {
+	key := state.KeyOf(s.In(0), k.keys[0])
+	for i := 0; i < len(key) && len(s.Block.In) > 1; i++ {
+		other := s.In(1)[k.keys[1][i]]
+		key[i].Names, key[i].PII = append(key[i].Names, other.Name), cmp.Or(key[i].PII, other.PII)
+	}
+	return []state.Form{{Key: key}}
 }
 
 // each returns a Push that asks of each key without a null whether its row counts.

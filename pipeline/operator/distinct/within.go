@@ -20,7 +20,7 @@ func newWithin(s *operator.Setup, keys []int) (*within, error) {
 	if err != nil {
 		return nil, err
 	}
-	k.Fire = k.Expire
+	k.Fire, k.Forms = k.Expire, []state.Form{{Key: state.KeyOf(s.In(0), keys)}}
 	return &within{k, keys}, nil
 }
 

@@ -32,12 +32,19 @@ func newTimed(j *Join) (operator.Operator, error) {
 	t := &timed{Keyed: k, p: &prober{Join: j}, json: records.NewWriter(j.In(0))}
 	if within := k.Timed.Within; within != nil {
 		v := &interval{timed: t, least: int64(within[0]), most: int64(within[1]), step: int64(k.Timed.ExpiryStep())}
-		k.Fire = v.expire
+		k.Fire, k.Forms = v.expire, t.forms(state.RowEntries)
 		return v, nil
 	}
 	l := &latest{timed: t}
-	k.Fire = l.release
+	k.Fire, k.Forms = l.release, t.forms(state.Rows)
 	return l, nil
+}
+
+func (t *timed) forms(value state.Coding) (forms []state.Form) {
+	for input, s := range [2]*side{&t.p.left, &t.p.right} {
+		forms = append(forms, state.Form{Key: state.KeyOf(t.In(input), s.keys), Value: value, Columns: state.ColumnsOf(t.In(input))})
+	}
+	return forms
 }
 
 // Use implements operator.Operator.

@@ -32,6 +32,10 @@ func newWindows(s *operator.Setup, keys []vector.SortKey) (*windows, error) {
 	}
 	w := &windows{Keyed: k, fields: len(s.In(0)), groups: len(s.Block.Step.Key), n: int(s.Block.Step.N)}
 	w.order, k.Fire = slices.Concat([]vector.SortKey{{Column: w.fields + 1}}, keys, []vector.SortKey{{Column: w.fields + 2}}), w.fire
+	k.Forms = []state.Form{{Value: state.Rows, Columns: append(state.ColumnsOf(s.In(0)), make([]state.Column, 3)...)}}
+	for _, key := range keys[:w.groups] {
+		k.Forms[0].Key = append(k.Forms[0].Key, state.ColumnOf(s.In(0)[key.Column]))
+	}
 	return w, nil
 }
 

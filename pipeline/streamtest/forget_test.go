@@ -1,0 +1,133 @@
+package streamtest
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/internal/pii"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/internal/rewrite"
+	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/rewriter"
+)
+
+// forget does to the folder of a stopped run what a control node does to a checkpoint. It returns all new segments.
+func (s site) forget(value string, columns ...string) (found rewrite.InState, segments string) {
+	s.Helper()
+	read := func(name string) []byte {
+		data, err := os.ReadFile(filepath.Join(s.dir, "state", name))
+		s.must(err)
+		return data
+	}
+	var manifest map[string]json.RawMessage
+	var slices []checkpoint.Saved
+	s.must(json.Unmarshal(read("checkpoint.json"), &manifest))
+	s.must(json.Unmarshal(manifest["slices"], &slices))
+	for i, saved := range slices {
+		var old, clean bytes.Buffer
+		for _, b := range saved.Segments {
+			old.Write(read("blobs/" + strings.TrimPrefix(b.Digest, "sha256:")))
+		}
+		req := rewrite.Request{State: true, Subjects: []string{pii.Subject(value)}, Words: []string{value}, Columns: columns}
+		res, err := rewriter.Rewrite(req, io.NewSectionReader(bytes.NewReader(old.Bytes()), 0, int64(old.Len())), &clean)
+		s.must(err)
+		for _, n := range res.Steps {
+			found = found.Plus(n)
+		}
+		sum := fmt.Sprintf("%x", sha256.Sum256(clean.Bytes()))
+		s.put("state/blobs/"+sum, clean.String())
+		slices[i].Segments, segments = []checkpoint.Blob{{Digest: "sha256:" + sum, Size: int64(clean.Len())}}, segments+clean.String()
+	}
+	var err error
+	manifest["slices"], err = json.Marshal(slices)
+	s.must(err)
+	text, err := json.Marshal(manifest)
+	s.must(err)
+	s.put("state/checkpoint.json", string(text))
+	return found, segments
+}
+
+// personalPlan follows the folders of bids and asks. tags are those of the column who.
+func (s site) personalPlan(steps, tags string) *plan.Plan {
+	s.put("bid.odcs.yaml", `{apiVersion: v3.1.0, kind: DataContract, id: bid, version: 1.0.0, status: active, schema: [{name: bid, properties: [
+  {name: lot, logicalType: integer, required: true}, {name: id, logicalType: integer, required: true}, {name: card, logicalType: integer},
+  {name: who, logicalType: string, required: true, tags: [`+tags+`]}, {name: at, logicalType: timestamp, required: true}]}]}`)
+	for _, source := range []string{"bids", "asks"} {
+		if strings.Contains(steps, source) {
+			steps = fmt.Sprintf("@source(\"file://%s/\", follow=true) @contract(\"bid.odcs.yaml\")\n\n%s", source, steps)
+		}
+	}
+	return s.plan(often(steps + "\n\n@sink(\"file://out.csv\")\n\n@dlq(\"file://rejected.jsonl\")\n"))
+}
+
+// bidsOf returns a row for each person. Ann has the id 1, and Bob 2.
+func bidsOf(lot int, people ...string) (lines string) {
+	for _, who := range people {
+		lines += fmt.Sprintf(`{"lot":%d,"id":%d,"card":%[2]d,"who":"%s@x","at":%q}`+"\n", lot, who[0]%32, who, at(1))
+	}
+	return lines
+}
+
+// Each kind of state loses Ann, and goes on with the others.
+func TestForgettingInState(t *testing.T) {
+	const hour = " @window(tumbling=1h, time=at)"
+	for name, c := range map[string]struct {
+		step, columns string
+		by            string // the column that has 1; else Ann is found by her address
+		found         rewrite.InState
+		want          string
+	}{
+		"key":       {`"aggregate", key=[who], n="count()") @parallel(2)` + hour, "who,n", "", rewrite.InState{Dropped: 1}, "bob@x,2 cy@x,1"},
+		"number":    {`"aggregate", key=[lot, id], w="max(who)") @window(session=1h, time=at)`, "lot,w", "id", rewrite.InState{Dropped: 2}, "1,bob@x 2,cy@x"},
+		"group":     {`"aggregate", key=[lot], n="sum(id)", a="first(who)", z="last(lower(who))", d="count_distinct(who)")` + hour, "n,a,z,d", "", rewrite.InState{Cleared: 5}, "5,***,bob@x,1 4,***,cy@x,1"},
+		"bags":      {`"aggregate", key=[], l="list(id)", m="percentile(id, 0)", o="min(id - 1)")` + hour, "l,m,o", "id", rewrite.InState{Cleared: 4}, `"[2,2,3]",2,0`},
+		"null":      {`"aggregate", key=[], n="count()", c="first(card)")` + hour, "n,c", "card", rewrite.InState{Cleared: 1}, "5,"},
+		"not null":  {`"aggregate", key=[], i="first(id)")` + hour, "i", "id", rewrite.InState{Left: 1}, "1"},
+		"top":       {`"top", n=2, key=[lot], by=[id])` + hour, "who", "", rewrite.InState{Dropped: 2}, "bob@x bob@x cy@x"},
+		"distinct":  {`"distinct", key=[who], within=forever)`, "id", "", rewrite.InState{Dropped: 1}, "1 2 3"},
+		"rule":      {`"filter", where="id > 0") @quality("duplicateValues", column=who, mustBeLessThan=9)`, "id", "", rewrite.InState{Dropped: 1}, "1 1 2 2 3"},
+		"reference": {`"filter", from=asks, where="id > 0") @quality("reference", with=bids, on=who, within=1h, mustBeLessThan=9)`, "id", "", rewrite.InState{Dropped: 1}, "2 3 4"},
+		"left":      {`"join", with=asks, on=lot, within=[-1h, 1h], on_error=skip) @window(time=at)`, "who,asks_who", "", rewrite.InState{Dropped: 2}, "bob@x,bob@x"},
+		"latest":    {`"join", from=asks, with=bids, on=lot, latest=true, kind=left)`, "who,bids_who", "", rewrite.InState{Dropped: 1}, "bob@x,bob@x cy@x, dan@x,"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, later, rows := newSite(t), "bids", 5
+			if !strings.Contains(c.step, "from=") {
+				c.step = strings.Replace(c.step, ",", ", from=bids,", 1)
+			}
+			if strings.Contains(c.step, "asks") {
+				later, rows = "asks", 3
+				s.put("asks/1.jsonl", bidsOf(9, "dan"))
+			}
+			steps := "@step(" + c.step + "\n\n@step(\"select\", fields=[" + c.columns + "])"
+			s.put("bids/1.jsonl", bidsOf(1, "Ann", "bob")+bidsOf(2, "Ann"))
+			for _, tags := range []string{"", "pii"} { // The mark comes after the rows.
+				r := s.start(s.personalPlan(steps, tags), engine.LocalOptions{})
+				r.await("bids", 3)
+				r.end()
+			}
+			value := map[bool]string{true: "ann@x", false: "1"}[c.by == ""]
+			found, segments := s.forget(value, strings.Fields(c.by)...)
+			if found != c.found || strings.Contains(strings.ToLower(segments), "ann@x") {
+				t.Errorf("found %+v, want %+v; the state is %q", found, c.found, segments)
+			}
+			if again, same := s.forget(value, strings.Fields(c.by)...); again != (rewrite.InState{Left: c.found.Left}) || same != segments {
+				t.Errorf("a second search finds %+v", again)
+			}
+			s.put(later+"/2.jsonl", bidsOf(1, "bob")+bidsOf(2, "cy"))
+			r := s.start(s.personalPlan(steps, "pii"), drained)
+			r.await(later, rows)
+			r.end()
+			s.wantLines("out.csv", append(strings.Fields(c.want), c.columns)...)
+		})
+	}
+}
