@@ -23,11 +23,12 @@ func newForgetCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "forget VALUE...", Short: "Delete what the cluster keeps about a person",
 		Long: `Forget deletes the rows in which a pii column has one of the values: from the outputs, dead letters and annotations of a
-herd's runs, and from its cached answers of language models. It cannot be undone, so try --dry-run first. With - the values are the
-lines of standard input, which keeps them out of the shell's history.
+herd's runs, from the checkpoints of its streams, and from its cached answers of language models. Live streams begin again at the
+cleaned checkpoint. It cannot be undone, so try --dry-run first. With - the values are the lines of standard input, which keeps
+them out of the shell's history.
 
 The cluster keeps a record of each request, without the values. The command names what it cannot change, such as rows that a run
-has published to another system. It ends with an error if a run was not over or could not be read.`,
+has published to another system. It ends with an error if a place in the cluster may still have the person.`,
 		Example: "  runink forget ann@example.com --herd analytics --reference DSR-1042\n  runink forget 4711 --column customer_id --herd analytics --dry-run\n  runink forget --list",
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if req.Values = args; len(args) == 1 && args[0] == "-" {
@@ -96,6 +97,9 @@ func forget(c *cobra.Command, api *apiclient.Client, req *v1.ForgetRequest) erro
 	err = emit(c, record, func(w io.Writer) {
 		if req.DryRun {
 			fmt.Fprintf(w, "would delete: output rows %d, dead letters %d, annotations %d, and their cached answers\n", record.GetOutputRows(), record.GetDeadLetters(), record.GetAnnotations())
+			if n := record.GetInCheckpoints(); n > 0 {
+				fmt.Fprintf(w, "would delete from checkpoints: %d\n", n)
+			}
 		} else {
 			printForgettings(w, record)
 		}
@@ -104,7 +108,7 @@ func forget(c *cobra.Command, api *apiclient.Client, req *v1.ForgetRequest) erro
 		}
 	})
 	if err == nil && record.GetState() != "complete" {
-		return errs.E(errs.Conflict, c.CommandPath(), "some runs were not searched").WithHint("the lines above name them")
+		return errs.E(errs.Conflict, c.CommandPath(), "some places may still have the person").WithHint("the lines above name them")
 	}
 	return err
 }
@@ -118,9 +122,9 @@ func listForgettings(c *cobra.Command, api *apiclient.Client, herd string) error
 }
 
 func printForgettings(w io.Writer, all ...*v1.Forgetting) {
-	row(w, "TIME", "HERD", "BY", "REFERENCE", "STATE", "OUTPUT ROWS", "DEAD LETTERS", "ANNOTATIONS", "CACHED ANSWERS")
+	row(w, "TIME", "HERD", "BY", "REFERENCE", "STATE", "OUTPUT ROWS", "DEAD LETTERS", "ANNOTATIONS", "CACHED ANSWERS", "IN CHECKPOINTS")
 	for _, f := range all {
-		row(w, when(f.GetTime()), f.GetHerd(), f.GetBy(), f.GetReference(), f.GetState(), f.GetOutputRows(), f.GetDeadLetters(), f.GetAnnotations(), f.GetCachedAnswers())
+		row(w, when(f.GetTime()), f.GetHerd(), f.GetBy(), f.GetReference(), f.GetState(), f.GetOutputRows(), f.GetDeadLetters(), f.GetAnnotations(), f.GetCachedAnswers(), f.GetInCheckpoints())
 	}
 }
 

@@ -58,3 +58,16 @@ func Drop(tx *barn.Tx, digest string) error {
 	}
 	return Erase(tx, digest)
 }
+
+// MakePassing lets Drop collect an uploaded blob that has replaced a passing one. Otherwise it would outlast its stream's
+// use of it by the grace period, with rows that forgetting does not find. It is for handlers, from state version 3 on.
+func MakePassing(tx *barn.Tx, digest string) error {
+	b, ok, err := Lookup(tx, digest)
+	if err != nil {
+		return err
+	} else if !ok {
+		return errs.E(errs.NotFound, "adopt blob", "%s is not stored", digest)
+	}
+	b.Passing = len(b.Herds) == 1 // Another herd may be about to refer to it.
+	return put(tx, b)
+}

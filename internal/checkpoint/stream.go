@@ -216,6 +216,27 @@ func (o *Output) parts() []Part {
 	return all
 }
 
+// Rewrite calls change with each part that waits, and then takes out those without rows. It must not change a part that is
+// offered: the sink may have some of that publication, and knows its rows by their digests and places.
+func (o *Output) Rewrite(change func(p *Part, offered bool)) {
+	each := func(parts []Part, offered bool) []Part {
+		for i := range parts {
+			change(&parts[i], offered)
+		}
+		return slices.DeleteFunc(parts, func(p Part) bool { return p.Rows == 0 && !offered })
+	}
+	queue := o.Queue
+	o.Queue, o.Numbered = nil, o.Numbered-uint64(len(queue))
+	for i, p := range queue {
+		if p.Parts = each(p.Parts, i == 0); len(p.Parts) > 0 {
+			o.Numbered++
+			p.Number = o.Numbered
+			o.Queue = append(o.Queue, p)
+		}
+	}
+	o.Open = each(o.Open, false)
+}
+
 // Next returns the publication that a sink gets next, or nil.
 func (s *Stream) Next(block string) *Publication {
 	if o := s.Outputs[block]; o != nil && len(o.Queue) > 0 {
@@ -237,11 +258,6 @@ func (s *Stream) Receipted(block string) uint64 {
 // Unpublished reports whether any sink lacks committed rows.
 func (s *Stream) Unpublished() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(s.Outputs)), func(o *Output) bool { return len(o.Open)+len(o.Queue) > 0 })
-}
-
-// HasRows reports whether the stream keeps more than positions.
-func (s *Stream) HasRows() bool {
-	return s.Unpublished() || slices.ContainsFunc(slices.Collect(maps.Values(s.States)), func(x plan.State) bool { return !x.OfSource() })
 }
 
 // Blocked returns an output that has too much waiting for its sink, or "".

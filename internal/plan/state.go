@@ -18,6 +18,12 @@ const positions = "positions in "
 // OfSource reports whether the state is how far a source was read.
 func (s State) OfSource() bool { return strings.HasPrefix(s.Shape, positions) }
 
+// HasColumn reports whether the state is made of a column, which Typed has listed.
+func (s State) HasColumn(name string) bool {
+	text := s.Shape + strings.Join(s.Fields, "")
+	return strings.Contains(text, "("+name+" ") || strings.Contains(text, ", "+name+" ")
+}
+
 // StateOf returns that of a followed source or of a timed step, and nil for other blocks. It may hold ${param}.
 func (p *Plan) StateOf(b *Block) *State {
 	if b.Kind == KindSource && b.Endless() {

@@ -105,7 +105,7 @@ func (x *ForgetRequest) GetDryRun() bool {
 type ForgetResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`                                       // where rows were found or not looked for
-	Place         string                 `protobuf:"bytes,2,opt,name=place,proto3" json:"place,omitempty"`                                   // the URI of its output or input
+	Place         string                 `protobuf:"bytes,2,opt,name=place,proto3" json:"place,omitempty"`                                   // the URI of its output or input, or a step
 	Rows          int64                  `protobuf:"varint,3,opt,name=rows,proto3" json:"rows,omitempty"`                                    // that were deleted there
 	Remains       string                 `protobuf:"bytes,4,opt,name=remains,proto3" json:"remains,omitempty"`                               // what may still hold the subject, and what to do about it
 	Record        *Forgetting            `protobuf:"bytes,5,opt,name=record,proto3" json:"record,omitempty"`                                 // only in the last message
@@ -195,7 +195,7 @@ type Forgetting struct {
 	Reference string                 `protobuf:"bytes,4,opt,name=reference,proto3" json:"reference,omitempty"` // as in the request
 	Columns   []string               `protobuf:"bytes,5,rep,name=columns,proto3" json:"columns,omitempty"`     // as in the request
 	Time      *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=time,proto3" json:"time,omitempty"`           // when it began
-	// complete; incomplete (it was interrupted, or a run was not over or not readable); or undone (an older backup was restored).
+	// complete; incomplete (it was interrupted, or a place was not searched or keeps the subject); or undone (an older backup was restored).
 	State         string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
 	OutputRows    int64  `protobuf:"varint,8,opt,name=output_rows,json=outputRows,proto3" json:"output_rows,omitempty"`           // deleted
 	DeadLetters   int64  `protobuf:"varint,9,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`        // deleted
@@ -203,6 +203,7 @@ type Forgetting struct {
 	CachedAnswers int64  `protobuf:"varint,11,opt,name=cached_answers,json=cachedAnswers,proto3" json:"cached_answers,omitempty"` // deleted; a dry run does not count them
 	// Those of dead_letters that could not be split into columns, and had the value as a word. They may have been of others.
 	DeadLettersByWords int64 `protobuf:"varint,12,opt,name=dead_letters_by_words,json=deadLettersByWords,proto3" json:"dead_letters_by_words,omitempty"`
+	InCheckpoints      int64 `protobuf:"varint,13,opt,name=in_checkpoints,json=inCheckpoints,proto3" json:"in_checkpoints,omitempty"` // keys, rows and values that were deleted from the state of streams
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -321,6 +322,13 @@ func (x *Forgetting) GetDeadLettersByWords() int64 {
 	return 0
 }
 
+func (x *Forgetting) GetInCheckpoints() int64 {
+	if x != nil {
+		return x.InCheckpoints
+	}
+	return 0
+}
+
 type ListForgettingsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Herd          string                 `protobuf:"bytes,1,opt,name=herd,proto3" json:"herd,omitempty"` // empty: all herds of the caller
@@ -426,7 +434,7 @@ const file_runink_v1_forgetting_proto_rawDesc = "" +
 	"\x04rows\x18\x03 \x01(\x03R\x04rows\x12\x18\n" +
 	"\aremains\x18\x04 \x01(\tR\aremains\x12-\n" +
 	"\x06record\x18\x05 \x01(\v2\x15.runink.v1.ForgettingR\x06record\x12\"\n" +
-	"\rrows_by_words\x18\x06 \x01(\x03R\vrowsByWords\"\xfe\x02\n" +
+	"\rrows_by_words\x18\x06 \x01(\x03R\vrowsByWords\"\xa5\x03\n" +
 	"\n" +
 	"Forgetting\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -442,7 +450,8 @@ const file_runink_v1_forgetting_proto_rawDesc = "" +
 	"\vannotations\x18\n" +
 	" \x01(\x03R\vannotations\x12%\n" +
 	"\x0ecached_answers\x18\v \x01(\x03R\rcachedAnswers\x121\n" +
-	"\x15dead_letters_by_words\x18\f \x01(\x03R\x12deadLettersByWords\",\n" +
+	"\x15dead_letters_by_words\x18\f \x01(\x03R\x12deadLettersByWords\x12%\n" +
+	"\x0ein_checkpoints\x18\r \x01(\x03R\rinCheckpoints\",\n" +
 	"\x16ListForgettingsRequest\x12\x12\n" +
 	"\x04herd\x18\x01 \x01(\tR\x04herd\"R\n" +
 	"\x17ListForgettingsResponse\x127\n" +

@@ -29,7 +29,7 @@ const (
 //
 // ForgettingService deletes what a cluster keeps about a person.
 type ForgettingServiceClient interface {
-	// Forget deletes a subject's rows from the outputs, dead letters, annotations and cached answers of a herd. It sends a
+	// Forget deletes a subject's rows from the outputs, dead letters, checkpoints, annotations and cached answers of a herd. It sends a
 	// message for each place, and the record last. It may be repeated, and each call leaves a record.
 	Forget(ctx context.Context, in *ForgetRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ForgetResponse], error)
 	// List returns the records of a herd, the newest first.
@@ -79,7 +79,7 @@ func (c *forgettingServiceClient) List(ctx context.Context, in *ListForgettingsR
 //
 // ForgettingService deletes what a cluster keeps about a person.
 type ForgettingServiceServer interface {
-	// Forget deletes a subject's rows from the outputs, dead letters, annotations and cached answers of a herd. It sends a
+	// Forget deletes a subject's rows from the outputs, dead letters, checkpoints, annotations and cached answers of a herd. It sends a
 	// message for each place, and the record last. It may be repeated, and each call leaves a record.
 	Forget(*ForgetRequest, grpc.ServerStreamingServer[ForgetResponse]) error
 	// List returns the records of a herd, the newest first.

@@ -71,6 +71,7 @@ func (c *Coordinator) step(v barn.View, r *run) (*lifecycle.Checkpoint, error) {
 		return nil, nil
 	}
 	r.follow(&st)
+	r.round.Wants(s.Wanted)
 	now := time.Now()
 	ready := &lifecycle.Checkpoint{Run: r.spec.ID, Epochs: map[int]uint64{}}
 	for _, name := range slices.Sorted(maps.Keys(r.links)) {

@@ -63,6 +63,11 @@ func (h Hooks) checkpointOne(tx *barn.Tx, m barn.Meta, c *Checkpoint) (refused s
 	if err != nil || s.Run != c.Run {
 		return "the run has not begun", err
 	}
+	if !s.Hold.Lasts(m.Time) {
+		s.Hold = model.Hold{}
+	} else if s.Hold.Commits {
+		return held, nil
+	}
 	changed := false // the run's state
 	for _, region := range slices.Sorted(maps.Keys(c.Epochs)) {
 		r := &st.Regions[region]
@@ -177,6 +182,11 @@ func (h Hooks) joinParts(tx *barn.Tx, m barn.Meta, p Joining) (none, error) {
 	spec, st, err := h.tables.Run(tx, op, p.Run)
 	if err != nil {
 		return none{}, err
+	}
+	if stream, err := openStream(tx, spec.Herd, spec.Name); err != nil {
+		return none{}, err
+	} else if stream.value.Hold.Lasts(m.Time) {
+		return none{}, errs.E(errs.Conflict, op, held)
 	}
 	out := outputOf(spec, &st, p.Block)
 	end := p.At + len(p.Old)

@@ -32,10 +32,13 @@ const (
 	CmdNodeLabel   = "nodes.label"
 	CmdNodeUpgrade = "nodes.upgrade"
 
-	CmdCheckpoint   = "streams.checkpoint"
-	CmdJoinParts    = "streams.join"
-	CmdStopStream   = "streams.stop"
-	CmdDeleteStream = "streams.delete"
+	CmdCheckpoint     = "streams.checkpoint"
+	CmdJoinParts      = "streams.join"
+	CmdStopStream     = "streams.stop"
+	CmdDeleteStream   = "streams.delete"
+	CmdWantCheckpoint = "streams.want"
+	CmdHoldStream     = "streams.hold"
+	CmdRewriteStream  = "streams.rewrite"
 )
 
 // Principal is whose name the leader's own commands carry.
@@ -101,6 +104,9 @@ func Register(reg *barn.Registry, h Hooks) Control {
 	reg.Handle(CmdJoinParts, 1, handler(h.joinParts), barn.Since(3), barn.Unaudited())
 	reg.Handle(CmdStopStream, 1, handler(h.stopStream), barn.Since(3))
 	reg.Handle(CmdDeleteStream, 1, handler(deleteStream), barn.Since(3))
+	reg.Handle(CmdWantCheckpoint, 1, handler(wantCheckpoint), barn.Since(3), barn.Unaudited())
+	reg.Handle(CmdHoldStream, 1, handler(holdStream), barn.Since(3), barn.Unaudited())
+	reg.Handle(CmdRewriteStream, 1, handler(h.rewriteStream), barn.Since(3))
 	return Control{h}
 }
 

@@ -332,8 +332,8 @@ func (a *attempts) buried(region int, all []model.NamedSlice) error {
 	} else if r.Preempted && !r.Moving {
 		r.Phase = model.RegionFailed
 		return a.end(model.RunFailed, r.Last, "its QOS cancels what is preempted: run it again, or choose another --qos")
-	} else if c := causeOf(all); c != nil && !(r.Moving && verdict(c.Exit) == consequence) {
-		// Of slices that are moved, one may feel the end of its neighbour before its own.
+	} else if c := causeOf(all); c != nil && !(r.Moving && (verdict(c.Exit) == consequence || a.st.Stream != nil)) {
+		// Of slices that are moved, one may feel the end of its neighbour before its own, or miss a checkpoint that was rewritten.
 		r.Last = fmt.Sprintf("slice %s: %s", c.Name, describe(c.Exit))
 		if a.forgive(r, c); verdict(c.Exit) != infrastructure {
 			r.Retries++

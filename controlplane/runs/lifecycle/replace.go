@@ -58,6 +58,10 @@ func (c Control) ReplacePart(tx *barn.Tx, run, block, old string, with model.Par
 	if !needed {
 		artifacts.Unref(tx, old, run)
 	}
-	artifacts.Ref(tx, with.Digest, run)
+	if artifacts.Ref(tx, with.Digest, run); !st.Final() {
+		if err := artifacts.MakePassing(tx, with.Digest); err != nil {
+			return err
+		}
+	}
 	return model.Put(tx, model.StatePrefix+run, st)
 }

@@ -45,12 +45,29 @@ type Stream struct {
 	// Stop and Drain are as in checkpoint.Order.
 	Stop  bool `json:"stop,omitempty"`
 	Drain bool `json:"drain,omitempty"`
+	// Wanted is a checkpoint that is taken even if nothing has changed.
+	Wanted uint64 `json:"wanted,omitempty"`
+	Hold   Hold   `json:"hold,omitzero"`
 
 	Progress Progress          `json:"progress,omitzero"`
 	Recent   checkpoint.Recent `json:"recent,omitzero"`
 	Quality  []quality.Result  `json:"quality,omitempty"`
 	Lineage  time.Time         `json:"lineage,omitzero"` // when that of Run was last recorded
 }
+
+// Hold keeps the blobs of a stream as they are while somebody rewrites them: the parts of its outputs are not joined, and
+// with Commits nothing is committed. A new run, or a commit after its time, deletes the hold, so safety does not depend on clocks.
+type Hold struct {
+	By      string    `json:"by"`
+	Renewed time.Time `json:"renewed"`
+	Commits bool      `json:"commits,omitempty"`
+}
+
+// HoldFor is how long a stream waits for a holder that has died.
+const HoldFor = 30 * time.Second
+
+// Lasts reports whether the hold is in force. A clock that was set back does not prolong it.
+func (h Hold) Lasts(now time.Time) bool { return h.By != "" && now.Sub(h.Renewed).Abs() < HoldFor }
 
 // Progress is what one run has committed. It stands in the Stream while the run is live, and then in its State.
 type Progress struct {

@@ -48,6 +48,15 @@ func (w *sweep) checkColumns(ctx context.Context) error {
 	if len(seen) == 0 { // Annotations and cached answers outlive their runs, and nothing lists their columns.
 		return nil
 	}
+	err = model.Each(v, model.StreamKey(model.StreamPrefix, w.record.Herd, ""), func(_ string, s model.Stream) error {
+		for _, state := range s.States { // Checkpoints outlive their runs too.
+			unknown = slices.DeleteFunc(unknown, state.HasColumn)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
 	for _, column := range unknown {
 		keys := slices.DeleteFunc(slices.Clone(w.Keys), func(key string) bool { return !strings.HasPrefix(key, column+"=") })
 		if n, err := annotations.Forget(ctx, w.h, w.record.Herd, &annotations.Subject{Keys: keys}, true); err != nil {

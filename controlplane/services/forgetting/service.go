@@ -1,5 +1,5 @@
-// Package forgetting deletes what a cluster keeps about a person: rows of outputs and dead letters, annotations and cached
-// answers of language models. It keeps a record of each request, and never the values that identify the person.
+// Package forgetting deletes what a cluster keeps about a person: rows of outputs and dead letters, the state of streams,
+// annotations and cached answers of language models. It keeps a record of each request, and never the values that identify the person.
 package forgetting
 
 import (
@@ -140,7 +140,7 @@ func (s *server) Forget(req *v1.ForgetRequest, stream grpc.ServerStreamingServer
 	if err != nil {
 		return err
 	}
-	w := &sweep{server: s, subject: who, dry: req.GetDryRun(), send: stream.Send, whole: true}
+	w := &sweep{server: s, subject: who, dry: req.GetDryRun(), send: stream.Send, whole: true, searched: map[string]bool{}, named: map[string]bool{}}
 	w.record = &v1.Forgetting{Herd: req.GetHerd(), By: service.CallerOf(ctx).String(), Reference: req.GetReference(), Columns: req.GetColumns(), State: incomplete}
 	if err := w.checkColumns(ctx); err != nil {
 		return err

@@ -18,6 +18,7 @@ import (
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/deadletter"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/fault"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/rewrite"
 )
@@ -29,7 +30,10 @@ type sweep struct {
 	dry    bool
 	send   func(*v1.ForgetResponse) error
 	record *v1.Forgetting
-	whole  bool // every run was over and could be read
+	whole  bool // no place was found that keeps the subject, or cannot be searched
+
+	searched map[string]bool // runs
+	named    map[string]bool // sinks of streams
 }
 
 // copier writes a part without the subject's rows. The same part gives the same copy.
@@ -49,41 +53,48 @@ func runIDs(v barn.View) (ids []string) {
 	return ids
 }
 
+const repeatOrDelete = "repeat the command, or delete the run"
+
+// allRuns searches streams first, because their rows move from the state to the outputs.
 func (w *sweep) allRuns(ctx context.Context) error {
+	if err := w.streams(ctx); err != nil {
+		return err
+	}
 	v, err := w.h.Barn.View(ctx, barn.Linearizable)
 	if err != nil {
 		return err
 	}
 	for _, id := range runIDs(v) {
-		err := w.run(ctx, id)
-		if kind := errs.KindOf(err); err != nil && ctx.Err() == nil && kind != errs.Unavailable && kind != errs.Timeout {
-			// One run that cannot be read must not keep the subject in all others.
-			w.whole, err = false, w.send(&v1.ForgetResponse{Run: id, Remains: err.Error() + "; repeat the command, or delete the run"})
-		}
-		if err != nil {
+		if err := w.goOn(ctx, id, w.run(ctx, id, barn.Stale), repeatOrDelete); err != nil {
 			return err
 		}
 	}
-	return w.streams(v)
+	return nil
 }
 
-// streams reports the checkpoints that may have rows of the subject. They are not searched.
-func (w *sweep) streams(v barn.View) error {
-	prefix := model.StreamKey(model.StreamPrefix, w.record.Herd, "")
-	return model.Each(v, prefix, func(key string, s model.Stream) error {
-		name := strings.TrimPrefix(key, prefix)
-		back, _, err := model.Get[checkpoint.Stream](v, model.StreamKey(model.RollbackPrefix, w.record.Herd, name))
-		if err != nil || !s.HasRows() && !back.HasRows() {
-			return err
-		}
-		w.whole = false
-		return w.send(&v1.ForgetResponse{Run: s.Run, Remains: "the checkpoints of its pipeline were not searched; " +
-			"`runink stream delete " + name + "` removes them when the run is stopped"})
-	})
+// goOn reports the failure of one place, which must not keep the subject in all others. It returns a failure of the cluster.
+func (w *sweep) goOn(ctx context.Context, run string, err error, advice string) error {
+	if kind := errs.KindOf(err); err == nil || ctx.Err() != nil || kind == errs.Unavailable || kind == errs.Timeout {
+		return err
+	} else if kind == errs.Conflict {
+		advice = "repeat the command"
+	}
+	return w.remains(run, "", err.Error()+"; "+advice)
 }
 
-func (w *sweep) run(ctx context.Context, id string) error {
-	v, err := w.h.Barn.View(ctx, barn.Stale)
+// remains reports a place of the cluster that may still have the subject.
+func (w *sweep) remains(run, place, text string) error {
+	w.whole = false
+	return w.send(&v1.ForgetResponse{Run: run, Place: place, Remains: text})
+}
+
+// run searches the outputs of a run, unless that is done.
+func (w *sweep) run(ctx context.Context, id string, read barn.ReadMode) error {
+	if w.searched[id] {
+		return nil
+	}
+	w.searched[id] = true
+	v, err := w.h.Barn.View(ctx, read)
 	if err != nil {
 		return err
 	}
@@ -94,13 +105,15 @@ func (w *sweep) run(ctx context.Context, id string) error {
 	case err != nil:
 		return err
 	case !st.Final() && spec.Stream == nil:
-		w.whole = false
-		return w.send(&v1.ForgetResponse{Run: id, Remains: "the run is " + st.Phase + "; repeat the command after its end"})
-	case len(st.Outputs) == 0:
+		return w.remains(id, "", "the run is "+st.Phase+"; repeat the command after its end")
+	case len(st.Outputs) == 0 && spec.Stream == nil:
 		return nil
 	}
 	p, err := w.runs.Plan(ctx, spec.BundleDigest)
 	if err != nil {
+		return err
+	}
+	if err := w.namePublished(&spec, p); err != nil {
 		return err
 	}
 	found := false
@@ -124,17 +137,7 @@ func (w *sweep) output(ctx context.Context, spec *model.Spec, p *plan.Plan, o mo
 	if block == nil || !slices.ContainsFunc(o.Parts, func(part model.Part) bool { return part.Rows > 0 }) {
 		return 0, nil
 	}
-	var without copier
-	count := &w.record.OutputRows
-	switch {
-	case o.URI == annotation.OutputURI:
-		without, count = withoutLines(w.inAnnotation), new(int64) // The store of annotations counts them.
-	case block.Kind == plan.KindDLQ:
-		without, err = w.deadLetters(ctx, spec, p, o)
-		count = &w.record.DeadLetters
-	case block.Kind == plan.KindSink:
-		without = w.sink(ctx, rewrite.Of(p, block, o.URI))
-	}
+	without, count, err := w.copierOf(ctx, spec, p, block, o.URI)
 	found := &v1.ForgetResponse{Run: spec.ID, Place: o.URI}
 	var mentions int64
 	var seen []string // One replacement changes all parts with the same content.
@@ -163,29 +166,58 @@ func (w *sweep) output(ctx context.Context, spec *model.Spec, p *plan.Plan, o mo
 	return rows, w.send(found)
 }
 
-// part counts first, so that a part without the subject is only read.
+// copierOf returns that of an output, or nil if there is nothing to look in, and the count of the record that its rows go to.
+func (w *sweep) copierOf(ctx context.Context, spec *model.Spec, p *plan.Plan, block *plan.Block, uri string) (without copier, count *int64, err error) {
+	switch count = &w.record.OutputRows; {
+	case uri == annotation.OutputURI:
+		without, count = withoutLines(w.inAnnotation), new(int64) // The store of annotations counts them.
+	case block.Kind == plan.KindDLQ:
+		without, err = w.deadLetters(ctx, spec, p, block.Name)
+		count = &w.record.DeadLetters
+	case block.Kind == plan.KindSink:
+		without = w.sink(ctx, rewrite.Of(p, block, uri))
+	}
+	return without, count, err
+}
+
 func (w *sweep) part(ctx context.Context, spec *model.Spec, part model.Part, without copier, replaced bool) (tally, error) {
-	f, _, err := w.h.Blobs.File(ctx, part.Digest)
-	if err != nil {
-		return tally{}, err
-	}
-	defer f.Close()
-	res, err := without(f, io.Discard)
-	if err != nil || res.Dropped == 0 || w.dry || replaced {
-		return res, err
-	}
-	change := replacement{Run: spec.ID, Old: part.Digest, With: model.Part{Block: part.Block, Rows: res.Kept}}
-	change.With.Digest, change.With.Bytes, err = w.h.WriteBlob(ctx, spec.Herd, func(out io.Writer) error {
-		_, err := without(f, out)
-		return err
-	})
-	if err == nil {
-		err = w.h.Propose(ctx, cmdReplace, change, "", nil)
+	res, clean, err := w.copyBlob(ctx, part.Digest, without, replaced)
+	if err == nil && clean != nil {
+		with := model.Part{Block: part.Block, Rows: res.Kept, Digest: clean.Digest, Bytes: clean.Size}
+		err = w.h.Propose(ctx, cmdReplace, replacement{Run: spec.ID, Old: part.Digest, With: with}, "", nil)
 	}
 	if err != nil {
 		return tally{}, err
 	}
 	return res, nil
+}
+
+func (w *sweep) copyBlob(ctx context.Context, digest string, without copier, onlyCount bool) (tally, *checkpoint.Blob, error) {
+	f, _, err := w.h.Blobs.File(ctx, digest)
+	if err != nil {
+		return tally{}, nil, err
+	}
+	defer f.Close()
+	return w.copyFile(ctx, f, without, onlyCount)
+}
+
+// copyFile stores a copy without the subject. It counts first, so that a file without the subject is only read, and has no copy.
+func (w *sweep) copyFile(ctx context.Context, f *os.File, without copier, onlyCount bool) (tally, *checkpoint.Blob, error) {
+	res, err := without(f, io.Discard)
+	if err == nil {
+		err = fault.Hit("forgetting.part.read")
+	}
+	if err != nil || !res.Changed() || w.dry || onlyCount {
+		return res, nil, err
+	}
+	digest, size, err := w.h.WriteBlob(ctx, w.record.Herd, func(out io.Writer) error {
+		_, err := without(f, out)
+		return err
+	})
+	if err != nil {
+		return tally{}, nil, err
+	}
+	return res, &checkpoint.Blob{Digest: digest, Size: size}, nil
 }
 
 // sink returns nil if the sink has no column to look in.
@@ -204,6 +236,10 @@ func (w *sweep) sink(ctx context.Context, req rewrite.Request) copier {
 	if req.Columns == nil && req.Quotes == nil {
 		return nil
 	}
+	return w.byEngine(ctx, req)
+}
+
+func (w *sweep) byEngine(ctx context.Context, req rewrite.Request) copier {
 	return func(part *os.File, out io.Writer) (res tally, err error) {
 		res.Result, err = rewrite.Run(ctx, w.h.Engine, part, req, out)
 		res.byWords = res.ByWords
@@ -211,8 +247,8 @@ func (w *sweep) sink(ctx context.Context, req rewrite.Request) copier {
 	}
 }
 
-func (w *sweep) deadLetters(ctx context.Context, spec *model.Spec, p *plan.Plan, o model.Output) (copier, error) {
-	opener, err := w.h.Secrets.OpenRejected(ctx, w.record.By, secrets.Opening{Herd: spec.Herd, Run: spec.ID, Block: o.Block})
+func (w *sweep) deadLetters(ctx context.Context, spec *model.Spec, p *plan.Plan, block string) (copier, error) {
+	opener, err := w.h.Secrets.OpenRejected(ctx, w.record.By, secrets.Opening{Herd: spec.Herd, Run: spec.ID, Block: block})
 	return withoutLines(func(line []byte) (verdict, error) { return w.inDeadLetter(p, line, opener) }), err
 }
 
