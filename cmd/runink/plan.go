@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/admission"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/quality"
+	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine"
 	"github.com/runink/runink/pipeline/format/formats"
 	"github.com/runink/runink/pipeline/llm"
@@ -35,11 +36,12 @@ can have a range of memory: it gets the upper end if the run's inputs are large.
 			if err != nil {
 				return err
 			}
-			read := compileForCluster
-			if c.Flags().Changed("state") { // Only a local run has such a folder.
-				read = compileFile
+			var r *compile.Result
+			if local := (streamFlags{state: c.Flag("state").Value.String()}); local.state != "" {
+				r, err = local.compile(c.Context(), c.ErrOrStderr(), args[0], false)
+			} else {
+				r, err = compileForCluster(c.Context(), c.ErrOrStderr(), args[0])
 			}
-			r, err := read(c.Context(), c.ErrOrStderr(), args[0])
 			if err != nil {
 				return err
 			}

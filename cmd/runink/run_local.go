@@ -57,7 +57,7 @@ func runLocal(c *cobra.Command, file string, f runFlags) error {
 	kept := &connect.Kept{}
 	defer func() { _ = kept.Close() }() // connectors that are left end with this process, too
 	stdin := &keptStdin{in: c.InOrStdin(), given: given}
-	r, err := compileFile(compile.WithStdin(kept.Keep(c.Context()), stdin.open), c.ErrOrStderr(), file)
+	r, err := f.stream.compile(compile.WithStdin(kept.Keep(c.Context()), stdin.open), c.ErrOrStderr(), file, f.reread)
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"os/signal"
@@ -16,6 +17,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/admission"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine"
 )
 
@@ -57,6 +59,19 @@ func (f *streamFlags) change(c *cobra.Command, p *plan.Plan, given map[string]st
 	}
 	change := &v1.StreamChange{Replace: f.replace, Rollback: f.rollback, Accept: f.accept, DropState: f.dropped}
 	return change, admission.RefuseFiles(p, slices.Collect(maps.Keys(given)))
+}
+
+// compile compiles the pipeline of a local run. Its sources keep the columns that they had at the last checkpoint.
+func (f *streamFlags) compile(ctx context.Context, w io.Writer, file string, reread bool) (*compile.Result, error) {
+	if f.state != "" {
+		found, err := engine.ReadFound(f.state)
+		if err != nil {
+			return nil, err
+		}
+		maps.DeleteFunc(found, func(block string, _ plan.Found) bool { return reread || slices.Contains(f.dropped, block) })
+		ctx = compile.WithFound(ctx, found)
+	}
+	return compileFile(ctx, w, file)
 }
 
 // local returns the options of a local run. The first Ctrl-C then has it take a checkpoint, and only the second one ends

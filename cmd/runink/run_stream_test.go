@@ -137,3 +137,32 @@ func TestFollowWithAGoStepAndState(t *testing.T) {
 		t.Errorf("the second run prints %s", got)
 	}
 }
+
+// Other files give other columns, and the state of distinct depends on all columns.
+func TestFollowKeepsTheColumnsOfTheFirstRun(t *testing.T) {
+	dir := goModule(t, map[string]string{"in/2.csv": "id\n1\n", "ids.dsl": `@source("file://in/", follow=true)
+
+@step("distinct", within=1h)
+
+@sink("-", format=jsonl)
+
+@dlq("file://bad.jsonl")
+`})
+	args := []string{"run", "--local", "--state", filepath.Join(dir, "state"), filepath.Join(dir, "ids.dsl")}
+	untilALine(t, args...)
+	if err := os.Remove(filepath.Join(dir, "in", "2.csv")); err != nil {
+		t.Fatal(err)
+	}
+	if out, stderr, _ := runink(t, "", append([]string{"plan"}, args[2:]...)...); !strings.Contains(strings.Join(strings.Fields(out), " "), "distinct kept") {
+		t.Errorf("the plan for an empty folder is %s%s", out, stderr)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "in", "1.csv"), []byte("id,note\n1,a\n2,b\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if got := untilALine(t, args...); got != `{"id":2}`+"\n" {
+		t.Errorf("the second run prints %s", got)
+	}
+	if got := untilALine(t, append(args, "--reread")...); !strings.HasPrefix(got, `{"id":1,"note":"a"}`) {
+		t.Errorf("a fresh start prints %s", got)
+	}
+}

@@ -15,6 +15,19 @@ type Stream struct {
 	Over time.Duration `json:"over"`
 	// Scales are by step.
 	Scales map[string]Scaling `json:"scales,omitempty"`
+	// Found is by source. Only the plan of a local run with checkpoints has it.
+	Found map[string]Found `json:"found,omitempty"`
+}
+
+// Found is what the compiler has taken from the data of a followed source. The next run takes it over, because the data is
+// another by then.
+type Found struct {
+	Said   string `json:"said"` // the arguments of the source
+	Format string `json:"format,omitempty"`
+	// The others are set for a source without a contract.
+	Fields         []Field  `json:"fields,omitempty"`
+	Reading        *Reading `json:"reading,omitempty"`
+	NumbersAsTexts []string `json:"numbers_as_texts,omitempty"`
 }
 
 // Flow is set on a block whose rows never end: a followed source, and everything that reads it.

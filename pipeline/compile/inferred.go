@@ -54,7 +54,10 @@ func (s *scenario) inferred(b *block) *schema {
 	if !ok {
 		return none("the file's name has a parameter, so it cannot be looked at", "write a contract: `runink contract infer FILE` makes one of a file like it")
 	}
-	files, err := engine.MatchFiles(path)
+	files, err := filesOf(b, path)
+	if err == nil && len(files) == 0 {
+		return none("there is no file yet to take its columns from", "put a first file there, or write a contract: `runink contract infer FILE` makes one of a file like it")
+	}
 	if errs.KindOf(err) == errs.NotFound && !engine.IsFolder(path) {
 		files = []string{path}
 	} else if err != nil {

@@ -409,7 +409,10 @@ func (s *scenario) format(b *block, v lang.Value, file string, bad func(string, 
 		return
 	}
 	var err error
-	b.Format, err = s.formatOf(b, file)
+	if b.Format = s.foundBefore(b).Format; b.Format == "" {
+		b.Format, err = s.formatOf(b, file)
+	}
+	s.noteFound(b, func(f *plan.Found) { f.Format = b.Format })
 	switch {
 	case err != nil:
 		bad("%v", err).WithHint("%s", errs.HintOf(err))
@@ -439,11 +442,15 @@ func (s *scenario) formatOf(b *block, name string) (string, error) {
 	if !ok {
 		return named, nil
 	}
-	files, err := engine.MatchFiles(path)
-	if err != nil && named != "" {
+	files, err := filesOf(b, path)
+	switch {
+	case len(files) == 0 && named != "":
 		return named, nil // the files may be there when it runs
-	} else if err != nil {
+	case err != nil:
 		return "", err
+	case len(files) == 0:
+		return "", errs.E(errs.NotFound, "", "%s has no file yet that tells its format", name).
+			WithHint("put a first file there, or give the source a @contract and format=, which is one of %s", strings.Join(formats.Names(), ", "))
 	}
 	return infer.FormatOfFiles(name, files, member)
 }

@@ -71,7 +71,7 @@ func (s *scenario) source(b *block) {
 		if b.broken() || slices.ContainsFunc(b.ast.Mods, func(m *lang.Annotation) bool { return !contains(lang.AnnotationNames(), m.Name) }) {
 			return // what is wrong there was reported, and may be the contract
 		}
-		if b.out = s.inferred(b); b.out != nil {
+		if b.out = s.foundColumns(b); b.out != nil {
 			b.Contract = b.out.Name
 		}
 		b.stream.schema = b.out

@@ -148,6 +148,7 @@ func (c *coordinator) begin(ctx context.Context) (err error) {
 			}
 		}
 	}
+	c.m.Found = c.plan.Stream.Found
 	if c.m.Adopt(c.layout, opt.Dropped); opt.Accept {
 		c.m.Recent = checkpoint.Recent{Accepted: time.Now()}
 	}
@@ -170,7 +171,7 @@ func (c *coordinator) prepare(ctx context.Context) (runs []*Run, publishers []*P
 				job.Stream.Direct[name] = c.publisher(b, job.Stream)
 				publishers = append(publishers, job.Stream.Direct[name])
 			}
-			if job.Inputs[name], err = c.followed(b, job.Inputs[name]); err != nil {
+			if err := c.checkInput(b, job.Inputs[name]); err != nil {
 				return nil, publishers, err
 			}
 		}
@@ -189,16 +190,16 @@ func (c *coordinator) prepare(ctx context.Context) (runs []*Run, publishers []*P
 	return runs, publishers, nil
 }
 
-// followed returns the input of a block. A file that stands for a feed is read once, and then the source ends.
-func (c *coordinator) followed(b *plan.Block, in Source) (Source, error) {
+// checkInput refuses a file that cannot stand for a feed. Such a file is read once, and then the source ends.
+func (c *coordinator) checkInput(b *plan.Block, in Source) error {
 	file, ok := in.(*FileSource)
 	if !ok || !b.Endless() || b.Flow.Polled {
-		return in, nil
+		return nil
 	}
 	if file.Path != StdinPath && c.opt.Stream.State != "" || b.Format != jsonl.Def.Name && b.Format != csv.Def.Name {
-		return nil, errs.E(errs.Invalid, "run locally", "a file has no positions of source %s for a checkpoint", b.Name).WithField("--input").WithHint("leave out --state")
+		return errs.E(errs.Invalid, "run locally", "a file has no positions of source %s for a checkpoint", b.Name).WithField("--input").WithHint("leave out --state")
 	}
-	return lineFeed{file, b.Format == csv.Def.Name}, nil
+	return nil
 }
 
 func (c *coordinator) publisher(b *plan.Block, s *Stream) *Publisher {

@@ -30,10 +30,9 @@ type splitsRoot struct {
 	cur    *openedSplit
 	split  Split // that cur reads
 	base   int64
-	mu     sync.Mutex // for noted
-	noted  []string
-	begun  bool // some split was no empty file
-	apart  bool // other slices read other splits
+	noter
+	begun bool // some split was no empty file
+	apart bool // other slices read other splits
 }
 
 // openedSplit is closed when its last chunk was loaded: other workers can be at earlier chunks
@@ -99,20 +98,27 @@ func (s *splitsRoot) open(ctx context.Context) error {
 	return nil
 }
 
-// note tells once what was found, however many files have it.
-func (s *splitsRoot) note(split Split, notes []string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	notes = slices.DeleteFunc(slices.Clone(notes), func(n string) bool { return slices.Contains(s.noted, n) })
-	if len(notes) == 0 || s.r.job.Note == nil {
+func (s *splitsRoot) note(split Split, notes []string) { s.tell(s.r, s.b, split, notes) }
+
+// noter tells once what was found in a source, however many files have it.
+type noter struct {
+	mu    sync.Mutex
+	noted []string
+}
+
+func (n *noter) tell(r *Run, b *block, split Split, notes []string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	notes = slices.DeleteFunc(slices.Clone(notes), func(note string) bool { return slices.Contains(n.noted, note) })
+	if len(notes) == 0 || r.job.Note == nil {
 		return
 	}
-	s.noted = append(s.noted, notes...)
+	n.noted = append(n.noted, notes...)
 	what := strings.Join(notes, "; ")
 	if split.Name != "" {
 		what = split.told + ": " + what
 	}
-	s.r.job.Note(s.b.Name, what)
+	r.job.Note(b.Name, what)
 }
 
 func (s *splitsRoot) next(ctx context.Context) (chunk, error) {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,6 +19,7 @@ import (
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
+	"github.com/runink/runink/internal/plan"
 )
 
 // stateDir is the Store of a local run, and holds its manifest. To replace the manifest is to commit.
@@ -35,7 +37,8 @@ type manifest struct {
 	Version  int    `json:"version"`
 	Pipeline string `json:"pipeline"`
 	checkpoint.Stream
-	Recent checkpoint.Recent `json:"recent,omitzero"`
+	Recent checkpoint.Recent     `json:"recent,omitzero"`
+	Found  map[string]plan.Found `json:"found,omitempty"`
 }
 
 const (
@@ -53,6 +56,17 @@ func ReadState(dir, pipeline string) (*checkpoint.Stream, error) {
 	return &m.Stream, nil
 }
 
+// ReadFound returns what the run of a folder of --state has found in the sources that have given rows, by block.
+func ReadFound(dir string) (map[string]plan.Found, error) {
+	m, err := readManifest(dir, "")
+	if m == nil {
+		return nil, err
+	}
+	maps.DeleteFunc(m.Found, func(block string, _ plan.Found) bool { return m.Counts[block].Out == 0 })
+	return m.Found, nil
+}
+
+// readManifest takes that of any pipeline if none is named.
 func readManifest(dir, pipeline string) (*manifest, error) {
 	const op = "read state"
 	file := filepath.Join(dir, manifestFile)
@@ -68,7 +82,7 @@ func readManifest(dir, pipeline string) (*manifest, error) {
 		return nil, errs.E(errs.Corrupt, op, "%s is damaged", file).WithHint("put a copy of it back, or name another folder to begin afresh")
 	case m.Version != manifestVersion:
 		return nil, errs.E(errs.Unimplemented, op, "%s is of format %d, and this program reads %d", file, m.Version, manifestVersion).WithHint("use the release that wrote it")
-	case m.Pipeline != pipeline:
+	case m.Pipeline != pipeline && pipeline != "":
 		return nil, errs.E(errs.Invalid, op, "%s has the state of the pipeline %s", dir, m.Pipeline).WithField("--state").WithHint("give each pipeline a folder of its own")
 	}
 	return m, nil

@@ -1,16 +1,13 @@
 package engine
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"io"
 	"maps"
-	"strconv"
 	"time"
 
 	"github.com/runink/runink/internal/errs"
-	"github.com/runink/runink/pipeline/format/csv"
+	"github.com/runink/runink/pipeline/format"
 	"github.com/runink/runink/sdk/connector/wire"
 )
 
@@ -24,6 +21,8 @@ type Feeder interface {
 // feeding follows a Feeder.
 type feeding struct {
 	*followed
+	noter
+	lines  *lineFeed // nil for a connector
 	pieces chan piece
 	acks   chan map[string]string
 	from   map[string]string // the positions at the start
@@ -74,7 +73,10 @@ func (f *feeding) committed() {
 
 func (f *feeding) listen(ctx context.Context) error {
 	source, ok := f.s.r.job.Inputs[f.b.Name].(Feeder)
-	if !ok {
+	if file, local := f.s.r.job.Inputs[f.b.Name].(*FileSource); local {
+		f.lines = &lineFeed{followed: f.followed, source: file}
+		source = f.lines
+	} else if !ok {
 		return errs.E(errs.Unimplemented, "follow source", "its input does not send rows as they come")
 	}
 	slice, away, inside := f.s.r.g.Slice, f.outage(), map[string]bool{}
@@ -159,19 +161,21 @@ func orBeginning(position string) string {
 	return position
 }
 
+// open says how the rows are read. Connectors send JSON lines.
+func (f *feeding) open() (*opened, error) {
+	if f.lines != nil {
+		return f.lines.opened, nil
+	}
+	return f.b.text(&Lookahead{head: format.Head{Whole: true}})
+}
+
 func (f *feeding) chunkOf(x *split, data []byte) (chunk, error) {
 	if f.text == nil {
-		in := &Lookahead{}
-		if in.head.Whole = true; f.b.Format == csv.Def.Name { // Its first line names the columns.
-			in.head.Data = data
-		} else {
-			in.head.Data = []byte("{}\n")
-		}
-		opened, err := f.b.text(in)
+		opened, err := f.open()
 		if err != nil {
 			return chunk{}, err
 		}
-		f.text, data = &sourceRoot{r: f.s.r, b: f.b, opened: opened, chunks: &chunker{}}, data[opened.Start:]
+		f.text = &sourceRoot{r: f.s.r, b: f.b, opened: opened, chunks: &chunker{}, found: opened.Notes}
 		f.s.r.layouts.add(f.b.Name, fileLayout{layout: opened.layout})
 	}
 	c := chunk{data: &data, base: f.offset, split: x}
@@ -187,88 +191,11 @@ func (f *feeding) load(w *worker, c chunk) error {
 func (f *feeding) close() error { return nil }
 
 func (f *feeding) rest() error {
+	if f.text != nil {
+		f.tell(f.s.r, f.b, Split{}, f.text.notes())
+	}
 	f.s.r.files.forget(f.b.Name)
 	return nil
 }
 
 func (f *feeding) release() error { return nil }
-
-// lineFeed follows standard input, or a file that was given instead of a source. Nothing can be read again, so a position
-// only counts the bytes.
-type lineFeed struct {
-	*FileSource
-	csv bool
-}
-
-// Feed implements Feeder.
-func (l lineFeed) Feed(ctx context.Context, from wire.Stream, _ <-chan map[string]string, take func(wire.PieceHead, []byte) error) error {
-	const name = "input"
-	if from.Copy > 0 {
-		return nil
-	}
-	if err := take(wire.PieceHead{Splits: &[]string{name}}, nil); err != nil {
-		return err
-	}
-	pieces, failed := make(chan []byte), make(chan error, 1)
-	go func() { failed <- l.read(ctx, pieces) }() // Nobody waits for it, because a read of a terminal cannot be interrupted.
-	tick := time.NewTicker(500 * time.Millisecond)
-	defer tick.Stop()
-	for bytesRead, last := 0, 0; ; {
-		var err error
-		select {
-		case data := <-pieces:
-			err = take(wire.PieceHead{Split: name, Position: "byte " + strconv.Itoa(bytesRead+len(data))}, data)
-			bytesRead += len(data)
-		case <-tick.C:
-			if last == bytesRead {
-				err = take(wire.PieceHead{Split: name, AtEnd: true}, nil)
-			}
-			last = bytesRead
-		case err = <-failed:
-			return err
-		case <-ctx.Done():
-			err = context.Cause(ctx)
-		}
-		if err != nil {
-			return err
-		}
-	}
-}
-
-// read sends whole records as soon as they have come.
-func (l lineFeed) read(ctx context.Context, pieces chan<- []byte) (err error) {
-	in, err := l.Open(ctx, Split{}, 0)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, in.Close()) }()
-	var held []byte
-	for buf := make([]byte, ChunkSize); ; {
-		n, err := in.Read(buf)
-		if err != nil && !errors.Is(err, io.EOF) {
-			return errs.E(errs.Internal, "read source", "%v", err)
-		}
-		held = append(held, buf[:n]...)
-		end := bytes.LastIndexByte(held, '\n') + 1
-		for l.csv && end > 0 && bytes.Count(held[:end], []byte{'"'})%2 == 1 { // The line ends within a value.
-			end = bytes.LastIndexByte(held[:end-1], '\n') + 1
-		}
-		if err != nil {
-			end = len(held)
-		}
-		if end > 0 {
-			select {
-			case pieces <- held[:end:end]:
-			case <-ctx.Done():
-				return nil
-			}
-			held = bytes.Clone(held[end:])
-		}
-		if len(held) > maxRecord {
-			return errs.E(errs.Invalid, "read source", "a record is longer than %d bytes", maxRecord).WithHint("write each row as one line")
-		}
-		if err != nil {
-			return nil
-		}
-	}
-}

@@ -62,7 +62,9 @@ type split struct {
 
 func newFollowed(s *streaming, t *trunk) *followed {
 	f := &followed{s: s, b: t.source, trunk: t, splits: map[string]*split{}}
-	if f.b.Flow.Polled {
+	if folder, ok := s.r.job.Inputs[f.b.Name].(*FileSource); ok && f.b.Flow.Polled {
+		f.reader = newWatching(f, folder)
+	} else if f.b.Flow.Polled {
 		f.reader = newPolling(f)
 	} else {
 		f.reader = newFeeding(f)

@@ -21,6 +21,7 @@ type opened struct {
 	decoder func() *records.Decoder
 	written written // nil: every record is decoded
 	layout  deadletter.Layout
+	table   fielded // nil unless records have fields between separators
 }
 
 // textReader looks at the beginning of a text. An error means that it cannot be this source.
@@ -31,11 +32,13 @@ type Lookahead struct {
 	rest io.Reader
 	head format.Head
 	path string // of the file
+	live bool   // more may be long in coming, so the head grows only to the next line end
 }
 
 // grow reads on until the head has that many bytes, or all.
 func (l *Lookahead) grow(size int) error {
 	at := len(l.head.Data)
+	size = max(size, at)
 	l.head.Data = slices.Grow(l.head.Data, size-at)[:size]
 	for at < size && !l.head.Whole {
 		n, err := l.rest.Read(l.head.Data[at:])
@@ -44,6 +47,9 @@ func (l *Lookahead) grow(size int) error {
 			l.head.Whole = true
 		} else if err != nil {
 			return err
+		}
+		if l.live && bytes.IndexByte(l.head.Data[at-n:at], '\n') >= 0 {
+			break
 		}
 	}
 	l.head.Data = l.head.Data[:at]
@@ -82,7 +88,7 @@ func (s *textSource[F]) open(in *Lookahead) (*opened, error) {
 			o := &opened{Text: f.Text(), reshaped: reshaped, decoder: func() *records.Decoder { return s.decoder(f) }}
 			if table, ok := any(f).(fielded); ok {
 				n, index := table.Fields()
-				o.layout = deadletter.LayoutOf(table.Separator(), n, index)
+				o.table, o.layout = table, deadletter.LayoutOf(table.Separator(), n, index)
 			}
 			if s.written != nil {
 				o.written = s.written(f)

@@ -114,7 +114,7 @@ type running struct {
 func (s site) start(p *plan.Plan, o engine.LocalOptions) *running {
 	ctx, kill := context.WithCancel(s.Context())
 	r := &running{site: s, kill: kill, stop: make(chan struct{}), done: make(chan struct{}), commits: make(chan struct{}, 1)}
-	o.Workers, o.Log = cmp.Or(o.Workers, 3), slog.New(slog.DiscardHandler)
+	o.Workers, o.Log = cmp.Or(o.Workers, 3), cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Stream.State, o.Stream.Stop, o.Stream.TimeScale = filepath.Join(s.dir, "state"), r.stop, cmp.Or(o.Stream.TimeScale, 0.01)
 	o.Stream.Committed = func(c *checkpoint.Stream) {
 		r.mu.Lock()

@@ -36,6 +36,7 @@ type Text struct {
 	// Element is the name of the elements that are the rows of an XML document.
 	Element string
 
+	live    bool
 	closers []func() error
 }
 
@@ -62,8 +63,12 @@ const headSize = 16 << 10
 
 // Open returns the text of the file that r reads. How says what the source says of it. If r has the methods ReadAt and
 // Size, an archive is read in place.
-func Open(r io.Reader, how *plan.Reading) (*Text, error) {
-	t := &Text{}
+func Open(r io.Reader, how *plan.Reading) (*Text, error) { return begin(&Text{}, r, how) }
+
+// OpenLive is Open for a text that comes line by line. It waits only for the first line.
+func OpenLive(r io.Reader, how *plan.Reading) (*Text, error) { return begin(&Text{live: true}, r, how) }
+
+func begin(t *Text, r io.Reader, how *plan.Reading) (*Text, error) {
 	in := bufio.NewReaderSize(r, headSize)
 	file := File{Reader: in}
 	if f, ok := r.(interface {
@@ -90,7 +95,7 @@ func Open(r io.Reader, how *plan.Reading) (*Text, error) {
 // open decompresses and decodes the file, which plain reads.
 func (t *Text) open(plain *bufio.Reader, file File, how *plan.Reading) error {
 	in := plain
-	head, err := peek(in)
+	head, err := t.peek(in)
 	if err != nil {
 		return err
 	}
@@ -100,7 +105,7 @@ func (t *Text) open(plain *bufio.Reader, file File, how *plan.Reading) error {
 	}
 	if unpacked != nil {
 		in = bufio.NewReaderSize(packed{unpacked}, headSize)
-		if head, err = peek(in); err != nil {
+		if head, err = t.peek(in); err != nil {
 			return err
 		}
 		if PackingOf(head) != "" {
@@ -116,7 +121,7 @@ func (t *Text) open(plain *bufio.Reader, file File, how *plan.Reading) error {
 	if in, err = t.decode(in, head, encoding); err != nil {
 		return err
 	}
-	if head, err = peek(in); err != nil {
+	if head, err = t.peek(in); err != nil {
 		return err
 	}
 	t.Reader, t.Same = in, plain == in
@@ -129,8 +134,13 @@ func (t *Text) open(plain *bufio.Reader, file File, how *plan.Reading) error {
 }
 
 // peek returns the beginning of what in reads, without reading it.
-func peek(in *bufio.Reader) ([]byte, error) {
-	head, err := in.Peek(headSize)
+func (t *Text) peek(in *bufio.Reader) (head []byte, err error) {
+	if !t.live {
+		head, err = in.Peek(headSize)
+	}
+	for err == nil && len(head) < headSize && (len(head) < in.Buffered() || bytes.IndexByte(head, '\n') < 0) {
+		head, err = in.Peek(min(max(in.Buffered(), len(head)+1), headSize))
+	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, readError(err)
 	}
@@ -173,8 +183,7 @@ func (t *Text) decompress(in *bufio.Reader, file File, found string, how *plan.R
 		if err != nil {
 			return nil, readError(err)
 		}
-		t.OnClose(z.z.Close)
-		t.Note("decompressed from gzip")
+		t.Note("decompressed from gzip") // Its Close would only repeat the error of a read.
 		return z, nil
 	case found == "zstd":
 		// One goroutine: the workers parse while it decompresses.

@@ -1,0 +1,82 @@
+package compile
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/engine"
+)
+
+type foundKey struct{}
+
+// WithFound has followed sources keep the format and the columns that an earlier compilation has found, unless their
+// arguments have changed. The plan then has plan.Stream.Found for the next one.
+func WithFound(ctx context.Context, found map[string]plan.Found) context.Context {
+	return context.WithValue(ctx, foundKey{}, found)
+}
+
+// said returns the arguments of a source that can change its columns.
+func said(b *block) string {
+	var args []string
+	for _, a := range b.ast.Head.Args {
+		text := a.Key + "=" + strconv.Quote(a.Value.Text)
+		for _, v := range a.Value.List {
+			text += strconv.Quote(v.Text)
+		}
+		if !contains([]string{"name", "on_error", "max_rejected"}, a.Key) {
+			args = append(args, text)
+		}
+	}
+	slices.Sort(args)
+	return strings.Join(args, " ")
+}
+
+// foundBefore returns the zero value if a source must be looked at.
+func (s *scenario) foundBefore(b *block) plan.Found {
+	all, _ := s.world.ctx.Value(foundKey{}).(map[string]plan.Found)
+	if found, ok := all[b.Name]; ok && found.Said == said(b) {
+		return found
+	}
+	return plan.Found{}
+}
+
+// noteFound changes what the plan keeps of a source for the next compilation.
+func (s *scenario) noteFound(b *block, change func(*plan.Found)) {
+	if s.stream == nil || !b.Endless() || s.world.ctx.Value(foundKey{}) == nil {
+		return
+	}
+	if s.stream.Found == nil {
+		s.stream.Found = map[string]plan.Found{}
+	}
+	found := s.stream.Found[b.Name]
+	found.Said = said(b)
+	change(&found)
+	s.stream.Found[b.Name] = found
+}
+
+// foundColumns returns the columns of a source without a contract.
+func (s *scenario) foundColumns(b *block) *schema {
+	sc := &schema{}
+	if found := s.foundBefore(b); found.Fields != nil {
+		sc.Name, sc.Contract, sc.Fields = b.Name, true, slices.Clone(found.Fields)
+		b.Reading, b.numbersAsTexts, sc = found.Reading, found.NumbersAsTexts, s.keep(sc)
+	} else if sc = s.inferred(b); sc == nil {
+		return nil
+	}
+	s.noteFound(b, func(f *plan.Found) {
+		f.Fields, f.Reading, f.NumbersAsTexts = slices.Clone(sc.Fields), b.Reading, b.numbersAsTexts
+	})
+	return sc
+}
+
+// filesOf returns the files to look at. Only a followed source may have none.
+func filesOf(b *block, path string) ([]string, error) {
+	if !b.Endless() {
+		return engine.MatchFiles(path)
+	}
+	files, _, err := engine.FollowedFiles(path)
+	return files, err
+}

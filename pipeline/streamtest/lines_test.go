@@ -1,0 +1,61 @@
+package streamtest
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/engine/stock"
+)
+
+// The rows of a pipe that stays open are those of a file with the same text.
+func TestTextsOfAnOpenPipe(t *testing.T) {
+	for name, c := range map[string]struct {
+		format, text, want string
+		rejected           int
+	}{
+		"quote within a value": {"csv", "key,at\n5\" disk,T\nb,T\n", `"5"" disk"` + "\nb\n", 0},
+		"quote never closed":   {"csv", "key,at\n\"a,T\nb,T\n", "b\n", 1},
+		"value of two lines":   {"csv", "key,at\n\"a\nb\",T\n", "\"a\nb\"\n", 0},
+		"title":                {"csv", "\nAll events\nkey;at\r\nb;T\r\n", "b\n", 0},
+		"byte-order mark":      {"jsonl", "\ufeff" + `{"key":"b","at":"T"}` + "\n", "b\n", 0},
+		"array":                {"jsonl", "[\n" + `{"key":"b",` + "\n" + `"at":"T"}]` + "\n", "b\n", 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t)
+			s.put("event.odcs.yaml", eventContract)
+			p := s.plan(often(`@source("-", format=` + c.format + `, follow=true, name=in) @contract("event.odcs.yaml")
+
+@step("select", fields=[key])
+
+@sink("-", format=csv)
+
+@dlq("file://rejected.jsonl")`))
+			in, feed, err := os.Pipe()
+			s.must(err)
+			defer in.Close()
+			printed, ended := make(logLines, 100), make(chan error, 1)
+			o := engine.LocalOptions{Inputs: map[string]string{"in": fmt.Sprint("/dev/fd/", in.Fd())}, Stdout: printed, Stream: engine.StreamOptions{TimeScale: 0.01}}
+			go func() {
+				_, err := engine.RunLocal(t.Context(), p, s.dir, nil, stock.Program(), o)
+				ended <- err
+			}()
+			_, err = feed.WriteString(strings.ReplaceAll(c.text, "T", at(0)))
+			for got := ""; got != "key\n"+c.want && err == nil; {
+				select {
+				case text := <-printed:
+					got += text
+				case <-time.After(patience):
+					err = fmt.Errorf("it has printed %q", got)
+				}
+			}
+			s.must(errors.Join(err, feed.Close(), <-ended))
+			s.wantRejected("decode", c.rejected)
+		})
+	}
+}
