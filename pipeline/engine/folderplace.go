@@ -20,7 +20,7 @@ type readFile struct {
 	// Done is the version that was read to its end.
 	Done   fileVersion `json:"done,omitzero"`
 	Offset int64       `json:"offset,omitempty"`
-	// Sum is the CRC-32 of the records before Offset. Of a columnar file it is that of the first Summed bytes.
+	// Sum is the CRC-32C of the records before Offset. Of a columnar file it is that of the first Summed bytes.
 	Sum    uint32 `json:"sum,omitempty"`
 	Summed int64  `json:"summed,omitempty"`
 	// Gone is the Unix time from which listings lack the file.
@@ -49,7 +49,7 @@ var errRewritten = errors.New("rows of the file that were read already have chan
 
 // sumColumns compares a columnar file with what was read of it, and notes its checksum.
 func (f *readFile) sumColumns(in anywhere) error {
-	sum := crc32.NewIEEE()
+	sum := crc32.New(castagnoli())
 	_, err := io.Copy(sum, io.NewSectionReader(in, 0, f.Summed))
 	if err == nil && f.Offset > 0 && sum.Sum32() != f.Sum {
 		return errRewritten
@@ -69,7 +69,7 @@ func (f *readFile) sumColumns(in anywhere) error {
 func (f *readFile) sumText(c *chunk, sum *uint32, text *opened) error {
 	data := *c.data
 	old := int(min(max(f.Offset-c.base, 0), int64(len(data))))
-	if *sum = crc32.Update(*sum, crc32.IEEETable, data[:old]); c.base+int64(old) < f.Offset {
+	if *sum = crc32.Update(*sum, castagnoli(), data[:old]); c.base+int64(old) < f.Offset {
 		return nil
 	}
 	from := 0
@@ -79,7 +79,7 @@ func (f *readFile) sumText(c *chunk, sum *uint32, text *opened) error {
 	if *sum != f.Sum || from < old || len(bytes.TrimSpace(data[old:from])) > 0 {
 		return errRewritten
 	}
-	*sum = crc32.Update(*sum, crc32.IEEETable, data[old:])
+	*sum = crc32.Update(*sum, castagnoli(), data[old:])
 	f.Sum, *c.data, c.base = *sum, data[from:], c.base+int64(from)
 	return nil
 }

@@ -281,16 +281,10 @@ func (c *coordinator) step() (order checkpoint.Order, err error) {
 	now, before, s := time.Now(), c.m.Blobs(), &c.m.Stream
 	changed := len(c.receipts) > 0
 	for _, r := range c.receipts {
-		if r.Letters != nil {
-			c.dir.reported([]checkpoint.Part{*r.Letters}, nil)
-		}
 		err = errors.Join(err, s.Published(now, r))
 	}
 	if c.receipts = nil; err == nil && len(c.round.Missing(s)) == 0 {
 		reports := c.round.Reported(s)
-		for _, r := range reports {
-			c.dir.reported(r.Parts, r.Segments)
-		}
 		if c.m.Recent, c.quality, err = c.m.Recent.Judge(c.plan, now, reports); err != nil {
 			return order, &QualityError{Err: err}
 		}

@@ -35,16 +35,20 @@ func (a appending) Deliver(_ context.Context, d *Delivery) (_ []connector.Refuse
 		return nil, fileError(op, err)
 	}
 	skip := min(d.Header, d.Offset)
-	rows := io.NewSectionReader(d.File, skip, d.Size-skip)
 	switch {
 	case !info.Mode().IsRegular():
-		_, err = io.Copy(f, rows)
+		err = copyRange(f, d.File, skip, d.Size)
 	case info.Size() < d.Offset:
 		return nil, errs.E(errs.Invalid, op, "%s has %d bytes, and the run has written %d", a.path, info.Size(), d.Offset).
 			WithHint("put the file back, or add --drop-state %s to begin it again", a.block)
 	default:
-		_, err = io.Copy(io.NewOffsetWriter(f, d.Offset), rows)
-		if err = errors.Join(err, f.Truncate(d.Offset+rows.Size()), f.Sync()); err == nil && d.Offset == 0 {
+		if _, err = f.Seek(d.Offset, io.SeekStart); err == nil {
+			err = copyRange(f, d.File, skip, d.Size)
+		}
+		if err == nil {
+			err = errors.Join(f.Truncate(d.Offset+d.Size-skip), f.Sync())
+		}
+		if err == nil && d.Offset == 0 {
 			err = fsx.SyncDir(filepath.Dir(a.path))
 		}
 	}
@@ -57,6 +61,8 @@ func (a appending) Deliver(_ context.Context, d *Delivery) (_ []connector.Refuse
 // Close implements Target.
 func (appending) Close() error { return nil }
 
+func (appending) takesAnyFile() {}
+
 // numbered is a Target that writes new files for each delivery.
 type numbered struct {
 	dir  string // that URIs are relative to
@@ -66,16 +72,15 @@ type numbered struct {
 
 // Deliver implements Target.
 func (n numbered) Deliver(ctx context.Context, d *Delivery) (_ []connector.Refused, err error) {
-	var sink Sink = &ManySink{Dir: n.dir, Mode: n.mode}
-	if !n.many {
-		path, err := FilePath(d.URI, n.dir)
-		if err != nil {
-			return nil, err
-		}
-		sink = &FileSink{Path: path, Mode: n.mode}
+	if n.many {
+		return nil, (&ManySink{Dir: n.dir, Mode: n.mode}).writeFrom(ctx, io.NewSectionReader(d.File, 0, d.Size))
 	}
-	return nil, fillSink(ctx, sink, func(w io.Writer) error {
-		if _, err := io.Copy(w, io.NewSectionReader(d.File, 0, d.Size)); err != nil {
+	path, err := FilePath(d.URI, n.dir)
+	if err != nil {
+		return nil, err
+	}
+	return nil, fillSink(ctx, &FileSink{Path: path, Mode: n.mode}, func(w io.Writer) error {
+		if err := copyRange(w, d.File, 0, d.Size); err != nil {
 			return fileError("write output", err)
 		}
 		return nil
@@ -84,6 +89,8 @@ func (n numbered) Deliver(ctx context.Context, d *Delivery) (_ []connector.Refus
 
 // Close implements Target.
 func (numbered) Close() error { return nil }
+
+func (numbered) takesAnyFile() {}
 
 // printing is a Target that is standard output.
 type printing struct {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -49,10 +50,14 @@ func (s *ManySink) Prepare(ctx context.Context) (Token, error) {
 	if _, err := s.archive.Seek(0, io.SeekStart); err != nil {
 		return "", fileError(op, err)
 	}
-	if err := s.unpack(ctx, s.archive); err != nil {
-		return "", err
+	return "", s.prepare(ctx, s.archive)
+}
+
+func (s *ManySink) prepare(ctx context.Context, archive io.Reader) error {
+	if err := s.unpack(ctx, archive); err != nil {
+		return err
 	}
-	return "", s.each(func(f *FileSink) error {
+	return s.each(func(f *FileSink) error {
 		_, err := f.Prepare(ctx)
 		return err
 	})
@@ -119,7 +124,7 @@ func (s *ManySink) targets() []string {
 
 // Commit implements Sink.
 func (s *ManySink) Commit(ctx context.Context, _ Token) error {
-	if err := s.each(func(f *FileSink) error { return f.Commit(ctx, f.token) }); err != nil {
+	if err := s.each(func(f *FileSink) error { return f.Commit(ctx, f.token) }); err != nil || s.archive == nil {
 		return err
 	}
 	return s.archive.Close()
@@ -145,9 +150,14 @@ func (s *ManySink) Abort(ctx context.Context) error {
 // Errors: Corrupt if there is one; then nothing is written.
 func Unpack(ctx context.Context, archive *os.File, dir, uri string) error {
 	s := &ManySink{Dir: dir, Mode: FileModeSink, archive: archive, named: namesOf(uri)}
-	token, err := s.Prepare(ctx)
+	return s.writeFrom(ctx, io.NewSectionReader(archive, 0, math.MaxInt64))
+}
+
+// writeFrom writes the files of an archive that is complete.
+func (s *ManySink) writeFrom(ctx context.Context, archive io.Reader) error {
+	err := s.prepare(ctx, archive)
 	if err == nil {
-		err = s.Commit(ctx, token)
+		err = s.Commit(ctx, "")
 	}
 	if err != nil {
 		return errors.Join(err, s.Abort(context.WithoutCancel(ctx)))

@@ -25,6 +25,9 @@ type Target interface {
 	Close() error
 }
 
+// anyFile marks a Target whose deliveries may be in different files.
+type anyFile interface{ takesAnyFile() }
+
 // Delivery is some rows for a Target. ID, Series, Number and AtLeastOnce are as in connector.Publication.
 type Delivery struct {
 	Published
@@ -88,22 +91,20 @@ func (p *Publisher) emptyFile(ctx context.Context) (_ *os.File, err error) {
 	return p.file, nil
 }
 
-func (p *Publisher) publish(ctx context.Context, next *checkpoint.Publication) error {
-	file, err := p.emptyFile(ctx)
-	if err != nil {
+func (p *Publisher) publish(ctx context.Context, next *checkpoint.Publication) (err error) {
+	d := &Delivery{URI: p.URI, Series: p.Start.ID + "/" + p.Block.Name, Number: next.Number, Offset: next.Offset}
+	if d.Published, err = p.rowsOf(ctx, next.Parts); err != nil {
 		return err
 	}
-	d := &Delivery{URI: p.URI, Series: p.Start.ID + "/" + p.Block.Name, Number: next.Number, Offset: next.Offset}
-	d.File, d.Header = file, next.Parts[0].Header
+	if d.File != p.file {
+		defer func() { err = joined(err, d.File.Close()) }()
+	}
 	if p.Block.Flow != nil && p.Block.Flow.Numbered {
 		d.URI = plan.NumberedURI(p.URI, p.Start.ID, next.Checkpoint)
 	}
 	contents := sha256.New() // A cluster that was restored from a backup gives the same number to other rows.
 	for _, part := range next.Parts {
 		fmt.Fprintln(contents, part.Digest)
-		if err := p.join(ctx, d, part); err != nil {
-			return err
-		}
 	}
 	d.ID = fmt.Sprintf("%s/%d/%.6x", d.Series, d.Number, contents.Sum(nil))
 	refused, err := p.deliver(ctx, d)
@@ -125,8 +126,31 @@ func (p *Publisher) publish(ctx context.Context, next *checkpoint.Publication) e
 	return nil
 }
 
-// join adds a part to a delivery.
-func (p *Publisher) join(ctx context.Context, d *Delivery, part checkpoint.Part) error {
+// rowsOf joins some parts in the publisher's file, unless the Target can take the only one as it is stored.
+func (p *Publisher) rowsOf(ctx context.Context, parts []checkpoint.Part) (rows Published, err error) {
+	rows.Header = parts[0].Header
+	if _, ok := p.Target.(anyFile); ok && len(parts) == 1 {
+		rows.Rows, rows.Size = parts[0].Rows, parts[0].Size
+		rows.File, err = p.Store.Open(ctx, parts[0].Blob)
+		return rows, err
+	}
+	rows.File, err = p.emptyFile(ctx)
+	for i := 0; i < len(parts) && err == nil; i++ {
+		err = p.join(ctx, &rows, parts[i])
+	}
+	return rows, err
+}
+
+// copyRange writes the bytes of a file from one offset to another. Between two files the kernel copies them.
+func copyRange(w io.Writer, f *os.File, from, to int64) error {
+	_, err := f.Seek(from, io.SeekStart)
+	if err == nil {
+		_, err = io.CopyN(w, f, to-from)
+	}
+	return err
+}
+
+func (p *Publisher) join(ctx context.Context, d *Published, part checkpoint.Part) error {
 	f, err := p.Store.Open(ctx, part.Blob)
 	if err != nil {
 		return err

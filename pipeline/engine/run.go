@@ -104,6 +104,8 @@ type Run struct {
 	layouts   layouts
 	counts    counters
 	pause     pause
+
+	results *sync.Pool // see resultPool
 }
 
 // askingWorkers is the least number of workers of a slice that asks a model. While one waits for the last answers of its

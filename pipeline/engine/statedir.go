@@ -3,16 +3,18 @@ package engine
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash"
+	"hash/crc32"
 	"io"
 	"maps"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -27,9 +29,8 @@ type stateDir struct {
 	path    string
 	passing bool // it ends with the run, so nothing is synced
 	lock    *os.File
-
-	mu  sync.Mutex
-	put map[string]bool // blobs that no manifest has had since they were stored
+	run     string       // is in the digests of the blobs that this run stores
+	made    atomic.Int64 // counts them
 }
 
 // manifest is the file that names all others.
@@ -91,7 +92,7 @@ func readManifest(dir, pipeline string) (*manifest, error) {
 // openStateDir takes a folder for one run. Without a path it makes a temporary one.
 func openStateDir(path, temp string) (d *stateDir, err error) {
 	const op = "open state"
-	d = &stateDir{path: path, passing: path == "", put: map[string]bool{}}
+	d = &stateDir{path: path, passing: path == "", run: checkpoint.NewID()}
 	if d.passing {
 		d.path, err = os.MkdirTemp(temp, "runink-state-")
 	}
@@ -118,10 +119,21 @@ func (d *stateDir) close() error {
 }
 
 func (d *stateDir) blob(digest string) string {
-	return filepath.Join(d.path, blobFolder, filepath.Base(strings.TrimPrefix(digest, "sha256:")))
+	return filepath.Join(d.path, blobFolder, filepath.Base(digest))
 }
 
-const temporary = "new-"
+// The names of blobs begin with one of these.
+const (
+	temporary = "new-"
+	checked   = "crc32c-"
+)
+
+func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
+
+// newDigest implements digester. Nobody looks a local blob up by its content, and SHA-256 took a tenth of Nexmark's q0.
+func (d *stateDir) newDigest() (hash.Hash, string) {
+	return crc32.New(castagnoli()), fmt.Sprintf("%s%s-%d-", checked, d.run, d.made.Add(1))
+}
 
 // Create implements Store.
 func (d *stateDir) Create(context.Context) (*os.File, error) {
@@ -137,9 +149,7 @@ func (d *stateDir) Put(_ context.Context, f *os.File, b checkpoint.Blob) (err er
 	if !d.passing {
 		err = f.Sync()
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.put[b.Digest] = true; err == nil {
+	if err == nil {
 		err = os.Rename(f.Name(), d.blob(b.Digest))
 	}
 	if err != nil {
@@ -154,8 +164,11 @@ func (d *stateDir) Open(_ context.Context, b checkpoint.Blob) (*os.File, error) 
 	if err != nil {
 		return nil, fileError("read a checkpoint", err)
 	}
-	sum := sha256.New()
-	if _, err = io.Copy(sum, f); err == nil && fmt.Sprintf("sha256:%x", sum.Sum(nil)) != b.Digest {
+	if strings.HasPrefix(b.Digest, checked+d.run) { // A check would read the page cache, and not the disk.
+		return f, nil
+	}
+	sum := crc32.New(castagnoli())
+	if _, err = io.Copy(sum, f); err == nil && !strings.HasSuffix(b.Digest, hex.EncodeToString(sum.Sum(nil))) {
 		err = errs.E(errs.Corrupt, "read a checkpoint", "%s is damaged", f.Name())
 	}
 	if err != nil {
@@ -180,10 +193,8 @@ func (d *stateDir) commit(m *manifest, before map[string]int64) error {
 		}
 	}
 	now := m.Blobs()
-	d.mu.Lock()
-	defer d.mu.Unlock()
 	for digest := range before {
-		if _, needed := now[digest]; !needed && !d.put[digest] {
+		if _, needed := now[digest]; !needed {
 			if err := os.Remove(d.blob(digest)); err != nil && !errors.Is(err, os.ErrNotExist) {
 				return fileError(op, err)
 			}
@@ -192,24 +203,12 @@ func (d *stateDir) commit(m *manifest, before map[string]int64) error {
 	return nil
 }
 
-// reported says that some blobs that were stored are about to be committed.
-func (d *stateDir) reported(parts []checkpoint.Part, segments []checkpoint.Blob) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, p := range parts {
-		delete(d.put, p.Digest)
-	}
-	for _, b := range segments {
-		delete(d.put, b.Digest)
-	}
-}
-
 // sweep removes the files that the manifest does not name. No slice may be running.
 func (d *stateDir) sweep(m *manifest) error {
 	needed := m.Blobs()
 	entries, err := os.ReadDir(filepath.Join(d.path, blobFolder))
 	for _, e := range entries {
-		if _, ok := needed["sha256:"+e.Name()]; !ok && (strings.HasPrefix(e.Name(), temporary) || len(e.Name()) == 2*sha256.Size) {
+		if _, ok := needed[e.Name()]; !ok && (strings.HasPrefix(e.Name(), temporary) || strings.HasPrefix(e.Name(), checked)) {
 			err = errors.Join(err, os.Remove(d.blob(e.Name())))
 		}
 	}

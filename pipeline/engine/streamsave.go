@@ -29,6 +29,11 @@ type Store interface {
 	Open(ctx context.Context, b checkpoint.Blob) (*os.File, error)
 }
 
+// digester is a Store with digests of its own. A digest is the prefix, and then the sum in hexadecimal.
+type digester interface {
+	newDigest() (sum hash.Hash, prefix string)
+}
+
 // stored is a blob in a file.
 type stored struct {
 	checkpoint.Blob
@@ -56,7 +61,10 @@ func (w *blobWriter) Write(p []byte) (n int, err error) {
 		if w.file, err = w.store.Create(w.ctx); err != nil {
 			return 0, err
 		}
-		w.sum = sha256.New()
+		w.sum, w.Digest = sha256.New(), "sha256:"
+		if own, ok := w.store.(digester); ok {
+			w.sum, w.Digest = own.newDigest()
+		}
 	}
 	w.sum.Write(p)
 	n, err = w.file.Write(p)
@@ -70,7 +78,7 @@ func (w *blobWriter) Write(p []byte) (n int, err error) {
 func (w *blobWriter) take() stored {
 	done := w.stored
 	if w.stored = (stored{}); done.file != nil {
-		done.Digest = "sha256:" + hex.EncodeToString(w.sum.Sum(nil))
+		done.Digest += hex.EncodeToString(w.sum.Sum(nil))
 	}
 	return done
 }

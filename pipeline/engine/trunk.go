@@ -68,11 +68,7 @@ func (r *Run) runTrunk(ctx context.Context, t *trunk, src root) (err error) {
 		}
 	}
 	first := cmp.Or(t.source, t.total)
-	pool := sync.Pool{New: func() any {
-		return &result{
-			slots: make([]slot, len(r.exits)), used: make([]bool, len(r.exits)), deltas: make([]delta, len(r.g.blocks)),
-		}
-	}}
+	pool := r.resultPool()
 	write := func(res *result) error {
 		for i, used := range res.used {
 			if !used {
@@ -168,6 +164,18 @@ func (r *Run) runTrunk(ctx context.Context, t *trunk, src root) (err error) {
 		err = r.blockError(t.source, r.judge(t.source, true))
 	}
 	return errors.Join(err, src.close())
+}
+
+// resultPool returns that of a trunk. The rounds of an endless run share one, or each would grow its buffers again.
+func (r *Run) resultPool() *sync.Pool {
+	if r.results == nil || r.job.Stream == nil {
+		r.results = &sync.Pool{New: func() any {
+			return &result{
+				slots: make([]slot, len(r.exits)), used: make([]bool, len(r.exits)), deltas: make([]delta, len(r.g.blocks)),
+			}
+		}}
+	}
+	return r.results
 }
 
 func (r *Run) exitBlock(i int) *block {

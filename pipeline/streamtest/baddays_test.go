@@ -109,7 +109,7 @@ func TestDamagedStateIsRefused(t *testing.T) {
 	p := b.plan(s, counting(""), "in")
 	last, err := engine.ReadState(filepath.Join(s.dir, "state"), p.Name)
 	s.must(err)
-	files, err := filepath.Glob(filepath.Join(s.dir, "state", "*", "*"+strings.TrimPrefix(last.Slices[0].Segments[0].Digest, "sha256:")))
+	files, err := filepath.Glob(filepath.Join(s.dir, "state", "*", last.Slices[0].Segments[0].Digest))
 	if s.must(err); len(files) != 1 {
 		t.Fatalf("the segment is in %v", files)
 	}

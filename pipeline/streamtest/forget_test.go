@@ -2,9 +2,9 @@ package streamtest
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"os"
 	"path/filepath"
@@ -34,7 +34,7 @@ func (s site) forget(value string, columns ...string) (found rewrite.InState, se
 	for i, saved := range slices {
 		var old, clean bytes.Buffer
 		for _, b := range saved.Segments {
-			old.Write(read("blobs/" + strings.TrimPrefix(b.Digest, "sha256:")))
+			old.Write(read("blobs/" + b.Digest))
 		}
 		req := rewrite.Request{State: true, Subjects: []string{pii.Subject(value)}, Words: []string{value}, Columns: columns}
 		res, err := rewriter.Rewrite(req, io.NewSectionReader(bytes.NewReader(old.Bytes()), 0, int64(old.Len())), &clean)
@@ -42,9 +42,9 @@ func (s site) forget(value string, columns ...string) (found rewrite.InState, se
 		for _, n := range res.Steps {
 			found = found.Plus(n)
 		}
-		sum := fmt.Sprintf("%x", sha256.Sum256(clean.Bytes()))
+		sum := fmt.Sprintf("crc32c-%08x", crc32.Checksum(clean.Bytes(), crc32.MakeTable(crc32.Castagnoli)))
 		s.put("state/blobs/"+sum, clean.String())
-		slices[i].Segments, segments = []checkpoint.Blob{{Digest: "sha256:" + sum, Size: int64(clean.Len())}}, segments+clean.String()
+		slices[i].Segments, segments = []checkpoint.Blob{{Digest: sum, Size: int64(clean.Len())}}, segments+clean.String()
 	}
 	var err error
 	manifest["slices"], err = json.Marshal(slices)
