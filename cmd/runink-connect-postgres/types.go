@@ -34,7 +34,7 @@ func (d *database) Types(ctx context.Context, e connector.Endpoint) ([]connector
 			open = append(open, &out[i])
 		}
 	}
-	if err := measure(ctx, d.snapshot, d.from, open); err != nil {
+	if err := measure(ctx, d.snapshot, d.from, open, e.Follow); err != nil {
 		return nil, explain(err, "look at the digits of the numbers")
 	}
 	if e.Follow {
@@ -47,7 +47,7 @@ func (d *database) Types(ctx context.Context, e connector.Endpoint) ([]connector
 const measured = "measured"
 
 // measure gives columns of numbers the types that hold their values.
-func measure(ctx context.Context, c *pgx.Conn, from relation, columns []*connector.Column) error {
+func measure(ctx context.Context, c *pgx.Conn, from relation, columns []*connector.Column, followed bool) error {
 	if len(columns) == 0 {
 		return nil
 	}
@@ -64,7 +64,9 @@ func measure(ctx context.Context, c *pgx.Conn, from relation, columns []*connect
 		return err
 	}
 	for i, x := range columns {
-		x.Type = sqldb.Exact(greatest[i], scale[i])
+		if x.Type = sqldb.Exact(greatest[i], scale[i]); followed && greatest[i] == "" {
+			x.Type = "string" // Only text holds whatever is yet to come.
+		}
 	}
 	return nil
 }

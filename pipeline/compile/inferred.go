@@ -43,6 +43,9 @@ func (s *scenario) inferred(b *block) *schema {
 			return none("it cannot be looked at: "+err.Error(), "%s", orElse(errs.HintOf(err), "write a contract"))
 		}
 		defer look.Remove()
+		if look.Empty {
+			return s.columnsOf(b, &infer.Table{Fields: look.Columns, Reading: b.How(), Whole: true}, nil, "", none)
+		}
 		t, err := infer.FilesKnowing(look.Files(), b.Format, b.How(), look.Columns)
 		if err == nil {
 			t.Whole = t.Whole && !look.More

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -27,6 +28,8 @@ type Sample struct {
 	Columns []plan.Field
 
 	dir string // of Others
+	// Empty says that a followed source has no rows yet. Columns then has all types.
+	Empty bool
 }
 
 // Files returns File and Others.
@@ -114,7 +117,8 @@ func Look(ctx context.Context, e connector.Endpoint, how Sampling) (s Sample, er
 	}
 	info, statErr := f.Stat()
 	err = errors.Join(err, statErr, f.Close())
-	if err == nil && info.Size() == 0 && len(s.Others) == 0 {
+	typed := len(types) > 0 && !slices.ContainsFunc(types, func(c connector.Column) bool { return c.Type == "" })
+	if s.Empty = err == nil && info.Size() == 0 && len(s.Others) == 0; s.Empty && !(e.Follow && typed) {
 		err = errs.E(errs.Invalid, op, "%s is empty, so its columns are not known", e.URI).WithHint("try again when it has rows, or write a contract")
 	}
 	if err != nil {

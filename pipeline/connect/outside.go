@@ -65,7 +65,7 @@ func (o *Outside) Source(b *plan.Block, uri string) (engine.Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Source{client: c, list: o.listOf(b)}
+	s := o.listOf(b).newSource(c)
 	if k := o.Kept.take(c.endpoint); k != nil {
 		s.client = k.client
 		s.list.set(k.found)
@@ -84,7 +84,7 @@ func (o *Outside) listOf(b *plan.Block) *list {
 		o.lists = map[string]*list{}
 	}
 	if o.lists[b.Name] == nil {
-		o.lists[b.Name] = &list{}
+		o.lists[b.Name] = &list{reading: map[*Source]bool{}}
 	}
 	return o.lists[b.Name]
 }

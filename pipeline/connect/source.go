@@ -22,9 +22,18 @@ var _ engine.Ranger = (*Source)(nil)
 
 // list is what there is to read of a source, asked for once in a run: slices that read a source together share it.
 type list struct {
-	mu    sync.Mutex
-	known bool
-	found connector.Listing
+	mu      sync.Mutex
+	known   bool
+	found   connector.Listing
+	reading map[*Source]bool // false for those that rest
+}
+
+func (l *list) newSource(c *Client) *Source {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := &Source{client: c, list: l}
+	l.reading[s] = true
+	return s
 }
 
 func (l *list) get(ctx context.Context, c *Client) (connector.Listing, error) {

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
+	"slices"
 
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/engine"
@@ -20,7 +22,7 @@ var (
 
 // Feed implements engine.Feeder. Each call has a process of its own.
 func (s *Source) Feed(ctx context.Context, from wire.Stream, committed <-chan map[string]string, take func(wire.PieceHead, []byte) error) (err error) {
-	if err := s.release(); err != nil {
+	if err := s.end(); err != nil { // The process that the compiler has asked may hold a transaction.
 		return err
 	}
 	c := s.client
@@ -85,8 +87,25 @@ func (s *Source) Poll(ctx context.Context, from connector.Position) (connector.L
 func (s *Source) Relist() {
 	s.list.mu.Lock()
 	defer s.list.mu.Unlock()
-	s.list.known = false
+	s.list.known, s.list.reading[s] = false, true
 }
+
+// Rest implements engine.Relister. The process that has made the list holds its snapshot, so all end with the last reader.
+func (s *Source) Rest() (err error) {
+	l := s.list
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.reading[s] = false; slices.Contains(slices.Collect(maps.Values(l.reading)), true) {
+		return nil
+	}
+	for reader := range l.reading {
+		err = errors.Join(err, reader.end())
+	}
+	return err
+}
+
+// end ends the connector's process. The next request starts another.
+func (s *Source) end() error { return errors.Join(s.release(), s.client.Close()) }
 
 // target is the connector of a sink of an endless run. Its process stays while the URI does and nothing fails.
 type target struct {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
@@ -56,6 +57,8 @@ type coordinator struct {
 	round    *checkpoint.Round
 	receipts []checkpoint.Receipt
 	quality  []quality.Result
+	before   map[string]checkpoint.Count // of earlier runs
+	warned   map[string]bool             // blocks
 }
 
 // localLink is the Link of a slice, or of the publisher of a block.
@@ -109,7 +112,7 @@ func (l *local) runStream(ctx context.Context, paths map[string]string) (res *Lo
 	if err := c.begin(ctx); err != nil {
 		return nil, err
 	}
-	before := maps.Clone(c.m.Counts)
+	c.before, c.warned = maps.Clone(c.m.Counts), map[string]bool{}
 	runs, publishers, err := c.prepare(ctx)
 	if err == nil {
 		err = c.run(ctx, runs, publishers)
@@ -118,12 +121,12 @@ func (l *local) runStream(ctx context.Context, paths map[string]string) (res *Lo
 		err = joined(err, p.Close())
 	}
 	if stopped, ok := errors.AsType[*QualityError](err); ok {
-		stopped.Result = c.result(runs, before)
+		stopped.Result = c.result(runs)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return c.result(runs, before), c.dir.sweep(c.m)
+	return c.result(runs), c.dir.sweep(c.m)
 }
 
 // begin reads the last checkpoint, and refuses a pipeline that does not fit it.
@@ -203,7 +206,7 @@ func (c *coordinator) checkInput(b *plan.Block, in Source) error {
 }
 
 func (c *coordinator) publisher(b *plan.Block, s *Stream) *Publisher {
-	p := &Publisher{Stream: s, Plan: c.plan, Block: b, URI: c.paths[b.Name], Log: sdk.NewContext(context.Background(), c.opt.Log, nil, nil).Log()}
+	p := &Publisher{Stream: s, Plan: c.plan, Block: b, URI: c.paths[b.Name], Log: c.log()}
 	mode := os.FileMode(FileModeSink)
 	if b.Kind == plan.KindDLQ {
 		mode = FileModeDLQ
@@ -291,6 +294,7 @@ func (c *coordinator) step() (order checkpoint.Order, err error) {
 		changed, err = true, errors.Join(s.Commit(now, c.layout.States, reports), fault.Hit("local.commit.before"))
 	}
 	if err == nil && changed {
+		c.warnOfRejected()
 		if err = c.dir.commit(c.m, before); err == nil && c.opt.Stream.Committed != nil {
 			c.opt.Stream.Committed(s)
 		}
@@ -298,8 +302,24 @@ func (c *coordinator) step() (order checkpoint.Order, err error) {
 	return checkpoint.Order{Cut: c.round.Cut(s, now), Committed: s.N, Storing: c.round.Storing(s)}, err
 }
 
+func (c *coordinator) log() *slog.Logger {
+	return sdk.NewContext(context.Background(), c.opt.Log, nil, nil).Log()
+}
+
+// warnOfRejected tells of the first rejected rows of each block, because the counts are shown only when the run ends.
+func (c *coordinator) warnOfRejected() {
+	for block, n := range c.m.Counts {
+		for kind, rows := range n.Rejected {
+			if rows -= c.before[block].Rejected[kind]; rows > 0 && !c.warned[block] {
+				c.warned[block] = true
+				c.log().Warn("rows were rejected; later ones are counted without a warning", "block", block, "kind", kind, "rows", rows, "reason", n.Why)
+			}
+		}
+	}
+}
+
 // result has what this run has committed.
-func (c *coordinator) result(runs []*Run, before map[string]checkpoint.Count) *LocalResult {
+func (c *coordinator) result(runs []*Run) *LocalResult {
 	res := &LocalResult{Counts: map[string]Count{}, Usage: map[string]Usage{}, Metrics: map[string][]sdk.Metric{}, Quality: c.quality, Checkpoint: c.m.N}
 	for _, r := range runs {
 		if m := r.job.Env.Ctx.Metrics(); m != nil {
@@ -310,7 +330,7 @@ func (c *coordinator) result(runs []*Run, before map[string]checkpoint.Count) *L
 		}
 	}
 	for _, b := range c.plan.Blocks {
-		n, old := c.m.Counts[b.Name], before[b.Name]
+		n, old := c.m.Counts[b.Name], c.before[b.Name]
 		count := Count{In: n.In - old.In, Out: n.Out - old.Out, Bytes: n.Bytes - old.Bytes, Rejected: maps.Clone(n.Rejected)}
 		for kind := range count.Rejected {
 			count.Rejected[kind] -= old.Rejected[kind]

@@ -115,7 +115,7 @@ func (s *streaming) run(ctx context.Context) (err error) {
 		t := &s.r.g.endless[i]
 		t.reach = s.r.g.reach(t)
 	}
-	if err := s.seal(ctx); err != nil {
+	if err := joined(s.seal(ctx), s.restTables()); err != nil {
 		return err
 	}
 	if err := s.restore(ctx); err != nil {

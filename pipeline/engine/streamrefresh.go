@@ -11,7 +11,21 @@ import (
 )
 
 // Relister is a Source that remembers what it has listed.
-type Relister interface{ Relist() }
+type Relister interface {
+	Relist()
+	// Rest gives up what the source holds in the other system, such as the lock of a table. All its rows were read.
+	Rest() error
+}
+
+// restTables is called when the bounded trunks have run.
+func (s *streaming) restTables() (err error) {
+	for _, b := range s.r.g.blocks {
+		if source, ok := s.r.job.Inputs[b.Name].(Relister); ok && !b.Endless() {
+			err = joined(err, s.r.blockError(b, source.Rest()))
+		}
+	}
+	return err
+}
 
 // refresh reads the right sides of the slice's joins again when that is due. If it fails, the joins keep the old ones.
 // Rules judge each table before the next one replaces it.
@@ -53,7 +67,7 @@ func (s *streaming) refresh(ctx context.Context) error {
 	if s.fresh = time.Now(); err != nil && ctx.Err() == nil {
 		r.job.Env.Ctx.Log().Warn("a join goes on with the rows that it has, because its right side cannot be read again", "error", err)
 	}
-	var closed error
+	closed := s.restTables()
 	for b, was := range old {
 		if err != nil {
 			b.holder, was.holder = was.holder, b.holder

@@ -262,3 +262,13 @@ func TestParquetFileIsRenamedAndRewritten(t *testing.T) {
 	write("c.parquet", "3")
 	f.run().fails("have changed")
 }
+
+func TestRejectedRowsAreToldBeforeTheEnd(t *testing.T) {
+	f := followFolder(t)
+	f.end()
+	f.p = f.plan(often(strings.Replace(copying, "fail", "skip", 1)))
+	f.put("in/b.csv", "n\ntwo\n3\n")
+	f.run()
+	f.warns("block=in kind=decode rows=1")
+	f.gives("1", "3")
+}
