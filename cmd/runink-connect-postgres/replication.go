@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -87,6 +88,7 @@ type receiver struct {
 	*follower
 	changes *changes
 	read    pglogrepl.LSN // behind the last whole transaction
+	whole   int           // how many of the changes are of whole transactions
 	open    bool          // a transaction has begun
 	cut     bool          // a part of it was sent without a position
 
@@ -113,6 +115,9 @@ func (r *receiver) receive(ctx context.Context, server *pgproto3.Frontend) error
 			err = errors.New("the server has ended the replication")
 		}
 		switch size := r.changes.size; {
+		case err != nil && r.whole > 0: // No later run may get past the error either.
+			r.open, r.changes.rows = false, r.changes.rows[:r.whole]
+			err = cmp.Or(r.send(ctx, false), err)
 		case err != nil:
 		case r.open && size >= 2*connector.PieceSize: // so transactions of up to a piece's size are never cut
 			err = r.send(ctx, false)
@@ -145,7 +150,7 @@ func (r *receiver) take(ctx context.Context, data []byte) error {
 	case *pglogrepl.BeginMessage:
 		r.open = true
 	case *pglogrepl.CommitMessage:
-		r.open, r.read = false, max(r.read, m.TransactionEndLSN)
+		r.open, r.read, r.whole = false, max(r.read, m.TransactionEndLSN), len(r.changes.rows)
 	default:
 		r.busy = true
 		return r.changes.add(message)
@@ -180,6 +185,7 @@ func (r *receiver) keepalive(ctx context.Context, sent pglogrepl.LSN) error {
 }
 
 func (r *receiver) send(ctx context.Context, atEnd bool) error {
+	r.whole = 0
 	lines, err := r.changes.lines(ctx)
 	if err != nil {
 		return err

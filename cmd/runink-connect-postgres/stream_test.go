@@ -6,8 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/runink/runink/sdk/connector"
 	"github.com/runink/runink/sdk/connector/wire"
@@ -21,7 +24,7 @@ func TestFollow(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *schema){
 		"changes": testChanges, "first_snapshot": testFirstSnapshot, "long_transaction": testLongTransaction, "same_values": testSameValues,
 		"quiet": testQuiet, "large_values": testLargeValues, "skipped": testSkipped, "broken": testBroken,
-		"unfollowable": testUnfollowable, "rights": testRights,
+		"unfollowable": testUnfollowable, "rights": testRights, "local_stream": testLocalStream, "before_truncate": testBeforeTruncate,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSchema(t, server, name)
@@ -362,4 +365,58 @@ func testFollowedServer(t *testing.T, s *schema) {
 	s.exec(t, "ALTER SYSTEM SET wal_level = replica")
 	restart()
 	refusal(t, s.follow(t, nil).Failure(), "wal_level=replica")
+}
+
+// A run follows a table that is still empty, locks none of its tables, and publishes the rows before a TRUNCATE.
+func testLocalStream(t *testing.T, s *schema) {
+	s.here(t)
+	s.create(t, "id int PRIMARY KEY, n numeric")
+	s.exec(t, "CREATE TABLE names (id int NOT NULL, name text); INSERT INTO names VALUES (1, 'a'), (2, 'b')")
+	dir, ended := t.TempDir(), make(chan error, 1)
+	go func() {
+		_, err := connectortest.Run(t, dir, fmt.Sprintf(`@checkpoint(every=1h)
+Scenario: names
+
+@source("postgres://%s/postgres", table=local_stream.t, follow=true, name=t)
+
+@source("postgres://%[1]s/postgres", table=local_stream.names, name=names)
+
+@step("join", from=t, with=names, on=id)
+
+@sink("file://out.csv")
+
+@dlq("file://rejected.jsonl")`, s.server.Address))
+		ended <- err
+	}()
+	for streaming := false; !streaming; {
+		select {
+		case err := <-ended:
+			t.Fatal(err)
+		case <-time.After(10 * time.Millisecond):
+		}
+		if err := s.admin.QueryRow(t.Context(), "SELECT count(*) > 0 FROM pg_stat_replication WHERE state = 'streaming'").Scan(&streaming); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.exec(t, "SET lock_timeout = '1min'; BEGIN; INSERT INTO t VALUES (1, 1.5); COMMIT; BEGIN; INSERT INTO t VALUES (2, 2); COMMIT; TRUNCATE t, names")
+	if err := <-ended; err == nil || !strings.Contains(err.Error(), "TRUNCATE") {
+		t.Errorf("the run ends with %v", err)
+	}
+	if out, err := os.ReadFile(filepath.Join(dir, "out.csv")); string(out) != "id,n,op,name\n1,1.5,insert,a\n2,2,insert,b\n" {
+		t.Errorf("the sink has %q: %v", out, err)
+	}
+}
+
+// A stream that is behind gets many transactions at once.
+func testBeforeTruncate(t *testing.T, s *schema) {
+	s.create(t, "id int")
+	stream := s.follow(t, nil)
+	stream.ToEnd()
+	stream.Close()
+	s.exec(t, strings.Repeat("BEGIN; INSERT INTO t VALUES (1); COMMIT; ", 200)+"INSERT INTO t VALUES (2); TRUNCATE t")
+	stream = s.follow(t, stream.Positions)
+	if got := stream.Rows(200); got != strings.Repeat(`{"id":1,"op":"insert"}`+"\n", 200) {
+		t.Errorf("the rows are %s", got)
+	}
+	refusal(t, stream.Failure(), "TRUNCATE")
 }

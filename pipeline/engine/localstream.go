@@ -231,22 +231,35 @@ func (c *coordinator) publisher(b *plan.Block, s *Stream) *Publisher {
 
 func (c *coordinator) run(ctx context.Context, runs []*Run, publishers []*Publisher) error {
 	g, ctx := errgroup.WithContext(ctx)
-	for _, r := range runs {
-		g.Go(func() error {
-			_, err := r.Run(ctx)
-			return err
-		})
-	}
+	var failure error // of a slice
+	failed := make(chan struct{})
+	g.Go(func() error {
+		if _, failure = runAll(ctx, runs); failure != nil {
+			close(failed)
+		}
+		return nil
+	})
 	for _, p := range publishers {
 		if p.Block.Flow == nil || !p.Block.Flow.AtLeastOnce {
 			g.Go(func() error { return p.Run(ctx) })
 		}
 	}
-	g.Go(func() error { return c.coordinate(ctx) })
-	return g.Wait()
+	g.Go(func() error { return c.coordinate(ctx, failed) })
+	err := g.Wait()
+	return cmp.Or(failure, err)
 }
 
-func (c *coordinator) coordinate(ctx context.Context) error {
+// lastPublishing is how long the sinks of a run that has failed have for the committed rows. The next run delivers the rest.
+const lastPublishing = 10 * time.Second
+
+var errSliceFailed = errors.New("a slice has failed")
+
+func (c *coordinator) queued() bool {
+	return slices.ContainsFunc(c.links, func(l *localLink) bool { return c.m.Next(l.block) != nil })
+}
+
+func (c *coordinator) coordinate(ctx context.Context, failed <-chan struct{}) error {
+	var failedAt time.Time
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for stop, stopping := c.opt.Stream.Stop, false; ; {
@@ -266,7 +279,12 @@ func (c *coordinator) coordinate(ctx context.Context) error {
 		if c.m.Over && !c.m.Unpublished() {
 			return nil
 		}
+		if failed == nil && (!c.queued() || time.Since(failedAt) > lastPublishing) {
+			return errSliceFailed
+		}
 		select {
+		case <-failed:
+			failed, failedAt = nil, time.Now()
 		case <-c.wake:
 		case <-tick.C:
 		case <-stop:

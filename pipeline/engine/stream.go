@@ -185,6 +185,9 @@ func (s *streaming) round(ctx context.Context) (busy bool, err error) {
 				return false, err
 			}
 		}
+		if f.failure != nil && max(s.order.Committed, s.Start.N) >= f.failAt {
+			return false, f.failure
+		}
 		f.ended = f.ended || s.order.Drain && f.reader.atCut()
 	}
 	for _, e := range s.edges {
@@ -251,7 +254,7 @@ const statusEvery = time.Second
 func (s *streaming) tell() time.Duration {
 	now, wait, wants := time.Now(), statusEvery, s.said.Wants
 	switch left := s.pace.left(now); {
-	case s.stops() || s.pace.spent() || s.tables.New || s.rulesDue(now):
+	case s.stops() || s.pace.spent() || s.tables.New || s.rulesDue(now) || slices.ContainsFunc(s.sources, (*followed).failsAfterCut):
 		wants = s.n + 1
 	case wants > s.n || !s.changed():
 	case left <= 0:

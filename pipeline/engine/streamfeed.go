@@ -32,11 +32,12 @@ type feeding struct {
 	offset int64
 }
 
-// piece is what a Feeder has sent, or else the end of its rows.
+// piece is what a Feeder has sent, or else the end of its rows, or its failure.
 type piece struct {
 	wire.PieceHead
 	data []byte
 	end  bool
+	err  error
 }
 
 func newFeeding(f *followed) *feeding {
@@ -107,7 +108,7 @@ func (f *feeding) listen(ctx context.Context) error {
 			return err
 		}
 		if err := away.wait(ctx, f.s.Stream, err); err != nil {
-			return err
+			return queue(piece{err: err})
 		}
 	}
 }
@@ -128,6 +129,10 @@ func (f *feeding) atCut() bool { return len(f.inside) == 0 }
 func (f *feeding) next(context.Context) (chunk, error) {
 	for f.inRound() {
 		p := <-f.pieces
+		if p.err != nil {
+			f.failLater(p.err)
+			break
+		}
 		if f.ended = p.end; p.Splits != nil {
 			f.owns(*p.Splits...)
 		}

@@ -25,6 +25,9 @@ type followed struct {
 	ended  bool
 	moved  bool // since the last cut
 
+	failure error // ends the slice when checkpoint failAt is committed
+	failAt  uint64
+
 	holding bool // it reads only to get to a place where it can be cut
 	until   time.Time
 	problem atomic.Pointer[string]
@@ -104,6 +107,15 @@ func (x *split) atEnd(bound time.Duration) {
 	}
 	x.heard, x.ready, x.lag = now, true, 0
 }
+
+// failLater has the rows before a failure committed first. They may be nowhere else, as after a TRUNCATE.
+func (f *followed) failLater(err error) {
+	if f.failure, f.failAt = f.s.r.blockError(f.b, err), f.s.n; f.moved {
+		f.failAt++
+	}
+}
+
+func (f *followed) failsAfterCut() bool { return f.failAt > f.s.n }
 
 func (f *followed) mayRead() bool {
 	return !f.ended && (!f.reader.atCut() || !f.holding && !f.s.pace.spent())
