@@ -30,7 +30,7 @@ func InputSource(f *os.File, size int64) (Source, error) {
 	if err == nil && h.Typeflag == tar.TypeXGlobalHeader && h.PAXRecords[archiveMark] != "" {
 		return &ArchiveSource{File: f, Size: size}, nil
 	}
-	return &FileSource{File: f, Size: size}, nil
+	return &FileSource{File: f, Size: size, kept: true}, nil
 }
 
 // ArchiveSource reads the files of a tar archive that WriteArchive made: what a source with

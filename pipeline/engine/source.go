@@ -55,6 +55,8 @@ type FileSource struct {
 	Dir  string   // the pipeline's: only the names of folders below it may give columns
 	File *os.File // used instead of Path if not nil; Open takes it over
 	Size int64    // of File, checked; 0: not checked
+
+	kept bool // File stays open, because refresh= may read it again
 }
 
 // Splits implements Source: a file is one split.
@@ -160,7 +162,7 @@ func (s *FileSource) Open(_ context.Context, split Split, position int64) (Reade
 	if !fi.Mode().IsRegular() {
 		return stream{f}, nil
 	}
-	return &fileReader{File: f, was: fi, read: position}, nil
+	return &fileReader{File: f, was: fi, read: position, kept: s.kept}, nil
 }
 
 // stream is a pipe, terminal or socket: it ends where it ends.
@@ -173,6 +175,15 @@ type fileReader struct {
 	*os.File
 	was  os.FileInfo
 	read int64
+	kept bool
+}
+
+// Close implements io.Closer.
+func (r *fileReader) Close() error {
+	if r.kept {
+		return nil
+	}
+	return r.File.Close()
 }
 
 // Read implements io.Reader. It ends with the size that the file had.

@@ -65,7 +65,7 @@ func (s *streaming) refresh(ctx context.Context) error {
 		err = s.seal(ctx)
 	}
 	if s.fresh = time.Now(); err != nil && ctx.Err() == nil {
-		r.job.Env.Ctx.Log().Warn("a join goes on with the rows that it has, because its right side cannot be read again", "error", err)
+		r.job.Env.Ctx.Log().Warn("a table cannot be read again, so the slice goes on with the tables that it has", "error", err)
 	}
 	closed := s.restTables()
 	for b, was := range old {
