@@ -121,6 +121,9 @@ type Source struct {
 	Problem string `json:"problem,omitempty"`
 	// Paused says that it has read all that it may before the next checkpoint.
 	Paused bool `json:"paused,omitempty"`
+	// Overrun says that it is paused with more rows at hand than its connector has reported. Lag is then a lower bound:
+	// the connector's newer reports wait behind those rows.
+	Overrun bool `json:"overrun,omitempty"`
 }
 
 // Split is the progress of a part of a source.

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"maps"
@@ -36,6 +37,7 @@ type feeding struct {
 type piece struct {
 	wire.PieceHead
 	data []byte
+	rows int64
 	end  bool
 	err  error
 }
@@ -82,6 +84,8 @@ func (f *feeding) listen(ctx context.Context) error {
 	}
 	slice, away, inside := f.s.r.g.Slice, f.outage(), map[string]bool{}
 	queue := func(p piece) error {
+		p.rows = int64(bytes.Count(p.data, []byte{'\n'}))
+		f.queued.Add(p.rows)
 		select {
 		case f.pieces <- p:
 			f.s.poke()
@@ -133,6 +137,7 @@ func (f *feeding) next(context.Context) (chunk, error) {
 			f.failLater(p.err)
 			break
 		}
+		f.queued.Add(-p.rows)
 		if f.ended = p.end; p.Splits != nil {
 			f.owns(*p.Splits...)
 		}

@@ -31,6 +31,7 @@ type followed struct {
 	holding bool // it reads only to get to a place where it can be cut
 	until   time.Time
 	problem atomic.Pointer[string]
+	queued  atomic.Int64 // lines that a feed has sent, and that were not read
 }
 
 // follower is the root of a followed source. Its next returns io.EOF when nothing more is at hand.
@@ -163,6 +164,9 @@ func (f *followed) status() checkpoint.Source {
 		if slowest == nil || f.idle(slowest) && !f.idle(x) || f.idle(slowest) == f.idle(x) && cmp.Or(cmp.Compare(x.Time, slowest.Time), cmp.Compare(slowest.lag, x.lag)) < 0 {
 			slowest = x
 		}
+	}
+	if queued := f.queued.Load(); s.Paused && queued > s.Lag {
+		s.Lag, s.Overrun = queued, true
 	}
 	if x := slowest; x != nil {
 		s.Slowest = &checkpoint.Split{Name: x.name, Time: timeOf(x.Time), Lag: x.lag, AtEnd: !x.heard.IsZero(), Idle: f.idle(x)}

@@ -18,7 +18,8 @@ const (
 
 type point struct {
 	*apiv1.StreamPoint
-	stuck bool // it cannot read, publish or store
+	stuck   bool // it cannot read, publish or store
+	overrun bool // as in checkpoint.Source
 }
 
 func (r *run) note(s *model.Stream, now time.Time) {
@@ -32,13 +33,13 @@ func (r *run) note(s *model.Stream, now time.Time) {
 		}
 		p.stuck = p.stuck || l.status.Problem != ""
 		for _, source := range l.status.Sources {
-			p.Lag, p.stuck = p.Lag+source.Lag, p.stuck || source.Problem != ""
+			p.Lag, p.stuck, p.overrun = p.Lag+source.Lag, p.stuck || source.Problem != "", p.overrun || source.Overrun
 		}
 	}
 	r.history = append(r.history[max(len(r.history)+1-historyPoints, 0):], p)
 }
 
-// fallsBehind reports whether a run has been stuck for behindFor, or has more lag in all of its last fifth than in any of
+// fallsBehind reports whether a run has been stuck or overrun for behindFor, or has more lag in all of its last fifth than in any of
 // its first.
 func fallsBehind(history []point) bool {
 	if len(history) < behindPoints {
@@ -47,5 +48,6 @@ func fallsBehind(history []point) bool {
 	const fifth = behindPoints / 5
 	last, byLag := history[len(history)-behindPoints:], func(a, b point) int { return cmp.Compare(a.Lag, b.Lag) }
 	before := slices.MaxFunc(last[:fifth], byLag).Lag
-	return !slices.ContainsFunc(last, func(p point) bool { return !p.stuck }) || before > 0 && slices.MinFunc(last[len(last)-fifth:], byLag).Lag > before
+	return !slices.ContainsFunc(last, func(p point) bool { return !p.stuck }) || mostly(last, func(p point) bool { return p.overrun }) ||
+		before > 0 && slices.MinFunc(last[len(last)-fifth:], byLag).Lag > before
 }

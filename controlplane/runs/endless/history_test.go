@@ -19,7 +19,7 @@ func TestFallsBehind(t *testing.T) {
 	} {
 		var history []point
 		for i := range behindPoints {
-			history = append(history, point{&apiv1.StreamPoint{Lag: int64(c.lag(i))}, c.stuck})
+			history = append(history, point{StreamPoint: &apiv1.StreamPoint{Lag: int64(c.lag(i))}, stuck: c.stuck})
 		}
 		if fallsBehind(history) != c.want || fallsBehind(history[1:]) {
 			t.Errorf("%s: want %t, and not before %s", name, c.want, behindFor)

@@ -29,6 +29,7 @@ const (
 type sample struct {
 	at      time.Time
 	lag     int64
+	overrun bool                       // as in checkpoint.Source
 	blocked string                     // a sink that holds checkpoints up
 	busy    map[string][]time.Duration // by step with a Scaling: of each of its slices, since they began
 }
@@ -46,8 +47,10 @@ func decide(scales map[string]plan.Scaling, history []sample) (step string, copi
 	if len(history) < growSamples {
 		return "", 0, ""
 	}
-	first, last := history[len(history)-growSamples], history[len(history)-1]
-	if last.lag > first.lag && !slices.ContainsFunc(history[len(history)-growSamples:], func(s sample) bool { return s.lag == 0 }) {
+	recent := history[len(history)-growSamples:]
+	first, last := recent[0], recent[growSamples-1]
+	grown := last.lag > first.lag && !slices.ContainsFunc(recent, func(s sample) bool { return s.lag == 0 })
+	if grown || mostly(recent, func(s sample) bool { return s.overrun }) {
 		return grow(scales, first, last)
 	}
 	// A run that catches up has lag, however little a step works.
@@ -61,6 +64,11 @@ func decide(scales map[string]plan.Scaling, history []sample) (step string, copi
 		}
 	}
 	return "", 0, ""
+}
+
+// mostly reports whether something holds of at least four in five.
+func mostly[T any](all []T, holds func(T) bool) bool {
+	return 5*len(slices.DeleteFunc(slices.Clone(all), holds)) <= len(all)
 }
 
 func grow(scales map[string]plan.Scaling, first, last sample) (step string, copies int, limit string) {
@@ -156,7 +164,7 @@ func (r *run) sample() (s sample, whole bool) {
 			return s, false
 		}
 		for _, source := range l.status.Sources {
-			s.lag += source.Lag
+			s.lag, s.overrun = s.lag+source.Lag, s.overrun || source.Overrun
 		}
 		if step := r.plan.ScaledBy(sl); step != "" {
 			s.busy[step] = append(s.busy[step], l.status.Busy)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	apiv1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -46,6 +47,22 @@ func TestDecide(t *testing.T) {
 		}
 		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// The lag that a connector reports stands still while its rows wait for a slow step.
+func TestOverrunCountsAsGrowingLag(t *testing.T) {
+	for every, want := range map[int]bool{1: true, 2: false} {
+		var samples []sample
+		var points []point
+		for i := range behindPoints {
+			passed := time.Duration(i) * sampleEvery
+			samples = append(samples, sample{at: time.Time{}.Add(passed), lag: 9, overrun: i%every == 0, busy: map[string][]time.Duration{"count": {passed}}})
+			points = append(points, point{StreamPoint: &apiv1.StreamPoint{Lag: 9}, overrun: i%every == 0})
+		}
+		if _, copies, _ := decide(map[string]plan.Scaling{"count": {Least: 1, Most: 4}}, samples); (copies == 2) != want || fallsBehind(points) != want {
+			t.Errorf("overrun in one of %d samples: it gets %d slices, and falls behind: %t", every, copies, fallsBehind(points))
 		}
 	}
 }

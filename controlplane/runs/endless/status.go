@@ -78,6 +78,8 @@ func (c *Coordinator) Describe(id string, s *model.Stream, out *apiv1.StreamStat
 			})
 			if x.Problem != "" {
 				out.Findings = append(out.Findings, fmt.Sprintf("source %s cannot be read, and is tried again: %s", b.Name, x.Problem))
+			} else if x.Overrun {
+				out.Findings = append(out.Findings, fmt.Sprintf("source %s sends rows faster than the run takes them, and its lag may be far above %d", b.Name, x.Lag))
 			}
 		}
 		if x, ok := steps[b.Name]; ok {
@@ -118,7 +120,7 @@ func slower(a, b *checkpoint.Split) bool {
 
 func addSource(sum, x checkpoint.Source) checkpoint.Source {
 	sum.Block, sum.Lag, sum.Splits, sum.Problem = x.Block, sum.Lag+x.Lag, sum.Splits+x.Splits, cmp.Or(sum.Problem, x.Problem)
-	if slower(x.Slowest, sum.Slowest) {
+	if sum.Overrun = sum.Overrun || x.Overrun; slower(x.Slowest, sum.Slowest) {
 		sum.Slowest = x.Slowest
 	}
 	return sum
