@@ -137,12 +137,20 @@ func addStep(sum, x checkpoint.Step) checkpoint.Step {
 	return sum
 }
 
+func clockOf(p *plan.Plan, source string) *plan.EventTime {
+	if flow := p.Find(source).Flow; flow != nil {
+		return flow.Clock
+	}
+	return nil
+}
+
 // whyOpen names the split that keeps the oldest window of a step open.
 func whyOpen(p *plan.Plan, step checkpoint.Step, sources map[string]checkpoint.Source) string {
 	text := fmt.Sprintf("step %s waits for the time %s", step.Block, step.Due.Format(time.RFC3339))
 	var slowest checkpoint.Source
 	for above, seen := []string{step.Block}, map[string]bool{}; len(above) > 0; above = above[1:] {
-		if x := sources[above[0]]; slower(x.Slowest, slowest.Slowest) {
+		// A source without a time is the right side of a latest join. It holds windows only until it has been at its end.
+		if x := sources[above[0]]; slower(x.Slowest, slowest.Slowest) && (clockOf(p, x.Block) != nil || step.Watermark.IsZero() && !x.Slowest.AtEnd) {
 			slowest = x
 		}
 		for _, e := range p.Edges {
@@ -155,15 +163,24 @@ func whyOpen(p *plan.Plan, step checkpoint.Step, sources map[string]checkpoint.S
 	if split == nil {
 		return text
 	}
-	if text += fmt.Sprintf(": split %s of source %s ", split.Name, slowest.Block); split.Time.IsZero() {
+	clock := clockOf(p, slowest.Block)
+	if text += fmt.Sprintf(": split %s of source %s ", split.Name, slowest.Block); clock == nil {
+		return text + "is not at its end yet, and a join with latest=true waits for that"
+	}
+	if split.Time.IsZero() {
 		text += "has had no row"
 	} else {
 		text += "is at " + split.Time.Format(time.RFC3339)
 	}
-	switch clock := p.Find(slowest.Block).Flow.Clock; {
+	if st := p.Find(step.Block).Step; st != nil && st.Timed != nil && st.Timed.Lateness > 0 {
+		text += fmt.Sprintf(", must reach %s because of the lateness", step.Due.Add(st.Timed.Lateness).Format(time.RFC3339))
+	}
+	switch {
 	case split.Lag > 0:
 		return fmt.Sprintf("%s, and has a lag of %d", text, split.Lag)
-	case clock != nil && clock.Idle == 0:
+	case !split.AtEnd:
+		return text + ", and is being read"
+	case clock.Idle == 0:
 		return text + ", and has no more rows; with idle= in @window, time passes without rows"
 	}
 	return text + ", and has no more rows"
