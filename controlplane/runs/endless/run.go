@@ -88,7 +88,7 @@ func (c *Coordinator) step(v barn.View, r *run) (*lifecycle.Checkpoint, error) {
 			return nil, err
 		}
 		ready.Quality = r.quality
-		if now.Sub(s.Lineage) >= c.scaled(lineageEvery) {
+		if now.Sub(s.Lineage) >= c.scaled(lineageEvery) || firstRows(s.Progress.Counts, ready.Reports) {
 			err = c.addLineage(ready, r, s)
 		}
 	}
@@ -195,6 +195,18 @@ func (c *Coordinator) order(r *run, s *model.Stream, now time.Time) (err error) 
 		l.node.send(out)
 	}
 	return nil
+}
+
+// firstRows reports whether a block takes or puts out its first rows of the run, which adds edges to the lineage.
+func firstRows(before map[string]checkpoint.Count, reports []checkpoint.Report) bool {
+	for _, report := range reports {
+		for block, n := range report.Counts {
+			if old := before[block]; old.In == 0 && n.In > 0 || old.Out == 0 && n.Out > 0 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (c *Coordinator) addLineage(ready *lifecycle.Checkpoint, r *run, s *model.Stream) (err error) {
