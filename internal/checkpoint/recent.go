@@ -193,6 +193,9 @@ func (r *Recent) results(p *plan.Plan, counts map[string][]quality.Count, now ti
 			if q.Metric == plan.MetricChange {
 				r.History.JudgeNewest(&all[i], q.Runs)
 			}
+			if !r.Accepted.IsZero() {
+				all[i].Severity = quality.Warn
+			}
 			if whole || !b.Endless() || q.Counter != "" || q.Metric != plan.MetricRowCount && all[i].Rows > 0 {
 				results = append(results, all[i])
 			}

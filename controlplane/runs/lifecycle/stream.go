@@ -212,7 +212,7 @@ func (h Hooks) leaveStream(tx *barn.Tx, now time.Time, run string, st *model.Sta
 			st.Reason = fmt.Sprintf("stopped at checkpoint %d", s.N)
 		}
 		if st.Phase == model.RunSucceeded && next != "" {
-			st.Reason += "; run " + next + " goes on from there"
+			st.Reason += "; run " + next + " takes over"
 		}
 	}
 	if err := stream.save(tx, now, stream.blobs); err != nil || next == "" || next == run {
