@@ -24,7 +24,7 @@ const (
 
 func newPace(p *plan.Plan) pace {
 	first := int64(4 << 20)
-	if slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return b.Asks() || len(b.Egress) > 0 }) {
+	if slices.ContainsFunc(p.Blocks, func(b plan.Block) bool { return b.Asks() || b.Step != nil && b.Step.Func != "" }) { // These may be very slow.
 		first = leastAllowed
 	}
 	return pace{every: p.Stream.Every, cutAt: time.Now(), allowed: first}
