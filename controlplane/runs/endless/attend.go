@@ -3,6 +3,7 @@ package endless
 import (
 	"context"
 	"errors"
+	"io"
 	"sync"
 	"time"
 
@@ -47,6 +48,9 @@ func (c *Coordinator) Attend(term context.Context, call grpc.BidiStreamingServer
 	for {
 		select {
 		case err := <-ended:
+			if errors.Is(err, io.EOF) {
+				return nil
+			}
 			return err
 		case <-term.Done():
 			return errs.E(errs.Unavailable, "attend", "this control node does not lead any more").WithHint("try again")
