@@ -162,8 +162,8 @@ func (in *reading) endPackage(pkg string, p *packageRun, e *event) {
 	name := in.mark + pkg
 	in.tally.packages = append(in.tally.packages, packageTime{name, e.Elapsed})
 	blamed := slices.ContainsFunc(p.tests, func(t *testRun) bool { return t.failed > 0 })
-	var own results // of the package, where it fails without a test to blame
-	if e.Action == "fail" && !blamed {
+	var own results // of the package, where it runs out of time or fails without a test to blame
+	if e.Action == "fail" && (!blamed || strings.Contains(p.unended(), "panic: test timed out")) {
 		in.told++
 		text := p.unended() + p.text.String()
 		own.fail(name, text)
