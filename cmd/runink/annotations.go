@@ -269,11 +269,9 @@ moves all annotations into them. The URL may have the parameters sslmode (defaul
 					req.Url = args[0]
 				}
 				if password {
-					text, err := io.ReadAll(io.LimitReader(c.InOrStdin(), 1<<16))
-					if err != nil {
-						return errs.Wrap("read the password", err)
+					if req.Password, err = readPassword(c); err != nil {
+						return err
 					}
-					req.Password = strings.TrimRight(string(text), "\r\n")
 				}
 				s, err = client.SetStore(c.Context(), req)
 			}
@@ -292,4 +290,9 @@ moves all annotations into them. The URL may have the parameters sslmode (defaul
 	f.BoolVar(&req.Abandon, "abandon", false, "change the store although the new one lacks the annotations that were moved so far")
 	addOutputFlag(c)
 	return c
+}
+
+func readPassword(c *cobra.Command) (string, error) {
+	text, err := io.ReadAll(io.LimitReader(c.InOrStdin(), 1<<16))
+	return strings.TrimRight(string(text), "\r\n"), errs.Wrap("read the password", err)
 }

@@ -45,6 +45,12 @@ var parsedOnly = map[string]string{
 
 	"runink annotations store postgres://runink@db.example.com/meaning --password-stdin --ca db-ca.pem < password.txt": "TestAnnotationsInPostgres, with its own database",
 
+	"runink node bmc put n7 ipmi://runink@n7-bmc.example.com < password.txt": "TestNodePower, with its own BMC",
+	"runink node bmc delete n7":  "as above",
+	"runink node power on n7":    "as above",
+	"runink node power off n7":   "as above",
+	"runink node power cycle n7": "as above",
+
 	"runink stop --drain 1hkz3v0c8q2m4x7a":            "no run has a checkpoint without an agent; TestStreamOnThreeNodes",
 	"runink stream delete busy-lots --herd analytics": "as above",
 

@@ -27,6 +27,7 @@ import (
 	"github.com/runink/runink/controlplane/services/notices"
 	"github.com/runink/runink/controlplane/services/openlineage"
 	"github.com/runink/runink/controlplane/services/pipelines"
+	"github.com/runink/runink/controlplane/services/power"
 	"github.com/runink/runink/controlplane/services/rights"
 	"github.com/runink/runink/controlplane/services/schedules"
 	"github.com/runink/runink/controlplane/services/site"
@@ -71,5 +72,6 @@ func All(outside *address.Manager) service.Set {
 		nodes.Service(),
 		rights.Service(),
 		streams.Service(),
+		power.Service(),
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"bytes"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -56,11 +57,8 @@ func (p *process) await(t Owner, address string) {
 	t.Helper()
 	const patience = time.Minute // a busy machine starts servers slowly
 	for deadline := time.Now().Add(patience); ; {
-		c, err := net.Dial("tcp", address)
+		err := listens(address)
 		if err == nil {
-			if err := c.Close(); err != nil {
-				t.Fatal(err)
-			}
 			return
 		}
 		select {
@@ -72,6 +70,22 @@ func (p *process) await(t Owner, address string) {
 			t.Fatalf("%s does not listen at %s after %s: %v", p.cmd.Path, address, patience, err)
 		}
 	}
+}
+
+// listens takes HOST:PORT for TCP, or udp:127.0.0.1:PORT.
+func listens(address string) error {
+	if address, udp := strings.CutPrefix(address, "udp:"); udp {
+		sockets, err := os.ReadFile("/proc/net/udp")
+		if err == nil && !bytes.Contains(sockets, fmt.Appendf(nil, ": 0100007F:%04X ", netip.MustParseAddrPort(address).Port())) {
+			return syscall.ECONNREFUSED
+		}
+		return err
+	}
+	c, err := net.Dial("tcp", address)
+	if err != nil {
+		return err
+	}
+	return c.Close()
 }
 
 // end stops the server and waits until it has ended.

@@ -1,0 +1,45 @@
+package apiserver
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/tools/servers"
+)
+
+func TestPowerOfANodeThatIsUp(t *testing.T) {
+	t.Parallel()
+	c, state := streamCluster(t)
+	b, api := servers.StartRedfish(t), v1.NewPowerServiceClient(c.operator())
+	if _, err := api.PutBMC(c.ctx(), &v1.PutBMCRequest{Node: "w1", Url: b.URL, Password: b.Password, Fingerprint: b.Fingerprint}); err != nil {
+		t.Fatal(err)
+	}
+	state().Range("", func(key string, v barn.Value) bool {
+		if strings.Contains(string(v.Data), b.Password) {
+			t.Errorf("%s has the password", key)
+		}
+		return true
+	})
+	w := c.worker("w1", newLiveSet())
+	w.work = block(make(chan struct{}), success(nil))
+	w.start()
+	c.running(c.submit(slicesPlan(1, plan.Requires{}, plan.Affinity{})).Id)
+
+	if all, err := api.List(c.ctx(), &v1.ListPowerRequest{}); err != nil || !strings.Contains(all.Nodes[0].Problem, "the BMC says off") {
+		t.Errorf("a wrong state gives %v: %v", all, err)
+	}
+	if _, err := api.Switch(c.ctx(), &v1.SwitchPowerRequest{Node: "w1", Action: "cycle"}); !errors.Is(err, errs.Conflict) {
+		t.Errorf("without force: %v", err)
+	}
+	for _, repeated := range []bool{false, true} {
+		p, err := api.Switch(c.ctx(), &v1.SwitchPowerRequest{RequestId: "the same request", Node: "w1", Action: "cycle", Force: true})
+		if err != nil || p.State != "on" || p.Problem != "" != repeated || b.Orders(t) != "power 1" {
+			t.Errorf("the machine was told %q, and the answer is %v: %v", b.Orders(t), p, err)
+		}
+	}
+}

@@ -1,0 +1,88 @@
+package bmc
+
+import (
+	"cmp"
+	"context"
+	"net/url"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/bougou/go-ipmi/pkg/client"
+	"github.com/bougou/go-ipmi/pkg/command/chassis"
+	"github.com/bougou/go-ipmi/pkg/types"
+
+	"github.com/runink/runink/internal/errs"
+)
+
+type ipmi struct {
+	client *client.Client
+	uefi   bool
+}
+
+// openIPMI writes the cipher suite that works into u.
+func openIPMI(ctx context.Context, u *url.URL, password string) (protocol, error) {
+	port, err := strconv.ParseUint(cmp.Or(u.Port(), "623"), 10, 16)
+	known := regexp.MustCompile(`^((cipher=(3|17)|firmware=(bios|uefi))(&|$))*$`)
+	if err != nil || strings.Trim(u.Path, "/") != "" || !known.MatchString(u.RawQuery) {
+		return nil, errs.E(errs.Invalid, "", "the address has a port, a path or a parameter that IPMI lacks").WithField("url").
+			WithHint("write ipmi://USER@HOST:623; the parameters are cipher=3 or 17, and firmware=bios or uefi")
+	}
+	query := u.Query()
+	for _, suite := range []int{17, 3} {
+		if named := query.Get("cipher"); named != "" && named != strconv.Itoa(suite) {
+			continue
+		}
+		i := &ipmi{uefi: query.Get("firmware") != "bios"}
+		if i.client, err = client.NewClient(u.Hostname(), int(port), u.User.Username(), password); err != nil {
+			return nil, errs.E(errs.Invalid, "", "%w", err).WithField("url")
+		}
+		i.client.WithCipherSuiteID(types.CipherSuiteID(suite)).WithMaxPrivilegeLevel(types.PrivilegeLevelOperator).WithTimeout(2 * time.Second).WithRetry(1)
+		if err = i.client.Connect(ctx); err == nil {
+			query.Set("cipher", strconv.Itoa(suite))
+			u.RawQuery = query.Encode()
+			return i, nil
+		}
+		i.close()
+	}
+	if strings.Contains(err.Error(), "rakp") { // The rest of that text has a hash of the password.
+		return nil, errs.E(errs.Denied, "", "the BMC refuses user %s", u.User.Username()).WithHint("check the password, and that the user has the privilege Operator")
+	}
+	return nil, unanswered(err)
+}
+
+func (i *ipmi) close() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	_ = i.client.Close(ctx) // The socket is closed in any case, and a BMC ends an idle session itself.
+}
+
+func failed(err error) error {
+	if err == nil {
+		return nil
+	}
+	return errs.E(errs.Unavailable, "", "the BMC has not carried out the request: %v", err).WithHint("read the BMC's log; if it hangs, reset it")
+}
+
+func (i *ipmi) state(ctx context.Context) (State, error) {
+	status, err := i.client.GetChassisStatus(ctx)
+	switch {
+	case err != nil:
+		return Unknown, failed(err)
+	case status.PowerIsOn:
+		return IsOn, nil
+	}
+	return IsOff, nil
+}
+
+func (i *ipmi) order(ctx context.Context, a Action) error {
+	controls := map[Action]chassis.ChassisControl{On: chassis.ChassisControlPowerUp, Off: chassis.ChassisControlPowerDown, Cycle: chassis.ChassisControlPowerCycle}
+	_, err := i.client.ChassisControl(ctx, controls[a])
+	return failed(err)
+}
+
+func (i *ipmi) bootOnce(ctx context.Context, device string) error {
+	devices := map[string]types.BootDeviceSelector{"network": types.BootDeviceSelectorForcePXE, "disk": types.BootDeviceSelectorForceHardDrive, "cd": types.BootDeviceSelectorForceCDROM}
+	return failed(i.client.SetBootDevice(ctx, devices[device], types.BIOSBootType(i.uefi), false))
+}

@@ -1,0 +1,4 @@
+PowerService/PutBMC: [operator]
+PowerService/DeleteBMC: [operator]
+PowerService/List: [operator]
+PowerService/Switch: [operator]
