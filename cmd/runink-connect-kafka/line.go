@@ -83,7 +83,7 @@ func oneLine(value []byte) []byte {
 	if err := json.Compact(&out, value); err == nil {
 		return out.Bytes()
 	}
-	return bytes.Join(bytes.Fields(value), []byte(" ")) // no JSON: one line is rejected instead of several
+	return strconv.AppendQuote(nil, string(value)) // It is no JSON. A text is rejected as one row, and no value changes.
 }
 
 // appendText appends a string in JSON.

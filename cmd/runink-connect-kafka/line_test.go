@@ -16,7 +16,7 @@ func TestAppendLine(t *testing.T) {
 	}{
 		{columns{}, `{"a": 1}`, "{\"a\": 1}\n"},
 		{columns{}, " {\n\"a\": 1,\r\n \"b\": \"x y\"}\n", "{\"a\":1,\"b\":\"x y\"}\n"},
-		{columns{}, "no\nJSON", "no JSON\n"},
+		{columns{}, "no\nJSON", `"no\nJSON"` + "\n"},
 		{columns{}, "", ""},
 		{all, "", "{" + added},
 		{all, "{ }", "{ " + added},

@@ -54,6 +54,8 @@ type follower struct {
 	readTime time.Time // of that message; zero if it is not known
 	taken    uint64    // messages that came from the consumer
 	owed     uint64    // messages that the consumer had sent when it was asked last
+	total    uint64    // messages that it had sent or still had at the time counted
+	counted  time.Time
 
 	piece   connector.Piece
 	pending bool    // messages were taken since the last piece
@@ -171,6 +173,16 @@ func (f *follower) send(ctx context.Context) error {
 		if err := kept(*f.gap, info); err != nil {
 			return err
 		}
+	}
+	if !f.piece.AtEnd && time.Since(f.counted) > time.Second { // A message that was read ahead knows only the lag of that time.
+		info, err := f.consumer.Info(ctx)
+		if err != nil {
+			return err
+		}
+		f.total, f.counted = info.Delivered.Consumer+info.NumPending, time.Now()
+	}
+	if !f.piece.AtEnd {
+		f.piece.Lag = max(f.piece.Lag, int64(f.total)-int64(f.taken))
 	}
 	f.piece.Position = fmt.Sprint(f.read)
 	if !f.readTime.IsZero() {
