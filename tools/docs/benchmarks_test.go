@@ -27,7 +27,7 @@ func TestBenchmarksPage(t *testing.T) {
 		t.Fatalf("the page has %d commands", len(commands))
 	}
 	bench := regexp.MustCompile(`^make bench(?: ARGS="?([^"]*)"?)?$`)
-	groups := []string{"rows", "parquet", "disk", "tpch", "shuffle", "dbbench", "streams", "connect", "nodes", "launch", "barn", "stored", "schedule", "system", "jobs", "accounting", "catalog", "annotations", "quality", "llm", "pages", "logs", "boot", "diskless"}
+	groups := []string{"rows", "parquet", "disk", "tpch", "shuffle", "dbbench", "streams", "spread", "connect", "nodes", "launch", "barn", "stored", "schedule", "system", "jobs", "accounting", "catalog", "annotations", "quality", "llm", "pages", "logs", "boot", "diskless"}
 	for _, c := range commands {
 		t.Run(c.text, func(t *testing.T) {
 			out := t.TempDir()
@@ -66,6 +66,7 @@ var peersOf = map[string][]string{
 	"streams":  {"flink", "bounded run", "NATS alone"},
 	"connect":  {"disk", `\copy`, "franz-go", "a tenth of the rows"},
 	"nodes":    {"one node"},
+	"spread":   {"one node"},
 	"launch":   {"fork+exec", "bwrap", "runc", "crun"},
 	"barn":     {"etcd"},
 	"stored":   {"etcd"},
