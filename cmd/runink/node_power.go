@@ -30,15 +30,20 @@ func newNodeBMCCmd() *cobra.Command {
 		}),
 	}
 	put.Flags().StringVar(&req.Fingerprint, "fingerprint", "", "sha256:HEX of the certificate of a Redfish server; without it, the error shows it")
-	addOutputFlag(put)
-	c := &cobra.Command{Use: "bmc", Short: "Record the management controllers that switch machines", Example: put.Example}
-	c.AddCommand(put, &cobra.Command{
+	remove := &cobra.Command{
 		Use: "delete NAME", Short: "Remove the record of a node's BMC", Args: exactArgs(1, "a node"), Example: "  runink node bmc delete n7",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
-			_, err := v1.NewPowerServiceClient(api).DeleteBMC(c.Context(), &v1.DeleteBMCRequest{Node: args[0]})
-			return err
+			resp, err := v1.NewPowerServiceClient(api).DeleteBMC(c.Context(), &v1.DeleteBMCRequest{Node: args[0]})
+			if err != nil {
+				return err
+			}
+			return emit(c, resp, func(w io.Writer) { row(w, "the BMC of node "+args[0]+" is deleted") })
 		}),
-	})
+	}
+	addOutputFlag(put)
+	addOutputFlag(remove)
+	c := &cobra.Command{Use: "bmc", Short: "Record the management controllers that switch machines", Example: put.Example}
+	c.AddCommand(put, remove)
 	return c
 }
 
