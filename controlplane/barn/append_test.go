@@ -45,8 +45,12 @@ func TestFollowerCatchesUpInParts(t *testing.T) {
 	c.isolate(down, true, true)
 	big := strings.Repeat("x", MaxEntry-1000)
 	const entries = 20
-	for range entries {
-		must(t, l.barn(), cmd("put", "k="+big))
+	for put, failed := 0, 0; put < entries; { // On a busy machine one of them can cost the leadership.
+		if _, err := c.leader(down).barn().Propose(t.Context(), cmd("put", "k="+big)); err == nil {
+			put++
+		} else if failed++; failed > entries {
+			t.Fatal(err)
+		}
 	}
 	var largest, all atomic.Int64
 	count := func(to raft.ServerID, args *raft.AppendEntriesRequest) {
