@@ -57,7 +57,7 @@ func (p *process) await(t Owner, address string) {
 	t.Helper()
 	const patience = time.Minute // a busy machine starts servers slowly
 	for deadline := time.Now().Add(patience); ; {
-		err := listens(address)
+		err := p.listens(address)
 		if err == nil {
 			return
 		}
@@ -73,9 +73,10 @@ func (p *process) await(t Owner, address string) {
 }
 
 // listens takes HOST:PORT for TCP, or udp:127.0.0.1:PORT.
-func listens(address string) error {
+func (p *process) listens(address string) error {
 	if address, udp := strings.CutPrefix(address, "udp:"); udp {
-		sockets, err := os.ReadFile("/proc/net/udp")
+		// /proc/net is that of our first thread, which another test may have left in a namespace.
+		sockets, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/udp", p.cmd.Process.Pid))
 		if err == nil && !bytes.Contains(sockets, fmt.Appendf(nil, ": 0100007F:%04X ", netip.MustParseAddrPort(address).Port())) {
 			return syscall.ECONNREFUSED
 		}
