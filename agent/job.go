@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"os"
@@ -13,7 +14,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/runink/runink/agent/systems"
 	apiv1 "github.com/runink/runink/api/runink/v1"
@@ -177,9 +177,10 @@ func (t *batchJob) askForJob(ctx context.Context) (l *apiv1.JobLaunch, err error
 	return l, err
 }
 
-// inMemory returns a file with a message that never reaches a disk.
-func inMemory(m proto.Message) (*os.File, error) {
-	data, err := proto.Marshal(m)
+// inMemory returns a file with a launch that never reaches a disk. It is JSON, because the first use of protobuf would cost the
+// job's first process a sixth of its time.
+func inMemory(l *apiv1.JobLaunch) (*os.File, error) {
+	data, err := json.Marshal(l)
 	if err != nil {
 		return nil, err
 	}

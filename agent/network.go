@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,8 +24,10 @@ type NodeNetwork struct {
 	exclusive bool
 	netboot   netip.Addr // where this node boots other machines; invalid: nowhere
 
-	mu      sync.Mutex // one user of wg at a time, and guards flushed
-	flushed time.Time  // when the policy was last found gone; zero: never
+	mu       sync.Mutex // one user of wg at a time, and guards the rest
+	flushed  time.Time  // when the policy was last found gone; zero: never
+	peers    []netpol.Peer
+	peersSet time.Time
 }
 
 // NetworkConfig is what OpenNetwork needs.
@@ -164,5 +167,14 @@ func (n *NodeNetwork) SetPeers(peers []*apiv1.Peer) error {
 		}
 		out = append(out, peer)
 	}
-	return n.wg.SetPeers(out)
+	// The list comes with every change of the node's work. An equal one is applied only now and then, to undo changes by others.
+	if slices.Equal(out, n.peers) && time.Since(n.peersSet) < time.Second {
+		return nil
+	}
+	n.peersSet = time.Time{}
+	if err := n.wg.SetPeers(out); err != nil {
+		return err
+	}
+	n.peers, n.peersSet = out, time.Now()
+	return nil
 }

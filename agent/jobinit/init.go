@@ -12,14 +12,13 @@
 package jobinit
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/signal"
 	"syscall"
-
-	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
@@ -38,11 +37,11 @@ func Main() int {
 	signal.Notify(stop, syscall.SIGTERM)
 	syscall.CloseOnExec(slicechan.FD)
 	node := listen(slicechan.NewConn(os.NewFile(slicechan.FD, "node")))
-	last := slicechan.Up{Seq: 1}
+	last := slicechan.JobUp{Seq: 1}
 	if end, err := run(stop, node.messages); err != nil {
 		last.Fail = &slicechan.Fail{Kind: errs.Invalid.String(), Message: err.Error(), Hint: errs.HintOf(err)}
 	} else {
-		last.Done = &slicechan.Done{Script: end}
+		last.Done = &slicechan.JobDone{Script: end}
 	}
 	if err := node.report(last); err != nil {
 		fmt.Fprintln(os.Stderr, job.InitName+":", err)
@@ -51,11 +50,11 @@ func Main() int {
 	return 0
 }
 
-func run(stop <-chan os.Signal, messages <-chan slicechan.Down) (*slicechan.ScriptEnd, error) {
+func run(stop <-chan os.Signal, messages <-chan slicechan.JobDown) (*slicechan.ScriptEnd, error) {
 	f := os.NewFile(slicechan.FirstFD, "job")
 	data, err := io.ReadAll(f)
 	l := &v1.JobLaunch{}
-	if err := errors.Join(err, f.Close(), proto.Unmarshal(data, l)); err != nil {
+	if err := errors.Join(err, f.Close(), json.Unmarshal(data, l)); err != nil {
 		return nil, fmt.Errorf("read the job: %w", err)
 	}
 	// The agent greets when the job's network is complete.
@@ -78,16 +77,16 @@ func run(stop <-chan os.Signal, messages <-chan slicechan.Down) (*slicechan.Scri
 // node is the channel to the node's agent.
 type node struct {
 	conn     *slicechan.Conn
-	messages chan slicechan.Down
+	messages chan slicechan.JobDown
 	failed   chan error
 }
 
 // listen receives the agent's messages for as long as this process lives.
 func listen(conn *slicechan.Conn) node {
-	n := node{conn, make(chan slicechan.Down), make(chan error, 1)}
+	n := node{conn, make(chan slicechan.JobDown), make(chan error, 1)}
 	go func() {
 		for {
-			var d slicechan.Down
+			var d slicechan.JobDown
 			if err := conn.Recv(&d); err != nil {
 				n.failed <- err
 				return
@@ -99,7 +98,7 @@ func listen(conn *slicechan.Conn) node {
 }
 
 // report sends the last message until an agent has acknowledged it.
-func (n node) report(last slicechan.Up) error {
+func (n node) report(last slicechan.JobUp) error {
 	err := n.conn.Send(last)
 	for err == nil {
 		select {

@@ -33,7 +33,7 @@ type supervisor struct {
 	stderr   *os.File
 
 	stop      <-chan os.Signal
-	messages  <-chan slicechan.Down
+	messages  <-chan slicechan.JobDown
 	delivered uint64 // the last signal of the node
 
 	end                          *v1.JobEnd // nil while the job lasts
@@ -42,7 +42,7 @@ type supervisor struct {
 	limit, warning, kill, giveUp <-chan time.Time
 }
 
-func newSupervisor(l *v1.JobLaunch, stop <-chan os.Signal, messages <-chan slicechan.Down) (s *supervisor, err error) {
+func newSupervisor(l *v1.JobLaunch, stop <-chan os.Signal, messages <-chan slicechan.JobDown) (s *supervisor, err error) {
 	var addresses []string
 	for _, a := range l.Addresses {
 		addresses = append(addresses, net.JoinHostPort(a, job.StepPort))

@@ -14,3 +14,24 @@ type Signal struct {
 	Script bool   `json:"script,omitempty"`
 	Steps  bool   `json:"steps,omitempty"`
 }
+
+// JobDown has the fields of Down that a batch job reads. Package json prepares every type that a message can hold, and
+// for Down and Up that is a noticeable part of a short job.
+type JobDown struct {
+	Hello     *Hello   `json:"hello"`
+	Ack       uint64   `json:"ack"`
+	Signals   []Signal `json:"signals"`
+	TimeLimit *int64   `json:"time_limit"`
+}
+
+// JobUp has the fields of Up that a batch job writes.
+type JobUp struct {
+	Seq  uint64   `json:"seq"`
+	Done *JobDone `json:"done,omitempty"`
+	Fail *Fail    `json:"fail,omitempty"`
+}
+
+// JobDone has the field of Done that a batch job writes.
+type JobDone struct {
+	Script *ScriptEnd `json:"script"`
+}
