@@ -40,7 +40,7 @@ can have a range of memory: it gets the upper end if the run's inputs are large.
 			if local := (streamFlags{state: c.Flag("state").Value.String()}); local.state != "" {
 				r, err = local.compile(c.Context(), c.ErrOrStderr(), args[0], false)
 			} else {
-				r, err = compileForCluster(c.Context(), c.ErrOrStderr(), args[0])
+				r, err = compileForCluster(compile.WithFound(c.Context(), foundForPlan(c)), c.ErrOrStderr(), args[0])
 			}
 			if err != nil {
 				return err

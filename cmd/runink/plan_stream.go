@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/compile"
 	"github.com/runink/runink/pipeline/engine"
 )
 
@@ -97,11 +98,10 @@ func compareHere(p *plan.Plan, params map[string]string, dir string) (*v1.Compar
 	return out, err
 }
 
-// compareInCluster returns nil without a configured cluster or without a herd.
 func compareInCluster(c *cobra.Command, p *plan.Plan, params map[string]string) (*v1.CompareStreamResponse, error) {
-	req := &v1.CompareStreamRequest{Herd: cmp.Or(p.Herd, c.Flag("herd").Value.String()), Name: p.Name}
-	cfg, err := loadClientConfig()
-	if err != nil || req.Herd == "" || c.Flag("offline").Value.String() == "true" || cmp.Or(flagOrEnv(c, "context", envContext), cfg.Current) == "" {
+	req := &v1.CompareStreamRequest{Name: p.Name}
+	var err error
+	if req.Herd, err = herdToAsk(c, p.Herd); req.Herd == "" {
 		return nil, err
 	}
 	layout, err := layoutOf(p, params)
@@ -114,6 +114,31 @@ func compareInCluster(c *cobra.Command, p *plan.Plan, params map[string]string) 
 	for _, block := range slices.Sorted(maps.Keys(layout.Outputs)) {
 		req.Outputs = append(req.Outputs, &v1.OutputLayout{Block: block, Uri: layout.Outputs[block].URI, Columns: layout.Outputs[block].Columns})
 	}
+	return askToCompare(c, req)
+}
+
+// foundForPlan goes on without a cluster that does not answer, which printChanges reports.
+func foundForPlan(c *cobra.Command) compile.Earlier {
+	return func(named, pipeline string) (map[string]plan.Found, error) {
+		if herd, err := herdToAsk(c, named); err == nil && herd != "" {
+			if last, err := askToCompare(c, &v1.CompareStreamRequest{Herd: herd, Name: pipeline}); err == nil {
+				return foundOf(last, nil)
+			}
+		}
+		return nil, nil
+	}
+}
+
+// herdToAsk returns "" without a configured cluster or without a herd.
+func herdToAsk(c *cobra.Command, named string) (string, error) {
+	cfg, err := loadClientConfig()
+	if err != nil || c.Flag("offline").Value.String() == "true" || cmp.Or(flagOrEnv(c, "context", envContext), cfg.Current) == "" {
+		return "", err
+	}
+	return cmp.Or(named, c.Flag("herd").Value.String()), nil
+}
+
+func askToCompare(c *cobra.Command, req *v1.CompareStreamRequest) (*v1.CompareStreamResponse, error) {
 	api, err := dialAPI(c)
 	if err != nil {
 		return nil, err

@@ -175,7 +175,7 @@ func prepare(c *cobra.Command, api *apiclient.Client, file string, f runFlags, a
 	if err != nil {
 		return nil, err
 	}
-	b, err := openBundle(c.Context(), c.ErrOrStderr(), file, f.scenario)
+	b, err := openBundle(f.stream.keepColumns(c.Context(), f.reread, foundInCluster(c.Context(), api, f.herd)), c.ErrOrStderr(), file, f.scenario)
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -15,6 +18,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs/admission"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/compile"
@@ -68,10 +72,38 @@ func (f *streamFlags) compile(ctx context.Context, w io.Writer, file string, rer
 		if err != nil {
 			return nil, err
 		}
-		maps.DeleteFunc(found, func(block string, _ plan.Found) bool { return reread || slices.Contains(f.dropped, block) })
-		ctx = compile.WithFound(ctx, found)
+		ctx = f.keepColumns(ctx, reread, func(string, string) (map[string]plan.Found, error) { return found, nil })
 	}
 	return compileFile(ctx, w, file)
+}
+
+// keepColumns has the sources that go on from a checkpoint keep their columns.
+func (f *streamFlags) keepColumns(ctx context.Context, reread bool, earlier compile.Earlier) context.Context {
+	return compile.WithFound(ctx, func(herd, pipeline string) (map[string]plan.Found, error) {
+		found, err := earlier(herd, pipeline)
+		maps.DeleteFunc(found, func(block string, _ plan.Found) bool { return reread || slices.Contains(f.dropped, block) })
+		return found, err
+	})
+}
+
+// foundInCluster asks for the columns of a pipeline's sources. given is the herd of --herd.
+func foundInCluster(ctx context.Context, api *apiclient.Client, given string) compile.Earlier {
+	return func(herd, pipeline string) (map[string]plan.Found, error) {
+		if herd = cmp.Or(herd, given); herd == "" {
+			return nil, nil
+		}
+		return foundOf(v1.NewStreamServiceClient(api).Compare(ctx, &v1.CompareStreamRequest{Herd: herd, Name: pipeline}))
+	}
+}
+
+func foundOf(last *v1.CompareStreamResponse, err error) (map[string]plan.Found, error) {
+	var found map[string]plan.Found
+	if len(last.GetFound()) > 0 {
+		err = json.Unmarshal(last.Found, &found)
+	} else if errors.Is(err, errs.Unimplemented) { // The submission says that the cluster is too old.
+		err = nil
+	}
+	return found, err
 }
 
 // local returns the options of a local run. The first Ctrl-C then has it take a checkpoint, and only the second one ends

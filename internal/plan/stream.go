@@ -15,7 +15,7 @@ type Stream struct {
 	Over time.Duration `json:"over"`
 	// Scales are by step.
 	Scales map[string]Scaling `json:"scales,omitempty"`
-	// Found is by source. Only the plan of a local run with checkpoints has it.
+	// Found is by source. Only a plan that was compiled for a run with checkpoints has it.
 	Found map[string]Found `json:"found,omitempty"`
 }
 

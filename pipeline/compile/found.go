@@ -1,20 +1,27 @@
 package compile
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
+	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/engine"
 )
 
 type foundKey struct{}
 
+// Earlier returns the plan.Stream.Found of a pipeline's last run. herd is empty if the pipeline names none.
+type Earlier func(herd, pipeline string) (map[string]plan.Found, error)
+
 // WithFound has followed sources keep the format and the columns that an earlier compilation has found, unless their
 // arguments have changed. The plan then has plan.Stream.Found for the next one.
-func WithFound(ctx context.Context, found map[string]plan.Found) context.Context {
+func WithFound(ctx context.Context, found Earlier) context.Context {
 	return context.WithValue(ctx, foundKey{}, found)
 }
 
@@ -36,8 +43,16 @@ func said(b *block) string {
 
 // foundBefore returns the zero value if a source must be looked at.
 func (s *scenario) foundBefore(b *block) plan.Found {
-	all, _ := s.world.ctx.Value(foundKey{}).(map[string]plan.Found)
-	if found, ok := all[b.Name]; ok && found.Said == said(b) {
+	if earlier, ok := s.world.ctx.Value(foundKey{}).(Earlier); ok && s.found == nil && b.Endless() {
+		found, err := earlier(s.herd, planName(s.file.Name, s.ast, len(s.file.Scenarios) > 1))
+		if err != nil {
+			s.diags.Add(lang.CodeContract, b.ast.Head.Pos, b.ast.Head.Width(), "the columns that source %q had in its last run cannot be read: %v", b.Name, err).
+				WithHint("%s", cmp.Or(errs.HintOf(err), "try again"))
+		}
+		s.found = map[string]plan.Found{}
+		maps.Copy(s.found, found)
+	}
+	if found, ok := s.found[b.Name]; ok && found.Said == said(b) {
 		return found
 	}
 	return plan.Found{}

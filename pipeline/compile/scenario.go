@@ -34,6 +34,7 @@ type scenario struct {
 	params              parameters
 	schedule            *plan.Schedule
 	stream              *plan.Stream // nil where all sources end
+	found map[string]plan.Found // in the last run; nil until a source needs it
 	blocks              []*block
 	byName              map[string]*block
 	repeated            map[string]bool // names that several built-in steps have, because none was given

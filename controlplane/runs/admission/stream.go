@@ -29,6 +29,7 @@ func addStream(s *model.Spec, p *plan.Plan, req *apiv1.SubmitRunRequest) error {
 		return errs.E(errs.Invalid, op, "%w", err).WithField("params")
 	}
 	s.Stream = &model.StreamSpec{Layout: layout, Dropped: change.GetDropState(), Replace: change.GetReplace(), Rollback: change.GetRollback(), Accept: change.GetAccept()}
+	s.Stream.Found = p.Stream.Found
 	for i := range p.Blocks {
 		if b := &p.Blocks[i]; b.Kind.Output() && b.Outside == nil {
 			s.Stream.Stored = append(s.Stream.Stored, b.Name)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/runink/runink/internal/checkpoint"
+	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/quality"
 )
 
@@ -25,6 +26,8 @@ type StreamSpec struct {
 	Copies map[string]int32 `json:"copies,omitempty"`
 	// Stored are the outputs whose rows stay in the cluster.
 	Stored []string `json:"stored,omitempty"`
+	// Found is that of the plan, for the next run.
+	Found map[string]plan.Found `json:"found,omitempty"`
 }
 
 // StreamKey is the key of a pipeline in one of those tables.

@@ -3,6 +3,7 @@ package streams
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"strings"
 
@@ -108,7 +109,11 @@ func (s *server) Compare(ctx context.Context, req *v1.CompareStreamRequest) (*v1
 	for _, c := range stream.Handover().Changes(layout, nil) {
 		out.Changes = append(out.Changes, &v1.StateChange{Block: c.Block, State: c.State, Why: c.Why})
 	}
-	return out, nil
+	last, kept, err := model.Get[model.Spec](v, model.SpecPrefix+stream.Run)
+	if err == nil && kept && stream.N > 0 {
+		out.Found, err = json.Marshal(last.Stream.Found)
+	}
+	return out, err
 }
 
 // Delete implements StreamService.

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -73,7 +74,7 @@ func TestStreamOnThreeNodes(t *testing.T) {
 	a.Type("herd", "put", "sales", "--stored", "0")
 	a.caughtUp()
 
-	t.Log("each node is restarted, as in an upgrade")
+	t.Log("server and agent of each node are restarted")
 	for _, n := range a.c.Nodes {
 		a.bid(100)
 		for _, part := range []string{netcluster.Server, netcluster.Agent} {
@@ -136,6 +137,40 @@ func TestStreamOnThreeNodes(t *testing.T) {
 	if out := a.Type("stream", "list"); strings.Contains(out, "busy") {
 		t.Errorf("the streams are:\n%s", out)
 	}
+}
+
+// Each node is drained and boots another build, as in an upgrade. The source has no contract, and by the next run its data
+// would give other columns.
+//
+//test:covers agent controlplane/runs controlplane/services/streams pipeline/compile/found.go
+func TestStreamOutlivesAnUpgrade(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
+	defer cancel()
+	a := newAuction(ctx, t, 1)
+	next := filepath.Join(a.dir, "next")
+	const build = `set -e; mkdir "$2"; cp "$1" "$1"-engine* "$1"-job "$2"; for p in "$2"/*; do echo another build >>"$p"; done`
+	a.must(exec.CommandContext(ctx, "sh", "-c", build, "sh", string(a.c.Nodes[0].Program), next).Run())
+	a.bid(99) // All of these are rows.
+	t.Setenv("RUNINK_SECRET_BIDS_READER", a.broker.User+":"+a.broker.Password)
+	inferred := func() string { return a.pipeline(2, `@contract("bid.odcs.yaml")`, "") }
+	a.start(inferred())
+	a.caughtUp()
+	for _, n := range a.c.Nodes {
+		a.bid(200)
+		a.Type("node", "drain", n.Name, "--reason", "upgrade")
+		a.until("it has left the node", func(*v1.Run) bool { return strings.Contains(a.Type("node", "get", n.Name, "-o", "json"), `"drained"`) })
+		a.bid(200)
+		a.caughtUp()
+		n.Program = netcluster.Program(filepath.Join(next, "runink"))
+		a.must(errors.Join(n.Shutdown(), n.Boot(ctx)))
+		a.Type("node", "resume", n.Name)
+		a.must(a.c.Ready(ctx))
+	}
+	if out := a.Type("plan", inferred(), "--herd", "sales"); !strings.Contains(out, "kept") || strings.Contains(out, "lost") {
+		t.Errorf("the plan of the same pipeline:\n%s", out)
+	}
+	a.start(inferred(), "--replace")
+	a.equalsBounded()
 }
 
 func (a *auction) refuses(why string, args ...string) {
