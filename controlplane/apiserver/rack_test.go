@@ -72,27 +72,29 @@ func (r *rack) download(ctx context.Context, a *simAgent, digest string, offset 
 }
 
 // cable returns an address that leads to the control node from an address of the worker's own, because joins are limited by address.
-func (r *rack) cable(worker int) string {
+func (c *testCluster) cable(worker int) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	r.must(err)
+	if err != nil {
+		c.t.Fatal(err)
+	}
 	var passing sync.WaitGroup
-	r.t.Cleanup(func() {
+	c.t.Cleanup(func() {
 		l.Close()
 		passing.Wait()
 	})
-	dialer, control := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(worker/200), byte(1+worker%200))}}, r.addrs()[0]
+	dialer, control := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(worker/200), byte(1+worker%200))}}, c.addrs()[0]
 	pass := func(to, from net.Conn) {
 		defer to.Close()
-		defer context.AfterFunc(r.t.Context(), func() { from.Close() })()
+		defer context.AfterFunc(c.t.Context(), func() { from.Close() })()
 		if _, err := io.Copy(to, from); err != nil && !errors.Is(err, net.ErrClosed) {
-			r.t.Logf("worker %d: %v", worker, err)
+			c.t.Logf("worker %d: %v", worker, err)
 		}
 	}
 	passing.Go(func() {
 		for in, err := l.Accept(); err == nil; in, err = l.Accept() {
 			out, err := dialer.Dial("tcp", control)
 			if err != nil {
-				r.t.Logf("worker %d: %v", worker, err)
+				c.t.Logf("worker %d: %v", worker, err)
 				in.Close()
 				continue
 			}

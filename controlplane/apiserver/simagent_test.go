@@ -117,10 +117,15 @@ func (l *liveSet) check(t *testing.T) {
 // worker joins a machine that runs slices only, and returns its agent, not started.
 func (c *testCluster) worker(name string, live *liveSet) *simAgent {
 	c.t.Helper()
+	return c.workerVia(c.addrs()[:1], name, live)
+}
+
+func (c *testCluster) workerVia(join []string, name string, live *liveSet) *simAgent {
+	c.t.Helper()
 	tok := c.token(name, string(nodecfg.RoleWorker))
 	n := &testNode{name: name, dir: c.t.TempDir(), addr: freePort(c.t), raft: freePort(c.t)}
 	n.cfg = nodecfg.Config{
-		Cluster: "test", Node: name, Role: nodecfg.RoleWorker, Join: c.addrs()[:1], Token: tok.GetToken(),
+		Cluster: "test", Node: name, Role: nodecfg.RoleWorker, Join: join, Token: tok.GetToken(),
 		CA: c.rootPin(), TimeScale: 1,
 	}
 	if _, err := apiclient.Join(c.ctx(), n.joinOptions()); err != nil {

@@ -18,6 +18,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/annotation"
 	"github.com/runink/runink/internal/apiclient"
@@ -172,8 +173,9 @@ func streamCluster(t *testing.T) (*testCluster, func() barn.View) {
 	c.timeout = 3 * time.Minute
 	c.bootstrap()
 	c.herd("analytics", &v1.Resources{})
+	leader := hs.leading(c)
 	return c, func() barn.View {
-		v, err := hs.leading(c).Barn.View(c.ctx(), barn.Linearizable)
+		v, err := leader.Barn.View(c.ctx(), barn.Linearizable)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -339,7 +341,7 @@ func TestManyStreams(t *testing.T) {
 	var reports atomic.Int64
 	var began atomic.Bool
 	for i := range nodes {
-		w := c.worker(fmt.Sprint("w", i), live)
+		w := c.workerVia([]string{c.cable(i)}, fmt.Sprint("w", i), live)
 		pass := passSegment(t.Context(), w.api)
 		simStream{every: time.Second, report: func(as *v1.SliceAssignment, news *v1.SliceNews, r *checkpoint.Report) error {
 			for !began.Load() && t.Context().Err() == nil {
@@ -355,9 +357,15 @@ func TestManyStreams(t *testing.T) {
 	}
 	began.Store(true)
 	measure := func(n uint64) (checkpoints int64, entries uint64, cpu time.Duration, at time.Time) {
-		for _, id := range ids {
-			c.checkpointed(id, n)
-		}
+		next := 0
+		c.eventually(fmt.Sprint("each stream has checkpoint ", n), func() error {
+			for v := state(); next < len(ids); next++ {
+				if s, _, err := model.Get[model.Stream](v, model.StreamKey(model.StreamPrefix, "analytics", fmt.Sprint("p", next))); s.N < n {
+					return errors.Join(err, fmt.Errorf("stream %d has %d", next, s.N))
+				}
+			}
+			return nil
+		})
 		var use syscall.Rusage
 		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &use); err != nil {
 			t.Fatal(err)
@@ -368,5 +376,7 @@ func TestManyStreams(t *testing.T) {
 	n1, entries1, cpu1, t1 := measure(12)
 	t.Logf("%d streams: %.0f checkpoints a second, %.1f an entry, %s of processor time each with their agents", len(ids),
 		float64(n1-n0)/t1.Sub(t0).Seconds(), float64(n1-n0)/float64(entries1-entries0), (cpu1-cpu0)/time.Duration(n1-n0))
-	live.check(t)
+	if live.check(t); len(live.began) != 2*len(ids) {
+		t.Errorf("%d slices took %d attempts", 2*len(ids), len(live.began))
+	}
 }

@@ -170,12 +170,12 @@ func (p *Peers) ByRaftID(id string) (identity.Node, bool) {
 	if err != nil {
 		return identity.Node{}, false
 	}
-	all, err := identity.Nodes(v)
-	if err != nil {
-		return identity.Node{}, false
-	}
-	for _, n := range all {
-		if n.RaftID == id {
+	// The id is the name, a hyphen and a generation, and both may have hyphens.
+	for i, c := range id {
+		if c != '-' {
+			continue
+		}
+		if n, _, err := identity.ReadNode(v, id[:i]); err == nil && n.RaftID == id {
 			return n, true
 		}
 	}
