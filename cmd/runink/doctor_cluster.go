@@ -165,7 +165,7 @@ func checkRemote(c *cobra.Command, name string) (out []finding, err error) {
 func nodeChecks(n *v1.Node, leader *v1.ClusterStatusResponse) []finding {
 	state := finding{Name: "state", Result: checkOK, Why: n.GetState()}
 	switch n.GetState() {
-	case "ready":
+	case "ready", "stopping", "asleep", "waking":
 	case "draining", "drained":
 		state.Result, state.Why, state.Next = checkLacking, n.GetState()+": "+n.GetDrainReason(), "runink node resume "+n.GetName()
 	case "joining":

@@ -201,12 +201,16 @@ func (u *nodeUpgrade) well(ctx context.Context) ([]*v1.Node, error) {
 			WithHint("it rises when no control node holds it back with runink.stateversion (docs/operate/upgrade.md)")
 	}
 	for _, n := range list.GetNodes() {
-		if runsSlices(n) && !slices.Contains([]string{"ready", "draining", "drained"}, n.GetState()) {
+		if runsSlices(n) && !sleeps(n) && !slices.Contains([]string{"ready", "draining", "drained"}, n.GetState()) {
 			return nil, errs.E(errs.Unavailable, opUpgrade, "node %s is %s, and a cluster is upgraded while all its nodes are well", n.GetName(), n.GetState()).
 				WithHint("`runink doctor` says what it lacks; `runink node remove %s` if it does not come back", n.GetName())
 		}
 	}
 	return list.GetNodes(), nil
+}
+
+func sleeps(n *v1.Node) bool {
+	return slices.Contains([]string{"stopping", "asleep", "waking"}, n.GetState())
 }
 
 func runsSlices(n *v1.Node) bool { return n.GetRole() != string(nodecfg.RoleControl) }
@@ -271,6 +275,8 @@ func (u *nodeUpgrade) cannot(n *v1.Node) (why string, other bool) {
 	p := n.GetProgram()
 	appliance := isAppliance(n)
 	switch {
+	case sleeps(n):
+		return "it sleeps: wake it with `runink node power on " + n.GetName() + "`, then type this again", true
 	case appliance && !u.offer.image:
 		return imageNext, true
 	case !appliance && u.offer.image:

@@ -163,7 +163,7 @@ func newMountCmd() *cobra.Command {
 
 func newPartitionCmd() *cobra.Command {
 	p := &v1.Partition{}
-	var maxTime, defaultTime time.Duration
+	var maxTime, defaultTime, sleepAfter time.Duration
 	var class func() *v1.JobClass
 	var memory string
 	var share float64
@@ -172,16 +172,16 @@ func newPartitionCmd() *cobra.Command {
 		required: []string{"nodes-with"},
 		build: func(name string) (_ *v1.Site, err error) {
 			p.Name, p.MaxTimeSeconds, p.MilliCpu = name, wholeSeconds(maxTime), int64(math.Round(share*1000))
-			p.DefaultTimeSeconds, p.Class = wholeSeconds(defaultTime), class()
+			p.DefaultTimeSeconds, p.SleepAfterSeconds, p.Class = wholeSeconds(defaultTime), wholeSeconds(sleepAfter), class()
 			p.MemoryPerCpu, err = parseSize("--memory-per-cpu", memory)
 			return &v1.Site{Partitions: []*v1.Partition{p}}, err
 		},
 		only: func(s *v1.Site) *v1.Site { return &v1.Site{Partitions: s.Partitions} },
 		table: func(w io.Writer, s *v1.Site) {
-			row(w, "NAME", "NODES WITH", "DEFAULT", "MAX TIME", "MEMORY PER CPU", "CPU SHARE", "RANK", "HERDS", "DOWN", "SYSTEM", "NOT ENFORCED")
+			row(w, "NAME", "NODES WITH", "DEFAULT", "MAX TIME", "MEMORY PER CPU", "CPU SHARE", "RANK", "HERDS", "DOWN", "SYSTEM", "NOT ENFORCED", "SLEEP AFTER")
 			for _, p := range s.Partitions {
 				row(w, p.Name, p.Selector, p.IsDefault, secondsText(p.MaxTimeSeconds), fmt.Sprint(p.MemoryPerCpu>>20, "Mi"), float64(p.MilliCpu)/1000,
-					classText(p.Class), cmp.Or(strings.Join(p.Herds, ","), "*"), p.Down, cmp.Or(p.System, "host"), notEnforcedIn(p))
+					classText(p.Class), cmp.Or(strings.Join(p.Herds, ","), "*"), p.Down, cmp.Or(p.System, "host"), notEnforcedIn(p), secondsText(p.SleepAfterSeconds))
 			}
 		},
 	}.commands()
@@ -196,6 +196,8 @@ func newPartitionCmd() *cobra.Command {
 	f.Int32Var(&p.MaxNodes, "max-nodes", 0, "the most nodes of one job; 0: no limit")
 	f.StringSliceVar(&p.Herds, "herds", nil, "only these accounts may use it")
 	f.BoolVar(&p.Down, "down", false, "jobs are accepted and do not start")
+	f.DurationVar(&sleepAfter, "sleep-after", 0, "shut down workers with a BMC that are idle for so long, and wake them for waiting work; 0: never")
+	f.Int32Var(&p.KeepAwake, "keep-awake", 0, "with --sleep-after: how many nodes stay on")
 	class = classFlags(f)
 	f.StringVar(&memory, "memory-per-cpu", "512Mi", "memory of jobs that ask for none")
 	f.Float64Var(&share, "cpu-share", 1, "the share of a processor that one CPU of a job gets, from 0.01 to 1")

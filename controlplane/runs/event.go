@@ -76,7 +76,9 @@ func eventValue[T any](e barn.Event) (T, error) {
 
 func nodeEvent(name string, ns *model.NodeState) *apiv1.Event {
 	out := &apiv1.Event{Kind: "node", Name: name, State: ns.State, Message: ns.Reason}
-	if ns.Draining {
+	if ns.Sleep.Phase != "" {
+		out.State, out.Message = ns.Shown(), ""
+	} else if ns.Draining {
 		out.State, out.Message = "draining", ns.DrainReason
 	}
 	if out.Message == "" && len(ns.Labels) > 0 {

@@ -56,12 +56,15 @@ func (m *Manager) node(r model.Reader, mem model.Member) (*apiv1.Node, error) {
 	}
 	v, _ := r.Get(model.NodePrefix + mem.Name)
 	n := &apiv1.Node{
-		Name: mem.Name, Role: mem.Role, State: ns.State, Cordoned: ns.Draining, DrainReason: ns.DrainReason,
+		Name: mem.Name, Role: mem.Role, State: ns.Shown(), Cordoned: ns.Draining, DrainReason: ns.DrainReason,
 		Addresses: mem.Addresses, Prefix: mem.Prefix.String(), Labels: ns.AllLabels(mem.Name),
 		Capacity: ns.Offers().API(), Allocated: used.API(), BootId: ns.Boot, Fingerprint: mem.Fingerprint,
 		Joined: toTime(mem.Joined), LastChange: toTime(ns.Changed), ImageDigest: ns.Image, Version: ns.Version,
 		NotEnforced: ns.NotEnforced, Failing: ns.Failing, Revision: v.Rev, ClockAhead: m.clockAhead(mem.Name),
 		Program: m.program(mem.Name),
+	}
+	if ns.BMC != "" {
+		n.Failing = append(n.Failing, "power: "+ns.BMC)
 	}
 	if len(ns.Addresses) > 0 {
 		n.Addresses = ns.Addresses
@@ -69,7 +72,7 @@ func (m *Manager) node(r model.Reader, mem model.Member) (*apiv1.Node, error) {
 	if ns.State == model.NodeUnhealthy && !ns.Draining {
 		n.DrainReason = ns.Reason
 	}
-	if ns.Draining && ns.State == model.NodeReady {
+	if ns.Draining && n.State == model.NodeReady {
 		n.State = "draining"
 		if busy, err := hasSlices(r, mem.Name); err != nil {
 			return nil, err

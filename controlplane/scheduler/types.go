@@ -11,7 +11,7 @@ type Node struct {
 	Capacity Resources // for slices, after what the system keeps
 	Labels   map[string]string
 	// Excluded says why the node takes no new slices (cordoned, draining, lost, joining,
-	// unhealthy); empty: it takes them. What runs there stays counted.
+	// unhealthy, asleep); empty: it takes them. What runs there stays counted.
 	Excluded string
 	// Unlinked says that its slices cannot reach those of other nodes. It takes a group whole or no part of it.
 	Unlinked bool `json:",omitempty"`
@@ -107,7 +107,7 @@ type Reason struct {
 	Slice string
 	Node  string
 	// Dimension is a resource, one of the constants above, or one of: label affinity spread colocate domain priority
-	// reservation maintenance cordoned draining lost joining unhealthy.
+	// reservation maintenance cordoned draining lost joining unhealthy stopping asleep waking.
 	Dimension string
 	Wanted    string
 	Available string

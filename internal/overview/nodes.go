@@ -31,7 +31,7 @@ func Nodes(nodes []*v1.Node) Table {
 		Columns: append([]Column{{Title: "Node"}, {Title: "State"}, {Title: "Role", Minor: true}}, resourceColumns()...),
 		Empty:   "The cluster has no nodes.",
 	}
-	tones := map[string]Tone{"ready": Good, "lost": Bad, "unhealthy": Bad}
+	tones := map[string]Tone{"ready": Good, "asleep": Good, "lost": Bad, "unhealthy": Bad}
 	for _, n := range nodes {
 		row := Row{ID: n.GetName(), Problems: slices.Clone(n.GetFailing())}
 		row.Cells = append([]Cell{{Text: n.GetName()}, {Text: n.GetState(), Tone: cmp.Or(tones[n.GetState()], Warning)}, {Text: n.GetRole()}},

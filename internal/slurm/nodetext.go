@@ -34,6 +34,12 @@ func stateOf(n *v1.JobNode) nodeState {
 		return nodeState{"drng", "draining", use.flags + "+DRAIN"}
 	case n.State == "drained" || n.State == "unhealthy":
 		return nodeState{"drain", "drained", use.flags + "+DRAIN"}
+	case n.State == "stopping":
+		return nodeState{"idle%", "idle%", "IDLE+POWERING_DOWN"}
+	case n.State == "asleep":
+		return nodeState{"idle~", "idle~", "IDLE+POWERED_DOWN"}
+	case n.State == "waking":
+		return nodeState{"idle#", "idle#", "IDLE+POWERING_UP"}
 	case n.State == "lost":
 		return nodeState{"down*", "down*", "DOWN+NOT_RESPONDING"}
 	}
@@ -44,6 +50,8 @@ func stateOf(n *v1.JobNode) nodeState {
 func nodeReason(n *v1.JobNode) string {
 	if n.State == nodeReady {
 		return ""
+	} else if strings.Contains(stateOf(n).flags, "POWER") {
+		return n.Reason
 	}
 	return cmp.Or(n.Reason, n.State)
 }

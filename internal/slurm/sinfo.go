@@ -103,7 +103,7 @@ func nodeFilter(o *options) func(*v1.JobNode) bool {
 	}
 	return func(n *v1.JobNode) bool {
 		s, lost := stateOf(n), n.State == "lost"
-		if o.Has("dead") && !lost || o.Has("responding") && lost || o.Has("list-reasons") && n.State == nodeReady {
+		if o.Has("dead") && !lost || o.Has("responding") && lost || o.Has("list-reasons") && nodeReason(n) == "" {
 			return false
 		}
 		has := append(strings.Split(strings.ToLower(s.flags), "+"), s.short, s.long, "all")

@@ -10,8 +10,8 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/lang"
 	"github.com/runink/runink/pipeline/engine"
+	"github.com/runink/runink/pipeline/lang"
 )
 
 type foundKey struct{}

@@ -33,8 +33,8 @@ type scenario struct {
 	herd, owner, module string
 	params              parameters
 	schedule            *plan.Schedule
-	stream              *plan.Stream // nil where all sources end
-	found map[string]plan.Found // in the last run; nil until a source needs it
+	stream              *plan.Stream          // nil where all sources end
+	found               map[string]plan.Found // in the last run; nil until a source needs it
 	blocks              []*block
 	byName              map[string]*block
 	repeated            map[string]bool // names that several built-in steps have, because none was given

@@ -27,6 +27,7 @@ const chassis = `#!/bin/sh
 cd "$(dirname "$0")"
 if [ "$1" = get ]; then echo "$2:$(cat "$2")"; exit; fi
 printf '%s %s, ' "$2" "$3" >>orders
+[ "$2" != shutdown ] || set -- set power 0
 [ -e stuck ] || echo "$3" >"$2"
 `
 
@@ -54,6 +55,12 @@ func (b *BMC) Orders(t Owner) string {
 	}
 	return strings.TrimSuffix(string(text), ", ")
 }
+
+// SwitchOn switches the machine on without an order.
+func (b *BMC) SwitchOn(t Owner) { b.write(t, "power", "1") }
+
+// Break has each order fail.
+func (b *BMC) Break(t Owner) { b.write(t, "chassis", "exit 1") }
 
 // Stick has the machine ignore the orders that the BMC takes.
 func (b *BMC) Stick(t Owner) { b.write(t, "stuck", "") }
@@ -127,14 +134,14 @@ func (b *BMC) redfish(r *http.Request, path string) (string, error) {
 		power, err := os.ReadFile(filepath.Join(b.dir, "power"))
 		return fmt.Sprintf(`{"@odata.id":%q,"Id":"7","PowerState":%q,
 			"Boot":{"BootSourceOverrideEnabled":"Disabled","BootSourceOverrideTarget":"None","BootSourceOverrideTarget@Redfish.AllowableValues":["Pxe","Hdd","Cd"]},
-			"Actions":{"#ComputerSystem.Reset":{"target":%q,"ResetType@Redfish.AllowableValues":["On","ForceOff","PowerCycle"]}}}`,
+			"Actions":{"#ComputerSystem.Reset":{"target":%q,"ResetType@Redfish.AllowableValues":["On","ForceOff","GracefulShutdown","PowerCycle"]}}}`,
 			system, map[string]string{"0": "Off", "1": "On"}[strings.TrimSpace(string(power))], reset), err
 	case "PATCH " + system:
 		if !malformed && r.Header.Get("If-Match") == `"1"` && body.Boot.BootSourceOverrideEnabled == "Once" {
 			orders = map[string][]string{"Pxe": {"boot pxe"}, "Hdd": {"boot default"}, "Cd": {"boot cdrom"}}[body.Boot.BootSourceOverrideTarget]
 		}
 	case "POST " + reset:
-		orders = map[string][]string{"On": {"power 1"}, "ForceOff": {"power 0"}, "PowerCycle": {"power 0", "power 1"}}[body.ResetType]
+		orders = map[string][]string{"On": {"power 1"}, "ForceOff": {"power 0"}, "GracefulShutdown": {"shutdown 1"}, "PowerCycle": {"power 0", "power 1"}}[body.ResetType]
 	}
 	if orders == nil {
 		return "", errors.New("unknown request")

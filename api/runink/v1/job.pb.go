@@ -2611,7 +2611,7 @@ func (x *PartitionNodes) GetNodes() []*JobNode {
 type JobNode struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Name            string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                                                                                                       // of the node
-	State           string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`                                                                                                                     // joining ready unhealthy lost draining drained
+	State           string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`                                                                                                                     // joining ready unhealthy lost draining drained stopping asleep waking
 	Reason          string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`                                                                                                                   // why it is drained
 	Cpus            int32                  `protobuf:"varint,4,opt,name=cpus,proto3" json:"cpus,omitempty"`                                                                                                                      // as the partition counts them
 	AllocatedCpus   int32                  `protobuf:"varint,5,opt,name=allocated_cpus,json=allocatedCpus,proto3" json:"allocated_cpus,omitempty"`                                                                               // by jobs and pipelines

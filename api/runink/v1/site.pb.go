@@ -456,10 +456,12 @@ type Partition struct {
 	Class              *JobClass              `protobuf:"bytes,11,opt,name=class,proto3" json:"class,omitempty"`                                                       // the rank of its jobs
 	System             string                 `protobuf:"bytes,12,opt,name=system,proto3" json:"system,omitempty"`                                                     // that its jobs see; empty: the folders of their hosts
 	// Empty: each job has its own network. open: that, and any address outside. node: jobs get whole nodes with their network.
-	Network        string `protobuf:"bytes,13,opt,name=network,proto3" json:"network,omitempty"`
-	UserNamespaces bool   `protobuf:"varint,14,opt,name=user_namespaces,json=userNamespaces,proto3" json:"user_namespaces,omitempty"` // its jobs may make them, as Apptainer does
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	Network           string `protobuf:"bytes,13,opt,name=network,proto3" json:"network,omitempty"`
+	UserNamespaces    bool   `protobuf:"varint,14,opt,name=user_namespaces,json=userNamespaces,proto3" json:"user_namespaces,omitempty"`            // its jobs may make them, as Apptainer does
+	SleepAfterSeconds int64  `protobuf:"varint,16,opt,name=sleep_after_seconds,json=sleepAfterSeconds,proto3" json:"sleep_after_seconds,omitempty"` // a worker that is idle for so long is shut down; 0: never
+	KeepAwake         int32  `protobuf:"varint,17,opt,name=keep_awake,json=keepAwake,proto3" json:"keep_awake,omitempty"`                           // so many of its nodes stay on
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Partition) Reset() {
@@ -588,6 +590,20 @@ func (x *Partition) GetUserNamespaces() bool {
 		return x.UserNamespaces
 	}
 	return false
+}
+
+func (x *Partition) GetSleepAfterSeconds() int64 {
+	if x != nil {
+		return x.SleepAfterSeconds
+	}
+	return 0
+}
+
+func (x *Partition) GetKeepAwake() int32 {
+	if x != nil {
+		return x.KeepAwake
+	}
+	return 0
 }
 
 // JobClass is the rank that a partition or a QOS gives to its jobs.
@@ -1321,7 +1337,7 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x05herds\x18\x04 \x03(\tR\x05herds\x12\x1a\n" +
 	"\x03nfs\x18\x05 \x01(\tB\b\xbaH\x05r\x03\x18\xff\x01R\x03nfs\x12)\n" +
 	"\vnfs_options\x18\x06 \x01(\tB\b\xbaH\x05r\x03\x18\xff\x01R\n" +
-	"nfsOptions\"\xee\x04\n" +
+	"nfsOptions\"\xd5\x05\n" +
 	"\tPartition\x12<\n" +
 	"\x04name\x18\x01 \x01(\tB(\xbaH%r#2!^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$R\x04name\x127\n" +
 	"\bselector\x18\x02 \x01(\tB\x1b\xbaH\x18r\x162\x14^[^=, ]+(=[^=, ]+)?$R\bselector\x12\x1d\n" +
@@ -1342,7 +1358,11 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x05class\x18\v \x01(\v2\x13.runink.v1.JobClassR\x05class\x12\x1f\n" +
 	"\x06system\x18\f \x01(\tB\a\xbaH\x04r\x02\x18@R\x06system\x12-\n" +
 	"\anetwork\x18\r \x01(\tB\x13\xbaH\x10r\x0eR\x00R\x04openR\x04nodeR\anetwork\x12'\n" +
-	"\x0fuser_namespaces\x18\x0e \x01(\bR\x0euserNamespaces\"\xbc\x01\n" +
+	"\x0fuser_namespaces\x18\x0e \x01(\bR\x0euserNamespaces\x12=\n" +
+	"\x13sleep_after_seconds\x18\x10 \x01(\x03B\r\xbaH\n" +
+	"\"\b\x18\x80\x86\xb0\x96\x01(\x00R\x11sleepAfterSeconds\x12&\n" +
+	"\n" +
+	"keep_awake\x18\x11 \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\tkeepAwake\"\xbc\x01\n" +
 	"\bJobClass\x12)\n" +
 	"\bpriority\x18\x01 \x01(\x03B\r\xbaH\n" +
 	"\"\b\x18\xff\xff\xff\xff\x0f(\x00R\bpriority\x12\x1f\n" +

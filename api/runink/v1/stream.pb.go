@@ -451,6 +451,7 @@ type CompareStreamResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Checkpoint    uint64                 `protobuf:"varint,1,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"` // that it was compared with; 0: there is none, and all state is new
 	Changes       []*StateChange         `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`        // one for each block that has or had state
+	Found         []byte                 `protobuf:"bytes,3,opt,name=found,proto3" json:"found,omitempty"`            // the formats and columns of the sources in the last run, as stream.found of plan.json
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -495,6 +496,13 @@ func (x *CompareStreamResponse) GetCheckpoint() uint64 {
 func (x *CompareStreamResponse) GetChanges() []*StateChange {
 	if x != nil {
 		return x.Changes
+	}
+	return nil
+}
+
+func (x *CompareStreamResponse) GetFound() []byte {
+	if x != nil {
+		return x.Found
 	}
 	return nil
 }
@@ -860,12 +868,13 @@ const file_runink_v1_stream_proto_rawDesc = "" +
 	"\fOutputLayout\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x10\n" +
 	"\x03uri\x18\x02 \x01(\tR\x03uri\x12\x18\n" +
-	"\acolumns\x18\x03 \x01(\tR\acolumns\"i\n" +
+	"\acolumns\x18\x03 \x01(\tR\acolumns\"\x7f\n" +
 	"\x15CompareStreamResponse\x12\x1e\n" +
 	"\n" +
 	"checkpoint\x18\x01 \x01(\x04R\n" +
 	"checkpoint\x120\n" +
-	"\achanges\x18\x02 \x03(\v2\x16.runink.v1.StateChangeR\achanges\"K\n" +
+	"\achanges\x18\x02 \x03(\v2\x16.runink.v1.StateChangeR\achanges\x12\x14\n" +
+	"\x05found\x18\x03 \x01(\fR\x05found\"K\n" +
 	"\vStateChange\x12\x14\n" +
 	"\x05block\x18\x01 \x01(\tR\x05block\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x10\n" +

@@ -151,6 +151,9 @@ func nodeHealth(tx *barn.Tx, m barn.Meta, p NodeCondition) (none, error) {
 		return none{}, errs.E(errs.Fenced, op, "the session of node %s is over", p.Node)
 	}
 	ns.State, ns.Reason, ns.Changed = model.NodeReady, "", m.Time
+	if ns.Sleep.Boot != p.Boot {
+		ns.Sleep = model.Sleep{}
+	}
 	if !p.Healthy {
 		ns.State, ns.Reason = model.NodeUnhealthy, p.Reason
 	}

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -82,7 +83,21 @@ type NodeState struct {
 	DrainReason string              `json:"drain_reason,omitempty"`
 	Changed     time.Time           `json:"changed,omitzero"`
 	NextAddress uint64              `json:"next_address,omitempty"`
+
+	// The remaining fields are set from state version 3 on.
+	Sleep Sleep  `json:"sleep,omitzero"`
+	BMC   string `json:"bmc,omitempty"` // what is wrong with it, and the next step
 }
+
+// Sleep is set from when the leader decides to shut an idle node down until the node reports from another boot.
+type Sleep struct {
+	Phase string    `json:"phase"`
+	Since time.Time `json:"since"` // of the phase
+	Boot  string    `json:"boot"`  // that has ended
+}
+
+// Shown is the state that people see. The lease of a sleeping node ends like any other, but the node is not lost.
+func (n *NodeState) Shown() string { return cmp.Or(n.Sleep.Phase, n.State) }
 
 // Labels are those that operators gave a node.
 func Labels(r Reader, node string) (map[string]string, error) {
@@ -112,8 +127,8 @@ func (n *NodeState) AllLabels(name string) map[string]string {
 // Excluded says why the node takes no new slices, "" if it does.
 func (n *NodeState) Excluded() string {
 	switch {
-	case n.State != NodeReady:
-		return n.State
+	case n.Shown() != NodeReady:
+		return n.Shown()
 	case n.Draining:
 		return "draining"
 	}

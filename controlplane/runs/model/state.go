@@ -56,6 +56,11 @@ const (
 	NodeReady     = "ready"
 	NodeUnhealthy = "unhealthy" // session held, but it cannot run slices
 	NodeLost      = "lost"
+
+	// These are the phases of a Sleep.
+	NodeStopping = "stopping"
+	NodeAsleep   = "asleep"
+	NodeWaking   = "waking"
 )
 
 // State is what changes of a run.

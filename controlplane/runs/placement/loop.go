@@ -2,6 +2,7 @@ package placement
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"sync"
@@ -99,7 +100,7 @@ func (l *Loop) FirstFit(v barn.View, choices []*model.Spec) (*model.Spec, error)
 	if len(choices) == 1 {
 		return choices[0], nil
 	}
-	p := &placer{cfg: &l.cfg}
+	p := &placer{cfg: &l.cfg, awake: true}
 	if err := p.load(v); err != nil {
 		return nil, err
 	}
@@ -121,6 +122,21 @@ func (p *placer) firstFit(choices []*model.Spec) *model.Spec {
 		}
 	}
 	return choices[len(choices)-1]
+}
+
+// Needed is scheduler.Needed on a copy of the queue.
+func (l *Loop) Needed(v barn.View, more func(barn.View) (map[string]scheduler.Followers, error), asleep []string, most int) (map[string]bool, error) {
+	l.why.mu.Lock()
+	waits := l.why.queue.Len() > 0
+	if l.why.mu.Unlock(); !waits {
+		return nil, nil
+	}
+	p := &placer{cfg: &l.cfg, why: newWaiting(), awake: true}
+	behind, err := more(v)
+	if err := errors.Join(err, p.load(v)); err != nil {
+		return nil, err
+	}
+	return scheduler.Needed(p.st, p.why.queue, behind, asleep, most), nil
 }
 
 // forecast keeps the last result of scheduler.Forecast, which many users may ask for at once.

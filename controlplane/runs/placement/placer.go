@@ -26,6 +26,8 @@ type placer struct {
 	st  *scheduler.State
 	why *waiting   // the Queue, which others read too
 	rec *decisions // what is told to st and decided is noted there; nil: it is not
+	// awake has sleeping nodes count as ready, in a placer that only tries.
+	awake bool
 
 	nodes    map[string]model.NodeState
 	members  map[string]model.Member
@@ -318,6 +320,9 @@ func (p *placer) setNode(name string) {
 	if !known || !admitted || !m.Worker || ns.Boot == "" {
 		p.free(func(st *scheduler.State) { st.RemoveNode(name) })
 		return
+	}
+	if p.awake && ns.Sleep.Phase != "" {
+		ns.State, ns.Sleep = model.NodeReady, model.Sleep{}
 	}
 	n := scheduler.Node{Name: name, Capacity: ns.Offers(), Labels: ns.AllLabels(name), Excluded: ns.Excluded(), Unlinked: ns.Unlinked()}
 	p.free(func(st *scheduler.State) { st.SetNode(n) })

@@ -139,6 +139,7 @@ func remedy(reason string, byNode []*v1.PlacementReason) string {
 	add(len(steps) == 0, "the end of running jobs, or a smaller request")
 	add(has("priority"), "a --time that ends before the job ahead of it starts, so that it is backfilled")
 	add(has("maintenance", "reservation"), "a --time that ends before the reservation begins, or the end of the reservation")
+	add(has("stopping", "asleep", "waking"), "sleeping nodes have booted")
 	add(has("draining", "unhealthy", "lost", "joining"), "an operator brings back the nodes that `sinfo -R` lists")
 	return strings.Join(steps, "; ")
 }

@@ -35,13 +35,13 @@ func (s *server) viewQueue(v barn.View, forecast bool) (q *queueView, err error)
 	queue := s.runs.Placement()
 	q = &queueView{queue: queue, policy: queue.Policy(), now: time.Now().Unix()}
 	if forecast {
-		q.starts, err = queue.Forecast(v, func() (map[string]scheduler.Followers, error) { return withoutRuns(v) })
+		q.starts, err = queue.Forecast(v, func() (map[string]scheduler.Followers, error) { return WithoutRuns(v) })
 	}
 	return q, err
 }
 
-// withoutRuns returns the elements of arrays and the backlogs of lines, by the last run that waits before them.
-func withoutRuns(v barn.View) (map[string]scheduler.Followers, error) {
+// WithoutRuns returns the elements of arrays and the backlogs of lines, by the last run that waits before them.
+func WithoutRuns(v barn.View) (map[string]scheduler.Followers, error) {
 	more := map[string]scheduler.Followers{}
 	err := eachLive(v, func(r *record) error {
 		if r.Line != "" && !r.Behind {

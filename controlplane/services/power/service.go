@@ -1,4 +1,4 @@
-// Package power switches the machines of nodes through their BMCs.
+// Package power switches the machines of nodes through their BMCs, and has idle workers sleep.
 //
 // An order is on record before the BMC gets it. What a BMC says never shortens a lease, because it may be wrong or belong
 // to another machine.
@@ -7,12 +7,14 @@ package power
 import (
 	"context"
 	"crypto/rand"
+	"strings"
 	"sync"
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/power/bmc"
 	"github.com/runink/runink/internal/errs"
@@ -75,7 +77,26 @@ func (s *server) askRecorded(ctx context.Context, v barn.View, rec record, o ord
 	if err != nil {
 		out.Problem, out.Hint = err.Error(), errs.HintOf(err)
 	}
+	s.report(ctx, rec.Node, out.Problem, out.Hint)
 	return out
+}
+
+// report shows a problem in the list of nodes and in the log. An empty text ends it. The first of a series stays.
+func (s *server) report(ctx context.Context, node, text, hint string) {
+	v, err := s.h.Barn.View(ctx, barn.Stale)
+	ns, joined := model.NodeState{}, false
+	if err == nil {
+		ns, joined, err = model.Get[model.NodeState](v, model.NodePrefix+node)
+	}
+	if err == nil && ctx.Err() == nil && joined && (ns.BMC == "") != (text == "") {
+		if text != "" {
+			s.h.Log.Warn("a BMC has a problem", "node", node, "problem", text, "hint", hint)
+		}
+		err = s.h.ProposeAs(ctx, service.ClusterPrincipal, cmdProblem, problem{node, strings.TrimSuffix(text+"; "+hint, "; ")}, "", nil)
+	}
+	if err != nil && ctx.Err() == nil {
+		s.h.Log.Warn("the state of a BMC was not recorded", "node", node, "err", err)
+	}
 }
 
 // PutBMC implements PowerService.

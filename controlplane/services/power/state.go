@@ -6,6 +6,7 @@ import (
 
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/secrets"
 	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/controlplane/services/power/bmc"
@@ -13,9 +14,11 @@ import (
 )
 
 const (
-	cmdPut    = "power.put_bmc"
-	cmdDelete = "power.delete_bmc"
-	cmdSwitch = "power.switch"
+	cmdPut     = "power.put_bmc"
+	cmdDelete  = "power.delete_bmc"
+	cmdSwitch  = "power.switch"
+	cmdSleep   = "power.sleep"
+	cmdProblem = "power.problem"
 )
 
 // records are by node.
@@ -32,6 +35,8 @@ func register(reg *barn.Registry) {
 	reg.Handle(cmdPut, 1, service.Handler(put), barn.Since(3))
 	reg.Handle(cmdDelete, 1, service.Handler(remove), barn.Since(3))
 	reg.Handle(cmdSwitch, 1, service.Handler(recordOrder), barn.Since(3))
+	reg.Handle(cmdSleep, 1, service.Handler(changePhase), barn.Since(3))
+	reg.Handle(cmdProblem, 1, service.Handler(noteProblem), barn.Since(3))
 }
 
 func find(r service.Reader, node string) (record, error) {
@@ -55,7 +60,8 @@ func put(tx *barn.Tx, m barn.Meta, p putting) (any, error) {
 			return nil, errs.E(errs.Conflict, "", "that is the BMC of node %s", other.Node).WithHint("check the address, or run `runink node bmc delete %s`", other.Node)
 		}
 	}
-	return nil, cmp.Or(err, identity.MaySeal(tx, p.Password.Box), secrets.Attach(tx, m, p.Password), records.Put(tx, p.Record.Node, p.Record))
+	return nil, cmp.Or(err, identity.MaySeal(tx, p.Password.Box), secrets.Attach(tx, m, p.Password), records.Put(tx, p.Record.Node, p.Record),
+		setProblem(tx, problem{Node: p.Record.Node}))
 }
 
 func remove(tx *barn.Tx, _ barn.Meta, node string) (any, error) {
@@ -63,7 +69,7 @@ func remove(tx *barn.Tx, _ barn.Meta, node string) (any, error) {
 	_, err := find(tx, node)
 	records.Delete(tx, node)
 	secrets.Detach(tx, passwordPath(node))
-	return nil, err
+	return nil, cmp.Or(err, changeNode(tx, node, func(ns *model.NodeState) { ns.BMC, ns.Sleep = "", model.Sleep{} }))
 }
 
 type order struct {
@@ -78,4 +84,66 @@ type order struct {
 func recordOrder(tx *barn.Tx, _ barn.Meta, o order) (string, error) {
 	tx.Audit(map[string]string{"node": o.Node, "action": o.Action, "boot": o.Boot, "force": strconv.FormatBool(o.Force)})
 	return o.Call, nil
+}
+
+// changeNode does nothing for a node that has not joined.
+func changeNode(tx *barn.Tx, node string, change func(*model.NodeState)) error {
+	ns, joined, err := model.Get[model.NodeState](tx, model.NodePrefix+node)
+	if err != nil || !joined {
+		return err
+	}
+	change(&ns)
+	return model.Put(tx, model.NodePrefix+node, ns)
+}
+
+// problem is the last that a BMC has had. An empty text ends it.
+type problem struct {
+	Node string `json:"node"`
+	Text string `json:"text,omitempty"`
+}
+
+func setProblem(tx *barn.Tx, p problem) error {
+	return changeNode(tx, p.Node, func(ns *model.NodeState) { ns.BMC = p.Text })
+}
+
+func noteProblem(tx *barn.Tx, _ barn.Meta, p problem) (any, error) {
+	tx.Audit(map[string]string{"node": p.Node, "problem": p.Text})
+	if _, err := find(tx, p.Node); err != nil {
+		return nil, err
+	}
+	return nil, setProblem(tx, p)
+}
+
+// phaseChange moves a node through model.Sleep. An empty phase is awake.
+type phaseChange struct {
+	Node  string `json:"node"`
+	From  string `json:"from,omitempty"`
+	To    string `json:"to,omitempty"`
+	Drain string `json:"drain,omitempty"` // the reason, if the node is to take no work
+}
+
+// changePhase reports whether the node was as the leader had seen it. Work that was placed meanwhile keeps it awake.
+func changePhase(tx *barn.Tx, m barn.Meta, c phaseChange) (done bool, err error) {
+	tx.Audit(map[string]string{"node": c.Node, "phase": cmp.Or(c.To, "awake"), "drain": c.Drain})
+	_, err = find(tx, c.Node)
+	err = cmp.Or(err, changeNode(tx, c.Node, func(ns *model.NodeState) {
+		if done = ns.Sleep.Phase == c.From && (c.From != "" || ns.Excluded() == "" && !busy(tx, c.Node)); !done {
+			return
+		}
+		if ns.Sleep, ns.Changed = (model.Sleep{Phase: c.To, Since: m.Time, Boot: cmp.Or(ns.Sleep.Boot, ns.Boot)}), m.Time; c.To == "" {
+			ns.Sleep = model.Sleep{}
+		}
+		if c.Drain != "" && !ns.Draining {
+			ns.Draining, ns.DrainReason = true, c.Drain
+		}
+	}))
+	return done, err
+}
+
+func busy(r model.Reader, node string) (found bool) {
+	r.Range(model.PlacedPrefix+node+"/", func(string, barn.Value) bool {
+		found = true
+		return false
+	})
+	return found
 }

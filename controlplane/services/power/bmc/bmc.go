@@ -28,6 +28,8 @@ const (
 	On    Action = "on"
 	Off   Action = "off"
 	Cycle Action = "cycle"
+	// Shutdown presses the power button. Switch does not wait for its result.
+	Shutdown Action = "shutdown"
 )
 
 // Address says how a BMC is reached.
@@ -88,7 +90,7 @@ func (s *Session) Switch(ctx context.Context, a Action, boot string) (State, err
 		err = s.bootOnce(ctx, boot)
 	}
 	want := IsOn
-	if a == Off {
+	if a == Off || a == Shutdown {
 		want = IsOff
 	} else if now == IsOff {
 		a = On
@@ -98,6 +100,8 @@ func (s *Session) Switch(ctx context.Context, a Action, boot string) (State, err
 	}
 	if err := s.order(ctx, a); err != nil {
 		return Unknown, err
+	} else if a == Shutdown {
+		return Changing, nil
 	}
 	for now = Unknown; ; {
 		if seen, err := s.state(ctx); err == nil { // A BMC may be busy while the power changes.

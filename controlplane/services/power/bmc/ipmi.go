@@ -77,7 +77,9 @@ func (i *ipmi) state(ctx context.Context) (State, error) {
 }
 
 func (i *ipmi) order(ctx context.Context, a Action) error {
-	controls := map[Action]chassis.ChassisControl{On: chassis.ChassisControlPowerUp, Off: chassis.ChassisControlPowerDown, Cycle: chassis.ChassisControlPowerCycle}
+	controls := map[Action]chassis.ChassisControl{
+		On: chassis.ChassisControlPowerUp, Off: chassis.ChassisControlPowerDown, Cycle: chassis.ChassisControlPowerCycle, Shutdown: chassis.ChassisControlSoftShutdown,
+	}
 	_, err := i.client.ChassisControl(ctx, controls[a])
 	return failed(err)
 }

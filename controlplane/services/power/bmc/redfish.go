@@ -119,7 +119,7 @@ func (r *redfish) state(ctx context.Context) (State, error) {
 }
 
 func (r *redfish) order(ctx context.Context, a Action) error {
-	reset, kind := r.system.Actions.Reset, map[Action]string{On: "On", Off: "ForceOff", Cycle: "ForceRestart"}[a]
+	reset, kind := r.system.Actions.Reset, map[Action]string{On: "On", Off: "ForceOff", Cycle: "ForceRestart", Shutdown: "GracefulShutdown"}[a]
 	if a == Cycle && slices.Contains(reset.Types, "PowerCycle") {
 		kind = "PowerCycle"
 	}

@@ -1,0 +1,72 @@
+package apiserver
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/tools/servers"
+)
+
+// Two simulated workers obey their BMCs, of which one fails in the end.
+func TestIdleWorkersSleep(t *testing.T) {
+	t.Parallel()
+	q := newJobQueue(t)
+	other := q.testCluster.worker("w2", newLiveSet())
+	other.work, other.cap.MilliCpu, other.jobs = q.worker.work, 1800, true
+	other.start()
+	q.ready("w2")
+	power, nodes := v1.NewPowerServiceClient(q.operator()), v1.NewNodeServiceClient(q.operator())
+	bmcs := map[*simAgent]*servers.BMC{q.worker: servers.StartIPMI(t), other: servers.StartRedfish(t)}
+	for a, b := range bmcs {
+		b.SwitchOn(t)
+		q.must(second(power.PutBMC(q.ctx(), &v1.PutBMCRequest{Node: a.name, Url: b.URL, Password: b.Password, Fingerprint: b.Fingerprint})))
+	}
+	are := func(want string) {
+		t.Helper()
+		q.eventually("the nodes are "+want, func() error {
+			var states []string
+			for _, a := range []*simAgent{q.worker, other} {
+				if orders := bmcs[a].Orders(t); strings.HasSuffix(orders, "shutdown 1") {
+					a.stop()
+				} else if a.cancel == nil {
+					a.reboot(fmt.Sprint("boot-", len(orders)))
+					a.start()
+				}
+				n, err := nodes.Get(q.ctx(), &v1.GetNodeRequest{Name: a.name})
+				q.must(err)
+				states = append(states, n.State)
+			}
+			if got := strings.Join(states, " "); got != want {
+				return fmt.Errorf("they are %s", got)
+			}
+			return nil
+		})
+	}
+	keepAwake := func(n int32) {
+		q.put(&v1.Site{Partitions: []*v1.Partition{{Name: "batch", Selector: "runs-jobs", IsDefault: true, MemoryPerCpu: 64 << 20, MilliCpu: 1000, SleepAfterSeconds: 1, KeepAwake: n}}})
+	}
+	keepAwake(1)
+	are("asleep ready")
+	both := q.sbatch(&v1.JobSpec{Nodes: 2})
+	are("ready ready")
+	q.becomes(both, "RUNNING")
+	if first, last := bmcs[q.worker].Orders(t), bmcs[other].Orders(t); first != "shutdown 1, power 1" || last != "" {
+		t.Errorf("the orders were %q and %q", first, last)
+	}
+	keepAwake(0)
+	q.clear()
+	are("asleep asleep")
+
+	bmcs[other].Break(t)
+	q.sbatch(&v1.JobSpec{NodeNames: []string{"w2"}})
+	are("asleep lost")
+	n, err := nodes.Get(q.ctx(), &v1.GetNodeRequest{Name: "w2"})
+	if q.must(err); !strings.HasPrefix(n.DrainReason, "it could not be woken") || !strings.Contains(fmt.Sprint(n.Failing), "read the BMC's log") {
+		t.Errorf("the node is %v", n)
+	}
+	anywhere := q.sbatch(&v1.JobSpec{})
+	are("ready lost")
+	q.becomes(anywhere, "RUNNING")
+}
