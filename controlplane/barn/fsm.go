@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -133,6 +135,9 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	}
 	if f.applied != f.published.Load().index {
 		f.publish(touched, n)
+		for _, prefix := range f.reg.unwatched {
+			evs = slices.DeleteFunc(evs, func(e Event) bool { return strings.HasPrefix(e.Key, prefix) })
+		}
 		f.ring.append(evs, f.applied)
 	}
 	if err := fault.Hit("barn.apply.after"); err != nil {

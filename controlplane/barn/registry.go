@@ -27,9 +27,14 @@ type Handler func(tx *Tx, m Meta, payload []byte) (result []byte, err error)
 // Registry maps kinds of commands to handlers. The zero value is ready. Fill it before
 // Open; it must not change afterwards.
 type Registry struct {
-	handlers map[handlerKey]registration
-	guarded  []string
+	handlers  map[handlerKey]registration
+	guarded   []string
+	unwatched []string
 }
+
+// Unwatched names a prefix of keys whose changes give no events. It is for large records that change all the time, of which
+// the recent events would keep thousands of versions in memory.
+func (r *Registry) Unwatched(prefix string) { r.unwatched = append(r.unwatched, prefix) }
 
 // Guard names, by prefixes, the kinds of commands whose audit records other records cannot push out; see hold.
 // Replicas must agree on them, so another list needs another state version.

@@ -302,18 +302,18 @@ func (n *Node) KillSlices() error {
 	return err
 }
 
-// Size returns the bytes and the number of the files below a folder of the node.
-func (n *Node) Size(dir string) (bytes int64, files int, err error) {
+// Files counts the files below a folder of the node that are older than age.
+func (n *Node) Files(dir string, age time.Duration) (files int64, err error) {
 	err = filepath.Walk(n.root(dir), func(_ string, info os.FileInfo, err error) error {
-		if err == nil && info.Mode().IsRegular() {
-			bytes, files = bytes+info.Size(), files+1
+		if err == nil && info.Mode().IsRegular() && time.Since(info.ModTime()) > age {
+			files++
 		}
 		if errors.Is(err, os.ErrNotExist) {
 			return nil
 		}
 		return err
 	})
-	return bytes, files, err
+	return files, err
 }
 
 // Memory returns the resident bytes of a component, without those of files.

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/artifacts"
 	"github.com/runink/runink/internal/nodecfg"
 	"github.com/runink/runink/tools/e2e/shop"
 	"github.com/runink/runink/tools/netcluster"
@@ -249,16 +250,16 @@ func (a *auction) weigh() (w weight) {
 	a.must(err)
 	w.barn, w.audit = info.Size(), int64(strings.Count(a.Type("audit", "--limit", "1000"), "\n"))
 	for _, n := range a.c.Nodes {
-		_, blobs, err := n.Size(nodecfg.BlobDir)
+		blobs, err := n.Files(nodecfg.BlobDir, 3*artifacts.PassingFor/2)
 		server, serverErr := n.Memory(netcluster.Server)
 		agent, agentErr := n.Memory(netcluster.Agent)
 		a.must(cmp.Or(err, serverErr, agentErr))
-		w.blobs, w.server, w.agent = max(w.blobs, int64(blobs)), max(w.server, server), max(w.agent, agent)
+		w.blobs, w.server, w.agent = max(w.blobs, blobs), max(w.server, server), max(w.agent, agent)
 	}
 	return w
 }
 
-// Nothing grows with the number of checkpoints. The files of dropped blobs stay for a while, so only a soak compares them.
+// Nothing grows with the number of checkpoints. The files of dropped blobs stay for a while, so only older ones count.
 //
 //test:covers controlplane/runs/endless controlplane/artifacts
 func TestManyCheckpoints(t *testing.T) {
@@ -271,7 +272,7 @@ func TestManyCheckpoints(t *testing.T) {
 	a := newAuction(ctx, t, 1)
 	a.start(a.pipeline(1, "every=200ms", "every=10ms"))
 	var weights []weight
-	for _, n := range []uint64{count / 2, count} {
+	for _, n := range []uint64{count / 4, count / 2, count * 3 / 4, count} {
 		for a.until("it is seen", func(*v1.Run) bool { return true }).Stream.GetCheckpoint() < n {
 			for range 100 {
 				a.bid(1)
@@ -284,10 +285,10 @@ func TestManyCheckpoints(t *testing.T) {
 		weights = append(weights, a.weigh())
 		t.Logf("after %d checkpoints: %+v", n, weights[len(weights)-1])
 	}
-	half, whole := weights[0], weights[1]
+	half, whole := weights[1], weights[3]
 	grown := whole.audit > half.audit+2 || whole.barn > half.barn+32<<10
 	if count >= 10000 {
-		grown = grown || whole.blobs > half.blobs*3/2 || whole.server > half.server*3/2 || whole.agent > half.agent*3/2
+		grown = grown || whole.blobs > 100 || whole.server > half.server*5/4 || whole.agent > half.agent*5/4
 	}
 	if grown {
 		t.Errorf("%+v has grown to %+v", half, whole)
