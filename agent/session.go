@@ -223,6 +223,9 @@ func (s *session) heartbeats(ctx context.Context) error {
 	tick := time.NewTicker(s.every())
 	defer tick.Stop()
 	for seq := uint64(1); ; seq++ {
+		if seq%15 == 5 { // not at once, because a new leader has enough to do
+			s.a.prepareForElection()
+		}
 		now := keeper.Boottime()
 		hb := &apiv1.Heartbeat{Seq: seq, SentBoottime: int64(now), Healthy: true}
 		caps, err := s.a.healthy(ctx)
@@ -243,6 +246,17 @@ func (s *session) heartbeats(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+	}
+}
+
+// prepareForElection keeps the nodes of a large cluster connected to all control nodes.
+func (a *Agent) prepareForElection() {
+	const large = 100
+	a.mu.Lock()
+	nodes := len(a.peers)
+	a.mu.Unlock()
+	if api, ok := a.cfg.API.(interface{ Prepare() }); ok && nodes >= large {
+		api.Prepare()
 	}
 }
 

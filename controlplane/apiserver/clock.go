@@ -61,12 +61,12 @@ func (s *server) compareClock(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	nodes, err := identity.Nodes(v)
+	nodes, err := identity.ControlNodes(v)
 	if err != nil {
 		return err
 	}
 	for _, n := range nodes {
-		if !n.Control() || n.Name == s.host.Node {
+		if n.Name == s.host.Node {
 			continue
 		}
 		for _, addr := range replica.APIAddresses(n) {

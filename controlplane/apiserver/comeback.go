@@ -42,7 +42,7 @@ func (s *server) askForCertificate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	nodes, err := identity.Nodes(v)
+	nodes, err := identity.ControlNodes(v)
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (s *server) askForCertificate(ctx context.Context) error {
 		return err
 	}
 	for _, n := range nodes {
-		if !n.Control() || n.Name == s.host.Node {
+		if n.Name == s.host.Node {
 			continue
 		}
 		resp, err := s.certifiedBy(ctx, n.Name, csr)

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"runtime/debug"
 	"strings"
+	"sync/atomic"
 
 	"buf.build/go/protovalidate"
 	"google.golang.org/grpc"
@@ -158,7 +159,8 @@ type serverStream struct {
 	rule service.Rule
 	p    service.Caller
 
-	single bool // the caller sends one message
+	single bool          // the caller sends one message
+	known  atomic.Uint64 // the index of the last state that has admitted the caller, if it is a node
 }
 
 func (s *serverStream) Context() context.Context { return s.ctx }
@@ -170,7 +172,7 @@ func (s *serverStream) RecvMsg(m any) error {
 	if s.single {
 		received(s.ctx)
 	}
-	if err := s.r.auth.still(s.p); err != nil {
+	if err := s.still(); err != nil {
 		return err
 	}
 	msg, ok := m.(proto.Message)
@@ -185,8 +187,23 @@ func (s *serverStream) RecvMsg(m any) error {
 	return s.r.check(msg)
 }
 
+// still spares the heartbeats of a node the reading of its record while the state is the same.
+func (s *serverStream) still() error {
+	r, err := s.r.auth.view()
+	v, indexed := r.(barn.View)
+	if err != nil || !indexed || !s.p.IsNode() {
+		return s.r.auth.still(s.p)
+	}
+	if s.known.Load() != v.Index() {
+		if err = s.r.auth.still(s.p); err == nil {
+			s.known.Store(v.Index())
+		}
+	}
+	return err
+}
+
 func (s *serverStream) SendMsg(m any) error {
-	if err := s.r.auth.still(s.p); err != nil {
+	if err := s.still(); err != nil {
 		return err
 	}
 	return s.ServerStream.SendMsg(m)

@@ -312,14 +312,12 @@ func raftAddress(b *barn.Barn, id string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	all, err := identity.Nodes(v)
+	n, _, err := identity.NodeOfRaftID(v, id)
 	if err != nil {
 		return "", err
 	}
-	for _, n := range all {
-		if n.RaftID == id && len(n.Addresses) > 0 {
-			return replica.RaftAddresses(n)[0], nil
-		}
+	if len(n.Addresses) > 0 {
+		return replica.RaftAddresses(n)[0], nil
 	}
 	return "", errs.E(errs.NotFound, op, "no node has the Raft id %q", id)
 }

@@ -188,6 +188,24 @@ func Nodes(r Reader) ([]Node, error) {
 	return list(r, nodePrefix, func(n *Node, rev uint64) { n.Revision = rev })
 }
 
+// ControlNodes returns those of Nodes that have a replica, without their revisions. It decodes no worker.
+func ControlNodes(r Reader) ([]Node, error) {
+	return some[Node](r, nodePrefix, func(text []byte) bool { return bytes.Contains(text, []byte(`"role":"control`)) })
+}
+
+// NodeOfRaftID returns the node of a member of the Raft group. The id is its name, a hyphen and a generation.
+func NodeOfRaftID(r Reader, id string) (Node, bool, error) {
+	for i, c := range id {
+		if c != '-' {
+			continue
+		}
+		if n, ok, err := ReadNode(r, id[:i]); err != nil || n.RaftID == id {
+			return n, ok, err
+		}
+	}
+	return Node{}, false, nil
+}
+
 // ReadHerd returns a herd.
 func ReadHerd(r Reader, name string) (Herd, bool, error) {
 	v, ok := r.Get(herdPrefix + name)

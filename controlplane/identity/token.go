@@ -196,7 +196,7 @@ func join(tx *barn.Tx, m barn.Meta, p Join) (Node, error) {
 		return Node{}, errs.E(errs.Unavailable, op, "the cluster is being founded").WithHint("try again in a moment")
 	}
 	if exists && old.Key != n.Key {
-		all, err := Nodes(tx)
+		all, err := ControlNodes(tx)
 		if err != nil {
 			return Node{}, err
 		}

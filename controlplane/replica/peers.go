@@ -170,16 +170,8 @@ func (p *Peers) ByRaftID(id string) (identity.Node, bool) {
 	if err != nil {
 		return identity.Node{}, false
 	}
-	// The id is the name, a hyphen and a generation, and both may have hyphens.
-	for i, c := range id {
-		if c != '-' {
-			continue
-		}
-		if n, _, err := identity.ReadNode(v, id[:i]); err == nil && n.RaftID == id {
-			return n, true
-		}
-	}
-	return identity.Node{}, false
+	n, ok, err := identity.NodeOfRaftID(v, id)
+	return n, ok && err == nil
 }
 
 // Members names the nodes of the Raft group. One without a record here (its node was removed

@@ -39,7 +39,7 @@ func Whenever(ctx context.Context, b *barn.Barn, fn func(identity.Cluster) error
 
 // Members lists the members of the Raft group by node.
 func Members(v barn.View, b *barn.Barn) ([]*v1.Member, error) {
-	all, err := identity.Nodes(v)
+	all, err := identity.ControlNodes(v)
 	if err != nil {
 		return nil, err
 	}

@@ -59,7 +59,7 @@ func (s *session) desired(ctx context.Context) (*apiv1.DesiredState, error) {
 	if err != nil {
 		return nil, err
 	}
-	if d.Peers, err = s.t.peersOf(ctx, s.node); err != nil {
+	if d.Peers, err = s.t.peersOf(ctx, s.node, len(d.Slices) == 0); err != nil {
 		return nil, err
 	}
 	ns, _, err := s.t.m.tables.Node(v, s.node)

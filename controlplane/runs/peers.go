@@ -22,6 +22,8 @@ type peerList struct {
 
 	mu  sync.Mutex
 	all []*apiv1.Peer
+	// Until then an outdated list serves idle nodes, which hear of the change with its announcement.
+	serves time.Time
 }
 
 func (l *peerList) outdate() {
@@ -37,6 +39,9 @@ func (t *term) announcePeers(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
+		t.peers.mu.Lock()
+		t.peers.serves = time.Time{}
+		t.peers.mu.Unlock()
 		t.mu.Lock()
 		all := slices.Collect(maps.Values(t.sessions))
 		t.mu.Unlock()
@@ -52,17 +57,18 @@ func (t *term) announcePeers(ctx context.Context) error {
 }
 
 // peersOf lists the other admitted nodes. The caller does not change them.
-func (t *term) peersOf(ctx context.Context, node string) ([]*apiv1.Peer, error) {
+func (t *term) peersOf(ctx context.Context, node string, idle bool) ([]*apiv1.Peer, error) {
 	l := &t.peers
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.current.Swap(true) { // before Barn is read, so that a change meanwhile outdates the result
+	// It is marked before Barn is read, so that a change meanwhile outdates the result.
+	if began := time.Now(); (!idle || began.After(l.serves)) && !l.current.Swap(true) {
 		all, err := t.readPeers(ctx)
 		if err != nil {
 			l.current.Store(false)
 			return nil, err
 		}
-		l.all = all
+		l.all, l.serves = all, began.Add(20*time.Since(began))
 	}
 	return slices.DeleteFunc(slices.Clone(l.all), func(p *apiv1.Peer) bool { return p.Node == node }), nil
 }

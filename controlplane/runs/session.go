@@ -190,7 +190,11 @@ func (s *session) open(ctx context.Context, hello *apiv1.Hello) error {
 	}
 	s.t.m.log.Info("session opened", "node", s.node, "boot", s.boot, "slices", len(hello.Slices))
 	s.addReport(&apiv1.StatusReport{Slices: hello.Slices})
-	s.touch()
+	if busy || len(hello.Slices) > 0 || !s.t.many() {
+		s.touch()
+	} else { // After an election all nodes come at once, and their leases are more urgent than their peers.
+		signal(s.t.peers.changed)
+	}
 	return nil
 }
 
@@ -268,6 +272,7 @@ func (s *session) acknowledge(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
+		s.t.gatherBeats(ctx)
 		if err := s.t.m.cfg.Barn.VerifyLeader(ctx); err != nil {
 			if ctx.Err() != nil {
 				return nil
@@ -539,6 +544,25 @@ func (t *term) pace() time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return min(max(shortestPace, time.Duration(len(t.sessions))*perNode), longestPace)
+}
+
+// many reports whether the cluster is so large that work for its sessions is gathered and spread over time.
+func (t *term) many() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.sessions) >= 100
+}
+
+// gatherBeats waits for the next hundredth of a lease, so that the heartbeats of a large cluster share leadership checks.
+func (t *term) gatherBeats(ctx context.Context) {
+	if !t.many() {
+		return
+	}
+	clock, every := t.m.cfg.Clock, t.m.cfg.Timing.Lease/100
+	select {
+	case <-clock.After(every - clock.Now()%every):
+	case <-ctx.Done():
+	}
 }
 
 func (t *term) session(node string) *session {

@@ -184,6 +184,10 @@ func (t *term) observe(ctx context.Context) error {
 		c.all(ctx, v)
 		p.all(v)
 		seen := neighbours{}
+		v.Range(model.NodePrefix, func(key string, value barn.Value) bool {
+			seen.changed(strings.TrimPrefix(key, model.NodePrefix), barn.Event{Value: value})
+			return true
+		})
 		for {
 			evs, _, err := w.Next(ctx)
 			if errors.Is(err, barn.ErrCompacted) {

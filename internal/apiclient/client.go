@@ -46,6 +46,9 @@ type Config struct {
 	// Waiting is told once of each call that was tried for patienceTold without an answer, and
 	// goes on being tried for left; optional. Many may call it at once.
 	Waiting func(why error, left time.Duration)
+	// OfAgent is for a client that holds a session for months. Its windows are fixed, because gRPC would measure the link
+	// with a ping after each heartbeat.
+	OfAgent bool
 	// Log is optional.
 	Log *slog.Logger
 }
@@ -60,6 +63,8 @@ const (
 	callTimeout = 20 * time.Second
 	// headStart is what RFC 8305, section 8, recommends as Connection Attempt Delay.
 	headStart = 250 * time.Millisecond
+	// agentWindow fills 10 Gbit/s at 3 ms.
+	agentWindow = 4 << 20
 )
 
 // Client is a connection to the control plane as a whole: generated clients take it where
@@ -216,7 +221,11 @@ func (c *Client) all() (addrs []string, conns []*grpc.ClientConn, left string, e
 	conns = make([]*grpc.ClientConn, len(addrs))
 	for i, addr := range addrs {
 		if c.conns[addr] == nil {
-			cc, err := Dial(addr, c.creds, c.cfg.APIKey, c.cfg.TimeScale)
+			var more []grpc.DialOption
+			if c.cfg.OfAgent {
+				more = append(more, grpc.WithStaticStreamWindowSize(agentWindow), grpc.WithStaticConnWindowSize(agentWindow))
+			}
+			cc, err := Dial(addr, c.creds, c.cfg.APIKey, c.cfg.TimeScale, more...)
 			if err != nil {
 				return nil, nil, "", err
 			}
@@ -247,7 +256,7 @@ func (c *Client) use(from, to string) {
 
 // Dial makes one connection to one address, without retries and redirects. apiKey may be
 // empty.
-func Dial(addr string, creds credentials.TransportCredentials, apiKey string, timeScale float64) (*grpc.ClientConn, error) {
+func Dial(addr string, creds credentials.TransportCredentials, apiKey string, timeScale float64, more ...grpc.DialOption) (*grpc.ClientConn, error) {
 	scaled := func(d time.Duration) time.Duration { return time.Duration(float64(d) * timeScale) }
 	opts := []grpc.DialOption{
 		grpc.WithTransportCredentials(creds),
@@ -259,7 +268,7 @@ func Dial(addr string, creds credentials.TransportCredentials, apiKey string, ti
 		opts = append(opts, grpc.WithPerRPCCredentials(bearer(apiKey)))
 	}
 	// passthrough: the address is what it is; no proxy either, a node has none.
-	cc, err := grpc.NewClient("passthrough:///"+addr, append(opts, grpc.WithNoProxy())...)
+	cc, err := grpc.NewClient("passthrough:///"+addr, append(append(opts, more...), grpc.WithNoProxy())...)
 	if err != nil {
 		return nil, errs.E(errs.Invalid, "reach "+addr, "%w", err)
 	}
@@ -296,6 +305,16 @@ func (c *Client) next(from string, hint []string) {
 	}
 	if c.addrs[c.current] == from { // nobody else moved on meanwhile
 		c.current = (c.current + 1) % len(c.addrs)
+	}
+}
+
+// Prepare connects to all control nodes, and does not wait for that. Otherwise all nodes of a cluster would begin their
+// handshakes when the leader fails.
+func (c *Client) Prepare() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, cc := range c.conns {
+		cc.Connect()
 	}
 }
 

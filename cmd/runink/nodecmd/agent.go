@@ -111,7 +111,7 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	client := apiclient.Config{
 		Addresses: controlAddresses(cfg, member),
 		TLS:       pki.ClientTLS(pki.ClientOptions{Roots: dir.Roots, Trusts: dir.Trusts, Now: certificateTime, Certificate: dir.TLSCertificate}),
-		TimeScale: cfg.TimeScale, Log: log,
+		TimeScale: cfg.TimeScale, Log: log, OfAgent: true,
 	}
 	api, err := apiclient.New(client)
 	if err != nil {

@@ -122,7 +122,7 @@ func (s *server) keepMembers(ctx context.Context) error {
 // reconcileMembers makes one pass. Members whose node is gone leave first: while a dead one
 // counts, an addition raises the majority without adding anybody to it.
 func (s *server) reconcileMembers(ctx context.Context, v barn.View) error {
-	nodes, err := identity.Nodes(v)
+	nodes, err := identity.ControlNodes(v)
 	if err != nil {
 		return err
 	}

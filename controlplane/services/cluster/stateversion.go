@@ -64,7 +64,7 @@ func (s *server) keepStateVersion(ctx context.Context) error {
 // understand this replica's. One that does not answer counts as one of the first release: nobody knows
 // which it will be when it comes back.
 func (s *server) understoodByAll(ctx context.Context, v barn.View) (uint16, []string, error) {
-	nodes, err := identity.Nodes(v)
+	nodes, err := identity.ControlNodes(v)
 	if err != nil {
 		return 0, nil, err
 	}

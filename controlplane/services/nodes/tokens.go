@@ -59,7 +59,7 @@ func (s *server) tokenFits(ctx context.Context, op, node, role string) error {
 	if err != nil {
 		return err
 	}
-	nodes, err := identity.Nodes(v)
+	nodes, err := identity.ControlNodes(v)
 	if err != nil {
 		return err
 	}
