@@ -155,7 +155,7 @@ dev: build ## run the example on a cluster of one node on this host, until Ctrl-
 
 # The peers of `make bench`, from Debian, npm and conda-forge. Debian starts etcd, munge and Slurm as
 # services when it installs them; the benchmarks start their own.
-BENCH_PACKAGES := miller bubblewrap runc crun etcd-server slurmctld slurmd slurm-client munge qperf time default-jre-headless
+BENCH_PACKAGES := miller bubblewrap runc crun etcd-server slurmctld slurmd slurm-client munge nftables qperf time default-jre-headless
 POLARS := polars=1.44.2
 FLINK := apache-flink=2.1.0
 

@@ -46,6 +46,7 @@ func groups() []group {
 		{"dbbench", "the groups and joins of db-benchmark", "none: plain processes", dbbench},
 		{"streams", "pipelines that never end: Nexmark beside Flink, latency, recovery", "none: plain processes on loopback", streams},
 		{"spread", "Q3 and Q18 on three nodes and on one, and a stream whose slice is killed", "none: nodes are processes of this machine", spread},
+		{"fleet", "the control plane of 1,000 workers: at rest, in an election, after a power cut", "none: nodes are processes of this machine", fleet},
 		{"connect", "other systems: S3, PostgreSQL, Kafka; memory of all connectors", "none: plain processes on loopback", connectGroup},
 		{"nodes", "an object of S3 that three nodes read, and one", "none: nodes are processes of this machine", nodes},
 		{"launch", "from the decision to the first instruction in a sandbox", "", launch},
@@ -129,6 +130,8 @@ func main() {
 		err = nodesInside(ctx, os.Args[2], os.Stdout)
 	case len(os.Args) == 3 && os.Args[1] == spreadCommand:
 		err = spreadInside(ctx, os.Args[2], os.Stdout)
+	case len(os.Args) == 3 && os.Args[1] == fleetCommand:
+		err = fleetInside(ctx, os.Args[2], os.Stdout)
 	case len(os.Args) == 3 && os.Args[1] == jobsCommand:
 		err = jobsInside(ctx, os.Args[2], os.Stdout)
 	case len(os.Args) == 3 && os.Args[1] == submitCommand:
@@ -170,7 +173,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	fs.BoolVar(&o.keep, "keep", false, "leave the temporary folder")
 	fs.StringVar(&o.data, "data", "", "tpch, dbbench: folder for the tables, which are written once and stay; empty: build/bench/data")
 	fs.StringVar(&o.queries, "queries", "", "tpch, dbbench, streams: parts of the names of queries, separated by commas, such as q01 or csv/joins; empty: all")
-	fs.UintVar(&o.scale, "scale", 1, "tpch: the scale; 1 is 6 million lines of orders. streams: millions of events")
+	fs.UintVar(&o.scale, "scale", 1, "tpch: the scale; 1 is 6 million lines of orders. streams: millions of events. fleet: thousands of workers")
 	queued := fs.String("queued", "", "system: how many runs wait, numbers separated by commas, ascending; empty: 0,10000,100000. jobs: the last number is how many wait for squeue")
 	fs.Usage = func() {
 		fmt.Fprint(stderr, "usage: bench [flags]\n\nMeasures Runink against its peers.\n  bench -only rows,launch\n  bench -quick\n"+

@@ -121,10 +121,10 @@ func (s *spreadBench) query(ctx context.Context, title string) error {
 		return err
 	}
 	one := "@requires(cpu=0.2, memory=1Gi)\nScenario: Query\n" + string(text)
-	var all, slices [2][]float64
+	var all, slices [3][]float64
 	var want string
 	for round := range s.Rounds + 1 { // The first round brings the files to the nodes.
-		for i, dsl := range []string{one, inThree(one, "")} {
+		for i, dsl := range []string{one, inThree(one, ""), inThree(one, ", broadcast=true")} {
 			cpu, got, nodes, err := s.spent(ctx, title, dsl)
 			if err != nil {
 				return err
@@ -132,7 +132,7 @@ func (s *spreadBench) query(ctx context.Context, title string) error {
 			if want == "" {
 				want = got
 			}
-			if got != want || nodes != 1+2*i {
+			if got != want || nodes != 1+2*min(i, 1) {
 				return fmt.Errorf("this pipeline ran on %d nodes, or gave other rows than the first:\n%s", nodes, dsl)
 			}
 			fmt.Fprintf(os.Stderr, "   %s on %d nodes: %.2f processor seconds, %.2f of them in slices\n", title, nodes, cpu.all, cpu.byRole["slices"])
@@ -141,8 +141,12 @@ func (s *spreadBench) query(ctx context.Context, title string) error {
 			}
 		}
 	}
-	figure := func(name, note string, cpu [2][]float64) error {
-		return s.results.Encode(Result{Name: "spread/" + title + name, Value: median(cpu[1]), Unit: "s", Note: note}.against("one node", median(cpu[0]), lower))
+	figure := func(name, note string, cpu [3][]float64) (err error) {
+		for i, joins := range []string{"/keys", "/broadcast"} {
+			r := Result{Name: "spread/" + title + joins + name, Value: median(cpu[i+1]), Unit: "s", Note: note}
+			err = errors.Join(err, s.results.Encode(r.against("one node", median(cpu[0]), lower)))
+		}
+		return err
 	}
 	return errors.Join(figure("/slices", "processor time of the slices", slices), figure("/cluster", "processor time of slices, agents, servers and tunnels", all))
 }
