@@ -17,6 +17,10 @@ const (
 
 // Register adds the package's commands to a registry.
 func Register(reg *barn.Registry) {
+	// Each checkpoint of a stream changes these.
+	reg.WatchedBriefly(blobPrefix)
+	reg.Unwatched(refPrefix)
+	reg.Unwatched(storedPrefix)
 	reg.Handle(CmdRegister, 1, register)
 	reg.Handle(CmdForget, 1, forgetByTime)
 	reg.Handle(CmdForget, 2, forget)

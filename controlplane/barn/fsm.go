@@ -62,7 +62,7 @@ func newFSM(reg *Registry, log *slog.Logger, t *tables, h *health, kv *keymap, a
 	t.fail = func(err error) { panic(damaged{err}) }
 	f.adopt(kv, applied)
 	t.fail = h.fail
-	f.ring = newRing(applied)
+	f.ring = newRing(applied, reg.brief...)
 	return f
 }
 

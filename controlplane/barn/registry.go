@@ -30,9 +30,14 @@ type Registry struct {
 	handlers  map[handlerKey]registration
 	guarded   []string
 	unwatched []string
+	brief     []string
 }
 
-// Unwatched names a prefix of keys whose changes give no events. It is for large records that change all the time, of which
+// WatchedBriefly names a prefix of keys of which only the last 4,096 events are kept, apart from the others, which they would
+// push out. Only a Watch of exactly that prefix gets them.
+func (r *Registry) WatchedBriefly(prefix string) { r.brief = append(r.brief, prefix) }
+
+// Unwatched names a prefix of keys whose changes give no events. It is for records that change all the time, of which
 // the recent events would keep thousands of versions in memory.
 func (r *Registry) Unwatched(prefix string) { r.unwatched = append(r.unwatched, prefix) }
 

@@ -1,6 +1,7 @@
 package barn
 
 import (
+	"cmp"
 	"sort"
 	"strings"
 	"sync"
@@ -22,6 +23,9 @@ type ring struct {
 	epoch uint64 // grows when a snapshot replaces the state
 
 	sleepers map[*sleeper]struct{}
+
+	most  int              // events
+	apart map[string]*ring // by the prefixes of Registry.WatchedBriefly
 }
 
 // sleeper is a watcher that waits. Only an event with its prefix wakes it, because a server has many watchers, and most
@@ -34,26 +38,47 @@ type sleeper struct {
 
 // ringEvents and ringBytes bound the ring; the second also bounds what it keeps alive.
 const (
-	ringEvents = 64 << 10
-	ringBytes  = 64 << 20
+	ringEvents  = 64 << 10
+	ringBytes   = 64 << 20
+	briefEvents = 4 << 10
 )
 
-func newRing(applied uint64) *ring {
+func newRing(applied uint64, brief ...string) *ring {
 	at := Cursor{Index: applied, Seq: endOfEntry}
 	if applied == 0 { // nothing ever happened, so nothing was missed
 		at = Cursor{}
 	}
-	return &ring{evs: make([]Event, 0, 1024), floor: at, top: at, sleepers: map[*sleeper]struct{}{}}
+	r := &ring{evs: make([]Event, 0, 1024), floor: at, top: at, sleepers: map[*sleeper]struct{}{}, most: ringEvents, apart: map[string]*ring{}}
+	for _, prefix := range brief {
+		r.apart[prefix] = newRing(applied)
+		r.apart[prefix].most = briefEvents
+	}
+	return r
 }
+
+func (r *ring) of(prefix string) *ring { return cmp.Or(r.apart[prefix], r) }
 
 func (r *ring) at(i int) *Event { return &r.evs[(r.first+i)%len(r.evs)] }
 
-// append adds the events of entries up to index and wakes the watchers.
+// append adds the events of entries up to index and wakes the watchers. It may change evs.
 func (r *ring) append(evs []Event, index uint64) {
+	for prefix, other := range r.apart {
+		var its []Event
+		rest := evs[:0]
+		for _, e := range evs {
+			if strings.HasPrefix(e.Key, prefix) {
+				its = append(its, e)
+			} else {
+				rest = append(rest, e)
+			}
+		}
+		other.append(its, index)
+		evs = rest
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, e := range evs {
-		for r.n > 0 && (r.n == ringEvents || r.bytes+len(e.Value.Data) > ringBytes) {
+		for r.n > 0 && (r.n == r.most || r.bytes+len(e.Value.Data) > ringBytes) {
 			r.evict()
 		}
 		switch {
@@ -110,7 +135,7 @@ func (r *ring) leave(s *sleeper) Cursor {
 
 // unroll makes the oldest event the first of a slice that may grow.
 func (r *ring) unroll() {
-	evs := make([]Event, 0, min(2*len(r.evs), ringEvents))
+	evs := make([]Event, 0, min(2*len(r.evs), r.most))
 	for i := range r.n {
 		evs = append(evs, *r.at(i))
 	}
@@ -129,6 +154,9 @@ func (r *ring) evict() {
 // reset forgets everything: a snapshot replaced the state as of index. Every watch made
 // before is compacted, even one whose cursor looks newer: its events never happened here.
 func (r *ring) reset(index uint64) {
+	for _, other := range r.apart {
+		other.reset(index)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for s := range r.sleepers {

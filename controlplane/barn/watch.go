@@ -77,11 +77,11 @@ func (b *Barn) Watch(_ context.Context, prefix string, cursor Cursor) (*Watcher,
 	if b.isClosed() {
 		return nil, closedError("watch")
 	}
-	epoch, ok := b.fsm.ring.accepts(cursor)
+	epoch, ok := b.fsm.ring.of(prefix).accepts(cursor)
 	if !ok {
 		return nil, compacted()
 	}
-	return &Watcher{ring: b.fsm.ring, done: b.done, prefix: prefix, pos: cursor, epoch: epoch}, nil
+	return &Watcher{ring: b.fsm.ring.of(prefix), done: b.done, prefix: prefix, pos: cursor, epoch: epoch}, nil
 }
 
 // WatchKept is Watch from before the oldest event that this replica keeps.
@@ -91,8 +91,8 @@ func (b *Barn) WatchKept(_ context.Context, prefix string) (*Watcher, error) {
 	if b.isClosed() {
 		return nil, closedError("watch")
 	}
-	floor, epoch := b.fsm.ring.oldest()
-	return &Watcher{ring: b.fsm.ring, done: b.done, prefix: prefix, pos: floor, epoch: epoch}, nil
+	floor, epoch := b.fsm.ring.of(prefix).oldest()
+	return &Watcher{ring: b.fsm.ring.of(prefix), done: b.done, prefix: prefix, pos: floor, epoch: epoch}, nil
 }
 
 // Cursor is the position from which the next events come.

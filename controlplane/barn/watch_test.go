@@ -238,3 +238,22 @@ func TestSleeperIsWokenByItsPrefixOnly(t *testing.T) {
 		t.Error("a watcher may sleep although it has not read everything")
 	}
 }
+
+func TestBriefEventsPushOutNoOthers(t *testing.T) {
+	r := newRing(0, "/busy/")
+	r.append([]Event{{Key: "/rare", Cursor: Cursor{Index: 1}}}, 1)
+	for i := uint64(2); i <= 2*ringEvents; i++ {
+		r.append([]Event{{Key: "/busy/x", Cursor: Cursor{Index: i}}}, i)
+	}
+	if evs, _, ok := r.of("/").after(Cursor{}, "/", 0, 10); !ok || len(evs) != 1 {
+		t.Errorf("the other events are %v", evs)
+	}
+	floor, _ := r.of("/busy/").oldest()
+	if evs, _, _ := r.of("/busy/").after(floor, "/busy/", 0, ringEvents); len(evs) != briefEvents {
+		t.Errorf("%d brief events are kept", len(evs))
+	}
+	r.reset(2 * ringEvents)
+	if _, ok := r.of("/busy/").accepts(floor); ok {
+		t.Error("a watch of brief events goes on across a snapshot")
+	}
+}
