@@ -164,11 +164,18 @@ func (a *Agent) enterJob(ctx context.Context, run string, first *apiv1.StepInput
 	if pidfd == nil {
 		return errs.E(errs.Unavailable, "", "the job does not run on node %s at present", a.cfg.Node)
 	}
-	dial := func(ctx context.Context, address string) (net.Conn, error) {
-		if r.Network == job.NodeNetwork {
-			return (&net.Dialer{}).DialContext(ctx, "tcp", address)
+	// The process listens a moment after its start, and a long preparation may have used up the patience of the caller.
+	dial := func(ctx context.Context, address string) (c net.Conn, err error) {
+		for b := newBackoff(2*time.Millisecond, 200*time.Millisecond); ; {
+			if r.Network == job.NodeNetwork {
+				c, err = (&net.Dialer{}).DialContext(ctx, "tcp", address)
+			} else {
+				c, err = dialInSlice(ctx, pidfd, "tcp", address)
+			}
+			if runs, _ := a.jobProcess(ctx, run, false); runs != pidfd || !errors.Is(err, syscall.ECONNREFUSED) || b.wait(ctx) != nil {
+				return c, err
+			}
 		}
-		return dialInSlice(ctx, pidfd, "tcp", address)
 	}
 	if port := first.GetOpen().GetPort(); port != 0 {
 		if r.Network == job.NodeNetwork { // The port might be that of any service of the node.

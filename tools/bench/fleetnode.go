@@ -22,7 +22,7 @@ import (
 	"github.com/runink/runink/tools/netcluster"
 )
 
-// fleetNode joins and connects with the code of a node, and sends what an idle agent sends, at the same times.
+// fleetNode joins and connects with the code of a node, and holds a session and asks for systems as an idle agent does.
 type fleetNode struct {
 	apiclient.JoinOptions
 	renewed atomic.Int64 // when the last heartbeat with an answer was sent
