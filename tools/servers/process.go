@@ -110,6 +110,9 @@ func (p *process) signal(t Owner, s syscall.Signal) {
 	}
 }
 
+// given has the addresses that freeAddress has returned. The kernel may offer one again before its server listens.
+var given sync.Map
+
 // freeAddress returns an address of this machine that nobody listens at.
 func freeAddress(t Owner) string {
 	t.Helper()
@@ -118,6 +121,9 @@ func freeAddress(t Owner) string {
 		t.Fatal(err)
 	}
 	defer l.Close()
+	if _, again := given.LoadOrStore(l.Addr().String(), true); again {
+		return freeAddress(t)
+	}
 	return l.Addr().String()
 }
 
