@@ -187,7 +187,7 @@ func (s *serverStream) RecvMsg(m any) error {
 	return s.r.check(msg)
 }
 
-// still spares the heartbeats of a node the reading of its record while the state is the same.
+// still checks that the caller is still admitted. It reads a node's record again only when the state has changed.
 func (s *serverStream) still() error {
 	r, err := s.r.auth.view()
 	v, indexed := r.(barn.View)

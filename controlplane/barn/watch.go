@@ -69,7 +69,7 @@ type Watcher struct {
 // Watch follows the keys that begin with prefix, from just after cursor: a View's Cursor,
 // an event's, or one that Next returned, on this replica or another. A cursor that is
 // ahead of this replica waits for it to catch up. Events of the audit log are below
-// "/audit/"; what retention removes there raises none.
+// "/audit/"; what retention removes there raises none. See also Registry.Unwatched and Registry.WatchedBriefly.
 //
 // Errors: errs.Conflict with ErrCompacted if events after cursor are no longer kept (the
 // last 64 Ki are, fewer if their values are large).

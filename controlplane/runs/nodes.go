@@ -74,9 +74,7 @@ func (m *Manager) node(r model.Reader, mem model.Member) (*apiv1.Node, error) {
 	}
 	if ns.Draining && n.State == model.NodeReady {
 		n.State = "draining"
-		if busy, err := hasSlices(r, mem.Name); err != nil {
-			return nil, err
-		} else if !busy {
+		if !model.Busy(r, mem.Name) {
 			n.State = "drained"
 		}
 	}
@@ -103,14 +101,7 @@ func (m *Manager) tenant(r model.Reader, node string) (key string, busy bool, er
 	if !ok {
 		return "", false, errs.E(errs.Denied, "open session", "node %s is not admitted", node).WithField("node").WithHint("join it again with a new token")
 	}
-	busy, err = hasSlices(r, node)
-	return mem.Fingerprint, busy, err
-}
-
-func hasSlices(r model.Reader, node string) (bool, error) {
-	busy := false
-	err := model.Each(r, model.PlacedPrefix+node+"/", func(string, model.Placed) error { busy = true; return nil })
-	return busy, err
+	return mem.Fingerprint, model.Busy(r, node), nil
 }
 
 // Drain cordons a node and moves its regions away, or (drain false) takes that back.

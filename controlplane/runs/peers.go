@@ -22,7 +22,7 @@ type peerList struct {
 
 	mu  sync.Mutex
 	all []*apiv1.Peer
-	// Until then an outdated list serves idle nodes, which hear of the change with its announcement.
+	// serves is the time until which idle nodes may get an outdated list. The next announcement corrects it.
 	serves time.Time
 }
 

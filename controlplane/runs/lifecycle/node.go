@@ -240,9 +240,7 @@ func (h Hooks) admitted(r model.Reader, op, node string) (model.NodeState, error
 // NodeRemoved deletes what is kept of a node that is no longer admitted. Its slices cannot
 // be trusted to be dead yet: a node with any is drained first. It is for identity's hook.
 func NodeRemoved(tx *barn.Tx, node string) error {
-	busy := false
-	tx.Range(model.PlacedPrefix+node+"/", func(string, barn.Value) bool { busy = true; return false })
-	if busy {
+	if model.Busy(tx, node) {
 		return errs.E(errs.Conflict, "remove node", "slices are placed on node %s", node).WithField("name").
 			WithHint("runink node drain %s --reason … and wait until it is drained", node)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/nodecfg"
@@ -175,6 +176,15 @@ func LicencesInUse(r Reader) (scheduler.Named, error) {
 		return nil
 	})
 	return sum.Named, err
+}
+
+// Busy reports whether a slice is placed on a node.
+func Busy(r Reader, node string) (found bool) {
+	r.Range(PlacedPrefix+node+"/", func(string, barn.Value) bool {
+		found = true
+		return false
+	})
+	return found
 }
 
 func UsedOn(r Reader, node string) (scheduler.Resources, error) {

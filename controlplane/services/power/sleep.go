@@ -153,7 +153,7 @@ func (z *sleeper) read(v barn.View) (all []*machine, spare map[string]int32, err
 			return nil
 		}
 		n, _, err := identity.ReadNode(v, name)
-		if n.Control() || ns.Submits() || ns.Excluded() != "" || busy(v, name) {
+		if n.Control() || ns.Submits() || ns.Excluded() != "" || model.Busy(v, name) {
 			m.idle = time.Time{}
 		} else if m.idle.IsZero() || ns.NextAddress != m.NextAddress { // Each slice takes an address, however short it is.
 			m.idle = time.Now()

@@ -127,7 +127,7 @@ func changePhase(tx *barn.Tx, m barn.Meta, c phaseChange) (done bool, err error)
 	tx.Audit(map[string]string{"node": c.Node, "phase": cmp.Or(c.To, "awake"), "drain": c.Drain})
 	_, err = find(tx, c.Node)
 	err = cmp.Or(err, changeNode(tx, c.Node, func(ns *model.NodeState) {
-		if done = ns.Sleep.Phase == c.From && (c.From != "" || ns.Excluded() == "" && !busy(tx, c.Node)); !done {
+		if done = ns.Sleep.Phase == c.From && (c.From != "" || ns.Excluded() == "" && !model.Busy(tx, c.Node)); !done {
 			return
 		}
 		if ns.Sleep, ns.Changed = (model.Sleep{Phase: c.To, Since: m.Time, Boot: cmp.Or(ns.Sleep.Boot, ns.Boot)}), m.Time; c.To == "" {
@@ -138,12 +138,4 @@ func changePhase(tx *barn.Tx, m barn.Meta, c phaseChange) (done bool, err error)
 		}
 	}))
 	return done, err
-}
-
-func busy(r model.Reader, node string) (found bool) {
-	r.Range(model.PlacedPrefix+node+"/", func(string, barn.Value) bool {
-		found = true
-		return false
-	})
-	return found
 }
