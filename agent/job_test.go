@@ -1,11 +1,15 @@
 package agent
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job"
 )
 
 // A launch reaches its job through package json, which cannot read a oneof.
@@ -26,4 +30,17 @@ func TestLaunchHasNoOneof(t *testing.T) {
 		}
 	}
 	visit((&apiv1.JobLaunch{}).ProtoReflect().Descriptor())
+}
+
+// This test's program has the agent's version and refuses the argument, like one that an upgrade by hand has left behind.
+func TestOlderJobProgramIsNotUsed(t *testing.T) {
+	dir := t.TempDir()
+	self, err := os.Executable()
+	if err := errors.Join(err, os.Symlink(self, filepath.Join(dir, job.Program))); err != nil {
+		t.Fatal(err)
+	}
+	engine := filepath.Join(dir, "runink-engine")
+	if path, sameVersion := besideEngine(engine, job.Program); !sameVersion || jobProgram(engine) == path {
+		t.Errorf("jobs get %s; the version is the same: %t", jobProgram(engine), sameVersion)
+	}
 }

@@ -3,6 +3,7 @@ package agent
 import (
 	"debug/buildinfo"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime/debug"
 
@@ -12,7 +13,7 @@ import (
 // jobProgram returns the program that jobs get as their first process and as Slurm's commands. The small one beside the
 // engine starts faster, but it must be of this release.
 func jobProgram(engine string) string {
-	if small, ok := besideEngine(engine, job.Program); ok {
+	if small, ok := besideEngine(engine, job.Program); ok && exec.Command(small, job.ReadsLaunch).Run() == nil {
 		return small
 	}
 	return "/proc/self/exe"

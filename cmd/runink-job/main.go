@@ -17,6 +17,8 @@ func main() {
 	switch name := filepath.Base(os.Args[0]); {
 	case name == job.InitName:
 		os.Exit(jobinit.Main())
+	case name == job.Program && slices.Equal(os.Args[1:], []string{job.ReadsLaunch}):
+		return
 	case slices.Contains(job.Commands(), name):
 		os.Exit(slurm.Main(name, os.Args[1:], os.Stdout, os.Stderr))
 	}

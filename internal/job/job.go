@@ -43,3 +43,7 @@ const (
 func Commands() []string {
 	return []string{"sacct", "sacctmgr", "salloc", "sbatch", "sbcast", "scancel", "scontrol", "sdiag", "seff", "sinfo", "sprio", "squeue", "sreport", "srun", "sshare", "sstat"}
 }
+
+// ReadsLaunch is the argument with which Program succeeds if it can read the launch of this release's agent. Builds from
+// source all have the same version, so that does not tell.
+const ReadsLaunch = "--reads-json-launch"
