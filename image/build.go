@@ -24,7 +24,7 @@ import (
 // The most that kernel and initramfs may weigh together, in bytes.
 const (
 	MaxCompressed = 44 << 20 // of the cloud image
-	MaxMetal      = 60 << 20 // of the metal image
+	MaxMetal      = 64 << 20 // of the metal image
 )
 
 // Names of the files Build writes.

@@ -119,7 +119,7 @@ func fetchDeb(ctx context.Context, lock Lock, cache string) (string, error) {
 }
 
 // unpackDeb puts the regular files of the package whose names begin with one of some prefixes
-// into dir, all of them or nothing.
+// into dir, all of them or nothing. It also unpacks kernel modules, which pack better together than each alone.
 func unpackDeb(ctx context.Context, deb, dir string, prefixes ...string) (err error) {
 	tmp, err := os.MkdirTemp(filepath.Dir(dir), "unpack-")
 	if err != nil {
@@ -148,10 +148,13 @@ func unpackDeb(ctx context.Context, deb, dir string, prefixes ...string) (err er
 		}
 	}()
 	archive := tar.NewReader(out)
+	var packed []string
 	for {
 		h, err := archive.Next()
 		if errors.Is(err, io.EOF) {
-			_, err = io.Copy(io.Discard, out)
+			if _, err = io.Copy(io.Discard, out); err == nil && len(packed) > 0 {
+				_, err = run(ctx, tmp, "xz", append([]string{"--decompress", "--"}, packed...)...)
+			}
 			return err
 		}
 		if err != nil {
@@ -164,6 +167,9 @@ func unpackDeb(ctx context.Context, deb, dir string, prefixes ...string) (err er
 		}
 		if !filepath.IsLocal(name) {
 			return fmt.Errorf("the path %q leaves the package", h.Name)
+		}
+		if strings.HasSuffix(name, ".ko.xz") {
+			packed = append(packed, name)
 		}
 		target := filepath.Join(tmp, name)
 		if err := os.MkdirAll(filepath.Dir(target), 0o755); err != nil {

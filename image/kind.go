@@ -22,9 +22,9 @@ func (l Lock) Kind() Kind {
 // meta is the package that always depends on the newest kernel of the kind.
 func (k Kind) meta() string {
 	if k == Cloud {
-		return "linux-image-cloud-amd64"
+		return "linux-image-6.12-cloud-amd64"
 	}
-	return "linux-image-amd64"
+	return "linux-image-6.12-amd64"
 }
 
 // limit is the most that kernel and initramfs may weigh together, in bytes. The cloud

@@ -49,7 +49,7 @@ func ParseLock(text string) (Lock, error) {
 		return Lock{}, err
 	}
 	if !packageName.MatchString(l.Package) || l.Package == Cloud.meta() || l.Package == Metal.meta() {
-		return Lock{}, errs.E(errs.Invalid, "read "+file, "%q is not a kernel package such as linux-image-6.1.0-1-cloud-amd64", l.Package).WithField("package")
+		return Lock{}, errs.E(errs.Invalid, "read "+file, "%q is not a kernel package such as linux-image-6.12.100+deb12-cloud-amd64", l.Package).WithField("package")
 	}
 	return l, nil
 }

@@ -29,7 +29,7 @@ var wantedModules = []string{
 	// Network policy.
 	"nf_tables", "nf_conntrack", "nf_conntrack_netlink", "nft_ct", "nft_nat", "nft_masq", "nft_chain_nat",
 	"nft_reject", "nft_reject_inet", "nft_fib_inet", "nft_limit", "nft_log", "nf_log_syslog",
-	"nft_objref", "nft_quota", "nft_socket",
+	"nft_quota", "nft_socket",
 	// The node's own network. Without the parameter, bonding makes an interface nobody asked for.
 	"8021q", "bonding max_bonds=0",
 	// The power button.
