@@ -200,6 +200,7 @@ func New(cfg Config) (*Agent, error) {
 		cfg: cfg, processID: slicechan.NewAgentID(), reporter: newReporter(),
 		attempts: map[string]*attempt{}, unstored: unstored{wake: make(chan struct{}, 1)},
 		forwarder: forwarder{logs: map[string]*unsent{}, wake: make(chan struct{}, 1)},
+		nfs:       volume.NFS{Avoid42: !cfg.Jobs}, // An ordinary host chooses as its mount.nfs does.
 	}
 	if a.ports = a.newRouter(); cfg.RunsJobs() {
 		if err := a.claims.init(); err != nil {

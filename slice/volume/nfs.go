@@ -15,9 +15,19 @@ import (
 
 // NFS mounts each export once, and keeps it until the process ends. The zero value is ready for use.
 type NFS struct {
+	// Avoid42 makes NFS 4.2 the last choice. With it, Linux 6.6 and later read the files of NFS-Ganesha before 6.2 as zeros.
+	Avoid42 bool
+
 	mounting singleflight.Group
 	checking singleflight.Group
 	mounted  sync.Map // Export to the *os.File of a mount namespace that has it at workDir
+}
+
+func (n *NFS) versions() []string {
+	if n.Avoid42 {
+		return []string{"4.1", "4.0", "4.2"}
+	}
+	return []string{"4.2", "4.1", "4.0"}
 }
 
 // Export is a folder of an NFS 4 server.
@@ -32,7 +42,7 @@ func (n *NFS) Mount(ctx context.Context, e Export) (*os.File, error) {
 		if ns, ok := n.mounted.Load(e); ok {
 			return ns, nil
 		}
-		ns, err := e.mountInNamespace()
+		ns, err := e.mountInNamespace(n.versions())
 		if err == nil {
 			n.mounted.Store(e, ns)
 		}
@@ -94,8 +104,8 @@ func ServerAway(err error) bool {
 }
 
 // mountInNamespace returns a new mount namespace with the export. Before Linux 6.15 only an attached mount can be cloned.
-func (e Export) mountInNamespace() (ns *os.File, err error) {
-	mount, err := e.mount()
+func (e Export) mountInNamespace(versions []string) (ns *os.File, err error) {
+	mount, err := e.mount(versions)
 	if err != nil {
 		return nil, err
 	}
@@ -113,14 +123,14 @@ func (e Export) mountInNamespace() (ns *os.File, err error) {
 }
 
 // mount does what mount.nfs adds to the kernel's part: it resolves the name and tries the versions.
-func (e Export) mount() (mount *os.File, err error) {
+func (e Export) mount(versions []string) (mount *os.File, err error) {
 	host, _, _ := strings.Cut(e.Source, ":/")
 	address, err := net.ResolveIPAddr("ip", strings.Trim(host, "[]"))
 	if err != nil {
 		return nil, err
 	}
 	given := strings.FieldsFunc(e.Options, func(r rune) bool { return r == ',' })
-	for _, version := range []string{"4.2", "4.1", "4.0"} {
+	for _, version := range versions {
 		options := []string{"source=" + e.Source, "addr=" + address.String(), "vers=" + version, "hard"}
 		if mount, err = newMount("nfs4", append(options, given...)...); !errors.Is(err, unix.EPROTONOSUPPORT) {
 			break

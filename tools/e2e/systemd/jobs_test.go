@@ -82,10 +82,10 @@ func fileServer(ctx context.Context, t *testing.T, s *site) {
 		}
 	}
 
-	s.operate(ctx, t, "mount put data --at /data --nfs filer:/typo --nfs-options port="+port)
+	s.operate(ctx, t, "mount put data --at /data --nfs filer:/typo --nfs-options vers=4.1,port="+port)
 	typed(`id=$(./sbatch --parsable -D /data -o /data/first --wrap "stat -c %d ."); echo $id >id
 		until ./scontrol show job $id | grep -o "mount data: filer:/typo.*"; do sleep 0.5; done`, ".*no such file or directory.*")
-	s.operate(ctx, t, "mount put data --at /data --nfs filer:/data --nfs-options port="+port)
+	s.operate(ctx, t, "mount put data --at /data --nfs filer:/data --nfs-options vers=4.1,port="+port)
 	typed(`./scontrol release $(cat id)`, "")
 	device := await("first")
 	if info, err := os.Stat(filepath.Join(server.Folder, "first")); err != nil || info.Sys().(*syscall.Stat_t).Uid != 2001 {

@@ -66,7 +66,7 @@ func TestRackFromTheNetwork(t *testing.T) {
 	s.sh.up(ctx, t)
 	s.sh.run(ctx, t, "echo nameserver "+filer+" >/etc/resolv.conf; hostname "+head+`; groupadd -g 2000 analytics; useradd -M -u 2001 -g 2000 -G analytics ada
 		mkdir /usr/lib/runink; ln -s /usr/local/slurm /usr/lib/runink; ln -s /usr/local/ipxe /usr/lib; ln -s /usr/local/metal /srv
-		until mount -t nfs4 -o vers=4.2,addr=`+filer+",port="+port+" "+filer+":/data /home; do sleep 0.5; done")
+		until mount -t nfs4 -o vers=4.1,addr=`+filer+",port="+port+" "+filer+":/data /home; do sleep 0.5; done")
 
 	ours := strings.NewReplacer("10.0.0.11", s.Addr(head).String(), "filer:/home", qemu.HostName+":/data --nfs-options port="+port)
 	typed := func(script, want string) string {

@@ -57,7 +57,7 @@ func TestComingFromSlurm(t *testing.T) {
 	for _, host := range hosts {
 		sh := s.shells[host]
 		sh.up(ctx, t)
-		sh.run(ctx, t, "ldconfig; until mount -t nfs4 -o vers=4.2,addr="+filer+",port="+port+" "+filer+":/data /home; do sleep 0.5; done")
+		sh.run(ctx, t, "ldconfig; until mount -t nfs4 -o vers=4.1,addr="+filer+",port="+port+" "+filer+":/data /home; do sleep 0.5; done")
 		if host == "n6" {
 			sh.run(ctx, t, "mknod -m 666 /dev/gpu0 c 1 5; mkdir -p /etc/runink; echo a100 /dev/gpu0 >/etc/runink/gpus")
 		}
