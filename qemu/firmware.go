@@ -1,6 +1,7 @@
 package qemu
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -18,12 +19,17 @@ type Firmware string
 const (
 	BIOS Firmware = "bios"
 	UEFI Firmware = "uefi"
+	// SecureBoot is UEFI that checks signatures once a guest has enrolled keys.
+	SecureBoot Firmware = "secureboot"
 )
+
+func (f Firmware) isUEFI() bool { return f == UEFI || f == SecureBoot }
 
 // Debian's OVMF: the code, and the variables that each machine gets a fresh copy of.
 const (
-	ovmfCode = "/usr/share/OVMF/OVMF_CODE_4M.fd"
-	ovmfVars = "/usr/share/OVMF/OVMF_VARS_4M.fd"
+	ovmfCode   = "/usr/share/OVMF/OVMF_CODE_4M.fd"
+	ovmfSecure = "/usr/share/OVMF/OVMF_CODE_4M.secboot.fd"
+	ovmfVars   = "/usr/share/OVMF/OVMF_VARS_4M.fd"
 )
 
 // Bus is how a medium is attached.
@@ -31,9 +37,10 @@ type Bus string
 
 // The buses.
 const (
-	CD   Bus = "cd"   // a CD drive on AHCI, read-only
-	SATA Bus = "sata" // a disk on AHCI
-	USB  Bus = "usb"  // a stick on xHCI
+	CD     Bus = "cd"     // a CD drive on AHCI, read-only
+	SATA   Bus = "sata"   // a disk on AHCI
+	USB    Bus = "usb"    // a stick on xHCI
+	Virtio Bus = "virtio" // a disk that the cloud kernel finds too
 )
 
 // Media is something a machine may boot from or read, with an existing file in it. A medium
@@ -51,12 +58,12 @@ func (c *MachineConfig) checkBoot() error {
 		if c.Kernel == "" || c.Initrd == "" {
 			return errs.E(errs.Invalid, op, "Kernel and Initrd are needed, or Firmware")
 		}
-	case BIOS, UEFI:
+	case BIOS, UEFI, SecureBoot:
 		if len(c.Media) == 0 && (!c.NetBoot || c.Port == nil) {
 			return errs.E(errs.Invalid, op, "firmware %s has nothing to boot from", c.Firmware).WithField("Media")
 		}
 	default:
-		return errs.E(errs.Invalid, op, "%q is neither bios nor uefi", c.Firmware).WithField("Firmware")
+		return errs.E(errs.Invalid, op, "%q is none of bios, uefi and secureboot", c.Firmware).WithField("Firmware")
 	}
 	return nil
 }
@@ -68,14 +75,18 @@ func (c *MachineConfig) prepareBoot(dir string) error {
 			return err
 		}
 	}
-	if c.Firmware != UEFI {
+	if _, err := os.Stat(c.varsFile(dir)); err == nil || !c.Firmware.isUEFI() {
 		return nil
 	}
 	vars, err := os.ReadFile(ovmfVars)
 	if err != nil {
 		return errs.E(errs.NotFound, "start UEFI", "%w", err).WithHint("install Debian's package ovmf: make setup")
 	}
-	return os.WriteFile(filepath.Join(dir, "vars"), vars, 0o600)
+	return os.WriteFile(c.varsFile(dir), vars, 0o600)
+}
+
+func (c *MachineConfig) varsFile(dir string) string {
+	return cmp.Or(c.Vars, filepath.Join(dir, "vars"))
 }
 
 // board is QEMU's machine. SeaBIOS writes what it shows to the serial line too where there are
@@ -83,6 +94,9 @@ func (c *MachineConfig) prepareBoot(dir string) error {
 func (c *MachineConfig) board() string {
 	if c.NetBoot && c.Firmware == BIOS {
 		return "q35,graphics=off"
+	}
+	if c.Firmware == SecureBoot {
+		return "q35,smm=on"
 	}
 	return "q35"
 }
@@ -93,7 +107,7 @@ func (c *MachineConfig) netBootArgs() string {
 	switch {
 	case !c.NetBoot || c.Firmware == "":
 		return ""
-	case c.Firmware == UEFI:
+	case c.Firmware.isUEFI():
 		return ",bootindex=0,romfile="
 	}
 	return ",bootindex=0"
@@ -105,9 +119,17 @@ func (c *MachineConfig) bootArgs(dir string) []string {
 	if c.Firmware != "" {
 		a = append(a, "-device", "VGA")
 	}
-	if c.Firmware == UEFI {
-		a = append(a, "-drive", "if=pflash,format=raw,unit=0,readonly=on,file="+ovmfCode,
-			"-drive", "if=pflash,format=raw,unit=1,file="+filepath.Join(dir, "vars"))
+	code := ovmfCode
+	if c.Firmware == SecureBoot {
+		code = ovmfSecure
+		a = append(a, "-global", "driver=cfi.pflash01,property=secure,value=on")
+	}
+	if c.HTTPBoot { // PXE would come first, and take minutes to give up
+		a = append(a, "-fw_cfg", "name=opt/org.tianocore/IPv4PXESupport,string=n", "-fw_cfg", "name=opt/org.tianocore/IPv6PXESupport,string=n")
+	}
+	if c.Firmware.isUEFI() {
+		a = append(a, "-drive", "if=pflash,format=raw,unit=0,readonly=on,file="+code,
+			"-drive", "if=pflash,format=raw,unit=1,file="+strings.ReplaceAll(c.varsFile(dir), ",", ",,"))
 	}
 	first := 0
 	if c.NetBoot {
@@ -125,6 +147,8 @@ func (c *MachineConfig) bootArgs(dir string) []string {
 			device = fmt.Sprintf("ide-cd,bus=ide.%d,%s", i, device)
 		case SATA:
 			device = fmt.Sprintf("ide-hd,bus=ide.%d,%s", i, device)
+		case Virtio:
+			device = "virtio-blk-pci," + device
 		case USB:
 			device = "usb-storage,bus=xhci.0,removable=on," + device
 		}

@@ -39,6 +39,12 @@ type MachineConfig struct {
 	Firmware Firmware
 	Media    []Media
 	NetBoot  bool
+	HTTPBoot bool // with NetBoot: by UEFI HTTP in place of PXE
+	// Vars is a file that keeps UEFI's variables while the machine is off. If absent, it is made without keys.
+	// Without Vars, each power-on has fresh variables.
+	Vars string
+	// TPM is the folder with the state of the machine's TPM 2.0, made if absent; "": no TPM.
+	TPM string
 
 	// Channels for configuration from outside: strings of SMBIOS type 11, and files of
 	// fw_cfg by name ("opt/…").
@@ -214,8 +220,12 @@ func (m *Machine) start(ctx context.Context, dir string) (_ *running, err error)
 	life, stop := context.WithCancel(context.Background())
 	r := &running{dir: dir, stop: stop, gone: make(chan struct{})}
 	var listeners []net.Listener
+	var tpm *process
 	closeAll := func() {
 		stop()
+		if tpm != nil {
+			tpm.kill()
+		}
 		for _, l := range listeners {
 			l.Close()
 		}
@@ -243,6 +253,13 @@ func (m *Machine) start(ctx context.Context, dir string) (_ *running, err error)
 	args := m.cfg.args(dir)
 	if err := m.cfg.prepareBoot(dir); err != nil {
 		return nil, err
+	}
+	if m.cfg.TPM != "" {
+		var device []string
+		if tpm, device, err = startTPM(ctx, m.cfg.TPM, dir); err != nil {
+			return nil, err
+		}
+		args = append(args, device...)
 	}
 	i := 0
 	for name, serve := range m.cfg.Channels {
