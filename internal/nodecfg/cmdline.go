@@ -54,6 +54,9 @@ func keys() map[string]key {
 		"config":       {set: setConfigDisk},
 		"install":      {set: func(c *Config, v string) error { c.Install = v; return nil }},
 		"wipe":         {set: func(c *Config, v string) error { c.Wipe = v; return nil }},
+		"signer":       {set: setSigner},
+		"enroll":       {set: setEnroll},
+		"boothost":     {set: setBootHost},
 		"netboot":      {set: setNetboot},
 		"stateversion": {set: setStateVersion},
 	}

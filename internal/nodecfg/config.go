@@ -30,6 +30,11 @@ type Config struct {
 	// Netboot (runink.netboot) is this control node's address on the network whose machines it
 	// boots; invalid: none.
 	Netboot netip.Addr `json:"netboot,omitzero"`
+	// Signer (runink.signer) is the fingerprint of the key that must have signed images, systems and extensions.
+	Signer string `json:"signer,omitempty"`
+	Enroll string `json:"enroll,omitempty"` // runink.enroll: EnrollBeside or EnrollOnly
+	// BootHost (runink.boothost) serves the signed image to a machine that installs it from the network.
+	BootHost netip.AddrPort `json:"boot_host,omitzero"`
 	// StateVersion (runink.stateversion) is the newest state version that this control node admits to
 	// understand, 0: all that its release does. The cluster keeps to it, and can go back to the release
 	// before.
