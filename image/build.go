@@ -19,6 +19,7 @@ import (
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/internal/uki"
 )
 
 // The most that kernel and initramfs may weigh together, in bytes.
@@ -69,7 +70,8 @@ type Result struct {
 }
 
 // Build writes vmlinuz, initramfs.cpio.zst, manifest.json and SHA256SUMS into o.Out. Each
-// file is replaced atomically, SHA256SUMS last. Errors: Invalid for a binary that cannot
+// file is replaced atomically, SHA256SUMS after those that it lists. The EFI stub is written beside them.
+// Errors: Invalid for a binary that cannot
 // be PID 1 or a kernel that lacks an option, Exhausted when the image is over
 // its limit (MaxCompressed, MaxMetal), Corrupt for digests and releases that do not match.
 func Build(ctx context.Context, o Options) (*Result, error) {
@@ -113,6 +115,10 @@ func Build(ctx context.Context, o Options) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	stub, err := m.addStub(ctx, o)
+	if err != nil {
+		return nil, err
+	}
 	var modBytes int64
 	for _, mod := range mods {
 		modBytes += int64(len(mod.Content))
@@ -153,6 +159,9 @@ func Build(ctx context.Context, o Options) (*Result, error) {
 		return nil, err
 	}
 	if err := writeOutputs(o.Out, vmlinuz, initramfs, manifest); err != nil {
+		return nil, errs.Wrap("write image", err)
+	}
+	if err := fsx.WriteFileAtomic(filepath.Join(o.Out, uki.StubFile), stub, 0o644); err != nil {
 		return nil, errs.Wrap("write image", err)
 	}
 	parts := []Part{

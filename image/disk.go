@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/nodecfg"
 	"github.com/runink/runink/internal/nodedisk"
+	"github.com/runink/runink/internal/uki"
 )
 
 // DefaultState is the size of a disk image's state partition, in bytes.
@@ -28,18 +29,7 @@ func BuildDisk(ctx context.Context, o MediaOptions) (err error) {
 	if o.StateBytes < nodedisk.MinState || o.StateBytes%(1<<20) != 0 {
 		return errs.E(errs.Invalid, op, "%d bytes for state, want whole MiB and at least %d", o.StateBytes, nodedisk.MinState).WithField("state-size")
 	}
-	cfg, err := checkWords(o.Words)
-	if err != nil {
-		return err
-	}
-	if cfg.Install != "" {
-		return errs.E(errs.Invalid, op, "it is a disk that is installed already").WithField(nodecfg.Prefix + "install").WithHint("leave it out, or write an ISO")
-	}
-	var state []string
-	if cfg.State == "" {
-		state = append(state, nodecfg.Prefix+"state=part:"+nodecfg.StatePartition)
-	}
-	c, err := newContents(o, "disk", state...)
+	c, err := newContents(o, "disk")
 	if err != nil {
 		return err
 	}
@@ -48,17 +38,27 @@ func BuildDisk(ctx context.Context, o MediaOptions) (err error) {
 			err = cerr
 		}
 	}()
-	grub, err := c.diskGRUB(ctx)
+	if c.cfg.Install != "" {
+		return errs.E(errs.Invalid, op, "it is a disk that is installed already").WithField(nodecfg.Prefix + "install").WithHint("leave it out, or write an ISO")
+	}
+	boot, err := c.diskBoot(ctx)
 	if err != nil {
 		return err
 	}
 	return errs.Wrap(op, c.writeDisk(o, nodedisk.Options{
-		Boot: nodedisk.Boot{
-			Version: c.manifest.Version, Files: c.files,
-			Sector: grub[nodedisk.SectorFile], Core: grub[nodedisk.CoreFile], Program: grub[nodedisk.ProgramFile],
-		},
-		Cmdline: c.cmdline, Cluster: cfg.Cluster, Node: cfg.Node, CA: cfg.CA, TempDir: c.workspace,
+		Boot: boot, Cmdline: c.cmdline, Cluster: c.cfg.Cluster, Node: c.cfg.Node, CA: c.cfg.CA, TempDir: c.workspace,
 	}))
+}
+
+func (c *contents) diskBoot(ctx context.Context) (nodedisk.Boot, error) {
+	if c.signed != nil {
+		return nodedisk.SignedBoot(c.signed), nil
+	}
+	grub, err := c.diskGRUB(ctx)
+	return nodedisk.Boot{
+		Version: c.manifest.Version, Files: c.files,
+		Sector: grub[nodedisk.SectorFile], Core: grub[nodedisk.CoreFile], Program: grub[nodedisk.ProgramFile],
+	}, err
 }
 
 // writeDisk lays everything out in a file beside o.Out and renames it there.
@@ -114,6 +114,9 @@ func BuildInstallArchive(ctx context.Context, o MediaOptions) (err error) {
 	const op = "make install archive"
 	if len(o.Words) > 0 {
 		return errs.E(errs.Invalid, op, "it holds no words").WithHint("give them on the kernel's command line")
+	}
+	if uki.In(o.Image) {
+		return errs.E(errs.Invalid, op, "a signed image needs none").WithHint("sign it with runink.boothost=ADDRESS, and machines fetch it from there")
 	}
 	c, err := newContents(o, "archive")
 	if err != nil {

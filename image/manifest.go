@@ -32,6 +32,7 @@ type Manifest struct {
 		Locked  bool   `json:"locked"` // false: not the kernel that kernel.lock names
 	} `json:"kernel"`
 	IPXE      *Package `json:"ipxe,omitempty"` // of a metal image
+	Stub      *Package `json:"stub,omitempty"` // of signed images
 	Go        string   `json:"go"`             // toolchain that the binary says it was built with
 	BuildTime int64    `json:"build_time"`     // seconds since 1970 of the commit, 0 if unknown; a floor for the node's clock
 	ZstdLevel int      `json:"zstd_level"`

@@ -16,11 +16,12 @@ import (
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/nodecfg"
 	"github.com/runink/runink/internal/nodedisk"
+	"github.com/runink/runink/internal/uki"
 )
 
 // MediaOptions describe a boot medium.
 type MediaOptions struct {
-	Image string   // folder of a metal image, as Build wrote it
+	Image string   // folder of a metal image, as Build wrote it, or of a signed image
 	Out   string   // file to write; replaced atomically
 	Words []string // runink.* words for the kernel command line: none, or what a node needs
 	// StateBytes is the size of the state partition of a disk image.
@@ -29,10 +30,6 @@ type MediaOptions struct {
 
 // mediaTime dates every file on a medium: the first time that FAT can write down.
 const mediaTime = 315532800 // 1980-01-01T00:00:00Z
-
-// consoleWords make kernel and PID 1 write to the screen and to the first serial line, as
-// far as the machine has them. A kernel that gives up starts again.
-const consoleWords = "console=tty0 console=ttyS0,115200 loglevel=5 panic=30"
 
 // mediaDir is where a medium has what it boots; the name of the marker in it tells GRUB the
 // medium that belongs to it.
@@ -44,9 +41,9 @@ type contents struct {
 	files     map[string][]byte // by name below mediaDir
 	cmdline   string
 	id        string // of this medium: 32 hexadecimal digits
-	secret    bool   // a token is on it
-	grub      string // grub.cfg
-	workspace string // a temporary folder
+	cfg       nodecfg.Config
+	signed    *uki.Image // in place of files; cmdline then has only the words that it lacks
+	workspace string     // a temporary folder
 }
 
 // readImage reads a metal image and checks that it is whole and that its parts belong
@@ -95,31 +92,40 @@ func readImage(dir string) (Manifest, map[string][]byte, error) {
 }
 
 // newContents gathers what goes onto a medium of a kind ("iso", "disk").
-func newContents(o MediaOptions, kind string, more ...string) (*contents, error) {
-	cfg, err := checkWords(o.Words)
-	if err != nil {
-		return nil, err
+func newContents(o MediaOptions, kind string) (*contents, error) {
+	read := plainContents
+	if uki.In(o.Image) {
+		read = signedContents
 	}
-	m, files, err := readImage(o.Image)
+	c, err := read(o)
 	if err != nil {
 		return nil, err
 	}
 	if err := checkFolder(o.Out); err != nil {
 		return nil, err
 	}
-	c := &contents{manifest: m, files: files, secret: cfg.Token != ""}
-	c.cmdline = strings.Join(append(append([]string{consoleWords}, more...), o.Words...), " ")
+	if kind == "disk" && c.cfg.State == "" {
+		c.cmdline += " " + nodecfg.Prefix + "state=part:" + nodecfg.StatePartition
+	}
 	if len(c.cmdline) > nodecfg.MaxKernelLine {
 		return nil, errs.E(errs.Invalid, "write command line", "it has %d bytes, and the kernel reads %d", len(c.cmdline), nodecfg.MaxKernelLine).
 			WithHint("put some of it on a config disk: bin/runink-image config")
 	}
-	sum := sha256.Sum256([]byte(kind + "\n" + m.Version + "\n" + c.cmdline))
+	sum := sha256.Sum256([]byte(kind + "\n" + c.manifest.Version + "\n" + c.cmdline))
 	c.id = hex.EncodeToString(sum[:16])
-	c.grub = nodedisk.Menu(c.cmdline)
 	if c.workspace, err = os.MkdirTemp("", "runink-media-"); err != nil {
 		return nil, err
 	}
 	return c, nil
+}
+
+func plainContents(o MediaOptions) (_ *contents, err error) {
+	c := &contents{cmdline: strings.Join(append([]string{nodecfg.ConsoleWords}, o.Words...), " ")}
+	if c.cfg, err = checkWords(o.Words); err != nil {
+		return nil, err
+	}
+	c.manifest, c.files, err = readImage(o.Image)
+	return c, err
 }
 
 // checkFolder insists on a folder for a medium, before the time that it takes to make one.
@@ -136,29 +142,43 @@ func (c *contents) close() error { return os.RemoveAll(c.workspace) }
 // checkWords insists that words say all a node needs, or nothing at all, and that GRUB and
 // the kernel read them as they are.
 func checkWords(words []string) (nodecfg.Config, error) {
-	const op = "write command line"
 	if len(words) == 0 {
 		return nodecfg.Config{}, nil
 	}
+	if err := checkSpelling(words); err != nil {
+		return nodecfg.Config{}, err
+	}
+	cfg, err := nodecfg.Parse(strings.Join(words, " "))
+	if err != nil {
+		return cfg, err
+	}
+	return cfg, checkToken(cfg)
+}
+
+func checkSpelling(words []string) error {
+	const op = "write command line"
 	for _, w := range words {
 		key, _, _ := strings.Cut(w, "=")
 		if !strings.HasPrefix(key, nodecfg.Prefix) {
-			return nodecfg.Config{}, errs.E(errs.Invalid, op, "%q is no key of ours", key).WithHint("the keys are %s", strings.Join(nodecfg.Keys(), " "))
+			return errs.E(errs.Invalid, op, "%q is no key of ours", key).WithHint("the keys are %s", strings.Join(nodecfg.Keys(), " "))
 		}
 		if strings.Contains(w, "…") {
-			return nodecfg.Config{}, errs.E(errs.Invalid, op, "the value is not whole: … stands for something in an example").WithField(key).WithHint("`runink token create -q` and `runink cluster init` print the words whole")
+			return errs.E(errs.Invalid, op, "the value is not whole: … stands for something in an example").WithField(key).WithHint("`runink token create -q` and `runink cluster init` print the words whole")
 		}
 		if strings.ContainsFunc(w, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`'"\`, r) }) {
-			return nodecfg.Config{}, errs.E(errs.Invalid, op, "white space, quotes and backslashes cannot be written into a boot menu").WithField(key).WithHint("put it on a config disk instead: bin/runink-image config")
+			return errs.E(errs.Invalid, op, "white space, quotes and backslashes cannot be written into a boot menu").WithField(key).WithHint("put it on a config disk instead: bin/runink-image config")
 		}
 	}
-	cfg, err := nodecfg.Parse(strings.Join(words, " "))
-	if err == nil && cfg.Token != "" && !nodecfg.IsToken(cfg.Token) {
-		// A node would find out only after it has booted.
-		err = errs.E(errs.Invalid, op, "it is no token: one is rt_, 8 and 32 letters and digits").WithField(nodecfg.Prefix + "token").
-			WithHint("copy it as `runink token create` printed it")
+	return nil
+}
+
+// checkToken finds what a node would find only after it has booted.
+func checkToken(cfg nodecfg.Config) error {
+	if cfg.Token == "" || nodecfg.IsToken(cfg.Token) {
+		return nil
 	}
-	return cfg, err
+	return errs.E(errs.Invalid, "write command line", "it is no token: one is rt_, 8 and 32 letters and digits").WithField(nodecfg.Prefix + "token").
+		WithHint("copy it as `runink token create` printed it")
 }
 
 // grubModules are in both boot programs: they load nothing from the medium.
@@ -317,7 +337,6 @@ func writeTree(dir string, files map[string][]byte) ([]string, error) {
 // Corrupt for an image whose parts do not belong together, Unavailable where a tool is
 // missing.
 func BuildISO(ctx context.Context, o MediaOptions) (err error) {
-	const op = "make ISO"
 	c, err := newContents(o, "iso")
 	if err != nil {
 		return err
@@ -327,6 +346,9 @@ func BuildISO(ctx context.Context, o MediaOptions) (err error) {
 			err = cerr
 		}
 	}()
+	if c.signed != nil {
+		return c.signedISO(ctx, o.Out)
+	}
 	efi, eltorito := filepath.Join(c.workspace, "bootx64.efi"), filepath.Join(c.workspace, "eltorito.img")
 	if err := c.grubImage(ctx, "x86_64-efi", efi); err != nil {
 		return err
@@ -342,7 +364,7 @@ func BuildISO(ctx context.Context, o MediaOptions) (err error) {
 	if err := c.fat(ctx, esp, 4<<20, "RUNINK-ESP", map[string][]byte{nodedisk.EFIProgram: program}); err != nil {
 		return err
 	}
-	files := map[string][]byte{nodedisk.MenuFile: []byte(c.grub), mediaDir + "/medium-" + c.id: []byte("Runink iso " + c.manifest.Version + "\n")}
+	files := map[string][]byte{nodedisk.MenuFile: []byte(nodedisk.Menu(c.cmdline)), mediaDir + "/medium-" + c.id: []byte("Runink iso " + c.manifest.Version + "\n")}
 	for name, data := range c.files {
 		files[mediaDir+"/"+name] = data
 	}
@@ -356,6 +378,13 @@ func BuildISO(ctx context.Context, o MediaOptions) (err error) {
 	for name, data := range grub {
 		files[nodedisk.GRUBDir+"/"+name] = data
 	}
+	return c.writeISO(ctx, o.Out, esp, files, "-b", "boot/grub/eltorito.img", "-no-emul-boot", "-boot-load-size", "4", "-boot-info-table",
+		"--grub2-boot-info", "--grub2-mbr", grubFile("boot_hybrid.img"), "-c", "boot/boot.cat", "-eltorito-alt-boot")
+}
+
+// writeISO writes an ISO of files, which UEFI boots from the FAT in the file esp. bios are xorriso's arguments for a BIOS.
+func (c *contents) writeISO(ctx context.Context, out, esp string, files map[string][]byte, bios ...string) error {
+	const op = "make ISO"
 	tree := filepath.Join(c.workspace, "tree")
 	if err := os.Mkdir(tree, 0o755); err != nil {
 		return err
@@ -365,23 +394,24 @@ func BuildISO(ctx context.Context, o MediaOptions) (err error) {
 	}
 	made := filepath.Join(c.workspace, "made.iso")
 	const date = "1980010100000000" // mediaTime, as xorriso writes it
-	if _, err := run(ctx, c.workspace, "xorriso", "-as", "mkisofs", "-quiet", "-o", made,
-		"-iso-level", "3", "-r", "-V", nodedisk.ISOLabel, "--modification-date="+date, "--set_all_file_dates", date, "--gpt_disk_guid", c.id,
-		"-c", "boot/boot.cat", "-b", "boot/grub/eltorito.img", "-no-emul-boot", "-boot-load-size", "4", "-boot-info-table", "--grub2-boot-info",
-		"--grub2-mbr", grubFile("boot_hybrid.img"), "-append_partition", "2", "0xef", esp, "-appended_part_as_gpt",
-		"-eltorito-alt-boot", "-e", "--interval:appended_partition_2:all::", "-no-emul-boot", tree); err != nil {
+	args := slices.Concat([]string{
+		"-as", "mkisofs", "-quiet", "-o", made,
+		"-iso-level", "3", "-r", "-V", nodedisk.ISOLabel, "--modification-date=" + date, "--set_all_file_dates", date, "--gpt_disk_guid", c.id,
+		"-append_partition", "2", "0xef", esp, "-appended_part_as_gpt",
+	}, bios, []string{"-e", "--interval:appended_partition_2:all::", "-no-emul-boot", tree})
+	if _, err := run(ctx, c.workspace, "xorriso", args...); err != nil {
 		return toolError(op, err)
 	}
 	data, err := os.ReadFile(made)
 	if err != nil {
 		return err
 	}
-	return errs.Wrap(op, fsx.WriteFileAtomic(o.Out, data, c.mode()))
+	return errs.Wrap(op, fsx.WriteFileAtomic(out, data, c.mode()))
 }
 
 // mode keeps a medium with a token to its owner.
 func (c *contents) mode() os.FileMode {
-	if c.secret {
+	if c.cfg.Token != "" {
 		return 0o600
 	}
 	return 0o644
@@ -404,10 +434,14 @@ func standIns(words []string) []string {
 // BuildConfigDisk writes a small FAT image with the label and the file that a node looks
 // for: a config disk. Its words are all that a node needs, or none of those that say who it
 // is. Its mode is 0600.
-func BuildConfigDisk(ctx context.Context, out string, words []string) (err error) {
+func BuildConfigDisk(ctx context.Context, out string, words []string) error {
 	if _, err := checkWords(append(standIns(words), words...)); err != nil {
 		return err
 	}
+	return writeConfigDisk(ctx, out, words)
+}
+
+func writeConfigDisk(ctx context.Context, out string, words []string) (err error) {
 	if err := checkFolder(out); err != nil {
 		return err
 	}

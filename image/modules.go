@@ -32,6 +32,8 @@ var wantedModules = []string{
 	"nft_quota", "nft_socket",
 	// The node's own network. Without the parameter, bonding makes an interface nobody asked for.
 	"8021q", "bonding max_bonds=0",
+	// Firmware variables.
+	"efivarfs",
 	// The power button.
 	"button", "evdev",
 	// File systems of state and config disks. The kernel would ask a program for the

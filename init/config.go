@@ -27,6 +27,9 @@ func (m *machine) configure(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if sources, err = m.addMediumWords(ctx, sources); err != nil {
+		return err
+	}
 	wants, err := nodecfg.WantsConfigDisk(sources...)
 	if err != nil {
 		return err

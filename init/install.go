@@ -28,6 +28,7 @@ import (
 // has, and no boot changes that by itself.
 func (m *machine) install(ctx context.Context) error {
 	const op = "install"
+	m.saveDiskWords()
 	if m.cfg.Install == "" {
 		return nil
 	}
@@ -95,6 +96,9 @@ func (m *machine) installOn(ctx context.Context, d disk, o nodedisk.Options) err
 	}
 	if o.Cmdline, err = installedLine(m.sources); err != nil {
 		return err
+	}
+	if m.signed != nil {
+		return m.installSigned(ctx, d, o)
 	}
 	medium, done, err := m.openMedium(ctx)
 	if err != nil {

@@ -35,6 +35,9 @@ type machine struct {
 	passed     time.Time // the newest time that had certainly passed at passedAt (clock.go)
 	passedAt   time.Time
 
+	signed     *signedBoot // nil: the image is not signed
+	trialTimer *time.Timer // see limitTrial
+
 	ender func(request) // replaces end in tests
 }
 
@@ -96,8 +99,11 @@ func phases() []phase {
 		{"consoles", (*machine).findConsoles},
 		{"kernel", (*machine).setKernel},
 		{"modules", (*machine).loadModules},
+		{"firmware", (*machine).readUEFI},
 		{"power button", (*machine).findPowerButton},
 		{"configuration", (*machine).configure},
+		{"trial", (*machine).limitTrial},
+		{"enrol", (*machine).enrol},
 		{"install", (*machine).install},
 		{"state disk", (*machine).mountState},
 		{"clock", (*machine).setClock},
@@ -132,6 +138,9 @@ func (m *machine) failed(name string, err error) {
 	for {
 		m.con.printf("FAILED phase %q: %v", name, err)
 		m.con.printf("what to do: %s", hint)
+		if m.onTrial() {
+			m.askEnd(request{reboot, "back to the image before"})
+		}
 		select {
 		case r := <-m.power:
 			m.end(r)

@@ -22,6 +22,10 @@ const findMediumOp = "find the boot medium"
 // with one of some labels. It waits for one, because a drive may be found late; if there is none,
 // why says so.
 func (m *machine) findMedium(ctx context.Context, at string, labels ...string) (why string, err error) {
+	return m.awaitMedium(ctx, at, m.mountMedium, labels...)
+}
+
+func (m *machine) awaitMedium(ctx context.Context, at string, mount func(labelled, string) error, labels ...string) (why string, err error) {
 	if err := os.MkdirAll(at, 0o700); err != nil {
 		return "", errs.E(errs.Internal, findMediumOp, "%w", err)
 	}
@@ -35,7 +39,7 @@ func (m *machine) findMedium(ctx context.Context, at string, labels ...string) (
 		if err != nil {
 			return "", errs.E(errs.Internal, findMediumOp, "%w", err)
 		}
-		found, err := m.firstMedium(diskFirst(devs), passed, func(d labelled) error { return m.mountMedium(d, at) })
+		found, err := m.firstMedium(diskFirst(devs), passed, func(d labelled) error { return mount(d, at) })
 		if err != nil || found {
 			return "", err
 		}

@@ -20,6 +20,10 @@ const netbootMemory = 512 << 20
 // it when it starts. Where there is nothing of the kind the service is not started, and the rest
 // of the node is as it would be without it.
 func (m *machine) mountForOthers(ctx context.Context) error {
+	if m.signed != nil {
+		return m.bootsNobody(nodecfg.StatusDir, "", errs.E(errs.Invalid, "boot other machines", "this node's image is signed for a control node").
+			WithHint("serve the image of workers by `runink netboot` on another host"))
+	}
 	why, err := m.findMedium(ctx, nodecfg.MediumDir, nodedisk.ESPLabel, nodedisk.ISOLabel)
 	switch {
 	case ctx.Err() != nil:

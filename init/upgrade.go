@@ -8,6 +8,7 @@ import (
 	"github.com/runink/runink/init/bootdisk"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/internal/nodedisk"
 )
 
 // How long a node may take to be ready with a new image, and how long it has to stay so, before the time
@@ -17,10 +18,26 @@ const (
 	trialHold     = 10 * time.Second
 )
 
+// onTrial reports whether the firmware started this image once, so that any reboot leads back to the old one.
+func (m *machine) onTrial() bool { return m.signed != nil && m.signed.path == nodedisk.TrialProgram }
+
+// limitTrial ends a trial that waits for ever before tryImage begins, for example at a locked disk.
+func (m *machine) limitTrial(context.Context) error {
+	if m.onTrial() {
+		m.trialTimer = time.AfterFunc(m.scaled(trialPatience), func() {
+			m.end(request{reboot, "back to the image before: the boot did not finish in time"})
+		})
+	}
+	return nil
+}
+
 // tryImage ends an upgrade of the image on this node's disk. If this boot is the new image's, the disk keeps
 // it once the node is ready, and otherwise the machine reboots into the old one, which its menu names. If the
 // old one runs again, it says so.
 func (m *machine) tryImage(ctx context.Context, file, statusDir string) {
+	if m.trialTimer != nil {
+		m.trialTimer.Stop()
+	}
 	u, err := bootdisk.Read(file)
 	switch {
 	case errors.Is(err, errs.NotFound), err == nil && u.Failure != "":
@@ -28,7 +45,7 @@ func (m *machine) tryImage(ctx context.Context, file, statusDir string) {
 	case err != nil:
 		m.log.Error("how the upgrade went is not known", "err", err)
 		return
-	case u.Image != m.image.Version:
+	case u.Image != m.image.Version && (m.signed == nil || u.Image != m.signed.ID):
 		m.upgradeFailed(file, u, "the machine started again before the node was ready with image "+u.Image)
 		return
 	}

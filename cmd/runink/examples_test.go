@@ -51,6 +51,9 @@ var parsedOnly = map[string]string{
 	"runink node power off n7":   "as above",
 	"runink node power cycle n7": "as above",
 
+	"runink image sign --keys site-keys runink.cluster=prod runink.role=worker runink.join=10.0.0.11:7460 runink.ca=sha256:…": "it wants an image; TestSecureBoot",
+	"runink image verify build/signed --image build/metal":                                                                    "as above",
+
 	"runink stop --drain 1hkz3v0c8q2m4x7a":            "no run has a checkpoint without an agent; TestStreamOnThreeNodes",
 	"runink stream delete busy-lots --herd analytics": "as above",
 

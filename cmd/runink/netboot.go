@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/netboot"
 	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/internal/uki"
 )
 
 func newNetbootCmd() *cobra.Command {
@@ -31,7 +32,10 @@ A machine that nobody has admitted waits, and asks again: ` + "`runink node mach
 ` + "`runink node admit`" + ` says what node it is. Each boot gets a fresh token, once.
 
 It calls the cluster of the context, with an API key of role netboot, which may do no more
-than that. A control node does all this by itself where its words have runink.netboot=ADDRESS.`,
+than that. A control node does all this by itself where its words have runink.netboot=ADDRESS.
+
+A signed image goes to every UEFI machine that asks by PXE or HTTP. That needs no API key, and
+makes no token.`,
 		Example: `  RUNINK_API_KEY=rk_… runink netboot --listen 10.0.0.5 --image build/metal`,
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -45,6 +49,12 @@ than that. A control node does all this by itself where its words have runink.ne
 			var err error
 			if cfg.Address, cfg.HTTPPort, err = netbootAddress(listen); err != nil {
 				return err
+			}
+			if uki.In(cfg.Image) {
+				if len(cfg.Append) > 0 || c.Flags().Changed("ipxe") {
+					return errs.E(errs.Invalid, op, "a signed image takes neither --append nor --ipxe").WithHint("give arguments and iPXE to `runink image sign`")
+				}
+				return serveNetboot(c, cfg)
 			}
 			if err := netbootWords(cfg.Append); err != nil {
 				return err
@@ -62,17 +72,10 @@ than that. A control node does all this by itself where its words have runink.ne
 			if !can.GetAllowed() {
 				return errs.E(errs.Denied, op, "%s", can.GetReason()).WithHint("runink apikey create --role netboot, and set %s", envAPIKey)
 			}
-			cfg.Log = slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
 			cfg.Ask = func(ctx context.Context, r netboot.Request) (netboot.Answer, error) {
 				return nodecmd.AskBoot(ctx, v1.NewMachineServiceClient(api), r)
 			}
-			nodecmd.CollectEarly()
-			s, err := netboot.Open(cfg)
-			if err != nil {
-				return err
-			}
-			fmt.Fprintf(c.OutOrStdout(), "serving machines on the network of %s; Ctrl-C ends it\n", cfg.Address)
-			return s.Serve(c.Context())
+			return serveNetboot(c, cfg)
 		},
 	}
 	addClientFlags(c)
@@ -81,6 +84,17 @@ than that. A control node does all this by itself where its words have runink.ne
 	c.Flags().StringVar(&cfg.IPXE, "ipxe", netboot.DefaultIPXE, "folder of undionly.kpxe and snponly.efi, of Debian's package ipxe")
 	c.Flags().StringArrayVar(&cfg.Append, "append", nil, "a word for every machine's kernel command line, such as console=ttyS1,115200")
 	return c
+}
+
+func serveNetboot(c *cobra.Command, cfg netboot.Config) error {
+	cfg.Log = slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
+	nodecmd.CollectEarly()
+	s, err := netboot.Open(cfg)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(c.OutOrStdout(), "serving machines on the network of %s; Ctrl-C ends it\n", cfg.Address)
+	return s.Serve(c.Context())
 }
 
 // netbootAddress reads --listen.

@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/internal/nodecfg"
 	"github.com/runink/runink/internal/nodedisk"
 	"github.com/runink/runink/internal/release"
+	"github.com/runink/runink/internal/uki"
 )
 
 // offer is what nodes are to run.
@@ -24,8 +25,9 @@ type offer struct {
 	programs     release.Programs
 	others       map[string]string // digests of the release's other programs, by name; a host gets those that it has
 	image        bool
-	digest       string // of runink, or the version of the image
-	system       string // linux/amd64
+	signed       *uki.Info // of a signed image
+	digest       string    // of runink, or the version of the image
+	system       string    // linux/amd64
 	version      string
 	stateVersion uint32
 }
@@ -72,6 +74,9 @@ func offered(ctx context.Context, binary string) (offer, error) {
 
 // offeredImage reads a metal image's folder.
 func offeredImage(dir string) (offer, error) {
+	if uki.In(dir) {
+		return offeredSigned(dir)
+	}
 	version, state, err := nodedisk.ReadImage(os.DirFS(dir))
 	if err != nil {
 		return offer{}, errs.E(errs.KindOf(err), opUpgrade, "%w", err).WithField("--image").WithHint("give the folder of a metal image: make metal")
@@ -84,6 +89,31 @@ func offeredImage(dir string) (offer, error) {
 		o.files = append(o.files, filepath.Join(dir, n))
 	}
 	return o, nil
+}
+
+func offeredSigned(dir string) (offer, error) {
+	img, err := uki.Load(os.DirFS(dir), "")
+	if err != nil {
+		return offer{}, errs.Wrap(opUpgrade, err)
+	}
+	o := offer{image: true, signed: &img.Info, names: release.SignedNames(), digest: img.ID, version: "signed image", stateVersion: uint32(img.StateVersion)}
+	for _, n := range o.names {
+		o.files = append(o.files, filepath.Join(dir, n))
+	}
+	return o, nil
+}
+
+// signedForOthers says why the arguments of a signed image rule a node out, or returns "".
+func (o offer) signedForOthers(n *v1.Node) string {
+	if o.signed == nil {
+		return ""
+	}
+	for _, own := range [][2]string{{"role", n.GetRole()}, {"node", n.GetName()}} {
+		if v := o.signed.Value(own[0]); v != "" && v != own[1] {
+			return "the image is signed for " + own[0] + " " + v + ": sign one for " + own[1]
+		}
+	}
+	return ""
 }
 
 // name is what people are told of it: builds of a checkout have no version of their own.

@@ -28,7 +28,7 @@ nodes, or those that are named. Each is drained, gets the programs, restarts its
 again when it is ready. The programs are those of this command, or those of --binary.
 
 With --image the nodes are those that boot from their own disk. Each gets the image beside the one it
-has, and reboots. --image takes the folder of a metal image ("make metal").
+has, and reboots. --image takes the folder of a metal image ("make metal") or of a signed one.
 
 A node that is not ready with the new release within minutes goes back to the one it had, by itself.
 The command then stops with an error that names the node. Typed again, it goes on: nodes that have the
@@ -281,6 +281,8 @@ func (u *nodeUpgrade) cannot(n *v1.Node) (why string, other bool) {
 		return imageNext, true
 	case !appliance && u.offer.image:
 		return hostNext, true
+	case u.offer.signedForOthers(n) != "":
+		return u.offer.signedForOthers(n), true
 	case p == nil && appliance && runsSlices(n): // its agent would say
 		return "it runs the first release: boot it once from the network or a medium with the new image, then type this again (docs/operate/upgrade.md)", true
 	case p == nil && appliance:

@@ -48,7 +48,7 @@ here, then submit it to a cluster:
 	add(groupPipeline, newShowCmd(), newInitCmd(), newContractCmd(), newCheckCmd(), newFmtCmd(), newPlanCmd(), newTestCmd(), newSynthCmd(), newBuildCmd())
 	add(groupRun, newRunCmd(), newScheduleCmd(), newStreamCmd(), newNotifyCmd(), newPsCmd(), newWatchCmd(), newAttachCmd(), newExecCmd(), newExplainCmd(), newStopCmd(), newDeleteCmd(), newLogsCmd(), newArtifactCmd(), newEventsCmd())
 	add(groupMeaning, newCatalogCmd(), newLineageCmd(), newAnnotationsCmd(), newLLMCmd(), newForgetCmd())
-	add(groupCluster, newDevCmd(), newClusterCmd(), newContextCmd(), newUICmd(), newTopCmd(), newLoginCmd(), newLogoutCmd(), newAuthCmd(), newNodeCmd(), newTokenCmd(), newInstallCmd())
+	add(groupCluster, newDevCmd(), newClusterCmd(), newContextCmd(), newUICmd(), newTopCmd(), newLoginCmd(), newLogoutCmd(), newAuthCmd(), newNodeCmd(), newTokenCmd(), newInstallCmd(), newImageCmd())
 	add(groupCluster, nodecmd.Hosts()...)
 	add(groupCluster, newUserCmd(), newMountCmd(), newSystemCmd(), newPartitionCmd(), newJobAccountCmd(), newQOSCmd(), newLicenceCmd(), newReservationCmd(), newPriorityCmd(), newImportSlurmCmd(), newSimulateCmd())
 	add(groupCluster, newNetbootCmd(), newHerdCmd(), newNetpolCmd(), newOperatorCmd(), newAccountCmd(), newAPIKeyCmd(), newSecretCmd(), newAuditCmd(), newAccountingCmd(), newReplayCmd(), newDoctorCmd(), newVersionCmd())

@@ -5,6 +5,8 @@
 // a power cut) starts the old one again. PID 1 of the new image calls Keep when the node is ready, and that
 // changes the menu. It promises that the disk boots one of the two whenever the power is cut.
 //
+// A signed image is started once by the firmware's BootNext, and Keep gives it the old image's name.
+//
 // It never decides whether the node is ready, and never ends the machine: those are PID 1's.
 //
 // GRUB's save_env could do the same, but it writes to the disk before each boot, and the GRUB on older installations
@@ -32,7 +34,7 @@ import (
 // Upgrade is how the replacement of the image goes. It is in nodecfg.UpgradeFile, on the node's state.
 type Upgrade struct {
 	ID      string `json:"id"`    // request id of who asked for it
-	Image   string `json:"image"` // version of the new one
+	Image   string `json:"image"` // version of the new one, or its ID if the firmware starts it
 	Slot    string `json:"slot"`  // where it is
 	Failure string `json:"failure,omitempty"`
 }
@@ -87,6 +89,12 @@ func Find(sys, mounts string) (string, error) {
 	if err != nil || state == "" {
 		return "", none
 	}
+	// An encrypted state lies on the partition.
+	if below, err := os.ReadDir(filepath.Join(own, "slaves")); err == nil && len(below) == 1 {
+		if own, err = filepath.EvalSymlinks(filepath.Join(sys, below[0].Name())); err != nil {
+			return "", errs.E(errs.Internal, op, "%w", err)
+		}
+	}
 	// Partitions are folders of their disk's.
 	siblings, err := filepath.Glob(filepath.Join(filepath.Dir(own), "*", "uevent"))
 	if err != nil {
@@ -128,11 +136,26 @@ func mounted(dev string, fn func(root string) error) (err error) {
 	return fn(at)
 }
 
-// Version is that of the image which the disk boots. The machine may run another one, from elsewhere.
+// idFile is in a slot of GRUB whose image was taken out of a signed one, and has that ID.
+const idFile = "signed-id"
+
+// Version is that of the image which the disk boots, or the ID of a signed one. The machine may run another one, from elsewhere.
 func Version(dev string) (version string, err error) {
+	switch boots, must, err := bootsSigned(dev); {
+	case err != nil:
+		return "", err
+	case boots != nil:
+		return boots.ID, nil
+	case must:
+		return "unsigned", nil
+	}
 	err = mounted(dev, func(root string) error {
 		slot, _, err := nodedisk.ReadMenu(root)
 		if err != nil {
+			return err
+		}
+		if id, err := os.ReadFile(filepath.Join(root, slot, nodedisk.BootDir, idFile)); !errors.Is(err, fs.ErrNotExist) {
+			version = string(id)
 			return err
 		}
 		manifest, err := os.ReadFile(filepath.Join(root, slot, nodedisk.BootDir, nodedisk.ManifestFile))
@@ -145,9 +168,16 @@ func Version(dev string) (version string, err error) {
 	return version, err
 }
 
-// Stage writes an image beside the one that the disk boots, and has the next reboot of this machine start
-// it, once. unpack writes the image's files into a folder. The caller reboots the machine in order.
-func Stage(ctx context.Context, dev, id string, unpack func(dir string) error) error {
+// stageForGRUB is Stage for a disk with a menu.
+func stageForGRUB(ctx context.Context, dev, id string, files map[string][]byte) error {
+	unpack := func(dir string) error {
+		for name, data := range files {
+			if err := os.WriteFile(filepath.Join(dir, name), data, 0o644); err != nil {
+				return errs.E(errs.Exhausted, "write the image", "%w", err)
+			}
+		}
+		return nil
+	}
 	return mounted(dev, func(root string) error {
 		boots, cmdline, err := nodedisk.ReadMenu(root)
 		if err != nil {
@@ -204,7 +234,12 @@ func (u Upgrade) Keep() error {
 	if err != nil {
 		return err
 	}
-	if err := mounted(dev, func(root string) error { return nodedisk.BootSlot(root, u.Slot) }); err != nil {
+	if u.Slot == nodedisk.TrialProgram {
+		err = withSignedDisk(dev, signedDisk.keep)
+	} else {
+		err = mounted(dev, func(root string) error { return nodedisk.BootSlot(root, u.Slot) })
+	}
+	if err != nil {
 		return err
 	}
 	if err := os.Remove(nodecfg.UpgradeFile); err != nil {

@@ -16,6 +16,7 @@ func TestFind(t *testing.T) {
 		want        string
 	}{
 		{"an installed node", "/dev/sda3", "/dev/sda2"},
+		{"an encrypted state", "/dev/dm-0", "/dev/sda2"},
 		{"state on a whole disk", "/dev/vdb", ""},
 		{"state on a disk that boots nothing", "/dev/sdb1", ""},
 		{"state in memory", "tmpfs", ""},
@@ -25,13 +26,16 @@ func TestFind(t *testing.T) {
 			dir := t.TempDir()
 			for name, uevent := range map[string]string{
 				"devices/sda/sda1": "PARTNAME=runink-bios", "devices/sda/sda2": "DEVTYPE=partition\nPARTNAME=runink-esp", "devices/sda/sda3": "PARTNAME=runink-state",
-				"devices/sdb/sdb1": "PARTNAME=runink-state", "devices/vdb": "DEVTYPE=disk",
+				"devices/sdb/sdb1": "PARTNAME=runink-state", "devices/vdb": "DEVTYPE=disk", "virtual/dm-0": "DEVTYPE=disk",
 			} {
 				at, link := filepath.Join(dir, name), filepath.Join(dir, "block", filepath.Base(name))
 				if err := errors.Join(os.MkdirAll(at, 0o755), os.WriteFile(filepath.Join(at, "uevent"), []byte(uevent+"\n"), 0o644),
 					os.MkdirAll(filepath.Dir(link), 0o755), os.Symlink(at, link)); err != nil {
 					t.Fatal(err)
 				}
+			}
+			if err := os.MkdirAll(filepath.Join(dir, "virtual/dm-0/slaves/sda3"), 0o755); err != nil {
+				t.Fatal(err)
 			}
 			mounts := filepath.Join(dir, "mounts")
 			text := "proc /proc proc rw 0 0\n"

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/insomniacslk/dhcp/dhcpv4"
@@ -38,10 +39,29 @@ func IPXEFiles() []string {
 // pxeClass begins the vendor class of machines that boot by PXE, and is that of the answer.
 const pxeClass = "PXEClient"
 
+// httpClass is the same for UEFI HTTP boot.
+const httpClass = "HTTPClient"
+
 // proxy answers machines that ask how to boot.
 type proxy struct {
 	self   netip.Addr // where TFTP is
 	script string     // URL of iPXE's first script
+
+	signed     string    // URL of the signed image, if one is served
+	signedFor  iana.Arch // its architecture
+	signedIPXE bool      // there is an iPXE for it
+}
+
+// serves returns how a machine boots, and whether there is something for it.
+func (p *proxy) serves(req *dhcpv4.DHCPv4) (class string, firmware Firmware, ok bool) {
+	if strings.HasPrefix(req.ClassIdentifier(), httpClass) {
+		return httpClass, UEFI, p.signed != "" && slices.Contains(req.ClientArch(), p.signedFor)
+	}
+	firmware, ok = firmwareOf(req)
+	if p.signed != "" {
+		ok = firmware == UEFI && p.signedFor == iana.EFI_X86_64_HTTP && (p.signedIPXE || isIPXE(req))
+	}
+	return pxeClass, firmware, ok && strings.HasPrefix(req.ClassIdentifier(), pxeClass)
 }
 
 // answer makes the answer to a datagram that came from an address to one of our ports; false
@@ -51,10 +71,7 @@ func (p *proxy) answer(data []byte, from netip.AddrPort, port uint16) (reply *dh
 	if err != nil || req.OpCode != dhcpv4.OpcodeBootRequest || req.HWType != iana.HWTypeEthernet || len(req.ClientHWAddr) != 6 {
 		return nil, to, false
 	}
-	if !strings.HasPrefix(req.ClassIdentifier(), pxeClass) {
-		return nil, to, false
-	}
-	firmware, ok := firmwareOf(req)
+	class, firmware, ok := p.serves(req)
 	if !ok {
 		return nil, to, false
 	}
@@ -73,7 +90,7 @@ func (p *proxy) answer(data []byte, from netip.AddrPort, port uint16) (reply *dh
 	mods := []dhcpv4.Modifier{
 		dhcpv4.WithReply(req), dhcpv4.WithMessageType(kind),
 		dhcpv4.WithServerIP(p.self.AsSlice()), dhcpv4.WithOption(dhcpv4.OptServerIdentifier(p.self.AsSlice())),
-		dhcpv4.WithOption(dhcpv4.OptClassIdentifier(pxeClass)),
+		dhcpv4.WithOption(dhcpv4.OptClassIdentifier(class)),
 	}
 	if id := req.GetOneOption(dhcpv4.OptionClientMachineIdentifier); len(id) == 17 {
 		mods = append(mods, dhcpv4.WithGeneric(dhcpv4.OptionClientMachineIdentifier, id))
@@ -83,6 +100,9 @@ func (p *proxy) answer(data []byte, from netip.AddrPort, port uint16) (reply *dh
 	}
 	reply.YourIPAddr = net.IPv4zero // the network's own DHCP server gives addresses
 	switch {
+	case class == httpClass:
+		reply.BootFileName = p.signed
+		return reply, to, true
 	case isIPXE(req):
 		reply.BootFileName = p.script
 	case firmware == UEFI && kind == dhcpv4.MessageTypeOffer:

@@ -30,7 +30,8 @@ const (
 type web struct {
 	base   string // URL without a path
 	images *images
-	more   []string // words for every machine's kernel
+	signed *signedImage // in place of images, more and ask
+	more   []string     // words for every machine's kernel
 	ask    func(context.Context, Request) (Answer, error)
 	log    *slog.Logger
 	waits  news
@@ -38,6 +39,9 @@ type web struct {
 }
 
 func (h *web) handler() http.Handler {
+	if h.signed != nil {
+		return h.signedHandler()
+	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /boot.ipxe", h.first)
 	mux.HandleFunc("GET /machine", h.machine)
@@ -136,6 +140,10 @@ func (h *web) blob(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Cache-Control", "public, max-age=31536000, immutable")
 	w.Header().Set("ETag", `"`+r.PathValue("digest")+`"`)
+	serveFile(w, r, data)
+}
+
+func serveFile(w http.ResponseWriter, r *http.Request, data *io.SectionReader) {
 	until := time.Now().Add(httpStall + time.Duration(data.Size()/httpRate)*time.Second)
 	http.ServeContent(&unstalled{w: w, c: http.NewResponseController(w), until: until}, r, "", time.Time{}, data)
 }

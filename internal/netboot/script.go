@@ -44,10 +44,6 @@ func installs(words []string) bool {
 	return slices.ContainsFunc(words, func(w string) bool { return strings.HasPrefix(w, nodecfg.Prefix+"install=") })
 }
 
-// consoleWords make kernel and PID 1 write to the screen and to the first serial line, and a
-// kernel that gives up start again, as on media.
-const consoleWords = "console=tty0 console=ttyS0,115200 loglevel=5 panic=30"
-
 // maxCommandLine is what the kernel keeps of a command line on amd64.
 const maxCommandLine = 2047
 
@@ -102,7 +98,7 @@ func bootScript(base string, m Machine, img Image, a Answer, more []string) (str
 	if img.Install != nil && installs(a.Words) {
 		initrd = img.Install
 	}
-	words := strings.Join(append(append([]string{consoleWords}, more...), a.Words...), " ")
+	words := strings.Join(append(append([]string{nodecfg.ConsoleWords}, more...), a.Words...), " ")
 	cmdline := "initrd=" + initrd.Name + " " + words
 	if len(cmdline) > maxCommandLine {
 		return "", errs.E(errs.Invalid, "write script", "the kernel command line of node %s has %d bytes, and %d are possible", a.Node, len(cmdline), maxCommandLine)

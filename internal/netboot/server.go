@@ -20,6 +20,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/internal/uki"
 )
 
 // Ports that machines expect things at.
@@ -36,7 +37,8 @@ const DefaultHTTPPort = nodecfg.PortNetboot
 // DefaultIPXE is where Debian's package ipxe has its files.
 const DefaultIPXE = "/usr/lib/ipxe"
 
-// Config says what to serve, and where. Everything without "optional" is required.
+// Config says what to serve, and where. Everything without "optional" is required. If Image is the folder of
+// a signed image, IPXE, Append and Ask are not used.
 type Config struct {
 	// Address is of an interface of this host: machines on its network are served.
 	Address netip.Addr
@@ -88,11 +90,13 @@ func Open(cfg Config) (_ *Server, err error) {
 	s := &Server{log: cfg.Log, nic: nic}
 	base := "http://" + netip.AddrPortFrom(cfg.Address, cfg.HTTPPort).String()
 	s.proxy = &proxy{self: cfg.Address, script: base + "/boot.ipxe"}
-	if s.tftp, err = readIPXE(cfg.IPXE, cfg.Log); err != nil {
-		return nil, err
-	}
 	s.web = &web{base: base, more: cfg.Append, ask: cfg.Ask, log: cfg.Log}
-	if s.web.images, err = openImages(cfg.Image, own); err != nil {
+	if uki.In(cfg.Image) {
+		err = s.openSigned(cfg.Image, own)
+	} else if s.tftp, err = readIPXE(cfg.IPXE, cfg.Log); err == nil {
+		s.web.images, err = openImages(cfg.Image, own)
+	}
+	if err != nil {
 		return nil, err
 	}
 	defer func() {

@@ -38,14 +38,18 @@ type tftpFiles struct {
 
 // readIPXE reads iPXE's files from a folder.
 func readIPXE(dir string, log *slog.Logger) (*tftpFiles, error) {
+	return readPrograms(dir, IPXEFiles(), log)
+}
+
+func readPrograms(dir string, names []string, log *slog.Logger) (*tftpFiles, error) {
 	t := &tftpFiles{files: map[string][]byte{}, slots: make(chan struct{}, tftpTransfers), log: log}
-	for _, f := range ipxeFiles {
-		data, err := os.ReadFile(filepath.Join(dir, f.name))
+	for _, name := range names {
+		data, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {
 			return nil, errs.E(errs.NotFound, "read iPXE", "%w", err).
 				WithHint("install Debian's package ipxe (apt-get install ipxe), or name the folder that has it by --ipxe")
 		}
-		t.files[f.name] = data
+		t.files[name] = data
 	}
 	return t, nil
 }

@@ -49,6 +49,7 @@ type Boot struct {
 	Sector  []byte            // GRUB's, each
 	Core    []byte
 	Program []byte
+	signed  bool // Program is a UKI, and there is no GRUB
 }
 
 // ReadBoot reads it from a medium and checks every digest. version is that of the image it
@@ -151,6 +152,9 @@ func readPart(medium fs.FS, name string) ([]byte, error) {
 
 // check insists on GRUB's parts being what boot and core take them for.
 func (b Boot) check() error {
+	if b.signed {
+		return nil
+	}
 	if len(b.Sector) != Sector || len(b.Core) < 2*Sector || len(b.Core) > BIOSSectors*Sector {
 		return errs.E(errs.Corrupt, "read GRUB", "a boot sector of %d bytes and a program of %d do not fit", len(b.Sector), len(b.Core))
 	}
@@ -160,9 +164,28 @@ func (b Boot) check() error {
 	return nil
 }
 
+// esp returns the files of the EFI system partition, by path.
+func (b Boot) esp(cmdline string) map[string][]byte {
+	if b.signed {
+		return map[string][]byte{EFIProgram: b.Program, WordsFile: []byte(cmdline + "\n")}
+	}
+	files := map[string][]byte{EFIProgram: b.Program, MenuFile: []byte(Menu(cmdline))}
+	for name, data := range b.Files {
+		files[BootDir+"/"+name] = data
+	}
+	for name, data := range b.grub() {
+		files[GRUBDir+"/"+name] = data
+	}
+	return files
+}
+
 // grub are GRUB's parts as ReadBoot reads them, by name below GRUBDir, with their digests.
 func (b Boot) grub() map[string][]byte {
-	files := map[string][]byte{SectorFile: b.Sector, CoreFile: b.Core, ProgramFile: b.Program}
+	return withSums(map[string][]byte{SectorFile: b.Sector, CoreFile: b.Core, ProgramFile: b.Program})
+}
+
+// withSums adds a SumsFile to files.
+func withSums(files map[string][]byte) map[string][]byte {
 	var sums strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		sum := sha256.Sum256(files[name])
@@ -181,6 +204,11 @@ func (b Boot) grub() map[string][]byte {
 func (b Boot) bios(size int64) (sector, core []byte) {
 	const codeBytes = 440
 	sector = make([]byte, Sector)
+	if b.signed {
+		copy(sector, "\xcd\x18") // int 18h: a BIOS goes on to its next device
+		protect(sector, size)
+		return sector, make([]byte, Sector)
+	}
 	copy(sector, b.Sector[:codeBytes])
 	binary.LittleEndian.PutUint64(sector[0x5c:], BIOSStart)
 	sector[0x66], sector[0x67] = 0x90, 0x90

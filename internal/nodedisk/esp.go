@@ -64,7 +64,23 @@ func makeESP(f *os.File, files map[string][]byte) (used int64, err error) {
 			return 0, errs.E(errs.Internal, op, "date %s: %w", n, err)
 		}
 	}
-	return (w.end + chunk - 1) / chunk * chunk, nil
+	return (w.end + chunk - 1) / chunk * chunk, errs.Wrap(op, mendParents(f))
+}
+
+// mendParents corrects the library: in a folder below the root, ".." must name cluster 0.
+func mendParents(dev Disk) error {
+	f, err := openFAT(dev)
+	if err != nil {
+		return err
+	}
+	const parentCluster = direntBytes + 26
+	list, err := f.list(f.root)
+	for _, e := range list {
+		if err == nil && e.owns() && e.Attributes&attrFolder != 0 {
+			_, err = dev.WriteAt([]byte{0, 0}, f.offset(e.cluster())+parentCluster)
+		}
+	}
+	return err
 }
 
 // extent is a file that remembers how far it was written.

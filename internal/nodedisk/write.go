@@ -18,7 +18,7 @@ import (
 // Options of Write.
 type Options struct {
 	Boot    Boot
-	Cmdline string // of the kernel
+	Cmdline string // of the kernel; beside a signed image, the words that it lacks
 	Cluster string // whose node it will be, as far as that is known: two disks with the
 	Node    string // same image and the same node have the same identity
 	CA      string // the pin of the cluster's root: a cluster's name may be used again
@@ -233,14 +233,7 @@ func Write(dev Disk, size int64, o Options) (written bool, err error) {
 		return false, errs.E(errs.Internal, op, "%w", err)
 	}
 	defer func() { err = errors.Join(err, esp.Close(), os.Remove(esp.Name())) }()
-	files := map[string][]byte{EFIProgram: o.Boot.Program, MenuFile: []byte(Menu(o.Cmdline))}
-	for name, data := range o.Boot.Files {
-		files[BootDir+"/"+name] = data
-	}
-	for name, data := range o.Boot.grub() {
-		files[GRUBDir+"/"+name] = data
-	}
-	used, err := makeESP(esp, files)
+	used, err := makeESP(esp, o.Boot.esp(o.Cmdline))
 	if err != nil {
 		return false, err
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodedisk"
+	"github.com/runink/runink/internal/uki"
 )
 
 // Owner stands for the cluster where a blob has the herd that it was uploaded for. No herd can have
@@ -30,6 +31,9 @@ const maxFile = 512 << 20
 func ImageNames() []string {
 	return []string{nodedisk.SumsFile, nodedisk.ManifestFile, nodedisk.VmlinuzFile, nodedisk.InitramfsFile}
 }
+
+// SignedNames are those of a signed image.
+func SignedNames() []string { return []string{uki.SignatureFile, uki.File} }
 
 // Pack writes files to w, under these names. The same files give the same bytes.
 func Pack(w io.Writer, names, files []string) error {

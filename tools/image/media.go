@@ -15,6 +15,7 @@ import (
 	"github.com/runink/runink/image"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/internal/uki"
 )
 
 // media are the subcommands that write something to boot from, or to configure with.
@@ -32,6 +33,9 @@ func writeConfig(ctx context.Context, o image.MediaOptions) error {
 	if len(o.Words) == 0 {
 		return errs.E(errs.Invalid, "write config disk", "there is nothing to write").WithHint("paste what `runink token create -q` printed")
 	}
+	if uki.In(o.Image) {
+		return image.BuildSignedConfigDisk(ctx, o)
+	}
 	return image.BuildConfigDisk(ctx, o.Out, o.Words)
 }
 
@@ -45,8 +49,10 @@ func writeMedia(ctx context.Context, name string, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := complete(name, o.Words); err != nil {
-		return err
+	if !uki.In(o.Image) { // a signed image has most keys itself
+		if err := complete(name, o.Words); err != nil {
+			return err
+		}
 	}
 	if err := media[name].write(ctx, *o); err != nil {
 		return err
@@ -73,7 +79,7 @@ func mediaFlags(name string) (*image.MediaOptions, *flag.FlagSet) {
 			"  runink-image %[3]s\n  runink-image %[1]s --node n7 --cluster c1 --role worker --ca sha256:… --join 10.0.0.1:7460 --token …\n\n", name, media[name].what, media[name].example)
 		fs.PrintDefaults()
 	}
-	fs.StringVar(&o.Image, "image", "build/metal", "`folder` of a metal image")
+	fs.StringVar(&o.Image, "image", "build/metal", "`folder` of a metal image, or of a signed one")
 	fs.StringVar(&o.Out, "out", media[name].out, "`file` to write")
 	if name == "disk" {
 		fs.Func("state-size", "`MiB` of the state partition (default 2048)", func(v string) error {

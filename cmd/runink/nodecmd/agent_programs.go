@@ -3,10 +3,10 @@ package nodecmd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -19,7 +19,6 @@ import (
 	"github.com/runink/runink/internal/buildinfo"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
-	"github.com/runink/runink/internal/release"
 )
 
 // hostPrograms are the programs of an ordinary host, as its agent replaces them.
@@ -97,6 +96,7 @@ func (h *hostPrograms) Replace(ctx context.Context, id string, archive io.Reader
 
 // bootedImage is the image on the disk that an installed node boots from, as its agent replaces it.
 type bootedImage struct {
+	cfg   nodecfg.Config
 	dev   string // with the disk's images
 	fixed string // why they cannot be replaced
 	log   *slog.Logger
@@ -107,7 +107,7 @@ type bootedImage struct {
 }
 
 func newBootedImage(cfg nodecfg.Config, log *slog.Logger) *bootedImage {
-	b := &bootedImage{log: log}
+	b := &bootedImage{cfg: cfg, log: log}
 	var err error
 	b.dev, err = bootdisk.Find("/sys/class/block", "/proc/self/mounts")
 	switch {
@@ -155,15 +155,10 @@ func (b *bootedImage) Replace(ctx context.Context, id string, archive io.Reader)
 	if b.fixed != "" {
 		return errs.E(errs.Conflict, op, "%s", b.fixed)
 	}
-	err := bootdisk.Stage(ctx, b.dev, id, func(dir string) error {
-		var files []string
-		for _, n := range release.ImageNames() {
-			files = append(files, filepath.Join(dir, n))
+	if err := bootdisk.Stage(ctx, b.dev, id, archive, b.cfg); err != nil {
+		if hint := errs.HintOf(err); hint != "" { // only the text reaches the operator
+			return fmt.Errorf("%w; %s", err, hint)
 		}
-		_, err := release.Unpack(archive, release.ImageNames(), files, nil)
-		return err
-	})
-	if err != nil {
 		return err
 	}
 	if err := unix.Kill(1, nodecfg.SignalReboot); err != nil {

@@ -1,0 +1,44 @@
+package image
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/uki"
+)
+
+//go:embed stub.lock
+var stubLock string
+
+// addStub returns the EFI stub, after writing it down. It lies beside the image, so that signing downloads nothing.
+func (m *Manifest) addStub(ctx context.Context, o Options) ([]byte, error) {
+	const name = "usr/lib/systemd/boot/efi/linuxx64.efi.stub"
+	lock, err := parseLock("stub.lock", stubLock)
+	if err != nil {
+		return nil, err
+	}
+	var f fetched
+	deb, err := f.fetch(ctx, lock, o.Cache, o.Log)
+	if err != nil {
+		return nil, err
+	}
+	dir := filepath.Join(o.Cache, "stub-"+f.SHA256)
+	if _, err = os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+		err = unpackDeb(ctx, deb, dir, name)
+	}
+	if err != nil {
+		return nil, errs.Wrap("unpack "+f.debName(), err)
+	}
+	stub, err := os.ReadFile(filepath.Join(dir, name))
+	if err != nil {
+		return nil, errs.E(errs.Corrupt, "read "+f.debName(), "%w", err)
+	}
+	m.Stub = &Package{Lock: f.Lock, Locked: f.Locked}
+	m.Inputs = append(m.Inputs, fileOf(uki.StubFile, stub))
+	return stub, nil
+}

@@ -1,0 +1,75 @@
+package bootdisk
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/internal/nodedisk"
+	"github.com/runink/runink/internal/release"
+	"github.com/runink/runink/internal/signer"
+	"github.com/runink/runink/internal/uki"
+)
+
+// Stage writes the image in an archive beside the one that the disk boots, and has the next reboot of this machine start
+// it, once. The caller reboots the machine in order. Errors: Denied for an image that cfg.Signer rules out.
+func Stage(ctx context.Context, dev, id string, archive io.Reader, cfg nodecfg.Config) error {
+	running, err := nodecfg.LoadImage(nodecfg.ImageFile)
+	if err != nil {
+		return err
+	}
+	_, byFirmware, err := bootsSigned(dev)
+	if err != nil {
+		return err
+	}
+	img, parts, err := receive(archive, nodecfg.RunDir, cfg.Signer, running)
+	if err = errors.Join(err, ctx.Err()); err != nil {
+		return err
+	}
+	switch {
+	case img == nil && byFirmware:
+		return signer.Unsigned(signer.Image)
+	case img == nil:
+		return stageForGRUB(ctx, dev, id, nodedisk.ImageFiles(parts))
+	case byFirmware:
+		return withSignedDisk(dev, func(d signedDisk) error { return d.stage(id, img, cfg) })
+	}
+	if parts, err = img.Parts(); err != nil {
+		return err
+	}
+	files := nodedisk.ImageFiles(parts)
+	files[idFile] = []byte(img.ID)
+	return stageForGRUB(ctx, dev, id, files)
+}
+
+// receive unpacks and checks an archive below tmp. It returns a signed image, or else the parts of an unsigned one.
+func receive(archive io.Reader, tmp, pin string, running nodecfg.ImageInfo) (img *uki.Image, parts uki.Parts, err error) {
+	dir, err := os.MkdirTemp(tmp, "image-")
+	if err != nil {
+		return nil, parts, errs.Wrap("unpack the image", err)
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	files := map[string]string{}
+	for _, name := range slices.Concat(release.ImageNames(), release.SignedNames()) {
+		files[name] = filepath.Join(dir, name)
+	}
+	if _, err := release.Unpack(archive, nil, nil, files); err != nil {
+		return nil, parts, err
+	}
+	switch {
+	case uki.In(dir):
+		if img, err = uki.Load(os.DirFS(dir), pin); err == nil && pin != "" {
+			err = img.Statement.MayReplace(running.Version, running.Time.Unix())
+		}
+	case pin != "":
+		err = signer.Unsigned(signer.Image)
+	default:
+		parts, err = nodedisk.ReadImageParts(os.DirFS(dir))
+	}
+	return img, parts, err
+}

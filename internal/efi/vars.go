@@ -1,0 +1,94 @@
+// Package efi reads and writes a machine's firmware variables: the state of Secure Boot, its keys, and the next boot.
+// Section numbers refer to the UEFI specification 2.10.
+//
+// It never changes the boot order, or the keys of firmware that has an owner.
+package efi
+
+import (
+	"encoding/binary"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+// Dir is where PID 1 mounts efivarfs.
+const Dir = "/sys/firmware/efi/efivars"
+
+// Namespaces, as the ends of names.
+const (
+	Global   = "-8be4df61-93ca-11d2-aa0d-00e098032b8c"
+	Security = "-d719b2cb-3d3a-4596-a3bc-dad00e67656f"
+	loader   = "-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f" // systemd's stub
+)
+
+// Attributes of variables (8.2).
+const (
+	Stored        = 0x07 // non-volatile, and visible before and after the boot
+	Authenticated = Stored | 0x20
+)
+
+// Vars are firmware variables, named "Name-guid". Firmware makes each change atomic and durable.
+type Vars interface {
+	Get(name string) ([]byte, error) // empty if there is no such variable
+	Set(name string, attributes uint32, data []byte) error
+	Delete(name string) error // also succeeds if there is no such variable
+}
+
+// Machine returns the variables of this machine. With a BIOS there are none.
+func Machine() Vars { return efivarfs{} }
+
+// SecureBoot reports whether the firmware checked the signature of what it booted.
+func SecureBoot(v Vars) (bool, error) { return isOn(v, "SecureBoot") }
+
+func isOn(v Vars, name string) (bool, error) {
+	data, err := v.Get(name + Global)
+	return len(data) == 1 && data[0] == 1, err
+}
+
+// efivarfs has a file for each variable: four bytes of attributes, then the data.
+type efivarfs struct{}
+
+func (efivarfs) Get(name string) ([]byte, error) {
+	data, err := os.ReadFile(filepath.Join(Dir, name))
+	return data[min(4, len(data)):], unlessAbsent(err)
+}
+
+func (efivarfs) Set(name string, attributes uint32, data []byte) error {
+	file := filepath.Join(Dir, name)
+	if err := makeMutable(file); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(append(binary.LittleEndian.AppendUint32(nil, attributes), data...))
+	return errors.Join(err, f.Close())
+}
+
+func (efivarfs) Delete(name string) error {
+	file := filepath.Join(Dir, name)
+	if err := makeMutable(file); err != nil {
+		return err
+	}
+	return unlessAbsent(os.Remove(file))
+}
+
+// makeMutable clears the flag by which Linux protects most variables.
+func makeMutable(file string) error {
+	f, err := os.Open(file)
+	if err != nil {
+		return unlessAbsent(err)
+	}
+	return errors.Join(unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, 0), f.Close())
+}
+
+func unlessAbsent(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,69 @@
+package secureboot
+
+import (
+	"bytes"
+	"crypto"
+	"crypto/x509"
+	"debug/pe"
+	"errors"
+	"fmt"
+
+	"github.com/foxboron/go-uefi/authenticode"
+
+	"github.com/runink/runink/internal/errs"
+)
+
+func parse(program []byte) (p *authenticode.PECOFFBinary, err error) {
+	if err = checkSizes(program); err == nil {
+		p, err = authenticode.Parse(bytes.NewReader(program))
+	}
+	if err != nil {
+		return nil, errs.E(errs.Invalid, "read EFI program", "%w", err)
+	}
+	return p, nil
+}
+
+// checkSizes refuses a program that is cut short, at which the library panics.
+func checkSizes(program []byte) error {
+	f, err := pe.NewFile(bytes.NewReader(program))
+	if err != nil {
+		return err
+	}
+	h, ok := f.OptionalHeader.(*pe.OptionalHeader64)
+	if !ok {
+		return errors.New("it is not a 64-bit program")
+	}
+	size := int(h.SizeOfHeaders) + int(h.DataDirectory[pe.IMAGE_DIRECTORY_ENTRY_SECURITY].Size)
+	for _, s := range f.Sections {
+		size += int(s.Size)
+	}
+	if size > len(program) {
+		return fmt.Errorf("it has %d of %d bytes", len(program), size)
+	}
+	return nil
+}
+
+// Hash returns the Authenticode digest of an EFI program, as "sha256:HEX". Firmware records it in PCR 4, and a signature
+// does not change it. Errors: Invalid.
+func Hash(program []byte) (string, error) {
+	p, err := parse(program)
+	if err != nil {
+		return "", err
+	}
+	sum := p.Hash(crypto.SHA256)
+	if sum == nil {
+		return "", errs.E(errs.Invalid, "read EFI program", "a section lies outside the file")
+	}
+	return fmt.Sprintf("sha256:%x", sum), nil
+}
+
+func signProgram(program []byte, key crypto.Signer, cert *x509.Certificate) ([]byte, error) {
+	p, err := parse(program)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := p.Sign(key, cert); err != nil {
+		return nil, err
+	}
+	return p.Bytes(), nil
+}

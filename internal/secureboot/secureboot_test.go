@@ -1,0 +1,109 @@
+package secureboot_test
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/secureboot"
+	"github.com/runink/runink/internal/secureboot/signtest"
+	"github.com/runink/runink/internal/uki"
+)
+
+func refused(t *testing.T, err error, says string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), says) || errs.HintOf(err) == "" {
+		t.Errorf("want %q and a hint: %v", says, err)
+	}
+}
+
+func TestKeysAreSecretAndNeverReplaced(t *testing.T) {
+	site := signtest.NewSite(t)
+	_, err := secureboot.MakeKeys(site.Keys, "again")
+	refused(t, err, "not empty")
+	for _, name := range []string{"PK.key", "KEK.key", "db.key", "manifest.key"} {
+		if info, err := os.Stat(filepath.Join(site.Keys, name)); err != nil || info.Mode() != 0o600 {
+			t.Errorf("%s: %v, %v", name, info, err)
+		}
+	}
+}
+
+func TestSignAndVerify(t *testing.T) {
+	site, other := signtest.NewSite(t), signtest.NewSite(t)
+	signtest.Must(t, errors.Join(os.Remove(filepath.Join(site.Keys, "PK.key")), os.Remove(filepath.Join(site.Keys, "KEK.key"))))
+	dir, img := site.Sign(t, secureboot.SignOptions{Image: signtest.Image(t, 1), IPXE: "/usr/lib/ipxe"})
+	for _, name := range []string{uki.File, uki.IPXEFile} {
+		if out, err := exec.Command("sbverify", "--cert", filepath.Join(site.Keys, "db.crt"), filepath.Join(dir, name)).CombinedOutput(); err != nil {
+			t.Errorf("sbverify %s: %v\n%s", name, err, out)
+		}
+	}
+	rebuilt := signtest.Image(t, 1)
+	if s, err := secureboot.Verify(dir, rebuilt, ""); err != nil || s.Signer != site.Pin || s.ID != img.ID {
+		t.Fatalf("%+v, %v", s, err)
+	}
+	if _, next := site.Sign(t, secureboot.SignOptions{Image: rebuilt, Words: signtest.Words("quiet")}); next.ID == img.ID {
+		t.Error("other arguments give the same ID")
+	}
+	_, err := secureboot.Verify(dir, signtest.Image(t, 2), site.Pin)
+	refused(t, err, "they differ in init")
+	_, err = secureboot.Verify(dir, rebuilt, other.Pin)
+	refused(t, err, "signed by "+site.Pin)
+	signtest.Damage(t, filepath.Join(dir, uki.File))
+	_, err = secureboot.Verify(dir, rebuilt, "")
+	refused(t, err, "changed after it was signed")
+
+	// Such an image would lock a machine out at its enrolment.
+	signtest.Must(t, os.Rename(filepath.Join(other.Keys, "db.auth"), filepath.Join(site.Keys, "db.auth")))
+	_, err = secureboot.Sign(secureboot.SignOptions{Keys: site.Keys, Image: rebuilt, Out: dir, Words: signtest.Words()})
+	refused(t, err, "the key db that it enrols")
+}
+
+func TestBadInputSignsNothing(t *testing.T) {
+	type options = secureboot.SignOptions
+	site := signtest.NewSite(t)
+	add := func(w string) func(*options) { return func(o *options) { o.Words = append(o.Words, w) } }
+	for says, change := range map[string]func(*options){
+		"runink.token":     add("runink.token=rt_x"),
+		"runink.wipe":      add("runink.wipe=serial:1"),
+		"runink.signer":    add("runink.signer=" + signtest.Version(0)),
+		"runink.enroll":    add("runink.enroll=no"),
+		"runink.boothost":  add("runink.boothost=somewhere"),
+		"outside ASCII":    add("a=…"),
+		"the kernel reads": add(strings.Repeat("x", 2000)),
+		"runink.ca":        func(o *options) { o.Words = o.Words[:3] },
+		"--replaces":       func(o *options) { o.Replaces = "yesterday" },
+		"--ipxe":           func(o *options) { o.IPXE = t.TempDir() },
+		"--out":            func(o *options) { o.Out = o.Image },
+		"manifest.key":     func(o *options) { o.Keys = t.TempDir() },
+		"vmlinuz":          func(o *options) { signtest.Damage(t, filepath.Join(o.Image, "vmlinuz")) },
+		uki.StubFile:       func(o *options) { signtest.Damage(t, filepath.Join(o.Image, uki.StubFile)) },
+	} {
+		o := options{Keys: site.Keys, Image: signtest.Image(t, 1), Out: t.TempDir(), Words: signtest.Words()}
+		change(&o)
+		_, err := secureboot.Sign(o)
+		refused(t, err, says)
+		if uki.In(o.Out) {
+			t.Errorf("%s: an image was written", says)
+		}
+	}
+}
+
+func FuzzProgram(f *testing.F) {
+	_, img := signtest.NewSite(f).Sign(f, secureboot.SignOptions{Image: signtest.Image(f, 1)})
+	for n := 0; n < len(img.Program); n += 499 {
+		f.Add(img.Program[:n])
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if _, err := secureboot.Hash(data); err == nil && len(data) < len(img.Program) && bytes.HasPrefix(img.Program, data) {
+			t.Error("a program that is cut short has a digest")
+		}
+		if _, err := uki.ReadInfo(bytes.NewReader(data)); err != nil && !errors.Is(err, errs.Corrupt) {
+			t.Error(err)
+		}
+	})
+}

@@ -1,0 +1,168 @@
+package secureboot
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/internal/nodedisk"
+	"github.com/runink/runink/internal/pki"
+	"github.com/runink/runink/internal/signer"
+	"github.com/runink/runink/internal/uki"
+)
+
+// SignOptions say what Sign signs.
+type SignOptions struct {
+	Keys, Image, Out string   // folders
+	IPXE             string   // folder with an iPXE to sign too; optional
+	Words            []string // kernel arguments
+	Replaces         string   // version of a newer image that this one may replace; optional
+}
+
+// Signed describes a signed image.
+type Signed struct {
+	ID       string            `json:"id"`
+	Version  string            `json:"version"`
+	Signer   string            `json:"signer"`
+	Cmdline  string            `json:"cmdline"`
+	Programs map[string]string `json:"programs"` // Hash by file name
+}
+
+func describe(info uki.Info) *Signed {
+	return &Signed{info.ID, info.Version, info.Value("signer"), info.Cmdline, map[string]string{}}
+}
+
+const opSign = "sign image"
+
+// Sign writes the folder of a signed image. It writes nothing if its input is bad.
+func Sign(o SignOptions) (*Signed, error) {
+	if o.Replaces != "" && !nodecfg.IsPin(o.Replaces) {
+		return nil, errs.E(errs.Invalid, opSign, "%q is not the version of an image", o.Replaces).WithField("--replaces").WithHint("copy it from the node's refusal")
+	}
+	if _, err := os.Stat(filepath.Join(o.Out, nodedisk.VmlinuzFile)); err == nil {
+		return nil, errs.E(errs.Invalid, opSign, "%s holds an unsigned image", o.Out).WithField("--out").WithHint("name another folder")
+	}
+	manifestKey, err := signer.LoadKey(o.Keys)
+	if err != nil {
+		return nil, err
+	}
+	pin, err := pki.Fingerprint(manifestKey.Public())
+	if err != nil {
+		return nil, err
+	}
+	key, cert, err := LoadDB(o.Keys)
+	if err != nil {
+		return nil, err
+	}
+	files, info, err := unsigned(o, pin)
+	if err != nil {
+		return nil, err
+	}
+	out := describe(info)
+	for name, program := range files {
+		if files[name], err = signProgram(program, key, cert); err != nil {
+			return nil, errs.Wrap("sign "+name, err)
+		}
+		if out.Programs[name], err = Hash(files[name]); err != nil {
+			return nil, err
+		}
+	}
+	if err := checkFirmwareSignature(files[uki.File], info); err != nil {
+		return nil, err
+	}
+	if n := len(files[uki.File]); n > uki.MaxBytes {
+		return nil, errs.E(errs.Exhausted, opSign, "it has %d bytes, and a boot disk has room for %d", n, uki.MaxBytes)
+	}
+	files[uki.SignatureFile], err = signer.Sign(manifestKey, signer.Statement{
+		Kind: signer.Image, Name: info.ID, Digest: uki.Digest(files[uki.File]), Time: info.BuildTime, Replaces: o.Replaces,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return out, writeFiles(o.Out, 0o755, files)
+}
+
+// unsigned returns the programs to sign, by file name.
+func unsigned(o SignOptions, pin string) (files map[string][]byte, info uki.Info, err error) {
+	cmdline, err := commandLine(o.Words, pin)
+	if err != nil {
+		return nil, info, err
+	}
+	enrolment, err := loadEnrolment(o.Keys)
+	if err != nil {
+		return nil, info, err
+	}
+	files = map[string][]byte{}
+	if o.IPXE != "" {
+		if files[uki.IPXEFile], err = os.ReadFile(filepath.Join(o.IPXE, uki.IPXEFile)); err != nil {
+			return nil, info, errs.E(errs.NotFound, opSign, "%w", err).WithField("--ipxe").WithHint("Debian's package ipxe has it in /usr/lib/ipxe")
+		}
+	}
+	stub, parts, err := readImage(o.Image)
+	if err != nil {
+		return nil, info, err
+	}
+	files[uki.File], info, err = uki.Assemble(stub, parts, cmdline, enrolment)
+	return files, info, err
+}
+
+// commandLine insists on the words that say whom a node trusts. If one were left out, anybody at the machine could give it.
+func commandLine(words []string, pin string) (string, error) {
+	if own := nodecfg.Prefix + "signer=" + pin; !slices.Contains(words, own) {
+		words = append(slices.Clone(words), own)
+	}
+	for _, w := range words {
+		key, _, _ := strings.Cut(w, "=")
+		if key == nodecfg.Prefix+"token" || key == nodecfg.Prefix+"wipe" {
+			return "", errs.E(errs.Invalid, opSign, "it is for one boot, and a signed image is public and lasts").WithField(key).
+				WithHint("put it on a config disk: bin/runink-image config")
+		}
+		if strings.ContainsFunc(w, func(r rune) bool { return r <= ' ' || r > '~' || r == '"' }) {
+			return "", errs.E(errs.Invalid, opSign, "it has white space, a quote or a character outside ASCII").WithField(key).WithHint("write the value out in full")
+		}
+	}
+	line := nodecfg.ConsoleWords + " " + strings.Join(words, " ")
+	if len(line) > nodecfg.MaxKernelLine {
+		return "", errs.E(errs.Invalid, opSign, "the arguments have %d bytes, and the kernel reads %d", len(line), nodecfg.MaxKernelLine).WithHint("put some on a config disk")
+	}
+	_, err := uki.Info{Cmdline: line}.With(nil)
+	return line, err
+}
+
+// readImage reads the folder of an unsigned image, and checks its digests.
+func readImage(dir string) (stub []byte, p uki.Parts, err error) {
+	fail := func(kind errs.Kind, err error) ([]byte, uki.Parts, error) {
+		return nil, p, errs.E(kind, "read image "+dir, "%w", err).WithField("--image").WithHint("build it with this release: make metal")
+	}
+	if p, err = nodedisk.ReadImageParts(os.DirFS(dir)); err != nil {
+		return fail(errs.KindOf(err), err)
+	}
+	if stub, err = os.ReadFile(filepath.Join(dir, uki.StubFile)); err != nil {
+		return fail(errs.NotFound, err)
+	}
+	digests, err := inputs(p.Manifest)
+	if err != nil {
+		return fail(errs.Corrupt, err)
+	}
+	if digests[uki.StubFile] != uki.Digest(stub) {
+		return fail(errs.Corrupt, errs.E(errs.Corrupt, "", "%s is not the file that the manifest names", uki.StubFile))
+	}
+	return stub, p, nil
+}
+
+// inputs returns the digests of what an image was built from, by name.
+func inputs(manifest []byte) (map[string]string, error) {
+	var m struct {
+		Inputs []struct{ Name, SHA256 string }
+	}
+	err := json.Unmarshal(manifest, &m)
+	digests := map[string]string{}
+	for _, f := range m.Inputs {
+		digests[f.Name] = "sha256:" + f.SHA256
+	}
+	return digests, err
+}
