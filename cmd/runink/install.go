@@ -75,6 +75,9 @@ func installWords(flag, disk, wipe string) ([]string, error) {
 	if strings.HasPrefix(disk, "/") {
 		disk = "path:" + disk
 	}
+	if disk == "" && flag == "--disk" {
+		wipe = "" // only `node admit` wipes without installing
+	}
 	list, err := nodecfg.InstallWords(disk, wipe)
 	if e, ok := errors.AsType[*errs.Error](err); ok {
 		field := map[string]string{nodecfg.Prefix + "install": flag, nodecfg.Prefix + "wipe": "--wipe"}[e.Field]

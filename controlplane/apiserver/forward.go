@@ -37,7 +37,7 @@ func (r *router) forward(ctx context.Context, md metadata.MD, p service.Caller, 
 	}
 	resp := out.New().Interface()
 	caller := onBehalfOf(p, md)
-	caller.Set(mdRemote, remoteOf(ctx))
+	caller.Set(mdRemote, service.RemoteOf(ctx))
 	traceparent.Pass(caller, md.Get(traceparent.Key))
 	octx := metadata.NewOutgoingContext(ctx, caller)
 	if method != v1.ClusterService_TransferLeadership_FullMethodName { // which ends so

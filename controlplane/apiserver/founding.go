@@ -77,7 +77,7 @@ func (s *server) awaitBootstrap(ctx context.Context, key *ecdsa.PrivateKey) (*fo
 	gs := newGRPC(finishedTLS{now: time.Now}, f.admit(validator), func(_ any, _ grpc.ServerStream, info *grpc.StreamServerInfo, _ grpc.StreamHandler) error {
 		return apiclient.Status(notFounded(info.FullMethod), nil)
 	}, s.scaled)
-	services := boundedServer(gs, remoteOf)
+	services := boundedServer(gs, service.RemoteOf)
 	v1.RegisterBootstrapServiceServer(services, f)
 	v1.RegisterClusterServiceServer(services, v1.UnimplementedClusterServiceServer{})
 	v1.RegisterJoinServiceServer(services, v1.UnimplementedJoinServiceServer{})

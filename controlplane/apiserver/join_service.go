@@ -64,7 +64,7 @@ func (j *joinService) Clock(ctx context.Context, req *v1.ClockRequest) (*v1.Cloc
 func (j *joinService) Join(ctx context.Context, req *v1.JoinRequest) (*v1.JoinResponse, error) {
 	const op = "join"
 	now := time.Now()
-	if !j.limit.Allow(remoteOf(ctx), now) {
+	if !j.limit.Allow(service.RemoteOf(ctx), now) {
 		return nil, errs.E(errs.Exhausted, op, "this address tries to join too often").WithHint("try again in a few seconds")
 	}
 	key, err := pki.RequestedKey(req.GetCsr())
@@ -96,7 +96,7 @@ func (j *joinService) Join(ctx context.Context, req *v1.JoinRequest) (*v1.JoinRe
 		return nil, err
 	}
 	if held, err := identity.MayJoin(v, now, join); errors.Is(err, errs.Denied) && !(held && j.spent.Allow(id, now)) {
-		j.s.host.Away.Add(v.Index(), remoteOf(ctx), identity.CmdJoin, map[string]string{"token": id, "node": n.Name, "role": n.Role, "key": n.Key}, err.Error())
+		j.s.host.Away.Add(v.Index(), service.RemoteOf(ctx), identity.CmdJoin, map[string]string{"token": id, "node": n.Name, "role": n.Role, "key": n.Key}, err.Error())
 		return nil, err
 	}
 	if n.Control() {
@@ -324,7 +324,7 @@ func named(ctx context.Context, n identity.Node, labels map[string]string, says 
 		}
 	}
 	for _, a := range says {
-		if accept.ShareOfText(a.String()) == remoteOf(ctx) && !slices.Contains(out, a) {
+		if accept.ShareOfText(a.String()) == service.RemoteOf(ctx) && !slices.Contains(out, a) {
 			out = append(out, a)
 		}
 	}

@@ -1,18 +1,18 @@
 package apiserver
 
 import (
-	"context"
 	"net/netip"
 	"slices"
 	"testing"
 
 	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/controlplane/service"
 )
 
 // A worker's certificate names what the control plane saw or an operator allowed, and nothing that the
 // worker only claims.
 func TestCertificateNamesNoClaims(t *testing.T) {
-	ctx := context.WithValue(t.Context(), remoteKey{}, "192.0.2.7")
+	ctx := service.WithRemote(t.Context(), "192.0.2.7")
 	claims := []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.7")}
 	allowed := map[string]string{labelAddress: "198.51.100.4, 192.0.2.7", "zone": "a"}
 	for _, tt := range []struct {

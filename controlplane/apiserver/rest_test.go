@@ -49,7 +49,7 @@ func restRules(t *testing.T) map[string]restRule {
 var internalRPCs = map[string]bool{
 	"BootstrapService/Offer": true, "BootstrapService/Bootstrap": true,
 	"LoginService/Begin": true, "LoginService/Finish": true, "LoginService/Renew": true, "LoginService/Open": true, // a stranger's request over REST has no body
-	"JoinService/Clock": true, "JoinService/Join": true, "MachineService/Boot": true,
+	"JoinService/Clock": true, "JoinService/Join": true, "MachineService/Boot": true, "MachineService/Challenge": true, "MachineService/Attest": true,
 	"StepService/Open": true, // it streams in both directions
 }
 

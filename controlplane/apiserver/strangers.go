@@ -23,24 +23,10 @@ import (
 // mdRemote is metadata between control nodes: the address of the caller that a follower forwards.
 const mdRemote = "runink-remote"
 
-// remoteOf is where an RPC comes from, as limits by address count it. Of a control node that does not
-// say so it is that node.
-func remoteOf(ctx context.Context) string {
-	if r, ok := ctx.Value(remoteKey{}).(string); ok {
-		return r
-	}
-	if p, ok := peer.FromContext(ctx); ok {
-		return accept.ShareOf(p.Addr)
-	}
-	return ""
-}
-
-type remoteKey struct{}
-
 // withRemote takes the address over that a control node forwarded.
 func withRemote(ctx context.Context, md metadata.MD, p service.Caller) context.Context {
 	if r := md.Get(mdRemote); p.Forwarded && len(r) == 1 {
-		return context.WithValue(ctx, remoteKey{}, r[0])
+		return service.WithRemote(ctx, r[0])
 	}
 	return ctx
 }

@@ -20,6 +20,8 @@ const (
 	CmdMachineAdmit     = "identity.machine_admit"
 	CmdMachineForget    = "identity.machine_forget"
 	CmdMachineBoot      = "identity.machine_boot"
+	CmdMachinePin       = "identity.machine_pin"
+	CmdMachineAttest    = "identity.machine_attest"
 	CmdHerdPut          = "identity.herd_put"
 	CmdHerdMask         = "identity.herd_mask"
 	CmdHerdEgress       = "identity.herd_egress"
@@ -76,6 +78,8 @@ func Register(reg *barn.Registry, o Options) {
 	reg.Handle(CmdMachineAdmit, 1, handler(machineAdmit))
 	reg.Handle(CmdMachineForget, 1, handler(machineForget))
 	reg.Handle(CmdMachineBoot, 1, handler(machineBoot))
+	reg.Handle(CmdMachinePin, 1, handler(machineAdmit), barn.Since(3))
+	reg.Handle(CmdMachineAttest, 1, handler(machineAttest), barn.Since(3))
 	reg.Handle(CmdHerdPut, 1, handler(o.herdPut))
 	reg.Handle(CmdHerdDelete, 1, handler(o.herdDelete))
 	reg.Handle(CmdHerdMask, 1, handler(herdMask), barn.Since(2))

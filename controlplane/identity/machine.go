@@ -23,7 +23,7 @@ const (
 // Machine is the record of a machine that boots from the network: what node it is. One
 // without a node is pending: it asked, and nobody has admitted it.
 type Machine struct {
-	ID       string    `json:"id"` // a MAC address or a UUID; of a pending one its MAC address
+	ID       string    `json:"id"` // a MAC address, a UUID or a TPM's fingerprint
 	Node     string    `json:"node,omitempty"`
 	Role     string    `json:"role,omitempty"`
 	MAC      string    `json:"mac,omitempty"` // as last seen
@@ -35,6 +35,7 @@ type Machine struct {
 	By       string    `json:"by,omitempty"`
 	Install  string    `json:"install,omitempty"` // the disk that it installs itself on, as runink.install has it
 	Wipe     string    `json:"wipe,omitempty"`    // as runink.wipe has it
+	Locked   string    `json:"-"`                 // of a pending one: why its state disk does not open
 }
 
 // Expired reports whether a pending machine is as good as forgotten.
@@ -71,8 +72,11 @@ func ParseUUID(text string) (string, error) {
 	return id.String(), nil
 }
 
-// ParseMachine reads what a machine's record is by: a MAC address or a UUID.
+// ParseMachine reads what a machine's record is by: a MAC address, a UUID or a TPM's fingerprint.
 func ParseMachine(text string) (string, error) {
+	if IsTPM(text) {
+		return parseTPM(text)
+	}
 	if len(text) == 36 {
 		id, err := ParseUUID(text)
 		if err == nil && id == "" {

@@ -5,7 +5,7 @@ import (
 	"github.com/runink/runink/internal/errs"
 )
 
-// MachineAdmit is the payload of CmdMachineAdmit. ID is as ParseMachine returns it.
+// MachineAdmit is the payload of CmdMachineAdmit and, for a TPM, of CmdMachinePin. ID is as ParseMachine returns it.
 type MachineAdmit struct {
 	ID   string `json:"id"`
 	Node string `json:"node"`
@@ -55,7 +55,7 @@ func machineAdmit(tx *barn.Tx, m barn.Meta, p MachineAdmit) (Machine, error) {
 			return o, errs.E(errs.Conflict, op, "machine %s is node %s", o.ID, o.Node).WithField("id").WithHint("runink node forget %s", o.ID)
 		case o.UUID == p.ID, o.MAC == p.ID && (rec.UUID == "" || rec.UUID == o.UUID): // not one that got its card
 			return o, errs.E(errs.Conflict, op, "that machine is node %s already, by %s", o.Node, o.ID).WithField("id").WithHint("runink node forget %s", o.ID)
-		case o.Node == p.Node:
+		case o.Node == p.Node && IsTPM(o.ID) == IsTPM(p.ID):
 			return o, errs.E(errs.Conflict, op, "node %s is machine %s", o.Node, o.ID).WithField("node").
 				WithHint("choose another name, or put this machine in its place: runink node forget %s", o.ID)
 		}

@@ -126,6 +126,7 @@ type Token struct {
 	UsedBy  string    `json:"used_by,omitempty"` // fingerprint of the admitted key
 	Revoked bool      `json:"revoked,omitempty"`
 	Machine string    `json:"machine,omitempty"` // id of the record it was minted for
+	Key     string    `json:"key,omitempty"`     // of an attested machine's ticket: the only key that it admits
 }
 
 // State is unused, used, expired or revoked at a time.

@@ -69,6 +69,9 @@ func tokenCreate(tx *barn.Tx, m barn.Meta, p TokenCreate) (Token, error) {
 	if _, ok := tx.Get(tokenPrefix + t.ID); ok {
 		return t, errs.E(errs.Exists, op, "token %s exists", t.ID)
 	}
+	if err := mayUseToken(tx, op, t); err != nil {
+		return t, err
+	}
 	t.Created, t.By = m.Time, m.Principal
 	if life := t.Expires.Sub(t.Created); life <= 0 || life > MaxTokenLife {
 		return t, errs.E(errs.Invalid, op, "a token lives up to %s", MaxTokenLife).WithField("ttl_seconds")
@@ -143,6 +146,9 @@ func judge(r Reader, at time.Time, p Join) (t Token, again *Node, err error) {
 	if t.Role != p.Node.Role {
 		return t, nil, errs.E(errs.Denied, op, "the token is for role %s, and this node has role %s", t.Role, p.Node.Role).WithField("role").WithHint("%s", fresh)
 	}
+	if t.Key != "" && t.Key != p.Node.Key {
+		return t, nil, errs.E(errs.Denied, op, "the machine has attested another key").WithField("csr").WithHint("reboot the machine")
+	}
 	switch t.State(at) {
 	case "used":
 		old, exists, err := ReadNode(r, t.Node)
@@ -159,7 +165,7 @@ func judge(r Reader, at time.Time, p Join) (t Token, again *Node, err error) {
 	case "expired":
 		return t, nil, errs.E(errs.Denied, op, "the token expired at %s", t.Expires.Format(time.RFC3339)).WithField("token").WithHint("%s", fresh)
 	}
-	return t, nil, nil
+	return t, nil, mayUseToken(r, op, t)
 }
 
 // join admits the node a token is bound to and burns the token. A node that lost the

@@ -31,6 +31,8 @@ type JoinOptions struct {
 	APIPort, RaftPort uint16
 	// StateVersion is the newest that this release understands, for a control node.
 	StateVersion uint16
+	// Attest returns the ticket that takes the place of a token; optional.
+	Attest func(context.Context) (string, error)
 	// SetClock sets this machine's clock; optional: a host has a clock of its own. An error of
 	// kind Conflict says that the time cannot be right, and ends nothing.
 	SetClock func(time.Time) error
@@ -75,6 +77,10 @@ func Join(ctx context.Context, o JoinOptions) (pki.Member, error) {
 		return m, errs.Wrap(op, err)
 	case o.Config.First():
 		return m, ErrAwaitsBootstrap
+	case o.Config.Token == "" && o.Attest != nil:
+		if o.Config.Token, err = o.Attest(ctx); err != nil {
+			return m, err
+		}
 	case o.Config.Token == "":
 		return m, errs.E(errs.Conflict, op, "node %s has no identity and no token", o.Config.Node).WithField("runink.token").
 			WithHint("runink token create --node %s --role %s", o.Config.Node, o.Config.Role)

@@ -45,6 +45,7 @@ func keys() map[string]key {
 		"formerca":     {set: func(c *Config, v string) error { c.FormerCA = v; return nil }},
 		"operator":     {set: func(c *Config, v string) error { c.Operator = v; return nil }},
 		"token":        {set: func(c *Config, v string) error { c.Token = v; return nil }},
+		"attest":       {set: setAttest},
 		"state":        {set: func(c *Config, v string) error { c.State = v; return nil }},
 		"timescale":    {set: setTimeScale},
 		"ip":           {repeat: true, set: addIP},
@@ -131,6 +132,13 @@ func setTimeScale(c *Config, v string) error {
 	return nil
 }
 
+func setAttest(c *Config, v string) error {
+	if c.Attest = v == "tpm"; !c.Attest {
+		return invalid("attest", "%q is not tpm", v).WithHint("write runink.attest=tpm, or leave it out")
+	}
+	return nil
+}
+
 func setStateVersion(c *Config, v string) error {
 	n, err := strconv.ParseUint(v, 10, 16)
 	if err != nil || n == 0 {
@@ -188,6 +196,9 @@ func (c Config) Validate() error {
 
 func (c Config) checkNames() error {
 	for _, n := range []struct{ field, v string }{{"cluster", c.Cluster}, {"node", c.Node}} {
+		if n.v == "" && n.field == "node" && c.Attest && c.Role == RoleWorker {
+			continue // the machine's record has it
+		}
 		if n.v == "" {
 			return invalid(n.field, "it is missing").WithHint("add runink.%s=NAME to the kernel command line", n.field)
 		}
@@ -283,6 +294,8 @@ func (c Config) checkJoin() error {
 	switch {
 	case len(c.Join) == 0 && !c.Role.Control():
 		return invalid("join", "it is missing").WithHint("a worker joins a cluster: add runink.join=HOST:%d of a control node", PortAPI)
+	case len(c.Join) == 0 && c.Attest:
+		return invalid("join", "it is missing, and there is runink.attest").WithHint("add runink.join=HOST:%d of a control node; the first node does not attest", PortAPI)
 	case c.First() && c.Operator == "":
 		return invalid("operator", "it is missing").WithHint("a control node without runink.token waits for `runink cluster bootstrap`, and must know the operator: add runink.operator=sha256:…, or a token")
 	}
@@ -304,8 +317,8 @@ func notTokenRune(r rune) bool {
 }
 
 // First reports whether a node with this configuration and no identity waits for an
-// operator's bootstrap instead of joining: a control node without a token.
-func (c Config) First() bool { return c.Role.Control() && c.Token == "" }
+// operator's bootstrap instead of joining: a control node that has no token and does not attest.
+func (c Config) First() bool { return c.Role.Control() && c.Token == "" && !c.Attest }
 
 func (c Config) checkState() error {
 	if c.State == "" || c.State == "none" {
@@ -322,16 +335,19 @@ func (c Config) checkState() error {
 }
 
 // InstallWords are the words with which a machine installs itself on a disk; wipe may be
-// empty. Errors are those of Validate.
+// empty. Without a disk, wipe has to name a state. Errors are those of Validate.
 func InstallWords(disk, wipe string) ([]string, error) {
 	c := Config{Install: disk, Wipe: wipe}
-	if disk == "" {
+	if disk == "" && !c.WipesState() {
 		return nil, invalid("install", "it is missing").WithHint("for example path:/dev/sda")
 	}
 	if err := c.checkInstall(); err != nil {
 		return nil, err
 	}
-	list := []string{Prefix + "install=" + disk}
+	var list []string
+	if disk != "" {
+		list = append(list, Prefix+"install="+disk)
+	}
 	if wipe != "" {
 		list = append(list, Prefix+"wipe="+wipe)
 	}
@@ -348,9 +364,12 @@ func InstallWords(disk, wipe string) ([]string, error) {
 	return list, nil
 }
 
+// WipesState reports whether runink.wipe names a node's state.
+func (c Config) WipesState() bool { return strings.HasPrefix(c.Wipe, "state:") }
+
 func (c Config) checkInstall() error {
 	if c.Install == "" {
-		if c.Wipe != "" {
+		if c.Wipe != "" && !c.WipesState() {
 			return invalid("wipe", "it names a disk to wipe, and none is to be installed").WithHint("add runink.install=…, or leave it out")
 		}
 		return nil

@@ -20,6 +20,7 @@ type Config struct {
 	FormerCA string   `json:"former_ca,omitempty"`
 	Operator string   `json:"operator,omitempty"` // runink.operator=sha256:<hex SPKI of the operator's client key>, control nodes
 	Token    string   `json:"token,omitempty"`    // runink.token: single use
+	Attest   bool     `json:"attest,omitempty"`   // runink.attest=tpm: without a token, the node joins by its TPM
 	IP       []IP     `json:"ip,omitempty"`       // runink.ip, none: DHCP
 	Bonds    []Bond   `json:"bonds,omitempty"`    // runink.bond
 	VLANs    []VLAN   `json:"vlans,omitempty"`    // runink.vlan

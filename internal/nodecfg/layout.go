@@ -18,6 +18,11 @@ const (
 	ClockFile       = RunDir + "/clock.json"
 	ClusterTimeFile = RunDir + "/cluster-time.json"
 
+	// Files between PID 1 and the processes that it runs before the state is mounted.
+	RecordFile = RunDir + "/record"      // the words of the machine's record
+	LockedFile = RunDir + "/unlock.json" // a diskkey.LockedDisk
+	UnlockFile = RunDir + "/unlock.key"  // its key, until PID 1 has read it
+
 	// MediumDir is where PID 1 mounts what the node booted from, read-only: for the time of an
 	// install, or for as long as the node boots others.
 	MediumDir = RunDir + "/medium"
@@ -90,3 +95,20 @@ const (
 // NoLinks begins the sentence by which an agent says that its kernel has no WireGuard. The scheduler acts on it, and
 // agents of earlier releases send the same words.
 const NoLinks = "encrypted links to other nodes: "
+
+// DiskStatus names the Status of the state disk. The others begin those of its messages that the agent passes on.
+const (
+	DiskStatus   = "disk"
+	NotEnforced  = "not enforced: "
+	NoEncryption = "encryption of the state disk: " // follows NotEnforced
+	DiskRenewed  = "state disk: it was made anew, because "
+)
+
+// CryptModules are dm-crypt and the AES instructions of some architectures. PID 1 loads them only for an encrypted disk.
+func CryptModules(archs ...string) []string {
+	var names []string
+	for _, arch := range archs {
+		names = append(names, map[string]string{"amd64": "aesni_intel", "arm64": "aes_ce_blk"}[arch])
+	}
+	return append(names, "dm_crypt")
+}

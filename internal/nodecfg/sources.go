@@ -14,6 +14,9 @@ const CommandLine = "kernel command line"
 // ConfigDisk is what the name of a config disk as a source begins with.
 const ConfigDisk = "config disk"
 
+// MachineRecord is the name of the source that an attested machine gets from the cluster.
+const MachineRecord = "the machine's record"
+
 // Where further sources are on a machine.
 const (
 	FwCfgName  = "opt/org.runink/config" // file of QEMU's fw_cfg
@@ -30,8 +33,10 @@ type Source struct {
 	Text string
 }
 
-// Removable reports whether a source may not be there at the next boot: a config disk.
-func (s Source) Removable() bool { return strings.HasPrefix(s.Name, ConfigDisk) }
+// Removable reports whether a source may not be there at the next boot: a config disk, or the machine's record.
+func (s Source) Removable() bool {
+	return strings.HasPrefix(s.Name, ConfigDisk) || s.Name == MachineRecord
+}
 
 // Words returns the words of a source as they are read: without comments, and without the
 // quotes that protect white space. Those of others are among them.
@@ -87,10 +92,12 @@ func WantsConfigDisk(sources ...Source) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	have := map[string]bool{}
+	have, worker := map[string]bool{}, false
 	for _, g := range merged {
 		have[g.name] = true
+		worker = worker || g.name == "role" && Role(g.values[0]) == RoleWorker
 	}
+	have["node"] = have["node"] || have["attest"] && worker
 	return have["config"] || !have["cluster"] || !have["node"] || !have["role"] || !have["ca"], nil
 }
 

@@ -38,6 +38,7 @@ const (
 const (
 	DetailFingerprint = "fingerprint" // of the node's key: sha256:<hex of SPKI>
 	DetailCluster     = "cluster"     // unbootstrapped, joining, member, …
+	DetailTPM         = "tpm"         // fingerprint of the TPM
 	DetailLeader      = "leader"      // name of the leader, if known
 )
 

@@ -7,13 +7,14 @@
 package runinkv1
 
 import (
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
+
 	_ "buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go/buf/validate"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
 )
 
 const (
@@ -25,7 +26,7 @@ const (
 
 type Machine struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`                                // a MAC address or a UUID: what the record is by
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`                                // a MAC address, a UUID or tpm:…: what the record is by
 	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`                          // pending admitted
 	Node          string                 `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`                            // the node it is; empty: pending
 	Role          string                 `protobuf:"bytes,4,opt,name=role,proto3" json:"role,omitempty"`                            // worker; empty: pending
@@ -37,6 +38,8 @@ type Machine struct {
 	Admitted      *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=admitted,proto3" json:"admitted,omitempty"`                   // when; unset: pending
 	Install       string                 `protobuf:"bytes,11,opt,name=install,proto3" json:"install,omitempty"`                     // the disk that it installs itself on (runink.install); empty: none
 	Wipe          string                 `protobuf:"bytes,12,opt,name=wipe,proto3" json:"wipe,omitempty"`                           // what names that disk, if something may be on it (runink.wipe)
+	Problem       string                 `protobuf:"bytes,13,opt,name=problem,proto3" json:"problem,omitempty"`                     // why its last attestation was refused, or why its state disk is locked
+	NextStep      string                 `protobuf:"bytes,14,opt,name=next_step,json=nextStep,proto3" json:"next_step,omitempty"`   // what to do about the problem
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -155,6 +158,20 @@ func (x *Machine) GetWipe() string {
 	return ""
 }
 
+func (x *Machine) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *Machine) GetNextStep() string {
+	if x != nil {
+		return x.NextStep
+	}
+	return ""
+}
+
 type ListMachinesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -194,6 +211,7 @@ func (*ListMachinesRequest) Descriptor() ([]byte, []int) {
 type ListMachinesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Machines      []*Machine             `protobuf:"bytes,1,rep,name=machines,proto3" json:"machines,omitempty"` // pending ones first, each by id
+	Programs      []*BootProgram         `protobuf:"bytes,2,rep,name=programs,proto3" json:"programs,omitempty"` // what machines that attest may boot
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -235,15 +253,22 @@ func (x *ListMachinesResponse) GetMachines() []*Machine {
 	return nil
 }
 
+func (x *ListMachinesResponse) GetPrograms() []*BootProgram {
+	if x != nil {
+		return x.Programs
+	}
+	return nil
+}
+
 type AdmitMachineRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The same id has the same answer, and no second effect.
 	RequestId string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	Id        string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"` // a MAC address or a UUID
+	Id        string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"` // a MAC address, a UUID or tpm:…
 	// The node that it becomes.
 	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
 	// Tokens cross the boot network in clear, and one of a control node would hand out the
-	// cluster's keys: only workers boot from it.
+	// cluster's keys: only workers boot from it. A machine that is admitted by its TPM may have any role.
 	Role string `protobuf:"bytes,4,opt,name=role,proto3" json:"role,omitempty"`
 	// The disk that it installs itself on when it boots: path:/dev/NAME, serial:… or wwn:….
 	// Empty: it does not. A machine that is admitted as the same node is told so from then on.
@@ -599,11 +624,477 @@ func (x *BootMachineResponse) GetCommandLine() string {
 	return ""
 }
 
+// BootProgram is an EFI program: a unified kernel image, or iPXE.
+type BootProgram struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Digest        string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"` // its Authenticode hash, which the firmware measures into PCR 4
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`     // for people
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BootProgram) Reset() {
+	*x = BootProgram{}
+	mi := &file_runink_v1_machine_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BootProgram) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BootProgram) ProtoMessage() {}
+
+func (x *BootProgram) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_machine_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BootProgram.ProtoReflect.Descriptor instead.
+func (*BootProgram) Descriptor() ([]byte, []int) {
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *BootProgram) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *BootProgram) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type AllowProgramRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The same id has the same answer, and no second effect.
+	RequestId     string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Digest        string `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"` // its Authenticode hash
+	Name          string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`     // for people
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AllowProgramRequest) Reset() {
+	*x = AllowProgramRequest{}
+	mi := &file_runink_v1_machine_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AllowProgramRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AllowProgramRequest) ProtoMessage() {}
+
+func (x *AllowProgramRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_machine_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AllowProgramRequest.ProtoReflect.Descriptor instead.
+func (*AllowProgramRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *AllowProgramRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *AllowProgramRequest) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *AllowProgramRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type ForbidProgramRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The same id has the same answer, and no second effect.
+	RequestId     string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Digest        string `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"` // its Authenticode hash
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForbidProgramRequest) Reset() {
+	*x = ForbidProgramRequest{}
+	mi := &file_runink_v1_machine_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForbidProgramRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForbidProgramRequest) ProtoMessage() {}
+
+func (x *ForbidProgramRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_machine_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForbidProgramRequest.ProtoReflect.Descriptor instead.
+func (*ForbidProgramRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ForbidProgramRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *ForbidProgramRequest) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+// The structures are those of the TPM 2.0 Library, part 2.
+type ChallengeRequest struct {
+	state               protoimpl.MessageState `protogen:"open.v1"`
+	EndorsementKey      []byte                 `protobuf:"bytes,1,opt,name=endorsement_key,json=endorsementKey,proto3" json:"endorsement_key,omitempty"`                // SubjectPublicKeyInfo
+	AttestationKey      []byte                 `protobuf:"bytes,2,opt,name=attestation_key,json=attestationKey,proto3" json:"attestation_key,omitempty"`                // TPMT_PUBLIC
+	CreationData        []byte                 `protobuf:"bytes,3,opt,name=creation_data,json=creationData,proto3" json:"creation_data,omitempty"`                      // of the attestation key: TPMS_CREATION_DATA
+	CreationAttestation []byte                 `protobuf:"bytes,4,opt,name=creation_attestation,json=creationAttestation,proto3" json:"creation_attestation,omitempty"` // TPMS_ATTEST
+	CreationSignature   []byte                 `protobuf:"bytes,5,opt,name=creation_signature,json=creationSignature,proto3" json:"creation_signature,omitempty"`       // TPMT_SIGNATURE
+	Mac                 string                 `protobuf:"bytes,6,opt,name=mac,proto3" json:"mac,omitempty"`                                                            // of a network card, for people
+	// Why the state disk is locked; empty: it is not.
+	Locked        string `protobuf:"bytes,7,opt,name=locked,proto3" json:"locked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChallengeRequest) Reset() {
+	*x = ChallengeRequest{}
+	mi := &file_runink_v1_machine_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChallengeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChallengeRequest) ProtoMessage() {}
+
+func (x *ChallengeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_machine_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChallengeRequest.ProtoReflect.Descriptor instead.
+func (*ChallengeRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ChallengeRequest) GetEndorsementKey() []byte {
+	if x != nil {
+		return x.EndorsementKey
+	}
+	return nil
+}
+
+func (x *ChallengeRequest) GetAttestationKey() []byte {
+	if x != nil {
+		return x.AttestationKey
+	}
+	return nil
+}
+
+func (x *ChallengeRequest) GetCreationData() []byte {
+	if x != nil {
+		return x.CreationData
+	}
+	return nil
+}
+
+func (x *ChallengeRequest) GetCreationAttestation() []byte {
+	if x != nil {
+		return x.CreationAttestation
+	}
+	return nil
+}
+
+func (x *ChallengeRequest) GetCreationSignature() []byte {
+	if x != nil {
+		return x.CreationSignature
+	}
+	return nil
+}
+
+func (x *ChallengeRequest) GetMac() string {
+	if x != nil {
+		return x.Mac
+	}
+	return ""
+}
+
+func (x *ChallengeRequest) GetLocked() string {
+	if x != nil {
+		return x.Locked
+	}
+	return ""
+}
+
+type ChallengeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Credential    []byte                 `protobuf:"bytes,1,opt,name=credential,proto3" json:"credential,omitempty"` // TPM2B_ID_OBJECT
+	Seed          []byte                 `protobuf:"bytes,2,opt,name=seed,proto3" json:"seed,omitempty"`             // TPM2B_ENCRYPTED_SECRET
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChallengeResponse) Reset() {
+	*x = ChallengeResponse{}
+	mi := &file_runink_v1_machine_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChallengeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChallengeResponse) ProtoMessage() {}
+
+func (x *ChallengeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_machine_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChallengeResponse.ProtoReflect.Descriptor instead.
+func (*ChallengeResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ChallengeResponse) GetCredential() []byte {
+	if x != nil {
+		return x.Credential
+	}
+	return nil
+}
+
+func (x *ChallengeResponse) GetSeed() []byte {
+	if x != nil {
+		return x.Seed
+	}
+	return nil
+}
+
+type AttestRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Secret []byte                 `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"` // what the TPM found in the credential
+	// The fingerprint of the key that is to join. Empty: the machine asks only for its record.
+	NodeKey       string   `protobuf:"bytes,2,opt,name=node_key,json=nodeKey,proto3" json:"node_key,omitempty"`
+	Quote         []byte   `protobuf:"bytes,3,opt,name=quote,proto3" json:"quote,omitempty"`                       // TPMS_ATTEST over the SHA-256 of secret and node_key
+	Signature     []byte   `protobuf:"bytes,4,opt,name=signature,proto3" json:"signature,omitempty"`               // TPMT_SIGNATURE
+	Pcrs          [][]byte `protobuf:"bytes,5,rep,name=pcrs,proto3" json:"pcrs,omitempty"`                         // PCR 4 and 7 of the SHA-256 bank
+	EventLog      []byte   `protobuf:"bytes,6,opt,name=event_log,json=eventLog,proto3" json:"event_log,omitempty"` // the firmware's
+	Node          string   `protobuf:"bytes,7,opt,name=node,proto3" json:"node,omitempty"`                         // runink.node, if the machine has it
+	Role          string   `protobuf:"bytes,8,opt,name=role,proto3" json:"role,omitempty"`                         // runink.role
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AttestRequest) Reset() {
+	*x = AttestRequest{}
+	mi := &file_runink_v1_machine_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AttestRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AttestRequest) ProtoMessage() {}
+
+func (x *AttestRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_machine_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AttestRequest.ProtoReflect.Descriptor instead.
+func (*AttestRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *AttestRequest) GetSecret() []byte {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
+}
+
+func (x *AttestRequest) GetNodeKey() string {
+	if x != nil {
+		return x.NodeKey
+	}
+	return ""
+}
+
+func (x *AttestRequest) GetQuote() []byte {
+	if x != nil {
+		return x.Quote
+	}
+	return nil
+}
+
+func (x *AttestRequest) GetSignature() []byte {
+	if x != nil {
+		return x.Signature
+	}
+	return nil
+}
+
+func (x *AttestRequest) GetPcrs() [][]byte {
+	if x != nil {
+		return x.Pcrs
+	}
+	return nil
+}
+
+func (x *AttestRequest) GetEventLog() []byte {
+	if x != nil {
+		return x.EventLog
+	}
+	return nil
+}
+
+func (x *AttestRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *AttestRequest) GetRole() string {
+	if x != nil {
+		return x.Role
+	}
+	return ""
+}
+
+type AttestResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Words         []string               `protobuf:"bytes,1,rep,name=words,proto3" json:"words,omitempty"`   // the machine's record as kernel arguments
+	Ticket        string                 `protobuf:"bytes,2,opt,name=ticket,proto3" json:"ticket,omitempty"` // takes the place of a token in JoinService.Join, for node_key only
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AttestResponse) Reset() {
+	*x = AttestResponse{}
+	mi := &file_runink_v1_machine_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AttestResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AttestResponse) ProtoMessage() {}
+
+func (x *AttestResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_machine_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AttestResponse.ProtoReflect.Descriptor instead.
+func (*AttestResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_machine_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *AttestResponse) GetWords() []string {
+	if x != nil {
+		return x.Words
+	}
+	return nil
+}
+
+func (x *AttestResponse) GetTicket() string {
+	if x != nil {
+		return x.Ticket
+	}
+	return ""
+}
+
 var File_runink_v1_machine_proto protoreflect.FileDescriptor
 
 const file_runink_v1_machine_proto_rawDesc = "" +
 	"\n" +
-	"\x17runink/v1/machine.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf3\x02\n" +
+	"\x17runink/v1/machine.proto\x12\trunink.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xaa\x03\n" +
 	"\aMachine\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x12\n" +
@@ -618,17 +1109,19 @@ const file_runink_v1_machine_proto_rawDesc = "" +
 	"\badmitted\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\badmitted\x12\x18\n" +
 	"\ainstall\x18\v \x01(\tR\ainstall\x12\x12\n" +
-	"\x04wipe\x18\f \x01(\tR\x04wipe\"\x15\n" +
-	"\x13ListMachinesRequest\"F\n" +
+	"\x04wipe\x18\f \x01(\tR\x04wipe\x12\x18\n" +
+	"\aproblem\x18\r \x01(\tR\aproblem\x12\x1b\n" +
+	"\tnext_step\x18\x0e \x01(\tR\bnextStep\"\x15\n" +
+	"\x13ListMachinesRequest\"z\n" +
 	"\x14ListMachinesResponse\x12.\n" +
-	"\bmachines\x18\x01 \x03(\v2\x12.runink.v1.MachineR\bmachines\"\xfe\x01\n" +
+	"\bmachines\x18\x01 \x03(\v2\x12.runink.v1.MachineR\bmachines\x122\n" +
+	"\bprograms\x18\x02 \x03(\v2\x16.runink.v1.BootProgramR\bprograms\"\x97\x02\n" +
 	"\x13AdmitMachineRequest\x12&\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x19\n" +
 	"\x02id\x18\x02 \x01(\tB\t\xbaH\x06r\x04\x10\f\x18$R\x02id\x12?\n" +
-	"\x04node\x18\x03 \x01(\tB+\xbaH(r&2$^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$R\x04node\x12!\n" +
-	"\x04role\x18\x04 \x01(\tB\r\xbaH\n" +
-	"r\bR\x06workerR\x04role\x12\"\n" +
+	"\x04node\x18\x03 \x01(\tB+\xbaH(r&2$^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$R\x04node\x12:\n" +
+	"\x04role\x18\x04 \x01(\tB&\xbaH#r!R\x06workerR\acontrolR\x0econtrol+workerR\x04role\x12\"\n" +
 	"\ainstall\x18\x05 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x01R\ainstall\x12\x1c\n" +
 	"\x04wipe\x18\x06 \x01(\tB\b\xbaH\x05r\x03\x18\x80\x01R\x04wipe\"Y\n" +
 	"\x14ForgetMachineRequest\x12&\n" +
@@ -651,12 +1144,53 @@ const file_runink_v1_machine_proto_rawDesc = "" +
 	"\x04role\x18\x04 \x01(\tR\x04role\x12\x18\n" +
 	"\acluster\x18\x05 \x01(\tR\acluster\x12\x19\n" +
 	"\btoken_id\x18\x06 \x01(\tR\atokenId\x12!\n" +
-	"\fcommand_line\x18\a \x01(\tR\vcommandLine2\xaa\x02\n" +
+	"\fcommand_line\x18\a \x01(\tR\vcommandLine\"9\n" +
+	"\vBootProgram\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\x91\x01\n" +
+	"\x13AllowProgramRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x124\n" +
+	"\x06digest\x18\x02 \x01(\tB\x1c\xbaH\x19r\x172\x15^sha256:[0-9a-f]{64}$R\x06digest\x12\x1c\n" +
+	"\x04name\x18\x03 \x01(\tB\b\xbaH\x05r\x03\x18\xff\x01R\x04name\"t\n" +
+	"\x14ForbidProgramRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x124\n" +
+	"\x06digest\x18\x02 \x01(\tB\x1c\xbaH\x19r\x172\x15^sha256:[0-9a-f]{64}$R\x06digest\"\xfb\x02\n" +
+	"\x10ChallengeRequest\x121\n" +
+	"\x0fendorsement_key\x18\x01 \x01(\fB\b\xbaH\x05z\x03\x18\x80\x10R\x0eendorsementKey\x121\n" +
+	"\x0fattestation_key\x18\x02 \x01(\fB\b\xbaH\x05z\x03\x18\x80\bR\x0eattestationKey\x12-\n" +
+	"\rcreation_data\x18\x03 \x01(\fB\b\xbaH\x05z\x03\x18\x80\bR\fcreationData\x12;\n" +
+	"\x14creation_attestation\x18\x04 \x01(\fB\b\xbaH\x05z\x03\x18\x80\bR\x13creationAttestation\x127\n" +
+	"\x12creation_signature\x18\x05 \x01(\fB\b\xbaH\x05z\x03\x18\x80\bR\x11creationSignature\x12\x19\n" +
+	"\x03mac\x18\x06 \x01(\tB\a\xbaH\x04r\x02\x18$R\x03mac\x12A\n" +
+	"\x06locked\x18\a \x01(\tB)\xbaH&r$R\x00R\x05movedR\aclearedR\bfirmwareR\x06failedR\x06locked\"G\n" +
+	"\x11ChallengeResponse\x12\x1e\n" +
+	"\n" +
+	"credential\x18\x01 \x01(\fR\n" +
+	"credential\x12\x12\n" +
+	"\x04seed\x18\x02 \x01(\fR\x04seed\"\xb4\x02\n" +
+	"\rAttestRequest\x12\x1f\n" +
+	"\x06secret\x18\x01 \x01(\fB\a\xbaH\x04z\x02\x18@R\x06secret\x12:\n" +
+	"\bnode_key\x18\x02 \x01(\tB\x1f\xbaH\x1cr\x1a2\x18^(sha256:[0-9a-f]{64})?$R\anodeKey\x12\x1e\n" +
+	"\x05quote\x18\x03 \x01(\fB\b\xbaH\x05z\x03\x18\x80\bR\x05quote\x12&\n" +
+	"\tsignature\x18\x04 \x01(\fB\b\xbaH\x05z\x03\x18\x80\bR\tsignature\x12\x1c\n" +
+	"\x04pcrs\x18\x05 \x03(\fB\b\xbaH\x05\x92\x01\x02\x10\x18R\x04pcrs\x12&\n" +
+	"\tevent_log\x18\x06 \x01(\fB\t\xbaH\x06z\x04\x18\x80\x80@R\beventLog\x12\x1b\n" +
+	"\x04node\x18\a \x01(\tB\a\xbaH\x04r\x02\x18?R\x04node\x12\x1b\n" +
+	"\x04role\x18\b \x01(\tB\a\xbaH\x04r\x02\x18\x10R\x04role\">\n" +
+	"\x0eAttestResponse\x12\x14\n" +
+	"\x05words\x18\x01 \x03(\tR\x05words\x12\x16\n" +
+	"\x06ticket\x18\x02 \x01(\tR\x06ticket2\xc3\x04\n" +
 	"\x0eMachineService\x12G\n" +
 	"\x04List\x12\x1e.runink.v1.ListMachinesRequest\x1a\x1f.runink.v1.ListMachinesResponse\x12;\n" +
 	"\x05Admit\x12\x1e.runink.v1.AdmitMachineRequest\x1a\x12.runink.v1.Machine\x12K\n" +
 	"\x06Forget\x12\x1f.runink.v1.ForgetMachineRequest\x1a .runink.v1.ForgetMachineResponse\x12E\n" +
-	"\x04Boot\x12\x1d.runink.v1.BootMachineRequest\x1a\x1e.runink.v1.BootMachineResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
+	"\x04Boot\x12\x1d.runink.v1.BootMachineRequest\x1a\x1e.runink.v1.BootMachineResponse\x12F\n" +
+	"\tChallenge\x12\x1b.runink.v1.ChallengeRequest\x1a\x1c.runink.v1.ChallengeResponse\x12=\n" +
+	"\x06Attest\x12\x18.runink.v1.AttestRequest\x1a\x19.runink.v1.AttestResponse\x12F\n" +
+	"\fAllowProgram\x12\x1e.runink.v1.AllowProgramRequest\x1a\x16.runink.v1.BootProgram\x12H\n" +
+	"\rForbidProgram\x12\x1f.runink.v1.ForbidProgramRequest\x1a\x16.runink.v1.BootProgramB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
 var (
 	file_runink_v1_machine_proto_rawDescOnce sync.Once
@@ -670,36 +1204,55 @@ func file_runink_v1_machine_proto_rawDescGZIP() []byte {
 	return file_runink_v1_machine_proto_rawDescData
 }
 
-var file_runink_v1_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
-var file_runink_v1_machine_proto_goTypes = []any{
-	(*Machine)(nil),               // 0: runink.v1.Machine
-	(*ListMachinesRequest)(nil),   // 1: runink.v1.ListMachinesRequest
-	(*ListMachinesResponse)(nil),  // 2: runink.v1.ListMachinesResponse
-	(*AdmitMachineRequest)(nil),   // 3: runink.v1.AdmitMachineRequest
-	(*ForgetMachineRequest)(nil),  // 4: runink.v1.ForgetMachineRequest
-	(*ForgetMachineResponse)(nil), // 5: runink.v1.ForgetMachineResponse
-	(*BootMachineRequest)(nil),    // 6: runink.v1.BootMachineRequest
-	(*BootMachineResponse)(nil),   // 7: runink.v1.BootMachineResponse
-	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
-}
+var (
+	file_runink_v1_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+	file_runink_v1_machine_proto_goTypes  = []any{
+		(*Machine)(nil),               // 0: runink.v1.Machine
+		(*ListMachinesRequest)(nil),   // 1: runink.v1.ListMachinesRequest
+		(*ListMachinesResponse)(nil),  // 2: runink.v1.ListMachinesResponse
+		(*AdmitMachineRequest)(nil),   // 3: runink.v1.AdmitMachineRequest
+		(*ForgetMachineRequest)(nil),  // 4: runink.v1.ForgetMachineRequest
+		(*ForgetMachineResponse)(nil), // 5: runink.v1.ForgetMachineResponse
+		(*BootMachineRequest)(nil),    // 6: runink.v1.BootMachineRequest
+		(*BootMachineResponse)(nil),   // 7: runink.v1.BootMachineResponse
+		(*BootProgram)(nil),           // 8: runink.v1.BootProgram
+		(*AllowProgramRequest)(nil),   // 9: runink.v1.AllowProgramRequest
+		(*ForbidProgramRequest)(nil),  // 10: runink.v1.ForbidProgramRequest
+		(*ChallengeRequest)(nil),      // 11: runink.v1.ChallengeRequest
+		(*ChallengeResponse)(nil),     // 12: runink.v1.ChallengeResponse
+		(*AttestRequest)(nil),         // 13: runink.v1.AttestRequest
+		(*AttestResponse)(nil),        // 14: runink.v1.AttestResponse
+		(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
+	}
+)
+
 var file_runink_v1_machine_proto_depIdxs = []int32{
-	8, // 0: runink.v1.Machine.first_seen:type_name -> google.protobuf.Timestamp
-	8, // 1: runink.v1.Machine.last_seen:type_name -> google.protobuf.Timestamp
-	8, // 2: runink.v1.Machine.admitted:type_name -> google.protobuf.Timestamp
-	0, // 3: runink.v1.ListMachinesResponse.machines:type_name -> runink.v1.Machine
-	1, // 4: runink.v1.MachineService.List:input_type -> runink.v1.ListMachinesRequest
-	3, // 5: runink.v1.MachineService.Admit:input_type -> runink.v1.AdmitMachineRequest
-	4, // 6: runink.v1.MachineService.Forget:input_type -> runink.v1.ForgetMachineRequest
-	6, // 7: runink.v1.MachineService.Boot:input_type -> runink.v1.BootMachineRequest
-	2, // 8: runink.v1.MachineService.List:output_type -> runink.v1.ListMachinesResponse
-	0, // 9: runink.v1.MachineService.Admit:output_type -> runink.v1.Machine
-	5, // 10: runink.v1.MachineService.Forget:output_type -> runink.v1.ForgetMachineResponse
-	7, // 11: runink.v1.MachineService.Boot:output_type -> runink.v1.BootMachineResponse
-	8, // [8:12] is the sub-list for method output_type
-	4, // [4:8] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	15, // 0: runink.v1.Machine.first_seen:type_name -> google.protobuf.Timestamp
+	15, // 1: runink.v1.Machine.last_seen:type_name -> google.protobuf.Timestamp
+	15, // 2: runink.v1.Machine.admitted:type_name -> google.protobuf.Timestamp
+	0,  // 3: runink.v1.ListMachinesResponse.machines:type_name -> runink.v1.Machine
+	8,  // 4: runink.v1.ListMachinesResponse.programs:type_name -> runink.v1.BootProgram
+	1,  // 5: runink.v1.MachineService.List:input_type -> runink.v1.ListMachinesRequest
+	3,  // 6: runink.v1.MachineService.Admit:input_type -> runink.v1.AdmitMachineRequest
+	4,  // 7: runink.v1.MachineService.Forget:input_type -> runink.v1.ForgetMachineRequest
+	6,  // 8: runink.v1.MachineService.Boot:input_type -> runink.v1.BootMachineRequest
+	11, // 9: runink.v1.MachineService.Challenge:input_type -> runink.v1.ChallengeRequest
+	13, // 10: runink.v1.MachineService.Attest:input_type -> runink.v1.AttestRequest
+	9,  // 11: runink.v1.MachineService.AllowProgram:input_type -> runink.v1.AllowProgramRequest
+	10, // 12: runink.v1.MachineService.ForbidProgram:input_type -> runink.v1.ForbidProgramRequest
+	2,  // 13: runink.v1.MachineService.List:output_type -> runink.v1.ListMachinesResponse
+	0,  // 14: runink.v1.MachineService.Admit:output_type -> runink.v1.Machine
+	5,  // 15: runink.v1.MachineService.Forget:output_type -> runink.v1.ForgetMachineResponse
+	7,  // 16: runink.v1.MachineService.Boot:output_type -> runink.v1.BootMachineResponse
+	12, // 17: runink.v1.MachineService.Challenge:output_type -> runink.v1.ChallengeResponse
+	14, // 18: runink.v1.MachineService.Attest:output_type -> runink.v1.AttestResponse
+	8,  // 19: runink.v1.MachineService.AllowProgram:output_type -> runink.v1.BootProgram
+	8,  // 20: runink.v1.MachineService.ForbidProgram:output_type -> runink.v1.BootProgram
+	13, // [13:21] is the sub-list for method output_type
+	5,  // [5:13] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_machine_proto_init() }
@@ -713,7 +1266,7 @@ func file_runink_v1_machine_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_machine_proto_rawDesc), len(file_runink_v1_machine_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

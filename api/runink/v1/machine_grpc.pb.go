@@ -8,6 +8,7 @@ package runinkv1
 
 import (
 	context "context"
+
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -19,10 +20,14 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	MachineService_List_FullMethodName   = "/runink.v1.MachineService/List"
-	MachineService_Admit_FullMethodName  = "/runink.v1.MachineService/Admit"
-	MachineService_Forget_FullMethodName = "/runink.v1.MachineService/Forget"
-	MachineService_Boot_FullMethodName   = "/runink.v1.MachineService/Boot"
+	MachineService_List_FullMethodName          = "/runink.v1.MachineService/List"
+	MachineService_Admit_FullMethodName         = "/runink.v1.MachineService/Admit"
+	MachineService_Forget_FullMethodName        = "/runink.v1.MachineService/Forget"
+	MachineService_Boot_FullMethodName          = "/runink.v1.MachineService/Boot"
+	MachineService_Challenge_FullMethodName     = "/runink.v1.MachineService/Challenge"
+	MachineService_Attest_FullMethodName        = "/runink.v1.MachineService/Attest"
+	MachineService_AllowProgram_FullMethodName  = "/runink.v1.MachineService/AllowProgram"
+	MachineService_ForbidProgram_FullMethodName = "/runink.v1.MachineService/ForbidProgram"
 )
 
 // MachineServiceClient is the client API for MachineService service.
@@ -31,7 +36,8 @@ const (
 //
 // MachineService knows machines that boot from the network, by the MAC address of the card
 // they boot with or by the UUID of their firmware. One that was admitted has a record, which
-// says what node it is; one that was not and asks to be booted is pending.
+// says what node it is; one that was not and asks to be booted is pending. A machine that joins by
+// attestation is known by its TPM in the same way.
 type MachineServiceClient interface {
 	// List shows the machines that wait to be admitted, and those that are.
 	List(ctx context.Context, in *ListMachinesRequest, opts ...grpc.CallOption) (*ListMachinesResponse, error)
@@ -43,6 +49,14 @@ type MachineServiceClient interface {
 	// Boot is what a netboot service asks for a machine that stands before it: a command line
 	// with a fresh token if the machine is admitted; else it is pending from here on.
 	Boot(ctx context.Context, in *BootMachineRequest, opts ...grpc.CallOption) (*BootMachineResponse, error)
+	// Challenge begins an attestation. A machine whose TPM is not admitted is pending from here on.
+	Challenge(ctx context.Context, in *ChallengeRequest, opts ...grpc.CallOption) (*ChallengeResponse, error)
+	// Attest checks the answer to a challenge and what the machine has booted. A challenge takes one answer.
+	Attest(ctx context.Context, in *AttestRequest, opts ...grpc.CallOption) (*AttestResponse, error)
+	// AllowProgram lets machines that have booted a program join by attestation.
+	AllowProgram(ctx context.Context, in *AllowProgramRequest, opts ...grpc.CallOption) (*BootProgram, error)
+	// ForbidProgram undoes AllowProgram. Nodes that have joined stay.
+	ForbidProgram(ctx context.Context, in *ForbidProgramRequest, opts ...grpc.CallOption) (*BootProgram, error)
 }
 
 type machineServiceClient struct {
@@ -93,13 +107,54 @@ func (c *machineServiceClient) Boot(ctx context.Context, in *BootMachineRequest,
 	return out, nil
 }
 
+func (c *machineServiceClient) Challenge(ctx context.Context, in *ChallengeRequest, opts ...grpc.CallOption) (*ChallengeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChallengeResponse)
+	err := c.cc.Invoke(ctx, MachineService_Challenge_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *machineServiceClient) Attest(ctx context.Context, in *AttestRequest, opts ...grpc.CallOption) (*AttestResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AttestResponse)
+	err := c.cc.Invoke(ctx, MachineService_Attest_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *machineServiceClient) AllowProgram(ctx context.Context, in *AllowProgramRequest, opts ...grpc.CallOption) (*BootProgram, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BootProgram)
+	err := c.cc.Invoke(ctx, MachineService_AllowProgram_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *machineServiceClient) ForbidProgram(ctx context.Context, in *ForbidProgramRequest, opts ...grpc.CallOption) (*BootProgram, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BootProgram)
+	err := c.cc.Invoke(ctx, MachineService_ForbidProgram_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // MachineServiceServer is the server API for MachineService service.
 // All implementations must embed UnimplementedMachineServiceServer
 // for forward compatibility.
 //
 // MachineService knows machines that boot from the network, by the MAC address of the card
 // they boot with or by the UUID of their firmware. One that was admitted has a record, which
-// says what node it is; one that was not and asks to be booted is pending.
+// says what node it is; one that was not and asks to be booted is pending. A machine that joins by
+// attestation is known by its TPM in the same way.
 type MachineServiceServer interface {
 	// List shows the machines that wait to be admitted, and those that are.
 	List(context.Context, *ListMachinesRequest) (*ListMachinesResponse, error)
@@ -111,6 +166,14 @@ type MachineServiceServer interface {
 	// Boot is what a netboot service asks for a machine that stands before it: a command line
 	// with a fresh token if the machine is admitted; else it is pending from here on.
 	Boot(context.Context, *BootMachineRequest) (*BootMachineResponse, error)
+	// Challenge begins an attestation. A machine whose TPM is not admitted is pending from here on.
+	Challenge(context.Context, *ChallengeRequest) (*ChallengeResponse, error)
+	// Attest checks the answer to a challenge and what the machine has booted. A challenge takes one answer.
+	Attest(context.Context, *AttestRequest) (*AttestResponse, error)
+	// AllowProgram lets machines that have booted a program join by attestation.
+	AllowProgram(context.Context, *AllowProgramRequest) (*BootProgram, error)
+	// ForbidProgram undoes AllowProgram. Nodes that have joined stay.
+	ForbidProgram(context.Context, *ForbidProgramRequest) (*BootProgram, error)
 	mustEmbedUnimplementedMachineServiceServer()
 }
 
@@ -124,14 +187,33 @@ type UnimplementedMachineServiceServer struct{}
 func (UnimplementedMachineServiceServer) List(context.Context, *ListMachinesRequest) (*ListMachinesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method List not implemented")
 }
+
 func (UnimplementedMachineServiceServer) Admit(context.Context, *AdmitMachineRequest) (*Machine, error) {
 	return nil, status.Error(codes.Unimplemented, "method Admit not implemented")
 }
+
 func (UnimplementedMachineServiceServer) Forget(context.Context, *ForgetMachineRequest) (*ForgetMachineResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Forget not implemented")
 }
+
 func (UnimplementedMachineServiceServer) Boot(context.Context, *BootMachineRequest) (*BootMachineResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Boot not implemented")
+}
+
+func (UnimplementedMachineServiceServer) Challenge(context.Context, *ChallengeRequest) (*ChallengeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Challenge not implemented")
+}
+
+func (UnimplementedMachineServiceServer) Attest(context.Context, *AttestRequest) (*AttestResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Attest not implemented")
+}
+
+func (UnimplementedMachineServiceServer) AllowProgram(context.Context, *AllowProgramRequest) (*BootProgram, error) {
+	return nil, status.Error(codes.Unimplemented, "method AllowProgram not implemented")
+}
+
+func (UnimplementedMachineServiceServer) ForbidProgram(context.Context, *ForbidProgramRequest) (*BootProgram, error) {
+	return nil, status.Error(codes.Unimplemented, "method ForbidProgram not implemented")
 }
 func (UnimplementedMachineServiceServer) mustEmbedUnimplementedMachineServiceServer() {}
 func (UnimplementedMachineServiceServer) testEmbeddedByValue()                        {}
@@ -226,6 +308,78 @@ func _MachineService_Boot_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MachineService_Challenge_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChallengeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MachineServiceServer).Challenge(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MachineService_Challenge_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MachineServiceServer).Challenge(ctx, req.(*ChallengeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MachineService_Attest_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AttestRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MachineServiceServer).Attest(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MachineService_Attest_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MachineServiceServer).Attest(ctx, req.(*AttestRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MachineService_AllowProgram_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AllowProgramRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MachineServiceServer).AllowProgram(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MachineService_AllowProgram_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MachineServiceServer).AllowProgram(ctx, req.(*AllowProgramRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MachineService_ForbidProgram_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ForbidProgramRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MachineServiceServer).ForbidProgram(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MachineService_ForbidProgram_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MachineServiceServer).ForbidProgram(ctx, req.(*ForbidProgramRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // MachineService_ServiceDesc is the grpc.ServiceDesc for MachineService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -248,6 +402,22 @@ var MachineService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Boot",
 			Handler:    _MachineService_Boot_Handler,
+		},
+		{
+			MethodName: "Challenge",
+			Handler:    _MachineService_Challenge_Handler,
+		},
+		{
+			MethodName: "Attest",
+			Handler:    _MachineService_Attest_Handler,
+		},
+		{
+			MethodName: "AllowProgram",
+			Handler:    _MachineService_AllowProgram_Handler,
+		},
+		{
+			MethodName: "ForbidProgram",
+			Handler:    _MachineService_ForbidProgram_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -80,6 +80,11 @@ http:
       body: "*"
     - selector: runink.v1.MachineService.Forget
       delete: /v1/machines/{id}
+    - selector: runink.v1.MachineService.AllowProgram
+      put: /v1/boot-programs/{digest}
+      body: "*"
+    - selector: runink.v1.MachineService.ForbidProgram
+      delete: /v1/boot-programs/{digest}
 
     - selector: runink.v1.HerdService.Put
       put: /v1/herds/{herd.name}

@@ -16,7 +16,7 @@ import (
 // seconds, also after another control node began to lead. Safe for concurrent use.
 type pendingMachines struct {
 	mu sync.Mutex
-	by map[string]pendingMachine // by MAC address
+	by map[string]pendingMachine // by id
 }
 
 type pendingMachine struct {
@@ -34,7 +34,8 @@ func (p *pendingMachines) see(m identity.Machine, from string, now time.Time) er
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.by, func(_ string, o pendingMachine) bool { return o.Expired(now) })
-	old, ok := p.by[m.MAC]
+	m.ID = cmp.Or(m.ID, m.MAC)
+	old, ok := p.by[m.ID]
 	if !ok {
 		if len(p.by) >= identity.MaxPending {
 			return identity.PendingFull()
@@ -51,26 +52,25 @@ func (p *pendingMachines) see(m identity.Machine, from string, now time.Time) er
 		}
 		old = pendingMachine{Machine: identity.Machine{First: now}, from: from}
 	}
-	m.ID, m.First, m.Last = m.MAC, old.First, now
+	m.First, m.Last = old.First, now
 	if p.by == nil {
 		p.by = map[string]pendingMachine{}
 	}
-	p.by[m.MAC] = pendingMachine{Machine: m, from: old.from}
+	p.by[m.ID] = pendingMachine{Machine: m, from: old.from}
 	return nil
 }
 
-// find returns the machines that say they have this MAC address or UUID; "": all. They are sorted by
-// MAC address.
+// find returns the machines that say they have this id or UUID; "": all. They are sorted by id.
 func (p *pendingMachines) find(id string, now time.Time) []identity.Machine {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var out []identity.Machine
 	for _, m := range p.by {
-		if !m.Expired(now) && (id == "" || m.MAC == id || m.UUID == id) {
+		if !m.Expired(now) && (id == "" || m.ID == id || m.UUID == id) {
 			out = append(out, m.Machine)
 		}
 	}
-	slices.SortFunc(out, func(a, b identity.Machine) int { return cmp.Compare(a.MAC, b.MAC) })
+	slices.SortFunc(out, func(a, b identity.Machine) int { return cmp.Compare(a.ID, b.ID) })
 	return out
 }
 
@@ -79,6 +79,6 @@ func (p *pendingMachines) forget(id string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n := len(p.by)
-	maps.DeleteFunc(p.by, func(_ string, m pendingMachine) bool { return m.MAC == id || m.UUID == id })
+	maps.DeleteFunc(p.by, func(_ string, m pendingMachine) bool { return m.ID == id || m.UUID == id })
 	return len(p.by) < n
 }

@@ -1,4 +1,4 @@
-// Package machines serves MachineService, which admits machines that boot from the network.
+// Package machines serves MachineService, which admits machines that boot from the network or join by their TPM.
 package machines
 
 import (
@@ -20,6 +20,7 @@ import (
 	"github.com/runink/runink/internal/bounded"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/internal/tpm"
 )
 
 // Service defines MachineService.
@@ -33,9 +34,16 @@ func Service() service.Definition {
 			v1.MachineService_Admit_FullMethodName:  {Allow: operators},
 			v1.MachineService_Forget_FullMethodName: {Allow: operators},
 			v1.MachineService_Boot_FullMethodName:   {Allow: []service.Role{service.Netboot, service.Control, service.Operator}},
+
+			v1.MachineService_Challenge_FullMethodName:     {Allow: []service.Role{service.Anonymous}},
+			v1.MachineService_Attest_FullMethodName:        {Allow: []service.Role{service.Anonymous}},
+			v1.MachineService_AllowProgram_FullMethodName:  {Allow: operators},
+			v1.MachineService_ForbidProgram_FullMethodName: {Allow: operators},
 		},
+		Commands:  registerPrograms,
+		Restoring: func(backup *barn.Tx, now barn.View) { service.Keep(backup, now, string(programs)) },
 		New: func(h *service.Host, r *runs.Manager) any {
-			return &server{h: h, runs: r, boots: bounded.NewRates(0.1, 6)}
+			return &server{h: h, runs: r, boots: bounded.NewRates(0.1, 6), tries: bounded.NewRates(2, 40)}
 		},
 	}
 }
@@ -53,6 +61,10 @@ type server struct {
 	// each token is an entry.
 	boots   *bounded.Rates
 	pending pendingMachines
+
+	tries      *bounded.Rates    // of attestations, by address
+	challenges recent[challenge] // by the hash of their secret
+	outcomes   recent[outcome]   // by TPM
 }
 
 // List implements MachineService.
@@ -68,7 +80,7 @@ func (m *server) List(ctx context.Context, _ *v1.ListMachinesRequest) (*v1.ListM
 		return nil, err
 	}
 	for _, rec := range stored {
-		if !slices.ContainsFunc(pending, func(o identity.Machine) bool { return o.MAC == rec.MAC }) {
+		if !slices.ContainsFunc(pending, func(o identity.Machine) bool { return o.ID == rec.ID }) {
 			pending = append(pending, rec)
 		}
 	}
@@ -78,9 +90,19 @@ func (m *server) List(ctx context.Context, _ *v1.ListMachinesRequest) (*v1.ListM
 	}
 	out := &v1.ListMachinesResponse{}
 	for _, rec := range append(pending, admitted...) {
-		out.Machines = append(out.Machines, machineMessage(rec))
+		msg := machineMessage(rec)
+		if o, ok := m.outcomes.get(rec.ID, now); ok && rec.Node != "" {
+			o.describe(msg, m.runs.Alive(rec.Node))
+		} else if rec.Locked != "" {
+			outcome{at: rec.Last, mac: rec.MAC, locked: tpm.Locked(rec.Locked)}.describe(msg, false)
+		}
+		out.Machines = append(out.Machines, msg)
 	}
-	return out, nil
+	err = programs.Each(v, "", func(p program) bool {
+		out.Programs = append(out.Programs, p.message())
+		return true
+	})
+	return out, err
 }
 
 func machineMessage(rec identity.Machine) *v1.Machine {
@@ -111,7 +133,13 @@ func (m *server) Admit(ctx context.Context, req *v1.AdmitMachineRequest) (*v1.Ma
 		return nil, err
 	}
 	// What it said of itself belongs to its record, and tells whether it is another machine already.
-	waiting := m.pending.find(id, time.Now())
+	command, waiting := identity.CmdMachineAdmit, m.pending.find(id, time.Now())
+	if identity.IsTPM(id) {
+		command, waiting = identity.CmdMachinePin, nil
+	} else if nodecfg.Role(req.GetRole()).Control() {
+		return nil, errs.E(errs.Invalid, "admit machine", "a control node's token must not cross the boot network").WithField("role").
+			WithHint("admit the machine as a worker, or by its TPM")
+	}
 	for _, o := range waiting {
 		seen := identity.MachineSeen{MAC: o.MAC, UUID: o.UUID, Firmware: o.Firmware}
 		if err := m.h.Propose(ctx, identity.CmdMachineSeen, seen, "", nil); err != nil && !errors.Is(err, errs.Exhausted) {
@@ -120,7 +148,7 @@ func (m *server) Admit(ctx context.Context, req *v1.AdmitMachineRequest) (*v1.Ma
 	}
 	var rec identity.Machine
 	p := identity.MachineAdmit{ID: id, Node: req.GetNode(), Role: req.GetRole(), Install: req.GetInstall(), Wipe: req.GetWipe()}
-	if err := m.h.Propose(ctx, identity.CmdMachineAdmit, p, req.GetRequestId(), &rec); err != nil {
+	if err := m.h.Propose(ctx, command, p, req.GetRequestId(), &rec); err != nil {
 		return nil, err
 	}
 	m.pending.forget(id)

@@ -1,0 +1,141 @@
+package apiserver
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/identity"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/internal/pki"
+	"github.com/runink/runink/internal/tpm"
+	"github.com/runink/runink/internal/tpm/evidence"
+	"github.com/runink/runink/tools/tpmtest"
+)
+
+func TestAttestedJoin(t *testing.T) {
+	c := newTestCluster(t)
+	c.bootstrap()
+	op, stranger := v1.NewMachineServiceClient(c.operator()), v1.NewMachineServiceClient(c.dial(apiclient.Config{}, pki.ClientOptions{}))
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	refused := func(err error, kind errs.Kind, says string) {
+		t.Helper()
+		if !errors.Is(err, kind) || !strings.Contains(err.Error(), says) || errs.HintOf(err) == "" {
+			t.Fatalf("got %v, want %v with %q and a hint", err, kind, says)
+		}
+	}
+	machine := &tpmtest.Machine{Dir: t.TempDir()}
+	var prover *evidence.Prover
+	boot := func(programs ...string) {
+		p, err := evidence.NewProver(machine.Boot(t, programs...))
+		must(p, err)
+		prover = p
+	}
+	answer := func(key, role string) *v1.AttestRequest {
+		t.Helper()
+		challenge, err := stranger.Challenge(c.ctx(), prover.Request)
+		must(nil, err)
+		a, err := prover.Answer(challenge, key)
+		must(nil, err)
+		a.Role = role
+		return a
+	}
+	listed := func(state, problem string) {
+		t.Helper()
+		if all := c.machines(); !slices.ContainsFunc(all, func(m *v1.Machine) bool {
+			return identity.IsTPM(m.Id) && m.State == state && strings.Contains(m.Problem, problem) && (m.NextStep == "") == (problem == "")
+		}) {
+			t.Fatalf("no machine is %s with %q: %v", state, problem, all)
+		}
+	}
+	denied := func(a *v1.AttestRequest, says string) {
+		t.Helper()
+		_, err := stranger.Attest(c.ctx(), a)
+		refused(err, errs.Denied, says)
+		listed("admitted", says)
+	}
+
+	boot("image")
+	id := tpm.Fingerprint(prover.Request.EndorsementKey)
+	prover.Request.Locked = string(tpm.Moved)
+	_, err := stranger.Challenge(c.ctx(), prover.Request)
+	refused(err, errs.NotFound, "not admitted")
+	listed("pending", "another machine")
+	_, err = op.Admit(c.ctx(), &v1.AdmitMachineRequest{Id: id[:30], Node: "w9", Role: "worker"})
+	refused(err, errs.Invalid, "32 hexadecimal")
+
+	// Tokens work until the TPM is pinned.
+	must(op.Admit(c.ctx(), &v1.AdmitMachineRequest{Id: macA, Node: "w9", Role: "worker"}))
+	must(nil, c.joinWith("w9", c.boot(op, macA, "").CommandLine))
+	unused := c.boot(op, macA, "").CommandLine
+	must(op.Admit(c.ctx(), &v1.AdmitMachineRequest{Id: id, Node: "w9", Role: "worker", Wipe: "state:1"}))
+	refused(c.joinWith("w9", unused), errs.Denied, "joins by its TPM")
+	_, err = op.Boot(c.ctx(), &v1.BootMachineRequest{Mac: macA, Firmware: "uefi"})
+	refused(err, errs.Denied, "joins by its TPM")
+	_, err = v1.NewNodeServiceClient(c.operator()).CreateToken(c.ctx(), &v1.CreateTokenRequest{Node: "w9", Role: "worker"})
+	refused(err, errs.Denied, "joins by its TPM")
+
+	must(op.AllowProgram(c.ctx(), &v1.AllowProgramRequest{Digest: tpmtest.Digest("image")}))
+	boot("loader", "image")
+	denied(answer("", "worker"), "not allowed: "+tpmtest.Digest("loader"))
+	machine.Insecure = true
+	boot("image")
+	denied(answer("", "worker"), "Secure Boot is off")
+	machine.Insecure = false
+	boot("image")
+	denied(answer("", "control"), "admitted as worker w9")
+
+	first := answer("", "worker")
+	resp, err := stranger.Attest(c.ctx(), first)
+	if err != nil || resp.Ticket != "" || !slices.Equal(resp.Words, []string{"runink.wipe=state:1", "runink.node=w9"}) {
+		t.Fatal(resp, err)
+	}
+	_, err = stranger.Attest(c.ctx(), first)
+	refused(err, errs.Invalid, "replayed")
+	listed("admitted", "")
+	first.Secret = answer("", "worker").Secret
+	denied(first, "the quote is replayed")
+
+	join := func(name, role string, ownKey bool) error {
+		n := c.node(name, c.addrs()[:1], "")
+		delete(c.nodes, name)
+		o := n.joinOptions()
+		o.Config.Role, o.Config.Attest = nodecfg.Role(role), true
+		key, err := o.NodeDir.Key()
+		must(nil, err)
+		pin, err := pki.Fingerprint(key.Public())
+		must(nil, err)
+		if !ownKey {
+			pin = o.Config.CA
+		}
+		o.Attest = func(ctx context.Context) (string, error) {
+			resp, err := stranger.Attest(ctx, answer(pin, role))
+			return resp.GetTicket(), err
+		}
+		_, err = apiclient.Join(c.ctx(), o)
+		return err
+	}
+	refused(join("w9", "worker", false), errs.Denied, "attested another key")
+	must(nil, join("w9", "worker", true))
+	if !slices.ContainsFunc(c.audit(identity.CmdMachineAttest), func(e *v1.AuditEntry) bool { return e.Detail["booted"] == tpmtest.Digest("image") }) {
+		t.Error("the audit log does not say what the machine has booted")
+	}
+
+	must(v1.NewNodeServiceClient(c.operator()).Remove(c.ctx(), &v1.RemoveNodeRequest{Name: "w9"}))
+	_, err = stranger.Challenge(c.ctx(), prover.Request)
+	refused(err, errs.NotFound, "not admitted")
+	must(op.Admit(c.ctx(), &v1.AdmitMachineRequest{Id: id, Node: "n2", Role: "control"}))
+	must(nil, join("n2", "control", true))
+	must(op.ForbidProgram(c.ctx(), &v1.ForbidProgramRequest{Digest: tpmtest.Digest("image")}))
+	denied(answer("", "control"), "not allowed")
+}

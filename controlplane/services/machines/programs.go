@@ -1,0 +1,58 @@
+package machines
+
+import (
+	"context"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/errs"
+)
+
+const (
+	cmdAllow  = "machines.allow_program"
+	cmdForbid = "machines.forbid_program"
+)
+
+// programs are what a machine that attests may have booted, by digest.
+const programs service.Table[program] = "/bootprograms/"
+
+type program struct {
+	Digest string `json:"digest"`
+	Name   string `json:"name,omitempty"`
+}
+
+func (p program) message() *v1.BootProgram { return &v1.BootProgram{Digest: p.Digest, Name: p.Name} }
+
+func registerPrograms(reg *barn.Registry) {
+	reg.Handle(cmdAllow, 1, service.Handler(allow), barn.Since(3))
+	reg.Handle(cmdForbid, 1, service.Handler(forbid), barn.Since(3))
+}
+
+func allow(tx *barn.Tx, _ barn.Meta, p program) (any, error) {
+	tx.Audit(map[string]string{"digest": p.Digest, "name": p.Name})
+	return nil, programs.Put(tx, p.Digest, p)
+}
+
+func forbid(tx *barn.Tx, _ barn.Meta, digest string) (program, error) {
+	tx.Audit(map[string]string{"digest": digest})
+	p, found, err := programs.Get(tx, digest)
+	if err == nil && !found {
+		err = errs.E(errs.NotFound, "forbid program", "%s is not among the allowed programs", digest).WithHint("`runink node allow` lists them")
+	}
+	programs.Delete(tx, digest)
+	return p, err
+}
+
+// AllowProgram implements MachineService.
+func (m *server) AllowProgram(ctx context.Context, req *v1.AllowProgramRequest) (*v1.BootProgram, error) {
+	p := program{Digest: req.GetDigest(), Name: req.GetName()}
+	return p.message(), m.h.Propose(ctx, cmdAllow, p, req.GetRequestId(), nil)
+}
+
+// ForbidProgram implements MachineService.
+func (m *server) ForbidProgram(ctx context.Context, req *v1.ForbidProgramRequest) (*v1.BootProgram, error) {
+	var p program
+	err := m.h.Propose(ctx, cmdForbid, req.GetDigest(), req.GetRequestId(), &p)
+	return p.message(), err
+}

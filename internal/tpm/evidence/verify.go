@@ -1,0 +1,104 @@
+package evidence
+
+import (
+	"bytes"
+	"crypto"
+	"crypto/rsa"
+	"crypto/sha256"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/google/go-attestation/attest"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/tpm"
+)
+
+const opAttest = "attest"
+
+// Challenge encrypts a secret so that a TPM opens it only if it has both keys of the request. Errors are of kind Invalid.
+func Challenge(req *v1.ChallengeRequest) (secret []byte, _ *v1.ChallengeResponse, err error) {
+	defer malformed(&err)
+	ek, err := x509.ParsePKIXPublicKey(req.GetEndorsementKey())
+	if _, isRSA := ek.(*rsa.PublicKey); err != nil || !isRSA {
+		return nil, nil, errs.E(errs.Invalid, opAttest, "it is not a public RSA key").WithField("endorsement_key")
+	}
+	p := attest.ActivationParameters{EK: ek, AK: attest.AttestationParameters{
+		Public: req.GetAttestationKey(), CreateData: req.GetCreationData(), CreateAttestation: req.GetCreationAttestation(), CreateSignature: req.GetCreationSignature(),
+	}}
+	secret, c, err := p.Generate()
+	if err != nil {
+		return nil, nil, errs.E(errs.Invalid, opAttest, "%w", err).WithField("attestation_key")
+	}
+	return secret, &v1.ChallengeResponse{Credential: c.Credential, Seed: c.Secret}, nil
+}
+
+// malformed turns a panic into an error. go-attestation follows nil pointers, for example in a key without a signing scheme.
+func malformed(err *error) {
+	if p := recover(); p != nil {
+		*err = errs.E(errs.Invalid, opAttest, "a structure of the TPM is malformed: %v", p)
+	}
+}
+
+// Verify checks an answer whose secret is right, and returns the digests of the programs that the machine has booted: at
+// least one. Errors: Denied, also if Secure Boot is off; Invalid.
+func Verify(attestationKey []byte, a *v1.AttestRequest) (programs []string, err error) {
+	defer malformed(&err)
+	const distrust = "reboot the machine; if that does not help, do not trust it"
+	if !bytes.Contains(a.GetQuote(), nonce(a)) { // replay checks this too, with a less helpful error
+		return nil, errs.E(errs.Denied, opAttest, "the quote is replayed: it is for another challenge or node key").WithHint(distrust)
+	}
+	events, err := replay(attestationKey, a)
+	if err != nil {
+		return nil, errs.E(errs.Denied, opAttest, "the quote does not confirm the event log: %w", err).WithHint(distrust)
+	}
+	state, err := attest.ParseSecurebootState(events)
+	if err != nil {
+		return nil, errs.E(errs.Denied, opAttest, "the event log does not prove Secure Boot: %w", err).WithHint("update the firmware")
+	}
+	if !state.Enabled {
+		return nil, errs.E(errs.Denied, opAttest, "Secure Boot is off").WithHint("enrol the site's keys, and switch it on in the firmware's setup")
+	}
+	for _, e := range events {
+		// The TPM does not vouch for an event's type, so every unknown digest counts as a program.
+		if digest := fmt.Sprintf("sha256:%x", e.Digest); e.Index == tpm.PCRPrograms && !isMarker(e.Digest) && !slices.Contains(programs, digest) {
+			programs = append(programs, digest)
+		}
+	}
+	if len(programs) == 0 { // a register without events passes the replay
+		return nil, errs.E(errs.Denied, opAttest, "the event log names no program").WithHint(distrust)
+	}
+	return programs, nil
+}
+
+// replay returns the events that lead to the quoted values.
+func replay(attestationKey []byte, a *v1.AttestRequest) ([]attest.Event, error) {
+	key, err := attest.ParseAKPublic(attestationKey)
+	if err != nil {
+		return nil, err
+	}
+	if len(a.GetPcrs()) != len(quoted()) || slices.ContainsFunc(a.GetPcrs(), func(v []byte) bool { return len(v) != sha256.Size }) {
+		return nil, errors.New("the values of PCR 4 and 7 are missing")
+	}
+	var pcrs []attest.PCR
+	for i, index := range quoted() {
+		pcrs = append(pcrs, attest.PCR{Index: index, Digest: a.GetPcrs()[i], DigestAlg: crypto.SHA256})
+	}
+	if err := key.VerifyAll([]attest.Quote{{Quote: a.GetQuote(), Signature: a.GetSignature()}}, pcrs, nonce(a)); err != nil {
+		return nil, err
+	}
+	log, err := attest.ParseEventLog(a.GetEventLog())
+	if err != nil {
+		return nil, err
+	}
+	return log.Verify(pcrs)
+}
+
+// isMarker reports whether a digest is of the fixed texts that firmware measures between programs.
+func isMarker(digest []byte) bool {
+	markers := []string{"\x00\x00\x00\x00", "Calling EFI Application from Boot Option", "Returning from EFI Application from Boot Option"}
+	return slices.ContainsFunc(markers, func(text string) bool { return sha256.Sum256([]byte(text)) == [sha256.Size]byte(digest) })
+}

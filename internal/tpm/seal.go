@@ -1,0 +1,165 @@
+package tpm
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+
+	"github.com/google/go-tpm/tpm2"
+	"github.com/google/go-tpm/tpm2/transport"
+
+	"github.com/runink/runink/internal/errs"
+)
+
+// Sealed is a key that only one TPM opens, and only while PCR 7 has the same value.
+type Sealed struct {
+	TPM     string `json:"tpm"` // its fingerprint
+	Public  []byte `json:"public"`
+	Private []byte `json:"private"`
+}
+
+// Locked is the reason why a sealed key does not open.
+type Locked string
+
+// The reasons, as the API names them.
+const (
+	Moved    Locked = "moved"
+	Cleared  Locked = "cleared"
+	Firmware Locked = "firmware"
+	Failed   Locked = "failed"
+)
+
+// Error implements error.
+func (l Locked) Error() string { return "the state disk is locked: " + l.Cause() }
+
+// Cause is the reason as a sentence.
+func (l Locked) Cause() string {
+	return map[Locked]string{
+		Moved:    "it is sealed to the TPM of another machine",
+		Cleared:  "the TPM was cleared",
+		Firmware: "the firmware's Secure Boot keys or settings have changed",
+		Failed:   "the TPM is missing or has failed",
+	}[l]
+}
+
+// storage is the TPM's storage root key, with a session that has the present PCR 7 as its policy.
+type storage struct {
+	tpm    transport.TPM
+	root   tpm2.NamedHandle
+	salted tpm2.AuthOption // keeps a key from crossing the TPM's bus in clear
+	policy tpm2.Session
+}
+
+const nonceSize = 16
+
+func (t *TPM) withStorage(do func(storage) error) (err error) {
+	s := storage{tpm: transport.FromReadWriter(t.conn)}
+	root, err := tpm2.CreatePrimary{PrimaryHandle: tpm2.TPMRHOwner, InPublic: tpm2.New2B(tpm2.ECCSRKTemplate)}.Execute(s.tpm)
+	if err != nil {
+		return fmt.Errorf("make the TPM's storage key: %w", err)
+	}
+	defer s.flush(root.ObjectHandle, &err)
+	public, err := root.OutPublic.Contents()
+	if err != nil {
+		return err
+	}
+	s.root, s.salted = tpm2.NamedHandle{Handle: root.ObjectHandle, Name: root.Name}, tpm2.Salted(root.ObjectHandle, *public)
+	if s.policy, _, err = tpm2.PolicySession(s.tpm, tpm2.TPMAlgSHA256, nonceSize, s.salted, tpm2.AESEncryption(128, tpm2.EncryptOut)); err != nil {
+		return err
+	}
+	defer s.flush(s.policy.Handle(), &err)
+	if _, err := (tpm2.PolicyPCR{PolicySession: s.policy.Handle(), Pcrs: selection(PCRSecureBoot)}).Execute(s.tpm); err != nil {
+		return err
+	}
+	return do(s)
+}
+
+func (s storage) flush(h tpm2.TPMHandle, first *error) {
+	if _, err := (tpm2.FlushContext{FlushHandle: h}).Execute(s.tpm); *first == nil {
+		*first = err
+	}
+}
+
+func selection(pcr uint) tpm2.TPMLPCRSelection {
+	return tpm2.TPMLPCRSelection{PCRSelections: []tpm2.TPMSPCRSelection{{Hash: tpm2.TPMAlgSHA256, PCRSelect: tpm2.PCClientCompatible.PCRs(pcr)}}}
+}
+
+// Measured returns the value of a register that the firmware has extended.
+func (t *TPM) Measured(pcr uint) ([]byte, error) {
+	read, err := tpm2.PCRRead{PCRSelectionIn: selection(pcr)}.Execute(transport.FromReadWriter(t.conn))
+	if err != nil {
+		return nil, fmt.Errorf("read PCR %d: %w", pcr, err)
+	}
+	if d := read.PCRValues.Digests; len(d) == 1 && len(bytes.Trim(d[0].Buffer, "\x00")) > 0 {
+		return d[0].Buffer, nil
+	}
+	return nil, errs.E(errs.Invalid, "", "the firmware has measured nothing into PCR %d with SHA-256", pcr).
+		WithHint("boot by UEFI, and switch the TPM's SHA-256 bank on in the firmware's setup")
+}
+
+// Seal seals a key of up to 128 bytes.
+func (t *TPM) Seal(key []byte) (sealed Sealed, err error) {
+	if _, err := t.Measured(PCRSecureBoot); err != nil { // a seal to an empty register opens for every program
+		return sealed, err
+	}
+	ek, err := t.EndorsementKey()
+	if err != nil {
+		return sealed, err
+	}
+	err = t.withStorage(func(s storage) error {
+		policy, err := tpm2.PolicyGetDigest{PolicySession: s.policy.Handle()}.Execute(s.tpm)
+		if err != nil {
+			return err
+		}
+		session := tpm2.HMAC(tpm2.TPMAlgSHA256, nonceSize, s.salted, tpm2.AESEncryption(128, tpm2.EncryptIn))
+		made, err := tpm2.Create{
+			ParentHandle: tpm2.AuthHandle{Handle: s.root.Handle, Name: s.root.Name, Auth: session},
+			InSensitive: tpm2.TPM2BSensitiveCreate{
+				Sensitive: &tpm2.TPMSSensitiveCreate{Data: tpm2.NewTPMUSensitiveCreate(&tpm2.TPM2BSensitiveData{Buffer: key})},
+			},
+			InPublic: tpm2.New2B(tpm2.TPMTPublic{
+				Type: tpm2.TPMAlgKeyedHash, NameAlg: tpm2.TPMAlgSHA256, AuthPolicy: policy.PolicyDigest,
+				// Without NoDA, the TPM counts power cuts as wrong passwords.
+				ObjectAttributes: tpm2.TPMAObject{FixedTPM: true, FixedParent: true, AdminWithPolicy: true, NoDA: true},
+			}),
+		}.Execute(s.tpm)
+		if err != nil {
+			return fmt.Errorf("seal a key: %w", err)
+		}
+		sealed = Sealed{TPM: Fingerprint(ek), Public: made.OutPublic.Bytes(), Private: made.OutPrivate.Buffer}
+		return nil
+	})
+	return sealed, err
+}
+
+// Unseal returns the key. Errors: Moved, Cleared, Firmware, or those of a TPM that fails.
+func (t *TPM) Unseal(sealed Sealed) (key []byte, err error) {
+	err = t.withStorage(func(s storage) (err error) {
+		loaded, err := tpm2.Load{
+			ParentHandle: s.root, InPublic: tpm2.BytesAs2B[tpm2.TPMTPublic](sealed.Public), InPrivate: tpm2.TPM2BPrivate{Buffer: sealed.Private},
+		}.Execute(s.tpm)
+		if err != nil {
+			return err
+		}
+		defer s.flush(loaded.ObjectHandle, &err)
+		opened, err := tpm2.Unseal{ItemHandle: tpm2.AuthHandle{Handle: loaded.ObjectHandle, Name: loaded.Name, Auth: s.policy}}.Execute(s.tpm)
+		if err == nil {
+			key = opened.OutData.Buffer
+		}
+		return err
+	})
+	if errors.Is(err, tpm2.TPMRCPolicyFail) {
+		return nil, Firmware
+	}
+	if !errors.Is(err, tpm2.TPMRCIntegrity) {
+		return key, err
+	}
+	ek, err := t.EndorsementKey()
+	if err != nil {
+		return nil, err
+	}
+	if Fingerprint(ek) != sealed.TPM {
+		return nil, Moved
+	}
+	return nil, Cleared
+}
