@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/nodecfg"
 )
 
 // wantedModules are what every node loads, in the order it loads them, each with its
@@ -126,6 +127,14 @@ func (k *Kernel) Modules() ([]Module, []string, error) {
 		}
 		if !builtin[name] {
 			load = append(load, line)
+		}
+	}
+	for _, name := range nodecfg.CryptModules("amd64", "arm64") {
+		if _, has := files[name]; !has {
+			continue
+		}
+		if err := add(name, "the state disk"); err != nil {
+			return nil, nil, err
 		}
 	}
 	if k.Kind() == Metal {

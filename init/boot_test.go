@@ -151,8 +151,9 @@ func TestBoot(t *testing.T) {
 		n.see(`^runink: watchdog armed`)
 		n.inOrder(
 			`^runink: phase name=panic ms=\d+$`, `^runink: phase name=mounts ms=\d+$`, `^runink: phase name=modules ms=\d+$`,
-			`^runink: phase name=configuration ms=\d+$`, `^runink: making the state disk name=/dev/vda `,
-			`^runink: phase name="state disk" ms=\d+$`, `^runink: phase name=clock ms=\d+$`, `^runink: phase name=cgroups ms=\d+$`,
+			`^runink: phase name=configuration ms=\d+$`, `^runink: phase name=cgroups ms=\d+$`, `^runink: making the state disk name=/dev/vda `,
+			`^status disk: ready: not enforced: encryption of the state disk: this machine has no TPM`,
+			`^runink: phase name="state disk" ms=\d+$`, `^runink: phase name=clock ms=\d+$`,
 			`^runink: booted node=n1 role=control\+worker state=/dev/vda$`,
 		)
 		n.never(`WARN|ERROR|PANIC`)

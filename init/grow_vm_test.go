@@ -139,14 +139,16 @@ func TestVMStateIsJudgedBeforeItGrows(t *testing.T) {
 	m := &machine{log: slog.New(slog.DiscardHandler)}
 	before := sectors()
 	write([]byte("XFSB"))
-	if err := m.prepareState(p); !errors.Is(err, errs.Conflict) {
+	if _, err := m.prepareState(t.Context(), p); !errors.Is(err, errs.Conflict) {
 		t.Errorf("somebody's partition: %v", err)
 	}
 	if now := sectors(); now != before {
 		t.Errorf("somebody's partition had %s sectors and has %s", before, now)
 	}
 	write(make([]byte, 4))
-	check(t, m.prepareState(p))
+	if _, err := m.prepareState(t.Context(), p); err != nil {
+		t.Fatal(err)
+	}
 	if now := sectors(); now == before {
 		t.Errorf("the empty partition has %s sectors still", now)
 	}

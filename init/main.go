@@ -16,20 +16,24 @@ import (
 	"github.com/runink/runink/internal/fault"
 	"github.com/runink/runink/internal/nodecfg"
 	"github.com/runink/runink/internal/nodeclock"
+	"github.com/runink/runink/internal/tpm"
 )
 
 // machine is what the phases of the boot learn and build, in this order.
 type machine struct {
-	con     *console
-	log     *slog.Logger // writes to con
-	exits   *reaper
-	power   chan request // ordered end; the first one wins
-	image   nodecfg.ImageInfo
-	cfg     nodecfg.Config
-	sources []nodecfg.Source // where cfg is from
-	state   string           // what StateDir is on: a device, or "memory"
-	prober  *kmodule.Prober
-	routes  sync.WaitGroup
+	con        *console
+	log        *slog.Logger // writes to con
+	exits      *reaper
+	power      chan request // ordered end; the first one wins
+	image      nodecfg.ImageInfo
+	cfg        nodecfg.Config
+	sources    []nodecfg.Source // where cfg is from
+	state      string           // what StateDir is on: a device, or "memory"
+	crypt      *cryptDisk       // nil: the state is not encrypted
+	renewed    tpm.Locked       // why this boot has made the state anew
+	diskStatus nodecfg.Status
+	prober     *kmodule.Prober
+	routes     sync.WaitGroup
 
 	clockFiles nodeclock.Files
 	passed     time.Time // the newest time that had certainly passed at passedAt (clock.go)
@@ -104,10 +108,11 @@ func phases() []phase {
 		{"configuration", (*machine).configure},
 		{"trial", (*machine).limitTrial},
 		{"enrol", (*machine).enrol},
+		{"cgroups", (*machine).makeCgroups},
+		{"name", (*machine).learnName},
 		{"install", (*machine).install},
 		{"state disk", (*machine).mountState},
 		{"clock", (*machine).setClock},
-		{"cgroups", (*machine).makeCgroups},
 	}
 }
 

@@ -26,6 +26,7 @@ func mounts() []mount {
 	return []mount{
 		{"proc", "/proc", "proc", dead, ""},
 		{"sysfs", "/sys", "sysfs", dead, ""},
+		{"securityfs", "/sys/kernel/security", "securityfs", dead, ""},
 		{"devtmpfs", "/dev", "devtmpfs", unix.MS_NOSUID | unix.MS_NOEXEC, "mode=0755"},
 		{"devpts", "/dev/pts", "devpts", unix.MS_NOSUID | unix.MS_NOEXEC, "mode=0620,ptmxmode=0666"},
 		{"tmpfs", "/dev/shm", "tmpfs", dead, "mode=1777,size=16m"},

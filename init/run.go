@@ -42,6 +42,7 @@ func (m *machine) run(ctx context.Context) request {
 	defer stopHelpers()
 	m.spawn("status", func() { m.watchStatus(helpers, services) })
 	m.spawn("clock", func() { m.keepTime(helpers) })
+	m.spawn("disk key", func() { m.keepRecoverable(helpers) })
 	m.spawn("watchdog", func() { m.feedWatchdog(helpers) })
 	m.spawn("upgrade", func() { m.tryImage(helpers, nodecfg.UpgradeFile, nodecfg.StatusDir) })
 	m.log.Info("booted", "node", m.cfg.Node, "role", m.cfg.Role, "state", m.state)
@@ -54,8 +55,7 @@ func (m *machine) run(ctx context.Context) request {
 // services are what runs on this node, by its role. A first control node (no token) waits
 // inside `runink server` for its bootstrap; any other joins first.
 func (m *machine) services() []*service {
-	netUp := func(ctx context.Context) error { return waitForAddress(ctx, nodecfg.NetFile) }
-	list := []*service{{name: "netd", argv: argv("netd"), patience: smallPatience}}
+	list := []*service{netdService()}
 	identity := func(ctx context.Context) error { return waitForFile(ctx, nodecfg.CertFile) }
 	if m.cfg.Role.Worker() {
 		list = append(list, &service{name: "keeper", argv: argv("keeper"), patience: smallPatience, ended: m.keeperEnded})

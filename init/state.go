@@ -1,6 +1,7 @@
 package pid1
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -40,15 +41,20 @@ func (m *machine) mountState(ctx context.Context) error {
 	if memory != "" {
 		return m.mountMemory(memory)
 	}
-	if err := m.prepareState(d); err != nil {
+	device, err := m.prepareState(ctx, d)
+	if err != nil {
 		return err
 	}
-	if err := unix.Mount(d.path(), nodecfg.StateDir, "ext4", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOATIME, "errors=remount-ro"); err != nil {
+	if err := unix.Mount(device, nodecfg.StateDir, "ext4", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOATIME, "errors=remount-ro"); err != nil {
 		return errs.E(errs.Corrupt, op, "mount %s: %w", d.path(), err).
 			WithHint("the file system of %s is damaged: take an image of it, check it with e2fsck on another machine, or zero its first and last MiB to start with an empty one", d.path())
 	}
 	m.state = d.path()
-	m.growState(d.path(), nodecfg.StateDir)
+	m.con.line(statusLine(nodecfg.DiskStatus, m.diskStatus))
+	if err := nodecfg.WriteStatus(nodecfg.StatusDir, nodecfg.DiskStatus, m.diskStatus); err != nil {
+		return err
+	}
+	m.growState(device, nodecfg.StateDir)
 	return stateFolders(nodecfg.StateDir, nodecfg.NodeDir, nodecfg.GenerationFile)
 }
 
@@ -123,18 +129,50 @@ func (m *machine) waitForDisk(ctx context.Context, field, want string, explicit 
 // prepareState makes sure that d holds our file system, and that it reaches to the end of the
 // disk it is on. Somebody else's partition does not grow: it is judged first. One that is
 // empty is ours by its label before it grows, for what lies behind it then belongs to no
-// partition, and need not be zero.
-func (m *machine) prepareState(d disk) error {
+// partition, and need not be zero. It returns the device to mount.
+func (m *machine) prepareState(ctx context.Context, d disk) (device string, err error) {
 	var v verdict
 	claim := func(dev *os.File) (err error) {
 		v, err = claimDisk(dev, d.path())
 		return err
 	}
 	if err := withDisk(d.path(), claim); err != nil {
-		return err
+		return "", err
 	}
 	m.growPartition(d)
-	return withDisk(d.path(), func(dev *os.File) error { return finishDisk(dev, d.path(), v, m.log.Info) })
+	raw, err := os.OpenFile(d.path(), os.O_RDWR, 0)
+	if err != nil {
+		return "", err
+	}
+	defer func() {
+		if m.crypt == nil {
+			err = cmp.Or(err, raw.Close())
+		}
+	}()
+	id, err := stateID(raw)
+	if err != nil {
+		return "", err
+	}
+	if m.cfg.Wipe == "state:"+id.String() {
+		v, err = empty, m.discardState(ctx, raw)
+	} else if (v == empty || v == unmade) && m.attests() { // else a boot without Secure Boot would leave a plain disk
+		err = m.attest(ctx)
+	}
+	if err != nil {
+		return "", err
+	}
+	lacks, err := cannotSeal()
+	switch {
+	case err != nil:
+	case v == encrypted:
+		device, err = m.openEncrypted(ctx, raw, id, lacks == "")
+	case v == ours || lacks != "":
+		device, err = d.path(), finishDisk(raw, d.path(), v, m.log.Info)
+	default:
+		device, err = m.makeEncrypted(raw)
+	}
+	m.diskStatus = m.encryptionStatus(id, lacks)
+	return device, err
 }
 
 // withDisk opens a disk, or a partition, for nobody else.
@@ -206,24 +244,38 @@ func finishDisk(dev *os.File, name string, v verdict, say func(msg string, args 
 // makeDisk writes file system and label behind the label of the intent, whose UUID they
 // have. See label.go for why in this order.
 func makeDisk(dev *os.File, size int64) error {
-	sector := make([]byte, sectorSize)
-	if _, err := dev.ReadAt(sector, intentOffset); err != nil {
+	id, err := stateID(dev)
+	if err != nil {
 		return err
 	}
-	id, ok := nodedisk.ReadLabel(sector, nodedisk.StateIntent)
-	if !ok {
-		return errs.E(errs.Corrupt, "read label", "it is not what was written there")
+	if err := makeFileSystem(dev, size, id, 0); err != nil {
+		return err
 	}
-	if err := nodedisk.MakeExt4(dev, size, ext4.Params{UUID: &id, VolumeName: "runink-state"}); err != nil {
+	return writeSector(dev, madeOffset, nodedisk.Label(nodedisk.StateMade, id))
+}
+
+// makeFileSystem chooses the size of a block itself if sectorsPerBlock is 0.
+func makeFileSystem(dev *os.File, size int64, id uuid.UUID, sectorsPerBlock uint8) error {
+	if err := nodedisk.MakeExt4(dev, size, ext4.Params{UUID: &id, VolumeName: "runink-state", SectorsPerBlock: sectorsPerBlock}); err != nil {
 		return errs.E(errs.Internal, "make ext4", "%w", err)
 	}
 	if err := fault.Hit("init.disk.file-system-written"); err != nil {
 		return err
 	}
-	if err := dev.Sync(); err != nil {
+	return dev.Sync()
+}
+
+// discardState leaves a disk unmade, with a new UUID. A node that attests first makes sure that it can join again.
+func (m *machine) discardState(ctx context.Context, dev *os.File) error {
+	if m.attests() {
+		if err := m.attest(ctx); err != nil {
+			return err
+		}
+	}
+	if err := writeSector(dev, madeOffset, make([]byte, sectorSize)); err != nil {
 		return err
 	}
-	return writeSector(dev, madeOffset, nodedisk.Label(nodedisk.StateMade, id))
+	return writeSector(dev, intentOffset, nodedisk.Label(nodedisk.StateIntent, uuid.New()))
 }
 
 func writeSector(dev *os.File, at int64, sector []byte) error {

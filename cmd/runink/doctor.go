@@ -16,6 +16,7 @@ import (
 const (
 	checkOK      = "ok"
 	checkLacking = "lacking"
+	checkOff     = "not enforced" // and optional
 	checkUnknown = "cannot tell"
 )
 

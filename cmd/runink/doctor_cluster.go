@@ -176,13 +176,21 @@ func nodeChecks(n *v1.Node, leader *v1.ClusterStatusResponse) []finding {
 		state.Result, state.Next = checkLacking, "look at its console"
 	}
 	out := []finding{state}
-	if len(n.GetNotEnforced()) == 0 && n.GetBootId() != "" {
+	var gaps []string
+	for _, what := range n.GetNotEnforced() {
+		if why, ok := strings.CutPrefix(what, nodecfg.NoEncryption); ok {
+			out = append(out, finding{Name: "encryption", Result: checkOff, Why: why})
+		} else {
+			gaps = append(gaps, what)
+		}
+	}
+	if len(gaps) == 0 && n.GetBootId() != "" {
 		out = append(out, finding{Name: "isolation", Result: checkOK, Why: "everything is enforced"})
 	}
 	if n.GetBootId() == "" {
 		out = append(out, finding{Name: "isolation", Result: checkUnknown, Why: "its agent has never reported"})
 	}
-	for _, what := range n.GetNotEnforced() {
+	for _, what := range gaps {
 		name, why, more := strings.Cut(what, ": ")
 		if !more {
 			why = "not enforced"

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"fmt"
 	"io"
 	"strings"
 
@@ -17,7 +19,10 @@ func newNodeMachinesCmd() *cobra.Command {
 		Use: "machines", Short: "List machines that boot from the network, and those that wait to be admitted", Args: cobra.NoArgs,
 		Long: `List the machines that asked a netboot service to be booted and wait to be admitted, and
 those that are admitted, with the node that each is. One that waits is forgotten an hour
-after it last asked.`,
+after it last asked.
+
+Machines that join by their TPM are listed as tpm:…. If one was refused, or its state disk is locked,
+the reason and the next step follow the table.`,
 		Example: "  runink node machines",
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
 			resp, err := v1.NewMachineServiceClient(api).List(c.Context(), &v1.ListMachinesRequest{})
@@ -28,6 +33,11 @@ after it last asked.`,
 				row(w, "MACHINE", "STATE", "NODE", "ROLE", "MAC", "UUID", "FIRMWARE", "LAST SEEN")
 				for _, m := range resp.GetMachines() {
 					row(w, m.GetId(), m.GetState(), m.GetNode(), m.GetRole(), m.GetMac(), m.GetUuid(), m.GetFirmware(), when(m.GetLastSeen()))
+				}
+				for _, m := range resp.GetMachines() {
+					if m.GetProblem() != "" {
+						fmt.Fprintf(w, "\n%s: %s\n  what to do: %s\n", cmp.Or(m.GetNode(), m.GetId()), m.GetProblem(), m.GetNextStep())
+					}
 				}
 			})
 		}),
@@ -48,10 +58,14 @@ then on each of its boots gets a fresh token for that node.
 With --install DISK the machine installs itself on that disk (/dev/sda, serial:… or wwn:…) at
 its next boot from the network, as docs/operate/boot.md says of runink.install: the disk has to be
 empty, or named by --wipe. One that is installed from this image leaves its disk as it is. Admit
-it again, as the same node, to change that or, without --install, to have it install nothing.`,
+it again, as the same node, to change that or, without --install, to have it install nothing.
+
+With tpm:… in place of the address, the machine joins by attestation, and no token admits that node
+(docs/operate/tpm.md).`,
 		Example: `  runink node admit 52:54:00:12:34:56 --node n7 --role worker
   runink node admit 52:54:00:12:34:56 --node n7 --install /dev/sda
-  runink node admit 4c4c4544-0042-3510-8052-b4c04f4d4b32 --node n8`,
+  runink node admit 4c4c4544-0042-3510-8052-b4c04f4d4b32 --node n8
+  runink node admit tpm:5f1c0e7a9b3d4c62a8e07d1b6f29c354 --node n9`,
 		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
 			if req.Node == "" {
 				return errs.E(errs.Invalid, "node admit", "it is missing").WithField("--node").WithHint("name the node that the machine becomes: --node n7")
@@ -62,7 +76,9 @@ it again, as the same node, to change that or, without --install, to have it ins
 				if err != nil {
 					return err
 				}
-				req.Install = strings.TrimPrefix(words[0], nodecfg.Prefix+"install=")
+				if disk != "" {
+					req.Install = strings.TrimPrefix(words[0], nodecfg.Prefix+"install=")
+				}
 			}
 			m, err := v1.NewMachineServiceClient(api).Admit(c.Context(), req)
 			if err != nil {
@@ -87,7 +103,7 @@ it again, as the same node, to change that or, without --install, to have it ins
 	c.Flags().StringVar(&req.Node, "node", "", "name of the node that it becomes")
 	c.Flags().StringVar(&disk, "install", "", "the disk that it installs itself on: /dev/NAME, serial:… or wwn:…")
 	c.Flags().StringVar(&wipe, "wipe", "", "what names that disk, if it is not empty and nothing on it is needed")
-	c.Flags().StringVar(&req.Role, "role", "worker", "worker: control nodes do not boot from the network")
+	c.Flags().StringVar(&req.Role, "role", "worker", "worker; with a TPM also control or control+worker")
 	addOutputFlag(c)
 	return c
 }

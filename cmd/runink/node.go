@@ -24,7 +24,7 @@ func newNodeCmd() *cobra.Command {
 	}
 	addClientFlags(c)
 	c.AddCommand(newNodeListCmd(), newNodeGetCmd(), newNodeDrainCmd(), newNodeResumeCmd(), newNodeLabelCmd(), newNodeUpgradeCmd(), newNodeRemoveCmd(),
-		newNodeMachinesCmd(), newNodeAdmitCmd(), newNodeForgetCmd(), newNodeBMCCmd(), newNodePowerCmd())
+		newNodeMachinesCmd(), newNodeAdmitCmd(), newNodeForgetCmd(), newNodeAllowCmd(), newNodeForbidCmd(), newNodeUnlockCmd(), newNodeBMCCmd(), newNodePowerCmd())
 	return c
 }
 

@@ -55,6 +55,9 @@ boot from the network or a medium get a new image there.`,
 				nodes: v1.NewNodeServiceClient(api), cluster: v1.NewClusterServiceClient(api), offer: o, timeout: timeout, poll: time.Second,
 				say: func(format string, args ...any) { fmt.Fprintf(c.ErrOrStderr(), format+"\n", args...) },
 				upload: func(ctx context.Context, others []string) (string, error) {
+					if err := allowOffer(ctx, api, o, image); err != nil {
+						return "", err
+					}
 					return uploadRelease(ctx, newUploader(api, release.Owner, c.ErrOrStderr()), o.with(others))
 				},
 			}

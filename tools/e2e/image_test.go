@@ -76,12 +76,16 @@ func TestVersionAndDoctorOfNodes(t *testing.T) {
 	}
 	ok := map[string]bool{}
 	for _, x := range said.Checks {
-		if x.For != "n1" || x.Result != "ok" || x.Why == "" {
+		want := "ok"
+		if x.Name == "encryption" { // the machine has no TPM
+			want = "not enforced"
+		}
+		if x.For != "n1" || x.Result != want || x.Why == "" {
 			t.Errorf("doctor says %+v", x)
 		}
 		ok[x.Name] = true
 	}
-	for _, what := range []string{"state", "isolation", "version", "capacity"} {
+	for _, what := range []string{"state", "encryption", "isolation", "version", "capacity"} {
 		if !ok[what] {
 			t.Errorf("doctor did not look at %s of n1: %+v", what, said.Checks)
 		}

@@ -174,6 +174,9 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	}
 	if keeper.OnAppliance() {
 		config.HookGroup = nodecfg.CgroupHooks
+		if err := reportDisk(&config); err != nil {
+			return err
+		}
 	}
 	a, err := agent.New(config)
 	if err != nil {

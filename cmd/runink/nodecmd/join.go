@@ -1,6 +1,7 @@
 package nodecmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -68,6 +69,12 @@ On a machine that is a node already it renews the certificate if that is due.`,
 			}
 			detail := map[string]string{nodecfg.DetailFingerprint: fp, nodecfg.DetailCluster: "joining"}
 			tell(nodecfg.Status{State: nodecfg.StateStarting, Message: "joining cluster " + cfg.Cluster, Detail: detail})
+			if cfg.Attest {
+				o.Attest = func(ctx context.Context) (string, error) {
+					resp, err := attestation{cfg: cfg, nodeKey: fp, log: log}.await(ctx, tell)
+					return resp.GetTicket(), err
+				}
+			}
 			m, err := apiclient.Join(c.Context(), o)
 			switch {
 			case errors.Is(err, apiclient.ErrAwaitsBootstrap):

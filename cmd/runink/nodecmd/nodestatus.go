@@ -1,8 +1,12 @@
 package nodecmd
 
 import (
+	"errors"
 	"log/slog"
+	"strings"
 
+	"github.com/runink/runink/agent"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
 )
 
@@ -28,4 +32,19 @@ func imageInfo(log *slog.Logger) nodecfg.ImageInfo {
 		log.Info("no image description: an ordinary host", "err", err)
 	}
 	return info
+}
+
+// reportDisk has the agent pass on what PID 1 has said of the state disk.
+func reportDisk(c *agent.Config) error {
+	s, err := nodecfg.ReadStatus(nodecfg.StatusDir, nodecfg.DiskStatus)
+	if errors.Is(err, errs.NotFound) { // the state is in memory
+		return nil
+	}
+	text, failing := s.Message+"; "+s.Hint, c.Failing
+	if what, ok := strings.CutPrefix(text, nodecfg.NotEnforced); ok {
+		c.NotEnforced = func() []string { return []string{what} }
+	} else if strings.HasPrefix(text, nodecfg.DiskRenewed) {
+		c.Failing = func() []string { return append(failing(), text) }
+	}
+	return err
 }

@@ -1,0 +1,96 @@
+package main
+
+import (
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/internal/secureboot"
+	"github.com/runink/runink/internal/uki"
+)
+
+func newNodeAllowCmd() *cobra.Command {
+	c := &cobra.Command{
+		Use: "allow [FILE-or-DIGEST…]", Short: "Let machines that have booted a program join by their TPM",
+		Long: `Allow EFI programs, and list all that are allowed. A machine joins by its TPM only if every program
+that its firmware has started is allowed: the signed image, and iPXE if it boots by PXE.`,
+		Example: "  runink node allow signed/runink.efi signed/snponly.efi\n  runink node allow",
+		RunE: changePrograms(func(c *cobra.Command, api v1.MachineServiceClient, p *v1.BootProgram) (*v1.BootProgram, error) {
+			return api.AllowProgram(c.Context(), &v1.AllowProgramRequest{Digest: p.GetDigest(), Name: p.GetName()})
+		}),
+	}
+	addOutputFlag(c)
+	return c
+}
+
+func newNodeForbidCmd() *cobra.Command {
+	c := &cobra.Command{
+		Use: "forbid FILE-or-DIGEST…", Short: "Take a program off those that attesting machines may boot", Args: cobra.MinimumNArgs(1),
+		Long:    "Undo `runink node allow`, and list the programs that remain. Nodes that have joined stay.",
+		Example: "  runink node forbid old/runink.efi",
+		RunE: changePrograms(func(c *cobra.Command, api v1.MachineServiceClient, p *v1.BootProgram) (*v1.BootProgram, error) {
+			return api.ForbidProgram(c.Context(), &v1.ForbidProgramRequest{Digest: p.GetDigest()})
+		}),
+	}
+	addOutputFlag(c)
+	return c
+}
+
+// changePrograms reads all arguments, applies change to each, and prints the allowed programs.
+func changePrograms(change func(*cobra.Command, v1.MachineServiceClient, *v1.BootProgram) (*v1.BootProgram, error)) func(*cobra.Command, []string) error {
+	return withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) (err error) {
+		machines, programs := v1.NewMachineServiceClient(api), make([]*v1.BootProgram, len(args))
+		for i, arg := range args {
+			if programs[i], err = bootProgram(arg); err != nil {
+				return errs.E(errs.Invalid, "node "+c.Name(), "%w", err).At(arg).WithHint("name an .efi file of `runink image sign`, or sha256: and 64 hexadecimal digits")
+			}
+		}
+		for _, p := range programs {
+			if _, err := change(c, machines, p); err != nil {
+				return err
+			}
+		}
+		resp, err := machines.List(c.Context(), &v1.ListMachinesRequest{})
+		if err != nil {
+			return err
+		}
+		resp.Machines = nil
+		return emit(c, resp, func(w io.Writer) {
+			row(w, "ALLOWED", "NAME")
+			for _, p := range resp.GetPrograms() {
+				row(w, p.GetDigest(), p.GetName())
+			}
+		})
+	})
+}
+
+func bootProgram(arg string) (*v1.BootProgram, error) {
+	if nodecfg.IsPin(arg) {
+		return &v1.BootProgram{Digest: arg}, nil
+	}
+	content, err := os.ReadFile(arg)
+	if err != nil {
+		return nil, err
+	}
+	digest, err := secureboot.Hash(content)
+	return &v1.BootProgram{Digest: digest, Name: filepath.Join(filepath.Base(filepath.Dir(arg)), filepath.Base(arg))}, err
+}
+
+// allowOffer allows the image of an upgrade if it attests, so that its nodes can join again.
+func allowOffer(ctx context.Context, api *apiclient.Client, o offer, dir string) error {
+	if o.signed == nil || o.signed.Value("attest") == "" {
+		return nil
+	}
+	p, err := bootProgram(filepath.Join(dir, uki.File))
+	if err == nil {
+		_, err = v1.NewMachineServiceClient(api).AllowProgram(ctx, &v1.AllowProgramRequest{Digest: p.GetDigest(), Name: p.GetName()})
+	}
+	return err
+}

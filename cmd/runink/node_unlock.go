@@ -1,0 +1,72 @@
+package main
+
+import (
+	"crypto/ecdsa"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/runink/runink/internal/diskkey"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/internal/pki"
+)
+
+func newNodeUnlockCmd() *cobra.Command {
+	const op, hint = "node unlock", "copy the command from the node's console"
+	var fingerprint string
+	c := &cobra.Command{
+		Use: "unlock NAME --address HOST --fingerprint sha256:…", Short: "Open a state disk that the node's TPM does not open", Args: exactArgs(1, "NAME"),
+		Long: `Open the encrypted state disk of a node after its firmware's keys have changed, its TPM was cleared,
+or the disk was moved. The node then seals the key to its TPM again, and boots on.
+
+The command needs the context's root.key, and no running cluster. --address is the locked node's.
+Take the fingerprint only from that node's console: the machine that has it gets the disk's key.`,
+		Example: "  runink node unlock n1 --address 10.0.0.11 --fingerprint sha256:…",
+		RunE: func(c *cobra.Command, args []string) error {
+			if !nodecfg.IsPin(fingerprint) {
+				return errs.E(errs.Invalid, op, "%q is not sha256: and 64 hexadecimal digits", fingerprint).WithField("--fingerprint").WithHint(hint)
+			}
+			addresses, err := addressesOf(c, &clientContext{})
+			if err != nil {
+				return err
+			}
+			if len(addresses) != 1 {
+				return errs.E(errs.Invalid, op, "it needs one address, that of the locked node").WithField("--address").WithHint(hint)
+			}
+			roots, err := rootKeys(c)
+			if err != nil {
+				return err
+			}
+			if err := diskkey.Unlock(c.Context(), args[0], addresses[0], fingerprint, roots...); err != nil {
+				return err
+			}
+			return emitJSON(c, map[string]string{"unlocked": args[0]}, func(w io.Writer) { fmt.Fprintf(w, "node %s is unlocked\n", args[0]) })
+		},
+	}
+	c.Flags().StringVar(&fingerprint, "fingerprint", "", "as the node's console shows it")
+	addOutputFlag(c)
+	return c
+}
+
+// rootKeys returns the private keys of the context's roots, which are several while the root is replaced.
+func rootKeys(c *cobra.Command) (keys []*ecdsa.PrivateKey, err error) {
+	cfg, err := loadClientConfig()
+	if err != nil {
+		return nil, err
+	}
+	name, _, err := cfg.context(c)
+	if err != nil {
+		return nil, err
+	}
+	for _, file := range []string{"root", rootNext, rootFormer} {
+		if key, err := pki.LoadKey(cfg.file(name, file+".key")); err == nil {
+			keys = append(keys, key)
+		} else if !errors.Is(err, errs.NotFound) {
+			return nil, err
+		}
+	}
+	return keys, nil
+}

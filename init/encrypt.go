@@ -1,0 +1,243 @@
+package pid1
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"runtime"
+	"time"
+
+	"github.com/google/uuid"
+	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/internal/devmapper"
+	"github.com/runink/runink/internal/diskkey"
+	"github.com/runink/runink/internal/efi"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/internal/nodedisk"
+	"github.com/runink/runink/internal/pki"
+	"github.com/runink/runink/internal/tpm"
+)
+
+// cryptDisk is an encrypted state disk.
+type cryptDisk struct {
+	*diskkey.Header
+	raw *os.File // not exclusive, because dm-crypt claims the disk
+	key []byte
+}
+
+func withTPM(do func(*tpm.TPM) error) error {
+	t, err := tpm.Open()
+	if err != nil {
+		return err
+	}
+	return cmp.Or(do(t), t.Close())
+}
+
+// cannotSeal says why a sealed key would protect nothing on this machine, or returns "".
+func cannotSeal() (string, error) {
+	if err := withTPM(func(*tpm.TPM) error { return nil }); err != nil {
+		return err.Error(), nil
+	}
+	if on, err := efi.SecureBoot(efi.Machine()); !on {
+		return "Secure Boot is off", err
+	}
+	return "", nil
+}
+
+func (c *cryptDisk) seal() error {
+	err := withTPM(func(t *tpm.TPM) error {
+		sealed, err := t.Seal(c.key)
+		if err == nil {
+			c.Sealed = sealed
+		}
+		return err
+	})
+	if err != nil {
+		return errs.E(errs.Internal, "seal the state disk's key", "%w", err).
+			WithHint("%s", cmp.Or(errs.HintOf(err), "clear the TPM in the firmware's setup: it must have no owner's password"))
+	}
+	return c.Write(c.raw)
+}
+
+// mapState returns the device that shows the disk's content.
+func (m *machine) mapState(c *cryptDisk) (string, error) {
+	for _, name := range nodecfg.CryptModules(runtime.GOARCH) {
+		if m.prober == nil {
+			break
+		}
+		if err := m.prober.Probe(name, ""); err != nil { // the processor may lack the instructions
+			m.log.Info("module not loaded", "name", name, "err", err)
+		}
+	}
+	size, err := c.raw.Seek(0, io.SeekEnd)
+	if err != nil {
+		return "", err
+	}
+	m.crypt = c
+	return devmapper.Crypt("runink-state", c.raw.Name(), c.key, diskkey.DataOffset, size)
+}
+
+// makeEncrypted is makeDisk with a new key. It returns the device to mount.
+func (m *machine) makeEncrypted(raw *os.File) (string, error) {
+	id, err := stateID(raw)
+	if err != nil {
+		return "", err
+	}
+	size, err := raw.Seek(0, io.SeekEnd)
+	if err != nil {
+		return "", err
+	}
+	if m.cfg.WipesState() {
+		m.log.Info("overwriting the former state with zeros", "name", raw.Name(), "bytes", size)
+		if err := unix.Fallocate(int(raw.Fd()), unix.FALLOC_FL_ZERO_RANGE, diskkey.DataOffset, size-diskkey.DataOffset); err != nil {
+			return "", os.NewSyscallError("fallocate", err)
+		}
+	}
+	m.log.Info("making the state disk", "name", raw.Name(), "bytes", size, "encrypted", true)
+	if err := writeSector(raw, labelsEnd, make([]byte, diskkey.DataOffset-labelsEnd)); err != nil {
+		return "", err
+	}
+	c := &cryptDisk{raw: raw, Header: &diskkey.Header{State: id, Node: m.cfg.Node, Control: m.cfg.Role.Control()}}
+	c.key = c.NewKey()
+	if err := c.seal(); err != nil {
+		return "", err
+	}
+	path, err := m.mapState(c)
+	if err != nil {
+		return "", err
+	}
+	err = withDisk(path, func(dev *os.File) error {
+		return makeFileSystem(dev, (size-diskkey.DataOffset)&^(devmapper.CryptBlock-1), id, devmapper.CryptBlock/sectorSize)
+	})
+	if err != nil {
+		return "", err
+	}
+	return path, writeSector(raw, madeOffset, nodedisk.Label(nodedisk.StateMade, id))
+}
+
+// openEncrypted returns the device to mount. It waits for the operator if the TPM does not give the key, except on a worker
+// that has lost only its own caches and can join again.
+func (m *machine) openEncrypted(ctx context.Context, raw *os.File, id uuid.UUID, maySeal bool) (_ string, err error) {
+	c := &cryptDisk{raw: raw}
+	if c.Header, err = diskkey.Read(raw, id); err != nil {
+		return "", err
+	}
+	err = withTPM(func(t *tpm.TPM) (err error) {
+		c.key, err = t.Unseal(c.Sealed)
+		return err
+	})
+	if err == nil {
+		if err := c.Write(raw); err != nil { // repairs a copy that a power cut has torn
+			return "", err
+		}
+		return m.mapState(c)
+	}
+	m.log.Warn("the TPM does not open the state disk", "name", raw.Name(), "of", c.Node, "err", err)
+	why, known := errors.AsType[tpm.Locked](err)
+	if !known {
+		why = tpm.Failed
+	}
+	if maySeal && m.mayRenew(c.Header, why) {
+		if err := m.discardState(ctx, raw); err != nil {
+			return "", err
+		}
+		m.renewed = why
+		return m.makeEncrypted(raw)
+	}
+	if c.key, err = m.awaitKey(ctx, diskkey.LockedDisk{Header: c.Header, Why: why}); err != nil {
+		return "", err
+	}
+	// A broken TPM must not keep the operator from the data.
+	if !maySeal {
+		m.log.Warn("unlocked for this boot only: sealing needs a TPM and Secure Boot")
+	} else if err := c.seal(); err != nil {
+		m.log.Warn("unlocked for this boot only", "err", err)
+	} else {
+		m.log.Info("unlocked, and sealed again")
+	}
+	return m.mapState(c)
+}
+
+// mayRenew reports whether a locked disk may be made anew without asking.
+func (m *machine) mayRenew(h *diskkey.Header, why tpm.Locked) bool {
+	return m.attests() && !m.cfg.Role.Control() && !h.Control && h.Node == m.cfg.Node && (why == tpm.Cleared || why == tpm.Firmware)
+}
+
+func (m *machine) awaitKey(ctx context.Context, d diskkey.LockedDisk) ([]byte, error) {
+	text, err := json.Marshal(d)
+	if err != nil {
+		return nil, err
+	}
+	if err := os.WriteFile(nodecfg.LockedFile, text, 0o600); err != nil {
+		return nil, err
+	}
+	if err := m.withNetwork(ctx, "unlock"); err != nil {
+		return nil, err
+	}
+	key, err := os.ReadFile(nodecfg.UnlockFile)
+	return key, cmp.Or(err, os.Remove(nodecfg.UnlockFile))
+}
+
+// keepRecoverable keeps a copy of the key on the disk for the cluster's newest root. The node learns that root when it joins,
+// and whenever the root is replaced.
+func (m *machine) keepRecoverable(ctx context.Context) {
+	for m.crypt != nil && ctx.Err() == nil {
+		pause := 10 * time.Second
+		if m.crypt.Root == "" {
+			pause = time.Second
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+		}
+		if changed, err := m.crypt.escrow(nodecfg.NodeDir); err != nil {
+			m.log.Error("the state disk's key is not stored for recovery", "err", err)
+		} else if changed {
+			m.log.Info("the operator can recover the state disk", "root", m.crypt.Root)
+		}
+	}
+}
+
+func (c *cryptDisk) escrow(dir pki.NodeDir) (changed bool, err error) {
+	roots, err := dir.Roots()
+	if errors.Is(err, errs.NotFound) {
+		return false, nil
+	}
+	if err != nil || pki.CertFingerprint(roots[0]) == c.Root {
+		return false, err
+	}
+	next := *c.Header
+	if err := next.Escrow(c.key, roots[0]); err != nil {
+		return false, err
+	}
+	if err := next.Write(c.raw); err != nil {
+		return false, err
+	}
+	c.Header = &next
+	return true, nil
+}
+
+// encryptionStatus says whether the state disk is encrypted. lacks is what cannotSeal said.
+func (m *machine) encryptionStatus(id uuid.UUID, lacks string) nodecfg.Status {
+	s := nodecfg.Status{State: nodecfg.StateReady}
+	switch {
+	case m.crypt != nil:
+		s.Message, s.Detail = "encrypted", map[string]string{nodecfg.DetailTPM: m.crypt.Sealed.TPM}
+		if m.renewed != "" {
+			s.Message = nodecfg.DiskRenewed + m.renewed.Cause()
+			s.Hint = "check the machine if you did not cause that; this notice ends with the next boot"
+		}
+	case lacks != "":
+		s.Message = nodecfg.NotEnforced + nodecfg.NoEncryption + lacks
+		s.Hint = "see docs/operate/tpm.md"
+	default:
+		s.Message = nodecfg.NotEnforced + nodecfg.NoEncryption + "the disk was made without it"
+		s.Hint = "runink.wipe=state:" + id.String() + " erases and encrypts it (docs/operate/tpm.md)"
+	}
+	return s
+}

@@ -1,0 +1,95 @@
+package pid1
+
+import (
+	"crypto/rand"
+	"crypto/x509"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/google/uuid"
+
+	"github.com/runink/runink/internal/diskkey"
+	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/internal/pki"
+	"github.com/runink/runink/internal/tpm"
+)
+
+func noise(t *testing.T, size int64) *os.File {
+	f, err := os.Create(filepath.Join(t.TempDir(), "disk"))
+	if err == nil {
+		t.Cleanup(func() { f.Close() })
+		_, err = io.CopyN(f, rand.Reader, size)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return f
+}
+
+// An empty disk reads as noise through dm-crypt.
+func TestFileSystemOnNoise(t *testing.T) {
+	for _, size := range []int64{minDisk - diskkey.DataOffset, 128<<20 + 4096, 129 << 20, 255 << 20} {
+		dev := noise(t, size)
+		if err := makeFileSystem(dev, size, uuid.New(), 8); err != nil {
+			t.Errorf("%d bytes: %v", size, err)
+		} else if out, err := exec.Command("/sbin/e2fsck", "-fn", dev.Name()).CombinedOutput(); err != nil {
+			t.Errorf("%d bytes: %v\n%.1000s", size, err, out)
+		}
+	}
+}
+
+func TestRecoveryFollowsTheRoot(t *testing.T) {
+	c, dir := &cryptDisk{raw: noise(t, diskkey.DataOffset), Header: &diskkey.Header{State: uuid.New()}}, pki.NodeDir(t.TempDir())
+	c.key = c.NewKey()
+	var roots []*x509.Certificate
+	for range 2 {
+		if changed, err := c.escrow(dir); changed || err != nil {
+			t.Fatalf("without a new root: %t, %v", changed, err)
+		}
+		root, err := pki.NewKey()
+		if err != nil {
+			t.Fatal(err)
+		}
+		cert, err := pki.SelfSigned(root, "root")
+		if err != nil {
+			t.Fatal(err)
+		}
+		roots = append([]*x509.Certificate{cert.Leaf}, roots...)
+		saveErr := dir.SaveRoots(roots)
+		_, escrowErr := c.escrow(dir)
+		h, err := diskkey.Read(c.raw, c.State)
+		if err := errors.Join(saveErr, escrowErr, err); err != nil {
+			t.Fatal(err)
+		}
+		if key, err := h.Recover(root); err != nil || !c.Fits(key) {
+			t.Fatalf("the newest root does not open the disk: %v", err)
+		}
+	}
+}
+
+func TestOnlyAWorkersOwnDiskIsRenewed(t *testing.T) {
+	worker, own := nodecfg.Config{Node: "n7", Role: nodecfg.RoleWorker, Attest: true}, diskkey.Header{Node: "n7"}
+	for name, tt := range map[string]struct {
+		cfg  nodecfg.Config
+		disk diskkey.Header
+		why  tpm.Locked
+		want bool
+	}{
+		"cleared":          {worker, own, tpm.Cleared, true},
+		"other keys":       {worker, own, tpm.Firmware, true},
+		"moved":            {worker, own, tpm.Moved, false},
+		"broken TPM":       {worker, own, tpm.Failed, false},
+		"another node's":   {worker, diskkey.Header{Node: "n8"}, tpm.Cleared, false},
+		"a control node's": {worker, diskkey.Header{Node: "n7", Control: true}, tpm.Cleared, false},
+		"control node":     {nodecfg.Config{Node: "n7", Role: nodecfg.RoleControlWorker, Attest: true}, own, tpm.Cleared, false},
+		"joined by token":  {nodecfg.Config{Node: "n7", Role: nodecfg.RoleWorker}, own, tpm.Cleared, false},
+	} {
+		if got := (&machine{cfg: tt.cfg}).mayRenew(&tt.disk, tt.why); got != tt.want {
+			t.Errorf("%s: %t", name, got)
+		}
+	}
+}

@@ -1,0 +1,122 @@
+package diskkey
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/net/netutil"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/pki"
+	"github.com/runink/runink/internal/tpm"
+)
+
+// A locked node has no identity, so the operator knows it by the fingerprint on its console. Inside TLS the node sends its
+// header, the operator sends the key, and the node confirms with one byte. Only the right key has any effect.
+const (
+	protocol = "runink-unlock"
+	patience = 30 * time.Second
+)
+
+// LockedDisk is what PID 1 tells the process that waits for the operator.
+type LockedDisk struct {
+	*Header
+	Why tpm.Locked `json:"why"`
+}
+
+// Await serves l until somebody has sent the disk's key, and closes it. refused hears of the attempts that fail after their handshake.
+func (h *Header) Await(ctx context.Context, l net.Listener, cert *tls.Certificate, refused func(error)) ([]byte, error) {
+	var callers sync.WaitGroup
+	defer callers.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	l = netutil.LimitListener(l, 256)
+	context.AfterFunc(ctx, func() { l.Close() })
+	config := &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{*cert}, NextProtos: []string{protocol}}
+	var found atomic.Pointer[[]byte]
+	for {
+		raw, err := l.Accept()
+		if err != nil {
+			if key := found.Load(); key != nil {
+				return *key, nil
+			}
+			return nil, err
+		}
+		callers.Go(func() {
+			ctx, hangUp := context.WithTimeout(ctx, patience)
+			defer hangUp()
+			context.AfterFunc(ctx, func() { raw.Close() })
+			conn := tls.Server(raw, config)
+			if conn.Handshake() != nil {
+				return // for example a node that looks for the API
+			}
+			key, err := h.ask(conn)
+			if err != nil {
+				refused(err)
+				return
+			}
+			found.Store(&key)
+			stop()
+		})
+	}
+}
+
+func (h *Header) ask(conn io.ReadWriter) ([]byte, error) {
+	text, err := json.Marshal(h)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := conn.Write(text); err != nil {
+		return nil, err
+	}
+	key := make([]byte, keySize)
+	if _, err := io.ReadFull(conn, key); err != nil {
+		return nil, err
+	}
+	if !h.Fits(key) {
+		return nil, errors.New("it is not the key of this disk")
+	}
+	_, err = conn.Write([]byte{1})
+	return key, err
+}
+
+// Unlock sends the key of a node's disk to the machine that waits at an address with a key of that fingerprint.
+func Unlock(ctx context.Context, node, address, fingerprint string, roots ...*ecdsa.PrivateKey) error {
+	op := "unlock " + node
+	ctx, hangUp := context.WithTimeout(ctx, patience)
+	defer hangUp()
+	dialer := tls.Dialer{Config: pki.ClientTLS(pki.ClientOptions{KeyPin: fingerprint, NextProtos: []string{protocol}})}
+	conn, err := dialer.DialContext(ctx, "tcp", address)
+	if errors.Is(err, errs.Unauthenticated) {
+		return errs.Wrap(op, err)
+	} else if err != nil {
+		return errs.E(errs.Unavailable, op, "no locked node answers at %s: %w", address, err).WithHint("a locked node shows the whole command on its console")
+	}
+	context.AfterFunc(ctx, func() { conn.Close() })
+	var h Header
+	if err := json.NewDecoder(io.LimitReader(conn, slotSize)).Decode(&h); err != nil {
+		return errs.Wrap(op, err)
+	}
+	if h.Node != node {
+		return errs.E(errs.Conflict, op, "that machine has the disk of node %.63q", h.Node).WithHint("check the name, and which disk is in the machine")
+	}
+	key, err := h.Recover(roots...)
+	if err != nil {
+		return err
+	}
+	if _, err = conn.Write(key); err == nil {
+		_, err = io.ReadFull(conn, make([]byte, 1))
+	}
+	if err != nil {
+		return errs.E(errs.Unavailable, op, "the node has not confirmed the key: %w", err).WithHint("look at its console")
+	}
+	return nil
+}
