@@ -14,6 +14,7 @@ import (
 
 	"github.com/runink/runink/internal/diskkey"
 	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/internal/nodedisk"
 	"github.com/runink/runink/internal/pki"
 	"github.com/runink/runink/internal/tpm"
 )
@@ -39,6 +40,24 @@ func TestFileSystemOnNoise(t *testing.T) {
 		} else if out, err := exec.Command("/sbin/e2fsck", "-fn", dev.Name()).CombinedOutput(); err != nil {
 			t.Errorf("%d bytes: %v\n%.1000s", size, err, out)
 		}
+	}
+}
+
+func TestDiscardedStateFitsNoWord(t *testing.T) {
+	dev, h := noise(t, diskkey.DataOffset), &diskkey.Header{State: uuid.New()}
+	expect := func(want verdict, steps ...error) {
+		t.Helper()
+		v, why, err := judge(dev, minDisk)
+		if err = errors.Join(append(steps, err)...); v != want || err != nil {
+			t.Fatalf("verdict %d (%s), want %d: %v", v, why, want, err)
+		}
+	}
+	expect(foreign, dev.Truncate(minDisk), writeSector(dev, intentOffset, nodedisk.Label(nodedisk.StateIntent, h.State)),
+		writeSector(dev, madeOffset, nodedisk.Label(nodedisk.StateMade, h.State)))
+	expect(encrypted, h.Write(dev))
+	expect(unmade, new(machine).discardState(t.Context(), dev))
+	if id, err := stateID(dev); id == h.State || err != nil {
+		t.Errorf("runink.wipe would fit the next state too: %v", err)
 	}
 }
 

@@ -25,6 +25,7 @@ func must(t testing.TB, err error) {
 
 func TestSeal(t *testing.T) {
 	m, key := &tpmtest.Machine{Dir: t.TempDir()}, bytes.Repeat([]byte("key!"), 16)
+	tpmtest.New(t, m.Dir)
 	sealed, err := m.Boot(t, "image").Seal(key)
 	must(t, err)
 	expect := func(what string, m *tpmtest.Machine, want error) {

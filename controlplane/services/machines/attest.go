@@ -20,6 +20,8 @@ const (
 	opAttest = "attest"
 	// challengeLife leaves a slow TPM the time to make its endorsement key.
 	challengeLife = 2 * time.Minute
+	// lockedLife is how long the report of a locked disk counts. The machine repeats it every minute.
+	lockedLife = 150 * time.Second
 )
 
 // challenge is what the leader remembers until a machine answers.
@@ -46,6 +48,7 @@ func (o outcome) describe(m *v1.Machine, alive bool) {
 	m.LastSeen, m.Mac = stamp(o.at), o.mac
 	switch {
 	case alive: // the problem is past
+	case o.locked != "" && time.Since(o.at) > lockedLife: // it was unlocked, or is off
 	case o.locked != "":
 		m.Problem, m.NextStep = o.locked.Error(), "follow its console, which shows the command `runink node unlock` or whose disk it is"
 	case o.refusal != nil:
