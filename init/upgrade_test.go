@@ -6,10 +6,12 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/runink/runink/init/bootdisk"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
+	"github.com/runink/runink/internal/nodedisk"
 )
 
 // A node that is not ready with its new image reboots, and the disk boots the old one. Whichever way it came to
@@ -63,5 +65,27 @@ func TestImageIsNotKept(t *testing.T) {
 	m.tryImage(t.Context(), filepath.Join(t.TempDir(), "none"), t.TempDir())
 	if _, err := bootdisk.Read(filepath.Join(t.TempDir(), "none")); errs.KindOf(err) != errs.NotFound || len(m.power) > 0 {
 		t.Errorf("without an upgrade: %v", err)
+	}
+}
+
+func TestTrialThatHangsInItsBootEnds(t *testing.T) {
+	for _, tc := range []struct {
+		path            string
+		booted, reboots bool
+	}{{nodedisk.TrialProgram, false, true}, {nodedisk.TrialProgram, true, false}, {nodedisk.EFIProgram, false, false}} {
+		synctest.Test(t, func(t *testing.T) {
+			ended := make(chan request, 1)
+			m := &machine{signed: &signedBoot{path: tc.path}, ender: func(r request) { ended <- r }}
+			if err := m.limitTrial(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if tc.booted {
+				m.tryImage(t.Context(), filepath.Join(t.TempDir(), "none"), "")
+			}
+			time.Sleep(2 * trialPatience)
+			if reboots := len(ended) > 0 && (<-ended).action == reboot; reboots != tc.reboots {
+				t.Errorf("%+v: reboots: %v", tc, reboots)
+			}
+		})
 	}
 }
