@@ -100,7 +100,7 @@ func (m *machine) installSigned(ctx context.Context, d disk, o nodedisk.Options)
 		}
 	}
 	return errs.E(errs.NotFound, findMediumOp, "%s", why).WithField("runink.install").
-		WithHint("boot from a signed ISO, or name the address of `runink netboot` by runink.boothost")
+		WithHint("boot from a signed ISO")
 }
 
 // saveDiskWords leaves the words for an upgrade that replaces GRUB on the node's disk.
