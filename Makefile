@@ -39,7 +39,7 @@ include tools/servers/servers.mk
 QEMU_PACKAGES := qemu-system-x86 xz-utils
 MEDIA_PACKAGES := xorriso mtools grub-common grub-pc-bin grub-efi-amd64-bin ipxe
 TEST_PACKAGES := curl iproute2 nftables e2fsprogs wireguard-tools wireguard-go ovmf swtpm sbsigntool dosfstools ipxe-qemu debootstrap squashfs-tools cryptsetup-bin skopeo strace \
-  bash-completion zsh fish jq python3-minimal snakemake toil mpich netpipe-mpich2 netpipe-openmpi openipmi redfishtool
+  bash-completion zsh fish jq python3-minimal snakemake toil mpich netpipe-mpich2 netpipe-openmpi openipmi redfishtool libelf1 ibverbs-providers
 
 # Node comes with npm, except Debian's, whose npm conflicts with the Node packages of others.
 NPM := $$(command -v npm >/dev/null || echo nodejs npm)
@@ -87,7 +87,7 @@ package: ## write a .deb and a .tar.gz into build/package
 
 .PHONY: metal
 metal: build ## build the image for any machine, with drivers by device alias, into build/metal
-	$(WRITE_IMAGE) -kind metal -out build/metal
+	$(WRITE_IMAGE) -kind metal -firmware '$(FIRMWARE)' -out build/metal
 
 # For `make iso` and `make disk`: what the node is, as `runink token create -q` prints it. Without
 # it the menu entry is edited at boot, or the node is told by another way (docs/operate/boot.md).

@@ -25,7 +25,7 @@ import (
 // The most that kernel and initramfs may weigh together, in bytes.
 const (
 	MaxCompressed = 44 << 20 // of the cloud image
-	MaxMetal      = 64 << 20 // of the metal image
+	MaxMetal      = 90 << 20 // of the metal image; a disk has room for two
 )
 
 // Names of the files Build writes.
@@ -50,6 +50,7 @@ type Options struct {
 	BuildTime time.Time // time of the commit; zero: unknown
 	Lock      Lock      // the kernel, which decides the kind of image; see KernelLock, MetalLock
 	Weigh     bool      // say in Parts what the modules of a metal image weigh, by folder: they are packed once more
+	Firmware  string    // folder with the site's own firmware files for a metal image; optional
 	Log       *slog.Logger
 
 	// StateVersion is the newest state of a cluster that Binary understands, 0 if that is not known.
@@ -119,6 +120,11 @@ func Build(ctx context.Context, o Options) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	firmware := map[string][]byte{}
+	microcode, err := m.addFirmware(ctx, k, o, mods, firmware)
+	if err != nil {
+		return nil, err
+	}
 	var modBytes int64
 	for _, mod := range mods {
 		modBytes += int64(len(mod.Content))
@@ -138,6 +144,11 @@ func Build(ctx context.Context, o Options) (*Result, error) {
 			return nil, err
 		}
 	}
+	for name, data := range firmware {
+		if err := tree.File(name, 0o644, data); err != nil {
+			return nil, err
+		}
+	}
 	engineBytes := 0
 	for _, e := range engines {
 		if err := tree.File(e.path, 0o755, e.data); err != nil {
@@ -149,6 +160,7 @@ func Build(ctx context.Context, o Options) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	initramfs = append(microcode, initramfs...)
 	m.Outputs = []File{fileOf(InitramfsFile, initramfs), fileOf(VmlinuzFile, vmlinuz)}
 	total := int64(len(initramfs) + len(vmlinuz))
 	if limit := k.Kind().limit(); total > limit {
@@ -173,6 +185,9 @@ func Build(ctx context.Context, o Options) (*Result, error) {
 	}
 	if len(more) > 0 {
 		parts = append(parts, Part{"  iPXE", bytesOf(more), "unpacked"})
+	}
+	if len(firmware) > 0 {
+		parts = append(parts, Part{"  firmware", bytesOf(firmware), fmt.Sprintf("unpacked, %d files", len(firmware))}, Part{"  microcode", int64(len(microcode)), "never packed"})
 	}
 	if o.Weigh && k.Kind() == Metal {
 		byFolder, err := moduleParts(mods, o.Level)

@@ -29,37 +29,37 @@ type fetched struct {
 }
 
 // fetch returns the path of the package that lock names, or of the newest one if Debian's pool
-// has it no more: that is said, and Locked is false then.
-func (f *fetched) fetch(ctx context.Context, lock Lock, cache string, log *slog.Logger) (deb string, err error) {
+// has it no more: that is said, and Locked is false then. apt are options for apt.
+func (f *fetched) fetch(ctx context.Context, lock Lock, cache string, log *slog.Logger, apt ...string) (deb string, err error) {
 	f.Lock, f.Locked = lock, true
-	if deb, err = fetchDeb(ctx, lock, cache); err == nil {
+	if deb, err = fetchDeb(ctx, lock, cache, apt...); err == nil {
 		return deb, nil
 	}
-	newest, nerr := lock.newest(ctx)
+	newest, nerr := lock.newest(ctx, apt...)
 	if nerr != nil {
 		return "", errors.Join(err, nerr)
 	}
 	log.Warn("THE LOCKED PACKAGE IS GONE: building with the newest; the manifest is marked as unlocked",
 		"locked", lock.Package+"="+lock.Version, "using", newest.Package+"="+newest.Version, "sha256", newest.SHA256, "err", err)
 	f.Lock, f.Locked = newest, false
-	return fetchDeb(ctx, newest, cache)
+	return fetchDeb(ctx, newest, cache, apt...)
 }
 
 // debName is the name of the package's file.
 func (l Lock) debName() string { return fmt.Sprintf("%s_%s.deb", l.Package, l.Version) }
 
 // newest asks apt what stands in a package's place today: of a kernel, that is another package.
-func (l Lock) newest(ctx context.Context) (Lock, error) {
+func (l Lock) newest(ctx context.Context, apt ...string) (Lock, error) {
 	if packageName.MatchString(l.Package) {
 		return newestKernel(ctx, l.Kind().meta())
 	}
-	return newestVersion(ctx, l.Package)
+	return newestVersion(ctx, l.Package, apt...)
 }
 
 // newestVersion asks apt for a package.
-func newestVersion(ctx context.Context, name string) (Lock, error) {
+func newestVersion(ctx context.Context, name string, apt ...string) (Lock, error) {
 	l := Lock{Package: name}
-	out, err := run(ctx, "", "apt-cache", "show", "--no-all-versions", name)
+	out, err := run(ctx, "", "apt-cache", append([]string{"show", "--no-all-versions", name}, apt...)...)
 	if err != nil {
 		return Lock{}, errs.E(errs.Unavailable, "find the newest "+name, "%w", err).WithHint("run apt-get update")
 	}
@@ -77,7 +77,7 @@ func newestVersion(ctx context.Context, name string) (Lock, error) {
 
 // fetchDeb returns the path of the .deb in the cache, downloading it if needed. The
 // digest is checked each time: a cache is not trusted more than a mirror.
-func fetchDeb(ctx context.Context, lock Lock, cache string) (string, error) {
+func fetchDeb(ctx context.Context, lock Lock, cache string, apt ...string) (string, error) {
 	const op = "fetch Debian package"
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return "", err
@@ -100,7 +100,7 @@ func fetchDeb(ctx context.Context, lock Lock, cache string) (string, error) {
 	if err := os.Chmod(tmp, 0o777); err != nil {
 		return "", err
 	}
-	if _, err := run(ctx, tmp, "apt-get", "download", lock.Package+"="+lock.Version); err != nil {
+	if _, err := run(ctx, tmp, "apt-get", append([]string{"download", lock.Package + "=" + lock.Version}, apt...)...); err != nil {
 		return "", errs.E(errs.Unavailable, op, "%s=%s: %w", lock.Package, lock.Version, err).
 			WithHint("run apt-get update; if the version is gone, put the newest one into the lock file in image/")
 	}
@@ -183,6 +183,32 @@ func unpackDeb(ctx context.Context, deb, dir string, prefixes ...string) (err er
 			return err
 		}
 	}
+}
+
+// extract returns a folder of the cache with all of some packages, including their links and modes.
+func extract(ctx context.Context, cache, name string, debs []string) (string, error) {
+	var names []byte
+	for _, deb := range debs {
+		names = append(names, filepath.Base(deb)...)
+	}
+	dir := filepath.Join(cache, name+"-"+digest(names))
+	if _, err := os.Stat(dir); err == nil {
+		return filepath.Abs(dir)
+	}
+	tmp, err := os.MkdirTemp(cache, "unpack-")
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(tmp)
+	for _, deb := range debs {
+		if _, err := run(ctx, "", "dpkg-deb", "--extract", deb, tmp); err != nil {
+			return "", err
+		}
+	}
+	if err := os.Rename(tmp, dir); err != nil && !errors.Is(err, fs.ErrExist) { // another build was faster
+		return "", err
+	}
+	return filepath.Abs(dir)
 }
 
 func digest(data []byte) string {

@@ -19,6 +19,12 @@ var metalLock string
 //go:embed ipxe.lock
 var ipxeLock string
 
+//go:embed headers.lock
+var headersLock string
+
+//go:embed firmware.lock
+var firmwareLock string
+
 // Lock pins a Debian package.
 type Lock struct {
 	Package string `json:"package"` // of a kernel linux-image-<release>, a concrete one, not a metapackage
@@ -52,6 +58,18 @@ func ParseLock(text string) (Lock, error) {
 		return Lock{}, errs.E(errs.Invalid, "read "+file, "%q is not a kernel package such as linux-image-6.12.100+deb12-cloud-amd64", l.Package).WithField("package")
 	}
 	return l, nil
+}
+
+// parseLocks reads a lock file that has a paragraph of comments, and then a paragraph for each package.
+func parseLocks(file, text string) (all []Lock, err error) {
+	for i, paragraph := range strings.Split(text, "\n\n")[1:] {
+		l, err := parseLock(fmt.Sprintf("%s, package %d", file, i+1), paragraph)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, l)
+	}
+	return all, nil
 }
 
 // parseLock reads a lock file of any package; file is for messages.

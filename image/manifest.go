@@ -5,8 +5,13 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/uki"
 )
 
 // File is one input or output of a build. Names are relative to what they come from,
@@ -41,6 +46,32 @@ type Manifest struct {
 	Outputs   []File   `json:"outputs"`
 
 	StateVersion uint16 `json:"state_version,omitempty"` // see Options
+
+	Firmware []Package `json:"firmware,omitempty"` // of a metal image
+}
+
+// ReadManifest reads the manifest in the folder of an image, which may be signed.
+func ReadManifest(dir string) (m Manifest, err error) {
+	data, err := manifestIn(dir)
+	if err == nil {
+		err = json.Unmarshal(data, &m)
+	}
+	if err != nil {
+		return m, errs.E(errs.Invalid, "read the image in "+dir, "%w", err).WithHint("give --image the folder that `make metal` or `make image` has written")
+	}
+	return m, nil
+}
+
+func manifestIn(dir string) ([]byte, error) {
+	if !uki.In(dir) {
+		return os.ReadFile(filepath.Join(dir, ManifestFile))
+	}
+	img, err := uki.Load(os.DirFS(dir), "")
+	if err != nil {
+		return nil, err
+	}
+	parts, err := img.Parts()
+	return parts.Manifest, err
 }
 
 // Package is a Debian package that something of the image is from.

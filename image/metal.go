@@ -90,7 +90,7 @@ func writeModulesAlias(w io.Writer, mods []Module) error {
 
 // writeModulesFirmware writes modules.firmware, an index of our own: "firmware MODULE FILE",
 // a line for each file that a driver of devices, or a module it needs, may ask the kernel
-// for. The image has none of them, so each is one that PID 1 must warn of.
+// for and the image lacks. PID 1 warns of them.
 func writeModulesFirmware(w io.Writer, mods []Module) error {
 	byName := modulesByName(mods)
 	for _, m := range mods {

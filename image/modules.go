@@ -35,6 +35,8 @@ var wantedModules = []string{
 	"8021q", "bonding max_bonds=0",
 	// Firmware variables.
 	"efivarfs",
+	// The log of a panic, which the firmware keeps for the next boot.
+	"efi_pstore",
 	// The power button.
 	"button", "evdev",
 	// File systems of state and config disks. The kernel would ask a program for the
@@ -71,81 +73,91 @@ type Module struct {
 // each one was built for the kernel's release. In a metal image there are also the modules
 // that PID 1 loads when it finds the device.
 func (k *Kernel) Modules() ([]Module, []string, error) {
-	const op = "choose kernel modules"
-	files, err := moduleFiles(k.ModDir)
+	set, err := k.moduleSet()
 	if err != nil {
-		return nil, nil, errs.Wrap(op, err)
+		return nil, nil, err
 	}
-	builtin, err := k.builtin()
-	if err != nil {
-		return nil, nil, errs.Wrap(op, err)
-	}
-	crypto, err := k.cryptoAliases(files)
-	if err != nil {
-		return nil, nil, errs.Wrap(op, err)
-	}
-	chosen := map[string]Module{}
 	var load []string
-	var add func(name, because string) error
-	add = func(name, because string) error {
-		if _, ok := chosen[name]; ok || builtin[name] {
-			return nil
-		}
-		file, ok := files[name]
-		if !ok {
-			return errs.E(errs.NotFound, op, "kernel %s has no module %s, needed by %s", k.Release, name, because)
-		}
-		m, err := readModule(k.ModDir, file, k.Release)
-		if err != nil {
-			return err
-		}
-		for _, soft := range m.Soft {
-			if real, ok := crypto[soft]; ok {
-				soft = real
-			}
-			soft = strings.ReplaceAll(soft, "-", "_")
-			if _, ok := files[soft]; ok && !builtin[soft] && !slices.Contains(m.Depends, soft) {
-				m.Depends = append(m.Depends, soft)
-			}
-		}
-		chosen[name] = m
-		for _, dep := range m.Depends {
-			if err := add(dep, name); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
 	wanted := wantedModules
 	if k.Kind() == Cloud {
 		wanted = slices.Concat(cloudModules, wantedModules)
 	}
 	for _, line := range wanted {
 		name, _, _ := strings.Cut(line, " ")
-		if err := add(name, "the image"); err != nil {
+		if err := set.add(name, "the image"); err != nil {
 			return nil, nil, err
 		}
-		if !builtin[name] {
+		if !set.builtin[name] {
 			load = append(load, line)
 		}
 	}
 	for _, name := range nodecfg.CryptModules("amd64", "arm64") {
-		if _, has := files[name]; !has {
+		if _, has := set.files[name]; !has {
 			continue
 		}
-		if err := add(name, "the state disk"); err != nil {
+		if err := set.add(name, "the state disk"); err != nil {
 			return nil, nil, err
 		}
 	}
 	if k.Kind() == Metal {
-		for _, name := range slices.Concat(metalExtra, slices.Sorted(maps.Keys(metalModules(files)))) {
-			if err := add(name, "the metal image"); err != nil {
+		for _, name := range slices.Concat(metalExtra, slices.Sorted(maps.Keys(metalModules(set.files)))) {
+			if err := set.add(name, "the metal image"); err != nil {
 				return nil, nil, err
 			}
 		}
 	}
-	list := slices.SortedFunc(maps.Values(chosen), func(a, b Module) int { return strings.Compare(a.Path, b.Path) })
+	list := slices.SortedFunc(maps.Values(set.chosen), func(a, b Module) int { return strings.Compare(a.Path, b.Path) })
 	return list, load, nil
+}
+
+// moduleSet collects modules with all that they need.
+type moduleSet struct {
+	k             *Kernel
+	files, crypto map[string]string
+	builtin       map[string]bool
+	own           map[string]Module // of an extension; they replace the kernel's
+	chosen        map[string]Module
+}
+
+const opModules = "choose kernel modules"
+
+func (k *Kernel) moduleSet() (*moduleSet, error) {
+	files, filesErr := moduleFiles(k.ModDir)
+	builtin, builtinErr := k.builtin()
+	crypto, err := k.cryptoAliases(files)
+	return &moduleSet{k: k, files: files, crypto: crypto, builtin: builtin, chosen: map[string]Module{}}, errs.Wrap(opModules, errors.Join(filesErr, builtinErr, err))
+}
+
+func (s *moduleSet) add(name, because string) (err error) {
+	if _, ok := s.chosen[name]; ok || s.builtin[name] {
+		return nil
+	}
+	m, own := s.own[name]
+	if !own {
+		file, ok := s.files[name]
+		if !ok {
+			return errs.E(errs.NotFound, opModules, "kernel %s has no module %s, needed by %s", s.k.Release, name, because)
+		}
+		if m, err = readModule(s.k.ModDir, file, s.k.Release); err != nil {
+			return err
+		}
+	}
+	for _, soft := range m.Soft {
+		if real, ok := s.crypto[soft]; ok {
+			soft = real
+		}
+		soft = strings.ReplaceAll(soft, "-", "_")
+		if _, ok := s.files[soft]; ok && !s.builtin[soft] && !slices.Contains(m.Depends, soft) {
+			m.Depends = append(m.Depends, soft)
+		}
+	}
+	s.chosen[name] = m
+	for _, dep := range m.Depends {
+		if err := s.add(dep, name); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func moduleFiles(dir string) (map[string]string, error) {

@@ -100,8 +100,8 @@ func check(o *options, rest []string) error {
 
 // options say what is built when there is no command.
 type options struct {
-	binary, engine, out, cache, kind string
-	level                            int
+	binary, engine, out, cache, kind, firmware string
+	level                                      int
 }
 
 // flags are those without a command.
@@ -112,6 +112,7 @@ func flags() (*options, *flag.FlagSet) {
 	fs.StringVar(&o.out, "out", "build/image", "`folder` of the results")
 	fs.StringVar(&o.cache, "cache", "build/cache", "`folder` of downloads")
 	fs.StringVar(&o.kind, "kind", string(image.Cloud), "`cloud` for virtual machines, metal for any machine and for boot media")
+	fs.StringVar(&o.firmware, "firmware", "", "`folder` with further firmware files for a metal image")
 	fs.IntVar(&o.level, "level", 10, "zstd level, 1 to 22; use 19 for a release")
 	fs.Usage = func() {
 		fmt.Fprint(fs.Output(), usage())
@@ -160,8 +161,8 @@ func build(ctx context.Context, o options) error {
 	}
 	res, err := image.Build(ctx, image.Options{
 		Binary: o.binary, Engine: o.engine, Out: o.out, Cache: o.cache, Level: o.level, BuildTime: at, Lock: lock, Weigh: true,
-		StateVersion: barn.StateVersion,
-		Log:          slog.New(slog.NewTextHandler(os.Stderr, nil)),
+		StateVersion: barn.StateVersion, Firmware: o.firmware,
+		Log: slog.New(slog.NewTextHandler(os.Stderr, nil)),
 	})
 	if err != nil {
 		return err
@@ -175,6 +176,16 @@ func build(ctx context.Context, o options) error {
 	}
 	if x := res.Manifest.IPXE; x != nil && !x.Locked {
 		fmt.Printf("UNLOCKED                 %s %s is not the one in the lock file in image/\n", x.Package, x.Version)
+	}
+	for _, x := range res.Manifest.Firmware {
+		if !x.Locked {
+			fmt.Printf("UNLOCKED                 %s %s is not the one in the lock file in image/\n", x.Package, x.Version)
+		}
+	}
+	if lock.Kind() == image.Metal {
+		if _, err := image.FetchHeaders(ctx, res.Manifest.Kernel.Lock, o.cache); err != nil {
+			fmt.Printf("NO HEADERS               no extension can be compiled for this image: %v\n", err)
+		}
 	}
 	fmt.Printf("written to               %s\n", o.out)
 	return nil

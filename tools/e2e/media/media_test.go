@@ -310,15 +310,10 @@ func TestInstall(t *testing.T) {
 	cd, own := qemu.Media{Bus: qemu.CD, Path: iso}, qemu.Media{Bus: qemu.SATA, Path: disk}
 	mark := on(ctx, t, c, func(cfg *qemu.MachineConfig) {
 		cfg.Firmware, cfg.Media = qemu.BIOS, []qemu.Media{cd, own}
-		// A switch that the kernel has no driver for, and a card whose driver may want files.
-		cfg.Devices = []string{"rocker", "i82559c,romfile="}
+		// A switch that the kernel has no driver for.
+		cfg.Devices = []string{"rocker"}
 	})
-	for _, lacks := range []string{
-		`^runink: WARN the image has no driver for the network card at 0000:\S+ \(pci:v00001B36d00000006`,
-		`^runink: WARN the image lacks firmware that the network card at 0000:\S+ \(pci:v00008086d00001229\S+ may not work without module=e100 files="e100/\S+, .*" what_to_do="if it does not work, use another one: `,
-	} {
-		see(ctx, t, c, mark, lacks)
-	}
+	see(ctx, t, c, mark, `^runink: WARN the image has no driver for the network card at 0000:\S+ \(pci:v00001B36d00000006`)
 	see(ctx, t, c, mark, `^runink: installed: the machine boots from this disk without the medium disk=/dev/sda$`)
 	see(ctx, t, c, mark, `^runink: booted node=n2 role=worker state=/dev/sda3$`)
 	ready(ctx, t, c, mark)

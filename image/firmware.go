@@ -1,0 +1,134 @@
+package image
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/internal/errs"
+)
+
+// addFirmware adds to files what the drivers of a metal image may ask for, and leaves in each module's Firmware only what is
+// missing. It returns the archive with microcode, which the kernel reads before it can decompress anything.
+func (m *Manifest) addFirmware(ctx context.Context, k *Kernel, o Options, mods []Module, files map[string][]byte) (early []byte, err error) {
+	if k.Kind() != Metal {
+		return nil, nil
+	}
+	dir, packages, err := fetchFirmware(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	m.Firmware = packages
+	found, err := takeFirmware(dir, o.Firmware, mods)
+	if err != nil {
+		return nil, errs.E(errs.Invalid, "read firmware", "%w", err).WithHint("name a folder that is laid out as /lib/firmware is")
+	}
+	for name, data := range found {
+		name = "lib/firmware/" + name
+		files[name], m.Inputs = data, append(m.Inputs, fileOf(name, data))
+	}
+	if !strings.HasSuffix(k.Release, "-amd64") {
+		return nil, nil
+	}
+	early, err = microcode(dir)
+	m.Inputs = append(m.Inputs, fileOf("microcode", early))
+	return early, err
+}
+
+// takeFirmware returns all files of the site's folder, if there is one, and those of Debian's that a module names.
+func takeFirmware(debian, site string, mods []Module) (found map[string][]byte, err error) {
+	found = map[string][]byte{}
+	if site != "" {
+		err = errs.Wrap(site, fs.WalkDir(os.DirFS(site), ".", func(name string, d fs.DirEntry, err error) error {
+			if err == nil && !d.IsDir() {
+				found[name], err = os.ReadFile(filepath.Join(site, name))
+			}
+			return err
+		}))
+	}
+	for i := range mods {
+		mods[i].Firmware = slices.DeleteFunc(mods[i].Firmware, func(name string) bool {
+			if found[name] != nil {
+				return true
+			}
+			data, readErr := os.ReadFile(filepath.Join(debian, name))
+			if readErr == nil {
+				found[name] = data
+			} else if !errors.Is(readErr, fs.ErrNotExist) {
+				err = errors.Join(err, readErr)
+			}
+			return readErr == nil
+		})
+	}
+	return found, err
+}
+
+// microcode follows Documentation/arch/x86/microcode.rst. Intel's package has a copy of an update for each model that takes it.
+func microcode(dir string) ([]byte, error) {
+	var t Tree
+	for vendor, folder := range map[string]string{"AuthenticAMD": "amd-ucode", "GenuineIntel": "intel-ucode"} {
+		files, err := os.ReadDir(filepath.Join(dir, folder))
+		var all []byte
+		for _, f := range files {
+			data, readErr := os.ReadFile(filepath.Join(dir, folder, f.Name()))
+			if err = errors.Join(err, readErr); !bytes.Contains(all, data) {
+				all = append(all, data...)
+			}
+		}
+		if err := errors.Join(err, t.File("kernel/x86/microcode/"+vendor+".bin", 0o644, all)); err != nil {
+			return nil, err
+		}
+	}
+	var archive bytes.Buffer
+	_, err := t.WriteTo(&archive)
+	return archive.Bytes(), err
+}
+
+// fetchFirmware returns the folder lib/firmware of the locked packages.
+func fetchFirmware(ctx context.Context, o Options) (dir string, packages []Package, err error) {
+	locks, err := parseLocks("firmware.lock", firmwareLock)
+	if err != nil {
+		return "", nil, err
+	}
+	lists, err := os.MkdirTemp("", "runink-apt-")
+	if err != nil {
+		return "", nil, err
+	}
+	defer os.RemoveAll(lists)
+	var apt, debs []string
+	for _, l := range locks {
+		if _, err := os.Stat(filepath.Join(o.Cache, l.SHA256+".deb")); err != nil && apt == nil {
+			if apt, err = firmwareComponent(ctx, lists); err != nil {
+				return "", nil, errs.E(errs.Unavailable, "list Debian's firmware", "%w", err).WithHint("run apt-get update; the mirror must have the component non-free-firmware")
+			}
+		}
+		var f fetched
+		deb, err := f.fetch(ctx, l, o.Cache, o.Log, apt...)
+		if err != nil {
+			return "", nil, err
+		}
+		debs, packages = append(debs, deb), append(packages, Package(f))
+	}
+	dir, err = extract(ctx, o.Cache, "firmware", debs)
+	return filepath.Join(dir, "lib", "firmware"), packages, err
+}
+
+// firmwareComponent returns options with which apt sees non-free-firmware on the host's mirrors. The host's own lists stay as they are.
+func firmwareComponent(ctx context.Context, dir string) ([]string, error) {
+	const line = "deb [arch=amd64 target=Packages signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(REPO_URI) $(RELEASE) non-free-firmware"
+	sources, err := run(ctx, "", "apt-get", "indextargets", "--format", line, "Origin: Debian", "Identifier: Packages", "Component: main")
+	if err := errors.Join(err, os.Chmod(dir, 0o755), os.MkdirAll(dir+"/lists/partial", 0o755), os.WriteFile(dir+"/sources.list", sources, 0o600)); err != nil {
+		return nil, err
+	}
+	apt := []string{
+		"-oDir::Etc::sourcelist=" + dir + "/sources.list", "-oDir::Etc::sourceparts=-", "-oDir::State::lists=" + dir + "/lists", "-oDir::Cache=" + dir,
+		"-oAPT::Architecture=amd64", // only that list has microcode
+	}
+	_, err = run(ctx, "", "apt-get", append([]string{"update"}, apt...)...)
+	return apt, err
+}
