@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -27,8 +28,9 @@ type console struct {
 	lines   chan consoleLine
 	dropped atomic.Int64
 
-	mu   sync.Mutex
-	also []io.Writer // further consoles; see add
+	mu       sync.Mutex
+	also     []io.Writer // further consoles; see add
+	warnings []string    // the newest, for the page
 }
 
 type consoleLine struct {
@@ -90,6 +92,7 @@ func (m *machine) findConsoles(context.Context) error {
 		return nil
 	}
 	names := strings.Fields(string(active))
+	m.screen = slices.Contains(names, "tty0")
 	for _, name := range names[:max(len(names)-1, 0)] {
 		f, err := os.OpenFile(filepath.Join("/dev", name), os.O_WRONLY|unix.O_NOCTTY, 0)
 		if err != nil {
@@ -104,6 +107,7 @@ func (m *machine) findConsoles(context.Context) error {
 // line queues one line as it is. Control characters are made visible: what a child prints
 // must not move the cursor or forge another line.
 func (c *console) line(s string) {
+	c.noteWarning(s)
 	select {
 	case c.lines <- consoleLine{text: printable(s)}:
 	default:

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/extension"
 )
 
 // devices loads drivers for what is in the machine, by the alias that each device has. It
@@ -55,7 +56,7 @@ func (m *machine) loadDevices(ctx context.Context, dir string) error {
 	}
 	// A driver finds further devices (a bus its disks): look again until nothing is new.
 	for {
-		all, err := modaliases("/sys")
+		all, err := extension.Modaliases("/sys")
 		if err != nil {
 			return errs.E(errs.Internal, op, "%w", err)
 		}
@@ -80,7 +81,7 @@ func (m *machine) loadDevices(ctx context.Context, dir string) error {
 	}
 	for _, n := range d.hungry(found) {
 		m.log.Warn("the image lacks firmware that "+n.device.String()+" may not work without",
-			"module", n.module, "files", someOf(n.files), "what_to_do", "if it does not work, use another one: the image has no firmware files")
+			"module", n.module, "files", someOf(n.files), "what_to_do", "if it does not work, add the file to the image with `make metal FIRMWARE=FOLDER`")
 	}
 	m.log.Info("drivers loaded", "modules", len(d.asked), "devices_without", len(lacking))
 	m.spawn("devices", func() { d.listen(ctx) })
@@ -113,27 +114,6 @@ func (d *devices) load(names []string) int {
 	// The functions return no error: each was said.
 	_ = g.Wait()
 	return len(fresh)
-}
-
-// modaliases are those of all devices on all buses, and the processor's, below sys.
-func modaliases(sys string) ([]string, error) {
-	files, err := filepath.Glob(filepath.Join(sys, "bus/*/devices/*/modalias"))
-	if err != nil {
-		return nil, err
-	}
-	files = append(files, filepath.Join(sys, "devices/system/cpu/modalias"), filepath.Join(sys, "class/dmi/id/modalias"))
-	var all []string
-	for _, f := range files {
-		text, err := os.ReadFile(f)
-		if err != nil {
-			continue // the device went, or the machine has none of the kind
-		}
-		if a := strings.TrimSpace(string(text)); a != "" {
-			all = append(all, a)
-		}
-	}
-	slices.Sort(all)
-	return slices.Compact(all), nil
 }
 
 // pciDevice is a device that a node may depend on.
@@ -228,7 +208,7 @@ func (d *devices) listen(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		case errors.Is(err, unix.ENOBUFS): // some were lost: look at everything
-			all, err := modaliases("/sys")
+			all, err := extension.Modaliases("/sys")
 			if err != nil {
 				d.m.log.Warn("devices not read", "err", err)
 			}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/runink/runink/internal/extension"
 )
 
 const someAliases = `# a comment
@@ -123,7 +125,7 @@ func TestLacking(t *testing.T) {
 	if want := []string{"0000:00:01.0 wide: w/1.fw", "0000:00:03.0 raid: r/1.bin, r/2.bin, r/3.bin and 2 more"}; !slices.Equal(got, want) {
 		t.Errorf("got %q; want %q", got, want)
 	}
-	all, err := modaliases(sys)
+	all, err := extension.Modaliases(sys)
 	if err != nil || len(all) != 6 {
 		t.Errorf("got %q, %v; want six", all, err)
 	}

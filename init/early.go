@@ -24,6 +24,7 @@ func (m *machine) withNetwork(ctx context.Context, command string) error {
 		all.Go(func() { m.supervise(ctx, s) })
 	}
 	all.Go(func() { m.watchStatus(ctx, services) })
+	all.Go(func() { m.showPage(ctx) })
 	select {
 	case <-task.finished:
 		return os.RemoveAll(nodecfg.StatusFile(nodecfg.StatusDir, command))

@@ -32,6 +32,7 @@ type machine struct {
 	crypt      *cryptDisk       // nil: the state is not encrypted
 	renewed    tpm.Locked       // why this boot has made the state anew
 	diskStatus nodecfg.Status
+	screen     bool // one of the consoles is the screen
 	prober     *kmodule.Prober
 	routes     sync.WaitGroup
 
@@ -113,6 +114,7 @@ func phases() []phase {
 		{"install", (*machine).install},
 		{"state disk", (*machine).mountState},
 		{"clock", (*machine).setClock},
+		{"last crash", (*machine).findCrash},
 	}
 }
 
@@ -172,6 +174,7 @@ func (m *machine) spawn(name string, f func()) {
 func (m *machine) lastWords(where string, p any, stack []byte) {
 	fmt.Fprintf(os.Stderr, "\nrunink: PANIC in %s: %v\n%s\nrunink: rebooting in %s\n", where, p, stack, panicDelay)
 	time.Sleep(panicDelay)
+	leaveReason(fmt.Sprintf("panic in %s: %v\n%s", where, p, stack))
 	writeCoverage()
 	unix.Sync()
 	if err := unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART); err != nil {

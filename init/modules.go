@@ -21,6 +21,10 @@ import (
 // that needs it.
 func (m *machine) loadModules(ctx context.Context) error {
 	const op = "load modules"
+	// The kernel has taken its microcode from there, and the files would stay in memory.
+	if err := os.RemoveAll("/kernel/x86/microcode"); err != nil {
+		return errs.E(errs.Internal, op, "%w", err)
+	}
 	var u unix.Utsname
 	if err := unix.Uname(&u); err != nil {
 		return errs.E(errs.Internal, op, "%w", err)

@@ -41,6 +41,7 @@ func (m *machine) run(ctx context.Context) request {
 	helpers, stopHelpers := context.WithCancel(ctx)
 	defer stopHelpers()
 	m.spawn("status", func() { m.watchStatus(helpers, services) })
+	m.spawn("page", func() { m.showPage(helpers) })
 	m.spawn("clock", func() { m.keepTime(helpers) })
 	m.spawn("disk key", func() { m.keepRecoverable(helpers) })
 	m.spawn("watchdog", func() { m.feedWatchdog(helpers) })

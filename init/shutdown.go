@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/init/bootdisk"
+	"github.com/runink/runink/internal/crash"
 	"github.com/runink/runink/internal/nodecfg"
 )
 
@@ -107,6 +108,9 @@ func (m *machine) finish(req request) {
 	if err := m.saveTime(); err != nil {
 		m.log.Warn("time not saved", "err", err)
 	}
+	if err := os.RemoveAll(crash.Running); err != nil {
+		m.log.Warn("the next boot will take this end for a crash", "err", err)
+	}
 	m.unmountState()
 	m.end(req)
 }
@@ -177,6 +181,7 @@ func (m *machine) end(req request) {
 // same reason; the journal and Barn's log are made for this.
 func (m *machine) rebootNow(why string) {
 	fmt.Fprintf(os.Stderr, "\nrunink: REBOOT NOW: %s\n", why)
+	leaveReason(why)
 	writeCoverage()
 	err := unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART)
 	fmt.Fprintf(os.Stderr, "runink: reboot(2): %v\n", err)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -20,6 +19,7 @@ import (
 func (m *machine) watchStatus(ctx context.Context, services []*service) {
 	seen := map[string]nodecfg.Status{}
 	var node string
+	services = append(slices.Clip(services), &service{name: nodecfg.HealthStatus})
 	for {
 		for _, s := range services {
 			st, err := nodecfg.ReadStatus(nodecfg.StatusDir, s.name)
@@ -97,12 +97,7 @@ func (m *machine) nodeLine(seen map[string]nodecfg.Status, net nodecfg.NetState)
 		}
 		return "unknown"
 	}
-	var addrs []string
-	for _, a := range net.Addresses {
-		if ip := a.Address.Addr(); ip.IsGlobalUnicast() && ip != (netip.Addr{}) {
-			addrs = append(addrs, ip.String())
-		}
-	}
+	addrs := globalAddresses(net)
 	if len(addrs) == 0 {
 		addrs = []string{"none"}
 	}
@@ -112,4 +107,13 @@ func (m *machine) nodeLine(seen map[string]nodecfg.Status, net nodecfg.NetState)
 		"fingerprint=" + detail(nodecfg.DetailFingerprint), "cluster=" + m.cfg.Cluster + "/" + detail(nodecfg.DetailCluster),
 		"leader=" + detail(nodecfg.DetailLeader), "image=" + m.image.Version,
 	}, " ")
+}
+
+func globalAddresses(net nodecfg.NetState) (all []string) {
+	for _, a := range net.Addresses {
+		if ip := a.Address.Addr(); ip.IsGlobalUnicast() {
+			all = append(all, ip.String())
+		}
+	}
+	return all
 }

@@ -50,6 +50,11 @@ type Media struct {
 	Path string
 }
 
+// startsKernel reports whether the machine boots Kernel. UEFI does when it has nothing else.
+func (c *MachineConfig) startsKernel() bool {
+	return c.Firmware == "" || c.Firmware == UEFI && c.Kernel != "" && len(c.Media) == 0 && !c.NetBoot
+}
+
 // checkBoot insists on one way to boot.
 func (c *MachineConfig) checkBoot() error {
 	const op = "make machine"
@@ -59,7 +64,7 @@ func (c *MachineConfig) checkBoot() error {
 			return errs.E(errs.Invalid, op, "Kernel and Initrd are needed, or Firmware")
 		}
 	case BIOS, UEFI, SecureBoot:
-		if len(c.Media) == 0 && (!c.NetBoot || c.Port == nil) {
+		if !c.startsKernel() && len(c.Media) == 0 && (!c.NetBoot || c.Port == nil) {
 			return errs.E(errs.Invalid, op, "firmware %s has nothing to boot from", c.Firmware).WithField("Media")
 		}
 	default:

@@ -432,7 +432,7 @@ func (c *MachineConfig) args(dir string) []string {
 		"-chardev", "socket,id=qmp,path=" + filepath.Join(dir, "qmp"), "-mon", "chardev=qmp,mode=control",
 		"-device", "virtio-rng-pci", "-device", "virtio-serial-pci",
 	}
-	if c.Firmware == "" {
+	if c.startsKernel() {
 		a = append(a, "-kernel", c.Kernel, "-initrd", c.Initrd, "-append", words+" "+c.Cmdline)
 	}
 	a = append(a, c.bootArgs(dir)...)

@@ -40,7 +40,12 @@ const (
 	DetailCluster     = "cluster"     // unbootstrapped, joining, member, …
 	DetailTPM         = "tpm"         // fingerprint of the TPM
 	DetailLeader      = "leader"      // name of the leader, if known
+	DetailSystems     = "systems"     // names of those that are mounted
+	DetailExtensions  = "drivers"     // names of the loaded extensions
 )
+
+// HealthStatus is the name of the status in which the agent says why its node takes no work.
+const HealthStatus = "health"
 
 // StatusFile is where component's status is below dir (StatusDir on a node).
 func StatusFile(dir, component string) string {
