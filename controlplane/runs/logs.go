@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -167,13 +168,40 @@ func (t *term) awaitSession(ctx context.Context, node string) (*session, error) 
 // chunks to send in order. It returns the offset reached, and nil when the stream is
 // complete (with follow) or all that is stored was read.
 func (t *term) readLog(ctx context.Context, node string, key *apiv1.SliceKey, stream string, offset int64, follow bool, send func(*apiv1.LogChunk) error) (int64, error) {
+	return t.relay(ctx, node, "the log of slice "+key.Slice, &apiv1.LogRequest{Key: key, Stream: stream, Offset: offset, Follow: follow}, send)
+}
+
+// Report asks a node's agent for a report of package diagnose, of at most limit bytes.
+func (m *Manager) Report(ctx context.Context, node, name string, limit int) (data []byte, err error) {
+	op := "ask node " + node
+	t, err := m.leading(op)
+	if err != nil {
+		return nil, err
+	}
+	// An agent of an earlier release needs a key, and quotes the stream when it refuses it.
+	const unknown = "report-of-a-later-release"
+	_, err = t.relay(ctx, node, "this report", &apiv1.LogRequest{Key: &apiv1.SliceKey{}, Stream: unknown, Report: name}, func(c *apiv1.LogChunk) error {
+		if data = append(data, c.Data...); len(data) > limit {
+			return errs.E(errs.Exhausted, op, "its report has more than %d bytes", limit)
+		}
+		return nil
+	})
+	if err != nil && strings.Contains(err.Error(), unknown) {
+		return nil, errs.E(errs.Unimplemented, op, "its release makes no reports").WithHint("upgrade the node")
+	}
+	return data, err
+}
+
+// relay is readLog for any request. Errors call the answer what.
+func (t *term) relay(ctx context.Context, node, what string, req *apiv1.LogRequest, send func(*apiv1.LogChunk) error) (int64, error) {
 	const op = "read log"
+	key, offset := req.Key, req.Offset
 	s, err := t.awaitSession(ctx, node)
 	if err != nil {
 		return offset, err
 	}
 	if s == nil {
-		return offset, errs.E(errs.Unavailable, op, "node %s, which keeps the log of slice %s, has no session", node, key.Slice).WithField(key.Slice)
+		return offset, errs.E(errs.Unavailable, op, "node %s, which keeps %s, has no session", node, what).WithField(key.Slice)
 	}
 	id, r := t.logs.open(node)
 	defer func() {
@@ -181,7 +209,8 @@ func (t *term) readLog(ctx context.Context, node string, key *apiv1.SliceKey, st
 		r.end(false)
 		s.askLog(&apiv1.LogRequest{Id: id, Key: key, Cancel: true})
 	}()
-	s.askLog(&apiv1.LogRequest{Id: id, Key: key, Stream: stream, Offset: offset, Follow: follow})
+	req.Id = id
+	s.askLog(req)
 	patience := time.NewTimer(t.m.scaled(logPatience))
 	defer patience.Stop()
 	for {
@@ -199,11 +228,11 @@ func (t *term) readLog(ctx context.Context, node string, key *apiv1.SliceKey, st
 			}
 			offset = c.Offset + int64(len(c.Data))
 		case <-patience.C:
-			return offset, errs.E(errs.Unavailable, op, "node %s holds a session, and did not begin to send the log of slice %s within %s", node, key.Slice, t.m.scaled(logPatience)).
+			return offset, errs.E(errs.Unavailable, op, "node %s holds a session, and did not begin to send %s within %s", node, what, t.m.scaled(logPatience)).
 				WithField(key.Slice).WithHint("try again; its agent may be short of memory or processor time")
 		case <-r.ended:
 			if r.refusal != "" {
-				return offset, errs.E(errs.Unavailable, op, "node %s cannot send the log of slice %s: %s", node, key.Slice, r.refusal).
+				return offset, errs.E(errs.Unavailable, op, "node %s cannot send %s: %s", node, what, r.refusal).
 					WithField(key.Slice).WithHint("try again")
 			}
 			if t.session(node) != s {

@@ -13,6 +13,7 @@ import (
 	"github.com/runink/runink/controlplane/services/catalog"
 	"github.com/runink/runink/controlplane/services/cluster"
 	"github.com/runink/runink/controlplane/services/decisions"
+	"github.com/runink/runink/controlplane/services/diagnosis"
 	"github.com/runink/runink/controlplane/services/events"
 	"github.com/runink/runink/controlplane/services/forgetting"
 	"github.com/runink/runink/controlplane/services/gauges"
@@ -73,5 +74,6 @@ func All(outside *address.Manager) service.Set {
 		rights.Service(),
 		streams.Service(),
 		power.Service(),
+		diagnosis.Service(),
 	}
 }

@@ -2498,6 +2498,7 @@ type LogRequest struct {
 	Offset        int64                  `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
 	Follow        bool                   `protobuf:"varint,5,opt,name=follow,proto3" json:"follow,omitempty"`
 	Cancel        bool                   `protobuf:"varint,6,opt,name=cancel,proto3" json:"cancel,omitempty"` // stop serving this id
+	Report        string                 `protobuf:"bytes,7,opt,name=report,proto3" json:"report,omitempty"`  // asks for this report of DiagnosisService instead; the key is empty then
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2572,6 +2573,13 @@ func (x *LogRequest) GetCancel() bool {
 		return x.Cancel
 	}
 	return false
+}
+
+func (x *LogRequest) GetReport() string {
+	if x != nil {
+		return x.Report
+	}
+	return ""
 }
 
 type LogChunk struct {
@@ -3154,7 +3162,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\bmask_key\x18\x04 \x01(\fR\amaskKey\x1a:\n" +
 	"\fSecretsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xa3\x01\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xbb\x01\n" +
 	"\n" +
 	"LogRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
@@ -3162,7 +3170,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x06stream\x18\x03 \x01(\tR\x06stream\x12\x16\n" +
 	"\x06offset\x18\x04 \x01(\x03R\x06offset\x12\x16\n" +
 	"\x06follow\x18\x05 \x01(\bR\x06follow\x12\x16\n" +
-	"\x06cancel\x18\x06 \x01(\bR\x06cancel\"t\n" +
+	"\x06cancel\x18\x06 \x01(\bR\x06cancel\x12\x16\n" +
+	"\x06report\x18\a \x01(\tR\x06report\"t\n" +
 	"\bLogChunk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x16\n" +

@@ -3232,6 +3232,7 @@ type JobLaunch struct {
 	Cpus           []int32                `protobuf:"varint,26,rep,packed,name=cpus,proto3" json:"cpus,omitempty"`                                    // the numbers of those on this node; the agent sets them; empty: it shares all
 	Network        string                 `protobuf:"bytes,27,opt,name=network,proto3" json:"network,omitempty"`                                      // as in Partition
 	UserNamespaces bool                   `protobuf:"varint,28,opt,name=user_namespaces,json=userNamespaces,proto3" json:"user_namespaces,omitempty"` // as in Partition
+	Rdma           bool                   `protobuf:"varint,29,opt,name=rdma,proto3" json:"rdma,omitempty"`                                           // as in Partition
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -3381,6 +3382,13 @@ func (x *JobLaunch) GetNetwork() string {
 func (x *JobLaunch) GetUserNamespaces() bool {
 	if x != nil {
 		return x.UserNamespaces
+	}
+	return false
+}
+
+func (x *JobLaunch) GetRdma() bool {
+	if x != nil {
+		return x.Rdma
 	}
 	return false
 }
@@ -3910,7 +3918,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\bpriority\x18\x04 \x01(\v2\x16.runink.v1.JobPriorityR\bpriority\x124\n" +
 	"\areasons\x18\x05 \x03(\v2\x1a.runink.v1.PlacementReasonR\areasons\"A\n" +
 	"\x10LaunchJobRequest\x12-\n" +
-	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyB\x06\xbaH\x03\xc8\x01\x01R\x03key\"\xb3\x04\n" +
+	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyB\x06\xbaH\x03\xc8\x01\x01R\x03key\"\xc7\x04\n" +
 	"\tJobLaunch\x12 \n" +
 	"\x03job\x18\x01 \x01(\v2\x0e.runink.v1.JobR\x03job\x12,\n" +
 	"\x06script\x18\x02 \x01(\v2\x14.runink.v1.JobScriptR\x06script\x12#\n" +
@@ -3928,7 +3936,8 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\bown_cpus\x18\x19 \x01(\bR\aownCpus\x12\x12\n" +
 	"\x04cpus\x18\x1a \x03(\x05R\x04cpus\x12\x18\n" +
 	"\anetwork\x18\x1b \x01(\tR\anetwork\x12'\n" +
-	"\x0fuser_namespaces\x18\x1c \x01(\bR\x0euserNamespaces\"?\n" +
+	"\x0fuser_namespaces\x18\x1c \x01(\bR\x0euserNamespaces\x12\x12\n" +
+	"\x04rdma\x18\x1d \x01(\bR\x04rdma\"?\n" +
 	"\fVouchRequest\x12\x1d\n" +
 	"\x04node\x18\x01 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18?R\x04node\x12\x10\n" +
 	"\x03uid\x18\x02 \x01(\rR\x03uid\"\x0f\n" +

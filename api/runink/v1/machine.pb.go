@@ -7,14 +7,13 @@
 package runinkv1
 
 import (
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
-
 	_ "buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go/buf/validate"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
@@ -1204,28 +1203,25 @@ func file_runink_v1_machine_proto_rawDescGZIP() []byte {
 	return file_runink_v1_machine_proto_rawDescData
 }
 
-var (
-	file_runink_v1_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
-	file_runink_v1_machine_proto_goTypes  = []any{
-		(*Machine)(nil),               // 0: runink.v1.Machine
-		(*ListMachinesRequest)(nil),   // 1: runink.v1.ListMachinesRequest
-		(*ListMachinesResponse)(nil),  // 2: runink.v1.ListMachinesResponse
-		(*AdmitMachineRequest)(nil),   // 3: runink.v1.AdmitMachineRequest
-		(*ForgetMachineRequest)(nil),  // 4: runink.v1.ForgetMachineRequest
-		(*ForgetMachineResponse)(nil), // 5: runink.v1.ForgetMachineResponse
-		(*BootMachineRequest)(nil),    // 6: runink.v1.BootMachineRequest
-		(*BootMachineResponse)(nil),   // 7: runink.v1.BootMachineResponse
-		(*BootProgram)(nil),           // 8: runink.v1.BootProgram
-		(*AllowProgramRequest)(nil),   // 9: runink.v1.AllowProgramRequest
-		(*ForbidProgramRequest)(nil),  // 10: runink.v1.ForbidProgramRequest
-		(*ChallengeRequest)(nil),      // 11: runink.v1.ChallengeRequest
-		(*ChallengeResponse)(nil),     // 12: runink.v1.ChallengeResponse
-		(*AttestRequest)(nil),         // 13: runink.v1.AttestRequest
-		(*AttestResponse)(nil),        // 14: runink.v1.AttestResponse
-		(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
-	}
-)
-
+var file_runink_v1_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_runink_v1_machine_proto_goTypes = []any{
+	(*Machine)(nil),               // 0: runink.v1.Machine
+	(*ListMachinesRequest)(nil),   // 1: runink.v1.ListMachinesRequest
+	(*ListMachinesResponse)(nil),  // 2: runink.v1.ListMachinesResponse
+	(*AdmitMachineRequest)(nil),   // 3: runink.v1.AdmitMachineRequest
+	(*ForgetMachineRequest)(nil),  // 4: runink.v1.ForgetMachineRequest
+	(*ForgetMachineResponse)(nil), // 5: runink.v1.ForgetMachineResponse
+	(*BootMachineRequest)(nil),    // 6: runink.v1.BootMachineRequest
+	(*BootMachineResponse)(nil),   // 7: runink.v1.BootMachineResponse
+	(*BootProgram)(nil),           // 8: runink.v1.BootProgram
+	(*AllowProgramRequest)(nil),   // 9: runink.v1.AllowProgramRequest
+	(*ForbidProgramRequest)(nil),  // 10: runink.v1.ForbidProgramRequest
+	(*ChallengeRequest)(nil),      // 11: runink.v1.ChallengeRequest
+	(*ChallengeResponse)(nil),     // 12: runink.v1.ChallengeResponse
+	(*AttestRequest)(nil),         // 13: runink.v1.AttestRequest
+	(*AttestResponse)(nil),        // 14: runink.v1.AttestResponse
+	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
+}
 var file_runink_v1_machine_proto_depIdxs = []int32{
 	15, // 0: runink.v1.Machine.first_seen:type_name -> google.protobuf.Timestamp
 	15, // 1: runink.v1.Machine.last_seen:type_name -> google.protobuf.Timestamp

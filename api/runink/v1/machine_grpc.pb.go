@@ -8,7 +8,6 @@ package runinkv1
 
 import (
 	context "context"
-
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -187,31 +186,24 @@ type UnimplementedMachineServiceServer struct{}
 func (UnimplementedMachineServiceServer) List(context.Context, *ListMachinesRequest) (*ListMachinesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method List not implemented")
 }
-
 func (UnimplementedMachineServiceServer) Admit(context.Context, *AdmitMachineRequest) (*Machine, error) {
 	return nil, status.Error(codes.Unimplemented, "method Admit not implemented")
 }
-
 func (UnimplementedMachineServiceServer) Forget(context.Context, *ForgetMachineRequest) (*ForgetMachineResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Forget not implemented")
 }
-
 func (UnimplementedMachineServiceServer) Boot(context.Context, *BootMachineRequest) (*BootMachineResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Boot not implemented")
 }
-
 func (UnimplementedMachineServiceServer) Challenge(context.Context, *ChallengeRequest) (*ChallengeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Challenge not implemented")
 }
-
 func (UnimplementedMachineServiceServer) Attest(context.Context, *AttestRequest) (*AttestResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Attest not implemented")
 }
-
 func (UnimplementedMachineServiceServer) AllowProgram(context.Context, *AllowProgramRequest) (*BootProgram, error) {
 	return nil, status.Error(codes.Unimplemented, "method AllowProgram not implemented")
 }
-
 func (UnimplementedMachineServiceServer) ForbidProgram(context.Context, *ForbidProgramRequest) (*BootProgram, error) {
 	return nil, status.Error(codes.Unimplemented, "method ForbidProgram not implemented")
 }

@@ -458,6 +458,7 @@ type Partition struct {
 	// Empty: each job has its own network. open: that, and any address outside. node: jobs get whole nodes with their network.
 	Network           string `protobuf:"bytes,13,opt,name=network,proto3" json:"network,omitempty"`
 	UserNamespaces    bool   `protobuf:"varint,14,opt,name=user_namespaces,json=userNamespaces,proto3" json:"user_namespaces,omitempty"`            // its jobs may make them, as Apptainer does
+	Rdma              bool   `protobuf:"varint,15,opt,name=rdma,proto3" json:"rdma,omitempty"`                                                      // its jobs get the RDMA devices of their nodes
 	SleepAfterSeconds int64  `protobuf:"varint,16,opt,name=sleep_after_seconds,json=sleepAfterSeconds,proto3" json:"sleep_after_seconds,omitempty"` // a worker that is idle for so long is shut down; 0: never
 	KeepAwake         int32  `protobuf:"varint,17,opt,name=keep_awake,json=keepAwake,proto3" json:"keep_awake,omitempty"`                           // so many of its nodes stay on
 	unknownFields     protoimpl.UnknownFields
@@ -588,6 +589,13 @@ func (x *Partition) GetNetwork() string {
 func (x *Partition) GetUserNamespaces() bool {
 	if x != nil {
 		return x.UserNamespaces
+	}
+	return false
+}
+
+func (x *Partition) GetRdma() bool {
+	if x != nil {
+		return x.Rdma
 	}
 	return false
 }
@@ -1337,7 +1345,7 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x05herds\x18\x04 \x03(\tR\x05herds\x12\x1a\n" +
 	"\x03nfs\x18\x05 \x01(\tB\b\xbaH\x05r\x03\x18\xff\x01R\x03nfs\x12)\n" +
 	"\vnfs_options\x18\x06 \x01(\tB\b\xbaH\x05r\x03\x18\xff\x01R\n" +
-	"nfsOptions\"\xd5\x05\n" +
+	"nfsOptions\"\xe9\x05\n" +
 	"\tPartition\x12<\n" +
 	"\x04name\x18\x01 \x01(\tB(\xbaH%r#2!^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$R\x04name\x127\n" +
 	"\bselector\x18\x02 \x01(\tB\x1b\xbaH\x18r\x162\x14^[^=, ]+(=[^=, ]+)?$R\bselector\x12\x1d\n" +
@@ -1358,7 +1366,8 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x05class\x18\v \x01(\v2\x13.runink.v1.JobClassR\x05class\x12\x1f\n" +
 	"\x06system\x18\f \x01(\tB\a\xbaH\x04r\x02\x18@R\x06system\x12-\n" +
 	"\anetwork\x18\r \x01(\tB\x13\xbaH\x10r\x0eR\x00R\x04openR\x04nodeR\anetwork\x12'\n" +
-	"\x0fuser_namespaces\x18\x0e \x01(\bR\x0euserNamespaces\x12=\n" +
+	"\x0fuser_namespaces\x18\x0e \x01(\bR\x0euserNamespaces\x12\x12\n" +
+	"\x04rdma\x18\x0f \x01(\bR\x04rdma\x12=\n" +
 	"\x13sleep_after_seconds\x18\x10 \x01(\x03B\r\xbaH\n" +
 	"\"\b\x18\x80\x86\xb0\x96\x01(\x00R\x11sleepAfterSeconds\x12&\n" +
 	"\n" +

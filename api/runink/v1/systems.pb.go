@@ -109,15 +109,19 @@ func (x *System) GetNodesWithNewest() int32 {
 
 // SystemVersion is a squashfs file system with a hash tree for dm-verity behind it, as `runink system put` writes it.
 type SystemVersion struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Digest        string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`                                 // of a blob that was uploaded for the herd _system
-	Size          int64                  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`                                    // of the blob; set by the cluster
-	RootHash      string                 `protobuf:"bytes,3,opt,name=root_hash,json=rootHash,proto3" json:"root_hash,omitempty"`             // of the tree
-	Blocks        int64                  `protobuf:"varint,4,opt,name=blocks,proto3" json:"blocks,omitempty"`                                // of 4,096 bytes before the tree
-	Hooks         bool                   `protobuf:"varint,5,opt,name=hooks,proto3" json:"hooks,omitempty"`                                  // it has a health program, a prolog or an epilog
-	Source        string                 `protobuf:"bytes,6,opt,name=source,proto3" json:"source,omitempty"`                                 // what it was made of, for people
-	SourceDigest  string                 `protobuf:"bytes,7,opt,name=source_digest,json=sourceDigest,proto3" json:"source_digest,omitempty"` // by which a repeated import is recognized
-	Imported      *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=imported,proto3" json:"imported,omitempty"`                             // set by the cluster
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Digest       string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`                                 // of a blob that was uploaded for the herd _system
+	Size         int64                  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`                                    // of the blob; set by the cluster
+	RootHash     string                 `protobuf:"bytes,3,opt,name=root_hash,json=rootHash,proto3" json:"root_hash,omitempty"`             // of the tree
+	Blocks       int64                  `protobuf:"varint,4,opt,name=blocks,proto3" json:"blocks,omitempty"`                                // of 4,096 bytes before the tree
+	Hooks        bool                   `protobuf:"varint,5,opt,name=hooks,proto3" json:"hooks,omitempty"`                                  // it has a health program, a prolog or an epilog
+	Source       string                 `protobuf:"bytes,6,opt,name=source,proto3" json:"source,omitempty"`                                 // what it was made of, for people
+	SourceDigest string                 `protobuf:"bytes,7,opt,name=source_digest,json=sourceDigest,proto3" json:"source_digest,omitempty"` // by which a repeated import is recognized
+	Imported     *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=imported,proto3" json:"imported,omitempty"`                             // set by the cluster
+	Signature    []byte                 `protobuf:"bytes,9,opt,name=signature,proto3" json:"signature,omitempty"`                           // by the site's key for manifests; empty: none
+	Kernel       string                 `protobuf:"bytes,10,opt,name=kernel,proto3" json:"kernel,omitempty"`                                // the release that an extension was built for; empty: it is a system
+	// Patterns for the aliases of the devices that an extension drives.
+	Devices       []string `protobuf:"bytes,11,rep,name=devices,proto3" json:"devices,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -208,6 +212,342 @@ func (x *SystemVersion) GetImported() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *SystemVersion) GetSignature() []byte {
+	if x != nil {
+		return x.Signature
+	}
+	return nil
+}
+
+func (x *SystemVersion) GetKernel() string {
+	if x != nil {
+		return x.Kernel
+	}
+	return ""
+}
+
+func (x *SystemVersion) GetDevices() []string {
+	if x != nil {
+		return x.Devices
+	}
+	return nil
+}
+
+// Extension is a set of kernel modules with their firmware and libraries.
+type Extension struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                                                               // as its recipe has it
+	Selector      string                 `protobuf:"bytes,2,opt,name=selector,proto3" json:"selector,omitempty"`                                                                       // the label of its nodes, KEY or KEY=VALUE; empty: the nodes that have one of its devices
+	Builds        []*SystemVersion       `protobuf:"bytes,3,rep,name=builds,proto3" json:"builds,omitempty"`                                                                           // one for each kernel
+	Loaded        map[string]string      `protobuf:"bytes,4,rep,name=loaded,proto3" json:"loaded,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // the digest of the build that each node has loaded; only in ListExtensions
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Extension) Reset() {
+	*x = Extension{}
+	mi := &file_runink_v1_systems_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Extension) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Extension) ProtoMessage() {}
+
+func (x *Extension) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_systems_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Extension.ProtoReflect.Descriptor instead.
+func (*Extension) Descriptor() ([]byte, []int) {
+	return file_runink_v1_systems_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Extension) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Extension) GetSelector() string {
+	if x != nil {
+		return x.Selector
+	}
+	return ""
+}
+
+func (x *Extension) GetBuilds() []*SystemVersion {
+	if x != nil {
+		return x.Builds
+	}
+	return nil
+}
+
+func (x *Extension) GetLoaded() map[string]string {
+	if x != nil {
+		return x.Loaded
+	}
+	return nil
+}
+
+type ListExtensionsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListExtensionsRequest) Reset() {
+	*x = ListExtensionsRequest{}
+	mi := &file_runink_v1_systems_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListExtensionsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListExtensionsRequest) ProtoMessage() {}
+
+func (x *ListExtensionsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_systems_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListExtensionsRequest.ProtoReflect.Descriptor instead.
+func (*ListExtensionsRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_systems_proto_rawDescGZIP(), []int{3}
+}
+
+type ListExtensionsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Extensions    []*Extension           `protobuf:"bytes,1,rep,name=extensions,proto3" json:"extensions,omitempty"` // by name
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListExtensionsResponse) Reset() {
+	*x = ListExtensionsResponse{}
+	mi := &file_runink_v1_systems_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListExtensionsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListExtensionsResponse) ProtoMessage() {}
+
+func (x *ListExtensionsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_systems_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListExtensionsResponse.ProtoReflect.Descriptor instead.
+func (*ListExtensionsResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_systems_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ListExtensionsResponse) GetExtensions() []*Extension {
+	if x != nil {
+		return x.Extensions
+	}
+	return nil
+}
+
+type PutExtensionRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The same id has the same answer, and no second effect.
+	RequestId     string         `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Name          string         `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`               // of the extension
+	Build         *SystemVersion `protobuf:"bytes,3,opt,name=build,proto3" json:"build,omitempty"`             // as `runink extension build` describes it
+	Selector      *string        `protobuf:"bytes,4,opt,name=selector,proto3,oneof" json:"selector,omitempty"` // as in Extension; unset: it stays
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutExtensionRequest) Reset() {
+	*x = PutExtensionRequest{}
+	mi := &file_runink_v1_systems_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutExtensionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutExtensionRequest) ProtoMessage() {}
+
+func (x *PutExtensionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_systems_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutExtensionRequest.ProtoReflect.Descriptor instead.
+func (*PutExtensionRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_systems_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *PutExtensionRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *PutExtensionRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PutExtensionRequest) GetBuild() *SystemVersion {
+	if x != nil {
+		return x.Build
+	}
+	return nil
+}
+
+func (x *PutExtensionRequest) GetSelector() string {
+	if x != nil && x.Selector != nil {
+		return *x.Selector
+	}
+	return ""
+}
+
+type DeleteExtensionRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The same id has the same answer, and no second effect.
+	RequestId     string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`     // of the extension
+	Kernel        string `protobuf:"bytes,3,opt,name=kernel,proto3" json:"kernel,omitempty"` // of the one build to remove; empty: all
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteExtensionRequest) Reset() {
+	*x = DeleteExtensionRequest{}
+	mi := &file_runink_v1_systems_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteExtensionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteExtensionRequest) ProtoMessage() {}
+
+func (x *DeleteExtensionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_systems_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteExtensionRequest.ProtoReflect.Descriptor instead.
+func (*DeleteExtensionRequest) Descriptor() ([]byte, []int) {
+	return file_runink_v1_systems_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *DeleteExtensionRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *DeleteExtensionRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DeleteExtensionRequest) GetKernel() string {
+	if x != nil {
+		return x.Kernel
+	}
+	return ""
+}
+
+type DeleteExtensionResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteExtensionResponse) Reset() {
+	*x = DeleteExtensionResponse{}
+	mi := &file_runink_v1_systems_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteExtensionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteExtensionResponse) ProtoMessage() {}
+
+func (x *DeleteExtensionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_systems_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteExtensionResponse.ProtoReflect.Descriptor instead.
+func (*DeleteExtensionResponse) Descriptor() ([]byte, []int) {
+	return file_runink_v1_systems_proto_rawDescGZIP(), []int{7}
+}
+
 type ListSystemsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -216,7 +556,7 @@ type ListSystemsRequest struct {
 
 func (x *ListSystemsRequest) Reset() {
 	*x = ListSystemsRequest{}
-	mi := &file_runink_v1_systems_proto_msgTypes[2]
+	mi := &file_runink_v1_systems_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -228,7 +568,7 @@ func (x *ListSystemsRequest) String() string {
 func (*ListSystemsRequest) ProtoMessage() {}
 
 func (x *ListSystemsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_systems_proto_msgTypes[2]
+	mi := &file_runink_v1_systems_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -241,7 +581,7 @@ func (x *ListSystemsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSystemsRequest.ProtoReflect.Descriptor instead.
 func (*ListSystemsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_systems_proto_rawDescGZIP(), []int{2}
+	return file_runink_v1_systems_proto_rawDescGZIP(), []int{8}
 }
 
 type ListSystemsResponse struct {
@@ -253,7 +593,7 @@ type ListSystemsResponse struct {
 
 func (x *ListSystemsResponse) Reset() {
 	*x = ListSystemsResponse{}
-	mi := &file_runink_v1_systems_proto_msgTypes[3]
+	mi := &file_runink_v1_systems_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -265,7 +605,7 @@ func (x *ListSystemsResponse) String() string {
 func (*ListSystemsResponse) ProtoMessage() {}
 
 func (x *ListSystemsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_systems_proto_msgTypes[3]
+	mi := &file_runink_v1_systems_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -278,7 +618,7 @@ func (x *ListSystemsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSystemsResponse.ProtoReflect.Descriptor instead.
 func (*ListSystemsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_systems_proto_rawDescGZIP(), []int{3}
+	return file_runink_v1_systems_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListSystemsResponse) GetSystems() []*System {
@@ -300,7 +640,7 @@ type PutSystemRequest struct {
 
 func (x *PutSystemRequest) Reset() {
 	*x = PutSystemRequest{}
-	mi := &file_runink_v1_systems_proto_msgTypes[4]
+	mi := &file_runink_v1_systems_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -312,7 +652,7 @@ func (x *PutSystemRequest) String() string {
 func (*PutSystemRequest) ProtoMessage() {}
 
 func (x *PutSystemRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_systems_proto_msgTypes[4]
+	mi := &file_runink_v1_systems_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -325,7 +665,7 @@ func (x *PutSystemRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSystemRequest.ProtoReflect.Descriptor instead.
 func (*PutSystemRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_systems_proto_rawDescGZIP(), []int{4}
+	return file_runink_v1_systems_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PutSystemRequest) GetRequestId() string {
@@ -360,7 +700,7 @@ type DeleteSystemRequest struct {
 
 func (x *DeleteSystemRequest) Reset() {
 	*x = DeleteSystemRequest{}
-	mi := &file_runink_v1_systems_proto_msgTypes[5]
+	mi := &file_runink_v1_systems_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -372,7 +712,7 @@ func (x *DeleteSystemRequest) String() string {
 func (*DeleteSystemRequest) ProtoMessage() {}
 
 func (x *DeleteSystemRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_systems_proto_msgTypes[5]
+	mi := &file_runink_v1_systems_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -385,7 +725,7 @@ func (x *DeleteSystemRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSystemRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSystemRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_systems_proto_rawDescGZIP(), []int{5}
+	return file_runink_v1_systems_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DeleteSystemRequest) GetRequestId() string {
@@ -410,7 +750,7 @@ type DeleteSystemResponse struct {
 
 func (x *DeleteSystemResponse) Reset() {
 	*x = DeleteSystemResponse{}
-	mi := &file_runink_v1_systems_proto_msgTypes[6]
+	mi := &file_runink_v1_systems_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -422,7 +762,7 @@ func (x *DeleteSystemResponse) String() string {
 func (*DeleteSystemResponse) ProtoMessage() {}
 
 func (x *DeleteSystemResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_systems_proto_msgTypes[6]
+	mi := &file_runink_v1_systems_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -435,7 +775,7 @@ func (x *DeleteSystemResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSystemResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSystemResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_systems_proto_rawDescGZIP(), []int{6}
+	return file_runink_v1_systems_proto_rawDescGZIP(), []int{12}
 }
 
 type SyncSystemsRequest struct {
@@ -445,14 +785,16 @@ type SyncSystemsRequest struct {
 	// The digest that it wants to fetch, or is fetching. It keeps its source for as long as it repeats this.
 	Fetch string `protobuf:"bytes,2,opt,name=fetch,proto3" json:"fetch,omitempty"`
 	// The nodes from which that has failed.
-	Failed        []string `protobuf:"bytes,3,rep,name=failed,proto3" json:"failed,omitempty"`
+	Failed []string `protobuf:"bytes,3,rep,name=failed,proto3" json:"failed,omitempty"`
+	// The digests of the extensions that the node has loaded, by name.
+	Loaded        map[string]string `protobuf:"bytes,4,rep,name=loaded,proto3" json:"loaded,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SyncSystemsRequest) Reset() {
 	*x = SyncSystemsRequest{}
-	mi := &file_runink_v1_systems_proto_msgTypes[7]
+	mi := &file_runink_v1_systems_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -464,7 +806,7 @@ func (x *SyncSystemsRequest) String() string {
 func (*SyncSystemsRequest) ProtoMessage() {}
 
 func (x *SyncSystemsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_systems_proto_msgTypes[7]
+	mi := &file_runink_v1_systems_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -477,7 +819,7 @@ func (x *SyncSystemsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncSystemsRequest.ProtoReflect.Descriptor instead.
 func (*SyncSystemsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_systems_proto_rawDescGZIP(), []int{7}
+	return file_runink_v1_systems_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SyncSystemsRequest) GetHeld() []string {
@@ -501,18 +843,26 @@ func (x *SyncSystemsRequest) GetFailed() []string {
 	return nil
 }
 
+func (x *SyncSystemsRequest) GetLoaded() map[string]string {
+	if x != nil {
+		return x.Loaded
+	}
+	return nil
+}
+
 type SyncSystemsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Systems       []*System              `protobuf:"bytes,1,rep,name=systems,proto3" json:"systems,omitempty"` // of the node's partitions
-	Source        *SystemSource          `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`   // unset: it has to wait for its turn, or has not asked
-	Exports       []*NFSExport           `protobuf:"bytes,3,rep,name=exports,proto3" json:"exports,omitempty"` // that every job on these systems needs
+	Systems       []*System              `protobuf:"bytes,1,rep,name=systems,proto3" json:"systems,omitempty"`       // of the node's partitions
+	Source        *SystemSource          `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`         // unset: it has to wait for its turn, or has not asked
+	Exports       []*NFSExport           `protobuf:"bytes,3,rep,name=exports,proto3" json:"exports,omitempty"`       // that every job on these systems needs
+	Extensions    []*Extension           `protobuf:"bytes,4,rep,name=extensions,proto3" json:"extensions,omitempty"` // those for its labels, and all that are chosen by device
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SyncSystemsResponse) Reset() {
 	*x = SyncSystemsResponse{}
-	mi := &file_runink_v1_systems_proto_msgTypes[8]
+	mi := &file_runink_v1_systems_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -524,7 +874,7 @@ func (x *SyncSystemsResponse) String() string {
 func (*SyncSystemsResponse) ProtoMessage() {}
 
 func (x *SyncSystemsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_systems_proto_msgTypes[8]
+	mi := &file_runink_v1_systems_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -537,7 +887,7 @@ func (x *SyncSystemsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncSystemsResponse.ProtoReflect.Descriptor instead.
 func (*SyncSystemsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_systems_proto_rawDescGZIP(), []int{8}
+	return file_runink_v1_systems_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SyncSystemsResponse) GetSystems() []*System {
@@ -561,6 +911,13 @@ func (x *SyncSystemsResponse) GetExports() []*NFSExport {
 	return nil
 }
 
+func (x *SyncSystemsResponse) GetExtensions() []*Extension {
+	if x != nil {
+		return x.Extensions
+	}
+	return nil
+}
+
 // NFSExport is a mount whose file server a node checks.
 type NFSExport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -573,7 +930,7 @@ type NFSExport struct {
 
 func (x *NFSExport) Reset() {
 	*x = NFSExport{}
-	mi := &file_runink_v1_systems_proto_msgTypes[9]
+	mi := &file_runink_v1_systems_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -585,7 +942,7 @@ func (x *NFSExport) String() string {
 func (*NFSExport) ProtoMessage() {}
 
 func (x *NFSExport) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_systems_proto_msgTypes[9]
+	mi := &file_runink_v1_systems_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -598,7 +955,7 @@ func (x *NFSExport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NFSExport.ProtoReflect.Descriptor instead.
 func (*NFSExport) Descriptor() ([]byte, []int) {
-	return file_runink_v1_systems_proto_rawDescGZIP(), []int{9}
+	return file_runink_v1_systems_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *NFSExport) GetMount() string {
@@ -633,7 +990,7 @@ type SystemSource struct {
 
 func (x *SystemSource) Reset() {
 	*x = SystemSource{}
-	mi := &file_runink_v1_systems_proto_msgTypes[10]
+	mi := &file_runink_v1_systems_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -645,7 +1002,7 @@ func (x *SystemSource) String() string {
 func (*SystemSource) ProtoMessage() {}
 
 func (x *SystemSource) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_systems_proto_msgTypes[10]
+	mi := &file_runink_v1_systems_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -658,7 +1015,7 @@ func (x *SystemSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SystemSource.ProtoReflect.Descriptor instead.
 func (*SystemSource) Descriptor() ([]byte, []int) {
-	return file_runink_v1_systems_proto_rawDescGZIP(), []int{10}
+	return file_runink_v1_systems_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SystemSource) GetNode() string {
@@ -686,7 +1043,7 @@ const file_runink_v1_systems_proto_rawDesc = "" +
 	"\x04next\x18\x03 \x01(\v2\x18.runink.v1.SystemVersionR\x04next\x124\n" +
 	"\bprevious\x18\x04 \x01(\v2\x18.runink.v1.SystemVersionR\bprevious\x12\x14\n" +
 	"\x05nodes\x18\x05 \x01(\x05R\x05nodes\x12*\n" +
-	"\x11nodes_with_newest\x18\x06 \x01(\x05R\x0fnodesWithNewest\"\xd4\x02\n" +
+	"\x11nodes_with_newest\x18\x06 \x01(\x05R\x0fnodesWithNewest\"\xe1\x03\n" +
 	"\rSystemVersion\x124\n" +
 	"\x06digest\x18\x01 \x01(\tB\x1c\xbaH\x19r\x172\x15^sha256:[0-9a-f]{64}$R\x06digest\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x122\n" +
@@ -695,7 +1052,38 @@ const file_runink_v1_systems_proto_rawDesc = "" +
 	"\x05hooks\x18\x05 \x01(\bR\x05hooks\x12 \n" +
 	"\x06source\x18\x06 \x01(\tB\b\xbaH\x05r\x03\x18\x80\bR\x06source\x12-\n" +
 	"\rsource_digest\x18\a \x01(\tB\b\xbaH\x05r\x03\x18\x80\x01R\fsourceDigest\x126\n" +
-	"\bimported\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\bimported\"\x14\n" +
+	"\bimported\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\bimported\x12&\n" +
+	"\tsignature\x18\t \x01(\fB\b\xbaH\x05z\x03\x18\x80@R\tsignature\x127\n" +
+	"\x06kernel\x18\n" +
+	" \x01(\tB\x1f\xbaH\x1cr\x1a2\x18^[a-zA-Z0-9_.+~-]{0,64}$R\x06kernel\x12*\n" +
+	"\adevices\x18\v \x03(\tB\x10\xbaH\r\x92\x01\n" +
+	"\x10\x80\x02\"\x05r\x03\x18\x80\x02R\adevices\"\xe2\x01\n" +
+	"\tExtension\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\bselector\x18\x02 \x01(\tR\bselector\x120\n" +
+	"\x06builds\x18\x03 \x03(\v2\x18.runink.v1.SystemVersionR\x06builds\x128\n" +
+	"\x06loaded\x18\x04 \x03(\v2 .runink.v1.Extension.LoadedEntryR\x06loaded\x1a9\n" +
+	"\vLoadedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x17\n" +
+	"\x15ListExtensionsRequest\"N\n" +
+	"\x16ListExtensionsResponse\x124\n" +
+	"\n" +
+	"extensions\x18\x01 \x03(\v2\x14.runink.v1.ExtensionR\n" +
+	"extensions\"\x81\x02\n" +
+	"\x13PutExtensionRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12<\n" +
+	"\x04name\x18\x02 \x01(\tB(\xbaH%r#2!^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$R\x04name\x126\n" +
+	"\x05build\x18\x03 \x01(\v2\x18.runink.v1.SystemVersionB\x06\xbaH\x03\xc8\x01\x01R\x05build\x12?\n" +
+	"\bselector\x18\x04 \x01(\tB\x1e\xbaH\x1br\x192\x17^([^=, ]+(=[^=, ]+)?)?$H\x00R\bselector\x88\x01\x01B\v\n" +
+	"\t_selector\"u\n" +
+	"\x16DeleteExtensionRequest\x12&\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
+	"\x04name\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\x12\x16\n" +
+	"\x06kernel\x18\x03 \x01(\tR\x06kernel\"\x19\n" +
+	"\x17DeleteExtensionResponse\"\x14\n" +
 	"\x12ListSystemsRequest\"B\n" +
 	"\x13ListSystemsResponse\x12+\n" +
 	"\asystems\x18\x01 \x03(\v2\x11.runink.v1.SystemR\asystems\"\xb4\x01\n" +
@@ -708,26 +1096,36 @@ const file_runink_v1_systems_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\bR\trequestId\x12\x1b\n" +
 	"\x04name\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04name\"\x16\n" +
-	"\x14DeleteSystemResponse\"\x81\x01\n" +
+	"\x14DeleteSystemResponse\"\x96\x02\n" +
 	"\x12SyncSystemsRequest\x12#\n" +
 	"\x04held\x18\x01 \x03(\tB\x0f\xbaH\f\x92\x01\t\x10\x80\x02\"\x04r\x02\x18GR\x04held\x12\x1d\n" +
 	"\x05fetch\x18\x02 \x01(\tB\a\xbaH\x04r\x02\x18GR\x05fetch\x12'\n" +
-	"\x06failed\x18\x03 \x03(\tB\x0f\xbaH\f\x92\x01\t\x10\x10\"\x05r\x03\x18\xfd\x01R\x06failed\"\xa3\x01\n" +
+	"\x06failed\x18\x03 \x03(\tB\x0f\xbaH\f\x92\x01\t\x10\x10\"\x05r\x03\x18\xfd\x01R\x06failed\x12X\n" +
+	"\x06loaded\x18\x04 \x03(\v2).runink.v1.SyncSystemsRequest.LoadedEntryB\x15\xbaH\x12\x9a\x01\x0f\x10\x80\x02\"\x04r\x02\x18@*\x04r\x02\x18GR\x06loaded\x1a9\n" +
+	"\vLoadedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd9\x01\n" +
 	"\x13SyncSystemsResponse\x12+\n" +
 	"\asystems\x18\x01 \x03(\v2\x11.runink.v1.SystemR\asystems\x12/\n" +
 	"\x06source\x18\x02 \x01(\v2\x17.runink.v1.SystemSourceR\x06source\x12.\n" +
-	"\aexports\x18\x03 \x03(\v2\x14.runink.v1.NFSExportR\aexports\"S\n" +
+	"\aexports\x18\x03 \x03(\v2\x14.runink.v1.NFSExportR\aexports\x124\n" +
+	"\n" +
+	"extensions\x18\x04 \x03(\v2\x14.runink.v1.ExtensionR\n" +
+	"extensions\"S\n" +
 	"\tNFSExport\x12\x14\n" +
 	"\x05mount\x18\x01 \x01(\tR\x05mount\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x18\n" +
 	"\aoptions\x18\x03 \x01(\tR\aoptions\"<\n" +
 	"\fSystemSource\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
-	"\aaddress\x18\x02 \x01(\tR\aaddress2\x9f\x02\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress2\x96\x04\n" +
 	"\rSystemService\x12E\n" +
 	"\x04List\x12\x1d.runink.v1.ListSystemsRequest\x1a\x1e.runink.v1.ListSystemsResponse\x125\n" +
 	"\x03Put\x12\x1b.runink.v1.PutSystemRequest\x1a\x11.runink.v1.System\x12I\n" +
-	"\x06Delete\x12\x1e.runink.v1.DeleteSystemRequest\x1a\x1f.runink.v1.DeleteSystemResponse\x12E\n" +
+	"\x06Delete\x12\x1e.runink.v1.DeleteSystemRequest\x1a\x1f.runink.v1.DeleteSystemResponse\x12U\n" +
+	"\x0eListExtensions\x12 .runink.v1.ListExtensionsRequest\x1a!.runink.v1.ListExtensionsResponse\x12D\n" +
+	"\fPutExtension\x12\x1e.runink.v1.PutExtensionRequest\x1a\x14.runink.v1.Extension\x12X\n" +
+	"\x0fDeleteExtension\x12!.runink.v1.DeleteExtensionRequest\x1a\".runink.v1.DeleteExtensionResponse\x12E\n" +
 	"\x04Sync\x12\x1d.runink.v1.SyncSystemsRequest\x1a\x1e.runink.v1.SyncSystemsResponseB1Z/github.com/runink/runink/api/runink/v1;runinkv1b\x06proto3"
 
 var (
@@ -742,44 +1140,64 @@ func file_runink_v1_systems_proto_rawDescGZIP() []byte {
 	return file_runink_v1_systems_proto_rawDescData
 }
 
-var file_runink_v1_systems_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_runink_v1_systems_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_runink_v1_systems_proto_goTypes = []any{
-	(*System)(nil),                // 0: runink.v1.System
-	(*SystemVersion)(nil),         // 1: runink.v1.SystemVersion
-	(*ListSystemsRequest)(nil),    // 2: runink.v1.ListSystemsRequest
-	(*ListSystemsResponse)(nil),   // 3: runink.v1.ListSystemsResponse
-	(*PutSystemRequest)(nil),      // 4: runink.v1.PutSystemRequest
-	(*DeleteSystemRequest)(nil),   // 5: runink.v1.DeleteSystemRequest
-	(*DeleteSystemResponse)(nil),  // 6: runink.v1.DeleteSystemResponse
-	(*SyncSystemsRequest)(nil),    // 7: runink.v1.SyncSystemsRequest
-	(*SyncSystemsResponse)(nil),   // 8: runink.v1.SyncSystemsResponse
-	(*NFSExport)(nil),             // 9: runink.v1.NFSExport
-	(*SystemSource)(nil),          // 10: runink.v1.SystemSource
-	(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
+	(*System)(nil),                  // 0: runink.v1.System
+	(*SystemVersion)(nil),           // 1: runink.v1.SystemVersion
+	(*Extension)(nil),               // 2: runink.v1.Extension
+	(*ListExtensionsRequest)(nil),   // 3: runink.v1.ListExtensionsRequest
+	(*ListExtensionsResponse)(nil),  // 4: runink.v1.ListExtensionsResponse
+	(*PutExtensionRequest)(nil),     // 5: runink.v1.PutExtensionRequest
+	(*DeleteExtensionRequest)(nil),  // 6: runink.v1.DeleteExtensionRequest
+	(*DeleteExtensionResponse)(nil), // 7: runink.v1.DeleteExtensionResponse
+	(*ListSystemsRequest)(nil),      // 8: runink.v1.ListSystemsRequest
+	(*ListSystemsResponse)(nil),     // 9: runink.v1.ListSystemsResponse
+	(*PutSystemRequest)(nil),        // 10: runink.v1.PutSystemRequest
+	(*DeleteSystemRequest)(nil),     // 11: runink.v1.DeleteSystemRequest
+	(*DeleteSystemResponse)(nil),    // 12: runink.v1.DeleteSystemResponse
+	(*SyncSystemsRequest)(nil),      // 13: runink.v1.SyncSystemsRequest
+	(*SyncSystemsResponse)(nil),     // 14: runink.v1.SyncSystemsResponse
+	(*NFSExport)(nil),               // 15: runink.v1.NFSExport
+	(*SystemSource)(nil),            // 16: runink.v1.SystemSource
+	nil,                             // 17: runink.v1.Extension.LoadedEntry
+	nil,                             // 18: runink.v1.SyncSystemsRequest.LoadedEntry
+	(*timestamppb.Timestamp)(nil),   // 19: google.protobuf.Timestamp
 }
 var file_runink_v1_systems_proto_depIdxs = []int32{
 	1,  // 0: runink.v1.System.current:type_name -> runink.v1.SystemVersion
 	1,  // 1: runink.v1.System.next:type_name -> runink.v1.SystemVersion
 	1,  // 2: runink.v1.System.previous:type_name -> runink.v1.SystemVersion
-	11, // 3: runink.v1.SystemVersion.imported:type_name -> google.protobuf.Timestamp
-	0,  // 4: runink.v1.ListSystemsResponse.systems:type_name -> runink.v1.System
-	1,  // 5: runink.v1.PutSystemRequest.version:type_name -> runink.v1.SystemVersion
-	0,  // 6: runink.v1.SyncSystemsResponse.systems:type_name -> runink.v1.System
-	10, // 7: runink.v1.SyncSystemsResponse.source:type_name -> runink.v1.SystemSource
-	9,  // 8: runink.v1.SyncSystemsResponse.exports:type_name -> runink.v1.NFSExport
-	2,  // 9: runink.v1.SystemService.List:input_type -> runink.v1.ListSystemsRequest
-	4,  // 10: runink.v1.SystemService.Put:input_type -> runink.v1.PutSystemRequest
-	5,  // 11: runink.v1.SystemService.Delete:input_type -> runink.v1.DeleteSystemRequest
-	7,  // 12: runink.v1.SystemService.Sync:input_type -> runink.v1.SyncSystemsRequest
-	3,  // 13: runink.v1.SystemService.List:output_type -> runink.v1.ListSystemsResponse
-	0,  // 14: runink.v1.SystemService.Put:output_type -> runink.v1.System
-	6,  // 15: runink.v1.SystemService.Delete:output_type -> runink.v1.DeleteSystemResponse
-	8,  // 16: runink.v1.SystemService.Sync:output_type -> runink.v1.SyncSystemsResponse
-	13, // [13:17] is the sub-list for method output_type
-	9,  // [9:13] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	19, // 3: runink.v1.SystemVersion.imported:type_name -> google.protobuf.Timestamp
+	1,  // 4: runink.v1.Extension.builds:type_name -> runink.v1.SystemVersion
+	17, // 5: runink.v1.Extension.loaded:type_name -> runink.v1.Extension.LoadedEntry
+	2,  // 6: runink.v1.ListExtensionsResponse.extensions:type_name -> runink.v1.Extension
+	1,  // 7: runink.v1.PutExtensionRequest.build:type_name -> runink.v1.SystemVersion
+	0,  // 8: runink.v1.ListSystemsResponse.systems:type_name -> runink.v1.System
+	1,  // 9: runink.v1.PutSystemRequest.version:type_name -> runink.v1.SystemVersion
+	18, // 10: runink.v1.SyncSystemsRequest.loaded:type_name -> runink.v1.SyncSystemsRequest.LoadedEntry
+	0,  // 11: runink.v1.SyncSystemsResponse.systems:type_name -> runink.v1.System
+	16, // 12: runink.v1.SyncSystemsResponse.source:type_name -> runink.v1.SystemSource
+	15, // 13: runink.v1.SyncSystemsResponse.exports:type_name -> runink.v1.NFSExport
+	2,  // 14: runink.v1.SyncSystemsResponse.extensions:type_name -> runink.v1.Extension
+	8,  // 15: runink.v1.SystemService.List:input_type -> runink.v1.ListSystemsRequest
+	10, // 16: runink.v1.SystemService.Put:input_type -> runink.v1.PutSystemRequest
+	11, // 17: runink.v1.SystemService.Delete:input_type -> runink.v1.DeleteSystemRequest
+	3,  // 18: runink.v1.SystemService.ListExtensions:input_type -> runink.v1.ListExtensionsRequest
+	5,  // 19: runink.v1.SystemService.PutExtension:input_type -> runink.v1.PutExtensionRequest
+	6,  // 20: runink.v1.SystemService.DeleteExtension:input_type -> runink.v1.DeleteExtensionRequest
+	13, // 21: runink.v1.SystemService.Sync:input_type -> runink.v1.SyncSystemsRequest
+	9,  // 22: runink.v1.SystemService.List:output_type -> runink.v1.ListSystemsResponse
+	0,  // 23: runink.v1.SystemService.Put:output_type -> runink.v1.System
+	12, // 24: runink.v1.SystemService.Delete:output_type -> runink.v1.DeleteSystemResponse
+	4,  // 25: runink.v1.SystemService.ListExtensions:output_type -> runink.v1.ListExtensionsResponse
+	2,  // 26: runink.v1.SystemService.PutExtension:output_type -> runink.v1.Extension
+	7,  // 27: runink.v1.SystemService.DeleteExtension:output_type -> runink.v1.DeleteExtensionResponse
+	14, // 28: runink.v1.SystemService.Sync:output_type -> runink.v1.SyncSystemsResponse
+	22, // [22:29] is the sub-list for method output_type
+	15, // [15:22] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_systems_proto_init() }
@@ -787,13 +1205,14 @@ func file_runink_v1_systems_proto_init() {
 	if File_runink_v1_systems_proto != nil {
 		return
 	}
+	file_runink_v1_systems_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_systems_proto_rawDesc), len(file_runink_v1_systems_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

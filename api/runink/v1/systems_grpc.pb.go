@@ -19,17 +19,21 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	SystemService_List_FullMethodName   = "/runink.v1.SystemService/List"
-	SystemService_Put_FullMethodName    = "/runink.v1.SystemService/Put"
-	SystemService_Delete_FullMethodName = "/runink.v1.SystemService/Delete"
-	SystemService_Sync_FullMethodName   = "/runink.v1.SystemService/Sync"
+	SystemService_List_FullMethodName            = "/runink.v1.SystemService/List"
+	SystemService_Put_FullMethodName             = "/runink.v1.SystemService/Put"
+	SystemService_Delete_FullMethodName          = "/runink.v1.SystemService/Delete"
+	SystemService_ListExtensions_FullMethodName  = "/runink.v1.SystemService/ListExtensions"
+	SystemService_PutExtension_FullMethodName    = "/runink.v1.SystemService/PutExtension"
+	SystemService_DeleteExtension_FullMethodName = "/runink.v1.SystemService/DeleteExtension"
+	SystemService_Sync_FullMethodName            = "/runink.v1.SystemService/Sync"
 )
 
 // SystemServiceClient is the client API for SystemService service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// SystemService keeps systems, which are the userlands that the jobs of partitions see, and spreads them over the nodes.
+// SystemService keeps systems, which are the userlands that the jobs of partitions see, and extensions, which are
+// drivers for nodes that boot the image. It spreads both over the nodes.
 type SystemServiceClient interface {
 	// List returns all systems.
 	List(ctx context.Context, in *ListSystemsRequest, opts ...grpc.CallOption) (*ListSystemsResponse, error)
@@ -37,7 +41,13 @@ type SystemServiceClient interface {
 	Put(ctx context.Context, in *PutSystemRequest, opts ...grpc.CallOption) (*System, error)
 	// Delete removes a system that no partition names. Jobs that are running continue.
 	Delete(ctx context.Context, in *DeleteSystemRequest, opts ...grpc.CallOption) (*DeleteSystemResponse, error)
-	// Sync tells the calling node which systems it should have, and from where it may fetch one.
+	// ListExtensions returns all extensions.
+	ListExtensions(ctx context.Context, in *ListExtensionsRequest, opts ...grpc.CallOption) (*ListExtensionsResponse, error)
+	// PutExtension adds or replaces the build of an extension for one kernel. A node that has loaded a build keeps it until it reboots.
+	PutExtension(ctx context.Context, in *PutExtensionRequest, opts ...grpc.CallOption) (*Extension, error)
+	// DeleteExtension removes an extension, or one of its builds.
+	DeleteExtension(ctx context.Context, in *DeleteExtensionRequest, opts ...grpc.CallOption) (*DeleteExtensionResponse, error)
+	// Sync tells the calling node which systems and extensions it should have, and from where it may fetch one.
 	Sync(ctx context.Context, in *SyncSystemsRequest, opts ...grpc.CallOption) (*SyncSystemsResponse, error)
 }
 
@@ -79,6 +89,36 @@ func (c *systemServiceClient) Delete(ctx context.Context, in *DeleteSystemReques
 	return out, nil
 }
 
+func (c *systemServiceClient) ListExtensions(ctx context.Context, in *ListExtensionsRequest, opts ...grpc.CallOption) (*ListExtensionsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListExtensionsResponse)
+	err := c.cc.Invoke(ctx, SystemService_ListExtensions_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *systemServiceClient) PutExtension(ctx context.Context, in *PutExtensionRequest, opts ...grpc.CallOption) (*Extension, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Extension)
+	err := c.cc.Invoke(ctx, SystemService_PutExtension_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *systemServiceClient) DeleteExtension(ctx context.Context, in *DeleteExtensionRequest, opts ...grpc.CallOption) (*DeleteExtensionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeleteExtensionResponse)
+	err := c.cc.Invoke(ctx, SystemService_DeleteExtension_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *systemServiceClient) Sync(ctx context.Context, in *SyncSystemsRequest, opts ...grpc.CallOption) (*SyncSystemsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SyncSystemsResponse)
@@ -93,7 +133,8 @@ func (c *systemServiceClient) Sync(ctx context.Context, in *SyncSystemsRequest, 
 // All implementations must embed UnimplementedSystemServiceServer
 // for forward compatibility.
 //
-// SystemService keeps systems, which are the userlands that the jobs of partitions see, and spreads them over the nodes.
+// SystemService keeps systems, which are the userlands that the jobs of partitions see, and extensions, which are
+// drivers for nodes that boot the image. It spreads both over the nodes.
 type SystemServiceServer interface {
 	// List returns all systems.
 	List(context.Context, *ListSystemsRequest) (*ListSystemsResponse, error)
@@ -101,7 +142,13 @@ type SystemServiceServer interface {
 	Put(context.Context, *PutSystemRequest) (*System, error)
 	// Delete removes a system that no partition names. Jobs that are running continue.
 	Delete(context.Context, *DeleteSystemRequest) (*DeleteSystemResponse, error)
-	// Sync tells the calling node which systems it should have, and from where it may fetch one.
+	// ListExtensions returns all extensions.
+	ListExtensions(context.Context, *ListExtensionsRequest) (*ListExtensionsResponse, error)
+	// PutExtension adds or replaces the build of an extension for one kernel. A node that has loaded a build keeps it until it reboots.
+	PutExtension(context.Context, *PutExtensionRequest) (*Extension, error)
+	// DeleteExtension removes an extension, or one of its builds.
+	DeleteExtension(context.Context, *DeleteExtensionRequest) (*DeleteExtensionResponse, error)
+	// Sync tells the calling node which systems and extensions it should have, and from where it may fetch one.
 	Sync(context.Context, *SyncSystemsRequest) (*SyncSystemsResponse, error)
 	mustEmbedUnimplementedSystemServiceServer()
 }
@@ -121,6 +168,15 @@ func (UnimplementedSystemServiceServer) Put(context.Context, *PutSystemRequest) 
 }
 func (UnimplementedSystemServiceServer) Delete(context.Context, *DeleteSystemRequest) (*DeleteSystemResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Delete not implemented")
+}
+func (UnimplementedSystemServiceServer) ListExtensions(context.Context, *ListExtensionsRequest) (*ListExtensionsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListExtensions not implemented")
+}
+func (UnimplementedSystemServiceServer) PutExtension(context.Context, *PutExtensionRequest) (*Extension, error) {
+	return nil, status.Error(codes.Unimplemented, "method PutExtension not implemented")
+}
+func (UnimplementedSystemServiceServer) DeleteExtension(context.Context, *DeleteExtensionRequest) (*DeleteExtensionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeleteExtension not implemented")
 }
 func (UnimplementedSystemServiceServer) Sync(context.Context, *SyncSystemsRequest) (*SyncSystemsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Sync not implemented")
@@ -200,6 +256,60 @@ func _SystemService_Delete_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SystemService_ListExtensions_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListExtensionsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SystemServiceServer).ListExtensions(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SystemService_ListExtensions_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SystemServiceServer).ListExtensions(ctx, req.(*ListExtensionsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SystemService_PutExtension_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PutExtensionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SystemServiceServer).PutExtension(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SystemService_PutExtension_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SystemServiceServer).PutExtension(ctx, req.(*PutExtensionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SystemService_DeleteExtension_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeleteExtensionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SystemServiceServer).DeleteExtension(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SystemService_DeleteExtension_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SystemServiceServer).DeleteExtension(ctx, req.(*DeleteExtensionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _SystemService_Sync_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SyncSystemsRequest)
 	if err := dec(in); err != nil {
@@ -236,6 +346,18 @@ var SystemService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Delete",
 			Handler:    _SystemService_Delete_Handler,
+		},
+		{
+			MethodName: "ListExtensions",
+			Handler:    _SystemService_ListExtensions_Handler,
+		},
+		{
+			MethodName: "PutExtension",
+			Handler:    _SystemService_PutExtension_Handler,
+		},
+		{
+			MethodName: "DeleteExtension",
+			Handler:    _SystemService_DeleteExtension_Handler,
 		},
 		{
 			MethodName: "Sync",

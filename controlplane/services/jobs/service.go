@@ -139,7 +139,7 @@ func (s *server) Launch(ctx context.Context, req *v1.LaunchJobRequest) (*v1.JobL
 	partitions, partitionErr := site.Partitions(v)
 	for _, p := range partitions {
 		if p.Name == r.Spec.Partition {
-			out.MemoryPerCpu, out.OwnCpus, out.UserNamespaces = p.MemoryPerCpu, p.MilliCpu == 1000, p.UserNamespaces
+			out.MemoryPerCpu, out.OwnCpus, out.UserNamespaces, out.Rdma = p.MemoryPerCpu, p.MilliCpu == 1000, p.UserNamespaces, p.Rdma
 			// Only a job that was given whole nodes can have their network.
 			if out.Network = p.Network; p.Network == job.NodeNetwork && !r.Whole {
 				out.Network = job.OpenNetwork

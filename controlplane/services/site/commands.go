@@ -117,8 +117,8 @@ func putMount(tx *barn.Tx, m *v1.Mount) error {
 // putPartition keeps at most one partition the default.
 func putPartition(tx *barn.Tx, p *v1.Partition) error {
 	tx.Audit(map[string]string{"partition " + p.Name: p.Selector})
-	if p.Network != "" || p.UserNamespaces {
-		tx.Audit(map[string]string{"not enforced in " + p.Name: fmt.Sprintf("network %q, user namespaces %t", p.Network, p.UserNamespaces)})
+	if p.Network != "" || p.UserNamespaces || p.Rdma {
+		tx.Audit(map[string]string{"not enforced in " + p.Name: fmt.Sprintf("network %q, user namespaces %t, RDMA %t", p.Network, p.UserNamespaces, p.Rdma)})
 	}
 	if p.MaxTimeSeconds > 0 && p.DefaultTimeSeconds > p.MaxTimeSeconds {
 		return errs.E(errs.Invalid, "put partition "+p.Name, "the default time is above the longest").WithField("default_time_seconds").WithHint("lower it")

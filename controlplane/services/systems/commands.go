@@ -16,32 +16,55 @@ const (
 	cmdPut     = "systems.put"
 	cmdPromote = "systems.promote"
 	cmdDelete  = "systems.delete"
+
+	cmdPutExtension    = "systems.put_extension"
+	cmdDeleteExtension = "systems.delete_extension"
 )
 
 func register(reg *barn.Registry) {
 	reg.Handle(cmdPut, 1, service.Handler(put), barn.Since(3))
 	reg.Handle(cmdPromote, 1, service.Handler(promote), barn.Since(3))
 	reg.Handle(cmdDelete, 1, service.Handler(remove), barn.Since(3))
+	reg.Handle(cmdPutExtension, 1, service.Handler(putExtension), barn.Since(3))
+	reg.Handle(cmdDeleteExtension, 1, service.Handler(removeExtension), barn.Since(3))
 }
 
 func put(tx *barn.Tx, m barn.Meta, req *v1.PutSystemRequest) (*v1.System, error) {
 	op, v := "put system "+req.Name, req.Version
 	tx.Audit(map[string]string{"system": req.Name, "digest": v.Digest, "source": v.Source})
-	blob, ok, err := artifacts.Lookup(tx, v.Digest)
+	before, _, err := site.Systems.Get(tx, req.Name)
 	switch {
 	case err != nil:
 		return nil, err
-	case !ok || !blob.OwnedBy(system.Owner):
-		return nil, errs.E(errs.NotFound, op, "blob %s was not uploaded as a system", v.Digest).WithField("version.digest").WithHint("use `runink system put`")
-	case v.Blocks*system.BlockSize > blob.Size:
-		return nil, errs.E(errs.Invalid, op, "the blob has fewer than %d blocks", v.Blocks).WithField("version.blocks").WithHint("use `runink system put`")
+	case v.Kernel != "":
+		return nil, errs.E(errs.Invalid, op, "it is an extension").WithField("version.kernel").WithHint("use `runink extension put`")
+	case len(v.Signature) == 0 && len(before.GetCurrent().GetSignature()) > 0:
+		return nil, errs.E(errs.Conflict, op, "the current version is signed, and this one is not").WithHint("add --keys, or choose another name")
 	}
-	v.Size, v.Imported = blob.Size, timestamppb.New(m.Time)
+	if err := accept(tx, m, op, "version", v); err != nil {
+		return nil, err
+	}
 	return change(tx, req.Name, func(s *v1.System) {
 		if s.Next = v; s.Current == nil {
 			s.Current, s.Next = v, nil
 		}
 	})
+}
+
+// accept checks a version against its blob, and completes it.
+func accept(tx *barn.Tx, m barn.Meta, op, field string, v *v1.SystemVersion) error {
+	const hint = "use `runink system put` or `runink extension put`"
+	blob, ok, err := artifacts.Lookup(tx, v.Digest)
+	switch {
+	case err != nil:
+		return err
+	case !ok || !blob.OwnedBy(system.Owner):
+		return errs.E(errs.NotFound, op, "blob %s was not uploaded as a system", v.Digest).WithField(field + ".digest").WithHint(hint)
+	case v.Blocks*system.BlockSize > blob.Size:
+		return errs.E(errs.Invalid, op, "the blob has fewer than %d blocks", v.Blocks).WithField(field + ".blocks").WithHint(hint)
+	}
+	v.Size, v.Imported = blob.Size, timestamppb.New(m.Time)
+	return nil
 }
 
 // promotion is the payload of cmdPromote. It changes nothing if another version has come since.

@@ -1,4 +1,4 @@
-// Package systems keeps the userlands of partitions, and tells each node from where it fetches them.
+// Package systems keeps the userlands of partitions and the extensions of nodes, and tells each node from where it fetches them.
 package systems
 
 import (
@@ -27,6 +27,10 @@ func Service() service.Definition {
 			v1.SystemService_Put_FullMethodName:    operators,
 			v1.SystemService_Delete_FullMethodName: operators,
 			v1.SystemService_Sync_FullMethodName:   {Allow: service.Nodes()},
+
+			v1.SystemService_ListExtensions_FullMethodName:  operators,
+			v1.SystemService_PutExtension_FullMethodName:    operators,
+			v1.SystemService_DeleteExtension_FullMethodName: operators,
 		},
 		New:      func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
 		Commands: register,
@@ -114,10 +118,13 @@ func (s *server) Sync(ctx context.Context, req *v1.SyncSystemsRequest) (*v1.Sync
 			return nil, err
 		}
 	}
+	if out.Extensions, err = extensionsFor(v, node.Labels); err != nil {
+		return nil, err
+	}
 	now := time.Now()
 	from, granted := s.spread.report(&holder{
 		Node: caller.Node(), Serves: !nodecfg.Role(node.Role).Control(), Held: req.GetHeld(), Fetch: req.GetFetch(), Failed: req.GetFailed(),
-		Until: now.Add(s.scaled(silence)),
+		Loaded: req.GetLoaded(), Until: now.Add(s.scaled(silence)),
 	}, now)
 	if granted {
 		out.Source = &v1.SystemSource{Node: from}

@@ -28,6 +28,7 @@ type holder struct {
 	Node   string
 	Serves bool // it is no control node
 	Held   []string
+	Loaded map[string]string // the digests of its extensions, by name
 	Fetch  string
 	Failed []string
 	Until  time.Time // when the node has been silent for too long
@@ -82,4 +83,17 @@ func (s *spread) holds(node, digest string) bool {
 	defer s.mu.Unlock()
 	h := s.nodes[node]
 	return h != nil && slices.Contains(h.Held, digest)
+}
+
+// loaded returns the digest of an extension on each node that has loaded it.
+func (s *spread) loaded(extension string, now time.Time) map[string]string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := map[string]string{}
+	for node, h := range s.nodes {
+		if digest, ok := h.Loaded[extension]; ok && !now.After(h.Until) {
+			all[node] = digest
+		}
+	}
+	return all
 }

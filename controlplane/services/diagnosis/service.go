@@ -1,0 +1,108 @@
+// Package diagnosis asks nodes about their machines. It keeps no state.
+package diagnosis
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/diagnose"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/nodecfg"
+)
+
+// patience with a node is shorter than that of a client with the leader.
+const patience = 15 * time.Second
+
+// Service defines DiagnosisService.
+func Service() service.Definition {
+	operators := service.Rule{Allow: service.AtLeast(service.Operator)}
+	return service.Definition{
+		Desc: &v1.DiagnosisService_ServiceDesc,
+		REST: v1.RegisterDiagnosisServiceHandler,
+		Rules: map[string]service.Rule{
+			v1.DiagnosisService_GetKernelLog_FullMethodName: operators,
+			v1.DiagnosisService_GetHardware_FullMethodName:  operators,
+			v1.DiagnosisService_GetCrash_FullMethodName:     operators,
+			v1.DiagnosisService_GetSupport_FullMethodName:   operators,
+			v1.DiagnosisService_GetOwnReport_FullMethodName: {Allow: []service.Role{service.Control}, Route: service.ToAny},
+		},
+		New: func(h *service.Host, r *runs.Manager) any { return &server{h: h, runs: r} },
+	}
+}
+
+type server struct {
+	v1.UnimplementedDiagnosisServiceServer
+	h    *service.Host
+	runs *runs.Manager
+}
+
+// GetKernelLog implements DiagnosisService.
+func (s *server) GetKernelLog(ctx context.Context, req *v1.DiagnoseRequest) (*v1.KernelLog, error) {
+	out := &v1.KernelLog{}
+	return out, s.ask(ctx, req.Node, out)
+}
+
+// GetHardware implements DiagnosisService.
+func (s *server) GetHardware(ctx context.Context, req *v1.DiagnoseRequest) (*v1.Hardware, error) {
+	out := &v1.Hardware{}
+	return out, s.ask(ctx, req.Node, out)
+}
+
+// GetCrash implements DiagnosisService.
+func (s *server) GetCrash(ctx context.Context, req *v1.DiagnoseRequest) (*v1.Crash, error) {
+	out := &v1.Crash{}
+	return out, s.ask(ctx, req.Node, out)
+}
+
+// GetSupport implements DiagnosisService.
+func (s *server) GetSupport(ctx context.Context, req *v1.DiagnoseRequest) (*v1.SupportArchive, error) {
+	out := &v1.SupportArchive{}
+	return out, s.ask(ctx, req.Node, out)
+}
+
+// GetOwnReport implements DiagnosisService.
+func (s *server) GetOwnReport(_ context.Context, req *v1.OwnReportRequest) (*v1.OwnReport, error) {
+	data, err := diagnose.Report(req.Report)
+	return &v1.OwnReport{Data: data}, err
+}
+
+func (s *server) ask(ctx context.Context, node string, out proto.Message) error {
+	ctx, cancel := context.WithTimeout(ctx, s.h.Scaled(patience))
+	defer cancel()
+	data, err := s.report(ctx, node, string(proto.MessageName(out).Name()))
+	if errs.KindOf(err) == errs.Unavailable { // A client would take that for a missing leader, and try again.
+		return errs.E(errs.Conflict, "", "%v", err).WithHint("look at the console of %s; `runink node list` shows when it is back", node)
+	} else if err != nil {
+		return err
+	}
+	return proto.Unmarshal(data, out)
+}
+
+// report asks a node's agent, or the server of a control node that has none.
+func (s *server) report(ctx context.Context, node, name string) ([]byte, error) {
+	v, err := s.h.Barn.View(ctx, barn.Stale)
+	if err != nil {
+		return nil, err
+	}
+	n, err := s.runs.NodeByName(v, node)
+	switch {
+	case err != nil:
+		return nil, err
+	case s.runs.Alive(node) || !nodecfg.Role(n.Role).Control():
+		return s.runs.Report(ctx, node, name, diagnose.MaxReport)
+	case node == s.h.Node:
+		return diagnose.Report(name)
+	}
+	peer, err := s.h.Peers.Conn(node)
+	if err != nil {
+		return nil, err
+	}
+	answer, err := v1.NewDiagnosisServiceClient(peer).GetOwnReport(ctx, &v1.OwnReportRequest{Report: name})
+	return answer.GetData(), err
+}

@@ -1,0 +1,5 @@
+DiagnosisService/GetKernelLog: [operator]
+DiagnosisService/GetHardware: [operator]
+DiagnosisService/GetCrash: [operator]
+DiagnosisService/GetSupport: [operator]
+DiagnosisService/GetOwnReport: [control]

@@ -1,0 +1,78 @@
+// Package diagnose makes the reports of DiagnosisService on the machine that they describe.
+//
+// It reads only files that it names, none of which holds a key or a user's data, and it removes tokens from all text.
+package diagnose
+
+import (
+	"io/fs"
+	"os"
+	"regexp"
+	"strings"
+
+	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/crash"
+	"github.com/runink/runink/internal/errs"
+)
+
+const (
+	// MaxReport is the most bytes that a report has.
+	MaxReport = 3 << 20
+	// maxText is how much of the end of a log is kept.
+	maxText = 512 << 10
+)
+
+// Report returns the encoded message of this name.
+func Report(name string) (_ []byte, err error) {
+	var m proto.Message
+	switch machine := os.DirFS("/"); name {
+	case "KernelLog":
+		var text string
+		text, err = kernelLog()
+		m = &v1.KernelLog{Lines: lines(text)}
+	case "Hardware":
+		m = hardware(machine)
+	case "Crash":
+		m, err = lastCrash(machine)
+	case "SupportArchive":
+		m, err = support(machine, map[string]source{"kernel.log": kernelLog, "firewall.txt": firewall})
+	default:
+		err = errs.E(errs.Invalid, "", "this node has no report %.40q", name).WithHint("upgrade the node")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return proto.Marshal(m)
+}
+
+// clean removes join tokens and API keys, and shortens a text. The kernel logs its command line, which can hold a token.
+func clean(text string) string {
+	text = regexp.MustCompile(`\br[tk]_[0-9A-Za-z]+_[\w-]{16,}|(runink\.token=)[^\s"]+`).ReplaceAllString(text, "${1}REMOVED")
+	return strings.ToValidUTF8(text[max(0, len(text)-maxText):], "?")
+}
+
+// lines returns the messages of a kernel's log without their priorities.
+func lines(log string) []string {
+	log = regexp.MustCompile(`(?m)^<\d+>`).ReplaceAllString(clean(log), "")
+	return strings.FieldsFunc(log, func(r rune) bool { return r == '\n' })
+}
+
+func kernelLog() (string, error) {
+	buf := make([]byte, maxText)
+	n, err := unix.Klogctl(unix.SYSLOG_ACTION_READ_ALL, buf)
+	if err != nil {
+		return "", errs.E(errs.Conflict, "read the kernel's log", "%w", err).WithHint("run dmesg as root on that host")
+	}
+	return string(buf[:n]), nil
+}
+
+func lastCrash(machine fs.FS) (*v1.Crash, error) {
+	r, err := crash.Last(machine)
+	if r == nil {
+		return &v1.Crash{}, err
+	}
+	return &v1.Crash{Reason: clean(r.Reason), Noticed: timestamppb.New(r.Noticed), Lines: lines(r.Log)}, nil
+}

@@ -1,0 +1,72 @@
+package diagnose
+
+import (
+	"io/fs"
+	"path"
+	"strconv"
+	"strings"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+)
+
+// hardware leaves out what it cannot read: each device has other files, and a card without a link fails to tell its speed.
+func hardware(machine fs.FS) *v1.Hardware {
+	read := func(dir string, names ...string) string {
+		var parts []string
+		for _, name := range names {
+			if text, err := fs.ReadFile(machine, path.Join(dir, name)); err == nil {
+				parts = append(parts, strings.TrimSpace(strings.ToValidUTF8(string(text), "?")))
+			}
+		}
+		return strings.Join(parts, " ")
+	}
+	const dmi = "sys/class/dmi/id"
+	h := &v1.Hardware{
+		Machine: read(dmi, "sys_vendor", "product_name"), Serial: read(dmi, "product_serial"),
+		Firmware: read(dmi, "bios_vendor", "bios_version", "bios_date"), Kernel: read("proc/sys/kernel", "osrelease"),
+	}
+	for line := range strings.Lines(read("proc", "cpuinfo") + "\n" + read("proc", "meminfo")) {
+		key, value, _ := strings.Cut(line, ":")
+		switch value = strings.TrimSpace(value); strings.TrimSpace(key) {
+		case "processor":
+			h.Processors++
+		case "model name", "CPU part":
+			h.Processor = value
+		case "microcode":
+			h.Microcode = value
+		case "MemTotal":
+			if kib, err := strconv.ParseInt(strings.TrimSuffix(value, " kB"), 10, 64); err == nil {
+				h.Memory = kib << 10
+			}
+		}
+	}
+	for _, k := range []struct{ kind, marker, driver, facts string }{
+		{"disk", "sys/block/*/device", "device/driver", "device/model device/serial serial device/wwid wwid"},
+		{"network", "sys/class/net/*/device", "device/driver", "address operstate speed mtu"},
+		{"rdma", "sys/class/infiniband/*/node_guid", "device/driver", "node_guid fw_ver ports/1/state ports/1/rate"},
+		{"pci", "sys/bus/pci/devices/*/modalias", "driver", "modalias numa_node"},
+	} {
+		for _, marker := range glob(machine, k.marker) {
+			dir := path.Dir(marker)
+			d := &v1.HardwareDevice{Kind: k.kind, Name: path.Base(dir), Facts: map[string]string{}}
+			if driver, err := fs.ReadLink(machine, path.Join(dir, k.driver)); err == nil {
+				d.Driver = path.Base(driver)
+			}
+			for file := range strings.FieldsSeq(k.facts) {
+				if text := read(dir, file); text != "" && text != "-1" {
+					d.Facts[path.Base(file)] = text
+				}
+			}
+			if sectors, err := strconv.ParseInt(read(dir, "size"), 10, 64); err == nil {
+				d.Facts["bytes"] = strconv.FormatInt(sectors*512, 10)
+			}
+			h.Devices = append(h.Devices, d)
+		}
+	}
+	return h
+}
+
+func glob(machine fs.FS, pattern string) []string {
+	files, _ := fs.Glob(machine, strings.TrimPrefix(pattern, "/")) // it fails only for a bad pattern
+	return files
+}
