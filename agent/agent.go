@@ -26,6 +26,7 @@ import (
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
+	"github.com/runink/runink/internal/nodecfg"
 	"github.com/runink/runink/internal/nodeclock"
 	"github.com/runink/runink/internal/slicechan"
 	"github.com/runink/runink/internal/system"
@@ -83,6 +84,10 @@ type Config struct {
 	OwnUser uint32
 	// Systems is the folder below which the node mounts systems for batch jobs, where everybody may enter; empty: it has none.
 	Systems string
+	// Signer is the fingerprint of the key that must have signed systems and extensions; empty: none.
+	Signer string
+	// Kernel takes extensions; nil on a host.
+	Kernel *systems.Kernel
 	// Hooks says that the node runs the programs of systems as root. Whoever writes one controls the node.
 	Hooks bool
 	// HookGroup is the cgroup in which the hooks of systems run; empty: the agent's.
@@ -105,6 +110,8 @@ type Config struct {
 	OnRefused func()
 	// Health adds checks of the node to the agent's own; nil error is healthy.
 	Health func() error
+	// OnHealth hears the result of the checks before each heartbeat; optional.
+	OnHealth func(nodecfg.Status)
 	// OnState hears one-line changes for the console: "ready", "no leader: …".
 	OnState func(state, message string)
 	// Stuck ends a process that can do nothing any more but be started again; optional. It is

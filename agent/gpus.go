@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/extension"
 	"github.com/runink/runink/internal/job/cores"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/system"
@@ -153,7 +154,7 @@ func ofAMD(devices []string) bool {
 const libraryFolder = "gpu-libraries"
 
 // gpuLibraries returns the libraries that belong to the host's version of NVIDIA's driver, which no image can have.
-func gpuLibraries(settings string) (files []string, err error) {
+func gpuLibraries(settings string, extensions []string) (files []string, err error) {
 	var patterns []string
 	if dir, err := filepath.EvalSymlinks(filepath.Join(settings, libraryFolder)); err == nil {
 		patterns = []string{dir + "/*"}
@@ -161,6 +162,9 @@ func gpuLibraries(settings string) (files []string, err error) {
 		for _, dir := range []string{"/usr/lib/x86_64-linux-gnu", "/usr/lib64"} {
 			patterns = append(patterns, dir+"/libcuda.so*", dir+"/libnvidia-*.so*", dir+"/libnvcuvid.so*", dir+"/libnvoptix.so*")
 		}
+	}
+	for _, root := range extensions {
+		patterns = append(patterns, filepath.Join(root, extension.GPUDir, "*"))
 	}
 	for _, pattern := range patterns {
 		found, globErr := filepath.Glob(pattern)

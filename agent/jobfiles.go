@@ -74,11 +74,18 @@ func (t *batchJob) furnishJob(ctx context.Context, l *apiv1.JobLaunch, ls *keepe
 		}
 		h.Root = files.add(root)
 	}
-	if h.Root != 0 && len(h.Devices) > 0 {
-		if h.Libraries, err = gpuLibraries(t.a.cfg.Settings); err != nil {
+	if len(h.Devices) > 0 && (h.Root != 0 || len(t.a.extensionRoots()) > 0) {
+		if h.Libraries, err = gpuLibraries(t.a.cfg.Settings, t.a.extensionRoots()); err != nil {
 			return t.nodeFault(err)
 		}
 		l.Script.Env = append(l.Script.Env, libraryPath(l.Script.Env))
+	}
+	if l.Rdma {
+		devices, err := rdmaDevices()
+		if err != nil {
+			return t.nodeFault(err)
+		}
+		ls.Kind, h.Devices = sandbox.GPUProgram, append(h.Devices, devices...)
 	}
 	if l.UserNamespaces {
 		ls.Kind = sandbox.NestingProgram
@@ -111,6 +118,18 @@ func (t *batchJob) furnishJob(ctx context.Context, l *apiv1.JobLaunch, ls *keepe
 	}
 	h.Files = append(h.Files, userFiles(l.User, l.Groups, h.Root != 0 || h.System != "")...)
 	return nil
+}
+
+// rdmaDevices leaves out umad, by which a job could manage the fabric.
+func rdmaDevices() ([]string, error) {
+	devices, _ := filepath.Glob(sandbox.RDMADir + "/uverbs*") // it fails only for a bad pattern
+	if len(devices) == 0 {
+		return nil, errors.New("its partition has --rdma, and the node has no RDMA device; load the extension rdma, or the driver on a host")
+	}
+	if _, err := os.Stat(sandbox.RDMADir + "/rdma_cm"); err == nil {
+		devices = append(devices, sandbox.RDMADir+"/rdma_cm")
+	}
+	return devices, nil
 }
 
 // libraryPath puts the host's libraries before those that the job's variables name.

@@ -39,7 +39,7 @@ func (a *Agent) newSystems() (*systems.Cache, error) {
 		},
 		Peers: &http.Client{Transport: &http.Transport{TLSClientConfig: a.cfg.Peers, DisableKeepAlives: true}},
 		Rate:  fetchRate, Room: a.roots.room, Mount: a.mountSystem, Verifies: volume.Verifies(), InUse: a.systemsInUse,
-		TimeScale: a.cfg.TimeScale, Log: a.cfg.Log,
+		Signer: a.cfg.Signer, Kernel: a.cfg.Kernel, TimeScale: a.cfg.TimeScale, Log: a.cfg.Log,
 	}), nil
 }
 
@@ -97,6 +97,9 @@ func (a *Agent) mountSystem(file string, v *apiv1.SystemVersion) (systems.Mount,
 	s, err := volume.MountSystem(file, dir, v.RootHash, v.Blocks)
 	if err != nil {
 		return nil, errors.Join(err, volume.UnmountSystem(dir))
+	}
+	if v.Kernel != "" {
+		return &mountedSystem{s, func() {}}, nil
 	}
 	a.mounted.Store(dir, time.Now())
 	a.searchGPUs(a.hardware.machine)

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/diagnose"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/slice/keeper"
 )
@@ -92,6 +93,9 @@ func (a *Agent) readLogs(ctx context.Context, req *apiv1.LogRequest, send func(*
 	if err := send(&apiv1.LogChunk{Id: req.Id}); err != nil {
 		return err
 	}
+	if req.Report != "" {
+		return sendReport(req, send)
+	}
 	logs := make([]*logStream, len(names))
 	for i, name := range names {
 		var err error
@@ -110,6 +114,19 @@ func (a *Agent) readLogs(ctx context.Context, req *apiv1.LogRequest, send func(*
 	}
 	wg.Wait()
 	return errors.Join(out...)
+}
+
+func sendReport(req *apiv1.LogRequest, send func(*apiv1.LogChunk) error) error {
+	data, err := diagnose.Report(req.Report)
+	if err != nil {
+		return err
+	}
+	for chunk := range slices.Chunk(data, 64<<10) {
+		if err := send(&apiv1.LogChunk{Id: req.Id, Data: chunk}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // logOf finds a stream of a slice that runs here, or that ended here and is still kept.

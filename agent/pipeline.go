@@ -134,7 +134,7 @@ func (t pipelineSlice) giveGPUs(numbers []int32, ls *keeper.LaunchSpec) (err err
 	if ls.GPUs.Devices, err = gpuDevices(t.a.gpus(), numbers); err != nil {
 		return err
 	}
-	if ls.GPUs.Libraries, err = gpuLibraries(t.a.cfg.Settings); err != nil {
+	if ls.GPUs.Libraries, err = gpuLibraries(t.a.cfg.Settings, t.a.extensionRoots()); err != nil {
 		return err
 	}
 	ls.Env = append(ls.Env, string(libraryPath(nil)))

@@ -202,7 +202,7 @@ type nodeChange string
 func (c nodeChange) Error() string { return string(c) }
 
 func (s *session) change(caps *keeper.Capabilities) nodeChange {
-	switch notEnforced, failing := s.a.notEnforced(caps), s.a.cfg.Failing(); {
+	switch notEnforced, failing := s.a.notEnforced(caps), s.a.failing(); {
 	case !slices.Equal(notEnforced, s.notEnforced):
 		return nodeChange(fmt.Sprintf("what this node does not enforce has changed, from %q to %q", s.notEnforced, notEnforced))
 	case !slices.Equal(failing, s.failing):
@@ -229,6 +229,9 @@ func (s *session) heartbeats(ctx context.Context) error {
 		now := keeper.Boottime()
 		hb := &apiv1.Heartbeat{Seq: seq, SentBoottime: int64(now), Healthy: true}
 		caps, err := s.a.healthy(ctx)
+		if ctx.Err() == nil {
+			s.a.showHealth(err)
+		}
 		if err != nil {
 			hb.Healthy, hb.UnhealthyReason = false, err.Error()
 		}
@@ -492,7 +495,7 @@ func (a *Agent) hello(ctx context.Context) (*apiv1.Hello, error) {
 		return nil, fmt.Errorf("describe this node: %w", err)
 	}
 	h.Node, h.Version, h.ImageDigest, h.Jobs = a.cfg.Node, a.cfg.Version, a.cfg.Image, a.cfg.Jobs
-	h.NotEnforced, h.Failing, h.Program = a.notEnforced(caps), a.cfg.Failing(), a.program()
+	h.NotEnforced, h.Failing, h.Program = a.notEnforced(caps), a.failing(), a.program()
 	h.Systems, h.Hooks = a.systems != nil, a.cfg.Hooks
 	if a.cfg.RunsJobs() {
 		if h.Capacity.Disk, err = a.scratchCapacity(); err != nil {

@@ -3,6 +3,7 @@ package jobinit
 import (
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -48,6 +49,9 @@ func (v variables) list() (out []string) {
 	return out
 }
 
+// driverDir is sandbox.LibraryDir, which also has the programs of an extension, such as nvidia-smi.
+const driverDir = "/dev/host-libraries"
+
 // environment knows the variables of a job on this node.
 type environment struct {
 	*v1.JobLaunch
@@ -73,6 +77,9 @@ func (e environment) entering(env ...[][]byte) variables {
 		return strings.HasPrefix(name, "SLURM_STEP") || strings.HasPrefix(name, "SLURM_ARRAY_") || name == plain.LoginVariable || name == plain.SocketVariable
 	})
 	v["PATH"] = commandDir + ":" + strings.TrimPrefix(v["PATH"], commandDir+":")
+	if _, err := os.Stat(driverDir); err == nil && !strings.Contains(v["PATH"], driverDir) {
+		v["PATH"] += ":" + driverDir
+	}
 	v.set(true, e.Job.Spec.WorkDir, "PWD")
 	v.set(true, "/tmp", "TMPDIR", "SLURM_TMPDIR")
 	v.set(true, 0, "SLURM_PROCID", "SLURM_LOCALID")

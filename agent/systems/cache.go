@@ -1,5 +1,5 @@
 // Package systems keeps the systems of a node: it fetches those of the node's partitions ahead, mounts them, gives them to
-// other nodes, and fetches a damaged one again.
+// other nodes, and fetches a damaged one again. Extensions go the same way, and are loaded when they are mounted.
 //
 // A file has its digest as its name only after its content was checked. Mounts end with the agent; running jobs keep their own.
 package systems
@@ -20,6 +20,8 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/signer"
 )
 
 const (
@@ -49,27 +51,39 @@ type Config struct {
 	// Verifies says that a mount checks each block that it reads. Otherwise a file that was left is checked as a whole.
 	Verifies bool
 	// InUse returns the versions of the node's jobs.
-	InUse     func() []*v1.SystemVersion
+	InUse func() []*v1.SystemVersion
+	// Signer is the fingerprint of the key that must have signed each version; empty: none.
+	Signer    string
+	Kernel    *Kernel // nil on a host, which has its own drivers
 	TimeScale float64
 	Log       *slog.Logger
 }
 
 // Cache is safe for concurrent use. Run does its work.
 type Cache struct {
-	cfg  Config
-	wake chan struct{}
+	cfg   Config
+	wake  chan struct{}
+	trust trust
 
 	mu      sync.Mutex
 	wanted  []*v1.System
+	chosen  choice
 	exports []*v1.NFSExport
 	mounts  map[string]Mount // by digest
 	trouble map[string]error // by digest: why the node cannot use a version
 	changed chan struct{}    // is closed when one of the two has changed
+
+	// The repair is too quick for an operator to see the trouble.
+	damage    error
+	damagedAt time.Time
 }
 
 // New returns a cache without mounts.
 func New(cfg Config) *Cache {
-	return &Cache{cfg: cfg, wake: make(chan struct{}, 1), mounts: map[string]Mount{}, trouble: map[string]error{}, changed: make(chan struct{})}
+	return &Cache{
+		cfg: cfg, wake: make(chan struct{}, 1), mounts: map[string]Mount{}, trouble: map[string]error{}, changed: make(chan struct{}),
+		trust: trust{cfg.Signer, cfg.Dir + "-signed.json", map[string]signer.Statement{}}, chosen: cfg.Kernel.choose(nil),
+	}
 }
 
 func (c *Cache) scaled(d time.Duration) time.Duration {
@@ -87,6 +101,9 @@ func (c *Cache) poke() {
 
 // errDamaged is the trouble that passes by itself.
 var errDamaged = errors.New("a block is damaged; the node fetches it again")
+
+// ErrLoading keeps work off a node until it has its drivers.
+var ErrLoading = errors.New("the node is fetching and loading it")
 
 // Await returns a version when it is mounted. Config.InUse must have it.
 func (c *Cache) Await(ctx context.Context, digest string) (Mount, error) {
@@ -115,17 +132,37 @@ func (c *Cache) Check() error {
 			return err
 		} else if damaged {
 			c.drop(digest)
-			c.trouble[digest] = c.named(digest, errDamaged)
+			c.fail(digest, errDamaged)
 			c.poke()
 		}
 	}
 	for _, digest := range slices.Sorted(maps.Keys(c.trouble)) {
 		return c.trouble[digest]
 	}
-	return nil
+	for _, name := range c.chosen.names() {
+		if c.mounts[c.chosen.builds[name].Digest] == nil {
+			return fmt.Errorf("extension %s: %w", name, ErrLoading)
+		}
+	}
+	return c.chosen.err
+}
+
+// fail records why the node cannot use a version.
+func (c *Cache) fail(digest string, err error) {
+	if c.trouble[digest] = c.named(digest, err); errors.Is(err, errDamaged) {
+		c.damage, c.damagedAt = c.named(digest, errors.New("a block was damaged within the last hour; check this node's disk and memory")), time.Now()
+	}
 }
 
 func (c *Cache) named(digest string, err error) error {
+	if hint := errs.HintOf(err); hint != "" {
+		err = fmt.Errorf("%w; %s", err, hint)
+	}
+	for name, b := range c.chosen.builds {
+		if b.Digest == digest {
+			return fmt.Errorf("extension %s: %w", name, err)
+		}
+	}
 	name := fmt.Sprintf("%.19s", digest)
 	for _, s := range c.wanted {
 		if s.Current.GetDigest() == digest || s.Next.GetDigest() == digest {
@@ -143,12 +180,15 @@ func (c *Cache) drop(digest string) {
 	delete(c.mounts, digest)
 }
 
-// Room returns the bytes that two versions of each of the node's systems take.
+// Room returns the bytes that the node's extensions and two versions of each of its systems take.
 func (c *Cache) Room() (bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, s := range c.wanted {
 		bytes += 2 * max(s.Current.GetSize(), s.Next.GetSize())
+	}
+	for _, b := range c.chosen.builds {
+		bytes += b.Size
 	}
 	return bytes
 }
@@ -171,13 +211,14 @@ func (c *Cache) Held() []string {
 func (c *Cache) ask(ctx context.Context, fetch string, failed []string) (*v1.SystemSource, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.scaled(syncEvery))
 	defer cancel()
-	answer, err := c.cfg.Leader.Sync(ctx, &v1.SyncSystemsRequest{Held: c.Held(), Fetch: fetch, Failed: failed})
+	answer, err := c.cfg.Leader.Sync(ctx, &v1.SyncSystemsRequest{Held: c.Held(), Fetch: fetch, Failed: failed, Loaded: c.Mounted().Extensions})
 	if err != nil {
 		return nil, err
 	}
+	chosen := c.cfg.Kernel.choose(answer.Extensions)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.wanted, c.exports = answer.Systems, answer.Exports
+	c.wanted, c.exports, c.chosen = answer.Systems, answer.Exports, chosen
 	return answer.Source, nil
 }
 
@@ -200,6 +241,7 @@ func (c *Cache) Run(ctx context.Context) {
 		known = known || err == nil
 		kept, progress := c.kept(), false
 		if known {
+			c.settle()
 			c.sweep(kept)
 		}
 		for _, v := range kept {
@@ -217,14 +259,35 @@ func (c *Cache) Run(ctx context.Context) {
 	}
 }
 
-// kept returns the versions that the node needs, the most urgent first.
-func (c *Cache) kept() []*v1.SystemVersion {
-	all := c.cfg.InUse()
+// current returns the versions that new work needs.
+func (c *Cache) current() (all []*v1.SystemVersion) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	for _, name := range c.chosen.names() {
+		all = append(all, c.chosen.builds[name])
+	}
 	for _, s := range c.wanted {
 		all = append(all, s.Current)
 	}
+	return all
+}
+
+// settle has the node refuse what is older than the current versions that work.
+func (c *Cache) settle() {
+	for _, v := range c.current() {
+		if slices.Contains(c.Held(), v.Digest) {
+			if err := c.trust.settle(v); err != nil {
+				c.cfg.Log.Warn("the age of a version was not recorded", "digest", v.Digest, "err", err)
+			}
+		}
+	}
+}
+
+// kept returns the versions that the node needs, the most urgent first.
+func (c *Cache) kept() []*v1.SystemVersion {
+	all := append(c.cfg.InUse(), c.current()...)
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for _, s := range c.wanted {
 		all = append(all, cmp.Or(s.Next, s.Current))
 	}
@@ -261,24 +324,38 @@ func (c *Cache) provide(ctx context.Context, v *v1.SystemVersion) bool {
 	if slices.Contains(c.Held(), v.Digest) {
 		return false
 	}
-	var m Mount
-	err := c.fetch(ctx, v)
-	if err == nil {
-		m, err = c.cfg.Mount(c.file(v.Digest), v)
-		if err != nil { // A damaged superblock looks the same.
-			err = errors.Join(err, os.Remove(c.file(v.Digest)))
-		}
-	}
+	m, err := c.mount(ctx, v)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if delete(c.trouble, v.Digest); err == nil {
 		c.mounts[v.Digest] = m
 	} else if ctx.Err() == nil && !errors.Is(err, errUnwanted) {
-		c.trouble[v.Digest] = c.named(v.Digest, err)
+		c.fail(v.Digest, err)
 	}
 	close(c.changed)
 	c.changed = make(chan struct{})
 	return err == nil
+}
+
+func (c *Cache) mount(ctx context.Context, v *v1.SystemVersion) (Mount, error) {
+	file := c.file(v.Digest)
+	_, absent := os.Stat(file)
+	if err := c.trust.admit(v, absent == nil); err != nil {
+		return nil, err
+	}
+	if err := c.fetch(ctx, v); err != nil {
+		return nil, err
+	}
+	m, err := c.cfg.Mount(file, v)
+	if err == nil && v.Kernel != "" {
+		if err = c.load(m, v); err != nil {
+			err = errors.Join(err, m.Close())
+		}
+	}
+	if err != nil && !intact(file, v) {
+		err = errors.Join(errDamaged, os.Remove(file))
+	}
+	return m, err
 }
 
 func (c *Cache) unmount() {

@@ -40,11 +40,8 @@ func (c *Cache) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // fetch returns when the file of a version is there. It goes on where an earlier try has ended.
 func (c *Cache) fetch(ctx context.Context, v *v1.SystemVersion) error {
-	if f, err := os.Open(c.file(v.Digest)); err == nil {
-		defer f.Close()
-		if c.cfg.Verifies || check(f, v) == nil {
-			return nil
-		}
+	if _, err := os.Stat(c.file(v.Digest)); err == nil && (c.cfg.Verifies || intact(c.file(v.Digest), v)) {
+		return nil
 	}
 	if err := os.MkdirAll(c.cfg.Dir, 0o700); err != nil {
 		return err
@@ -151,6 +148,15 @@ func (c *Cache) copy(ctx context.Context, v *v1.SystemVersion, from *v1.SystemSo
 	}
 	_, err = io.CopyN(w, answer.Body, v.Size-offset)
 	return err
+}
+
+func intact(file string, v *v1.SystemVersion) bool {
+	f, err := os.Open(file)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return check(f, v) == nil
 }
 
 func check(f *os.File, v *v1.SystemVersion) error {

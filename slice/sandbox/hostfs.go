@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -15,13 +16,21 @@ import (
 	"github.com/runink/runink/netpol"
 )
 
-// sysFolders returns the parts of /sys that a slice sees: the topology of the processors, and where GPU libraries look for cards.
+// RDMADir has the device files of RDMA.
+const RDMADir = "/dev/infiniband"
+
+// sysFolders returns the parts of /sys that a slice sees: the topology of the processors, and where the libraries of GPUs and RDMA look for cards.
 func sysFolders(devices []string) []string {
 	folders := []string{"/sys/devices/system"}
 	if len(devices) > 0 {
 		buses, _ := filepath.Glob("/sys/devices/pci*") // it fails only for a bad pattern
 		folders = append(append(folders, buses...),
 			"/sys/bus/pci", "/sys/class/drm", "/sys/class/kfd", "/sys/dev/char", "/sys/devices/virtual/kfd", "/sys/module")
+	}
+	if slices.ContainsFunc(devices, func(d string) bool { return path.Dir(d) == RDMADir }) {
+		for _, class := range []string{"infiniband", "infiniband_verbs", "misc"} {
+			folders = append(folders, "/sys/class/"+class, "/sys/devices/virtual/"+class)
+		}
 	}
 	return folders
 }

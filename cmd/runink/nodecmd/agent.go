@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/runink/runink/agent"
+	"github.com/runink/runink/agent/systems"
 	"github.com/runink/runink/init/host"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/buildinfo"
@@ -172,10 +173,16 @@ func runAgent(ctx context.Context, f agentFlags) error {
 	if _, err := os.Stat("/dev/loop-control"); err == nil && f.ownUser == 0 && (config.Jobs || keeper.OnAppliance()) {
 		config.Systems = filepath.Join(nodecfg.RunDir, "systems")
 	}
-	if keeper.OnAppliance() {
-		config.HookGroup = nodecfg.CgroupHooks
+	if config.Signer = cfg.Signer; keeper.OnAppliance() {
+		config.HookGroup, config.OnHealth = nodecfg.CgroupHooks, healthStatus(log)
 		if err := reportDisk(&config); err != nil {
 			return err
+		}
+		if config.Kernel, err = systems.RunningKernel(); err != nil {
+			return err
+		}
+		if cfg.Role.Control() && cfg.Signer == "" { // A module controls the node, as a hook does.
+			config.Kernel.Refusal = "a control node loads extensions only if it boots with runink.signer"
 		}
 	}
 	a, err := agent.New(config)

@@ -3,6 +3,7 @@ package nodecmd
 import (
 	"errors"
 	"log/slog"
+	"reflect"
 	"strings"
 
 	"github.com/runink/runink/agent"
@@ -20,6 +21,20 @@ func agentStatus(log *slog.Logger) func(state, message string) {
 		log.Info("agent", "state", state, "message", message)
 		err := nodecfg.WriteStatus(nodecfg.StatusDir, "agent", nodecfg.Status{State: states[state], Message: message})
 		if err != nil {
+			log.Error("status for the console not written", "err", err)
+		}
+	}
+}
+
+// healthStatus publishes the changes of the node's health for its console.
+func healthStatus(log *slog.Logger) func(nodecfg.Status) {
+	var last nodecfg.Status
+	return func(s nodecfg.Status) {
+		if reflect.DeepEqual(s, last) {
+			return
+		}
+		last = s
+		if err := nodecfg.WriteStatus(nodecfg.StatusDir, nodecfg.HealthStatus, s); err != nil {
 			log.Error("status for the console not written", "err", err)
 		}
 	}

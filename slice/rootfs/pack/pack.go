@@ -104,7 +104,7 @@ type Packed struct {
 
 // Pack writes the system into a file of the temporary folder.
 func (s *Source) Pack(ctx context.Context) (_ *Packed, err error) {
-	args := []string{"-comp", "zstd", "-Xcompression-level", "9", "-noappend", "-no-xattrs", "-no-progress", "-quiet", "-exit-on-error"}
+	var args []string
 	if s.fill != nil {
 		if err := s.fill(ctx); err != nil {
 			return nil, err
@@ -123,7 +123,18 @@ func (s *Source) Pack(ctx context.Context) (_ *Packed, err error) {
 		args = append(args, "-p", definition)
 	}
 	p := &Packed{File: filepath.Join(s.temp, "system"), Hooks: c.hooks, LeftOut: c.private}
-	args = append(append([]string{s.folder, p.File}, args...), "-root-mode", "755", "-wildcards", "-ef", excluded)
+	return p.write(ctx, s.folder, append(args, "-wildcards", "-ef", excluded)...)
+}
+
+// Folder packs all of a folder, as root's files without times. The same content gives the same bytes.
+func Folder(ctx context.Context, folder, file string) (*Packed, error) {
+	return (&Packed{File: file}).write(ctx, folder, "-all-root", "-all-time", "0", "-mkfs-time", "0")
+}
+
+func (p *Packed) write(ctx context.Context, folder string, args ...string) (*Packed, error) {
+	args = append([]string{
+		folder, p.File, "-comp", "zstd", "-Xcompression-level", "9", "-noappend", "-no-xattrs", "-no-progress", "-quiet", "-exit-on-error", "-root-mode", "755",
+	}, args...)
 	if err := run(ctx, "squashfs-tools", "mksquashfs", args...); err != nil {
 		return nil, err
 	}

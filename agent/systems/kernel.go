@@ -1,0 +1,128 @@
+package systems
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/extension"
+	"github.com/runink/runink/internal/nodecfg"
+)
+
+// RunningKernel returns the kernel of a node that has booted the image.
+func RunningKernel() (*Kernel, error) {
+	var u unix.Utsname
+	err := unix.Uname(&u)
+	return &Kernel{Release: unix.ByteSliceToString(u.Release[:]), Record: nodecfg.RunDir + "/extensions.json", Devices: devices, Load: loadExtension}, err
+}
+
+func devices() ([]string, error) { return extension.Modaliases("/sys") }
+
+func loadExtension(root string) error {
+	var manifest extension.Manifest
+	data, err := os.ReadFile(filepath.Join(root, extension.ManifestFile))
+	if err != nil {
+		return err
+	}
+	aliases, err := devices()
+	if err := errors.Join(err, json.Unmarshal(data, &manifest), linkFirmware(filepath.Join(root, extension.FirmwareDir))); err != nil {
+		return err
+	}
+	parameters := map[string]string{}
+	for _, m := range manifest.Modules {
+		parameters[m.Name] = m.Parameters
+	}
+	for _, m := range manifest.Modules {
+		if len(m.Devices) > 0 && !extension.Matches(m.Devices, aliases) {
+			continue
+		}
+		for _, name := range append(m.Needs, m.Name) {
+			if err := loadModule(root, name, parameters[name]); err != nil {
+				return err
+			}
+		}
+		if m.Name == "rdma_rxe" {
+			err = addSoftRoCE()
+		}
+	}
+	for _, d := range manifest.DeviceFiles {
+		err = errors.Join(err, errs.Wrap("make /dev/"+d.Name, makeDeviceFiles(d)))
+	}
+	return err
+}
+
+// linkFirmware puts links to the files of a folder where the kernel looks before it looks at the image's files.
+func linkFirmware(dir string) error {
+	return fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
+		link := filepath.Join("/lib/firmware/updates", name)
+		if err != nil {
+			return err
+		} else if d.IsDir() {
+			return os.MkdirAll(link, 0o755)
+		}
+		return errors.Join(os.RemoveAll(link), os.Symlink(filepath.Join(dir, name), link))
+	})
+}
+
+func loadModule(root, name, parameters string) error {
+	if _, err := os.Stat(filepath.Join("/sys/module", name, "initstate")); err == nil {
+		return nil
+	}
+	f, err := os.Open(filepath.Join(root, extension.ModuleDir, name+".ko"))
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	hint := "`runink node dmesg` shows the kernel's reason"
+	switch err = unix.FinitModule(int(f.Fd()), parameters, 0); err {
+	case nil, unix.EEXIST:
+		return nil
+	case unix.EKEYREJECTED, unix.ENOKEY, unix.EPERM:
+		hint = "under Secure Boot, build the extension with the --keys that the firmware has"
+	}
+	return errs.E(errs.Invalid, "load module "+name, "%w", err).WithHint("%s", hint)
+}
+
+// addSoftRoCE makes an RDMA device on each network interface that has one of the node's addresses.
+func addSoftRoCE() error {
+	net, err := nodecfg.LoadNet(nodecfg.NetFile)
+	for _, a := range net.Addresses {
+		if addErr := netlink.RdmaLinkAdd("rxe_"+a.Interface, "rxe", a.Interface); !errors.Is(addErr, unix.EEXIST) {
+			err = errors.Join(err, errs.Wrap("add soft RoCE to "+a.Interface, addErr))
+		}
+	}
+	return err
+}
+
+func makeDeviceFiles(d extension.DeviceFile) error {
+	known, err := os.ReadFile("/proc/devices")
+	if err != nil {
+		return err
+	}
+	if m := regexp.MustCompile(`(?m)^ *(\d+) ` + regexp.QuoteMeta(d.Major) + `$`).FindSubmatch(known); m != nil {
+		d.Major = string(m[1])
+	}
+	major, err := strconv.ParseUint(d.Major, 10, 32)
+	if err != nil {
+		return fmt.Errorf("no module has registered the device %s; correct the recipe", d.Major)
+	}
+	for i := range max(d.Count, 1) {
+		file := "/dev/" + d.Name
+		if d.Count > 0 {
+			file += fmt.Sprint(i)
+		}
+		if err := unix.Mknod(file, unix.S_IFCHR|0o600, int(unix.Mkdev(uint32(major), d.Minor+i))); err != nil && err != unix.EEXIST {
+			return err
+		}
+	}
+	return nil
+}
