@@ -23,6 +23,7 @@ func newNodeCmd() *cobra.Command {
 		Example: "  runink node list\n  runink node drain n2 --reason 'new disk'\n  runink node admit 52:54:00:12:34:56 --node n7 --role worker",
 	}
 	addClientFlags(c)
+	c.AddCommand(newNodeReportCmds()...)
 	c.AddCommand(newNodeListCmd(), newNodeGetCmd(), newNodeDrainCmd(), newNodeResumeCmd(), newNodeLabelCmd(), newNodeUpgradeCmd(), newNodeRemoveCmd(),
 		newNodeMachinesCmd(), newNodeAdmitCmd(), newNodeForgetCmd(), newNodeAllowCmd(), newNodeForbidCmd(), newNodeUnlockCmd(), newNodeBMCCmd(), newNodePowerCmd())
 	return c
@@ -41,7 +42,10 @@ func newNodeListCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			var inTable []*v1.Node
+			defer func() { printNodeTroubles(c.ErrOrStderr(), inTable) }()
 			return emit(c, resp, func(w io.Writer) {
+				inTable = resp.GetNodes()
 				row(w, "NAME", "ROLE", "STATE", "ADDRESS", "CPU", "MEMORY", "LABELS")
 				for _, n := range resp.GetNodes() {
 					row(w, n.GetName(), n.GetRole(), nodeState(n), strings.Join(n.GetAddresses(), ","),

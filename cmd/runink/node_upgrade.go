@@ -44,7 +44,9 @@ boot from the network or a medium get a new image there.`,
 			var o offer
 			var err error
 			if image != "" {
-				o, err = offeredImage(image)
+				if o, err = offeredImage(image); err == nil {
+					err = checkExtensions(c.Context(), v1.NewSystemServiceClient(api), image, args)
+				}
 			} else {
 				o, err = offered(c.Context(), binary)
 			}

@@ -50,7 +50,7 @@ here, then submit it to a cluster:
 	add(groupMeaning, newCatalogCmd(), newLineageCmd(), newAnnotationsCmd(), newLLMCmd(), newForgetCmd())
 	add(groupCluster, newDevCmd(), newClusterCmd(), newContextCmd(), newUICmd(), newTopCmd(), newLoginCmd(), newLogoutCmd(), newAuthCmd(), newNodeCmd(), newTokenCmd(), newInstallCmd(), newImageCmd())
 	add(groupCluster, nodecmd.Hosts()...)
-	add(groupCluster, newUserCmd(), newMountCmd(), newSystemCmd(), newPartitionCmd(), newJobAccountCmd(), newQOSCmd(), newLicenceCmd(), newReservationCmd(), newPriorityCmd(), newImportSlurmCmd(), newSimulateCmd())
+	add(groupCluster, newUserCmd(), newMountCmd(), newSystemCmd(), newExtensionCmd(), newPartitionCmd(), newJobAccountCmd(), newQOSCmd(), newLicenceCmd(), newReservationCmd(), newPriorityCmd(), newImportSlurmCmd(), newSimulateCmd())
 	add(groupCluster, newNetbootCmd(), newHerdCmd(), newNetpolCmd(), newOperatorCmd(), newAccountCmd(), newAPIKeyCmd(), newSecretCmd(), newAuditCmd(), newAccountingCmd(), newReplayCmd(), newDoctorCmd(), newVersionCmd())
 	// What PID 1, systemd and `runink dev` start; not for people.
 	root.AddCommand(nodecmd.Processes()...)

@@ -130,6 +130,9 @@ func userLimitsText(l *v1.UserLimits) string {
 // notEnforcedIn lists what the jobs of a partition may do beyond the usual.
 func notEnforcedIn(p *v1.Partition) string {
 	text := map[string]string{job.OpenNetwork: "egress", job.NodeNetwork: "egress,ports"}[p.Network]
+	if p.Rdma {
+		text += ",rdma"
+	}
 	if p.UserNamespaces {
 		text += ",namespaces"
 	}
@@ -189,6 +192,7 @@ func newPartitionCmd() *cobra.Command {
 	f.StringVar(&p.Selector, "nodes-with", "", "the `LABEL` of its nodes, KEY or KEY=VALUE")
 	f.StringVar(&p.System, "system", "", "the `SYSTEM` that its jobs see, which nodes that boot the image need (default: the folders of each host)")
 	f.StringVar(&p.Network, "network", "", "`open` lets jobs reach any address outside the cluster; node gives them whole nodes with their network")
+	f.BoolVar(&p.Rdma, "rdma", false, "give jobs the RDMA devices of their nodes; that traffic is neither filtered nor encrypted")
 	f.BoolVar(&p.UserNamespaces, "user-namespaces", false, "let jobs make user namespaces, which Apptainer needs")
 	f.BoolVar(&p.IsDefault, "default", false, "use it for jobs that name no partition")
 	f.DurationVar(&maxTime, "max-time", 0, "the longest time limit; 0: none")

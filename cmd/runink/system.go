@@ -2,17 +2,21 @@ package main
 
 import (
 	"cmp"
+	"crypto/ecdsa"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/pki"
+	"github.com/runink/runink/internal/signer"
 	"github.com/runink/runink/internal/system"
 	"github.com/runink/runink/slice/rootfs/pack"
 )
@@ -59,7 +63,7 @@ func versionText(v *v1.SystemVersion) string {
 }
 
 func newSystemPutCmd() *cobra.Command {
-	var from string
+	var from, keys string
 	var fromHost bool
 	c := &cobra.Command{
 		Use: "put SYSTEM", Short: "Add a system, or a new version of one", Args: exactArgs(1, "SYSTEM"),
@@ -76,7 +80,7 @@ have it; running jobs keep theirs. The command needs mksquashfs, and skopeo for 
 				return errs.E(errs.Exhausted, c.CommandPath(), "%w", err).WithHint("set TMPDIR to a folder with room for the system")
 			}
 			defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
-			s, err := putSystem(c, api, args[0], cmp.Or(from, "/"), temp)
+			s, err := putSystem(c, api, args[0], cmp.Or(from, "/"), keys, temp)
 			if err != nil {
 				return err
 			}
@@ -90,11 +94,16 @@ have it; running jobs keep theirs. The command needs mksquashfs, and skopeo for 
 		}),
 	}
 	c.Flags().StringVar(&from, "from", "", "the `SOURCE`: a folder, a tar or SIF file, an OCI layout, or docker://REGISTRY/IMAGE")
+	c.Flags().StringVar(&keys, "keys", "", signingKeysHelp)
 	c.Flags().BoolVar(&fromHost, "from-host", false, "take the system folders of this machine")
 	return c
 }
 
-func putSystem(c *cobra.Command, api *apiclient.Client, name, from, temp string) (*v1.System, error) {
+func putSystem(c *cobra.Command, api *apiclient.Client, name, from, keys, temp string) (*v1.System, error) {
+	key, err := loadSigningKey(keys)
+	if err != nil {
+		return nil, err
+	}
 	ctx, systems := c.Context(), v1.NewSystemServiceClient(api)
 	all, err := systems.List(ctx, &v1.ListSystemsRequest{})
 	if err != nil {
@@ -106,7 +115,7 @@ func putSystem(c *cobra.Command, api *apiclient.Client, name, from, temp string)
 	}
 	defer source.Close()
 	for _, s := range all.Systems {
-		if s.Name == name && cmp.Or(s.Next, s.Current).SourceDigest == source.Digest {
+		if newest := cmp.Or(s.Next, s.Current); s.Name == name && newest.SourceDigest == source.Digest && (key == nil || signedBy(key, newest)) {
 			fmt.Fprintln(c.ErrOrStderr(), "the source has not changed")
 			return s, nil
 		}
@@ -122,7 +131,32 @@ func putSystem(c *cobra.Command, api *apiclient.Client, name, from, temp string)
 	if err != nil {
 		return nil, err
 	}
-	return systems.Put(ctx, &v1.PutSystemRequest{Name: name, Version: &v1.SystemVersion{
-		Digest: digest, RootHash: p.RootHash, Blocks: p.Blocks, Hooks: p.Hooks, Source: from, SourceDigest: source.Digest,
-	}})
+	v := &v1.SystemVersion{Digest: digest, RootHash: p.RootHash, Blocks: p.Blocks, Hooks: p.Hooks, Source: from, SourceDigest: source.Digest}
+	if err := signVersion(key, signer.System, name, v); err != nil {
+		return nil, err
+	}
+	return systems.Put(ctx, &v1.PutSystemRequest{Name: name, Version: v})
+}
+
+const signingKeysHelp = "sign it with the keys in this `FOLDER`, for nodes with runink.signer"
+
+// loadSigningKey returns nil without a folder.
+func loadSigningKey(dir string) (*ecdsa.PrivateKey, error) {
+	if dir == "" {
+		return nil, nil
+	}
+	return signer.LoadKey(dir)
+}
+
+func signVersion(key *ecdsa.PrivateKey, kind, name string, v *v1.SystemVersion) (err error) {
+	if key != nil {
+		v.Signature, err = signer.Sign(key, signer.Statement{Kind: kind, Name: name, Digest: system.SignedDigest(v), Time: time.Now().Unix()})
+	}
+	return err
+}
+
+func signedBy(key *ecdsa.PrivateKey, v *v1.SystemVersion) bool {
+	_, has, readErr := signer.Read(v.Signature)
+	want, err := pki.Fingerprint(key.Public())
+	return readErr == nil && err == nil && has == want
 }

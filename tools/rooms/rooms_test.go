@@ -53,7 +53,7 @@ var matrix = []rule{
 	{"controlplane/apiserver", []string{"api", "internal", "controlplane"}},
 	{"init/devnode", []string{"sdk", "internal", "slice"}},
 	{"init", []string{"internal"}},
-	{"cmd", []string{"api", "sdk", "internal", "pipeline", "netpol", "slice", "agent", "controlplane", "init"}},
+	{"cmd", []string{"api", "sdk", "internal", "pipeline", "netpol", "slice", "agent", "controlplane", "init", "image"}},
 	{"image", []string{"api", "internal"}},
 	{"qemu", []string{"api", "internal"}},
 	{"tools", []string{"api", "sdk", "internal", "pipeline", "netpol", "slice", "agent", "controlplane", "init", "image", "qemu"}},

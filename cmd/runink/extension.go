@@ -1,0 +1,119 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/image"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job/notation"
+	"github.com/runink/runink/internal/system"
+)
+
+func newExtensionCmd() *cobra.Command {
+	list := &cobra.Command{
+		Use: "list", Short: "List the extensions, and the nodes that have loaded them", Args: cobra.NoArgs, Example: "  runink extension list",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, _ []string) error {
+			all, err := v1.NewSystemServiceClient(api).ListExtensions(c.Context(), &v1.ListExtensionsRequest{})
+			if err != nil {
+				return err
+			}
+			return emit(c, all, func(w io.Writer) { printExtensions(w, all.Extensions) })
+		}),
+	}
+	addOutputFlag(list)
+	var kernel string
+	remove := &cobra.Command{
+		Use: "delete EXTENSION", Short: "Remove an extension; nodes keep it until they reboot", Args: exactArgs(1, "EXTENSION"), Example: "  runink extension delete rdma",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			_, err := v1.NewSystemServiceClient(api).DeleteExtension(c.Context(), &v1.DeleteExtensionRequest{Name: args[0], Kernel: kernel})
+			return err
+		}),
+	}
+	remove.Flags().StringVar(&kernel, "kernel", "", "remove only the build for this `RELEASE`")
+	c := &cobra.Command{Use: "extension", Short: "Add drivers to nodes that boot the image", Example: "  runink extension build rdma --out rdma\n  runink extension put rdma"}
+	addClientFlags(c)
+	c.AddCommand(newExtensionBuildCmd(), newExtensionPutCmd(), list, remove)
+	return c
+}
+
+func printExtensions(w io.Writer, all []*v1.Extension) {
+	row(w, "NAME", "KERNEL", "VERSION", "SIZE", "SIGNED", "FOR", "LOADED ON")
+	for _, x := range all {
+		nodes := map[string][]string{}
+		for _, node := range slices.Sorted(maps.Keys(x.Loaded)) {
+			nodes[x.Loaded[node]] = append(nodes[x.Loaded[node]], node)
+		}
+		for _, b := range x.Builds {
+			row(w, x.Name, b.Kernel, versionText(b), size(b.Size), len(b.Signature) > 0, cmp.Or(x.Selector, "its devices"), notation.CompressHosts(nodes[b.Digest]))
+			delete(nodes, b.Digest)
+		}
+		for _, digest := range slices.Sorted(maps.Keys(nodes)) {
+			row(w, x.Name, "", versionText(&v1.SystemVersion{Digest: digest}), "", "", "until a reboot", notation.CompressHosts(nodes[digest]))
+		}
+	}
+}
+
+func newExtensionPutCmd() *cobra.Command {
+	var selector string
+	c := &cobra.Command{
+		Use: "put FOLDER", Short: "Store a built extension in the cluster", Args: exactArgs(1, "FOLDER"),
+		Long: `Store what "runink extension build" has written. It replaces the build for the same kernel. Nodes that
+have one of its devices load it, or with --nodes-with the nodes that have a label. A node that has
+loaded another build of it keeps that one until it reboots.`,
+		Example: "  runink extension put rdma\n  runink extension put nvidia --nodes-with gpu",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			req, file, err := readBuiltExtension(args[0])
+			if err != nil {
+				return errs.E(errs.Invalid, c.CommandPath(), "%w", err).WithHint("copy the folder again, or write it with `runink extension build`")
+			}
+			if c.Flags().Changed("nodes-with") {
+				req.Selector = &selector
+			}
+			if _, _, err := newUploader(api, system.Owner, c.ErrOrStderr()).file(c.Context(), req.Name, file); err != nil {
+				return err
+			}
+			x, err := v1.NewSystemServiceClient(api).PutExtension(c.Context(), req)
+			if err != nil {
+				return err
+			}
+			return emit(c, x, func(w io.Writer) {
+				fmt.Fprintf(w, "extension %s has version %s for kernel %s; `runink extension list` shows where it is loaded\n", x.Name, versionText(req.Build), req.Build.Kernel)
+			})
+		}),
+	}
+	c.Flags().StringVar(&selector, "nodes-with", "", "the `LABEL` of its nodes, KEY or KEY=VALUE; empty: by device (default: as before)")
+	addOutputFlag(c)
+	return c
+}
+
+// checkExtensions refuses an image with which one of some nodes would lose a driver. No nodes means all.
+func checkExtensions(ctx context.Context, api v1.SystemServiceClient, dir string, nodes []string) error {
+	all, err := api.ListExtensions(ctx, &v1.ListExtensionsRequest{})
+	if errs.KindOf(err) == errs.Unimplemented { // an earlier release
+		return nil
+	}
+	for _, x := range all.GetExtensions() {
+		used := len(nodes) == 0 && len(x.Loaded) > 0 || slices.ContainsFunc(nodes, func(n string) bool { return x.Loaded[n] != "" })
+		if !used {
+			continue
+		}
+		m, err := image.ReadManifest(dir)
+		if err != nil {
+			return err
+		}
+		if kernel := m.Kernel.Release; !slices.ContainsFunc(x.Builds, func(b *v1.SystemVersion) bool { return b.Kernel == kernel }) {
+			return errs.E(errs.Conflict, opUpgrade, "extension %s is in use, and has no build for kernel %s", x.Name, kernel).
+				WithHint("run `runink extension build` with the new --image, and put the result")
+		}
+	}
+	return err
+}

@@ -1,0 +1,109 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/fsx"
+)
+
+func newNodeReportCmds() []*cobra.Command {
+	return []*cobra.Command{
+		newNodeReportCmd("dmesg", "Show the log of a node's kernel", v1.DiagnosisServiceClient.GetKernelLog,
+			func(w io.Writer, l *v1.KernelLog) { printNodeLines(w, l.Lines...) }),
+		newNodeReportCmd("hardware", "List the processors, disks, cards and drivers of a node", v1.DiagnosisServiceClient.GetHardware, printHardware),
+		newNodeReportCmd("crash", "Show why a node last ended without a shutdown", v1.DiagnosisServiceClient.GetCrash, printCrash),
+		newNodeSupportCmd(),
+	}
+}
+
+func newNodeReportCmd[R proto.Message](name, short string,
+	get func(v1.DiagnosisServiceClient, context.Context, *v1.DiagnoseRequest, ...grpc.CallOption) (R, error), table func(io.Writer, R),
+) *cobra.Command {
+	c := &cobra.Command{
+		Use: name + " NAME", Short: short, Args: exactArgs(1, "NAME"), Example: "  runink node " + name + " n2",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			r, err := get(v1.NewDiagnosisServiceClient(api), c.Context(), &v1.DiagnoseRequest{Node: args[0]})
+			if err != nil {
+				return err
+			}
+			return emit(c, r, func(w io.Writer) { table(w, r) })
+		}),
+	}
+	addOutputFlag(c)
+	return c
+}
+
+func printNodeLines(w io.Writer, lines ...string) {
+	for _, line := range lines {
+		row(w, line)
+	}
+}
+
+// printNodeTroubles says what is behind the states unhealthy and failing.
+func printNodeTroubles(w io.Writer, nodes []*v1.Node) {
+	for _, n := range nodes {
+		if n.State == "unhealthy" && !n.Cordoned {
+			row(w, n.Name+": "+n.DrainReason)
+		}
+		for _, what := range n.Failing {
+			row(w, n.Name+": "+what)
+		}
+	}
+}
+
+func printHardware(w io.Writer, h *v1.Hardware) {
+	row(w, "machine", h.Machine)
+	row(w, "serial", h.Serial)
+	row(w, "firmware", h.Firmware)
+	row(w, "kernel", h.Kernel)
+	row(w, "processors", fmt.Sprint(h.Processors, " x ", h.Processor))
+	row(w, "microcode", h.Microcode)
+	row(w, "memory", size(h.Memory))
+	fmt.Fprintln(w)
+	row(w, "KIND", "NAME", "DRIVER", "FACTS")
+	for _, d := range h.Devices {
+		row(w, d.Kind, d.Name, cmp.Or(d.Driver, "-"), labels(d.Facts))
+	}
+}
+
+func printCrash(w io.Writer, c *v1.Crash) {
+	if c.Reason == "" {
+		fmt.Fprintln(w, "no crash is on record")
+		return
+	}
+	printNodeLines(w, c.Lines...)
+	row(w, "reason", c.Reason)
+	row(w, "next boot", when(c.Noticed))
+}
+
+func newNodeSupportCmd() *cobra.Command {
+	var to string
+	c := &cobra.Command{
+		Use: "support NAME", Short: "Save the logs and settings of a node in one archive, without secrets", Args: exactArgs(1, "NAME"),
+		Example: "  runink node support n2",
+		RunE: withAPI(func(c *cobra.Command, api *apiclient.Client, args []string) error {
+			a, err := v1.NewDiagnosisServiceClient(api).GetSupport(c.Context(), &v1.DiagnoseRequest{Node: args[0]})
+			if err != nil {
+				return err
+			}
+			file := cmp.Or(to, args[0]+"-support.tar.gz")
+			if err := fsx.WriteFileAtomic(file, a.Data, 0o600); err != nil {
+				return errs.E(errs.Invalid, c.CommandPath(), "%w", err).WithHint("name another file with --to")
+			}
+			return emitJSON(c, map[string]string{"file": file}, func(w io.Writer) { fmt.Fprintln(w, "wrote", file) })
+		}),
+	}
+	c.Flags().StringVar(&to, "to", "", "the `FILE` to write (default: NAME-support.tar.gz)")
+	addOutputFlag(c)
+	return c
+}
