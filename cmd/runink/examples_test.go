@@ -58,12 +58,12 @@ var parsedOnly = map[string]string{
 	"runink node forbid old/runink.efi":                                "as above",
 	"runink node unlock n1 --address 10.0.0.11 --fingerprint sha256:…": "as above",
 
-	"runink extension build rdma --out rdma":                                       "TestExtensions of tools/e2e/drivers, which has an image",
+	"runink extension build rdma --out rdma":                                       "TestExtensionCommands, with its own recipe",
 	"runink extension build nvidia --source NVIDIA-Linux --keys keys --out nvidia": "as above",
 	"runink extension put rdma":                                                    "as above",
 	"runink extension put nvidia --nodes-with gpu":                                 "as above",
 	"runink extension delete rdma":                                                 "as above",
-	"runink node dmesg n2":                                                         "as above; not every host shows the log of its kernel",
+	"runink node dmesg n2":                                                         "not every host shows the log of its kernel",
 
 	"runink stop --drain 1hkz3v0c8q2m4x7a":            "no run has a checkpoint without an agent; TestStreamOnThreeNodes",
 	"runink stream delete busy-lots --herd analytics": "as above",
