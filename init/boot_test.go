@@ -182,21 +182,29 @@ func TestBoot(t *testing.T) {
 		n.PowerCut()
 	})
 
+	// UEFI keeps the reason of a reset for the next boot.
+	check(t, n.Configure(func(c *qemu.MachineConfig) { c.Firmware, c.Vars = qemu.UEFI, filepath.Join(t.TempDir(), "vars") }))
 	t.Run("third boot: the deadman fails", func(t *testing.T) {
 		n.on(t, first+" TEST_KEEPER=deadman")
+		n.see(`the previous boot crashed reason="the machine ended without a shutdown`)
 		n.see(`^runink: REBOOT NOW: the keeper's deadman found a slice alive after its kill$`)
 		n.off()
 	})
 
 	t.Run("the agent asks for a reboot", func(t *testing.T) {
 		n.on(t, first+" TEST_AGENT=reboot")
+		n.see(`the previous boot crashed reason="runink reset the machine: the keeper's deadman`)
 		n.see(`^server: boots=[34] `) // the deadman may have been faster than the third
 		n.off()
 		n.inOrder(`^runink: ending action=reboot why="the node asked for it"$`, `^agent: agent drains$`, `^runink: end: reboot`)
 	})
 
+	check(t, n.Configure(func(c *qemu.MachineConfig) { c.Firmware = "" }))
 	t.Run("an agent that does not stop", func(t *testing.T) {
 		n.on(t, first+" runink.timescale=1 TEST_AGENT=busy") // its patience is in real seconds
+		if n.see(`crashed|^runink: booted`)[0] == "crashed" {
+			t.Error("a reboot in order counts as a crash")
+		}
 		n.see(`^runink: ready `)
 		check(t, n.PowerButton(t.Context()))
 		n.off()

@@ -13,7 +13,8 @@ const script = `set -e; mkdir -p "$1"; cd "$1"; mkdir -p etc/runink usr/bin usr/
 	dpkg -L bash dash coreutils grep sed mawk hostname python3-minimal python3.11-minimal libpython3.11-minimal |
 		sed 's,^/\(s\?bin\)/,/usr/\1/,' | grep -E '^/usr/(bin|lib/python3.11)/' | cut -c2- | tar -cC / --no-recursion -T - | tar -x
 	ln -s mawk usr/bin/awk
-	for lib in $(ldd $(find usr/bin -type f) 2>/dev/null | grep -o '/[^ ]* (0x' | cut -d' ' -f1 | sort -u); do
+	shift; for pattern; do cp -rL --parents $pattern .; done
+	for lib in $(ldd $(find -H usr/bin $* -type f) 2>/dev/null | grep -o '/[^ ]* (0x' | cut -d' ' -f1 | sort -u); do
 		mkdir -p ".$(dirname $lib)"; cp -L $lib .$lib
 	done
 	# Programs that were built for an older glibc, as conda-forge's are, ask for these.
@@ -21,9 +22,9 @@ const script = `set -e; mkdir -p "$1"; cd "$1"; mkdir -p etc/runink usr/bin usr/
 	echo root:x:0:0::/root:/bin/sh >etc/passwd; echo secret >etc/shadow; echo one >etc/version
 	chmod -R a+rX .; chmod 600 etc/shadow`
 
-// Make fills a new folder. Its /etc/version has the word one.
-func Make(ctx context.Context, dir string) error {
-	if out, err := exec.CommandContext(ctx, "bash", "-c", script, "bash", dir).CombinedOutput(); err != nil {
+// Make fills a new folder. Its /etc/version has the word one. more are patterns of further files, which come with their libraries.
+func Make(ctx context.Context, dir string, more ...string) error {
+	if out, err := exec.CommandContext(ctx, "bash", append([]string{"-c", script, "bash", dir}, more...)...).CombinedOutput(); err != nil {
 		return fmt.Errorf("make a small system: %w\n%s", err, out)
 	}
 	return nil

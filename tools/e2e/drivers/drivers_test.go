@@ -1,0 +1,250 @@
+//go:build cluster
+
+package drivers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"image/png"
+	"net"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/internal/secureboot"
+	"github.com/runink/runink/qemu"
+	"github.com/runink/runink/tools/e2e/topology"
+	"github.com/runink/runink/tools/harness"
+	"github.com/runink/runink/tools/servers"
+	"github.com/runink/runink/tools/smallsystem"
+)
+
+const (
+	root  = "../../.."
+	metal = root + "/build/metal"
+	hello = root + "/image/testdata/hello/hello.yaml"
+)
+
+// shared is the control node n1. The worker n4 is off.
+var shared = topology.Shared{Name: "drivers", Config: harness.Config{Bin: root + "/bin/runink", Image: metal, Nodes: 1, Spare: 3}, Needs: []string{metal, root + "/build/image"}}
+
+func TestMain(m *testing.M) { shared.Main(m) }
+
+type site struct {
+	*testing.T
+	ctx       context.Context
+	c         *harness.Cluster
+	dir, keys string
+}
+
+func (s site) must(err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatalf("%v\n%s", err, s.c.Describe(25))
+	}
+}
+
+// try returns all that a command prints, and how it has ended.
+func (s site) try(line string, more ...string) string {
+	out, err := s.c.CLI.Cmd(s.ctx, append(strings.Fields(line), more...)...).CombinedOutput()
+	return fmt.Sprint(string(out), err)
+}
+
+func (s site) do(line string) string {
+	s.Helper()
+	out, err := s.c.CLI.Run(s.ctx, strings.Fields(line)...)
+	s.must(err)
+	return out
+}
+
+func (s site) expect(got, want string) {
+	s.Helper()
+	if !regexp.MustCompile(want).MatchString(got) {
+		s.Errorf("got\n%.6000s\nwant %s", got, want)
+	}
+}
+
+func (s site) await(line, want string) {
+	s.Helper()
+	for out, began := "", time.Now(); !regexp.MustCompile(want).MatchString(out); out = s.try(line) {
+		if time.Sleep(time.Second); time.Since(began) > s.c.Scaled(time.Minute) {
+			s.must(fmt.Errorf("%s prints\n%s\nwant %s", line, out, want))
+		}
+	}
+}
+
+// see waits for a line on the console of n4.
+func (s site) see(mark qemu.Mark, want string) {
+	s.Helper()
+	_, m, err := s.c.Machine("n4").Console.Wait(s.ctx, mark, regexp.MustCompile(`(FAILED phase.*)|`+want))
+	if s.must(err); m[1] != "" {
+		s.must(errors.New(m[1]))
+	}
+}
+
+// reported waits until both the list of nodes and the console tell of a trouble of n4.
+func (s site) reported(mark qemu.Mark, want string) {
+	s.Helper()
+	s.await("node list", `\nn4: `+want)
+	s.see(mark, `^status health: \w+: `+want)
+}
+
+func (s site) job(flags, script string) string {
+	return s.try("run --herd lab --wait --time 5m --chdir /home/ada "+flags+" -- bash -c", script)
+}
+
+// build returns the folder of a new extension.
+func (s site) build(args string) string {
+	s.Helper()
+	out := s.TempDir()
+	s.do("extension build --cache " + root + "/build/cache --image " + metal + " --out " + out + " " + args)
+	return out
+}
+
+// bootWorker boots n4 under Secure Boot, with the device that hello drives. It returns the token.
+func (s site) bootWorker() (qemu.Mark, string) {
+	words := strings.Fields(s.do("token create -q --node n4 --role worker"))
+	at := slices.IndexFunc(words, func(w string) bool { return strings.HasPrefix(w, "runink.token=") })
+	token, signed, iso := words[at], s.dir+"/signed", s.dir+"/n4.iso"
+	s.do("image sign --keys " + s.keys + " --image " + metal + " --out " + signed + " runink.enroll=only mitigations=off " + strings.Join(slices.Delete(words, at, at+1), " "))
+	if out, err := exec.CommandContext(s.ctx, root+"/bin/runink-image", "iso", "-image", signed, "-out", iso, token).CombinedOutput(); err != nil {
+		s.Fatalf("%v\n%s", err, out)
+	}
+	s.must(s.c.Machine("n4").Configure(func(m *qemu.MachineConfig) {
+		m.Kernel, m.Firmware, m.Media, m.Devices = "", qemu.SecureBoot, []qemu.Media{{Bus: qemu.Virtio, Path: iso}}, []string{"pci-testdev"}
+	}))
+	mark, err := s.c.Machine("n4").PowerOn(s.ctx)
+	s.must(err)
+	return mark, strings.TrimPrefix(token, "runink.token=")
+}
+
+func (s site) addUser() {
+	nfs := servers.StartNFS(s.T)
+	address, err := s.c.Offer(nfs.Address)
+	_, port, splitErr := net.SplitHostPort(address)
+	s.must(errors.Join(err, splitErr, exec.CommandContext(s.ctx, "install", "-d", "-o", "2001", nfs.Folder+"/ada", nfs.Folder+"/crash").Run()))
+	filer := s.c.Addr("n1").As4()
+	filer[3] = 1
+	s.do("herd put lab")
+	s.do("mount put home --at /home --nfs " + net.IP(filer[:]).String() + ":/data --nfs-options port=" + port)
+	s.do("user put ada --uid 2001 --gid 2000 --herds lab --logins operator:operator")
+}
+
+// prolog changes a byte of the smallest cached file, which is hello, and crashes the node before a job that starts in /home/crash.
+const prolog = `#!/bin/sh
+[ $SLURM_JOB_WORK_DIR$SLURM_RESTART_COUNT = /home/crash0 ] || exit 0
+cd /proc/1/root/var/lib/runink/agent/systems
+printf X | dd of=$(ls -S | tail -1) conv=notrunc,fsync
+echo 1 >/proc/sys/kernel/panic; echo c >/proc/sysrq-trigger
+`
+
+// pingPong leaves Open MPI no way but verbs.
+const pingPong = `export OMPI_MCA_pml=ucx OMPI_MCA_btl=self OMPI_MCA_pml_ucx_tls=any OMPI_MCA_pml_ucx_devices=any OMPI_MCA_mpi_yield_when_idle=1 UCX_TLS=rc_verbs,ud_verbs,self
+	ls /dev/infiniband; srun NPopenmpi -i -l 4000 -u 70000 -n 2 -o /tmp/np.out; echo status $? packets $(cat /sys/class/infiniband/*/ports/1/hw_counters/rcvd_pkts)`
+
+func openMPI() []string {
+	const lib = "/usr/lib/*-linux-gnu/"
+	return []string{
+		"/usr/bin/NPopenmpi", "/usr/share/openmpi/help*", "/etc/libibverbs.d/rxe.driver", lib + "libibverbs/librxe*", lib + "ucx/libuct_ib.so.0",
+		lib + "openmpi/lib/openmpi3", lib + "pmix2/lib/pmix",
+	}
+}
+
+//test:covers controlplane/services/systems controlplane/services/diagnosis internal/extension internal/diagnose internal/crash agent slice image init
+func TestExtensions(t *testing.T) {
+	s := site{T: t, dir: t.TempDir()}
+	s.keys = s.dir + "/keys"
+	pin, err := secureboot.MakeKeys(s.keys, "test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	shared.Config.Words = func(string, float64) string { return "runink.signer=" + pin }
+	s.c = shared.Cluster(t)
+	ctx, cancel := context.WithTimeout(t.Context(), s.c.Scaled(8*time.Minute))
+	defer cancel()
+	s.ctx = ctx
+	mark, token := s.bootWorker()
+
+	keys, stranger, hooks, mpi := " --keys "+s.keys, s.dir+"/stranger", s.dir+"/hooks", s.dir+"/mpi"
+	s.do("image keys " + stranger)
+	s.must(exec.CommandContext(ctx, "cp", s.keys+"/manifest.key", stranger).Run())
+	otherKernel, otherDB, good := s.build(hello+keys+" --image "+root+"/build/image"), s.build(hello+" --keys "+stranger), s.build(hello+keys)
+	s.must(errors.Join(smallsystem.Make(ctx, hooks), smallsystem.Make(ctx, mpi, openMPI()...),
+		os.WriteFile(hooks+"/etc/runink/prolog", []byte(prolog), 0o755), os.WriteFile(hooks+"/etc/runink/gpus", []byte("hello /dev/hello1\n"), 0o644)))
+	s.addUser()
+	s.do("system put hooks --from " + hooks)
+	s.do("system put mpi --from " + mpi + keys)
+	s.do("extension put " + otherKernel)
+
+	t.Log("what a node refuses")
+	s.see(mark, `^runink: ready node=n4`)
+	s.reported(mark, `extension hello: it was built for kernel \S+-cloud-\S+, and this node runs .*extension build`)
+	s.checkScreen()
+	s.do("extension put " + otherDB)
+	s.reported(mark, `extension hello: load module hello: .*--keys that the firmware has`)
+	s.do("extension put " + good)
+	s.do("partition put batch --nodes-with node=n4 --system hooks --default --memory-per-cpu 128Mi")
+	s.reported(mark, `system hooks: .*not signed.*--keys`)
+	s.do("system put hooks --from " + hooks + keys)
+	s.expect(s.try("system put mpi --from "+hooks), `the current version is signed, and this one is not`)
+
+	t.Log("drivers by device and by label")
+	soft := s.build("soft-roce --image " + s.dir + "/signed" + keys)
+	s.expect(s.try("extension put "+soft), `(?s)no node would load it.*--nodes-with`)
+	s.do("extension put --nodes-with node " + soft)
+	s.do("extension put --nodes-with node " + s.build("rdma"+keys))
+	s.do("partition put mpi --nodes-with node --system mpi --memory-per-cpu 200Mi --rdma --network node")
+	s.await("extension list", `its devices +n4\nrdma .* n\[1,4]\nsoft-roce .* n\[1,4]\n`)
+	s.await("node get n4", `(?s)state +ready.*gpu`)
+	s.expect(s.job("--gpus 1", `hello-smi; ls /dev/infiniband`), `greetings from the firmware\n.*No such file`)
+	s.expect(s.job("--partition mpi --nodes 2", pingPong), `(?s)rdma_cm\nuverbs0\n.*Integrity check passed.*status 0 packets \d{3}`)
+	s.expect(s.try("node upgrade --image "+root+"/build/image"), `extension rdma is in use, and has no build for kernel`)
+
+	t.Log("a crash and a changed byte")
+	s.expect(s.do("node crash n4"), `no crash`)
+	mark = s.c.Machine("n4").Console.Mark()
+	s.do("run --herd lab --chdir /home/crash -- true")
+	s.see(mark, `the previous boot crashed`)
+	s.reported(mark, `extension hello: a block was damaged.*check this node's disk`)
+	s.await("node dmesg n4", `(?s)Kernel is locked down.*] hello: greetings from the firmware`)
+	s.await("node crash n4", `(?s)sysrq_handle_crash.*reason +Kernel panic - not syncing: sysrq triggered crash`)
+	s.await("node hardware n4", `(?s)machine +QEMU.*serial=runink-state.*network +eth0 +virtio_net.*rdma +rxe_eth0.*pci:v00001B36d00000005`)
+	s.do("node support n4 --to " + s.dir + "/support")
+	all, err := exec.CommandContext(ctx, "tar", "-xzOf", s.dir+"/support").Output()
+	s.must(err)
+	s.expect(string(all), `(?s)chain input.*Linux version.*a system was fetched.*sysrq`)
+	if found := regexp.MustCompile(token + `|PRIVATE KEY|runink: not read.*`).Find(all); found != nil {
+		t.Errorf("the archive has %s", found)
+	}
+
+	s.must(os.Truncate(good+"/extension.img", 4096))
+	s.expect(s.try("extension put "+good), `has changed since it was built`)
+	s.do("extension delete hello")
+	s.expect(s.try("extension delete hello"), `no such build`)
+	s.c.Machine("n4").PowerCut()
+	s.await("node dmesg n4", `look at the console of n4`)
+}
+
+// checkScreen waits for the page, with its blue title and a trouble in red. The screenshot stays in build.
+func (s site) checkScreen() {
+	here, err := os.Getwd()
+	s.must(err)
+	for file := here + "/" + root + "/build/console.png"; ; time.Sleep(time.Second) {
+		s.must(s.c.Machine("n4").Screenshot(s.ctx, file))
+		f, err := os.Open(file)
+		s.must(err)
+		screen, err := png.Decode(f)
+		s.must(errors.Join(err, f.Close()))
+		red, _, blue, _ := screen.At(screen.Bounds().Dx()-16, 4).RGBA()
+		for y := 0; blue > red && y < screen.Bounds().Dy(); y++ {
+			if r, g, _, _ := screen.At(2, y).RGBA(); r > 2*g {
+				return
+			}
+		}
+	}
+}
