@@ -116,7 +116,7 @@ func BuildInstallArchive(ctx context.Context, o MediaOptions) (err error) {
 		return errs.E(errs.Invalid, op, "it holds no words").WithHint("give them on the kernel's command line")
 	}
 	if uki.In(o.Image) {
-		return errs.E(errs.Invalid, op, "a signed image has none").WithHint("install from a signed ISO")
+		return errs.E(errs.Invalid, op, "a signed image needs none").WithHint("sign it with runink.boothost=ADDRESS, and machines fetch it from there")
 	}
 	c, err := newContents(o, "archive")
 	if err != nil {

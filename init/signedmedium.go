@@ -99,8 +99,17 @@ func (m *machine) installSigned(ctx context.Context, d disk, o nodedisk.Options)
 			return err
 		}
 	}
+	if m.cfg.BootHost.IsValid() {
+		if err := os.MkdirAll(nodecfg.MediumDir, 0o700); err != nil {
+			return err
+		}
+		if err := m.withNetwork(ctx, "fetch-image"); err != nil {
+			return err
+		}
+		return errors.Join(write(), os.RemoveAll(nodecfg.MediumDir))
+	}
 	return errs.E(errs.NotFound, findMediumOp, "%s", why).WithField("runink.install").
-		WithHint("boot from a signed ISO")
+		WithHint("boot from a signed ISO, or name the address of `runink netboot` by runink.boothost")
 }
 
 // saveDiskWords leaves the words for an upgrade that replaces GRUB on the node's disk.

@@ -51,7 +51,7 @@ var parsedOnly = map[string]string{
 	"runink node power off n7":   "as above",
 	"runink node power cycle n7": "as above",
 
-	"runink image sign --keys site-keys runink.cluster=prod runink.role=worker runink.join=10.0.0.11:7460 runink.ca=sha256:…": "it wants an image; TestSignAndVerify of package secureboot",
+	"runink image sign --keys site-keys runink.cluster=prod runink.role=worker runink.join=10.0.0.11:7460 runink.ca=sha256:…": "it wants an image; TestSecureBoot",
 	"runink image verify build/signed --image build/metal":                                                                    "as above",
 
 	"runink node allow signed/runink.efi signed/snponly.efi":           "TestAttestedRack, with its own image",

@@ -9,5 +9,5 @@ func Hosts() []*cobra.Command { return []*cobra.Command{newJoinCmd(), newLeaveCm
 
 // Processes returns what PID 1, systemd and `runink dev` start. People do not type them.
 func Processes() []*cobra.Command {
-	return []*cobra.Command{newNetdCmd(), newAttestCmd(), newUnlockCmd(), newNetbootNodeCmd(), newServerCmd(), newAgentCmd(), newKeeperCmd(), newWatchdogCmd(), newTrialCmd()}
+	return []*cobra.Command{newNetdCmd(), newFetchImageCmd(), newAttestCmd(), newUnlockCmd(), newNetbootNodeCmd(), newServerCmd(), newAgentCmd(), newKeeperCmd(), newWatchdogCmd(), newTrialCmd()}
 }

@@ -1,0 +1,21 @@
+package nodecmd
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/runink/runink/internal/netboot"
+	"github.com/runink/runink/internal/nodecfg"
+)
+
+func newFetchImageCmd() *cobra.Command {
+	return &cobra.Command{
+		Use: "fetch-image", Short: "Fetch the signed image that this node installs (started by PID 1)", Hidden: true, Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			cfg, err := loadNode(nodecfg.ConfigFile, "only a machine that booted a signed image fetches it")
+			if err != nil {
+				return err
+			}
+			return netboot.FetchSigned(c.Context(), cfg.BootHost, nodecfg.MediumDir)
+		},
+	}
+}
