@@ -3,6 +3,8 @@
 //
 // `runink netboot` runs as it would on an ordinary host: in a network namespace of its own,
 // with an interface that is a port of the machines' switch. The switch's own DHCP server gives
-// the addresses. All tests share one control node, which boots machines itself, too, with its own
+// the addresses. TestNetworkBoot has a control node, which boots machines itself, too, with its own
 // image: which of the two services a machine hears is a filter at its port of the switch.
+//
+// The tests of Secure Boot are here too, also those from media, because they share one set-up.
 package netboot
