@@ -1,0 +1,274 @@
+//go:build cluster
+
+package netboot
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/runink/runink/image"
+	"github.com/runink/runink/qemu"
+	"github.com/runink/runink/tools/e2e/topology"
+	"github.com/runink/runink/tools/harness"
+	"github.com/runink/runink/tools/servers"
+	"github.com/runink/runink/tools/smallsystem"
+	"github.com/runink/runink/tools/tpmtest"
+)
+
+// planted is in a pipeline's input, in a job's output and in a node's label.
+const planted = "planted-7c41e09b"
+
+const copyRows = `Feature: Copy
+  Scenario: Copy
+    @source("file://rows.csv", name="rows")
+    Given rows
+    @sink("file://copy.csv")
+    Then they are written
+    @dlq("file://rejected.jsonl")
+`
+
+// trustedRack has the control node n1 and the worker n4.
+type trustedRack struct {
+	*harness.Cluster
+	t     *testing.T
+	ctx   context.Context
+	dir   string
+	marks map[string]qemu.Mark
+	step  func(string)
+}
+
+//test:covers internal/tpm internal/diskkey init controlplane/services/machines cmd/runink/nodecmd internal/devmapper
+func TestAttestedRack(t *testing.T) {
+	r := newTrustedRack(t)
+	const notEnforced = "encryption of the state disk: "
+	key := func() string { return r.expect(`key +(\S+)`, "node get n4")[1] }
+
+	r.step("a worker without a TPM joins by token, and its disk can be read")
+	r.must(r.Join(r.ctx, "n4"))
+	r.expect(`n4 +worker +ready,not-enforced`, "node list")
+	r.expect(notEnforced+"this machine has no TPM", "node get n4")
+	r.expect(`encryption +not enforced`, "doctor --node n4")
+	r.work()
+	plainKey := key()
+	r.search("n4", true)
+
+	r.step("with a TPM, it boots a signed image from the network")
+	r.write("n4.vars", r.read("n1.vars"))
+	r.secure("n4", func(m *qemu.MachineConfig) { m.NetBoot = true })
+	startHost(t, r.Cluster.Cluster, []string{"RUNINK_CONFIG=" + r.CLI.Config}, r.CLI.Bin, "netboot", "--listen", hostAddress, "--image", r.file("worker"))
+	r.boot("n4")
+	id := r.see("n4", `runink node admit (tpm:\w+)`)[1]
+	r.expect(id+` +pending .*52:54:`, "node machines")
+	r.expect("snponly.efi", "node allow %s", r.file("worker/snponly.efi"))
+	r.expect("admitted", "node admit %s --node n4", id)
+	digest := r.see("n4", `status attest: failed: .*not allowed: (sha256:\w+).*what to do`)[1]
+	r.expect(`n4: .*not allowed: `+digest+`\n +what to do`, "node machines")
+	r.expect(digest, "node allow %s", r.file("worker/runink.efi"))
+	r.ready("n4")
+	state := r.expect(notEnforced+`the disk was made without it; runink.wipe=(\S+)`, "node get n4")[1]
+	r.expect(plainKey, "node get n4")
+
+	r.step("it encrypts its disk, joins without a token, and works")
+	r.expect(state, "node admit %s --node n4 --wipe %s", id, state)
+	r.off("n4")
+	r.secure("n4", func(m *qemu.MachineConfig) { m.HTTPBoot = true })
+	r.boot("n4")
+	r.see("n4", `status disk: ready: encrypted tpm=`+id)
+	r.ready("n4")
+	r.expect(`n4 +worker +ready `, "node list")
+	r.work()
+	sealedKey := key()
+	r.search("n4", false)
+
+	r.step("its TPM is cleared")
+	chip := &tpmtest.Machine{Dir: r.file("n4.tpm")}
+	chip.Boot(t)
+	chip.Clear(t)
+	chip.Off()
+	r.boot("n4")
+	r.see("n4", `made anew, because the TPM was cleared`)
+	r.see("n4", `the operator can recover the state disk`)
+	r.ready("n4")
+	r.expect(`failing +state disk: .*the TPM was cleared`, "node get n4")
+	renewedKey := key()
+	if plainKey == sealedKey || sealedKey == renewedKey {
+		t.Errorf("a new state has kept its key: %s, %s, %s", plainKey, sealedKey, renewedKey)
+	}
+
+	r.step("its disk moves to another machine")
+	r.off("n4")
+	tpmtest.New(t, r.file("n4.tpm"))
+	r.boot("n4")
+	r.expect("", "node forget %s", id)
+	r.expect("admitted", "node admit %s --node n4", r.see("n4", `runink node admit (tpm:\w+)`)[1])
+	r.see("n4", `status unlock: waiting`)
+	for !strings.Contains(r.expect(`(?s).*`, "node machines")[0], "n4: the state disk is locked: it is sealed to the TPM of another machine") {
+		time.Sleep(time.Second)
+	}
+	r.unlock("n4", "another machine")
+	r.ready("n4")
+	r.expect(renewedKey, "node get n4")
+	r.expect(`^ALLOWED.*\n.*snponly.efi\n$`, "node forbid %s", digest)
+	r.off("n4")
+
+	r.step("the keys in the control node's firmware change")
+	r.expect(planted, "node label n4 note=%s", planted)
+	r.search("n1", false)
+	// Each key gets another owner, which is a GUID that ends with our name.
+	r.write("n1.vars", bytes.ReplaceAll(r.read("n1.vars"), []byte("\x9d\x41runink"), []byte("\x9d\x42runink")))
+	r.boot("n1")
+	r.unlock("n1", "keys or settings have changed")
+	r.see("n1", `status server: ready`)
+
+	r.step("after a power cut it opens its disk by itself, which has grown")
+	r.Machine("n1").PowerCut()
+	r.must(os.Truncate(r.file("n1.img"), 2*stateBytes))
+	r.boot("n1")
+	r.see("n1", `the state's file system has grown`)
+	r.see("n1", `status server: ready`)
+	r.expect(planted, "node get n4")
+}
+
+const stateBytes = 1 << 30
+
+// newTrustedRack signs the images, and founds the cluster under Secure Boot.
+func newTrustedRack(t *testing.T) *trustedRack {
+	ctx, cancel := context.WithTimeout(t.Context(), 40*time.Minute)
+	t.Cleanup(cancel)
+	r := &trustedRack{t: t, ctx: ctx, dir: t.TempDir(), marks: map[string]qemu.Mark{}, step: topology.Progress()}
+	top, err := filepath.Abs(root)
+	r.must(err)
+	r.Cluster, err = harness.New(ctx, harness.Config{Dir: r.dir, Bin: top + "/bin/runink", Image: top + "/build/image", Nodes: 1, Spare: 3})
+	r.must(err)
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(r.Describe(40))
+		}
+		r.must(r.Close())
+	})
+	for _, vm := range []string{"n1", "n4"} {
+		r.must(r.Machine(vm).Configure(func(m *qemu.MachineConfig) { m.CPUs, m.Disks[0].Bytes = 1, stateBytes }))
+		tpmtest.New(t, r.file(vm+".tpm"))
+	}
+	var pins struct{ CA, Operator string }
+	r.must(r.CLI.JSON(ctx, &pins, "cluster", "init", harness.ClusterName, "--timescale", fmt.Sprint(r.Accel.TimeScale), "--reach", "n1="+r.API("n1")))
+	r.expect("", "image keys %s", r.file("keys"))
+	sign := fmt.Sprintf("image sign --keys %s --image %s/build/image mitigations=off runink.cluster=%s runink.ca=%s runink.timescale=%g",
+		r.file("keys"), top, harness.ClusterName, pins.CA, r.Accel.TimeScale)
+	r.expect("", "%s --out %s runink.role=control runink.node=n1 runink.operator=%s runink.enroll=only", sign, r.file("control"), pins.Operator)
+	r.expect("", "%s --out %s --ipxe /usr/lib/ipxe runink.role=worker runink.join=%s:7460 runink.attest=tpm", sign, r.file("worker"), firstAddress)
+	r.must(image.BuildISO(ctx, image.MediaOptions{Image: r.file("control"), Out: r.file("n1.iso")}))
+	r.secure("n1", func(m *qemu.MachineConfig) { m.Media = []qemu.Media{{Bus: qemu.Virtio, Path: r.file("n1.iso")}} })
+	r.boot("n1")
+	r.must(smallsystem.Make(ctx, r.file("system")))
+	r.see("n1", `status disk: ready: encrypted`)
+	r.must(r.Bootstrap(ctx, r.see("n1", `status server: waiting: .*fingerprint=(sha256:\w+)`)[1]))
+	r.expect("", "system put debian --from %s", r.file("system"))
+	r.expect("", "herd put lab")
+	nfs := servers.StartNFS(t)
+	r.must(exec.CommandContext(ctx, "install", "-d", "-o", "2001", nfs.Folder+"/ada").Run())
+	address, err := r.Offer(nfs.Address)
+	r.must(err)
+	_, port, _ := strings.Cut(address, ":")
+	r.expect("", "mount put home --at /home --nfs 10.77.0.1:/data --nfs-options port=%s", port)
+	r.expect("", "partition put batch --nodes-with node=n4 --system debian --default --cpu-share 0.5 --memory-per-cpu 128Mi")
+	r.expect("", "user put ada --uid 2001 --gid 2000 --herds lab --logins operator:operator")
+	return r
+}
+
+func (r *trustedRack) must(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func (r *trustedRack) file(name string) string { return filepath.Join(r.dir, name) }
+
+func (r *trustedRack) write(name string, data []byte) {
+	r.must(os.WriteFile(r.file(name), data, 0o600))
+}
+
+func (r *trustedRack) read(name string) []byte {
+	data, err := os.ReadFile(r.file(name))
+	r.must(err)
+	return data
+}
+
+// expect types a command, and returns the match in its output.
+func (r *trustedRack) expect(pattern, command string, args ...any) []string {
+	r.t.Helper()
+	command = fmt.Sprintf(command, args...)
+	cmd := r.CLI.Cmd(r.ctx, strings.Fields(command)...)
+	cmd.Dir = r.dir
+	out, err := cmd.CombinedOutput()
+	match := regexp.MustCompile(pattern).FindStringSubmatch(string(out))
+	if err != nil || match == nil {
+		r.t.Fatalf("%s: %v, want %s in\n%s", command, err, pattern, out)
+	}
+	return match
+}
+
+func (r *trustedRack) secure(vm string, change func(*qemu.MachineConfig)) {
+	r.must(r.Machine(vm).Configure(func(m *qemu.MachineConfig) {
+		m.Kernel, m.Initrd, m.Cmdline = "", "", ""
+		m.Firmware, m.Vars, m.TPM = qemu.SecureBoot, r.file(vm+".vars"), r.file(vm+".tpm")
+		change(m)
+	}))
+}
+
+func (r *trustedRack) boot(vm string) {
+	mark, err := r.Machine(vm).PowerOn(r.ctx)
+	r.must(err)
+	r.marks[vm] = mark
+}
+
+func (r *trustedRack) off(vm string) { (&bare{c: r.Cluster, vm: vm}).off(r.ctx, r.t) }
+
+func (r *trustedRack) see(vm, pattern string) []string {
+	r.t.Helper()
+	match := see(r.ctx, r.t, r.Cluster, vm, r.marks[vm], pattern+`|(FAILED phase.*|PANIC.*|EXT4-fs error.*|status join: failed.*)`)
+	if failure := match[len(match)-1]; failure != "" {
+		r.t.Fatal(failure)
+	}
+	return match
+}
+
+func (r *trustedRack) ready(vm string) { r.see(vm, `status agent: ready`) }
+
+// work runs a pipeline and a job.
+func (r *trustedRack) work() {
+	r.write("copy.dsl", []byte(copyRows))
+	r.write("rows.csv", []byte("value\n"+planted+"\n"))
+	r.expect("succeeded", "run --herd lab --wait copy.dsl")
+	r.expect(planted, "run --herd lab --wait --chdir /home/ada -- echo %s", planted)
+}
+
+// search shuts a machine down, and looks for values in the bytes of its disk.
+func (r *trustedRack) search(vm string, readable bool) {
+	r.t.Helper()
+	r.off(vm)
+	disk := r.read(vm + ".img")
+	for _, value := range []string{planted, "BEGIN PRIVATE KEY", "cert.pem"} {
+		if found := bytes.Contains(disk, []byte(value)); found != readable {
+			r.t.Errorf("the disk of %s has %q: %t", vm, value, found)
+		}
+	}
+}
+
+func (r *trustedRack) unlock(vm, cause string) {
+	r.t.Helper()
+	pin := r.see(vm, fmt.Sprintf(`%s.*runink node unlock %s --address %s --fingerprint (\S+)`, cause, vm, r.Addr(vm)))[1]
+	address, err := r.Forward("127.0.0.1:0", vm, 7460)
+	r.must(err)
+	r.expect("is unlocked", "node unlock %s --address %s --fingerprint %s", vm, address, pin)
+	r.see(vm, `unlocked, and sealed again`)
+}
