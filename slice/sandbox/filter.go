@@ -19,11 +19,6 @@ const (
 	offArg2 = 32
 )
 
-const (
-	auditArchX86_64 = 0xc000003e // AUDIT_ARCH_X86_64, linux/audit.h
-	x32Bit          = 0x40000000 // __X32_SYSCALL_BIT
-)
-
 // Filter is the system call filter of a kind of slice.
 func Filter(kind Kind) ([]unix.SockFilter, error) {
 	prog, err := instructions(kind)
@@ -125,7 +120,7 @@ func instructions(kind Kind) ([]bpf.Instruction, error) {
 	}
 	return append([]bpf.Instruction{
 		bpf.LoadAbsolute{Off: offArch, Size: 4},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: auditArchX86_64, SkipTrue: 1},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: auditArch, SkipTrue: 1},
 		bpf.RetConstant{Val: unix.SECCOMP_RET_KILL_PROCESS}, // 32-bit calls have other numbers
 		bpf.LoadAbsolute{Off: offNr, Size: 4},
 	}, decision...), nil

@@ -69,7 +69,7 @@ func (b *builder) hostFilesystems() {
 	}
 	for _, l := range append(links, b.ownLinks()...) {
 		b.makeFolders(path.Dir(l.name))
-		b.do("make "+l.name, unix.SYS_SYMLINK, b.text(l.target), b.text(l.name))
+		b.do("make "+l.name, unix.SYS_SYMLINKAT, b.text(l.target), num(unix.AT_FDCWD), b.text(l.name))
 	}
 	b.extendFiles()
 	b.place(own...)
@@ -186,7 +186,7 @@ func (b *builder) place(mounts ...placed) {
 		flags := unix.MOVE_MOUNT_F_EMPTY_PATH
 		if m.file {
 			b.makeFolders(path.Dir(m.at))
-			b.do("make "+m.at, unix.SYS_MKNOD, b.text(m.at), num(unix.S_IFREG|0o444), num(0))
+			b.do("make "+m.at, unix.SYS_MKNODAT, num(unix.AT_FDCWD), b.text(m.at), num(unix.S_IFREG|0o444), num(0))
 			b.may(unix.EEXIST)
 		} else {
 			b.makeFolders(m.at)
@@ -202,7 +202,7 @@ func (b *builder) place(mounts ...placed) {
 func (b *builder) makeFolders(dir string) {
 	if dir != "/" {
 		b.makeFolders(path.Dir(dir))
-		b.do("make "+dir, unix.SYS_MKDIR, b.text(dir), num(0o755))
+		b.do("make "+dir, unix.SYS_MKDIRAT, num(unix.AT_FDCWD), b.text(dir), num(0o755))
 		b.may(unix.EEXIST)
 	}
 }
@@ -223,7 +223,7 @@ func (b *builder) extendFiles() {
 			continue
 		}
 		what, name := "extend "+f.Path, fmt.Sprint(dir, "/", i)
-		out := b.do(what, unix.SYS_OPEN, b.text(name), num(unix.O_CREAT|unix.O_WRONLY|unix.O_CLOEXEC), num(0o444))
+		out := b.do(what, unix.SYS_OPENAT, num(unix.AT_FDCWD), b.text(name), num(unix.O_CREAT|unix.O_WRONLY|unix.O_CLOEXEC), num(0o444))
 		write := func(text string) {
 			b.do(what, unix.SYS_WRITE, out, b.text(text), num(len(text)))
 			b.exactly(len(text))
@@ -231,7 +231,7 @@ func (b *builder) extendFiles() {
 		write(f.Before)
 		// The host's own lines would add addresses that a job cannot use, such as Debian's 127.0.1.1 for the node's name.
 		if f.Path != hosts || f.Before == "" {
-			in := b.do(what, unix.SYS_OPEN, b.text(f.Path), num(unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC))
+			in := b.do(what, unix.SYS_OPENAT, num(unix.AT_FDCWD), b.text(f.Path), num(unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC))
 			b.may(unix.ENOENT)
 			b.do(what, unix.SYS_SENDFILE, out, in, num(0), num(maxOriginal))
 			b.may(unix.EBADF) // there was no original
@@ -243,5 +243,5 @@ func (b *builder) extendFiles() {
 		b.place(placed{tree, f.Path, true})
 	}
 	b.do("unmount "+dir, unix.SYS_UMOUNT2, b.text(dir), num(unix.MNT_DETACH))
-	b.do("remove "+dir, unix.SYS_RMDIR, b.text(dir))
+	b.do("remove "+dir, unix.SYS_UNLINKAT, num(unix.AT_FDCWD), b.text(dir), num(unix.AT_REMOVEDIR))
 }

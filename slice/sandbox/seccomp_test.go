@@ -58,7 +58,7 @@ func TestFilter(t *testing.T) {
 		case nr == unix.SYS_IOCTL: // with request 0
 			want = refuse(uint32(unix.ENOTTY))
 		}
-		if got := verdict(t, vm, auditArchX86_64, nr, 0); got != want {
+		if got := verdict(t, vm, auditArch, nr, 0); got != want {
 			t.Errorf("call %d: %#x, want %#x", nr, got, want)
 		}
 	}
@@ -71,19 +71,19 @@ func TestFilter(t *testing.T) {
 		want          uint32
 	}{
 		{"a call of another architecture", 0x40000003, unix.SYS_READ, 0, unix.SECCOMP_RET_KILL_PROCESS},
-		{"x32", auditArchX86_64, x32Bit | unix.SYS_READ, 0, refuse(uint32(unix.ENOSYS))},
-		{"the last number", auditArchX86_64, ^uint32(0), 0, refuse(uint32(unix.ENOSYS))},
-		{"a thread", auditArchX86_64, unix.SYS_CLONE, unix.CLONE_VM | unix.CLONE_THREAD, allow},
-		{"a user namespace", auditArchX86_64, unix.SYS_CLONE, unix.CLONE_VM | unix.CLONE_NEWUSER, refuse(uint32(unix.EPERM))},
-		{"a network namespace", auditArchX86_64, unix.SYS_CLONE, unix.CLONE_NEWNET, refuse(uint32(unix.EPERM))},
-		{"a local socket", auditArchX86_64, unix.SYS_SOCKET, unix.AF_UNIX, allow},
-		{"an IPv4 socket", auditArchX86_64, unix.SYS_SOCKET, unix.AF_INET, allow},
-		{"an IPv6 socket", auditArchX86_64, unix.SYS_SOCKET, unix.AF_INET6, allow},
-		{"a socket to the hypervisor", auditArchX86_64, unix.SYS_SOCKET, unix.AF_VSOCK, refuse(uint32(unix.EAFNOSUPPORT))},
-		{"is it a terminal", auditArchX86_64, unix.SYS_IOCTL, unix.TCGETS, allow},
-		{"type into a terminal", auditArchX86_64, unix.SYS_IOCTL, unix.TIOCSTI, refuse(uint32(unix.ENOTTY))},
-		{"a network interface's flags", auditArchX86_64, unix.SYS_IOCTL, unix.SIOCGIFFLAGS, refuse(uint32(unix.ENOTTY))},
-		{"a netlink socket", auditArchX86_64, unix.SYS_SOCKET, unix.AF_NETLINK, refuse(uint32(unix.EAFNOSUPPORT))},
+		{"x32", auditArch, 0x40000000 | unix.SYS_READ, 0, refuse(uint32(unix.ENOSYS))},
+		{"the last number", auditArch, ^uint32(0), 0, refuse(uint32(unix.ENOSYS))},
+		{"a thread", auditArch, unix.SYS_CLONE, unix.CLONE_VM | unix.CLONE_THREAD, allow},
+		{"a user namespace", auditArch, unix.SYS_CLONE, unix.CLONE_VM | unix.CLONE_NEWUSER, refuse(uint32(unix.EPERM))},
+		{"a network namespace", auditArch, unix.SYS_CLONE, unix.CLONE_NEWNET, refuse(uint32(unix.EPERM))},
+		{"a local socket", auditArch, unix.SYS_SOCKET, unix.AF_UNIX, allow},
+		{"an IPv4 socket", auditArch, unix.SYS_SOCKET, unix.AF_INET, allow},
+		{"an IPv6 socket", auditArch, unix.SYS_SOCKET, unix.AF_INET6, allow},
+		{"a socket to the hypervisor", auditArch, unix.SYS_SOCKET, unix.AF_VSOCK, refuse(uint32(unix.EAFNOSUPPORT))},
+		{"is it a terminal", auditArch, unix.SYS_IOCTL, unix.TCGETS, allow},
+		{"type into a terminal", auditArch, unix.SYS_IOCTL, unix.TIOCSTI, refuse(uint32(unix.ENOTTY))},
+		{"a network interface's flags", auditArch, unix.SYS_IOCTL, unix.SIOCGIFFLAGS, refuse(uint32(unix.ENOTTY))},
+		{"a netlink socket", auditArch, unix.SYS_SOCKET, unix.AF_NETLINK, refuse(uint32(unix.EAFNOSUPPORT))},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if got := verdict(t, vm, c.arch, c.nr, c.arg); got != c.want {
@@ -108,7 +108,7 @@ func TestAGPUWidensOnlyIoctl(t *testing.T) {
 	}
 	for nr := range uint32(1024) {
 		for _, arg := range []uint32{0, unix.AF_NETLINK, unix.CLONE_NEWUSER} {
-			without, with := verdict(t, vms[0], auditArchX86_64, nr, arg), verdict(t, vms[1], auditArchX86_64, nr, arg)
+			without, with := verdict(t, vms[0], auditArch, nr, arg), verdict(t, vms[1], auditArchX86_64, nr, arg)
 			if (without != with) != (nr == unix.SYS_IOCTL) {
 				t.Errorf("call %d with %#x: %#x without a GPU, and %#x with one", nr, arg, without, with)
 			}
