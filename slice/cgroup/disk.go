@@ -60,6 +60,12 @@ func diskOf(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	// dm-crypt has no queue to weigh, and passes each request on with its group.
+	if below, err := os.ReadDir(filepath.Join(device, "slaves")); err == nil && len(below) == 1 {
+		if device, err = filepath.EvalSymlinks(filepath.Join(device, "slaves", below[0].Name())); err != nil {
+			return "", err
+		}
+	}
 	if _, err := os.Stat(filepath.Join(device, "partition")); err == nil {
 		device = filepath.Dir(device)
 	}
