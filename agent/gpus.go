@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/extension"
 	"github.com/runink/runink/internal/job/cores"
@@ -159,7 +160,7 @@ func gpuLibraries(settings string, extensions []string) (files []string, err err
 	if dir, err := filepath.EvalSymlinks(filepath.Join(settings, libraryFolder)); err == nil {
 		patterns = []string{dir + "/*"}
 	} else {
-		for _, dir := range []string{"/usr/lib/x86_64-linux-gnu", "/usr/lib64"} {
+		for _, dir := range []string{"/usr/lib/" + arch.Own().GNU + "-linux-gnu", "/usr/lib64"} {
 			patterns = append(patterns, dir+"/libcuda.so*", dir+"/libnvidia-*.so*", dir+"/libnvcuvid.so*", dir+"/libnvoptix.so*")
 		}
 	}

@@ -20,6 +20,7 @@ import (
 
 func newBuildCmd() *cobra.Command {
 	var out, scenario string
+	var archs []string
 	c := &cobra.Command{
 		Use:   "build FILE.dsl",
 		Short: "Make the bundle that a cluster runs",
@@ -30,7 +31,7 @@ Your folder stays as it is, apart from the bundle.`,
   runink build flights.dsl --out /tmp/flights.bundle`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			b, err := buildBundle(c.Context(), c.ErrOrStderr(), args[0], scenario, out)
+			b, err := buildBundle(c.Context(), c.ErrOrStderr(), args[0], scenario, out, archs)
 			if err != nil {
 				return err
 			}
@@ -42,8 +43,13 @@ Your folder stays as it is, apart from the bundle.`,
 	}
 	c.Flags().StringVar(&out, "out", "", "file of the bundle (default NAME.bundle beside the .dsl)")
 	c.Flags().StringVar(&scenario, "scenario", "", "which scenario, where the file has several")
+	addArchFlag(c, &archs)
 	addOutputFlag(c)
 	return c
+}
+
+func addArchFlag(c *cobra.Command, archs *[]string) {
+	c.Flags().StringSliceVar(archs, "arch", nil, "build Go steps and connectors for these `ARCHITECTURES`: amd64, arm64 or both (default: this machine's)")
 }
 
 // builtBundle is a bundle on disk.
@@ -57,7 +63,7 @@ type builtBundle struct {
 
 // buildBundle compiles a .dsl and writes its bundle to out, "" for NAME.bundle beside the
 // .dsl. What is wrong with the pipeline is printed to stderr.
-func buildBundle(ctx context.Context, stderr io.Writer, file, scenario, out string) (*builtBundle, error) {
+func buildBundle(ctx context.Context, stderr io.Writer, file, scenario, out string, archs []string) (*builtBundle, error) {
 	r, err := compileForCluster(ctx, stderr, file)
 	if err != nil {
 		return nil, err
@@ -73,7 +79,7 @@ func buildBundle(ctx context.Context, stderr io.Writer, file, scenario, out stri
 	if err != nil {
 		return nil, errs.Wrap("build", err)
 	}
-	digest, err := builder.Bundle(ctx, p, r.Dir, cache, out)
+	digest, err := builder.Bundle(ctx, p, r.Dir, cache, out, archs...)
 	if err != nil {
 		return nil, err
 	}

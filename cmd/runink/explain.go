@@ -99,6 +99,8 @@ func remedies(reasons []*v1.PlacementReason) []string {
 			step = "add a worker with GPUs, or upgrade those that have some; or take gpu= out of @requires, and run it again"
 		case r.Dimension == "label" && r.Wanted == model.LabelStreams:
 			step = "upgrade the workers: their release runs no pipelines that follow their sources"
+		case r.Dimension == "label" && strings.TrimPrefix(r.Wanted, "!") == model.LabelARM64:
+			step = "to use nodes of the other architecture too, run the pipeline with --arch amd64,arm64"
 		case ok:
 		case r.Node == "": // there is none at all
 			step = "add a worker: runink token create --help"

@@ -29,6 +29,7 @@ type runFlags struct {
 	inputs    []string
 	secrets   []string
 	scenario  string
+	archs     []string
 	requestID string
 	idFile    string
 	wait      bool
@@ -103,6 +104,7 @@ With --wait it shows the program's output instead, and exits with its code.`,
 	fl.StringArrayVarP(&f.params, "param", "p", nil, "NAME=VALUE of a parameter; may be repeated")
 	fl.StringArrayVarP(&f.inputs, "input", "i", nil, "SOURCE=FILE, the file a source reads; may be repeated")
 	fl.StringArrayVar(&f.secrets, "secret", nil, "PATH=@FILE, a secret's value, with --local; may be repeated")
+	addArchFlag(c, &f.archs)
 	fl.StringVar(&f.scenario, "scenario", "", "which scenario of the file to run, where it has several")
 	fl.StringVar(&f.requestID, "request-id", "", "id of this request: the same id gives the same run")
 	fl.StringVar(&f.idFile, "id-file", "", "write the run's id to this file")
@@ -175,7 +177,7 @@ func prepare(c *cobra.Command, api *apiclient.Client, file string, f runFlags, a
 	if err != nil {
 		return nil, err
 	}
-	b, err := openBundle(f.stream.keepColumns(c.Context(), f.reread, foundInCluster(c.Context(), api, f.herd)), c.ErrOrStderr(), file, f.scenario)
+	b, err := openBundle(f.stream.keepColumns(c.Context(), f.reread, foundInCluster(c.Context(), api, f.herd)), c.ErrOrStderr(), file, f.scenario, f.archs)
 	if err != nil {
 		return nil, err
 	}
@@ -327,8 +329,11 @@ type bundleFile struct {
 }
 
 // openBundle opens a bundle, or builds one of a .dsl in a temporary folder.
-func openBundle(ctx context.Context, stderr io.Writer, file, scenario string) (*bundleFile, error) {
+func openBundle(ctx context.Context, stderr io.Writer, file, scenario string, archs []string) (*bundleFile, error) {
 	if filepath.Ext(file) != ".dsl" {
+		if archs != nil {
+			return nil, errs.E(errs.Invalid, "open bundle", "%s is built already", file).WithField("--arch").WithHint("give --arch to `runink build`")
+		}
 		p, err := readBundlePlan(file)
 		return &bundleFile{file, p, func() {}}, err
 	}
@@ -337,7 +342,7 @@ func openBundle(ctx context.Context, stderr io.Writer, file, scenario string) (*
 		return nil, errs.E(errs.Internal, "build bundle", "%w", err)
 	}
 	remove := func() { _ = os.RemoveAll(dir) } // a leftover in the temporary folder hurts nobody
-	b, err := buildBundle(ctx, stderr, file, scenario, filepath.Join(dir, "pipeline.bundle"))
+	b, err := buildBundle(ctx, stderr, file, scenario, filepath.Join(dir, "pipeline.bundle"), archs)
 	if err != nil {
 		remove()
 		return nil, err

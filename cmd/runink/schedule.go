@@ -143,6 +143,7 @@ from another system, such as S3 or PostgreSQL.`,
 	fl.StringVar(&account, "account", "", "service account that the runs act as (default: you)")
 	fl.StringArrayVarP(&f.params, "param", "p", nil, "NAME=VALUE of a parameter; may be repeated")
 	fl.StringArrayVarP(&f.inputs, "input", "i", nil, "SOURCE=FILE, the file a source reads; may be repeated")
+	addArchFlag(c, &f.archs)
 	fl.StringVar(&f.scenario, "scenario", "", "which scenario of the file to add, where it has several")
 	return c
 }

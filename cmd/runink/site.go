@@ -191,6 +191,7 @@ func newPartitionCmd() *cobra.Command {
 	f := put.Flags()
 	f.StringVar(&p.Selector, "nodes-with", "", "the `LABEL` of its nodes, KEY or KEY=VALUE")
 	f.StringVar(&p.System, "system", "", "the `SYSTEM` that its jobs see, which nodes that boot the image need (default: the folders of each host)")
+	f.StringVar(&p.Arch, "arch", "", "the `ARCHITECTURE` of its nodes: amd64 (the default) or arm64")
 	f.StringVar(&p.Network, "network", "", "`open` lets jobs reach any address outside the cluster; node gives them whole nodes with their network")
 	f.BoolVar(&p.Rdma, "rdma", false, "give jobs the RDMA devices of their nodes; that traffic is neither filtered nor encrypted")
 	f.BoolVar(&p.UserNamespaces, "user-namespaces", false, "let jobs make user namespaces, which Apptainer needs")

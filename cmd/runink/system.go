@@ -131,7 +131,7 @@ func putSystem(c *cobra.Command, api *apiclient.Client, name, from, keys, temp s
 	if err != nil {
 		return nil, err
 	}
-	v := &v1.SystemVersion{Digest: digest, RootHash: p.RootHash, Blocks: p.Blocks, Hooks: p.Hooks, Source: from, SourceDigest: source.Digest}
+	v := &v1.SystemVersion{Digest: digest, RootHash: p.RootHash, Blocks: p.Blocks, Hooks: p.Hooks, Arch: p.Arch, Source: from, SourceDigest: source.Digest}
 	if err := signVersion(key, signer.System, name, v); err != nil {
 		return nil, err
 	}

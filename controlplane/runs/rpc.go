@@ -130,6 +130,7 @@ func (m *Manager) specOf(ctx context.Context, v barn.View, principal string, req
 	if err == nil && v.StateVersion() >= 3 { // Replicas of earlier releases would drop the fields.
 		admission.AllowIdle(s, p)
 		qos, err = admission.SetTerms(m.cfg.Directory, v, s, principal, req.Terms)
+		err = cmp.Or(err, admission.ChooseArch(s, p))
 	} else if err == nil {
 		err = admission.RefuseTerms(s, req.Terms)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/lifecycle"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -159,6 +160,7 @@ func (s *session) open(ctx context.Context, hello *apiv1.Hello) error {
 	for label, has := range map[string]bool{
 		model.LabelJobs: hello.Jobs, model.LabelSystems: hello.Systems, model.LabelHooks: hello.Systems && hello.Hooks,
 		model.LabelGPUs: hello.PipelineGpus && len(hello.Gpus) > 0, model.LabelStreams: hello.Streams,
+		model.LabelARM64: hello.Program.GetSystem() == "linux/"+arch.ARM64,
 	} {
 		if has && p.Labels == nil {
 			p.Labels = map[string]string{}

@@ -27,7 +27,7 @@ import (
 //	   formats beside those of version 1; language models, annotations, quality rules and masks
 //	3  columns of unknown origin that are declared free of personal data; folders, more formats
 //	   and nested values in sources; the nulls of SQL; more steps, kinds of join and functions; GPUs;
-//	   windows, followed sources, and steps in several slices
+//	   windows, followed sources, and steps in several slices; programs for arm64
 const Version = 3
 
 // Plan is one compiled scenario.
@@ -53,6 +53,8 @@ type Plan struct {
 	// Native is true when the bundle carries its own binary; false when every step is
 	// built in and the stock engine can serve it.
 	Native bool `json:"native"`
+	// Archs are the architectures of the bundle's programs; see RunsOn.
+	Archs []string `json:"archs,omitempty"`
 
 	// CodeDigest is "sha256:…" over the .dsl and the user's Go sources it binds.
 	CodeDigest string `json:"code_digest,omitempty"`

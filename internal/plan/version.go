@@ -33,7 +33,7 @@ func (p *Plan) Stamp(third bool) {
 			p.Version = 2
 		}
 	}
-	if third || p.Nulls != "" || p.Stream != nil || slices.ContainsFunc(p.Blocks, func(b Block) bool {
+	if third || p.Nulls != "" || p.Stream != nil || p.Archs != nil || slices.ContainsFunc(p.Blocks, func(b Block) bool {
 		return b.descends() || b.Requires.GPUs > 0 || b.Reading != nil && b.Reading.third() || b.Step != nil && b.Step.Row != ""
 	}) {
 		p.Version = 3

@@ -18,6 +18,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -46,7 +47,7 @@ type Options struct {
 	Cache  string
 	Output string // the program's file, replaced
 	OS     string // as GOOS; "" is linux
-	Arch   string // as GOARCH; "" is amd64
+	Arch   string // as GOARCH; "" is this machine's
 	// Layout, unless it is 0, is the seed for linking the functions in a random order. Benchmarks use it.
 	Layout int
 }
@@ -102,7 +103,7 @@ func Program(ctx context.Context, o Options) error {
 	})...)
 	cmd.Dir = dir
 	// A go command that is interrupted early leaves its temporary folder, so that lies in ours.
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOOS="+or(o.OS, "linux"), "GOARCH="+or(o.Arch, "amd64"), "GOTMPDIR="+tmp)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOOS="+or(o.OS, "linux"), "GOARCH="+or(o.Arch, runtime.GOARCH), "GOTMPDIR="+tmp)
 	// Interrupted, it waits for its compilers; killed, it does not.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = 10 * time.Second

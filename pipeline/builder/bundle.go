@@ -6,7 +6,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
+	"slices"
 
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/pipeline/bundle"
@@ -15,13 +18,26 @@ import (
 
 // Bundle makes the bundle of a plan that was compiled from the folder dir and writes it
 // to path, which it replaces only when everything went well. It returns the bundle's
-// digest. cache is as in Options. The program, where the plan needs one, is for
-// linux-amd64.
+// digest. cache is as in Options. Its programs are for archs, or else for this machine.
 //
 // Errors: those of Program, and of the file system.
-func Bundle(ctx context.Context, p *plan.Plan, dir, cache, path string) (digest string, err error) {
+func Bundle(ctx context.Context, p *plan.Plan, dir, cache, path string, archs ...string) (digest string, err error) {
 	const op = "build bundle"
+	if archs = slices.Compact(slices.Sorted(slices.Values(archs))); len(archs) == 0 {
+		archs = []string{runtime.GOARCH}
+	}
+	if err := arch.Check(archs...); err != nil {
+		return "", errs.Wrap(op, err)
+	}
+	p.SetArchs(archs)
 	c := &bundle.Contents{Plan: p}
+	for _, a := range archs {
+		more, err := connectors(p, cache, a)
+		if err != nil {
+			return "", errs.Wrap(op, err)
+		}
+		c.Connectors = append(c.Connectors, more...)
+	}
 	if p.Native {
 		if err := os.MkdirAll(cache, 0o755); err != nil {
 			return "", errs.Wrap(op, err)
@@ -31,25 +47,21 @@ func Bundle(ctx context.Context, p *plan.Plan, dir, cache, path string) (digest 
 			return "", errs.Wrap(op, err)
 		}
 		defer os.RemoveAll(tmp)
-		program := filepath.Join(tmp, "main")
-		if err := Program(ctx, Options{Plan: p, Dir: dir, Cache: cache, Output: program}); err != nil {
-			return "", err
+		for _, a := range archs {
+			program := filepath.Join(tmp, a)
+			if err := Program(ctx, Options{Plan: p, Dir: dir, Cache: cache, Output: program, Arch: a}); err != nil {
+				return "", err
+			}
+			packed := program + ".zst"
+			size, err := compress(packed, program)
+			if err != nil {
+				return "", errs.Wrap(op, err)
+			}
+			c.Programs = append(c.Programs, bundle.Program{OS: "linux", Arch: a, Size: size, Open: func() (io.ReadCloser, error) { return os.Open(packed) }})
 		}
-		packed := program + ".zst"
-		size, err := compress(packed, program)
-		if err != nil {
+		if c.SBOM, err = bundle.SBOM(filepath.Join(tmp, archs[0]), p.Name); err != nil {
 			return "", errs.Wrap(op, err)
 		}
-		if c.SBOM, err = bundle.SBOM(program, p.Name); err != nil {
-			return "", errs.Wrap(op, err)
-		}
-		c.Programs = []bundle.Program{{
-			OS: "linux", Arch: "amd64", Size: size,
-			Open: func() (io.ReadCloser, error) { return os.Open(packed) },
-		}}
-	}
-	if c.Connectors, err = connectors(p, cache); err != nil {
-		return "", errs.Wrap(op, err)
 	}
 	err = engine.WriteFile(ctx, path, engine.FileModeSink, func(w io.Writer) (err error) {
 		digest, err = bundle.Write(w, c)

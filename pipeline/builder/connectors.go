@@ -18,7 +18,7 @@ import (
 
 // connectors returns the programs that a plan's URIs need, as a bundle holds them. They are compressed once and
 // kept in cache by their content.
-func connectors(p *plan.Plan, cache string) ([]bundle.Program, error) {
+func connectors(p *plan.Plan, cache, arch string) ([]bundle.Program, error) {
 	var schemes []string
 	for _, b := range p.Blocks {
 		if b.Outside != nil {
@@ -32,16 +32,18 @@ func connectors(p *plan.Plan, cache string) ([]bundle.Program, error) {
 		if err != nil {
 			return nil, err
 		}
-		if runtime.GOOS != "linux" || runtime.GOARCH != "amd64" {
-			return nil, errs.E(errs.Unimplemented, "", "a bundle holds connectors for linux-amd64, and this machine has those for %s-%s", runtime.GOOS, runtime.GOARCH).
-				WithHint("build it on a machine of the cluster's kind")
+		if runtime.GOOS != "linux" || runtime.GOARCH != arch {
+			program = filepath.Join(filepath.Dir(program), "linux-"+arch, filepath.Base(program))
+			if _, err := os.Stat(program); err != nil {
+				return nil, errs.E(errs.NotFound, "find connector", "%w", err).WithHint("copy it there from the package for %s; in a checkout, type make build ARCH=%[1]s", arch)
+			}
 		}
 		packed, size, err := packed(program, cache)
 		if err != nil {
 			return nil, err
 		}
 		out = append(out, bundle.Program{
-			OS: "linux", Arch: "amd64", Scheme: scheme, Size: size,
+			OS: "linux", Arch: arch, Scheme: scheme, Size: size,
 			Open: func() (io.ReadCloser, error) { return os.Open(packed) },
 		})
 	}

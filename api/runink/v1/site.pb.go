@@ -461,6 +461,7 @@ type Partition struct {
 	Rdma              bool   `protobuf:"varint,15,opt,name=rdma,proto3" json:"rdma,omitempty"`                                                      // its jobs get the RDMA devices of their nodes
 	SleepAfterSeconds int64  `protobuf:"varint,16,opt,name=sleep_after_seconds,json=sleepAfterSeconds,proto3" json:"sleep_after_seconds,omitempty"` // a worker that is idle for so long is shut down; 0: never
 	KeepAwake         int32  `protobuf:"varint,17,opt,name=keep_awake,json=keepAwake,proto3" json:"keep_awake,omitempty"`                           // so many of its nodes stay on
+	Arch              string `protobuf:"bytes,18,opt,name=arch,proto3" json:"arch,omitempty"`                                                       // of its nodes; empty: amd64
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -612,6 +613,13 @@ func (x *Partition) GetKeepAwake() int32 {
 		return x.KeepAwake
 	}
 	return 0
+}
+
+func (x *Partition) GetArch() string {
+	if x != nil {
+		return x.Arch
+	}
+	return ""
 }
 
 // JobClass is the rank that a partition or a QOS gives to its jobs.
@@ -1345,7 +1353,7 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x05herds\x18\x04 \x03(\tR\x05herds\x12\x1a\n" +
 	"\x03nfs\x18\x05 \x01(\tB\b\xbaH\x05r\x03\x18\xff\x01R\x03nfs\x12)\n" +
 	"\vnfs_options\x18\x06 \x01(\tB\b\xbaH\x05r\x03\x18\xff\x01R\n" +
-	"nfsOptions\"\xe9\x05\n" +
+	"nfsOptions\"\x94\x06\n" +
 	"\tPartition\x12<\n" +
 	"\x04name\x18\x01 \x01(\tB(\xbaH%r#2!^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$R\x04name\x127\n" +
 	"\bselector\x18\x02 \x01(\tB\x1b\xbaH\x18r\x162\x14^[^=, ]+(=[^=, ]+)?$R\bselector\x12\x1d\n" +
@@ -1371,7 +1379,8 @@ const file_runink_v1_site_proto_rawDesc = "" +
 	"\x13sleep_after_seconds\x18\x10 \x01(\x03B\r\xbaH\n" +
 	"\"\b\x18\x80\x86\xb0\x96\x01(\x00R\x11sleepAfterSeconds\x12&\n" +
 	"\n" +
-	"keep_awake\x18\x11 \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\tkeepAwake\"\xbc\x01\n" +
+	"keep_awake\x18\x11 \x01(\x05B\a\xbaH\x04\x1a\x02(\x00R\tkeepAwake\x12)\n" +
+	"\x04arch\x18\x12 \x01(\tB\x15\xbaH\x12r\x10R\x00R\x05amd64R\x05arm64R\x04arch\"\xbc\x01\n" +
 	"\bJobClass\x12)\n" +
 	"\bpriority\x18\x01 \x01(\x03B\r\xbaH\n" +
 	"\"\b\x18\xff\xff\xff\xff\x0f(\x00R\bpriority\x12\x1f\n" +

@@ -122,6 +122,7 @@ type SystemVersion struct {
 	Kernel       string                 `protobuf:"bytes,10,opt,name=kernel,proto3" json:"kernel,omitempty"`                                // the release that an extension was built for; empty: it is a system
 	// Patterns for the aliases of the devices that an extension drives.
 	Devices       []string `protobuf:"bytes,11,rep,name=devices,proto3" json:"devices,omitempty"`
+	Arch          string   `protobuf:"bytes,12,opt,name=arch,proto3" json:"arch,omitempty"` // of a system's programs; empty: not known
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -231,6 +232,13 @@ func (x *SystemVersion) GetDevices() []string {
 		return x.Devices
 	}
 	return nil
+}
+
+func (x *SystemVersion) GetArch() string {
+	if x != nil {
+		return x.Arch
+	}
+	return ""
 }
 
 // Extension is a set of kernel modules with their firmware and libraries.
@@ -1043,7 +1051,7 @@ const file_runink_v1_systems_proto_rawDesc = "" +
 	"\x04next\x18\x03 \x01(\v2\x18.runink.v1.SystemVersionR\x04next\x124\n" +
 	"\bprevious\x18\x04 \x01(\v2\x18.runink.v1.SystemVersionR\bprevious\x12\x14\n" +
 	"\x05nodes\x18\x05 \x01(\x05R\x05nodes\x12*\n" +
-	"\x11nodes_with_newest\x18\x06 \x01(\x05R\x0fnodesWithNewest\"\xe1\x03\n" +
+	"\x11nodes_with_newest\x18\x06 \x01(\x05R\x0fnodesWithNewest\"\x8c\x04\n" +
 	"\rSystemVersion\x124\n" +
 	"\x06digest\x18\x01 \x01(\tB\x1c\xbaH\x19r\x172\x15^sha256:[0-9a-f]{64}$R\x06digest\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x122\n" +
@@ -1057,7 +1065,8 @@ const file_runink_v1_systems_proto_rawDesc = "" +
 	"\x06kernel\x18\n" +
 	" \x01(\tB\x1f\xbaH\x1cr\x1a2\x18^[a-zA-Z0-9_.+~-]{0,64}$R\x06kernel\x12*\n" +
 	"\adevices\x18\v \x03(\tB\x10\xbaH\r\x92\x01\n" +
-	"\x10\x80\x02\"\x05r\x03\x18\x80\x02R\adevices\"\xe2\x01\n" +
+	"\x10\x80\x02\"\x05r\x03\x18\x80\x02R\adevices\x12)\n" +
+	"\x04arch\x18\f \x01(\tB\x15\xbaH\x12r\x10R\x00R\x05amd64R\x05arm64R\x04arch\"\xe2\x01\n" +
 	"\tExtension\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bselector\x18\x02 \x01(\tR\bselector\x120\n" +

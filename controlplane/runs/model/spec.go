@@ -74,6 +74,7 @@ type SliceSpec struct {
 	Colocate []string            `json:"colocate,omitempty"`
 	Domain   string              `json:"domain,omitempty"`
 	Spread   bool                `json:"spread,omitempty"`
+	Portable bool                `json:"portable,omitempty"` // it runs on every architecture
 	// UsesIdle says that the slice states no cpu=, so it may use idle processors beyond Needs.
 	UsesIdle bool `json:"uses_idle,omitempty"`
 	// SpreadWaived: the plan asks for it, and this cluster does not give it (Config.OneNode).

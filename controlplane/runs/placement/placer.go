@@ -363,7 +363,7 @@ func (p *placer) applyPlaced(v barn.View, e barn.Event) error {
 
 func toPlace(s *model.SliceSpec) scheduler.Slice {
 	return scheduler.Slice{
-		Name: s.Name, Needs: s.Needs, Labels: s.Labels, ColocateWith: s.Colocate,
+		Name: s.Name, Needs: s.Needs, Labels: s.NodeLabels(), ColocateWith: s.Colocate,
 		Domain: s.Domain, SpreadNode: s.Spread,
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/services/site"
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
 )
@@ -73,6 +74,9 @@ func (s *server) sizeInOne(view *siteView, r *record) error {
 
 // chooseNodes gives a job its system, and the labels of the nodes that can run it.
 func (r *record) chooseNodes(v barn.View, p *v1.Partition, mounts []*v1.Mount) error {
+	if p.Arch != arch.ARM64 && slices.Contains(r.Spec.Labels, model.LabelARM64) {
+		return errs.E(errs.Invalid, "", "partition %s has no nodes with arm64", p.Name).WithHint("choose a partition that has")
+	}
 	if r.System, r.Labels = p.System, append(site.NodeLabels(p), r.Spec.Labels...); p.System == "" {
 		return nil
 	}
@@ -89,9 +93,10 @@ func (r *record) chooseNodes(v barn.View, p *v1.Partition, mounts []*v1.Mount) e
 
 func (r *record) divide(p *v1.Partition, reservation *v1.Reservation, all []runs.Host) (err error) {
 	z := sizing{spec: r.Spec, partition: p, unit: milliPerCPU(p, all)}
+	labels := model.OnOneArch(r.Labels)
 	for _, h := range all {
 		lacks := func(label string) bool { return !scheduler.HasLabel(h.Labels, label) }
-		if !slices.ContainsFunc(r.Labels, lacks) && (reservation == nil || slices.Contains(reservation.Nodes, h.Name)) {
+		if !slices.ContainsFunc(labels, lacks) && (reservation == nil || slices.Contains(reservation.Nodes, h.Name)) {
 			z.hosts = append(z.hosts, h)
 		}
 	}
@@ -103,6 +108,9 @@ func (r *record) divide(p *v1.Partition, reservation *v1.Reservation, all []runs
 		hint := "`sinfo -N -l` lists the nodes"
 		if slices.Contains(r.Labels, model.LabelJobs) {
 			hint += "; a node that boots the image needs a partition with --system, and --nfs for each mount of the account"
+		}
+		if p.Arch != arch.ARM64 && slices.ContainsFunc(all, func(h runs.Host) bool { return scheduler.HasLabel(h.Labels, model.LabelARM64) }) {
+			hint += "; nodes with arm64 need a partition with --arch arm64"
 		}
 		return errs.E(errs.Invalid, "", "no node%s has the labels %s", where, strings.Join(r.Labels, ", ")).WithHint("%s", hint)
 	}

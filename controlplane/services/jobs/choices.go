@@ -179,7 +179,7 @@ func (f freeRoom) take(r *record) bool {
 			_, has := chosen[n.Name]
 			used := scheduler.ResourcesOf(n.Allocated).Plus(f.taken[n.Name])
 			return !has && n.State == model.NodeReady && used.Plus(slice.Needs).Lacking(scheduler.ResourcesOf(n.Capacity)) == "" &&
-				!slices.ContainsFunc(slice.Labels, func(label string) bool { return !scheduler.HasLabel(n.Labels, label) })
+				!slices.ContainsFunc(slice.NodeLabels(), func(label string) bool { return !scheduler.HasLabel(n.Labels, label) })
 		})
 		if at < 0 {
 			return false

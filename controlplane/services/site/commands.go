@@ -12,6 +12,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -124,8 +125,12 @@ func putPartition(tx *barn.Tx, p *v1.Partition) error {
 		return errs.E(errs.Invalid, "put partition "+p.Name, "the default time is above the longest").WithField("default_time_seconds").WithHint("lower it")
 	}
 	if p.System != "" {
-		if _, err := System(tx, p.System); err != nil {
+		s, err := System(tx, p.System)
+		if err != nil {
 			return err
+		}
+		if has := s.Current.GetArch(); has != "" && arch.Named(has) != arch.Named(p.Arch) {
+			return errs.E(errs.Invalid, "put partition "+p.Name, "system %s is for %s", s.Name, has).WithField("arch").WithHint("give --arch %s, or another system", has)
 		}
 	}
 	all, err := Partitions(tx)

@@ -70,6 +70,9 @@ func third(s *v1.Site) string {
 	if slices.ContainsFunc(s.GetPartitions(), func(p *v1.Partition) bool { return p.SleepAfterSeconds > 0 || p.KeepAwake > 0 }) {
 		return "the sleep of idle workers"
 	}
+	if slices.ContainsFunc(s.GetPartitions(), func(p *v1.Partition) bool { return p.Arch != "" }) {
+		return "the architecture of a partition"
+	}
 	if slices.ContainsFunc(s.GetPartitions(), (*v1.Partition).GetRdma) {
 		return "RDMA in a partition"
 	}

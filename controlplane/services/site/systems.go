@@ -7,6 +7,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -32,13 +33,17 @@ func Versions(s *v1.System) []*v1.SystemVersion {
 
 // NodeLabels returns the labels that the nodes of a partition have. Without a system, jobs need the folders of a host.
 func NodeLabels(p *v1.Partition) []string {
+	labels := []string{p.Selector, model.LabelSystems}
 	if p.System == "" {
-		return []string{p.Selector, model.LabelJobs}
+		labels[1] = model.LabelJobs
 	}
-	return []string{p.Selector, model.LabelSystems}
+	if p.Arch == arch.ARM64 {
+		labels = append(labels, model.LabelARM64)
+	}
+	return labels
 }
 
 // InPartition reports whether a node with these labels belongs to a partition.
 func InPartition(p *v1.Partition, labels map[string]string) bool {
-	return !slices.ContainsFunc(NodeLabels(p), func(label string) bool { return !scheduler.HasLabel(labels, label) })
+	return !slices.ContainsFunc(model.OnOneArch(NodeLabels(p)), func(label string) bool { return !scheduler.HasLabel(labels, label) })
 }

@@ -1,6 +1,8 @@
 package systems
 
 import (
+	"cmp"
+
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -38,6 +40,8 @@ func put(tx *barn.Tx, m barn.Meta, req *v1.PutSystemRequest) (*v1.System, error)
 		return nil, err
 	case v.Kernel != "":
 		return nil, errs.E(errs.Invalid, op, "it is an extension").WithField("version.kernel").WithHint("use `runink extension put`")
+	case v.Arch != "" && cmp.Or(before.GetCurrent().GetArch(), v.Arch) != v.Arch:
+		return nil, errs.E(errs.Conflict, op, "the current version is for %s, and this one is for %s", before.Current.Arch, v.Arch).WithHint("choose another name")
 	case len(v.Signature) == 0 && len(before.GetCurrent().GetSignature()) > 0:
 		return nil, errs.E(errs.Conflict, op, "the current version is signed, and this one is not").WithHint("add --keys, or choose another name")
 	}

@@ -6,6 +6,7 @@ package pack
 import (
 	"bytes"
 	"context"
+	"debug/elf"
 	"errors"
 	"os"
 	"os/exec"
@@ -13,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/system"
 	"github.com/runink/runink/slice/rootfs"
@@ -99,6 +101,7 @@ type Packed struct {
 	RootHash string
 	Blocks   int64    // of data
 	Hooks    bool     // it has a health program, a prolog or an epilog
+	Arch     string   // of its programs; empty if it has none of the usual ones
 	LeftOut  []string // files and folders that no job could read
 }
 
@@ -122,8 +125,22 @@ func (s *Source) Pack(ctx context.Context) (_ *Packed, err error) {
 	for _, definition := range c.missing {
 		args = append(args, "-p", definition)
 	}
-	p := &Packed{File: filepath.Join(s.temp, "system"), Hooks: c.hooks, LeftOut: c.private}
+	p := &Packed{File: filepath.Join(s.temp, "system"), Hooks: c.hooks, Arch: archOf(s.folder), LeftOut: c.private}
 	return p.write(ctx, s.folder, append(args, "-wildcards", "-ef", excluded)...)
+}
+
+func archOf(folder string) string {
+	for _, name := range []string{"bin/sh", "usr/bin/env", "bin/busybox"} {
+		file, err := os.OpenInRoot(folder, name)
+		if err != nil {
+			continue
+		}
+		program, err := elf.NewFile(file)
+		if file.Close(); err == nil {
+			return arch.OfELF(program.Machine).Name
+		}
+	}
+	return ""
 }
 
 // Folder packs all of a folder, as root's files without times. The same content gives the same bytes.
