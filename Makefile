@@ -39,7 +39,7 @@ include tools/servers/servers.mk
 QEMU_PACKAGES := qemu-system-x86 xz-utils
 MEDIA_PACKAGES := xorriso mtools grub-common grub-pc-bin grub-efi-amd64-bin ipxe
 TEST_PACKAGES := curl iproute2 nftables e2fsprogs wireguard-tools wireguard-go ovmf swtpm sbsigntool dosfstools ipxe-qemu debootstrap squashfs-tools cryptsetup-bin skopeo strace \
-  bash-completion zsh fish jq python3-minimal snakemake toil mpich netpipe-mpich2 netpipe-openmpi openipmi redfishtool libelf1 ibverbs-providers
+  bash-completion zsh fish jq python3-minimal snakemake toil mpich netpipe-mpich2 netpipe-openmpi openipmi redfishtool qemu-system-arm qemu-efi-aarch64 libelf1 ibverbs-providers
 
 # Node comes with npm, except Debian's, whose npm conflicts with the Node packages of others.
 NPM := $$(command -v npm >/dev/null || echo nodejs npm)
@@ -64,18 +64,25 @@ runink: ## build only the command bin/runink, which runs pipelines over files on
 TOOLS := ./tools/image ./tools/qemucluster
 NAME_TOOLS := mv bin/image bin/runink-image && mv bin/qemucluster bin/qemu-cluster
 
+# For build, image, metal and package: amd64 or arm64. What is for another architecture than this machine's has folders of its own.
+HOST_ARCH := $(if $(filter aarch64,$(shell uname -m)),arm64,amd64)
+ARCH := $(HOST_ARCH)
+OTHER_ARCH := $(filter-out $(HOST_ARCH),$(ARCH))
+NODE_BIN := bin$(OTHER_ARCH:%=/linux-%)
+
 .PHONY: build
 build: ## build bin/runink, the engines of slices and the developers' programs
 	@mkdir -p bin
 	$(GOBUILD) -o bin/ ./cmd/... ./tools/testall $(TOOLS)
 	$(NAME_TOOLS)
 	tools/packages/slurm-links.sh bin/slurm ..
+	$(if $(OTHER_ARCH),GOARCH=$(ARCH) $(GOBUILD) -o $(NODE_BIN)/ ./cmd/...)
 
-WRITE_IMAGE := bin/runink-image -binary bin/runink-node -engine bin/runink-engine
+WRITE_IMAGE := bin/runink-image -arch $(ARCH) -binary $(NODE_BIN)/runink-node -engine $(NODE_BIN)/runink-engine
 
 .PHONY: image
-image: build ## build kernel, initramfs and manifest into build/image
-	$(WRITE_IMAGE) -out build/image
+image: build ## build kernel, initramfs and manifest into build/image; with ARCH=arm64 into build/image-arm64
+	$(WRITE_IMAGE) -out build/image$(OTHER_ARCH:%=-%)
 
 .PHONY: man
 man: build ## write the man pages into build/man, dated by the commit
@@ -83,11 +90,11 @@ man: build ## write the man pages into build/man, dated by the commit
 
 .PHONY: package
 package: ## write a .deb and a .tar.gz into build/package
-	tools/packages/package.sh
+	tools/packages/package.sh $(ARCH)
 
 .PHONY: metal
 metal: build ## build the image for any machine, with drivers by device alias, into build/metal
-	$(WRITE_IMAGE) -kind metal -firmware '$(FIRMWARE)' -out build/metal
+	$(WRITE_IMAGE) -kind metal -firmware '$(FIRMWARE)' -out build/metal$(OTHER_ARCH:%=-%)
 
 # For `make iso` and `make disk`: what the node is, as `runink token create -q` prints it. Without
 # it the menu entry is edited at boot, or the node is told by another way (docs/operate/boot.md).

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/job"
@@ -48,7 +49,7 @@ type Options struct {
 	Cache     string    // folder for downloads, made if absent
 	Level     int       // zstd level of the initramfs; 10 while developing, 19 for a release
 	BuildTime time.Time // time of the commit; zero: unknown
-	Lock      Lock      // the kernel, which decides the kind of image; see KernelLock, MetalLock
+	Lock      Lock      // the kernel, which decides the kind and the architecture of the image; see LockOf
 	Weigh     bool      // say in Parts what the modules of a metal image weigh, by folder: they are packed once more
 	Firmware  string    // folder with the site's own firmware files for a metal image; optional
 	Log       *slog.Logger
@@ -87,15 +88,15 @@ func Build(ctx context.Context, o Options) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	binary, goVersion, err := readBinary(o.Binary)
+	binary, goVersion, err := readBinary(o.Binary, k.arch())
 	if err != nil {
 		return nil, err
 	}
-	engines, err := readEngines(o.Engine)
+	engines, err := readEngines(o.Engine, k.arch())
 	if err != nil {
 		return nil, err
 	}
-	vmlinuz, err := os.ReadFile(k.Vmlinuz)
+	vmlinuz, err := k.packed()
 	if err != nil {
 		return nil, err
 	}
@@ -202,7 +203,7 @@ func Build(ctx context.Context, o Options) (*Result, error) {
 
 // addIPXE returns what a metal image has of iPXE, by path, after writing it down.
 func (m *Manifest) addIPXE(ctx context.Context, kind Kind, o Options) (map[string][]byte, error) {
-	if kind != Metal {
+	if kind != Metal || o.Lock.Arch == arch.ARM64 {
 		return nil, nil
 	}
 	lock, err := IPXELock()
@@ -251,14 +252,14 @@ type engineFile struct {
 }
 
 // readEngines reads the stock engines and the first process of jobs; none where file is "".
-func readEngines(file string) ([]engineFile, error) {
+func readEngines(file string, a arch.Arch) ([]engineFile, error) {
 	if file == "" {
 		return nil, nil
 	}
 	engines := []engineFile{{path: EnginePath}, {path: nodecfg.NetEngine(EnginePath)}, {path: path.Join(path.Dir(EnginePath), job.Program)}}
 	for i, f := range []string{file, nodecfg.NetEngine(file), filepath.Join(filepath.Dir(file), job.Program)} {
 		var err error
-		if engines[i].data, _, err = readBinary(f); err != nil {
+		if engines[i].data, _, err = readBinary(f, a); err != nil {
 			return nil, err
 		}
 	}
@@ -266,8 +267,8 @@ func readEngines(file string) ([]engineFile, error) {
 }
 
 // readBinary insists on what the kernel can start with nothing else around: a static ELF
-// file for this machine, made by Go.
-func readBinary(file string) ([]byte, string, error) {
+// file for its architecture, made by Go.
+func readBinary(file string, a arch.Arch) ([]byte, string, error) {
 	const op = "read the binary for PID 1"
 	data, err := os.ReadFile(file)
 	if err != nil {
@@ -277,8 +278,8 @@ func readBinary(file string) ([]byte, string, error) {
 	if err != nil {
 		return nil, "", errs.E(errs.Invalid, op, "%s: %w", filepath.Base(file), err)
 	}
-	if f.Machine != elf.EM_X86_64 {
-		return nil, "", errs.E(errs.Invalid, op, "%s is for %s, want amd64", filepath.Base(file), f.Machine)
+	if f.Machine != a.ELF {
+		return nil, "", errs.E(errs.Invalid, op, "%s is for %s, want %s", filepath.Base(file), f.Machine, a.Name)
 	}
 	for _, p := range f.Progs {
 		if p.Type == elf.PT_INTERP {

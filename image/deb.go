@@ -29,39 +29,39 @@ type fetched struct {
 }
 
 // fetch returns the path of the package that lock names, or of the newest one if Debian's pool
-// has it no more: that is said, and Locked is false then. apt are options for apt.
-func (f *fetched) fetch(ctx context.Context, lock Lock, cache string, log *slog.Logger, apt ...string) (deb string, err error) {
+// has it no more: that is said, and Locked is false then.
+func (f *fetched) fetch(ctx context.Context, lock Lock, cache string, log *slog.Logger) (deb string, err error) {
 	f.Lock, f.Locked = lock, true
-	if deb, err = fetchDeb(ctx, lock, cache, apt...); err == nil {
+	if deb, err = fetchDeb(ctx, lock, cache); err == nil {
 		return deb, nil
 	}
-	newest, nerr := lock.newest(ctx, apt...)
+	newest, nerr := lock.newest(ctx)
 	if nerr != nil {
 		return "", errors.Join(err, nerr)
 	}
 	log.Warn("THE LOCKED PACKAGE IS GONE: building with the newest; the manifest is marked as unlocked",
 		"locked", lock.Package+"="+lock.Version, "using", newest.Package+"="+newest.Version, "sha256", newest.SHA256, "err", err)
 	f.Lock, f.Locked = newest, false
-	return fetchDeb(ctx, newest, cache, apt...)
+	return fetchDeb(ctx, newest, cache)
 }
 
 // debName is the name of the package's file.
 func (l Lock) debName() string { return fmt.Sprintf("%s_%s.deb", l.Package, l.Version) }
 
 // newest asks apt what stands in a package's place today: of a kernel, that is another package.
-func (l Lock) newest(ctx context.Context, apt ...string) (Lock, error) {
+func (l Lock) newest(ctx context.Context) (Lock, error) {
 	if packageName.MatchString(l.Package) {
-		return newestKernel(ctx, l.Kind().meta())
+		return l.newestKernel(ctx)
 	}
-	return newestVersion(ctx, l.Package, apt...)
+	return l.newestVersion(ctx)
 }
 
 // newestVersion asks apt for a package.
-func newestVersion(ctx context.Context, name string, apt ...string) (Lock, error) {
-	l := Lock{Package: name}
-	out, err := run(ctx, "", "apt-cache", append([]string{"show", "--no-all-versions", name}, apt...)...)
+func (l Lock) newestVersion(ctx context.Context) (Lock, error) {
+	l.Version, l.SHA256 = "", ""
+	out, err := l.apt(ctx, "", "apt-cache", "show", "--no-all-versions", l.Package)
 	if err != nil {
-		return Lock{}, errs.E(errs.Unavailable, "find the newest "+name, "%w", err).WithHint("run apt-get update")
+		return Lock{}, errs.E(errs.Unavailable, "find the newest "+l.Package, "%w", err).WithHint("run apt-get update")
 	}
 	for line := range strings.Lines(string(out)) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), ": ")
@@ -72,12 +72,12 @@ func newestVersion(ctx context.Context, name string, apt ...string) (Lock, error
 			l.SHA256 = value
 		}
 	}
-	return parseLock("what apt says", fmt.Sprintf("package %s\nversion %s\nsha256 %s\n", l.Package, l.Version, l.SHA256))
+	return l, l.check("read what apt says")
 }
 
 // fetchDeb returns the path of the .deb in the cache, downloading it if needed. The
 // digest is checked each time: a cache is not trusted more than a mirror.
-func fetchDeb(ctx context.Context, lock Lock, cache string, apt ...string) (string, error) {
+func fetchDeb(ctx context.Context, lock Lock, cache string) (string, error) {
 	const op = "fetch Debian package"
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return "", err
@@ -100,7 +100,7 @@ func fetchDeb(ctx context.Context, lock Lock, cache string, apt ...string) (stri
 	if err := os.Chmod(tmp, 0o777); err != nil {
 		return "", err
 	}
-	if _, err := run(ctx, tmp, "apt-get", append([]string{"download", lock.Package + "=" + lock.Version}, apt...)...); err != nil {
+	if _, err := lock.apt(ctx, tmp, "apt-get", "download", lock.Package+"="+lock.Version); err != nil {
 		return "", errs.E(errs.Unavailable, op, "%s=%s: %w", lock.Package, lock.Version, err).
 			WithHint("run apt-get update; if the version is gone, put the newest one into the lock file in image/")
 	}

@@ -134,13 +134,13 @@ func (k *Kernel) compile(ctx context.Context, script, root string, o ExtensionOp
 		"FIRMWARE="+filepath.Join(root, extension.FirmwareDir), "GPU="+filepath.Join(root, extension.GPUDir))
 	if err := cmd.Run(); err != nil {
 		return nil, errs.E(errs.Invalid, opExtension, "the recipe's script failed: %w", err).
-			WithHint("see its output above; it needs the packages gcc, make and libelf1, and a source that supports kernel %s", k.Release)
+			WithHint("see its output above; it needs the packages gcc (for arm64 gcc-aarch64-linux-gnu), make and libelf1, and a source that supports kernel %s", k.Release)
 	}
 	files, err := moduleFiles(dir)
 	own := map[string]Module{}
 	for name, file := range files {
 		if err == nil { // before signing, because strip removes a signature
-			_, err = run(ctx, dir, "strip", "--strip-debug", file)
+			_, err = run(ctx, dir, k.arch().GNU+"-linux-gnu-strip", "--strip-debug", file)
 		}
 		if err == nil && o.Keys != "" {
 			_, err = run(ctx, "", build+"/scripts/sign-file", "sha256", filepath.Join(o.Keys, "db.key"), filepath.Join(o.Keys, "db.crt"), filepath.Join(dir, file))

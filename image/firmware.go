@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -32,7 +32,7 @@ func (m *Manifest) addFirmware(ctx context.Context, k *Kernel, o Options, mods [
 		name = "lib/firmware/" + name
 		files[name], m.Inputs = data, append(m.Inputs, fileOf(name, data))
 	}
-	if !strings.HasSuffix(k.Release, "-amd64") {
+	if k.Arch == arch.ARM64 {
 		return nil, nil
 	}
 	early, err = microcode(dir)
@@ -95,20 +95,11 @@ func fetchFirmware(ctx context.Context, o Options) (dir string, packages []Packa
 	if err != nil {
 		return "", nil, err
 	}
-	lists, err := os.MkdirTemp("", "runink-apt-")
-	if err != nil {
-		return "", nil, err
-	}
-	defer os.RemoveAll(lists)
-	var apt, debs []string
+	var debs []string
 	for _, l := range locks {
-		if _, err := os.Stat(filepath.Join(o.Cache, l.SHA256+".deb")); err != nil && apt == nil {
-			if apt, err = firmwareComponent(ctx, lists); err != nil {
-				return "", nil, errs.E(errs.Unavailable, "list Debian's firmware", "%w", err).WithHint("run apt-get update; the mirror must have the component non-free-firmware")
-			}
-		}
+		l.component = "non-free-firmware"
 		var f fetched
-		deb, err := f.fetch(ctx, l, o.Cache, o.Log, apt...)
+		deb, err := f.fetch(ctx, l, o.Cache, o.Log)
 		if err != nil {
 			return "", nil, err
 		}
@@ -116,19 +107,4 @@ func fetchFirmware(ctx context.Context, o Options) (dir string, packages []Packa
 	}
 	dir, err = extract(ctx, o.Cache, "firmware", debs)
 	return filepath.Join(dir, "lib", "firmware"), packages, err
-}
-
-// firmwareComponent returns options with which apt sees non-free-firmware on the host's mirrors. The host's own lists stay as they are.
-func firmwareComponent(ctx context.Context, dir string) ([]string, error) {
-	const line = "deb [arch=amd64 target=Packages signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(REPO_URI) $(RELEASE) non-free-firmware"
-	sources, err := run(ctx, "", "apt-get", "indextargets", "--format", line, "Origin: Debian", "Identifier: Packages", "Component: main")
-	if err := errors.Join(err, os.Chmod(dir, 0o755), os.MkdirAll(dir+"/lists/partial", 0o755), os.WriteFile(dir+"/sources.list", sources, 0o600)); err != nil {
-		return nil, err
-	}
-	apt := []string{
-		"-oDir::Etc::sourcelist=" + dir + "/sources.list", "-oDir::Etc::sourceparts=-", "-oDir::State::lists=" + dir + "/lists", "-oDir::Cache=" + dir,
-		"-oAPT::Architecture=amd64", // only that list has microcode
-	}
-	_, err = run(ctx, "", "apt-get", append([]string{"update"}, apt...)...)
-	return apt, err
 }

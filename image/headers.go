@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
 )
@@ -14,6 +15,8 @@ import (
 // headersOf returns the packages that compile modules for a kernel: its own headers, the common ones, and the tools.
 func headersOf(kernel Lock) ([]Lock, error) {
 	all, err := parseLocks("headers.lock", headersLock)
+	// The tools run on this machine.
+	all = slices.DeleteFunc(all, func(l Lock) bool { return strings.HasPrefix(l.Package, "linux-kbuild-") && l.arch() != arch.Own() })
 	release := strings.TrimPrefix(kernel.Package, "linux-image-")
 	series, _, _ := strings.Cut(release, "-")
 	var needed []Lock

@@ -16,6 +16,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/u-root/mkuimage/cpio"
 
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/kconfig"
 )
@@ -228,7 +229,7 @@ func TestWrongBinaryIsRefused(t *testing.T) {
 		"dynamic or C": {"/bin/ls", errs.Invalid},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if _, _, err := readBinary(tt.file); !errors.Is(err, tt.kind) {
+			if _, _, err := readBinary(tt.file, arch.Own()); !errors.Is(err, tt.kind) {
 				t.Errorf("got %v, want kind %s", err, tt.kind)
 			}
 		})
@@ -246,7 +247,7 @@ func TestParseLock(t *testing.T) {
 		"unknown key":       {good + "arch amd64\n", "kernel.lock:5"},
 		"twice":             {good + "version 6.1.2-1\n", "given twice"},
 		"no value":          {strings.Replace(good, "6.1.1-1", "", 1), "kernel.lock:3"},
-		"metapackage":       {strings.Replace(good, "linux-image-6.1.0-9-cloud-amd64", Cloud.meta(), 1), "package"},
+		"metapackage":       {strings.Replace(good, "linux-image-6.1.0-9-cloud-amd64", l.meta(), 1), "package"},
 		"option as package": {strings.Replace(good, "linux-image-6.1.0-9-cloud-amd64", "-o=Dir::Etc", 1), "package"},
 		"bad version":       {strings.Replace(good, "6.1.1-1", "latest", 1), "version"},
 		"short digest":      {strings.Replace(good, "abab", "", 1), "sha256"},

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/kconfig"
 )
@@ -33,6 +34,11 @@ func (k *Kernel) checkConfig() error {
 	required := kconfig.Required()
 	if k.Kind() == Metal {
 		required = slices.Concat(required, metalConfig)
+	}
+	if k.Arch == arch.ARM64 { // It has other clocks and watchdogs, and upgrades through UEFI.
+		required = slices.DeleteFunc(required, func(o kconfig.Option) bool {
+			return slices.Contains([]string{"CONFIG_RTC_DRV_CMOS", "CONFIG_ITCO_WDT", "CONFIG_KEXEC_FILE"}, o.Name)
+		})
 	}
 	return checkConfig(string(data), k.Release, required)
 }

@@ -2,6 +2,7 @@ package image
 
 import (
 	"bytes"
+	"compress/gzip"
 	"context"
 	"errors"
 	"io/fs"
@@ -10,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -17,7 +19,7 @@ import (
 type Kernel struct {
 	fetched
 	Release  string // uname -r
-	Vmlinuz  string // path of the bzImage
+	Vmlinuz  string // path of the bzImage, or of the Image of arm64
 	Config   string // path of the build configuration
 	ModDir   string // path of lib/modules/<release>
 	DebBytes int64
@@ -51,13 +53,14 @@ func FetchKernel(ctx context.Context, lock Lock, cache string, log *slog.Logger)
 }
 
 // newestKernel asks apt which kernel the metapackage stands for today.
-func newestKernel(ctx context.Context, metaPackage string) (Lock, error) {
+func (l Lock) newestKernel(ctx context.Context) (Lock, error) {
 	const op = "find the newest kernel"
-	out, err := run(ctx, "", "apt-cache", "depends", "--important", metaPackage)
+	metaPackage := l.meta()
+	out, err := l.apt(ctx, "", "apt-cache", "depends", "--important", metaPackage)
 	if err != nil {
 		return Lock{}, errs.E(errs.Unavailable, op, "%w", err).WithHint("run apt-get update")
 	}
-	var l Lock
+	l.Package = ""
 	for line := range strings.Lines(string(out)) {
 		if name, ok := strings.CutPrefix(strings.TrimSpace(line), "Depends: "); ok && packageName.MatchString(name) {
 			l.Package = name
@@ -66,7 +69,7 @@ func newestKernel(ctx context.Context, metaPackage string) (Lock, error) {
 	if l.Package == "" {
 		return Lock{}, errs.E(errs.Unavailable, op, "%s depends on no kernel", metaPackage)
 	}
-	return newestVersion(ctx, l.Package)
+	return l.newestVersion(ctx)
 }
 
 // locate fills in the paths, and insists on exactly one release.
@@ -109,6 +112,11 @@ func bzImageRelease(file string) (string, error) {
 // headerRelease is bzImageRelease of what was read; name is for messages.
 func headerRelease(name string, data []byte) (string, error) {
 	const op = "read kernel header"
+	if len(data) > 0x40 && string(data[0x38:0x3c]) == "ARMd" { // Its header has no version (Documentation/arch/arm64/booting).
+		_, banner, _ := bytes.Cut(data, []byte("Linux version "))
+		release, _, _ := bytes.Cut(banner, []byte{' '})
+		return string(release), nil
+	}
 	if len(data) < 0x210 || string(data[0x202:0x206]) != "HdrS" {
 		return "", errs.E(errs.Corrupt, op, "%s is no bzImage", name)
 	}
@@ -122,4 +130,17 @@ func headerRelease(name string, data []byte) (string, error) {
 		return "", errs.E(errs.Corrupt, op, "no version")
 	}
 	return string(release), nil
+}
+
+// packed returns the kernel as an image has it. That of arm64 does not unpack itself, which QEMU and signing do for it.
+func (k *Kernel) packed() ([]byte, error) {
+	data, err := os.ReadFile(k.Vmlinuz)
+	if err != nil || k.Arch != arch.ARM64 {
+		return data, err
+	}
+	var out bytes.Buffer
+	w := gzip.NewWriter(&out)
+	_, err = w.Write(data)
+	err = errors.Join(err, w.Close())
+	return out.Bytes(), err
 }

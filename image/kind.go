@@ -20,11 +20,11 @@ func (l Lock) Kind() Kind {
 }
 
 // meta is the package that always depends on the newest kernel of the kind.
-func (k Kind) meta() string {
-	if k == Cloud {
-		return "linux-image-6.12-cloud-amd64"
+func (l Lock) meta() string {
+	if l.Kind() == Cloud {
+		return "linux-image-6.12-cloud-" + l.arch().Name
 	}
-	return "linux-image-6.12-amd64"
+	return "linux-image-6.12-" + l.arch().Name
 }
 
 // limit is the most that kernel and initramfs may weigh together, in bytes. The cloud

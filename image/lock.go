@@ -1,12 +1,15 @@
 package image
 
 import (
+	"cmp"
 	_ "embed"
 	"encoding/hex"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -15,6 +18,9 @@ var kernelLock string
 
 //go:embed metal.lock
 var metalLock string
+
+//go:embed arm64.lock
+var arm64Locks string
 
 //go:embed ipxe.lock
 var ipxeLock string
@@ -27,9 +33,35 @@ var firmwareLock string
 
 // Lock pins a Debian package.
 type Lock struct {
-	Package string `json:"package"` // of a kernel linux-image-<release>, a concrete one, not a metapackage
-	Version string `json:"version"` // Debian version
-	SHA256  string `json:"sha256"`  // of the .deb, lower-case hexadecimal
+	Package string `json:"package"`        // of a kernel linux-image-<release>, a concrete one, not a metapackage
+	Version string `json:"version"`        // Debian version
+	SHA256  string `json:"sha256"`         // of the .deb, lower-case hexadecimal
+	Arch    string `json:"arch,omitempty"` // empty for amd64
+
+	component string // of Debian's archive; empty for main
+}
+
+func (l Lock) arch() arch.Arch { return arch.Named(l.Arch) }
+
+// LockOf returns the lock of the kernel for a kind of image and an architecture.
+func LockOf(kind Kind, name string) (Lock, error) {
+	switch err := arch.Check(name); {
+	case err != nil:
+		return Lock{}, err
+	case name == arch.ARM64:
+		return arm64Lock(func(l Lock) bool { return packageName.MatchString(l.Package) && l.Kind() == kind })
+	case kind == Cloud:
+		return KernelLock()
+	}
+	return MetalLock()
+}
+
+func arm64Lock(is func(Lock) bool) (Lock, error) {
+	all, err := parseLocks("arm64.lock", arm64Locks)
+	if at := slices.IndexFunc(all, is); at >= 0 {
+		return all[at], nil
+	}
+	return Lock{}, cmp.Or[error](err, errs.E(errs.Invalid, "read arm64.lock", "it lacks a kernel or the stub"))
 }
 
 // KernelLock returns the cloud kernel's lock, committed with this package.
@@ -54,7 +86,7 @@ func ParseLock(text string) (Lock, error) {
 	if err != nil {
 		return Lock{}, err
 	}
-	if !packageName.MatchString(l.Package) || l.Package == Cloud.meta() || l.Package == Metal.meta() {
+	if !packageName.MatchString(l.Package) || l.Package == l.meta() {
 		return Lock{}, errs.E(errs.Invalid, "read "+file, "%q is not a kernel package such as linux-image-6.12.100+deb12-cloud-amd64", l.Package).WithField("package")
 	}
 	return l, nil
@@ -76,7 +108,7 @@ func parseLocks(file, text string) (all []Lock, err error) {
 func parseLock(file, text string) (Lock, error) {
 	op := "read " + file
 	var l Lock
-	fields := map[string]*string{"package": &l.Package, "version": &l.Version, "sha256": &l.SHA256}
+	fields := map[string]*string{"package": &l.Package, "version": &l.Version, "sha256": &l.SHA256, "arch": &l.Arch}
 	for i, line := range strings.Split(text, "\n") {
 		line, _, _ = strings.Cut(line, "#")
 		words := strings.Fields(line)
@@ -95,14 +127,18 @@ func parseLock(file, text string) (Lock, error) {
 		}
 		*dst = words[1]
 	}
+	return l, l.check(op)
+}
+
+func (l Lock) check(op string) error {
 	if l.Package == "" {
-		return Lock{}, errs.E(errs.Invalid, op, "it is missing").WithField("package")
+		return errs.E(errs.Invalid, op, "it is missing").WithField("package")
 	}
 	if !packageVersion.MatchString(l.Version) {
-		return Lock{}, errs.E(errs.Invalid, op, "%q is not a Debian version", l.Version).WithField("version")
+		return errs.E(errs.Invalid, op, "%q is not a Debian version", l.Version).WithField("version")
 	}
 	if b, err := hex.DecodeString(l.SHA256); err != nil || len(b) != 32 || strings.ToLower(l.SHA256) != l.SHA256 {
-		return Lock{}, errs.E(errs.Invalid, op, "want 64 lower-case hexadecimal digits").WithField("sha256")
+		return errs.E(errs.Invalid, op, "want 64 lower-case hexadecimal digits").WithField("sha256")
 	}
-	return l, nil
+	return errs.Wrap(op, arch.Check(cmp.Or(l.Arch, arch.AMD64)))
 }

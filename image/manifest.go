@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/uki"
 )
@@ -72,6 +73,14 @@ func manifestIn(dir string) ([]byte, error) {
 	}
 	parts, err := img.Parts()
 	return parts.Manifest, err
+}
+
+// BootsUnsigned refuses an image that neither GRUB nor iPXE can start.
+func (m *Manifest) BootsUnsigned() error {
+	if m.Kernel.Arch == arch.ARM64 {
+		return errs.E(errs.Invalid, "", "an image for arm64 boots only as a signed image").WithHint("sign it with `runink image sign`, and give that folder")
+	}
+	return nil
 }
 
 // Package is a Debian package that something of the image is from.

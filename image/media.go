@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/fsx"
 	"github.com/runink/runink/internal/nodecfg"
@@ -77,6 +78,9 @@ func readImage(dir string) (Manifest, map[string][]byte, error) {
 			return m, nil, errs.E(errs.Corrupt, op, "%s has sha256 %s, and the manifest says %s", want.Name, got, want.SHA256).WithHint("build the image again: make metal")
 		}
 	}
+	if err := m.BootsUnsigned(); err != nil {
+		return m, nil, errs.Wrap(op, err)
+	}
 	release, err := headerRelease(VmlinuzFile, files[VmlinuzFile])
 	if err != nil {
 		return m, nil, err
@@ -120,7 +124,7 @@ func newContents(o MediaOptions, kind string) (*contents, error) {
 }
 
 func plainContents(o MediaOptions) (_ *contents, err error) {
-	c := &contents{cmdline: strings.Join(append([]string{nodecfg.ConsoleWords}, o.Words...), " ")}
+	c := &contents{cmdline: strings.Join(append([]string{nodecfg.ConsoleWords(arch.Named(arch.AMD64).Serial)}, o.Words...), " ")}
 	if c.cfg, err = checkWords(o.Words); err != nil {
 		return nil, err
 	}
@@ -361,7 +365,7 @@ func BuildISO(ctx context.Context, o MediaOptions) (err error) {
 		return err
 	}
 	esp := filepath.Join(c.workspace, "efi.img")
-	if err := c.fat(ctx, esp, 4<<20, "RUNINK-ESP", map[string][]byte{nodedisk.EFIProgram: program}); err != nil {
+	if err := c.fat(ctx, esp, 4<<20, "RUNINK-ESP", map[string][]byte{nodedisk.EFIProgramOf(arch.AMD64): program}); err != nil {
 		return err
 	}
 	files := map[string][]byte{nodedisk.MenuFile: []byte(nodedisk.Menu(c.cmdline)), mediaDir + "/medium-" + c.id: []byte("Runink iso " + c.manifest.Version + "\n")}

@@ -38,7 +38,7 @@ var metalFolders = []struct {
 		"drivers/watchdog", "drivers/char/hw_random", "drivers/char/ipmi", "drivers/char/tpm", "drivers/char/virtio_console.ko",
 		"drivers/mfd", "drivers/i2c/busses", "drivers/acpi", "drivers/cpufreq", "drivers/thermal", "drivers/virtio", "drivers/hv",
 		"drivers/firmware/qemu_fw_cfg.ko", "drivers/input/evdev.ko", "drivers/input/keyboard/atkbd.ko", "drivers/input/serio",
-		"net/vmw_vsock", "net/9p", "arch/x86/crypto",
+		"net/vmw_vsock", "net/9p", "arch/x86/crypto", "arch/arm64/crypto",
 	}},
 }
 

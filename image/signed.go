@@ -38,7 +38,7 @@ func signedContents(o MediaOptions) (*contents, error) {
 func (c *contents) signedISO(ctx context.Context, out string) error {
 	esp := filepath.Join(c.workspace, "efi.img")
 	size := int64(len(c.signed.Program)>>20+4) << 20
-	if err := c.fat(ctx, esp, size, "RUNINK-EFI", map[string][]byte{nodedisk.EFIProgram: c.signed.Program}); err != nil {
+	if err := c.fat(ctx, esp, size, "RUNINK-EFI", map[string][]byte{nodedisk.EFIProgramOf(c.signed.Arch): c.signed.Program}); err != nil {
 		return err
 	}
 	return c.writeISO(ctx, out, esp, map[string][]byte{

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/uki"
 )
@@ -17,8 +18,11 @@ var stubLock string
 
 // addStub returns the EFI stub, after writing it down. It lies beside the image, so that signing downloads nothing.
 func (m *Manifest) addStub(ctx context.Context, o Options) ([]byte, error) {
-	const name = "usr/lib/systemd/boot/efi/linuxx64.efi.stub"
+	name := "usr/lib/systemd/boot/efi/linux" + o.Lock.arch().EFI + ".efi.stub"
 	lock, err := parseLock("stub.lock", stubLock)
+	if err == nil && o.Lock.Arch == arch.ARM64 {
+		lock, err = arm64Lock(func(l Lock) bool { return l.Package == lock.Package })
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -30,6 +31,9 @@ const (
 	ovmfCode   = "/usr/share/OVMF/OVMF_CODE_4M.fd"
 	ovmfSecure = "/usr/share/OVMF/OVMF_CODE_4M.secboot.fd"
 	ovmfVars   = "/usr/share/OVMF/OVMF_VARS_4M.fd"
+
+	arm64Code = "/usr/share/AAVMF/AAVMF_CODE.fd"
+	arm64Vars = "/usr/share/AAVMF/AAVMF_VARS.fd"
 )
 
 // Bus is how a medium is attached.
@@ -83,9 +87,13 @@ func (c *MachineConfig) prepareBoot(dir string) error {
 	if _, err := os.Stat(c.varsFile(dir)); err == nil || !c.Firmware.isUEFI() {
 		return nil
 	}
-	vars, err := os.ReadFile(ovmfVars)
+	empty := ovmfVars
+	if c.Arch == arch.ARM64 {
+		empty = arm64Vars
+	}
+	vars, err := os.ReadFile(empty)
 	if err != nil {
-		return errs.E(errs.NotFound, "start UEFI", "%w", err).WithHint("install Debian's package ovmf: make setup")
+		return errs.E(errs.NotFound, "start UEFI", "%w", err).WithHint("install Debian's packages ovmf and qemu-efi-aarch64: make setup")
 	}
 	return os.WriteFile(c.varsFile(dir), vars, 0o600)
 }
@@ -97,6 +105,9 @@ func (c *MachineConfig) varsFile(dir string) string {
 // board is QEMU's machine. SeaBIOS writes what it shows to the serial line too where there are
 // no graphics; the screen stays.
 func (c *MachineConfig) board() string {
+	if c.Arch == arch.ARM64 {
+		return "virt"
+	}
 	if c.NetBoot && c.Firmware == BIOS {
 		return "q35,graphics=off"
 	}
@@ -125,7 +136,9 @@ func (c *MachineConfig) bootArgs(dir string) []string {
 		a = append(a, "-device", "VGA")
 	}
 	code := ovmfCode
-	if c.Firmware == SecureBoot {
+	if c.Arch == arch.ARM64 {
+		code = arm64Code
+	} else if c.Firmware == SecureBoot {
 		code = ovmfSecure
 		a = append(a, "-global", "driver=cfi.pflash01,property=secure,value=on")
 	}

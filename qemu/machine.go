@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -27,7 +28,8 @@ type Disk struct {
 // MachineConfig describes a machine.
 type MachineConfig struct {
 	Name  string
-	Accel Accel // see ProbeAccel
+	Accel Accel  // see ProbeAccel
+	Arch  string // empty for amd64; arm64 is always emulated
 
 	// Either a kernel that QEMU starts,
 	Kernel  string
@@ -277,7 +279,7 @@ func (m *Machine) start(ctx context.Context, dir string) (_ *running, err error)
 		})
 		i++
 	}
-	r.proc, err = startProcess("qemu-system-x86_64", args, m.Console.drain)
+	r.proc, err = startProcess("qemu-system-"+arch.Named(m.cfg.Arch).GNU, args, m.Console.drain)
 	if err != nil {
 		return nil, err
 	}
@@ -422,7 +424,9 @@ func (c *MachineConfig) args(dir string) []string {
 	// busy host that was one boot in some thirty. Three machines on two processors are a quarter
 	// faster so, too.
 	accel, cpu, words := "tcg,thread=single", "qemu64,vendor=GenuineIntel", "console=ttyS0 mitigations=off"
-	if c.Accel.KVM {
+	if c.Arch == arch.ARM64 {
+		cpu, words = "neoverse-n1", "console=ttyAMA0 mitigations=off"
+	} else if c.Accel.KVM {
 		accel, cpu, words = "kvm", "host", "console=ttyS0"
 	}
 	a := []string{

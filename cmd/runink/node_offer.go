@@ -12,6 +12,8 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/cmd/runink/nodecmd"
+	"github.com/runink/runink/image"
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
 	"github.com/runink/runink/internal/nodedisk"
@@ -81,10 +83,15 @@ func offeredImage(dir string) (offer, error) {
 	if err != nil {
 		return offer{}, errs.E(errs.KindOf(err), opUpgrade, "%w", err).WithField("--image").WithHint("give the folder of a metal image: make metal")
 	}
+	if m, err := image.ReadManifest(dir); err != nil {
+		return offer{}, err
+	} else if err := m.BootsUnsigned(); err != nil {
+		return offer{}, errs.Wrap(opUpgrade, err)
+	}
 	if state < sinceUpgrades { // it would neither go back nor let the node go back
 		return offer{}, errs.E(errs.Invalid, opUpgrade, "the image is of a release that cannot go back by itself").WithField("--image").WithHint("take an image of the cluster's release or a later one")
 	}
-	o := offer{image: true, names: release.ImageNames(), digest: version, version: "image", stateVersion: uint32(state)}
+	o := offer{image: true, system: "linux/" + arch.AMD64, names: release.ImageNames(), digest: version, version: "image", stateVersion: uint32(state)}
 	for _, n := range o.names {
 		o.files = append(o.files, filepath.Join(dir, n))
 	}
@@ -96,7 +103,7 @@ func offeredSigned(dir string) (offer, error) {
 	if err != nil {
 		return offer{}, errs.Wrap(opUpgrade, err)
 	}
-	o := offer{image: true, signed: &img.Info, names: release.SignedNames(), digest: img.ID, version: "signed image", stateVersion: uint32(img.StateVersion)}
+	o := offer{image: true, signed: &img.Info, system: "linux/" + img.Arch, names: release.SignedNames(), digest: img.ID, version: "signed image", stateVersion: uint32(img.StateVersion)}
 	for _, n := range o.names {
 		o.files = append(o.files, filepath.Join(dir, n))
 	}

@@ -286,6 +286,8 @@ func (u *nodeUpgrade) cannot(n *v1.Node) (why string, other bool) {
 		return imageNext, true
 	case !appliance && u.offer.image:
 		return hostNext, true
+	case appliance && p.GetSystem() != "" && p.GetSystem() != u.offer.system:
+		return fmt.Sprintf("it runs %s, and the image is for %s: type this again with an image of its kind", p.GetSystem(), u.offer.system), true
 	case u.offer.signedForOthers(n) != "":
 		return u.offer.signedForOthers(n), true
 	case p == nil && appliance && runsSlices(n): // its agent would say

@@ -194,6 +194,9 @@ func readImage(dir string) (Image, error) {
 			return img, errs.E(errs.Corrupt, op, "%s has sha256 %s, and %s says %q", f.name, b.Digest, sumsFile, want[f.name]).
 				WithHint("build the image again")
 		}
+		if f.name == kernelFile && bytes.HasPrefix(data, []byte("\x1f\x8b")) { // gzip
+			return img, errs.E(errs.Invalid, op, "iPXE cannot start a kernel for arm64").WithHint("sign the image with `runink image sign`, and give that folder")
+		}
 		*f.blob = b
 	}
 	return img, nil

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
 )
@@ -98,7 +99,7 @@ func bootScript(base string, m Machine, img Image, a Answer, more []string) (str
 	if img.Install != nil && installs(a.Words) {
 		initrd = img.Install
 	}
-	words := strings.Join(append(append([]string{nodecfg.ConsoleWords}, more...), a.Words...), " ")
+	words := strings.Join(append(append([]string{nodecfg.ConsoleWords(arch.Named(arch.AMD64).Serial)}, more...), a.Words...), " ")
 	cmdline := "initrd=" + initrd.Name + " " + words
 	if len(cmdline) > maxCommandLine {
 		return "", errs.E(errs.Invalid, "write script", "the kernel command line of node %s has %d bytes, and %d are possible", a.Node, len(cmdline), maxCommandLine)

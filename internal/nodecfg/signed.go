@@ -6,7 +6,9 @@ import (
 
 // ConsoleWords make kernel and PID 1 write to the screen and to the first serial line, as far as the machine has them.
 // A kernel that gives up starts again.
-const ConsoleWords = "console=tty0 console=ttyS0,115200 loglevel=5 panic=30"
+func ConsoleWords(serial string) string {
+	return "console=tty0 console=" + serial + ",115200 loglevel=5 panic=30"
+}
 
 // Values of runink.enroll.
 const (

@@ -9,9 +9,11 @@ import (
 	"io/fs"
 	"maps"
 	"path"
+	"runtime"
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -20,10 +22,9 @@ const (
 	BootDir = "boot/runink"
 	// GRUBDir has GRUB's parts for boot disks, on what may be installed from: media, and boot
 	// disks, whose node boots others.
-	GRUBDir    = BootDir + "/disk"
-	ISOLabel   = "RUNINK" // of a CD's file system
-	MenuFile   = "boot/grub/grub.cfg"
-	EFIProgram = "EFI/BOOT/BOOTX64.EFI" // where firmware looks (UEFI specification, 3.5.1.1)
+	GRUBDir  = BootDir + "/disk"
+	ISOLabel = "RUNINK" // of a CD's file system
+	MenuFile = "boot/grub/grub.cfg"
 
 	SumsFile      = "SHA256SUMS" // sha256sum(1)'s, in BootDir and in GRUBDir
 	VmlinuzFile   = "vmlinuz"
@@ -34,6 +35,14 @@ const (
 	CoreFile    = "core.img"    // GRUB for BIOS machines, with all it needs
 	ProgramFile = "bootx64.efi" // GRUB for UEFI machines, likewise
 )
+
+// EFIProgramOf returns where the firmware of an architecture looks (UEFI specification, 3.5.1.1).
+func EFIProgramOf(name string) string {
+	return "EFI/BOOT/BOOT" + strings.ToUpper(arch.Named(name).EFI) + ".EFI"
+}
+
+// EFIProgram is that of this machine.
+var EFIProgram = EFIProgramOf(runtime.GOARCH)
 
 // GRUBPrefix is where the two programs look for their menu: on the second partition of the
 // disk that they were started from, whichever that is.
@@ -50,6 +59,7 @@ type Boot struct {
 	Core    []byte
 	Program []byte
 	signed  bool // Program is a UKI, and there is no GRUB
+	arch    string
 }
 
 // ReadBoot reads it from a medium and checks every digest. version is that of the image it
@@ -167,9 +177,9 @@ func (b Boot) check() error {
 // esp returns the files of the EFI system partition, by path.
 func (b Boot) esp(cmdline string) map[string][]byte {
 	if b.signed {
-		return map[string][]byte{EFIProgram: b.Program, WordsFile: []byte(cmdline + "\n")}
+		return map[string][]byte{EFIProgramOf(b.arch): b.Program, WordsFile: []byte(cmdline + "\n")}
 	}
-	files := map[string][]byte{EFIProgram: b.Program, MenuFile: []byte(Menu(cmdline))}
+	files := map[string][]byte{EFIProgramOf(b.arch): b.Program, MenuFile: []byte(Menu(cmdline))}
 	for name, data := range b.Files {
 		files[BootDir+"/"+name] = data
 	}

@@ -27,7 +27,7 @@ const (
 
 // SignedBoot is the Boot of a disk that only UEFI starts.
 func SignedBoot(img *uki.Image) Boot {
-	return Boot{Version: img.Version, Program: img.Program, signed: true}
+	return Boot{Version: img.Version, Program: img.Program, signed: true, arch: img.Arch}
 }
 
 // ReadImageParts reads the folder of an unsigned image, and checks its digests.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
 	"github.com/runink/runink/internal/nodedisk"
@@ -88,7 +89,12 @@ func Sign(o SignOptions) (*Signed, error) {
 
 // unsigned returns the programs to sign, by file name.
 func unsigned(o SignOptions, pin string) (files map[string][]byte, info uki.Info, err error) {
-	cmdline, err := commandLine(o.Words, pin)
+	stub, parts, err := readImage(o.Image)
+	if err != nil {
+		return nil, info, err
+	}
+	machine := uki.ArchOf(stub)
+	cmdline, err := commandLine(o.Words, pin, machine)
 	if err != nil {
 		return nil, info, err
 	}
@@ -101,17 +107,16 @@ func unsigned(o SignOptions, pin string) (files map[string][]byte, info uki.Info
 		if files[uki.IPXEFile], err = os.ReadFile(filepath.Join(o.IPXE, uki.IPXEFile)); err != nil {
 			return nil, info, errs.E(errs.NotFound, opSign, "%w", err).WithField("--ipxe").WithHint("Debian's package ipxe has it in /usr/lib/ipxe")
 		}
-	}
-	stub, parts, err := readImage(o.Image)
-	if err != nil {
-		return nil, info, err
+		if uki.ArchOf(files[uki.IPXEFile]) != machine {
+			return nil, info, errs.E(errs.Invalid, opSign, "%s is no program for %s", uki.IPXEFile, machine).WithField("--ipxe").WithHint("leave it out, and boot by UEFI HTTP")
+		}
 	}
 	files[uki.File], info, err = uki.Assemble(stub, parts, cmdline, enrolment)
 	return files, info, err
 }
 
 // commandLine insists on the words that say whom a node trusts. If one were left out, anybody at the machine could give it.
-func commandLine(words []string, pin string) (string, error) {
+func commandLine(words []string, pin, machine string) (string, error) {
 	if own := nodecfg.Prefix + "signer=" + pin; !slices.Contains(words, own) {
 		words = append(slices.Clone(words), own)
 	}
@@ -125,7 +130,7 @@ func commandLine(words []string, pin string) (string, error) {
 			return "", errs.E(errs.Invalid, opSign, "it has white space, a quote or a character outside ASCII").WithField(key).WithHint("write the value out in full")
 		}
 	}
-	line := nodecfg.ConsoleWords + " " + strings.Join(words, " ")
+	line := nodecfg.ConsoleWords(arch.Named(machine).Serial) + " " + strings.Join(words, " ")
 	if len(line) > nodecfg.MaxKernelLine {
 		return "", errs.E(errs.Invalid, opSign, "the arguments have %d bytes, and the kernel reads %d", len(line), nodecfg.MaxKernelLine).WithHint("put some on a config disk")
 	}

@@ -6,6 +6,7 @@ package uki
 
 import (
 	"bytes"
+	"compress/gzip"
 	"crypto/sha256"
 	"debug/pe"
 	"encoding/json"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/u-root/mkuimage/cpio"
 
+	"github.com/runink/runink/internal/arch"
 	"github.com/runink/runink/internal/errs"
 )
 
@@ -59,7 +61,12 @@ func Assemble(stub []byte, p Parts, cmdline string, enrolment map[string][]byte)
 	if err != nil {
 		return nil, info, errs.E(errs.Corrupt, op, "%s: %w", StubFile, err)
 	}
-	info.Arch = map[uint16]string{pe.IMAGE_FILE_MACHINE_AMD64: "amd64", pe.IMAGE_FILE_MACHINE_ARM64: "arm64"}[f.Machine]
+	info.Arch = arch.OfPE(f.Machine).Name
+	if packed, notGzip := gzip.NewReader(bytes.NewReader(p.Kernel)); notGzip == nil { // of arm64
+		if p.Kernel, err = io.ReadAll(io.LimitReader(packed, MaxBytes)); err != nil {
+			return nil, info, errs.E(errs.Corrupt, op, "the kernel: %w", err)
+		}
+	}
 	text, err := json.Marshal(info)
 	if err != nil {
 		return nil, info, err
@@ -86,6 +93,15 @@ func Assemble(stub []byte, p Parts, cmdline string, enrolment map[string][]byte)
 		return nil, info, errs.E(errs.Corrupt, op, "%s: %w", StubFile, err)
 	}
 	return program, info, nil
+}
+
+// ArchOf names the architecture of an EFI program, or returns "" for anything else.
+func ArchOf(program []byte) string {
+	f, err := pe.NewFile(bytes.NewReader(program))
+	if err != nil {
+		return ""
+	}
+	return arch.OfPE(f.Machine).Name
 }
 
 // ReadInfo reads the Info of a UKI, and checks no signature. Errors: Corrupt.

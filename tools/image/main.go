@@ -22,6 +22,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -100,8 +101,8 @@ func check(o *options, rest []string) error {
 
 // options say what is built when there is no command.
 type options struct {
-	binary, engine, out, cache, kind, firmware string
-	level                                      int
+	binary, engine, out, cache, kind, arch, firmware string
+	level                                            int
 }
 
 // flags are those without a command.
@@ -112,6 +113,7 @@ func flags() (*options, *flag.FlagSet) {
 	fs.StringVar(&o.out, "out", "build/image", "`folder` of the results")
 	fs.StringVar(&o.cache, "cache", "build/cache", "`folder` of downloads")
 	fs.StringVar(&o.kind, "kind", string(image.Cloud), "`cloud` for virtual machines, metal for any machine and for boot media")
+	fs.StringVar(&o.arch, "arch", runtime.GOARCH, "the `architecture` of the programs: amd64 or arm64")
 	fs.StringVar(&o.firmware, "firmware", "", "`folder` with further firmware files for a metal image")
 	fs.IntVar(&o.level, "level", 10, "zstd level, 1 to 22; use 19 for a release")
 	fs.Usage = func() {
@@ -151,7 +153,7 @@ func end(err error) {
 }
 
 func build(ctx context.Context, o options) error {
-	lock, err := map[image.Kind]func() (image.Lock, error){image.Cloud: image.KernelLock, image.Metal: image.MetalLock}[image.Kind(o.kind)]()
+	lock, err := image.LockOf(image.Kind(o.kind), o.arch)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Write a .deb and a .tar.gz of the last commit into build/package. The same commit gives the same
-# bytes: all dates are the commit's, and all files are root's.
+# bytes: all dates are the commit's, and all files are root's. The argument is the architecture.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 umask 022
@@ -8,7 +8,8 @@ SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export SOURCE_DATE_EPOCH LC_ALL=C CGO_ENABLED=0
 
 out=$PWD/build/package
-rm -rf "$out"
+arch=${1:-$(go env GOARCH)}
+rm -f "$out"/*"$arch".*
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 # A clone has what is committed and no more; and the go command finds no version in a worktree.
@@ -21,12 +22,16 @@ mkdir -p "$out" "$root"/{DEBIAN,usr/bin,usr/lib/runink} \
 
 # Unlike those of `make build`, these programs know their version: that of the tag or commit.
 compile() { go build -tags=grpcnotrace -trimpath -gcflags=all=-dwarf=false -buildvcs=true -ldflags '-s -w -buildid=' -o "$@"; }
-compile "$root/usr/bin/" ./cmd/runink
-compile "$root/usr/lib/runink/" ./cmd/runink-engine ./cmd/runink-engine-net ./cmd/runink-job ./cmd/runink-sbatch ./cmd/runink-connect-*
+GOARCH=$arch compile "$root/usr/bin/" ./cmd/runink
+GOARCH=$arch compile "$root/usr/lib/runink/" ./cmd/runink-engine ./cmd/runink-engine-net ./cmd/runink-job ./cmd/runink-sbatch ./cmd/runink-connect-*
 # These names stay out of /usr/bin, so that Slurm can be installed too.
 tools/packages/slurm-links.sh "$root/usr/lib/runink/slurm" ..
 
 runink=$root/usr/bin/runink
+if [ "$arch" != "$(go env GOHOSTARCH)" ]; then
+  runink=$tmp/runink
+  compile "$runink" ./cmd/runink
+fi
 "$runink" man "$share/man/man1"
 gzip -9n "$share"/man/man1/*
 "$runink" completion bash >"$share/bash-completion/completions/runink"
@@ -44,7 +49,6 @@ cp -r examples/prometheus "$share/doc/runink/examples"
 } >"$share/doc/runink/copyright"
 
 version=$(go version -m "$runink" | awk '$1 == "mod" {print substr($3, 2)}')
-arch=$(go env GOARCH)
 # To dpkg a hyphen begins the packager's own revision, and 1.0~rc.1 comes before 1.0.
 cat >"$root/DEBIAN/control" <<END
 Package: runink
