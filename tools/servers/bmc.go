@@ -20,6 +20,8 @@ type BMC struct {
 	Fingerprint   string // of a Redfish server
 	dir           string
 	process       *process
+	on            func() bool // of a machine in the place of the files
+	obey          func(order string) error
 }
 
 // chassis is the machine, as ipmi_sim calls it: "get power", or "set power 1".
@@ -94,8 +96,12 @@ user 2 true "runink" %q operator 10 md5
 }
 
 // StartRedfish starts a stand-in, because Debian has no server of Redfish.
-func StartRedfish(t Owner) *BMC {
+func StartRedfish(t Owner) *BMC { return StartRedfishOf(t, nil, nil) }
+
+// StartRedfishOf starts the stand-in for a machine of the caller's, which gets orders as Orders has them.
+func StartRedfishOf(t Owner, on func() bool, obey func(order string) error) *BMC {
 	b := newBMC(t)
+	b.on, b.obey = on, obey
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		path := strings.TrimSuffix(r.URL.Path, "/")
 		if _, err := os.Stat(filepath.Join(b.dir, "hangs")); err == nil {
@@ -132,6 +138,9 @@ func (b *BMC) redfish(r *http.Request, path string) (string, error) {
 		return `{"Members@odata.count":1,"Members":[{"@odata.id":"` + system + `"}]}`, nil
 	case "GET " + system:
 		power, err := os.ReadFile(filepath.Join(b.dir, "power"))
+		if b.on != nil && b.on() {
+			power = []byte("1")
+		}
 		return fmt.Sprintf(`{"@odata.id":%q,"Id":"7","PowerState":%q,
 			"Boot":{"BootSourceOverrideEnabled":"Disabled","BootSourceOverrideTarget":"None","BootSourceOverrideTarget@Redfish.AllowableValues":["Pxe","Hdd","Cd"]},
 			"Actions":{"#ComputerSystem.Reset":{"target":%q,"ResetType@Redfish.AllowableValues":["On","ForceOff","GracefulShutdown","PowerCycle"]}}}`,
@@ -148,6 +157,10 @@ func (b *BMC) redfish(r *http.Request, path string) (string, error) {
 	}
 	var err error
 	for _, o := range orders {
+		if b.obey != nil {
+			err = errors.Join(err, b.obey(o))
+			continue
+		}
 		err = errors.Join(err, exec.Command("sh", append([]string{filepath.Join(b.dir, "chassis"), "set"}, strings.Fields(o)...)...).Run())
 	}
 	return "", err

@@ -35,7 +35,7 @@ const copyRows = `Feature: Copy
     @dlq("file://rejected.jsonl")
 `
 
-// trustedRack has the control node n1 and the worker n4.
+// trustedRack has the control node n1, and workers.
 type trustedRack struct {
 	*harness.Cluster
 	t     *testing.T
@@ -110,9 +110,7 @@ func TestAttestedRack(t *testing.T) {
 	r.expect("", "node forget %s", id)
 	r.expect("admitted", "node admit %s --node n4", r.see("n4", `runink node admit (tpm:\w+)`)[1])
 	r.see("n4", `status unlock: waiting`)
-	for !strings.Contains(r.expect(`(?s).*`, "node machines")[0], "n4: the state disk is locked: it is sealed to the TPM of another machine") {
-		time.Sleep(time.Second)
-	}
+	r.await("n4: the state disk is locked: it is sealed to the TPM of another machine", "node machines")
 	r.unlock("n4", "another machine")
 	r.ready("n4")
 	r.expect(renewedKey, "node get n4")
@@ -122,8 +120,7 @@ func TestAttestedRack(t *testing.T) {
 	r.step("the keys in the control node's firmware change")
 	r.expect(planted, "node label n4 note=%s", planted)
 	r.search("n1", false)
-	// Each key gets another owner, which is a GUID that ends with our name.
-	r.write("n1.vars", bytes.ReplaceAll(r.read("n1.vars"), []byte("\x9d\x41runink"), []byte("\x9d\x42runink")))
+	r.changeFirmwareKeys("n1")
 	r.boot("n1")
 	r.unlock("n1", "keys or settings have changed")
 	r.see("n1", `status server: ready`)
@@ -139,8 +136,8 @@ func TestAttestedRack(t *testing.T) {
 
 const stateBytes = 1 << 30
 
-// newTrustedRack signs the images, and founds the cluster under Secure Boot.
-func newTrustedRack(t *testing.T) *trustedRack {
+// newMachines lays out n1 to n4, all off.
+func newMachines(t *testing.T) *trustedRack {
 	ctx, cancel := context.WithTimeout(t.Context(), 40*time.Minute)
 	t.Cleanup(cancel)
 	r := &trustedRack{t: t, ctx: ctx, dir: t.TempDir(), marks: map[string]qemu.Mark{}, step: topology.Progress()}
@@ -154,6 +151,13 @@ func newTrustedRack(t *testing.T) *trustedRack {
 		}
 		r.must(r.Close())
 	})
+	return r
+}
+
+// newTrustedRack signs the images, and founds the cluster under Secure Boot.
+func newTrustedRack(t *testing.T) *trustedRack {
+	r := newMachines(t)
+	ctx, top := r.ctx, filepath.Dir(filepath.Dir(r.CLI.Bin))
 	for _, vm := range []string{"n1", "n4"} {
 		r.must(r.Machine(vm).Configure(func(m *qemu.MachineConfig) { m.CPUs, m.Disks[0].Bytes = 1, stateBytes }))
 		tpmtest.New(t, r.file(vm+".tpm"))
@@ -171,7 +175,7 @@ func newTrustedRack(t *testing.T) *trustedRack {
 	r.must(smallsystem.Make(ctx, r.file("system")))
 	r.see("n1", `status disk: ready: encrypted`)
 	r.must(r.Bootstrap(ctx, r.see("n1", `status server: waiting: .*fingerprint=(sha256:\w+)`)[1]))
-	r.expect("", "system put debian --from %s", r.file("system"))
+	r.expect("", "system put debian --from %s --keys %s", r.file("system"), r.file("keys"))
 	r.expect("", "herd put lab")
 	nfs := servers.StartNFS(t)
 	r.must(exec.CommandContext(ctx, "install", "-d", "-o", "2001", nfs.Folder+"/ada").Run())
@@ -235,7 +239,7 @@ func (r *trustedRack) off(vm string) { (&bare{c: r.Cluster, vm: vm}).off(r.ctx, 
 
 func (r *trustedRack) see(vm, pattern string) []string {
 	r.t.Helper()
-	match := see(r.ctx, r.t, r.Cluster, vm, r.marks[vm], pattern+`|(FAILED phase.*|PANIC.*|EXT4-fs error.*|status join: failed.*)`)
+	match := see(r.ctx, r.t, r.Cluster, vm, r.marks[vm], pattern+`|(FAILED phase.*|PANIC.*|EXT4-fs error.*|equal share of the disk.*|status join: failed.*)`)
 	if failure := match[len(match)-1]; failure != "" {
 		r.t.Fatal(failure)
 	}
@@ -271,4 +275,17 @@ func (r *trustedRack) unlock(vm, cause string) {
 	r.must(err)
 	r.expect("is unlocked", "node unlock %s --address %s --fingerprint %s", vm, address, pin)
 	r.see(vm, `unlocked, and sealed again`)
+}
+
+// changeFirmwareKeys gives each of our keys another owner, which is a GUID that ends with our name.
+func (r *trustedRack) changeFirmwareKeys(vm string) {
+	r.write(vm+".vars", bytes.ReplaceAll(r.read(vm+".vars"), []byte("\x9d\x41runink"), []byte("\x9d\x42runink")))
+}
+
+// await types a command until its output matches.
+func (r *trustedRack) await(pattern, command string) {
+	r.t.Helper()
+	for want := regexp.MustCompile(pattern); !want.MatchString(r.expect(`(?s).*`, "%s", command)[0]); {
+		time.Sleep(time.Second)
+	}
 }

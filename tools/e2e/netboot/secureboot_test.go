@@ -4,6 +4,7 @@ package netboot
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -33,7 +34,7 @@ func TestSecureBoot(t *testing.T) {
 	signed, id := s.sign(metalImage, "runink.enroll=yes")
 	s.run("image", "verify", signed, "--image", metalImage)
 	vendorKeysWithoutPK(t, s.file("vars"))
-	disk := s.emptyDisk()
+	disk := emptyDisk(t)
 	s.boot("media", disk, qemu.Media{Bus: qemu.CD, Path: s.medium("iso", signed, s.run("install", "n2", "--disk", "/dev/vda", "-q")...)})
 	s.see(enrolled, checked(id), isOnDisk, isReady)
 	s.boot("media", disk)
@@ -78,7 +79,7 @@ func TestSecureBootUpgrade(t *testing.T) {
 	s.see(enrolled, checked(old), isReady)
 
 	s.upgrade(cloudImage, "the image is not signed", nil)
-	older, _ := s.sign(backdated(t, cloudImage))
+	older, _ := s.sign(dated(t, cloudImage, 1))
 	s.upgrade(older, "sign it with --replaces sha256:", nil)
 
 	const wentBack = "runs its old release again: the machine started again"
@@ -100,11 +101,11 @@ func TestSecureBootUpgrade(t *testing.T) {
 	s.upgrade(bad, wentBack, func() { s.see(`FAILED phase "configuration"`, checked(id)) })
 }
 
-// backdated copies an image, and has its manifest say that it is old.
-func backdated(t *testing.T, image string) string {
+// dated copies an image, and gives its manifest another time.
+func dated(t *testing.T, image string, seconds int64) string {
 	parts, err := nodedisk.ReadImageParts(os.DirFS(image))
 	signtest.Must(t, err)
-	parts.Manifest = regexp.MustCompile(`"build_time": \d+`).ReplaceAll(parts.Manifest, []byte(`"build_time": 1`))
+	parts.Manifest = regexp.MustCompile(`"build_time": \d+`).ReplaceAll(parts.Manifest, fmt.Append(nil, `"build_time": `, seconds))
 	dir, files := t.TempDir(), nodedisk.ImageFiles(parts)
 	files[uki.StubFile], err = os.ReadFile(filepath.Join(image, uki.StubFile))
 	signtest.Must(t, err)
@@ -133,7 +134,7 @@ func TestSecureBootFromTheNetwork(t *testing.T) {
 	s.boot("media", disk)
 	s.see(checked(id), isReady)
 
-	disk = s.emptyDisk()
+	disk = emptyDisk(t)
 	s.boot("http", disk, config("n3"))
 	s.see(checked(id), isOnDisk, isReady)
 	s.boot("media", disk)

@@ -80,10 +80,10 @@ func (s *site) medium(kind, image string, words ...string) string {
 
 func virtio(file string) qemu.Media { return qemu.Media{Bus: qemu.Virtio, Path: file} }
 
-func (s *site) emptyDisk() qemu.Media {
-	file := filepath.Join(s.t.TempDir(), "disk")
-	signtest.Must(s.t, os.WriteFile(file, nil, 0o600))
-	signtest.Must(s.t, os.Truncate(file, 1<<30))
+func emptyDisk(t *testing.T) qemu.Media {
+	file := filepath.Join(t.TempDir(), "disk")
+	signtest.Must(t, os.WriteFile(file, nil, 0o600))
+	signtest.Must(t, os.Truncate(file, 1<<30))
 	return virtio(file)
 }
 

@@ -1,0 +1,85 @@
+//go:build cluster
+
+package netboot
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/runink/runink/internal/arch"
+	"github.com/runink/runink/internal/secureboot/signtest"
+	"github.com/runink/runink/qemu"
+	"github.com/runink/runink/tools/servers"
+)
+
+// An arm64 machine boots by UEFI HTTP, installs itself beside an amd64 node, shares a run with it, runs a job, and is upgraded.
+//
+//test:covers internal/arch slice/sandbox image pipeline/builder
+func TestARM64Worker(t *testing.T) {
+	flights, system := filepath.Join(root, "examples", "flights"), t.TempDir()
+	mustRun(t, root, "make", "image", "ARCH=arm64")
+	mustRun(t, ".", "env", "GOARCH=arm64", "go", "build", "-o", system+"/bin/sh", "./testdata/says")
+	signtest.Must(t, os.Mkdir(system+"/etc", 0o755))
+	s := newSite(t)
+	signtest.Must(t, s.vm.Configure(func(c *qemu.MachineConfig) { c.Arch = arch.ARM64 }))
+	words := []string{"runink.enroll=only", "runink.boothost=" + hostAddress}
+	signed, id := s.sign(cloudImage+"-arm64", words...)
+	s.run("image", "verify", signed, "--image", cloudImage+"-arm64")
+	startHost(t, s.Cluster.Cluster, nil, s.CLI.Bin, "netboot", "--listen", hostAddress, "--image", signed)
+	disk := emptyDisk(t)
+	s.boot("http", disk, virtio(s.medium("config", signed, s.run("install", "n2", "--disk", "/dev/vda", "-q")...)))
+	s.see(enrolled, checked(id), isOnDisk, isReady)
+
+	expect := func(want, command string) {
+		t.Helper()
+		if out, err := s.CLI.Cmd(s.ctx, strings.Fields(command)...).CombinedOutput(); !regexp.MustCompile(want).Match(out) {
+			t.Errorf("%s: %v, want %s in\n%s", command, err, want, out)
+		}
+	}
+	s.run("herd", "put", "analytics")
+	expect(`--arch amd64,arm64`, "run --dry-run "+flights+"/flights.dsl")
+	s.run("run", flights+"/flights.dsl", "--arch", "amd64,arm64", "--wait", "--id-file", s.file("id"))
+	text, err := os.ReadFile(s.file("id"))
+	signtest.Must(t, err)
+	run := strings.TrimSpace(string(text))
+	expect(`(?s) n1 .* n2 | n2 .* n1 `, "ps "+run)
+	for _, sink := range []string{"late", "rest", "rejected"} {
+		s.run("artifact", "get", run+"/"+sink, "-o", s.file(sink+".jsonl"))
+	}
+	mustRun(t, flights, "go", "run", "./verify", s.dir)
+	s.run("node", "drain", "n1")
+	expect(`succeeded`, "run --herd analytics --wait "+flights+"/states.dsl")
+	s.run("node", "resume", "n1")
+
+	nfs := servers.StartNFS(t)
+	mustRun(t, ".", "install", "-d", "-o", "2001", nfs.Folder+"/ada")
+	address, err := s.Offer(nfs.Address)
+	signtest.Must(t, err)
+	expect(`home`, "mount put home --at /home --nfs 10.77.0.1:/data --nfs-options port="+strings.TrimPrefix(address, qemu.HostName+":"))
+	expect(`ada`, "user put ada --uid 2001 --gid 2000 --herds analytics --logins operator:operator")
+	expect(`has version`, "system put small --from "+system+" --keys "+s.file("keys"))
+	const partition = "partition put arm --nodes-with node --system small --default --cpu-share 0.5 --memory-per-cpu 128Mi"
+	expect(`system small is for arm64`, partition)
+	expect(`arm`, partition+" --arch arm64")
+	expect(`arm64 on n2`, "run --herd analytics --wait --chdir /home/ada -- /bin/sh")
+
+	other, _ := s.sign(cloudImage, words...)
+	expect(`it runs linux/arm64, and the image is for linux/amd64`, "node upgrade n2 --image "+other)
+	next, id := s.sign(cloudImage+"-arm64", "release=next")
+	s.upgrade(next, "", func() { s.see(checked(id), isKept) })
+	s.boot("media", disk)
+	s.see(checked(id), isReady)
+}
+
+func mustRun(t *testing.T, dir string, argv ...string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", argv, err, out)
+	}
+}
