@@ -1,6 +1,7 @@
 package barn
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -114,14 +115,44 @@ func (t *ackTransport) AppendEntriesPipeline(id raft.ServerID, target raft.Serve
 	if err != nil {
 		return nil, err
 	}
-	return &pipeline{p, &t.hung}, nil
+	open, end := context.WithCancel(context.Background())
+	out := &pipeline{p, &t.hung, make(chan raft.AppendFuture), end}
+	go out.relay(open.Done())
+	return out, nil
 }
 
 // pipeline stops when the disk hangs. It carries empty appends too, a few every second, and
 // each counts for a follower as a sign of life.
 type pipeline struct {
 	raft.AppendPipeline
-	hung *atomic.Bool
+	hung    *atomic.Bool
+	answers chan raft.AppendFuture
+	end     context.CancelFunc
+}
+
+// relay closes the pipeline after an append that failed. Raft reads no answer after that one, and may still be sending:
+// it would wait for ever, and neither replicate to this peer again nor shut down.
+func (p *pipeline) relay(closed <-chan struct{}) {
+	defer p.AppendPipeline.Close()
+	for well := true; well; {
+		select {
+		case f := <-p.AppendPipeline.Consumer():
+			well = f.Response().Success && f.Response().Term <= f.Request().Term
+			select {
+			case p.answers <- f:
+			case <-closed:
+			}
+		case <-closed:
+			return
+		}
+	}
+}
+
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
+
+func (p *pipeline) Close() error {
+	p.end()
+	return p.AppendPipeline.Close()
 }
 
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
