@@ -386,8 +386,8 @@ func BuildISO(ctx context.Context, o MediaOptions) (err error) {
 		"--grub2-boot-info", "--grub2-mbr", grubFile("boot_hybrid.img"), "-c", "boot/boot.cat", "-eltorito-alt-boot")
 }
 
-// writeISO writes an ISO of files, which UEFI boots from the FAT in the file esp. bios are xorriso's arguments for a BIOS.
-func (c *contents) writeISO(ctx context.Context, out, esp string, files map[string][]byte, bios ...string) error {
+// writeISO writes an ISO of files, which UEFI boots from the FAT in the file esp. more are further arguments for xorriso.
+func (c *contents) writeISO(ctx context.Context, out, esp string, files map[string][]byte, more ...string) error {
 	const op = "make ISO"
 	tree := filepath.Join(c.workspace, "tree")
 	if err := os.Mkdir(tree, 0o755); err != nil {
@@ -402,7 +402,7 @@ func (c *contents) writeISO(ctx context.Context, out, esp string, files map[stri
 		"-as", "mkisofs", "-quiet", "-o", made,
 		"-iso-level", "3", "-r", "-V", nodedisk.ISOLabel, "--modification-date=" + date, "--set_all_file_dates", date, "--gpt_disk_guid", c.id,
 		"-append_partition", "2", "0xef", esp, "-appended_part_as_gpt",
-	}, bios, []string{"-e", "--interval:appended_partition_2:all::", "-no-emul-boot", tree})
+	}, more, []string{"-e", "--interval:appended_partition_2:all::", "-no-emul-boot", tree})
 	if _, err := run(ctx, c.workspace, "xorriso", args...); err != nil {
 		return toolError(op, err)
 	}

@@ -41,9 +41,11 @@ func (c *contents) signedISO(ctx context.Context, out string) error {
 	if err := c.fat(ctx, esp, size, "RUNINK-EFI", map[string][]byte{nodedisk.EFIProgramOf(c.signed.Arch): c.signed.Program}); err != nil {
 		return err
 	}
+	// A CD cannot state the size of a FAT above 32 MiB. Firmware then takes the rest of the volume, which includes the appended
+	// partition only with an offset.
 	return c.writeISO(ctx, out, esp, map[string][]byte{
 		uki.File: c.signed.Program, uki.SignatureFile: c.signed.Signature, nodedisk.WordsFile: []byte(c.cmdline + "\n"),
-	})
+	}, "-partition_offset", "16")
 }
 
 // BuildSignedConfigDisk writes a config disk with those of o.Words that the signed image in o.Image lacks.

@@ -106,7 +106,7 @@ func (s *site) see(patterns ...string) {
 	s.t.Helper()
 	for _, p := range patterns {
 		ctx, cancel := context.WithTimeout(s.ctx, s.Scaled(100*time.Second))
-		line, _, err := s.vm.Console.Wait(ctx, s.mark, regexp.MustCompile(p+`|runink: FAILED|Kernel panic|Access Denied|No bootable option|did not start\.|is not upgraded`))
+		line, _, err := s.vm.Console.Wait(ctx, s.mark, regexp.MustCompile(p+`|runink: FAILED|Kernel panic|Access Denied|No bootable option|UEFI Interactive Shell|did not start\.|is not upgraded`))
 		if cancel(); err != nil || !regexp.MustCompile(p).MatchString(line.Text) {
 			s.t.Fatalf("waiting for %q: %q, %v", p, line.Text, err)
 		}
