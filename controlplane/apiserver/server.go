@@ -422,6 +422,8 @@ func newGRPC(creds finishedTLS, u grpc.UnaryServerInterceptor, st grpc.StreamSer
 		}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 		grpc.MaxRecvMsgSize(4<<20), grpc.MaxConcurrentStreams(1024), grpc.NumStreamWorkers(StreamWorkers),
+		// To fit its windows to a connection, gRPC would answer each heartbeat with a ping.
+		grpc.StaticStreamWindowSize(4<<20), grpc.StaticConnWindowSize(4<<20),
 	)...)
 }
 
