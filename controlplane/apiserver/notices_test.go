@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/checkpoint"
 	"github.com/runink/runink/internal/plan"
 )
 
@@ -26,23 +27,7 @@ func TestNoticesOfWhatLasts(t *testing.T) {
 		return simExit{}
 	}
 	defer a.start().stop()
-	got := make(chan map[string]string, 10)
-	hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		n := map[string]string{}
-		if err := json.NewDecoder(r.Body).Decode(&n); err != nil {
-			t.Error(err)
-		}
-		got <- n
-	}))
-	defer hook.Close()
-	if _, err := v1.NewHerdServiceClient(c.operator()).Egress(c.ctx(), &v1.HerdEgressRequest{Herd: "analytics", Allow: []string{hook.Listener.Addr().String()}}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := v1.NewNoticeServiceClient(c.operator()).Put(c.ctx(), &v1.PutNoticesRequest{
-		Herd: "analytics", On: []string{"late", "quota"}, Late: durationpb.New(time.Second), Webhook: hook.URL,
-	}); err != nil {
-		t.Fatal(err)
-	}
+	got := c.notices(t, "late", "quota")
 	c.setAddress(&v1.SetAddressRequest{Url: "https://runink.test"})
 	p := slicesPlan(1, plan.Requires{MilliCPU: 600}, plan.Affinity{})
 	first := c.running(c.submit(p).Id)
@@ -55,5 +40,43 @@ func TestNoticesOfWhatLasts(t *testing.T) {
 			t.Errorf("it was told %v", n)
 		}
 		delete(want, k)
+	}
+}
+
+// notices returns what a webhook of the herd analytics is told.
+func (c *testCluster) notices(t *testing.T, kinds ...string) <-chan map[string]string {
+	got := make(chan map[string]string, 10)
+	hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		n := map[string]string{}
+		if err := json.NewDecoder(r.Body).Decode(&n); err != nil {
+			t.Error(err)
+		}
+		got <- n
+	}))
+	t.Cleanup(hook.Close)
+	if _, err := v1.NewHerdServiceClient(c.operator()).Egress(c.ctx(), &v1.HerdEgressRequest{Herd: "analytics", Allow: []string{hook.Listener.Addr().String()}}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := v1.NewNoticeServiceClient(c.operator()).Put(c.ctx(), &v1.PutNoticesRequest{
+		Herd: "analytics", On: kinds, Late: durationpb.New(time.Second), Webhook: hook.URL,
+	}); err != nil {
+		t.Fatal(err)
+	}
+	return got
+}
+
+// A stream whose lag grows is behind, and never late.
+//
+//test:covers controlplane/runs/endless controlplane/services/notices
+func TestNoticeOfAStreamThatFallsBehind(t *testing.T) {
+	t.Parallel()
+	c, _ := streamCluster(t)
+	simStream{every: 200 * time.Millisecond, status: func(_ *v1.SliceAssignment, age time.Duration) checkpoint.Status {
+		return checkpoint.Status{Sources: []checkpoint.Source{{Block: "in", Lag: int64(age / time.Millisecond)}}}
+	}}.on(c.worker("w1", newLiveSet())).start()
+	id := c.mustFollow(streamPlan("test", 2), nil)
+	c.checkpointed(id, 1)
+	if n := <-c.notices(t, "late", "behind"); n["kind"] != "behind" || n["next_step"] != "runink explain "+id || !strings.Contains(n["reason"], "a lag of") {
+		t.Errorf("it was told %v", n)
 	}
 }

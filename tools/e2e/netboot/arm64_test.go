@@ -41,7 +41,7 @@ func TestARM64Worker(t *testing.T) {
 		}
 	}
 	s.run("herd", "put", "analytics")
-	expect(`--arch amd64,arm64`, "run --dry-run "+flights+"/flights.dsl")
+	expect(`fits on none of 2 nodes.*label on 1`, "run --dry-run "+flights+"/flights.dsl")
 	s.run("run", flights+"/flights.dsl", "--arch", "amd64,arm64", "--wait", "--id-file", s.file("id"))
 	text, err := os.ReadFile(s.file("id"))
 	signtest.Must(t, err)
@@ -51,7 +51,7 @@ func TestARM64Worker(t *testing.T) {
 		s.run("artifact", "get", run+"/"+sink, "-o", s.file(sink+".jsonl"))
 	}
 	mustRun(t, flights, "go", "run", "./verify", s.dir)
-	s.run("node", "drain", "n1")
+	s.run("node", "drain", "n1", "--reason", "test")
 	expect(`succeeded`, "run --herd analytics --wait "+flights+"/states.dsl")
 	s.run("node", "resume", "n1")
 
