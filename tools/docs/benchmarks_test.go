@@ -27,7 +27,7 @@ func TestBenchmarksPage(t *testing.T) {
 		t.Fatalf("the page has %d commands", len(commands))
 	}
 	bench := regexp.MustCompile(`^make bench(?: ARGS="?([^"]*)"?)?$`)
-	groups := []string{"rows", "parquet", "disk", "tpch", "shuffle", "dbbench", "streams", "spread", "fleet", "connect", "nodes", "launch", "barn", "stored", "schedule", "system", "jobs", "accounting", "catalog", "annotations", "quality", "llm", "pages", "logs", "boot", "diskless"}
+	groups := []string{"rows", "parquet", "disk", "tpch", "shuffle", "dbbench", "streams", "spread", "fleet", "connect", "nodes", "launch", "barn", "stored", "schedule", "system", "jobs", "accounting", "catalog", "annotations", "quality", "llm", "pages", "logs", "boot", "trust", "diskless"}
 	for _, c := range commands {
 		t.Run(c.text, func(t *testing.T) {
 			out := t.TempDir()
@@ -73,6 +73,7 @@ var peersOf = map[string][]string{
 	"system":   {"srun", "sbatch"},
 	"jobs":     {"slurm"},
 	"boot":     {"idle init"},
+	"trust":    {"without"},
 	"diskless": {"boot to Ready"},
 }
 

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"testing"
 	"unicode/utf16"
 
 	"github.com/google/go-tpm/tpm2"
@@ -45,7 +44,7 @@ const (
 )
 
 // Boot cuts the power, and starts programs.
-func (m *Machine) Boot(t testing.TB, programs ...string) *tpm.TPM {
+func (m *Machine) Boot(t servers.Owner, programs ...string) *tpm.TPM {
 	t.Helper()
 	m.Off()
 	address, cut := servers.StartTPM(t, m.Dir)
@@ -70,7 +69,7 @@ func (m *Machine) Boot(t testing.TB, programs ...string) *tpm.TPM {
 }
 
 // New puts a new TPM into dir. It has only the SHA-256 bank, because emulated firmware takes seconds to hash an image for each.
-func New(t testing.TB, dir string) {
+func New(t servers.Owner, dir string) {
 	must(t, os.RemoveAll(dir))
 	must(t, os.Mkdir(dir, 0o700))
 	m := &Machine{Dir: dir, BIOS: true}
@@ -93,7 +92,7 @@ func (m *Machine) Off() {
 }
 
 // Clear clears the TPM of a machine that runs.
-func (m *Machine) Clear(t testing.TB) {
+func (m *Machine) Clear(t servers.Owner) {
 	_, err := tpm2.Clear{AuthHandle: tpm2.TPMRHLockout}.Execute(transport.FromReadWriter(m))
 	must(t, err)
 }
@@ -102,7 +101,7 @@ func (m *Machine) Clear(t testing.TB) {
 func (m *Machine) MeasurementLog() ([]byte, error) { return bytes.Clone(m.log.Bytes()), nil }
 
 // secureBootKeys measures PK, KEK and db, and that db has verified a program.
-func (m *Machine) secureBootKeys(t testing.TB) {
+func (m *Machine) secureBootKeys(t servers.Owner) {
 	if m.Certificate == nil {
 		key, err := pki.NewKey()
 		must(t, err)
@@ -119,11 +118,11 @@ func (m *Machine) secureBootKeys(t testing.TB) {
 	m.variable(t, authority, "db", entry)
 }
 
-func (m *Machine) variable(t testing.TB, kind uint32, name string, value []byte) {
+func (m *Machine) variable(t servers.Owner, kind uint32, name string, value []byte) {
 	m.measure(t, 7, kind, pack(t, [16]byte{}, uint64(len(name)), uint64(len(value)), utf16.Encode([]rune(name)), value))
 }
 
-func (m *Machine) measure(t testing.TB, pcr, kind uint32, data []byte) {
+func (m *Machine) measure(t servers.Owner, pcr, kind uint32, data []byte) {
 	sum := sha256.Sum256(data)
 	_, err := tpm2.PCRExtend{
 		PCRHandle: tpm2.AuthHandle{Handle: tpm2.TPMHandle(pcr), Auth: tpm2.PasswordAuth(nil)},
@@ -133,7 +132,7 @@ func (m *Machine) measure(t testing.TB, pcr, kind uint32, data []byte) {
 	m.log.Write(pack(t, pcr, kind, uint32(1), tpm2.TPMAlgSHA256, sum, uint32(len(data)), data))
 }
 
-func pack(t testing.TB, fields ...any) []byte {
+func pack(t servers.Owner, fields ...any) []byte {
 	var b bytes.Buffer
 	for _, f := range fields {
 		must(t, binary.Write(&b, binary.LittleEndian, f))
@@ -141,7 +140,7 @@ func pack(t testing.TB, fields ...any) []byte {
 	return b.Bytes()
 }
 
-func must(t testing.TB, err error) {
+func must(t servers.Owner, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
