@@ -144,8 +144,9 @@ echo 1 >/proc/sys/kernel/panic; echo c >/proc/sysrq-trigger
 `
 
 // pingPong leaves Open MPI no way but verbs.
-const pingPong = `export OMPI_MCA_pml=ucx OMPI_MCA_btl=self OMPI_MCA_pml_ucx_tls=any OMPI_MCA_pml_ucx_devices=any OMPI_MCA_mpi_yield_when_idle=1 UCX_TLS=rc_verbs,ud_verbs,self
-	ls /dev/infiniband; srun NPopenmpi -i -l 4000 -u 70000 -n 2 -o /tmp/np.out; echo status $? packets $(cat /sys/class/infiniband/*/ports/1/hw_counters/rcvd_pkts)`
+const pingPong = `[ $SLURM_PROCID = 0 ] || exit 0
+	export OMPI_MCA_pml=ucx OMPI_MCA_btl=self OMPI_MCA_pml_ucx_tls=any OMPI_MCA_pml_ucx_devices=any OMPI_MCA_mpi_yield_when_idle=1 UCX_TLS=rc_verbs,ud_verbs,self
+	ls /dev/infiniband; UCX_UD_VERBS_ETH_DGID_CHECK=n srun NPopenmpi -i -l 4000 -u 70000 -n 2 -o /tmp/np.out; echo status $? packets $(cat /sys/class/infiniband/*/ports/1/hw_counters/rcvd_pkts)`
 
 func openMPI() []string {
 	const lib = "/usr/lib/*-linux-gnu/"
@@ -222,7 +223,7 @@ func TestExtensions(t *testing.T) {
 		t.Errorf("the archive has %s", found)
 	}
 
-	s.must(os.Truncate(good+"/extension.img", 4096))
+	s.must(os.Truncate(good+"/extension.img", 100))
 	s.expect(s.try("extension put "+good), `has changed since it was built`)
 	s.do("extension delete hello")
 	s.expect(s.try("extension delete hello"), `no such build`)
