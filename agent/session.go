@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodeclock"
 	"github.com/runink/runink/slice/keeper"
@@ -220,9 +221,8 @@ func (s *session) change(caps *keeper.Capabilities) nodeChange {
 // heartbeats tells the leader that the node lives. The time it carries is read before the
 // health checks: whatever delays the send only makes the lease shorter.
 func (s *session) heartbeats(ctx context.Context) error {
-	tick := time.NewTicker(s.every())
-	defer tick.Stop()
 	for seq := uint64(1); ; seq++ {
+		next := time.After(apiclient.InStep(s.every()))
 		if seq%15 == 5 { // not at once, because a new leader has enough to do
 			s.a.prepareForElection()
 		}
@@ -245,7 +245,7 @@ func (s *session) heartbeats(ctx context.Context) error {
 			return err
 		}
 		select {
-		case <-tick.C:
+		case <-next:
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/signer"
 )
@@ -252,7 +253,7 @@ func (c *Cache) Run(ctx context.Context) {
 		if !progress {
 			select {
 			case <-c.wake:
-			case <-time.After(c.scaled(syncEvery)):
+			case <-time.After(apiclient.InStep(c.scaled(syncEvery))):
 			case <-ctx.Done():
 			}
 		}

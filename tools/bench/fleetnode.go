@@ -97,13 +97,13 @@ func (n *fleetNode) session(ctx context.Context, api *apiclient.Client, boot str
 				api.Prepare()
 			}
 			beat := &v1.Heartbeat{Seq: seq, SentBoottime: time.Now().UnixNano(), Healthy: true, Now: timestamppb.Now()}
-			err = cmp.Or(stream.Send(&v1.AgentMessage{Message: &v1.AgentMessage_Heartbeat{Heartbeat: beat}}), pause(ctx, every))
+			err = cmp.Or(stream.Send(&v1.AgentMessage{Message: &v1.AgentMessage_Heartbeat{Heartbeat: beat}}), pause(ctx, apiclient.InStep(every)))
 		}
 		return err
 	})
 	g.Go(func() (err error) {
 		for err == nil {
-			err = cmp.Or(pause(ctx, 10*time.Second), syncSystems())
+			err = cmp.Or(pause(ctx, apiclient.InStep(10*time.Second)), syncSystems())
 		}
 		return err
 	})
