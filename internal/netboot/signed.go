@@ -40,18 +40,24 @@ func (s *signedImage) present() (*uki.Image, error) {
 	return s.image, err
 }
 
+func (s *signedImage) served() *uki.Image {
+	img, err := s.present()
+	if err != nil {
+		s.log.Warn("the image folder holds no whole image; the one before is served", "folder", s.dir, "err", err)
+	}
+	return img
+}
+
 func (h *web) signedHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /boot.ipxe", func(w http.ResponseWriter, _ *http.Request) {
-		h.script(w, lines("#!ipxe", "chain --autofree "+h.base+"/"+uki.File+" ||",
+		// iPXE always passes a command line, and until Secure Boot is on, that replaces the signed one.
+		h.script(w, lines("#!ipxe", "chain --autofree "+h.base+"/"+uki.File+" "+h.signed.served().Cmdline+" ||",
 			echo("the signed image did not start. The transfer failed, or the firmware lacks the keys of this site"), nextDevice))
 	})
 	serve := func(name, contentType string, of func(*uki.Image) []byte) {
 		mux.HandleFunc("GET /"+name, func(w http.ResponseWriter, r *http.Request) {
-			img, err := h.signed.present()
-			if err != nil {
-				h.signed.log.Warn("the image folder holds no whole image; the one before is served", "folder", h.signed.dir, "err", err)
-			}
+			img := h.signed.served()
 			h.log.Info("a machine asks for the signed image", "address", r.RemoteAddr, "file", name)
 			w.Header().Set("Content-Type", contentType)
 			w.Header().Set("Cache-Control", "no-cache")
