@@ -63,7 +63,7 @@ func groups() []group {
 		{"llm", "how busy an @llm step keeps a server with a fixed number of slots", "none: a simulated model on loopback", llmSteps},
 		{"logs", "forwarding logs, beside an OpenTelemetry collector", "none: plain processes on loopback", logs},
 		{"boot", "from power-on to PID 1 and to Ready, in a virtual machine", "a virtual machine each", boot},
-		{"trust", "what Secure Boot, attestation and encryption cost a boot and a write", "four virtual machines", trust},
+		{"trust", "what Secure Boot, attestation and encryption cost a boot and a write", "five virtual machines", trust},
 		{"diskless", "from power-on to the first job's output, on a node without a disk", "a virtual machine each", diskless},
 	}
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/runink/runink/tools/tpmtest"
 )
 
-// uefiPair is the control node n1 and the worker n2. Both boot signed images from their own disks.
-type uefiPair struct {
+// uefiCluster is the control node n1 and its workers, each on its own disk. n2 boots a signed image, and n3 boots by GRUB.
+type uefiCluster struct {
 	*harness.Cluster
 	o       servers.Owner
 	ctx     context.Context
@@ -32,45 +32,46 @@ type uefiPair struct {
 // trust measures what Secure Boot, attestation and encryption cost, against the same firmware without keys and TPM.
 func trust(ctx context.Context, b *bench) error {
 	return servers.Run(os.Stderr, func(o servers.Owner) error {
-		pairs := []*uefiPair{newUEFIPair(ctx, b, o, true), newUEFIPair(ctx, b, o, false)}
-		var figures [4][2][]float64
-		for range b.repeats(5, 1) {
-			for i, p := range pairs {
-				pid1, ready := p.timeBoot()
-				b.logf("   trusted %t: PID 1 %.1f s, ready %.1f s", p.trusted, pid1, ready)
-				for k, value := range []float64{pid1, ready - pid1, ready, p.timeWrites(pick(b, 200, 5))} {
-					figures[k][i] = append(figures[k][i], value)
-				}
+		with, without := newUEFICluster(ctx, b, o, true), newUEFICluster(ctx, b, o, false)
+		var ours, theirs [4][]float64
+		for range b.repeats(3, 1) {
+			whole, own := with.timeBoot("n2")
+			grub, _ := without.timeBoot("n3")
+			unchecked, plain := without.timeBoot("n2")
+			b.logf("   ready after %.1f s; by GRUB %.1f s; unchecked %.1f s", whole, grub, unchecked)
+			writes := pick(b, 200, 5)
+			for k, pair := range [][2]float64{{whole, grub}, {whole, unchecked}, {own, plain}, {with.timeWrites(writes), without.timeWrites(writes)}} {
+				ours[k], theirs[k] = append(ours[k], pair[0]), append(theirs[k], pair[1])
 			}
 		}
 		for k, r := range []Result{
-			{Name: "trust/pid1", Unit: "s", Note: "power-on of a worker to PID 1"},
-			{Name: "trust/after-pid1", Unit: "s", Note: "from there to Ready"},
-			{Name: "trust/ready", Unit: "s", Note: "power-on of a worker to Ready"},
+			{Name: "trust/ready/unsigned", Unit: "s", Note: "power-on of a worker to Ready, against an unsigned disk with GRUB"},
+			{Name: "trust/ready/unchecked", Unit: "s", Note: "the same, against a signed image that nothing checks"},
+			{Name: "trust/after-pid1", Unit: "s", Note: "from the start of PID 1 to Ready"},
 			{Name: "trust/write", Unit: "ms", Note: "a write to Barn through the API of one control node"},
 		} {
-			r.Value, r.Note = median(figures[k][0]), r.Note+"; "+pairs[0].Accel.Why
-			b.add(r.against("without", median(figures[k][1]), lower))
+			r.Value, r.Note = median(ours[k]), r.Note+"; "+with.Accel.Why
+			b.add(r.against("without", median(theirs[k]), lower))
 		}
 		return nil
 	})
 }
 
-func newUEFIPair(ctx context.Context, b *bench, o servers.Owner, trusted bool) *uefiPair {
-	p := &uefiPair{o: o, ctx: ctx, dir: o.TempDir(), trusted: trusted, marks: map[string]qemu.Mark{}}
-	folder := filepath.Join(b.root, "build", "image")
+func newUEFICluster(ctx context.Context, b *bench, o servers.Owner, trusted bool) *uefiCluster {
+	p := &uefiCluster{o: o, ctx: ctx, dir: o.TempDir(), trusted: trusted, marks: map[string]qemu.Mark{}}
+	folder, metal := filepath.Join(b.root, "build", "image"), filepath.Join(b.root, "build", "metal")
 	var err error
-	p.Cluster, err = harness.New(ctx, harness.Config{Dir: p.dir, Bin: filepath.Join(b.root, "bin", "runink"), Image: folder, Nodes: 1, Spare: 1})
+	p.Cluster, err = harness.New(ctx, harness.Config{Dir: p.dir, Bin: filepath.Join(b.root, "bin", "runink"), Image: folder, Nodes: 1, Spare: 2})
 	p.must(err)
 	o.Cleanup(func() { p.must(p.Close()) })
 	var pins struct{ CA, Operator string }
 	p.must(p.CLI.JSON(ctx, &pins, "cluster", "init", harness.ClusterName, "--timescale", fmt.Sprint(p.Accel.TimeScale), "--reach", "n1="+p.API("n1")))
 	p.run("image keys keys")
-	all := fmt.Sprintf("mitigations=off runink.cluster=%s runink.ca=%s runink.timescale=%g", harness.ClusterName, pins.CA, p.Accel.TimeScale)
+	all := fmt.Sprintf("runink.cluster=%s runink.ca=%s runink.timescale=%g", harness.ClusterName, pins.CA, p.Accel.TimeScale)
 	worker := fmt.Sprintf("%s runink.role=worker runink.join=%s:7460", all, p.Addr("n1"))
 	p.install("n1", folder, all+" runink.role=control runink.operator="+pins.Operator)
 	if trusted {
-		p.install("n2", folder, worker+" runink.attest=tpm")
+		p.install("n2", metal, worker+" runink.attest=tpm")
 	}
 	p.must(p.Bootstrap(ctx, p.see("n1", `status server: waiting: .*fingerprint=(sha256:\w+)`)[1]))
 	if trusted {
@@ -79,20 +80,21 @@ func newUEFIPair(ctx context.Context, b *bench, o servers.Owner, trusted bool) *
 		p.see("n1", `status disk: ready: encrypted`)
 		p.see("n2", `status disk: ready: encrypted`)
 	} else {
-		p.install("n2", folder, worker, strings.Fields(p.run("token create -q --node n2 --role worker"))...)
+		p.install("n2", metal, worker, strings.Fields(p.run("token create -q --node n2 --role worker"))...)
+		p.install("n3", metal, "", strings.Fields(p.run("token create -q --node n3 --role worker"))...)
+		p.untilReady("n3")
 	}
-	p.see("n2", `status agent: ready`)
-	p.shutDown()
+	p.untilReady("n2")
 	return p
 }
 
-func (p *uefiPair) must(err error) {
+func (p *uefiCluster) must(err error) {
 	if err != nil {
 		p.o.Fatal(err)
 	}
 }
 
-func (p *uefiPair) run(line string, more ...string) string {
+func (p *uefiCluster) run(line string, more ...string) string {
 	cmd := p.CLI.Cmd(p.ctx, append(strings.Fields(line), more...)...)
 	var stderr strings.Builder
 	cmd.Dir, cmd.Stderr = p.dir, &stderr
@@ -104,14 +106,17 @@ func (p *uefiPair) run(line string, more ...string) string {
 }
 
 // install writes the disk of a machine, and switches it on.
-func (p *uefiPair) install(name, folder, signed string, unsigned ...string) {
+func (p *uefiCluster) install(name, folder, signed string, unsigned ...string) {
 	base, tpm := filepath.Join(p.dir, name), ""
 	if p.trusted {
 		signed, tpm = signed+" runink.enroll=only", base+".tpm"
 		tpmtest.New(p.o, tpm)
 	}
-	p.run(fmt.Sprintf("image sign --keys keys --out %s runink.node=%[1]s %s --image", name, signed), folder)
-	p.must(image.BuildDisk(p.ctx, image.MediaOptions{Image: base, Out: base + ".disk", Words: unsigned}))
+	if signed != "" {
+		p.run(fmt.Sprintf("image sign --keys keys --out %s runink.node=%[1]s %s --image", name, signed), folder)
+		folder = base
+	}
+	p.must(image.BuildDisk(p.ctx, image.MediaOptions{Image: folder, Out: base + ".disk", Words: unsigned}))
 	p.must(p.Machine(name).Configure(func(m *qemu.MachineConfig) {
 		m.Kernel, m.Initrd, m.Disks, m.Media = "", "", nil, []qemu.Media{{Bus: qemu.Virtio, Path: base + ".disk"}}
 		m.Firmware, m.Vars, m.TPM = qemu.SecureBoot, base+".vars", tpm
@@ -119,13 +124,13 @@ func (p *uefiPair) install(name, folder, signed string, unsigned ...string) {
 	p.powerOn(name)
 }
 
-func (p *uefiPair) powerOn(name string) {
+func (p *uefiCluster) powerOn(name string) {
 	var err error
 	p.marks[name], err = p.Machine(name).PowerOn(p.ctx)
 	p.must(err)
 }
 
-func (p *uefiPair) see(name, line string) []string {
+func (p *uefiCluster) see(name, line string) []string {
 	ctx, cancel := context.WithTimeout(p.ctx, 10*time.Minute)
 	defer cancel()
 	_, match, err := p.Machine(name).Console.Wait(ctx, p.marks[name], regexp.MustCompile(line))
@@ -135,23 +140,26 @@ func (p *uefiPair) see(name, line string) []string {
 	return match
 }
 
-func (p *uefiPair) shutDown() {
-	p.must(errors.Join(p.Machine("n2").PowerButton(p.ctx), p.Machine("n2").Wait(p.ctx)))
+// untilReady returns when a machine was ready, and shuts it down.
+func (p *uefiCluster) untilReady(name string) time.Time {
+	p.see(name, `status agent: ready`)
+	ready := time.Now()
+	p.must(errors.Join(p.Machine(name).PowerButton(p.ctx), p.Machine(name).Wait(p.ctx)))
+	return ready
 }
 
-func (p *uefiPair) timeBoot() (pid1, ready float64) {
+// timeBoot returns the seconds to Ready from power-on, and from the start of PID 1.
+func (p *uefiCluster) timeBoot(name string) (whole, own float64) {
 	began := time.Now()
-	p.powerOn("n2")
-	p.see("n2", `^runink: `)
-	pid1 = time.Since(began).Seconds()
-	p.see("n2", `status agent: ready`)
-	ready = time.Since(began).Seconds()
-	p.shutDown()
-	return pid1, ready
+	p.powerOn(name)
+	p.see(name, `^runink: phase`)
+	pid1 := time.Now()
+	ready := p.untilReady(name)
+	return ready.Sub(began).Seconds(), ready.Sub(pid1).Seconds()
 }
 
 // timeWrites returns the median of some writes, in milliseconds.
-func (p *uefiPair) timeWrites(count int) float64 {
+func (p *uefiCluster) timeWrites(count int) float64 {
 	c := &benchCluster{cli: p.CLI}
 	p.must(c.connect())
 	defer c.api.Close()
