@@ -244,7 +244,7 @@ func TestParseLock(t *testing.T) {
 		t.Errorf("%+v", l)
 	}
 	for name, tt := range map[string]struct{ text, want string }{
-		"unknown key":       {good + "arch amd64\n", "kernel.lock:5"},
+		"unknown key":       {good + "size amd64\n", "kernel.lock:5"},
 		"twice":             {good + "version 6.1.2-1\n", "given twice"},
 		"no value":          {strings.Replace(good, "6.1.1-1", "", 1), "kernel.lock:3"},
 		"metapackage":       {strings.Replace(good, "linux-image-6.1.0-9-cloud-amd64", l.meta(), 1), "package"},

@@ -43,7 +43,11 @@ func newNodeListCmd() *cobra.Command {
 				return err
 			}
 			var inTable []*v1.Node
-			defer func() { printNodeTroubles(c.ErrOrStderr(), inTable) }()
+			defer func() {
+				if printNodeTroubles(c.ErrOrStderr(), inTable); inTable != nil && !stale {
+					printMachineTroubles(c, api)
+				}
+			}()
 			return emit(c, resp, func(w io.Writer) {
 				inTable = resp.GetNodes()
 				row(w, "NAME", "ROLE", "STATE", "ADDRESS", "CPU", "MEMORY", "LABELS")

@@ -61,6 +61,19 @@ func printNodeTroubles(w io.Writer, nodes []*v1.Node) {
 	}
 }
 
+// printMachineTroubles says why admitted machines do not become nodes. Only operators may know.
+func printMachineTroubles(c *cobra.Command, api *apiclient.Client) {
+	all, err := v1.NewMachineServiceClient(api).List(c.Context(), &v1.ListMachinesRequest{})
+	if err != nil && errs.KindOf(err) != errs.Denied {
+		row(c.ErrOrStderr(), "the problems of machines are not known: "+err.Error())
+	}
+	for _, m := range all.GetMachines() {
+		if m.Node != "" && m.Problem != "" {
+			row(c.ErrOrStderr(), m.Node+": "+m.Problem+"; "+m.NextStep)
+		}
+	}
+}
+
 func printHardware(w io.Writer, h *v1.Hardware) {
 	row(w, "machine", h.Machine)
 	row(w, "serial", h.Serial)

@@ -110,7 +110,7 @@ func TestAttestedRack(t *testing.T) {
 	r.expect("", "node forget %s", id)
 	r.expect("admitted", "node admit %s --node n4", r.see("n4", `runink node admit (tpm:\w+)`)[1])
 	r.see("n4", `status unlock: waiting`)
-	r.await("n4: the state disk is locked: it is sealed to the TPM of another machine", "node machines")
+	r.await("n4: the state disk is locked: it is sealed to the TPM of another machine", "node list")
 	r.unlock("n4", "another machine")
 	r.ready("n4")
 	r.expect(renewedKey, "node get n4")
