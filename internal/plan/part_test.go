@@ -60,7 +60,7 @@ func TestFormKeepsEveryField(t *testing.T) {
 	if r.plan(got); r.err != nil || r.in != "" {
 		t.Fatalf("%v, %d bytes are left", r.err, len(r.in))
 	}
-	p.Columns, p.Schedule = nil, nil // which no part has
+	p.Columns, p.Schedule, p.Archs = nil, nil, nil // which no part has
 	for name, s := range p.Schemas {
 		s.About = nil
 		p.Schemas[name] = s
