@@ -78,7 +78,7 @@ build: ## build bin/runink, the engines of slices and the developers' programs
 	tools/packages/slurm-links.sh bin/slurm ..
 	$(if $(OTHER_ARCH),GOARCH=$(ARCH) $(GOBUILD) -o $(NODE_BIN)/ ./cmd/...)
 
-WRITE_IMAGE := bin/runink-image -arch $(ARCH) -binary $(NODE_BIN)/runink-node -engine $(NODE_BIN)/runink-engine
+WRITE_IMAGE := bin/runink-image -binary $(NODE_BIN)/runink-node -engine $(NODE_BIN)/runink-engine -arch $(ARCH)
 
 .PHONY: image
 image: build ## build kernel, initramfs and manifest into build/image; with ARCH=arm64 into build/image-arm64

@@ -19,7 +19,8 @@ func TestIdleWorkersSleep(t *testing.T) {
 	q.ready("w2")
 	power, nodes := v1.NewPowerServiceClient(q.operator()), v1.NewNodeServiceClient(q.operator())
 	bmcs := map[*simAgent]*servers.BMC{q.worker: servers.StartIPMI(t), other: servers.StartRedfish(t)}
-	for a, b := range bmcs {
+	for _, a := range []*simAgent{q.worker, other} { // Idle times count from here, so the first sleeps first.
+		b := bmcs[a]
 		b.SwitchOn(t)
 		q.must(second(power.PutBMC(q.ctx(), &v1.PutBMCRequest{Node: a.name, Url: b.URL, Password: b.Password, Fingerprint: b.Fingerprint})))
 	}

@@ -108,7 +108,7 @@ func TestAGPUWidensOnlyIoctl(t *testing.T) {
 	}
 	for nr := range uint32(1024) {
 		for _, arg := range []uint32{0, unix.AF_NETLINK, unix.CLONE_NEWUSER} {
-			without, with := verdict(t, vms[0], auditArch, nr, arg), verdict(t, vms[1], auditArchX86_64, nr, arg)
+			without, with := verdict(t, vms[0], auditArch, nr, arg), verdict(t, vms[1], auditArch, nr, arg)
 			if (without != with) != (nr == unix.SYS_IOCTL) {
 				t.Errorf("call %d with %#x: %#x without a GPU, and %#x with one", nr, arg, without, with)
 			}

@@ -239,7 +239,8 @@ func (r *trustedRack) off(vm string) { (&bare{c: r.Cluster, vm: vm}).off(r.ctx, 
 
 func (r *trustedRack) see(vm, pattern string) []string {
 	r.t.Helper()
-	match := see(r.ctx, r.t, r.Cluster, vm, r.marks[vm], pattern+`|(FAILED phase.*|PANIC.*|EXT4-fs error.*|equal share of the disk.*|status join: failed.*)`)
+	_, match, err := r.Machine(vm).Console.Wait(r.ctx, r.marks[vm], regexp.MustCompile(pattern+`|(UEFI Interactive Shell|No bootable option|FAILED phase.*|PANIC.*|EXT4-fs error.*|equal share of the disk.*|status join: failed.*)`))
+	r.must(err)
 	if failure := match[len(match)-1]; failure != "" {
 		r.t.Fatal(failure)
 	}
