@@ -51,8 +51,9 @@ func (s *signedImage) served() *uki.Image {
 func (h *web) signedHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /boot.ipxe", func(w http.ResponseWriter, _ *http.Request) {
-		// iPXE always passes a command line, and until Secure Boot is on, that replaces the signed one.
-		h.script(w, lines("#!ipxe", "chain --autofree "+h.base+"/"+uki.File+" "+h.signed.served().Cmdline+" ||",
+		// iPXE always passes a command line, and until Secure Boot is on, that replaces the signed one. Its first word
+		// is the name, which must not look like a key of ours.
+		h.script(w, lines("#!ipxe", "chain --autofree --name image "+h.base+"/"+uki.File+" "+h.signed.served().Cmdline+" ||",
 			echo("the signed image did not start. The transfer failed, or the firmware lacks the keys of this site"), nextDevice))
 	})
 	serve := func(name, contentType string, of func(*uki.Image) []byte) {
