@@ -52,7 +52,9 @@ func TestARM64Worker(t *testing.T) {
 	}
 	mustRun(t, flights, "go", "run", "./verify", s.dir)
 	s.run("node", "drain", "n1", "--reason", "test")
-	expect(`succeeded`, "run --herd analytics --wait "+flights+"/states.dsl")
+	signtest.Must(t, os.WriteFile(s.file("copy.dsl"), []byte(copyRows), 0o600))
+	signtest.Must(t, os.WriteFile(s.file("rows.csv"), []byte("value\n1\n"), 0o600))
+	expect(`succeeded`, "run --herd analytics --wait "+s.file("copy.dsl"))
 	s.run("node", "resume", "n1")
 
 	nfs := servers.StartNFS(t)
