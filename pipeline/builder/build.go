@@ -75,6 +75,9 @@ func Program(ctx context.Context, o Options) error {
 	}
 	defer os.RemoveAll(tmp)
 	dir, err := filepath.Abs(o.Dir)
+	if err == nil { // The go command looks up the overlay by the real path.
+		dir, err = filepath.EvalSymlinks(dir)
+	}
 	if err != nil {
 		return errs.Wrap(op, err)
 	}

@@ -32,6 +32,12 @@ func TestFlightsBundle(t *testing.T) {
 	var dir string
 	for _, name := range []string{"a", "another folder"} {
 		dir = filepath.Join(t.TempDir(), name)
+		if len(digests) > 0 { // behind a link, as home folders often are
+			if err := os.Symlink(t.TempDir(), dir); err != nil {
+				t.Fatal(err)
+			}
+			dir = filepath.Join(dir, name)
+		}
 		if err := os.CopyFS(dir, os.DirFS(flights)); err != nil {
 			t.Fatal(err)
 		}
