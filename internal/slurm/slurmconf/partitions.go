@@ -98,7 +98,7 @@ func (n *nodes) takeNodes() {
 func (n *nodes) takeFeatures(s setting, names []string) {
 	for _, feature := range split(s.value) {
 		// The labels by which nodes are named and trusted are never features.
-		if !plan.IsNodeLabel(feature) || slices.Contains([]string{"node", "submit-host", "runs-jobs", "runs-systems", "runs-hooks"}, feature) {
+		if !plan.IsNodeLabel(feature) || slices.Contains([]string{"node", "submit-host", "runs-jobs", "runs-systems", "runs-hooks", "runs-arm64"}, feature) {
 			n.left(s, "%q cannot be a label", feature)
 			continue
 		}

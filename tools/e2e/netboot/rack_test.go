@@ -103,7 +103,7 @@ func newRackPage(t *testing.T) *rackPage {
 	for _, n := range []string{"n1", "n2", "n3", "n4"} {
 		tpmtest.New(t, p.file(n+".tpm"))
 		vendorKeysWithoutPK(t, p.file(n+".vars"))
-		p.secure(n, func(m *qemu.MachineConfig) { m.Disks, m.Media = nil, []qemu.Media{emptyDisk(t)} })
+		p.secure(n, func(m *qemu.MachineConfig) { m.CPUs, m.Disks, m.Media = 1, nil, []qemu.Media{emptyDisk(t)} })
 	}
 	return p
 }
