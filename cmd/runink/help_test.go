@@ -13,12 +13,8 @@ import (
 // accepts reports why the command line's flags and arguments would be refused, "" if they
 // would not. It runs nothing.
 func accepts(line string) string {
-	line, _, _ = strings.Cut(line, " #")
-	if before, _, ok := strings.Cut(line, "| "); ok {
-		line = before
-	}
-	if before, _, ok := strings.Cut(line, "< "); ok {
-		line = before
+	for _, ofTheShell := range []string{" #", "| ", "< ", " > "} {
+		line, _, _ = strings.Cut(line, ofTheShell)
 	}
 	var args []string
 	for _, a := range regexp.MustCompile(`'[^']*'|\S+`).FindAllString(line, -1) {
