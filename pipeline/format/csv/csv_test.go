@@ -80,12 +80,13 @@ func check(t interface {
 		if err != nil {
 			return // quotes that are no quotes are text to us
 		}
+		repeatsHeader := len(f) == 2 && strings.TrimPrefix(f[0], "\ufeff")+","+strings.TrimSpace(f[1])+"\n" == header
 		for len(f) > 2 && f[len(f)-1] == "" {
 			f = f[:len(f)-1]
 		}
 		switch {
 		case len(f) < 2 && strings.TrimSpace(strings.Join(f, "")) == "": // a blank line
-		case len(f) != 2 && strings.Join(f, "") != "", !utf8.ValidString(strings.Join(f, ",")), strings.Join(f, ",")+"\n" == header:
+		case len(f) != 2 && strings.Join(f, "") != "", !utf8.ValidString(strings.Join(f, ",")), repeatsHeader:
 			refused++
 		case strings.Join(f, "") != "":
 			rows = append(rows, rec{f[0], f[1]})
@@ -99,6 +100,7 @@ func check(t interface {
 }
 
 var seeds = []string{
+	"first,second ", "first,second,", "\ufefffirst,second",
 	"x,y\n", "\xdb,\xbc", "x,y", "\"x\",\"y\"\r\n", "\"x\ny\",\"z\"\"q\"\n", "\n\n x , y \n", "x\n", "x,y,z\n", "x\"y,z\n", "\"x\"y,z\n", "\"x,y\n",
 	"x,y\nfirst,second\nz,\n", ",\n", "\"\",\"\"\n", "\r\n", "x,\"y\r\nz\"\n", "x,y\r", "\"a\"\"\",b\n\"c\",d", "x,\xff\n", "\"\n\"\n,\n", " \n,\"0\"", ", \n",
 }
