@@ -116,8 +116,8 @@ func (t *ackTransport) AppendEntriesPipeline(id raft.ServerID, target raft.Serve
 		return nil, err
 	}
 	open, end := context.WithCancel(context.Background())
-	out := &pipeline{p, &t.hung, make(chan raft.AppendFuture), end}
-	go out.relay(open.Done())
+	out := &pipeline{AppendPipeline: p, hung: &t.hung, answers: make(chan raft.AppendFuture), end: end}
+	out.relays.Go(func() { out.relay(open.Done()) })
 	return out, nil
 }
 
@@ -128,6 +128,7 @@ type pipeline struct {
 	hung    *atomic.Bool
 	answers chan raft.AppendFuture
 	end     context.CancelFunc
+	relays  sync.WaitGroup
 }
 
 // relay closes the pipeline after an append that failed. Raft reads no answer after that one, and may still be sending:
@@ -152,6 +153,7 @@ func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
 
 func (p *pipeline) Close() error {
 	p.end()
+	defer p.relays.Wait()
 	return p.AppendPipeline.Close()
 }
 
