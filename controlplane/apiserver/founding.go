@@ -343,19 +343,14 @@ func (s *server) found(ctx context.Context, m pki.Member) error {
 			return err
 		}
 	}
-	if _, err := b.WaitLeadership(ctx); err != nil {
-		return err
+	n, err := s.commitFounding(ctx, p)
+	// Bootstrap calls an election, which deposes this replica if Raft's own timer has just elected it.
+	for ctx.Err() == nil && (errors.As(err, new(*barn.NotLeaderError)) || errors.Is(err, barn.ErrUnknownOutcome)) {
+		service.Wait(ctx, s.host.Scaled(100*time.Millisecond))
+		n, err = s.commitFounding(ctx, p)
 	}
-	var n identity.Node
-	// No request id: the handler itself knows its own founding again, for ever.
-	if err := s.host.ProposeAs(ctx, "operator:"+p.Cluster.OperatorName, identity.CmdFound, p, "", &n); err != nil {
+	if err != nil {
 		return err
-	}
-	// Before the operator is answered, who may restore a backup of this version next.
-	if to := s.o.Config.StateVersion; to > 1 {
-		if err := b.Raise(ctx, to); err != nil {
-			return err
-		}
 	}
 	m.Founding, m.Prefix, m.API = false, n.Prefix.String(), replica.APIAddresses(n)
 	if err := s.o.NodeDir.SaveMember(m); err != nil {
@@ -365,6 +360,21 @@ func (s *server) found(ctx context.Context, m pki.Member) error {
 		return errs.E(errs.Internal, op, "%w", err)
 	}
 	return nil
+}
+
+// commitFounding may be repeated. It needs no request id, because the handler recognizes its own founding.
+func (s *server) commitFounding(ctx context.Context, p identity.Founding) (n identity.Node, err error) {
+	if _, err := s.host.Barn.WaitLeadership(ctx); err != nil {
+		return n, err
+	}
+	if err := s.host.ProposeAs(ctx, "operator:"+p.Cluster.OperatorName, identity.CmdFound, p, "", &n); err != nil {
+		return n, err
+	}
+	// The operator may restore a backup of this version as soon as the answer arrives.
+	if to := s.o.Config.StateVersion; to > 1 {
+		err = s.host.Barn.Raise(ctx, to)
+	}
+	return n, err
 }
 
 // bootstrapped answers BootstrapService where a cluster exists.
