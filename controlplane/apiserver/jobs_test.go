@@ -30,8 +30,8 @@ type jobQueue struct {
 	gate   chan struct{} // a slice of a gated pipeline succeeds when it receives
 }
 
-func newJobQueue(t *testing.T) *jobQueue {
-	c := oneNode(t)
+func newJobQueue(t *testing.T, tune ...func(service.Set)) *jobQueue {
+	c := oneNode(t, tune...)
 	c.herd("other", &v1.Resources{MilliCpu: 1000})
 	q := &jobQueue{c, v1.NewJobServiceClient(c.asNode(c.nodes["n1"].nodeDir())), c.worker("w1", newLiveSet()), make(chan struct{})}
 	q.worker.work = func(ctx context.Context, as *v1.SliceAssignment) simExit {

@@ -15,6 +15,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -24,10 +25,10 @@ import (
 var quick = runs.Timing{Lease: time.Second, Kill: 500 * time.Millisecond, Drift: 0.01}
 
 // oneNode is a cluster of one control node with pipelines, and herd "analytics".
-func oneNode(t *testing.T) *testCluster {
+func oneNode(t *testing.T, tune ...func(service.Set)) *testCluster {
 	t.Helper()
 	c := newTestCluster(t)
-	c.leases = quick
+	c.leases, c.tune = quick, tune
 	c.bootstrap()
 	c.herd("analytics", &v1.Resources{})
 	return c

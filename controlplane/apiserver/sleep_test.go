@@ -2,10 +2,14 @@ package apiserver
 
 import (
 	"fmt"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/controlplane/runs"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/tools/servers"
 )
 
@@ -70,4 +74,45 @@ func TestIdleWorkersSleep(t *testing.T) {
 	anywhere := q.sbatch(&v1.JobSpec{})
 	are("ready lost")
 	q.becomes(anywhere, "RUNNING")
+}
+
+// withImpatientPower shortens the time limits of the power service alone.
+func withImpatientPower(all service.Set) {
+	d := &all[slices.IndexFunc(all, func(d service.Definition) bool { return d.Desc == &v1.PowerService_ServiceDesc })]
+	start := d.New
+	d.New = func(h *service.Host, r *runs.Manager) any {
+		return start(&service.Host{Barn: h.Barn, Secrets: h.Secrets, Keys: h.Keys, Log: h.Log, Node: h.Node, TimeScale: 0.01}, r)
+	}
+}
+
+func TestTimeLimitsOfSleep(t *testing.T) {
+	t.Parallel()
+	q := newJobQueue(t, withImpatientPower)
+	var off atomic.Bool
+	b := servers.StartRedfishOf(t, func() bool { return !off.Load() }, func(order string) error {
+		off.Store(order == "power 0") // The power button does not end this machine.
+		return nil
+	})
+	q.must(second(v1.NewPowerServiceClient(q.operator()).PutBMC(q.ctx(), &v1.PutBMCRequest{Node: "w1", Url: b.URL, Password: b.Password, Fingerprint: b.Fingerprint})))
+	is := func(state, reason string) {
+		t.Helper()
+		q.eventually("the node is "+state, func() error {
+			n, err := v1.NewNodeServiceClient(q.operator()).Get(q.ctx(), &v1.GetNodeRequest{Name: "w1"})
+			if q.must(err); n.State != state || !strings.Contains(fmt.Sprint(n.Failing, n.DrainReason), reason) {
+				return fmt.Errorf("it is %v", n)
+			}
+			return nil
+		})
+	}
+	q.put(&v1.Site{Partitions: []*v1.Partition{{Name: "batch", Selector: "runs-jobs", IsDefault: true, MemoryPerCpu: 64 << 20, MilliCpu: 1000, SleepAfterSeconds: 1}}})
+	if is("ready", "has not shut down"); off.Load() {
+		t.Fatal("a node that answers has lost its power")
+	}
+	is("stopping", "")
+	q.worker.stop()
+	if is("asleep", ""); !off.Load() {
+		t.Fatal("a node that hangs in its shutdown still has power")
+	}
+	q.sbatch(&v1.JobSpec{})
+	is("lost", "has not reported within")
 }
