@@ -47,7 +47,7 @@ type Options struct {
 	Engine    string    // path of the stock engine, which becomes EnginePath; its NetEngine and job.Program are beside it; "": none
 	Out       string    // folder for the results, made if absent
 	Cache     string    // folder for downloads, made if absent
-	Level     int       // zstd level of the initramfs; 10 while developing, 19 for a release
+	Level     int       // zstd level of the initramfs
 	BuildTime time.Time // time of the commit; zero: unknown
 	Lock      Lock      // the kernel, which decides the kind and the architecture of the image; see LockOf
 	Weigh     bool      // say in Parts what the modules of a metal image weigh, by folder: they are packed once more

@@ -2,7 +2,7 @@
 // manifest.json and SHA256SUMS. It prints the parts by size. `make image` and `make metal`
 // build the programs first.
 //
-//	bin/runink-image -binary bin/runink-node -engine bin/runink-engine -level 19 # a release
+//	bin/runink-image -binary bin/runink-node -engine bin/runink-engine -level 3 # faster, and larger
 //
 // With a word before the flags it writes a medium to boot from, or to configure with:
 //
@@ -115,7 +115,7 @@ func flags() (*options, *flag.FlagSet) {
 	fs.StringVar(&o.kind, "kind", string(image.Cloud), "`cloud` for virtual machines, metal for any machine and for boot media")
 	fs.StringVar(&o.arch, "arch", runtime.GOARCH, "the `architecture` of the programs: amd64 or arm64")
 	fs.StringVar(&o.firmware, "firmware", "", "`folder` with further firmware files for a metal image")
-	fs.IntVar(&o.level, "level", 10, "zstd level, 1 to 22; use 19 for a release")
+	fs.IntVar(&o.level, "level", 10, "zstd level, 1 to 22; all from 10 on compress alike")
 	fs.Usage = func() {
 		fmt.Fprint(fs.Output(), usage())
 		fs.PrintDefaults()
