@@ -1,6 +1,8 @@
 package main
 
 import (
+	"errors"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -65,6 +67,30 @@ func Step(ctx *sdk.Context, r contracts.Row) (contracts.Row, error) {
 	}
 	if after, err := os.ReadFile(file); err != nil || string(after) != string(text) {
 		t.Errorf("the annotations after a failed run: %s, %v", after, err)
+	}
+
+	const stream = `@source("-", follow=true) @contract("contracts.Row")
+
+@step("Step") @annotate(key=[n])
+
+@sink("file://followed.jsonl")
+
+@dlq("file://refused.jsonl")
+`
+	rows, feed, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer rows.Close()
+	_, err = fmt.Fprintln(feed, `{"n":4,"name":"d"}`)
+	if err := errors.Join(err, feed.Close(), os.Remove(file), os.WriteFile(pipeline, []byte(stream), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	defer func(stdin *os.File) { os.Stdin = stdin }(os.Stdin)
+	os.Stdin = rows // The pipeline's program inherits the file.
+	out, said, status = runink(t, "", "run", "--local", pipeline, "--state", t.TempDir())
+	if text, err := os.ReadFile(file); status != 0 || strings.Count(string(text), `"annotation_value":40`) != 1 {
+		t.Errorf("a stream ends with status %d and the annotations %s, %v\n%s%s", status, text, err, out, said)
 	}
 }
 
