@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -168,6 +169,10 @@ func nodeChecks(n *v1.Node, leader *v1.ClusterStatusResponse) []finding {
 	case "ready", "stopping", "asleep", "waking":
 	case "draining", "drained":
 		state.Result, state.Why, state.Next = checkLacking, n.GetState()+": "+n.GetDrainReason(), "runink node resume "+n.GetName()
+	case "control":
+		if slices.Contains(leader.GetVotersAway(), n.GetName()) {
+			state.Result, state.Why, state.Next = checkLacking, "its server does not answer", "look at its console"
+		}
 	case "joining":
 		state.Result, state.Next = checkLacking, "its agent has not reported in this boot: look at its console"
 	case "lost":
@@ -187,7 +192,7 @@ func nodeChecks(n *v1.Node, leader *v1.ClusterStatusResponse) []finding {
 	if len(gaps) == 0 && n.GetBootId() != "" {
 		out = append(out, finding{Name: "isolation", Result: checkOK, Why: "everything is enforced"})
 	}
-	if n.GetBootId() == "" {
+	if n.GetBootId() == "" && runsSlices(n) {
 		out = append(out, finding{Name: "isolation", Result: checkUnknown, Why: "its agent has never reported"})
 	}
 	for _, what := range gaps {
@@ -213,7 +218,7 @@ func nodeChecks(n *v1.Node, leader *v1.ClusterStatusResponse) []finding {
 		version.Next = fmt.Sprintf("control node %s has another: %s", leader.GetAnsweredBy(), join(", image ", leader.GetVersion(), leader.GetImageDigest()))
 	}
 	out = append(out, version)
-	if n.GetRole() != "control" {
+	if runsSlices(n) {
 		room := finding{Name: "capacity", Result: checkOK, Why: "cpu " + used(cpu(n.GetAllocated().GetMilliCpu()), cpu(n.GetCapacity().GetMilliCpu())) + ", memory " + used(size(n.GetAllocated().GetMemory()), size(n.GetCapacity().GetMemory()))}
 		if n.GetCapacity().GetMilliCpu() == 0 || n.GetCapacity().GetMemory() == 0 {
 			room.Result, room.Next = checkLacking, "its agent offers nothing for slices: the machine is too small, or it has never reported"

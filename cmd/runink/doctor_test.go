@@ -198,7 +198,7 @@ func TestDoctorsGo(t *testing.T) {
 }
 
 func TestDoctorsNode(t *testing.T) {
-	leader := &v1.ClusterStatusResponse{AnsweredBy: "n1", Version: "v1", ImageDigest: "sha256:aa"}
+	leader := &v1.ClusterStatusResponse{AnsweredBy: "n1", Version: "v1", ImageDigest: "sha256:aa", VotersAway: []string{"n3"}}
 	well := func() *v1.Node {
 		return &v1.Node{
 			Name: "n2", Role: "worker", State: "ready", BootId: "b", Version: "v1", ImageDigest: "sha256:aa",
@@ -221,7 +221,8 @@ func TestDoctorsNode(t *testing.T) {
 		{"a clock that is ahead", func(n *v1.Node) { n.ClockAhead = durationpb.New(2 * time.Hour) }, "clock", checkLacking},
 		{"another image", func(n *v1.Node) { n.ImageDigest = "sha256:bb" }, "version", checkUnknown},
 		{"no room", func(n *v1.Node) { n.Capacity = nil }, "capacity", checkLacking},
-		{"a control node offers none", func(n *v1.Node) { n.Role, n.Capacity = "control", nil }, "", ""},
+		{"a control node offers none", func(n *v1.Node) { n.Role, n.State, n.BootId, n.Capacity = "control", "control", "", nil }, "", ""},
+		{"a control node is off", func(n *v1.Node) { n.Name, n.Role, n.State = "n3", "control", "control" }, "state", checkLacking},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			n := well()

@@ -574,3 +574,14 @@ func TestSliceCertificateIsNobody(t *testing.T) {
 		t.Fatalf("a slice's certificate: %v", err)
 	}
 }
+
+func TestNodeWithoutAnAgentIsNotJoining(t *testing.T) {
+	t.Parallel()
+	c := oneNode(t)
+	c.joinAs("n2", nodecfg.RoleControl)
+	for name, want := range map[string]string{"n1": "joining", "n2": "control"} {
+		if n, err := v1.NewNodeServiceClient(c.operator()).Get(c.ctx(), &v1.GetNodeRequest{Name: name}); n.GetState() != want {
+			t.Errorf("%s is %q, not %s: %v", name, n.GetState(), want, err)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/scheduler"
 	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/nodecfg"
 )
 
 // Nodes lists every admitted node, by name.
@@ -47,7 +48,9 @@ func (m *Manager) node(r model.Reader, mem model.Member) (*apiv1.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !ok {
+	if nodecfg.Role(mem.Role) == nodecfg.RoleControl {
+		ns.State = model.NodeControl
+	} else if !ok {
 		ns.State = model.NodeJoining
 	}
 	used, err := model.UsedOn(r, mem.Name)

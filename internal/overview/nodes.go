@@ -31,10 +31,14 @@ func Nodes(nodes []*v1.Node) Table {
 		Columns: append([]Column{{Title: "Node"}, {Title: "State"}, {Title: "Role", Minor: true}}, resourceColumns()...),
 		Empty:   "The cluster has no nodes.",
 	}
-	tones := map[string]Tone{"ready": Good, "asleep": Good, "lost": Bad, "unhealthy": Bad}
+	tones := map[string]Tone{"ready": Good, "asleep": Good, "control": Neutral, "lost": Bad, "unhealthy": Bad}
 	for _, n := range nodes {
+		tone, known := tones[n.GetState()]
+		if !known {
+			tone = Warning
+		}
 		row := Row{ID: n.GetName(), Problems: slices.Clone(n.GetFailing())}
-		row.Cells = append([]Cell{{Text: n.GetName()}, {Text: n.GetState(), Tone: cmp.Or(tones[n.GetState()], Warning)}, {Text: n.GetRole()}},
+		row.Cells = append([]Cell{{Text: n.GetName()}, {Text: n.GetState(), Tone: tone}, {Text: n.GetRole()}},
 			resourceCells(n.GetAllocated(), n.GetCapacity(), "")...)
 		if n.GetCordoned() {
 			row.Problems = append(row.Problems, strings.TrimSuffix("no new slices are placed here: "+n.GetDrainReason(), ": "))

@@ -160,7 +160,7 @@ type Node struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                                                               // as it was admitted
 	Role        string                 `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`                                                                               // control, worker or control+worker
-	State       string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`                                                                             // joining ready lost draining drained stopping asleep waking
+	State       string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`                                                                             // joining ready unhealthy lost draining drained stopping asleep waking; control: its role has no agent
 	Cordoned    bool                   `protobuf:"varint,4,opt,name=cordoned,proto3" json:"cordoned,omitempty"`                                                                      // nothing new is placed on it
 	DrainReason string                 `protobuf:"bytes,5,opt,name=drain_reason,json=drainReason,proto3" json:"drain_reason,omitempty"`                                              // what was said when it was drained
 	Addresses   []string               `protobuf:"bytes,6,rep,name=addresses,proto3" json:"addresses,omitempty"`                                                                     // without port

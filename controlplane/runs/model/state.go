@@ -56,6 +56,7 @@ const (
 	NodeReady     = "ready"
 	NodeUnhealthy = "unhealthy" // session held, but it cannot run slices
 	NodeLost      = "lost"
+	NodeControl   = "control" // shown, and never stored, for a node whose role has no agent
 
 	// These are the phases of a Sleep.
 	NodeStopping = "stopping"

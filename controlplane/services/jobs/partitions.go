@@ -105,7 +105,7 @@ func nodesOf(p *v1.Partition, nodes []*v1.Node, reserved map[string]*v1.Reservat
 	}
 	unit := milliPerCPU(p, hosts)
 	for _, n := range nodes {
-		if !site.InPartition(p, n.Labels) {
+		if n.State == model.NodeControl || !site.InPartition(p, n.Labels) {
 			continue
 		}
 		cpus := n.Capacity.GetMilliCpu() / unit
