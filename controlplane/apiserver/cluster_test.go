@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -65,6 +66,7 @@ type testNode struct {
 	err     error
 	mu      sync.Mutex
 	last    nodecfg.Status
+	onTrial atomic.Bool
 }
 
 func newTestCluster(t *testing.T) *testCluster {
@@ -126,7 +128,7 @@ func (c *testCluster) start(n *testNode) {
 	c.t.Helper()
 	n.opts = Options{
 		Config: n.cfg, NodeDir: n.nodeDir(), BarnDir: filepath.Join(n.dir, "barn"), BlobDir: filepath.Join(n.dir, "blobs"),
-		KEKFile: n.kek(), Listen: n.addr, RaftListen: n.raft, Addresses: loopback, Leases: c.leases,
+		KEKFile: n.kek(), Listen: n.addr, RaftListen: n.raft, Addresses: loopback, Leases: c.leases, OnTrial: n.onTrial.Load,
 		TuneServices: func(all service.Set) {
 			for _, tune := range c.tune {
 				tune(all)

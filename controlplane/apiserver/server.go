@@ -54,6 +54,8 @@ type Options struct {
 	Engine string
 	// Image is the digest of the image this machine was booted from; optional.
 	Image string
+	// OnTrial is that of service.Host.
+	OnTrial func() bool
 	// Status is told how the replica is, for the console; optional.
 	Status func(nodecfg.Status)
 	// SetClock sets this machine's clock to that of the operator who founds the cluster;
@@ -222,7 +224,7 @@ func (s *server) member(ctx context.Context, m pki.Member, f *founding) error {
 	}
 	h := &service.Host{
 		Node: m.Node, Engine: s.o.Engine, TimeScale: s.o.Config.TimeScale, Log: s.log,
-		Keys: &replica.Keyring{Ring: ring}, Issuer: iss, StateVersion: s.o.Config.StateVersion, Image: s.o.Image,
+		Keys: &replica.Keyring{Ring: ring}, Issuer: iss, StateVersion: s.o.Config.StateVersion, Image: s.o.Image, OnTrial: s.o.OnTrial,
 	}
 	s.address = address.New(h, iss.Certificate)
 	h.Services = append(services.All(s.address), s.bootstrapService(), s.joinService())

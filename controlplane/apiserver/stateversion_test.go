@@ -72,7 +72,15 @@ func TestStateVersionFollowsTheOldestControlNode(t *testing.T) {
 	if err == nil || bytes.Contains(c.snapshot(), []byte("address/certificate")) {
 		t.Errorf("a certificate was stored at state version 1: %v", err)
 	}
+	other.onTrial.Store(true)
 	upgrade(other)
+	for _, n := range []*testNode{other, leader, other} {
+		if _, err := v1.NewClusterServiceClient(c.operator()).TransferLeadership(c.ctx(), &v1.TransferLeadershipRequest{Node: n.name, RequestId: apiclient.NewRequestID()}); err != nil {
+			t.Fatal(err)
+		}
+		status(1, other.name)
+	}
+	other.onTrial.Store(false)
 	status(barn.StateVersion)
 
 	tok = c.token("n3", "control")

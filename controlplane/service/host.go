@@ -34,6 +34,8 @@ type Host struct {
 	Away   replica.TurnedAway
 	// StateVersion is the newest state version that this replica understands.
 	StateVersion uint16
+	// OnTrial reports whether the node may still go back to its former release by itself; optional.
+	OnTrial func() bool
 	// Image is the digest of the image that this machine was booted from, if any.
 	Image string
 

@@ -48,7 +48,7 @@ func newServerCmd() *cobra.Command {
 				Config: cfg, NodeDir: f.nodeDir(), BarnDir: f.path(nodecfg.BarnDir), BlobDir: f.path(nodecfg.BlobDir),
 				KEKFile: f.path(nodecfg.KEKFile), Listen: f.listen, RaftListen: f.raftPort,
 				Addresses: func() []netip.Addr { return f.addresses(log) },
-				OneNode:   oneNode, Status: tell, Log: log,
+				OneNode:   oneNode, Status: tell, Log: log, OnTrial: mayGoBack(f.path(nodecfg.UpgradeFile)),
 				Image: imageInfo(log).Version, Engine: nodecfg.NetEngine(cmp.Or(engine, EngineOf(self))),
 			}
 			if onHost {

@@ -106,7 +106,7 @@ func (s *server) Status(ctx context.Context, req *v1.ClusterStatusRequest) (*v1.
 		Name: cl.Name, ClusterId: cl.ID, Term: st.Term, Applied: v.Index(), AnsweredBy: h.Node,
 		Nodes: int32(len(nodes)), KekProtection: kekProtection,
 		Version: buildinfo.Read().Version, GoVersion: buildinfo.Read().Go, ImageDigest: s.h.Image,
-		StateVersion: uint32(v.StateVersion()), NewestStateVersion: uint32(s.h.StateVersion), UpgradeFirst: s.older.get(),
+		StateVersion: uint32(v.StateVersion()), NewestStateVersion: uint32(s.newest(v)), UpgradeFirst: s.older.get(),
 		SealingKey: cl.KEK, FormerSealingKey: cl.Rotation.Old,
 		AuthorityChain: cl.Chain,
 	}

@@ -60,6 +60,15 @@ func (s *server) keepStateVersion(ctx context.Context) error {
 	return nil
 }
 
+// newest is the state version that this replica agrees to. On trial that is the present one, because the former release would
+// refuse a newer state.
+func (s *server) newest(v barn.View) uint16 {
+	if s.h.OnTrial != nil && s.h.OnTrial() {
+		return min(v.StateVersion(), s.h.StateVersion)
+	}
+	return s.h.StateVersion
+}
+
 // understoodByAll is the newest state version that every control node understands, and who does not
 // understand this replica's. One that does not answer counts as one of the first release: nobody knows
 // which it will be when it comes back.
@@ -74,8 +83,11 @@ func (s *server) understoodByAll(ctx context.Context, v barn.View) (uint16, []st
 			names = append(names, n.Name)
 		}
 	}
-	all := s.h.StateVersion
+	all := s.newest(v)
 	var older []string
+	if all < s.h.StateVersion {
+		older = append(older, s.h.Node)
+	}
 	for _, name := range names {
 		if name == s.h.Node {
 			continue
