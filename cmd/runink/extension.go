@@ -95,15 +95,14 @@ loaded another build of it keeps that one until it reboots.`,
 	return c
 }
 
-// checkExtensions refuses an image with which one of some nodes would lose a driver. No nodes means all.
-func checkExtensions(ctx context.Context, api v1.SystemServiceClient, dir string, nodes []string) error {
+// checkExtensions refuses an image with which one of some nodes would lose a driver.
+func checkExtensions(ctx context.Context, api v1.SystemServiceClient, dir string, nodes []*v1.Node) error {
 	all, err := api.ListExtensions(ctx, &v1.ListExtensionsRequest{})
 	if errs.KindOf(err) == errs.Unimplemented { // an earlier release
 		return nil
 	}
 	for _, x := range all.GetExtensions() {
-		used := len(nodes) == 0 && len(x.Loaded) > 0 || slices.ContainsFunc(nodes, func(n string) bool { return x.Loaded[n] != "" })
-		if !used {
+		if !slices.ContainsFunc(nodes, func(n *v1.Node) bool { return x.Loaded[n.GetName()] != "" }) {
 			continue
 		}
 		m, err := image.ReadManifest(dir)

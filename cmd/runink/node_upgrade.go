@@ -44,9 +44,7 @@ boot from the network or a medium get a new image there.`,
 			var o offer
 			var err error
 			if image != "" {
-				if o, err = offeredImage(image); err == nil {
-					err = checkExtensions(c.Context(), v1.NewSystemServiceClient(api), image, args)
-				}
+				o, err = offeredImage(image)
 			} else {
 				o, err = offered(c.Context(), binary)
 			}
@@ -62,6 +60,11 @@ boot from the network or a medium get a new image there.`,
 					}
 					return uploadRelease(ctx, newUploader(api, release.Owner, c.ErrOrStderr()), o.with(others))
 				},
+			}
+			if image != "" {
+				u.check = func(ctx context.Context, todo []*v1.Node) error {
+					return checkExtensions(ctx, v1.NewSystemServiceClient(api), image, todo)
+				}
 			}
 			out, err := u.run(c.Context(), args)
 			if err != nil {
@@ -87,6 +90,7 @@ type nodeUpgrade struct {
 	poll    time.Duration
 	say     func(format string, args ...any)
 	upload  func(ctx context.Context, others []string) (digest string, err error)
+	check   func(ctx context.Context, todo []*v1.Node) error // optional
 
 	archives map[string]string // digests of what was uploaded, by the names of the other programs in it
 }
@@ -135,6 +139,9 @@ func (u *nodeUpgrade) run(ctx context.Context, names []string) (*upgraded, error
 		return nil, err
 	}
 	todo, err := u.choose(all, names, out)
+	if err == nil && u.check != nil {
+		err = u.check(ctx, todo)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -299,7 +306,7 @@ func (u *nodeUpgrade) cannot(n *v1.Node) (why string, other bool) {
 	case u.has(n):
 		return "", false
 	case !appliance && p.GetSystem() != "" && p.GetSystem() != u.offer.system:
-		return fmt.Sprintf("it runs programs for %s, and these are for %s: use --binary with those of its kind", p.GetSystem(), u.offer.system), false
+		return fmt.Sprintf("it runs programs for %s, and these are for %s: upgrade it from a machine of its kind", p.GetSystem(), u.offer.system), false
 	}
 	return p.GetFixed(), appliance
 }
@@ -346,8 +353,13 @@ func (u *nodeUpgrade) one(ctx context.Context, n *v1.Node) error {
 			return err
 		}
 	}
+	kept := time.Now()
 	last, err := u.until(ctx, func() (string, error) {
 		st, err := u.cluster.Status(ctx, &v1.ClusterStatusRequest{})
+		// The wait is bounded, because runink.stateversion may hold the version for good.
+		if slices.Contains(st.GetUpgradeFirst(), name) && time.Since(kept) < min(askAgain, u.timeout/2) {
+			return "the leader has not seen the end of its trial", nil
+		}
 		if err != nil || voting(st) >= voting(before) && st.GetNodesReady() >= ready {
 			return "", err
 		}
