@@ -49,18 +49,24 @@ func cannotSeal() (string, error) {
 	return "", nil
 }
 
-func (c *cryptDisk) seal() error {
-	err := withTPM(func(t *tpm.TPM) error {
-		sealed, err := t.Seal(c.key)
-		if err == nil {
-			c.Sealed = sealed
-		}
+func sealKey(key []byte) (sealed tpm.Sealed, err error) {
+	err = withTPM(func(t *tpm.TPM) (err error) {
+		sealed, err = t.Seal(key)
 		return err
 	})
 	if err != nil {
-		return errs.E(errs.Internal, "seal the state disk's key", "%w", err).
+		err = errs.E(errs.Internal, "seal the state disk's key", "%w", err).
 			WithHint("%s", cmp.Or(errs.HintOf(err), "clear the TPM in the firmware's setup: it must have no owner's password"))
 	}
+	return sealed, err
+}
+
+func (c *cryptDisk) seal() error {
+	sealed, err := sealKey(c.key)
+	if err != nil {
+		return err
+	}
+	c.Sealed = sealed
 	return c.Write(c.raw)
 }
 

@@ -44,6 +44,9 @@ func (m *machine) install(ctx context.Context) error {
 		Wipe: m.cfg.Wipe, Names: wipeNames(d),
 	}
 	kept, err := m.keepBootDisk(d, o)
+	if err == nil && !kept && m.cfg.WipesState() {
+		err = m.mayDiscard(ctx)
+	}
 	if err != nil {
 		return err
 	}

@@ -66,7 +66,8 @@ func (m *machine) chooseState(ctx context.Context, wait func(ctx context.Context
 		return disk{}, "runink.state=none", nil
 	}
 	d, err = wait(ctx, "runink.state", want, explicit)
-	if errors.Is(err, errNoDisk) && !explicit {
+	// An image on trial was started from a disk. Without a driver for it, it has lost runink.state too, and must go back.
+	if errors.Is(err, errNoDisk) && !explicit && !m.onTrial() {
 		return disk{}, "no disk has serial " + nodecfg.DefaultStateSerial, mayForget(m.cfg.Role, err)
 	}
 	return d, "", err
@@ -265,12 +266,22 @@ func makeFileSystem(dev *os.File, size int64, id uuid.UUID, sectorsPerBlock uint
 	return dev.Sync()
 }
 
-// discardState leaves a disk unmade, with a new UUID. A node that attests first makes sure that it can join again.
+// mayDiscard makes sure that a node can encrypt a new state, if it would try to, and join again, if it attests.
+func (m *machine) mayDiscard(ctx context.Context) error {
+	lacks, err := cannotSeal()
+	if err == nil && lacks == "" {
+		_, err = sealKey([]byte("probe"))
+	}
+	if err == nil && m.attests() {
+		err = m.attest(ctx)
+	}
+	return err
+}
+
+// discardState leaves a disk unmade, with a new UUID.
 func (m *machine) discardState(ctx context.Context, dev *os.File) error {
-	if m.attests() {
-		if err := m.attest(ctx); err != nil {
-			return err
-		}
+	if err := m.mayDiscard(ctx); err != nil {
+		return err
 	}
 	if err := writeSector(dev, madeOffset, make([]byte, sectorSize)); err != nil {
 		return err

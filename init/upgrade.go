@@ -56,6 +56,9 @@ func (m *machine) tryImage(ctx context.Context, file, statusDir string) {
 			why, err = nodecfg.AwaitReady(ctx, statusDir, part, max(time.Until(end), m.scaled(trialHold)), m.scaled(trialHold))
 		}
 	}
+	if m.cfg.Role.Worker() && why == "" && err == nil { // The agent is also ready without its extensions or GPUs.
+		why, err = nodecfg.AwaitReady(ctx, statusDir, nodecfg.HealthStatus, max(time.Until(end).Round(time.Second), m.scaled(trialHold)), 0)
+	}
 	if ctx.Err() != nil {
 		return // the machine ends, and starts with the old image
 	}

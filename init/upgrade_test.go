@@ -1,6 +1,8 @@
 package pid1
 
 import (
+	"context"
+	"errors"
 	"log/slog"
 	"path/filepath"
 	"strings"
@@ -21,9 +23,11 @@ func TestImageIsNotKept(t *testing.T) {
 		name, runs string
 		why        string
 		reboots    bool
+		agent      nodecfg.State
 	}{
-		{"it does not get ready", "new", "the node was not ready within 3m0s: agent is waiting: for a leader", true},
-		{"it ended before, and the old one runs", "old", "the machine started again before the node was ready with image new", false},
+		{"it does not get ready", "new", "the node was not ready within 3m0s: agent is waiting: for a leader", true, nodecfg.StateWaiting},
+		{"it is unhealthy", "new", "the node was not ready within 2m50s: health is failed: no GPU", true, nodecfg.StateReady},
+		{"it ended before, and the old one runs", "old", "the machine started again before the node was ready with image new", false, nodecfg.StateWaiting},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -32,7 +36,8 @@ func TestImageIsNotKept(t *testing.T) {
 				if err := (bootdisk.Upgrade{ID: "r1", Image: "new", Slot: "next"}).Save(file); err != nil {
 					t.Fatal(err)
 				}
-				if err := nodecfg.WriteStatus(dir, "agent", nodecfg.Status{State: nodecfg.StateWaiting, Message: "for a leader"}); err != nil {
+				if err := errors.Join(nodecfg.WriteStatus(dir, "agent", nodecfg.Status{State: tc.agent, Message: "for a leader"}),
+					nodecfg.WriteStatus(dir, nodecfg.HealthStatus, nodecfg.Status{State: nodecfg.StateFailed, Message: "no GPU"})); err != nil {
 					t.Fatal(err)
 				}
 				m := &machine{
@@ -87,5 +92,13 @@ func TestTrialThatHangsInItsBootEnds(t *testing.T) {
 				t.Errorf("%+v: reboots: %v", tc, reboots)
 			}
 		})
+	}
+}
+
+func TestTrialWithoutItsDiskFails(t *testing.T) {
+	m := &machine{signed: &signedBoot{path: nodedisk.TrialProgram}, cfg: nodecfg.Config{Role: nodecfg.RoleWorker}}
+	_, memory, err := m.chooseState(t.Context(), func(context.Context, string, string, bool) (disk, error) { return disk{}, errNoDisk })
+	if !errors.Is(err, errNoDisk) {
+		t.Errorf("the state is in memory, because %s: %v", memory, err)
 	}
 }
