@@ -33,6 +33,9 @@ func TestPowerOfANodeThatIsUp(t *testing.T) {
 	if all, err := api.List(c.ctx(), &v1.ListPowerRequest{}); err != nil || !strings.Contains(all.Nodes[0].Problem, "the BMC says off") {
 		t.Errorf("a wrong state gives %v: %v", all, err)
 	}
+	if all, err := v1.NewNodeServiceClient(c.operator()).List(c.ctx(), &v1.ListNodesRequest{}); !strings.Contains(all.String(), "power: the BMC says off") {
+		t.Errorf("the nodes are %v: %v", all, err)
+	}
 	if _, err := api.Switch(c.ctx(), &v1.SwitchPowerRequest{Node: "w1", Action: "cycle"}); !errors.Is(err, errs.Conflict) {
 		t.Errorf("without force: %v", err)
 	}
