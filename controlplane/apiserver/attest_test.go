@@ -106,10 +106,18 @@ func TestAttestedJoin(t *testing.T) {
 	first.Secret = answer("", "worker").Secret
 	denied(first, "the quote is replayed")
 
+	var o apiclient.JoinOptions
+	hasIdentity := func(want bool) {
+		t.Helper()
+		must(nil, apiclient.DropRevoked(c.ctx(), o))
+		if _, err := o.NodeDir.Member(); (err == nil) != want {
+			t.Fatalf("want an identity: %t; reading it gives %v", want, err)
+		}
+	}
 	join := func(name, role string, ownKey bool) error {
 		n := c.node(name, c.addrs()[:1], "")
 		delete(c.nodes, name)
-		o := n.joinOptions()
+		o = n.joinOptions()
 		o.Config.Role, o.Config.Attest = nodecfg.Role(role), true
 		key, err := o.NodeDir.Key()
 		must(nil, err)
@@ -131,9 +139,13 @@ func TestAttestedJoin(t *testing.T) {
 		t.Error("the audit log does not say what the machine has booted")
 	}
 
+	hasIdentity(true)
 	must(v1.NewNodeServiceClient(c.operator()).Remove(c.ctx(), &v1.RemoveNodeRequest{Name: "w9"}))
 	_, err = stranger.Challenge(c.ctx(), prover.Request)
 	refused(err, errs.NotFound, "not admitted")
+	must(op.Admit(c.ctx(), &v1.AdmitMachineRequest{Id: id, Node: "w9", Role: "worker"}))
+	hasIdentity(false)
+	must(op.Forget(c.ctx(), &v1.ForgetMachineRequest{Id: id}))
 	must(op.Admit(c.ctx(), &v1.AdmitMachineRequest{Id: id, Node: "n2", Role: "control"}))
 	must(nil, join("n2", "control", true))
 	must(op.ForbidProgram(c.ctx(), &v1.ForbidProgramRequest{Digest: tpmtest.Digest("image")}))

@@ -170,7 +170,7 @@ func (a *authenticator) lookUp(r identity.Reader, p service.Caller) (service.Cal
 			return p, true, err
 		} else if ok {
 			return p, true, errs.E(errs.Unauthenticated, op, "the key of %s was revoked: %s", p, gone.Why).
-				WithHint("a new token lets the machine join again")
+				WithHint("a new token lets the machine join again; a worker that attests needs only a reboot")
 		}
 	}
 	if p.Role != service.Node {

@@ -81,8 +81,8 @@ func (a attestation) await(ctx context.Context, tell func(nodecfg.Status)) (*v1.
 	s := nodecfg.Status{Detail: map[string]string{nodecfg.DetailTPM: tpm.Fingerprint(prover.Request.GetEndorsementKey())}}
 	for {
 		resp, err := a.try(ctx, v1.NewMachineServiceClient(api), prover)
-		if err == nil {
-			return resp, nil
+		if err == nil || apiclient.IsRevoked(err) {
+			return resp, err
 		}
 		if s.Message != err.Error() {
 			if s.State, s.Message, s.Hint = nodecfg.StateFailed, err.Error(), errs.HintOf(err); errors.Is(err, errs.NotFound) {

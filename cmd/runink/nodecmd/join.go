@@ -59,22 +59,26 @@ On a machine that is a node already it renews the certificate if that is due.`,
 				o.SetClock, o.CertificateTime = setClock(nodeclock.Cluster, false), nodeclock.OfNode().CertificateClock()
 				o.ClusterTime = clusterTime(log) // netd goes on with it where the clock may not be set back at once
 			}
-			key, err := o.NodeDir.Key()
-			if err != nil {
+			if cfg.Attest {
+				o.Attest = func(ctx context.Context) (string, error) {
+					fp, err := keyFingerprint(o.NodeDir)
+					if err != nil {
+						return "", err
+					}
+					resp, err := attestation{cfg: cfg, nodeKey: fp, log: log}.await(ctx, tell)
+					return resp.GetTicket(), err
+				}
+			}
+			if err := apiclient.DropRevoked(c.Context(), o); err != nil {
+				tell(nodecfg.Status{State: nodecfg.StateFailed, Message: err.Error(), Hint: errs.HintOf(err)})
 				return err
 			}
-			fp, err := pki.Fingerprint(key.Public())
+			fp, err := keyFingerprint(o.NodeDir)
 			if err != nil {
 				return err
 			}
 			detail := map[string]string{nodecfg.DetailFingerprint: fp, nodecfg.DetailCluster: "joining"}
 			tell(nodecfg.Status{State: nodecfg.StateStarting, Message: "joining cluster " + cfg.Cluster, Detail: detail})
-			if cfg.Attest {
-				o.Attest = func(ctx context.Context) (string, error) {
-					resp, err := attestation{cfg: cfg, nodeKey: fp, log: log}.await(ctx, tell)
-					return resp.GetTicket(), err
-				}
-			}
 			m, err := apiclient.Join(c.Context(), o)
 			switch {
 			case errors.Is(err, apiclient.ErrAwaitsBootstrap):
@@ -93,6 +97,14 @@ On a machine that is a node already it renews the certificate if that is due.`,
 	f.add(c)
 	h.add(c)
 	return c
+}
+
+func keyFingerprint(dir pki.NodeDir) (string, error) {
+	key, err := dir.Key()
+	if err != nil {
+		return "", err
+	}
+	return pki.Fingerprint(key.Public())
 }
 
 func (f *nodeFlags) joinOptions(cfg nodecfg.Config, log *slog.Logger) apiclient.JoinOptions {

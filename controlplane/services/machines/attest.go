@@ -10,6 +10,7 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/identity"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/apiclient"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/nodecfg"
 	"github.com/runink/runink/internal/tpm"
@@ -146,6 +147,12 @@ func (m *server) judge(ctx context.Context, v barn.View, c challenge, req *v1.At
 	resp := &v1.AttestResponse{Words: append(words, nodecfg.Prefix+"node="+rec.Node)}
 	if req.GetNodeKey() == "" {
 		return resp, nil
+	}
+	if gone, revoked, err := identity.Revoked(v, req.GetNodeKey()); err != nil {
+		return nil, err
+	} else if revoked {
+		return nil, errs.E(errs.Denied, opAttest, "the node's key was revoked: %s", gone.Why).WithField(apiclient.FieldRevoked).
+			WithHint("a worker makes a new one by itself; any other node needs an empty state disk")
 	}
 	if !m.boots.Allow(rec.ID, time.Now()) {
 		return nil, errs.E(errs.Exhausted, opAttest, "the machine attests again and again, and does not join").WithHint("its console says why")

@@ -114,6 +114,15 @@ func TestAttestedRack(t *testing.T) {
 	r.unlock("n4", "another machine")
 	r.ready("n4")
 	r.expect(renewedKey, "node get n4")
+
+	r.step("it is removed, and admitted again")
+	r.off("n4")
+	r.expect("", "node remove n4")
+	r.boot("n4")
+	r.expect("admitted", "node admit %s --node n4", r.see("n4", `runink node admit (tpm:\w+)`)[1])
+	r.see("n4", `attests with a new key`)
+	r.ready("n4")
+	r.work()
 	r.expect(`^ALLOWED.*\n.*snponly.efi\n$`, "node forbid %s", digest)
 	r.off("n4")
 
