@@ -110,6 +110,11 @@ func offeredSigned(dir string) (offer, error) {
 	return o, nil
 }
 
+func (o offer) forOtherSystem(n *v1.Node) bool {
+	system := n.GetProgram().GetSystem()
+	return system != "" && system != o.system
+}
+
 // signedForOthers says why the arguments of a signed image rule a node out, or returns "".
 func (o offer) signedForOthers(n *v1.Node) string {
 	if o.signed == nil {

@@ -62,8 +62,8 @@ boot from the network or a medium get a new image there.`,
 				},
 			}
 			if image != "" {
-				u.check = func(ctx context.Context, todo []*v1.Node) error {
-					return checkExtensions(ctx, v1.NewSystemServiceClient(api), image, todo)
+				u.check = func(ctx context.Context, nodes []*v1.Node) error {
+					return checkExtensions(ctx, v1.NewSystemServiceClient(api), image, nodes)
 				}
 			}
 			out, err := u.run(c.Context(), args)
@@ -90,7 +90,7 @@ type nodeUpgrade struct {
 	poll    time.Duration
 	say     func(format string, args ...any)
 	upload  func(ctx context.Context, others []string) (digest string, err error)
-	check   func(ctx context.Context, todo []*v1.Node) error // optional
+	check   func(ctx context.Context, nodes []*v1.Node) error // optional
 
 	archives map[string]string // digests of what was uploaded, by the names of the other programs in it
 }
@@ -140,7 +140,10 @@ func (u *nodeUpgrade) run(ctx context.Context, names []string) (*upgraded, error
 	}
 	todo, err := u.choose(all, names, out)
 	if err == nil && u.check != nil {
-		err = u.check(ctx, todo)
+		// This includes the nodes that will get the image from the network or a medium.
+		err = u.check(ctx, slices.DeleteFunc(slices.Clone(all), func(n *v1.Node) bool {
+			return len(names) > 0 && !slices.Contains(names, n.GetName()) || u.offer.forOtherSystem(n) || u.offer.signedForOthers(n) != ""
+		}))
 	}
 	if err != nil {
 		return nil, err
@@ -293,7 +296,7 @@ func (u *nodeUpgrade) cannot(n *v1.Node) (why string, other bool) {
 		return imageNext, true
 	case !appliance && u.offer.image:
 		return hostNext, true
-	case appliance && p.GetSystem() != "" && p.GetSystem() != u.offer.system:
+	case appliance && u.offer.forOtherSystem(n):
 		return fmt.Sprintf("it runs %s, and the image is for %s: type this again with an image of its kind", p.GetSystem(), u.offer.system), true
 	case u.offer.signedForOthers(n) != "":
 		return u.offer.signedForOthers(n), true
@@ -305,7 +308,7 @@ func (u *nodeUpgrade) cannot(n *v1.Node) (why string, other bool) {
 		return "its agent is of a release that cannot replace itself: install the new programs there by hand, then systemctl restart runink-watchdog runink-keeper runink-agent", false
 	case u.has(n):
 		return "", false
-	case !appliance && p.GetSystem() != "" && p.GetSystem() != u.offer.system:
+	case !appliance && u.offer.forOtherSystem(n):
 		return fmt.Sprintf("it runs programs for %s, and these are for %s: upgrade it from a machine of its kind", p.GetSystem(), u.offer.system), false
 	}
 	return p.GetFixed(), appliance

@@ -266,3 +266,17 @@ func TestNodeUpgradeRefuses(t *testing.T) {
 		})
 	}
 }
+
+func TestNodeUpgradeChecksOnlyNodesOfItsArchitecture(t *testing.T) {
+	h := newHosts("n2", "n3")
+	h.node("n3").Program.System = "linux/arm64"
+	u := &nodeUpgrade{nodes: h, cluster: h, offer: offer{image: true, system: "linux/amd64", stateVersion: 2}}
+	var checked []*v1.Node
+	u.check = func(_ context.Context, nodes []*v1.Node) error {
+		checked = nodes
+		return nil
+	}
+	if _, err := u.run(t.Context(), nil); err != nil || !slices.Equal(checked, h.all[:2]) {
+		t.Errorf("it has checked %v: %v", checked, err)
+	}
+}
