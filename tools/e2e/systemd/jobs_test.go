@@ -48,9 +48,9 @@ func batchJobs(ctx context.Context, t *testing.T, s *site) {
 	const oom = `the job's limit is 100 MiB, and its peak was \d+ MiB; the kernel killed its largest process, "tail" with \d\d+ MiB`
 	typed(`./sbatch -QW --wrap "tail /dev/zero; true" 2>/dev/null; ./sacct -nXP -o state -j 3; cat slurm-3.out; ./scontrol show job 3`,
 		`(?s)OUT_OF_MEMORY\nrunink: error: out of memory on node n2: `+oom+`.*raise --mem\nJobId=3 .*`+oom+`.*`)
-	typed(`mkdir root && cp --parents /bin/sh $(ldd /bin/sh | grep -o "/[^ ]*") root && ./sbatch -QW -o own.out --tmp 20M --container root \
-		--wrap "echo >/new; echo >/tmp/new; echo /* /tmp/*; while read a b c d; do test \$b != /tmp || echo \$c; done </proc/mounts"; cat own.out`,
-		"/bin /bundle /dev /etc /home /lib /lib64 /new /proc /run /sys /tmp /var /tmp/new\ntmpfs\next4")
+	typed(`mkdir root && cp --parents /bin/sh /bin/stat $(ldd /bin/stat | grep -o "/[^ ]*") root && ./sbatch -QW -o own.out --tmp 20M --container root \
+		--wrap "echo >/new; echo >/tmp/new; echo /* /tmp/*; /bin/stat -fc %T /tmp"; cat own.out`,
+		"/bin /bundle /dev /etc /home /lib /lib64 /new /proc /run /sys /tmp /var /tmp/new\next2/ext3")
 	typed(`./sbatch -QW -o large.out --mem 60M --tmp 100M --wrap "head -c 100M /dev/zero >/tmp/large && wc -c </tmp/large"; cat large.out`, "104857600")
 	if left := s.sh.run(ctx, t, `while losetup -a | grep -q .; do sleep 0.2; done; grep /var/lib/runink/ /proc/mounts; true`); left != "" {
 		t.Errorf("mounts are left on the host:\n%s", left)
