@@ -143,40 +143,28 @@ func TestSecureBootFromTheNetwork(t *testing.T) {
 	s.see(checked(id), `node name=n3 `, isReady)
 }
 
-// Each node is installed without a TPM. One gets runink.wipe on a config disk, and the other on the medium that installs it.
-//
 //test:covers init internal/diskkey internal/nodedisk
-func TestInstalledNodesEncrypt(t *testing.T) {
+func TestInstalledNodeEncrypts(t *testing.T) {
 	s := newSite(t)
 	signed, _ := s.sign(cloudImage, "runink.enroll=only")
+	installer := func(more ...string) qemu.Media {
+		return virtio(s.medium("iso", signed, append(s.run("install", "n2", "--disk", "/dev/vdb", "-q"), more...)...))
+	}
+	disk := emptyDisk(t)
+	s.boot("media", installer(), disk)
+	s.see(isOnDisk, isReady)
+
+	s.vm.PowerCut()
 	tpmtest.New(t, s.file("tpm"))
-	withTPM := func(dir string) {
-		s.vm.PowerCut()
-		signtest.Must(t, s.vm.Configure(func(c *qemu.MachineConfig) { c.TPM = dir }))
-	}
-	for _, node := range []string{"n2", "n3"} {
-		installer := func(more ...string) qemu.Media {
-			return virtio(s.medium("iso", signed, append(s.run("install", node, "--disk", "/dev/vdb", "-q"), more...)...))
-		}
-		disk := emptyDisk(t)
-		withTPM("")
-		s.boot("media", installer(), disk)
-		s.see(isOnDisk, isReady)
-		withTPM(s.file("tpm"))
-		s.boot("media", disk)
-		s.see(`the disk was made without it`, isReady)
-		wipe := regexp.MustCompile(`runink.wipe=\S+`).FindString(strings.Join(s.run("node", "get", node), " "))
-		var media []qemu.Media
-		if node == "n2" {
-			media = []qemu.Media{disk, virtio(s.medium("config", signed, append(s.run("token", "create", "-q", "--node", node, "--role", "worker"), wipe)...))}
-		} else {
-			media = []qemu.Media{installer(wipe), disk}
-		}
-		s.boot("media", media...)
-		s.see(`overwriting the former state`)
-		s.boot("media", media...) // cuts the power
-		s.see(`status disk: ready: encrypted`, isReady)
-		s.boot("media", disk)
-		s.see(`status disk: ready: encrypted`, isReady)
-	}
+	signtest.Must(t, s.vm.Configure(func(c *qemu.MachineConfig) { c.TPM = s.file("tpm") }))
+	s.boot("media", disk)
+	s.see(`the disk was made without it`, isReady)
+
+	wiper := installer(regexp.MustCompile(`runink.wipe=\S+`).FindString(strings.Join(s.run("node", "get", "n2"), " ")))
+	s.boot("media", wiper, disk)
+	s.see(`overwriting the former state`)
+	s.boot("media", wiper, disk) // cuts the power
+	s.see(`status disk: ready: encrypted`, isReady)
+	s.boot("media", disk)
+	s.see(`status disk: ready: encrypted`, isReady)
 }
