@@ -81,7 +81,9 @@ func (s *server) askForCertificate(ctx context.Context) error {
 			return err
 		}
 		s.log.Info("this node's authority was revoked while it was away; it has a new certificate", "from", n.Name)
-		return s.host.Issuer.Take(chain)
+		err = s.host.Issuer.Take(chain)
+		s.host.Peers.Close() // These connections have shown the revoked certificate, so the leader refuses what they forward.
+		return err
 	}
 	return nil
 }
