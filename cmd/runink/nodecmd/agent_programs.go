@@ -42,8 +42,16 @@ func newHostPrograms(ctx context.Context, engine string, timeScale float64, log 
 	return &hostPrograms{r: replacer(timeScale, p, log), log: log, found: err, known: make(chan struct{}), patient: patient}, done
 }
 
-// identify finds out what State says.
+// identify finds out what State says. It returns as soon as ctx ends, because an agent that is slow to stop costs its node the lease.
 func (h *hostPrograms) identify(ctx context.Context) {
+	go h.hash(ctx)
+	select {
+	case <-h.known:
+	case <-ctx.Done():
+	}
+}
+
+func (h *hostPrograms) hash(ctx context.Context) {
 	defer close(h.known)
 	info := buildinfo.Read()
 	digest, err := buildinfo.Digest()
