@@ -28,7 +28,9 @@ import (
 //	3  columns of unknown origin that are declared free of personal data; folders, more formats
 //	   and nested values in sources; the nulls of SQL; more steps, kinds of join and functions; GPUs;
 //	   windows, followed sources, and steps in several slices; programs for arm64
-const Version = 3
+//	4  sources that say where their table is; sinks that leave partition columns out of their files; workbook sinks;
+//	   more functions
+const Version = 4
 
 // Plan is one compiled scenario.
 type Plan struct {

@@ -5,9 +5,9 @@ import "slices"
 // firstSteps are the step kinds of version 1.
 var firstSteps = []StepKind{StepMap, StepPred, StepFlatMap, StepJoin, StepFilter, StepSelect, StepDerive, StepAggregate}
 
-// Stamp gives the plan the oldest version whose readers run it as it is meant. third says that
-// the compiler has met a step, an argument or a function that only version 3 has.
-func (p *Plan) Stamp(third bool) {
+// Stamp gives the plan the oldest version whose readers run it as it is meant. minimum is the version that
+// the compiler needs for steps, arguments and functions that the plan's fields do not reveal.
+func (p *Plan) Stamp(minimum int) {
 	p.Version = 1
 	for i := range p.Blocks {
 		b := &p.Blocks[i]
@@ -33,7 +33,7 @@ func (p *Plan) Stamp(third bool) {
 			p.Version = 2
 		}
 	}
-	if third || p.Nulls != "" || p.Stream != nil || p.Archs != nil || slices.ContainsFunc(p.Blocks, func(b Block) bool {
+	if p.Nulls != "" || p.Stream != nil || p.Archs != nil || slices.ContainsFunc(p.Blocks, func(b Block) bool {
 		return b.descends() || b.Requires.GPUs > 0 || b.Reading != nil && b.Reading.third() || b.Step != nil && b.Step.Row != ""
 	}) {
 		p.Version = 3
@@ -47,6 +47,7 @@ func (p *Plan) Stamp(third bool) {
 		slices.ContainsFunc(p.Edges, func(e Edge) bool { return e.Spread != "" || e.Partial }) {
 		p.Version = 3
 	}
+	p.Version = max(p.Version, minimum)
 }
 
 // enumOfOthers reports whether the field has an enum of booleans or durations, which the first

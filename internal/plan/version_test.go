@@ -30,8 +30,15 @@ func TestStamp(t *testing.T) {
 	} {
 		p := twoRegions()
 		tc.change(p)
-		if p.Stamp(false); p.Version != tc.want {
+		if p.Stamp(1); p.Version != tc.want {
 			t.Errorf("%s: version %d, not %d", name, p.Version, tc.want)
 		}
+	}
+}
+
+func TestStampKeepsTheCompilersMinimum(t *testing.T) {
+	p := twoRegions()
+	if p.Stamp(4); p.Version != 4 {
+		t.Errorf("version %d, not 4", p.Version)
 	}
 }

@@ -48,6 +48,17 @@ func (s *scenario) plan() *plan.Plan {
 	}
 	s.together(p)
 	s.checkKeyOrder(p)
-	p.Stamp(s.third)
+	p.Stamp(s.minimumVersion())
 	return p
+}
+
+// minimumVersion is the oldest plan version that has every step, argument and function that the passes have met.
+func (s *scenario) minimumVersion() int {
+	switch {
+	case s.needsV4:
+		return 4
+	case s.third:
+		return 3
+	}
+	return 1
 }

@@ -26,6 +26,7 @@ type scenario struct {
 	options
 	assumed
 	third      bool   // some step or expression needs plan version 3
+	needsV4    bool   // the same for version 4
 	nulls      string // as @nulls says
 	sqlMatters bool   // some expression has other results by them
 	diags      *lang.Diagnostics
