@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -73,19 +74,25 @@ func TestStateVersion(t *testing.T) {
 	}
 }
 
-// A state of version 2 rises to the next version with every key as it was, on disk and in a backup.
-func TestStateOfVersionTwoRises(t *testing.T) {
+// The state of each earlier version rises to the newest with every key as it was, on disk and in a backup.
+func TestStateOfEarlierVersionsRises(t *testing.T) {
+	for from := uint16(2); from < StateVersion; from++ {
+		t.Run(fmt.Sprint("from ", from), func(t *testing.T) { testRise(t, from) })
+	}
+}
+
+func testRise(t *testing.T, from uint16) {
 	c := newCluster(t, 1, testScale)
 	b := c.leader(nil).barn()
 	must(t, b, cmd("put", "a=1"))
-	if err := b.Raise(t.Context(), 2); err != nil {
+	if err := b.Raise(t.Context(), from); err != nil {
 		t.Fatal(err)
 	}
 	must(t, b, cmd("later", "b=2"))
 	saved := backup(t, b)
 	before, err := ReadBackup(bytes.NewReader(saved))
-	if err != nil || before.StateVersion() != 2 {
-		t.Fatalf("the backup of version 2: %v", err)
+	if err != nil || before.StateVersion() != from {
+		t.Fatalf("the backup of version %d: %v", from, err)
 	}
 	whole := func(when string) {
 		t.Helper()

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/image"
 	"github.com/runink/runink/tools/harness"
 )
@@ -23,7 +24,7 @@ func another(t *testing.T, version string, initramfs []byte) string {
 	dir := t.TempDir()
 	files := map[string][]byte{
 		image.VmlinuzFile: part(t, image.VmlinuzFile), image.InitramfsFile: initramfs,
-		image.ManifestFile: []byte(`{"version":"` + version + `","state_version":3}`),
+		image.ManifestFile: fmt.Appendf(nil, `{"version":%q,"state_version":%d}`, version, barn.StateVersion),
 	}
 	var sums strings.Builder
 	for name, data := range files {

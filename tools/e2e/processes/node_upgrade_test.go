@@ -4,9 +4,11 @@ package processes
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/tools/netcluster"
 	"github.com/runink/runink/tools/operator"
 	"github.com/runink/runink/tools/released"
@@ -46,7 +48,7 @@ func TestNodeUpgradeNamesOlderWorkers(t *testing.T) {
 	}
 	if err := c.Until(ctx, "the state version rises", func() error {
 		out, err := newer.Run(ctx, "cluster", "status")
-		if err == nil && !strings.Contains(out, "state version  3\n") {
+		if err == nil && !strings.Contains(out, fmt.Sprintf("state version  %d\n", barn.StateVersion)) {
 			err = errors.New(out)
 		}
 		return err

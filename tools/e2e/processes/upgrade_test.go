@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/tools/e2e/shop"
 	"github.com/runink/runink/tools/netcluster"
 	"github.com/runink/runink/tools/operator"
@@ -119,7 +120,7 @@ func TestUpgradeUnderLoad(t *testing.T) {
 			newer := &operator.CLI{Bin: string(after), Config: c.CLI.Config}
 			if err := c.Until(ctx, "the state version rises", func() error {
 				out, err := newer.Run(ctx, "cluster", "status")
-				if err == nil && !strings.Contains(out, "state version  3\n") {
+				if err == nil && !strings.Contains(out, fmt.Sprintf("state version  %d\n", barn.StateVersion)) {
 					err = errors.New(out)
 				}
 				return err

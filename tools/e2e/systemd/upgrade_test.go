@@ -6,8 +6,11 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/runink/runink/controlplane/barn"
 )
 
 // another writes the programs of a release that differs from the one that runs, and returns its runink.
@@ -77,7 +80,7 @@ func wentBack(ctx context.Context, t *testing.T, s *site) {
 	bad := s.another(t, "bad", func(string) []byte {
 		return []byte(`#!/bin/sh
 [ "$1" = version ] || exec sleep infinity
-echo '{"version":"bad","system":"linux/amd64","state_version":3,"program":"sha256:'$(sha256sum <"$0" | cut -d' ' -f1)'"}'
+echo '{"version":"bad","system":"linux/amd64","state_version":` + strconv.Itoa(barn.StateVersion) + `,"program":"sha256:'$(sha256sum <"$0" | cut -d' ' -f1)'"}'
 `)
 	})
 	// The trial of programs that never get ready lasts a minute, and not three as on other emulated machines.
