@@ -219,6 +219,7 @@ type Hello struct {
 	Gpus          []string `protobuf:"bytes,14,rep,name=gpus,proto3" json:"gpus,omitempty"`                                      // the type of each GPU, such as h100; the position is the number of the GPU
 	PipelineGpus  bool     `protobuf:"varint,17,opt,name=pipeline_gpus,json=pipelineGpus,proto3" json:"pipeline_gpus,omitempty"` // it gives GPUs to the slices of pipelines too
 	Streams       bool     `protobuf:"varint,18,opt,name=streams,proto3" json:"streams,omitempty"`                               // it runs pipelines that follow their sources
+	RoutableJobs  bool     `protobuf:"varint,30,opt,name=routable_jobs,json=routableJobs,proto3" json:"routable_jobs,omitempty"` // it can give the nodes of a job addresses that submit hosts reach
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -368,6 +369,13 @@ func (x *Hello) GetPipelineGpus() bool {
 func (x *Hello) GetStreams() bool {
 	if x != nil {
 		return x.Streams
+	}
+	return false
+}
+
+func (x *Hello) GetRoutableJobs() bool {
+	if x != nil {
+		return x.RoutableJobs
 	}
 	return false
 }
@@ -2943,7 +2951,7 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\tforgotten\x18\x05 \x01(\v2\x14.runink.v1.ForgottenH\x00R\tforgottenB\t\n" +
 	"\amessage\"4\n" +
 	"\tForgotten\x12'\n" +
-	"\x0facknowledged_to\x18\x01 \x01(\x04R\x0eacknowledgedTo\"\x9e\x04\n" +
+	"\x0facknowledged_to\x18\x01 \x01(\x04R\x0eacknowledgedTo\"\xc3\x04\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x18\n" +
@@ -2961,7 +2969,8 @@ const file_runink_v1_agent_proto_rawDesc = "" +
 	"\x05hooks\x18\x10 \x01(\bR\x05hooks\x12\x12\n" +
 	"\x04gpus\x18\x0e \x03(\tR\x04gpus\x12#\n" +
 	"\rpipeline_gpus\x18\x11 \x01(\bR\fpipelineGpus\x12\x18\n" +
-	"\astreams\x18\x12 \x01(\bR\astreamsJ\x04\b\n" +
+	"\astreams\x18\x12 \x01(\bR\astreams\x12#\n" +
+	"\rroutable_jobs\x18\x1e \x01(\bR\froutableJobsJ\x04\b\n" +
 	"\x10\v\"\xde\x01\n" +
 	"\tHeartbeat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12#\n" +

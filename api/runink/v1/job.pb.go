@@ -870,6 +870,7 @@ type Job struct {
 	Steps           []*JobStep `protobuf:"bytes,40,rep,name=steps,proto3" json:"steps,omitempty"`                                            // of all attempts; only with details
 	EarlierAttempts []*Job     `protobuf:"bytes,41,rep,name=earlier_attempts,json=earlierAttempts,proto3" json:"earlier_attempts,omitempty"` // oldest first, each with only what differs between attempts; only with details
 	Partitions      []string   `protobuf:"bytes,42,rep,name=partitions,proto3" json:"partitions,omitempty"`                                  // in which it may start, while it waits and has several
+	Group           *Group     `protobuf:"bytes,43,opt,name=group,proto3" json:"group,omitempty"`                                            // the user's primary group at present; only from List, and not in a brief one
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1103,6 +1104,13 @@ func (x *Job) GetEarlierAttempts() []*Job {
 func (x *Job) GetPartitions() []string {
 	if x != nil {
 		return x.Partitions
+	}
+	return nil
+}
+
+func (x *Job) GetGroup() *Group {
+	if x != nil {
+		return x.Group
 	}
 	return nil
 }
@@ -1783,6 +1791,7 @@ func (*RecordStepResponse) Descriptor() ([]byte, []int) {
 type ReportUsageRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []*AttemptUsage        `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"` // all that run on the node
+	Load          *NodeLoad              `protobuf:"bytes,2,opt,name=load,proto3" json:"load,omitempty"` // of the whole node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1824,6 +1833,66 @@ func (x *ReportUsageRequest) GetJobs() []*AttemptUsage {
 	return nil
 }
 
+func (x *ReportUsageRequest) GetLoad() *NodeLoad {
+	if x != nil {
+		return x.Load
+	}
+	return nil
+}
+
+// NodeLoad is how busy a node is, with everything that runs on it.
+type NodeLoad struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Load          float64                `protobuf:"fixed64,1,opt,name=load,proto3" json:"load,omitempty"`                              // the average number of runnable threads over five minutes
+	FreeMemory    int64                  `protobuf:"varint,2,opt,name=free_memory,json=freeMemory,proto3" json:"free_memory,omitempty"` // bytes that programs can still get
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeLoad) Reset() {
+	*x = NodeLoad{}
+	mi := &file_runink_v1_job_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeLoad) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeLoad) ProtoMessage() {}
+
+func (x *NodeLoad) ProtoReflect() protoreflect.Message {
+	mi := &file_runink_v1_job_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeLoad.ProtoReflect.Descriptor instead.
+func (*NodeLoad) Descriptor() ([]byte, []int) {
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *NodeLoad) GetLoad() float64 {
+	if x != nil {
+		return x.Load
+	}
+	return 0
+}
+
+func (x *NodeLoad) GetFreeMemory() int64 {
+	if x != nil {
+		return x.FreeMemory
+	}
+	return 0
+}
+
 type AttemptUsage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           *SliceKey              `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`     // the attempt
@@ -1834,7 +1903,7 @@ type AttemptUsage struct {
 
 func (x *AttemptUsage) Reset() {
 	*x = AttemptUsage{}
-	mi := &file_runink_v1_job_proto_msgTypes[18]
+	mi := &file_runink_v1_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1846,7 +1915,7 @@ func (x *AttemptUsage) String() string {
 func (*AttemptUsage) ProtoMessage() {}
 
 func (x *AttemptUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[18]
+	mi := &file_runink_v1_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1859,7 +1928,7 @@ func (x *AttemptUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptUsage.ProtoReflect.Descriptor instead.
 func (*AttemptUsage) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{18}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AttemptUsage) GetKey() *SliceKey {
@@ -1884,7 +1953,7 @@ type ReportUsageResponse struct {
 
 func (x *ReportUsageResponse) Reset() {
 	*x = ReportUsageResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[19]
+	mi := &file_runink_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1896,7 +1965,7 @@ func (x *ReportUsageResponse) String() string {
 func (*ReportUsageResponse) ProtoMessage() {}
 
 func (x *ReportUsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[19]
+	mi := &file_runink_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1909,7 +1978,7 @@ func (x *ReportUsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportUsageResponse.ProtoReflect.Descriptor instead.
 func (*ReportUsageResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 type ChangeJobRequest struct {
@@ -1919,13 +1988,13 @@ type ChangeJobRequest struct {
 	CallerUid uint32 `protobuf:"varint,2,opt,name=caller_uid,json=callerUid,proto3" json:"caller_uid,omitempty"` // set by the agent
 	Id        uint64 `protobuf:"varint,3,opt,name=id,proto3" json:"id,omitempty"`                                // of a job, an array or an element
 	Indexes   string `protobuf:"bytes,4,opt,name=indexes,proto3" json:"indexes,omitempty"`                       // only these elements of the array
-	// Cancel ignores what has ended. Hold and release are for a whole job or array; signal for what is running.
+	// Cancel ignores what has ended, and signal is for what is running.
 	// Requeue is for what is running or has just failed, and requeuehold also holds the job.
 	// With uhold an operator holds a job so that its user can release it.
 	Action        string     `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
 	Signal        int32      `protobuf:"varint,6,opt,name=signal,proto3" json:"signal,omitempty"`                     // its number, for the action signal
 	ToScript      bool       `protobuf:"varint,7,opt,name=to_script,json=toScript,proto3" json:"to_script,omitempty"` // the signal goes to the script
-	ToSteps       bool       `protobuf:"varint,8,opt,name=to_steps,json=toSteps,proto3" json:"to_steps,omitempty"`    // the signal goes to the steps
+	ToSteps       bool       `protobuf:"varint,8,opt,name=to_steps,json=toSteps,proto3" json:"to_steps,omitempty"`    // the signal goes to the steps; with to_script it also goes to the script's children
 	Update        *JobUpdate `protobuf:"bytes,9,opt,name=update,proto3" json:"update,omitempty"`                      // for the action update
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1933,7 +2002,7 @@ type ChangeJobRequest struct {
 
 func (x *ChangeJobRequest) Reset() {
 	*x = ChangeJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[20]
+	mi := &file_runink_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1945,7 +2014,7 @@ func (x *ChangeJobRequest) String() string {
 func (*ChangeJobRequest) ProtoMessage() {}
 
 func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[20]
+	mi := &file_runink_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1958,7 +2027,7 @@ func (x *ChangeJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobRequest.ProtoReflect.Descriptor instead.
 func (*ChangeJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ChangeJobRequest) GetRequestId() string {
@@ -2059,7 +2128,7 @@ type JobUpdate struct {
 
 func (x *JobUpdate) Reset() {
 	*x = JobUpdate{}
-	mi := &file_runink_v1_job_proto_msgTypes[21]
+	mi := &file_runink_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2071,7 +2140,7 @@ func (x *JobUpdate) String() string {
 func (*JobUpdate) ProtoMessage() {}
 
 func (x *JobUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[21]
+	mi := &file_runink_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2084,7 +2153,7 @@ func (x *JobUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobUpdate.ProtoReflect.Descriptor instead.
 func (*JobUpdate) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *JobUpdate) GetName() string {
@@ -2264,7 +2333,7 @@ type JobNames struct {
 
 func (x *JobNames) Reset() {
 	*x = JobNames{}
-	mi := &file_runink_v1_job_proto_msgTypes[22]
+	mi := &file_runink_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2276,7 +2345,7 @@ func (x *JobNames) String() string {
 func (*JobNames) ProtoMessage() {}
 
 func (x *JobNames) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[22]
+	mi := &file_runink_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2289,7 +2358,7 @@ func (x *JobNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobNames.ProtoReflect.Descriptor instead.
 func (*JobNames) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *JobNames) GetList() []string {
@@ -2311,7 +2380,7 @@ type JobDependencies struct {
 
 func (x *JobDependencies) Reset() {
 	*x = JobDependencies{}
-	mi := &file_runink_v1_job_proto_msgTypes[23]
+	mi := &file_runink_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2323,7 +2392,7 @@ func (x *JobDependencies) String() string {
 func (*JobDependencies) ProtoMessage() {}
 
 func (x *JobDependencies) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[23]
+	mi := &file_runink_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2336,7 +2405,7 @@ func (x *JobDependencies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobDependencies.ProtoReflect.Descriptor instead.
 func (*JobDependencies) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *JobDependencies) GetList() []*JobDependency {
@@ -2368,7 +2437,7 @@ type ChangeJobResponse struct {
 
 func (x *ChangeJobResponse) Reset() {
 	*x = ChangeJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[24]
+	mi := &file_runink_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2380,7 +2449,7 @@ func (x *ChangeJobResponse) String() string {
 func (*ChangeJobResponse) ProtoMessage() {}
 
 func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[24]
+	mi := &file_runink_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2393,7 +2462,7 @@ func (x *ChangeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeJobResponse.ProtoReflect.Descriptor instead.
 func (*ChangeJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 type ListPartitionsRequest struct {
@@ -2406,7 +2475,7 @@ type ListPartitionsRequest struct {
 
 func (x *ListPartitionsRequest) Reset() {
 	*x = ListPartitionsRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[25]
+	mi := &file_runink_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2418,7 +2487,7 @@ func (x *ListPartitionsRequest) String() string {
 func (*ListPartitionsRequest) ProtoMessage() {}
 
 func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[25]
+	mi := &file_runink_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2431,7 +2500,7 @@ func (x *ListPartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsRequest.ProtoReflect.Descriptor instead.
 func (*ListPartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListPartitionsRequest) GetCallerUid() uint32 {
@@ -2465,7 +2534,7 @@ type ListPartitionsResponse struct {
 
 func (x *ListPartitionsResponse) Reset() {
 	*x = ListPartitionsResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[26]
+	mi := &file_runink_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2477,7 +2546,7 @@ func (x *ListPartitionsResponse) String() string {
 func (*ListPartitionsResponse) ProtoMessage() {}
 
 func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[26]
+	mi := &file_runink_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2490,7 +2559,7 @@ func (x *ListPartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPartitionsResponse.ProtoReflect.Descriptor instead.
 func (*ListPartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListPartitionsResponse) GetPartitions() []*PartitionNodes {
@@ -2566,7 +2635,7 @@ type PartitionNodes struct {
 
 func (x *PartitionNodes) Reset() {
 	*x = PartitionNodes{}
-	mi := &file_runink_v1_job_proto_msgTypes[27]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2578,7 +2647,7 @@ func (x *PartitionNodes) String() string {
 func (*PartitionNodes) ProtoMessage() {}
 
 func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[27]
+	mi := &file_runink_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2591,7 +2660,7 @@ func (x *PartitionNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionNodes.ProtoReflect.Descriptor instead.
 func (*PartitionNodes) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PartitionNodes) GetPartition() *Partition {
@@ -2622,13 +2691,15 @@ type JobNode struct {
 	AllocatedNamed  map[string]int64       `protobuf:"bytes,10,rep,name=allocated_named,json=allocatedNamed,proto3" json:"allocated_named,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // by jobs
 	Reservation     string                 `protobuf:"bytes,11,opt,name=reservation,proto3" json:"reservation,omitempty"`                                                                                                        // that holds the node at present
 	Maintenance     bool                   `protobuf:"varint,12,opt,name=maintenance,proto3" json:"maintenance,omitempty"`                                                                                                       // that reservation is a maintenance window
+	Load            *NodeLoad              `protobuf:"bytes,13,opt,name=load,proto3" json:"load,omitempty"`                                                                                                                      // unset unless the node has reported it lately
+	Scratch         int64                  `protobuf:"varint,14,opt,name=scratch,proto3" json:"scratch,omitempty"`                                                                                                               // bytes that it has for scratch disks
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *JobNode) Reset() {
 	*x = JobNode{}
-	mi := &file_runink_v1_job_proto_msgTypes[28]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2640,7 +2711,7 @@ func (x *JobNode) String() string {
 func (*JobNode) ProtoMessage() {}
 
 func (x *JobNode) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[28]
+	mi := &file_runink_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2653,7 +2724,7 @@ func (x *JobNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobNode.ProtoReflect.Descriptor instead.
 func (*JobNode) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *JobNode) GetName() string {
@@ -2740,6 +2811,20 @@ func (x *JobNode) GetMaintenance() bool {
 	return false
 }
 
+func (x *JobNode) GetLoad() *NodeLoad {
+	if x != nil {
+		return x.Load
+	}
+	return nil
+}
+
+func (x *JobNode) GetScratch() int64 {
+	if x != nil {
+		return x.Scratch
+	}
+	return 0
+}
+
 type JobPrioritiesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CallerUid     uint32                 `protobuf:"varint,1,opt,name=caller_uid,json=callerUid,proto3" json:"caller_uid,omitempty"` // set by the agent
@@ -2750,7 +2835,7 @@ type JobPrioritiesRequest struct {
 
 func (x *JobPrioritiesRequest) Reset() {
 	*x = JobPrioritiesRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[29]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2762,7 +2847,7 @@ func (x *JobPrioritiesRequest) String() string {
 func (*JobPrioritiesRequest) ProtoMessage() {}
 
 func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[29]
+	mi := &file_runink_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2775,7 +2860,7 @@ func (x *JobPrioritiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesRequest.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *JobPrioritiesRequest) GetCallerUid() uint32 {
@@ -2803,7 +2888,7 @@ type JobPrioritiesResponse struct {
 
 func (x *JobPrioritiesResponse) Reset() {
 	*x = JobPrioritiesResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[30]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2815,7 +2900,7 @@ func (x *JobPrioritiesResponse) String() string {
 func (*JobPrioritiesResponse) ProtoMessage() {}
 
 func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[30]
+	mi := &file_runink_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2828,7 +2913,7 @@ func (x *JobPrioritiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPrioritiesResponse.ProtoReflect.Descriptor instead.
 func (*JobPrioritiesResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *JobPrioritiesResponse) GetWeights() *PriorityWeights {
@@ -2868,7 +2953,7 @@ type FairShare struct {
 
 func (x *FairShare) Reset() {
 	*x = FairShare{}
-	mi := &file_runink_v1_job_proto_msgTypes[31]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2880,7 +2965,7 @@ func (x *FairShare) String() string {
 func (*FairShare) ProtoMessage() {}
 
 func (x *FairShare) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[31]
+	mi := &file_runink_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2893,7 +2978,7 @@ func (x *FairShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FairShare.ProtoReflect.Descriptor instead.
 func (*FairShare) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *FairShare) GetHerd() string {
@@ -2955,7 +3040,7 @@ type ReadJobScriptRequest struct {
 
 func (x *ReadJobScriptRequest) Reset() {
 	*x = ReadJobScriptRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2967,7 +3052,7 @@ func (x *ReadJobScriptRequest) String() string {
 func (*ReadJobScriptRequest) ProtoMessage() {}
 
 func (x *ReadJobScriptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[32]
+	mi := &file_runink_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2980,7 +3065,7 @@ func (x *ReadJobScriptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobScriptRequest.ProtoReflect.Descriptor instead.
 func (*ReadJobScriptRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ReadJobScriptRequest) GetCallerUid() uint32 {
@@ -3006,7 +3091,7 @@ type ReadJobScriptResponse struct {
 
 func (x *ReadJobScriptResponse) Reset() {
 	*x = ReadJobScriptResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[33]
+	mi := &file_runink_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3018,7 +3103,7 @@ func (x *ReadJobScriptResponse) String() string {
 func (*ReadJobScriptResponse) ProtoMessage() {}
 
 func (x *ReadJobScriptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[33]
+	mi := &file_runink_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3031,7 +3116,7 @@ func (x *ReadJobScriptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobScriptResponse.ProtoReflect.Descriptor instead.
 func (*ReadJobScriptResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReadJobScriptResponse) GetText() []byte {
@@ -3045,13 +3130,14 @@ type ExplainJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CallerUid     uint32                 `protobuf:"varint,1,opt,name=caller_uid,json=callerUid,proto3" json:"caller_uid,omitempty"` // set by the agent
 	Id            uint64                 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`                                // of a job, an array or an element
+	Index         *int32                 `protobuf:"varint,3,opt,name=index,proto3,oneof" json:"index,omitempty"`                    // only this element of the array
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[34]
+	mi := &file_runink_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3063,7 +3149,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[34]
+	mi := &file_runink_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3076,7 +3162,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ExplainJobRequest) GetCallerUid() uint32 {
@@ -3089,6 +3175,13 @@ func (x *ExplainJobRequest) GetCallerUid() uint32 {
 func (x *ExplainJobRequest) GetId() uint64 {
 	if x != nil {
 		return x.Id
+	}
+	return 0
+}
+
+func (x *ExplainJobRequest) GetIndex() int32 {
+	if x != nil && x.Index != nil {
+		return *x.Index
 	}
 	return 0
 }
@@ -3106,7 +3199,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[35]
+	mi := &file_runink_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3118,7 +3211,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[35]
+	mi := &file_runink_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3131,7 +3224,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ExplainJobResponse) GetSummary() string {
@@ -3178,7 +3271,7 @@ type LaunchJobRequest struct {
 
 func (x *LaunchJobRequest) Reset() {
 	*x = LaunchJobRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[36]
+	mi := &file_runink_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3190,7 +3283,7 @@ func (x *LaunchJobRequest) String() string {
 func (*LaunchJobRequest) ProtoMessage() {}
 
 func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[36]
+	mi := &file_runink_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3203,7 +3296,7 @@ func (x *LaunchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaunchJobRequest.ProtoReflect.Descriptor instead.
 func (*LaunchJobRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LaunchJobRequest) GetKey() *SliceKey {
@@ -3214,32 +3307,34 @@ func (x *LaunchJobRequest) GetKey() *SliceKey {
 }
 
 type JobLaunch struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Job            *Job                   `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`                                               // with its node
-	Script         *JobScript             `protobuf:"bytes,2,opt,name=script,proto3" json:"script,omitempty"`                                         // what to run
-	User           *User                  `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`                                             // as whom
-	Mounts         []*Mount               `protobuf:"bytes,4,rep,name=mounts,proto3" json:"mounts,omitempty"`                                         // what it sees, by path
-	Cluster        string                 `protobuf:"bytes,5,opt,name=cluster,proto3" json:"cluster,omitempty"`                                       // its name
-	Share          int32                  `protobuf:"varint,6,opt,name=share,proto3" json:"share,omitempty"`                                          // the position of this node in job.shares
-	Addresses      []string               `protobuf:"bytes,7,rep,name=addresses,proto3" json:"addresses,omitempty"`                                   // of the job's slices, in the order of job.shares
-	Gpus           []int32                `protobuf:"varint,8,rep,packed,name=gpus,proto3" json:"gpus,omitempty"`                                     // the numbers of this node's GPUs that the job has; the agent sets them
-	Egress         []string               `protobuf:"bytes,20,rep,name=egress,proto3" json:"egress,omitempty"`                                        // the herd's allow-list; the agent sets it
-	AmdGpus        bool                   `protobuf:"varint,21,opt,name=amd_gpus,json=amdGpus,proto3" json:"amd_gpus,omitempty"`                      // the job's GPUs on this node are AMD's; the agent sets it
-	Groups         []*Group               `protobuf:"bytes,23,rep,name=groups,proto3" json:"groups,omitempty"`                                        // those of the user that have a recorded name
-	MemoryPerCpu   int64                  `protobuf:"varint,24,opt,name=memory_per_cpu,json=memoryPerCpu,proto3" json:"memory_per_cpu,omitempty"`     // bytes, of its partition
-	System         *SystemVersion         `protobuf:"bytes,22,opt,name=system,proto3" json:"system,omitempty"`                                        // that it sees; unset: the folders of the host
-	OwnCpus        bool                   `protobuf:"varint,25,opt,name=own_cpus,json=ownCpus,proto3" json:"own_cpus,omitempty"`                      // its partition gives each job processors of its own
-	Cpus           []int32                `protobuf:"varint,26,rep,packed,name=cpus,proto3" json:"cpus,omitempty"`                                    // the numbers of those on this node; the agent sets them; empty: it shares all
-	Network        string                 `protobuf:"bytes,27,opt,name=network,proto3" json:"network,omitempty"`                                      // as in Partition
-	UserNamespaces bool                   `protobuf:"varint,28,opt,name=user_namespaces,json=userNamespaces,proto3" json:"user_namespaces,omitempty"` // as in Partition
-	Rdma           bool                   `protobuf:"varint,29,opt,name=rdma,proto3" json:"rdma,omitempty"`                                           // as in Partition
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Job               *Job                   `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`                                                       // with its node
+	Script            *JobScript             `protobuf:"bytes,2,opt,name=script,proto3" json:"script,omitempty"`                                                 // what to run
+	User              *User                  `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`                                                     // as whom
+	Mounts            []*Mount               `protobuf:"bytes,4,rep,name=mounts,proto3" json:"mounts,omitempty"`                                                 // what it sees, by path
+	Cluster           string                 `protobuf:"bytes,5,opt,name=cluster,proto3" json:"cluster,omitempty"`                                               // its name
+	Share             int32                  `protobuf:"varint,6,opt,name=share,proto3" json:"share,omitempty"`                                                  // the position of this node in job.shares
+	Addresses         []string               `protobuf:"bytes,7,rep,name=addresses,proto3" json:"addresses,omitempty"`                                           // of the job's slices, in the order of job.shares
+	Gpus              []int32                `protobuf:"varint,8,rep,packed,name=gpus,proto3" json:"gpus,omitempty"`                                             // the numbers of this node's GPUs that the job has; the agent sets them
+	Egress            []string               `protobuf:"bytes,20,rep,name=egress,proto3" json:"egress,omitempty"`                                                // the herd's allow-list; the agent sets it
+	AmdGpus           bool                   `protobuf:"varint,21,opt,name=amd_gpus,json=amdGpus,proto3" json:"amd_gpus,omitempty"`                              // the job's GPUs on this node are AMD's; the agent sets it
+	Groups            []*Group               `protobuf:"bytes,23,rep,name=groups,proto3" json:"groups,omitempty"`                                                // those of the user that have a recorded name
+	MemoryPerCpu      int64                  `protobuf:"varint,24,opt,name=memory_per_cpu,json=memoryPerCpu,proto3" json:"memory_per_cpu,omitempty"`             // bytes, of its partition
+	System            *SystemVersion         `protobuf:"bytes,22,opt,name=system,proto3" json:"system,omitempty"`                                                // that it sees; unset: the folders of the host
+	OwnCpus           bool                   `protobuf:"varint,25,opt,name=own_cpus,json=ownCpus,proto3" json:"own_cpus,omitempty"`                              // its partition gives each job processors of its own
+	Cpus              []int32                `protobuf:"varint,26,rep,packed,name=cpus,proto3" json:"cpus,omitempty"`                                            // the numbers of those on this node; the agent sets them; empty: it shares all
+	Network           string                 `protobuf:"bytes,27,opt,name=network,proto3" json:"network,omitempty"`                                              // as in Partition
+	UserNamespaces    bool                   `protobuf:"varint,28,opt,name=user_namespaces,json=userNamespaces,proto3" json:"user_namespaces,omitempty"`         // as in Partition
+	Rdma              bool                   `protobuf:"varint,29,opt,name=rdma,proto3" json:"rdma,omitempty"`                                                   // as in Partition
+	Routable          bool                   `protobuf:"varint,30,opt,name=routable,proto3" json:"routable,omitempty"`                                           // the job's nodes get addresses that submit hosts reach
+	RoutableAddresses []string               `protobuf:"bytes,31,rep,name=routable_addresses,json=routableAddresses,proto3" json:"routable_addresses,omitempty"` // those, in the order of job.shares; the agent sets them
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *JobLaunch) Reset() {
 	*x = JobLaunch{}
-	mi := &file_runink_v1_job_proto_msgTypes[37]
+	mi := &file_runink_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3251,7 +3346,7 @@ func (x *JobLaunch) String() string {
 func (*JobLaunch) ProtoMessage() {}
 
 func (x *JobLaunch) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[37]
+	mi := &file_runink_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3264,7 +3359,7 @@ func (x *JobLaunch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLaunch.ProtoReflect.Descriptor instead.
 func (*JobLaunch) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *JobLaunch) GetJob() *Job {
@@ -3393,6 +3488,20 @@ func (x *JobLaunch) GetRdma() bool {
 	return false
 }
 
+func (x *JobLaunch) GetRoutable() bool {
+	if x != nil {
+		return x.Routable
+	}
+	return false
+}
+
+func (x *JobLaunch) GetRoutableAddresses() []string {
+	if x != nil {
+		return x.RoutableAddresses
+	}
+	return nil
+}
+
 type VouchRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // that has asked the caller for a connection
@@ -3403,7 +3512,7 @@ type VouchRequest struct {
 
 func (x *VouchRequest) Reset() {
 	*x = VouchRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[38]
+	mi := &file_runink_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3415,7 +3524,7 @@ func (x *VouchRequest) String() string {
 func (*VouchRequest) ProtoMessage() {}
 
 func (x *VouchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[38]
+	mi := &file_runink_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3428,7 +3537,7 @@ func (x *VouchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VouchRequest.ProtoReflect.Descriptor instead.
 func (*VouchRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *VouchRequest) GetNode() string {
@@ -3453,7 +3562,7 @@ type VouchResponse struct {
 
 func (x *VouchResponse) Reset() {
 	*x = VouchResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[39]
+	mi := &file_runink_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3465,7 +3574,7 @@ func (x *VouchResponse) String() string {
 func (*VouchResponse) ProtoMessage() {}
 
 func (x *VouchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[39]
+	mi := &file_runink_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3478,7 +3587,7 @@ func (x *VouchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VouchResponse.ProtoReflect.Descriptor instead.
 func (*VouchResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 type DrainCallerRequest struct {
@@ -3490,7 +3599,7 @@ type DrainCallerRequest struct {
 
 func (x *DrainCallerRequest) Reset() {
 	*x = DrainCallerRequest{}
-	mi := &file_runink_v1_job_proto_msgTypes[40]
+	mi := &file_runink_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3502,7 +3611,7 @@ func (x *DrainCallerRequest) String() string {
 func (*DrainCallerRequest) ProtoMessage() {}
 
 func (x *DrainCallerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[40]
+	mi := &file_runink_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3515,7 +3624,7 @@ func (x *DrainCallerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainCallerRequest.ProtoReflect.Descriptor instead.
 func (*DrainCallerRequest) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DrainCallerRequest) GetReason() string {
@@ -3533,7 +3642,7 @@ type DrainCallerResponse struct {
 
 func (x *DrainCallerResponse) Reset() {
 	*x = DrainCallerResponse{}
-	mi := &file_runink_v1_job_proto_msgTypes[41]
+	mi := &file_runink_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3545,7 +3654,7 @@ func (x *DrainCallerResponse) String() string {
 func (*DrainCallerResponse) ProtoMessage() {}
 
 func (x *DrainCallerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_runink_v1_job_proto_msgTypes[41]
+	mi := &file_runink_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3558,7 +3667,7 @@ func (x *DrainCallerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainCallerResponse.ProtoReflect.Descriptor instead.
 func (*DrainCallerResponse) Descriptor() ([]byte, []int) {
-	return file_runink_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_runink_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 var File_runink_v1_job_proto protoreflect.FileDescriptor
@@ -3667,7 +3776,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\xbaH\a\x92\x01\x04\b\x01\x10@R\x04jobs\"D\n" +
 	"\x16SubmitManyJobsResponse\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x18\n" +
-	"\anotices\x18\x02 \x03(\tR\anotices\"\xd2\a\n" +
+	"\anotices\x18\x02 \x03(\tR\anotices\"\xfa\a\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x19\n" +
 	"\barray_id\x18\x02 \x01(\x04R\aarrayId\x12\x18\n" +
@@ -3701,7 +3810,8 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x10earlier_attempts\x18) \x03(\v2\x0e.runink.v1.JobR\x0fearlierAttempts\x12\x1e\n" +
 	"\n" +
 	"partitions\x18* \x03(\tR\n" +
-	"partitions\"\x8d\x03\n" +
+	"partitions\x12&\n" +
+	"\x05group\x18+ \x01(\v2\x10.runink.v1.GroupR\x05group\"\x8d\x03\n" +
 	"\aJobStep\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x1b\n" +
@@ -3767,9 +3877,14 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"caller_uid\x18\x02 \x01(\rR\tcallerUid\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\x04R\x02id\x12.\n" +
 	"\x04step\x18\x04 \x01(\v2\x12.runink.v1.JobStepB\x06\xbaH\x03\xc8\x01\x01R\x04step\"\x14\n" +
-	"\x12RecordStepResponse\"A\n" +
+	"\x12RecordStepResponse\"j\n" +
 	"\x12ReportUsageRequest\x12+\n" +
-	"\x04jobs\x18\x01 \x03(\v2\x17.runink.v1.AttemptUsageR\x04jobs\"]\n" +
+	"\x04jobs\x18\x01 \x03(\v2\x17.runink.v1.AttemptUsageR\x04jobs\x12'\n" +
+	"\x04load\x18\x02 \x01(\v2\x13.runink.v1.NodeLoadR\x04load\"?\n" +
+	"\bNodeLoad\x12\x12\n" +
+	"\x04load\x18\x01 \x01(\x01R\x04load\x12\x1f\n" +
+	"\vfree_memory\x18\x02 \x01(\x03R\n" +
+	"freeMemory\"]\n" +
 	"\fAttemptUsage\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyR\x03key\x12&\n" +
 	"\x05usage\x18\x02 \x01(\v2\x10.runink.v1.UsageR\x05usage\"\x15\n" +
@@ -3859,7 +3974,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"n\n" +
 	"\x0ePartitionNodes\x122\n" +
 	"\tpartition\x18\x01 \x01(\v2\x14.runink.v1.PartitionR\tpartition\x12(\n" +
-	"\x05nodes\x18\x02 \x03(\v2\x12.runink.v1.JobNodeR\x05nodes\"\x83\x05\n" +
+	"\x05nodes\x18\x02 \x03(\v2\x12.runink.v1.JobNodeR\x05nodes\"\xc6\x05\n" +
 	"\aJobNode\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -3873,7 +3988,9 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x0fallocated_named\x18\n" +
 	" \x03(\v2&.runink.v1.JobNode.AllocatedNamedEntryR\x0eallocatedNamed\x12 \n" +
 	"\vreservation\x18\v \x01(\tR\vreservation\x12 \n" +
-	"\vmaintenance\x18\f \x01(\bR\vmaintenance\x1a9\n" +
+	"\vmaintenance\x18\f \x01(\bR\vmaintenance\x12'\n" +
+	"\x04load\x18\r \x01(\v2\x13.runink.v1.NodeLoadR\x04load\x12\x18\n" +
+	"\ascratch\x18\x0e \x01(\x03R\ascratch\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
@@ -3906,11 +4023,13 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\"+\n" +
 	"\x15ReadJobScriptResponse\x12\x12\n" +
-	"\x04text\x18\x01 \x01(\fR\x04text\"B\n" +
+	"\x04text\x18\x01 \x01(\fR\x04text\"g\n" +
 	"\x11ExplainJobRequest\x12\x1d\n" +
 	"\n" +
 	"caller_uid\x18\x01 \x01(\rR\tcallerUid\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\x04R\x02id\"\xf3\x01\n" +
+	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x19\n" +
+	"\x05index\x18\x03 \x01(\x05H\x00R\x05index\x88\x01\x01B\b\n" +
+	"\x06_index\"\xf3\x01\n" +
 	"\x12ExplainJobResponse\x12\x18\n" +
 	"\asummary\x18\x01 \x01(\tR\asummary\x12\x16\n" +
 	"\x06remedy\x18\x02 \x01(\tR\x06remedy\x12A\n" +
@@ -3918,7 +4037,7 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\bpriority\x18\x04 \x01(\v2\x16.runink.v1.JobPriorityR\bpriority\x124\n" +
 	"\areasons\x18\x05 \x03(\v2\x1a.runink.v1.PlacementReasonR\areasons\"A\n" +
 	"\x10LaunchJobRequest\x12-\n" +
-	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyB\x06\xbaH\x03\xc8\x01\x01R\x03key\"\xc7\x04\n" +
+	"\x03key\x18\x01 \x01(\v2\x13.runink.v1.SliceKeyB\x06\xbaH\x03\xc8\x01\x01R\x03key\"\x92\x05\n" +
 	"\tJobLaunch\x12 \n" +
 	"\x03job\x18\x01 \x01(\v2\x0e.runink.v1.JobR\x03job\x12,\n" +
 	"\x06script\x18\x02 \x01(\v2\x14.runink.v1.JobScriptR\x06script\x12#\n" +
@@ -3937,7 +4056,9 @@ const file_runink_v1_job_proto_rawDesc = "" +
 	"\x04cpus\x18\x1a \x03(\x05R\x04cpus\x12\x18\n" +
 	"\anetwork\x18\x1b \x01(\tR\anetwork\x12'\n" +
 	"\x0fuser_namespaces\x18\x1c \x01(\bR\x0euserNamespaces\x12\x12\n" +
-	"\x04rdma\x18\x1d \x01(\bR\x04rdma\"?\n" +
+	"\x04rdma\x18\x1d \x01(\bR\x04rdma\x12\x1a\n" +
+	"\broutable\x18\x1e \x01(\bR\broutable\x12-\n" +
+	"\x12routable_addresses\x18\x1f \x03(\tR\x11routableAddresses\"?\n" +
 	"\fVouchRequest\x12\x1d\n" +
 	"\x04node\x18\x01 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18?R\x04node\x12\x10\n" +
 	"\x03uid\x18\x02 \x01(\rR\x03uid\"\x0f\n" +
@@ -3980,7 +4101,7 @@ func file_runink_v1_job_proto_rawDescGZIP() []byte {
 	return file_runink_v1_job_proto_rawDescData
 }
 
-var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_runink_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_runink_v1_job_proto_goTypes = []any{
 	(*JobSpec)(nil),                // 0: runink.v1.JobSpec
 	(*JobSignal)(nil),              // 1: runink.v1.JobSignal
@@ -4000,154 +4121,158 @@ var file_runink_v1_job_proto_goTypes = []any{
 	(*RecordStepRequest)(nil),      // 15: runink.v1.RecordStepRequest
 	(*RecordStepResponse)(nil),     // 16: runink.v1.RecordStepResponse
 	(*ReportUsageRequest)(nil),     // 17: runink.v1.ReportUsageRequest
-	(*AttemptUsage)(nil),           // 18: runink.v1.AttemptUsage
-	(*ReportUsageResponse)(nil),    // 19: runink.v1.ReportUsageResponse
-	(*ChangeJobRequest)(nil),       // 20: runink.v1.ChangeJobRequest
-	(*JobUpdate)(nil),              // 21: runink.v1.JobUpdate
-	(*JobNames)(nil),               // 22: runink.v1.JobNames
-	(*JobDependencies)(nil),        // 23: runink.v1.JobDependencies
-	(*ChangeJobResponse)(nil),      // 24: runink.v1.ChangeJobResponse
-	(*ListPartitionsRequest)(nil),  // 25: runink.v1.ListPartitionsRequest
-	(*ListPartitionsResponse)(nil), // 26: runink.v1.ListPartitionsResponse
-	(*PartitionNodes)(nil),         // 27: runink.v1.PartitionNodes
-	(*JobNode)(nil),                // 28: runink.v1.JobNode
-	(*JobPrioritiesRequest)(nil),   // 29: runink.v1.JobPrioritiesRequest
-	(*JobPrioritiesResponse)(nil),  // 30: runink.v1.JobPrioritiesResponse
-	(*FairShare)(nil),              // 31: runink.v1.FairShare
-	(*ReadJobScriptRequest)(nil),   // 32: runink.v1.ReadJobScriptRequest
-	(*ReadJobScriptResponse)(nil),  // 33: runink.v1.ReadJobScriptResponse
-	(*ExplainJobRequest)(nil),      // 34: runink.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),     // 35: runink.v1.ExplainJobResponse
-	(*LaunchJobRequest)(nil),       // 36: runink.v1.LaunchJobRequest
-	(*JobLaunch)(nil),              // 37: runink.v1.JobLaunch
-	(*VouchRequest)(nil),           // 38: runink.v1.VouchRequest
-	(*VouchResponse)(nil),          // 39: runink.v1.VouchResponse
-	(*DrainCallerRequest)(nil),     // 40: runink.v1.DrainCallerRequest
-	(*DrainCallerResponse)(nil),    // 41: runink.v1.DrainCallerResponse
-	nil,                            // 42: runink.v1.JobSpec.PerNodeEntry
-	nil,                            // 43: runink.v1.JobSpec.PerTaskEntry
-	nil,                            // 44: runink.v1.JobSpec.PerJobEntry
-	nil,                            // 45: runink.v1.JobShare.NamedEntry
-	nil,                            // 46: runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	nil,                            // 47: runink.v1.JobNode.LabelsEntry
-	nil,                            // 48: runink.v1.JobNode.NamedEntry
-	nil,                            // 49: runink.v1.JobNode.AllocatedNamedEntry
-	(*JobDependency)(nil),          // 50: runink.v1.JobDependency
-	(*timestamppb.Timestamp)(nil),  // 51: google.protobuf.Timestamp
-	(*Usage)(nil),                  // 52: runink.v1.Usage
-	(*SliceKey)(nil),               // 53: runink.v1.SliceKey
-	(*User)(nil),                   // 54: runink.v1.User
-	(*Reservation)(nil),            // 55: runink.v1.Reservation
-	(*Licence)(nil),                // 56: runink.v1.Licence
-	(*JobAccount)(nil),             // 57: runink.v1.JobAccount
-	(*QOS)(nil),                    // 58: runink.v1.QOS
-	(*Partition)(nil),              // 59: runink.v1.Partition
-	(*PriorityWeights)(nil),        // 60: runink.v1.PriorityWeights
-	(*JobPriority)(nil),            // 61: runink.v1.JobPriority
-	(*PlacementReason)(nil),        // 62: runink.v1.PlacementReason
-	(*Mount)(nil),                  // 63: runink.v1.Mount
-	(*Group)(nil),                  // 64: runink.v1.Group
-	(*SystemVersion)(nil),          // 65: runink.v1.SystemVersion
+	(*NodeLoad)(nil),               // 18: runink.v1.NodeLoad
+	(*AttemptUsage)(nil),           // 19: runink.v1.AttemptUsage
+	(*ReportUsageResponse)(nil),    // 20: runink.v1.ReportUsageResponse
+	(*ChangeJobRequest)(nil),       // 21: runink.v1.ChangeJobRequest
+	(*JobUpdate)(nil),              // 22: runink.v1.JobUpdate
+	(*JobNames)(nil),               // 23: runink.v1.JobNames
+	(*JobDependencies)(nil),        // 24: runink.v1.JobDependencies
+	(*ChangeJobResponse)(nil),      // 25: runink.v1.ChangeJobResponse
+	(*ListPartitionsRequest)(nil),  // 26: runink.v1.ListPartitionsRequest
+	(*ListPartitionsResponse)(nil), // 27: runink.v1.ListPartitionsResponse
+	(*PartitionNodes)(nil),         // 28: runink.v1.PartitionNodes
+	(*JobNode)(nil),                // 29: runink.v1.JobNode
+	(*JobPrioritiesRequest)(nil),   // 30: runink.v1.JobPrioritiesRequest
+	(*JobPrioritiesResponse)(nil),  // 31: runink.v1.JobPrioritiesResponse
+	(*FairShare)(nil),              // 32: runink.v1.FairShare
+	(*ReadJobScriptRequest)(nil),   // 33: runink.v1.ReadJobScriptRequest
+	(*ReadJobScriptResponse)(nil),  // 34: runink.v1.ReadJobScriptResponse
+	(*ExplainJobRequest)(nil),      // 35: runink.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),     // 36: runink.v1.ExplainJobResponse
+	(*LaunchJobRequest)(nil),       // 37: runink.v1.LaunchJobRequest
+	(*JobLaunch)(nil),              // 38: runink.v1.JobLaunch
+	(*VouchRequest)(nil),           // 39: runink.v1.VouchRequest
+	(*VouchResponse)(nil),          // 40: runink.v1.VouchResponse
+	(*DrainCallerRequest)(nil),     // 41: runink.v1.DrainCallerRequest
+	(*DrainCallerResponse)(nil),    // 42: runink.v1.DrainCallerResponse
+	nil,                            // 43: runink.v1.JobSpec.PerNodeEntry
+	nil,                            // 44: runink.v1.JobSpec.PerTaskEntry
+	nil,                            // 45: runink.v1.JobSpec.PerJobEntry
+	nil,                            // 46: runink.v1.JobShare.NamedEntry
+	nil,                            // 47: runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	nil,                            // 48: runink.v1.JobNode.LabelsEntry
+	nil,                            // 49: runink.v1.JobNode.NamedEntry
+	nil,                            // 50: runink.v1.JobNode.AllocatedNamedEntry
+	(*JobDependency)(nil),          // 51: runink.v1.JobDependency
+	(*timestamppb.Timestamp)(nil),  // 52: google.protobuf.Timestamp
+	(*Usage)(nil),                  // 53: runink.v1.Usage
+	(*Group)(nil),                  // 54: runink.v1.Group
+	(*SliceKey)(nil),               // 55: runink.v1.SliceKey
+	(*User)(nil),                   // 56: runink.v1.User
+	(*Reservation)(nil),            // 57: runink.v1.Reservation
+	(*Licence)(nil),                // 58: runink.v1.Licence
+	(*JobAccount)(nil),             // 59: runink.v1.JobAccount
+	(*QOS)(nil),                    // 60: runink.v1.QOS
+	(*Partition)(nil),              // 61: runink.v1.Partition
+	(*PriorityWeights)(nil),        // 62: runink.v1.PriorityWeights
+	(*JobPriority)(nil),            // 63: runink.v1.JobPriority
+	(*PlacementReason)(nil),        // 64: runink.v1.PlacementReason
+	(*Mount)(nil),                  // 65: runink.v1.Mount
+	(*SystemVersion)(nil),          // 66: runink.v1.SystemVersion
 }
 var file_runink_v1_job_proto_depIdxs = []int32{
-	50, // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
+	51, // 0: runink.v1.JobSpec.dependencies:type_name -> runink.v1.JobDependency
 	1,  // 1: runink.v1.JobSpec.signal:type_name -> runink.v1.JobSignal
-	42, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
-	43, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
-	44, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
+	43, // 2: runink.v1.JobSpec.per_node:type_name -> runink.v1.JobSpec.PerNodeEntry
+	44, // 3: runink.v1.JobSpec.per_task:type_name -> runink.v1.JobSpec.PerTaskEntry
+	45, // 4: runink.v1.JobSpec.per_job:type_name -> runink.v1.JobSpec.PerJobEntry
 	0,  // 5: runink.v1.SubmitJobRequest.spec:type_name -> runink.v1.JobSpec
 	2,  // 6: runink.v1.SubmitJobRequest.script:type_name -> runink.v1.JobScript
 	3,  // 7: runink.v1.SubmitManyJobsRequest.jobs:type_name -> runink.v1.SubmitJobRequest
 	0,  // 8: runink.v1.Job.spec:type_name -> runink.v1.JobSpec
-	51, // 9: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
-	51, // 10: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
-	51, // 11: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
+	52, // 9: runink.v1.Job.submitted:type_name -> google.protobuf.Timestamp
+	52, // 10: runink.v1.Job.started:type_name -> google.protobuf.Timestamp
+	52, // 11: runink.v1.Job.ended:type_name -> google.protobuf.Timestamp
 	9,  // 12: runink.v1.Job.shares:type_name -> runink.v1.JobShare
-	52, // 13: runink.v1.Job.usage:type_name -> runink.v1.Usage
-	51, // 14: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
-	51, // 15: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
+	53, // 13: runink.v1.Job.usage:type_name -> runink.v1.Usage
+	52, // 14: runink.v1.Job.expected_start:type_name -> google.protobuf.Timestamp
+	52, // 15: runink.v1.Job.eligible:type_name -> google.protobuf.Timestamp
 	8,  // 16: runink.v1.Job.steps:type_name -> runink.v1.JobStep
 	7,  // 17: runink.v1.Job.earlier_attempts:type_name -> runink.v1.Job
-	51, // 18: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
-	51, // 19: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
-	52, // 20: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
-	45, // 21: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
-	51, // 22: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
-	51, // 23: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
-	7,  // 24: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
-	12, // 25: runink.v1.ListJobsResponse.brief:type_name -> runink.v1.BriefJobs
-	7,  // 26: runink.v1.BriefJobs.kinds:type_name -> runink.v1.Job
-	7,  // 27: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
-	8,  // 28: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
-	18, // 29: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
-	53, // 30: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
-	52, // 31: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
-	21, // 32: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
-	23, // 33: runink.v1.JobUpdate.dependencies:type_name -> runink.v1.JobDependencies
-	22, // 34: runink.v1.JobUpdate.node_names:type_name -> runink.v1.JobNames
-	22, // 35: runink.v1.JobUpdate.excluded_nodes:type_name -> runink.v1.JobNames
-	50, // 36: runink.v1.JobDependencies.list:type_name -> runink.v1.JobDependency
-	27, // 37: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
-	54, // 38: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
-	55, // 39: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
-	56, // 40: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
-	46, // 41: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
-	57, // 42: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
-	58, // 43: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
-	54, // 44: runink.v1.ListPartitionsResponse.users:type_name -> runink.v1.User
-	59, // 45: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
-	28, // 46: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
-	47, // 47: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
-	48, // 48: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
-	49, // 49: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
-	60, // 50: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
-	61, // 51: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
-	31, // 52: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
-	51, // 53: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
-	61, // 54: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
-	62, // 55: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
-	53, // 56: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
-	7,  // 57: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
-	2,  // 58: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
-	54, // 59: runink.v1.JobLaunch.user:type_name -> runink.v1.User
-	63, // 60: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
-	64, // 61: runink.v1.JobLaunch.groups:type_name -> runink.v1.Group
-	65, // 62: runink.v1.JobLaunch.system:type_name -> runink.v1.SystemVersion
-	3,  // 63: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
-	5,  // 64: runink.v1.JobService.SubmitMany:input_type -> runink.v1.SubmitManyJobsRequest
-	10, // 65: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
-	13, // 66: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
-	15, // 67: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
-	17, // 68: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
-	20, // 69: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
-	25, // 70: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
-	29, // 71: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
-	34, // 72: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
-	32, // 73: runink.v1.JobService.ReadScript:input_type -> runink.v1.ReadJobScriptRequest
-	36, // 74: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
-	40, // 75: runink.v1.JobService.DrainCaller:input_type -> runink.v1.DrainCallerRequest
-	38, // 76: runink.v1.JobService.Vouch:input_type -> runink.v1.VouchRequest
-	3,  // 77: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
-	4,  // 78: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
-	6,  // 79: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
-	11, // 80: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
-	14, // 81: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
-	16, // 82: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
-	19, // 83: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
-	24, // 84: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
-	26, // 85: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
-	30, // 86: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
-	35, // 87: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
-	33, // 88: runink.v1.JobService.ReadScript:output_type -> runink.v1.ReadJobScriptResponse
-	37, // 89: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
-	41, // 90: runink.v1.JobService.DrainCaller:output_type -> runink.v1.DrainCallerResponse
-	39, // 91: runink.v1.JobService.Vouch:output_type -> runink.v1.VouchResponse
-	4,  // 92: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
-	78, // [78:93] is the sub-list for method output_type
-	63, // [63:78] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	54, // 18: runink.v1.Job.group:type_name -> runink.v1.Group
+	52, // 19: runink.v1.JobStep.started:type_name -> google.protobuf.Timestamp
+	52, // 20: runink.v1.JobStep.ended:type_name -> google.protobuf.Timestamp
+	53, // 21: runink.v1.JobStep.usage:type_name -> runink.v1.Usage
+	46, // 22: runink.v1.JobShare.named:type_name -> runink.v1.JobShare.NamedEntry
+	52, // 23: runink.v1.ListJobsRequest.ended_since:type_name -> google.protobuf.Timestamp
+	52, // 24: runink.v1.ListJobsRequest.submitted_until:type_name -> google.protobuf.Timestamp
+	7,  // 25: runink.v1.ListJobsResponse.jobs:type_name -> runink.v1.Job
+	12, // 26: runink.v1.ListJobsResponse.brief:type_name -> runink.v1.BriefJobs
+	7,  // 27: runink.v1.BriefJobs.kinds:type_name -> runink.v1.Job
+	7,  // 28: runink.v1.WaitForJobResponse.worst:type_name -> runink.v1.Job
+	8,  // 29: runink.v1.RecordStepRequest.step:type_name -> runink.v1.JobStep
+	19, // 30: runink.v1.ReportUsageRequest.jobs:type_name -> runink.v1.AttemptUsage
+	18, // 31: runink.v1.ReportUsageRequest.load:type_name -> runink.v1.NodeLoad
+	55, // 32: runink.v1.AttemptUsage.key:type_name -> runink.v1.SliceKey
+	53, // 33: runink.v1.AttemptUsage.usage:type_name -> runink.v1.Usage
+	22, // 34: runink.v1.ChangeJobRequest.update:type_name -> runink.v1.JobUpdate
+	24, // 35: runink.v1.JobUpdate.dependencies:type_name -> runink.v1.JobDependencies
+	23, // 36: runink.v1.JobUpdate.node_names:type_name -> runink.v1.JobNames
+	23, // 37: runink.v1.JobUpdate.excluded_nodes:type_name -> runink.v1.JobNames
+	51, // 38: runink.v1.JobDependencies.list:type_name -> runink.v1.JobDependency
+	28, // 39: runink.v1.ListPartitionsResponse.partitions:type_name -> runink.v1.PartitionNodes
+	56, // 40: runink.v1.ListPartitionsResponse.caller:type_name -> runink.v1.User
+	57, // 41: runink.v1.ListPartitionsResponse.reservations:type_name -> runink.v1.Reservation
+	58, // 42: runink.v1.ListPartitionsResponse.licences:type_name -> runink.v1.Licence
+	47, // 43: runink.v1.ListPartitionsResponse.licences_used:type_name -> runink.v1.ListPartitionsResponse.LicencesUsedEntry
+	59, // 44: runink.v1.ListPartitionsResponse.accounts:type_name -> runink.v1.JobAccount
+	60, // 45: runink.v1.ListPartitionsResponse.qos:type_name -> runink.v1.QOS
+	56, // 46: runink.v1.ListPartitionsResponse.users:type_name -> runink.v1.User
+	61, // 47: runink.v1.PartitionNodes.partition:type_name -> runink.v1.Partition
+	29, // 48: runink.v1.PartitionNodes.nodes:type_name -> runink.v1.JobNode
+	48, // 49: runink.v1.JobNode.labels:type_name -> runink.v1.JobNode.LabelsEntry
+	49, // 50: runink.v1.JobNode.named:type_name -> runink.v1.JobNode.NamedEntry
+	50, // 51: runink.v1.JobNode.allocated_named:type_name -> runink.v1.JobNode.AllocatedNamedEntry
+	18, // 52: runink.v1.JobNode.load:type_name -> runink.v1.NodeLoad
+	62, // 53: runink.v1.JobPrioritiesResponse.weights:type_name -> runink.v1.PriorityWeights
+	63, // 54: runink.v1.JobPrioritiesResponse.jobs:type_name -> runink.v1.JobPriority
+	32, // 55: runink.v1.JobPrioritiesResponse.shares:type_name -> runink.v1.FairShare
+	52, // 56: runink.v1.ExplainJobResponse.expected_start:type_name -> google.protobuf.Timestamp
+	63, // 57: runink.v1.ExplainJobResponse.priority:type_name -> runink.v1.JobPriority
+	64, // 58: runink.v1.ExplainJobResponse.reasons:type_name -> runink.v1.PlacementReason
+	55, // 59: runink.v1.LaunchJobRequest.key:type_name -> runink.v1.SliceKey
+	7,  // 60: runink.v1.JobLaunch.job:type_name -> runink.v1.Job
+	2,  // 61: runink.v1.JobLaunch.script:type_name -> runink.v1.JobScript
+	56, // 62: runink.v1.JobLaunch.user:type_name -> runink.v1.User
+	65, // 63: runink.v1.JobLaunch.mounts:type_name -> runink.v1.Mount
+	54, // 64: runink.v1.JobLaunch.groups:type_name -> runink.v1.Group
+	66, // 65: runink.v1.JobLaunch.system:type_name -> runink.v1.SystemVersion
+	3,  // 66: runink.v1.JobService.Submit:input_type -> runink.v1.SubmitJobRequest
+	5,  // 67: runink.v1.JobService.SubmitMany:input_type -> runink.v1.SubmitManyJobsRequest
+	10, // 68: runink.v1.JobService.List:input_type -> runink.v1.ListJobsRequest
+	13, // 69: runink.v1.JobService.Wait:input_type -> runink.v1.WaitForJobRequest
+	15, // 70: runink.v1.JobService.RecordStep:input_type -> runink.v1.RecordStepRequest
+	17, // 71: runink.v1.JobService.ReportUsage:input_type -> runink.v1.ReportUsageRequest
+	21, // 72: runink.v1.JobService.Change:input_type -> runink.v1.ChangeJobRequest
+	26, // 73: runink.v1.JobService.ListPartitions:input_type -> runink.v1.ListPartitionsRequest
+	30, // 74: runink.v1.JobService.Priorities:input_type -> runink.v1.JobPrioritiesRequest
+	35, // 75: runink.v1.JobService.Explain:input_type -> runink.v1.ExplainJobRequest
+	33, // 76: runink.v1.JobService.ReadScript:input_type -> runink.v1.ReadJobScriptRequest
+	37, // 77: runink.v1.JobService.Launch:input_type -> runink.v1.LaunchJobRequest
+	41, // 78: runink.v1.JobService.DrainCaller:input_type -> runink.v1.DrainCallerRequest
+	39, // 79: runink.v1.JobService.Vouch:input_type -> runink.v1.VouchRequest
+	3,  // 80: runink.v1.JobStreamService.Submit:input_type -> runink.v1.SubmitJobRequest
+	4,  // 81: runink.v1.JobService.Submit:output_type -> runink.v1.SubmitJobResponse
+	6,  // 82: runink.v1.JobService.SubmitMany:output_type -> runink.v1.SubmitManyJobsResponse
+	11, // 83: runink.v1.JobService.List:output_type -> runink.v1.ListJobsResponse
+	14, // 84: runink.v1.JobService.Wait:output_type -> runink.v1.WaitForJobResponse
+	16, // 85: runink.v1.JobService.RecordStep:output_type -> runink.v1.RecordStepResponse
+	20, // 86: runink.v1.JobService.ReportUsage:output_type -> runink.v1.ReportUsageResponse
+	25, // 87: runink.v1.JobService.Change:output_type -> runink.v1.ChangeJobResponse
+	27, // 88: runink.v1.JobService.ListPartitions:output_type -> runink.v1.ListPartitionsResponse
+	31, // 89: runink.v1.JobService.Priorities:output_type -> runink.v1.JobPrioritiesResponse
+	36, // 90: runink.v1.JobService.Explain:output_type -> runink.v1.ExplainJobResponse
+	34, // 91: runink.v1.JobService.ReadScript:output_type -> runink.v1.ReadJobScriptResponse
+	38, // 92: runink.v1.JobService.Launch:output_type -> runink.v1.JobLaunch
+	42, // 93: runink.v1.JobService.DrainCaller:output_type -> runink.v1.DrainCallerResponse
+	40, // 94: runink.v1.JobService.Vouch:output_type -> runink.v1.VouchResponse
+	4,  // 95: runink.v1.JobStreamService.Submit:output_type -> runink.v1.SubmitJobResponse
+	81, // [81:96] is the sub-list for method output_type
+	66, // [66:81] is the sub-list for method input_type
+	66, // [66:66] is the sub-list for extension type_name
+	66, // [66:66] is the sub-list for extension extendee
+	0,  // [0:66] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_job_proto_init() }
@@ -4159,17 +4284,18 @@ func file_runink_v1_job_proto_init() {
 	file_runink_v1_run_proto_init()
 	file_runink_v1_site_proto_init()
 	file_runink_v1_systems_proto_init()
-	file_runink_v1_job_proto_msgTypes[21].OneofWrappers = []any{
+	file_runink_v1_job_proto_msgTypes[22].OneofWrappers = []any{
 		(*JobUpdate_Memory)(nil),
 		(*JobUpdate_MemoryPerCpu)(nil),
 	}
+	file_runink_v1_job_proto_msgTypes[35].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_runink_v1_job_proto_rawDesc), len(file_runink_v1_job_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   50,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

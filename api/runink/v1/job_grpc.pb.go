@@ -52,7 +52,7 @@ type JobServiceClient interface {
 	Wait(ctx context.Context, in *WaitForJobRequest, opts ...grpc.CallOption) (*WaitForJobResponse, error)
 	// RecordStep adds a step of a running job of the caller to the accounting, or replaces the step of that number.
 	RecordStep(ctx context.Context, in *RecordStepRequest, opts ...grpc.CallOption) (*RecordStepResponse, error)
-	// ReportUsage tells the leader what the running jobs of the calling node have used so far.
+	// ReportUsage tells the leader what the running jobs of the calling node have used so far, and the node's load.
 	ReportUsage(ctx context.Context, in *ReportUsageRequest, opts ...grpc.CallOption) (*ReportUsageResponse, error)
 	// Change cancels, holds, releases, requeues, signals or updates a job of the caller.
 	Change(ctx context.Context, in *ChangeJobRequest, opts ...grpc.CallOption) (*ChangeJobResponse, error)
@@ -246,7 +246,7 @@ type JobServiceServer interface {
 	Wait(context.Context, *WaitForJobRequest) (*WaitForJobResponse, error)
 	// RecordStep adds a step of a running job of the caller to the accounting, or replaces the step of that number.
 	RecordStep(context.Context, *RecordStepRequest) (*RecordStepResponse, error)
-	// ReportUsage tells the leader what the running jobs of the calling node have used so far.
+	// ReportUsage tells the leader what the running jobs of the calling node have used so far, and the node's load.
 	ReportUsage(context.Context, *ReportUsageRequest) (*ReportUsageResponse, error)
 	// Change cancels, holds, releases, requeues, signals or updates a job of the caller.
 	Change(context.Context, *ChangeJobRequest) (*ChangeJobResponse, error)

@@ -575,6 +575,11 @@ type StepShape struct {
 	GpusPerTask   int32                  `protobuf:"varint,11,opt,name=gpus_per_task,json=gpusPerTask,proto3" json:"gpus_per_task,omitempty"`   // that only this task sees
 	GpusPerNode   int32                  `protobuf:"varint,12,opt,name=gpus_per_node,json=gpusPerNode,proto3" json:"gpus_per_node,omitempty"`   // that the tasks of a node share
 	Gpus          int32                  `protobuf:"varint,13,opt,name=gpus,proto3" json:"gpus,omitempty"`                                      // on all nodes, divided evenly
+	// The counts of nodes, tasks for each node and GPUs in srun's environment. They count where they differ from the job's.
+	Inherited     *StepShape `protobuf:"bytes,14,opt,name=inherited,proto3" json:"inherited,omitempty"`
+	TaskNodes     []string   `protobuf:"bytes,15,rep,name=task_nodes,json=taskNodes,proto3" json:"task_nodes,omitempty"`  // the node of each rank; it replaces the counts of tasks and nodes
+	IdleFirst     bool       `protobuf:"varint,16,opt,name=idle_first,json=idleFirst,proto3" json:"idle_first,omitempty"` // it prefers the nodes with the fewest steps to the job's first nodes
+	NoGpus        bool       `protobuf:"varint,17,opt,name=no_gpus,json=noGpus,proto3" json:"no_gpus,omitempty"`          // it does not take the GPUs that the job has for each task
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -698,6 +703,34 @@ func (x *StepShape) GetGpus() int32 {
 		return x.Gpus
 	}
 	return 0
+}
+
+func (x *StepShape) GetInherited() *StepShape {
+	if x != nil {
+		return x.Inherited
+	}
+	return nil
+}
+
+func (x *StepShape) GetTaskNodes() []string {
+	if x != nil {
+		return x.TaskNodes
+	}
+	return nil
+}
+
+func (x *StepShape) GetIdleFirst() bool {
+	if x != nil {
+		return x.IdleFirst
+	}
+	return false
+}
+
+func (x *StepShape) GetNoGpus() bool {
+	if x != nil {
+		return x.NoGpus
+	}
+	return false
 }
 
 type StepGrant struct {
@@ -846,19 +879,22 @@ func (x *StepTask) GetCpus() []int32 {
 
 type StepLaunch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Args          [][]byte               `protobuf:"bytes,1,rep,name=args,proto3" json:"args,omitempty"`                       // the program and its arguments
-	Env           [][]byte               `protobuf:"bytes,2,rep,name=env,proto3" json:"env,omitempty"`                         // NAME=VALUE
-	Outside       bool                   `protobuf:"varint,3,opt,name=outside,proto3" json:"outside,omitempty"`                // the caller is outside the job, so env lacks the job's variables
-	Inherit       bool                   `protobuf:"varint,4,opt,name=inherit,proto3" json:"inherit,omitempty"`                // env is added to that of the job's script
-	Dir           string                 `protobuf:"bytes,5,opt,name=dir,proto3" json:"dir,omitempty"`                         // empty: the job's
-	Umask         uint32                 `protobuf:"varint,6,opt,name=umask,proto3" json:"umask,omitempty"`                    // of the tasks
-	Stack         uint64                 `protobuf:"varint,7,opt,name=stack,proto3" json:"stack,omitempty"`                    // their soft limit in bytes; 0: unchanged
-	Inputs        []string               `protobuf:"bytes,8,rep,name=inputs,proto3" json:"inputs,omitempty"`                   // the file that each rank reads; empty: the caller's standard input
-	Pmi           bool                   `protobuf:"varint,9,opt,name=pmi,proto3" json:"pmi,omitempty"`                        // the tasks get a socket for PMI
-	Terminal      *TerminalSize          `protobuf:"bytes,10,opt,name=terminal,proto3" json:"terminal,omitempty"`              // if set, rank 0 gets a terminal
-	Pmix          string                 `protobuf:"bytes,11,opt,name=pmix,proto3" json:"pmix,omitempty"`                      // the secret name of the step in PMIx; empty: the tasks get no server
-	CpuBind       string                 `protobuf:"bytes,12,opt,name=cpu_bind,json=cpuBind,proto3" json:"cpu_bind,omitempty"` // as srun's option; empty: tasks are bound if together they have all CPUs of the job on a node
-	GpuBind       string                 `protobuf:"bytes,13,opt,name=gpu_bind,json=gpuBind,proto3" json:"gpu_bind,omitempty"` // as srun's option
+	Args          [][]byte               `protobuf:"bytes,1,rep,name=args,proto3" json:"args,omitempty"`                                    // the program and its arguments
+	Env           [][]byte               `protobuf:"bytes,2,rep,name=env,proto3" json:"env,omitempty"`                                      // NAME=VALUE
+	Outside       bool                   `protobuf:"varint,3,opt,name=outside,proto3" json:"outside,omitempty"`                             // the caller is outside the job, so env lacks the job's variables
+	Inherit       bool                   `protobuf:"varint,4,opt,name=inherit,proto3" json:"inherit,omitempty"`                             // env is added to that of the job's script
+	Dir           string                 `protobuf:"bytes,5,opt,name=dir,proto3" json:"dir,omitempty"`                                      // empty: the job's
+	Umask         uint32                 `protobuf:"varint,6,opt,name=umask,proto3" json:"umask,omitempty"`                                 // of the tasks
+	Stack         uint64                 `protobuf:"varint,7,opt,name=stack,proto3" json:"stack,omitempty"`                                 // their soft limit in bytes; 0: unchanged
+	Inputs        []string               `protobuf:"bytes,8,rep,name=inputs,proto3" json:"inputs,omitempty"`                                // the file that each rank reads; empty: the caller's standard input
+	Pmi           bool                   `protobuf:"varint,9,opt,name=pmi,proto3" json:"pmi,omitempty"`                                     // the tasks get a socket for PMI
+	Terminal      *TerminalSize          `protobuf:"bytes,10,opt,name=terminal,proto3" json:"terminal,omitempty"`                           // if set, rank 0 gets a terminal
+	Pmix          string                 `protobuf:"bytes,11,opt,name=pmix,proto3" json:"pmix,omitempty"`                                   // the secret name of the step in PMIx; empty: the tasks get no server
+	CpuBind       string                 `protobuf:"bytes,12,opt,name=cpu_bind,json=cpuBind,proto3" json:"cpu_bind,omitempty"`              // as srun's option; empty: tasks are bound if together they have all CPUs of the job on a node
+	GpuBind       string                 `protobuf:"bytes,13,opt,name=gpu_bind,json=gpuBind,proto3" json:"gpu_bind,omitempty"`              // as srun's option
+	PreserveEnv   bool                   `protobuf:"varint,14,opt,name=preserve_env,json=preserveEnv,proto3" json:"preserve_env,omitempty"` // the tasks keep the counts of nodes and tasks that env has
+	NoGpus        bool                   `protobuf:"varint,16,opt,name=no_gpus,json=noGpus,proto3" json:"no_gpus,omitempty"`                // the tasks are shown no GPU
+	Exact         bool                   `protobuf:"varint,15,opt,name=exact,proto3" json:"exact,omitempty"`                                // the tasks are told only of the CPUs that the step keeps from other steps
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -982,6 +1018,27 @@ func (x *StepLaunch) GetGpuBind() string {
 		return x.GpuBind
 	}
 	return ""
+}
+
+func (x *StepLaunch) GetPreserveEnv() bool {
+	if x != nil {
+		return x.PreserveEnv
+	}
+	return false
+}
+
+func (x *StepLaunch) GetNoGpus() bool {
+	if x != nil {
+		return x.NoGpus
+	}
+	return false
+}
+
+func (x *StepLaunch) GetExact() bool {
+	if x != nil {
+		return x.Exact
+	}
+	return false
 }
 
 type TerminalSize struct {
@@ -1627,7 +1684,7 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\n" +
 	"StepSignal\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x05R\x04step\x12\x16\n" +
-	"\x06signal\x18\x02 \x01(\x05R\x06signal\"\x91\x03\n" +
+	"\x06signal\x18\x02 \x01(\x05R\x06signal\"\x9c\x04\n" +
 	"\tStepShape\x12\x14\n" +
 	"\x05tasks\x18\x01 \x01(\x05R\x05tasks\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\x05R\x05nodes\x12$\n" +
@@ -1645,7 +1702,13 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"overcommit\x12\"\n" +
 	"\rgpus_per_task\x18\v \x01(\x05R\vgpusPerTask\x12\"\n" +
 	"\rgpus_per_node\x18\f \x01(\x05R\vgpusPerNode\x12\x12\n" +
-	"\x04gpus\x18\r \x01(\x05R\x04gpus\"\xa4\x01\n" +
+	"\x04gpus\x18\r \x01(\x05R\x04gpus\x122\n" +
+	"\tinherited\x18\x0e \x01(\v2\x14.runink.v1.StepShapeR\tinherited\x12\x1d\n" +
+	"\n" +
+	"task_nodes\x18\x0f \x03(\tR\ttaskNodes\x12\x1d\n" +
+	"\n" +
+	"idle_first\x18\x10 \x01(\bR\tidleFirst\x12\x17\n" +
+	"\ano_gpus\x18\x11 \x01(\bR\x06noGpus\"\xa4\x01\n" +
 	"\tStepGrant\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x05R\x06number\x12)\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x13.runink.v1.StepTaskR\x05tasks\x12\"\n" +
@@ -1656,7 +1719,7 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05share\x18\x02 \x01(\x05R\x05share\x12\x12\n" +
 	"\x04gpus\x18\x03 \x03(\x05R\x04gpus\x12\x12\n" +
-	"\x04cpus\x18\x04 \x03(\x05R\x04cpus\"\xcd\x02\n" +
+	"\x04cpus\x18\x04 \x03(\x05R\x04cpus\"\x9f\x03\n" +
 	"\n" +
 	"StepLaunch\x12\x12\n" +
 	"\x04args\x18\x01 \x03(\fR\x04args\x12\x10\n" +
@@ -1672,7 +1735,10 @@ const file_runink_v1_step_proto_rawDesc = "" +
 	" \x01(\v2\x17.runink.v1.TerminalSizeR\bterminal\x12\x12\n" +
 	"\x04pmix\x18\v \x01(\tR\x04pmix\x12\x19\n" +
 	"\bcpu_bind\x18\f \x01(\tR\acpuBind\x12\x19\n" +
-	"\bgpu_bind\x18\r \x01(\tR\agpuBind\"<\n" +
+	"\bgpu_bind\x18\r \x01(\tR\agpuBind\x12!\n" +
+	"\fpreserve_env\x18\x0e \x01(\bR\vpreserveEnv\x12\x17\n" +
+	"\ano_gpus\x18\x10 \x01(\bR\x06noGpus\x12\x14\n" +
+	"\x05exact\x18\x0f \x01(\bR\x05exact\"<\n" +
 	"\fTerminalSize\x12\x12\n" +
 	"\x04rows\x18\x01 \x01(\rR\x04rows\x12\x18\n" +
 	"\acolumns\x18\x02 \x01(\rR\acolumns\"2\n" +
@@ -1764,31 +1830,32 @@ var file_runink_v1_step_proto_depIdxs = []int32{
 	5,  // 7: runink.v1.StepOpen.step:type_name -> runink.v1.StepShape
 	6,  // 8: runink.v1.StepOpen.part:type_name -> runink.v1.StepGrant
 	4,  // 9: runink.v1.StepOpen.signal:type_name -> runink.v1.StepSignal
-	7,  // 10: runink.v1.StepGrant.tasks:type_name -> runink.v1.StepTask
-	9,  // 11: runink.v1.StepLaunch.terminal:type_name -> runink.v1.TerminalSize
-	13, // 12: runink.v1.StepOutput.failure:type_name -> runink.v1.StepFailure
-	6,  // 13: runink.v1.StepOutput.grant:type_name -> runink.v1.StepGrant
-	10, // 14: runink.v1.StepOutput.stdout:type_name -> runink.v1.TaskData
-	10, // 15: runink.v1.StepOutput.stderr:type_name -> runink.v1.TaskData
-	10, // 16: runink.v1.StepOutput.pmi:type_name -> runink.v1.TaskData
-	10, // 17: runink.v1.StepOutput.pmix:type_name -> runink.v1.TaskData
-	14, // 18: runink.v1.StepOutput.task_end:type_name -> runink.v1.TaskEnd
-	15, // 19: runink.v1.StepOutput.attached:type_name -> runink.v1.Attached
-	11, // 20: runink.v1.StepOutput.job_end:type_name -> runink.v1.JobEnd
-	17, // 21: runink.v1.TaskEnd.usage:type_name -> runink.v1.Usage
-	2,  // 22: runink.v1.StepService.Open:input_type -> runink.v1.StepInput
-	0,  // 23: runink.v1.StepService.Listen:input_type -> runink.v1.ListenForStepsRequest
-	12, // 24: runink.v1.StepService.Answer:input_type -> runink.v1.StepOutput
-	2,  // 25: runink.v1.StepService.Connect:input_type -> runink.v1.StepInput
-	12, // 26: runink.v1.StepService.Open:output_type -> runink.v1.StepOutput
-	1,  // 27: runink.v1.StepService.Listen:output_type -> runink.v1.StepCall
-	2,  // 28: runink.v1.StepService.Answer:output_type -> runink.v1.StepInput
-	12, // 29: runink.v1.StepService.Connect:output_type -> runink.v1.StepOutput
-	26, // [26:30] is the sub-list for method output_type
-	22, // [22:26] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	5,  // 10: runink.v1.StepShape.inherited:type_name -> runink.v1.StepShape
+	7,  // 11: runink.v1.StepGrant.tasks:type_name -> runink.v1.StepTask
+	9,  // 12: runink.v1.StepLaunch.terminal:type_name -> runink.v1.TerminalSize
+	13, // 13: runink.v1.StepOutput.failure:type_name -> runink.v1.StepFailure
+	6,  // 14: runink.v1.StepOutput.grant:type_name -> runink.v1.StepGrant
+	10, // 15: runink.v1.StepOutput.stdout:type_name -> runink.v1.TaskData
+	10, // 16: runink.v1.StepOutput.stderr:type_name -> runink.v1.TaskData
+	10, // 17: runink.v1.StepOutput.pmi:type_name -> runink.v1.TaskData
+	10, // 18: runink.v1.StepOutput.pmix:type_name -> runink.v1.TaskData
+	14, // 19: runink.v1.StepOutput.task_end:type_name -> runink.v1.TaskEnd
+	15, // 20: runink.v1.StepOutput.attached:type_name -> runink.v1.Attached
+	11, // 21: runink.v1.StepOutput.job_end:type_name -> runink.v1.JobEnd
+	17, // 22: runink.v1.TaskEnd.usage:type_name -> runink.v1.Usage
+	2,  // 23: runink.v1.StepService.Open:input_type -> runink.v1.StepInput
+	0,  // 24: runink.v1.StepService.Listen:input_type -> runink.v1.ListenForStepsRequest
+	12, // 25: runink.v1.StepService.Answer:input_type -> runink.v1.StepOutput
+	2,  // 26: runink.v1.StepService.Connect:input_type -> runink.v1.StepInput
+	12, // 27: runink.v1.StepService.Open:output_type -> runink.v1.StepOutput
+	1,  // 28: runink.v1.StepService.Listen:output_type -> runink.v1.StepCall
+	2,  // 29: runink.v1.StepService.Answer:output_type -> runink.v1.StepInput
+	12, // 30: runink.v1.StepService.Connect:output_type -> runink.v1.StepOutput
+	27, // [27:31] is the sub-list for method output_type
+	23, // [23:27] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_runink_v1_step_proto_init() }
