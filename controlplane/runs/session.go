@@ -160,7 +160,8 @@ func (s *session) open(ctx context.Context, hello *apiv1.Hello) error {
 	for label, has := range map[string]bool{
 		model.LabelJobs: hello.Jobs, model.LabelSystems: hello.Systems, model.LabelHooks: hello.Systems && hello.Hooks,
 		model.LabelGPUs: hello.PipelineGpus && len(hello.Gpus) > 0, model.LabelStreams: hello.Streams,
-		model.LabelARM64: hello.Program.GetSystem() == "linux/"+arch.ARM64,
+		model.LabelRoutable: hello.RoutableJobs,
+		model.LabelARM64:    hello.Program.GetSystem() == "linux/"+arch.ARM64,
 	} {
 		if has && p.Labels == nil {
 			p.Labels = map[string]string{}

@@ -27,11 +27,11 @@ func FuzzIndexes(f *testing.F) {
 		}
 		all := slices.Collect(x.All())
 		again, err := ParseIndexes(x.String())
-		if err != nil || !slices.IsSorted(all) || x.Count() != len(all) {
+		if err != nil || !slices.IsSorted(all) || x.Count() != len(all) || again.Count() != len(all) {
 			t.Fatalf("%q is %v, %v", text, x, err)
 		}
 		for at, i := range all {
-			if next := at+1 < len(all) && all[at+1] == i+1; !x.Has(i) || x.Has(i+1) != next || again.Take() != i {
+			if next := at+1 < len(all) && all[at+1] == i+1; !x.Has(i) || x.Has(i+1) != next || !again.Has(i) {
 				t.Fatalf("%q is wrong at %d", text, i)
 			}
 		}

@@ -203,4 +203,6 @@ const (
 	LabelJobs    = "runs-jobs"          // it runs jobs on its own folders
 	LabelGPUs    = "gpus-for-pipelines" // it has GPUs, and its release can give them to pipelines
 	LabelStreams = "runs-streams"       // it runs pipelines that follow their sources
+	// LabelRoutable says that it can give the nodes of a job addresses that submit hosts reach.
+	LabelRoutable = "runs-routable-jobs"
 )

@@ -49,7 +49,7 @@ func (s *server) sizeInOne(view *siteView, r *record) error {
 	}
 	qos, qosErr := site.QOSOfAccount(v, herd.account, spec.Herd, spec.Qos)
 	reservation, reservationErr := reservationOf(v, r)
-	if err := cmp.Or(qosErr, reservationErr, limitTime(spec, p, qos), checkResourceNames(spec)); err != nil {
+	if err := cmp.Or(errs.Wrap(invalidQOS, qosErr), reservationErr, limitTime(spec, p, qos), checkResourceNames(spec)); err != nil {
 		return err
 	}
 	spec.Qos = qos.GetName()
@@ -112,11 +112,11 @@ func (r *record) divide(p *v1.Partition, reservation *v1.Reservation, all []runs
 		if p.Arch != arch.ARM64 && slices.ContainsFunc(all, func(h runs.Host) bool { return scheduler.HasLabel(h.Labels, model.LabelARM64) }) {
 			hint += "; nodes with arm64 need a partition with --arch arm64"
 		}
-		return errs.E(errs.Invalid, "", "no node%s has the labels %s", where, strings.Join(r.Labels, ", ")).WithHint("%s", hint)
+		return errs.E(errs.Invalid, invalidFeature, "no node%s has the labels %s", where, strings.Join(r.Labels, ", ")).WithHint("%s", hint)
 	}
 	for i, name := range r.Spec.NodeNames {
 		if !slices.ContainsFunc(z.hosts, func(h runs.Host) bool { return h.Name == name }) || slices.Index(r.Spec.NodeNames, name) < i {
-			return errs.E(errs.Invalid, "", "the job cannot have node %.80q: it is named twice, or not among the nodes of partition %s that suit the job", name, p.Name).
+			return errs.E(errs.Invalid, invalidNodeName, "the job cannot have node %.80q: it is named twice, or not among the nodes of partition %s that suit the job", name, p.Name).
 				WithHint("`sinfo -N -l` lists the nodes")
 		}
 	}
@@ -136,15 +136,15 @@ func (r *record) divide(p *v1.Partition, reservation *v1.Reservation, all []runs
 func (r *record) checkLimits(herd *herdRules, qos *v1.QOS) error {
 	needs, licences := r.needs(), herd.licences
 	if name := needs.LackingLicence(scheduler.Resources{Named: licences}); name != "" {
-		return errs.E(errs.Invalid, "", "the job needs %d of %s, and the cluster has %d", needs.Get(name), name, licences.Get(name)).
+		return errs.E(errs.Invalid, invalidLicence, "the job needs %d of %s, and the cluster has %d", needs.Get(name), name, licences.Get(name)).
 			WithHint("`scontrol show licenses` lists the licences")
 	}
 	if name := needs.Over(herd.most); name != "" {
-		return errs.E(errs.Exhausted, "", "the job needs more %s than the whole quota of account %s", name, r.Spec.Herd).
+		return errs.E(errs.Exhausted, overLimit, "the job needs more %s than the whole quota of account %s", name, r.Spec.Herd).
 			WithHint("ask for less, or have an operator raise the quota with `runink herd put %s`", r.Spec.Herd)
 	}
 	needs.MilliCPU = 1000 * int64(r.CPUs)
-	return admission.WithinQOS(qos, "the job", needs)
+	return errs.Wrap(overLimit, admission.WithinQOS(qos, "the job", needs))
 }
 
 // partitionOf returns the partition of a job.
@@ -158,9 +158,9 @@ func partitionOf(v *siteView, spec *v1.JobSpec) (*v1.Partition, error) {
 	case at < 0 && spec.Partition == "":
 		return nil, errs.E(errs.Invalid, "", "there is no default partition").WithHint("name one that `sinfo` lists; an operator adds one with `runink partition put`")
 	case at < 0:
-		return nil, errs.E(errs.Invalid, "", "there is no partition %q", spec.Partition).WithHint("`sinfo` lists the partitions")
+		return nil, errs.E(errs.Invalid, invalidPartition, "there is no partition %q", spec.Partition).WithHint("`sinfo` lists the partitions")
 	case len(all[at].Herds) > 0 && !slices.Contains(all[at].Herds, spec.Herd):
-		return nil, errs.E(errs.Denied, "", "account %s may not use partition %s", spec.Herd, all[at].Name).
+		return nil, errs.E(errs.Denied, invalidAccount, "account %s may not use partition %s", spec.Herd, all[at].Name).
 			WithHint("choose another partition, or one of the accounts %s", strings.Join(all[at].Herds, ", "))
 	}
 	spec.Partition = all[at].Name
@@ -178,9 +178,9 @@ func reservationOf(v barn.View, r *record) (*v1.Reservation, error) {
 	case err != nil:
 		return nil, err
 	case at < 0:
-		return nil, errs.E(errs.Invalid, "", "there is no reservation %.80q, or it has ended", r.Spec.Reservation).WithHint("`scontrol show reservations` lists them")
+		return nil, errs.E(errs.Invalid, invalidReservation, "there is no reservation %.80q, or it has ended", r.Spec.Reservation).WithHint("`scontrol show reservations` lists them")
 	case !slices.Contains(all[at].Users, r.User) && !slices.Contains(all[at].Herds, r.Spec.Herd):
-		return nil, errs.E(errs.Denied, "", "reservation %s is not for user %s or account %s", all[at].Name, r.User, r.Spec.Herd).WithHint("ask an operator")
+		return nil, errs.E(errs.Denied, accessDenied, "reservation %s is not for user %s or account %s", all[at].Name, r.User, r.Spec.Herd).WithHint("ask an operator")
 	}
 	return all[at], nil
 }
@@ -192,7 +192,7 @@ func limitTime(spec *v1.JobSpec, p *v1.Partition, qos *v1.QOS) error {
 		most, whose = limit, "QOS "+qos.Name
 	}
 	if most > 0 && spec.TimeLimitSeconds > most {
-		return errs.E(errs.Invalid, "", "%s allows at most %s", whose, time.Duration(most)*time.Second).WithHint("lower --time, or choose another partition or QOS")
+		return errs.E(errs.Invalid, invalidTimeLimit, "%s allows at most %s", whose, time.Duration(most)*time.Second).WithHint("lower --time, or choose another partition or QOS")
 	}
 	if spec.TimeLimitSeconds = cmp.Or(spec.TimeLimitSeconds, p.DefaultTimeSeconds, most); most > 0 {
 		spec.TimeLimitSeconds = min(spec.TimeLimitSeconds, most)

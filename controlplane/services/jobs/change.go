@@ -9,6 +9,7 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/lifecycle"
+	"github.com/runink/runink/controlplane/service"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/internal/slicechan"
@@ -36,10 +37,10 @@ func (s *server) Change(ctx context.Context, req *v1.ChangeJobRequest) (*v1.Chan
 	}
 	c := change{Action: req.GetAction(), ID: req.GetId(), Operator: who.user == nil}
 	if !c.Operator && !r.ownedBy(who.user) {
-		return nil, errs.E(errs.Denied, "", "job %d belongs to %s", c.ID, r.User).WithHint("ask its owner or an operator")
+		return nil, errs.E(errs.Denied, accessDenied, "job %d belongs to %s", c.ID, r.User).WithHint("ask its owner or an operator")
 	}
 	if c.Action == "requeuehold" && v.StateVersion() < 3 {
-		return nil, errs.E(errs.Unimplemented, "", "requeuing a job that has ended needs state version 3").WithHint("an operator must upgrade all control nodes first")
+		return nil, needsVersion(3, "requeuing a job that has ended")
 	}
 	if c.Action == "uhold" {
 		c.Action, c.Operator = "hold", false
@@ -47,11 +48,6 @@ func (s *server) Change(ctx context.Context, req *v1.ChangeJobRequest) (*v1.Chan
 	c.Signal = slicechan.Signal{Number: req.GetSignal(), Script: req.GetToScript(), Steps: req.GetToSteps()}
 	if c.Action == "signal" && (c.Signal.Number == 0 || !c.Signal.Script && !c.Signal.Steps) {
 		return nil, errs.E(errs.Invalid, "", "the signal has no number or no receiver").WithField("signal").WithHint("set signal, and to_script or to_steps")
-	}
-	if c.Action == "update" {
-		if c.Update, err = s.prepareUpdate(v, who, r, req.GetUpdate(), c.ID == r.ID && req.GetIndexes() == ""); err != nil {
-			return nil, err
-		}
 	}
 	if req.GetIndexes() != "" {
 		if !r.isArray() {
@@ -61,10 +57,32 @@ func (s *server) Change(ctx context.Context, req *v1.ChangeJobRequest) (*v1.Chan
 			return nil, errs.E(errs.Invalid, "", "%w", err).WithField("indexes")
 		}
 	}
+	if _, queued := v.Get(string(records) + key(r.ID)); !queued && c.Action != "cancel" {
+		return nil, hasEnded(c.ID)
+	}
+	if c.Action == "update" {
+		if c.Update, err = s.prepareUpdate(v, who, r, c, req.GetUpdate()); err != nil {
+			return nil, err
+		}
+	}
 	return &v1.ChangeJobResponse{}, s.h.ProposeAs(ctx, who.principal, cmdChange, c, req.GetRequestId(), nil)
 }
 
 func (c change) covers(index int) bool { return len(c.Indexes) == 0 || c.Indexes.Has(index) }
+
+// prefix begins the keys of the tasks that the change may name.
+func (c change) prefix(r *record) string {
+	if c.ID != r.ID {
+		return key(r.ID, c.ID)
+	}
+	return key(r.ID)
+}
+
+// activeTasks returns the tasks that the change names and that have a run.
+func (c change) activeTasks(state service.Reader, r *record) ([]task, error) {
+	tasks, err := activeTasks.List(state, c.prefix(r))
+	return slices.DeleteFunc(tasks, func(t task) bool { return !c.covers(t.Index) }), err
+}
 
 // apply stores the record before it changes runs, because each change of a run reads the record again.
 func (c change) apply(tx *barn.Tx, m barn.Meta, control lifecycle.Control) error {
@@ -73,46 +91,38 @@ func (c change) apply(tx *barn.Tx, m barn.Meta, control lifecycle.Control) error
 	if err != nil {
 		return err
 	}
-	prefix := key(r.ID)
-	if c.ID != r.ID {
-		prefix = key(r.ID, c.ID)
-	}
-	tasks, err := activeTasks.List(tx, prefix)
+	tasks, err := c.activeTasks(tx, r)
 	if err != nil {
 		return err
 	}
-	tasks = slices.DeleteFunc(tasks, func(t task) bool { return !c.covers(t.Index) })
-	act := control.Cancel
+	act := func(t task) error { return control.Cancel(tx, m, t.Run) }
+	hold := func(t task) error { return lifecycle.HoldProgram(tx, t.Run, r.holdOf(t.Index)) }
 	switch c.Action {
 	case "cancel":
-		r.drop(m.Time, "cancelled by "+m.Principal, func(index int) bool {
-			return c.ID == r.ID && c.covers(index) || r.Again[index].ID == c.ID && len(c.Indexes) == 0
-		})
+		r.drop(m.Time, "cancelled by "+m.Principal, func(index int) bool { return c.namesLeft(r, index) })
 	case "requeue", "requeuehold":
 		if r.Spec.NoRequeue {
-			return errs.E(errs.Conflict, "", "job %d was submitted with --no-requeue", c.ID).WithHint("cancel it and submit it again")
+			return errs.E(errs.Conflict, disabled, "job %d was submitted with --no-requeue", c.ID).WithHint("cancel it and submit it again")
 		}
-		if act, err = control.Requeue, c.requeueEnded(tx, m, control, r, prefix, tasks); err == nil && c.Action == "requeuehold" {
-			if err = c.setHold(r); err == nil {
-				act = func(tx *barn.Tx, m barn.Meta, run string) error {
-					return cmp.Or(lifecycle.HoldProgram(tx, run, r.HeldBy), control.Requeue(tx, m, run))
-				}
-			}
+		act = func(t task) error { return control.Requeue(tx, m, t.Run) }
+		if err = c.requeueEnded(tx, m, control, r, tasks); err == nil && c.Action == "requeuehold" {
+			act = func(t task) error { return cmp.Or(hold(t), control.Requeue(tx, m, t.Run)) }
+			tasks, err = c.setHold(tx, m, control, r, tasks)
 		}
 	case "update":
 		err, tasks = c.update(tx, m, control, r, tasks), nil
 	case "signal":
-		act = func(tx *barn.Tx, _ barn.Meta, run string) error { return control.Signal(tx, run, c.Signal) }
+		act = func(t task) error { return control.Signal(tx, t.Run, c.Signal) }
 		err = c.requireRunning(tasks)
 	default:
-		act = func(tx *barn.Tx, _ barn.Meta, run string) error { return lifecycle.HoldProgram(tx, run, r.HeldBy) }
-		err = c.setHold(r)
+		act = hold
+		tasks, err = c.setHold(tx, m, control, r, tasks)
 	}
 	if err == nil {
 		err = advance(tx, m.Time, r)
 	}
 	for i := 0; err == nil && i < len(tasks); i++ {
-		err = act(tx, m, tasks[i].Run)
+		err = act(tasks[i])
 	}
 	return err
 }
@@ -124,45 +134,25 @@ func (c change) requireRunning(tasks []task) error {
 	return nil
 }
 
-func (c change) setHold(r *record) error {
-	switch {
-	case c.ID != r.ID || len(c.Indexes) > 0:
-		return errs.E(errs.Unimplemented, "", "single elements of an array cannot be held or released").WithHint("name the whole array, %d", r.ID)
-	case r.HeldBy == reasonHeldAdmin && !c.Operator:
-		return errs.E(errs.Denied, "", "an operator holds job %d", c.ID).WithHint("ask an operator to release it")
-	case c.Action == "release":
-		r.HeldBy = ""
-	case r.over():
-		return errs.E(errs.Conflict, "", "job %d has ended", c.ID).WithHint("`sacct -j %d` shows how", c.ID)
-	case c.Operator:
-		r.HeldBy = reasonHeldAdmin
-	default:
-		r.HeldBy = reasonHeldUser
+func (c change) isWhole(r *record) bool { return c.ID == r.ID && len(c.Indexes) == 0 }
+
+// liveIndexes returns the elements that the change names and that have not ended. tasks are those among them with a run.
+func (c change) liveIndexes(r *record, tasks []task) (job.Indexes, error) {
+	named, _ := r.Left.Split(func(index int) bool { return c.namesLeft(r, index) })
+	for _, t := range tasks {
+		named.Add(t.Index)
 	}
-	return nil
+	if len(named) > 0 {
+		return named, nil
+	}
+	all, err := job.ParseIndexes(r.Spec.Array)
+	if known, _ := c.Indexes.Split(all.Has); len(c.Indexes) > 0 && len(known) == 0 {
+		return nil, cmp.Or(err, noElement(r.ID, c.Indexes[0].First))
+	}
+	return nil, hasEnded(c.ID)
 }
 
-// holdAll holds the jobs of a backup, because they may have run or been cancelled since.
-func holdAll(backup *barn.Tx) error {
-	ids, err := liveJobs.List(backup, "")
-	if err != nil {
-		return err
-	}
-	for _, id := range ids {
-		r, err := find(backup, id)
-		if err != nil {
-			return err
-		}
-		backlogs.Delete(backup, r.backlogKey())
-		fronts.Delete(backup, r.Line+key(id))
-		r.HeldBy, r.Line, r.Behind = cmp.Or(r.HeldBy, reasonRestored), "", false
-		tasks, err := activeTasks.List(backup, key(id))
-		for _, t := range tasks {
-			err = cmp.Or(err, lifecycle.HoldProgram(backup, t.Run, r.HeldBy))
-		}
-		if err := cmp.Or(err, records.Put(backup, key(id), r)); err != nil {
-			return err
-		}
-	}
-	return nil
+// namesLeft reports whether the change names an index that has no run.
+func (c change) namesLeft(r *record, index int) bool {
+	return c.ID == r.ID && c.covers(index) || r.Again[index].ID == c.ID && len(c.Indexes) == 0
 }

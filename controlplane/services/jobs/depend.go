@@ -52,7 +52,7 @@ func (r *record) isNamedBy(d *v1.JobDependency) error {
 	case r.ID != d.Job:
 		return errs.E(errs.Invalid, "", "job %d is an element of array %d", d.Job, r.ID).WithHint("name it by its index, as in %d_1", r.ID)
 	case d.Index != nil && !indexes.Has(int(*d.Index)):
-		return errs.E(errs.NotFound, "", "job %d has no element %d", d.Job, *d.Index).WithHint("`sacct -j %d` lists its elements", d.Job)
+		return noElement(d.Job, int(*d.Index))
 	}
 	return nil
 }

@@ -2,8 +2,10 @@ package jobs
 
 import (
 	"cmp"
+	"strconv"
 	"time"
 
+	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/depend"
 	"github.com/runink/runink/controlplane/service"
@@ -80,14 +82,37 @@ func (r *record) stopFollowing(array *record) {
 	}
 }
 
+// nextIndex returns the index that starts next, and false if all that are left are held or wait for another array.
+func (r *record) nextIndex() (int, bool) {
+	if r.Follows != 0 {
+		return r.Ready.FirstOutside(r.Held)
+	}
+	return r.Left.FirstOutside(r.Held)
+}
+
 // takeIndex removes the index that starts next from those that are left.
 func (r *record) takeIndex() int {
-	if r.Follows == 0 {
-		return r.Left.Take()
-	}
-	index := r.Ready.Take()
+	index, _ := r.nextIndex()
+	r.Ready.Remove(index)
 	r.Left.Remove(index)
 	return index
+}
+
+// indexOf returns the index of the element that has an id, in the queue or in the ledger.
+func indexOf(v barn.View, id uint64) (index int, err error) {
+	l := newListing(v, caller{}, &v1.ListJobsRequest{Ids: []uint64{id}})
+	found := false
+	l.emit = func(row *v1.Job) (err error) {
+		if row.Id == id {
+			found = true
+			index, err = strconv.Atoi(row.Indexes)
+		}
+		return err
+	}
+	if err = l.run(); err == nil && !found {
+		err = noJob(id)
+	}
+	return index, err
 }
 
 // elementChanged decides what depends on an element that has started or ended.

@@ -23,7 +23,7 @@ func (s *server) Explain(ctx context.Context, req *v1.ExplainJobRequest) (*v1.Ex
 	if err != nil {
 		return nil, err
 	}
-	row, err := r.firstWaiting(v, req.GetId())
+	row, err := r.firstWaiting(v, req)
 	switch {
 	case err != nil:
 		return nil, err
@@ -50,6 +50,10 @@ func (s *server) Explain(ctx context.Context, req *v1.ExplainJobRequest) (*v1.Ex
 		}
 		before = "it waits behind older jobs of the same user and size, for which: "
 	}
+	if run == "" {
+		out.Summary, out.Remedy = "the element waits behind earlier elements of its array", fmt.Sprintf("`scontrol explain %d` says what those wait for", r.ID)
+		return out, nil
+	}
 	placement, err := s.runs.Explain(v, run)
 	if err != nil {
 		return nil, err
@@ -60,22 +64,23 @@ func (s *server) Explain(ctx context.Context, req *v1.ExplainJobRequest) (*v1.Ex
 }
 
 // firstWaiting returns the first row of a job, an array or an element that waits, or nil.
-func (r *record) firstWaiting(v barn.View, id uint64) (row *v1.Job, err error) {
-	prefix := key(r.ID, id)
-	if id == r.ID {
-		prefix = key(r.ID)
-	}
-	err = activeTasks.Each(v, prefix, func(t task) bool {
-		if t.State == job.Pending {
-			row = r.taskRow(t)
+func (r *record) firstWaiting(v barn.View, req *v1.ExplainJobRequest) (first *v1.Job, err error) {
+	l := &listing{v: v, emit: func(row *v1.Job) error {
+		if first != nil || row.State != job.Pending {
+			return nil
 		}
-		return row == nil
-	})
-	if row == nil && id == r.ID && len(r.Left) > 0 {
-		row = r.row(r.Left.String(), job.Pending)
-		row.Reason = r.waitsFor()
-	}
-	return row, err
+		if req.Index == nil || !r.isArray() {
+			first = row
+			return nil
+		}
+		indexes, err := job.ParseIndexes(row.Indexes)
+		if indexes.Has(int(*req.Index)) {
+			first = row
+		}
+		return err
+	}}
+	err = l.addRecord(r, req.GetId())
+	return first, err
 }
 
 // whyBlocked explains a job that the scheduler does not look at.

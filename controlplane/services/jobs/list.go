@@ -14,6 +14,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/barn"
+	"github.com/runink/runink/controlplane/services/site"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
 )
@@ -39,9 +40,12 @@ func (s *server) List(req *v1.ListJobsRequest, stream grpc.ServerStreamingServer
 		return s.listBriefly(stream, l, queue)
 	}
 	var batch []*v1.Job
-	size := 0
-	l.emit = func(row *v1.Job) error {
+	size, groups := 0, primaryGroups{}
+	l.emit = func(row *v1.Job) (err error) {
 		if row.Slice == "" {
+			if row.Group, err = groups.of(v, row.Uid); err != nil {
+				return err
+			}
 			if queue.complete(row); req.GetDetails() && row.Ended == nil {
 				row.Usage = s.usage.of(row)
 			}
@@ -57,6 +61,28 @@ func (s *server) List(req *v1.ListJobsRequest, stream grpc.ServerStreamingServer
 		return err
 	}
 	return stream.Send(&v1.ListJobsResponse{Jobs: batch})
+}
+
+// primaryGroups has the groups of the users in a listing, by uid.
+type primaryGroups map[uint32]*v1.Group
+
+// of returns nil for a user who is no longer recorded. A group without a recorded name is called as its user is, as in jobs.
+func (known primaryGroups) of(v barn.View, uid uint32) (*v1.Group, error) {
+	if g, ok := known[uid]; ok {
+		return g, nil
+	}
+	u, err := site.User(v, uid)
+	if errors.Is(err, errs.Denied) {
+		known[uid] = nil
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	named, err := site.GroupsOf(v, u)
+	if known[uid] = (&v1.Group{Name: u.Name, Gid: u.Gid}); len(named) > 0 && named[0].Gid == u.Gid {
+		known[uid] = named[0]
+	}
+	return known[uid], err
 }
 
 // listing finds the rows that a request asks for, first in the ledger and then in the queue.
@@ -198,20 +224,15 @@ func (l *listing) addRecord(r *record, id uint64) (err error) {
 			return cmp.Or(readErr, err)
 		}
 	}
-	if readErr := activeTasks.Each(l.v, prefix, addTask); readErr != nil || err != nil || id != r.ID {
+	if readErr := activeTasks.Each(l.v, prefix, addTask); readErr != nil || err != nil {
 		return cmp.Or(readErr, err)
 	}
-	for _, row := range r.droppedRows() {
-		if err := l.add(row); err != nil {
-			return err
+	for _, row := range append(r.droppedRows(), r.leftRows()...) {
+		if err == nil && (id == r.ID || id == row.Id) {
+			err = l.add(row)
 		}
 	}
-	if len(r.Left) == 0 {
-		return nil
-	}
-	row := r.row(r.Left.String(), job.Pending)
-	row.Reason = r.waitsFor()
-	return l.add(row)
+	return err
 }
 
 func (r *record) droppedRows() (rows []*v1.Job) {

@@ -41,7 +41,7 @@ func (s *server) ListPartitions(ctx context.Context, req *v1.ListPartitionsReque
 		}
 	}
 	for _, p := range all {
-		out.Partitions = append(out.Partitions, &v1.PartitionNodes{Partition: p, Nodes: nodesOf(p, nodes, reserved)})
+		out.Partitions = append(out.Partitions, &v1.PartitionNodes{Partition: p, Nodes: s.nodesOf(p, nodes, reserved)})
 	}
 	add := addAccounts
 	if who.user == nil && req.GetUsers() {
@@ -98,7 +98,7 @@ func milliPerCPU(p *v1.Partition, hosts []runs.Host) int64 {
 }
 
 // nodesOf returns the nodes of a partition, with their CPUs as the partition counts them.
-func nodesOf(p *v1.Partition, nodes []*v1.Node, reserved map[string]*v1.Reservation) (out []*v1.JobNode) {
+func (s *server) nodesOf(p *v1.Partition, nodes []*v1.Node, reserved map[string]*v1.Reservation) (out []*v1.JobNode) {
 	hosts := make([]runs.Host, len(nodes))
 	for i, n := range nodes {
 		hosts[i] = runs.Host{Labels: n.Labels, Offers: scheduler.Resources{MilliCPU: n.Capacity.GetMilliCpu()}}
@@ -115,6 +115,7 @@ func nodesOf(p *v1.Partition, nodes []*v1.Node, reserved map[string]*v1.Reservat
 			Cpus: int32(cpus), AllocatedCpus: int32(cpus - free), Memory: n.Capacity.GetMemory(), AllocatedMemory: n.Allocated.GetMemory(),
 			Named: n.Capacity.GetNamed(), AllocatedNamed: n.Allocated.GetNamed(),
 			Reservation: reserved[n.Name].GetName(), Maintenance: reserved[n.Name].GetMaintenance(),
+			Load: s.usage.loadOf(n.Name), Scratch: n.Capacity.GetDisk(),
 		})
 	}
 	return out

@@ -50,7 +50,7 @@ func advance(tx *barn.Tx, now time.Time, r *record) error {
 		}
 	}
 	// Each element that is placed makes room for the next, so the size of an array costs nothing.
-	for len(r.Left) > 0 && r.waitsFor() == reasonResources && r.Waiting < scheduler.Window {
+	for len(r.Left) > 0 && r.waitsFor() == reasonResources && r.Waiting-r.Parked.Count() < scheduler.Window {
 		if err := r.startTask(tx, now); err != nil {
 			return err
 		}
@@ -99,19 +99,21 @@ func advance(tx *barn.Tx, now time.Time, r *record) error {
 	return wakeDependents(tx, now, r)
 }
 
-// waitsFor returns why the indexes that are left have no task.
+// waitsFor returns why the indexes that are left have no task, unless they are held by themselves.
 func (r *record) waitsFor() string {
-	if r.HeldBy == "" && r.Spec.Throttle > 0 && r.Active >= int(r.Spec.Throttle) {
+	if r.HeldBy == "" && r.Spec.Throttle > 0 && r.Active-r.Parked.Count() >= int(r.Spec.Throttle) {
 		return reasonThrottle
 	}
 	room := reasonResources
 	if r.Behind {
 		room = reasonPriority
 	}
-	if r.Follows != 0 && len(r.Ready) == 0 {
+	if _, some := r.nextIndex(); !some && r.Follows != 0 {
 		if room = reasonDependency; r.Stranded {
 			room = reasonNever
 		}
+	} else if !some && len(r.Left) > 0 {
+		room = reasonHeldUser
 	}
 	return cmp.Or(r.HeldBy, r.Blocked, room)
 }
@@ -130,7 +132,7 @@ func (r *record) startTask(tx *barn.Tx, now time.Time) (err error) {
 		}
 	}
 	r.Eligible = cmp.Or(r.Eligible, now)
-	run := r.runSpec(t.ID, now)
+	run := r.of(t.Index).runSpec(t.ID, now)
 	if err = lifecycle.StartProgram(tx, run); err == nil && t.Restarts > 0 {
 		err = lifecycle.CountAttempts(tx, run, uint64(t.Restarts))
 	}
@@ -211,13 +213,12 @@ func runChanged(tx *barn.Tx, p *lifecycle.ProgramStatus) error {
 	if err != nil {
 		return err
 	}
-	if r.System != "" && t.State == job.Running && (before.State != job.Running || t.Restarts != before.Restarts) {
-		s, _, err := site.Systems.Get(tx, r.System)
-		if err != nil {
+	if t.State == job.Running && (before.State != job.Running || t.Restarts != before.Restarts) {
+		if err := t.settle(tx, r.of(t.Index), p.Attempt.Nodes); err != nil {
 			return err
 		}
-		t.System = s.GetCurrent().GetDigest()
 	}
+	r.park(t)
 	if before.State == job.Pending {
 		r.Waiting--
 	}
@@ -241,7 +242,7 @@ func runChanged(tx *barn.Tx, p *lifecycle.ProgramStatus) error {
 		activeTasks.Delete(tx, at)
 		table, r.Active, r.Failed = endedTasks, r.Active-1, r.Failed || t.State != job.Completed
 	}
-	if p.Run.Held {
+	if p.Run.Held && !r.Held.Has(t.Index) {
 		r.HeldBy = cmp.Or(r.HeldBy, reasonLaunch)
 	}
 	// The followers of an array hear of its last element before they hear of its end.
@@ -250,6 +251,25 @@ func runChanged(tx *barn.Tx, p *lifecycle.ProgramStatus) error {
 		err = elementChanged(tx, p.Now, r, t)
 	}
 	return errors.Join(err, advance(tx, p.Now, r))
+}
+
+// settle records what all nodes of a task that has been placed must agree on.
+func (t *task) settle(tx *barn.Tx, r *record, nodes []string) error {
+	// A batch script on one node needs no address, and starts faster without one.
+	t.Routable = tx.StateVersion() >= 4 && (len(nodes) > 1 || r.Spec.Allocation)
+	for i := 0; t.Routable && i < len(nodes); i++ {
+		n, _, err := model.Get[model.NodeState](tx, model.NodePrefix+nodes[i])
+		if err != nil {
+			return err
+		}
+		t.Routable = n.AgentLabels[model.LabelRoutable] != ""
+	}
+	if r.System == "" {
+		return nil
+	}
+	s, _, err := site.Systems.Get(tx, r.System)
+	t.System = s.GetCurrent().GetDigest()
+	return err
 }
 
 func (t task) hasNodes() bool { return t.State == job.Running || t.State == job.Completing }

@@ -21,13 +21,13 @@ func (t task) failed() bool { return t.State != job.Completed && t.State != job.
 
 // requeueEnded lets the ended tasks that the change names wait again. Of a whole array those are the ones that have failed, and
 // only if none of its elements runs.
-func (c change) requeueEnded(tx *barn.Tx, m barn.Meta, control lifecycle.Control, r *record, prefix string, active []task) error {
-	whole := r.isArray() && c.ID == r.ID && len(c.Indexes) == 0
+func (c change) requeueEnded(tx *barn.Tx, m barn.Meta, control lifecycle.Control, r *record, active []task) error {
+	whole := r.isArray() && c.isWhole(r)
 	notRunning := c.requireRunning(active)
 	if tx.StateVersion() < 3 || whole && notRunning == nil {
 		return notRunning
 	}
-	ended, err := endedTasks.List(tx, prefix)
+	ended, err := endedTasks.List(tx, c.prefix(r))
 	former, _, formerErr := formerJobs.Get(tx, r.Spec.Herd)
 	if err := cmp.Or(err, formerErr); err != nil {
 		return err
@@ -82,6 +82,15 @@ func (r *record) putBack(t task) {
 		r.Again = map[int]task{}
 	}
 	r.Again[t.Index] = task{ID: t.ID, Index: t.Index, Run: t.Run, State: job.Pending, Restarts: t.Restarts, Limit: t.Limit}
+}
+
+// withdraw deletes the run of a task that waits. The caller returns the task to the indexes that are left.
+func (r *record) withdraw(tx *barn.Tx, m barn.Meta, control lifecycle.Control, t task) error {
+	activeTasks.Delete(tx, key(r.ID, t.ID))
+	r.Active--
+	r.Waiting--
+	r.Parked.Remove(t.Index)
+	return cmp.Or(control.Cancel(tx, m, t.Run), control.DeleteEnded(tx, m, []string{t.Run}))
 }
 
 // reopen makes a job live again after tasks were put back.

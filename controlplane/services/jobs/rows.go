@@ -2,6 +2,8 @@ package jobs
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -31,11 +33,48 @@ func (r *record) row(indexes, state string) *v1.Job {
 	return out
 }
 
+// leftRows returns the rows of the indexes without a run. Elements that have an id get a row each, and the others share one
+// unless they differ.
+func (r *record) leftRows() (rows []*v1.Job) {
+	add := func(row *v1.Job, index int) {
+		row.Run, row.Reason = "", cmp.Or(r.holdOf(index), r.waitsFor())
+		rows = append(rows, row)
+	}
+	left := r.Left
+	if r.isArray() && len(r.Again) > 0 {
+		left = slices.Clone(left)
+		for _, index := range slices.Sorted(maps.Keys(r.Again)) {
+			add(r.taskRow(r.Again[index]), index)
+			left.Remove(index)
+		}
+	}
+	for _, part := range r.byVariant(left) {
+		for _, alike := range groupBy(part, r.Held, r.HeldByOperator) {
+			add(r.of(alike[0].First).row(alike.String(), job.Pending), alike[0].First)
+		}
+	}
+	return rows
+}
+
+// groupBy divides indexes into the parts that belong to the same of some sets. No part is empty.
+func groupBy(all job.Indexes, sets ...job.Indexes) (parts []job.Indexes) {
+	switch {
+	case len(all) == 0:
+		return nil
+	case len(sets) == 0:
+		return []job.Indexes{all}
+	case len(sets[0]) == 0:
+		return groupBy(all, sets[1:]...)
+	}
+	in, out := all.Split(sets[0].Has)
+	return append(groupBy(out, sets[1:]...), groupBy(in, sets[1:]...)...)
+}
+
 func (r *record) taskRow(t task) *v1.Job {
-	out := r.row(strconv.Itoa(t.Index), t.State)
+	out := r.of(t.Index).row(strconv.Itoa(t.Index), t.State)
 	out.Id, out.Run, out.Message, out.Usage = t.ID, t.Run, t.Message, t.Usage.API()
 	if t.Limit != nil {
-		out.Spec = proto.CloneOf(r.Spec)
+		out.Spec = proto.CloneOf(out.Spec)
 		out.Spec.TimeLimitSeconds = *t.Limit
 	}
 	if t.Nodes != "" {
@@ -53,7 +92,7 @@ func (r *record) taskRow(t task) *v1.Job {
 	}
 	switch t.State {
 	case job.Pending:
-		out.Reason = cmp.Or(r.HeldBy, reasonResources)
+		out.Reason = cmp.Or(r.holdOf(t.Index), reasonResources)
 	case job.Timeout:
 		out.Reason = "TimeLimit"
 	case job.OutOfMemory:

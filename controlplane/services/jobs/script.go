@@ -21,7 +21,7 @@ func (s *server) ReadScript(ctx context.Context, req *v1.ReadJobScriptRequest) (
 	case err != nil:
 		return nil, err
 	case who.user == nil || !r.ownedBy(who.user):
-		return nil, errs.E(errs.Denied, "", "only %s may read the script of job %d", r.User, req.GetId())
+		return nil, errs.E(errs.Denied, accessDenied, "only %s may read the script of job %d", r.User, req.GetId())
 	case r.over():
 		return nil, errs.E(errs.Conflict, "", "job %d has ended, and the accounting keeps no scripts", req.GetId())
 	}

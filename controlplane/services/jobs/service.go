@@ -132,10 +132,11 @@ func (s *server) Launch(ctx context.Context, req *v1.LaunchJobRequest) (*v1.JobL
 		return nil, errs.E(errs.NotFound, "", "user %s was removed from account %s after the submission", r.User, r.Spec.Herd)
 	}
 	t, _, taskErr := activeTasks.Get(v, key(r.ID, run.Program.Task))
+	r = r.of(t.Index)
 	mounts, mountErr := site.Mounts(v, r.Spec.Herd)
 	cluster, _, clusterErr := identity.ReadCluster(v)
 	script, _, scriptErr := s.h.Secrets.Own(v, r.Script)
-	out := &v1.JobLaunch{Job: r.taskRow(t), Script: &v1.JobScript{}, User: u, Mounts: mounts, Cluster: cluster.Name}
+	out := &v1.JobLaunch{Job: r.taskRow(t), Script: &v1.JobScript{}, User: u, Mounts: mounts, Cluster: cluster.Name, Routable: t.Routable}
 	partitions, partitionErr := site.Partitions(v)
 	for _, p := range partitions {
 		if p.Name == r.Spec.Partition {

@@ -47,7 +47,7 @@ func checkResourceNames(spec *v1.JobSpec) error {
 	for i, counts := range []map[string]int64{spec.PerJob, spec.PerNode, spec.PerTask} {
 		for name := range counts {
 			if !resourceName.MatchString(name) || slices.Contains([]string{"cpu", "memory", "disk"}, name) || i > 0 && strings.HasPrefix(name, scheduler.Licence) {
-				return errs.E(errs.Invalid, "", "%.80q is not a resource that a job can ask for in this way", name).WithHint("`sinfo -o %%G` lists the resources of nodes")
+				return errs.E(errs.Invalid, invalidGres, "%.80q is not a resource that a job can ask for in this way", name).WithHint("`sinfo -o %%G` lists the resources of nodes")
 			}
 		}
 	}
@@ -67,12 +67,12 @@ func (z *sizing) shares() ([]share, error) {
 	}
 	switch {
 	case len(spec.NodeNames) > least:
-		return nil, errs.E(errs.Invalid, "", "the job names %d nodes for %d tasks", len(spec.NodeNames), spec.Tasks).WithHint("raise --ntasks")
+		return nil, errs.E(errs.Invalid, invalidNodeCount, "the job names %d nodes for %d tasks", len(spec.NodeNames), spec.Tasks).WithHint("raise --ntasks")
 	case least > most:
-		return nil, errs.E(errs.Invalid, "", "the job needs %d nodes, and may have at most %d in partition %s", least, most, z.partition.Name).
+		return nil, errs.E(errs.Invalid, invalidNodeCount, "the job needs %d nodes, and may have at most %d in partition %s", least, most, z.partition.Name).
 			WithHint("check --nodes, --nodelist and --ntasks-per-node, or choose another partition")
 	case least > len(z.hosts):
-		return nil, errs.E(errs.Invalid, "", "the job needs %d nodes, and partition %s has %d that suit it", least, z.partition.Name, len(z.hosts)).
+		return nil, errs.E(errs.Invalid, invalidNodeCount, "the job needs %d nodes, and partition %s has %d that suit it", least, z.partition.Name, len(z.hosts)).
 			WithHint("ask for fewer; `sinfo` lists the nodes")
 	}
 	var err error
@@ -150,14 +150,20 @@ func (z *sizing) check(shares []share) error {
 		if most < s.Needs.Get(lacks) {
 			return z.tooLarge(s, lacks, "the nodes of partition "+z.partition.Name+" have at most", most)
 		}
-		return errs.E(errs.Invalid, "", "the job needs %d nodes with %s, and partition %s has %d", upTo, z.amount(lacks, s.Needs.Get(lacks)), z.partition.Name, fitting).
+		return errs.E(errs.Invalid, noSuchNodes, "the job needs %d nodes with %s, and partition %s has %d", upTo, z.amount(lacks, s.Needs.Get(lacks)), z.partition.Name, fitting).
 			WithHint("ask for less; `sinfo -N -o '%%N %%c %%m %%G'` lists what the nodes have")
 	}
 	return nil
 }
 
 func (z *sizing) tooLarge(s share, name, who string, has int64) error {
-	return errs.E(errs.Invalid, "", "the job needs %s on a node, and %s %s", z.amount(name, s.Needs.Get(name)), who, z.amount(name, has)).
+	phrase := noSuchNodes
+	if name == "cpu" {
+		phrase = tooManyCPUs
+	} else if has == 0 && name != "disk" && !strings.HasPrefix(name, model.GPU) {
+		phrase = invalidGres
+	}
+	return errs.E(errs.Invalid, phrase, "the job needs %s on a node, and %s %s", z.amount(name, s.Needs.Get(name)), who, z.amount(name, has)).
 		WithHint("ask for less; `sinfo -N -o '%%N %%c %%m %%G'` lists what the nodes have")
 }
 

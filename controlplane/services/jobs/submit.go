@@ -125,7 +125,7 @@ func (s *server) prepare(v *siteView, who caller, via string, req *v1.SubmitJobR
 func (s *server) admit(v *siteView, who caller, spec *v1.JobSpec) (r *record, err error) {
 	u := who.user
 	if spec.Herd = cmp.Or(spec.Herd, u.Herds[0]); !who.sees(spec.Herd) {
-		return nil, errs.E(errs.Denied, "", "user %s has no account %q", u.Name, spec.Herd).WithHint("use one of: %s", strings.Join(u.Herds, ", "))
+		return nil, errs.E(errs.Denied, invalidAccount, "user %s has no account %q", u.Name, spec.Herd).WithHint("use one of: %s", strings.Join(u.Herds, ", "))
 	}
 	// A control node of an earlier release would drop the field. Without it the job gets CPUs for all its tasks.
 	spec.Overcommit = spec.Overcommit && v.StateVersion() >= 3
@@ -134,7 +134,7 @@ func (s *server) admit(v *siteView, who caller, spec *v1.JobSpec) (r *record, er
 		return nil, errs.E(errs.Invalid, "", "%w", err).WithField("array")
 	}
 	if err := checkDependencies(v.View, who, spec); err != nil {
-		return nil, errs.Wrap("dependency", err)
+		return nil, errs.Wrap(wrongDependency, err)
 	}
 	if err := checkFolders(v, spec); err != nil {
 		return nil, err
@@ -150,7 +150,7 @@ func (r *record) checkUserLimits(limits *v1.UserLimits) error {
 	needs := r.needs()
 	needs.MilliCPU = 1000 * int64(r.CPUs)
 	if name := needs.Over(scheduler.ResourcesOf(limits.GetRunning())); name != "" {
-		return errs.E(errs.Exhausted, "", "the job needs more %s than user %s may have", name, r.User).WithHint("ask for less, or ask an operator")
+		return errs.E(errs.Exhausted, overLimit, "the job needs more %s than user %s may have", name, r.User).WithHint("ask for less, or ask an operator")
 	}
 	return nil
 }
@@ -162,19 +162,19 @@ func checkSubmitted(tx *barn.Tx, uid uint32) error {
 	}
 	u, err := site.User(tx, uid)
 	if most := int(u.GetLimits().GetSubmitted()); most > 0 && keysUpTo(tx, string(namesakes)+key(uint64(uid)), most) == most {
-		return errs.E(errs.Exhausted, "", "AssocMaxSubmitJobLimit: user %s may have %d jobs in the queue", u.Name, most).
+		return errs.E(errs.Exhausted, overLimit, "AssocMaxSubmitJobLimit: user %s may have %d jobs in the queue", u.Name, most).
 			WithHint("wait until one has ended, or submit them as an array")
 	}
 	return err
 }
 
-// checkDependencies refuses dependencies on what does not exist.
+// checkDependencies refuses dependencies on what does not exist, and names each element by its array and index.
 func checkDependencies(v barn.View, who caller, spec *v1.JobSpec) error {
 	follows := false
 	for _, d := range spec.Dependencies {
 		if d.Run != "" {
 			if v.StateVersion() < 3 {
-				return errs.E(errs.Unimplemented, "", "waiting for a pipeline needs state version 3").WithHint("an operator must upgrade all control nodes first")
+				return needsVersion(3, "waiting for a pipeline")
 			}
 			if _, err := admission.ProgressOfRun(v, spec.Herd, d); err != nil {
 				return err
@@ -182,6 +182,11 @@ func checkDependencies(v barn.View, who caller, spec *v1.JobSpec) error {
 			continue
 		}
 		other, err := who.find(v, d.Job)
+		if err == nil && other.ID != d.Job && d.Index == nil {
+			var index int
+			index, err = indexOf(v, d.Job)
+			d.Job, d.Index = other.ID, new(int32(index))
+		}
 		if err == nil {
 			err = other.isNamedBy(d)
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/runink/runink/controlplane/barn"
 	"github.com/runink/runink/controlplane/runs/model"
 	"github.com/runink/runink/controlplane/service"
-	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
 )
 
@@ -75,6 +74,14 @@ type record struct {
 	Blocked string `json:"blocked,omitempty"`
 	HeldBy  string `json:"held_by,omitempty"` // the reason while it is held
 
+	// Held are the elements that are held by themselves (hold.go), and Parked those of them whose runs wait. Parked
+	// elements count neither under the throttle nor among the few that may wait as runs.
+	Held           job.Indexes `json:"held,omitempty"`
+	HeldByOperator job.Indexes `json:"held_by_operator,omitempty"`
+	Parked         job.Indexes `json:"parked,omitempty"`
+	// Variants are the elements that were updated by themselves (variant.go).
+	Variants []variant `json:"variants,omitempty"`
+
 	// Line is set while a single job is in the line of its like, and Behind while it has no run there (backlog.go).
 	Line   string `json:"line,omitempty"`
 	Behind bool   `json:"behind,omitempty"`
@@ -105,19 +112,16 @@ type task struct {
 	Run      string      `json:"run"`
 	State    string      `json:"state"`
 	Message  string      `json:"message,omitempty"`
-	Nodes    string      `json:"nodes,omitempty"`  // with commas between them
-	System   string      `json:"system,omitempty"` // the digest of the version that was current when it was placed
-	Limit    *int64      `json:"limit,omitempty"`  // the time limit of this element alone
+	Nodes    string      `json:"nodes,omitempty"`    // with commas between them
+	System   string      `json:"system,omitempty"`   // the digest of the version that was current when it was placed
+	Routable bool        `json:"routable,omitempty"` // its nodes get addresses that submit hosts reach
+	Limit    *int64      `json:"limit,omitempty"`    // the time limit of this element alone
 	Usage    model.Usage `json:"usage,omitzero"`
 	Code     int32       `json:"code,omitempty"`
 	Signal   int32       `json:"signal,omitempty"`
 	Restarts int32       `json:"restarts,omitempty"`
 	Started  time.Time   `json:"started,omitzero"`
 	Ended    time.Time   `json:"ended,omitzero"`
-}
-
-func noJob(id uint64) error {
-	return errs.E(errs.NotFound, "", "there is no job %d", id).WithHint("`squeue` and `sacct` list the jobs")
 }
 
 // find returns the record of a job, of an array, or of the array that an element belongs to.

@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -23,19 +24,33 @@ type update struct {
 	// Limit is a time limit that needs no new size: that of a job that has started, of single elements, or from an operator.
 	Limit *int64 `json:"limit,omitempty"`
 	Waits bool   `json:"waits,omitempty"` // Spec has new dependencies, or a new begin
+	// Variants replace what these elements ask for.
+	Variants []variant `json:"variants,omitempty"`
 }
 
-// prepareUpdate applies an update to a copy of a job's spec, and checks the result like a new submission. whole is false
-// for single elements of an array.
-func (s *server) prepareUpdate(v barn.View, who caller, r *record, u *v1.JobUpdate, whole bool) (out *update, err error) {
+// prepareUpdate returns the update of what a change names.
+func (s *server) prepareUpdate(v barn.View, who caller, r *record, c change, u *v1.JobUpdate) (*update, error) {
 	switch {
 	case u == nil:
 		return nil, errs.E(errs.Invalid, "", "the update is empty").WithField("update").WithHint("set what should change")
-	case !whole && (u.TimeLimitSeconds == nil || !proto.Equal(u, &v1.JobUpdate{TimeLimitSeconds: u.TimeLimitSeconds})):
-		return nil, errs.E(errs.Unimplemented, "", "of single elements of an array, only the time limit can change").WithHint("name the whole array, %d", r.ID)
-	case v.StateVersion() < 3 && (!whole || u.Dependencies != nil || u.Begin != nil || u.Herd != nil):
-		return nil, errs.E(errs.Unimplemented, "", "this update needs state version 3").WithHint("an operator must upgrade all control nodes first")
+	case r.over():
+		return nil, hasEnded(c.ID)
+	case !c.isWhole(r):
+		return s.prepareElements(v, who, r, c, u)
+	case v.StateVersion() < 3 && (u.Dependencies != nil || u.Begin != nil || u.Herd != nil):
+		return nil, needsVersion(3, "this update")
 	}
+	out, err := s.updated(v, who, r, u, r.hasStarted())
+	for i := 0; err == nil && i < len(r.Variants); i++ {
+		var some []variant
+		some, err = s.prepareVariants(v, who, r, r.Variants[i].Indexes, u, r.hasStarted())
+		out.Variants = append(out.Variants, some...)
+	}
+	return out, err
+}
+
+// updated applies an update to a copy of a job's spec, and checks the result like a new submission.
+func (s *server) updated(v barn.View, who caller, r *record, u *v1.JobUpdate, started bool) (out *update, err error) {
 	spec := proto.CloneOf(r.Spec)
 	out = &update{Spec: spec}
 	set(&spec.Name, u.Name)
@@ -43,11 +58,11 @@ func (s *server) prepareUpdate(v barn.View, who caller, r *record, u *v1.JobUpda
 	set(&spec.Throttle, u.Throttle)
 	if d := u.Dependencies; d != nil {
 		spec.Dependencies, spec.AnyDependency, spec.Singleton, out.Waits = d.List, d.Any, d.Singleton, true
-		if slices.ContainsFunc(d.List, func(on *v1.JobDependency) bool { return on.Job == r.ID }) {
-			return nil, errs.E(errs.Invalid, "", "job %d cannot wait for itself", r.ID)
-		}
 		if err := checkDependencies(v, who, spec); err != nil {
-			return nil, errs.Wrap("dependency", err)
+			return nil, errs.Wrap(wrongDependency, err)
+		}
+		if slices.ContainsFunc(d.List, func(on *v1.JobDependency) bool { return on.Job == r.ID }) {
+			return nil, errs.E(errs.Invalid, wrongDependency, "job %d cannot wait for itself", r.ID)
 		}
 	}
 	out.Waits = set(&spec.Begin, u.Begin) || out.Waits
@@ -62,7 +77,7 @@ func (s *server) prepareUpdate(v barn.View, who caller, r *record, u *v1.JobUpda
 			return nil, err
 		}
 	}
-	if v.StateVersion() >= 3 && (who.user == nil || !whole || r.hasStarted()) {
+	if v.StateVersion() >= 3 && (who.user == nil || started) {
 		out.Limit = u.TimeLimitSeconds
 	} else {
 		resized = set(&spec.TimeLimitSeconds, u.TimeLimitSeconds) || resized
@@ -93,7 +108,7 @@ func (r *record) mayMoveTo(v barn.View, spec *v1.JobSpec) error {
 	case err != nil:
 		return err
 	case !owner.seesJob(spec.Herd, r.ID):
-		return errs.E(errs.Denied, "", "user %s has no account %q", r.User, spec.Herd).WithHint("use one of: %s", strings.Join(u.Herds, ", "))
+		return errs.E(errs.Denied, invalidAccount, "user %s has no account %q", r.User, spec.Herd).WithHint("use one of: %s", strings.Join(u.Herds, ", "))
 	case r.Ran:
 		return errs.E(errs.Conflict, "", "job %d has run, so its account cannot change", r.ID).WithHint("cancel it and submit it again")
 	}
@@ -146,10 +161,16 @@ func (c change) update(tx *barn.Tx, m barn.Meta, control lifecycle.Control, r *r
 	u, now := c.Update, m.Time
 	switch {
 	case r.over():
-		return errs.E(errs.Conflict, "", "job %d has ended", r.ID).WithHint("`sacct -j %d` shows how", r.ID)
+		return hasEnded(r.ID)
 	case (u.Sized != nil || u.Waits) && r.hasStarted():
-		return errs.E(errs.Unimplemented, "", "job %d has started, so only its name, comment, throttle and time limit can change", r.ID).
-			WithHint("cancel it and submit it again")
+		hint := "cancel it and submit it again"
+		if r.isArray() && !u.Waits {
+			hint = fmt.Sprintf("name the elements that wait, as `squeue -j %d` shows them", r.ID)
+		}
+		return errs.E(errs.Unimplemented, notPending, "job %d has started, so only its name, comment, throttle and time limit can change", r.ID).WithHint("%s", hint)
+	}
+	if err := r.vary(tx, now, u.Variants, tasks); err != nil {
+		return err
 	}
 	before := *r
 	r.Spec.Comment, r.Spec.Throttle = u.Spec.Comment, u.Spec.Throttle
@@ -182,25 +203,19 @@ func (r *record) resize(tx *barn.Tx, now time.Time, to *record, tasks []task) er
 	if err := r.leaveLine(tx, now); err != nil {
 		return err
 	}
-	r.Spec, r.CPUs, r.Memory, r.Shares = to.Spec, to.CPUs, to.Memory, to.Shares
-	r.Labels, r.System, r.Whole, r.Choices = to.Labels, to.System, to.Whole, to.Choices
-	for _, t := range tasks {
-		if err := lifecycle.AmendProgram(tx, t.Run, r.runSpec(t.ID, now)); err != nil {
-			return err
-		}
-	}
-	return r.offerToMove(tx)
+	r.takeSize(to)
+	return cmp.Or(r.amend(tx, now, tasks), r.offerToMove(tx))
 }
 
 // limit sets the time limit of a job, or of some of its elements.
 func (c change) limit(tx *barn.Tx, now time.Time, r *record, tasks []task) error {
-	seconds, whole := *c.Update.Limit, c.ID == r.ID && len(c.Indexes) == 0
-	if !whole && len(tasks) < max(1, c.Indexes.Count()) {
+	seconds, whole := *c.Update.Limit, c.isWhole(r)
+	if !whole && tx.StateVersion() < 4 && len(tasks) < max(1, c.Indexes.Count()) {
 		return errs.E(errs.Conflict, "", "not all of these elements are running or about to start").WithHint("name the whole array, %d", r.ID)
 	}
 	raises := func(from int64) bool { return !c.Operator && from > 0 && (seconds == 0 || seconds > from) }
-	if whole && raises(r.Spec.TimeLimitSeconds) || slices.ContainsFunc(tasks, func(t task) bool { return raises(*cmp.Or(t.Limit, &r.Spec.TimeLimitSeconds)) }) {
-		return errs.E(errs.Denied, "", "only an operator can raise the time limit of job %d", c.ID).WithHint("ask an operator")
+	if whole && raises(r.Spec.TimeLimitSeconds) || slices.ContainsFunc(tasks, func(t task) bool { return raises(*cmp.Or(t.Limit, &r.of(t.Index).Spec.TimeLimitSeconds)) }) {
+		return errs.E(errs.Denied, accessDenied, "only an operator can raise the time limit of job %d", c.ID).WithHint("ask an operator")
 	}
 	tx.Audit(map[string]string{"time limit": (time.Duration(seconds) * time.Second).String()})
 	for _, t := range tasks {
@@ -211,12 +226,14 @@ func (c change) limit(tx *barn.Tx, now time.Time, r *record, tasks []task) error
 			return err
 		}
 	}
+	for index, t := range r.Again {
+		if c.namesLeft(r, index) && (whole || len(c.Update.Variants) > 0) {
+			t.Limit = nil
+			r.Again[index] = t
+		}
+	}
 	if !whole {
 		return nil
-	}
-	for index, t := range r.Again {
-		t.Limit = nil
-		r.Again[index] = t
 	}
 	if r.Spec.TimeLimitSeconds = seconds; r.Choices != nil {
 		r.Choices.TimeLimit = seconds
@@ -227,8 +244,7 @@ func (c change) limit(tx *barn.Tx, now time.Time, r *record, tasks []task) error
 // waitAnew replaces the dependencies and the begin of a job that has not started. The runs that it had are withdrawn.
 func (r *record) waitAnew(tx *barn.Tx, m barn.Meta, control lifecycle.Control, to *v1.JobSpec, tasks []task) error {
 	for _, t := range tasks {
-		activeTasks.Delete(tx, key(r.ID, t.ID))
-		if err := cmp.Or(control.Cancel(tx, m, t.Run), control.DeleteEnded(tx, m, []string{t.Run})); err != nil {
+		if err := r.withdraw(tx, m, control, t); err != nil {
 			return err
 		}
 		if r.Left.Add(t.Index); t.Restarts > 0 {
@@ -242,7 +258,7 @@ func (r *record) waitAnew(tx *barn.Tx, m barn.Meta, control lifecycle.Control, t
 	}
 	r.stopWaiting(tx)
 	followers.Delete(tx, key(r.Follows, r.ID))
-	r.Active, r.Waiting, r.Follows, r.Ready, r.Stranded, r.Eligible = 0, 0, 0, nil, false, time.Time{}
+	r.Follows, r.Ready, r.Stranded, r.Eligible = 0, nil, false, time.Time{}
 	r.Started = false
 	r.Spec.Dependencies, r.Spec.AnyDependency, r.Spec.Singleton, r.Spec.Begin = to.Dependencies, to.AnyDependency, to.Singleton, to.Begin
 	return r.startWaiting(tx, m.Time)

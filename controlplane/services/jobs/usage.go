@@ -3,15 +3,23 @@ package jobs
 import (
 	"context"
 	"sync"
+	"time"
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/controlplane/service"
+	"github.com/runink/runink/internal/job"
 )
 
-// liveUsage is what running jobs have used, as their nodes last reported it. It is only in the leader's memory.
+// liveUsage is what nodes and their running jobs use, as the nodes last reported it. It is only in the leader's memory.
 type liveUsage struct {
 	mu     sync.Mutex
-	byNode map[string]map[attemptKey]*v1.Usage
+	byNode map[string]nodeReport
+}
+
+type nodeReport struct {
+	jobs     map[attemptKey]*v1.Usage
+	load     *v1.NodeLoad
+	received time.Time
 }
 
 type attemptKey struct {
@@ -28,9 +36,9 @@ func (s *server) ReportUsage(ctx context.Context, req *v1.ReportUsageRequest) (*
 	s.usage.mu.Lock()
 	defer s.usage.mu.Unlock()
 	if s.usage.byNode == nil {
-		s.usage.byNode = map[string]map[attemptKey]*v1.Usage{}
+		s.usage.byNode = map[string]nodeReport{}
 	}
-	s.usage.byNode[service.CallerOf(ctx).Node()] = all
+	s.usage.byNode[service.CallerOf(ctx).Node()] = nodeReport{all, req.GetLoad(), time.Now()}
 	return &v1.ReportUsageResponse{}, nil
 }
 
@@ -43,7 +51,7 @@ func (u *liveUsage) of(row *v1.Job) (sum *v1.Usage) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for node := range nodes {
-		if used := u.byNode[node][attemptKey{row.Run, uint64(row.Restarts) + 1}]; used != nil {
+		if used := u.byNode[node].jobs[attemptKey{row.Run, uint64(row.Restarts) + 1}]; used != nil {
 			sum = &v1.Usage{
 				UserMicros: sum.GetUserMicros() + used.UserMicros, SystemMicros: sum.GetSystemMicros() + used.SystemMicros,
 				PeakMemory: max(sum.GetPeakMemory(), used.PeakMemory),
@@ -51,4 +59,14 @@ func (u *liveUsage) of(row *v1.Job) (sum *v1.Usage) {
 		}
 	}
 	return sum
+}
+
+// loadOf returns nil for a node that has missed its last reports.
+func (u *liveUsage) loadOf(node string) *v1.NodeLoad {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if report := u.byNode[node]; time.Since(report.received) < 3*job.UsageEvery {
+		return report.load
+	}
+	return nil
 }

@@ -98,8 +98,14 @@ func (x Indexes) Count() int {
 
 // Has reports whether i is in the set.
 func (x Indexes) Has(i int) bool {
-	at, _ := slices.BinarySearchFunc(x, i, func(r Range, i int) int { return r.Last - i })
+	at := x.search(i)
 	return at < len(x) && i >= x[at].First && (i-x[at].First)%x[at].Step == 0
+}
+
+// search returns the position of the first range that does not end below i.
+func (x Indexes) search(i int) int {
+	at, _ := slices.BinarySearchFunc(x, i, func(r Range, i int) int { return r.Last - i })
+	return at
 }
 
 // Split returns the indexes for which keep is true, and the others.
@@ -127,16 +133,6 @@ func (x Indexes) with(i int) Indexes {
 	return append(x, Range{i, i, 1})
 }
 
-// Take removes the lowest index and returns it. The set must not be empty.
-func (x *Indexes) Take() int {
-	r := &(*x)[0]
-	i := r.First
-	if r.First += r.Step; r.First > r.Last {
-		*x = (*x)[1:]
-	}
-	return i
-}
-
 // String returns the form that ParseIndexes reads.
 func (x Indexes) String() string {
 	parts := make([]string, len(x))
@@ -155,7 +151,7 @@ func (x Indexes) String() string {
 
 // cut splits the range that spans i, and returns the position of the first range above i. i itself is left out.
 func (x *Indexes) cut(i int) int {
-	at, _ := slices.BinarySearchFunc(*x, i, func(r Range, i int) int { return r.Last - i })
+	at := x.search(i)
 	if at == len(*x) || (*x)[at].First > i {
 		return at
 	}
@@ -187,4 +183,28 @@ func (x *Indexes) Add(i int) {
 			*x = slices.Replace(*x, left, left+2, Range{a.First, b.Last, gap})
 		}
 	}
+}
+
+// FirstOutside returns the lowest index that others lacks. Its time depends on the ranges, and not on their lengths.
+func (x Indexes) FirstOutside(others Indexes) (int, bool) {
+	for _, r := range x {
+		for i := r.First; i <= r.Last; i += r.Step {
+			if !others.Has(i) {
+				return i, true
+			}
+			if o := others[others.search(i)]; r.Step%o.Step == 0 {
+				i += (o.Last - i) / r.Step * r.Step
+			}
+		}
+	}
+	return 0, false
+}
+
+// Union returns the indexes of both sets.
+func (x Indexes) Union(y Indexes) Indexes {
+	if len(x) == 0 || len(y) == 0 {
+		return slices.Concat(x, y)
+	}
+	both, _ := Indexes{{min(x[0].First, y[0].First), max(x[len(x)-1].Last, y[len(y)-1].Last), 1}}.Split(func(i int) bool { return x.Has(i) || y.Has(i) })
+	return both
 }

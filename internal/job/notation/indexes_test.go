@@ -25,3 +25,21 @@ func TestAddAndRemoveIndexes(t *testing.T) {
 		}
 	})
 }
+
+func TestFirstOutsideAndUnion(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		draw := func(name string) Indexes {
+			step, gaps := rapid.IntRange(1, 4).Draw(t, "step of "+name), rapid.SliceOf(rapid.IntRange(0, 30)).Draw(t, "gaps of "+name)
+			x, _ := Indexes{{0, 30, 1}}.Split(func(i int) bool { return i%step == 0 && !slices.Contains(gaps, i) })
+			return x
+		}
+		x, y := draw("x"), draw("y")
+		_, outside := x.Split(y.Has)
+		if first, some := x.FirstOutside(y); some != (len(outside) > 0) || some && first != outside[0].First {
+			t.Fatalf("the first of %v outside %v is %d, %t", x, y, first, some)
+		}
+		if both := x.Union(y); both.Count() != y.Count()+outside.Count() {
+			t.Fatalf("the union of %v and %v is %v", x, y, both)
+		}
+	})
+}
