@@ -25,11 +25,12 @@ import (
 	"github.com/runink/runink/slice/sandbox"
 )
 
-const (
-	jobPids = 4096
-	// jobGrace is how long the keeper leaves a job's first process to end the job in order.
-	jobGrace = job.KillWait + 5*time.Second
-)
+// jobGrace is how long the keeper leaves a job's first process to end the job in order.
+const jobGrace = job.KillWait + 5*time.Second
+
+// jobThreads limits the threads of a job that has so many CPUs on this node. Linux has 1,024 pids for each processor by default,
+// so even a job with the whole node leaves half of them.
+func jobThreads(cpus int32) int64 { return 4096 + 512*int64(max(0, cpus-1)) }
 
 // batchJob is the workload of a batch job on one of its nodes.
 type batchJob struct {
@@ -97,6 +98,7 @@ type jobRecord struct {
 
 	UID      uint32        `json:"uid,omitempty"`
 	Nodes    []string      `json:"nodes,omitempty"`
+	Routable []string      `json:"routable,omitempty"` // as JobLaunch.routable_addresses
 	Network  string        `json:"network,omitempty"`
 	Key      []byte        `json:"key,omitempty"` // on the node's network
 	CPUs     []int32       `json:"cpus,omitempty"`
@@ -119,6 +121,7 @@ func (t *batchJob) recordLaunch(l *apiv1.JobLaunch) error {
 	}
 	r := *cmp.Or(t.jobRecord(), &jobRecord{})
 	r.UID, r.Nodes, r.Network, r.Key, r.Launched = l.User.GetUid(), job.Nodes(l.Job), l.Network, l.Script.Key, keeper.Boottime()
+	r.Routable = l.RoutableAddresses
 	err := t.claim(l, &r)
 	l.Cpus = r.CPUs
 	return errors.Join(err, t.update(func(rec *record) { rec.Job = &r }))
@@ -141,7 +144,7 @@ func (t *batchJob) launch(ctx context.Context, as *apiv1.SliceAssignment) (*keep
 	}
 	ls := t.launchSpec(as, tools)
 	ls.Kind, ls.Args, ls.Env = sandbox.Program, []string{sandbox.BundleDir + "/" + job.InitName}, []string{"GOMAXPROCS=1"}
-	ls.Limits.Pids, ls.Limits.TmpBytes = jobPids, ls.Limits.Memory
+	ls.Limits.Pids, ls.Limits.TmpBytes = jobThreads(l.Job.Shares[l.Share].Cpus), ls.Limits.Memory
 	ls.TimeLimit = 0 // see keepLimit
 	ls.Host = &sandbox.Host{
 		Name: t.a.cfg.Node, System: root, UID: l.User.GetUid(), GID: l.User.GetGid(), Groups: l.User.GetGroups(),

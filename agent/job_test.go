@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/fstest"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -42,5 +43,16 @@ func TestOlderJobProgramIsNotUsed(t *testing.T) {
 	engine := filepath.Join(dir, "runink-engine")
 	if path, sameVersion := besideEngine(engine, job.Program); !sameVersion || jobProgram(engine) == path {
 		t.Errorf("jobs get %s; the version is the same: %t", jobProgram(engine), sameVersion)
+	}
+}
+
+func TestNodeLoad(t *testing.T) {
+	proc := fstest.MapFS{"loadavg": {Data: []byte("0.10 2.50 0.30 1/200 77\n")}, "meminfo": {Data: []byte("MemFree: 1 kB\nMemAvailable:    2048 kB\n")}}
+	if l, err := nodeLoad(proc); err != nil || l.Load != 2.5 || l.FreeMemory != 2<<20 {
+		t.Errorf("the load is %v, %v", l, err)
+	}
+	proc["meminfo"].Data = nil
+	if l, err := nodeLoad(proc); err == nil {
+		t.Errorf("without the free memory the load is %v", l)
 	}
 }

@@ -1,10 +1,17 @@
 package agent
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
 	"time"
 
 	apiv1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/slice/keeper"
 )
@@ -32,7 +39,7 @@ func (p jobProxy) RecordStep(ctx context.Context, req *apiv1.RecordStepRequest) 
 // firstUsage is how often the usage is reported while a job is younger than job.UsageEvery.
 const firstUsage = 5 * time.Second
 
-// ReportUsage tells the leader what the running jobs have used, until ctx ends.
+// ReportUsage tells the leader the node's load and what the running jobs have used, until ctx ends.
 func (a *Agent) ReportUsage(ctx context.Context) error {
 	var last time.Time
 	for tick := time.Tick(firstUsage); ; {
@@ -42,16 +49,40 @@ func (a *Agent) ReportUsage(ctx context.Context) error {
 		case <-tick:
 		}
 		req, young, err := a.jobUsage(ctx)
-		if err == nil && len(req.Jobs) > 0 && (young || time.Since(last) >= job.UsageEvery) {
-			call, cancel := context.WithTimeout(ctx, job.UsageEvery)
-			_, err = apiv1.NewJobServiceClient(a.cfg.API).ReportUsage(call, req)
-			cancel()
-			last = time.Now()
+		if err == nil && (young || time.Since(last) >= job.UsageEvery) {
+			err, last = a.sendUsage(ctx, req), time.Now()
 		}
-		if err != nil && ctx.Err() == nil {
+		// The session reports a leader that is unavailable.
+		if err != nil && ctx.Err() == nil && (len(req.Jobs) > 0 || !errors.Is(err, errs.Unavailable)) {
 			a.cfg.Log.Warn("the usage of running jobs is not reported", "err", err)
 		}
 	}
+}
+
+func (a *Agent) sendUsage(ctx context.Context, req *apiv1.ReportUsageRequest) error {
+	ctx, cancel := context.WithTimeout(ctx, job.UsageEvery)
+	defer cancel()
+	var loadErr error
+	req.Load, loadErr = nodeLoad(os.DirFS("/proc"))
+	_, err := apiv1.NewJobServiceClient(a.cfg.API).ReportUsage(ctx, req)
+	return cmp.Or(err, loadErr)
+}
+
+// nodeLoad reads proc_loadavg(5) and proc_meminfo(5).
+func nodeLoad(proc fs.FS) (*apiv1.NodeLoad, error) {
+	averages, loadErr := fs.ReadFile(proc, "loadavg")
+	memory, err := fs.ReadFile(proc, "meminfo")
+	if err := cmp.Or(loadErr, err); err != nil {
+		return nil, err
+	}
+	_, available, _ := strings.Cut(string(memory), "MemAvailable:")
+	var overOneMinute, overFive float64
+	var kib int64
+	_, loadErr = fmt.Sscan(string(averages), &overOneMinute, &overFive)
+	if _, err = fmt.Sscan(available, &kib); loadErr != nil || err != nil {
+		return nil, fmt.Errorf("read the node's load: %w", cmp.Or(loadErr, err))
+	}
+	return &apiv1.NodeLoad{Load: overFive, FreeMemory: kib << 10}, nil
 }
 
 // jobUsage measures the running jobs, and reports whether one of them is young.

@@ -20,7 +20,6 @@ import (
 	"github.com/runink/runink/internal/egress"
 	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/internal/slicechan"
-	"github.com/runink/runink/netpol"
 	"github.com/runink/runink/slice/keeper"
 	"github.com/runink/runink/slice/sandbox"
 )
@@ -49,10 +48,16 @@ func (t *batchJob) connectJob(as *apiv1.SliceAssignment, l *apiv1.JobLaunch, ls 
 			return err
 		}
 		n.Job = append(n.Job, addr)
-		fmt.Fprintln(&hosts, netpol.JobAddress(i), namesOf(nodes[i], l))
 	}
-	if !several {
-		fmt.Fprintln(&hosts, "127.0.0.1", namesOf(t.a.cfg.Node, l))
+	for i := 0; l.Routable && i < len(l.Addresses); i++ {
+		addr, err := netip.ParseAddr(l.Addresses[i])
+		if err != nil {
+			return err
+		}
+		l.RoutableAddresses = append(l.RoutableAddresses, ports.AddressOf(addr).String())
+	}
+	for i, node := range nodes {
+		fmt.Fprintln(&hosts, job.NodeAddress(l.RoutableAddresses, len(nodes), i), namesOf(node, l))
 	}
 	// A name must have one address. That of a node of the job comes first, and then that of a rule.
 	for _, f := range job.Forwards(l.Egress) {
@@ -166,7 +171,7 @@ func (t *batchJob) servePorts(ctx context.Context, pidfd *os.File, r *jobRecord)
 	}
 	run, _, _ := t.key()
 	j := &ports.Job{
-		UID: r.UID, Herd: t.herd, Run: run, Address: ports.AddressOf(address), Nodes: r.Nodes, Adopted: !t.fresh,
+		UID: r.UID, Herd: t.herd, Run: run, Address: ports.AddressOf(address), Nodes: r.Nodes, Routable: r.Routable, Adopted: !t.fresh,
 		Enter: func(f func() error) error { return inSlice(pidfd, f) },
 	}
 	if r.Network == job.OpenNetwork {

@@ -502,6 +502,7 @@ func (a *Agent) hello(ctx context.Context) (*apiv1.Hello, error) {
 			return nil, fmt.Errorf("describe this node: %w", err)
 		}
 	}
+	h.RoutableJobs = a.cfg.RunsJobs() && a.cfg.OwnUser == 0
 	h.Gpus, h.PipelineGpus, h.Streams, h.Addresses = a.gpuKinds(), true, true, a.cfg.Addresses()
 	h.WireguardKey = a.cfg.Network.PublicKey()
 	h.Slices = a.reporter.snapshot()

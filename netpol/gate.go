@@ -22,13 +22,14 @@ import (
 //	chain hold { hook output priority mangle;
 //	    meta l4proto != tcp accept;  tcp flags & (syn|ack) != syn accept
 //	    meta skuid USER tcp dport { 1024-7459, 7468-65535 } ip daddr @watched queue bypass
-//	    ip daddr EXCEPT accept;  meta skuid USER ip daddr HELD queue
+//	    ip daddr @direct accept;  ip daddr EXCEPT accept;  meta skuid USER ip daddr HELD queue
 //	}
 //	chain turn { type nat hook output; meta mark & 0xffff0000 == "rk" redirect to :MARK }
 const (
 	gateTable  = "runink-ports"
 	gateQueue  = 7468
 	watchedSet = "watched"
+	directSet  = "direct"
 	markSuffix = "rk"
 
 	// FirstUserPort is the lowest port on which a user may listen.
@@ -43,6 +44,8 @@ type Gated struct {
 	Watched []netip.Addr
 	// Connections to Held networks, other than to those of Except, wait while the gate is closed.
 	Held, Except []netip.Prefix
+	// Direct addresses are exceptions too. There may be many.
+	Direct []netip.Addr
 }
 
 // Gate holds the first packet of TCP connections that the processes of a network namespace open, until it is decided where
@@ -110,15 +113,20 @@ func (g *Gate) Set(what Gated, replace bool) error {
 		c.DelTable(t)
 		c.AddTable(t)
 	}
-	watched := &nftables.Set{Table: t, Name: watchedSet, KeyType: nftables.TypeIPAddr}
-	err := c.AddSet(watched, nil)
-	for some := range slices.Chunk(what.Watched, perMessage) {
-		var elements []nftables.SetElement
-		for _, a := range some {
-			elements = append(elements, nftables.SetElement{Key: a.AsSlice()})
+	var err error
+	addSet := func(name string, addresses []netip.Addr) *nftables.Set {
+		set := &nftables.Set{Table: t, Name: name, KeyType: nftables.TypeIPAddr}
+		err = errors.Join(err, c.AddSet(set, nil))
+		for some := range slices.Chunk(addresses, perMessage) {
+			var elements []nftables.SetElement
+			for _, a := range some {
+				elements = append(elements, nftables.SetElement{Key: a.AsSlice()})
+			}
+			err = errors.Join(err, c.SetAddElements(set, elements))
 		}
-		err = errors.Join(err, c.SetAddElements(watched, elements))
+		return set
 	}
+	watched := addSet(watchedSet, what.Watched)
 	hold := c.AddChain(&nftables.Chain{Table: t, Name: "hold", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityMangle})
 	turn := c.AddChain(&nftables.Chain{Table: t, Name: "turn", Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityNATDest})
 	add := func(ch *nftables.Chain, parts ...[]expr.Any) {
@@ -143,6 +151,9 @@ func (g *Gate) Set(what Gated, replace bool) error {
 	add(hold, notOpening(), accept())
 	add(hold, user, port(expr.CmpOpGte, FirstUserPort), port(expr.CmpOpLt, nodecfg.PortAPI), lookup(to(), watched), enqueue(expr.QueueFlagBypass))
 	add(hold, user, port(expr.CmpOpGt, lastOwnPort), lookup(to(), watched), enqueue(expr.QueueFlagBypass))
+	if len(what.Direct) > 0 {
+		add(hold, lookup(to(), addSet(directSet, what.Direct)), accept())
+	}
 	for _, p := range what.Except {
 		add(hold, within(p), accept())
 	}

@@ -31,8 +31,9 @@ func (e environment) binder(g *v1.StepGrant, l *v1.StepLaunch) binder {
 		}
 	}
 	b.stepGPUs = slices.Compact(slices.Sorted(slices.Values(b.stepGPUs)))
-	// As in Slurm. A single task of a large job, such as the daemon of an mpirun, must be able to use all of it.
-	if kept < b.cpus {
+	// As in Slurm. A single task of a large job, such as the daemon of an mpirun, must be able to use all of it. More
+	// tasks than CPUs are left to the kernel.
+	if kept != b.cpus {
 		b.cpu.Kind = cmp.Or(b.cpu.Kind, "none")
 	}
 	return b

@@ -116,29 +116,9 @@ func (c *Children) Reap() (left bool, err error) {
 
 func micros(t syscall.Timeval) int64 { return time.Duration(t.Nano()).Microseconds() }
 
-// signal reaches the process group of a task, and only the process of a script. It does nothing after the child's end.
-func (c *Children) signal(x *child, sig syscall.Signal) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch {
-	case c.running[x.pid] != x:
-		return nil
-	case x.task:
-		return kill(-x.pid, sig)
-	}
-	return kill(x.pid, sig)
-}
-
 // close refuses further starts.
 func (c *Children) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
-}
-
-func kill(pid int, sig syscall.Signal) error {
-	if err := syscall.Kill(pid, sig); !errors.Is(err, syscall.ESRCH) {
-		return os.NewSyscallError("kill", err)
-	}
-	return nil
 }

@@ -82,7 +82,10 @@ func (e environment) entering(env ...[][]byte) variables {
 	}
 	v.set(true, e.Job.Spec.WorkDir, "PWD")
 	v.set(true, "/tmp", "TMPDIR", "SLURM_TMPDIR")
-	v.set(true, 0, "SLURM_PROCID", "SLURM_LOCALID")
+	v.set(true, 0, "SLURM_PROCID", "SLURM_LOCALID", "SLURM_GTIDS")
+	if e.Script.Kind == "" {
+		v["ENVIRONMENT"] = "BATCH"
+	}
 	if len(e.Egress) > 0 {
 		v.set(true, "http://"+job.Proxy, "HTTP_PROXY", "HTTPS_PROXY", "http_proxy", "https_proxy")
 		v.set(true, strings.Join(append([]string{"localhost", "127.0.0.1", "::1", "198.18.0.0/16", "244.0.0.0/6"}, e.nodes()...), ","), "NO_PROXY", "no_proxy")
@@ -101,12 +104,10 @@ func (e environment) nodes() (names []string) {
 
 // firstAddress returns the address at which all tasks reach the job's first node.
 func (e environment) firstAddress() string {
-	if len(e.Job.Shares) == 1 {
-		return "127.0.0.1"
-	} else if e.Network == job.NodeNetwork {
+	if len(e.Job.Shares) > 1 && e.Network == job.NodeNetwork {
 		return e.Addresses[0]
 	}
-	return "198.18.0.1"
+	return job.NodeAddress(e.RoutableAddresses, len(e.Job.Shares), 0)
 }
 
 // ofJob sets the variables that are the same on all nodes, and in salloc's shell.
@@ -115,7 +116,11 @@ func (e environment) ofJob(v variables) {
 	var tasks, cpus []int32
 	total := int32(0)
 	for _, s := range j.Shares {
-		tasks, cpus, total = append(tasks, s.Tasks), append(cpus, s.Cpus), total+s.Tasks
+		slots := s.Tasks
+		if spec.Tasks == 0 && spec.TasksPerNode == 0 { // MPI launchers start so many ranks, while srun starts one task.
+			slots = max(slots, s.Cpus/max(1, spec.CpusPerTask))
+		}
+		tasks, cpus, total = append(tasks, slots), append(cpus, s.Cpus), total+s.Tasks
 	}
 	v.set(true, j.Id, "SLURM_JOB_ID", "SLURM_JOBID")
 	v.set(true, spec.Name, "SLURM_JOB_NAME")
@@ -148,7 +153,10 @@ func (e environment) ofJob(v variables) {
 	v.set(spec.CpusPerGpu > 0, spec.CpusPerGpu, "SLURM_CPUS_PER_GPU")
 	v.set(j.Restarts > 0, j.Restarts, "SLURM_RESTART_COUNT")
 	for name, asked := range map[string]map[string]int64{"SLURM_GPUS": spec.PerJob, "SLURM_GPUS_PER_NODE": spec.PerNode, "SLURM_GPUS_PER_TASK": spec.PerTask} {
-		v.set(job.GPUs(asked) > 0, job.GPUs(asked), name)
+		// The submitting command sets these as they were typed, with the type of the GPUs.
+		if count := job.GPUs(asked); count > 0 && !strings.HasSuffix(":"+v[name], fmt.Sprint(":", count)) {
+			v.set(true, count, name)
+		}
 	}
 	if j.ArrayId != 0 {
 		v.set(true, j.ArrayId, "SLURM_ARRAY_JOB_ID")
@@ -196,21 +204,32 @@ func (e environment) ofStep(g *v1.StepGrant, l *v1.StepLaunch) variables {
 	delete(v, "PMIX_SERVER_URI3")
 	shares, counts := sharesOf(g)
 	var nodes []string
-	var here []int32
+	var here, cpus, gpus []int32
 	for _, share := range shares {
 		nodes = append(nodes, e.Job.Shares[share].Node)
 	}
 	for rank, t := range g.Tasks {
 		if t.Share == e.Share {
-			here = append(here, int32(rank))
+			here, cpus, gpus = append(here, int32(rank)), append(cpus, t.Cpus...), append(gpus, t.Gpus...)
 		}
 	}
 	v.set(l.Dir != "", l.Dir, "PWD")
 	v.set(true, g.Number, "SLURM_STEP_ID", "SLURM_STEPID")
-	v.set(true, len(g.Tasks), "SLURM_NTASKS", "SLURM_NPROCS", "SLURM_STEP_NUM_TASKS")
-	v.set(true, notation.CompressCounts(counts), "SLURM_TASKS_PER_NODE", "SLURM_STEP_TASKS_PER_NODE")
+	v.set(true, len(g.Tasks), "SLURM_STEP_NUM_TASKS")
+	v.set(true, notation.CompressCounts(counts), "SLURM_STEP_TASKS_PER_NODE")
 	v.set(true, notation.CompressHosts(nodes), "SLURM_STEP_NODELIST")
-	v.set(true, len(nodes), "SLURM_STEP_NUM_NODES", "SLURM_NNODES")
+	v.set(true, len(nodes), "SLURM_STEP_NUM_NODES")
+	if !l.PreserveEnv {
+		v.set(true, len(g.Tasks), "SLURM_NTASKS", "SLURM_NPROCS")
+		v.set(true, notation.CompressCounts(counts), "SLURM_TASKS_PER_NODE")
+		v.set(true, len(nodes), "SLURM_NNODES")
+	}
+	if l.Exact && len(cpus) > 0 {
+		v.set(true, countDistinct(cpus), "SLURM_CPUS_ON_NODE")
+	}
+	if len(gpus) > 0 {
+		v.set(true, countDistinct(gpus), "SLURM_GPUS_ON_NODE")
+	}
 	v.set(true, slices.Index(shares, e.Share), "SLURM_NODEID")
 	v.set(true, cores.List(here), "SLURM_GTIDS")
 	v.set(true, e.firstAddress(), "SLURM_LAUNCH_NODE_IPADDR", "SLURM_SRUN_COMM_HOST")
@@ -219,6 +238,16 @@ func (e environment) ofStep(g *v1.StepGrant, l *v1.StepLaunch) variables {
 	v.set(l.Pmi, len(g.Tasks), "PMI_SIZE")
 	v.set(l.Pmi, fmt.Sprint(e.Job.Id, ".", g.Number), "PMI_JOBID")
 	return v
+}
+
+func countDistinct(all []int32) int { return len(slices.Compact(slices.Sorted(slices.Values(all)))) }
+
+// hideGPUs empties the variables of the drivers, which would show all GPUs without them.
+func (v variables) hideGPUs() {
+	for name := range cores.GPUVariables(cores.UpTo(1), false) {
+		v.set(v[name] != "", "", name)
+	}
+	v.set(false, nil, "SLURM_GPUS_ON_NODE", "SLURM_STEP_GPUS")
 }
 
 // ofTask adds the variables of one task to those of its step.

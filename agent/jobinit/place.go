@@ -34,6 +34,7 @@ type request struct {
 	*v1.StepShape
 	job     *v1.Job
 	allowed []int32 // shares; those that the step names come first
+	ranks   []int32 // the share of each rank, if the step names them
 }
 
 func invalid(format string, args ...any) *errs.Error {
@@ -43,11 +44,14 @@ func invalid(format string, args ...any) *errs.Error {
 // newRequest refuses a step that the job could not run even if it were idle.
 func newRequest(j *v1.Job, shape *v1.StepShape) (*request, error) {
 	r := &request{StepShape: proto.CloneOf(shape), job: j}
-	if min(r.Tasks, r.Nodes, r.TasksPerNode, r.CpusPerTask, r.Relative, r.GpusPerTask, r.GpusPerNode, r.Gpus) < 0 || max(r.Tasks, r.TasksPerNode) > maxTasks {
+	if r.inherit(); min(r.Tasks, r.Nodes, r.TasksPerNode, r.CpusPerTask, r.Relative, r.GpusPerTask, r.GpusPerNode, r.Gpus) < 0 || max(r.Tasks, r.TasksPerNode) > maxTasks {
 		return nil, invalid("a step has at most %d tasks, and no negative count", maxTasks)
 	}
 	if err := r.chooseNodes(); err != nil {
 		return nil, err
+	}
+	for _, node := range r.TaskNodes {
+		r.ranks = append(r.ranks, int32(slices.IndexFunc(j.Shares, func(s *v1.JobShare) bool { return s.Node == node })))
 	}
 	if r.Tasks == 0 {
 		for _, share := range r.allowed[:cmp.Or(int(r.Nodes), len(r.allowed))] {
@@ -62,18 +66,52 @@ func newRequest(j *v1.Job, shape *v1.StepShape) (*request, error) {
 		r.Nodes = cmp.Or(r.Nodes, min(r.Tasks, r.Gpus, int32(len(r.allowed))))
 		r.GpusPerNode = max(r.GpusPerNode, (r.Gpus-1)/r.Nodes+1)
 	}
-	if r.GpusPerNode == 0 && !r.Overlap {
+	if r.GpusPerNode == 0 && !r.Overlap && !r.NoGpus {
 		r.GpusPerTask = cmp.Or(r.GpusPerTask, job.GPUs(j.Spec.PerTask))
 	}
 	if r.count(rooms(j)) != nil {
 		return r, nil
 	}
-	plain := request{proto.CloneOf(r.StepShape), j, r.allowed}
+	plain := request{proto.CloneOf(r.StepShape), j, r.allowed, r.ranks}
 	if plain.GpusPerNode, plain.GpusPerTask = 0, 0; plain.count(rooms(j)) != nil {
 		return nil, invalid("the step asks for more GPUs than the job has").WithHint("raise the job's --gres or --gpus")
 	}
 	return nil, invalid("More processors requested than permitted: the job cannot hold %d tasks with %d CPUs each on the nodes of the step", r.Tasks, max(1, r.CpusPerTask)).
 		WithHint("raise the job's --ntasks or --cpus-per-task, check --ntasks-per-node, or use srun --overcommit")
+}
+
+// inherit fills in what the options leave open from the variables that a script has changed. A variable that the job has set itself
+// describes the job, and the step's defaults follow the job anyway.
+func (r *request) inherit() {
+	if len(r.TaskNodes) > 0 {
+		r.Tasks, r.Nodes, r.TasksPerNode, r.NodeNames = int32(len(r.TaskNodes)), 0, 0, r.TaskNodes
+	}
+	from, spec := r.Inherited, r.job.Spec
+	if from == nil {
+		return
+	}
+	if r.Nodes == 0 && len(r.NodeNames) == 0 && int(from.Nodes) < len(r.job.Shares) {
+		r.Nodes = from.Nodes
+	}
+	if r.Tasks == 0 && r.TasksPerNode == 0 && from.TasksPerNode != spec.TasksPerNode {
+		r.TasksPerNode = from.TasksPerNode
+	}
+	switch {
+	case r.GpusPerTask > 0 || r.GpusPerNode > 0 || r.Gpus > 0 || r.NoGpus || job.GPUs(job.Total(r.job).Named) == 0:
+	case from.GpusPerTask > 0 && from.GpusPerTask != job.GPUs(spec.PerTask):
+		r.GpusPerTask = from.GpusPerTask
+	case from.GpusPerNode > 0 && from.GpusPerNode != job.GPUs(spec.PerNode) && from.GpusPerNode < job.GPUs(r.job.Shares[0].Named):
+		r.GpusPerNode = from.GpusPerNode
+	case from.Gpus != job.GPUs(spec.PerJob) && from.Gpus < job.GPUs(job.Total(r.job).Named):
+		r.Gpus = from.Gpus
+	}
+}
+
+// preferIdle puts the nodes with the fewest steps first, so that steps side by side spread over the job. steps is by share.
+func (r *request) preferIdle(steps []int) {
+	if r.IdleFirst {
+		slices.SortFunc(r.allowed[len(r.NodeNames):], func(a, b int32) int { return cmp.Or(steps[a]-steps[b], cmp.Compare(a, b)) })
+	}
 }
 
 func (r *request) chooseNodes() error {
@@ -120,6 +158,9 @@ func (r *request) capacity(free room) int32 {
 
 // count returns the number of tasks by share, or nil if the step does not fit. It prefers the first nodes to the largest.
 func (r *request) count(free []room) []int32 {
+	if r.ranks != nil {
+		return r.countRanks(free)
+	}
 	named := r.allowed[:len(r.NodeNames)]
 	others := slices.DeleteFunc(slices.Clone(r.allowed[len(named):]), func(share int32) bool { return r.capacity(free[share]) == 0 })
 	if counts := r.spread(slices.Concat(named, others), free); counts != nil {
@@ -127,6 +168,16 @@ func (r *request) count(free []room) []int32 {
 	}
 	slices.SortStableFunc(others, func(a, b int32) int { return cmp.Compare(r.capacity(free[b]), r.capacity(free[a])) })
 	return r.spread(slices.Concat(named, others), free)
+}
+
+func (r *request) countRanks(free []room) []int32 {
+	counts := make([]int32, len(free))
+	for _, share := range r.ranks {
+		if counts[share]++; counts[share] > r.capacity(free[share]) {
+			return nil
+		}
+	}
+	return counts
 }
 
 // spread deals the tasks out to the first of some nodes: one each, then up to the job's own layout, then up to what fits.
@@ -181,10 +232,25 @@ func (r *request) take(free []room) (tasks []*v1.StepTask, taken []room) {
 			tasks, local[t] = append(tasks, t), i
 		}
 	}
+	if r.ranks != nil {
+		return inOrderOf(r.ranks, tasks), taken
+	}
 	if r.Cyclic {
 		slices.SortStableFunc(tasks, func(a, b *v1.StepTask) int { return cmp.Compare(local[a], local[b]) })
 	}
 	return tasks, taken
+}
+
+// inOrderOf gives each rank the next task of its share.
+func inOrderOf(shares []int32, tasks []*v1.StepTask) (ranked []*v1.StepTask) {
+	left := map[int32][]*v1.StepTask{}
+	for _, t := range tasks {
+		left[t.Share] = append(left[t.Share], t)
+	}
+	for _, share := range shares {
+		ranked, left[share] = append(ranked, left[share][0]), left[share][1:]
+	}
+	return ranked
 }
 
 func giveBack(free, taken []room) {

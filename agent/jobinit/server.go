@@ -42,6 +42,7 @@ type Server struct {
 	mu       sync.Mutex
 	peers    map[int32]*grpc.ClientConn
 	free     []room
+	busy     []int         // the number of steps on each share
 	freed    chan struct{} // closed and replaced when free grows
 	next     int32         // the number of the next step
 	steps    map[*step]bool
@@ -57,7 +58,7 @@ func NewServer(l *v1.JobLaunch, children *Children, addresses []string) (*Server
 		secure: secure,
 		env:    env, children: children, addresses: addresses, rpc: grpc.NewServer(grpc.Creds(secure)),
 		told: make(chan struct{}, 1), over: make(chan struct{}), allocation: allocation{released: make(chan *v1.JobEnd, 1)},
-		peers: map[int32]*grpc.ClientConn{}, free: rooms(l.Job), freed: make(chan struct{}), steps: map[*step]bool{},
+		peers: map[int32]*grpc.ClientConn{}, free: rooms(l.Job), busy: make([]int, len(l.Job.Shares)), freed: make(chan struct{}), steps: map[*step]bool{},
 		talk: map[*sender]bool{}, sessions: map[string]*session{},
 	}
 	v1.RegisterStepServiceServer(s.rpc, s)

@@ -124,10 +124,12 @@ func (s *Server) reserve(ctx context.Context, r *request, c *sender) (*v1.StepGr
 		if r.Overlap {
 			free = rooms(s.env.Job)
 		}
+		r.preferIdle(s.busy)
 		tasks, taken := r.take(free)
 		g := &v1.StepGrant{Number: s.next, Tasks: tasks, CpusPerTask: r.CpusPerTask, Pmix: true}
 		if tasks != nil {
 			s.next++
+			s.countStep(g, 1)
 		}
 		s.mu.Unlock()
 		if tasks != nil {
@@ -136,6 +138,7 @@ func (s *Server) reserve(ctx context.Context, r *request, c *sender) (*v1.StepGr
 				s.mu.Lock()
 				defer s.mu.Unlock()
 				giveBack(free, taken)
+				s.countStep(g, -1)
 				close(s.freed)
 				s.freed = make(chan struct{})
 			}, nil
@@ -152,6 +155,14 @@ func (s *Server) reserve(ctx context.Context, r *request, c *sender) (*v1.StepGr
 		case <-ctx.Done():
 			return nil, nil, ctx.Err()
 		}
+	}
+}
+
+// countStep notes that a step has started or ended. The caller holds s.mu.
+func (s *Server) countStep(g *v1.StepGrant, change int) {
+	shares, _ := sharesOf(g)
+	for _, share := range shares {
+		s.busy[share] += change
 	}
 }
 

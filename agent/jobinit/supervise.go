@@ -242,8 +242,12 @@ func (s *supervisor) deliverNew(signals []slicechan.Signal) {
 }
 
 func (s *supervisor) deliver(x slicechan.Signal) {
-	if x.Script && s.process != nil {
-		s.report(s.children.signal(s.process, syscall.Signal(x.Number)))
+	switch sig := syscall.Signal(x.Number); {
+	case !x.Script || s.process == nil:
+	case x.Steps:
+		s.report(s.children.signalScriptGroup(s.process, sig))
+	default:
+		s.report(s.children.signalScript(s.process, sig))
 	}
 	if x.Steps {
 		s.signalSteps(syscall.Signal(x.Number))

@@ -1,7 +1,6 @@
 package jobinit
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"strconv"
@@ -17,16 +16,15 @@ const (
 
 // writePID completes the environment of a traced child that has not run yet.
 func writePID(pid int) error {
-	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
+	fields, err := statFields(pid)
 	if err != nil {
 		return err
 	}
-	// Field 51 of proc_pid_stat(5) is env_end. Field 3 is the first after the program's name.
-	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
-	if len(fields) <= 51-3 {
+	const envEnd = 51 - firstStatField
+	if len(fields) <= envEnd {
 		return fmt.Errorf("the status of process %d has only %d fields", pid, len(fields))
 	}
-	end, err := strconv.ParseUint(string(fields[51-3]), 10, 64)
+	end, err := strconv.ParseUint(string(fields[envEnd]), 10, 64)
 	if err != nil || end == 0 { // The child has ended, or its program may not be read.
 		return err
 	}

@@ -56,6 +56,9 @@ func (s *Server) startPart(g *v1.StepGrant, l *v1.StepLaunch, c *sender) *part {
 		}
 		cpus, gpus, err := binder.bind(at, local)
 		t, vars := &task{rank: int32(rank)}, s.env.ofTask(common, gpus, rank, local, l.Pmi)
+		if l.NoGpus {
+			vars.hideGPUs()
+		}
 		if local++; p.pmix != nil {
 			maps.Copy(vars, p.pmix.Variables(rank))
 		}
@@ -262,9 +265,11 @@ func (p *part) receive(m *v1.StepInput) error {
 	case *v1.StepInput_Input:
 		p.input.add(m.Input)
 	case *v1.StepInput_Signal:
+		var all []*child
 		for _, t := range p.tasks {
-			err = errors.Join(err, p.children.signal(t.child, syscall.Signal(m.Signal)))
+			all = append(all, t.child)
 		}
+		err = p.children.signalTasks(all, syscall.Signal(m.Signal))
 	case *v1.StepInput_Resize:
 		if t := p.tasks[0]; t != nil && t.terminal != nil {
 			err = resize(t.terminal, m.Resize)

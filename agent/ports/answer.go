@@ -146,7 +146,7 @@ func (r *Router) connect(ctx context.Context, q question, asker string) (net.Con
 		})
 		return c, err
 	}
-	if !self.Submits || q.Run == "" || Jobs.Contains(q.To.Addr()) {
+	if !self.Submits || q.Run == "" || Jobs.Contains(q.To.Addr()) && !q.Shared {
 		return nil, errNobody
 	}
 	return r.connectDriver(ctx, q, asker)

@@ -13,6 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/netpol"
 )
 
@@ -22,6 +23,7 @@ type Job struct {
 	Herd, Run string
 	Address   netip.Addr // of Jobs
 	Nodes     []string   // of the whole job, in the order of its shares
+	Routable  []string   // the addresses of those nodes, as JobLaunch.routable_addresses
 	// Enter calls a function on a thread in the job's network namespace.
 	Enter func(func() error) error
 	// Outside connects to an address outside the cluster; nil: the job reaches none by itself.
@@ -38,7 +40,20 @@ func (r *Router) Serve(ctx context.Context, j *Job) (stop func(), err error) {
 		UID: j.UID, Held: []netip.Prefix{everywhere},
 		Except: []netip.Prefix{netip.PrefixFrom(loopback, 8), netip.PrefixFrom(netpol.JobAddress(0), 16), netip.PrefixFrom(j.Address, 32)},
 	}
+	inside := make([]netip.Addr, len(j.Nodes))
+	for i := range inside {
+		if inside[i], err = netip.ParseAddr(job.NodeAddress(j.Routable, len(j.Nodes), i)); err != nil {
+			return nil, err
+		}
+	}
 	routes := []netip.Prefix{Jobs}
+	if len(j.Routable) > 0 {
+		// The job's nodes need their addresses also if the gate cannot be opened.
+		if err := j.Enter(func() error { return showAddress(j.Address, inside) }); err != nil {
+			return nil, err
+		}
+		routes, what.Direct = nil, inside
+	}
 	for _, n := range r.Nodes() {
 		if !n.Submits {
 			continue
@@ -47,11 +62,7 @@ func (r *Router) Serve(ctx context.Context, j *Job) (stop func(), err error) {
 			routes = append(routes, netip.PrefixFrom(a, 32))
 		}
 		if at := slices.Index(j.Nodes, n.Name); at >= 0 {
-			inside := netpol.JobAddress(at)
-			if len(j.Nodes) == 1 {
-				inside = loopback
-			}
-			shared[inside], what.Watched = n, append(what.Watched, inside)
+			shared[inside[at]], what.Watched = n, append(what.Watched, inside[at])
 		}
 	}
 	if j.Outside != nil {
@@ -66,7 +77,7 @@ func (r *Router) Serve(ctx context.Context, j *Job) (stop func(), err error) {
 			return err
 		}
 		if err = g.Set(what, j.Adopted); err == nil {
-			err = addRoutes(j.Address, routes)
+			err = addRoutes(j.Address, len(j.Routable) > 0, routes)
 		}
 		if err == nil && j.Outside != nil {
 			names, err = net.ListenUDP("udp4", net.UDPAddrFromAddrPort(netip.AddrPortFrom(loopback, 53)))
@@ -99,16 +110,15 @@ func (r *Router) Serve(ctx context.Context, j *Job) (stop func(), err error) {
 var everywhere = netip.PrefixFrom(netip.IPv4Unspecified(), 0)
 
 // addRoutes makes a job's address the source of its connections, so that its programs tell that address to others.
-func addRoutes(own netip.Addr, networks []netip.Prefix) error {
+func addRoutes(own netip.Addr, shown bool, networks []netip.Prefix) error {
 	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
 		return err
 	}
 	defer h.Close()
-	// No interface lists the address. Open MPI 4 would take it for a second network, and then use neither.
-	local := route(netip.PrefixFrom(own, 32), netip.Addr{})
-	local.Type, local.Table, local.Scope = unix.RTN_LOCAL, unix.RT_TABLE_LOCAL, netlink.SCOPE_HOST
-	err = h.RouteReplace(local)
+	if !shown { // Open MPI 4 would take a second address of an interface for a second network, and then use neither.
+		err = h.RouteReplace(localRoute(own))
+	}
 	for _, to := range networks {
 		err = cmp.Or(err, h.RouteReplace(route(to, own)))
 	}

@@ -49,3 +49,15 @@ func Forwards(rules []string) (out []Forward) {
 	}
 	return out
 }
+
+// NodeAddress returns the address of one of a job's nodes inside the job, by its position. routable is
+// JobLaunch.routable_addresses. Without those, all jobs use the same addresses, which package netpol gives them.
+func NodeAddress(routable []string, nodes, position int) string {
+	switch {
+	case position < len(routable):
+		return routable[position]
+	case nodes == 1:
+		return "127.0.0.1"
+	}
+	return netip.AddrFrom4([4]byte{198, 18, byte((position + 1) >> 8), byte(position + 1)}).String()
+}

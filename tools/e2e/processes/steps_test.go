@@ -88,7 +88,7 @@ else:
     while (peer := socket.socket(socket.AF_INET)).connect_ex(("n3", 29500)): time.sleep(0.05)
     peer.sendall(bytes(3000000))
 END
-			sbatch -QW -p all -w n[3-4] -N2 -o out --wrap 'srun python3 meet'; cat out`, `198.18.0.2 3000000`)
+			sbatch -QW -p all -w n[3-4] -N2 -o out --wrap 'srun python3 meet'; cat out`, `24[4-7][.0-9]+ 3000000`)
 	})
 	t.Run("MPI on two nodes", func(t *testing.T) {
 		// MPICH 4.0 with UCX over TCP can hang in MPI_Finalize under any launcher, so the test ends at the last message.
@@ -101,7 +101,7 @@ END
 	})
 	t.Run("scancel reaches one step", func(t *testing.T) {
 		s.shell(t)(countSignals+`sbatch --parsable -p all -N2 -w n2 -o out --wrap 'srun ./count 2>/dev/null; echo $?; getent ahostsv4 n2 | cut -d" " -f1 | sort -u' >id; await 'ls up.0 up.1'
-			scancel -s USR1 $(cat id).0; await 'ls got.0 got.1'; scancel $(cat id).1 2>&1 | grep -c 'not running'; scancel $(cat id).0; `+jobEnded+`cat out`, `1\nCOMPLETED\|0:0\n137\n198.18.0.\d`)
+			scancel -s USR1 $(cat id).0; await 'ls got.0 got.1'; scancel $(cat id).1 2>&1 | grep -c 'not running'; scancel $(cat id).0; `+jobEnded+`cat out`, `1\nCOMPLETED\|0:0\n137\n24[4-7][.0-9]+`)
 	})
 	t.Run("each signal arrives once", func(t *testing.T) {
 		s.shell(t)(countSignals+`sbatch --parsable -p all -N3 --wrap 'srun ./count' >id; await 'ls up.0 up.1 up.2'
