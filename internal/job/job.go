@@ -3,6 +3,8 @@
 package job
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/runink/runink/internal/job/plain"
@@ -47,3 +49,9 @@ func Commands() []string {
 // ReadsLaunch is the argument with which Program succeeds if it can read the launch of this release's agent. Builds from
 // source all have the same version, so that does not tell.
 const ReadsLaunch = "--reads-json-launch"
+
+// IsFeature reports whether a label of a node is one of Slurm's features. The others name the node, say that it is trusted, count its
+// resources, or are set by its agent.
+func IsFeature(label string) bool {
+	return !slices.Contains([]string{"node", "submit-host", "gpus-for-pipelines"}, label) && !strings.HasPrefix(label, "runs-") && !strings.HasPrefix(label, "resource/")
+}

@@ -67,7 +67,7 @@ func typed(t *testing.T, line, stdin string, stdout, stderr io.Writer) (*process
 	return &process{
 		Process: &cmdline.Process{
 			Name: words[at], Env: slices.Clone(words[:at]), Now: noon(),
-			Stdin: strings.NewReader(stdin), Stdout: bufio.NewWriter(stdout), Stderr: stderr,
+			Stdin: strings.NewReader(stdin), Stdout: bufio.NewWriter(stdout), Stderr: stderr, Attended: true,
 		},
 		uid: 2001, rawStdout: stdout, rawStderr: stderr,
 	}, words[at+1:]
@@ -156,7 +156,7 @@ func sampleJobs() []*v1.Job {
 	for _, j := range jobs {
 		j.Spec.Herd, j.Spec.Partition, j.Spec.WorkDir, j.Cpus, j.Memory, j.Submitted = "lab", "batch", "/home/work", 2, 1536<<20, ago(2*cmdline.Day)
 		if j.User == "" {
-			j.User, j.Uid = "ada", 2001
+			j.User, j.Uid, j.Group = "ada", 2001, &v1.Group{Name: "staff", Gid: 50}
 		}
 		if j.Started != nil {
 			j.Node = "n1"
@@ -187,8 +187,9 @@ func (a *recordingAgent) ListPartitions(context.Context, *v1.ListPartitionsReque
 		{Name: "n9", State: "ready"},
 	}
 	for _, n := range nodes {
-		n.Cpus, n.Memory, n.Labels = 4, 8<<30, map[string]string{"node": n.Name, "pool": "batch"}
+		n.Cpus, n.Memory, n.Labels = 4, 8<<30, map[string]string{"node": n.Name, "pool": "batch", "runs-jobs": "true"}
 	}
+	nodes[1].Load, nodes[4].Load = &v1.NodeLoad{Load: 0.5, FreeMemory: 7 << 30}, &v1.NodeLoad{Load: 1.25, FreeMemory: 6 << 30}
 	return &v1.ListPartitionsResponse{Cluster: "prod", Caller: &v1.User{Name: "ada", Herds: []string{"lab", "course"}}, Partitions: []*v1.PartitionNodes{
 		{Partition: &v1.Partition{Name: "batch", IsDefault: true, MaxTimeSeconds: 2 * cmdline.Day, MemoryPerCpu: 1 << 30}, Nodes: nodes},
 		{Partition: &v1.Partition{Name: "debug"}, Nodes: nodes[:1]},

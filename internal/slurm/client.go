@@ -60,6 +60,16 @@ func (p *process) site(ctx context.Context) (*v1.ListPartitionsResponse, error) 
 	return p.siteWith(ctx, &v1.ListPartitionsRequest{})
 }
 
+// learnCluster sets p.Cluster if it is needed.
+func (p *process) learnCluster(ctx context.Context, needed bool) error {
+	if !needed {
+		return nil
+	}
+	site, err := p.site(ctx)
+	p.Cluster = site.GetCluster()
+	return err
+}
+
 func (p *process) siteWith(ctx context.Context, req *v1.ListPartitionsRequest) (site *v1.ListPartitionsResponse, err error) {
 	err = p.call(ctx, func(ctx context.Context, c v1.JobServiceClient) (err error) {
 		site, err = c.ListPartitions(ctx, req)

@@ -128,7 +128,7 @@ func nodeCount(j *v1.Job) int { return max(1, len(j.Shares)) }
 // resourceText returns what a job gets on all its nodes, in the form of Slurm's TRES.
 func resourceText(j *v1.Job, memory func(int64) string) string {
 	all := job.Total(j)
-	text := fmt.Sprintf("cpu=%d,mem=%s,node=%d", j.Cpus, memory(all.Memory), nodeCount(j))
+	text := fmt.Sprintf("cpu=%d,mem=%s,node=%d,billing=%[1]d", j.Cpus, memory(all.Memory), nodeCount(j))
 	for _, name := range slices.Sorted(maps.Keys(all.Named)) {
 		text += "," + resourceName(name) + "=" + decimal(all.Named[name])
 	}
@@ -179,6 +179,14 @@ func dependencyText(j *v1.Job) string {
 		return strings.Join(parts, "?")
 	}
 	return strings.Join(parts, ",")
+}
+
+// groupID is empty for a user who is no longer recorded.
+func groupID(j *v1.Job) string {
+	if j.Group == nil {
+		return ""
+	}
+	return decimal(j.Group.Gid)
 }
 
 func featureText(j *v1.Job) string { return cmp.Or(strings.Join(j.Spec.Labels, "&"), null) }

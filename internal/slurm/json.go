@@ -9,6 +9,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/slurm/cmdline"
 )
 
 // object is a part of the output of --json. Its members have the names and types of version 0.0.38 of Slurm's OpenAPI,
@@ -23,7 +24,7 @@ func printJSON[T any](p *process, name string, rows []T, convert func(T) object)
 	out := json.NewEncoder(p.Stdout)
 	out.SetIndent("", "  ")
 	return out.Encode(object{
-		"meta":   object{"plugin": object{"type": "openapi/v0.0.38"}, "Slurm": object{"release": "22.05.8", "version": object{"major": 22, "minor": 5, "micro": 8}}},
+		"meta":   object{"plugin": object{"type": "openapi/v0.0.38"}, "Slurm": object{"release": cmdline.Version, "version": object{"major": 22, "minor": 5, "micro": 8}}},
 		"errors": []any{}, name: list,
 	})
 }
@@ -62,6 +63,9 @@ func queuedJSON(j *v1.Job) object {
 	}
 	if severalElements(j) {
 		o["array_task_string"] = indexText(j)
+	}
+	if j.Group != nil {
+		o["group_id"] = j.Group.Gid
 	}
 	if j.Node != "" {
 		o["tres_alloc_str"] = o["tres_req_str"]
@@ -113,7 +117,7 @@ func (p *process) accountedJSON(j *v1.Job) object {
 		})
 	}
 	return object{
-		"job_id": j.Id, "array": object{"job_id": j.ArrayId, "task_id": taskIndex(j)}, "name": j.Spec.Name, "user": j.User, "account": j.Spec.Herd,
+		"job_id": j.Id, "array": object{"job_id": j.ArrayId, "task_id": taskIndex(j)}, "name": j.Spec.Name, "user": j.User, "group": j.Group.GetName(), "account": j.Spec.Herd,
 		"cluster": p.Cluster, "partition": j.Spec.Partition, "qos": j.Spec.Qos, "nodes": nodeList(j), "allocation_nodes": nodeCount(j),
 		"state": object{"current": accountRow{Job: j}.state(), "reason": cmp.Or(j.Reason, "None")}, "exit_code": exitJSON(j.ExitCode, j.ExitSignal),
 		"comment": object{"job": j.Spec.Comment, "system": j.Message}, "working_directory": j.Spec.WorkDir,
@@ -141,8 +145,9 @@ func (p *process) printNodesJSON(partitions []*v1.PartitionNodes) error {
 		return object{
 			"name": n.Name, "hostname": n.Name, "state": strings.ToLower(flags[0]), "state_flags": flags[1:], "reason": nodeReason(n), "partitions": in[n.Name],
 			"cpus": n.Cpus, "alloc_cpus": n.AllocatedCpus, "idle_cpus": n.Cpus - n.AllocatedCpus, "real_memory": n.Memory >> 20, "alloc_memory": n.AllocatedMemory >> 20,
+			"cpu_load": int64(100 * n.Load.GetLoad()), "free_memory": n.Load.GetFreeMemory() >> 20,
 			"features": strings.TrimPrefix(nodeFeatures(n), null),
-			"gres":     strings.TrimPrefix(gresText(n.Named), null), "gres_used": strings.TrimPrefix(gresText(n.AllocatedNamed), null),
+			"gres":     strings.TrimPrefix(gresText(n.Named), null), "gres_used": strings.TrimPrefix(usedGresText(n), null),
 		}
 	})
 }

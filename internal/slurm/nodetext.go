@@ -2,11 +2,13 @@ package slurm
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/internal/job/notation"
 	"github.com/runink/runink/internal/slurm/cmdline"
 )
@@ -56,16 +58,42 @@ func nodeReason(n *v1.JobNode) string {
 	return cmp.Or(n.Reason, n.State)
 }
 
-// nodeFeatures leaves out the label with the node's name, which would keep sinfo from grouping nodes.
+// nodeFeatures returns the labels as --constraint takes them. One that is only true or present appears by its name.
 func nodeFeatures(n *v1.JobNode) string {
 	var labels []string
 	for key, value := range n.Labels {
-		if key != "node" {
-			labels = append(labels, strings.TrimSuffix(key+"="+value, "="))
+		switch {
+		case !job.IsFeature(key):
+		case value == "" || value == "true":
+			labels = append(labels, key)
+		default:
+			labels = append(labels, key+"="+value)
 		}
 	}
 	slices.Sort(labels)
 	return cmp.Or(strings.Join(labels, ","), null)
+}
+
+func loadText(nodes ...*v1.JobNode) string {
+	return reportedRange(nodes, "%.2f", (*v1.NodeLoad).GetLoad)
+}
+
+func freeMemoryText(nodes ...*v1.JobNode) string {
+	return reportedRange(nodes, "%.0f", func(l *v1.NodeLoad) float64 { return float64(l.FreeMemory >> 20) })
+}
+
+// reportedRange returns the lowest and the highest value among the nodes that have reported their load.
+func reportedRange(nodes []*v1.JobNode, format string, value func(*v1.NodeLoad) float64) string {
+	var values []float64
+	for _, n := range nodes {
+		if n.Load != nil {
+			values = append(values, value(n.Load))
+		}
+	}
+	if len(values) == 0 {
+		return notAvailable
+	}
+	return strings.Join(slices.Compact([]string{fmt.Sprintf(format, slices.Min(values)), fmt.Sprintf(format, slices.Max(values))}), "-")
 }
 
 func nodeNames(group *v1.PartitionNodes) string {
@@ -78,12 +106,27 @@ func nodeNames(group *v1.PartitionNodes) string {
 }
 
 // gresText returns the resources of a node as sinfo prints them, such as fpga:1,gpu:h100:2.
-func gresText(named map[string]int64) string {
+func gresText(named map[string]int64) string { return gresCounts(named, named) }
+
+// usedGresText names all resources of a node, also those of which nothing is in use.
+func usedGresText(n *v1.JobNode) string { return gresCounts(n.Named, usedNamed(n)) }
+
+func usedNamed(n *v1.JobNode) map[string]int64 {
+	used := map[string]int64{}
+	maps.Copy(used, n.AllocatedNamed)
+	// A job that names no type is counted only under gpu. On a node with one type, that is the type.
+	if types := slices.DeleteFunc(slices.Collect(maps.Keys(n.Named)), func(name string) bool { return !strings.HasPrefix(name, "gpu/") }); len(types) == 1 && used["gpu"] > 0 {
+		used[types[0]] = used["gpu"]
+	}
+	return used
+}
+
+func gresCounts(named, counts map[string]int64) string {
 	typed := cmdline.CountGPUs(named) - named["gpu"]
 	shown := map[string]int64{}
 	for name, count := range named {
 		if (name != "gpu" || count > typed) && !strings.HasPrefix(name, "licence/") {
-			shown[name] = count
+			shown[name] = counts[name]
 		}
 	}
 	if len(shown) == 0 {

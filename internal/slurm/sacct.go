@@ -7,10 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
-	v1 "github.com/runink/runink/api/runink/v1"
-	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/internal/job/notation"
 	"github.com/runink/runink/internal/slurm/cmdline"
 )
@@ -21,11 +18,12 @@ func sacctCommand() command {
 		run:   (*process).sacct,
 		options: cmdline.Syntax{
 			Built: `account|accounts|A= allclusters|L allocations|X allusers|a array brief|b clusters|cluster|M= delimiter= duplicates|D endtime|E=
-				format|fields|o=$SACCT_FORMAT helpformat|e jobs|j= json? local long|l name= noconvert nodelist|N= noheader|n parsable|p parsable2|P
+				format|fields|o= helpformat|e jobs|j= json? local long|l name= noconvert nodelist|N= noheader|n parsable|p parsable2|P
 				partition|r= qos|q= starttime|S= states|state|s= units= user|uid|u= help|h`,
 			Tuning: `use-local-uid verbose|v whole-hetjob?`,
 			Refused: `associations|x= batch-script|B completion|c constraints|C= env-vars federation file|f= flags|F= group|gid|g=
 				ncpus|I= nnodes|i= reason|R= timelimit-max|K= timelimit-min|k= truncate|T wckeys|W= yaml?`,
+			Variables: `SACCT_FORMAT`,
 		},
 	}
 }
@@ -47,18 +45,17 @@ func (p *process) sacct(ctx context.Context, o *options, args []string) error {
 	if err := cmp.Or(noArguments(args), formatErr, err, p.CheckCluster(ctx, o)); err != nil {
 		return err
 	}
-	if o.Has("json") || slices.ContainsFunc(columns, func(c column[accountRow]) bool { return c.name == "Cluster" }) {
-		site, err := p.site(ctx)
-		if err != nil {
-			return err
-		}
-		p.Cluster = site.Cluster
+	if err := p.learnCluster(ctx, o.Has("json") || hasColumn(columns, "Cluster")); err != nil {
+		return err
 	}
 	if len(s.refs) == 0 && !o.Has("user") && !o.Has("allusers") && p.uid != 0 {
 		s.users = []string{decimal(p.uid)}
 	}
 	s.details = true
-	jobs, err := p.accountedJobs(ctx, o, s)
+	if s.period, err = p.accountedPeriod(o, s); err != nil {
+		return err
+	}
+	jobs, err := p.accountedAttempts(ctx, s, o.Has("duplicates"))
 	if err == nil && o.Has("array") {
 		jobs, err = expandArrays(jobs)
 	}
@@ -66,15 +63,13 @@ func (p *process) sacct(ctx context.Context, o *options, args []string) error {
 		return err
 	}
 	if o.Has("json") {
-		return printJSON(p, "jobs", slices.DeleteFunc(jobs, s.excludes), p.accountedJSON)
+		return printJSON(p, "jobs", jobs, p.accountedJSON)
 	}
 	var rows []accountRow
 	for _, j := range jobs {
-		for _, attempt := range attempts(j, o.Has("duplicates")) {
-			for _, r := range accountRows(attempt) {
-				if (r.isJob() || !o.Has("allocations")) && !s.excludes(attempt) && s.hasLine(r) {
-					rows = append(rows, r)
-				}
+		for _, r := range accountRows(j) {
+			if (r.isJob() || !o.Has("allocations")) && s.hasLine(r) {
+				rows = append(rows, r)
 			}
 		}
 	}
@@ -82,43 +77,11 @@ func (p *process) sacct(ctx context.Context, o *options, args []string) error {
 	return nil
 }
 
-// attempts returns a job's last attempt, with its earlier ones before it if they are wanted.
-func attempts(j *v1.Job, earlier bool) (all []*v1.Job) {
-	if earlier {
-		all = job.EarlierAttempts(j)
-	}
-	return append(all, j)
-}
-
 // hasLine reports whether the ids name the line's job as a whole, or its step.
 func (s selection) hasLine(r accountRow) bool {
 	return !slices.ContainsFunc(s.refs, func(ref reference) bool { return ref.step != "" }) || slices.ContainsFunc(s.refs, func(ref reference) bool {
 		return (ref.id == r.Id || ref.id == r.ArrayId) && (ref.step == "" || "."+ref.step == r.suffix())
 	})
-}
-
-// accountedJobs returns the jobs of sacct's period, which begins at midnight unless ids are given.
-func (p *process) accountedJobs(ctx context.Context, o *options, s selection) ([]*v1.Job, error) {
-	parse := func(text string) (time.Time, error) { return cmdline.ParseTime(text, p.Now, false) }
-	if s.until = cmdline.Value(o, "endtime", parse); o.Has("endtime") {
-		s.until = s.until.Add(time.Second - 1) // times are shown in whole seconds
-	}
-	if s.since = cmdline.Value(o, "starttime", parse); len(s.refs) == 0 && !o.Has("starttime") {
-		s.since = time.Date(p.Now.Year(), p.Now.Month(), p.Now.Day(), 0, 0, 0, 0, p.Now.Location())
-	}
-	if o.Has("endtime") && s.until.Before(s.since) {
-		o.Fail("endtime", cmdline.Invalid("it is before the start time, %s", s.since.Format(cmdline.TimeLayout)).WithHint("give an earlier --starttime"))
-	}
-	if o.Err != nil {
-		return nil, o.Err
-	}
-	jobs, err := p.fetch(ctx, s)
-	slices.SortStableFunc(jobs, func(a, b *v1.Job) int {
-		return cmp.Or(cmp.Compare(cmp.Or(a.ArrayId, a.Id), cmp.Or(b.ArrayId, b.Id)), compareNatural(a.Indexes, b.Indexes))
-	})
-	return slices.DeleteFunc(jobs, func(j *v1.Job) bool {
-		return j.Ended != nil && j.Ended.Seconds < s.since.Unix() || o.Has("endtime") && j.Submitted.GetSeconds() > s.until.Unix()
-	}), err
 }
 
 // accountColumns reads a format such as JobID,State%30. A negative width aligns to the left.

@@ -3,6 +3,7 @@ package slurm
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
@@ -159,6 +160,8 @@ func (p *process) accountFields(o *options) (fields []field[accountRow], widths 
 	add("JobName", 10, func(r accountRow) string { return of(r, r.Spec.Name, "batch", r.step.GetName()) })
 	addForJob("User", 9, func(r accountRow) string { return r.User })
 	addForJob("UID", 6, func(r accountRow) string { return decimal(r.Uid) })
+	addForJob("Group", 9, func(r accountRow) string { return r.Group.GetName() })
+	addForJob("GID", 6, func(r accountRow) string { return groupID(r.Job) })
 	add("Account", 10, func(r accountRow) string { return r.Spec.Herd })
 	add("Cluster", 10, func(accountRow) string { return p.Cluster })
 	addForJob("Partition", 10, func(r accountRow) string { return r.Spec.Partition })
@@ -194,13 +197,13 @@ func (p *process) accountFields(o *options) (fields []field[accountRow], widths 
 		return cmp.Or(of(r, nodeList(r.Job), r.Node, notation.CompressHosts(r.stepNodes())), "None assigned")
 	})
 	addForJob("ReqMem", 10, func(r accountRow) string { return memory(job.Total(r.Job).Memory) })
-	addForJob("ReqTRES", 10, func(r accountRow) string { return resourceText(r.Job, memory) })
+	addForJob("ReqTRES", 10, func(r accountRow) string { return sortedList(resourceText(r.Job, memory)) })
 	add("AllocTRES", 10, func(r accountRow) string {
 		if r.Started == nil {
 			return ""
 		}
 		script := &v1.Job{Spec: &v1.JobSpec{}, Cpus: int32(r.cpus()), Memory: r.Memory, Shares: r.Shares[:min(1, len(r.Shares))]}
-		return of(r, resourceText(r.Job, memory), resourceText(script, memory), fmt.Sprintf("cpu=%d,node=%d", r.cpus(), len(r.stepNodes())))
+		return of(r, sortedList(resourceText(r.Job, memory)), sortedList(resourceText(script, memory)), fmt.Sprintf("cpu=%d,node=%d", r.cpus(), len(r.stepNodes())))
 	})
 	add("TotalCPU", 10, func(r accountRow) string { return cpuText(r.cpuMicros()) })
 	add("UserCPU", 10, func(r accountRow) string { return cpuText(r.used().GetUserMicros()) })
@@ -224,10 +227,16 @@ func (p *process) accountFields(o *options) (fields []field[accountRow], widths 
 	addForJob("WorkDir", 20, func(r accountRow) string { return r.Spec.WorkDir })
 	addForJob("Comment", 14, func(r accountRow) string { return r.Spec.Comment })
 	addForJob("SystemComment", 15, func(r accountRow) string { return r.Message })
-	add(`AveDiskRead AveDiskWrite AvePages AveRSS AveVMSize ConsumedEnergy Group MaxDiskRead MaxDiskWrite MaxPages MaxRSSNode
+	add(`AveDiskRead AveDiskWrite AvePages AveRSS AveVMSize ConsumedEnergy MaxDiskRead MaxDiskWrite MaxPages MaxRSSNode
 		MaxRSSTask MaxVMSize MinCPU Priority`, 10, nil)
 	p.addOtherAccountFields(add, addForJob)
 	return fields, widths
+}
+
+// sortedList orders a list of resources as Slurm's accounting does.
+func sortedList(text string) string {
+	name := func(item string) string { return item[:strings.IndexByte(item, '=')] }
+	return strings.Join(slices.SortedFunc(strings.SplitSeq(text, ","), func(a, b string) int { return cmp.Compare(name(a), name(b)) }), ",")
 }
 
 // stepNodes returns the nodes of a step of srun.

@@ -135,7 +135,8 @@ func printListing[T any](p *process, o *options, fields []field[T], format strin
 
 // absentLimits are Slurm's limits that Runink does not have. They are empty, as a limit that is not set is in Slurm.
 const absentLimits = "GrpCPUs GrpCPUMins GrpJobs GrpJobsAccrue GrpNodes GrpSubmit GrpTRESMins GrpTRESRunMins GrpWall MaxCPUs MaxCPUMins MaxJobsAccrue " +
-	"MaxNodes MaxTRES MaxTRESMins MaxTRESPerNode"
+	"MaxNodes MaxTRES MaxTRESMins MaxTRESPerNode GrpMem GrpMemory GrpCPURunMins MaxCPUsPU MaxNodesPU MaxJobsAccruePU MaxJobsAccruePA MaxTRESRunMinsPU " +
+	"MinCPUs MinPrioThreshold"
 
 func associationFields(site *v1.ListPartitionsResponse) []field[association] {
 	accounts := map[string]*v1.JobAccount{}
@@ -166,7 +167,7 @@ func associationFields(site *v1.ListPartitionsResponse) []field[association] {
 	},
 		constants(func(r association) string { return r.account }, "Account Descr Org"),
 		constants(always[association]("None"), "AdminLevel"),
-		constants(always[association](""), "Partition MaxWall "+absentLimits))
+		constants(always[association](""), "Partition ParentName Priority MaxWall MaxTRESPU MaxTRESPA MinTRES "+absentLimits))
 }
 
 func qosFields() []field[*v1.QOS] {
@@ -179,7 +180,8 @@ func qosFields() []field[*v1.QOS] {
 		{name: "MaxWall", text: func(q *v1.QOS) string { return ifSet(q.MaxTimeSeconds, longDuration) }},
 		{name: "MaxTRESPU", text: func(q *v1.QOS) string { return limitsText(q.MaxPerUser) }},
 		{name: "MaxJobsPU", text: func(q *v1.QOS) string { return ifSet(q.MaxJobsPerUser, decimal) }},
-	}, constants(always[*v1.QOS](""), "Flags MaxJobsPA MaxSubmitPU MaxSubmitPA MaxTRESPA MinTRES "+absentLimits)...)
+		{name: "UsageFactor", text: always[*v1.QOS]("1.000000")},
+	}, constants(always[*v1.QOS](""), "Flags Preempt PreemptExemptTime UsageThreshold MaxJobsPA MaxSubmitPU MaxSubmitPA MaxTRESPA MinTRES "+absentLimits)...)
 }
 
 func ifSet(n int64, text func(int64) string) string {

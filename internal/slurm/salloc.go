@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"os/signal"
-	"slices"
 	"strings"
 	"syscall"
 
@@ -22,17 +22,22 @@ import (
 func sallocCommand() command {
 	return command{
 		usage: "[OPTION]... [PROGRAM [ARGUMENT]...]\nAllocate nodes while a program or shell runs here. Example: salloc -N 2 -t 30",
-		run:   (*process).salloc, usageCode: 255,
+		run:   (*process).salloc, kind: cmdline.Submission,
 		options: cmdline.Syntax{
 			InOrder: true,
-			Built:   allocationOptions + shapeOptions + `chdir|D= cpus-per-task|c= gpu-bind=$SALLOC_GPU_BIND kill-command|K? no-shell overcommit|O$SALLOC_OVERCOMMIT`,
-			Tuning:  cmdline.TuningOptions + `bell distribution|m= gpu-freq= no-bell propagate? wait-all-nodes=`,
-			Refused: cmdline.RefusedOptions + `x11?`,
+			Built:   allocationOptions + shapeOptions + cmdline.BuiltOptions + `chdir|D= kill-command|K? no-bell no-shell`,
+			Tuning:  cmdline.TuningOptions + `bell propagate? wait-all-nodes=`,
+			Refused: cmdline.RefusedOptions + `get-user-env? x11?`,
+			Variables: cmdline.SubmissionVariables("SALLOC") + `SALLOC_BELL SALLOC_CONTAINER SALLOC_IMMEDIATE SALLOC_KILL_CMD=kill-command SALLOC_NO_BELL
+				SALLOC_WAIT_ALL_NODES`,
 		},
 	}
 }
 
 func (p *process) salloc(ctx context.Context, o *options, args []string) error {
+	if len(args) > 0 && args[0] == ":" {
+		return cmdline.Heterogeneous()
+	}
 	dir, err := syscall.Getwd()
 	if err != nil {
 		return errs.Wrap("find the current folder", err)
@@ -61,18 +66,24 @@ func (p *process) salloc(ctx context.Context, o *options, args []string) error {
 		return err
 	}
 	a.say("Granted job allocation %d", a.id)
-	cmd.Env = slices.Clone(p.Env)
-	if p.Getenv("SLURM_JOB_ID") != "" { // the variables of the surrounding job do not describe this one
-		cmd.Env = slices.DeleteFunc(cmd.Env, func(e string) bool { return strings.HasPrefix(e, "SLURM_") })
-	}
-	cmd.Env = append(slices.Concat(cmd.Env, a.variables), "SLURM_SUBMIT_DIR="+a.submitDir, "SLURM_SUBMIT_HOST="+a.submitHost)
-	if binding := cmdline.GPUBinding(o); binding != "" {
-		cmd.Env = append(cmd.Env, "SLURM_GPU_BIND="+binding)
-	}
+	cmd.Env = a.commandVariables()
 	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = spec.WorkDir, p.Stdin, p.rawStdout, p.rawStderr
 	err = a.runCommand(cmd, onRevocation)
 	a.say("Relinquishing job allocation %d", a.id)
 	return a.release(ctx, err)
+}
+
+// commandVariables returns the environment of salloc's command.
+func (a *allocation) commandVariables() []string {
+	env := cmdline.Environment{}
+	env.Add(a.Env)
+	if a.Getenv("SLURM_JOB_ID") != "" { // the variables of the surrounding job do not describe this one
+		maps.DeleteFunc(env, func(name, _ string) bool { return strings.HasPrefix(name, "SLURM_") })
+	}
+	env.Add(a.variables)
+	a.Describe(a.o, env)
+	env["SLURM_SUBMIT_DIR"], env["SLURM_SUBMIT_HOST"] = a.submitDir, a.submitHost
+	return env.List()
 }
 
 func (p *process) allocateOnly(ctx context.Context, o *options, spec *v1.JobSpec, args []string) error {

@@ -23,10 +23,10 @@ import (
 // Options that srun and salloc treat alike.
 const (
 	// allocationOptions have no meaning for a step in a job that exists.
-	allocationOptions = ` account|A= begin|b= clusters|M= comment= constraint|C= container= dependency|d= hold|H immediate|I? licenses|L= mem=
+	allocationOptions = ` account|A= begin|b= clusters|M= comment= constraint|C= container= dependency|d= hold|H licenses|L= mem=
 		cpus-per-gpu= mem-per-cpu= mem-per-gpu= mail-type= mail-user= mincpus= nice? partition|p= qos|q= reservation= signal= tmp= `
-	shapeOptions = ` exclude|x= exclusive? gpus|G= gpus-per-node= gpus-per-task= gres= job-name|J= nodelist|w= nodes|N= ntasks|n=
-		nodefile|F= ntasks-per-gpu= ntasks-per-node|tasks-per-node= quiet|Q time|t= help|h `
+	shapeOptions = ` exclude|x= exclusive? gpus|G= gpus-per-node= gpus-per-task= gres= job-name|J= nodelist|w= nodes|N= ntasks|n= immediate|I?
+		cpus-per-task|c= gpu-bind= overcommit|O nodefile|F= ntasks-per-gpu= ntasks-per-node|tasks-per-node= quiet|Q time|t= help|h `
 )
 
 // noticeAfter is how long a job may wait before its user is told. An idle cluster starts it sooner.
@@ -61,16 +61,21 @@ func (a *allocation) say(format string, args ...any) {
 	}
 }
 
+// immediately returns how long --immediate lets a job or step wait, or 0.
+func immediately(o *options) time.Duration {
+	switch {
+	case !o.Has("immediate"):
+		return 0
+	case o.Text("immediate") == "":
+		return noticeAfter
+	}
+	return max(noticeAfter, time.Duration(cmdline.Value(o, "immediate", parseUnsigned))*time.Second)
+}
+
 // allocate submits a job and waits until it runs. A signal cancels it meanwhile. The caller calls release.
 func (p *process) allocate(ctx context.Context, o *options, spec *v1.JobSpec) (_ *allocation, err error) {
 	a := &allocation{process: p, o: o, end: make(chan *v1.JobEnd, 1), over: make(chan struct{})}
-	within := time.Duration(0)
-	if o.Has("immediate") {
-		within = noticeAfter
-	}
-	if o.Text("immediate") != "" {
-		within = max(within, time.Duration(cmdline.Value(o, "immediate", parseUnsigned))*time.Second)
-	}
+	within := immediately(o)
 	var dirErr, hostErr error
 	a.submitDir, dirErr = syscall.Getwd()
 	a.submitHost, hostErr = os.Hostname()
@@ -89,6 +94,9 @@ func (p *process) allocate(ctx context.Context, o *options, spec *v1.JobSpec) (_
 		}
 		return err
 	}); err != nil {
+		if p.Name == "salloc" {
+			return nil, errs.Wrap("Job submit/allocate failed", err)
+		}
 		return nil, errs.Wrap("Unable to allocate resources", err)
 	}
 	call, err := a.await(waiting, within)
@@ -129,7 +137,7 @@ func (a *allocation) await(ctx context.Context, within time.Duration) (*jobcall.
 			}
 			return call, err
 		case within > 0 && time.Since(start) > within:
-			return nil, errs.E(errs.Exhausted, "Unable to allocate resources", "Requested nodes are busy")
+			return nil, errs.E(errs.Exhausted, "Unable to allocate resources", "%w", cmdline.Busy{})
 		case !told && time.Since(start) > noticeAfter:
 			if told = true; a.Name == "salloc" {
 				a.say("Pending job allocation %d", a.id)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/runink/runink/internal/slurm/cmdline"
@@ -14,9 +15,10 @@ import (
 func sbcastCommand() command {
 	return command{
 		usage: "[OPTION]... SOURCE DEST\nCopy a file to each node of a job. Example: sbcast model.bin /tmp/model.bin",
-		run:   (*process).sbcast,
+		run:   (*process).sbcast, kind: cmdline.Change,
 		options: cmdline.Syntax{
-			Built: `force|f$SBCAST_FORCE jobid|j= preserve|p$SBCAST_PRESERVE help|h`, Tuning: `compress|C? fanout|F= size|s= timeout|t= verbose|v`, Refused: `exclude= send-libs?`,
+			Built: `force|f jobid|j= preserve|p help|h`, Tuning: `compress|C? fanout|F= size|s= timeout|t= verbose|v`, Refused: `exclude= send-libs?`,
+			Variables: `SBCAST_FORCE SBCAST_PRESERVE`,
 		},
 	}
 }
@@ -54,6 +56,9 @@ func (p *process) sbcast(ctx context.Context, o *options, args []string) error {
 	}
 	id, _, _ = strings.Cut(id, ".")
 	p.Name, p.Stdin = "srun", source
+	p.Env = slices.DeleteFunc(p.Env, func(e string) bool { // Options for the user's own steps would disturb this one.
+		return (strings.HasPrefix(e, "SLURM_") || strings.HasPrefix(e, "SRUN_")) && !strings.HasPrefix(e, "SLURM_JOB_ID=")
+	})
 	return cmdline.ExitCode(min(1, p.main(ctx, []string{
 		"--jobid", id, "--job-name=sbcast", "--overlap", "--mpi=none", "--ntasks-per-node=1", "--cpus-per-task=1", "--",
 		"/bin/sh", "-c", receiveFile, "sh", to, fmt.Sprintf("%o", info.Mode().Perm()), fmt.Sprint(o.Has("force")), modified,

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"syscall"
@@ -18,30 +19,32 @@ import (
 func scancelCommand() command {
 	return command{
 		usage: "[OPTION]... [JOB[_INDEX]]...\nCancel jobs, or send them a signal. Example: scancel 12 13_4",
-		run:   (*process).scancel,
+		run:   (*process).scancel, kind: cmdline.Change,
 		options: cmdline.Syntax{
-			Built: `account|A=$SCANCEL_ACCOUNT batch|b clusters|cluster|M= full|f me name|jobname|n=$SCANCEL_NAME nodelist|w=
-				partition|p=$SCANCEL_PARTITION quiet|Q signal|s= states|state|t=$SCANCEL_STATE user|u=$SCANCEL_USER help`,
-			Tuning:  `ctld hurry|H verbose|v`,
-			Refused: `interactive|i$SCANCEL_INTERACTIVE qos|q=$SCANCEL_QOS reservation|R= sibling= wckey=$SCANCEL_WCKEY`,
+			Built: `account|A= batch|b clusters|cluster|M= full|f me name|jobname|n= nodelist|w= partition|p= qos|q= quiet|Q reservation|R= signal|s=
+				states|state|t= user|u= verbose|v help`,
+			Tuning:  `ctld hurry|H`,
+			Refused: `interactive|i sibling= wckey=`,
+			Variables: `SCANCEL_ACCOUNT SCANCEL_BATCH SCANCEL_FULL SCANCEL_INTERACTIVE SCANCEL_NAME SCANCEL_PARTITION SCANCEL_QOS SCANCEL_STATE=states
+				SCANCEL_USER SCANCEL_VERBOSE SCANCEL_WCKEY`,
 		},
 	}
 }
 
-func (p *process) scancel(ctx context.Context, o *options, args []string) error {
+func (p *process) scancel(ctx context.Context, o *options, args []string) (result error) {
 	signal := cmdline.Value(o, "signal", cmdline.ParseSignal)
 	s, err := p.selection(o, args)
 	if err := cmp.Or(err, p.CheckCluster(ctx, o)); err != nil {
 		return err
 	}
-	selects := slices.ContainsFunc([]string{"account", "me", "name", "nodelist", "partition", "states", "user"}, o.Has)
+	selects := slices.ContainsFunc([]string{"account", "me", "name", "nodelist", "partition", "qos", "reservation", "states", "user"}, o.Has)
 	if noSteps(s.refs) != nil {
 		if selects || slices.ContainsFunc(s.refs, func(r reference) bool {
-			return len(r.indexes) > 0 || r.step == "" || strings.Trim(r.step, cmdline.Digits) != ""
+			return r.indexes.Count() > 1 || r.step == "" || strings.Trim(r.step, cmdline.Digits) != ""
 		}) {
-			return cmdline.Unsupported("this selection of steps").WithHint("name only steps, as in 12.0; `squeue -o %%A` shows the id of an element")
+			return cmdline.Unsupported("this selection of steps").WithHint("name only steps, as in 12.0 or 12_3.0; --batch signals the script")
 		}
-		return p.signalSteps(ctx, s.refs, cmp.Or(signal, int32(syscall.SIGKILL)), o.Has("quiet"))
+		return p.signalSteps(ctx, o, s.refs, cmp.Or(signal, int32(syscall.SIGKILL)))
 	}
 	req := &v1.ChangeJobRequest{Action: "cancel"}
 	if signal != 0 && signal != int32(syscall.SIGKILL) {
@@ -54,9 +57,50 @@ func (p *process) scancel(ctx context.Context, o *options, args []string) error 
 	} else if len(s.refs) == 0 {
 		return cmdline.Invalid("No job identification provided").WithHint("name job ids, or select jobs with --me, --name or --state")
 	}
-	return p.change(ctx, req, s.refs, func(err error) bool {
-		return errors.Is(err, errs.NotFound) || o.Has("quiet") && errors.Is(err, errs.Conflict)
-	})
+	for _, r := range s.refs {
+		if o.Has("verbose") {
+			if err := p.announce(ctx, o, req, r); err != nil {
+				return err
+			}
+		}
+		refusal, err := p.changeOne(ctx, req, r)
+		if err != nil {
+			return err
+		}
+		if refusal != nil && !errors.Is(refusal, errs.NotFound) && (!o.Has("quiet") || !errors.Is(refusal, errs.Conflict)) {
+			p.Report(killError(r, refusal))
+			result = cmdline.ExitCode(1)
+		}
+	}
+	return result
+}
+
+func killError(r reference, err error) error {
+	return errs.Wrap("Kill job error on job id "+r.String(), err)
+}
+
+// announce prints the lines of --verbose. Clients read from them whether there was a job to cancel, because the exit code is 0 anyway.
+func (p *process) announce(ctx context.Context, o *options, req *v1.ChangeJobRequest, r reference) error {
+	part := ""
+	if o.Has("full") {
+		part = "full "
+	} else if o.Has("batch") {
+		part = "batch "
+	}
+	if req.Signal == 0 {
+		fmt.Fprintf(p.Stderr, "scancel: Terminating %sjob %s\n", part, r)
+	} else {
+		fmt.Fprintf(p.Stderr, "scancel: Signal %d to %sjob %s\n", req.Signal, part, r)
+	}
+	jobs, err := p.fetch(ctx, selection{refs: []reference{r}})
+	switch {
+	case err != nil:
+	case len(jobs) == 0:
+		p.Report(killError(r, cmdline.Invalid(invalidJobID)))
+	case req.Signal == 0 && !slices.ContainsFunc(jobs, func(j *v1.Job) bool { return j.Ended == nil }):
+		p.Report(killError(r, cmdline.Invalid("Job/step already completing or completed")))
+	}
+	return err
 }
 
 // matching returns the live jobs of a selection, by default the user's own. Later jobs come first, and each array is one
@@ -91,23 +135,36 @@ func (p *process) matching(ctx context.Context, s selection, onlyRunning bool) (
 }
 
 // signalSteps reports a refusal, and continues with the next step.
-func (p *process) signalSteps(ctx context.Context, refs []reference, signal int32, quiet bool) (result error) {
+func (p *process) signalSteps(ctx context.Context, o *options, refs []reference, signal int32) (result error) {
 	for _, r := range refs {
 		step, err := parseUnsigned(r.step)
 		if err != nil {
 			return cmdline.Invalid("step %s: %w", r.step, err)
 		}
-		open := &v1.StepOpen{Job: r.id, Purpose: &v1.StepOpen_Signal{Signal: &v1.StepSignal{Step: int32(step), Signal: signal}}}
-		call, _, err := p.enter(ctx, open, func(text string) { p.Notice("%s", text) })
-		if err == nil {
-			err = call.Close()
+		if o.Has("verbose") && signal == int32(syscall.SIGKILL) {
+			fmt.Fprintf(p.Stderr, "scancel: Terminating step %s\n", r)
+		} else if o.Has("verbose") {
+			fmt.Fprintf(p.Stderr, "scancel: Signal %d to step %s\n", signal, r)
 		}
-		if err != nil && !errors.Is(err, errs.NotFound) && (!quiet || !errors.Is(err, errs.Conflict)) {
-			p.Report(err)
+		err = p.signalStep(ctx, r, &v1.StepSignal{Step: int32(step), Signal: signal})
+		if err != nil && !errors.Is(err, errs.NotFound) && (!o.Has("quiet") || !errors.Is(err, errs.Conflict)) {
+			p.Report(errs.Wrap("Kill job error on job step id "+r.String(), err))
 			result = cmdline.ExitCode(1)
 		}
 	}
 	return result
+}
+
+func (p *process) signalStep(ctx context.Context, r reference, signal *v1.StepSignal) error {
+	id, err := p.elementID(ctx, r)
+	if err != nil {
+		return err
+	}
+	call, _, err := p.enter(ctx, &v1.StepOpen{Job: id, Purpose: &v1.StepOpen_Signal{Signal: signal}}, func(text string) { p.Notice("%s", text) })
+	if err != nil {
+		return err
+	}
+	return call.Close()
 }
 
 func noSteps(refs []reference) error {
@@ -117,20 +174,28 @@ func noSteps(refs []reference) error {
 	return nil
 }
 
-// change sends the request for each job. It reports a refusal unless it is harmless, and continues with the next job.
-func (p *process) change(ctx context.Context, req *v1.ChangeJobRequest, refs []reference, harmless func(error) bool) (result error) {
+// changeOne sends the request for one job. err is set if the cluster was not reached.
+func (p *process) changeOne(ctx context.Context, req *v1.ChangeJobRequest, r reference) (refusal, err error) {
+	req.RequestId, req.Id, req.Indexes = rand.Text(), r.id, r.indexes.String()
+	var answer error
+	err = p.call(ctx, func(ctx context.Context, c v1.JobServiceClient) error {
+		_, answer = c.Change(ctx, req)
+		return answer
+	})
+	if answer == nil || cmdline.Transient(err) {
+		return nil, err
+	}
+	return err, nil
+}
+
+// change sends the request for each job. It reports a refusal, and continues with the next job.
+func (p *process) change(ctx context.Context, req *v1.ChangeJobRequest, refs []reference) (result error) {
 	for _, r := range refs {
-		req.RequestId, req.Id, req.Indexes = rand.Text(), r.id, r.indexes.String()
-		var answer error
-		err := p.call(ctx, func(ctx context.Context, c v1.JobServiceClient) error {
-			_, answer = c.Change(ctx, req)
-			return answer
-		})
-		if err != nil && answer == nil || cmdline.Transient(err) {
-			return err // the cluster was not reached
-		}
-		if err != nil && !harmless(err) {
-			p.Report(err)
+		refusal, err := p.changeOne(ctx, req, r)
+		if err != nil {
+			return err
+		} else if refusal != nil {
+			p.Report(refusal)
 			result = cmdline.ExitCode(1)
 		}
 	}

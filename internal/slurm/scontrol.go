@@ -15,13 +15,13 @@ import (
 )
 
 const scontrolVerbs = "show job|step|node|partition|reservation|licenses|config|hostnames|hostlist|hostlistsorted [NAME], " +
-	"hold|release|requeue|requeuehold JOB..., update JobId=JOB KEY=VALUE..., write batch_script JOB [FILE], explain JOB, or ping"
+	"hold|release|requeue|requeuehold JOB..., update JobId=JOB KEY=VALUE..., write batch_script JOB [FILE], explain JOB, ping or version"
 
 func scontrolCommand() command {
 	return command{
 		usage:   "[OPTION]... COMMAND\nCommands: " + scontrolVerbs + "\nExample: scontrol show job 12",
 		run:     (*process).scontrol,
-		options: cmdline.Syntax{Built: `all|a clusters|cluster|M= hide json? local oneliner|o help|h`, Tuning: `details|d future quiet|Q verbose|v`, Refused: `federation sibling uid|u= yaml?`},
+		options: cmdline.Syntax{Built: `all|a clusters|cluster|M= details|d hide json? local oneliner|o help|h`, Tuning: `future quiet|Q verbose|v`, Refused: `federation sibling uid|u= yaml?`},
 	}
 }
 
@@ -48,8 +48,11 @@ func (p *process) scontrol(ctx context.Context, o *options, args []string) error
 		return p.writeScript(ctx, args[1:])
 	case "explain":
 		return p.explain(ctx, args[1:])
+	case "version":
+		fmt.Fprintln(p.Stdout, cmdline.VersionLine)
+		return nil
 	case "hold", "uhold", "release", "requeue", "requeuehold":
-		refs, err := parseReferences(strings.NewReplacer("jobid=", "", "job=", "").Replace(strings.ToLower(strings.Join(args[1:], ","))))
+		refs, err := p.namedJobs(ctx, args[1:])
 		if err := cmp.Or(err, noSteps(refs)); err != nil {
 			return err
 		}
@@ -62,9 +65,29 @@ func (p *process) scontrol(ctx context.Context, o *options, args []string) error
 		if verb == "uhold" && p.uid != 0 { // It is the same for a user, and leaders of earlier releases know only hold.
 			verb = "hold"
 		}
-		return p.change(ctx, &v1.ChangeJobRequest{Action: verb}, refs, func(error) bool { return false })
+		return p.change(ctx, &v1.ChangeJobRequest{Action: verb}, refs)
 	}
 	return cmdline.Unsupported("scontrol "+verb).WithHint("use %s", scontrolVerbs)
+}
+
+// namedJobs reads ids, which may follow JobId=, and finds the caller's jobs for each JobName=NAME.
+func (p *process) namedJobs(ctx context.Context, args []string) (refs []reference, err error) {
+	for _, arg := range args {
+		var some []reference
+		switch key, value, _ := strings.Cut(arg, "="); strings.ToLower(key) {
+		case "name", "jobname":
+			if some, err = p.matching(ctx, selection{names: []string{value}}, false); err == nil && len(some) == 0 {
+				err = cmdline.Invalid("%s: you have no job named %q in the queue", invalidJobID, value)
+			}
+		default:
+			some, err = parseReferences(strings.NewReplacer("jobid=", "", "job=", "").Replace(strings.ToLower(arg)))
+		}
+		if err != nil {
+			return nil, err
+		}
+		refs = append(refs, some...)
+	}
+	return refs, nil
 }
 
 func (p *process) writeScript(ctx context.Context, args []string) error {
@@ -95,12 +118,12 @@ func (p *process) writeScript(ctx context.Context, args []string) error {
 func (p *process) requeueHeld(ctx context.Context, refs []reference) error {
 	for _, r := range refs {
 		action := "requeue"
-		err := p.change(ctx, &v1.ChangeJobRequest{Action: "hold"}, []reference{r}, func(err error) bool {
-			action = "requeuehold"
-			return errs.KindOf(err) == errs.Conflict
-		})
-		if err == nil {
-			err = p.change(ctx, &v1.ChangeJobRequest{Action: action}, []reference{r}, func(error) bool { return false })
+		refusal, err := p.changeOne(ctx, &v1.ChangeJobRequest{Action: "hold"}, r)
+		if errs.KindOf(refusal) == errs.Conflict {
+			action, refusal = "requeuehold", nil
+		}
+		if err = cmp.Or(err, refusal); err == nil {
+			err = p.change(ctx, &v1.ChangeJobRequest{Action: action}, []reference{r})
 		}
 		if err != nil {
 			return err

@@ -39,7 +39,7 @@ func (p *process) showJobs(ctx context.Context, o *options, ids string) error {
 	if err != nil {
 		return err
 	}
-	jobs, err := p.recentJobs(ctx, selection{refs: refs, since: p.Now.Add(-minJobAge)})
+	jobs, err := p.recentJobs(ctx, selection{refs: refs, period: period{since: p.Now.Add(-minJobAge)}})
 	if err != nil {
 		return err
 	}
@@ -67,27 +67,35 @@ func (p *process) jobRecord(j *v1.Job) (r record) {
 	if s.Allocation {
 		batch = 0
 	}
+	group := notAvailable
+	if j.Group != nil {
+		group = fmt.Sprintf("%s(%d)", j.Group.Name, j.Group.Gid)
+	}
 	r.add("JobId=%d%s JobName=%s", j.Id, array, s.Name)
-	r.add("UserId=%s(%d)", j.User, j.Uid)
+	r.add("UserId=%s(%d) GroupId=%s MCS_label=N/A", j.User, j.Uid, group)
 	r.add("Priority=%d Nice=%d Account=%s QOS=%s", j.Priority, s.Nice, s.Herd, cmp.Or(s.Qos, "normal"))
 	r.add("JobState=%s Reason=%s Dependency=%s", j.State, cmp.Or(j.Reason, "None"), dependencyText(j))
-	r.add("Requeue=%d Restarts=%d BatchFlag=%d ExitCode=%s", requeue, j.Restarts, batch, exitText(j))
-	r.add("RunTime=%s TimeLimit=%s", longDuration(p.elapsed(j)), limitText(s.TimeLimitSeconds, longDuration))
+	r.add("Requeue=%d Restarts=%d BatchFlag=%d Reboot=0 ExitCode=%s", requeue, j.Restarts, batch, exitText(j))
+	r.add("RunTime=%s TimeLimit=%s TimeMin=N/A", longDuration(p.elapsed(j)), limitText(s.TimeLimitSeconds, longDuration))
 	r.add("SubmitTime=%s EligibleTime=%s", p.timeText(j.Submitted, "Unknown"), p.timeText(j.Eligible, "Unknown"))
-	r.add("StartTime=%s EndTime=%s", p.timeText(expectedStart(j), "Unknown"), p.timeText(expectedEnd(j), "Unknown"))
+	r.add("AccrueTime=%s", p.timeText(j.Eligible, "Unknown"))
+	r.add("StartTime=%s EndTime=%s Deadline=N/A", p.timeText(expectedStart(j), "Unknown"), p.timeText(expectedEnd(j), "Unknown"))
+	r.add("SuspendTime=None SecsPreSuspend=0")
 	r.add("Partition=%s", partitionText(j))
 	r.add("ReqNodeList=%s ExcNodeList=%s", cmp.Or(notation.CompressHosts(s.NodeNames), null), cmp.Or(notation.CompressHosts(s.ExcludedNodes), null))
 	r.add("NodeList=%s", cmp.Or(nodeList(j), null))
 	r.addIfSet("BatchHost", j.Node)
-	r.add("NumNodes=%d NumCPUs=%d NumTasks=%d CPUs/Task=%d", nodeCount(j), j.Cpus, max(1, s.Tasks, job.Total(j).Tasks), max(1, s.CpusPerTask))
+	r.add("NumNodes=%d NumCPUs=%d NumTasks=%d CPUs/Task=%d ReqB:S:C:T=0:0:*:*", nodeCount(j), j.Cpus, max(1, s.Tasks, job.Total(j).Tasks), max(1, s.CpusPerTask))
 	r.add("TRES=%s", resourceText(j, memoryText))
+	r.add("Socks/Node=* NtasksPerN:B:S:C=%d:0:*:* CoreSpec=*", s.TasksPerNode)
+	memory := "MinMemoryNode=" + memoryText(j.Memory)
 	if s.MemoryPerCpu > 0 {
-		r.add("MinMemoryCPU=%s", memoryText(s.MemoryPerCpu))
-	} else {
-		r.add("MinMemoryNode=%s", memoryText(j.Memory))
+		memory = "MinMemoryCPU=" + memoryText(s.MemoryPerCpu)
 	}
-	r.add("Features=%s", featureText(j))
+	r.add("MinCPUsNode=%d %s MinTmpDiskNode=%s", max(1, s.MinCpus, max(1, s.TasksPerNode)*max(1, s.CpusPerTask)), memory, cmp.Or(ifSet(s.Scratch, memoryText), "0"))
+	r.add("Features=%s DelayBoot=00:00:00", featureText(j))
 	r.addIfSet("Reservation", s.Reservation)
+	r.add("OverSubscribe=%s Contiguous=0 Licenses=%s Network=%s", sharingText(j), licenceText(j), null)
 	for i, asked := range []map[string]int64{s.PerJob, s.PerNode, s.PerTask} {
 		if len(asked) > 0 {
 			r.add("TresPer%s=%s", [...]string{"Job", "Node", "Task"}[i], requestText(asked))
@@ -136,15 +144,22 @@ func (p *process) showNodes(ctx context.Context, o *options, list string) error 
 	for _, name := range names {
 		n := nodes[name]
 		var r record
-		r.add("NodeName=%s", name)
-		r.add("CPUAlloc=%d CPUTot=%d", n.AllocatedCpus, n.Cpus)
+		r.add("NodeName=%s CoresPerSocket=%d", name, n.Cpus)
+		r.add("CPUAlloc=%d CPUEfctv=%d CPUTot=%[2]d CPULoad=%s", n.AllocatedCpus, n.Cpus, loadText(n))
 		r.add("AvailableFeatures=%s", nodeFeatures(n))
+		r.add("ActiveFeatures=%s", nodeFeatures(n))
 		r.add("Gres=%s", gresText(n.Named))
-		r.add("RealMemory=%d AllocMem=%d", n.Memory>>20, n.AllocatedMemory>>20)
-		r.add("State=%s", stateOf(n).flags)
+		if o.Has("details") {
+			r.add("GresUsed=%s", usedGresText(n))
+		}
+		r.add("NodeAddr=%s NodeHostName=%[1]s Version=%s", name, cmdline.Version)
+		r.add("RealMemory=%d AllocMem=%d FreeMem=%s Sockets=1 Boards=1", n.Memory>>20, n.AllocatedMemory>>20, freeMemoryText(n))
+		r.add("State=%s ThreadsPerCore=1 TmpDisk=%d Weight=1 Owner=N/A MCS_label=N/A", stateOf(n).flags, n.Scratch>>20)
 		r.add("Partitions=%s", strings.Join(partitions[name], ","))
-		r.add("CfgTRES=cpu=%d,mem=%s%s", n.Cpus, memoryText(n.Memory), namedText(n.Named))
-		r.add("AllocTRES=cpu=%d,mem=%s%s", n.AllocatedCpus, memoryText(n.AllocatedMemory), namedText(n.AllocatedNamed))
+		r.add("CfgTRES=cpu=%d,mem=%s,billing=%[1]d%[3]s", n.Cpus, memoryText(n.Memory), namedText(n.Named))
+		r.add("AllocTRES=%s", ifSet(int64(n.AllocatedCpus), func(cpus int64) string {
+			return fmt.Sprintf("cpu=%d,mem=%s%s", cpus, memoryText(n.AllocatedMemory), namedText(usedNamed(n)))
+		}))
 		r.addIfSet("ReservationName", n.Reservation)
 		r.addIfSet("Reason", nodeReason(n))
 		p.printRecord(o, r)
@@ -165,24 +180,35 @@ func (p *process) showPartitions(ctx context.Context, o *options, name string) e
 		return printJSON(p, "partitions", named, partitionJSON)
 	}
 	for _, x := range named {
-		cpus, isDefault := 0, "NO"
-		for _, n := range x.Nodes {
-			cpus += int(n.Cpus)
-		}
-		if x.Partition.IsDefault {
-			isDefault = "YES"
-		}
-		var r record
-		r.add("PartitionName=%s", x.Partition.Name)
-		part, class := x.Partition, x.Partition.Class
-		r.add("AllowAccounts=%s Default=%s", cmp.Or(strings.Join(part.Herds, ","), "ALL"), isDefault)
-		r.add("DefaultTime=%s GraceTime=%d", strings.Replace(limitText(part.DefaultTimeSeconds, longDuration), "UNLIMITED", "NONE", 1), class.GetGraceSeconds())
-		r.add("MaxNodes=%d MaxTime=%s", cmp.Or(part.MaxNodes, cmdline.MaxNodes), limitText(part.MaxTimeSeconds, longDuration))
-		r.add("Nodes=%s", cmp.Or(nodeNames(x), null))
-		r.add("PriorityJobFactor=%d PriorityTier=%d PreemptMode=%s", class.GetPriority(), class.GetTier(), strings.ToUpper(cmp.Or(class.GetPreempt(), "off")))
-		r.add("State=%s TotalCPUs=%d TotalNodes=%d", strings.ToUpper(availability(x)), cpus, len(x.Nodes))
-		r.add("DefMemPerCPU=%d", x.Partition.MemoryPerCpu>>20)
-		p.printRecord(o, r)
+		p.printRecord(o, partitionRecord(x))
 	}
 	return nil
+}
+
+func partitionRecord(x *v1.PartitionNodes) (r record) {
+	part, class, isDefault := x.Partition, x.Partition.Class, "NO"
+	if part.IsDefault {
+		isDefault = "YES"
+	}
+	all := &v1.JobNode{Named: map[string]int64{}}
+	for _, n := range x.Nodes {
+		all.Cpus, all.Memory = all.Cpus+n.Cpus, all.Memory+n.Memory>>20<<20
+		for name, count := range n.Named {
+			all.Named[name] += count
+		}
+	}
+	r.add("PartitionName=%s", part.Name)
+	r.add("AllowGroups=ALL AllowAccounts=%s AllowQos=ALL", cmp.Or(strings.Join(part.Herds, ","), "ALL"))
+	r.add("AllocNodes=ALL Default=%s QoS=N/A", isDefault)
+	r.add("DefaultTime=%s DisableRootJobs=YES ExclusiveUser=NO GraceTime=%d Hidden=NO",
+		strings.Replace(limitText(part.DefaultTimeSeconds, longDuration), "UNLIMITED", "NONE", 1), class.GetGraceSeconds())
+	r.add("MaxNodes=%s MaxTime=%s MinNodes=0 LLN=NO MaxCPUsPerNode=UNLIMITED", limitText(int64(part.MaxNodes), decimal), limitText(part.MaxTimeSeconds, longDuration))
+	r.add("Nodes=%s", cmp.Or(nodeNames(x), null))
+	r.add("PriorityJobFactor=%d PriorityTier=%d RootOnly=NO ReqResv=NO OverSubscribe=NO", class.GetPriority(), class.GetTier())
+	r.add("OverTimeLimit=NONE PreemptMode=%s", strings.ToUpper(cmp.Or(class.GetPreempt(), "off")))
+	r.add("State=%s TotalCPUs=%d TotalNodes=%d SelectTypeParameters=NONE", strings.ToUpper(availability(x)), all.Cpus, len(x.Nodes))
+	r.add("JobDefaults=%s", null)
+	r.add("DefMemPerCPU=%d MaxMemPerNode=UNLIMITED", part.MemoryPerCpu>>20)
+	r.add("TRES=cpu=%d,mem=%s,node=%d,billing=%[1]d%[4]s", all.Cpus, memoryText(all.Memory), len(x.Nodes), namedText(all.Named))
+	return r
 }

@@ -72,7 +72,11 @@ func (p *process) explain(ctx context.Context, args []string) error {
 		return err
 	}
 	return p.call(ctx, func(ctx context.Context, c v1.JobServiceClient) error {
-		e, err := c.Explain(ctx, &v1.ExplainJobRequest{Id: refs[0].id})
+		req := &v1.ExplainJobRequest{Id: refs[0].id}
+		if indexes := refs[0].indexes; len(indexes) > 0 {
+			req.Index = new(int32(indexes[0].First))
+		}
+		e, err := c.Explain(ctx, req)
 		if err == nil {
 			PrintExplanation(p.Stdout, e, p.Now)
 		}

@@ -112,7 +112,7 @@ func (p *process) update(ctx context.Context, args []string) error {
 			return cmdline.Invalid("the job's time limit is not that long").WithHint("scancel ends a job")
 		}
 	}
-	return p.change(ctx, &v1.ChangeJobRequest{Action: "update", Update: u}, refs, func(error) bool { return false })
+	return p.change(ctx, &v1.ChangeJobRequest{Action: "update", Update: u}, refs)
 }
 
 // setMemory takes 0 for all of the node, as sbatch does.

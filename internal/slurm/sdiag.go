@@ -25,7 +25,7 @@ func (p *process) sdiag(ctx context.Context, o *options, args []string) error {
 		return err
 	}
 	since := p.Now.Truncate(24 * time.Hour)
-	jobs, err := p.fetch(ctx, selection{since: since})
+	jobs, err := p.fetch(ctx, selection{period: period{since: since}})
 	if err != nil {
 		return err
 	}

@@ -6,22 +6,35 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/internal/job/notation"
 	"github.com/runink/runink/internal/slurm/cmdline"
 )
+
+// invalidJobID is Slurm's text for a job that it does not know.
+const invalidJobID = "Invalid job id specified"
 
 // reference names a job, some elements of an array, or a step: 12, 12_3, 12_[1-3], 12.batch.
 type reference struct {
 	id      uint64
 	indexes job.Indexes
 	step    string
+}
+
+func (r reference) String() string {
+	text := decimal(r.id)
+	if n := r.indexes.Count(); n == 1 {
+		text += "_" + r.indexes.String()
+	} else if n > 1 {
+		text += "_[" + r.indexes.String() + "]"
+	}
+	return strings.TrimSuffix(text+"."+r.step, ".")
 }
 
 func parseReferences(lists ...string) (refs []reference, err error) {
@@ -43,9 +56,8 @@ func parseReferences(lists ...string) (refs []reference, err error) {
 
 // selection says which jobs a command is about. An empty list allows everything.
 type selection struct {
-	refs  []reference
-	since time.Time // without refs, it includes the jobs that have ended since then
-	until time.Time // it leaves out the jobs that were submitted later
+	refs []reference
+	period
 	// details asks for steps, earlier attempts and the usage of running jobs.
 	details   bool
 	forecast  bool // asks for the expected start of all waiting jobs
@@ -150,6 +162,23 @@ func (p *process) fetch(ctx context.Context, s selection) ([]*v1.Job, error) {
 		}
 	}
 	return named, nil
+}
+
+// elementID returns the id by which a job's nodes know it. An element that is named by its index must have one of its own.
+func (p *process) elementID(ctx context.Context, r reference) (uint64, error) {
+	if len(r.indexes) == 0 {
+		return r.id, nil
+	}
+	jobs, err := p.fetch(ctx, selection{refs: []reference{r}})
+	switch {
+	case err != nil:
+		return 0, err
+	case len(jobs) == 0:
+		return 0, errs.E(errs.NotFound, invalidJobID, "there is no job %s", r).WithHint("`squeue` lists the jobs")
+	case jobs[0].Id == jobs[0].ArrayId:
+		return 0, errs.E(errs.Conflict, "", "job %s is not running", r).WithHint("`sacct -j %s` shows its state", r)
+	}
+	return jobs[0].Id, nil
 }
 
 // expandArrays gives each element of an array its own row.

@@ -26,7 +26,7 @@ func (p *process) showConfig(ctx context.Context) error {
 		{"MaxArraySize", decimal(notation.MaxIndex + 1)},
 		{"MinJobAge", decimal(int(minJobAge.Seconds())) + " sec"},
 		{"SchedulerTimeSlice", "1 sec"},
-		{"SLURM_VERSION", "22.05.8"},
+		{"SLURM_VERSION", cmdline.Version},
 	} {
 		fmt.Fprintf(p.Stdout, "%-23s = %s\n", line[0], line[1])
 	}

@@ -16,18 +16,19 @@ import (
 // nodeGroup is a row of sinfo: nodes that are equal in all columns but the sums.
 type nodeGroup = *v1.PartitionNodes
 
-// sumLetters are the fields that add up the nodes of a group.
-const sumLetters = "ACDFN"
+// sumLetters are the fields that add up the nodes of a group, or show their range.
+const sumLetters = "ACDFNOe"
 
 func sinfoCommand() command {
 	return command{
 		usage: "[OPTION]...\nList partitions and nodes. Example: sinfo -N -l",
 		run:   (*process).sinfo,
 		options: cmdline.Syntax{
-			Built: `all|a clusters|cluster|M= dead|d exact|e Format|O= format|o=$SINFO_FORMAT helpformat hide json? list-reasons|R local long|l noconvert
-				Node|N nodes|n= noheader|h partition|p=$SINFO_PARTITION responding|r sort|S=$SINFO_SORT states|t= summarize|s help`,
-			Tuning:  `verbose|v`,
-			Refused: `federation iterate|i= reservation|T yaml?`,
+			Built: `all|a clusters|cluster|M= dead|d exact|e Format|O= format|o= helpformat hide json? list-reasons|R local long|l noconvert
+				Node|N nodes|n= noheader|h partition|p= responding|r sort|S= states|t= summarize|s help`,
+			Tuning:    `verbose|v`,
+			Refused:   `federation iterate|i= reservation|T yaml?`,
+			Variables: `SINFO_FORMAT SINFO_PARTITION SINFO_SORT`,
 		},
 	}
 }
@@ -80,13 +81,13 @@ func sinfoFormat(o *options) string {
 	case o.Has("summarize"):
 		return "%#P %.5a %.10l %.16F %N"
 	case o.Has("list-reasons"):
-		return "%#E %N"
+		return "%#20E %9u %19H %N"
 	case o.Has("Node") && o.Has("long"):
-		return "%#N %.6D %.#P %.11T %.4c %.#m %#f %E"
+		return "%#9N %.6D %.#P %.11T %4c %.8z %.6m %.8d %.6w %.8f %20E"
 	case o.Has("Node"):
-		return "%#N %.6D %.#P %6t"
+		return "%#9N %.6D %.#P %6t"
 	case o.Has("long"):
-		return "%#P %.5a %.10l %.10s %.6D %.11T %N"
+		return "%#P %.5a %.10l %.10s %.4r %.8h %.10g %.6D %.11T %N"
 	}
 	return "%#P %.5a %.10l %.6D %.6t %N"
 }
@@ -187,7 +188,9 @@ func nodeFields() []field[nodeGroup] {
 		{'L', "DefaultTime", "DEFAULTTIME", func(g nodeGroup) string {
 			return strings.Replace(limitText(g.Partition.DefaultTimeSeconds, shortDuration), "UNLIMITED", "n/a", 1)
 		}, nil},
-		{'s', "Size", "JOB_SIZE", func(g nodeGroup) string { return "1-" + decimal(cmp.Or(g.Partition.MaxNodes, cmdline.MaxNodes)) }, nil},
+		{'s', "Size", "JOB_SIZE", func(g nodeGroup) string {
+			return "1-" + cmp.Or(ifSet(int64(g.Partition.MaxNodes), decimal), "infinite")
+		}, nil},
 		{'D', "Nodes", "NODES", func(g nodeGroup) string { return decimal(len(g.Nodes)) }, nil},
 		{'A', "NodeAI", "NODES(A/I)", func(g nodeGroup) string { u := usageOf(g, 1); return decimal(u.allocated) + "/" + decimal(u.idle) }, nil},
 		{'F', "NodeAIOT", "NODES(A/I/O/T)", func(g nodeGroup) string { return usageOf(g, 1).String() }, nil},
@@ -202,10 +205,9 @@ func nodeFields() []field[nodeGroup] {
 		{'f', "Features", "AVAIL_FEATURES", ofNode(nodeFeatures), nil},
 		{'E', "Reason", "REASON", ofNode(func(n *v1.JobNode) string { return cmp.Or(nodeReason(n), "none") }), nil},
 		{'G', "Gres", "GRES", ofNode(func(n *v1.JobNode) string { return gresText(n.Named) }), nil},
-		{0, "GresUsed", "GRES_USED", ofNode(func(n *v1.JobNode) string { return gresText(n.AllocatedNamed) }), nil},
-		{'O', "CPUsLoad", "CPU_LOAD", nil, nil},
-		{'e', "FreeMem", "FREE_MEM", nil, nil},
-		{'d', "Disk", "TMP_DISK", nil, nil},
-		{'z', "SocketCoreThread", "S:C:T", nil, nil},
+		{0, "GresUsed", "GRES_USED", ofNode(usedGresText), nil},
+		{'O', "CPUsLoad", "CPU_LOAD", func(g nodeGroup) string { return loadText(g.Nodes...) }, nil},
+		{'e', "FreeMem", "FREE_MEM", func(g nodeGroup) string { return freeMemoryText(g.Nodes...) }, nil},
+		{'d', "Disk", "TMP_DISK", ofNode(func(n *v1.JobNode) string { return decimal(n.Scratch >> 20) }), nil},
 	}, otherNodeFields(ofNode)...)
 }

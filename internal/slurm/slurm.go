@@ -32,10 +32,10 @@ type options = cmdline.Options
 
 // command is one of Slurm's programs.
 type command struct {
-	usage     string
-	options   cmdline.Syntax
-	usageCode int // the exit code for a wrong option or value; 0 means 1
-	run       func(p *process, ctx context.Context, o *options, args []string) error
+	usage   string
+	options cmdline.Syntax
+	kind    cmdline.Kind
+	run     func(p *process, ctx context.Context, o *options, args []string) error
 }
 
 func commands() map[string]command {
@@ -62,7 +62,7 @@ func (p *process) main(ctx context.Context, args []string) int {
 	run := func(_ *cmdline.Process, ctx context.Context, o *options, args []string) error {
 		return c.run(p, ctx, o, args)
 	}
-	return p.Main(ctx, cmdline.Command{Usage: c.usage, Options: c.options, UsageCode: c.usageCode, Run: run}, args)
+	return p.Main(ctx, cmdline.Command{Usage: c.usage, Options: c.options, Kind: c.kind, Run: run}, args)
 }
 
 func sbatchCommand() command {
@@ -70,7 +70,7 @@ func sbatchCommand() command {
 	run := func(p *process, ctx context.Context, o *options, args []string) error {
 		return c.Run(p.Process, ctx, o, args)
 	}
-	return command{usage: c.Usage, options: c.Options, usageCode: c.UsageCode, run: run}
+	return command{usage: c.Usage, options: c.Options, kind: c.Kind, run: run}
 }
 
 // jobSpec returns what the options of srun or salloc ask for. It records a wrong value in o.Err.

@@ -16,9 +16,10 @@ func sprioCommand() command {
 		usage: "[OPTION]...\nList the parts of the priorities of waiting jobs. Example: sprio -l",
 		run:   (*process).sprio,
 		options: cmdline.Syntax{
-			Built:   `clusters|cluster|M= format|o=$SPRIO_FORMAT helpformat jobs|j= local long|l noheader|h norm|n partition|p= sort|S= user|u= weights|w help`,
-			Tuning:  `verbose|v`,
-			Refused: `federation sibling`,
+			Built:     `clusters|cluster|M= format|o= helpformat jobs|j= local long|l noheader|h norm|n partition|p= sort|S= user|u= weights|w help`,
+			Tuning:    `verbose|v`,
+			Refused:   `federation sibling`,
+			Variables: `SPRIO_FORMAT`,
 		},
 	}
 }

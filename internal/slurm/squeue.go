@@ -24,12 +24,13 @@ func squeueCommand() command {
 		usage: "[OPTION]...\nList the jobs that are pending or running. Example: squeue --me",
 		run:   (*process).squeue,
 		options: cmdline.Syntax{
-			Built: `account|accounts|A=$SQUEUE_ACCOUNT all|a array|r$SQUEUE_ARRAY clusters|cluster|M= Format|O=$SQUEUE_FORMAT2
-				format|o=$SQUEUE_FORMAT helpformat hide jobs|j? json? local long|l me name|names|n=$SQUEUE_NAMES noconvert nodelist|nodes|w= noheader|h
-				partition|partitions|p=$SQUEUE_PARTITION qos|q=$SQUEUE_QOS reservation|R= sort|S=$SQUEUE_SORT start steps|s?
-				states|t=$SQUEUE_STATES user|users|u=$SQUEUE_USERS help`,
-			Tuning:  `array-unique priority|P verbose|v`,
-			Refused: `federation iterate|i= licenses|L= sibling yaml?`,
+			Built: `account|accounts|A= all|a array|r clusters|cluster|M= Format|O=
+				format|o= helpformat hide jobs|j? json? local long|l me name|names|n= noconvert nodelist|nodes|w= noheader|h
+				partition|partitions|p= qos|q= reservation|R= sort|S= start steps|s?
+				states|t= user|users|u= help`,
+			Tuning:    `array-unique priority|P verbose|v`,
+			Refused:   `federation iterate|i= licenses|L= sibling yaml?`,
+			Variables: `SQUEUE_ACCOUNT SQUEUE_ARRAY SQUEUE_FORMAT2=Format SQUEUE_FORMAT SQUEUE_NAMES=name SQUEUE_PARTITION SQUEUE_QOS SQUEUE_SORT SQUEUE_STATES SQUEUE_USERS=user`,
 		},
 	}
 }
@@ -55,6 +56,9 @@ func (p *process) squeue(ctx context.Context, o *options, args []string) error {
 	columns, formatErr := chooseColumns(o, fields, format)
 	s, err := p.selection(o, args)
 	if err := cmp.Or(formatErr, err, p.CheckCluster(ctx, o)); err != nil {
+		return err
+	}
+	if err := p.learnCluster(ctx, hasColumn(columns, "Cluster")); err != nil {
 		return err
 	}
 	s.forecast = o.Has("start")
@@ -85,7 +89,7 @@ func (p *process) recentJobs(ctx context.Context, s selection) ([]*v1.Job, error
 	jobs, err := p.fetch(ctx, s)
 	jobs = slices.DeleteFunc(jobs, func(j *v1.Job) bool { return j.Ended != nil && p.Now.Sub(j.Ended.AsTime()) > minJobAge })
 	if err == nil && len(s.refs) == 1 && len(jobs) == 0 {
-		return nil, cmdline.Invalid("Invalid job id specified").WithHint("`sacct -j %d` shows a job that has ended", s.refs[0].id)
+		return nil, cmdline.Invalid(invalidJobID).WithHint("`sacct -j %d` shows a job that has ended", s.refs[0].id)
 	}
 	return slices.DeleteFunc(jobs, s.excludes), err
 }

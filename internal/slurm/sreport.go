@@ -22,9 +22,11 @@ const sreportVerbs = "cluster AccountUtilizationByUser|UserUtilizationByAccount|
 
 func sreportCommand() command {
 	return command{
-		usage:   "[OPTION]... REPORT\nReports: " + sreportVerbs + "\nExample: sreport -t hours cluster AccountUtilizationByUser start=2030-01-01 end=now",
-		run:     (*process).sreport,
-		options: cmdline.Syntax{Built: `all_clusters|a clusters|cluster|M= local noheader|n parsable|p parsable2|P time-format|t= tres|T=$SREPORT_TRES help|h`, Tuning: `quiet|Q verbose|v`},
+		usage: "[OPTION]... REPORT\nReports: " + sreportVerbs + "\nExample: sreport -t hours cluster AccountUtilizationByUser start=2030-01-01 end=now",
+		run:   (*process).sreport,
+		options: cmdline.Syntax{
+			Built: `all_clusters|a clusters|cluster|M= local noheader|n parsable|p parsable2|P time-format|t= tres|T= help|h`, Tuning: `quiet|Q verbose|v`, Variables: `SREPORT_TRES`,
+		},
 	}
 }
 
@@ -123,7 +125,7 @@ func (r report) secondsOf(j *v1.Job, now time.Time) float64 {
 func (p *process) uses(r report, jobs []*v1.Job, resources []string, byUser bool) (rows []use) {
 	sums := map[use]float64{}
 	for _, last := range slices.DeleteFunc(jobs, r.excludes) {
-		for _, j := range attempts(last, true) {
+		for _, j := range attemptsOf(last) {
 			if j.Started == nil || j.State == job.Pending {
 				continue
 			}

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,7 +18,6 @@ import (
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job"
-	"github.com/runink/runink/internal/job/cores"
 	"github.com/runink/runink/internal/job/pmix"
 	"github.com/runink/runink/internal/slurm/cmdline"
 	"github.com/runink/runink/internal/slurm/jobcall"
@@ -26,17 +26,23 @@ import (
 func srunCommand() command {
 	return command{
 		usage: "[OPTION]... PROGRAM [ARGUMENT]...\nRun tasks in a job, or in a new allocation. Example: srun -n 4 --label hostname",
-		run:   (*process).srun, usageCode: 255,
+		run:   (*process).srun, kind: cmdline.Submission,
 		options: cmdline.Syntax{
 			InOrder: true,
-			Built: allocationOptions + shapeOptions + `chdir|D= distribution|m= error|e= exact export=$SLURM_EXPORT_ENV input|i= jobid=
-				kill-on-bad-exit|K?$SLURM_KILL_BAD_EXIT label|l$SLURM_LABELIO mpi=$SLURM_MPI_TYPE open-mode=$SLURM_OPEN_MODE output|o= overcommit|O$SLURM_OVERCOMMIT
-				overlap$SLURM_OVERLAP propagate? pty relative|r= unbuffered|u$SLURM_UNBUFFEREDIO wait|W=
-				cpu-bind|cpu_bind=$SLURM_CPU_BIND gpu-bind=$SLURM_GPU_BIND whole cpus-per-task|c=$SRUN_CPUS_PER_TASK`,
-			Tuning: cmdline.TuningOptions + `accel-bind= gpu-freq= disable-status|X external-launcher msg-timeout= preserve-env|E
-				quit-on-interrupt slurmd-debug=`,
+			// srun passes SIGINT on at once, which is what --disable-status asks for.
+			Built: allocationOptions + shapeOptions + cmdline.BuiltOptions + `chdir|D= cpu-bind|cpu_bind= disable-status|X error|e= exact export= input|i= jobid=
+				kill-on-bad-exit|K? label|l mpi= open-mode= output|o= overlap preserve-env|E propagate? pty relative|r= unbuffered|u wait|W= whole`,
+			Tuning: cmdline.TuningOptions + `accel-bind= external-launcher msg-timeout= quit-on-interrupt slurmd-debug= threads|T=`,
 			Refused: cmdline.RefusedOptions + `x11? bcast? epilog= het-group= multi-prog prolog= task-epilog= bcast-exclude= compress?
 				no-allocate|Z resv-ports? send-libs? task-prolog= test-only`,
+			Variables: cmdline.SubmissionVariables("SLURM") + `SLURM_BCAST SLURM_BCAST_EXCLUDE SLURM_COMPRESS SLURM_CPU_BIND SLURM_DEPENDENCY SLURM_DISABLE_STATUS
+				SLURM_DISTRIBUTION SLURM_EPILOG SLURM_EXACT SLURM_EXPORT_ENV=export SRUN_EXPORT_ENV=export SLURM_IMMEDIATE SLURM_JOB_ID=jobid SLURM_JOB_NAME
+				SLURM_NNODES=nodes SLURM_JOB_NUM_NODES=nodes SLURM_KILL_BAD_EXIT=kill-on-bad-exit SLURM_LABELIO=label SLURM_MPI_TYPE=mpi
+				SLURM_NCORES_PER_SOCKET=cores-per-socket SLURM_NSOCKETS_PER_NODE=sockets-per-node SLURM_NPROCS=ntasks SLURM_NTASKS SLURM_NTASKS_PER_CORE
+				SLURM_NTASKS_PER_GPU SLURM_NTASKS_PER_NODE SLURM_NTASKS_PER_SOCKET SLURM_OPEN_MODE SLURM_OVERLAP SLURM_PROLOG SLURM_REMOTE_CWD=chdir
+				SLURM_WORKING_DIR=chdir SLURM_RESV_PORTS SLURM_SEND_LIBS SLURM_SRUN_MULTI=multi-prog SLURM_STDERRMODE=error SLURM_STDINMODE=input
+				SLURM_STDOUTMODE=output SLURM_TASK_EPILOG SLURM_TASK_PROLOG SLURM_THREADS SLURM_UNBUFFEREDIO=unbuffered SLURM_WAIT SLURMD_DEBUG=slurmd-debug
+				SRUN_CONTAINER SRUN_CPUS_PER_TASK`,
 		},
 	}
 }
@@ -69,7 +75,7 @@ func (p *process) srun(ctx context.Context, o *options, args []string) error {
 	if len(args) == 0 {
 		return cmdline.Invalid("no command given to execute")
 	}
-	s, shape, err := p.newStep(o, args)
+	s, shape, err := p.newStep(ctx, o, args)
 	if err != nil {
 		return err
 	}
@@ -79,7 +85,7 @@ func (p *process) srun(ctx context.Context, o *options, args []string) error {
 	}
 	// The job gets the shape, and its layout is the step's default.
 	s.spec.Name, s.limit = cmp.Or(s.spec.Name, stepName(args)), 0
-	if shape = (&v1.StepShape{Cyclic: shape.Cyclic, Relative: shape.Relative}); o.Has("overcommit") {
+	if shape = (&v1.StepShape{Cyclic: shape.Cyclic, Relative: shape.Relative, TaskNodes: shape.TaskNodes}); o.Has("overcommit") {
 		shape.Overcommit, shape.Tasks, shape.TasksPerNode = true, s.spec.Tasks, s.spec.TasksPerNode
 		s.spec.Tasks, s.spec.TasksPerNode, s.spec.Overcommit = 0, 0, false
 	}
@@ -93,95 +99,26 @@ func (p *process) srun(ctx context.Context, o *options, args []string) error {
 
 func stepName(args []string) string { return strings.ToValidUTF8(filepath.Base(args[0]), "?") }
 
-func parseID(text string) (uint64, error) {
-	id, err := strconv.ParseUint(text, 10, 64)
-	if err != nil || id == 0 {
-		return 0, errors.New("expected the number of a job")
-	}
-	return id, nil
-}
-
 func parseUnsigned(text string) (uint64, error) { return strconv.ParseUint(text, 10, 31) }
-
-func (p *process) newStep(o *options, args []string) (*step, *v1.StepShape, error) {
-	dir, err := syscall.Getwd()
-	if err != nil {
-		return nil, nil, errs.Wrap("find the current folder", err)
-	}
-	if mode := o.Text("open-mode"); len(mode) == 1 { // as sbatch exports it
-		o.Rewrite("open-mode", map[string]string{"a": "append", "t": "truncate"}[mode])
-	}
-	s := &step{
-		aborts: make(chan error, 1), process: p, o: o, argv: args, vars: p.Exported(o), spec: p.jobSpec(o, dir), job: cmdline.Value(o, "jobid", parseID),
-		killOnFailure: o.Has("kill-on-bad-exit") && o.Choice("kill-on-bad-exit", "", "0", "1") != "0",
-		afterFirst:    time.Duration(cmdline.Value(o, "wait", parseUnsigned)) * time.Second,
-	}
-	s.limit = time.Duration(min(s.spec.TimeLimitSeconds, 3650*cmdline.Day)) * time.Second
-	if text := p.Getenv("SLURM_JOB_ID"); s.job == 0 && text != "" {
-		if s.job, err = parseID(text); err != nil {
-			return nil, nil, cmdline.Invalid("SLURM_JOB_ID: %w", err)
-		}
-	}
-	if o.Has("job-name") {
-		s.vars["SLURM_JOB_NAME"] = s.spec.Name
-	}
-	cmdline.Value(o, "chdir", os.Stat)
-	if mpi := o.Text("mpi"); !slices.Contains([]string{"", "none", "pmi2", "pmix", "pmix_v3", "pmix_v4", "pmix_v5"}, mpi) {
-		o.Fail("mpi", cmdline.Unsupported("this MPI interface").WithHint("use pmix, pmi2 or none, or start the program with mpirun"))
-	}
-	cmdline.Value(o, "cpu-bind", cores.ParseCPUs)
-	cmdline.Value(o, "gpu-bind", cores.ParseGPUs)
-	// What follows the colon is the order within a node, where tasks always get neighbouring processors.
-	order, _, _ := strings.Cut(strings.ReplaceAll(o.Text("distribution"), ",", ":"), ":")
-	if !slices.Contains([]string{"", "*", "block", "cyclic"}, order) {
-		o.Fail("distribution", cmdline.Unsupported("this distribution").WithHint("use block or cyclic"))
-	}
-	shape := &v1.StepShape{
-		Tasks: s.spec.Tasks, Nodes: s.spec.Nodes, TasksPerNode: s.spec.TasksPerNode, CpusPerTask: s.spec.CpusPerTask,
-		NodeNames: s.spec.NodeNames, ExcludedNodes: s.spec.ExcludedNodes, Relative: int32(cmdline.Value(o, "relative", parseUnsigned)),
-		Cyclic: order == "cyclic", Overlap: o.Has("overlap"), Overcommit: o.Has("overcommit"),
-		GpusPerTask: job.GPUs(s.spec.PerTask), GpusPerNode: job.GPUs(s.spec.PerNode), Gpus: job.GPUs(s.spec.PerJob),
-	}
-	return s, shape, o.Err
-}
-
-// fitIntoJob takes what the options leave open from the job's variables, which a script may have changed.
-func (s *step) fitIntoJob(shape *v1.StepShape) {
-	var ignored []string
-	for _, names := range (cmdline.Syntax{Built: allocationOptions}).Names() {
-		if s.o.Has(names[0]) {
-			ignored = append(ignored, "--"+names[0])
-		}
-	}
-	if len(ignored) > 0 {
-		s.Notice("a step in a job ignores %s", strings.Join(ignored, ", "))
-	}
-	if s.outside() {
-		return
-	}
-	variable := func(name string) int32 {
-		n, err := cmdline.ParseCount(cmp.Or(s.Getenv(name), "1"))
-		if err != nil {
-			s.Notice("%s is ignored: %v", name, err)
-		}
-		if err != nil || s.Getenv(name) == "" {
-			return 0
-		}
-		return n
-	}
-	if !slices.ContainsFunc([]string{"ntasks", "nodes", "ntasks-per-node", "ntasks-per-gpu", "nodelist", "nodefile", "exclude", "relative"}, s.o.Has) {
-		shape.Tasks = variable("SLURM_NTASKS")
-	}
-	shape.CpusPerTask = cmp.Or(shape.CpusPerTask, variable("SLURM_CPUS_PER_TASK"))
-	// A step inside a step would wait for the CPUs of its own parent.
-	shape.Overlap = shape.Overlap || s.Getenv("SLURM_STEP_ID") != ""
-}
 
 // outside reports whether srun's environment lacks the variables of the step's job.
 func (s *step) outside() bool { return s.Getenv("SLURM_JOB_ID") != decimal(s.job) }
 
-// open asks the first process of the job that srun runs in. For any other job it asks the host's agent.
-func (s *step) open(ctx context.Context, shape *v1.StepShape) (inside bool, err error) {
+// open asks the first process of the job that srun runs in. For any other job it asks the host's agent. With --immediate it
+// calls giveUp when the step has waited too long.
+func (s *step) open(ctx context.Context, shape *v1.StepShape, giveUp context.CancelCauseFunc) (inside bool, err error) {
+	within := immediately(s.o)
+	if s.o.Err != nil {
+		return false, s.o.Err
+	}
+	late := time.AfterFunc(math.MaxInt64, func() { giveUp(cmdline.Busy{}) })
+	defer late.Stop()
+	waits := func(text string) { // A slow answer is no reason to give up, so the time runs from when the job says that the step waits.
+		if s.inform(text); within > 0 {
+			late.Reset(within)
+			within = 0
+		}
+	}
 	open := &v1.StepOpen{Job: s.job, Purpose: &v1.StepOpen_Step{Step: shape}}
 	var answer *v1.StepOutput
 	if inside = s.steps != "" && !s.outside(); inside {
@@ -189,12 +126,12 @@ func (s *step) open(ctx context.Context, shape *v1.StepShape) (inside bool, err 
 		if keyErr != nil && !errors.Is(keyErr, os.ErrNotExist) {
 			return false, keyErr
 		}
-		s.call, answer, err = jobcall.Open(ctx, jobcall.Local("passthrough:///"+s.steps, key), open, s.inform)
+		s.call, answer, err = jobcall.Open(ctx, jobcall.Local("passthrough:///"+s.steps, key), open, waits)
 		inside = !errors.Is(err, errs.NotFound)
 	}
 	if !inside {
 		open.Session = rand.Text()
-		s.call, answer, err = s.enter(ctx, open, s.inform)
+		s.call, answer, err = s.enter(ctx, open, waits)
 	}
 	s.grant = answer.GetGrant()
 	return inside, err
@@ -207,11 +144,20 @@ func (s *step) inform(text string) {
 }
 
 func (s *step) run(ctx context.Context, shape *v1.StepShape) error {
-	inside, err := s.open(ctx, shape)
+	umask, err := s.Umask()
 	if err != nil {
-		return errs.Wrap("Unable to create step for job "+decimal(s.job), err)
+		return err
+	}
+	calls, giveUp := context.WithCancelCause(ctx)
+	defer giveUp(nil)
+	inside, err := s.open(calls, shape, giveUp)
+	if err != nil {
+		return errs.Wrap("Unable to create step for job "+decimal(s.job), cmp.Or(context.Cause(calls), err))
 	}
 	defer s.call.Close()
+	if len(shape.TaskNodes) > 0 && !slices.Equal(shape.TaskNodes, job.NodesOf(s.grant)) {
+		return cmdline.Unsupported("a host file in a job on a node of an earlier release").WithHint("name the nodes with --nodelist")
+	}
 	streams, err := s.openStreams()
 	if err != nil {
 		return errors.Join(err, streams.close())
@@ -220,11 +166,10 @@ func (s *step) run(ctx context.Context, shape *v1.StepShape) error {
 	if err := syscall.Getrlimit(syscall.RLIMIT_STACK, &stack); err != nil {
 		return errors.Join(err, streams.close())
 	}
-	umask := syscall.Umask(0o077)
-	syscall.Umask(umask)
 	launch := &v1.StepLaunch{
-		Args: cmdline.AsBytes(s.argv), Env: cmdline.AsBytes(s.vars.List()), Outside: !inside, Dir: s.spec.WorkDir, Umask: uint32(umask), Stack: stack.Cur,
+		Args: cmdline.AsBytes(s.argv), Env: cmdline.AsBytes(s.vars.List()), Outside: !inside, Dir: s.spec.WorkDir, Umask: umask, Stack: stack.Cur,
 		Inputs: streams.inputs, CpuBind: s.cpuBinding(), GpuBind: cmdline.GPUBinding(s.o),
+		PreserveEnv: s.o.Has("preserve-env"), Exact: s.isExact(), NoGpus: shape.NoGpus,
 	}
 	if err := s.serveMPI(launch); err != nil {
 		return errors.Join(err, streams.close())
@@ -234,19 +179,6 @@ func (s *step) run(ctx context.Context, shape *v1.StepShape) error {
 	}
 	err = s.runTasks(ctx, launch, streams)
 	return cmp.Or(streams.close(), err)
-}
-
-// cpuBinding gives each task its own processors also in a step that asks for a part of the job.
-func (s *step) cpuBinding() string {
-	text := s.o.Text("cpu-bind")
-	switch b, _ := cores.ParseCPUs(text); { // newStep has checked it
-	case b.Kind != "":
-	case s.o.Has("whole"):
-		text += ",none"
-	case s.o.Has("exact") || s.o.Has("exclusive") || s.o.Has("cpus-per-task"):
-		text += ",threads"
-	}
-	return text
 }
 
 // serveMPI offers both interfaces unless --mpi chooses one. MPICH takes PMI, and Open MPI takes PMIx.

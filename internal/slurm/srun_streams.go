@@ -31,13 +31,10 @@ type streams struct {
 // openStreams opens the outputs of all tasks, so that a wrong name starts none.
 func (s *step) openStreams() (*streams, error) {
 	of := cmdline.Environment{}
-	for _, e := range s.grant.Variables {
-		name, value, _ := strings.Cut(e, "=")
-		of[name] = value
-	}
+	of.Add(s.grant.Variables)
 	x := &streams{step: s, failures: map[int32]error{}, files: map[string]*os.File{}, values: map[byte]string{
 		'j': decimal(s.job), 'J': s.fullID(), 'A': cmp.Or(of["SLURM_ARRAY_JOB_ID"], decimal(s.job)), 'a': of["SLURM_ARRAY_TASK_ID"],
-		'x': cmp.Or(s.spec.Name, of["SLURM_JOB_NAME"]), 'u': of["SLURM_JOB_USER"], 's': decimal(s.grant.Number),
+		'x': of["SLURM_JOB_NAME"], 'u': of["SLURM_JOB_USER"], 's': decimal(s.grant.Number),
 	}}
 	input := s.o.Text("input")
 	if s.o.Has("pty") {

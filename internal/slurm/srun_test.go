@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -97,6 +98,9 @@ func TestStepsOnSeveralNodes(t *testing.T) {
 		{"", "((SLURM_PROCID < 4)) || echo $SLURM_STEP_NODELIST $SLURM_STEP_TASKS_PER_NODE $SLURM_STEP_NUM_NODES $SLURM_NODEID", "4: n[1-3] 2(x2),1 3 2"},
 		{"-n1", "echo $CUDA_VISIBLE_DEVICES $SLURM_STEP_GPUS $SLURM_GPUS_ON_NODE", "0: 0,1 3,5 2"},
 		{"-N1 -n2 --gpus-per-task 1", "echo $CUDA_VISIBLE_DEVICES $SLURM_STEP_GPUS", "0: 0 3 1: 1 5"},
+		{"-m arbitrary -w n3,n1,n3", where, "0: n3.0 1: n1.0 2: n3.1"},
+		{"-N1 -n1 -c2 --gres gpu:1", "echo $SLURM_CPUS_ON_NODE $SLURM_GPUS_ON_NODE", "0: 2 1"},
+		{"-n1 --gres none", "echo [$CUDA_VISIBLE_DEVICES]", "0: []"},
 		{"-n3", "cat", "0: in 1: in 2: in"},
 		{"-n1 -w n2 --pty", "test -t 0 && read line && stty size | grep -c '24 80'", "0: 1 0: in"},
 	} {
@@ -105,12 +109,15 @@ func TestStepsOnSeveralNodes(t *testing.T) {
 		}
 	}
 	for options, want := range map[string]string{
-		"-N4":                    "Only allocated 3 nodes asked for 4",
-		"-w n9":                  "the job runs on n[1-3]",
-		"-n13":                   "More processors requested than permitted",
-		"-n1 --gpus-per-task 3":  "more GPUs than the job has",
-		"-n1 -w n[1-2]":          "1 tasks for 2 nodes",
-		"--distribution plane=2": "does not support this distribution",
+		"-N4":                            "Only allocated 3 nodes asked for 4",
+		"-w n9":                          "the job runs on n[1-3]",
+		"-n13":                           "More processors requested than permitted",
+		"-n1 --gpus-per-task 3":          "more GPUs than the job has",
+		"-n1 -w n[1-2]":                  "1 tasks for 2 nodes",
+		"-n1 echo a : -n1":               "heterogeneous",
+		"-n1 echo a :":                   "heterogeneous",
+		"-m arbitrary -w n1,n1,n1,n1,n1": "More processors requested than permitted",
+		"--distribution plane=2":         "does not support this distribution",
 	} {
 		if out, code := srun(options, "touch started", ""); code != 1 || !strings.Contains(out, want) {
 			t.Errorf("srun %s: exit %d with\n%s\nwant %s", options, code, out, want)
@@ -133,6 +140,27 @@ func TestStepsSideBySideTakeFreeNodesAndGPUs(t *testing.T) {
 		})
 	}
 	steps.Wait()
+}
+
+func TestStepsSideBySideSpreadOverTheNodes(t *testing.T) {
+	for _, options := range []string{"-N1 -n1", "-n1 --overlap", "-N1 -n2 --exact"} {
+		t.Run(options, func(t *testing.T) {
+			srun := enterJob(t, 1, 1, 1)
+			var steps sync.WaitGroup
+			for range 3 {
+				steps.Go(func() {
+					const meet = "touch step.$SLURM_STEP_ID on.$SLURMD_NODENAME; until [ $(ls step.* | wc -l) = 3 ]; do sleep 0.01; done"
+					if out, code := srun(options, meet, ""); code != 0 {
+						t.Errorf("exit %d: %s", code, out)
+					}
+				})
+			}
+			steps.Wait()
+			if used, err := filepath.Glob("on.*"); err != nil || len(used) != 3 {
+				t.Errorf("three steps with %s have used %v: %v", options, used, err)
+			}
+		})
+	}
 }
 
 func TestProcessMapping(t *testing.T) {
@@ -167,6 +195,8 @@ func TestSteps(t *testing.T) {
 		"kill on failure":  {"-K", "((SLURM_PROCID)) && exec sleep 999", "", "terminating step 7.0", 143},
 		"leftovers":        {"", "sleep 999 & echo up", "", "up\nup\n", 0},
 		"signal":           {"-n1", "trap 'echo warned; exit 0' USR1; kill -USR1 $PPID; while :; do sleep 0.01; done", "", "warned\n", 0},
+		"signal to all":    {"-n1", `trap : USR1; setsid bash -c "trap 'echo warned; exit' USR1; kill -USR1 $PPID; while :; do sleep 0.01; done" 2>/dev/null`, "", "warned\n", 0},
+		"colon as a value": {"-n1 echo -d : -f2", "", "", "-d : -f2 bash", 0},
 		"large output":     {"-n1", "head -c 3000000 /dev/zero; echo end", "", strings.Repeat("\x00", 3000000) + "end\n", 0},
 		"daemon":           {"-n1", "setsid sh -c 'touch up; while [ -e up ]; do sleep 0.1; done' & until [ -e up ]; do sleep 0.01; done; echo left", "", "left\n", 0},
 		"missing folder":   {"-D absent", "", "", "--chdir=absent: stat absent: no such file", 255},

@@ -30,6 +30,13 @@ type column[T any] struct {
 	prefix, suffix string
 }
 
+// notAvailable is what squeue, sinfo and scontrol print for a value that is not known.
+const notAvailable = "N/A"
+
+func hasColumn[T any](columns []column[T], name string) bool {
+	return slices.ContainsFunc(columns, func(c column[T]) bool { return c.name == name })
+}
+
 func always[T any](text string) func(T) string { return func(T) string { return text } }
 
 func decimal[N int | int32 | int64 | uint32 | uint64](n N) string {
@@ -133,14 +140,18 @@ func noticeUnrecorded[T any](p *process, columns []column[T]) {
 		}
 	}
 	if len(names) > 0 {
-		p.Notice("these columns are empty, because Runink does not record them: %s", strings.Join(names, ", "))
+		p.Notice("Runink does not record these fields: %s", strings.Join(names, ", "))
 	}
 }
 
 // printTable prints rows as squeue and sinfo do.
 func printTable[T any](p *process, o *options, columns []column[T], rows []T) {
 	noticeUnrecorded(p, columns)
-	for i, c := range columns {
+	for i := range columns {
+		if columns[i].text == nil {
+			columns[i].text = always[T](notAvailable)
+		}
+		c := columns[i]
 		for n := 0; c.fit && n < len(rows); n++ {
 			columns[i].width = max(columns[i].width, len(c.header), len(c.cell(rows[n])))
 		}

@@ -6,6 +6,7 @@ import (
 
 	v1 "github.com/runink/runink/api/runink/v1"
 	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/slurm/cmdline"
 )
 
 // This file has the rest of Slurm's field names. Tools ask for long lists of them, and one unknown name would fail the call.
@@ -28,6 +29,13 @@ func oneIf(yes bool) string {
 	return "0"
 }
 
+func sharingText(j *v1.Job) string {
+	if j.Spec.Exclusive {
+		return "NO"
+	}
+	return "OK"
+}
+
 func (p *process) otherQueueFields(memory func(int64) string) (fields []field[*v1.Job]) {
 	add := func(list string, text func(*v1.Job) string) { fields = append(fields, constants(text, list)...) }
 	add("AccrueTime=ACCRUE_TIME EligibleTime=ELIGIBLE_TIME", func(j *v1.Job) string { return p.timeText(j.Eligible, "N/A") })
@@ -35,6 +43,9 @@ func (p *process) otherQueueFields(memory func(int64) string) (fields []field[*v
 	add("Container", func(j *v1.Job) string { return cmp.Or(j.Spec.Container, null) })
 	add("cpus-per-task=CPUS_PER_TASK", func(j *v1.Job) string { return decimal(max(1, j.Spec.CpusPerTask)) })
 	add("exit_code", exitText)
+	add("Cluster", func(*v1.Job) string { return p.Cluster })
+	add("GroupName%g=GROUP", func(j *v1.Job) string { return cmp.Or(j.Group.GetName(), notAvailable) })
+	add("GroupID%G=GROUP", func(j *v1.Job) string { return cmp.Or(groupID(j), notAvailable) })
 	add("MaxCPUs=MAX_CPUS", func(j *v1.Job) string { return decimal(j.Cpus) })
 	add("MaxNodes=MAX_NODES", func(j *v1.Job) string { return decimal(max(nodeCount(j), int(j.Spec.MaxNodes))) })
 	add("MinTmpDisk%d=MIN_TMP_DISK", func(j *v1.Job) string {
@@ -45,7 +56,7 @@ func (p *process) otherQueueFields(memory func(int64) string) (fields []field[*v
 	})
 	add("Nodes=NODELIST", nodeList)
 	add("NTPerNode=NTASKS_PER_NODE", func(j *v1.Job) string { return decimal(j.Spec.TasksPerNode) })
-	add("OverSubscribe%h=OVER_SUBSCRIBE", func(j *v1.Job) string { return map[bool]string{true: "NO", false: "OK"}[j.Spec.Exclusive] })
+	add("OverSubscribe%h=OVER_SUBSCRIBE", sharingText)
 	add("PendingTime=PENDING_TIME", func(j *v1.Job) string {
 		return decimal(cmp.Or(j.Started.GetSeconds(), j.Ended.GetSeconds(), p.Now.Unix()) - j.Submitted.GetSeconds())
 	})
@@ -66,7 +77,7 @@ func (p *process) otherQueueFields(memory func(int64) string) (fields []field[*v
 		Prefer`, always[*v1.Job](null))
 	add(`SiblingsActive=ACTIVE_SIBLINGS SiblingsActiveRaw=ACTIVE_SIBLINGS_RAW SiblingsViable=VIABLE_SIBLINGS
 		SiblingsViableRaw=VIABLE_SIBLINGS_RAW`, always[*v1.Job]("NA"))
-	add(`GroupName%g=GROUP GroupID%G=GROUP SelectJobInfo%s AllocNodes=ALLOC_NODES AllocSID=ALLOC_SID AssocID=ASSOC_ID Cluster CPUFreq=CPU_FREQ
+	add(`SelectJobInfo%s AllocNodes=ALLOC_NODES AllocSID=ALLOC_SID AssocID=ASSOC_ID CPUFreq=CPU_FREQ
 		DerivedEC=DERIVED_EC LastSchedEval=LAST_SCHED_EVAL PreemptTime=PREEMPT_TIME Profile ResvPort=RESERVED_PORTS StepID StepName StepState`, nil)
 	return fields
 }
@@ -81,11 +92,18 @@ func otherNodeFields(ofNode func(func(*v1.JobNode) string) func(nodeGroup) strin
 	add("PreemptMode%M=PREEMPT_MODE", func(g nodeGroup) string { return strings.ToUpper(cmp.Or(g.Partition.Class.GetPreempt(), "off")) })
 	add("MaxCPUsPerNode%B=MAX_CPUS_PER_NODE", always[nodeGroup]("UNLIMITED"))
 	add("Groups%g AllocNodes%S", always[nodeGroup]("all"))
-	add("OverSubscribe%h=OVERSUBS Share=OVERSUBS", always[nodeGroup]("NO"))
+	add("OverSubscribe%h=OVERSUBSCRIBE Share=OVERSUBSCRIBE", always[nodeGroup]("NO"))
 	add("Root%r", always[nodeGroup]("no"))
 	add("Weight%w", always[nodeGroup]("1"))
 	add("Comment Extra", always[nodeGroup](null))
-	add("Sockets%X Cores%Y Threads%Z TimeStamp%H User%u UserLong%U=USER Version%v Cluster%V Port", nil)
+	// Jobs get hardware threads, so each counts as a core of one socket.
+	add("Sockets%X Threads%Z", always[nodeGroup]("1"))
+	add("Cores%Y", ofNode(func(n *v1.JobNode) string { return decimal(n.Cpus) }))
+	add("SocketCoreThread%z=S:C:T", ofNode(func(n *v1.JobNode) string { return "1:" + decimal(n.Cpus) + ":1" }))
+	add("TimeStamp%H User%u UserLong%U=USER", always[nodeGroup]("Unknown"))
+	add("Version%v", always[nodeGroup](cmdline.Version))
+	add("Cluster%V", always[nodeGroup](notAvailable))
+	add("Port", nil)
 	return fields
 }
 
@@ -117,7 +135,7 @@ func (p *process) addOtherAccountFields(add, addForJob func(names string, width 
 	})
 	// These are empty in Slurm too, unless a site uses them.
 	add("AdminComment BlockID Extra Flags McsLabel WCKey", 10, always[accountRow](""))
-	add(`AssocID AveCPUFreq ConsumedEnergyRaw DBIndex FailedNode GID Layout MaxDiskReadNode MaxDiskReadTask MaxDiskWriteNode MaxDiskWriteTask
+	add(`AssocID AveCPUFreq ConsumedEnergyRaw DBIndex FailedNode Layout MaxDiskReadNode MaxDiskReadTask MaxDiskWriteNode MaxDiskWriteTask
 		MaxPagesNode MaxPagesTask MaxVMSizeNode MaxVMSizeTask MinCPUNode MinCPUTask QOSRAW ReqCPUFreq ReqCPUFreqGov ReqCPUFreqMax ReqCPUFreqMin
 		ReservationId SubmitLine WCKeyID TRESUsageInAve TRESUsageInMaxNode TRESUsageInMaxTask TRESUsageInMin TRESUsageInMinNode TRESUsageInMinTask
 		TRESUsageOutAve TRESUsageOutMax TRESUsageOutMaxNode TRESUsageOutMaxTask TRESUsageOutMin TRESUsageOutMinNode TRESUsageOutMinTask

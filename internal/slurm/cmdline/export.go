@@ -18,6 +18,15 @@ func (e Environment) List() (out []string) {
 	return out
 }
 
+// Add sets the variables of a list of NAME=VALUE.
+func (e Environment) Add(list []string) {
+	for _, item := range list {
+		if name, value, ok := strings.Cut(item, "="); ok {
+			e[name] = value
+		}
+	}
+}
+
 // Exported returns the variables that --export passes on. Slurm's own always pass.
 func (p *Process) Exported(o *Options) Environment {
 	items, err := splitExport(o.Text("export"))
@@ -38,6 +47,32 @@ func (p *Process) Exported(o *Options) Environment {
 	}
 	exportLimits(o, env)
 	return env
+}
+
+// Describe sets the variables that repeat options of sbatch or salloc. It removes those of a job that submits this one.
+func (p *Process) Describe(o *Options, env Environment) {
+	set := func(name, value string) {
+		if delete(env, name); value != "" {
+			env[name] = value
+		}
+	}
+	for _, option := range []string{"gpus", "gpus-per-node", "gpus-per-task", "ntasks-per-core", "ntasks-per-gpu", "ntasks-per-node", "ntasks-per-socket", "threads-per-core"} {
+		set("SLURM_"+strings.ToUpper(strings.ReplaceAll(option, "-", "_")), o.Text(option))
+	}
+	set("SLURM_JOB_DEPENDENCY", o.Text("dependency"))
+	set("SLURM_CONTAINER", o.Text("container"))
+	set(arbitraryNodes, strings.Join(p.TaskNodes(o), ","))
+	// These two may also come from the user's profile, for the job's steps.
+	if binding := GPUBinding(o); binding != "" {
+		env["SLURM_GPU_BIND"] = binding
+	}
+	if order := Distribution(o); order == "block" || order == "cyclic" || order == "arbitrary" {
+		env["SLURM_DISTRIBUTION"] = o.Text("distribution")
+	} else if order != "" && order != "*" {
+		p.Notice("Runink ignores --distribution=%.40s", o.Text("distribution"))
+	} else if env["SLURM_DISTRIBUTION"] == "arbitrary" && env[arbitraryNodes] == "" {
+		delete(env, "SLURM_DISTRIBUTION")
+	}
 }
 
 func exportsAll(o *Options) bool {

@@ -7,12 +7,15 @@ import (
 )
 
 // Syntax lists the options of a command, separated by white space. Each is written as its long name, then other long
-// names and letters after "|", then "=" if it takes a value or "?" if it may take one, then "$" and the variable that sets it.
+// names and letters after "|", then "=" if it takes a value or "?" if it may take one.
 type Syntax struct {
 	Built   string
 	Tuning  string // accepted with a notice
 	Refused string
-	InOrder bool // options end at the first argument, which is a program with options of its own
+	// Variables lists those that set options, each as NAME=OPTION. The option may be left out if it is the name without its first
+	// word. A later variable overrides an earlier one.
+	Variables string
+	InOrder   bool // options end at the first argument, which is a program with options of its own
 }
 
 type support int
@@ -24,18 +27,16 @@ const (
 )
 
 type option struct {
-	names    []string // the first is the long name by which the code knows it
-	value    string   // "", "=" or "?"
-	variable string
-	support  support
+	names   []string // the first is the long name by which the code knows it
+	value   string   // "", "=" or "?"
+	support support
 }
 
 func (s Syntax) table() (table []option) {
 	for level, list := range []string{built: s.Built + " usage version|V", tuning: s.Tuning, refused: s.Refused} {
 		for word := range strings.FieldsSeq(list) {
-			word, variable, _ := strings.Cut(word, "$")
 			names := strings.TrimRight(word, "=?")
-			table = append(table, option{strings.Split(names, "|"), word[len(names):], variable, support(level)})
+			table = append(table, option{strings.Split(names, "|"), word[len(names):], support(level)})
 		}
 	}
 	return table
@@ -47,6 +48,11 @@ func (s Syntax) Names() (names [][]string) {
 		names = append(names, opt.names)
 	}
 	return names
+}
+
+// Arguments returns the words that are no options.
+func (s Syntax) Arguments(words []string) ([]string, error) {
+	return newOptions(s).parse(words, commandLine, "")
 }
 
 // parse reads options as getopt_long(3) does, and returns the other arguments. place begins each error.

@@ -27,6 +27,13 @@ type setting struct {
 	reviewed bool
 }
 
+func (s setting) variableText() string {
+	if s.from != variable {
+		return ""
+	}
+	return "(" + strings.TrimSuffix(s.place, ": ") + ")"
+}
+
 // Options holds the options of one call of a command, by their long names.
 type Options struct {
 	table   []option
@@ -53,39 +60,31 @@ func (o *Options) set(opt option, s setting) {
 	o.given[name], o.all[name] = s, append(o.all[name], s.text)
 }
 
-func (o *Options) readEnvironment(getenv func(string) string) {
-	for _, opt := range o.table {
-		if opt.variable == "" {
-			continue
-		}
-		text := getenv(opt.variable)
-		if off := opt.value != "=" && (text == "0" || text == "no"); text != "" && !off {
-			o.set(opt, setting{text: text, from: variable, place: opt.variable + ": "})
-		}
-	}
-}
-
 // review refuses the options that are not built, and gives one notice for new options that have no effect.
-func (o *Options) review(notice func(string, ...any)) error {
+func (p *Process) review(o *Options) error {
 	var ignored []string
 	for _, opt := range o.table {
 		name := opt.names[0]
 		switch s, ok := o.given[name]; {
 		case ok && opt.support == refused:
-			return fmt.Errorf("%s%w", s.place, Unsupported("--"+name).WithHint("remove the option; --help lists the supported ones"))
+			return fmt.Errorf("%s%w", s.place, Unsupported("--"+name).WithHint("remove the option or its variable; --help lists the supported ones"))
+		case s.from == variable && p.Getenv("SLURM_JOB_ID") != "": // The submission of the job has had the notice.
 		case ok && opt.support == tuning && !s.reviewed:
 			s.reviewed = true
-			o.given[name], ignored = s, append(ignored, "--"+name)
+			o.given[name], ignored = s, append(ignored, strings.TrimSpace("--"+name+" "+s.variableText()))
 		}
 	}
 	if len(ignored) > 0 {
-		notice("Runink ignores %s", strings.Join(ignored, ", "))
+		p.Notice("Runink ignores %s", strings.Join(ignored, ", "))
 	}
 	return nil
 }
 
 // Has reports whether an option was given.
 func (o *Options) Has(name string) bool { return o.given[name].from != 0 }
+
+// FromVariable reports whether an option is set by the environment.
+func (o *Options) FromVariable(name string) bool { return o.given[name].from == variable }
 
 // Text returns the value of an option as it was given.
 func (o *Options) Text(name string) string { return o.given[name].text }
@@ -135,7 +134,10 @@ func Value[T any](o *Options, name string, parse func(string) (T, error)) (v T) 
 func (o *Options) All(name string) []string { return o.all[name] }
 
 // Forget removes an option.
-func (o *Options) Forget(name string) { delete(o.given, name) }
+func (o *Options) Forget(name string) {
+	delete(o.given, name)
+	delete(o.all, name)
+}
 
 // Rewrite replaces the value of an option that was given.
 func (o *Options) Rewrite(name, text string) {

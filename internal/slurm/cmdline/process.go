@@ -10,11 +10,19 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
+	"strconv"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/job/plain"
+)
+
+// Version is the release of Slurm that the commands follow. Workflow engines choose their options by the second word of VersionLine.
+const (
+	Version     = "22.05.8"
+	VersionLine = "slurm " + Version + " (Runink's compatible commands)"
 )
 
 // Process is what every command knows of its surroundings.
@@ -27,6 +35,9 @@ type Process struct {
 	Stdin  io.Reader
 	Stdout *bufio.Writer // keeps the first write error until the flush
 	Stderr io.Writer
+	// Attended says that Stderr is a terminal.
+	Attended bool
+	silent   bool // notices are left out
 
 	Cluster string // set by CheckCluster if --clusters was given
 }
@@ -35,17 +46,43 @@ type Process struct {
 func NewProcess(name string, stdout, stderr io.Writer) *Process {
 	return &Process{
 		Name: name, Env: os.Environ(), Now: time.Now(), Socket: cmp.Or(os.Getenv(plain.SocketVariable), plain.AgentSocket),
-		Stdin: os.Stdin, Stdout: bufio.NewWriterSize(stdout, 64<<10), Stderr: stderr,
+		Stdin: os.Stdin, Stdout: bufio.NewWriterSize(stdout, 64<<10), Stderr: stderr, Attended: isTerminal(stderr),
 	}
+}
+
+func isTerminal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
+	return err == nil
 }
 
 // Command is one of Slurm's programs.
 type Command struct {
-	Usage     string
-	Options   Syntax
-	UsageCode int // the exit code for a wrong option or value; 0 means 1
-	Run       func(p *Process, ctx context.Context, o *Options, args []string) error
+	Usage   string
+	Options Syntax
+	Kind    Kind
+	Run     func(p *Process, ctx context.Context, o *Options, args []string) error
 }
+
+// Kind says how a command reports to its caller.
+type Kind int
+
+const (
+	// Query gives notices only to a terminal, because programs that poll take any text on standard error for a failure.
+	Query Kind = iota
+	// Change gives all notices.
+	Change
+	// Submission also exits with 255 for a wrong option or value, and lets variables choose the exit codes of errors.
+	Submission
+)
+
+// Busy is the error of --immediate.
+type Busy struct{}
+
+func (Busy) Error() string { return "Requested nodes are busy" }
 
 // ExitCode is an error that ends the command with that code and without a message.
 type ExitCode int
@@ -64,15 +101,30 @@ func (p *Process) Main(ctx context.Context, c Command, args []string) int {
 		return int(code)
 	}
 	p.Report(err)
-	if _, ok := errors.AsType[usageError](err); ok {
-		return cmp.Or(c.UsageCode, 1)
+	_, wrongUse := errors.AsType[usageError](err)
+	switch {
+	case c.Kind != Submission:
+		return 1
+	case wrongUse:
+		return 255
+	case errors.Is(err, Busy{}):
+		return p.exitCodeIn("SLURM_EXIT_IMMEDIATE")
 	}
-	return 1
+	return p.exitCodeIn("SLURM_EXIT_ERROR")
+}
+
+func (p *Process) exitCodeIn(variable string) int {
+	code, err := strconv.ParseUint(cmp.Or(p.Getenv(variable), "1"), 10, 8)
+	if err != nil || code == 0 {
+		p.Notice("%s is ignored: expected a number from 1 to 255", variable)
+		return 1
+	}
+	return int(code)
 }
 
 func (p *Process) run(ctx context.Context, c Command, args []string) error {
-	o := newOptions(c.Options)
-	o.readEnvironment(p.Getenv)
+	p.silent = c.Kind == Query && !p.Attended
+	o := p.Environment(c.Options)
 	args, err := o.parse(args, commandLine, "")
 	switch {
 	case err != nil:
@@ -81,11 +133,10 @@ func (p *Process) run(ctx context.Context, c Command, args []string) error {
 		fmt.Fprintf(p.Stdout, "Usage: %s %s\n%s", p.Name, c.Usage, o.help())
 		return nil
 	case o.Has("version"):
-		// Workflow engines choose their options by the second word.
-		fmt.Fprintln(p.Stdout, "slurm 22.05.8 (Runink's compatible commands)")
+		fmt.Fprintln(p.Stdout, VersionLine)
 		return nil
 	}
-	if err := o.review(p.Notice); err != nil {
+	if err := p.review(o); err != nil {
 		return err
 	}
 	return c.Run(p, ctx, o, args)
@@ -93,17 +144,38 @@ func (p *Process) run(ctx context.Context, c Command, args []string) error {
 
 // Getenv returns the value of a variable.
 func (p *Process) Getenv(name string) string {
+	value, _ := p.lookupEnv(name)
+	return value
+}
+
+func (p *Process) lookupEnv(name string) (value string, given bool) {
 	for _, e := range p.Env {
-		if value, ok := strings.CutPrefix(e, name+"="); ok {
-			return value
+		if len(e) > len(name) && e[len(name)] == '=' && e[:len(name)] == name {
+			return e[len(name)+1:], true
 		}
 	}
-	return ""
+	return "", false
+}
+
+// Umask returns the umask for a job or step: that of SLURM_UMASK, or else this process's.
+func (p *Process) Umask() (uint32, error) {
+	if text := p.Getenv("SLURM_UMASK"); text != "" {
+		mask, err := strconv.ParseUint(text, 8, 9)
+		if err != nil {
+			return 0, Invalid("SLURM_UMASK=%.20s: expected an octal number such as 0027", text)
+		}
+		return uint32(mask), nil
+	}
+	mask := unix.Umask(0o077)
+	unix.Umask(mask)
+	return uint32(mask), nil
 }
 
 // Notice tells the user something on standard error.
 func (p *Process) Notice(format string, args ...any) {
-	fmt.Fprintf(p.Stderr, "%s: notice: %s\n", p.Name, fmt.Sprintf(format, args...))
+	if !p.silent {
+		fmt.Fprintf(p.Stderr, "%s: notice: %s\n", p.Name, fmt.Sprintf(format, args...))
+	}
 }
 
 // Report prints an error and its hint.
@@ -122,4 +194,10 @@ func Invalid(format string, args ...any) *errs.Error {
 // Unsupported returns the error for a feature of Slurm that is not built.
 func Unsupported(what string) *errs.Error {
 	return errs.E(errs.Unimplemented, "", "Runink does not support %s", what)
+}
+
+// Heterogeneous returns the error for a job or step with several components.
+func Heterogeneous() error {
+	return Unsupported("heterogeneous jobs and steps, whose components a colon separates").
+		WithHint("start each program with its own srun in one job; MPI programs that communicate need mpirun")
 }

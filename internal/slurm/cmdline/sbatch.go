@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 	"unicode/utf8"
@@ -15,11 +16,12 @@ import (
 	"github.com/runink/runink/internal/job/plain"
 )
 
-// Options that sbatch, srun and salloc treat alike.
+// Options that sbatch, srun and salloc treat alike. --use-min-nodes is what Runink always does.
 const (
-	TuningOptions = ` acctg-freq= contiguous core-spec|S= cores-per-socket= cpu-freq= delay-boot= extra-node-info|B=
+	BuiltOptions  = ` cores-per-socket= distribution|m= extra-node-info|B= sockets-per-node= use-min-nodes `
+	TuningOptions = ` acctg-freq= contiguous core-spec|S= cpu-freq= delay-boot= gpu-freq=
 		gres-flags= hint= mem-bind= no-kill|k? ntasks-per-core= ntasks-per-socket= oversubscribe|s prefer= priority=
-		profile= sockets-per-node= spread-job switches= threads-per-core= time-min= use-min-nodes verbose|v wckey= `
+		profile= spread-job switches= threads-per-core= time-min= verbose|v wckey= `
 	RefusedOptions = ` bb= bbf= cluster-constraint= deadline= gid= gpus-per-socket= mcs-label=
 		network= power= reboot thread-spec= tres-per-task= uid= `
 )
@@ -28,21 +30,19 @@ const (
 func Sbatch() Command {
 	return Command{
 		Usage: "[OPTION]... [SCRIPT [ARGUMENT]...]\nSubmit a batch script. Example: sbatch -c 2 --mem=1G -t 10 job.sh",
-		Run:   (*Process).sbatch, UsageCode: 255,
+		Run:   (*Process).sbatch, Kind: Submission,
 		Options: Syntax{
 			InOrder: true,
-			Built: `account|A=$SBATCH_ACCOUNT array|a=$SBATCH_ARRAY_INX begin|b= chdir|workdir|D= clusters|cluster|M=$SBATCH_CLUSTERS comment=
-				constraint|C=$SBATCH_CONSTRAINT cpus-per-task|c= dependency|d= error|e=$SBATCH_ERROR exclusive?$SBATCH_EXCLUSIVE
-				export=$SBATCH_EXPORT hold|H ignore-pbs$SBATCH_IGNORE_PBS input|i=$SBATCH_INPUT job-name|J=$SBATCH_JOB_NAME kill-on-invalid-dep=
-				mem=$SBATCH_MEM_PER_NODE mem-per-cpu=$SBATCH_MEM_PER_CPU no-requeue$SBATCH_NO_REQUEUE nodelist|w= nodes|N= ntasks|n=
-				ntasks-per-node|tasks-per-node= open-mode=$SBATCH_OPEN_MODE output|o=$SBATCH_OUTPUT parsable partition|p=$SBATCH_PARTITION
-				quiet|Q requeue$SBATCH_REQUEUE signal=$SBATCH_SIGNAL test-only time|t=$SBATCH_TIMELIMIT wait|W$SBATCH_WAIT wrap= help|h
-				container=$SBATCH_CONTAINER tmp=
-				exclude|x= gpus|G=$SBATCH_GPUS gpus-per-node=$SBATCH_GPUS_PER_NODE gpus-per-task=$SBATCH_GPUS_PER_TASK gres=$SBATCH_GRES
-				cpus-per-gpu=$SBATCH_CPUS_PER_GPU mem-per-gpu=$SBATCH_MEM_PER_GPU mincpus= nodefile|F= ntasks-per-gpu=
-				get-user-env? gpu-bind=$SBATCH_GPU_BIND mail-type= mail-user= licenses|L= nice? overcommit|O$SBATCH_OVERCOMMIT propagate? qos|q=$SBATCH_QOS reservation=$SBATCH_RESERVATION`,
-			Tuning:  TuningOptions + `distribution|m= gpu-freq= wait-all-nodes=`,
+			Built: `account|A= array|a= begin|b= chdir|workdir|D= clusters|cluster|M= comment= constraint|C= cpus-per-task|c= dependency|d= error|e=
+				exclusive? export= hold|H ignore-pbs input|i= job-name|J= kill-on-invalid-dep= mem= mem-per-cpu= no-requeue nodelist|w= nodes|N= ntasks|n=
+				ntasks-per-node|tasks-per-node= open-mode= output|o= parsable partition|p= quiet|Q requeue signal= test-only time|t= wait|W wrap= help|h
+				container= tmp= exclude|x= gpus|G= gpus-per-node= gpus-per-task= gres= cpus-per-gpu= mem-per-gpu= mincpus= nodefile|F= ntasks-per-gpu=
+				get-user-env? gpu-bind= mail-type= mail-user= licenses|L= nice? overcommit|O propagate? qos|q= reservation=` + BuiltOptions,
+			Tuning:  TuningOptions + `wait-all-nodes=`,
 			Refused: RefusedOptions + `batch= export-file=`,
+			Variables: SubmissionVariables("SBATCH") + `SBATCH_ARRAY_INX=array SBATCH_BATCH SBATCH_CONTAINER SBATCH_DISTRIBUTION SBATCH_ERROR SBATCH_EXPORT
+				SBATCH_GET_USER_ENV SBATCH_IGNORE_PBS SBATCH_INPUT SBATCH_JOB_NAME SBATCH_NO_REQUEUE SBATCH_OPEN_MODE SBATCH_OUTPUT SBATCH_REQUEUE SBATCH_WAIT
+				SBATCH_WAIT_ALL_NODES`,
 		},
 	}
 }
@@ -89,27 +89,21 @@ func (p *Process) submission(o *Options, args []string) (*plain.Submission, erro
 	}
 	dir, dirErr := syscall.Getwd() // without symbolic links, which a job may not see
 	host, hostErr := os.Hostname()
-	if err := cmp.Or(o.review(p.Notice), errs.Wrap("find the current folder", dirErr), hostErr); err != nil {
+	umask, umaskErr := p.Umask()
+	if err := cmp.Or(p.review(o), umaskErr, errs.Wrap("find the current folder", dirErr), hostErr); err != nil {
 		return nil, err
 	}
 	spec, env := p.JobSpec(o, dir), p.Exported(o)
 	spec.Name = cmp.Or(spec.Name, filepath.Base(name))
 	env["SLURM_SUBMIT_DIR"], env["SLURM_SUBMIT_HOST"] = dir, host
-	if delete(env, "SLURM_NTASKS_PER_NODE"); o.Has("ntasks-per-node") {
-		env["SLURM_NTASKS_PER_NODE"] = o.Text("ntasks-per-node")
-	}
+	p.Describe(o, env)
 	if delete(env, "SLURM_OPEN_MODE"); spec.Append {
 		env["SLURM_OPEN_MODE"] = "a" // for srun
 	}
-	if binding := GPUBinding(o); binding != "" {
-		env["SLURM_GPU_BIND"] = binding
-	}
-	if o.Has("get-user-env") || !exportsAll(o) {
+	if o.Has("get-user-env") || !exportsAll(o) && !strings.EqualFold(o.Text("export"), "NIL") {
 		env[plain.LoginVariable] = "1"
 	}
-	umask := syscall.Umask(0o077)
-	syscall.Umask(umask)
-	script := &plain.Script{Text: text, Env: AsBytes(env.List()), Umask: uint32(umask)}
+	script := &plain.Script{Text: text, Env: AsBytes(env.List()), Umask: umask}
 	if len(args) > 0 {
 		spec.Command, script.Args = Absolute(dir, name), AsBytes(args[1:])
 	}
@@ -125,6 +119,8 @@ func (p *Process) submission(o *Options, args []string) (*plain.Submission, erro
 func (p *Process) loadScript(o *Options, args []string) (name string, text []byte, err error) {
 	name, place, in := "sbatch", "standard input", p.Stdin
 	switch {
+	case len(args) > 0 && args[0] == ":":
+		return "", nil, Heterogeneous()
 	case o.Has("wrap") && len(args) > 0:
 		return "", nil, Invalid("script arguments are not permitted with --wrap").WithHint("put the whole command in quotes")
 	case o.Has("wrap"):
@@ -137,7 +133,7 @@ func (p *Process) loadScript(o *Options, args []string) (name string, text []byt
 			}
 		}
 		if err != nil {
-			return "", nil, err
+			return "", nil, errs.Wrap("Unable to open file", err)
 		}
 		defer f.Close()
 		name, place, in = f.Name(), f.Name(), f

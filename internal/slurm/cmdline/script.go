@@ -23,11 +23,11 @@ func (p *Process) readScript(name string, r io.Reader) ([]byte, error) {
 	}
 	switch {
 	case len(bytes.TrimSpace(text)) == 0:
-		return nil, Invalid("%s: the batch script is empty", name)
+		return nil, Invalid("%s: Batch script is empty", name)
 	case bytes.Contains(text, []byte{0}):
 		return nil, Invalid("%s: the batch script contains a NUL byte", name).WithHint("save a script as UTF-8, not UTF-16; submit a program with --wrap")
 	case !bytes.HasPrefix(text, []byte("#!")):
-		return nil, Invalid("%s:1: the batch script does not begin with #!", name).WithHint("make its first line #!/bin/sh, or name another interpreter")
+		return nil, Invalid("%s:1: This does not look like a batch script, which begins with #!", name).WithHint("make its first line #!/bin/sh, or name another interpreter")
 	case len(raw) > maxScript:
 		return nil, Invalid("%s: the batch script is too large", name).WithHint("move data from the script into a file")
 	case !bytes.Equal(text, raw):
@@ -77,7 +77,7 @@ func (o *Options) parseDirective(text, place string) error {
 	case len(rest) == 0:
 		return err
 	case rest[0] == "hetjob" || rest[0] == "packjob":
-		return fmt.Errorf("%s%w", place, Unsupported("heterogeneous jobs"))
+		return fmt.Errorf("%s%w", place, Heterogeneous())
 	}
 	return usageError{Invalid("%s%+q is not an option", place, rest[0]).WithHint("quote a value that has spaces, and begin a remark with #")}
 }

@@ -28,7 +28,6 @@ func (p *Process) JobSpec(o *Options, dir string) *plain.Spec {
 		Append:           o.Choice("open-mode", "append", "truncate") == "append",
 		Tasks:            Value(o, "ntasks", ParseCount),
 		TasksPerNode:     Value(o, "ntasks-per-node", ParseCount),
-		NodeNames:        Value(o, "nodelist", ParseNodes),
 		ExcludedNodes:    Value(o, "exclude", ParseNodes),
 		Qos:              Value(o, "qos", ParseText),
 		Reservation:      Value(o, "reservation", ParseText),
@@ -54,11 +53,7 @@ func (p *Process) JobSpec(o *Options, dir string) *plain.Spec {
 		o.Fail("container", notation.CheckRoot(root))
 		s.Container = Absolute(dir, root)
 	}
-	if o.Overrides("nodefile", "nodelist") {
-		s.NodeNames = Value(o, "nodefile", readNodes)
-	}
-	nodes := Value(o, "nodes", parseNodeRange)
-	s.Nodes, s.MaxNodes = nodes[0], nodes[1]
+	p.setLayout(s, o)
 	setResources(s, o)
 	if s.Tasks > 0 && s.Tasks < s.Nodes {
 		p.Notice("%d tasks cannot run on %d nodes, so the job gets %[1]d", s.Tasks, s.Nodes)

@@ -4,16 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
-	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/runink/runink/internal/job/notation"
 	"github.com/runink/runink/internal/job/plain"
 )
 
@@ -164,40 +160,6 @@ func parseConstraint(text string) (labels []string, err error) {
 	}
 	_, err = ParseText(text)
 	return labels, err
-}
-
-// ParseNodes reads a host list, or a file of them if the text is a path.
-func ParseNodes(text string) ([]string, error) {
-	if strings.Contains(text, "/") {
-		return readNodes(text)
-	}
-	if _, err := ParseText(text); err != nil {
-		return nil, err
-	}
-	return notation.ExpandHosts(text)
-}
-
-// readNodes reads a file of host lists. A host may be repeated, as in the host files of MPI.
-func readNodes(file string) ([]string, error) {
-	f, err := os.Open(file)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	raw, err := io.ReadAll(io.LimitReader(f, maxScript+1))
-	if err != nil {
-		return nil, err
-	}
-	text, err := ParseText(strings.Join(strings.Fields(string(raw)), ","))
-	if err != nil || text == "" || len(raw) > maxScript {
-		return nil, errors.New("expected a file with the names of nodes")
-	}
-	hosts, err := notation.ExpandHosts(text)
-	seen := map[string]bool{}
-	return slices.DeleteFunc(hosts, func(host string) (repeated bool) {
-		repeated, seen[host] = seen[host], true
-		return repeated
-	}), err
 }
 
 // ParseNice reads a number that is not negative. Only Slurm's operators may give a negative nice value.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/job"
 	"github.com/runink/runink/internal/job/notation"
 	"github.com/runink/runink/internal/plan"
 	"github.com/runink/runink/internal/slurm/cmdline"
@@ -98,7 +99,7 @@ func (n *nodes) takeNodes() {
 func (n *nodes) takeFeatures(s setting, names []string) {
 	for _, feature := range split(s.value) {
 		// The labels by which nodes are named and trusted are never features.
-		if !plan.IsNodeLabel(feature) || slices.Contains([]string{"node", "submit-host", "runs-jobs", "runs-systems", "runs-hooks", "runs-arm64"}, feature) {
+		if !plan.IsNodeLabel(feature) || !job.IsFeature(feature) {
 			n.left(s, "%q cannot be a label", feature)
 			continue
 		}

@@ -1,0 +1,168 @@
+package cmdline
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/runink/runink/internal/job/notation"
+	"github.com/runink/runink/internal/job/plain"
+)
+
+// This file reads the options that say how many tasks there are and on which nodes they run.
+
+// arbitraryNodes passes the node of each task from sbatch and salloc to srun.
+const arbitraryNodes = "SLURM_ARBITRARY_NODELIST"
+
+// ParseNodes reads a host list, or a file of them if the text is a path.
+func ParseNodes(text string) ([]string, error) {
+	hosts, err := parseHosts(text)
+	if strings.Contains(text, "/") {
+		hosts = distinct(hosts)
+	}
+	return hosts, err
+}
+
+func parseHosts(text string) ([]string, error) {
+	if strings.Contains(text, "/") {
+		return readHosts(text)
+	}
+	if _, err := ParseText(text); err != nil {
+		return nil, err
+	}
+	return notation.ExpandHosts(text)
+}
+
+// readHosts reads a file of host lists with remarks. As in the host files of MPI, a host may be repeated, also as HOST*COUNT.
+func readHosts(file string) (hosts []string, err error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	raw, err := io.ReadAll(io.LimitReader(f, maxScript+1))
+	if err != nil {
+		return nil, err
+	}
+	text, textErr := ParseText(string(raw))
+	for line := range strings.Lines(text) {
+		line, _, _ = strings.Cut(line, "#")
+		for _, item := range notation.SplitList(strings.TrimSpace(line)) {
+			list, times, _ := strings.Cut(item, "*")
+			count, countErr := ParseCount(cmp.Or(times, "1"))
+			some, err := notation.ExpandHosts(list)
+			if err := cmp.Or(countErr, err); err != nil {
+				return nil, fmt.Errorf("%s: %w", file, err)
+			} else if len(hosts)+len(some)*int(count) > maxCount {
+				return nil, fmt.Errorf("%s names more than %d hosts", file, maxCount)
+			}
+			hosts = append(hosts, slices.Repeat(some, int(count))...)
+		}
+	}
+	if textErr != nil || len(hosts) == 0 || len(raw) > maxScript {
+		return nil, errors.New("expected a file with the names of nodes")
+	}
+	return hosts, nil
+}
+
+func distinct(hosts []string) []string {
+	seen := map[string]bool{}
+	return slices.DeleteFunc(slices.Clone(hosts), func(host string) (repeated bool) {
+		repeated, seen[host] = seen[host], true
+		return repeated
+	})
+}
+
+// Distribution returns how --distribution deals tasks out to nodes. What follows is the order within a node, where tasks always get
+// neighbouring processors.
+func Distribution(o *Options) string {
+	order, _, _ := strings.Cut(strings.ReplaceAll(strings.ToLower(o.Text("distribution")), ",", ":"), ":")
+	if order == "pack" || order == "nopack" {
+		return "*"
+	}
+	return order
+}
+
+// TaskNodes returns the node of each task, if SLURM_HOSTFILE or --distribution=arbitrary names them. It records an error in o.Err.
+func (p *Process) TaskNodes(o *Options) (nodes []string) {
+	var err error
+	switch file, named := p.Getenv("SLURM_HOSTFILE"), o.Has("nodelist") || o.Has("nodefile"); {
+	case file != "" && !named:
+		nodes, err = readHosts(file)
+		if err != nil {
+			err = fmt.Errorf("SLURM_HOSTFILE: %w", err)
+		}
+	case Distribution(o) != "arbitrary":
+		return nil
+	case o.Overrides("nodefile", "nodelist"):
+		nodes = Value(o, "nodefile", readHosts)
+	case named:
+		nodes = Value(o, "nodelist", parseHosts)
+	default:
+		if nodes, err = parseHosts(p.Getenv(arbitraryNodes)); err == nil && len(nodes) == 0 {
+			err = errors.New("--distribution=arbitrary needs --nodelist or SLURM_HOSTFILE")
+		}
+	}
+	if err != nil {
+		o.Err = cmp.Or[error](o.Err, Invalid("%w", err))
+		return nil
+	}
+	if tasks := int(Value(o, "ntasks", ParseCount)); o.Has("ntasks") && !o.FromVariable("ntasks") {
+		if tasks > len(nodes) {
+			o.Fail("ntasks", fmt.Errorf("the host file or list names the nodes of only %d tasks", len(nodes)))
+		}
+		nodes = nodes[:min(tasks, len(nodes))]
+	}
+	if bounds, count := Value(o, "nodes", parseNodeRange), int32(len(distinct(nodes))); o.Has("nodes") && !o.FromVariable("nodes") && (count < bounds[0] || count > max(bounds[0], bounds[1])) {
+		o.Fail("nodes", fmt.Errorf("the host file or list puts the tasks on %d nodes", count))
+	}
+	return nodes
+}
+
+// setLayout translates the options about the numbers and names of nodes.
+func (p *Process) setLayout(s *plain.Spec, o *Options) {
+	bounds := Value(o, "nodes", parseNodeRange)
+	s.Nodes, s.MaxNodes, s.NodeNames = bounds[0], bounds[1], Value(o, "nodelist", ParseNodes)
+	if o.Overrides("nodefile", "nodelist") {
+		s.NodeNames = distinct(Value(o, "nodefile", readHosts))
+	}
+	if nodes := p.TaskNodes(o); len(nodes) > 0 {
+		s.NodeNames, s.Tasks, s.Nodes, s.MaxNodes, s.TasksPerNode = distinct(nodes), int32(len(nodes)), 0, 0, 0
+		tasks := map[string]int32{}
+		for _, name := range nodes { // A job is divided evenly, so each node must hold as many as the fullest.
+			if tasks[name]++; !s.Overcommit {
+				s.MinCpus = max(s.MinCpus, int32(min(maxCount, int64(tasks[name])*int64(max(1, s.CpusPerTask)))))
+			}
+		}
+	}
+	p.setTasksPerCore(s, o)
+}
+
+// setTasksPerCore gives a job that names its sockets and cores, and not its tasks, one task for each. srun needs the threads too.
+func (p *Process) setTasksPerCore(s *plain.Spec, o *Options) {
+	if !o.Has("extra-node-info") && !o.Has("sockets-per-node") && !o.Has("cores-per-socket") {
+		return
+	}
+	p.Notice("Runink does not choose nodes by their sockets and cores")
+	counts := append(strings.Split(o.Text("extra-node-info"), ":"), "", "")
+	tasks, given := int64(max(1, s.Nodes, int32(len(s.NodeNames)))), 0
+	for i, name := range []string{"sockets-per-node", "cores-per-socket", "threads-per-core"} {
+		text := o.Text(name)
+		if !o.Has(name) {
+			name, text = "extra-node-info", counts[i]
+		}
+		if least, _, _ := strings.Cut(text, "-"); least != "" && least != "*" {
+			count, err := ParseCount(least)
+			o.Fail(name, err)
+			tasks, given = min(maxCount, tasks*int64(count)), given+1
+		}
+	}
+	fixed := (s.Nodes > 0 || len(s.NodeNames) > 0 || o.Has("extra-node-info")) && s.MaxNodes <= s.Nodes
+	if fixed && s.Tasks == 0 && s.TasksPerNode == 0 && given > 0 && (p.Name != "srun" || given == 3) {
+		s.Tasks = int32(tasks)
+	}
+}

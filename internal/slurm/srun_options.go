@@ -1,0 +1,188 @@
+package slurm
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	v1 "github.com/runink/runink/api/runink/v1"
+	"github.com/runink/runink/internal/errs"
+	"github.com/runink/runink/internal/job"
+	"github.com/runink/runink/internal/job/cores"
+	"github.com/runink/runink/internal/slurm/cmdline"
+)
+
+// newStep checks the options and the program of srun. The shape is for a step in a job that exists.
+func (p *process) newStep(ctx context.Context, o *options, args []string) (s *step, shape *v1.StepShape, err error) {
+	dir, err := syscall.Getwd()
+	if err != nil {
+		return nil, nil, errs.Wrap("find the current folder", err)
+	}
+	s = &step{
+		aborts: make(chan error, 1), process: p, o: o, argv: args, vars: p.Exported(o),
+		killOnFailure: o.Has("kill-on-bad-exit") && o.Choice("kill-on-bad-exit", "", "0", "1") != "0",
+		afterFirst:    time.Duration(cmdline.Value(o, "wait", parseUnsigned)) * time.Second,
+	}
+	if mode := o.Text("open-mode"); len(mode) == 1 { // as sbatch exports it
+		o.Rewrite("open-mode", map[string]string{"a": "append", "t": "truncate"}[mode])
+	}
+	var inherited *v1.StepShape
+	if o.Has("jobid") {
+		if s.job, err = p.ownID(ctx, o); err != nil {
+			return nil, nil, err
+		}
+		inherited = s.takeJobVariables()
+	}
+	s.spec = p.jobSpec(o, dir)
+	s.limit = time.Duration(min(s.spec.TimeLimitSeconds, 3650*cmdline.Day)) * time.Second
+	if o.Has("job-name") {
+		s.vars["SLURM_JOB_NAME"] = s.spec.Name
+	}
+	s.checkValues()
+	shape = &v1.StepShape{
+		Tasks: s.spec.Tasks, Nodes: s.spec.Nodes, TasksPerNode: s.spec.TasksPerNode, CpusPerTask: s.spec.CpusPerTask,
+		NodeNames: s.spec.NodeNames, ExcludedNodes: s.spec.ExcludedNodes, Relative: int32(cmdline.Value(o, "relative", parseUnsigned)),
+		Cyclic: cmdline.Distribution(o) == "cyclic", Overlap: o.Has("overlap"), Overcommit: o.Has("overcommit"),
+		GpusPerTask: job.GPUs(s.spec.PerTask), GpusPerNode: job.GPUs(s.spec.PerNode), Gpus: job.GPUs(s.spec.PerJob),
+		TaskNodes: p.TaskNodes(o), Inherited: inherited, IdleFirst: true, NoGpus: strings.EqualFold(o.Text("gres"), "none"),
+	}
+	return s, shape, cmp.Or(o.Err, s.checkProgram())
+}
+
+// ownID returns the id of the job or the element that --jobid names.
+func (p *process) ownID(ctx context.Context, o *options) (uint64, error) {
+	refs, err := parseReferences(o.Text("jobid"))
+	if err == nil && (len(refs) != 1 || refs[0].step != "" || refs[0].indexes.Count() > 1) {
+		err = cmdline.Invalid("expected one job or element")
+	}
+	if o.Fail("jobid", err); err != nil {
+		return 0, o.Err
+	}
+	return p.elementID(ctx, refs[0])
+}
+
+func (s *step) checkValues() {
+	o := s.o
+	cmdline.Value(o, "chdir", os.Stat)
+	if mpi := o.Text("mpi"); !slices.Contains([]string{"", "none", "pmi2", "pmix", "pmix_v3", "pmix_v4", "pmix_v5"}, mpi) {
+		o.Fail("mpi", cmdline.Unsupported("this MPI interface").WithHint("use pmix, pmi2 or none, or start the program with mpirun"))
+	}
+	cmdline.Value(o, "cpu-bind", cores.ParseCPUs)
+	cmdline.Value(o, "gpu-bind", cores.ParseGPUs)
+	if !slices.Contains([]string{"", "*", "block", "cyclic", "arbitrary"}, cmdline.Distribution(o)) {
+		o.Fail("distribution", cmdline.Unsupported("this distribution").WithHint("use block, cyclic or arbitrary"))
+	}
+}
+
+// checkProgram refuses a second component. Slurm takes each lone colon for the start of one. Here a colon that no program or option
+// of srun follows stays an argument, as in cut -d : -f1.
+func (s *step) checkProgram() error {
+	for i, arg := range s.argv {
+		if arg != ":" {
+			continue
+		}
+		if i == 0 || isComponent(s.argv[i+1:]) {
+			return cmdline.Heterogeneous()
+		}
+		s.inform("the program gets the colon as an argument; Slurm would begin a second component there")
+	}
+	if _, err := exec.LookPath(s.argv[0]); s.Getenv("SLURM_TEST_EXEC") != "" && err != nil {
+		return errs.Wrap("SLURM_TEST_EXEC", err)
+	}
+	return nil
+}
+
+func isComponent(words []string) bool {
+	rest, err := srunCommand().options.Arguments(words)
+	if err != nil || len(words) == 0 {
+		return false
+	} else if len(rest) < len(words) {
+		return true
+	}
+	_, pathErr := exec.LookPath(rest[0])
+	_, hereErr := exec.LookPath("./" + rest[0])
+	return pathErr == nil || hereErr == nil || strings.HasPrefix(rest[0], "./")
+}
+
+// takeJobVariables removes the options that only the job's variables have set, because those describe the job and not the step. A
+// script may have changed them for its steps, so it returns them for the job to compare.
+func (s *step) takeJobVariables() *v1.StepShape {
+	s.ReadVariables(s.o, "SLURM_STEP_GRES=gres")
+	count := func(option string) int32 {
+		if !s.o.FromVariable(option) || s.outside() {
+			return 0
+		}
+		return s.lastCount(option, s.o.Text(option))
+	}
+	inherited := &v1.StepShape{
+		Tasks: count("ntasks"), Nodes: count("nodes"), TasksPerNode: count("ntasks-per-node"),
+		Gpus: count("gpus"), GpusPerNode: count("gpus-per-node"), GpusPerTask: count("gpus-per-task"),
+	}
+	const ofTheJob = ` cores-per-socket gpus gpus-per-node gpus-per-task job-name nodes ntasks ntasks-per-gpu ntasks-per-node sockets-per-node`
+	// The option --ntasks-per-gpu alone counts the job's GPUs.
+	typed := func(name string) bool { return s.o.Has(name) && !s.o.FromVariable(name) }
+	perGPU := typed("ntasks-per-gpu") && !slices.ContainsFunc([]string{"gpus", "gpus-per-node", "gres", "ntasks"}, typed)
+	for _, names := range (cmdline.Syntax{Built: allocationOptions + ofTheJob}).Names() {
+		if s.o.FromVariable(names[0]) && (!perGPU || names[0] != "gpus" && names[0] != "gpus-per-node") {
+			s.o.Forget(names[0])
+		}
+	}
+	return inherited
+}
+
+// lastCount reads the number at the end of a variable, as in 2 or h100:2. It returns 0 for a list.
+func (s *step) lastCount(what, text string) int32 {
+	if text == "" || strings.Contains(text, ",") || strings.HasSuffix(":"+text, ":0") {
+		return 0
+	}
+	n, err := cmdline.ParseCount(text[strings.LastIndexByte(text, ':')+1:])
+	if err != nil && !strings.HasPrefix(what, "gpus") { // A type alone means one GPU, which the job has asked for.
+		s.Notice("the variable for --%s is ignored: %v", what, err)
+	}
+	return n
+}
+
+// fitIntoJob takes what the options leave open from the job's variables, which a script may have changed.
+func (s *step) fitIntoJob(shape *v1.StepShape) {
+	var ignored []string
+	for _, names := range (cmdline.Syntax{Built: allocationOptions}).Names() {
+		if s.o.Has(names[0]) {
+			ignored = append(ignored, "--"+names[0])
+		}
+	}
+	if len(ignored) > 0 {
+		s.Notice("a step in a job ignores %s", strings.Join(ignored, ", "))
+	}
+	if s.outside() {
+		return
+	}
+	if !slices.ContainsFunc([]string{"ntasks", "nodes", "ntasks-per-node", "ntasks-per-gpu", "nodelist", "nodefile", "exclude", "relative"}, s.o.Has) {
+		shape.Tasks = cmp.Or(shape.Inherited.Tasks, shape.Tasks)
+	}
+	shape.CpusPerTask = cmp.Or(shape.CpusPerTask, s.lastCount("cpus-per-task", s.Getenv("SLURM_CPUS_PER_TASK")))
+	// A step inside a step would wait for the CPUs of its own parent.
+	shape.Overlap = shape.Overlap || s.Getenv("SLURM_STEP_ID") != ""
+}
+
+// isExact reports whether the step asks for a part of the job's CPUs.
+func (s *step) isExact() bool {
+	return s.o.Has("exact") || s.o.Has("exclusive") && !s.o.FromVariable("exclusive") || s.o.Has("cpus-per-task")
+}
+
+// cpuBinding gives each task its own processors also in a step that asks for a part of the job.
+func (s *step) cpuBinding() string {
+	text := s.o.Text("cpu-bind")
+	switch b, _ := cores.ParseCPUs(text); { // checkValues has reported the error
+	case b.Kind != "":
+	case s.o.Has("whole"):
+		text += ",none"
+	case s.isExact():
+		text += ",threads"
+	}
+	return text
+}
