@@ -39,7 +39,8 @@ API. Linux lets root make them, and on most distributions plain users, too. Dev 
 machine cannot enforce: as a plain user for example the limits of CPU and memory.
 
 It takes batch jobs too. They see the home folder and the current one, and run as the user who
-started it, with or without sudo.
+started it, with or without sudo. With --keep, only the first start records these folders, the
+user and the partition, so later changes to them stay.
 
 With FILE.dsl it runs that pipeline first, and with --once it ends after that.`,
 		Example: `  runink dev

@@ -40,8 +40,27 @@ func (d *devCluster) jobsFolder() string { return filepath.Join(d.folder.path, d
 
 func (d *devCluster) commandsFolder() string { return filepath.Join(d.jobsFolder(), "bin") }
 
-// takeJobs records what the developer's jobs need, and links Slurm's commands.
+// takeJobs prepares a new cluster for the developer's jobs, and links Slurm's commands.
 func (d *devCluster) takeJobs(ctx context.Context, herd string) error {
+	// The links come last, so a folder that has them has had its defaults. The developer may have changed or deleted those since.
+	_, err := os.Stat(d.commandsFolder())
+	if errors.Is(err, os.ErrNotExist) {
+		if err = d.putJobDefaults(ctx, herd); err == nil {
+			err = os.Mkdir(d.commandsFolder(), 0o755)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	for _, name := range job.Commands() {
+		link := filepath.Join(d.commandsFolder(), name)
+		err = errors.Join(err, os.RemoveAll(link), os.Symlink(d.binary, link))
+	}
+	return errs.Wrap("link Slurm's commands", err)
+}
+
+// putJobDefaults records the user, a partition and the folders that jobs see.
+func (d *devCluster) putJobDefaults(ctx context.Context, herd string) error {
 	uid, gid := sudoer()
 	uid, gid = cmp.Or(uid, os.Geteuid()), cmp.Or(gid, os.Getegid())
 	who, err := user.LookupId(strconv.Itoa(uid))
@@ -69,9 +88,5 @@ func (d *devCluster) takeJobs(ctx context.Context, herd string) error {
 			fmt.Fprintf(d.c.ErrOrStderr(), "jobs have no %s folder: %v\n", name, err)
 		}
 	}
-	err = errors.Join(os.RemoveAll(d.commandsFolder()), os.Mkdir(d.commandsFolder(), 0o755))
-	for _, name := range job.Commands() {
-		err = errors.Join(err, os.Symlink(d.binary, filepath.Join(d.commandsFolder(), name)))
-	}
-	return errs.Wrap("link Slurm's commands", err)
+	return nil
 }

@@ -416,6 +416,13 @@ func TestDevKeep(t *testing.T) {
 	w := look(t, first)
 	w.mustBeUp(t)
 	first.typed("herd", "put", "kept", "--cpu", "3")
+	first.typed("mount", "put", "home", "--at", "/srv", "--read-only", "--herds", "kept")
+	first.typed("mount", "delete", "work")
+	first.typed("partition", "put", "dev", "--nodes-with", "node", "--max-time", "1h")
+	settings := func(d *dev) string {
+		return d.typed("mount", "list") + d.typed("partition", "list") + d.typed("user", "list")
+	}
+	changed := settings(first)
 	second := start(t, nil, "--keep", dir)
 	second.see(`a cluster is up in ` + dir)
 	if second.wait() == nil {
@@ -431,6 +438,9 @@ func TestDevKeep(t *testing.T) {
 	third.see(isUp)
 	if herds := third.typed("herd", "list"); !regexp.MustCompile(`kept +0 of 3 `).MatchString(herds) {
 		t.Errorf("runink herd list:\n%s", herds)
+	}
+	if kept := settings(third); kept != changed {
+		t.Errorf("the settings of jobs were\n%s\nand are\n%s", changed, kept)
 	}
 	third.interrupt()
 	if err := third.wait(); err != nil {
