@@ -198,8 +198,8 @@ type Block struct {
 	Files []string `json:"files,omitempty"`
 	// Outside is set where a connector reads or writes the URI.
 	Outside *Outside `json:"outside,omitempty"`
-	// Reading is what a source says about its file; nil: nothing. A sink has Delimiter and
-	// Compression only.
+	// Reading is what a source says about its file; nil: nothing. A sink has Delimiter,
+	// Compression and Partitions only.
 	Reading *Reading `json:"reading,omitempty"`
 	// MaxRejected ends a run in which a source rejected more rows: a number, or a share of
 	// the rows read, as in "1%"; empty: any number, but not all.
@@ -257,6 +257,7 @@ type Reading struct {
 	// is then no number: its zero would be lost.
 	Inferred bool `json:"inferred,omitempty"`
 	// Partitions is true where the names of folders, such as day=2024-05-01, give columns of the files below.
+	// A sink then leaves those columns out of its files.
 	Partitions bool `json:"partitions,omitempty"`
 
 	// Bytes names the columns of a Parquet file whose bytes are no text, where the file does not say what they are.

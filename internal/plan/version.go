@@ -47,6 +47,9 @@ func (p *Plan) Stamp(minimum int) {
 		slices.ContainsFunc(p.Edges, func(e Edge) bool { return e.Spread != "" || e.Partial }) {
 		p.Version = 3
 	}
+	if slices.ContainsFunc(p.Blocks, func(b Block) bool { return b.needsVersion4() }) {
+		p.Version = 4
+	}
 	p.Version = max(p.Version, minimum)
 }
 
@@ -55,3 +58,6 @@ func (p *Plan) Stamp(minimum int) {
 func (f *Field) enumOfOthers() bool {
 	return (f.Type == "bool" || f.Type == "duration") && slices.ContainsFunc(f.Rules, func(r Rule) bool { return r.Name == "enum" })
 }
+
+// needsVersion4 reports whether a source or sink has a file option that older engines would ignore.
+func (b *Block) needsVersion4() bool { return b.OmitsPartitionColumns() }

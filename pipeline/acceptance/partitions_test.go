@@ -80,7 +80,107 @@ func TestPartitionOfAnotherType(t *testing.T) {
 		t.Fatal(got.err)
 	}
 	got := run(t, dir, strings.NewReplacer("EXT", "parquet", "CONTRACT", `@contract("contracts.Sold")`).Replace(partitioned))
-	if got.err == nil || !strings.Contains(got.err.Error(), `the shop "x", which is no int`) {
+	if got.err == nil || !strings.Contains(got.err.Error(), `gives shop the value "x", which is not an int`) {
 		t.Errorf("parquet: %v", got.err)
+	}
+}
+
+// reading returns a pipeline with the null rules of SQL that reads a file without a contract, and writes what comes out of some
+// steps to out.jsonl.
+func reading(file, keys string, steps ...string) string {
+	dsl := fmt.Sprintf("@nulls(sql)\nFeature: F\n\n@source(\"file://%s\", name=\"in\"%s)\n\n", file, keys)
+	for _, step := range steps {
+		dsl += "@step(" + step + ")\n\n"
+	}
+	return dsl + "@sink(\"file://out.jsonl\")\n\n@dlq(\"file://bad.jsonl\")\n"
+}
+
+// partitionedCopy writes a CSV text to a URI with partition folders.
+func partitionedCopy(t *testing.T, dir, text, uri, keys string) outcome {
+	t.Helper()
+	write(t, dir, "rows.csv", text)
+	return run(t, dir, strings.Replace(reading("rows.csv", ""), `"file://out.jsonl"`, `"file://`+uri+`", name="parts"`+keys, 1))
+}
+
+var allFormats = []string{"csv", "jsonl", "json", "parquet", "avro", "arrow"}
+
+func TestPartitionColumnsOfEveryType(t *testing.T) {
+	const text = "n,year,day,ok,shop,at\n1,2023,2023-05-01,true,\"\",2023-05-01T08:00:00Z\n2,2024,2024-05-01,false,,2024-05-01T09:30:00Z\n"
+	for _, ext := range allFormats {
+		for _, omit := range []bool{true, false} {
+			t.Run(fmt.Sprint(ext, " ", omit), func(t *testing.T) {
+				dir := t.TempDir()
+				uri := "in/year={year}/day={day}/ok={ok}/shop={shop}/at={at}/part." + ext
+				if got := partitionedCopy(t, dir, text, uri, fmt.Sprint(", hive_partitioning=", omit)); got.err != nil {
+					t.Fatal(got.err)
+				}
+				run(t, dir, reading("in/", ", hive_partitioning=true")).has(t,
+					`{"n":1,"year":2023,"day":"2023-05-01","ok":true,"shop":"","at":"2023-05-01T08:00:00Z"}`,
+					`{"n":2,"year":2024,"day":"2024-05-01","ok":false,"shop":null,"at":"2024-05-01T09:30:00Z"}`)
+				if omit {
+					run(t, dir, reading("in/", "")).has(t, `{"n":1}`, `{"n":2}`)
+				}
+			})
+		}
+	}
+}
+
+func TestMissingValuesInFolderNames(t *testing.T) {
+	for _, ext := range allFormats {
+		for _, tc := range []struct{ good, missing, keys, first string }{
+			{"5", "NULL", "", "5"},
+			{"5", "NULL", ", null=[NULL]", "5"},
+			{"5.5", "nan", "", "5.5"},
+			{"2024-05-01", "None", "", `"2024-05-01"`},
+			{"A", "unknown", ", null=[unknown]", `"A"`},
+		} {
+			t.Run(ext+" "+tc.missing+tc.keys, func(t *testing.T) {
+				dir := t.TempDir()
+				for n, folder := range []string{tc.good, tc.missing} {
+					if got := partitionedCopy(t, dir, fmt.Sprintf("n\n%d\n", n), "in/shop="+folder+"/part."+ext, ""); got.err != nil {
+						t.Fatal(got.err)
+					}
+				}
+				run(t, dir, reading("in/", ", hive_partitioning=true"+tc.keys)).has(t, `{"n":0,"shop":`+tc.first+`}`, `{"n":1,"shop":null}`)
+			})
+		}
+	}
+}
+
+// The files of 2023 are damaged, so a run that opens one fails.
+func TestFiltersSkipFolders(t *testing.T) {
+	for _, ext := range []string{"parquet", "avro", "arrow", "csv.gz"} {
+		dir := t.TempDir()
+		if got := partitionedCopy(t, dir, "n,year,day\n1,2022,2022-01-05\n2,2024,2024-03-01\n3,2024,2024-04-01\n", "in/year={year}/day={day}/part."+ext, ", hive_partitioning=true"); got.err != nil {
+			t.Fatal(got.err)
+		}
+		write(t, dir, "in/year=2023/day=2023-01-01/part."+ext, "\x1f\x8b\x08 damaged")
+		for _, tc := range []struct {
+			steps []string
+			want  []string // nil: the damaged file is needed
+		}{
+			{[]string{`"filter", where="year == 2024 and n > 2"`}, []string{`{"n":3}`}},
+			{[]string{`"filter", where="n > 2 and year not in [2022, 2023]"`}, []string{`{"n":3}`}},
+			{[]string{`"filter", where="month(day) == 3 or year < 2023"`}, []string{`{"n":1}`, `{"n":2}`}},
+			{[]string{`"derive", twice="2 * n"`, `"filter", where="twice > 0"`, `"filter", where="year % 2 == 0"`}, []string{`{"n":1}`, `{"n":2}`, `{"n":3}`}},
+			{[]string{`"filter", where="year > 3000"`}, []string{""}},
+			{[]string{`"filter", where="year == 2024 or n > 2"`}, nil},
+			{[]string{`"derive", year="n"`, `"filter", where="year == 2"`}, nil},
+			{[]string{`"limit", n=100`, `"filter", where="year == 2024"`}, nil},
+		} {
+			got := run(t, dir, reading("in/", ", hive_partitioning=true", append(tc.steps, `"select", fields=[n]`)...))
+			if (got.err != nil) != (tc.want == nil) || !slices.Equal(got.rows, tc.want) || got.err == nil && !strings.Contains(got.notes, "of 4 files are skipped") {
+				t.Errorf("%s %s: %v, rows %s, notes %s", ext, tc.steps, got.err, got.rows, got.notes)
+			}
+		}
+	}
+}
+
+func TestPartitionOptionOfASink(t *testing.T) {
+	dir := t.TempDir()
+	partitionedCopy(t, dir, "n,year\n1,2023\n", "out/{year}.parquet", ", hive_partitioning=true").fails(t, "no folder of the form NAME={column}")
+	partitionedCopy(t, dir, "year\n2023\n", "out/year={year}/a.parquet", ", hive_partitioning=true").fails(t, "its files would have none")
+	if got := partitionedCopy(t, dir, "n,year\n1,2023\n", "out/year={year}/a.parquet", ""); got.err != nil || !strings.Contains(warnings(t, dir), "add hive_partitioning=true") {
+		t.Errorf("%v, warnings: %s", got.err, warnings(t, dir))
 	}
 }

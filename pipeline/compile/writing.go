@@ -3,6 +3,7 @@ package compile
 import (
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/runink/runink/internal/plan"
@@ -51,8 +52,45 @@ func (s *scenario) writing(b *block, v lang.Value, file string, bad func(string,
 		bad("a %s file is compressed inside", f.Name).WithHint("end its name with %s", f.Suffixes[0])
 		return
 	}
-	if r.Delimiter != "" || r.Compression != "" {
+	if a := b.ast.Head.Arg("hive_partitioning"); a != nil {
+		r.Partitions = s.flag(a, "write hive_partitioning=true to leave the columns of folders such as day={day} out of the files")
+	}
+	if r.Delimiter != "" || r.Compression != "" || r.Partitions {
 		b.Reading = &r
+	}
+}
+
+// flag reads an argument that is true or false.
+func (s *scenario) flag(a *lang.Arg, hint string) bool {
+	yes, err := strconv.ParseBool(a.Value.Text)
+	if err != nil {
+		s.diags.Add(lang.CodeValue, a.Value.Pos, a.Value.Width(), "%s= is true or false, not %q", a.Key, a.Value.Text).WithHint("%s", hint)
+	}
+	return yes
+}
+
+// checkPartitionColumns checks hive_partitioning= of a sink, and warns where other programs need it.
+func (s *scenario) checkPartitionColumns(b *block) {
+	a, columns := b.ast.Head.Arg("hive_partitioning"), b.PartitionColumns()
+	if a == nil {
+		f := formats.Find(b.Format)
+		if i := slices.IndexFunc(columns, func(c string) bool { return strings.Contains(b.URI, "/"+c+"={"+c+"}/") }); i >= 0 && f != nil && f.Columns != nil {
+			s.diags.Add(lang.CodeURI, b.Pos, b.ast.Head.Width(), "column %q is written both to the folder names and to the files, which pandas and pyarrow refuse to read", columns[i]).Warn().
+				WithHint("add hive_partitioning=true to leave it out of the files, or hive_partitioning=false to keep it")
+		}
+		return
+	}
+	if !b.OmitsPartitionColumns() {
+		return
+	}
+	kept := slices.DeleteFunc(b.in.names(), func(name string) bool { return slices.Contains(columns, name) })
+	switch {
+	case len(columns) == 0:
+		s.diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "the URI of sink %q has no folder of the form NAME={column}", b.Name).
+			WithHint("write one, as in file://out/year={year}/part.parquet, or remove hive_partitioning=")
+	case len(kept) == 0:
+		s.diags.Add(lang.CodeKey, a.KeyPos, len(a.Key), "all columns of sink %q are in folder names, so its files would have none", b.Name).
+			WithHint("remove hive_partitioning=, or partition by fewer columns")
 	}
 }
 
@@ -100,6 +138,7 @@ func columnsIn(uri string) []string {
 
 // namesFiles checks the columns in a sink's URI.
 func (s *scenario) namesFiles(b *block) {
+	s.checkPartitionColumns(b)
 	v := b.ast.Head.Positional(0).Value
 	for _, name := range b.Files {
 		i := slices.IndexFunc(b.in.Fields, func(f plan.Field) bool { return f.Name == name })

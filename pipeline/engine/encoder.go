@@ -3,6 +3,7 @@ package engine
 import (
 	"encoding/binary"
 	"io"
+	"slices"
 
 	"github.com/runink/runink/internal/errs"
 	"github.com/runink/runink/internal/plan"
@@ -29,7 +30,11 @@ func (r *Run) encoderOf(b *block) (enc encoder, _ error) {
 	if b.Kind != plan.KindSink {
 		return nil, nil
 	}
-	w := records.NewWriter(b.Fields)
+	fields := r.storedFields(b)
+	if b.OmitsPartitionColumns() {
+		fields = slices.DeleteFunc(fields, func(f plan.Field) bool { return slices.Contains(b.PartitionColumns(), f.Name) })
+	}
+	w := records.NewWriter(fields)
 	switch f := r.job.Program.format(b.Format); {
 	case b.Format == csv.Def.Name:
 		sep := Separator(b.Block.Block)
@@ -39,7 +44,7 @@ func (r *Run) encoderOf(b *block) (enc encoder, _ error) {
 	case f == nil:
 		return nil, errs.E(errs.Unimplemented, "write sink", "this program has no format %q", b.Format)
 	case f.Columns != nil:
-		enc = &columnEncoder{fields: r.storedFields(b), codec: vector.NewCodec(b.Fields, nil), format: f.Columns}
+		enc = &columnEncoder{fields: fields, codec: vector.NewCodec(fields, nil), format: f.Columns}
 	default:
 		enc = &lineEncoder{put: w.AppendJSON, file: f.Lines.Write}
 	}

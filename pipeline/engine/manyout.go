@@ -37,6 +37,8 @@ const (
 type manyFiles struct {
 	encoder
 	json        *records.Writer
+	naming      []bool // by column: whether it names the files
+	stored      []int  // the columns that the files have; nil: all
 	compression string
 	// name is the path of a file in pieces: every second one is a column.
 	name []string
@@ -50,7 +52,14 @@ func newManyFiles(env *Env, b *block, enc encoder) (encoder, error) {
 		return nil, err
 	}
 	onDisk := b.Outside == nil || plan.Scheme(b.URI) == "smb"
-	return &manyFiles{encoder: enc, json: records.NewWriter(b.Fields), compression: b.How().Compression, name: name, onDisk: onDisk}, nil
+	m := &manyFiles{encoder: enc, json: records.NewWriter(b.Fields), compression: b.How().Compression, name: name, onDisk: onDisk}
+	for i, f := range b.Fields {
+		m.naming = append(m.naming, slices.Contains(b.Files, f.Name))
+		if b.OmitsPartitionColumns() && !slices.Contains(b.PartitionColumns(), f.Name) {
+			m.stored = append(m.stored, i)
+		}
+	}
+	return m, nil
 }
 
 // fileName cuts the path of such a sink at its columns. A parameter's value names no column. For a connector the path is
@@ -149,15 +158,15 @@ func (m *manyFiles) file(values [][]byte) (string, error) {
 			b.WriteString(part)
 			continue
 		}
-		value := string(values[i])
+		value, null := string(values[i]), len(values[i]) == 0
 		if strings.HasPrefix(value, `"`) {
 			if err := json.Unmarshal(values[i], &value); err != nil {
 				return "", err
 			}
 		}
-		hive := partition(m.name[i-1], m.name[i+1])
+		hive := plan.IsPartitionFolder(m.name[i-1], m.name[i+1])
 		switch {
-		case value != "":
+		case value != "", hive && !null && m.stored != nil: // without the column in the file, only the name tells "" from null
 			b.WriteString(escapeName(value, hive, b.Len() == 0 || strings.HasSuffix(b.String(), "/")))
 		case hive:
 			b.WriteString(plan.NoPartition)
@@ -171,13 +180,6 @@ func (m *manyFiles) file(values [][]byte) (string, error) {
 		}
 	}
 	return b.String(), nil
-}
-
-// partition reports whether a column between these two is the value of a folder NAME=VALUE. Hive, Spark and others write
-// rows without a value to a folder of their own.
-func partition(before, after string) bool {
-	name := before[strings.LastIndexByte(before, '/')+1:]
-	return len(name) > 1 && strings.IndexByte(name, '=') == len(name)-1 && strings.HasPrefix(after, "/")
 }
 
 // escapeName writes a value so that it is one part of a path and not hidden: what cannot stand in it
@@ -212,11 +214,26 @@ func (m *manyFiles) encode(dst []byte, b *vector.Batch, refuse func(row int, err
 		names = newNamer(m)
 		row   []byte
 		part  vector.Batch
+		keys  vector.Batch
 	)
+	keys.Like(b, len(b.Cols))
+	for i, names := range m.naming {
+		if names {
+			keys.Cols[i] = b.Cols[i]
+		}
+	}
+	if m.stored != nil {
+		all := b
+		b = new(vector.Batch)
+		b.Like(all, len(m.stored))
+		for i, column := range m.stored {
+			b.Cols[i] = all.Cols[column]
+		}
+	}
 	for i := range b.Len {
 		var name string
 		var err error
-		if row, err = m.json.AppendJSON(row[:0], b, i); err == nil {
+		if row, err = m.json.AppendJSON(row[:0], &keys, i); err == nil {
 			name, err = names.of(row)
 		}
 		if err != nil {

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -68,8 +69,13 @@ func (r *Run) newSourceRoot(ctx context.Context, b *block) (root, error) {
 		return nil, err
 	}
 	nameSplits(splits)
+	all := len(splits)
+	splits = r.withoutExcludedPartitions(b, splits)
 	s := &splitsRoot{r: r, b: b, splits: share(splits, r.g.Slice.Slice), apart: r.g.Copies > 1}
-	s.begun = s.apart && len(splits) > 1
+	s.begun = s.apart && len(splits) > 1 || len(splits) < all
+	if len(splits) < all && r.g.Copy == 0 {
+		s.note(Split{}, []string{fmt.Sprintf("%d of %d files are skipped, because a filter excludes their folders", all-len(splits), all)})
+	}
 	return s, s.open(ctx)
 }
 

@@ -26,10 +26,14 @@ type Column struct {
 	Text bool
 	// Null is true for a column that can be null.
 	Null bool
-	// Given is the value of every record, as the name of the file's folder has it; "" without one.
-	Given string
+	// Given is the value of every record, as the name of the file's folder has it; nil without one.
+	Given *string
+	// NullInFolder is true where the name of the file's folder says that the value is missing.
+	NullInFolder bool
 	// Beside is true where the name of a folder has a value that the source does not ask for.
 	Beside bool
+	// Declared is true where the type is not a guess, although the source has no contract: 007 is then the number 7.
+	Declared bool
 	// Unused is true where nobody reads the values, so they are not judged either.
 	Unused bool
 	// Field is what the plan says of the column. It is not set where only the text of the values
@@ -70,27 +74,6 @@ func SourceOf(p *plan.Plan, b *plan.Block) *Source {
 		}
 	}
 	return s
-}
-
-// In returns the source for one of its files, whose folders may give columns.
-func (s *Source) In(path string) *Source {
-	given := plan.Partitions(path)
-	if len(given) == 0 {
-		return s
-	}
-	out := &Source{Columns: slices.Clone(s.Columns), Reading: s.Reading, Sampled: s.Sampled}
-	for _, p := range given {
-		i := slices.IndexFunc(out.Columns, func(c Column) bool { return plan.FoldName(c.Name) == plan.FoldName(p.Name) })
-		if i < 0 {
-			continue
-		}
-		c := &out.Columns[i]
-		c.Beside = !s.Reading.Partitions
-		if !c.Beside {
-			c.Given, c.Optional = p.Value, true // without a value, the file need not have the column either
-		}
-	}
-	return out
 }
 
 // Nulls returns the texts that stand for a missing value: in texts, and in other columns.

@@ -25,7 +25,7 @@ func (s *Source) Bind(op string, names []string) (index []int, notes []string, e
 			}
 		}
 		for i, c := range s.Columns {
-			if index[i] >= 0 || c.Given != "" {
+			if index[i] >= 0 || c.Given != nil {
 				continue
 			}
 			at := places[spelling(c.Name)]
@@ -39,7 +39,7 @@ func (s *Source) Bind(op string, names []string) (index []int, notes []string, e
 		}
 	}
 	for i, c := range s.Columns {
-		if index[i] >= 0 || c.Given != "" {
+		if index[i] >= 0 || c.InFolder() {
 			continue
 		}
 		near := spell.Nearest(c.Name, names)

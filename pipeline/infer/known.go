@@ -13,8 +13,8 @@ import (
 func (t *Table) Complete(paths []string, known []plan.Field, said plan.Reading) error {
 	if !said.Partitions {
 		t.leaveFolders(paths)
-	} else if err := t.Partitioned(paths); err != nil {
-		return err
+	} else {
+		t.Partitioned(paths, said)
 	}
 	t.Known(known, said)
 	for _, f := range t.Fields {

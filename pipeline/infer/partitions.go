@@ -1,52 +1,42 @@
 package infer
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 
 	"github.com/runink/runink/internal/plan"
-	"github.com/runink/runink/pipeline/format/csv"
 )
 
 // Partitioned adds the columns that the names of the files' folders give (plan.Partitions). They have the types that a CSV
 // file of the same values would have. A column that the files have, too, stays in its place.
-func (t *Table) Partitioned(paths []string) error {
-	var names []string
-	var rows [][]string
-	for _, path := range paths {
-		row := make([]string, len(names))
-		for _, p := range plan.Partitions(path) {
-			i := slices.IndexFunc(names, func(n string) bool { return plan.FoldName(n) == plan.FoldName(p.Name) })
-			if i < 0 {
-				i = len(names)
-				names, row = append(names, p.Name), append(row, "")
-			}
-			row[i] = p.Value
-		}
-		rows = append(rows, row)
-	}
+func (t *Table) Partitioned(paths []string, said plan.Reading) {
+	names, rows := folderValues(paths, said.Null)
 	if len(names) == 0 {
-		return nil
+		return
 	}
-	text := csv.AppendHeader(nil, names, ',')
-	for _, row := range rows {
-		for i := range names {
-			if i > 0 {
-				text = append(text, ',')
-			}
-			if i < len(row) && row[i] != "" {
-				text = csv.AppendString(text, row[i], ',')
+	cols := &columns{styles: styles(&plan.Reading{Decimal: "."})}
+	for at, name := range names {
+		cols.at(name)
+		c := cols.list[at]
+		for _, row := range rows {
+			if at < len(row) && row[at] != nil {
+				c.text([]byte(*row[at]))
+			} else {
+				c.missing++
 			}
 		}
-		text = append(text, '\n')
 	}
-	found, err := Read(bytes.NewReader(text), csv.Def.Name, plan.Reading{Delimiter: ","}, 0)
-	if err != nil {
-		return err
-	}
+	found := &Table{}
+	found.types(cols)
 	t.Reading.Partitions = true
+	t.Reading.Null = union(t.Reading.Null, found.Reading.Null)
+	t.Reading.NullWords = union(t.Reading.NullWords, found.Reading.NullWords)
 	for at, f := range found.Fields {
+		if found.blank[f.Name] {
+			f.Nullable = true
+		} else if f.Type == "string" && found.markers[f.Name]["NULL"] {
+			t.Notes = append(t.Notes, fmt.Sprintf("column %q has the text NULL in a folder name; if that stands for a missing value, add null=[NULL] to @source", f.Name))
+		}
 		i := slices.IndexFunc(t.Fields, func(o plan.Field) bool { return plan.FoldName(o.Name) == plan.FoldName(f.Name) })
 		if i < 0 {
 			i = len(t.Fields)
@@ -56,8 +46,8 @@ func (t *Table) Partitioned(paths []string) error {
 		t.Fields[i] = f
 		delete(t.blank, f.Name)
 		var value *string
-		if row := rows[t.from]; at < len(row) && row[at] != "" {
-			value = &row[at]
+		if row := rows[t.from]; at < len(row) {
+			value = row[at]
 		}
 		for r := range t.Rows {
 			if i == len(t.Rows[r]) {
@@ -66,7 +56,26 @@ func (t *Table) Partitioned(paths []string) error {
 			t.Rows[r][i] = value
 		}
 	}
-	return nil
+}
+
+// folderValues returns the columns that the folders of some files name, and a row for each file. A missing value is nil, and
+// a row may end early.
+func folderValues(paths, nulls []string) (names []string, rows [][]*string) {
+	for _, path := range paths {
+		row := make([]*string, len(names))
+		for _, p := range plan.Partitions(path) {
+			i := slices.IndexFunc(names, func(n string) bool { return plan.FoldName(n) == plan.FoldName(p.Name) })
+			if i < 0 {
+				i = len(names)
+				names, row = append(names, p.Name), append(row, nil)
+			}
+			if row[i] = &p.Value; p.Null || slices.Contains(nulls, p.Value) {
+				row[i] = nil
+			}
+		}
+		rows = append(rows, row)
+	}
+	return names, rows
 }
 
 // leaveFolders notes the columns that only the names of the files' folders have.

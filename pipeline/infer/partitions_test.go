@@ -23,9 +23,7 @@ func TestPartitioned(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := table.Partitioned([]string{"day=2024-05-01/shop=7/1.csv", "day=2024-05-02/Shop=8/month=05/2.csv"}); err != nil {
-		t.Fatal(err)
-	}
+	table.Partitioned([]string{"day=2024-05-01/shop=7/1.csv", "day=2024-05-02/Shop=8/month=05/2.csv"}, plan.Reading{})
 	if got, want := columns(table), "n:int64 shop:int64 day:time month:string?"; got != want {
 		t.Errorf("the columns are %s, want %s", got, want)
 	}

@@ -90,6 +90,7 @@ var vocabulary = map[string]*spec{
 			nameKey, fromKey, whenKey, onErrorKey,
 			{"format", "The [format](#formats), if the file's name does not tell it"},
 			{"delimiter", "What separates the fields of CSV, as for a source"},
+			{"hive_partitioning", "`true`: columns that name folders, as in `year={year}/`, are left out of the files ([files.md](../pipelines/files.md#partitioned-output))"},
 			{"mask", "`true`: the sink masks its pii columns ([personal-data.md](../data/personal-data.md#what-sinks-write))"},
 			{"delivery", "Behind a followed source: `at_least_once` writes rows at once, and not after their checkpoint ([streams.md](../pipelines/streams.md#what-sinks-promise))"},
 			{"every", "Behind a followed source: how often a new file begins, such as `10m`"},

@@ -43,15 +43,16 @@ type datum struct {
 // New returns column i of a source, which the file does not have until From says so.
 func New(src *format.Source, i int) (*Column, error) {
 	c := &Column{Column: src.Columns[i], guessed: src.Sampled != nil, defers: src.Defers}
-	if c.Given != "" {
-		c.Field.Default = &c.Given
-	}
 	c.Form, c.key = FormOf(c.Field.Type), append(jsonl.AppendString(nil, c.Name), ':')
-	c.null = c.Field.Nullable && c.Field.Default == nil
 	var err error
-	if c.fresh, err = freshOf(&c.Field); err != nil && c.Given != "" {
-		err = errs.E(errs.Invalid, "read source", "the name of the folder has the %s %q, which is no %s", c.Name, c.Given, c.Field.Type).
-			WithHint("let the contract say string, or rename the folder")
+	if c.Given != nil {
+		// The file's own column is not read, so every row takes the path of a missing value, which is the folder's here.
+		var value any
+		value, err = c.GivenValue()
+		c.fresh, c.Missing = datumOf(value), ""
+	} else {
+		c.null = c.Field.Nullable && c.Field.Default == nil
+		c.fresh, err = freshOf(&c.Field)
 	}
 	for _, n := range src.Reading.Null {
 		c.nulls = append(c.nulls, []byte(n))

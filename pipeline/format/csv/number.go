@@ -42,7 +42,7 @@ func code(b []byte) bool {
 // number returns a number as JSON writes it, which is the form that package text takes, and
 // nothing for what is none.
 func (s *Scanner) number(b []byte) []byte {
-	if s.t.Reading.Inferred && code(b) {
+	if s.t.Reading.Inferred && code(b) && !s.t.Columns[s.column].Declared {
 		return nil
 	}
 	b, negative := unsign(bytes.Trim(b, spaces))

@@ -70,16 +70,21 @@ const op = "read the header"
 // the first ones, and the separator under which most of the wanted names are found. It
 // fails with format.ErrShort where the head does not hold the header whole.
 func Open(src *format.Source, head format.Head) (*Table, error) {
-	t := &Table{Source: *src, allNull: !slices.ContainsFunc(src.Columns, func(c format.Column) bool { return !c.Null && c.Given == "" })}
+	t := &Table{Source: *src, allNull: !slices.ContainsFunc(src.Columns, func(c format.Column) bool { return !c.Null && !c.InFolder() })}
 	for i, c := range src.Columns {
-		if c.Given == "" {
+		if !c.InFolder() {
 			t.own++
+		}
+		if c.Given == nil {
 			continue
 		}
 		if t.given == nil {
 			t.given = make([][]byte, len(src.Columns))
 		}
-		t.given[i] = []byte(c.Given)
+		t.given[i] = []byte(*c.Given)
+		if _, exact := plan.Scale(c.Field.Type); src.Reading.Decimal != "" && (exact || strings.HasPrefix(c.Field.Type, "float")) {
+			t.given[i] = []byte(strings.Replace(*c.Given, ".", src.Reading.Decimal, 1)) // folder names have a point, whatever the file has
+		}
 	}
 	t.null, t.nullWords = src.Nulls()
 	t.decimal, t.thousands = '.', []byte(t.Reading.Thousands)
@@ -216,7 +221,7 @@ func (t *Table) read(head format.Head, p int, sep byte) (candidate, error) {
 		c.names = nil
 	}
 	for _, w := range t.Columns {
-		if w.Given == "" && have[plan.NameWords(w.Name)] {
+		if !w.InFolder() && have[plan.NameWords(w.Name)] {
 			c.found++
 		}
 	}
@@ -288,7 +293,7 @@ func (t *Table) byPosition(head format.Head, from int, seps string) error {
 	t.fields, t.least = len(best.names), t.own
 	at := 0
 	for _, c := range t.Columns {
-		if c.Given != "" {
+		if c.InFolder() {
 			t.index = append(t.index, -1)
 			continue
 		}

@@ -70,7 +70,7 @@ func Open(src *format.Source, head format.Head) (*Table, error) {
 		wanted[plan.NameWords(c.Name)]++
 	}
 	for _, c := range t.Columns {
-		if c.Given != "" {
+		if c.Given != nil {
 			value, err := json.Marshal(c.Given)
 			if err != nil {
 				return nil, err
@@ -87,7 +87,7 @@ func Open(src *format.Source, head format.Head) (*Table, error) {
 		if _, exact := found.spelt[c.Name]; !exact && found.twice[0][fold] {
 			near = false
 		}
-		if !near && records > 0 && c.Missing == "" {
+		if !near && records > 0 && c.Missing == "" && !c.NullInFolder {
 			note := fmt.Sprintf("the first records have no key %q", c.Name)
 			if like := spell.Nearest(c.Name, found.names); like != "" {
 				note += fmt.Sprintf("; did you mean %q?", like)
